@@ -1,7 +1,5 @@
 package materializer
 
-import "unsafe"
-
 // arenaChunk is what an arena takes from the heap at a time, and what it keeps when it is reset.
 const arenaChunk = 256 << 10
 
@@ -25,16 +23,6 @@ func (a *arena) bytes(n int) []byte {
 	b := a.free[:n:n]
 	a.free = a.free[n:]
 	return b
-}
-
-// text returns a copy of b as a string that must not be used after reset.
-func (a *arena) text(b []byte) string {
-	if len(b) == 0 {
-		return ""
-	}
-	c := a.bytes(len(b))
-	copy(c, b)
-	return unsafe.String(unsafe.SliceData(c), len(c))
 }
 
 // copy returns a copy of b.

@@ -61,7 +61,7 @@ func (k *keyFilters) add(p *part, key []byte) {
 		k.bytes += lineBytes * layer
 		p.keys.grow(layer)
 	}
-	p.keys.add(xxhash.Sum64(key))
+	p.keys.add(key)
 }
 
 // makeRoom forgets the partitions that were written to longest ago until n more bytes fit.
@@ -79,42 +79,65 @@ func (k *keyFilters) makeRoom(n int) {
 }
 
 // keyFilter remembers the keys that were ever written to a partition. It may take a new key for one
-// of them, never the reverse. A layer consists of blocks, each of which is a Bloom filter of its own
-// and as long as a line of the processor's cache: a question costs one access to memory for each
-// layer.
+// of them, never the reverse.
 type keyFilter struct {
-	layers [][]filterBlock // each twice as long as the one before
-	room   int             // keys that the last layer still takes
-	used   uint64          // when it took its last key, counted in keys of all filters
-	ended  bool            // it knows nothing any more
+	layers []filterLayer // each longer than the one before
+	room   int           // keys that the last layer still takes
+	used   uint64        // when it took its last key, counted in keys of all filters
+	ended  bool          // it knows nothing any more
+}
+
+// filterLayer has the keys of a stretch of time. Each of its blocks is a Bloom filter of its own and as
+// long as a line of the processor's cache: a question costs one access to memory.
+type filterLayer struct {
+	blocks []filterBlock
+
+	// of the keyPrefix of its keys: those that come in order are not looked for in earlier layers
+	least, most uint64
 }
 
 // filterBlock has one bit of each of its keys in every word.
 type filterBlock [8]uint64
 
+// A new key that is taken for a known one costs as much as a hundred others. Small layers take little
+// memory, so there are few of them, and they are left emptier: one errs for 0.03 % of the new keys, a
+// large one for 0.5 %.
 const (
-	firstLayer   = 1 << 7 // blocks
-	keysPerBlock = 40
-	lineBytes    = 64
+	firstLayer = 1 << 7  // blocks
+	largeLayer = 1 << 12 // from so many on
+
+	keysPerSmallBlock = 24
+	keysPerLargeBlock = 41
+	lineBytes         = 64
 )
 
 // nextLayer returns how many blocks the next layer has.
-func (f *keyFilter) nextLayer() int { return firstLayer << len(f.layers) }
+func (f *keyFilter) nextLayer() int {
+	if len(f.layers) == 0 {
+		return firstLayer
+	}
+	last := len(f.layers[len(f.layers)-1].blocks)
+	return max(2*last, min(4*last, largeLayer))
+}
 
 func (f *keyFilter) grow(blocks int) {
-	f.layers = append(f.layers, make([]filterBlock, blocks))
-	f.room = blocks * keysPerBlock
+	f.layers = append(f.layers, filterLayer{blocks: make([]filterBlock, blocks), least: math.MaxUint64})
+	if f.room = blocks * keysPerLargeBlock; blocks < largeLayer {
+		f.room = blocks * keysPerSmallBlock
+	}
 }
 
 func (f *keyFilter) bytes() (n int) {
-	for _, layer := range f.layers {
-		n += lineBytes * len(layer)
+	for i := range f.layers {
+		n += lineBytes * len(f.layers[i].blocks)
 	}
 	return n
 }
 
-func (f *keyFilter) add(hash uint64) {
-	block := blockOf(f.layers[len(f.layers)-1], hash)
+func (f *keyFilter) add(key []byte) {
+	layer, prefix, hash := &f.layers[len(f.layers)-1], keyPrefix(key), xxhash.Sum64(key)
+	layer.least, layer.most = min(layer.least, prefix), max(layer.most, prefix)
+	block := layer.blockOf(hash)
 	for i := range block {
 		block[i] |= 1 << (hash & 63)
 		hash >>= 6
@@ -127,28 +150,25 @@ func (f *keyFilter) isNew(key []byte) bool {
 	if f == nil || f.ended {
 		return false
 	}
-	hash := xxhash.Sum64(key)
-	for _, layer := range f.layers {
-		if blockOf(layer, hash).has(hash) {
+	prefix, hash := keyPrefix(key), xxhash.Sum64(key)
+	for i := range f.layers {
+		if layer := &f.layers[i]; layer.least <= prefix && prefix <= layer.most && layer.blockOf(hash).has(hash) {
 			return false
 		}
 	}
 	return true
 }
 
+// has looks at all words at once. With a branch that it cannot foresee for each, the processor would
+// wait for the block of one layer before it asks for that of the next.
 func (b *filterBlock) has(hash uint64) bool {
-	for _, word := range b {
-		if word>>(hash&63)&1 == 0 {
-			return false
-		}
-		hash >>= 6
-	}
-	return true
+	low := b[0] >> (hash & 63) & (b[1] >> (hash >> 6 & 63)) & (b[2] >> (hash >> 12 & 63)) & (b[3] >> (hash >> 18 & 63))
+	high := b[4] >> (hash >> 24 & 63) & (b[5] >> (hash >> 30 & 63)) & (b[6] >> (hash >> 36 & 63)) & (b[7] >> (hash >> 42 & 63))
+	return low&high&1 != 0
 }
 
-// blockOf returns the block of a layer that a hash belongs to by its high bits. The low ones choose
-// bits in it.
-func blockOf(layer []filterBlock, hash uint64) *filterBlock {
-	n, _ := bits.Mul64(hash, uint64(len(layer)))
-	return &layer[n]
+// blockOf returns the block that a hash belongs to by its high bits. The low ones choose bits in it.
+func (l *filterLayer) blockOf(hash uint64) *filterBlock {
+	n, _ := bits.Mul64(hash, uint64(len(l.blocks)))
+	return &l.blocks[n]
 }

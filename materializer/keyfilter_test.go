@@ -15,7 +15,13 @@ func TestKeyFilter(t *testing.T) {
 	id := log.Partition{Table: 1000, ID: 3}
 	all.begin(id)
 	p := &part{id: id, keys: all.of[id]}
-	key := func(i int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(i)) }
+	// They come in order at first, then in none: an odd factor gives each number another one.
+	key := func(i int) []byte {
+		if i < 0 || i > 10_000 {
+			return binary.BigEndian.AppendUint64(nil, uint64(i)*0x9e3779b97f4a7c15)
+		}
+		return binary.BigEndian.AppendUint64(nil, uint64(i))
+	}
 	written := 0
 	for ; !p.keys.ended; written++ {
 		if written&(written-1) == 0 {
@@ -25,7 +31,7 @@ func TestKeyFilter(t *testing.T) {
 					taken++
 				}
 			}
-			if taken > 50 {
+			if taken > 40 {
 				t.Errorf("after %d keys %d of 1000 new ones are taken for known", written, taken)
 			}
 			for i := range written {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
@@ -159,7 +160,7 @@ func (d *decoder) applied() []Applied {
 		homes[i].partition = log.Partition{Table: log.TableID(d.uint32()), ID: log.PartitionID(d.uint16())}
 		homes[i].next = log.Offset(d.uvarint())
 	}
-	var out []Applied
+	out := slices.Grow([]Applied(nil), min(n, len(d.src))) // runs are short if there are several partitions
 	for len(out) < n && !d.bad {
 		place := int(d.upTo(uint64(len(homes))))
 		run := int(d.upTo(uint64(n - len(out))))

@@ -1,94 +1,115 @@
 package materializer
 
 import (
-	"encoding/binary"
+	"bytes"
+	"hash/maphash"
 	"iter"
-	"slices"
-	"strings"
+	"math/bits"
 
 	"kalamlog.dev/kalam/log"
 )
 
 // overlay holds what a step has written but not committed, so that its later mutations see its
 // earlier ones, and can take back the writes of a batch that is refused half way.
+//
+// It is a list of the writes with a hash table over it. A map would take three lookups for each write,
+// one of them for what to put back.
 type overlay struct {
-	cells map[string]cell // by partition and key
-	undo  []undoEntry     // since the last mark
+	writes []overlaid // in their order
+	marked int        // so many are final
+
+	// by the low bits of a hash: the number of the newest write that has them, from 1
+	newest []int32
+
+	seed  maphash.Seed
 	arena arena
-	key   []byte
 }
 
-// cell is an overlaid value, nil if the key was deleted.
-type cell struct{ value []byte }
-
-// undoEntry is what a key held before a write.
-type undoEntry struct {
-	key string
-	had bool
-	was cell
+// overlaid is a write.
+type overlaid struct {
+	partition  log.Partition
+	key, value []byte // value is nil if the key was deleted
+	hash       uint32
+	before     int32 // what overlay.newest had for the hash, 0 for none
 }
 
-// maxIdleCells is the size above which reset gives the map back instead of clearing it.
-const maxIdleCells = 1 << 14
+// maxIdleWrites is for how many writes a step keeps its memory.
+const maxIdleWrites = 1 << 14
 
 func (o *overlay) reset() {
-	if o.cells == nil || len(o.cells) > maxIdleCells {
-		o.cells = make(map[string]cell, 64)
+	if o.newest == nil || len(o.newest) > maxIdleWrites {
+		o.writes, o.newest, o.seed = nil, make([]int32, 64), maphash.MakeSeed()
 	}
-	clear(o.cells)
-	clear(o.undo)
-	o.undo = o.undo[:0]
+	o.marked = 0
+	o.rollback()
 	o.arena.reset()
 }
 
-func (o *overlay) address(p log.Partition, key []byte) []byte {
-	o.key = binary.LittleEndian.AppendUint32(o.key[:0], uint32(p.Table))
-	o.key = binary.LittleEndian.AppendUint16(o.key, uint16(p.ID))
-	o.key = append(o.key, key...)
-	return o.key
+func (o *overlay) hash(p log.Partition, key []byte) uint32 {
+	return uint32(maphash.Bytes(o.seed, key)) + uint32(p.Table)<<4 + uint32(p.ID)
+}
+
+func (o *overlay) slot(hash uint32) *int32 { return &o.newest[hash&uint32(len(o.newest)-1)] }
+
+// find returns the newest write of a key, nil if there is none.
+func (o *overlay) find(p log.Partition, key []byte) *overlaid {
+	if len(o.writes) == 0 {
+		return nil
+	}
+	hash := o.hash(p, key)
+	for n := *o.slot(hash); n > 0; n = o.writes[n-1].before {
+		if w := &o.writes[n-1]; w.hash == hash && w.partition == p && bytes.Equal(w.key, key) {
+			return w
+		}
+	}
+	return nil
 }
 
 // lookup returns the overlaid value, nil for a deleted key; ok is false if the step has not written
 // the key.
 func (o *overlay) lookup(p log.Partition, key []byte) (value []byte, ok bool) {
-	if len(o.cells) == 0 {
-		return nil, false
+	if w := o.find(p, key); w != nil {
+		return w.value, true
 	}
-	c, ok := o.cells[string(o.address(p, key))]
-	return c.value, ok
+	return nil, false
 }
 
 // set overlays value, which it keeps; nil marks the key as deleted.
 func (o *overlay) set(p log.Partition, key, value []byte) {
-	at := o.address(p, key)
-	was, had := o.cells[string(at)]
-	name := o.arena.text(at)
-	o.cells[name] = cell{value}
-	o.undo = append(o.undo, undoEntry{key: name, had: had, was: was})
+	if n := len(o.writes); n >= len(o.newest)/2 {
+		o.newest = make([]int32, 2<<bits.Len(uint(n)))
+		for i := range n {
+			o.link(i)
+		}
+	}
+	o.writes = append(o.writes, overlaid{partition: p, key: o.arena.copy(key), value: value, hash: o.hash(p, key)})
+	o.link(len(o.writes) - 1)
+}
+
+// link makes write i the newest one with its hash.
+func (o *overlay) link(i int) {
+	slot := o.slot(o.writes[i].hash)
+	o.writes[i].before, *slot = *slot, int32(i+1)
 }
 
 // mark makes the writes so far final: rollback takes back later ones only.
-func (o *overlay) mark() { o.undo = o.undo[:0] }
+func (o *overlay) mark() { o.marked = len(o.writes) }
 
 // rollback takes back the writes since the last mark.
 func (o *overlay) rollback() {
-	for _, u := range slices.Backward(o.undo) {
-		if u.had {
-			o.cells[u.key] = u.was
-		} else {
-			delete(o.cells, u.key)
-		}
+	for i := len(o.writes) - 1; i >= o.marked; i-- {
+		*o.slot(o.writes[i].hash) = o.writes[i].before
 	}
-	o.undo = o.undo[:0]
+	clear(o.writes[o.marked:])
+	o.writes = o.writes[:o.marked]
 }
 
-// in yields what the step has written in a partition, in no order: keys with their values, nil for
-// deleted ones.
+// in yields what the step has written in a partition: keys with their newest values, nil for deleted
+// ones.
 func (o *overlay) in(p log.Partition) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
-		prefix := string(o.address(p, nil))
-		for name, c := range o.cells {
-			if key, ok := strings.CutPrefix(name, prefix); ok && !yield([]byte(key), c.value) {
+		for i := range o.writes {
+			if w := &o.writes[i]; w.partition == p && o.find(p, w.key) == w && !yield(w.key, w.value) {
 				return
 			}
 		}

@@ -1,7 +1,5 @@
 package materializer
 
-import "github.com/cespare/xxhash/v2"
-
 // replyFilter recognizes most new idempotency keys without a lookup in the store, which would cost
 // more than all else that apply does for a row. It knows the keys of all replies from a number on, in
 // two generations, so that its size is bounded. It can answer once the replies before that number,
@@ -28,7 +26,7 @@ func (f *replyFilter) add(key []byte, number uint64) {
 	if f.young.room == 0 {
 		f.young.grow(f.young.nextLayer())
 	}
-	f.young.add(xxhash.Sum64(key))
+	f.young.add(key)
 }
 
 // isNew reports whether there is surely no reply under key. head is the number of the oldest one that

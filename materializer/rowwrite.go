@@ -9,42 +9,64 @@ import (
 
 // rowWrite is a draft whose row goes to the state.
 type rowWrite struct {
-	*draft
-	place  int    // of the draft
 	prefix uint64 // first bytes of the key, in the order of keys
+	place  int    // of the draft
 }
 
-// writeRows gives the backend's batch the rows of all drafts, in the order of their keys: a store that
-// is ordered takes a sorted batch in less time.
+// writeRows gives the backend's batch the rows of all drafts, each partition in the order of its keys:
+// a store that is ordered takes a sorted batch in less time.
 func (s *step) writeRows() {
-	clear(s.writes)
-	s.writes = s.writes[:0]
+	s.groupRows()
+	from := 0
+	for _, at := range s.written {
+		writes := s.writes[from:at.rows]
+		from, at.rows = at.rows, 0
+		for _, w := range writes { // in a loop of its own the processor waits for several blocks at once
+			if d := &s.drafts[w.place]; d.state != nil {
+				s.keys.add(at, d.change.Key)
+			}
+		}
+		slices.SortFunc(writes, s.compareWrites)
+		for _, w := range writes {
+			if d := &s.drafts[w.place]; d.state == nil {
+				s.batch.Delete(at.name, d.change.Key)
+			} else {
+				s.batch.Put(at.name, d.change.Key, d.state)
+			}
+		}
+	}
+}
+
+// groupRows fills s.writes with the rows of one partition of s.written after the other. The field rows
+// of each says where they end.
+func (s *step) groupRows() {
+	s.written = s.written[:0]
 	for i := range s.drafts {
 		if d := &s.drafts[i]; !d.stream {
-			s.writes = append(s.writes, rowWrite{d, i, keyPrefix(d.change.Key)})
+			if d.part.rows++; d.part.rows == 1 {
+				s.written = append(s.written, d.part)
+			}
 		}
 	}
-	slices.SortFunc(s.writes, rowWrite.compare)
-	for i := range s.writes {
-		w := &s.writes[i]
-		if w.state == nil {
-			s.batch.Delete(w.part.name, w.change.Key)
-			continue
+	all := 0
+	for _, at := range s.written {
+		at.rows, all = all, all+at.rows
+	}
+	s.writes = slices.Grow(s.writes[:0], all)[:all]
+	for i := range s.drafts {
+		if d := &s.drafts[i]; !d.stream {
+			s.writes[d.part.rows] = rowWrite{keyPrefix(d.change.Key), i}
+			d.part.rows++
 		}
-		s.keys.add(w.part, w.change.Key)
-		s.batch.Put(w.part.name, w.change.Key, w.state)
 	}
 }
 
-// compare orders by partition and key. Changes of the same key stay in their order.
-func (w rowWrite) compare(o rowWrite) int {
-	if w.part != o.part {
-		return cmp.Or(cmp.Compare(w.part.id.Table, o.part.id.Table), cmp.Compare(w.part.id.ID, o.part.id.ID))
+// compareWrites orders by key. Changes of the same key stay in their order.
+func (s *step) compareWrites(a, b rowWrite) int {
+	if a.prefix != b.prefix {
+		return cmp.Compare(a.prefix, b.prefix)
 	}
-	if w.prefix != o.prefix {
-		return cmp.Compare(w.prefix, o.prefix)
-	}
-	return cmp.Or(bytes.Compare(w.change.Key, o.change.Key), cmp.Compare(w.place, o.place))
+	return cmp.Or(bytes.Compare(s.drafts[a.place].change.Key, s.drafts[b.place].change.Key), cmp.Compare(a.place, b.place))
 }
 
 // keyPrefix returns a number that is less for one key than for another only if the key is.

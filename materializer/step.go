@@ -38,7 +38,8 @@ type step struct {
 	indexer   indexer
 	publisher publisher
 
-	writes []rowWrite // of the batch at work
+	writes  []rowWrite // of the batch at work
+	written []*part    // by them
 
 	keys keyFilters // of the group's own step, which alone sees all writes
 
@@ -53,6 +54,7 @@ type part struct {
 	next log.Offset // of its next change
 	made bool       // by this step: the backend does not have it yet
 	keys *keyFilter // nil if it has none
+	rows int        // while writeRows sorts: how many it gets, then where the next one goes
 }
 
 // draft is a change of a batch that may still be refused.
@@ -451,7 +453,7 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 func (s *step) releaseMemory() {
 	s.overlay.reset()
 	s.reader = batchReader{} // it points into the entry
-	if cap(s.drafts) > maxIdleCells {
+	if cap(s.drafts) > maxIdleWrites {
 		s.drafts, s.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}
 	}
 	if cap(s.change) > arenaChunk {
