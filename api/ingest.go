@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -28,6 +28,12 @@ const (
 // manyRows is the number of rows from which on a chunk has room for chunkRows.
 const manyRows = 64
 
+// chunkRoom holds the mutations of a chunk. They take more memory than small rows do, so it is used
+// again.
+type chunkRoom [chunkRows]materializer.Mutation
+
+var chunkRooms = sync.Pool{New: func() any { return new(chunkRoom) }}
+
 // What a body that must be atomic may hold: it is one chunk, and one entry of the log takes no
 // more.
 const (
@@ -41,8 +47,8 @@ const (
 type ingest struct {
 	rows    tabular.Reader
 	drafter *rowjson.Drafter
-	write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
-	key     string // idempotency key of the body, scoped; chunk n has key/n
+	write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) // does not keep b
+	key     string                                                                              // idempotency key of the body, scoped; chunk n has key/n
 	caller  string
 	atomic  bool  // the body is one chunk or is refused
 	turn    *turn // of the body among the writes of a connection; nil: it needs no order
@@ -63,9 +69,19 @@ type chunk struct {
 	first       int64  // place of its first row in the body, from 1
 	conditional []bool // by row: it has a precondition; nil if none has
 	size        int
+	room        *chunkRoom // that the mutations of batch lie in; nil if they are few
 
 	aside map[int]bool // rows that went to the table of rejects
 	texts [][]byte     // of all rows, if there is such a table
+}
+
+// release is called when nobody needs the mutations of c any more.
+func (c *chunk) release() {
+	if c.room != nil {
+		clear(c.room[:])
+		chunkRooms.Put(c.room)
+		c.room, c.batch = nil, nil
+	}
 }
 
 // written is what became of a chunk.
@@ -181,7 +197,8 @@ func (in *ingest) add(c *chunk, m materializer.Mutation, conditional bool, size 
 		c.conditional = append(c.conditional, conditional)
 	}
 	if n := len(c.batch.Mutations); n == manyRows && !in.atomic { // there will be many more, mostly
-		c.batch.Mutations = slices.Grow(c.batch.Mutations, chunkRows-n)
+		c.room, _ = chunkRooms.Get().(*chunkRoom)
+		c.batch.Mutations = append(c.room[:0], c.batch.Mutations...)
 	}
 	c.batch.Mutations = append(c.batch.Mutations, m)
 	c.size += size
@@ -242,6 +259,7 @@ func (in *ingest) finishChunk() error {
 		return in.refusal(w)
 	}
 	in.kept.add(w)
+	w.chunk.release()
 	return nil
 }
 

@@ -2,8 +2,10 @@ package tabular
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
+	"math/bits"
 	"slices"
 	"strconv"
 
@@ -227,13 +229,27 @@ func (c *CSV) cell(text []byte) (v Cell, n int, ok bool, err error) {
 	if len(text) > 0 && text[0] == '"' {
 		return c.quotedCell(text)
 	}
-	separator := c.separator
-	for i, b := range text {
-		if b == separator || b == '\n' || b == '\r' {
-			return Cell{Text: text[:i]}, i, true, nil
+	n = plainCell(text, c.separator)
+	return Cell{Text: text[:n]}, n, n < len(text) || c.atEnd(), nil
+}
+
+// plainCell returns the place of the first separator or line end in text, or its length. It looks at
+// eight bytes at a time.
+func plainCell(text []byte, separator byte) int {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	at := 0
+	for ; at+8 <= len(text); at += 8 {
+		word := binary.LittleEndian.Uint64(text[at:])
+		a, b, c := word^ones*uint64(separator), word^ones*'\n', word^ones*'\r'
+		// The first byte that is 0 in one of them gets its high bit set here, and none before it.
+		if found := ((a-ones)&^a | (b-ones)&^b | (c-ones)&^c) & highs; found != 0 {
+			return at + bits.TrailingZeros64(found)/8
 		}
 	}
-	return Cell{Text: text}, len(text), c.atEnd(), nil
+	for at < len(text) && text[at] != separator && text[at] != '\n' && text[at] != '\r' {
+		at++
+	}
+	return at
 }
 
 func (c *CSV) quotedCell(text []byte) (v Cell, n int, ok bool, err error) {

@@ -59,6 +59,24 @@ func TestCSVFindsCells(t *testing.T) {
 	}
 }
 
+// TestCellsEndAtEveryPlace puts each byte at each place of what is looked at together.
+func TestCellsEndAtEveryPlace(t *testing.T) {
+	t.Parallel()
+	for c := range 256 {
+		for at := range 20 {
+			text := []byte(strings.Repeat("é", 10) + "\t")
+			text[at] = byte(c)
+			want := len(text) - 1
+			if c == '\t' || c == '\n' || c == '\r' {
+				want = at
+			}
+			if got := plainCell(text, '\t'); got != want {
+				t.Fatalf("%q ends at %d, want %d", text, got, want)
+			}
+		}
+	}
+}
+
 func TestCSVSaysWhereATextBreaks(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
