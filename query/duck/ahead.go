@@ -19,6 +19,8 @@ import (
 const (
 	// aheadTick is the time between two looks at how much was written.
 	aheadTick = 100 * time.Millisecond
+	// aheadSoon is that time while much is written: a query has to read what came after the last look.
+	aheadSoon = 20 * time.Millisecond
 	// aheadChanges is how many new changes, of all tables or of one, are worth a look at them.
 	aheadChanges = 4096
 	// aheadOffsets is how many changes of a partition are worth a batch.
@@ -70,16 +72,18 @@ func (a *ahead) close() {
 func (a *ahead) run(ctx context.Context) {
 	tick := time.NewTicker(aheadTick)
 	defer tick.Stop()
+	var soon <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-soon:
 		case <-tick.C:
+			a.rest()
+			a.db.batches.rest()
 		}
-		a.rest()
-		a.db.batches.rest()
 		if now := a.log.Written(); now-a.written >= aheadChanges {
-			a.written = now
+			a.written, soon = now, time.After(aheadSoon)
 			if !a.warm {
 				a.warm = true
 				a.warmUp(ctx)
