@@ -29,7 +29,15 @@ const (
 
 var errDamaged = errors.New("records that the server has compressed are damaged")
 
-var scratches = sync.Pool{New: func() any { return new([]byte) }}
+// packer is what it takes to compress records.
+type packer struct {
+	lz4.CompressorCCompat
+	scratch []byte
+}
+
+// The library's usual compressor makes JSON a tenth shorter than this one, and takes 1.4 to 1.9 times
+// as long, for which producers wait.
+var packers = sync.Pool{New: func() any { return &packer{CompressorCCompat: lz4.CompressorCCompat{Acceleration: 4}} }}
 
 // Store compresses the records of a batch for the log, if their producer has not and it helps. It
 // writes over b, in which the result lies.
@@ -38,14 +46,14 @@ func Store(b []byte) []byte {
 		return b
 	}
 	body := b[HeaderSize:]
-	scratch, _ := scratches.Get().(*[]byte)
-	defer scratches.Put(scratch)
-	if most := lengthSize + lz4.CompressBlockBound(len(body)); cap(*scratch) < most {
-		*scratch = make([]byte, most)
+	p, _ := packers.Get().(*packer)
+	defer packers.Put(p)
+	if most := lengthSize + lz4.CompressBlockBound(len(body)); len(p.scratch) < most {
+		p.scratch = make([]byte, most)
 	}
-	packed := (*scratch)[:cap(*scratch)]
+	packed := p.scratch
 	binary.BigEndian.PutUint32(packed, uint32(len(body)))
-	n, err := lz4.CompressBlock(body, packed[lengthSize:], nil)
+	n, err := p.CompressBlock(body, packed[lengthSize:])
 	if packed = packed[:lengthSize+n]; err != nil || n == 0 || len(packed) > len(body)/8*storedMost {
 		return b
 	}
