@@ -42,10 +42,16 @@ func (s *Server) serveMetadata(ctx context.Context, p *peer, q *kmsg.MetadataReq
 	// The table may have been made at another node just now, and a client would take it for
 	// missing.
 	if at.leader >= 0 && s.catchUp(ctx) == errNone {
+		var impossible []int
 		if q.Version < autoCreationVersion || q.AllowAutoTopicCreation {
-			s.createMissing(ctx, topics.access, q)
+			impossible = s.createMissing(ctx, topics.access, q)
 		}
 		r.Topics = findTopics(s.topicsFor(ctx, topics.access), q, at)
+		for _, i := range impossible { // else a producer would wait for it until its timeout
+			if unknownTopic(r.Topics[i]) {
+				r.Topics[i].ErrorCode = errInvalidTopic
+			}
+		}
 		return r, nil
 	}
 	for i := range r.Topics {
@@ -62,12 +68,16 @@ const autoCreationVersion = 4
 
 // createMissing makes the topics that a client asks for by name and that do not exist, if it may. It
 // is told of those that exist afterwards. A name that begins with a schema of SQL is that of a table
-// which is missing, or yet to come.
-func (s *Server) createMissing(ctx context.Context, access identity.Access, q *kmsg.MetadataRequest) {
+// which is missing, or yet to come. The result has the places of names that no topic can have.
+func (s *Server) createMissing(ctx context.Context, access identity.Access, q *kmsg.MetadataRequest) (impossible []int) {
 	topics := s.topicsFor(ctx, access)
 	for i := range q.Topics {
 		name := q.Topics[i].Topic
-		if name == nil || topics.topic(*name) != nil || s.o.Definitions == nil || materializer.CheckTopicName(*name) != nil || inSchema(topics.catalog, *name) {
+		if name == nil || topics.topic(*name) != nil || s.o.Definitions == nil || inSchema(topics.catalog, *name) {
+			continue
+		}
+		if materializer.CheckTopicName(*name) != nil {
+			impossible = append(impossible, i)
 			continue
 		}
 		t := materializer.TopicChange{Name: *name, Topic: materializer.Topic{Partitions: defaultTopicPartitions, Found: true}}
@@ -75,6 +85,7 @@ func (s *Server) createMissing(ctx context.Context, access identity.Access, q *k
 			s.o.Logger.Debug("kafka: a topic that a client asked for is not made", "topic", *name, "error", err)
 		}
 	}
+	return impossible
 }
 
 // inSchema reports whether a topic's name begins with that of a schema.

@@ -68,8 +68,8 @@ func topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicChange, error)
 		return t, refuse(errInvalidReplicationFactor, "the replication factor must be larger than 0")
 	}
 	if err := materializer.CheckTopicName(q.Topic); err != nil {
-		code, why := refusalOf(err)
-		return t, refuse(max(code, errInvalidTopic), *why)
+		_, why := refusalOf(err)
+		return t, refuse(errInvalidTopic, *why)
 	}
 	for _, c := range q.Configs {
 		if err := setTopic(&t, c.Name, c.Value); err != nil {

@@ -39,6 +39,9 @@ func (s *Server) deleteRecords(ctx context.Context, t *topic, partition int32, b
 	if !t.has(partition) {
 		return -1, errUnknownTopicOrPartition
 	}
+	if t.made() && !t.table.Topic.Deletes() { // as in Kafka: it is to have the newest record of every key
+		return -1, errPolicyViolation
+	}
 	at := t.partition(partition)
 	if before == -1 {
 		before = int64(s.o.Log.End(at))
