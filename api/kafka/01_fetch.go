@@ -48,10 +48,10 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 		f.recheck(s.topicsFor(identity.NewContext(ctx, s.callerOf(p)), identity.Consume))
 	}
 	r.Topics = f.response()
-	p.sending = func() func() {
+	p.sent = func() { // not before: while the client reads, both it and the sender need a processor
 		q, scans := f.sequel()
+		f.release()
 		p.gatherAhead(ctx, s, q, scans)
-		return f.release
 	}
 	s.metrics.fetched.Add(float64(f.bytes))
 	return r, nil

@@ -20,7 +20,7 @@ import (
 // consumers take the batch's newest timestamp for every record in it, and what a record's timestamp
 // is would depend on where a fetch began.
 type batchBuilder struct {
-	buf             []byte
+	lentBuffer
 	base, next      log.Offset
 	count           int32
 	firstTS, lastTS int64
@@ -54,7 +54,12 @@ func (b *batchBuilder) size() int { return len(b.buf) }
 func (b *batchBuilder) ahead() log.Offset { return b.next }
 
 // reserve makes room for about n more bytes.
-func (b *batchBuilder) reserve(n int) { b.buf = slices.Grow(b.buf, n+batchHeader) }
+func (b *batchBuilder) reserve(n int) {
+	if n > frameChunk {
+		b.borrow()
+	}
+	b.buf = slices.Grow(b.buf, n+batchHeader)
+}
 
 // add appends a record at the next offset. Nil keys and values are null.
 func (b *batchBuilder) add(millis int64, key, value []byte) {

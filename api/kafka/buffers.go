@@ -21,3 +21,26 @@ func giveBack(b *[]byte) {
 		largeBuffers.Put(b)
 	}
 }
+
+// lentBuffer is bytes that may lie in a large buffer.
+type lentBuffer struct {
+	buf  []byte
+	from *[]byte // nil: buf is its own
+}
+
+// borrow moves buf to a large buffer, unless it lies in one.
+func (l *lentBuffer) borrow() {
+	if l.from == nil {
+		l.from = largeBuffer()
+		l.buf = append(*l.from, l.buf...)
+	}
+}
+
+// release is called when nobody reads buf any more.
+func (l *lentBuffer) release() {
+	if l.from != nil {
+		*l.from = l.buf
+		giveBack(l.from)
+		l.buf, l.from = nil, nil
+	}
+}

@@ -40,9 +40,7 @@ type peer struct {
 
 	produceOrder produceOrder
 
-	// to be called when the response at hand is about to be sent, nil: nothing. What it returns is
-	// called afterwards.
-	sending func() func()
+	sent func() // to be called when the response at hand is sent; nil: nothing
 
 	mechanism string          // of signing in, from SaslHandshake to the last SaslAuthenticate
 	step      Step            // answers the next message of SCRAM, nil before the first
@@ -262,11 +260,11 @@ func (c *conn) send(ctx context.Context, r reply) (err error) {
 		out.buf = r.response.AppendTo(out.buf)
 	}
 	all := out.frame()
-	if sent := c.peer.sending; sent != nil {
-		c.peer.sending = nil
-		defer sent()()
-	}
 	err = c.write(all)
+	if sent := c.peer.sent; sent != nil {
+		c.peer.sent = nil
+		sent()
+	}
 	if c.out = all[0][:0]; cap(c.out) > keptOut {
 		c.out = nil
 	}

@@ -33,9 +33,10 @@ type fetchPartition struct {
 	request *kmsg.FetchRequestTopicPartition
 	topic   *topic // nil if unknown
 	batch   gathered
-	start   log.Offset // of the partition, when the request came
-	stable  log.Offset // where transactions that are not decided begin, when the partition was read last
-	seen    log.Offset // the topic's end then
+	scan    partitionScan // has come to the end of batch
+	start   log.Offset    // of the partition, when the request came
+	stable  log.Offset    // where transactions that are not decided begin, when the partition was read last
+	seen    log.Offset    // the topic's end then
 	code    errorCode
 	full    bool // nothing more fits
 }
@@ -122,9 +123,6 @@ func (f *fetcher) fill() {
 	}
 }
 
-// readBytes is how much is read of the log at a time.
-const readBytes = 256 << 10
-
 func (f *fetcher) fillPartition(p *fetchPartition) {
 	p.seen = f.s.o.Log.End(p.topic.partition(p.request.Partition))
 	switch b := p.batch.(type) {
@@ -133,18 +131,29 @@ func (f *fetcher) fillPartition(p *fetchPartition) {
 	case *batchBuilder:
 		f.fillRows(p, b)
 	}
+	if p.batch.size() < aheadLeast { // what many partitions have read would be much more than the response
+		p.scan = partitionScan{}
+	}
+}
+
+// release gives the buffers of all partitions back.
+func (f *fetcher) release() {
+	for _, p := range f.partitions {
+		if p.batch != nil {
+			p.batch.release()
+		}
+	}
 }
 
 // fillRows makes records of the changes of a table.
 func (f *fetcher) fillRows(p *fetchPartition, b *batchBuilder) {
 	at := p.topic.partition(p.request.Partition)
-	for !p.full && b.next < p.seen {
-		room := f.room(p)
-		if room <= 0 && f.bytes > 0 {
+	for !p.full && p.code == errNone && b.next < p.seen {
+		if f.bytes > 0 && f.room(p) <= 0 {
 			p.full = true
 			return
 		}
-		records, err := f.s.o.Log.Read(at, b.next, min(readBytes, max(1, room)))
+		records, err := p.scan.from(f, at, b.next)
 		if err == nil && len(records) > 0 {
 			err = f.add(p, b, records)
 		}
@@ -176,9 +185,9 @@ func (f *fetcher) add(p *fetchPartition, b *batchBuilder, records []log.Record) 
 		return err
 	}
 	b.reserve(min(max(0, f.room(p)), jsonGrowth*bytesOf(records)))
+	var c materializer.Change
 	for i := range records {
-		c, err := materializer.DecodeChange(records[i])
-		if err != nil {
+		if err := c.Decode(&records[i]); err != nil {
 			return err
 		}
 		key, value, err := f.encoder.encode(t, &c)
@@ -192,6 +201,7 @@ func (f *fetcher) add(p *fetchPartition, b *batchBuilder, records []log.Record) 
 		before := b.size()
 		b.add(floorMillis(c.Timestamp), key, value)
 		f.bytes += b.size() - before
+		p.scan.left = records[i+1:]
 	}
 	return nil
 }

@@ -1,9 +1,6 @@
 package kafka
 
 import (
-	"context"
-	"math"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/recordbatch"
@@ -19,35 +16,14 @@ type gathered interface {
 	ahead() log.Offset
 	// finish returns the batches with the leader epoch, never nil: clients refuse null records.
 	finish(epoch int32) []byte
+	// release is called when nobody reads what finish has returned any more.
+	release()
 }
 
 // packedBatches are the batches of producers, as they were sent.
 type packedBatches struct {
-	buf  []byte
-	from *[]byte // the large buffer that buf lies in, nil while there is nothing
+	lentBuffer
 	next log.Offset
-	scan batchScan
-}
-
-// batchScan reads the batches of a partition one after the other, for one response after the other.
-type batchScan struct {
-	scan *log.Scan
-	left []log.Record // that it has read, and nobody has taken
-}
-
-// from returns batches from an offset on, of which the log has one at least. They are valid until the
-// next call.
-func (s *batchScan) from(f *fetcher, at log.Partition, offset log.Offset) (records []log.Record, err error) {
-	if len(s.left) > 0 {
-		return s.left, nil
-	}
-	if s.scan == nil {
-		if s.scan, err = f.s.o.Log.Scan(at, offset, math.MaxUint64); err != nil {
-			return nil, err
-		}
-	}
-	s.left, err = s.scan.Next(context.WithoutCancel(f.s.ctx)) // it has no need to wait
-	return s.left, err
 }
 
 func (b *packedBatches) size() int { return len(b.buf) }
@@ -76,17 +52,6 @@ func (b *packedBatches) finish(int32) []byte {
 	return b.buf
 }
 
-// release gives the buffers of all partitions back.
-func (f *fetcher) release() {
-	for _, p := range f.partitions {
-		if b, ok := p.batch.(*packedBatches); ok && b.from != nil {
-			*b.from = b.buf
-			giveBack(b.from)
-			b.buf, b.from = nil, nil
-		}
-	}
-}
-
 // fillPacked reads batches until one does not fit, or ends at the first record of a transaction
 // that is not decided if the client wants committed ones alone.
 func (f *fetcher) fillPacked(p *fetchPartition, b *packedBatches) {
@@ -105,15 +70,12 @@ func (f *fetcher) fillPacked(p *fetchPartition, b *packedBatches) {
 			p.full = true
 			return
 		}
-		records, err := b.scan.from(f, at, b.next)
+		records, err := p.scan.from(f, at, b.next)
 		if err != nil || len(records) == 0 {
 			f.fail(p, err)
 			return
 		}
-		if b.from == nil {
-			b.from = largeBuffer()
-			b.buf = *b.from
-		}
+		b.borrow()
 		for i := range records {
 			if records[i].Offset >= end {
 				return
@@ -128,7 +90,7 @@ func (f *fetcher) fillPacked(p *fetchPartition, b *packedBatches) {
 				return
 			}
 			f.bytes += size
-			b.scan.left = records[i+1:]
+			p.scan.left = records[i+1:]
 		}
 	}
 }

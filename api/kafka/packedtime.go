@@ -11,6 +11,9 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
+// readBytes is how much is read of the log at a time.
+const readBytes = 256 << 10
+
 // The times of a topic's records are their producers', in any order. But none is accepted that lies
 // further ahead than the topic's message.timestamp.after.max.ms. So the log, which knows when it got
 // a batch, knows from where on a time can be found.

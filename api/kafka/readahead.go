@@ -29,7 +29,7 @@ type readAhead struct {
 
 // gatherAhead begins to gather the answer to q, the request that a client is expected to send next.
 // scans have come to where its partitions go on.
-func (p *peer) gatherAhead(ctx context.Context, s *Server, q *kmsg.FetchRequest, scans []batchScan) {
+func (p *peer) gatherAhead(ctx context.Context, s *Server, q *kmsg.FetchRequest, scans []partitionScan) {
 	a := &readAhead{bytes: int64(q.MaxBytes), done: make(chan struct{})}
 	if a.bytes < aheadLeast || len(q.Topics) == 0 {
 		return
@@ -43,9 +43,7 @@ func (p *peer) gatherAhead(ctx context.Context, s *Server, q *kmsg.FetchRequest,
 		defer close(a.done)
 		a.fetcher = newFetcher(ctx, s, q, turn)
 		for i, to := range a.fetcher.partitions {
-			if b, ok := to.batch.(*packedBatches); ok {
-				b.scan = scans[i]
-			}
+			to.scan = scans[i]
 		}
 		a.fetcher.fill()
 	})
@@ -85,7 +83,7 @@ func (f *fetcher) take(to *fetchPartition, other *fetcher) {
 		return
 	}
 	if from := other.partitions[i]; from.batch != nil && from.batch.size() > 0 && from.batch.size() <= f.room(to) {
-		to.batch, to.seen, to.stable, to.full = from.batch, from.seen, from.stable, from.full
+		to.batch, to.scan, to.seen, to.stable, to.full = from.batch, from.scan, from.seen, from.stable, from.full
 		from.batch = nil
 		f.bytes += to.batch.size()
 	}
@@ -101,8 +99,8 @@ func (a *readAhead) drop() {
 
 // sequel returns the request that a client sends next if it reads on, and the scan of each of its
 // partitions: those of which there was more than fitted.
-func (f *fetcher) sequel() (*kmsg.FetchRequest, []batchScan) {
-	q, scans := *f.q, []batchScan(nil)
+func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
+	q, scans := *f.q, []partitionScan(nil)
 	q.MaxBytes, q.Topics = int32(f.bytes), nil
 	next := 0
 	for i := range f.q.Topics {
@@ -113,11 +111,7 @@ func (f *fetcher) sequel() (*kmsg.FetchRequest, []batchScan) {
 				part := f.q.Topics[i].Partitions[j]
 				part.FetchOffset = int64(p.batch.ahead())
 				t.Partitions = append(t.Partitions, part)
-				var scan batchScan
-				if b, ok := p.batch.(*packedBatches); ok {
-					scan = b.scan
-				}
-				scans = append(scans, scan)
+				scans = append(scans, p.scan)
 			}
 			next++
 		}

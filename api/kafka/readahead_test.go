@@ -93,6 +93,32 @@ func TestReadingAhead(t *testing.T) {
 	eventually(t, "what nobody asks for is given up", func() bool { return !waiting() })
 }
 
+// Responses end within the frames of a table's log, and the next ones go on there.
+func TestReadingAheadInATable(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	const rows, each = 30_000, 5000
+	table := k.sensors(1)
+	for first := int64(0); first < rows; first += each {
+		k.putBatch(table, first, each)
+	}
+	for _, most := range []int32{aheadLeast / 4, 2 * aheadLeast} {
+		c := k.client(kgo.ConsumeTopics("iot.sensors"), kgo.FetchMaxPartitionBytes(most))
+		for next := int64(0); next < rows; {
+			fetches := c.PollFetches(t.Context())
+			if err := fetches.Err(); err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range fetches.Records() {
+				if want := fmt.Sprintf(`{"id":%d,"name":"batch","heat":0.5}`, next); r.Offset != next || string(r.Value) != want {
+					t.Fatalf("responses of %d bytes: offset %d has %s, want %s", most, r.Offset, r.Value, want)
+				}
+				next++
+			}
+		}
+	}
+}
+
 // Records come back as they were sent, whatever the log makes of them.
 func TestStoredBatchesComeAsTheyWereSent(t *testing.T) {
 	t.Parallel()

@@ -57,8 +57,7 @@ func (s *rowShape) appendRow(dst, raw []byte) ([]byte, error) {
 	}
 	for i := range s.fields {
 		f := &s.fields[i]
-		dst = append(dst, f.prefix...)
-		dst = expr.AppendJSON(dst, row.Column(f.column))
+		dst = row.AppendJSON(append(dst, f.prefix...), f.column)
 	}
 	return append(dst, '}'), nil
 }

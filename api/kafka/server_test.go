@@ -675,7 +675,7 @@ func TestTrimmedLog(t *testing.T) {
 // brokenLog fails to read.
 type brokenLog struct{ Log }
 
-func (brokenLog) Read(log.Partition, log.Offset, int) ([]log.Record, error) {
+func (brokenLog) Scan(log.Partition, log.Offset, log.Offset) (*log.Scan, error) {
 	return nil, errors.New("disk on fire")
 }
 

@@ -30,7 +30,7 @@ func AppendJSON(dst []byte, v Value) []byte {
 	case Double:
 		return appendJSONFloat(dst, v.float(), 64)
 	case Text:
-		return appendJSONString(dst, v.str)
+		return AppendJSONString(dst, v.str)
 	case JSON:
 		return append(dst, v.str...)
 	case Blob:

@@ -45,6 +45,21 @@ func TestAppendJSON(t *testing.T) {
 	}
 }
 
+// TestEveryByteOfALongText puts each byte at each place of what is looked at together.
+func TestEveryByteOfALongText(t *testing.T) {
+	const plain = "the quick brown fox jumps"
+	for c := range 256 {
+		odd := string([]byte{byte(c)})
+		alone := AppendJSONString(nil, odd)
+		for at := range len(plain) {
+			want := `"` + plain[:at] + string(alone[1:len(alone)-1]) + plain[at:] + `"`
+			if got := string(AppendJSONString(nil, plain[:at]+odd+plain[at:])); got != want {
+				t.Fatalf("got %s, want %s", got, want)
+			}
+		}
+	}
+}
+
 func nan() float64 { zero := 0.0; return zero / zero }
 
 func TestFromJSON(t *testing.T) {

@@ -59,9 +59,9 @@ func appendToJSON(dst []byte, v Value, from Type) ([]byte, error) {
 		}
 		return append(dst, ']'), nil
 	case Text:
-		return appendJSONString(dst, v.str), nil
+		return AppendJSONString(dst, v.str), nil
 	case Blob, Date, Time, Timestamp, TimestampTZ, UUID:
-		return appendJSONString(dst, v.String()), nil
+		return AppendJSONString(dst, v.String()), nil
 	default:
 		panic(v.wrong("JSON"))
 	}

@@ -230,7 +230,7 @@ func appendCompact(dst []byte, raw string) []byte {
 				dst = append(dst, ',')
 			}
 			first = false
-			dst = append(appendJSONString(dst, unquoteJSON(key)), ':')
+			dst = append(AppendJSONString(dst, unquoteJSON(key)), ':')
 			dst = appendCompact(dst, value)
 			return true
 		})
@@ -248,7 +248,7 @@ func appendCompact(dst []byte, raw string) []byte {
 	case c == '"':
 		start := sc.pos
 		sc.stringLit()
-		return appendJSONString(dst, unquoteJSON(raw[start:sc.pos]))
+		return AppendJSONString(dst, unquoteJSON(raw[start:sc.pos]))
 	case c == '-' || isDigit(c):
 		return appendCompactNumber(dst, strings.Trim(raw, " \t\r\n"))
 	}

@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"encoding/binary"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -303,11 +304,11 @@ func unescapeRune(body string, i int) (rune, int) {
 	return r, i
 }
 
-// appendJSONString appends s as a JSON string literal. Bytes that are not UTF-8 become U+FFFD.
-func appendJSONString(dst []byte, s string) []byte {
+// AppendJSONString appends s as a JSON string literal. Bytes that are not UTF-8 become U+FFFD.
+func AppendJSONString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	start := 0
-	for i := 0; i < len(s); {
+	for i := plainJSON(s); i < len(s); {
 		c := s[i]
 		if c >= utf8.RuneSelf {
 			r, n := utf8.DecodeRuneInString(s[i:])
@@ -327,6 +328,20 @@ func appendJSONString(dst []byte, s string) []byte {
 		start = i
 	}
 	return append(append(dst, s[start:]...), '"')
+}
+
+// plainJSON returns how many of the first bytes of s are surely ASCII that needs no escape. It looks at
+// eight at a time.
+func plainJSON(s string) (n int) {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(s); n += 8 {
+		word := binary.LittleEndian.Uint64([]byte(s[n : n+8]))
+		// Among bytes below 0x80, a subtraction sets a high bit only if one of them is too small for it.
+		if (word|(word-ones*' ')|(word^ones*'"'-ones)|(word^ones*'\\'-ones))&highs != 0 {
+			break
+		}
+	}
+	return n
 }
 
 func appendJSONEscape(dst []byte, c byte) []byte {

@@ -1,0 +1,29 @@
+package kafka
+
+import (
+	"context"
+	"math"
+
+	"kalamlog.dev/kalam/log"
+)
+
+// partitionScan reads the changes or batches of a partition, for one response after the other.
+type partitionScan struct {
+	scan *log.Scan
+	left []log.Record // that it has read, and nobody has taken
+}
+
+// from returns records from an offset on, of which the log has one at least. They are valid until the
+// next call. The caller takes those out of left that it has used.
+func (s *partitionScan) from(f *fetcher, at log.Partition, offset log.Offset) (records []log.Record, err error) {
+	if len(s.left) > 0 {
+		return s.left, nil
+	}
+	if s.scan == nil {
+		if s.scan, err = f.s.o.Log.Scan(at, offset, math.MaxUint64); err != nil {
+			return nil, err
+		}
+	}
+	s.left, err = s.scan.Next(context.WithoutCancel(f.s.ctx)) // it has no need to wait
+	return s.left, err
+}
