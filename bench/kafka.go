@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,42 +20,63 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/cmd/kalam/apachekafka"
+	"kalamlog.dev/kalam/cmd/kalam/process"
 )
 
 const (
 	batchBytes   = 256 << 10 // of records, for every broker
 	producedMost = 1 << 30   // bytes of a measurement
+	fetchedMost  = 140e6     // bytes that a consumer reads
 	tailRate     = 100       // records a second while consumers wait at the end
 )
 
 // warmUp are the records that come first and are not reported: Java compiles meanwhile.
-var warmUp = recordKind{events, 500}
+var warmUp = recordKind{content: events, size: 500}
 
 var consumersAtTail = []int{1, 10, 100}
 
 // recordKind is what the records of a topic are like.
 type recordKind struct {
 	content content
-	size    int // of a value
+	size    int  // of a value
+	rows    bool // in Kalam the topic is a table with columns, whose rows become records when they are fetched
 }
 
-func (k recordKind) String() string { return fmt.Sprintf("%d B of %s", k.size, k.content) }
+func (k recordKind) String() string {
+	if k.rows {
+		return fmt.Sprintf("%d B as rows", k.size)
+	}
+	return fmt.Sprintf("%d B of %s", k.size, k.content)
+}
 
 // recordKinds are those that are produced and fetched.
-var recordKinds = []recordKind{{events, 100}, {events, 1024}, {noise, 1024}}
+var recordKinds = []recordKind{{events, 100, false}, {events, 1024, false}, {noise, 1024, false}, {events, 140, true}}
 
-// brokers are those that are compared, and what each has synced when it acknowledges a record.
-var brokers = []struct{ name, syncs string }{
-	{"Kalam", "each batch, together with others that arrive meanwhile"},
-	{"Kafka", "nothing, which is its default"},
-	{"Kafka, synced", "each batch (flush.messages=1)"},
+// broker is one of those that are compared.
+type broker struct {
+	name     string
+	syncs    string            // what it has synced when it acknowledges a record
+	server   *process.Server   // of Kalam; nil: an Apache Kafka is started for each turn
+	address  string            // during a turn
+	settings map[string]string // of its topics
+}
+
+// brokers returns Kalam, Kafka in two ways, and the build before if there is one.
+func (ours builds) brokers() []broker {
+	const together = "each batch, together with others that arrive meanwhile"
+	all := []broker{
+		{name: ourSystem, syncs: together, server: ours[ourSystem].server},
+		{name: "Kafka", syncs: "nothing, which is its default"},
+		{name: "Kafka, synced", syncs: "each batch (flush.messages=1)", settings: map[string]string{"flush.messages": "1"}},
+	}
+	if earlier := ours[earlierSystem]; earlier != nil {
+		all = append(all, broker{name: earlierSystem, syncs: together, server: earlier.server})
+	}
+	return all
 }
 
 // rawRaft names the figure of plain Raft.
 const rawRaft = "raw Raft"
-
-// brokerTurns is how often each broker does the same work.
-const brokerTurns = 3
 
 // samples has the figures of each turn, by what was measured.
 type samples map[string][]float64
@@ -72,51 +95,55 @@ func (s samples) median(what string) float64 {
 // kafka measures Kalam beside Apache Kafka with one client, one partition and batches of the same
 // size, and plain Raft with entries of that size.
 func (b *bench) kafka(ctx context.Context) error {
+	ours, stop, err := b.builds(ctx)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	brokers, figures := ours.brokers(), samples{}
 	for _, broker := range brokers {
 		fmt.Fprintf(b.out, "  %s syncs %s\n", broker.name, broker.syncs)
 	}
-	figures := samples{}
-	err := b.inTurns(ctx, func(name, address string, settings map[string]string) error {
-		if err := b.streams(ctx, name, address, settings, figures); err != nil {
+	err = b.inTurns(ctx, brokers, func(at broker) error {
+		if err := b.streams(ctx, at, figures); err != nil {
 			return err
 		}
-		if name == "Kalam" {
+		if at.name == ourSystem {
 			if err := b.rawBatches(ctx, figures); err != nil {
 				return err
 			}
 		}
-		return b.tails(ctx, name, address, settings, figures)
+		return b.tails(ctx, at, figures)
 	})
 	if err != nil {
 		return err
 	}
-	b.kafkaTable(figures)
+	b.kafkaTable(brokers, figures)
 	return nil
 }
 
-// inTurns calls measure three times for each broker, in another order each time.
-func (b *bench) inTurns(ctx context.Context, measure func(name, address string, settings map[string]string) error) error {
+// inTurns calls measure for each turn of each broker, in another order each time.
+func (b *bench) inTurns(ctx context.Context, brokers []broker, measure func(broker) error) error {
 	if err := b.needKafka(ctx); err != nil {
 		return err
 	}
-	for turn := range brokerTurns {
+	for turn := range b.turns {
 		for i := range brokers {
-			name := brokers[(i+turn)%len(brokers)].name
-			fmt.Fprintf(b.out, "  turn %d of %s\n", turn+1, name)
-			err := b.withBroker(ctx, name, func(address string, settings map[string]string) error { return measure(name, address, settings) })
-			if err != nil {
-				return err
+			at := brokers[(i+turn)%len(brokers)]
+			fmt.Fprintf(b.out, "  turn %d of %s\n", turn+1, at.name)
+			if err := b.withBroker(ctx, at, measure); err != nil {
+				return fmt.Errorf("%s: %w", at.name, err)
 			}
 		}
 	}
 	return nil
 }
 
-// withBroker calls use with the address of a broker, which it starts unless it is Kalam, and the
-// settings that its topics need.
-func (b *bench) withBroker(ctx context.Context, name string, use func(address string, settings map[string]string) error) error {
-	if name == "Kalam" {
-		return use(b.server.Kafka, nil)
+// withBroker calls use with a broker, which it starts unless it is a Kalam.
+func (b *bench) withBroker(ctx context.Context, at broker, use func(broker) error) error {
+	if at.server != nil {
+		at.address = at.server.Kafka
+		return use(at)
 	}
 	dir := filepath.Join(b.dir, "apache")
 	defer os.RemoveAll(dir)
@@ -124,17 +151,11 @@ func (b *bench) withBroker(ctx context.Context, name string, use func(address st
 	defer cancel()
 	server, err := apachekafka.Start(startCtx, apachekafka.Options{Jars: filepath.Join(b.judges, "java"), Dir: dir})
 	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+		return err
 	}
 	defer server.Kill()
-	var settings map[string]string
-	if name == "Kafka, synced" {
-		settings = map[string]string{"flush.messages": "1"}
-	}
-	if err := use(server.Address, settings); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	return nil
+	at.address = server.Address
+	return use(at)
 }
 
 // needKafka installs Apache Kafka from Maven's registry if it is missing.
@@ -147,43 +168,62 @@ func (b *bench) needKafka(ctx context.Context) error {
 }
 
 // streams measures how many megabytes a second a client produces and fetches.
-func (b *bench) streams(ctx context.Context, name, address string, settings map[string]string, to samples) error {
-	if _, _, err := b.throughput(ctx, address, settings, warmUp); err != nil {
+func (b *bench) streams(ctx context.Context, at broker, to samples) error {
+	if _, _, err := b.throughput(ctx, at, warmUp); err != nil {
 		return err
 	}
 	for _, kind := range recordKinds {
-		produced, fetched, err := b.throughput(ctx, address, settings, kind)
+		produced, fetched, err := b.throughput(ctx, at, kind)
 		if err != nil {
 			return fmt.Errorf("%s: %w", kind, err)
 		}
-		to.add(name+", produce "+kind.String(), produced)
-		to.add(name+", fetch "+kind.String(), fetched)
+		fmt.Fprintf(b.out, "    %-16s produce %4.0f MB/s, fetch %4.0f MB/s\n", kind, produced, fetched)
+		to.add(at.name+", produce "+kind.String(), produced)
+		to.add(at.name+", fetch "+kind.String(), fetched)
 	}
 	return nil
 }
 
-// throughput produces records to a new topic and fetches them, in megabytes a second.
-func (b *bench) throughput(ctx context.Context, address string, settings map[string]string, kind recordKind) (produced, fetched float64, err error) {
-	topic := fmt.Sprintf("bench-%s-%d", kind.content, kind.size)
-	if err := makeTopic(ctx, address, topic, settings); err != nil {
-		return 0, 0, err
-	}
-	produced, count, err := b.produce(ctx, address, topic, kind)
+// throughput produces records to a new topic and fetches them, in megabytes a second. The latter is the
+// median of three consumers, one after the other, who begin when the records are on the disk.
+func (b *bench) throughput(ctx context.Context, at broker, kind recordKind) (produced, fetched float64, err error) {
+	topic, drop, err := at.create(ctx, kind)
 	if err != nil {
 		return 0, 0, err
 	}
-	if fetched, err = fetch(ctx, address, topic, kind.size, count); err != nil {
+	produced, count, err := b.produce(ctx, at.address, topic, kind)
+	if err != nil {
 		return 0, 0, err
 	}
-	return produced, fetched, dropTopic(ctx, address, topic)
+	syscall.Sync()
+	rates := make([]float64, 3)
+	for i := range rates {
+		if rates[i], err = fetch(ctx, at.address, topic, kind.size, min(count, fetchedMost/kind.size)); err != nil {
+			return 0, 0, err
+		}
+	}
+	slices.Sort(rates)
+	return produced, rates[1], drop()
+}
+
+// create makes a topic for records of a kind. drop deletes it.
+func (at *broker) create(ctx context.Context, kind recordKind) (topic string, drop func() error, err error) {
+	if !kind.rows || at.server == nil {
+		topic = fmt.Sprintf("bench-%s-%d", kind.content, kind.size)
+		return topic, func() error { return dropTopic(ctx, at.address, topic) }, makeTopic(ctx, at.address, topic, at.settings)
+	}
+	sql := func(text string) error {
+		_, err := at.server.SQL(ctx, text)
+		return err
+	}
+	const columns = `("at" BIGINT, "user" BIGINT, total BIGINT, text TEXT) WITH (type = 'stream', partitions = 1)`
+	return "bench.events", func() error { return sql("DROP TABLE bench.events") }, sql("CREATE SCHEMA IF NOT EXISTS bench; CREATE TABLE bench.events " + columns)
 }
 
 // kafkaPeers measures producing and fetching as one of the works on all systems.
-func (b *bench) kafkaPeers(ctx context.Context) (reports []peerReport, err error) {
-	figures := samples{}
-	err = b.inTurns(ctx, func(name, address string, settings map[string]string) error {
-		return b.streams(ctx, name, address, settings, figures)
-	})
+func (b *bench) kafkaPeers(ctx context.Context, ours builds) (reports []peerReport, err error) {
+	brokers, figures := ours.brokers(), samples{}
+	err = b.inTurns(ctx, brokers, func(at broker) error { return b.streams(ctx, at, figures) })
 	for _, broker := range brokers {
 		reports = append(reports, peerReport{System: broker.name + " as a Kafka broker", Syncs: broker.syncs})
 		for _, kind := range recordKinds {
@@ -197,16 +237,16 @@ func (b *bench) kafkaPeers(ctx context.Context) (reports []peerReport, err error
 }
 
 // tails measures how long a record takes from its producer to consumers at the end of a topic.
-func (b *bench) tails(ctx context.Context, name, address string, settings map[string]string, to samples) error {
+func (b *bench) tails(ctx context.Context, at broker, to samples) error {
 	for _, n := range consumersAtTail {
 		topic := fmt.Sprintf("bench-tail-%d", n)
-		if err := makeTopic(ctx, address, topic, settings); err != nil {
+		if err := makeTopic(ctx, at.address, topic, at.settings); err != nil {
 			return err
 		}
-		if err := b.tail(ctx, name, address, topic, n, to); err != nil {
+		if err := b.tail(ctx, at.name, at.address, topic, n, to); err != nil {
 			return fmt.Errorf("%d consumers: %w", n, err)
 		}
-		if err := dropTopic(ctx, address, topic); err != nil {
+		if err := dropTopic(ctx, at.address, topic); err != nil {
 			return err
 		}
 	}
@@ -427,12 +467,12 @@ func (b *bench) rawBatches(ctx context.Context, to samples) error {
 }
 
 // kafkaTable prints the medians side by side, as Markdown.
-func (b *bench) kafkaTable(figures samples) {
+func (b *bench) kafkaTable(brokers []broker, figures samples) {
 	fmt.Fprint(b.out, "\n  | MB/s, ms |")
 	for _, broker := range brokers {
 		fmt.Fprintf(b.out, " %s |", broker.name)
 	}
-	fmt.Fprint(b.out, " Kalam to Kafka | Kalam to Kafka, synced |\n  |---|---|---|---|---|---|\n")
+	fmt.Fprint(b.out, " Kalam to Kafka | Kalam to Kafka, synced |\n  |", strings.Repeat("---|", len(brokers)+3), "\n")
 	var rows []string
 	for _, kind := range recordKinds {
 		rows = append(rows, "produce "+kind.String(), "fetch "+kind.String())
@@ -452,6 +492,9 @@ func (b *bench) kafkaTable(figures samples) {
 	raw := figures.median(rawRaft)
 	b.report(rawRaft, raw, "%.1f MB/s, in entries of %d KiB", raw, batchBytes>>10)
 	for _, kind := range recordKinds {
+		if kind.rows {
+			continue
+		}
 		name := "Kalam, produce " + kind.String()
 		b.figures[name] = figures.median(name)
 		b.ratio(fmt.Sprintf("produce %s over %s", kind, rawRaft), name, rawRaft, "at least 0.6")

@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -38,11 +39,14 @@ Flags:
 
 func main() {
 	binary := flag.String("binary", "bin/kalam", "`path` of the server to measure")
+	before := flag.String("before", "", "`path` of another build, which takes its turns among the peers and the brokers; empty: none")
 	data := flag.String("dataset", "", "`directory` with the flights, as \"make data\" stores them; empty: a small sample")
 	flights := flag.Int("flights", 1_000_000, "`number` of flights to load")
 	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables and size-rows follow it")
 	each := flag.Duration("each", 4*time.Second, "`time` of each loop of requests")
 	only := flag.String("only", "", "`names` of the measurements to run, separated by commas; live stands for all live-..., size for all size-...; empty: all")
+	works := flag.String("works", "", "`names` of what the peers do, separated by commas: writes, reads, events, fan-out, loads, topics; empty: all")
+	turns := flag.Int("turns", 3, "`number` of turns that each peer and each broker has with a work")
 	judges := flag.String("judges", ".cache/kafka-judges", "`directory` of Apache Kafka, as \"make kafka-compat\" fetches it")
 	dir := flag.String("dir", "", "`directory` for the data of the servers; empty: the temporary directory")
 	flag.Usage = printUsage
@@ -57,7 +61,13 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	b := &bench{binary: *binary, set: dataset.Open(*data), flights: *flights, rows: *rows, each: *each, out: os.Stdout, parent: *dir, judges: *judges}
+	if *turns < 1 {
+		exitOn(errors.New("-turns is at least 1"))
+	}
+	b := &bench{
+		binary: *binary, before: *before, set: dataset.Open(*data), flights: *flights, rows: *rows, works: *works, turns: *turns, each: *each,
+		out: os.Stdout, parent: *dir, judges: *judges,
+	}
 	exitOn(b.run(ctx, *only))
 }
 
@@ -87,9 +97,12 @@ func exitOn(err error) {
 // bench is one run. Measurements keep their figures, so that later ones can report ratios.
 type bench struct {
 	binary  string
+	before  string // another build, to compare with; empty: none
 	set     dataset.Set
 	flights int
-	rows    int // of a bulk load beside the peers
+	rows    int    // of a bulk load beside the peers
+	works   string // of the peers; empty: all
+	turns   int    // of each peer and broker
 	each    time.Duration
 	out     io.Writer
 	judges  string // directory of Apache Kafka

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -46,19 +45,15 @@ func (b *bench) peers(ctx context.Context) error {
 	if err := errors.Join(buildPeers(ctx), b.needKafka(ctx)); err != nil {
 		return err
 	}
-	mine := *b // with a server of its own
-	mine.dir = filepath.Join(b.dir, "peers")
-	if err := errors.Join(os.Mkdir(mine.dir, 0o711), os.Chmod(b.dir, 0o711)); err != nil { // PostgreSQL runs as another user
+	if err := os.Chmod(b.dir, 0o711); err != nil { // PostgreSQL runs as another user
 		return err
 	}
-	starting, cancel := context.WithTimeout(ctx, startLimit)
-	defer cancel()
-	mine.server, err = process.Start(starting, process.Options{Binary: b.binary, Data: filepath.Join(mine.dir, "data"), Env: whenTold})
+	ours, stop, err := b.builds(ctx)
 	if err != nil {
 		return err
 	}
-	defer mine.server.Kill()
-	reports, err := mine.drivePeers(ctx, postgres)
+	defer stop()
+	reports, err := b.drivePeers(ctx, postgres, ours)
 	if err != nil {
 		return err
 	}
@@ -66,18 +61,51 @@ func (b *bench) peers(ctx context.Context) error {
 		if r.Table == "" {
 			continue
 		}
-		more, err := mine.groupFlushed(ctx, &r)
+		more, err := ours[r.System].groupFlushed(ctx, &r)
 		if err != nil {
 			return fmt.Errorf("GROUP BY over %s: %w", r.Variant, err)
 		}
 		reports = append(reports, more...)
 	}
-	topics, err := mine.kafkaPeers(ctx)
-	if err != nil {
-		return err
+	if b.works == "" || slices.Contains(strings.Split(b.works, ","), "topics") {
+		topics, err := b.kafkaPeers(ctx, ours)
+		if err != nil {
+			return err
+		}
+		reports = append(reports, topics...)
 	}
-	printPeers(b.out, append(reports, topics...))
+	printPeers(b.out, reports)
 	return nil
+}
+
+// builds are benchmarks with a new server each, by its name in the tables: the build that is
+// measured, and the one before if there is one.
+type builds map[string]*bench
+
+// builds starts their servers. stop ends them and removes their data.
+func (b *bench) builds(ctx context.Context) (all builds, stop func(), err error) {
+	all = builds{}
+	stop = func() {
+		for _, one := range all {
+			one.server.Kill()
+			_ = os.RemoveAll(one.dir) // it goes with the run at the latest
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
+	for name, binary := range map[string]string{ourSystem: b.binary, earlierSystem: b.before} {
+		if binary == "" {
+			continue
+		}
+		one := *b
+		one.dir = filepath.Join(b.dir, strings.ReplaceAll(name, " ", "-"))
+		if one.server, err = process.Start(ctx, process.Options{Binary: binary, Data: filepath.Join(one.dir, "data"), Env: whenTold}); err != nil {
+			stop()
+			return nil, nil, fmt.Errorf("%s: %w", name, err)
+		}
+		all[name] = &one
+	}
+	return all, stop, nil
 }
 
 // postgresPrograms returns the directory with PostgreSQL's programs. It installs them if they are
@@ -148,13 +176,16 @@ func command(ctx context.Context, dir, program string, args ...string) error {
 }
 
 // drivePeers runs the client and returns what it reports.
-func (b *bench) drivePeers(ctx context.Context, postgres string) ([]peerReport, error) {
+func (b *bench) drivePeers(ctx context.Context, postgres string, ours builds) ([]peerReport, error) {
 	tools, err := filepath.Abs(peersTools)
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, filepath.Join(tools, "peers"), "-kalam", b.server.URL, "-postgres", postgres, "-tools", tools, "-dir", b.dir,
-		"-rows", strconv.Itoa(b.rows), "-each", b.each.String())
+	cmd := exec.CommandContext(ctx, filepath.Join(tools, "peers"), "-kalam", ours[ourSystem].server.URL, "-postgres", postgres, "-tools", tools, "-dir", b.dir,
+		"-rows", strconv.Itoa(b.rows), "-each", b.each.String(), "-turns", strconv.Itoa(b.turns), "-only", b.works)
+	if earlier := ours[earlierSystem]; earlier != nil {
+		cmd.Args = append(cmd.Args, "-before", earlier.server.URL)
+	}
 	cmd.Stderr = b.out
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it ends the peers
 	out, err := cmd.StdoutPipe()
@@ -208,111 +239,11 @@ func (b *bench) groupFlushed(ctx context.Context, r *peerReport) ([]peerReport, 
 		ours, theirs = append(ours, middle.Sub(began)), append(theirs, time.Since(middle))
 	}
 	kalam, duck := summarise(ours[2:], 0), summarise(theirs[2:], 0)
-	return []peerReport{
-		{Work: "GROUP BY, flushed", Variant: r.Variant, System: ourSystem, Value: kalam.at(.5)},
-		{Work: "GROUP BY, flushed", Variant: r.Variant, System: duckDB, Value: duck.at(.5)},
-		{Work: "GROUP BY after a load, first", Variant: r.Variant, System: duckDB, Value: duck.at(.5)},
-		{Work: "GROUP BY after a load, next", Variant: r.Variant, System: duckDB, Value: duck.at(.5)},
-	}, nil
-}
-
-// peerGoal is what Kalam is to reach in a work, as a ratio to a peer in the same run.
-type peerGoal struct {
-	work, what string
-	rate       bool // more is better
-	peer       string
-	limit      float64 // the ratio is at most, or for a rate at least, this
-	ours       string  // way to ask Kalam that counts; empty: one request at a time
-}
-
-// ourSystem is Kalam as the client of the peers calls it; pipelined, if its workers share a WebSocket.
-const (
-	ourSystem = "Kalam"
-	pipelined = "Kalam, pipelined"
-)
-
-func peerGoals() []peerGoal {
-	return []peerGoal{
-		{"write, 1", "one-row durable write, 1 client, p50 ms", false, "PostgreSQL", 1.1, ""},
-		{"write, 64", "the same, 64 clients, 1/s", true, "PostgreSQL", 1.5, pipelined},
-		{"load", "bulk load, 1,000 rows a request, 4 clients, rows/s", true, "PostgreSQL", 1, ""},
-		{"key read, 1", "key read, 1 client, p50 ms", false, "PostgreSQL", 1.3, ""},
-		{"key read, 64", "the same, 64 clients, 1/s", true, "PostgreSQL", 0, pipelined},
-		{"sent to received", "sent to received by a subscriber, 500 writes/s, p50 ms", false, "PocketBase", 0.6, ""},
-		{"fan-out", "events to 500 subscribers, 32 writers, 1/s", true, "NATS core", 1, ""},
-		{"GROUP BY, flushed", "GROUP BY over flushed rows, p50 ms", false, duckDB, 1.15, ""},
-		{"GROUP BY after a load, first", "the first after a load, not flushed, ms", false, duckDB, 3, ""},
-		{"GROUP BY after a load, next", "those after it, p50 ms", false, duckDB, 3, ""},
-		{"produce", "Kafka producer, batches of 256 KiB, MB/s", true, "Kafka", 0, ""},
-		{"fetch", "Kafka consumer, MB/s", true, "Kafka", 1, ""},
-	}
-}
-
-// printPeers prints the table in Markdown, and what each system syncs.
-func printPeers(out io.Writer, reports []peerReport) {
-	fmt.Fprint(out, "\n| work | rows | Kalam | others | ratio | goal |\n|---|---|---|---|---|---|\n")
-	for _, g := range peerGoals() {
-		what := g.what
-		for _, r := range reports {
-			if r.Work == g.work && r.System == cmp.Or(g.ours, ourSystem) {
-				fmt.Fprintln(out, g.line(what, &r, reports))
-				what = ""
-			}
+	reports := []peerReport{{Work: "GROUP BY, flushed", Variant: r.Variant, System: r.System, Value: kalam.at(.5)}}
+	if r.System == ourSystem {
+		for _, work := range []string{"GROUP BY, flushed", "GROUP BY after a load, first", "GROUP BY after a load, next"} {
+			reports = append(reports, peerReport{Work: work, Variant: r.Variant, System: duckDB, Value: duck.at(.5)})
 		}
 	}
-	fmt.Fprint(out, "\nOn the disk when a write is acknowledged:\n")
-	for _, r := range reports {
-		if r.Syncs != "" {
-			fmt.Fprintf(out, "- %s: %s\n", r.System, r.Syncs)
-		}
-	}
-}
-
-// line returns a line of the table: Kalam's figure in a work on a variant beside those of others.
-func (g *peerGoal) line(what string, kalam *peerReport, reports []peerReport) string {
-	var others []string
-	best, floor := 0.0, 0.0 // best: of the peer, which may have several ways
-	for _, r := range reports {
-		if r.Work != kalam.Work || r.Variant != kalam.Variant || r.System == kalam.System {
-			continue
-		}
-		others = append(others, r.System+" "+figure(r.Value))
-		if r.System == "floor" {
-			floor = r.Value
-		}
-		if strings.HasPrefix(r.System, g.peer) && (best == 0 || g.rate == (r.Value > best)) {
-			best = r.Value
-		}
-	}
-	ratio, goal := "", ""
-	if best > 0 {
-		reached := kalam.Value / best
-		ratio = fmt.Sprintf("%.2f of %s", reached, g.peer)
-		if g.limit > 0 {
-			word, met := "at most", reached <= g.limit
-			if g.rate {
-				word, met = "at least", reached >= g.limit
-			}
-			goal = fmt.Sprintf("%s %g", word, g.limit)
-			if !met {
-				goal += ", **missed**"
-			}
-		}
-	}
-	if floor > 0 {
-		ratio += fmt.Sprintf(", %.2f of the floor", kalam.Value/floor)
-	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s |", what, kalam.Variant, figure(kalam.Value), strings.Join(others, ", "), ratio, goal)
-}
-
-// figure returns three or more digits of a number.
-func figure(x float64) string {
-	switch {
-	case x >= 100:
-		return strconv.FormatFloat(x, 'f', 0, 64)
-	case x >= 10:
-		return strconv.FormatFloat(x, 'f', 1, 64)
-	default:
-		return strconv.FormatFloat(x, 'f', 3, 64)
-	}
+	return reports, nil
 }

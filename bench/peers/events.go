@@ -50,7 +50,7 @@ func (r *run) events(ctx context.Context, v *variant) error {
 }
 
 func (r *run) lags(ctx context.Context, p publisher, table string, v *variant) ([]time.Duration, error) {
-	total := max(1, int(r.each.Seconds()*eventRate/turns))
+	total := max(1, int(r.turn().Seconds()*eventRate))
 	sent := make([]atomic.Int64, total) // nanoseconds since began
 	arrived := make(chan time.Duration, 2*total)
 	began := time.Now()
@@ -137,7 +137,7 @@ func (r *run) deliveries(ctx context.Context, b broadcaster, table string, v *va
 		}()
 	}
 	opened := time.Since(began)
-	_, err := closedLoop(ctx, tellers, r.each/turns, func(ctx context.Context, worker int) error {
+	_, err := closedLoop(ctx, tellers, r.turn(), func(ctx context.Context, worker int) error {
 		return b.tell(ctx, worker, table, v, v.marked(int(rows.Add(1))))
 	})
 	if err != nil {

@@ -28,7 +28,7 @@ func startFloor(ctx context.Context, dir string) (*floor, error) {
 		return nil, err
 	}
 	address := fmt.Sprintf("127.0.0.1:%d", port)
-	client, err := newKalam("http://" + address)
+	client, err := newKalam("floor", "http://"+address)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func startFloor(ctx context.Context, dir string) (*floor, error) {
 	return f, nil
 }
 
-func (*floor) name() string { return "floor" }
+func (f *floor) name() string { return f.client.name() }
 
 func (*floor) syncs() string {
 	return "the rows, before each acknowledgement (it is the smallest server in Go that does the same over HTTP)"

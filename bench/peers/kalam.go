@@ -14,15 +14,16 @@ import (
 // kalam is a server that the caller has started. Rows go through link, Kalam's client for Go.
 type kalam struct {
 	*web
+	label  string
 	client *link.Client
 }
 
-func newKalam(url string) (kalam, error) {
-	client, err := link.New(url)
-	return kalam{newWeb(url), client}, err
+func newKalam(label, url string, options ...link.Option) (kalam, error) {
+	client, err := link.New(url, options...)
+	return kalam{newWeb(url), label, client}, err
 }
 
-func (kalam) name() string { return "Kalam" }
+func (k kalam) name() string { return k.label }
 
 func (kalam) syncs() string { return "the Raft log, before each acknowledgement" }
 

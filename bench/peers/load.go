@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -18,15 +17,18 @@ const (
 	loadClients = 4
 )
 
-// parcel is a file of encoded rows, which is made before the clock starts.
+// parcel is a file of encoded rows, which is made before the clock starts. It has no name.
 type parcel struct {
 	*os.File
 	ends []int64 // of each batch
 }
 
 func pack(dir string, l loader, v *variant, rows int) (*parcel, error) {
-	file, err := os.Create(filepath.Join(dir, "rows"))
+	file, err := os.CreateTemp(dir, "rows")
 	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(file.Name()); err != nil {
 		return nil, err
 	}
 	p := &parcel{File: file}
@@ -74,15 +76,10 @@ func (p *parcel) send(ctx context.Context, l loader, table string) error {
 }
 
 // fill creates a table and loads its first rows. It returns how long the loading took.
-func (r *run) fill(ctx context.Context, l loader, table string, v *variant, rows int) (time.Duration, error) {
+func (r *run) fill(ctx context.Context, l loader, table string, v *variant, p *parcel) (took time.Duration, err error) {
 	if err := l.create(ctx, table, v); err != nil {
 		return 0, err
 	}
-	p, err := pack(r.dir, l, v, rows)
-	if err != nil {
-		return 0, err
-	}
-	defer p.Close()
 	if err := r.rest(ctx); err != nil {
 		return 0, err
 	}
@@ -95,13 +92,49 @@ func (r *run) fill(ctx context.Context, l loader, table string, v *variant, rows
 	return time.Since(began), err
 }
 
-// loadFigures are those of a system, of each turn.
-type loadFigures struct{ load, first, next []float64 }
+// loading is what a system loads, and its figures of each turn.
+type loading struct {
+	loader
+	parcel            *parcel
+	table             string // that it has loaded last
+	load, first, next []float64
+}
 
 // loads measures bulk loads and, right after each, a GROUP BY over the new rows. The systems take
 // turns.
 func (r *run) loads(ctx context.Context, v *variant) error {
-	var all []loader
+	var all []*loading
+	parcels := map[string]*parcel{} // by their first row: most systems load the same text
+	for _, l := range r.loaders() {
+		first := string(l.encode(nil, v, v.at(0)))
+		if parcels[first] == nil {
+			p, err := pack(r.dir, l, v, r.rows)
+			if err != nil {
+				return err
+			}
+			defer p.Close()
+			parcels[first] = p
+		}
+		all = append(all, &loading{loader: l, parcel: parcels[first]})
+	}
+	for turn := range r.turns {
+		for i := range all {
+			l := all[(i+turn)%len(all)]
+			if err := r.load(ctx, l, v); err != nil {
+				return fmt.Errorf("%s: %w", l.name(), err)
+			}
+		}
+	}
+	for _, l := range all {
+		if err := r.emitLoads(l, v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loaders returns the ways to load rows.
+func (r *run) loaders() (all []loader) {
 	for _, s := range r.systems {
 		if l, ok := s.(loader); ok {
 			all = append(all, l)
@@ -110,60 +143,50 @@ func (r *run) loads(ctx context.Context, v *variant) error {
 			all = append(all, oneCopy{p})
 		}
 	}
-	figures := make([]loadFigures, len(all))
-	var loaded string // Kalam's last table
-	for turn := range turns {
-		for i := range all {
-			i = (i + turn) % len(all)
-			table := r.table(v)
-			if err := r.load(ctx, all[i], table, v, &figures[i]); err != nil {
-				return fmt.Errorf("%s: %w", all[i].name(), err)
-			}
-			if _, ok := all[i].(kalam); ok {
-				loaded = table
-			}
-			if err := r.settle(ctx); err != nil {
-				return err
-			}
-		}
-	}
-	for i, l := range all {
-		for _, f := range []struct {
-			work   string
-			values []float64
-		}{{"load", figures[i].load}, {"GROUP BY after a load, first", figures[i].first}, {"GROUP BY after a load, next", figures[i].next}} {
-			if len(f.values) == 0 {
-				continue
-			}
-			slices.Sort(f.values)
-			if err := r.emit(f.work, v, l.name(), f.values[turns/2]); err != nil {
-				return err
-			}
-		}
-	}
-	return r.out.Encode(report{Variant: v.String(), Table: loaded, Query: v.query("TABLE")})
+	return all
 }
 
 // load is one turn of a system.
-func (r *run) load(ctx context.Context, l loader, table string, v *variant, f *loadFigures) error {
-	took, err := r.fill(ctx, l, table, v, r.rows)
+func (r *run) load(ctx context.Context, l *loading, v *variant) error {
+	l.table = r.table(v)
+	took, err := r.fill(ctx, l.loader, l.table, v, l.parcel)
 	if err != nil {
 		return err
 	}
-	f.load = append(f.load, float64(r.rows)/took.Seconds())
-	q, ok := l.(querier)
-	if _, again := l.(copier); !ok || again { // the same system has answered after its other load
+	l.load = append(l.load, float64(r.rows)/took.Seconds())
+	q, ok := l.loader.(querier)
+	if _, again := l.loader.(copier); !ok || again { // the same system has answered after its other load
 		return nil
 	}
-	const queries = 8
+	const queries = 4
 	times := make([]time.Duration, queries)
 	for i := range times {
 		began := time.Now()
-		if err := q.query(ctx, v.query(table)); err != nil {
+		if err := q.query(ctx, v.query(l.table)); err != nil {
 			return err
 		}
 		times[i] = time.Since(began)
 	}
-	f.first, f.next = append(f.first, median(times[:1])), append(f.next, median(times[1:]))
-	return nil
+	l.first, l.next = append(l.first, median(times[:1])), append(l.next, median(times[1:]))
+	return r.settle(ctx)
+}
+
+// emitLoads reports the medians of a system, and the last table of a Kalam.
+func (r *run) emitLoads(l *loading, v *variant) error {
+	for _, f := range []struct {
+		work   string
+		values []float64
+	}{{"load", l.load}, {"GROUP BY after a load, first", l.first}, {"GROUP BY after a load, next", l.next}} {
+		if len(f.values) == 0 {
+			continue
+		}
+		slices.Sort(f.values)
+		if err := r.emit(f.work, v, l.name(), f.values[r.turns/2]); err != nil {
+			return err
+		}
+	}
+	if _, ok := l.loader.(kalam); !ok {
+		return nil
+	}
+	return r.out.Encode(report{Variant: v.String(), System: l.name(), Table: l.table, Query: v.query("TABLE")})
 }

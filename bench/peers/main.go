@@ -26,15 +26,17 @@ func main() {
 	}
 	r := run{out: json.NewEncoder(os.Stdout), log: os.Stderr}
 	url := flag.String("kalam", "", "`URL` of a Kalam server that flushes when told")
+	before := flag.String("before", "", "`URL` of such a server of another build; empty: none")
 	bin := flag.String("postgres", "", "`directory` with the programs of PostgreSQL")
 	tools := flag.String("tools", "", "`directory` with nats-server and PocketBase, whose program is called base")
 	flag.StringVar(&r.dir, "dir", "", "`directory` for data, which others may enter")
 	flag.IntVar(&r.rows, "rows", 1_000_000, "`number` of rows of a bulk load")
 	flag.DurationVar(&r.each, "each", 4*time.Second, "`time` of each loop of requests")
+	flag.IntVar(&r.turns, "turns", 3, "`number` of turns that each system has with a work")
 	only := flag.String("only", "", "`names` of works, separated by commas: writes, reads, events, fan-out, loads; empty: all")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := r.start(ctx, *url, *bin, *tools)
+	err := r.start(ctx, *url, *before, *bin, *tools)
 	if err == nil {
 		err = r.all(ctx, *only)
 	}
@@ -50,11 +52,12 @@ func main() {
 
 // run is one run of all works.
 type run struct {
-	dir  string
-	rows int // of a bulk load
-	each time.Duration
-	out  *json.Encoder // takes reports
-	log  io.Writer     // tells what is being done
+	dir   string
+	rows  int // of a bulk load
+	each  time.Duration
+	turns int           // of each system with a work; they share each
+	out   *json.Encoder // takes reports
+	log   io.Writer     // tells what is being done
 
 	systems []system
 	tables  int // so far
@@ -74,8 +77,8 @@ type report struct {
 // clients is the largest number of connections that a work needs.
 const clients = 64
 
-func (r *run) start(ctx context.Context, url, bin, tools string) error {
-	k, err := newKalam(url)
+func (r *run) start(ctx context.Context, url, before, bin, tools string) error {
+	k, err := newKalam("Kalam", url)
 	if err != nil {
 		return err
 	}
@@ -84,6 +87,13 @@ func (r *run) start(ctx context.Context, url, bin, tools string) error {
 		return err
 	}
 	r.systems = []system{k, shared, standard{k.web}}
+	if before != "" {
+		other, err := newKalam("Kalam before", before)
+		if err != nil {
+			return err
+		}
+		r.systems = append(r.systems, other)
+	}
 	p, err := startPostgres(ctx, bin, r.dir, clients)
 	if err != nil {
 		return err
@@ -136,13 +146,13 @@ func (r *run) table(v *variant) string {
 	return fmt.Sprintf("%s_%d", v.name, r.tables)
 }
 
-// turns is how often each system has its turn with a work.
-const turns = 3
+// turn returns how long a system has a work at a time.
+func (r *run) turn() time.Duration { return r.each / time.Duration(r.turns) }
 
 // compare gives the systems turns with a work and reports the median of each.
 func (r *run) compare(ctx context.Context, work string, v *variant, all []system, measure func(system) (float64, error)) error {
 	values := make([][]float64, len(all))
-	for turn := range turns {
+	for turn := range r.turns {
 		for i := range all {
 			i = (i + turn) % len(all) // nobody is always the first
 			if err := r.rest(ctx); err != nil {
@@ -157,7 +167,7 @@ func (r *run) compare(ctx context.Context, work string, v *variant, all []system
 	}
 	for i, s := range all {
 		slices.Sort(values[i])
-		if err := r.emit(work, v, s.name(), values[i][turns/2]); err != nil {
+		if err := r.emit(work, v, s.name(), values[i][r.turns/2]); err != nil {
 			return err
 		}
 	}

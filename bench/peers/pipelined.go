@@ -10,11 +10,11 @@ import (
 type pipelined struct{ kalam kalam }
 
 func newPipelined(url string) (pipelined, error) {
-	client, err := link.New(url, link.Pipelined())
-	return pipelined{kalam{newWeb(url), client}}, err
+	k, err := newKalam("Kalam, pipelined", url, link.Pipelined())
+	return pipelined{k}, err
 }
 
-func (pipelined) name() string { return "Kalam, pipelined" }
+func (p pipelined) name() string { return p.kalam.name() }
 
 func (pipelined) syncs() string { return "as Kalam" }
 

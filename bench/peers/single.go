@@ -36,7 +36,12 @@ func (r *run) reads(ctx context.Context, v *variant) error {
 		}
 		able = append(able, s)
 		if l, ok := s.(loader); ok {
-			if _, err := r.fill(ctx, l, table, v, min(v.rows, r.rows)); err != nil {
+			p, err := pack(r.dir, l, v, min(v.rows, r.rows))
+			if err != nil {
+				return err
+			}
+			defer p.Close()
+			if _, err := r.fill(ctx, l, table, v, p); err != nil {
 				return err
 			}
 		}
@@ -51,7 +56,7 @@ func (r *run) reads(ctx context.Context, v *variant) error {
 
 // alone measures requests of 1 client, by their median, and of 64 clients, by their rate.
 func (r *run) alone(ctx context.Context, what string, v *variant, able []system, request func(ctx context.Context, s system, worker int) error) error {
-	each := r.each / turns
+	each := r.turn()
 	for _, n := range []int{1, clients} {
 		err := r.compare(ctx, fmt.Sprintf("%s, %d", what, n), v, able, func(s system) (float64, error) {
 			all, err := closedLoop(ctx, n, each, func(ctx context.Context, worker int) error { return request(ctx, s, worker) })
