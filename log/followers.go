@@ -157,7 +157,13 @@ func (l listening) Create(c config.NodeHostConfig, handle raftio.MessageHandler,
 	return l.TransportFactory.Create(c, func(b raftpb.MessageBatch) {
 		n := 0
 		for i := range b.Requests {
-			if !l.hear(&b.Requests[i]) {
+			takes, before := l.hear(&b.Requests[i])
+			if before != nil {
+				first := b
+				first.Requests = []raftpb.Message{*before}
+				handle(first)
+			}
+			if !takes {
 				continue
 			}
 			if n < i {
@@ -170,12 +176,13 @@ func (l listening) Create(c config.NodeHostConfig, handle raftio.MessageHandler,
 	}, chunks)
 }
 
-// hear reports whether a message may go on to dragonboat.
-func (l listening) hear(m *raftpb.Message) bool {
+// hear reports whether a message may go on to dragonboat, and returns another one if that is to come
+// before it.
+func (l listening) hear(m *raftpb.Message) (takes bool, before *raftpb.Message) {
 	if m.ShardID == 0 || m.ShardID > uint64(len(l.groups)) {
-		return true
+		return true, nil
 	}
 	g := l.groups[m.ShardID-1]
 	g.followers.hear(m)
-	return g.intake.takes(m)
+	return g.intake.takes(m), g.summons.hear(m)
 }

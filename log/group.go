@@ -52,6 +52,7 @@ type group struct {
 
 	followers followers // of this node, while it leads
 	intake    intake    // what it takes from another leader while it installs a replica
+	summons   summons   // by another leader, to take its place
 
 	checkpointing chan struct{} // holds a token while a checkpoint is made
 

@@ -217,10 +217,9 @@ func (m membership) count() int {
 // TransferLeader asks the leader of a group to hand over to r. On return r leads, or ctx has ended.
 // Writes to the group stand still meanwhile.
 //
-// The leader takes no proposals until r leads or an election time has passed, and r does not stand
-// for election while it has a committed entry to apply, which under load it mostly has. What is
-// asked meanwhile is ignored, so asking goes on: as soon as the leader has given up, r is asked
-// anew, and now it is idle.
+// The leader takes no proposals until r leads or an election time has passed. r stands for election
+// once it has applied what is committed: see summons. Requests get lost, and those that come during a
+// hand-over are ignored, so asking goes on.
 func (l *Log) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error {
 	g := l.groups[id-1]
 	for {

@@ -1,0 +1,71 @@
+package log
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+func TestSummonsIsRepeatedWhileItsLeaderWaits(t *testing.T) {
+	t.Parallel()
+	var s summons
+	for i, step := range []struct {
+		m        raftpb.Message
+		repeated bool
+	}{
+		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, false},
+		{raftpb.Message{Type: raftpb.TimeoutNow, Term: 5}, false},
+		{raftpb.Message{Type: raftpb.Replicate, Term: 5}, false}, // tells what is committed
+		{raftpb.Message{Type: raftpb.Heartbeat, Term: 4}, false},
+		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, true},
+		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, true},
+		{raftpb.Message{Type: raftpb.Replicate, Term: 5, Entries: make([]raftpb.Entry, 1)}, false},
+		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, false},
+		{raftpb.Message{Type: raftpb.TimeoutNow, Term: 5}, false},
+		{raftpb.Message{Type: raftpb.Heartbeat, Term: 6}, false},
+		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, false},
+	} {
+		if got := s.hear(&step.m); (got != nil) != step.repeated || got != nil && got.Type != raftpb.TimeoutNow {
+			t.Errorf("message %d, %v of term %d: %+v is repeated", i, step.m.Type, step.m.Term, got)
+		}
+	}
+}
+
+// A node that is asked to lead while it applies an entry stands for election when it has done so.
+// Nobody has to ask again.
+func TestBusySuccessorStandsForElection(t *testing.T) {
+	t.Parallel()
+	logs := openThree(t, newNetwork(t, 3))
+	writeTo(t, logs[0], 1)
+	catchUp(t, logs...)
+	first := leaderOf(t, logs)
+	leader, successor := logs[first], logs[(first+1)%3]
+	applying, goOn := make(chan struct{}), make(chan struct{})
+	begin, release := sync.OnceFunc(func() { close(applying) }), sync.OnceFunc(func() { close(goOn) })
+	defer release()
+	fold := successor.options.Fold.(*mapFold)
+	fold.mu.Lock()
+	fold.onCommit = func(Checkpoint) error { begin(); <-goOn; return nil }
+	fold.mu.Unlock()
+	writeTo(t, leader, 1)
+	<-applying
+
+	var term uint64
+	eventually(t, "the successor is asked", func() bool {
+		_ = leader.host.RequestLeaderTransfer(uint64(firstGroup), uint64(successor.options.Identity.Replica)) // it is asked again
+		s := &successor.groups[0].summons
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.pending != nil {
+			term = s.pending.Term
+		}
+		return s.pending != nil
+	})
+	if _, err := leader.Barrier(testContext(t)); err != nil { // meanwhile it ignores that
+		t.Fatal(err)
+	}
+	release()
+	eventually(t, "a new leader is elected", func() bool { return successor.Leader().Term > term })
+	closeNodes(t, logs...)
+}
