@@ -15,12 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kalamlog.dev/kalam/cmd/kalam/apachekafka"
-	"kalamlog.dev/kalam/cmd/kalam/process"
 )
 
 const (
@@ -52,29 +47,6 @@ func (k recordKind) String() string {
 // recordKinds are those that are produced and fetched.
 var recordKinds = []recordKind{{events, 100, false}, {events, 1024, false}, {noise, 1024, false}, {events, 140, true}}
 
-// broker is one of those that are compared.
-type broker struct {
-	name     string
-	syncs    string            // what it has synced when it acknowledges a record
-	server   *process.Server   // of Kalam; nil: an Apache Kafka is started for each turn
-	address  string            // during a turn
-	settings map[string]string // of its topics
-}
-
-// brokers returns Kalam, Kafka in two ways, and the build before if there is one.
-func (ours builds) brokers() []broker {
-	const together = "each batch, together with others that arrive meanwhile"
-	all := []broker{
-		{name: ourSystem, syncs: together, server: ours[ourSystem].server},
-		{name: "Kafka", syncs: "nothing, which is its default"},
-		{name: "Kafka, synced", syncs: "each batch (flush.messages=1)", settings: map[string]string{"flush.messages": "1"}},
-	}
-	if earlier := ours[earlierSystem]; earlier != nil {
-		all = append(all, broker{name: earlierSystem, syncs: together, server: earlier.server})
-	}
-	return all
-}
-
 // rawRaft names the figure of plain Raft.
 const rawRaft = "raw Raft"
 
@@ -100,225 +72,107 @@ func (b *bench) kafka(ctx context.Context) error {
 		return err
 	}
 	defer stop()
-	brokers, figures := ours.brokers(), samples{}
-	for _, broker := range brokers {
-		fmt.Fprintf(b.out, "  %s syncs %s\n", broker.name, broker.syncs)
-	}
-	err = b.inTurns(ctx, brokers, func(at broker) error {
-		if err := b.streams(ctx, at, figures); err != nil {
-			return err
-		}
-		if at.name == ourSystem {
-			if err := b.rawBatches(ctx, figures); err != nil {
-				return err
-			}
-		}
-		return b.tails(ctx, at, figures)
-	})
+	brokers, kill, err := b.brokers(ctx, ours)
 	if err != nil {
+		return err
+	}
+	defer kill()
+	for _, at := range brokers {
+		fmt.Fprintf(b.out, "  %s syncs %s\n", at.name, at.syncs)
+	}
+	figures := samples{}
+	if err := b.streams(ctx, brokers, true, figures); err != nil {
+		return err
+	}
+	if err := inTurns(b.turns, brokers, func(at *broker) error { return b.tails(ctx, at, figures) }); err != nil {
 		return err
 	}
 	b.kafkaTable(brokers, figures)
 	return nil
 }
 
-// inTurns calls measure for each turn of each broker, in another order each time.
-func (b *bench) inTurns(ctx context.Context, brokers []broker, measure func(broker) error) error {
-	if err := b.needKafka(ctx); err != nil {
-		return err
-	}
-	for turn := range b.turns {
-		for i := range brokers {
-			at := brokers[(i+turn)%len(brokers)]
-			fmt.Fprintf(b.out, "  turn %d of %s\n", turn+1, at.name)
-			if err := b.withBroker(ctx, at, measure); err != nil {
-				return fmt.Errorf("%s: %w", at.name, err)
-			}
-		}
-	}
-	return nil
-}
-
-// withBroker calls use with a broker, which it starts unless it is a Kalam.
-func (b *bench) withBroker(ctx context.Context, at broker, use func(broker) error) error {
-	if at.server != nil {
-		at.address = at.server.Kafka
-		return use(at)
-	}
-	dir := filepath.Join(b.dir, "apache")
-	defer os.RemoveAll(dir)
-	startCtx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	server, err := apachekafka.Start(startCtx, apachekafka.Options{Jars: filepath.Join(b.judges, "java"), Dir: dir})
-	if err != nil {
-		return err
-	}
-	defer server.Kill()
-	at.address = server.Address
-	return use(at)
-}
-
-// needKafka installs Apache Kafka from Maven's registry if it is missing.
-func (b *bench) needKafka(ctx context.Context) error {
-	if _, err := os.Stat(b.judges); err == nil {
-		return nil
-	}
-	fmt.Fprintln(b.out, "  installing Apache Kafka")
-	return command(ctx, "", "make", b.judges)
-}
-
-// streams measures how many megabytes a second a client produces and fetches.
-func (b *bench) streams(ctx context.Context, at broker, to samples) error {
-	if _, _, err := b.throughput(ctx, at, warmUp); err != nil {
-		return err
-	}
-	for _, kind := range recordKinds {
-		produced, fetched, err := b.throughput(ctx, at, kind)
-		if err != nil {
-			return fmt.Errorf("%s: %w", kind, err)
-		}
-		fmt.Fprintf(b.out, "    %-16s produce %4.0f MB/s, fetch %4.0f MB/s\n", kind, produced, fetched)
-		to.add(at.name+", produce "+kind.String(), produced)
-		to.add(at.name+", fetch "+kind.String(), fetched)
-	}
-	return nil
-}
-
-// throughput produces records to a new topic and fetches them, in megabytes a second. The latter is the
-// median of three consumers, one after the other, who begin when the records are on the disk.
-func (b *bench) throughput(ctx context.Context, at broker, kind recordKind) (produced, fetched float64, err error) {
-	topic, drop, err := at.create(ctx, kind)
-	if err != nil {
-		return 0, 0, err
-	}
-	produced, count, err := b.produce(ctx, at.address, topic, kind)
-	if err != nil {
-		return 0, 0, err
-	}
-	syscall.Sync()
-	rates := make([]float64, 3)
-	for i := range rates {
-		if rates[i], err = fetch(ctx, at.address, topic, kind.size, min(count, fetchedMost/kind.size)); err != nil {
-			return 0, 0, err
-		}
-	}
-	slices.Sort(rates)
-	return produced, rates[1], drop()
-}
-
-// create makes a topic for records of a kind. drop deletes it.
-func (at *broker) create(ctx context.Context, kind recordKind) (topic string, drop func() error, err error) {
-	if !kind.rows || at.server == nil {
-		topic = fmt.Sprintf("bench-%s-%d", kind.content, kind.size)
-		return topic, func() error { return dropTopic(ctx, at.address, topic) }, makeTopic(ctx, at.address, topic, at.settings)
-	}
-	sql := func(text string) error {
-		_, err := at.server.SQL(ctx, text)
-		return err
-	}
-	const columns = `("at" BIGINT, "user" BIGINT, total BIGINT, text TEXT) WITH (type = 'stream', partitions = 1)`
-	return "bench.events", func() error { return sql("DROP TABLE bench.events") }, sql("CREATE SCHEMA IF NOT EXISTS bench; CREATE TABLE bench.events " + columns)
-}
-
 // kafkaPeers measures producing and fetching as one of the works on all systems.
 func (b *bench) kafkaPeers(ctx context.Context, ours builds) (reports []peerReport, err error) {
-	brokers, figures := ours.brokers(), samples{}
-	err = b.inTurns(ctx, brokers, func(at broker) error { return b.streams(ctx, at, figures) })
-	for _, broker := range brokers {
-		reports = append(reports, peerReport{System: broker.name + " as a Kafka broker", Syncs: broker.syncs})
+	brokers, kill, err := b.brokers(ctx, ours)
+	if err != nil {
+		return nil, err
+	}
+	defer kill()
+	figures := samples{}
+	err = b.streams(ctx, brokers, false, figures)
+	for _, at := range brokers {
+		reports = append(reports, peerReport{System: at.name + " as a Kafka broker", Syncs: at.syncs})
 		for _, kind := range recordKinds {
 			for _, work := range []string{"produce", "fetch"} {
-				value := figures.median(fmt.Sprintf("%s, %s %s", broker.name, work, kind))
-				reports = append(reports, peerReport{Work: work, Variant: kind.String(), System: broker.name, Value: value})
+				value := figures.median(fmt.Sprintf("%s, %s %s", at.name, work, kind))
+				reports = append(reports, peerReport{Work: work, Variant: kind.String(), System: at.name, Value: value})
 			}
 		}
 	}
 	return reports, err
 }
 
-// tails measures how long a record takes from its producer to consumers at the end of a topic.
-func (b *bench) tails(ctx context.Context, at broker, to samples) error {
-	for _, n := range consumersAtTail {
-		topic := fmt.Sprintf("bench-tail-%d", n)
-		if err := makeTopic(ctx, at.address, topic, at.settings); err != nil {
-			return err
-		}
-		if err := b.tail(ctx, at.name, at.address, topic, n, to); err != nil {
-			return fmt.Errorf("%d consumers: %w", n, err)
-		}
-		if err := dropTopic(ctx, at.address, topic); err != nil {
-			return err
+// streams measures how many megabytes a second a client produces and fetches, and with raw how many
+// plain Raft takes.
+func (b *bench) streams(ctx context.Context, brokers []broker, raw bool, to samples) error {
+	if err := b.throughput(ctx, brokers, warmUp, false, samples{}); err != nil {
+		return err
+	}
+	for _, kind := range recordKinds {
+		fmt.Fprintf(b.out, "  records of %s\n", kind)
+		if err := b.throughput(ctx, brokers, kind, raw && !kind.rows, to); err != nil {
+			return fmt.Errorf("%s: %w", kind, err)
 		}
 	}
 	return nil
 }
 
-func makeTopic(ctx context.Context, address, topic string, settings map[string]string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(address))
+// throughput produces records of a kind to a new topic of each broker, and fetches them. The brokers
+// take short turns: the machine's speed changes by more within a minute than they differ.
+func (b *bench) throughput(ctx context.Context, brokers []broker, kind recordKind, raw bool, to samples) error {
+	if err := inTurns(1, brokers, func(at *broker) error { return at.create(ctx, kind) }); err != nil {
+		return err
+	}
+	counts := map[string]int{}
+	err := inTurns(b.turns, brokers, func(at *broker) error {
+		rate, count, err := b.produce(ctx, at.address, at.topic, kind)
+		counts[at.name] += count
+		to.add(at.name+", produce "+kind.String(), rate)
+		syscall.Sync() // not in the turn of the next one
+		if err == nil && raw && at.name == ourSystem {
+			rate, err = b.rawBatches(ctx)
+			to.add(rawRaft+" beside "+kind.String(), rate)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	one := kmsg.NewCreateTopicsRequestTopic()
-	one.Topic, one.NumPartitions, one.ReplicationFactor = topic, 1, 1
-	for name, value := range settings {
-		config := kmsg.NewCreateTopicsRequestTopicConfig()
-		config.Name, config.Value = name, &value
-		one.Configs = append(one.Configs, config)
-	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, one)
-	res, err := req.RequestWith(ctx, client)
-	if err == nil {
-		err = kerr.ErrorForCode(res.Topics[0].ErrorCode)
-	}
+	err = inTurns(2*b.turns+3, brokers, func(at *broker) error {
+		rate, err := fetch(ctx, at.address, at.topic, kind.size, min(counts[at.name], fetchedMost/kind.size))
+		to.add(at.name+", fetch "+kind.String(), rate)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	return awaitTopic(ctx, client, topic)
+	return inTurns(1, brokers, func(at *broker) error { return at.drop(ctx) })
 }
 
-// awaitTopic returns once a topic that was made is known: Kafka's brokers learn of it a little later.
-func awaitTopic(ctx context.Context, client *kgo.Client, topic string) error {
-	one := kmsg.NewMetadataRequestTopic()
-	one.Topic = &topic
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = append(req.Topics, one)
-	for {
-		res, err := req.RequestWith(ctx, client)
-		if err != nil {
+// tails measures how long a record takes from its producer to consumers at the end of a topic.
+func (b *bench) tails(ctx context.Context, at *broker, to samples) error {
+	for _, n := range consumersAtTail {
+		if err := at.create(ctx, recordKind{}); err != nil {
 			return err
 		}
-		found := res.Topics[0]
-		if err = kerr.ErrorForCode(found.ErrorCode); err == nil && len(found.Partitions) > 0 && found.Partitions[0].Leader >= 0 {
-			return nil
+		if err := b.tail(ctx, at.name, at.address, at.topic, n, to); err != nil {
+			return fmt.Errorf("%d consumers: %w", n, err)
 		}
-		if err != nil && !kerr.IsRetriable(err) {
+		if err := at.drop(ctx); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(10 * time.Millisecond):
-		}
 	}
-}
-
-func dropTopic(ctx context.Context, address, topic string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(address))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	one := kmsg.NewDeleteTopicsRequestTopic()
-	one.Topic = &topic
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TopicNames, req.Topics = []string{topic}, append(req.Topics, one)
-	res, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return err
-	}
-	return kerr.ErrorForCode(res.Topics[0].ErrorCode)
+	return nil
 }
 
 // produce returns how many megabytes of records a second a client produces, and how many records it
@@ -333,7 +187,7 @@ func (b *bench) produce(ctx context.Context, address, topic string, kind recordK
 	var failure atomic.Pointer[error]
 	values := kind.content.values(kind.size)
 	began := time.Now()
-	for ; count < producedMost/kind.size && time.Since(began) < b.each && failure.Load() == nil; count++ {
+	for ; count < producedMost/kind.size && time.Since(began) < b.each/2 && failure.Load() == nil; count++ {
 		client.Produce(ctx, &kgo.Record{Value: values[count%len(values)]}, func(_ *kgo.Record, err error) {
 			if err != nil {
 				failure.Store(&err)
@@ -442,28 +296,27 @@ func follow(ctx context.Context, address, topic string, count int, ready func())
 	return lags, nil
 }
 
-// rawBatches measures plain Raft with entries of the size of the batches, as many at a time as a
-// client has under way.
-func (b *bench) rawBatches(ctx context.Context, to samples) error {
+// rawBatches returns how many megabytes a second plain Raft takes in entries of the size of the
+// batches, as many at a time as a client has under way.
+func (b *bench) rawBatches(ctx context.Context) (rate float64, err error) {
 	dir := filepath.Join(b.dir, "raft-batches")
 	defer os.RemoveAll(dir)
 	g, err := startRaw(dir, 1)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer g.close()
 	leader, _, err := g.roles(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	const underWay = 5
 	batch := bytes.Join(events.values(1024)[:batchBytes/1024], nil)
-	t, err := closedLoop(ctx, underWay, b.each, propose(ctx, leader, batch))
+	t, err := closedLoop(ctx, underWay, b.each/2, propose(ctx, leader, batch))
 	if err != nil {
-		return err
+		return 0, err
 	}
-	to.add(rawRaft, megabytes(t.count*batchBytes, t.took))
-	return nil
+	return megabytes(t.count*batchBytes, t.took), nil
 }
 
 // kafkaTable prints the medians side by side, as Markdown.
@@ -489,14 +342,13 @@ func (b *bench) kafkaTable(brokers []broker, figures samples) {
 		}
 		fmt.Fprintf(b.out, " %.2f | %.2f |\n", all[0]/all[1], all[0]/all[2])
 	}
-	raw := figures.median(rawRaft)
-	b.report(rawRaft, raw, "%.1f MB/s, in entries of %d KiB", raw, batchBytes>>10)
 	for _, kind := range recordKinds {
 		if kind.rows {
 			continue
 		}
-		name := "Kalam, produce " + kind.String()
+		name, raw := "Kalam, produce "+kind.String(), rawRaft+" beside "+kind.String()
+		b.report(raw, figures.median(raw), "%.1f MB/s, in entries of %d KiB", figures.median(raw), batchBytes>>10)
 		b.figures[name] = figures.median(name)
-		b.ratio(fmt.Sprintf("produce %s over %s", kind, rawRaft), name, rawRaft, "at least 0.6")
+		b.ratio(fmt.Sprintf("produce %s over %s", kind, rawRaft), name, raw, "at least 0.6")
 	}
 }

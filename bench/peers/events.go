@@ -37,7 +37,7 @@ func (r *run) events(ctx context.Context, v *variant) error {
 			able = append(able, s)
 		}
 	}
-	return r.compare(ctx, "sent to received", v, able, func(s system) (float64, error) {
+	return r.compare(ctx, "sent to received", v, able, 1, func(s system) (float64, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		table := r.table(v)
@@ -105,7 +105,7 @@ func (r *run) fanOut(ctx context.Context, v *variant) error {
 			able = append(able, s)
 		}
 	}
-	return r.compare(ctx, "fan-out", v, able, func(s system) (float64, error) {
+	return r.compare(ctx, "fan-out", v, able, 1, func(s system) (float64, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		table := r.table(v)

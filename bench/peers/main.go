@@ -149,14 +149,18 @@ func (r *run) table(v *variant) string {
 // turn returns how long a system has a work at a time.
 func (r *run) turn() time.Duration { return r.each / time.Duration(r.turns) }
 
-// compare gives the systems turns with a work and reports the median of each.
-func (r *run) compare(ctx context.Context, work string, v *variant, all []system, measure func(system) (float64, error)) error {
+// compare gives the systems turns with a work and reports the median of each. With more than one part,
+// each turn is taken in so many, without rests between them: that is for light work, of which nothing is
+// put off.
+func (r *run) compare(ctx context.Context, work string, v *variant, all []system, parts int, measure func(system) (float64, error)) error {
 	values := make([][]float64, len(all))
-	for turn := range r.turns {
-		for i := range all {
-			i = (i + turn) % len(all) // nobody is always the first
-			if err := r.rest(ctx); err != nil {
-				return err
+	for turn := range r.turns * parts {
+		for n := range all {
+			i := (n + turn) % len(all) // nobody is always the first
+			if parts == 1 || n == 0 && turn%parts == 0 {
+				if err := r.rest(ctx); err != nil {
+					return err
+				}
 			}
 			value, err := measure(all[i])
 			if err != nil {
@@ -167,7 +171,7 @@ func (r *run) compare(ctx context.Context, work string, v *variant, all []system
 	}
 	for i, s := range all {
 		slices.Sort(values[i])
-		if err := r.emit(work, v, s.name(), values[i][r.turns/2]); err != nil {
+		if err := r.emit(work, v, s.name(), values[i][len(values[i])/2]); err != nil {
 			return err
 		}
 	}

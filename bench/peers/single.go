@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
+	"time"
 )
 
 // writes measures durable inserts of one row, by 1 and by 64 clients.
@@ -56,9 +57,13 @@ func (r *run) reads(ctx context.Context, v *variant) error {
 
 // alone measures requests of 1 client, by their median, and of 64 clients, by their rate.
 func (r *run) alone(ctx context.Context, what string, v *variant, able []system, request func(ctx context.Context, s system, worker int) error) error {
-	each := r.turn()
 	for _, n := range []int{1, clients} {
-		err := r.compare(ctx, fmt.Sprintf("%s, %d", what, n), v, able, func(s system) (float64, error) {
+		parts := 1
+		if n == 1 { // the time of a wake-up changes from one second to the next
+			parts = 7
+		}
+		each := r.turn() / time.Duration(parts)
+		err := r.compare(ctx, fmt.Sprintf("%s, %d", what, n), v, able, parts, func(s system) (float64, error) {
 			all, err := closedLoop(ctx, n, each, func(ctx context.Context, worker int) error { return request(ctx, s, worker) })
 			if n == 1 {
 				return median(all), err

@@ -1,0 +1,171 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/cmd/kalam/apachekafka"
+	"kalamlog.dev/kalam/cmd/kalam/process"
+)
+
+// broker is one of those that are compared.
+type broker struct {
+	name     string
+	syncs    string // what it has synced when it acknowledges a record
+	address  string
+	server   *process.Server   // nil if it is no Kalam
+	settings map[string]string // of its topics
+
+	topic string // that it has made last
+}
+
+// brokers starts an Apache Kafka, which kill ends. It returns Kalam, Kafka with two kinds of topics,
+// and the build before if there is one.
+func (b *bench) brokers(ctx context.Context, ours builds) (all []broker, kill func(), err error) {
+	if err := b.needKafka(ctx); err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	dir := filepath.Join(b.dir, "apache")
+	apache, err := apachekafka.Start(ctx, apachekafka.Options{Jars: filepath.Join(b.judges, "java"), Dir: dir})
+	if err != nil {
+		return nil, nil, fmt.Errorf("start Apache Kafka: %w", err)
+	}
+	kalam := func(name string) broker {
+		return broker{name: name, syncs: "each batch, together with others that arrive meanwhile", address: ours[name].server.Kafka, server: ours[name].server}
+	}
+	all = []broker{
+		kalam(ourSystem),
+		{name: "Kafka", syncs: "nothing, which is its default", address: apache.Address},
+		{name: "Kafka, synced", syncs: "each batch (flush.messages=1)", address: apache.Address, settings: map[string]string{"flush.messages": "1"}},
+	}
+	if ours[earlierSystem] != nil {
+		all = append(all, kalam(earlierSystem))
+	}
+	return all, func() {
+		apache.Kill()
+		_ = os.RemoveAll(dir) // it goes with the run at the latest
+	}, nil
+}
+
+// needKafka installs Apache Kafka from Maven's registry if it is missing.
+func (b *bench) needKafka(ctx context.Context) error {
+	if _, err := os.Stat(b.judges); err == nil {
+		return nil
+	}
+	fmt.Fprintln(b.out, "  installing Apache Kafka")
+	return command(ctx, "", "make", b.judges)
+}
+
+// inTurns calls do so many times for each broker, in another order each time.
+func inTurns(turns int, brokers []broker, do func(*broker) error) error {
+	for turn := range turns {
+		for i := range brokers {
+			at := &brokers[(i+turn)%len(brokers)]
+			if err := do(at); err != nil {
+				return fmt.Errorf("%s: %w", at.name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// eventsTable is the table whose rows are records of JSON.
+const eventsTable = "bench.events"
+
+// create makes a topic for records of a kind.
+func (at *broker) create(ctx context.Context, kind recordKind) error {
+	if !kind.rows || at.server == nil {
+		at.topic = fmt.Sprintf("bench-%d", time.Now().UnixNano())
+		return makeTopic(ctx, at.address, at.topic, at.settings)
+	}
+	at.topic = eventsTable
+	_, err := at.server.SQL(ctx, `CREATE SCHEMA IF NOT EXISTS bench;
+		CREATE TABLE `+eventsTable+` ("at" BIGINT, "user" BIGINT, total BIGINT, text TEXT) WITH (type = 'stream', partitions = 1)`)
+	return err
+}
+
+// drop deletes what create has made.
+func (at *broker) drop(ctx context.Context) error {
+	if at.topic != eventsTable {
+		return dropTopic(ctx, at.address, at.topic)
+	}
+	_, err := at.server.SQL(ctx, "DROP TABLE "+eventsTable)
+	return err
+}
+
+func makeTopic(ctx context.Context, address, topic string, settings map[string]string) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(address))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	one := kmsg.NewCreateTopicsRequestTopic()
+	one.Topic, one.NumPartitions, one.ReplicationFactor = topic, 1, 1
+	for name, value := range settings {
+		config := kmsg.NewCreateTopicsRequestTopicConfig()
+		config.Name, config.Value = name, &value
+		one.Configs = append(one.Configs, config)
+	}
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Topics = append(req.Topics, one)
+	res, err := req.RequestWith(ctx, client)
+	if err == nil {
+		err = kerr.ErrorForCode(res.Topics[0].ErrorCode)
+	}
+	if err != nil {
+		return err
+	}
+	return awaitTopic(ctx, client, topic)
+}
+
+// awaitTopic returns once a topic that was made is known: Kafka's brokers learn of it a little later.
+func awaitTopic(ctx context.Context, client *kgo.Client, topic string) error {
+	one := kmsg.NewMetadataRequestTopic()
+	one.Topic = &topic
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = append(req.Topics, one)
+	for {
+		res, err := req.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		found := res.Topics[0]
+		if err = kerr.ErrorForCode(found.ErrorCode); err == nil && len(found.Partitions) > 0 && found.Partitions[0].Leader >= 0 {
+			return nil
+		}
+		if err != nil && !kerr.IsRetriable(err) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+}
+
+func dropTopic(ctx context.Context, address, topic string) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(address))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	one := kmsg.NewDeleteTopicsRequestTopic()
+	one.Topic = &topic
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TopicNames, req.Topics = []string{topic}, append(req.Topics, one)
+	res, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(res.Topics[0].ErrorCode)
+}
