@@ -37,6 +37,7 @@ type Backend struct {
 	closed     bool
 	partitions atomic.Pointer[partitionSet] // each set is immutable
 
+	busy       busyPartitions
 	readers    *readers
 	syncing    sync.Mutex // one Sync at a time
 	generation uint64     // number of the last Sync; guarded by syncing

@@ -9,13 +9,14 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// batch implements storage.Batch. used has the partitions that must exist, and set those that the
-// batch creates or drops, so that Commit can check them all at once.
+// batch implements storage.Batch. used has the partitions that must exist, with the bytes written to
+// each, and set those that the batch creates or drops, so that Commit can check them all at once.
 type batch struct {
 	b      *Backend
 	writes *pebbledb.Batch
 	last   storage.PartitionName // partition of the last write, which is in used or in set
-	used   map[storage.PartitionName]struct{}
+	bytes  int                   // written to last, which used does not count yet
+	used   map[storage.PartitionName]int
 	set    map[storage.PartitionName]bool // partitions that the batch creates (true) or drops
 
 	emptied map[storage.PartitionName]struct{} // dropped partitions whose keys Commit deletes
@@ -33,14 +34,17 @@ func (b *Backend) NewBatch() storage.Batch {
 	return &batch{b: b, writes: b.db.NewBatch()}
 }
 
-// enter records a write to p. It returns false if the batch has failed already or now does.
-func (t *batch) enter(p storage.PartitionName) bool {
+// enter records a write of size bytes to p. It returns false if the batch has failed already or now
+// does.
+func (t *batch) enter(p storage.PartitionName, size int) bool {
 	if t.err != nil {
 		return false
 	}
 	if p == t.last {
+		t.bytes += size
 		return true
 	}
+	t.leave()
 	exists, touched := t.set[p]
 	switch {
 	case touched && !exists:
@@ -48,17 +52,25 @@ func (t *batch) enter(p storage.PartitionName) bool {
 		return false
 	case !touched:
 		if t.used == nil {
-			t.used = make(map[storage.PartitionName]struct{}, 4)
+			t.used = make(map[storage.PartitionName]int, 4)
 		}
-		t.used[p] = struct{}{}
+		t.used[p] += size
 	}
 	t.last = p
 	return true
 }
 
+// leave ends the writes to the last partition.
+func (t *batch) leave() {
+	if _, ok := t.used[t.last]; ok {
+		t.used[t.last] += t.bytes
+	}
+	t.last, t.bytes = "", 0
+}
+
 // Put implements storage.Batch.
 func (t *batch) Put(p storage.PartitionName, key, value []byte) {
-	if !t.enter(p) {
+	if !t.enter(p, len(key)+len(value)) {
 		return
 	}
 	op := t.writes.SetDeferred(len(p)+1+len(key), len(value))
@@ -69,7 +81,7 @@ func (t *batch) Put(p storage.PartitionName, key, value []byte) {
 
 // Delete implements storage.Batch.
 func (t *batch) Delete(p storage.PartitionName, key []byte) {
-	if !t.enter(p) {
+	if !t.enter(p, len(key)) {
 		return
 	}
 	op := t.writes.DeleteDeferred(len(p) + 1 + len(key))
@@ -163,7 +175,7 @@ func (t *batch) change(p storage.PartitionName, exists bool) bool {
 		t.set = map[storage.PartitionName]bool{}
 	}
 	t.set[p] = exists
-	t.last = ""
+	t.leave()
 	return true
 }
 
@@ -201,6 +213,8 @@ func (t *batch) commitLocked() error {
 			return fmt.Errorf("drop partition %q: %w", p, err)
 		}
 	}
+	t.leave()
+	t.b.busy.add(t.used)
 	if err := t.b.db.Apply(t.writes, pebbledb.NoSync); err != nil {
 		return fmt.Errorf("commit batch: %w", err)
 	}

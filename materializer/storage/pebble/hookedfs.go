@@ -2,18 +2,42 @@ package pebble
 
 import (
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// hookedFS is a file system that calls before whenever a table file is about to be synced. A
-// memtable becomes durable in two steps: its table file is written and synced, then the MANIFEST
-// lists the file. All writes in the memtable were committed before the first step, so it is enough
-// to call the hook there. It is also the better place: if the hook fails there, only the flush
-// fails, while Pebble ends the process if it cannot sync the MANIFEST.
+// hookedFS is a file system that calls a hook before the first table file is synced once a flush has
+// begun. A memtable becomes durable in two steps: its table files are written and synced, then the
+// MANIFEST lists them. All writes in the memtable were committed before the flush began, so it is
+// enough to call the hook in the first step. It is also the better place: if the hook fails there,
+// only the flush fails, while Pebble ends the process if it cannot sync the MANIFEST.
 type hookedFS struct {
 	vfs.FS
-	before func() error
+	hook func() error
+
+	flushes atomic.Uint64 // that have begun
+	hooking sync.Mutex    // guards covered; held across hook
+	covered uint64        // flushes that had begun before a call of hook that succeeded
+}
+
+// flushBegins is called before a flush writes its first file.
+func (fs *hookedFS) flushBegins() { fs.flushes.Add(1) }
+
+// before is called before a table file is synced.
+func (fs *hookedFS) before() error {
+	fs.hooking.Lock()
+	defer fs.hooking.Unlock()
+	begun := fs.flushes.Load()
+	if begun == fs.covered {
+		return nil
+	}
+	if err := fs.hook(); err != nil {
+		return err
+	}
+	fs.covered = begun
+	return nil
 }
 
 func (fs *hookedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {

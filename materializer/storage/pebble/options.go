@@ -64,8 +64,9 @@ func (o *Options) cramped() bool {
 // storeOptions returns Pebble's options. FormatNewest is necessary because older table formats have
 // no checksum for the footer.
 func (b *Backend) storeOptions(o Options, compactions *scheduler) *pebbledb.Options {
+	fs := &hookedFS{FS: o.FS, hook: b.beforeDurable}
 	po := &pebbledb.Options{
-		FS:                 &hookedFS{FS: o.FS, before: b.beforeDurable},
+		FS:                 fs,
 		FormatMajorVersion: pebbledb.FormatNewest,
 		DisableWAL:         true,
 		// Pebble takes the memory of the memtables from the cache.
@@ -77,9 +78,10 @@ func (b *Backend) storeOptions(o Options, compactions *scheduler) *pebbledb.Opti
 		LBaseMaxBytes:               64 << 20,
 		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, 2 },
 		Logger:                      logger{o.Logger},
-		EventListener:               b.listener(compactions),
+		EventListener:               b.listener(fs, compactions),
 	}
 	po.Experimental.CompactionScheduler = compactions
+	po.Experimental.SpanPolicyFunc = b.busy.span
 	po.TargetFileSizes[0] = 8 << 20
 	for i := range po.Levels {
 		po.Levels[i].BlockSize = 8 << 10
@@ -88,13 +90,18 @@ func (b *Backend) storeOptions(o Options, compactions *scheduler) *pebbledb.Opti
 	return po
 }
 
-// listener makes all later writes fail after certain errors in Pebble's background work: damaged
-// files and failed flushes. A compaction that fails, for example because the disk is full, is not
-// one of them, as Pebble tries it again. Pebble reports a failed flush to FlushEnd and then to
-// BackgroundError, from the same goroutine, and a flush without any data only to FlushEnd.
-func (b *Backend) listener(compactions *scheduler) *pebbledb.EventListener {
+// listener tells of flushes, and makes all later writes fail after certain errors in Pebble's
+// background work: damaged files and failed flushes. A compaction that fails, for example because
+// the disk is full, is not one of them, as Pebble tries it again. Pebble reports a failed flush to
+// FlushEnd and then to BackgroundError, from the same goroutine, and a flush without any data only
+// to FlushEnd.
+func (b *Backend) listener(fs *hookedFS, compactions *scheduler) *pebbledb.EventListener {
 	var flush error
 	return &pebbledb.EventListener{
+		FlushBegin: func(pebbledb.FlushInfo) {
+			fs.flushBegins()
+			b.busy.flushBegins()
+		},
 		FlushEnd: func(i pebbledb.FlushInfo) {
 			if flush = i.Err; len(i.Output) > 0 {
 				compactions.flushed()
