@@ -1,0 +1,155 @@
+package log
+
+import (
+	"encoding/binary"
+	"runtime"
+	"slices"
+	"sync"
+
+	"kalamlog.dev/kalam/internal/clock"
+)
+
+// bundle is the proposals that share an entry.
+type bundle struct {
+	proposals []*proposal
+	batches   [][]byte
+	pipelines []*Pipeline // held
+	entry     []byte
+	timestamp int64
+	size      int // of the batches
+	encoded   chan struct{}
+	number    uint64 // from 1
+}
+
+// reset empties b, whose proposals have their answers.
+func (b *bundle) reset() {
+	b.encoded = make(chan struct{})
+	b.proposals, b.batches, b.size = b.proposals[:0], b.batches[:0], 0
+}
+
+func (b *bundle) add(w *proposal) {
+	w.encoded = b.encoded
+	b.proposals, b.batches = append(b.proposals, w), append(b.batches, w.batch)
+	b.size += len(w.batch)
+}
+
+// turns has the bundles proposed in the order in which they were taken: nothing overtakes what was
+// queued before it, unless an entry gets lost with a leader.
+type turns struct {
+	sync.Mutex
+
+	last  uint64 // the bundle proposed last
+	moved sync.Cond
+}
+
+// take calls propose once it is the turn of a bundle, which must come exactly once.
+func (t *turns) take(number uint64, propose func()) {
+	t.Lock()
+	defer t.Unlock()
+	for t.last+1 != number {
+		t.moved.Wait()
+	}
+	propose()
+	t.last = number
+	t.moved.Broadcast()
+}
+
+// take waits for proposals and moves as many to b, whose last ones have been answered, as fit an
+// entry, but at least one. It returns false when closed.
+func (p *proposer) take(b *bundle) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, held := range b.pipelines {
+		delete(p.mu.pipelines, held)
+	}
+	b.pipelines = b.pipelines[:0]
+	b.reset()
+	for p.moveLocked(b); len(b.proposals) == 0; p.moveLocked(b) {
+		if p.mu.closed {
+			return false
+		}
+		p.work.Wait()
+		// The runtime has a sender run before those who are about to write. They shall share the entry.
+		p.mu.Unlock()
+		runtime.Gosched()
+		p.mu.Lock()
+	}
+	p.mu.bytes -= b.size
+	p.wakeRoomLocked()
+	if len(p.mu.waiting) > 0 {
+		p.work.Signal()
+	}
+	p.startLocked(b)
+	return true
+}
+
+// takeAlone makes w the bundle of a lone writer, if the last write was a lone one too and no other is
+// under way. After a writer has given up, senders bound the entries in flight again.
+func (p *proposer) takeAlone(w *proposal) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.mu.lonely || p.mu.flying > 0 || len(p.mu.waiting) > 0 || p.mu.closed || p.failure.err() != nil {
+		return false
+	}
+	p.done.Add(1)
+	p.lone.reset()
+	p.lone.add(w)
+	p.startLocked(&p.lone)
+	return true
+}
+
+// startLocked gives b its time and its turn.
+func (p *proposer) startLocked(b *bundle) {
+	p.mu.last = max(p.mu.last, clock.Micros(p.clock))
+	p.mu.taken++
+	b.timestamp, b.number = p.mu.last, p.mu.taken
+	p.mu.flying++
+	p.mu.lonely = p.mu.flying == 1 && len(b.proposals) == 1
+}
+
+// land is called once for each bundle, when it has its answer.
+func (p *proposer) land(applied bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.flying--
+	p.mu.lonely = p.mu.lonely && applied
+}
+
+// moveLocked moves what may go now from those that wait to b.
+func (p *proposer) moveLocked(b *bundle) {
+	rest, full := p.mu.waiting[:0], false
+	for _, w := range p.mu.waiting {
+		full = full || len(b.proposals) > 0 && b.size+len(w.batch) > p.limits.entry
+		if full || !p.holdLocked(w.pipeline, b) {
+			rest = append(rest, w)
+			continue
+		}
+		b.add(w)
+	}
+	clear(p.mu.waiting[len(rest):])
+	p.mu.waiting = rest
+}
+
+// holdLocked gives pipeline to b, unless another bundle has it.
+func (p *proposer) holdLocked(pipeline *Pipeline, b *bundle) bool {
+	holder := p.mu.pipelines[pipeline]
+	if pipeline == nil || holder == b {
+		return true
+	}
+	if holder != nil {
+		return false
+	}
+	if p.mu.pipelines == nil {
+		p.mu.pipelines = make(map[*Pipeline]*bundle)
+	}
+	p.mu.pipelines[pipeline] = b
+	b.pipelines = append(b.pipelines, pipeline)
+	return true
+}
+
+func (p *proposer) encode(b *bundle) {
+	b.entry = slices.Grow(b.entry[:0], b.size+entryHead+binary.MaxVarintLen64*len(b.batches))
+	b.entry = appendEntry(b.entry, b.timestamp, b.batches)
+	clear(b.batches)
+	close(b.encoded)
+}

@@ -1,0 +1,194 @@
+package log
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/statemachine"
+
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// deliver proposes b and returns a receipt for each of its batches. caller ends the wait for it.
+func (p *proposer) deliver(caller context.Context, b *bundle) (_ []Receipt, err error) {
+	defer func() { p.land(err == nil) }()
+	p.metrics.entries.Inc()
+	p.metrics.batches.Observe(float64(len(b.proposals)))
+	p.metrics.proposed.Add(float64(len(b.entry)))
+	start := p.clock.Now()
+	result, err := p.commit(caller, b)
+	if err != nil {
+		return nil, err
+	}
+	p.metrics.commit.Observe(p.clock.Now().Sub(start).Seconds())
+	if err := p.failure.err(); err != nil {
+		return nil, errUnknown(err)
+	}
+	if cap(b.entry) > 2*p.limits.entry {
+		b.entry = nil
+	}
+	return receiptsOf(p.group, result, len(b.proposals))
+}
+
+func receiptsOf(group GroupID, result statemachine.Result, count int) ([]Receipt, error) {
+	results, err := splitResults(result.Data, count)
+	if err != nil {
+		return nil, errUnknown(err)
+	}
+	position := PositionOf(Part{Group: group, Index: Index(result.Value)})
+	receipts := make([]Receipt, count)
+	for i := range receipts {
+		receipts[i] = Receipt{Position: position, Result: results[i]}
+	}
+	return receipts, nil
+}
+
+// commit proposes the entry of b. An entry that the group surely did not take, as while it has no leader, is
+// proposed again until the timeout.
+func (p *proposer) commit(caller context.Context, b *bundle) (statemachine.Result, error) {
+	var late <-chan time.Time
+	for first := true; ; first = false {
+		result, again, err := p.commitOnce(caller, b, first)
+		if !again {
+			return result, err
+		}
+		if first {
+			late = time.After(p.limits.timeout)
+		}
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-p.failure.done:
+			return result, errFailed(p.failure.err())
+		case <-caller.Done():
+			return result, errNotSent(caller)
+		case <-late:
+			return result, problem.New(problem.Overloaded, "the group did not take the write; nothing was written").
+				WithHint("retry; if it goes on, see whether a majority of the nodes is up").Because(err)
+		}
+	}
+}
+
+const (
+	// sendRate is how many bytes of an entry the slowest disk and network are thought to take in a
+	// second.
+	sendRate = 1 << 20
+	// proposalTimeout is when dragonboat itself gives up an entry.
+	proposalTimeout = time.Hour
+)
+
+// commitOnce reports in again that the entry was surely not taken and may be by a further attempt.
+func (p *proposer) commitOnce(caller context.Context, b *bundle, first bool) (_ statemachine.Result, again bool, err error) {
+	elected := p.leader.another() // before the entry is on its way
+	var rs *dragonboat.RequestState
+	propose := func() { rs, err = p.host.Propose(p.session, b.entry, proposalTimeout) }
+	if first {
+		p.turns.take(b.number, propose)
+	} else {
+		propose()
+	}
+	switch {
+	case errors.Is(err, dragonboat.ErrClosed), errors.Is(err, dragonboat.ErrShardClosed), errors.Is(err, dragonboat.ErrShardNotFound):
+		return statemachine.Result{}, false, errClosing()
+	case err != nil:
+		return statemachine.Result{}, dragonboat.IsTempError(err), err
+	}
+	r, err := p.awaitEntry(caller, rs, elected, p.limits.timeout+time.Duration(len(b.entry))*time.Second/sendRate)
+	if err != nil {
+		return statemachine.Result{}, false, err
+	}
+	switch {
+	case r.Completed():
+		result := r.GetResult()
+		rs.Release()
+		return result, false, nil
+	case r.Dropped():
+		rs.Release()
+		return statemachine.Result{}, true, dragonboat.ErrShardNotReady
+	case r.Timeout():
+		return statemachine.Result{}, false, errUnknown(dragonboat.ErrTimeout)
+	default:
+		return statemachine.Result{}, false, errUnknown(errors.New("the group ended the proposal"))
+	}
+}
+
+// Causes of an unknown outcome.
+var (
+	errDeposed = errors.New("the leader changed")
+	errLost    = errors.New("the entry got lost on its way to the leader")
+)
+
+// awaitEntry returns the result of rs, which was proposed with the patience given. The outcome is
+// unknown only if no node can tell it soon:
+//
+// An entry that was on its way to a leader which another has replaced is among what the new one
+// took over, or is soon forwarded to it, or is never answered. Waiting any longer would hold up the
+// entries behind it.
+//
+// When the patience is over and this node has applied nothing lately, the group has no majority.
+// Otherwise it is busy, maybe with this very entry: once it has applied all that was committed by
+// now, the entry was among that or got lost.
+func (p *proposer) awaitEntry(
+	caller context.Context, rs *dragonboat.RequestState, elected <-chan struct{}, patience time.Duration,
+) (dragonboat.RequestResult, error) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
+	var settling sync.WaitGroup
+	defer settling.Wait()
+	defer cancel()
+	var settled chan struct{}
+	why := errLost
+	settle := func() {
+		if settled == nil {
+			settled = make(chan struct{})
+			settling.Go(func() {
+				defer close(settled)
+				p.awaitTakeover(ctx)
+			})
+		}
+	}
+	late := time.NewTimer(patience)
+	defer late.Stop()
+	for {
+		select {
+		case r := <-rs.ResultC():
+			return r, nil
+		case <-p.failure.done:
+			return dragonboat.RequestResult{}, errUnknown(p.failure.err())
+		case <-caller.Done():
+			return dragonboat.RequestResult{}, errUnknown(context.Cause(caller))
+		case <-elected:
+			elected, why = nil, errDeposed
+			settle()
+		case <-late.C:
+			if !p.applies(patience) {
+				return dragonboat.RequestResult{}, errUnknown(dragonboat.ErrTimeout)
+			}
+			late.Reset(patience)
+			settle()
+		case <-settled:
+			select {
+			case r := <-rs.ResultC():
+				return r, nil
+			default:
+				return dragonboat.RequestResult{}, errUnknown(why)
+			}
+		}
+	}
+}
+
+// awaitTakeover returns a little after this node has applied everything that the present leader
+// took over from the one before, or when ctx ends.
+func (p *proposer) awaitTakeover(ctx context.Context) {
+	if _, err := p.barrier(ctx); err != nil {
+		<-ctx.Done() // nothing can be told: the entry's own timeout decides
+		return
+	}
+	grace := time.NewTimer(p.limits.takeover)
+	defer grace.Stop()
+	select {
+	case <-grace.C:
+	case <-ctx.Done():
+	}
+}
