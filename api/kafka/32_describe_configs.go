@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
 )
 
 func (s *Server) describeConfigsKey() (apiKey, error) {
@@ -26,8 +27,8 @@ func (s *Server) serveDescribeConfigs(ctx context.Context, p *peer, q *kmsg.Desc
 		d.ResourceType, d.ResourceName = asked.ResourceType, asked.ResourceName
 		switch asked.ResourceType { //nolint:exhaustive // the others have no settings here
 		case kmsg.ConfigResourceTypeTopic:
-			var t *topic
-			if t, d.ErrorCode = topics.find(asked.ResourceName); d.ErrorCode == errNone {
+			t, code := topics.find(asked.ResourceName)
+			if d.ErrorCode = orInvalid(code, asked.ResourceName); code == errNone {
 				d.Configs = describeSettings(t)
 			}
 		case kmsg.ConfigResourceTypeBroker:
@@ -90,4 +91,13 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 		all = append(all, c)
 	}
 	return all
+}
+
+// orInvalid returns the code with which a topic was not found, or says that none can be made with its
+// name.
+func orInvalid(code errorCode, name string) errorCode {
+	if code == errUnknownTopicOrPartition && materializer.CheckTopicName(name) != nil {
+		return errInvalidTopic
+	}
+	return code
 }

@@ -88,7 +88,7 @@ func (s *Server) alterConfig(
 	}
 	t, code := s.ownTopic(ctx, name)
 	if code != errNone {
-		return code, nil
+		return orInvalid(code, name), nil
 	}
 	if err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, change); err != nil {
 		return topicError(err)

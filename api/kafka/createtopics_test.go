@@ -40,6 +40,17 @@ func TestTopicsThatCannotBeMade(t *testing.T) {
 	if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "with a space"}).FirstErr(); !errors.Is(err, kerr.InvalidTopicException) {
 		t.Errorf("a record for a topic that cannot be: %v", err)
 	}
+	for name, want := range map[string]errorCode{"with a space": errInvalidTopic, "missing": errUnknownTopicOrPartition} {
+		describe, alter := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewPtrIncrementalAlterConfigsRequest()
+		describe.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}}
+		alter.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}}
+		if got := must(describe.RequestWith(t.Context(), c))(t).Resources[0].ErrorCode; got != want {
+			t.Errorf("the settings of %q are described with code %d, want %d", name, got, want)
+		}
+		if got := must(alter.RequestWith(t.Context(), c))(t).Resources[0].ErrorCode; got != want {
+			t.Errorf("the settings of %q are changed with code %d, want %d", name, got, want)
+		}
+	}
 }
 
 func TestRecordsOfCompactedTopicsAreNotDeleted(t *testing.T) {
