@@ -27,6 +27,10 @@ const (
 	topicRowPartitions = 16
 )
 
+// TopicCompression names the setting of a topic that, as "uncompressed", has batches stored as they
+// were sent.
+const TopicCompression = "compression.type"
+
 // MaxUnpacked is the most bytes that the records of one batch may take without compression.
 const MaxUnpacked = 64 << 20
 

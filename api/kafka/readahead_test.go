@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/log"
 )
 
 // fetchOf asks for the records of a topic's partition 0 from an offset on, at most a megabyte.
@@ -144,5 +146,17 @@ func TestStoredBatchesComeAsTheyWereSent(t *testing.T) {
 	stored := must(k.log.Read(k.server.currentTopics().topic("texts").partition(0), 0, 1<<20))(t)
 	if size := len(stored[0].Data); size > len(sent)/2 {
 		t.Errorf("the log takes %d bytes for %d", size, len(sent))
+	}
+
+	alter := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	alter.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "texts",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "compression.type", Value: new("uncompressed")}},
+	}}
+	must(alter.RequestWith(t.Context(), c))(t)
+	long := must(c.ProduceSync(t.Context(), kgo.SliceRecord(bytes.Repeat([]byte("again "), 2000))).First())(t)
+	stored = must(k.log.Read(k.server.currentTopics().topic("texts").partition(0), log.Offset(long.Offset), 1<<20))(t)
+	if !bytes.Contains(stored[0].Data, long.Value) {
+		t.Errorf("a topic that is to be uncompressed takes %d bytes for %d", len(stored[0].Data), len(long.Value))
 	}
 }

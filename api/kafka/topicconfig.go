@@ -47,7 +47,7 @@ const (
 // log is cut into files, for example, is not up to its topics.
 var topicSettings = []topicSetting{
 	{name: configCleanup, value: "delete", kind: choicesSetting, choices: []string{"delete", "compact"}},
-	{name: "compression.type", value: "producer", kind: choiceSetting, choices: []string{"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"}},
+	{name: materializer.TopicCompression, value: "producer", kind: choiceSetting, choices: []string{"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"}},
 	{name: "delete.retention.ms", value: "86400000"},
 	{name: "file.delete.delay.ms", value: "60000"},
 	{name: "flush.messages", value: "9223372036854775807"},
