@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 )
 
 // fetcher gathers the records of one Fetch request. Its limits are soft as the protocol wants them:
@@ -97,7 +96,7 @@ func (f *fetcher) open(t *topic, code errorCode, r *kmsg.FetchRequestTopicPartit
 	if t.made() {
 		p.batch = &packedBatches{next: log.Offset(r.FetchOffset)}
 	} else {
-		p.batch = newBatch(log.Offset(r.FetchOffset))
+		p.batch = newBatches(log.Offset(r.FetchOffset), &f.s.shared)
 	}
 	return p
 }
@@ -145,85 +144,9 @@ func (f *fetcher) release() {
 	}
 }
 
-// fillRows makes records of the changes of a table.
-func (f *fetcher) fillRows(p *fetchPartition, b *batchBuilder) {
-	at := p.topic.partition(p.request.Partition)
-	for !p.full && p.code == errNone && b.next < p.seen {
-		if f.bytes > 0 && f.room(p) <= 0 {
-			p.full = true
-			return
-		}
-		records, err := p.scan.from(f, at, b.next)
-		if err == nil && len(records) > 0 {
-			err = f.add(p, b, records)
-		}
-		if err != nil {
-			f.fail(p, err)
-			return
-		}
-		if len(records) == 0 {
-			return
-		}
-	}
-}
-
 // room is how many bytes of records the partition may still take.
 func (f *fetcher) room(p *fetchPartition) int {
 	return min(f.maxBytes-f.bytes, int(p.request.PartitionMaxBytes)-p.batch.size())
-}
-
-// add encodes records until one does not fit.
-func (f *fetcher) add(p *fetchPartition, b *batchBuilder, records []log.Record) error {
-	// The table may have a newer schema by now than when the request began; rows of it decode with
-	// nothing older.
-	t := f.s.currentTopics().withID(p.topic.id)
-	if t == nil {
-		p.code = errUnknownTopicOrPartition
-		return nil
-	}
-	if err := f.s.useSchemas(&f.encoder, t); err != nil {
-		return err
-	}
-	b.reserve(min(max(0, f.room(p)), jsonGrowth*bytesOf(records)))
-	var c materializer.Change
-	for i := range records {
-		if err := c.Decode(&records[i]); err != nil {
-			return err
-		}
-		key, value, err := f.encoder.encode(t, &c)
-		if err != nil {
-			return err
-		}
-		if f.bytes > 0 && len(key)+len(value)+recordOverhead > f.room(p) {
-			p.full = true
-			return nil
-		}
-		before := b.size()
-		b.add(floorMillis(c.Timestamp), key, value)
-		f.bytes += b.size() - before
-		p.scan.left = records[i+1:]
-	}
-	return nil
-}
-
-// jsonGrowth is about how many bytes of JSON come from one stored byte, for sizing buffers.
-const jsonGrowth = 2
-
-func bytesOf(records []log.Record) int {
-	n := 0
-	for i := range records {
-		n += len(records[i].Data)
-	}
-	return n
-}
-
-// floorMillis turns microseconds into milliseconds.
-func floorMillis(micros int64) int64 {
-	millis := micros / 1000
-	if micros%1000 < 0 {
-		millis--
-	}
-	return millis
 }
 
 // fail ends a partition's share. What was gathered before the failure is still delivered: the next
@@ -354,7 +277,7 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 		}
 	}
 	if p.batch != nil {
-		r.RecordBatches = p.batch.finish(f.epoch)
+		r.RecordBatches = p.batch.finish()
 	}
 	return r
 }

@@ -14,8 +14,8 @@ type gathered interface {
 	size() int
 	// ahead is the offset behind the last record.
 	ahead() log.Offset
-	// finish returns the batches with the leader epoch, never nil: clients refuse null records.
-	finish(epoch int32) []byte
+	// finish returns the batches, never nil: clients refuse null records.
+	finish() []byte
 	// release is called when nobody reads what finish has returned any more.
 	release()
 }
@@ -45,7 +45,7 @@ func (b *packedBatches) add(base log.Offset, batch []byte, epoch int32) error {
 	return nil
 }
 
-func (b *packedBatches) finish(int32) []byte {
+func (b *packedBatches) finish() []byte {
 	if b.buf == nil {
 		return []byte{}
 	}

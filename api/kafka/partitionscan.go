@@ -27,3 +27,12 @@ func (s *partitionScan) from(f *fetcher, at log.Partition, offset log.Offset) (r
 	s.left, err = s.scan.Next(context.WithoutCancel(f.s.ctx)) // it has no need to wait
 	return s.left, err
 }
+
+// skipTo goes on at an offset of a partition with changes, which lies behind those that were taken.
+func (s *partitionScan) skipTo(offset log.Offset) {
+	if n := len(s.left); n > 0 && offset <= s.left[n-1].Offset+1 {
+		s.left = s.left[offset-s.left[0].Offset:]
+	} else {
+		*s = partitionScan{}
+	}
+}

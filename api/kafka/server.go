@@ -152,7 +152,8 @@ type Server struct {
 	drain context.CancelFunc
 	wg    sync.WaitGroup // connections, and what is gathered for them
 
-	ahead atomic.Int64 // bytes that are gathered for requests to come
+	ahead  atomic.Int64 // bytes that are gathered for requests to come
+	shared sharedBatches
 
 	// mu guards what follows. It is not held while anything blocks.
 	mu        sync.Mutex

@@ -1,0 +1,134 @@
+package kafka
+
+import (
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// fillRows makes records of the changes of a table, or takes those that were made for others.
+func (f *fetcher) fillRows(p *fetchPartition, b *batchBuilder) {
+	for !p.full && p.code == errNone && b.next < p.seen {
+		if f.bytes > 0 && f.room(p) <= 0 {
+			p.full = true
+			return
+		}
+		more, err := f.addRows(p, b)
+		if err != nil {
+			f.fail(p, err)
+		}
+		if !more {
+			return
+		}
+	}
+}
+
+// addRows adds records up to the end of a batch at most. It returns false if the log has none.
+func (f *fetcher) addRows(p *fetchPartition, b *batchBuilder) (bool, error) {
+	at := p.topic.partition(p.request.Partition)
+	t, err := f.newest(p)
+	if t == nil {
+		return false, err
+	}
+	if b.sealed() && f.addShared(p, b, f.keyOf(t, p, b)) {
+		return true, nil
+	}
+	records, err := p.scan.from(f, at, b.next)
+	if err != nil || len(records) == 0 {
+		return false, err
+	}
+	if t, err = f.newest(p); t == nil { // these rows may be of a schema that has come just now
+		return false, err
+	}
+	if b.sealed() {
+		b.key = f.keyOf(t, p, b)
+	}
+	return true, f.encodeRows(t, p, b, records)
+}
+
+// newest returns the topic of p as it is now, and prepares the encoder for it. It returns nil if the
+// table is gone.
+func (f *fetcher) newest(p *fetchPartition) (*topic, error) {
+	t := f.s.currentTopics().withID(p.topic.id)
+	if t == nil {
+		p.code = errUnknownTopicOrPartition
+		return nil, nil //nolint:nilnil // the code tells the client
+	}
+	if err := f.s.useSchemas(&f.encoder, t); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// keyOf names the next batch of b.
+func (f *fetcher) keyOf(t *topic, p *fetchPartition, b *batchBuilder) batchKey {
+	return batchKey{topic: t.id, partition: p.request.Partition, base: b.next, epoch: f.epoch, rows: t.rows, writer: f.encoder.writer}
+}
+
+// addShared adds a batch that was made for others, or ends a response that has enough without it. It
+// returns false if the rows have to be encoded.
+func (f *fetcher) addShared(p *fetchPartition, b *batchBuilder, key batchKey) bool {
+	shared, ok := f.s.shared.find(key)
+	if !ok {
+		return false
+	}
+	if len(shared.bytes) > f.room(p) {
+		p.full = b.size() > 0
+		return p.full
+	}
+	b.addWhole(shared.bytes, shared.next)
+	f.bytes += len(shared.bytes)
+	p.scan.skipTo(shared.next)
+	return true
+}
+
+// encodeRows adds records until one does not fit or a batch is sealed.
+func (f *fetcher) encodeRows(t *topic, p *fetchPartition, b *batchBuilder, records []log.Record) error {
+	records = records[:min(len(records), batchOffsets)]
+	b.reserve(min(max(0, f.room(p)), jsonGrowth*bytesOf(records)))
+	var c materializer.Change
+	for i := range records {
+		if err := c.Decode(&records[i]); err != nil {
+			return err
+		}
+		key, value, err := f.encoder.encode(t, &c)
+		if err != nil {
+			return err
+		}
+		need := len(key) + len(value) + recordOverhead
+		if b.sealed() {
+			need += batchHeader
+		}
+		if f.bytes > 0 && need > f.room(p) {
+			p.full = true
+			return nil
+		}
+		before := b.size()
+		b.add(floorMillis(c.Timestamp), key, value)
+		f.bytes += b.size() - before
+		p.scan.left = p.scan.left[1:]
+		if b.sealed() {
+			return nil
+		}
+	}
+	return nil
+}
+
+// jsonGrowth is about how many bytes of JSON come from one stored byte, for sizing buffers.
+const jsonGrowth = 2
+
+func bytesOf(records []log.Record) int {
+	n := 0
+	for i := range records {
+		n += len(records[i].Data)
+	}
+	return n
+}
+
+// floorMillis turns microseconds into milliseconds.
+func floorMillis(micros int64) int64 {
+	millis := micros / 1000
+	if micros%1000 < 0 {
+		millis--
+	}
+	return millis
+}
