@@ -26,8 +26,13 @@ type broker struct {
 	topic string // that it has made last
 }
 
-// brokers starts an Apache Kafka, which kill ends. It returns Kalam, Kafka with two kinds of topics,
-// and the build before if there is one.
+// uncompressedSystem is Kalam with topics whose batches are stored as they were sent.
+const uncompressedSystem = ourSystem + ", uncompressed"
+
+func isUncompressed(at broker) bool { return at.name == uncompressedSystem }
+
+// brokers starts an Apache Kafka, which kill ends. It returns Kalam and Kafka, each with two kinds of
+// topics, and the build before if there is one.
 func (b *bench) brokers(ctx context.Context, ours builds) (all []broker, kill func(), err error) {
 	if err := b.needKafka(ctx); err != nil {
 		return nil, nil, err
@@ -42,10 +47,13 @@ func (b *bench) brokers(ctx context.Context, ours builds) (all []broker, kill fu
 	kalam := func(name string) broker {
 		return broker{name: name, syncs: "each batch, together with others that arrive meanwhile", address: ours[name].server.Kafka, server: ours[name].server}
 	}
+	uncompressed := kalam(ourSystem)
+	uncompressed.name, uncompressed.settings = uncompressedSystem, map[string]string{"compression.type": "uncompressed"}
 	all = []broker{
 		kalam(ourSystem),
 		{name: "Kafka", syncs: "nothing, which is its default", address: apache.Address},
 		{name: "Kafka, synced", syncs: "each batch (flush.messages=1)", address: apache.Address, settings: map[string]string{"flush.messages": "1"}},
+		uncompressed,
 	}
 	if ours[earlierSystem] != nil {
 		all = append(all, kalam(earlierSystem))
