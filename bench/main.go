@@ -26,7 +26,7 @@ const usage = `Usage: go run ./bench [flags]
 
 Measures Kalam from outside of the server, beside the limits of this machine
 (disk, Raft, an empty HTTP handler) and beside PostgreSQL, DuckDB and Kafka.
-The whole run takes about 35 minutes. docs/benchmarks.md explains the figures.
+The whole run takes about 40 minutes. docs/benchmarks.md explains the figures.
 Compare ratios: absolute figures depend on the machine and on what else it does.
 
 Build the server first with "make build". "make bench" does that, downloads the

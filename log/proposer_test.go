@@ -99,7 +99,9 @@ func TestLoneWriterGivesUp(t *testing.T) {
 		defer sender.mu.Unlock()
 		return sender.mu.flying == 1
 	}
-	applying := func() bool { return l.groups[0].replica.applying.Load() > uint64(first.Position.Part(l.groups[0].id).Index) }
+	applying := func() bool {
+		return l.groups[0].replica.applying.Load() > uint64(first.Position.Part(l.groups[0].id).Index)
+	}
 	if err := giveUp("alone", applying); !problem.Is(err, problem.Timeout) || flying() {
 		t.Errorf("cancelled in flight: %v; a sender has the entry: %t", err, flying())
 	}
