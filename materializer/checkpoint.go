@@ -39,11 +39,13 @@ func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]lo
 		return nil, err
 	}
 	maps.Copy(m.ends, ends)
+	m.bounds.forget(s.publisher.bounds)
 	before = m.catalog.Load()
 	if before != s.catalog {
 		// The caller of publish holds mu, so a View has the joined catalog that goes with its rows.
 		m.all.publish(m, s.catalog, s.changed)
 		m.forgetEnds(s)
+		m.bounds.forgetAll()
 	}
 	m.checkpoint = next
 	m.remembered = m.dedup.remembered()
@@ -101,6 +103,7 @@ func (m *groupState) load() error {
 	m.checkpoint = cp
 	m.remembered = m.dedup.remembered()
 	m.ends = map[log.Partition]log.Offset{}
+	m.bounds.forgetAll()
 	m.all.replace(m, catalog)
 	m.noteIndex(cp.Index)
 	return nil

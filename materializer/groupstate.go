@@ -37,6 +37,7 @@ type groupState struct {
 	restoring  bool             // the state is being replaced
 	remembered IdempotencyStats
 	ends       map[log.Partition]log.Offset // those asked for or written since Open
+	bounds     topicBounds
 }
 
 func newGroupState(all *Materializer, id log.GroupID, groups int, open Opener, metrics *metrics) *groupState {

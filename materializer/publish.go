@@ -61,6 +61,7 @@ type publisher struct {
 	planned []publication // of the batch at work
 	sent    *sentRows     // whose rows the batch at work has; nil: no producer's
 	sentAt  log.Offset    // of a batch that was refused because it came twice
+	bounds  []bound       // that the step has written
 }
 
 // publication is what a Publish mutation will do, once its batch is accepted.
@@ -295,6 +296,9 @@ func (s *step) writeTopics(meta log.EntryMeta, out log.Appender) error {
 			next += log.Offset(b.Count)
 		}
 		for _, w := range p.writes {
+			if kind := w.key[0]; kind == topicDeleted || kind == topicOpen {
+				s.publisher.bounds = append(s.publisher.bounds, bound{p.parts[batchesPart].id, kind})
+			}
 			if w.value == nil {
 				s.batch.Delete(p.state.name, w.key)
 			} else {
@@ -395,23 +399,6 @@ func (s *step) deleteRecords(p *publication, row []byte) (*problem.Error, error)
 	}
 	s.plan(p, Applied{Done: true, Partition: at.id, Offset: before})
 	return nil, nil
-}
-
-// Deleted returns the offset before which the records of a partition with batches were deleted.
-func (m *Materializer) Deleted(p log.Partition) (log.Offset, error) {
-	backend, _, err := m.groupOf(p).now()
-	if err != nil {
-		return 0, err
-	}
-	raw, err := backend.Value(topicState(p.Table), offsetKey(topicDeleted, p.ID, 0))
-	if errors.Is(err, storage.ErrNotFound) || errors.Is(err, storage.ErrNoPartition) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read where the records of table %d begin: %w", p.Table, err)
-	}
-	d := decoder{src: raw}
-	return log.Offset(d.uvarint()), nil
 }
 
 // topicEntries calls f for what a topic's state has of a kind for a partition, from an offset on.

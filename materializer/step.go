@@ -77,6 +77,7 @@ func (s *step) begin() {
 	s.batch = s.m.backend.NewBatch()
 	s.catalog, s.changed = s.m.Catalog(), nil
 	clear(s.parts)
+	s.publisher.bounds = s.publisher.bounds[:0]
 	s.overlay.reset() // a step that failed was not committed
 }
 

@@ -19,20 +19,6 @@ func appendEnded(dst []byte, producer int64, first log.Offset) []byte {
 	return binary.AppendUvarint(binary.AppendVarint(dst, producer), uint64(first))
 }
 
-// StableEnd returns where the transactions that are not decided yet begin in a partition with
-// batches: its end if there are none.
-func (m *Materializer) StableEnd(p log.Partition) (log.Offset, error) {
-	end, err := m.End(p) // first: a transaction that begins now lies behind it
-	if err != nil {
-		return 0, err
-	}
-	err = m.topicEntries(p, topicOpen, 0, func(e storage.Entry) (bool, error) {
-		end = min(end, log.Offset(binary.BigEndian.Uint64(e.Key[3:])))
-		return false, nil
-	})
-	return end, err
-}
-
 // OpenTransactions calls f for the producers that have a transaction open in a partition with batches.
 func (m *Materializer) OpenTransactions(p log.Partition, f func(Producer)) error {
 	open := map[int64]bool{}
