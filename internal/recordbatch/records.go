@@ -3,7 +3,6 @@ package recordbatch
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 )
 
 // Record is a record of a batch. Its bytes share the memory of what it was read from. Nil is null.
@@ -51,68 +50,65 @@ func Each(b []byte, most int, f func(*Record) error) error {
 			return err
 		}
 	}
-	if len(d.src) > 0 {
-		return fmt.Errorf("%w: %d bytes behind the last record", ErrFormat, len(d.src))
+	if left := len(body) - d.at; left > 0 {
+		return fmt.Errorf("%w: %d bytes behind the last record", ErrFormat, left)
 	}
 	return nil
 }
 
-// decoder reads the parts of a record. After the first fault bad stays set.
+// decoder reads the parts of records. After the first fault bad stays set.
 type decoder struct {
 	src []byte
+	at  int // of the next part
 	bad bool
 }
 
-func (d *decoder) varint(least, most int64) int64 {
-	v, n := binary.Varint(d.src)
-	if n <= 0 || v < least || v > most {
-		d.bad, d.src = true, nil
-		return 0
+// varint reads a number. Most are shorter than three bytes.
+func (d *decoder) varint() int64 {
+	if b := d.src[d.at:]; len(b) > 1 && b[0]&b[1] < 0x80 {
+		more := b[0] >> 7
+		zigzag := int64(b[0]&0x7f) | int64(b[1]*more)<<7
+		d.at += 1 + int(more)
+		return zigzag>>1 ^ -(zigzag & 1)
 	}
-	d.src = d.src[n:]
+	v, n := binary.Varint(d.src[d.at:])
+	d.at, d.bad = d.at+max(n, 0), d.bad || n <= 0
 	return v
 }
 
 // bytes reads a length, -1 for null, and as many bytes.
 func (d *decoder) bytes() []byte {
-	n := d.varint(-1, int64(len(d.src)))
-	if n < 0 || n > int64(len(d.src)) {
-		d.bad = d.bad || n > 0
+	n := d.varint()
+	if n < 0 || n > int64(len(d.src)-d.at) {
+		d.bad = d.bad || n != -1
 		return nil
 	}
-	b := d.src[:n:n]
-	d.src = d.src[n:]
-	return b
+	d.at += int(n)
+	return d.src[d.at-int(n) : d.at : d.at]
 }
 
 // record reads the record behind r, whose offset is higher.
 func (d *decoder) record(r *Record, h *Header) {
-	begin := d.src
-	length := d.varint(minRecord-1, int64(len(d.src)))
-	if d.bad || length > int64(len(d.src)) {
-		d.bad = true
+	begin := d.at
+	length := d.varint()
+	if d.bad = d.bad || length < minRecord-1 || length > int64(len(d.src)-d.at); d.bad {
 		return
 	}
-	rest := d.src[length:]
-	r.raw = begin[:len(begin)-len(rest)]
-	d.src = d.src[:length]
-	d.src = d.src[1:] // attributes, which nobody uses
-	r.Timestamp = h.FirstTimestamp + d.varint(math.MinInt64, math.MaxInt64)
+	end := d.at + int(length)
+	r.raw = d.src[begin:end]
+	d.at++ // attributes, which nobody uses
+	r.Timestamp = h.FirstTimestamp + d.varint()
 	if h.AppendTime {
 		r.Timestamp = h.MaxTimestamp
 	}
-	r.Delta = int32(d.varint(int64(r.Delta)+1, int64(h.LastDelta)))
-	r.Key = d.bytes()
-	r.Value = d.bytes()
+	delta := d.varint()
+	d.bad = d.bad || delta <= int64(r.Delta) || delta > int64(h.LastDelta)
+	r.Delta, r.Key, r.Value = int32(delta), d.bytes(), d.bytes()
 	r.Headers = r.Headers[:0]
-	for range d.varint(0, int64(len(d.src)/2)) {
+	headers := d.varint()
+	for ; headers > 0 && d.at < end && !d.bad; headers-- {
 		key := d.bytes()
 		r.Headers = append(r.Headers, RecordHeader{Key: string(key), Value: d.bytes()})
-		if d.bad {
-			return
-		}
 	}
-	if d.bad = d.bad || len(d.src) > 0; !d.bad {
-		d.src = rest
-	}
+	d.bad = d.bad || headers != 0 || d.at != end
 }

@@ -21,6 +21,8 @@ const (
 	// storedMost is the largest part of their size, in eighths, that records may keep: reading them is
 	// slower than reading plain ones.
 	storedMost = 7
+	// probeSize is how much of many records is tried first.
+	probeSize = 16 << 10
 	// lengthSize is the size of the length before the block.
 	lengthSize = 4
 	// lz4Most is how many times as long as a block its contents are at most.
@@ -52,6 +54,9 @@ func Store(b []byte) []byte {
 		p.scratch = make([]byte, most)
 	}
 	packed := p.scratch
+	if len(body) > 2*probeSize && !p.shrinks(body[len(body)/2:][:probeSize]) {
+		return b
+	}
 	binary.BigEndian.PutUint32(packed, uint32(len(body)))
 	n, err := p.CompressBlock(body, packed[lengthSize:])
 	if packed = packed[:lengthSize+n]; err != nil || n == 0 || len(packed) > len(body)/8*storedMost {
@@ -60,6 +65,12 @@ func Store(b []byte) []byte {
 	b = b[:HeaderSize+copy(body, packed)]
 	describe(b, stored)
 	return b
+}
+
+// shrinks reports whether a part of some records is worth compressing. The scratch has room for it.
+func (p *packer) shrinks(part []byte) bool {
+	n, err := p.CompressBlock(part, p.scratch)
+	return err == nil && n > 0 && n <= len(part)/8*storedMost
 }
 
 // SentSize returns how long a batch of the log is as its producer sent it.

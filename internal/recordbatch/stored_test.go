@@ -14,7 +14,7 @@ import (
 // What the log keeps of a batch takes less space, and consumers get the very bytes that were sent.
 func TestStored(t *testing.T) {
 	text := []byte(strings.Repeat(`{"user":17,"text":"a message like others"} `, 50))
-	noise := make([]byte, len(text))
+	noise := make([]byte, 5*probeSize)
 	for i := range noise {
 		noise[i] = byte(rand.N(256))
 	}
@@ -25,7 +25,9 @@ func TestStored(t *testing.T) {
 	}{
 		"text":                         {text, kgo.NoCompression(), true},
 		"a short one":                  {text[:50], kgo.NoCompression(), false},
-		"noise":                        {noise, kgo.NoCompression(), false},
+		"much text":                    {bytes.Repeat(text, 20), kgo.NoCompression(), true},
+		"much noise":                   {noise, kgo.NoCompression(), false},
+		"noise":                        {noise[:len(text)], kgo.NoCompression(), false},
 		"what its producer has packed": {text, kgo.GzipCompression(), false},
 	} {
 		sent := batchOf(t, c.codec, kmsg.Record{Key: []byte("k"), Value: c.value}, kmsg.Record{Value: c.value})
