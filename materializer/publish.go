@@ -29,11 +29,11 @@ const (
 
 // PublishBatch returns the mutation that appends a record batch to a partition of t, a topic. The
 // batch must have passed recordbatch.Check and unpack. From now on it belongs to the mutation, which
-// stores it in less space unless the topic says otherwise. Its outcome has the offset of the first
+// stores it in less space if the topic says so. Its outcome has the offset of the first
 // record: of the first time for a batch that its producer has sent twice.
 func (t *Table) PublishBatch(partition int32, batch []byte) Mutation {
 	m := t.publish(partition, []byte{publishBatch})
-	if m.batch = batch; t.Topic.Config[TopicCompression] != "uncompressed" {
+	if m.batch = batch; t.Topic.Compresses() {
 		m.batch = recordbatch.Store(batch)
 	}
 	return m

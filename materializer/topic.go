@@ -27,8 +27,7 @@ const (
 	topicRowPartitions = 16
 )
 
-// TopicCompression names the setting of a topic that, as "uncompressed", has batches stored as they
-// were sent.
+// TopicCompression names the setting of a topic that has the server compress batches.
 const TopicCompression = "compression.type"
 
 // MaxUnpacked is the most bytes that the records of one batch may take without compression.
@@ -253,6 +252,13 @@ const (
 
 // Compacts reports whether the topic keeps the newest record of each key, and not the others.
 func (t *Topic) Compacts() bool { return strings.Contains(t.Config[CleanupPolicy], "compact") }
+
+// Compresses reports whether the server compresses batches that their producers have not. Whichever
+// codec the topic names, it uses its own.
+func (t *Topic) Compresses() bool {
+	codec := t.Config[TopicCompression]
+	return codec != "" && codec != "producer" && codec != "uncompressed"
+}
 
 // Deletes reports whether the topic's records go when they are old.
 func (t *Topic) Deletes() bool {

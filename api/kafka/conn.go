@@ -56,8 +56,9 @@ type request struct {
 	rest []byte
 }
 
-// writeChunk is what must go out within WriteTimeout.
-const writeChunk = 256 << 10
+// writeChunk is what must go out within WriteTimeout: a response with the megabyte of records that
+// clients ask for by default. In smaller pieces it takes longer.
+const writeChunk = 1<<20 + 64<<10
 
 // keptOut is how large a response buffer a connection keeps.
 const keptOut = 64 << 10
@@ -353,7 +354,7 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 	return r, nil
 }
 
-// write sends all pieces; a client that takes nothing of it for WriteTimeout is cut off.
+// write sends all pieces; a client that takes less than a writeChunk in WriteTimeout is cut off.
 func (c *conn) write(all [][]byte) error {
 	stuck := time.AfterFunc(c.s.o.WriteTimeout, func() { _ = c.net.Close() })
 	defer stuck.Stop()

@@ -101,8 +101,8 @@ func (a *readAhead) drop() {
 // partitions: those of which there was more than fitted.
 func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
 	q, scans := *f.q, []partitionScan(nil)
-	q.MaxBytes, q.Topics = int32(f.bytes), nil
-	next := 0
+	q.Topics = nil
+	next, room := 0, 0
 	for i := range f.q.Topics {
 		t := f.q.Topics[i]
 		t.Partitions = nil
@@ -112,6 +112,7 @@ func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
 				part.FetchOffset = int64(p.batch.ahead())
 				t.Partitions = append(t.Partitions, part)
 				scans = append(scans, p.scan)
+				room += max(int(part.PartitionMaxBytes), p.batch.size())
 			}
 			next++
 		}
@@ -119,5 +120,6 @@ func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
 			q.Topics = append(q.Topics, t)
 		}
 	}
+	q.MaxBytes = int32(min(room, f.maxBytes))
 	return &q, scans
 }

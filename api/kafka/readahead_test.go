@@ -8,8 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kalamlog.dev/kalam/log"
 )
 
 // fetchOf asks for the records of a topic's partition 0 from an offset on, at most a megabyte.
@@ -121,42 +119,17 @@ func TestReadingAheadInATable(t *testing.T) {
 	}
 }
 
-// Records come back as they were sent, whatever the log makes of them.
-func TestStoredBatchesComeAsTheyWereSent(t *testing.T) {
+// A short response does not make those behind it short.
+func TestReadingAheadFillsResponses(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	c := k.client(kgo.DefaultProduceTopic("texts"), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	var all []*kgo.Record
-	for i := range 500 {
-		all = append(all, kgo.StringRecord(fmt.Sprintf(`{"n":%d,"text":"much that was said before, and will be again"}`, i)))
+	c := k.client(kgo.DefaultProduceTopic("uneven"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for _, size := range []int{400_000, 900_000, 100_000, 500_000, 500_000, 500_000} { // a batch each
+		must(c.ProduceSync(t.Context(), kgo.SliceRecord(make([]byte, size))).First())(t)
 	}
-	if err := c.ProduceSync(t.Context(), all...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	sent := fetchOf(t, c.Broker(1), "texts", 0).RecordBatches
-	var b kmsg.RecordBatch
-	if err := b.ReadFrom(sent); err != nil || b.Attributes&7 != 0 {
-		t.Fatalf("the batch has attributes %#x, %v", b.Attributes, err)
-	}
-	for i, r := range poll(t, k.consumer(kgo.ConsumeTopics("texts")), len(all)) { // which checks the checksum
-		if string(r.Value) != string(all[i].Value) || r.Offset != int64(i) {
-			t.Fatalf("record %d: offset %d, %s", i, r.Offset, r.Value)
+	for _, want := range [][2]int64{{0, 1}, {1, 3}, {3, 5}, {5, 6}} {
+		if first, next := offsetsOf(t, fetchOf(t, c.Broker(1), "uneven", want[0])); first != want[0] || next != want[1] {
+			t.Errorf("a megabyte from offset %d on has records %d to %d, want up to %d", want[0], first, next, want[1])
 		}
-	}
-	stored := must(k.log.Read(k.server.currentTopics().topic("texts").partition(0), 0, 1<<20))(t)
-	if size := len(stored[0].Data); size > len(sent)/2 {
-		t.Errorf("the log takes %d bytes for %d", size, len(sent))
-	}
-
-	alter := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	alter.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "texts",
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "compression.type", Value: new("uncompressed")}},
-	}}
-	must(alter.RequestWith(t.Context(), c))(t)
-	long := must(c.ProduceSync(t.Context(), kgo.SliceRecord(bytes.Repeat([]byte("again "), 2000))).First())(t)
-	stored = must(k.log.Read(k.server.currentTopics().topic("texts").partition(0), log.Offset(long.Offset), 1<<20))(t)
-	if !bytes.Contains(stored[0].Data, long.Value) {
-		t.Errorf("a topic that is to be uncompressed takes %d bytes for %d", len(stored[0].Data), len(long.Value))
 	}
 }

@@ -88,7 +88,7 @@ type Options struct {
 	MaxFetchBytes  int
 	MaxConnections int           // default 4096
 	IdleTimeout    time.Duration // without a request, default 10 minutes: clients close after 9
-	WriteTimeout   time.Duration // without progress on a response, default 1 minute
+	WriteTimeout   time.Duration // for each megabyte of a response, default 1 minute
 	DrainTimeout   time.Duration // for requests in progress on Close, default 5 seconds
 }
 
