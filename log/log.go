@@ -55,7 +55,8 @@ type Options struct {
 	ProposeTimeout time.Duration
 
 	// A checkpoint is made after so many entries, changes or bytes of entries, or when the last
-	// entries have waited for so long. Default 100,000, 200,000, 128 MiB and 5 s.
+	// entries have waited for so long. Default 100,000, 200,000, 128 MiB and 5 s. A packed batch is
+	// one change.
 	CheckpointEntries  uint64
 	CheckpointChanges  uint64
 	CheckpointBytes    int64

@@ -57,7 +57,7 @@ func (a *appender) appendPacked(id Partition, count uint32, body []byte) Offset 
 	p.start = len(p.buf)
 	p.buf = append(append(p.buf, make([]byte, frameHeaderSize)...), body...)
 	p.current = frame{base: p.next, count: count, index: a.index, timestamp: a.timestamp, packed: true}
-	a.changes += uint64(count)
+	a.changes++ // to apply it again takes no longer for more records
 	offset := p.next
 	p.next += Offset(count)
 	a.seal(p)

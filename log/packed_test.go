@@ -34,6 +34,9 @@ func TestBatches(t *testing.T) {
 		}
 		a.AppendUnpacked(rows, BatchAt{batches.ID, 0, 3})
 		a.AppendBatch(batches, 2, []byte("later\nstill"))
+		if a.changes != 3 { // or a stream of small records has a checkpoint made all the time
+			t.Errorf("two batches and a reference count as %d changes", a.changes)
+		}
 	})
 	entry(2, func() {
 		a.Append(rows, []byte("plain"))
