@@ -172,6 +172,9 @@ func (m *maintenance) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		m.log.space.look()
+		if err := m.log.raftLog.fs.spares.tend(maintenanceTick, m.log.space.has(sparesRoom)); err != nil {
+			m.log.options.Logger.Warn("a spare Raft log cannot be removed", "error", err)
+		}
 		for i, g := range m.log.groups {
 			g.deletePrefixes()
 			m.handOverIfUnable(ctx, g)

@@ -19,10 +19,10 @@ func reserve(f *os.File, bytes int64) error {
 	return onFile(f, func(fd int) error { return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, bytes) })
 }
 
-// startWriting has the disk write a part of f, and does not wait for it. It promises nothing: Sync
+// startWriting has the disk write a part of a file, and does not wait for it. It promises nothing: Sync
 // still has to follow.
-func startWriting(f vfs.File, from, bytes int64) {
-	if fd := f.Fd(); fd != vfs.InvalidFd {
+func startWriting(fd uintptr, from, bytes int64) {
+	if fd != vfs.InvalidFd {
 		_ = unix.SyncFileRange(int(fd), from, bytes, unix.SYNC_FILE_RANGE_WRITE)
 	}
 }

@@ -2,14 +2,10 @@
 
 package log
 
-import (
-	"os"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
-)
+import "os"
 
 func syncData(f *os.File) error { return f.Sync() }
 
 func reserve(*os.File, int64) error { return nil }
 
-func startWriting(vfs.File, int64, int64) {}
+func startWriting(uintptr, int64, int64) {}

@@ -1,15 +1,11 @@
 package log
 
 import (
-	"io"
-	"io/fs"
 	"os"
 	"sync/atomic"
-
-	"github.com/lni/vfs"
 )
 
-// growingLog is the file that tan appends a group's entries to. The sync of a file that has become
+// growingLog is a new file that tan appends a group's entries to. The sync of a file that has become
 // longer writes the file system's journal too, and waits for it. So if writes are small, zeros are
 // written ahead of them: for most syncs the file is as long as before. tan takes zeros for the end of
 // a log, and readers of this one see nothing of them.
@@ -28,8 +24,6 @@ const (
 	// smallSyncs is how many syncs that many bytes take if writes are small. Large ones would only
 	// write everything twice.
 	smallSyncs = 16
-	// tanLogSize is how much space tan reserves for a log.
-	tanLogSize = 64<<20 + 128<<10
 )
 
 var zeros [zerosAhead]byte
@@ -61,13 +55,11 @@ func (l *growingLog) Write(b []byte) (int, error) {
 // Sync implements vfs.File.
 func (l *growingLog) Sync() error {
 	l.syncs.Add(1)
-	if err := syncData(l.File); err != nil {
-		return &fs.PathError{Op: "sync", Path: l.Name(), Err: err}
-	}
-	return nil
+	return syncLog(l.File)
 }
 
-// end takes the zeros away, for good: nothing more is written.
+func (l *growingLog) length() int64 { return l.written.Load() }
+
 func (l *growingLog) end() error {
 	written := l.written.Load()
 	if l.filled == written {
@@ -85,34 +77,4 @@ func (l *growingLog) Close() error {
 		err = e
 	}
 	return err
-}
-
-// growingLogReader reads what tan has written to a log so far.
-type growingLogReader struct {
-	vfs.File
-
-	log      *growingLog
-	position int64
-}
-
-// Read implements vfs.File.
-func (r *growingLogReader) Read(b []byte) (int, error) {
-	if left := r.log.written.Load() - r.position; int64(len(b)) > left {
-		b = b[:max(left, 0)]
-	}
-	if len(b) == 0 {
-		return 0, io.EOF
-	}
-	n, err := r.File.Read(b)
-	r.position += int64(n)
-	return n, err
-}
-
-// Seek implements vfs.File.
-func (r *growingLogReader) Seek(offset int64, whence int) (int64, error) {
-	position, err := r.File.Seek(offset, whence)
-	if err == nil {
-		r.position = position
-	}
-	return position, err
 }

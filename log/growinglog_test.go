@@ -11,12 +11,14 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-func openTanIn(t *testing.T, dir string) raftio.ILogDB {
+// openTanIn opens tan as a node does. Its first logs are written over the spare ones.
+func openTanIn(t *testing.T, dir string, spare ...string) raftio.ILogDB {
 	t.Helper()
-	if _, err := dropTornTails(dir); err != nil {
+	if _, err := dropTornTails(filepath.Dir(filepath.Dir(dir))); err != nil {
 		t.Fatal(err)
 	}
 	guard := &logGuard{dir: dir, fs: newRaftFS()}
+	guard.fs.spares.names = spare
 	c := config.NodeHostConfig{NodeHostDir: dir, Expert: config.ExpertConfig{FS: guard.fs, LogDB: config.GetTinyMemLogDBConfig()}}
 	db, err := guard.Create(c, nil, []string{dir}, []string{dir})
 	if err != nil {

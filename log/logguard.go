@@ -80,7 +80,8 @@ func (g *logGuard) Name() string { return tan.Factory.Name() }
 // guardedLog is tan with the check, and with bounds for what is read at once.
 type guardedLog struct {
 	raftio.ILogDB
-	guard *logGuard
+	guard   *logGuard
+	buffers tanBuffers
 
 	mu     sync.Mutex
 	noted  map[uint64]raftpb.Update  // by group: the last snapshot, which tan does not know yet
@@ -90,7 +91,7 @@ type guardedLog struct {
 
 func newGuardedLog(db raftio.ILogDB, g *logGuard) *guardedLog {
 	return &guardedLog{
-		ILogDB: db, guard: g,
+		ILogDB: db, guard: g, buffers: buffersOf(db),
 		noted: make(map[uint64]raftpb.Update), saved: make(map[uint64]raftpb.State), recent: make(map[uint64]*recentEntries),
 	}
 }
@@ -151,6 +152,7 @@ func (l *guardedLog) SaveRaftState(updates []raftpb.Update, worker uint64) error
 		}
 	}
 	l.mu.Unlock()
+	defer l.buffers.lend(worker, updates)()
 	if err := l.ILogDB.SaveRaftState(updates, worker); err != nil {
 		return err
 	}

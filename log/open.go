@@ -173,7 +173,7 @@ func (l *Log) shut() error {
 		errs = append(errs, l.each((*group).closingCheckpoint))
 	}
 	if l.host != nil {
-		errs = append(errs, closeHost(l.host))
+		errs = append(errs, closeHost(l.host), l.raftLog.fs.spares.close())
 	}
 	for _, g := range l.groups {
 		if g.sender != nil {

@@ -178,17 +178,9 @@ func (p *partition) append(buf []byte, frames []frame) error {
 		s.size += fr.size
 		p.next = fr.end()
 	}
-	if s.size-s.started >= writeBehind {
-		startWriting(f, s.started, s.size-s.started)
-		s.started = s.size
-	}
+	s.writeBehind(f, frames[len(frames)-1].timestamp)
 	return nil
 }
-
-// writeBehind is how many bytes of a segment the disk is given at once. If they all waited for the
-// next checkpoint, that would keep the disk from the Raft log, and so writers waiting, for as long as
-// it takes to write them.
-const writeBehind = 1 << 20
 
 // appendable returns the segment that the next frame goes to.
 func (p *partition) appendable() (*segment, error) {

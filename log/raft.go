@@ -24,11 +24,11 @@ const (
 	// waits up to twice as long.
 	electionTicks = 10
 
-	soloTicks       = 3         // the same for a node alone, which waits for itself at every start
-	retransferTicks = 1         // between two requests to hand over
-	takeoverTicks   = 2         // for an entry that a former leader forwards to the present one
-	engineWorkers   = 4         // can never be changed for an existing directory
-	entryBuffer     = 256 << 10 // tan keeps 16 of them; a larger update allocates
+	soloTicks       = 3        // the same for a node alone, which waits for itself at every start
+	retransferTicks = 1        // between two requests to hand over
+	takeoverTicks   = 2        // for an entry that a former leader forwards to the present one
+	engineWorkers   = 4        // can never be changed for an existing directory
+	entryBuffer     = 32 << 10 // see tanBuffers
 
 	// Each answer to a heartbeat by a follower that lags has the leader read what it lacks and send
 	// it again, until the first of it is acknowledged. On a slow disk a heartbeat a tick kept the

@@ -2,6 +2,8 @@ package log
 
 import (
 	"errors"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,10 +26,11 @@ type raftFS struct {
 	held    []string // what would have been removed
 	opened  string   // the file opened last
 
-	growing map[string]*growingLog // those that tan appends to
+	open   map[string]openLog
+	spares spareLogs
 }
 
-func newRaftFS() *raftFS { return &raftFS{FS: vfs.Default} }
+func newRaftFS() *raftFS { return &raftFS{FS: vfs.Default, open: make(map[string]openLog)} }
 
 // Rename implements vfs.FS. tan does not sync each record, and then gives a log an index that names
 // all of them: after a power loss it would look for a term and a vote in a record that is not
@@ -42,7 +45,7 @@ func (f *raftFS) Rename(from, to string) error {
 }
 
 func (f *raftFS) syncFile(name string) error {
-	if log := f.growingLog(name); log != nil {
+	if log := f.openLog(name); log != nil {
 		if err := log.end(); err != nil {
 			return err
 		}
@@ -61,45 +64,84 @@ func (f *raftFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	f.opened = name
 	f.mu.Unlock()
 	file, err := f.FS.Open(name, opts...)
-	if log := f.growingLog(name); log != nil && err == nil {
-		return &growingLogReader{File: file, log: log}, nil
+	if err != nil || !strings.HasSuffix(name, raftLogSuffix) {
+		return file, err
 	}
-	return file, err
+	open := f.openLog(name) // first: once it is not open, its file ends where it does
+	log, err := readTanLog(file)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	if open != nil {
+		log.size = open.length()
+	}
+	return tanLogReader{File: file, bytes: io.NewSectionReader(log, 0, log.size)}, nil
 }
 
 // Create implements vfs.FS.
 func (f *raftFS) Create(name string) (vfs.File, error) {
-	file, err := f.FS.Create(name)
-	plain, ok := file.(*os.File)
-	if err != nil || !ok || !strings.HasSuffix(name, raftLogSuffix) {
+	if !strings.HasSuffix(name, raftLogSuffix) {
+		return f.FS.Create(name)
+	}
+	if file, err := f.recycleLog(name); !errors.Is(err, fs.ErrNotExist) {
 		return file, err
 	}
-	log, err := newGrowingLog(plain, func() { f.setGrowing(name, nil) })
+	file, err := f.FS.Create(name)
+	plain, ok := file.(*os.File)
+	if err != nil || !ok {
+		return file, err
+	}
+	log, err := newGrowingLog(plain, func() { f.closed(name) })
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	f.setGrowing(name, log)
-	return log, nil
+	return f.begun(name, log), nil
 }
 
-func (f *raftFS) setGrowing(name string, log *growingLog) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if log == nil {
-		delete(f.growing, name)
-		return
+// recycleLog makes a log of a spare one, if that exists. It is empty before it has its name.
+func (f *raftFS) recycleLog(name string) (vfs.File, error) {
+	spare, ok := f.spares.take()
+	if !ok {
+		return nil, fs.ErrNotExist
 	}
-	if f.growing == nil {
-		f.growing = make(map[string]*growingLog)
+	file, err := os.OpenFile(spare, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
 	}
-	f.growing[name] = log
+	log, err := newRecycledLog(file, func() { f.closed(name) })
+	if err == nil {
+		err = f.FS.Rename(spare, name)
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return f.begun(name, log), nil
 }
 
-// growingLog returns the log of that name if tan appends to it.
-func (f *raftFS) growingLog(name string) *growingLog {
+// begun notes a log that tan will append to.
+func (f *raftFS) begun(name string, log openLog) openLog {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.growing[name]
+	f.open[name] = log
+	return log
+}
+
+// closed is told when tan has closed a log that it appended to.
+func (f *raftFS) closed(name string) {
+	f.mu.Lock()
+	log := f.open[name]
+	delete(f.open, name)
+	f.mu.Unlock()
+	if log != nil && log.length() >= tanLogFull {
+		f.spares.filled(name)
+	}
+}
+
+// openLog returns the log of that name if tan appends to it.
+func (f *raftFS) openLog(name string) openLog {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.open[name]
 }
 
 // lastOpened returns the file opened last, or or.
@@ -120,7 +162,7 @@ func (f *raftFS) RemoveAll(name string) error {
 		f.held = append(f.held, name)
 	}
 	f.mu.Unlock()
-	if hold {
+	if hold || f.spares.keep(name) {
 		return nil
 	}
 	return f.FS.RemoveAll(name)

@@ -55,7 +55,8 @@ func TestPowerLossAfterAStopInOrder(t *testing.T) {
 
 func openTan(t *testing.T, disk vfs.FS) raftio.ILogDB {
 	t.Helper()
-	guard := &logGuard{dir: "/raft", fs: &raftFS{FS: disk}}
+	guard := &logGuard{dir: "/raft", fs: newRaftFS()}
+	guard.fs.FS = disk
 	c := config.NodeHostConfig{NodeHostDir: "/raft", Expert: config.ExpertConfig{FS: guard.fs, LogDB: config.GetTinyMemLogDBConfig()}}
 	db, err := guard.Create(c, nil, []string{"/raft"}, []string{"/raft"})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -28,8 +29,9 @@ type segment struct {
 
 	saving sync.Mutex // one writer of the index file at a time; guards index.saved
 
-	size    int64 // append position, known to the appender alone
-	started int64 // up to which the disk was given what was appended
+	size      int64 // append position, known to the appender alone
+	started   int64 // up to which the disk was given what was appended
+	startedAt int64 // the time of the entry with which it was
 
 	// of the segment appended to, guarded by part.mu; nil for others, whose index lives in openFile
 	index *sparseIndex
@@ -58,6 +60,24 @@ func (s *segment) indexPath() string { return strings.TrimSuffix(s.path, segment
 
 func (s *segment) damage(position int64, err error) error {
 	return &CorruptionError{Path: s.path, Position: position, Err: err}
+}
+
+// The disk is given what was appended to a segment when that is behindLeast. If all waited for the next
+// checkpoint, that would keep the disk from the Raft log, and so writers waiting, for as long as it
+// takes to write it. Under a heavy load it gets more at once and less often, which it writes faster.
+const (
+	behindLeast = 1 << 20
+	behindMost  = 8 << 20
+	behindPause = 50 * time.Millisecond
+)
+
+// writeBehind is called when the frames of an entry with a timestamp are appended to f, the file of s.
+func (s *segment) writeBehind(f vfs.File, timestamp int64) {
+	waiting := s.size - s.started
+	if waiting >= behindMost || waiting >= behindLeast && timestamp-s.startedAt >= behindPause.Microseconds() {
+		startWriting(f.Fd(), s.started, waiting)
+		s.started, s.startedAt = s.size, timestamp
+	}
 }
 
 // entries returns the index of s, whose open file is f.

@@ -83,6 +83,9 @@ func (s *space) look() {
 // system.
 func (s *space) room() int64 { return s.free.Load() - s.written.Load() - s.need.Load() }
 
+// has reports whether so many bytes may still be written.
+func (s *space) has(bytes int64) bool { return s.free.Load() < 0 || s.room() >= bytes }
+
 // full reports whether the disk lacks space for writes.
 func (s *space) full() bool { return s.lacking.Load() || s.free.Load() >= 0 && s.room() < 0 }
 

@@ -1,10 +1,10 @@
 package log
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -21,14 +21,12 @@ import (
 // A record is one full chunk, or a first, middle ones and a last. The rest of a block too short for
 // a chunk's head is unused.
 const (
-	tanBlock  = 32 << 10
-	tanHead   = 7
-	tanFull   = 1
-	tanFirst  = 2
-	tanLast   = 4
-	tanSector = 512
-	// tanHole is how many zero bytes up to the end of a chunk count as a hole where it ends within
-	// a sector.
+	tanBlock = 32 << 10
+	tanHead  = 7
+	tanFull  = 1
+	tanFirst = 2
+	tanLast  = 4
+	// tanHole is how many zero bytes count as a hole where the log ends within a sector.
 	tanHole = 64
 )
 
@@ -72,18 +70,18 @@ func dropTornTail(folder string) (path string, cut int64, err error) {
 		return path, 0, err
 	}
 	defer f.Close()
-	info, err := f.Stat()
+	log, err := readTanLog(f)
 	if err != nil {
 		return path, 0, err
 	}
-	end, holes, err := soundEnd(f, info.Size())
-	if err != nil || end == info.Size() {
+	end, holes, err := log.soundEnd()
+	if err != nil || end == log.size {
 		return path, 0, err
 	}
 	if holes {
-		cut = info.Size() - end
+		cut = log.size - end
 	}
-	return path, cut, errors.Join(f.Truncate(end), f.Sync())
+	return path, cut, errors.Join(f.Truncate(log.fileSize(end)), f.Sync())
 }
 
 // newestTanLog returns the log that tan will read to its end: the newest, if it has no index yet.
@@ -103,60 +101,52 @@ func newestTanLog(folder string) (string, error) {
 
 // soundEnd returns where a log ends without the zeros that were written ahead, and without its last
 // record if that has holes. What else may be wrong with it is for tan to judge.
-func soundEnd(f io.ReaderAt, size int64) (end int64, holes bool, err error) {
+func (l tanLog) soundEnd() (end int64, holes bool, err error) {
 	block := make([]byte, tanBlock)
 	start := int64(0) // of the record at work
-	for at := int64(0); at < size; at += tanBlock {
-		b := block[:min(tanBlock, size-at)]
-		if _, err := f.ReadAt(b, at); err != nil {
+	for at := int64(0); at < l.size; at += tanBlock {
+		b := block[:min(tanBlock, l.size-at)]
+		if _, err := l.ReadAt(b, at); err != nil {
 			return 0, false, fmt.Errorf("read: %w", err)
 		}
 		position := 0
 		for position+tanHead <= len(b) {
 			kind, end, ok := tanChunk(b, position)
 			if !ok {
-				return unsoundEnd(f, size, start, at, b, position, end)
+				return l.unsoundEnd(start, at, b, position, end)
 			}
 			if position = end; kind == tanFull || kind == tanLast {
 				start = at + int64(position)
 			}
 		}
 	}
-	return size, false, nil
+	return l.size, false, nil
 }
 
 // unsoundEnd is soundEnd for a log whose block b, which lies at the given place, has no sound chunk
 // from position to end. Its record begins at start.
-func unsoundEnd(f io.ReaderAt, size, start, at int64, b []byte, position, end int) (int64, bool, error) {
-	empty, err := onlyZeros(f, size, at+int64(position))
+func (l tanLog) unsoundEnd(start, at int64, b []byte, position, end int) (int64, bool, error) {
+	empty, err := l.onlyZeros(at + int64(position))
 	if err != nil || empty {
 		return at + int64(position), false, err
 	}
-	hole := tanHole
-	if behind := at + int64(end); behind < size {
-		if empty, err = onlyZeros(f, size, behind); err != nil {
-			return 0, false, err
-		}
-		if empty { // a part of any length may be among the zeros written ahead
-			hole = 1
-		}
+	end = min(end, len(b))
+	if hole, err := l.hasHole(at+int64(position), at+int64(end)); err != nil || !hole {
+		return l.size, false, err
 	}
-	if !hasHole(b, position, end, hole) {
-		return size, false, nil
-	}
-	follows, err := recordFollows(f, size, at, b[min(end, len(b)):])
+	follows, err := l.recordFollows(at, b[end:])
 	if err != nil || follows {
-		return size, false, err
+		return l.size, false, err
 	}
 	return start, true, nil
 }
 
-// onlyZeros reports whether f has nothing else from a place on.
-func onlyZeros(f io.ReaderAt, size, from int64) (bool, error) {
+// onlyZeros reports whether l has nothing else from a place on.
+func (l tanLog) onlyZeros(from int64) (bool, error) {
 	part := make([]byte, tanBlock)
-	for ; from < size; from += int64(len(part)) {
-		part = part[:min(int64(len(part)), size-from)]
-		if _, err := f.ReadAt(part, from); err != nil {
+	for ; from < l.size; from += int64(len(part)) {
+		part = part[:min(int64(len(part)), l.size-from)]
+		if _, err := l.ReadAt(part, from); err != nil {
 			return false, fmt.Errorf("read: %w", err)
 		}
 		if !isZero(part) {
@@ -178,26 +168,28 @@ func tanChunk(b []byte, position int) (kind byte, end int, ok bool) {
 	return kind, end, uint32(xxhash.Sum64(b[position+6:end])) == binary.LittleEndian.Uint32(head)
 }
 
-// hasHole reports whether the chunk from position to end has a sector of zeros, as its first sector
-// never is. Of its last sector at least so many bytes count.
-func hasHole(b []byte, position, end, least int) bool {
-	end = min(end, len(b))
-	for s := (position/tanSector + 1) * tanSector; s < end; s += tanSector {
-		sector := b[s:min(s+tanSector, end)]
-		if len(sector) >= least && isZero(sector) {
-			return true
+// hasHole reports whether a sector with a part of a chunk has nothing but zeros from that part on.
+func (l tanLog) hasHole(from, to int64) (bool, error) {
+	sector := make([]byte, l.sector())
+	for each := int64(len(sector)); from < to; {
+		next := (from/each + 1) * each
+		part := sector[:min(next, l.size)-from]
+		if _, err := l.ReadAt(part, from); err != nil {
+			return false, fmt.Errorf("read: %w", err)
 		}
+		if isZero(part) && (next <= l.size || len(part) >= tanHole) {
+			return true, nil
+		}
+		from = next
 	}
-	return false
+	return false, nil
 }
 
-func isZero(b []byte) bool {
-	return !slices.ContainsFunc(b, func(c byte) bool { return c != 0 })
-}
+func isZero(b []byte) bool { return bytes.Count(b, zeros[:1]) == len(b) }
 
 // recordFollows reports whether a record starts in rest, which is the end of the block at the given
 // place, or in a block behind it.
-func recordFollows(f io.ReaderAt, size, at int64, rest []byte) (bool, error) {
+func (l tanLog) recordFollows(at int64, rest []byte) (bool, error) {
 	block := make([]byte, tanBlock)
 	for {
 		for position := 0; position+tanHead <= len(rest); {
@@ -210,11 +202,11 @@ func recordFollows(f io.ReaderAt, size, at int64, rest []byte) (bool, error) {
 			}
 			position = end
 		}
-		if at += tanBlock; at >= size {
+		if at += tanBlock; at >= l.size {
 			return false, nil
 		}
-		rest = block[:min(tanBlock, size-at)]
-		if _, err := f.ReadAt(rest, at); err != nil {
+		rest = block[:min(tanBlock, l.size-at)]
+		if _, err := l.ReadAt(rest, at); err != nil {
 			return false, fmt.Errorf("read: %w", err)
 		}
 	}

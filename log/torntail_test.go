@@ -51,12 +51,17 @@ func TestSoundEnd(t *testing.T) {
 	}
 	first := appendTanRecord(nil, text(500))
 	little := first // ends a few bytes behind the beginning of a sector
-	for n := 30_000; len(little)%tanSector != 20; n++ {
+	for n := 30_000; len(little)%diskSector != 20; n++ {
 		little = appendTanRecord(bytes.Clone(first), text(n))
 	}
+	split := first // ends so that the head of the next record lies in two sectors
+	for n := 30_000; len(split)%diskSector != diskSector-3; n++ {
+		split = appendTanRecord(bytes.Clone(first), text(n))
+	}
+	headless := change(appendTanRecord(bytes.Clone(split), text(900)), func(b []byte) { clear(b[len(split):][:3]) })
 	ahead := func(b []byte) []byte { return append(bytes.Clone(b), make([]byte, 100_000)...) }
 	hole := func(at int) func([]byte) {
-		return func(b []byte) { clear(b[at/tanSector*tanSector:][:4096]) }
+		return func(b []byte) { clear(b[at/diskSector*diskSector:][:4096]) }
 	}
 	whole := int64(-1)
 	for name, c := range map[string]struct {
@@ -71,6 +76,7 @@ func TestSoundEnd(t *testing.T) {
 		"hole in a middle chunk":      {change(three, hole(len(two)+40_000)), true, start},
 		"hole in the last chunk":      {change(three, hole(len(three)-5000)), true, start},
 		"hole and cut short":          {change(three, hole(len(two)+5000))[:len(three)-9000], true, start},
+		"a part of the head lost":     {headless, true, int64(len(split))},
 		"flipped bit":                 {change(three, func(b []byte) { b[len(two)+900] ^= 8 }), false, whole},
 		"hole with a record behind":   {appendTanRecord(change(three, hole(len(two)+5000)), text(100)), false, whole},
 		"hole in a record in between": {change(three, hole(9000)), false, whole},
@@ -83,7 +89,7 @@ func TestSoundEnd(t *testing.T) {
 		if c.end == whole {
 			c.end = int64(len(c.log))
 		}
-		end, holes, err := soundEnd(bytes.NewReader(c.log), int64(len(c.log)))
+		end, holes, err := tanLog{ReaderAt: bytes.NewReader(c.log), size: int64(len(c.log))}.soundEnd()
 		if err != nil || holes != c.holes || end != c.end {
 			t.Errorf("%s: ends at %d, holes %v, want %d, %v: %v", name, end, holes, c.end, c.holes, err)
 		}
@@ -117,7 +123,7 @@ func TestOpenAfterPowerLossWithinARaftWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	whole := appendTanRecord(data, []byte(strings.Repeat("never synced ", 2000)))
-	hole := whole[(len(data)/tanSector+3)*tanSector:]
+	hole := whole[(len(data)/diskSector+3)*diskSector:]
 	clear(hole[:min(4096, len(hole))])
 	if err := os.WriteFile(path, whole, 0o644); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,112 @@
+package log
+
+import (
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"sync/atomic"
+)
+
+const (
+	// memoryPage is what the kernel would read from the disk before a part of it is written.
+	memoryPage = 4096
+	// writtenPiece is how much of a long record is written at once.
+	writtenPiece = 128 << 10
+)
+
+// recycledLog is a file that tan appends a group's entries to, over what it had. tan may sync it while
+// it writes.
+type recycledLog struct {
+	*os.File
+
+	stamp   stamp
+	written atomic.Int64 // bytes of tan's that the file has
+	closed  func()
+
+	mu    sync.Mutex
+	taken int64  // bytes of tan's
+	base  int64  // where rest belongs: the beginning of a page
+	rest  []byte // the end of the file, as it is to be
+}
+
+// newRecycledLog takes over file. Once it returns, no power loss brings back what the file had.
+func newRecycledLog(file *os.File, closed func()) (*recycledLog, error) {
+	l := &recycledLog{File: file, stamp: stamp(rand.Uint64()), closed: closed, rest: make([]byte, diskSector)}
+	binary.LittleEndian.PutUint64(l.rest[copy(l.rest, recycledMagic):], uint64(l.stamp))
+	return l, errors.Join(reserve(file, stampedSize(tanLogSize)), l.flushLocked(), l.Sync())
+}
+
+// Write implements vfs.File. tan hands a long record over block by block: the file gets that in larger
+// pieces, and the disk begins with each while tan works on the next.
+func (l *recycledLog) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rest = l.stamp.appendStamped(l.rest, b)
+	if l.taken += int64(len(b)); l.taken%tanBlock != 0 { // the record ends here
+		return len(b), l.flushLocked()
+	}
+	from := l.base
+	whole := (from+int64(len(l.rest)))/writtenPiece*writtenPiece - from
+	if whole <= 0 {
+		return len(b), nil
+	}
+	if err := l.writeLocked(l.rest[:whole], int(whole)); err != nil {
+		return 0, err
+	}
+	startWriting(l.Fd(), from, whole)
+	return len(b), nil
+}
+
+// flushLocked gives the file all that tan has written, and zeros up to the end of a page.
+func (l *recycledLog) flushLocked() error {
+	pages := append(l.rest, zeros[:-len(l.rest)&(memoryPage-1)]...) //nolint:gocritic // rest stays as long as it is
+	if err := l.writeLocked(pages, len(l.rest)/memoryPage*memoryPage); err != nil {
+		return err
+	}
+	l.written.Store(l.taken)
+	return nil
+}
+
+// writeLocked writes pages, which begin with the rest. So many of their bytes are done with.
+func (l *recycledLog) writeLocked(pages []byte, done int) error {
+	if _, err := l.WriteAt(pages, l.base); err != nil {
+		return err
+	}
+	l.base, l.rest = l.base+int64(done), l.rest[:copy(l.rest, l.rest[done:])]
+	return nil
+}
+
+// flush is for a record that has ended with a block.
+func (l *recycledLog) flush() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.written.Load() == l.taken {
+		return nil
+	}
+	return l.flushLocked()
+}
+
+// Sync implements vfs.File.
+func (l *recycledLog) Sync() error {
+	if err := l.flush(); err != nil {
+		return err
+	}
+	return syncLog(l.File)
+}
+
+func (l *recycledLog) length() int64 { return l.written.Load() }
+
+func (l *recycledLog) end() error {
+	if err := l.flush(); err != nil {
+		return err
+	}
+	return l.Truncate(stampedSize(l.length()))
+}
+
+// Close implements vfs.File.
+func (l *recycledLog) Close() error {
+	defer l.closed()
+	return errors.Join(l.end(), l.File.Close())
+}
