@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
 
 	"kalamlog.dev/kalam/cmd/kalam/apachekafka"
 	"kalamlog.dev/kalam/cmd/kalam/process"
@@ -20,16 +23,17 @@ type broker struct {
 	name     string
 	syncs    string // what it has synced when it acknowledges a record
 	address  string
+	files    string            // the directory with its records
 	server   *process.Server   // nil if it is no Kalam
 	settings map[string]string // of its topics
 
 	topic string // that it has made last
 }
 
-// uncompressedSystem is Kalam with topics whose batches are stored as they were sent.
-const uncompressedSystem = ourSystem + ", uncompressed"
+// compressingSystem is Kalam with topics whose batches it compresses.
+const compressingSystem = ourSystem + ", lz4"
 
-func isUncompressed(at broker) bool { return at.name == uncompressedSystem }
+func isCompressing(at broker) bool { return at.name == compressingSystem }
 
 // brokers starts an Apache Kafka, which kill ends. It returns Kalam and Kafka, each with two kinds of
 // topics, and the build before if there is one.
@@ -45,15 +49,19 @@ func (b *bench) brokers(ctx context.Context, ours builds) (all []broker, kill fu
 		return nil, nil, fmt.Errorf("start Apache Kafka: %w", err)
 	}
 	kalam := func(name string) broker {
-		return broker{name: name, syncs: "each batch, together with others that arrive meanwhile", address: ours[name].server.Kafka, server: ours[name].server}
+		one := ours[name]
+		return broker{
+			name: name, syncs: "each batch, together with others that arrive meanwhile",
+			address: one.server.Kafka, files: filepath.Join(one.dir, "data", "segments"), server: one.server,
+		}
 	}
-	uncompressed := kalam(ourSystem)
-	uncompressed.name, uncompressed.settings = uncompressedSystem, map[string]string{"compression.type": "uncompressed"}
+	compressing := kalam(ourSystem)
+	compressing.name, compressing.settings = compressingSystem, map[string]string{"compression.type": "lz4"}
 	all = []broker{
 		kalam(ourSystem),
-		{name: "Kafka", syncs: "nothing, which is its default", address: apache.Address},
-		{name: "Kafka, synced", syncs: "each batch (flush.messages=1)", address: apache.Address, settings: map[string]string{"flush.messages": "1"}},
-		uncompressed,
+		{name: "Kafka", syncs: "nothing, which is its default", address: apache.Address, files: dir},
+		{name: "Kafka, synced", syncs: "each batch (flush.messages=1)", address: apache.Address, files: dir, settings: map[string]string{"flush.messages": "1"}},
+		compressing,
 	}
 	if ours[earlierSystem] != nil {
 		all = append(all, kalam(earlierSystem))
@@ -99,6 +107,28 @@ func (at *broker) create(ctx context.Context, kind recordKind) error {
 	_, err := at.server.SQL(ctx, `CREATE SCHEMA IF NOT EXISTS bench;
 		CREATE TABLE `+eventsTable+` ("at" BIGINT, "user" BIGINT, total BIGINT, text TEXT) WITH (type = 'stream', partitions = 1)`)
 	return err
+}
+
+// evict takes the broker's records, which are on the disk, out of the kernel's cache.
+func (at *broker) evict() error {
+	return filepath.WalkDir(at.files, func(path string, _ fs.DirEntry, err error) error {
+		if err == nil && filepath.Ext(path) == ".log" {
+			err = evictFile(path)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // of a topic that was dropped
+			return nil
+		}
+		return err
+	})
+}
+
+func evictFile(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 }
 
 // drop deletes what create has made.

@@ -1,14 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 const (
@@ -64,6 +60,7 @@ const (
 	producing        = "produce"
 	producingReady   = "produce ready batches,"
 	fetching         = "fetch"
+	fetchingCold     = "fetch from the disk,"
 	fetchingTogether = "fetch by 8 at once,"
 )
 
@@ -106,7 +103,7 @@ func (b *bench) kafkaPeers(ctx context.Context, ours builds) (reports []peerRepo
 		return nil, err
 	}
 	defer kill()
-	brokers = slices.DeleteFunc(brokers, isUncompressed)
+	brokers = slices.DeleteFunc(brokers, isCompressing)
 	figures := samples{}
 	err = b.streams(ctx, brokers, false, figures)
 	for _, at := range brokers {
@@ -129,55 +126,12 @@ func (b *bench) streams(ctx context.Context, brokers []broker, all bool, to samp
 	}
 	for _, kind := range recordKinds {
 		fmt.Fprintf(b.out, "  records of %s\n", kind)
-		some := slices.DeleteFunc(slices.Clone(brokers), func(at broker) bool { return kind.rows && isUncompressed(at) })
+		some := slices.DeleteFunc(slices.Clone(brokers), func(at broker) bool { return kind.rows && isCompressing(at) })
 		if err := b.throughput(ctx, some, kind, all, to); err != nil {
 			return fmt.Errorf("%s: %w", kind, err)
 		}
 	}
 	return nil
-}
-
-// throughput produces records of a kind to a new topic of each broker, and fetches them. The brokers
-// take short turns: the machine's speed changes by more within a minute than they differ.
-func (b *bench) throughput(ctx context.Context, brokers []broker, kind recordKind, all bool, to samples) error {
-	if err := inTurns(1, brokers, func(at *broker) error { return at.create(ctx, kind) }); err != nil {
-		return err
-	}
-	counts := map[string]int{}
-	measure := func(work string, turns int, rateOf func(at *broker, count int) (float64, error)) error {
-		return inTurns(turns, brokers, func(at *broker) error {
-			rate, err := rateOf(at, min(counts[at.name], fetchedMost/kind.size))
-			to.add(figureOf(at.name, work, kind), rate)
-			syscall.Sync() // not in the turn of the next one
-			if err == nil && all && !kind.rows && at.name == ourSystem && strings.HasPrefix(work, producing) {
-				rate, err = b.rawBatches(ctx)
-				to.add(figureOf(rawRaft, work, kind), rate)
-			}
-			return err
-		})
-	}
-	err := measure(producing, b.turns, func(at *broker, _ int) (float64, error) {
-		rate, count, err := b.produce(ctx, at.address, at.topic, kind)
-		counts[at.name] += count
-		return rate, err
-	})
-	if err == nil {
-		err = measure(fetching, 2*b.turns+3, func(at *broker, count int) (float64, error) {
-			return fetch(ctx, at.address, at.topic, kind.size, count)
-		})
-	}
-	if err == nil && all {
-		err = measure(fetchingTogether, b.turns, func(at *broker, count int) (float64, error) {
-			return fetchTogether(ctx, at.address, at.topic, kind.size, count/2)
-		})
-	}
-	if err == nil && all && !kind.rows {
-		err = measure(producingReady, b.turns, func(at *broker, _ int) (float64, error) { return b.produceReady(ctx, at.address, at.topic, kind) })
-	}
-	if err != nil {
-		return err
-	}
-	return inTurns(1, brokers, func(at *broker) error { return at.drop(ctx) })
 }
 
 // tails measures how long a record takes from its producer to consumers at the end of a topic.
@@ -196,28 +150,6 @@ func (b *bench) tails(ctx context.Context, at *broker, to samples) error {
 	return nil
 }
 
-// rawBatches returns how many megabytes a second plain Raft takes in entries of the size of the
-// batches, as many at a time as a client has under way.
-func (b *bench) rawBatches(ctx context.Context) (rate float64, err error) {
-	dir := filepath.Join(b.dir, "raft-batches")
-	defer os.RemoveAll(dir)
-	g, err := startRaw(dir, 1)
-	if err != nil {
-		return 0, err
-	}
-	defer g.close()
-	leader, _, err := g.roles(ctx)
-	if err != nil {
-		return 0, err
-	}
-	batch := bytes.Join(events.values(1024)[:batchBytes/1024], nil)
-	t, err := closedLoop(ctx, underWay, b.each/2, propose(ctx, leader, batch))
-	if err != nil {
-		return 0, err
-	}
-	return megabytes(t.count*batchBytes, t.took), nil
-}
-
 // kafkaTable prints the medians side by side, as Markdown.
 func (b *bench) kafkaTable(brokers []broker, figures samples) {
 	fmt.Fprint(b.out, "\n  | MB/s, ms |")
@@ -226,7 +158,7 @@ func (b *bench) kafkaTable(brokers []broker, figures samples) {
 	}
 	fmt.Fprint(b.out, " Kalam to Kafka | Kalam to Kafka, synced |\n  |", strings.Repeat("---|", len(brokers)+3), "\n")
 	var rows []string
-	for _, work := range []string{producing, producingReady, fetching, fetchingTogether} {
+	for _, work := range []string{producing, producingReady, fetching, fetchingCold, fetchingTogether} {
 		for _, kind := range recordKinds {
 			if figures[figureOf(ourSystem, work, kind)] != nil {
 				rows = append(rows, work+" "+kind.String())

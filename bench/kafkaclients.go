@@ -46,7 +46,7 @@ func (b *bench) produce(ctx context.Context, address, topic string, kind recordK
 }
 
 // produceReady is produce with batches that are made before the clock starts, as those of plain Raft
-// are: the client does no work for each record.
+// are: the client does no work for each record. As there, the bytes of whole batches count.
 func (b *bench) produceReady(ctx context.Context, address, topic string, kind recordKind) (rate float64, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address))
 	if err != nil {
@@ -72,7 +72,7 @@ func (b *bench) produceReady(ctx context.Context, address, topic string, kind re
 		}
 		return kerr.ErrorForCode(r.Topics[0].Partitions[0].ErrorCode)
 	})
-	return megabytes(t.count*each*kind.size, t.took), err
+	return megabytes(t.count*len(batches[0]), t.took), err
 }
 
 // readyBatches returns batches with so many records each.
