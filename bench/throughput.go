@@ -59,8 +59,10 @@ func (r topicRun) works(all bool) []topicWork {
 		return []topicWork{{producing, r.turns, r.producing}, {fetching, some + 2, r.fetching}}
 	}
 	works := []topicWork{
-		{producing, some, r.producing}, {fetching, many, r.fetching},
-		{fetchingTogether, r.turns, r.fetchingTogether}, {fetchingCold, some, r.fetchingCold},
+		{producing, some, r.producing},
+		{fetching, many, r.fetching},
+		{fetchingTogether, r.turns, r.fetchingTogether},
+		{fetchingCold, some, r.fetchingCold},
 	}
 	if r.kind.rows {
 		return works

@@ -104,16 +104,16 @@ func (f *raftFS) recycleLog(name string) (vfs.File, error) {
 	if !ok {
 		return nil, fs.ErrNotExist
 	}
-	file, err := os.OpenFile(spare, os.O_RDWR, 0)
-	if err != nil {
-		return nil, err
-	}
-	log, err := newRecycledLog(file, func() { f.closed(name) })
+	s, err := restamp(spare)
 	if err == nil {
 		err = f.FS.Rename(spare, name)
 	}
 	if err != nil {
-		return nil, errors.Join(err, file.Close())
+		return nil, err
+	}
+	log, err := openRecycledLog(name, s, func() { f.closed(name) })
+	if err != nil {
+		return nil, err
 	}
 	return f.begun(name, log), nil
 }

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"encoding/binary"
 	"errors"
 	"math/rand/v2"
 	"os"
@@ -31,11 +30,24 @@ type recycledLog struct {
 	rest  []byte // the end of the file, as it is to be
 }
 
-// newRecycledLog takes over file. Once it returns, no power loss brings back what the file had.
-func newRecycledLog(file *os.File, closed func()) (*recycledLog, error) {
-	l := &recycledLog{File: file, stamp: stamp(rand.Uint64()), closed: closed, rest: make([]byte, diskSector)}
-	binary.LittleEndian.PutUint64(l.rest[copy(l.rest, recycledMagic):], uint64(l.stamp))
-	return l, errors.Join(reserve(file, stampedSize(tanLogSize)), l.flushLocked(), l.Sync())
+// restamp empties a log by giving it a new stamp. No power loss brings back what it had.
+func restamp(path string) (stamp, error) {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return 0, err
+	}
+	s := stamp(rand.Uint64())
+	_, err = file.Write(append(s.firstSector(), zeros[:memoryPage-diskSector]...))
+	return s, errors.Join(err, reserve(file, stampedSize(tanLogSize)), syncLog(file), file.Close())
+}
+
+// openRecycledLog opens a file that restamp has given s.
+func openRecycledLog(path string, s stamp, closed func()) (*recycledLog, error) {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &recycledLog{File: file, stamp: s, closed: closed, rest: s.firstSector()}, nil
 }
 
 // Write implements vfs.File. tan hands a long record over block by block: the file gets that in larger

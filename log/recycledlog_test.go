@@ -2,6 +2,7 @@ package log
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"math"
 	"math/rand/v2"
@@ -19,11 +20,11 @@ func TestRecycledLogKeepsItsBytes(t *testing.T) {
 	r, path := rand.New(rand.NewPCG(1, 2)), filepath.Join(t.TempDir(), "000001.log")
 	writeTestFile(t, path, bytes.Repeat([]byte("old "), 100_000))
 	for _, total := range []int{300_000, 20 * stampedBytes, 0, 9 * tanBlock, 500_000} { // each over the one before
-		file, err := os.OpenFile(path, os.O_RDWR, 0)
+		s, err := restamp(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, err := newRecycledLog(file, func() {})
+		l, err := openRecycledLog(path, s, func() {})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +69,7 @@ func tansBytes(t *testing.T, path string) []byte {
 	var all []byte
 	for piece := make([]byte, 1021); ; {
 		n, err := f.Read(piece)
-		if all = append(all, piece[:n]...); err == io.EOF {
+		if all = append(all, piece[:n]...); errors.Is(err, io.EOF) {
 			return all
 		} else if err != nil {
 			t.Fatal(err)

@@ -33,6 +33,13 @@ func (s stamp) opens(b []byte) bool {
 	return bits.OnesCount64(uint64(s)^binary.LittleEndian.Uint64(b)) <= flipped
 }
 
+// firstSector returns the beginning of a log with the stamp.
+func (s stamp) firstSector() []byte {
+	sector := make([]byte, diskSector)
+	binary.LittleEndian.PutUint64(sector[copy(sector, recycledMagic):], uint64(s))
+	return sector
+}
+
 // appendStamped appends bytes of tan's to sectors.
 func (s stamp) appendStamped(sectors, b []byte) []byte {
 	for len(b) > 0 {
