@@ -3,37 +3,13 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kalamlog.dev/kalam/cmd/kalam/process"
 )
-
-// raftLogs returns the files of the Raft log, the newest last.
-func (k *killRig) raftLogs() []string {
-	k.t.Helper()
-	logs, err := filepath.Glob(filepath.Join(k.options.Data, "raft", "*", "*", "tandb", "node-*", "*.log"))
-	if err != nil || len(logs) == 0 {
-		k.t.Fatalf("Raft logs: %v, %v", logs, err)
-	}
-	slices.Sort(logs)
-	return logs
-}
-
-// recycles reports whether the newest Raft log is written over an older one.
-func (k *killRig) recycles() bool {
-	logs := k.raftLogs()
-	f, err := os.Open(logs[len(logs)-1])
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	magic, _ := io.ReadAll(io.LimitReader(f, 8)) // of a new log there may be less
-	return string(magic) == "KalamRL1"
-}
 
 // Under a heavy load the Raft log is written over its old files. A server that is killed then has each
 // record once, and gives the files back.
@@ -49,7 +25,7 @@ func TestKillWithARecycledRaftLog(t *testing.T) {
 		if err := c.ProduceSync(t.Context(), kgo.SliceRecord(value(produced))).FirstErr(); err != nil || produced == most {
 			t.Fatalf("no log is recycled after %d records: %v", produced, err)
 		}
-		if k.recycles() {
+		if process.RecyclesRaftLog(k.options.Data) {
 			recycled++
 		}
 	}
@@ -69,7 +45,10 @@ func TestKillWithARecycledRaftLog(t *testing.T) {
 		}
 	}
 	k.sql(`CREATE TABLE later (id BIGINT PRIMARY KEY)`)
-	k.eventually("old Raft logs are removed", func() bool { return len(k.raftLogs()) <= 2 })
+	k.eventually("old Raft logs are removed", func() bool {
+		logs, err := filepath.Glob(filepath.Join(k.options.Data, "raft", "*", "*", "tandb", "node-*", "*.log"))
+		return err == nil && len(logs) <= 2
+	})
 }
 
 // A Raft log that was written over an older one opens in a later release.
@@ -77,7 +56,7 @@ func TestUpgradeFromARecycledRaftLog(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)
 	k.options.Data = unpack(t, "recycled-raft-log")
-	if !k.recycles() {
+	if !process.RecyclesRaftLog(k.options.Data) {
 		t.Fatal("the Raft log is not a recycled one")
 	}
 	k.start()

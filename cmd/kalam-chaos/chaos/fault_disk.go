@@ -3,9 +3,12 @@ package chaos
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/cmd/kalam-chaos/cluster"
@@ -18,6 +21,7 @@ func diskFaults() []*fault {
 	return []*fault{
 		{name: "power-loss-one", nodes: 1, majority: true, short: true, inject: powerLossOne},
 		{name: "power-loss-all", nodes: 1, short: true, inject: powerLossAll},
+		{name: "power-loss-flood", nodes: 1, inject: powerLossInAFlood},
 		{name: "pause-power-loss", nodes: 3, inject: pausePowerLoss},
 		{name: "sync-error", nodes: 1, majority: true, short: true, inject: syncError},
 		{name: "slow-sync", nodes: 1, majority: true, single: true, inject: slowSync},
@@ -76,6 +80,53 @@ func powerLossAll(_ context.Context, s *scene) (func(context.Context) error, err
 		errs = append(errs, s.losePower(n))
 	}
 	return s.start, errors.Join(errs...)
+}
+
+// powerLossInAFlood cuts the power of all disks while large rows are written, and all Raft logs are
+// written over older ones.
+func powerLossInAFlood(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	leader, f, err := s.flood(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for slices.ContainsFunc(s.Nodes(), func(n *cluster.Node) bool { return !n.Recycles() }) {
+		if f.rows > 4*floodRows {
+			return nil, fmt.Errorf("some node recycles no Raft log after %d rows", f.rows)
+		}
+		if err := f.write(ctx, leader, 10); err != nil {
+			return nil, err
+		}
+	}
+	flooding, stop := context.WithCancel(ctx)
+	var writer sync.WaitGroup
+	writer.Go(func() { _ = f.write(flooding, leader, floodRows) }) // until the power is gone
+	wait(ctx, time.Duration(s.rnd.Int64N(int64(time.Second))))
+	s.strike()
+	start, err := powerLossAll(ctx, s)
+	stop()
+	writer.Wait()
+	s.note("%d large rows were acknowledged", f.rows)
+	return func(ctx context.Context) error {
+		if err := start(ctx); err != nil {
+			return err
+		}
+		return s.keptFlood(ctx, f)
+	}, err
+}
+
+// keptFlood looks whether all rows of f are there.
+func (s *scene) keptFlood(ctx context.Context, f *flood) error {
+	leader, err := s.leader(ctx)
+	if err != nil {
+		return err
+	}
+	if err := f.write(ctx, leader, 1); err != nil { // the one whose outcome is unknown, again
+		return err
+	}
+	if n, err := f.countWithin(ctx, leader, time.Minute); err != nil || n != f.rows { // none is in memory
+		s.violation("no acknowledged row is lost", "node %d has %d of %d large rows: %v", leader.ID, n, f.rows, err)
+	}
+	return nil
 }
 
 // pausePowerLoss pauses a majority while the rest loses power, then the other way round.

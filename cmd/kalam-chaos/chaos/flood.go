@@ -90,8 +90,12 @@ func (f *flood) forget(ctx context.Context, at *cluster.Node) error {
 }
 
 // count returns the number of rows that a node has.
-func (f *flood) count(ctx context.Context, at *cluster.Node) (n int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+func (f *flood) count(ctx context.Context, at *cluster.Node) (int, error) {
+	return f.countWithin(ctx, at, 5*time.Second)
+}
+
+func (f *flood) countWithin(ctx context.Context, at *cluster.Node, limit time.Duration) (n int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	results, err := at.Client.SQL(ctx, "SELECT count(*) FROM "+f.table)
 	if err != nil {

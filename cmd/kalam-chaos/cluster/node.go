@@ -269,6 +269,9 @@ func (n *Node) Taking() bool {
 	return err == nil && errMore == nil && len(marks)+len(more) > 0
 }
 
+// Recycles reports whether the newest Raft log of some group is written over an older one.
+func (n *Node) Recycles() bool { return process.RecyclesRaftLog(n.data()) }
+
 // size returns the size of all files of the node.
 func (n *Node) size() (size int64) {
 	_ = filepath.WalkDir(n.data(), func(_ string, e fs.DirEntry, err error) error {
