@@ -25,7 +25,7 @@ type recycledLog struct {
 	closed  func()
 
 	mu    sync.Mutex
-	taken int64  // bytes of tan's
+	taken int64  // bytes of tan's, with those that are only in rest
 	base  int64  // where rest belongs: the beginning of a page
 	rest  []byte // the end of the file, as it is to be
 }
@@ -81,7 +81,8 @@ func (l *recycledLog) flushLocked() error {
 	return nil
 }
 
-// writeLocked writes pages, which begin with the rest. So many of their bytes are done with.
+// writeLocked writes pages, which begin with the rest. The first done bytes are final, and leave
+// the rest; a page that is not full is written again.
 func (l *recycledLog) writeLocked(pages []byte, done int) error {
 	if _, err := l.WriteAt(pages, l.base); err != nil {
 		return err
@@ -90,7 +91,8 @@ func (l *recycledLog) writeLocked(pages []byte, done int) error {
 	return nil
 }
 
-// flush is for a record that has ended with a block.
+// flush writes what Write has kept back: it cannot tell a record that ends with a block from one that
+// goes on.
 func (l *recycledLog) flush() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

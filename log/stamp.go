@@ -8,8 +8,8 @@ import (
 	"math/bits"
 )
 
-// A Raft log may be written over one that tan has given up: the disk takes that much faster than a
-// file that grows. What a power loss leaves unwritten would then be records of the old log, with good
+// A Raft log may be written over one that tan has given up, since a file that does not grow is
+// synced faster. What a power loss leaves unwritten would then be records of the old log, with good
 // checksums. So each sector has a stamp, which the first one names:
 //
 //	| "KalamRL1" | stamp u64 | zeros | stamp | 504 bytes of tan's | stamp | 504 bytes of tan's | ...
@@ -26,9 +26,9 @@ const (
 // stamp tells the sectors of a recycled log from what its file had before. It is random.
 type stamp uint64
 
-// opens reports whether b begins with s. A few flipped bits do not make a sector an old one: what is
+// begins reports whether b begins with s. A few flipped bits do not make a sector an old one: what is
 // in it has tan's checksums.
-func (s stamp) opens(b []byte) bool {
+func (s stamp) begins(b []byte) bool {
 	const flipped = 3
 	return bits.OnesCount64(uint64(s)^binary.LittleEndian.Uint64(b)) <= flipped
 }
@@ -62,7 +62,7 @@ func stampOf(f io.ReaderAt) (s stamp, recycled bool, err error) {
 		return 0, false, fmt.Errorf("read: %w", err)
 	}
 	magic := stamp(binary.LittleEndian.Uint64([]byte(recycledMagic)))
-	return stamp(binary.LittleEndian.Uint64(head[len(recycledMagic):])), magic.opens(head[:]), nil
+	return stamp(binary.LittleEndian.Uint64(head[len(recycledMagic):])), magic.begins(head[:]), nil
 }
 
 // stampedSize is how long the file of a recycled log is that has n bytes of tan's.
@@ -89,7 +89,7 @@ func (u unstamped) ReadAt(b []byte, at int64) (n int, err error) {
 	got, err := u.file.ReadAt(sectors, from)
 	for sectors = sectors[:got]; len(sectors) > stampSize+skip; skip = 0 {
 		sector := sectors[:min(len(sectors), diskSector)]
-		if !u.stamp.opens(sector) {
+		if !u.stamp.begins(sector) {
 			clear(sector)
 		}
 		n += copy(b[n:], sector[stampSize+skip:])

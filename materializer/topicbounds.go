@@ -16,7 +16,7 @@ import (
 // writing, and added to while that is held for reading.
 type topicBounds struct {
 	known   sync.Map // of bound to log.Offset
-	changes uint64
+	changes uint64   // counted, so that what was read before one is not remembered after it
 }
 
 // bound names an offset of a partition by the first byte of its keys: topicDeleted or topicOpen.
