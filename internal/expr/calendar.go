@@ -1,7 +1,5 @@
 package expr
 
-import "strconv"
-
 const (
 	microsPerSecond = 1_000_000
 	microsPerMinute = 60 * microsPerSecond
@@ -99,7 +97,7 @@ func appendDate(dst []byte, days int64) []byte {
 	for limit := int64(1000); limit > 1 && year < limit; limit /= 10 {
 		dst = append(dst, '0')
 	}
-	dst = strconv.AppendInt(dst, year, 10)
+	dst = AppendInt(dst, year)
 	dst = append(dst, '-', '0'+byte(month/10), '0'+byte(month%10), '-', '0'+byte(day/10), '0'+byte(day%10))
 	if bc {
 		dst = append(dst, " (BC)"...)
@@ -109,20 +107,10 @@ func appendDate(dst []byte, days int64) []byte {
 
 // appendTime writes HH:MM:SS and, if there are any, microseconds without trailing zeros.
 func appendTime(dst []byte, us int64) []byte {
-	two := func(n int64) { dst = append(dst, '0'+byte(n/10), '0'+byte(n%10)) }
-	two(us / microsPerHour)
-	dst = append(dst, ':')
-	two(us / microsPerMinute % 60)
-	dst = append(dst, ':')
-	two(us / microsPerSecond % 60)
-	frac := us % microsPerSecond
-	if frac == 0 {
-		return dst
-	}
-	dst = append(dst, '.')
-	for unit := int64(100_000); frac > 0; unit /= 10 {
-		dst = append(dst, '0'+byte(frac/unit))
-		frac %= unit
+	hour, minute, second := us/microsPerHour, us/microsPerMinute%60, us/microsPerSecond%60
+	dst = append(dst, '0'+byte(hour/10), '0'+byte(hour%10), ':', '0'+byte(minute/10), '0'+byte(minute%10), ':', '0'+byte(second/10), '0'+byte(second%10))
+	if micros := us % microsPerSecond; micros > 0 {
+		return appendMicros(append(dst, '.'), micros)
 	}
 	return dst
 }

@@ -24,7 +24,7 @@ func AppendJSON(dst []byte, v Value) []byte {
 	case Bool:
 		return strconv.AppendBool(dst, v.lo != 0)
 	case SmallInt, Integer, BigInt, tinyInt:
-		return strconv.AppendInt(dst, int64(v.lo), 10)
+		return AppendInt(dst, int64(v.lo))
 	case Real:
 		return appendJSONFloat(dst, v.float(), 32)
 	case Double:

@@ -60,6 +60,21 @@ func TestEveryByteOfALongText(t *testing.T) {
 	}
 }
 
+// TestTextsWithSeveralOddPlaces has plain stretches of every length between them.
+func TestTextsWithSeveralOddPlaces(t *testing.T) {
+	written := map[string]string{"": "", "\n": `\n`, `"`: `\"`, "\x00": `\u0000`, "ü": "ü", "😀": "😀", "\xff": "\ufffd"}
+	for first, one := range written {
+		for second, other := range written {
+			for n := range 20 * 20 {
+				between, last := strings.Repeat("#", n/20), strings.Repeat(" ", n%20)
+				if got, want := string(AppendJSONString(nil, first+between+second+last)), `"`+one+between+other+last+`"`; got != want {
+					t.Fatalf("got %s, want %s", got, want)
+				}
+			}
+		}
+	}
+}
+
 func nan() float64 { zero := 0.0; return zero / zero }
 
 func TestFromJSON(t *testing.T) {

@@ -2,6 +2,7 @@ package expr
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -308,40 +309,51 @@ func unescapeRune(body string, i int) (rune, int) {
 func AppendJSONString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	start := 0
-	for i := plainJSON(s); i < len(s); {
-		c := s[i]
-		if c >= utf8.RuneSelf {
+	for i := plainUntil(s, 0); i < len(s); {
+		switch c := s[i]; {
+		case c >= utf8.RuneSelf:
 			r, n := utf8.DecodeRuneInString(s[i:])
 			if r == utf8.RuneError && n == 1 {
 				dst = append(append(dst, s[start:i]...), "\ufffd"...)
 				start = i + 1
 			}
 			i += n
-			continue
-		}
-		if c >= 0x20 && c != '"' && c != '\\' {
+		case needsEscape(c):
+			dst = appendJSONEscape(append(dst, s[start:i]...), c)
 			i++
-			continue
+			start = i
+		default:
+			i = plainUntil(s, i+1)
 		}
-		dst = appendJSONEscape(append(dst, s[start:i]...), c)
-		i++
-		start = i
 	}
 	return append(append(dst, s[start:]...), '"')
 }
 
-// plainJSON returns how many of the first bytes of s are surely ASCII that needs no escape. It looks at
-// eight at a time.
-func plainJSON(s string) (n int) {
-	const ones, highs = 0x0101010101010101, 0x8080808080808080
-	for ; n+8 <= len(s); n += 8 {
-		word := binary.LittleEndian.Uint64([]byte(s[n : n+8]))
-		// Among bytes below 0x80, a subtraction sets a high bit only if one of them is too small for it.
-		if (word|(word-ones*' ')|(word^ones*'"'-ones)|(word^ones*'\\'-ones))&highs != 0 {
-			break
+// plainUntil returns how far from a place on s is ASCII that needs no escape. It looks at eight bytes at
+// a time.
+func plainUntil(s string, at int) int {
+	for ; at+8 <= len(s); at += 8 {
+		if odd := oddBytes(binary.LittleEndian.Uint64([]byte(s[at : at+8]))); odd != 0 {
+			return at + bits.TrailingZeros64(odd)/8
 		}
 	}
-	return n
+	if len(s) >= 8 && oddBytes(binary.LittleEndian.Uint64([]byte(s[len(s)-8:][:8]))) == 0 {
+		return len(s)
+	}
+	for at < len(s) && s[at] < utf8.RuneSelf && !needsEscape(s[at]) {
+		at++
+	}
+	return at
+}
+
+func needsEscape(c byte) bool { return c < ' ' || c == '"' || c == '\\' }
+
+// oddBytes returns the high bit of the lowest byte that is no ASCII or needs an escape, and perhaps
+// those of bytes above it.
+func oddBytes(word uint64) uint64 {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	// Among bytes below 0x80, a subtraction sets a high bit only if one of them is too small for it.
+	return (word | (word - ones*' ') | (word ^ ones*'"' - ones) | (word ^ ones*'\\' - ones)) & highs
 }
 
 func appendJSONEscape(dst []byte, c byte) []byte {
