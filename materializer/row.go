@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"unsafe"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -350,23 +349,6 @@ func (r *Row) Bytes(i int) (b []byte, ok bool) {
 		return nil, false
 	}
 	return l.bytes(r.raw, l.slots[c.from].at), true
-}
-
-// AppendJSON appends what expr.AppendJSON does for column i. It makes no value of the most usual
-// types, which would take longer than to write them.
-func (r *Row) AppendJSON(dst []byte, i int) []byte {
-	if c, l := &r.view.columns[i], r.view.from; c.from >= 0 && !c.cast && !l.isNull(r.raw, c.from) {
-		sl := &l.slots[c.from]
-		if sl.kind == expr.BigInt || sl.kind == expr.Integer {
-			n, _ := r.Int(i)
-			return strconv.AppendInt(dst, n, 10)
-		}
-		if sl.kind == expr.Text {
-			b := l.bytes(r.raw, sl.at)
-			return expr.AppendJSONString(dst, unsafe.String(unsafe.SliceData(b), len(b)))
-		}
-	}
-	return expr.AppendJSON(dst, r.Column(i))
 }
 
 // Values returns all columns of the newest schema. They share no memory with the row.

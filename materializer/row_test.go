@@ -72,9 +72,6 @@ func TestRowInt(t *testing.T) {
 			if got := integer(func() (int64, bool) { return row.Int(i) }); got != want {
 				t.Fatalf("%s gives %s, want %s", c.Type, got, want)
 			}
-			if got, want := row.AppendJSON(nil, i), expr.AppendJSON(nil, row.Column(i)); string(got) != string(want) {
-				t.Fatalf("%s is written as %s, want %s", c.Type, got, want)
-			}
 			if v := row.Column(i); c.Type.Kind == expr.Double {
 				if f, ok := row.Float(i); ok == v.IsNull() || ok && math.Float64bits(f) != math.Float64bits(v.Float()) {
 					t.Fatalf("%s gives %v, %t, want %s", c.Type, f, ok, v)

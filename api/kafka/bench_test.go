@@ -1,9 +1,9 @@
 package kafka
 
 import (
-	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -23,16 +24,38 @@ func (k *stack) flights(n int64) *materializer.Table {
 		column("id", expr.BigInt), column("carrier", expr.Text), column("origin", expr.Text), column("destination", expr.Text),
 		column("departed", expr.TimestampTZ), column("delay", expr.Integer), column("distance", expr.Double),
 		column("remark", expr.Text))
+	k.load(t, n, func(id int64) []expr.Value {
+		return []expr.Value{
+			expr.IntOf(expr.BigInt, id), expr.TextOf("KL"), expr.TextOf("AMS"), expr.TextOf("JFK"),
+			expr.IntOf(expr.TimestampTZ, 1_700_000_000_000_000+id*1_000_003), expr.IntOf(expr.Integer, id%240-60),
+			expr.FloatOf(expr.Double, float64(id%9000)+0.5), expr.TextOf(fmt.Sprintf("flight %d left the gate on time, more or less", id)),
+		}
+	})
+	return t
+}
+
+// events makes a stream with n rows of three numbers and a sentence.
+func (k *stack) events(n int64) {
+	k.t.Helper()
+	t := k.createTable("app", "events", 1, 0,
+		column("at", expr.BigInt), column("user", expr.BigInt), column("total", expr.BigInt), column("text", expr.Text))
+	k.load(t, n, func(i int64) []expr.Value {
+		return []expr.Value{
+			expr.IntOf(expr.BigInt, 1_766_554_432_000+i), expr.IntOf(expr.BigInt, i*7919%1_000_000), expr.IntOf(expr.BigInt, i*31%100_000),
+			expr.TextOf("the order was sent to the customer, who asks to leave it at the door and to call before"),
+		}
+	})
+}
+
+// load writes n rows.
+func (k *stack) load(t *materializer.Table, n int64, row func(int64) []expr.Value) {
+	k.t.Helper()
 	d := k.drafter(t)
-	set := []bool{true, true, true, true, true, true, true, true}
-	for id := int64(0); id < n; {
+	for i := int64(0); i < n; {
 		var mutations []materializer.Mutation
-		for end := min(n, id+1000); id < end; id++ {
-			m, _, err := d.Put(materializer.Upsert, []expr.Value{
-				expr.IntOf(expr.BigInt, id), expr.TextOf("KL"), expr.TextOf("AMS"), expr.TextOf("JFK"),
-				expr.IntOf(expr.TimestampTZ, 1_700_000_000_000_000+id*1_000_003), expr.IntOf(expr.Integer, id%240-60),
-				expr.FloatOf(expr.Double, float64(id%9000)+0.5), expr.TextOf(fmt.Sprintf("flight %d left the gate on time, more or less", id)),
-			}, set)
+		for end := min(n, i+1000); i < end; i++ {
+			values := row(i)
+			m, _, err := d.Put(materializer.Insert, values, slices.Repeat([]bool{true}, len(values)))
 			if err != nil {
 				k.t.Fatal(err)
 			}
@@ -40,38 +63,45 @@ func (k *stack) flights(n int64) *materializer.Table {
 		}
 		k.write(mutations)
 	}
-	return t
 }
 
 // BenchmarkFetch reads a topic from end to end, as requests of a consumer do, without the network.
-// MB/s are those of keys and values in JSON.
+// MB/s are those of the batches.
 func BenchmarkFetch(b *testing.B) {
 	k := startStack(b, nil)
-	const rows = 50_000
+	const rows = 500_000 // more than are shared between consumers
 	k.flights(rows)
-	for _, topic := range []string{"air.flights", "air.flights.changes"} {
+	k.events(rows)
+	for _, topic := range []string{"app.events", "air.flights", "air.flights.changes"} {
 		b.Run(topic, func(b *testing.B) {
-			var total int64
 			for b.Loop() {
-				total = 0
-				for offset := int64(0); offset < rows; {
-					q := kmsg.NewPtrFetchRequest()
-					q.Version, q.MinBytes, q.MaxBytes = 12, 1, 50<<20
-					t := kmsg.NewFetchRequestTopic()
-					t.Topic = topic
-					p := fetchPartitionRequest(0, offset)
-					t.Partitions = append(t.Partitions, p)
-					q.Topics = append(q.Topics, t)
-					r := must(k.server.serveFetch(identity.NewContext(b.Context(), identity.Root), &peer{}, q))(b).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-					records := int64(binary.BigEndian.Uint32(r.RecordBatches[batchRecords:]))
-					offset += records
-					total += int64(len(r.RecordBatches)) - records*8 - batchHeader
-				}
+				b.SetBytes(k.fetchAll(b, topic, rows))
 			}
-			b.SetBytes(total)
-			b.ReportMetric(float64(total)/rows, "B/record")
+			b.ReportMetric(float64(b.Elapsed())/float64(b.N*rows), "ns/record")
 		})
 	}
+}
+
+// fetchAll returns how many bytes the batches of a topic have.
+func (k *stack) fetchAll(b *testing.B, topic string, end log.Offset) (size int64) {
+	b.Helper()
+	ctx := identity.NewContext(b.Context(), identity.Root)
+	var scan partitionScan
+	for offset := log.Offset(0); offset < end; {
+		q := kmsg.NewPtrFetchRequest()
+		q.MaxBytes = 50 << 20
+		q.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{fetchPartitionRequest(0, int64(offset))}}}
+		f := newFetcher(ctx, k.server, q, 0)
+		p := f.partitions[0]
+		p.scan = scan
+		if f.fill(); p.code != errNone {
+			b.Fatalf("code %d at offset %d", p.code, offset)
+		}
+		size += int64(len(p.batch.finish()))
+		offset, scan = p.batch.ahead(), p.scan
+		f.release()
+	}
+	return size
 }
 
 // BenchmarkMetadata asks for all topics of 2,000 tables, and for one after the catalog has changed.

@@ -10,36 +10,20 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// rowShape is what is the same for every row of a table written as a JSON object: its visible
-// columns and the text before each value. Immutable.
+// rowShape is what is the same for every row of a table written as JSON. Immutable.
 type rowShape struct {
-	table  *materializer.Table
-	schema *materializer.Schema
-	group  log.GroupID // that the table lives in
-	source []byte      // the JSON of the table's name
-	fields []rowField
-}
-
-type rowField struct {
-	column int
-	prefix []byte // `{"name":` of the first, `,"name":` of the others
+	table   *materializer.Table
+	schema  *materializer.Schema
+	group   log.GroupID // that the table lives in
+	source  []byte      // the JSON of the table's name
+	objects *materializer.RowObjects
 }
 
 func newRowShape(t *materializer.Table, group log.GroupID) *rowShape {
-	s := &rowShape{group: group, table: t, schema: t.Schema(), source: expr.AppendJSON(nil, expr.TextOf(t.QualifiedName()))}
-	for i := range s.schema.Columns {
-		c := &s.schema.Columns[i]
-		if c.Hidden {
-			continue
-		}
-		before := byte(',')
-		if len(s.fields) == 0 {
-			before = '{'
-		}
-		prefix := append(expr.AppendJSON([]byte{before}, expr.TextOf(c.Name)), ':')
-		s.fields = append(s.fields, rowField{column: i, prefix: prefix})
+	return &rowShape{
+		table: t, schema: t.Schema(), group: group,
+		source: expr.AppendJSONString(nil, t.QualifiedName()), objects: materializer.NewRowObjects(t),
 	}
-	return s
 }
 
 // appendRow appends an encoded row as a JSON object of the visible columns, null if there is no
@@ -48,18 +32,7 @@ func (s *rowShape) appendRow(dst, raw []byte) ([]byte, error) {
 	if raw == nil {
 		return append(dst, "null"...), nil
 	}
-	row, err := s.table.DecodeRow(raw)
-	if err != nil {
-		return dst, fmt.Errorf("decode row of %s: %w", s.table.QualifiedName(), err)
-	}
-	if len(s.fields) == 0 {
-		dst = append(dst, '{')
-	}
-	for i := range s.fields {
-		f := &s.fields[i]
-		dst = row.AppendJSON(append(dst, f.prefix...), f.column)
-	}
-	return append(dst, '}'), nil
+	return s.objects.Append(dst, raw)
 }
 
 // appendKey appends an encoded key: one column as its JSON value, several as an array. Nothing is
@@ -137,7 +110,7 @@ func (e *recordEncoder) encode(t *topic, c *materializer.Change) (key, value []b
 	case c.New == nil:
 		return present(e.key), nil, nil
 	default:
-		e.value, err = t.rows.appendRow(e.value[:0], c.New)
+		e.value, err = t.rows.objects.Append(e.value[:0], c.New)
 	}
 	return present(e.key), e.value, err
 }

@@ -1,0 +1,72 @@
+package materializer
+
+import (
+	"encoding/binary"
+	"unsafe"
+
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+// RowObjects writes the rows of a table as JSON objects of its visible columns, with the values that
+// expr.AppendJSON writes. Immutable.
+type RowObjects struct {
+	table   *Table
+	plan    *tablePlan
+	members []objectMember
+}
+
+// objectMember is a visible column of the newest schema.
+type objectMember struct {
+	slot
+
+	column int
+	name   []byte // `"name":`, behind a comma unless it is the first
+}
+
+// NewRowObjects prepares the writing of t's rows.
+func NewRowObjects(t *Table) *RowObjects {
+	o, schema := &RowObjects{table: t, plan: t.plan()}, t.Schema()
+	for i, sl := range layoutOf(schema).slots {
+		if schema.Columns[i].Hidden {
+			continue
+		}
+		var name []byte
+		if len(o.members) > 0 {
+			name = []byte{','}
+		}
+		name = append(expr.AppendJSONString(name, schema.Columns[i].Name), ':')
+		o.members = append(o.members, objectMember{slot: sl, column: i, name: name})
+	}
+	return o
+}
+
+// Append appends an encoded row. It makes no value of the most usual types, which would take longer than
+// to write them.
+func (o *RowObjects) Append(dst, raw []byte) ([]byte, error) {
+	row, err := decodeRow(o.plan, o.table, raw)
+	if err != nil {
+		return dst, err
+	}
+	dst = append(dst, '{')
+	l := row.view.from
+	for i := range o.members {
+		m := &o.members[i]
+		dst = append(dst, m.name...)
+		switch {
+		case !row.view.same:
+			dst = expr.AppendJSON(dst, row.Column(m.column))
+		case l.isNull(raw, m.column):
+			dst = append(dst, "null"...)
+		case m.kind == expr.BigInt:
+			dst = expr.AppendInt(dst, int64(binary.LittleEndian.Uint64(raw[m.at:])))
+		case m.kind == expr.Integer:
+			dst = expr.AppendInt(dst, int64(int32(binary.LittleEndian.Uint32(raw[m.at:]))))
+		case m.kind == expr.Text:
+			text := l.bytes(raw, m.at)
+			dst = expr.AppendJSONString(dst, unsafe.String(unsafe.SliceData(text), len(text)))
+		default:
+			dst = expr.AppendJSON(dst, l.value(raw, m.column))
+		}
+	}
+	return append(dst, '}'), nil
+}
