@@ -175,11 +175,23 @@ func (m *maintenance) run(ctx context.Context) {
 		if err := m.log.raftLog.fs.spares.tend(maintenanceTick, m.log.space.has(sparesRoom)); err != nil {
 			m.log.options.Logger.Warn("a spare Raft log cannot be removed", "error", err)
 		}
+		m.removeFiles()
 		for i, g := range m.log.groups {
-			g.deletePrefixes()
 			m.handOverIfUnable(ctx, g)
 			waited[i] = m.checkpointIfDue(ctx, g, waited[i]+maintenanceTick)
 		}
+	}
+}
+
+// removeFiles removes one ration of files for all groups. On a full disk no writer has to be spared.
+func (m *maintenance) removeFiles() {
+	lasts := rationTime
+	if m.log.space.full() {
+		lasts = maintenanceTick
+	}
+	r := newRation(m.log.options.Clock, lasts)
+	for _, g := range m.log.groups {
+		g.removeFiles(r)
 	}
 }
 

@@ -77,8 +77,8 @@ func (q *dropQueue) add(t TableID, index Index) error {
 	return nil
 }
 
-// run removes the tables whose drop the durable checkpoint covers.
-func (q *dropQueue) run(checkpoint Index) error {
+// run removes the tables whose drop the durable checkpoint covers, as far as the ration goes.
+func (q *dropQueue) run(checkpoint Index, r *ration) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.held > 0 {
@@ -88,8 +88,12 @@ func (q *dropQueue) run(checkpoint Index) error {
 		if index > checkpoint {
 			continue
 		}
-		if err := q.store.removeTable(t); err != nil {
-			return err
+		gone, err := q.store.removeTable(t, r)
+		if err != nil {
+			return fmt.Errorf("remove segments of table %d: %w", t, err)
+		}
+		if !gone {
+			return nil
 		}
 		marker := q.store.fs.PathJoin(q.store.dir, dropName(t, index))
 		if err := q.store.fs.Remove(marker); err != nil && !oserror.IsNotExist(err) {
@@ -145,22 +149,51 @@ func (q *dropQueue) release() {
 	q.held--
 }
 
-// removeTable removes t's files. Readers that still use one read on from what they have open.
-func (s *store) removeTable(id TableID) error {
+// removeTable removes files of a table until the ration is spent, and reports whether none is left.
+// Readers that still use one read on from what they have open.
+func (s *store) removeTable(id TableID, r *ration) (gone bool, err error) {
 	s.syncMu.Lock() // a sync under way may need the folder
 	defer s.syncMu.Unlock()
+	t := s.table(id)
+	t.dropped.Store(true)
+	s.forgetTable(t)
+	if gone, err = removeTree(s.fs, s.tableDir(id), r); !gone {
+		return false, err
+	}
 	s.mu.Lock()
-	t := s.tables[id]
+	defer s.mu.Unlock()
 	delete(s.tables, id)
-	s.mu.Unlock()
-	if t != nil {
-		t.dropped.Store(true)
-		s.forgetTable(t)
+	return true, nil
+}
+
+// removeTree removes a file, or a folder and what it has, until the ration is spent. It reports whether
+// all is gone.
+func removeTree(fs vfs.FS, path string, r *ration) (gone bool, err error) {
+	info, err := fs.Stat(path)
+	if err != nil {
+		if oserror.IsNotExist(err) {
+			return true, nil
+		}
+		return false, err
 	}
-	if err := s.fs.RemoveAll(s.tableDir(id)); err != nil && !oserror.IsNotExist(err) {
-		return fmt.Errorf("remove segments of table %d: %w", id, err)
+	var names []string
+	if info.IsDir() {
+		if names, err = fs.List(path); err != nil {
+			return false, err
+		}
 	}
-	return nil
+	slices.Sort(names) // an index before its segment
+	for _, name := range names {
+		if r.spent() {
+			return false, nil
+		}
+		if gone, err := removeTree(fs, fs.PathJoin(path, name), r); !gone {
+			return false, err
+		}
+	}
+	r.use(info.Size())
+	err = fs.Remove(path)
+	return err == nil, err
 }
 
 func (s *store) forgetTable(t *table) {

@@ -272,7 +272,7 @@ func (l *Log) OffsetAtTime(p Partition, micros int64) (Offset, int64, error) {
 
 // Drop removes the segments of a dropped table. The entry of the table's group that drops it must
 // be applied or about to be: no change may follow. Readers of the table end with Trimmed at once;
-// the files go with a later checkpoint.
+// the files go with a later checkpoint, those of a large table bit by bit after it.
 func (l *Log) Drop(t TableID) error {
 	r := l.groupOf(Partition{Table: t}).replica
 	return r.drops.add(t, Index(r.applying.Load()))

@@ -259,7 +259,7 @@ func (r *replica) sync() error {
 		r.failure.fail(err)
 		return err
 	}
-	return r.drops.run(c)
+	return r.drops.run(c, newRation(r.clock, rationTime))
 }
 
 // syncState makes the state durable, and the segments before it, if anything was applied since it

@@ -125,19 +125,19 @@ func (q *prefixQueue) add(all []prefix) {
 	q.pending = append(q.pending, all...)
 }
 
-// run deletes what the durable checkpoint allows, up to most segments. It may run beside
+// run deletes what the durable checkpoint allows, as far as the ration goes. It may run beside
 // everything; what fails stays for the next time.
-func (q *prefixQueue) run(checkpoint Index, most int) error {
+func (q *prefixQueue) run(checkpoint Index, r *ration) error {
 	var errs []error
 	for _, d := range q.due(checkpoint) {
-		n, done, err := q.deletePrefix(d, most)
+		done, err := q.deletePrefix(d, r)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("delete segments of partition %d of table %d: %w", d.part.id.ID, d.part.id.Table, err))
 		}
 		if done {
 			q.finish(d)
 		}
-		if most -= n; most <= 0 {
+		if r.spent() {
 			break
 		}
 	}
@@ -167,30 +167,31 @@ func (q *prefixQueue) finish(done prefix) {
 	q.pending = slices.DeleteFunc(q.pending, func(d prefix) bool { return d.part.id == done.part.id && d.index <= done.index })
 }
 
-// deletePrefix deletes up to most segments before d.start. It reports how many it did, and whether
-// none is left.
-func (q *prefixQueue) deletePrefix(d prefix, most int) (n int, done bool, err error) {
+// deletePrefix deletes segments before d.start until the ration is spent. It reports whether none is
+// left.
+func (q *prefixQueue) deletePrefix(d prefix, r *ration) (done bool, err error) {
 	if d.part.table.dropped.Load() {
-		return 0, true, nil
+		return true, nil
 	}
 	defer q.store.replacing.leave()
 	if !q.store.replacing.enter() {
-		return 0, false, nil
+		return false, nil
 	}
 	if err := d.part.load(); err != nil {
-		return 0, false, err
+		return false, err
 	}
-	for ; n < most; n++ {
+	for !r.spent() {
 		var deleted bool
 		var bytes int64
 		held := q.drops.unlessHeld(func() { deleted, bytes, err = d.part.deleteOldest(d.start.Offset) })
 		if held || err != nil || !deleted {
-			return n, !held && err == nil, err
+			return !held && err == nil, err
 		}
+		r.use(bytes)
 		q.metrics.deleted.Inc()
 		q.metrics.freed.Add(float64(bytes))
 	}
-	return n, false, nil
+	return false, nil
 }
 
 // unlessHeld calls f, during which no snapshot begins, unless one is being sent or installed.
@@ -203,12 +204,10 @@ func (q *dropQueue) unlessHeld(f func()) (held bool) {
 	return q.held > 0
 }
 
-// deleteAtOnce is how many segments the maintenance deletes before it looks at the rest of its
-// work.
-const deleteAtOnce = 32
-
-func (g *group) deletePrefixes() {
-	if err := g.replica.prefixes.run(g.progress.durable(), deleteAtOnce); err != nil {
+// removeFiles goes on with the removal of old segments and of dropped tables.
+func (g *group) removeFiles(r *ration) {
+	checkpoint := g.progress.durable()
+	if err := errors.Join(g.replica.prefixes.run(checkpoint, r), g.replica.drops.run(checkpoint, r)); err != nil {
 		g.log.options.Logger.Warn("old segments are not deleted yet, will be tried again", "error", err)
 	}
 }

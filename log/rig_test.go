@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -267,7 +268,7 @@ func (s *script) finish(fs vfs.FS) error {
 
 // deletePrefixes does what the maintenance does after a checkpoint.
 func (r *rig) deletePrefixes() error {
-	return r.replica.prefixes.run(r.progress.durable(), 1000)
+	return r.replica.prefixes.run(r.progress.durable(), newRation(r.replica.clock, time.Hour))
 }
 
 // findLeftovers does what the maintenance does after a start.
