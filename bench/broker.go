@@ -27,13 +27,17 @@ type broker struct {
 	server   *process.Server   // nil if it is no Kalam
 	settings map[string]string // of its topics
 
-	topic string // that it has made last
+	topic  string // that it has made last
+	before int64  // bytes that it had stored then
 }
 
 // compressingSystem is Kalam with topics whose batches it compresses.
 const compressingSystem = ourSystem + ", lz4"
 
 func isCompressing(at broker) bool { return at.name == compressingSystem }
+
+// deletingAtOnce keeps Kafka from removing the files of a topic a minute later, in somebody's turn.
+var deletingAtOnce = []string{"log.segment.delete.delay.ms=0"}
 
 // brokers starts an Apache Kafka, which kill ends. It returns Kalam and Kafka, each with two kinds of
 // topics, and the build before if there is one.
@@ -44,7 +48,7 @@ func (b *bench) brokers(ctx context.Context, ours builds) (all []broker, kill fu
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	dir := filepath.Join(b.dir, "apache")
-	apache, err := apachekafka.Start(ctx, apachekafka.Options{Jars: filepath.Join(b.judges, "java"), Dir: dir})
+	apache, err := apachekafka.Start(ctx, apachekafka.Options{Jars: filepath.Join(b.judges, "java"), Dir: dir, Settings: deletingAtOnce})
 	if err != nil {
 		return nil, nil, fmt.Errorf("start Apache Kafka: %w", err)
 	}
@@ -98,28 +102,65 @@ func inTurns(turns int, brokers []broker, do func(*broker) error) error {
 const eventsTable = "bench.events"
 
 // create makes a topic for records of a kind.
-func (at *broker) create(ctx context.Context, kind recordKind) error {
+func (at *broker) create(ctx context.Context, kind recordKind) (err error) {
+	if at.before, err = at.stored(); err != nil {
+		return err
+	}
 	if !kind.rows || at.server == nil {
 		at.topic = fmt.Sprintf("bench-%d", time.Now().UnixNano())
 		return makeTopic(ctx, at.address, at.topic, at.settings)
 	}
 	at.topic = eventsTable
-	_, err := at.server.SQL(ctx, `CREATE SCHEMA IF NOT EXISTS bench;
+	_, err = at.server.SQL(ctx, `CREATE SCHEMA IF NOT EXISTS bench;
 		CREATE TABLE `+eventsTable+` ("at" BIGINT, "user" BIGINT, total BIGINT, text TEXT) WITH (type = 'stream', partitions = 1)`)
 	return err
 }
 
-// evict takes the broker's records, which are on the disk, out of the kernel's cache.
-func (at *broker) evict() error {
+// eachSegment calls do for the files with the broker's records. They may vanish meanwhile.
+func (at *broker) eachSegment(do func(path string) error) error {
 	return filepath.WalkDir(at.files, func(path string, _ fs.DirEntry, err error) error {
 		if err == nil && filepath.Ext(path) == ".log" {
-			err = evictFile(path)
+			err = do(path)
 		}
-		if errors.Is(err, fs.ErrNotExist) { // of a topic that was dropped
+		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		return err
 	})
+}
+
+// evict takes the broker's records, which are on the disk, out of the kernel's cache.
+func (at *broker) evict() error { return at.eachSegment(evictFile) }
+
+// stored returns the size of the files with the broker's records.
+func (at *broker) stored() (size int64, err error) {
+	err = at.eachSegment(func(path string) error {
+		info, err := os.Stat(path)
+		if err == nil {
+			size += info.Size()
+		}
+		return err
+	})
+	return size, err
+}
+
+// awaitRemoval returns when the broker has removed the files of the topic that it has dropped, which
+// keeps the disk busy for seconds.
+func (at *broker) awaitRemoval(ctx context.Context) error {
+	const notes = 32 << 20 // what a broker writes for itself meanwhile is less
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	for {
+		size, err := at.stored()
+		if err != nil || size < at.before+notes {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%d bytes of a dropped topic are left: %w", size-at.before, context.Cause(ctx))
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
 }
 
 func evictFile(path string) error {

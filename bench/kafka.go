@@ -55,6 +55,14 @@ func (s samples) median(what string) float64 {
 	return all[len(all)/2]
 }
 
+// ratios returns one figure over another for each turn.
+func (s samples) ratios(what, over string) (all []float64) {
+	for turn, value := range s[what] {
+		all = append(all, value/s[over][turn])
+	}
+	return all
+}
+
 // The works on a topic.
 const (
 	producing        = "produce"
@@ -194,6 +202,7 @@ func (b *bench) reportRaw(figures samples) {
 			b.report(raw, figures.median(raw), "%.1f MB/s, in entries of %d KiB", figures.median(raw), batchBytes>>10)
 			b.figures[name] = figures.median(name)
 			b.ratio(fmt.Sprintf("%s %s over %s", work, kind, rawRaft), name, raw, "at least 0.6")
+			fmt.Fprintf(b.out, "    turn by turn: %.2f\n", figures.ratios(name, raw))
 		}
 	}
 }

@@ -49,7 +49,11 @@ func (b *bench) throughput(ctx context.Context, brokers []broker, kind recordKin
 			return err
 		}
 	}
-	return inTurns(1, brokers, func(at *broker) error { return at.drop(ctx) })
+	if err := inTurns(1, brokers, func(at *broker) error { return at.drop(ctx) }); err != nil {
+		return err
+	}
+	defer syscall.Sync()
+	return inTurns(1, brokers, func(at *broker) error { return at.awaitRemoval(ctx) })
 }
 
 // works lists what is done, in order.
@@ -67,7 +71,7 @@ func (r topicRun) works(all bool) []topicWork {
 	if r.kind.rows {
 		return works
 	}
-	return append(works, topicWork{producingReady, some, r.producingReady})
+	return append(works, topicWork{producingReady, many, r.producingReady})
 }
 
 func (r topicRun) producing(ctx context.Context, at *broker) (float64, error) {
