@@ -34,7 +34,7 @@ func TestEveryFractionOfASecond(t *testing.T) {
 func BenchmarkAppendInt(b *testing.B) {
 	buf := make([]byte, 0, 32)
 	for _, least := range []int64{1, 100_000, 1_766_554_432_000} {
-		b.Run(fmt.Sprint(least), func(b *testing.B) {
+		b.Run(fmt.Sprint(least, " by AppendInt"), func(b *testing.B) {
 			for i := range int64(b.N) {
 				buf = AppendInt(buf[:0], least+i&0xff)
 			}
