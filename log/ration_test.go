@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -87,4 +88,20 @@ func TestRemovalOfATableGoesOnAfterARestart(t *testing.T) {
 		left, err := os.ReadDir(filepath.Join(dir, "segments"))
 		return err == nil && len(left) == 0
 	})
+}
+
+func TestCheckpointsSaveNoIndexOfATableThatIsBeingRemoved(t *testing.T) {
+	t.Parallel()
+	small, large := Partition{5, 0}, Partition{5, 1}
+	l := withLargeSegments(t, t.TempDir(), large, time.Minute)
+	fill(t, l, small, 1)
+	if err := errors.Join(l.Drop(large.Table), l.Checkpoint(testContext(t))); err != nil {
+		t.Fatal(err)
+	}
+	if len(segmentFiles(t, l, small)) > 0 || len(segmentFiles(t, l, large)) == 0 {
+		t.Fatal("the first ration does not end within the second partition")
+	}
+	if err := l.groups[0].store.saveIndexes(); err != nil {
+		t.Error(err)
+	}
 }

@@ -230,7 +230,7 @@ func (s *store) saveIndexes() error {
 
 func (s *store) saveIndexOf(p *partition) error {
 	defer s.replacing.leave()
-	if !s.replacing.enter() {
+	if !s.replacing.enter() || p.table.dropped.Load() { // some of its files may be gone
 		return nil
 	}
 	return p.saveIndex()
