@@ -20,7 +20,7 @@ const (
 	rationTime = maintenanceTick / 5
 	// rationBytes are removed however long that takes, so that removing keeps up with writing.
 	rationBytes = 64 << 20
-	// leastFile is what a smaller file counts as.
+	// leastFile is how many bytes a smaller file counts as, so that many small ones spend a ration too.
 	leastFile = 64 << 10
 )
 

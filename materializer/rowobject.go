@@ -8,7 +8,7 @@ import (
 )
 
 // RowObjects writes the rows of a table as JSON objects of its visible columns, with the values that
-// expr.AppendJSON writes. Immutable.
+// expr.AppendJSON writes. Safe for concurrent use.
 type RowObjects struct {
 	table   *Table
 	plan    *tablePlan
@@ -40,8 +40,9 @@ func NewRowObjects(t *Table) *RowObjects {
 	return o
 }
 
-// Append appends an encoded row. It makes no value of the most usual types, which would take longer than
-// to write them.
+// Append appends the object of an encoded row, of any schema version that the table has. It fails with
+// ErrDamaged on bytes that are no such row. It makes no value of the most usual types, which would take
+// longer than to write them.
 func (o *RowObjects) Append(dst, raw []byte) ([]byte, error) {
 	row, err := decodeRow(o.plan, o.table, raw)
 	if err != nil {
