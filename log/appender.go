@@ -14,6 +14,7 @@ type appender struct {
 	last      *pending
 	index     Index
 	timestamp int64
+	places    []place  // of the entry's batches that are yet to come
 	prefixes  []prefix // to be deleted
 	changes   uint64   // of this update
 	written   int      // bytes of this update that are in segments
@@ -48,8 +49,8 @@ func newAppender(s *store) *appender {
 }
 
 // begin starts the entry that the next changes belong to.
-func (a *appender) begin(index Index, timestamp int64) {
-	a.index, a.timestamp = index, timestamp
+func (a *appender) begin(index Index, timestamp int64, places []place) {
+	a.index, a.timestamp, a.places = index, timestamp, places
 }
 
 // Append implements Appender.

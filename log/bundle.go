@@ -15,6 +15,8 @@ type bundle struct {
 	batches   [][]byte
 	pipelines []*Pipeline // held
 	entry     []byte
+	spooled   spooled // the places of its batches
+	command   []byte  // what Raft gets: the entry, or its stub
 	timestamp int64
 	size      int // of the batches
 	encoded   chan struct{}
@@ -98,11 +100,14 @@ func (p *proposer) takeAlone(w *proposal) bool {
 	return true
 }
 
-// startLocked gives b its time and its turn.
+// startLocked gives b its time, its turn and its places.
 func (p *proposer) startLocked(b *bundle) {
 	p.mu.last = max(p.mu.last, clock.Micros(p.clock))
 	p.mu.taken++
 	b.timestamp, b.number = p.mu.last, p.mu.taken
+	if p.spooler != nil {
+		b.spooled = p.spooler.place(b.batches)
+	}
 	p.mu.flying++
 	p.mu.lonely = p.mu.flying == 1 && len(b.proposals) == 1
 }

@@ -49,7 +49,10 @@ func crashAt(t *testing.T, s *script, base *vfs.MemFS, k int, rng *rand.Rand) ([
 func TestPowerLossAtEveryOperation(t *testing.T) {
 	t.Parallel()
 	rng := seed.Rand(t)
-	s := makeCutScript(rng, 16)
+	losePowerEverywhere(t, makeCutScript(rng, 16), rng)
+}
+
+func losePowerEverywhere(t *testing.T, s *script, rng *rand.Rand) {
 	for k, total := 0, 1; k < total; k++ {
 		var images []*vfs.MemFS
 		images, total = crashAt(t, s, vfs.NewCrashableMem(), k, rng)
@@ -64,8 +67,11 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 func TestPowerLossWhileRecoveringFromPowerLoss(t *testing.T) {
 	t.Parallel()
 	rng := seed.Rand(t)
-	for range 60 {
+	for i := range 60 {
 		s := makeCutScript(rng, 25)
+		if i%2 == 1 {
+			s.withSpools(rng)
+		}
 		_, total := crashAt(t, s, vfs.NewCrashableMem(), -1, rng)
 		images, _ := crashAt(t, s, vfs.NewCrashableMem(), rng.IntN(total), rng)
 		for range 3 {
@@ -88,7 +94,10 @@ var errInjected = errors.New("injected")
 func TestFailureOfEveryOperation(t *testing.T) {
 	t.Parallel()
 	rng := seed.Rand(t)
-	s := makeCutScript(rng, 12)
+	failEverywhere(t, makeCutScript(rng, 12), rng)
+}
+
+func failEverywhere(t *testing.T, s *script, rng *rand.Rand) {
 	for k := 0; ; k++ {
 		base := vfs.NewCrashableMem()
 		inject, count := atOperation(k, func() error { return errInjected })

@@ -19,7 +19,7 @@ func (p *proposer) deliver(caller context.Context, b *bundle) (_ []Receipt, err 
 	p.metrics.batches.Observe(float64(len(b.proposals)))
 	p.metrics.proposed.Add(float64(len(b.entry)))
 	start := p.clock.Now()
-	result, err := p.commit(caller, b)
+	result, err := p.spoolAndCommit(caller, b)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,28 @@ func receiptsOf(group GroupID, result statemachine.Result, count int) ([]Receipt
 	return receipts, nil
 }
 
-// commit proposes the entry of b. An entry that the group surely did not take, as while it has no leader, is
+// spoolAndCommit commits the entry of b, or its stub if it has places.
+func (p *proposer) spoolAndCommit(caller context.Context, b *bundle) (statemachine.Result, error) {
+	e := b.spooled
+	defer func() { b.command, b.spooled = nil, spooled{} }()
+	if len(e.places) == 0 {
+		b.command = b.entry
+		return p.commit(caller, b)
+	}
+	e.entry = b.entry
+	b.command = p.spooler.write(e)
+	result, err := p.commit(caller, b)
+	unknown := problem.Is(err, problem.Timeout)
+	if err != nil && !unknown {
+		p.spooler.withdraw(e)
+	}
+	if unknown || e.mixed {
+		b.entry = nil // the next one must not be written over it
+	}
+	return result, err
+}
+
+// commit proposes the command of b. An entry that the group surely did not take, as while it has no leader, is
 // proposed again until the timeout.
 func (p *proposer) commit(caller context.Context, b *bundle) (statemachine.Result, error) {
 	var late <-chan time.Time
@@ -83,7 +104,7 @@ const (
 func (p *proposer) commitOnce(caller context.Context, b *bundle, first bool) (_ statemachine.Result, again bool, err error) {
 	elected := p.leader.another() // before the entry is on its way
 	var rs *dragonboat.RequestState
-	propose := func() { rs, err = p.host.Propose(p.session, b.entry, proposalTimeout) }
+	propose := func() { rs, err = p.host.Propose(p.session, b.command, proposalTimeout) }
 	if first {
 		p.turns.take(b.number, propose)
 	} else {

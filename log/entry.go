@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
+	"math/bits"
 )
 
 // A Raft entry carries the batches that shared it:
@@ -38,6 +40,22 @@ func appendEntry(dst []byte, timestamp int64, batches [][]byte) []byte {
 	}
 	return dst
 }
+
+// batchStarts yields each batch with the byte at which it begins in the entry made of them.
+func batchStarts(batches [][]byte) iter.Seq2[int, []byte] {
+	return func(yield func(int, []byte) bool) {
+		at := 1 + 8 + uvarintSize(len(batches))
+		for _, b := range batches {
+			at += uvarintSize(len(b))
+			if !yield(at, b) {
+				return
+			}
+			at += len(b)
+		}
+	}
+}
+
+func uvarintSize(n int) int { return (bits.Len(uint(n)|1) + 6) / 7 }
 
 // decodeEntry reads an entry into e, whose slices it reuses.
 func decodeEntry(data []byte, e *entry) error {

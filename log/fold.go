@@ -32,6 +32,12 @@ type Fold interface {
 	// was appended with. Safe for concurrent use.
 	Unpack(p Partition, batch []byte) ([][]byte, error)
 
+	// Packed tells from a payload alone which batches Apply is likely to give to AppendBatch, in order.
+	// Large ones are then written once instead of twice; a wrong answer costs only that. If there are
+	// any, the memory of the payload is used again after Commit. It is quick for a payload without
+	// any: writers wait for it. Safe for concurrent use.
+	Packed(payload []byte) []Packed
+
 	// Gaps returns the pieces of the index that are none of this log's history, as of Open or the
 	// last Restore.
 	Gaps() ([]Gap, error)
@@ -48,6 +54,12 @@ type Fold interface {
 
 	// Close releases the Fold. It is called once, after the last Step.
 	Close() error
+}
+
+// Packed is a batch in a payload, and the partition that it is for.
+type Packed struct {
+	Partition Partition
+	From, To  int // the batch is payload[From:To]
 }
 
 // Step is the state transaction of one Raft update.

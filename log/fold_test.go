@@ -137,6 +137,19 @@ func (f *mapFold) Unpack(_ Partition, batch []byte) ([][]byte, error) {
 	return bytes.Split(batch, []byte("\n")), nil
 }
 
+// Packed names the writes to partitions of batches, those that will be refused too.
+func (f *mapFold) Packed(payload []byte) (all []Packed) {
+	writes, _ := decodeBatch(payload)
+	end := 0
+	for _, w := range writes {
+		end += 10 + len(w.data)
+		if _, deletes := asDeletion(w.data); w.p.ID >= FirstBatches && !deletes {
+			all = append(all, Packed{Partition: w.p, From: end - len(w.data), To: end})
+		}
+	}
+	return all
+}
+
 func (f *mapFold) Gaps() ([]Gap, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -221,6 +234,8 @@ func (s *mapStep) Apply(meta EntryMeta, payload []byte, out Appender) ([]byte, e
 	}
 	var result []byte
 	for _, w := range writes {
+		data := payload[10 : 10+len(w.data)]
+		payload = payload[10+len(w.data):]
 		if start, ok := asDeletion(w.data); ok {
 			if start.Offset > s.starts[keyOf(w.p)].Offset {
 				s.starts[keyOf(w.p)] = start
@@ -228,7 +243,7 @@ func (s *mapStep) Apply(meta EntryMeta, payload []byte, out Appender) ([]byte, e
 			out.DeletePrefix(w.p, start)
 			continue
 		}
-		offset := appendWrite(out, w)
+		offset := appendWrite(out, w, data)
 		result = binary.LittleEndian.AppendUint64(result, uint64(offset))
 		k := keyOf(w.p)
 		s.sums[k] = s.sums[k]*31 + uint64(checksum(0, []byte(w.data))) + uint64(offset)

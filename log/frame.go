@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 )
 
@@ -57,16 +56,27 @@ func partitionSeed(p Partition) uint32 {
 	return checksum(0, id[:])
 }
 
-func checksum(seed uint32, b []byte) uint32 {
-	return crc32.Update(seed, crc32.MakeTable(crc32.Castagnoli), b)
-}
-
 // sealFrame fills in the header of the frame that b consists of; its records are in place.
 func sealFrame(b []byte, seed uint32, f frame) error {
 	length := len(b) - frameBodyStart
 	if length > math.MaxUint32 {
 		return fmt.Errorf("a change of %d bytes does not fit a frame", length)
 	}
+	putHeader(b, length, f)
+	binary.LittleEndian.PutUint32(b[4:], checksum(seed, b[frameBodyStart:]))
+	return nil
+}
+
+// headerOf returns the header of a frame of f.size, whose records have the checksum crc by themselves.
+func headerOf(f frame, seed, crc uint32) []byte {
+	b := make([]byte, frameHeaderSize)
+	putHeader(b, int(f.size)-frameBodyStart, f)
+	binary.LittleEndian.PutUint32(b[4:], joinChecksums(checksum(seed, b[frameBodyStart:]), crc, int(f.size)-frameHeaderSize))
+	return b
+}
+
+// putHeader writes all of a header but the checksum.
+func putHeader(b []byte, length int, f frame) {
 	binary.LittleEndian.PutUint32(b[0:], uint32(length))
 	b[8] = frameVersion
 	if f.packed {
@@ -76,8 +86,6 @@ func sealFrame(b []byte, seed uint32, f frame) error {
 	binary.LittleEndian.PutUint32(b[17:], f.count)
 	binary.LittleEndian.PutUint64(b[21:], uint64(f.index))
 	binary.LittleEndian.PutUint64(b[29:], uint64(f.timestamp))
-	binary.LittleEndian.PutUint32(b[4:], checksum(seed, b[frameBodyStart:]))
-	return nil
 }
 
 // frameSize returns the size of the frame that b starts with, of which b needs to hold only the

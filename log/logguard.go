@@ -25,6 +25,8 @@ type logGuard struct {
 
 	fs *raftFS // told when all are whole
 
+	spoolers []*spooler // by group, from the first; nil: the log has no stubs
+
 	// peers says that others may need the log: see guardedLog.SaveSnapshots.
 	peers bool
 
@@ -48,7 +50,11 @@ func (g *logGuard) Create(c config.NodeHostConfig, cb config.LogDBCallback, dirs
 		return nil, err
 	}
 	g.read = make(map[GroupID]logRead)
-	return newGuardedLog(db, g), nil
+	guarded := newGuardedLog(db, g)
+	if g.spoolers != nil {
+		guarded.ILogDB = spooledLog{ILogDB: db, spoolers: g.spoolers, peers: g.peers}
+	}
+	return guarded, nil
 }
 
 // note adds what was read of a log to what is known of it, until started is called.

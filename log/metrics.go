@@ -13,6 +13,7 @@ type metrics struct {
 	batches     prometheus.Histogram
 	proposed    prometheus.Counter
 	written     prometheus.Counter
+	spooled     prometheus.Counter
 	commit      prometheus.Histogram
 	apply       prometheus.Histogram
 	checkpoints prometheus.Counter
@@ -47,6 +48,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 		batches:     histogram("entry_batches", "Batches that shared one Raft entry.", prometheus.ExponentialBuckets(1, 2, 12)),
 		proposed:    counter("proposed_bytes_total", "Bytes of the Raft entries proposed by this node."),
 		written:     counter("segment_bytes_total", "Bytes appended to segments."),
+		spooled:     counter("spooled_bytes_total", "Bytes of large batches that were written once, for Raft's log and for their segment."),
 		commit:      histogram("commit_seconds", "From proposing an entry to its result.", latency),
 		apply:       histogram("apply_seconds", "Applying one Raft update.", latency),
 		checkpoints: counter("checkpoints_total", "Durable checkpoints."),
@@ -66,7 +68,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	m.registerer = r
 	var errs []error
 	for _, c := range []prometheus.Collector{
-		m.proposals, m.refused, m.entries, m.batches, m.proposed, m.written, m.commit, m.apply, m.checkpoints, m.syncErrors,
+		m.proposals, m.refused, m.entries, m.batches, m.proposed, m.written, m.spooled, m.commit, m.apply, m.checkpoints, m.syncErrors,
 		m.deleted, m.freed,
 		m.refusedFull, m.postponed, m.free, m.full, m.received, m.unsent,
 	} {

@@ -59,6 +59,9 @@ func (l *Log) open(ctx context.Context) error {
 		logged.clear()
 		logged.add(int(r.length), 0, r.size())
 	}
+	for _, g := range l.groups {
+		g.replica.spooler.replayed(Index(g.store.applied.Load()))
+	}
 	l.maintenance = startMaintenance(l)
 	return nil
 }
@@ -75,13 +78,17 @@ func (l *Log) checkComplete() error {
 func (g *group) newProposer() *proposer {
 	l := g.log
 	o := &l.options
-	return &proposer{
+	p := &proposer{
 		host: l.host, group: g.id, clock: o.Clock, metrics: l.metrics, failure: l.failure, leader: &g.leader, barrier: g.barrier, applies: g.replica.applies,
 		limits: proposerLimits{
 			entry: o.MaxEntryBytes, batch: o.MaxBatchBytes, queue: o.QueueBytes, timeout: o.ProposeTimeout, senders: o.Senders,
 			takeover: takeoverTicks * o.RTT,
 		},
 	}
+	if !g.hasPeers() {
+		p.spooler = g.replica.spooler
+	}
+	return p
 }
 
 // patience is the interval at which awaitLeader logs that it is still waiting.

@@ -3,6 +3,7 @@ package log
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 )
 
 // Writers may pack many records into one batch, which the log keeps as it is: those who can read
@@ -45,7 +46,7 @@ func (a *appender) AppendUnpacked(id Partition, b BatchAt) Offset {
 	return a.appendPacked(id, b.Count, appendReference(reference[:0], b))
 }
 
-// appendPacked appends a frame of its own.
+// appendPacked appends a frame of its own: at its place in a spool, if it has one that fits.
 func (a *appender) appendPacked(id Partition, count uint32, body []byte) Offset {
 	p := a.pending(id)
 	if p == nil {
@@ -54,14 +55,40 @@ func (a *appender) appendPacked(id Partition, count uint32, body []byte) Offset 
 	if p.start >= 0 {
 		a.seal(p)
 	}
-	p.start = len(p.buf)
-	p.buf = append(append(p.buf, make([]byte, frameHeaderSize)...), body...)
 	p.current = frame{base: p.next, count: count, index: a.index, timestamp: a.timestamp, packed: true}
 	a.changes++ // to apply it again takes no longer for more records
-	offset := p.next
 	p.next += Offset(count)
-	a.seal(p)
-	return offset
+	if !a.appendPlaced(p, body) {
+		p.start = len(p.buf)
+		p.buf = append(append(p.buf, make([]byte, frameHeaderSize)...), body...)
+		a.seal(p)
+	}
+	return p.current.base
+}
+
+// appendPlaced writes p's frame to the place of its batch. It reports false if the batch has none, or
+// the partition does not go on there.
+func (a *appender) appendPlaced(p *pending, batch []byte) bool {
+	i := slices.IndexFunc(a.places, func(at place) bool { return at.holds(batch) })
+	if i < 0 {
+		return false
+	}
+	at := &a.places[i]
+	a.places = a.places[i+1:]
+	if a.flush(p); a.err != nil {
+		return false
+	}
+	p.current.size = int64(frameHeaderSize + len(batch))
+	fits, err := p.part.appendAt(at, p.current)
+	if err != nil {
+		a.fail(fmt.Errorf("write partition %d of table %d: %w", p.part.id.ID, p.part.id.Table, err))
+	}
+	if !fits {
+		at.spool.missed.Store(true)
+		return false
+	}
+	a.written += int(p.current.size)
+	return true
 }
 
 // appendRecords appends the records of f, which r has returned last, from offset from on to dst.

@@ -18,7 +18,7 @@ func TestBatches(t *testing.T) {
 	defer r.close()
 	a := newAppender(r.store)
 	entry := func(index Index, write func()) {
-		a.begin(index, int64(index))
+		a.begin(index, int64(index), nil)
 		write()
 		a.finishEntry()
 		if _, err := a.write(map[Partition]Offset{}); err != nil {
@@ -89,7 +89,7 @@ func TestBatchesAreSeenBeforeTheirRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := newAppender(r.store)
-	a.begin(1, 1)
+	a.begin(1, 1, nil)
 	a.Append(rows.id, []byte("first"))
 	a.AppendUnpacked(rows.id, BatchAt{id.ID, a.AppendBatch(id, 1, []byte("a record")), 1})
 	a.finishEntry()

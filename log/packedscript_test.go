@@ -104,16 +104,16 @@ func (s *script) unreferred(p Partition, index Index) Offset {
 	return least
 }
 
-// appendWrite appends what a write of a test batch asks for.
-func appendWrite(out Appender, w write) Offset {
+// appendWrite appends what a write of a test batch asks for. data is where the payload has it.
+func appendWrite(out Appender, w write, data []byte) Offset {
 	if w.p.ID >= FirstBatches {
-		return out.AppendBatch(w.p, uint32(recordsOf(w.data)), []byte(w.data))
+		return out.AppendBatch(w.p, uint32(recordsOf(w.data)), data)
 	}
 	var b BatchAt
 	if n, _ := fmt.Sscanf(w.data, "refer %d %d %d", &b.Partition, &b.Offset, &b.Count); n == 3 {
 		return out.AppendUnpacked(w.p, b)
 	}
-	return out.Append(w.p, []byte(w.data))
+	return out.Append(w.p, data)
 }
 
 func recordsOf(batch string) int { return 1 + strings.Count(batch, "\n") }

@@ -132,12 +132,14 @@ func (p *partition) listSegments() ([]Offset, error) {
 }
 
 // removeStale removes the files from behind the last checkpoint: what they hold is written again.
-// It comes before the first write, or a restart would take them for part of the log.
+// It comes before the first write, and is durable with the next checkpoint, or a restart would take
+// them for part of the log.
 func (p *partition) removeStale() error {
 	for len(p.stale) > 0 {
 		if err := p.removeSegment(newSegment(p, p.stale[0], p.stale[0])); err != nil {
 			return err
 		}
+		p.store.markFolders(p.dir)
 		p.stale = p.stale[1:]
 	}
 	return nil
@@ -162,6 +164,32 @@ func (p *partition) append(buf []byte, frames []frame) error {
 	if err != nil {
 		return err
 	}
+	return p.write(s, buf, frames)
+}
+
+// appendAt is append for the frame of a batch that has a place. It reports false, and writes nothing, if
+// the partition does not go on there.
+func (p *partition) appendAt(at *place, f frame) (fits bool, err error) {
+	if err := p.removeStale(); err != nil {
+		return false, err
+	}
+	if at.position == 0 && p.begin(at.spool) != nil {
+		return false, nil //nolint:nilerr // a file system without hard links takes the frame in the usual way
+	}
+	s := p.open()
+	if s == nil || s.spool != at.spool || s.size != at.position {
+		return false, nil
+	}
+	buf := headerOf(f, p.seed, at.crc)
+	if !at.large {
+		buf = append(buf, at.batch...)
+	}
+	return true, p.write(s, buf, []frame{f})
+}
+
+// write writes buf at the end of s, which has the frames from then on. A spool may have had the rest of
+// their bytes before.
+func (p *partition) write(s *segment, buf []byte, frames []frame) error {
 	f, err := p.store.files.acquire(s)
 	if err != nil {
 		return err
@@ -178,31 +206,51 @@ func (p *partition) append(buf []byte, frames []frame) error {
 		s.size += fr.size
 		p.next = fr.end()
 	}
-	s.writeBehind(f, frames[len(frames)-1].timestamp)
+	if s.spool == nil { // else the next large batch syncs it
+		s.writeBehind(f, frames[len(frames)-1].timestamp)
+	}
 	return nil
 }
 
-// appendable returns the segment that the next frame goes to.
+// appendable returns the segment that the next frame without a place goes to. That is never a spool,
+// which may have batches of Raft's log behind its end.
 func (p *partition) appendable() (*segment, error) {
 	if err := p.removeStale(); err != nil {
 		return nil, err
 	}
-	if s := p.last(); s != nil && s.limit.Load() == 0 {
-		if s.size < p.store.segmentBytes {
-			return s, nil
-		}
-		p.seal(s)
+	if s := p.open(); s != nil && s.spool == nil && s.size < p.store.segmentBytes {
+		return s, nil
 	}
+	if err := p.begin(nil); err != nil {
+		return nil, err
+	}
+	return p.last(), nil
+}
+
+// begin seals the segment that is appended to and adds another: an empty one, or a spool.
+func (p *partition) begin(from *spool) error {
 	s := newSegment(p, p.next, 0)
+	s.spool = from
 	if err := p.store.createSegment(s); err != nil {
-		return nil, fmt.Errorf("create segment: %w", err)
+		return fmt.Errorf("create segment: %w", err)
+	}
+	if before := p.open(); before != nil {
+		p.seal(before)
 	}
 	s.index = &sparseIndex{}
 	s.bytes.Store(0)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.segments = append(p.segments, s)
-	return s, nil
+	return nil
+}
+
+// open returns the segment that is appended to, nil if all are sealed.
+func (p *partition) open() *segment {
+	if s := p.last(); s != nil && s.limit.Load() == 0 {
+		return s
+	}
+	return nil
 }
 
 // last returns the last segment, nil if there is none.
@@ -242,7 +290,7 @@ func (p *partition) saveIndex() error {
 
 // publish lets readers see everything appended.
 func (p *partition) publish() {
-	if s := p.last(); s != nil && s.limit.Load() == 0 {
+	if s := p.open(); s != nil {
 		s.bytes.Store(s.size)
 	}
 	n := uint64(p.next) - p.end.Load()

@@ -25,6 +25,7 @@ type proposer struct {
 	leader  *leadership
 	barrier func(context.Context) (Position, error) // Log.Barrier
 	applies func(lately time.Duration) bool         // replica.applies
+	spooler *spooler                                // nil: entries are proposed whole
 	limits  proposerLimits
 	session *client.Session
 	done    sync.WaitGroup // senders, and a lone writer

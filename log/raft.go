@@ -244,12 +244,12 @@ func (l *Log) startRaft() (err error) {
 	for _, t := range torn {
 		o.Logger.Warn("cut off a record that was being written when the machine stopped", "file", t.path, "bytes", t.bytes)
 	}
-	opened, need := make([]Index, len(l.groups)), make(map[GroupID]Index)
+	opened, spoolers, need := make([]Index, len(l.groups)), make([]*spooler, len(l.groups)), make(map[GroupID]Index)
 	for i, g := range l.groups {
-		opened[i] = g.replica.checkpoint.Index
+		opened[i], spoolers[i] = g.replica.checkpoint.Index, g.replica.spooler
 		need[g.id] = max(g.progress.last(), opened[i])
 	}
-	l.raftLog = &logGuard{dir: dir, node: o.Identity.Node, fs: newRaftFS(), need: need, peers: o.Network != nil}
+	l.raftLog = &logGuard{dir: dir, node: o.Identity.Node, fs: newRaftFS(), spoolers: spoolers, need: need, peers: o.Network != nil}
 	l.host, err = startRaft(raftOptions{
 		dir:      dir,
 		identity: o.Identity,

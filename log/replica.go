@@ -26,6 +26,7 @@ type replica struct {
 	checkpoint Checkpoint    // of the last apply
 	applying   atomic.Uint64 // the last index handed to apply
 	appender   *appender
+	spooler    *spooler
 	entry      entry
 	ends       map[Partition]Offset
 	drops      *dropQueue
@@ -89,9 +90,11 @@ func openReplica(group GroupID, s *store, fold Fold, fl *progressFile, f *failur
 	r.applying.Store(uint64(c.Index))
 	s.applied.Store(uint64(c.Index))
 	r.appender = newAppender(s)
+	spools := s.fs.PathJoin(s.fs.PathDir(s.dir), "spools")
+	r.spooler = &spooler{fs: s.fs, dir: spools, limits: spoolLimitsOf(s.segmentBytes), packed: fold.Packed, failure: f, metrics: m}
 	r.drops = newDropQueue(s)
 	r.prefixes = newPrefixQueue(s, r.drops, m)
-	if err := errors.Join(r.drops.load(), r.loadGaps()); err != nil {
+	if err := errors.Join(r.drops.load(), r.loadGaps(), r.spooler.open()); err != nil {
 		return nil, errors.Join(err, fold.Close())
 	}
 	return r, nil
@@ -186,27 +189,31 @@ func (r *replica) foldAll(entries []committed) ([][]byte, error) {
 			return nil, fmt.Errorf("apply index %d: index %d was applied before", e.index, c.Index)
 		}
 		r.applying.Store(uint64(e.index))
-		result, timestamp, err := r.applyEntry(step, e, c.Timestamp)
+		whole, err := r.spooler.resolve(e)
+		if err != nil {
+			return nil, fmt.Errorf("read index %d: %w", e.index, err)
+		}
+		result, timestamp, err := r.applyEntry(step, e.index, whole, c.Timestamp)
 		if err != nil {
 			return nil, fmt.Errorf("apply index %d: %w", e.index, err)
 		}
 		c = Checkpoint{Index: e.index, Timestamp: timestamp}
 		results = append(results, result)
-		size += len(e.data)
+		size += len(whole.entry)
 	}
 	return results, r.commit(step, c, len(entries), size)
 }
 
 // applyEntry folds the batches of e, whose timestamp is raised to least.
-func (r *replica) applyEntry(step Step, e committed, least int64) ([]byte, int64, error) {
-	if err := decodeEntry(e.data, &r.entry); err != nil {
+func (r *replica) applyEntry(step Step, index Index, e spooled, least int64) ([]byte, int64, error) {
+	if err := decodeEntry(e.entry, &r.entry); err != nil {
 		return nil, 0, err
 	}
 	timestamp := max(r.entry.timestamp, least)
-	r.appender.begin(e.index, timestamp)
+	r.appender.begin(index, timestamp, e.places)
 	var results []byte
 	for i, batch := range r.entry.batches {
-		meta := EntryMeta{Group: r.group, Index: e.index, Batch: i, Timestamp: timestamp}
+		meta := EntryMeta{Group: r.group, Index: index, Batch: i, Timestamp: timestamp}
 		result, err := step.Apply(meta, batch, r.appender)
 		if err == nil {
 			err = r.appender.err

@@ -204,10 +204,10 @@ func (q *dropQueue) unlessHeld(f func()) (held bool) {
 	return q.held > 0
 }
 
-// removeFiles goes on with the removal of old segments and of dropped tables.
+// removeFiles goes on with the removal of old segments, of dropped tables and of spools.
 func (g *group) removeFiles(r *ration) {
 	checkpoint := g.progress.durable()
-	if err := errors.Join(g.replica.prefixes.run(checkpoint, r), g.replica.drops.run(checkpoint, r)); err != nil {
+	if err := errors.Join(g.replica.prefixes.run(checkpoint, r), g.replica.drops.run(checkpoint, r), g.replica.spooler.remove(r)); err != nil {
 		g.log.options.Logger.Warn("old segments are not deleted yet, will be tried again", "error", err)
 	}
 }

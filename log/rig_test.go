@@ -64,6 +64,7 @@ type script struct {
 	indexOf map[Partition][]Index // of each change
 	starts  map[Partition][]cut   // in order
 	packed  packedScript
+	spools  bool // entries are proposed as by a node without peers
 	// 's' sync, 'f' the Fold becomes durable on its own, 'r' read everything, else nothing
 	after []byte
 }
@@ -138,10 +139,17 @@ func (s *script) cut(p Partition, offset Offset, by Index) write {
 
 // run applies what r lacks. It stops at the first error.
 func (s *script) run(r *rig) error {
+	var saved savedEntries
 	for i, update := range s.updates {
 		update = lacking(update, r.replica.checkpoint.Index)
 		if len(update) == 0 {
 			continue
+		}
+		if s.spools {
+			var err error
+			if update, err = saved.commit(r, update, s.updates[i+1:]); err != nil {
+				return err
+			}
 		}
 		if _, err := r.replica.apply(update); err != nil {
 			return err
@@ -167,7 +175,7 @@ func (s *script) between(r *rig, what byte) error {
 		if err := r.replica.sync(); err != nil {
 			return err
 		}
-		return errors.Join(r.deletePrefixes(), r.rewriteBatches())
+		return errors.Join(r.deletePrefixes(), r.rewriteBatches(), r.removeSpools())
 	case 'f':
 		return r.fold.Sync()
 	case 'r':

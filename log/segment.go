@@ -17,11 +17,13 @@ const (
 )
 
 // segment is one append-only file of frames: those of its partition from offset base to limit. What
-// the file holds behind limit was written before a crash and is not part of the log.
+// the file holds behind limit was written before a crash, or ahead in a spool, and is not part of the log.
 type segment struct {
 	part *partition
 	base Offset
 	path string
+
+	spool *spool // with which it shares its file since this run has begun it; nil: none
 
 	limit atomic.Uint64 // first offset behind the segment; 0 while it is the one appended to
 	dirty atomic.Bool   // has writes that no sync has covered

@@ -133,25 +133,38 @@ func (s *store) readBounds(id Partition) (Start, Offset, error) {
 	return start, end, nil
 }
 
-// createSegment makes s's file and the folders above it.
+// createSegment makes seg's file and the folders above it.
 func (s *store) createSegment(seg *segment) error {
 	p := seg.part
 	if err := s.fs.MkdirAll(p.dir, 0o755); err != nil {
 		return err
 	}
+	if err := s.createFile(seg); err != nil {
+		return err
+	}
+	s.markFolders(p.dir, s.tableDir(p.id.Table), s.dir)
+	return nil
+}
+
+// markFolders notes that names in them have changed.
+func (s *store) markFolders(dirs ...string) {
+	s.unsynced.Lock()
+	defer s.unsynced.Unlock()
+	for _, dir := range dirs {
+		s.unsynced.dirs[dir] = struct{}{}
+	}
+}
+
+// createFile makes an empty file, or gives that of seg's spool a second name.
+func (s *store) createFile(seg *segment) error {
+	if seg.spool != nil {
+		return s.fs.Link(seg.spool.path, seg.path)
+	}
 	f, err := s.fs.Create(seg.path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	if err := f.Close(); err != nil {
-		return err
-	}
-	s.unsynced.Lock()
-	defer s.unsynced.Unlock()
-	for _, dir := range []string{p.dir, s.tableDir(p.id.Table), s.dir} {
-		s.unsynced.dirs[dir] = struct{}{}
-	}
-	return nil
+	return f.Close()
 }
 
 // markDirty notes that seg was written to. It comes after the write: a sync that takes the mark off

@@ -73,6 +73,7 @@ type ledgerStep struct {
 	step log.Step
 	meta log.EntryMeta
 	ends map[log.Partition]log.Offset
+	lent [][]byte // payloads whose memory the log uses again
 }
 
 func (l *ledger) begin() *ledgerStep {
@@ -128,6 +129,10 @@ func (s *ledgerStep) entry(batches ...[]byte) [][]byte {
 	var results [][]byte
 	for i, b := range batches {
 		s.meta = log.EntryMeta{Group: 1, Index: s.l.index, Batch: i, Timestamp: s.l.now}
+		if s.l.m.Packed(b) != nil {
+			b = slices.Clone(b)
+			s.lent = append(s.lent, b)
+		}
 		r, err := s.step.Apply(s.meta, b, s)
 		if err != nil {
 			s.l.t.Fatalf("apply entry %d: %v", s.l.index, err)
@@ -140,6 +145,9 @@ func (s *ledgerStep) entry(batches ...[]byte) [][]byte {
 func (s *ledgerStep) commit() {
 	if err := s.step.Commit(log.Checkpoint{Index: s.l.index, Timestamp: s.l.now}, s.ends); err != nil {
 		s.l.t.Fatal(err)
+	}
+	for _, payload := range s.lent {
+		clear(payload)
 	}
 }
 

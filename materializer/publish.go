@@ -56,6 +56,25 @@ func (t *Table) publish(partition int32, row []byte) Mutation {
 	return Mutation{Op: Publish, Partition: t.BatchPartition(partition), Schema: 1, Version: AnyVersion, Row: row}
 }
 
+// Packed implements log.Fold: the record batches and markers of a payload that does nothing but publish.
+func (*groupState) Packed(payload []byte) (all []log.Packed) {
+	var r batchReader
+	if r.reset(payload) != nil {
+		return nil
+	}
+	for r.left > 0 {
+		m, err := r.next()
+		if err != nil || m.op != Publish {
+			return nil
+		}
+		if len(m.row) > 1 && (m.row[0] == publishBatch || m.row[0] == publishMarker) {
+			end := len(payload) - len(r.d.src) // nothing of the mutation follows its row
+			all = append(all, log.Packed{Partition: m.partition, From: end - len(m.row) + 1, To: end})
+		}
+	}
+	return all
+}
+
 // publisher is the part of a step that writes to topics.
 type publisher struct {
 	planned []publication // of the batch at work

@@ -2,6 +2,7 @@ package materializer
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -61,6 +62,30 @@ func (l topicLedger) rows(partition int) (all []string) {
 func (l topicLedger) publish(partition int32, b []byte) log.Offset {
 	l.t.Helper()
 	return l.mustWrite(l.topic.PublishBatch(partition, b)).Applied[0].Offset
+}
+
+// The log is told of the very bytes that it will be given, and of nothing if a payload has rows too.
+func TestPackedNamesTheBatchesOfAPayload(t *testing.T) {
+	l := newTopicLedger(t)
+	first, second, marker := batch(9, 0, 0, 3, true), batch(-1, 0, 0, 200, false), []byte("a marker")
+	mutations := []Mutation{l.topic.PublishBatch(1, first), l.topic.PublishDelete(0, 5), l.topic.PublishBatch(0, second), l.topic.PublishMarker(1, marker)}
+	payload := EncodeBatch(&Batch{IdempotencyKey: "key", Caller: "ann", Mutations: mutations})
+	var got, want []string
+	for _, b := range l.m.Packed(payload) {
+		got = append(got, fmt.Sprintf("%v %q", b.Partition, payload[b.From:b.To]))
+	}
+	for i, b := range [][]byte{first, second, marker} {
+		want = append(want, fmt.Sprintf("%v %q", l.topic.BatchPartition(int32(1-i%2)), b))
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	mixed := EncodeBatch(&Batch{Mutations: append(mutations, Mutation{Op: Remove, Key: []byte("k"), Version: AnyVersion})})
+	for _, other := range [][]byte{mixed, payload[:len(payload)-1], nil} {
+		if got := l.m.Packed(other); got != nil {
+			t.Errorf("%d bytes have %v", len(other), got)
+		}
+	}
 }
 
 func TestIdempotentProducer(t *testing.T) {

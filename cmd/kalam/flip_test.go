@@ -20,7 +20,7 @@ import (
 )
 
 // fileKinds are all kinds of file that a data directory holds. A new kind must be added, and by
-// that is tried.
+// that is tried. Spools, which come with a heavy load alone, are tried in package log.
 var fileKinds = []struct {
 	name  string
 	path  *regexp.Regexp

@@ -17,7 +17,7 @@ func TestKillWithARecycledRaftLog(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)
 	k.start()
-	const most, size = 2000, 500_000
+	const most, size = 5000, 190_000 // larger batches would go to spools
 	value := func(n int) []byte { return bytes.Repeat(fmt.Appendf(nil, "%9d ", n), size/10) }
 	c := k.kafkaClient(kgo.DefaultProduceTopic("large"), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0))
 	produced := 0

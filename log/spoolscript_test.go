@@ -1,0 +1,201 @@
+package log
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/errors/oserror"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/seed"
+)
+
+// withSpools has the batches of s written ahead, and adds some that are refused.
+func (s *script) withSpools(rng *rand.Rand) *script {
+	s.spools = true
+	for _, update := range s.updates {
+		for i := range update {
+			var e entry
+			if decodeEntry(update[i].data, &e) == nil && rng.IntN(8) == 0 {
+				refused := batchOf(write{Partition{1, FirstBatches + PartitionID(rng.IntN(batchParts))}, "refuse" + strings.Repeat("!", rng.IntN(100))})
+				update[i].data = appendEntry(nil, e.timestamp, slices.Insert(e.batches, rng.IntN(len(e.batches)+1), refused))
+			}
+		}
+	}
+	return s
+}
+
+// savedEntries are those that a run has proposed. Their stubs lie in files too, where a restart finds
+// them as in Raft's log.
+type savedEntries map[Index][]byte
+
+// commit returns what Raft has of an update. The next one is proposed before this one is applied.
+func (s *savedEntries) commit(r *rig, update []committed, later [][]committed) (saved []committed, err error) {
+	if *s == nil {
+		*s = savedEntries{}
+		r.replica.spooler.limits.large, r.replica.spooler.limits.earn = 50, 100
+	}
+	for _, e := range slices.Concat(update, slices.Concat(later[:min(1, len(later))]...)) {
+		if (*s)[e.index] == nil {
+			if (*s)[e.index], err = r.propose(e); err != nil {
+				return nil, err
+			}
+		}
+		saved = append(saved, committed{e.index, (*s)[e.index]})
+	}
+	return saved[:len(update)], nil
+}
+
+// propose returns the stub that an earlier run has saved of c, or does what the proposer does.
+func (r *rig) propose(c committed) ([]byte, error) {
+	path := r.fs.PathJoin(rigDir, "stub"+strconv.Itoa(int(c.index)))
+	data, err := readFile(r.fs, path)
+	if !oserror.IsNotExist(err) {
+		return data, err
+	}
+	var decoded entry
+	if err := decodeEntry(c.data, &decoded); err != nil {
+		return nil, err
+	}
+	e := r.replica.spooler.place(decoded.batches)
+	if e.entry = c.data; len(e.places) == 0 {
+		return c.data, nil
+	}
+	if data = r.replica.spooler.write(e); r.failed != nil {
+		return nil, r.failed
+	}
+	return data, replaceFile(r.fs, path, data)
+}
+
+// removeSpools does what the maintenance does when Raft's log is compacted as far as it can be.
+func (r *rig) removeSpools() error {
+	r.replica.spooler.compactedTo(r.progress.durable())
+	return r.replica.spooler.remove(newRation(r.replica.clock, time.Hour))
+}
+
+// The crash tests rest on it that their scripts fill spools, guess wrongly and remove spools.
+func TestScriptsUseSpools(t *testing.T) {
+	t.Parallel()
+	r, err := openRig(vfs.NewMem())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.close()
+	rng := seed.Rand(t)
+	s := makeScript(rng, 300).withSpools(rng)
+	for i := range s.after {
+		s.after[i] = '.'
+	}
+	if err := s.run(r); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.verify(r); err != nil {
+		t.Fatal(err)
+	}
+	all := r.replica.spooler.all
+	filled := slices.ContainsFunc(all, func(sp *spool) bool { return !sp.missed.Load() && sp.size >= r.store.segmentBytes })
+	if missed := slices.ContainsFunc(all, func(sp *spool) bool { return sp.missed.Load() }); !filled || !missed {
+		t.Errorf("of %d spools some are filled: %v, some missed: %v", len(all), filled, missed)
+	}
+	if err := s.between(r, 's'); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := r.fs.List(r.replica.spooler.dir); len(left) > 0 || err != nil {
+		t.Errorf("spools %v are left: %v", left, err)
+	}
+	if err := s.verify(r); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestPowerLossAtEveryOperationWithSpools(t *testing.T) {
+	t.Parallel()
+	rng := seed.Rand(t)
+	losePowerEverywhere(t, makeCutScript(rng, 12).withSpools(rng), rng)
+}
+
+func TestFailureOfEveryOperationWithSpools(t *testing.T) {
+	t.Parallel()
+	rng := seed.Rand(t)
+	failEverywhere(t, makeCutScript(rng, 10).withSpools(rng), rng)
+}
+
+// A spool ends a segment that has room. A restart from a checkpoint just there goes on in that segment:
+// the spool's other name must not come back, in the middle of it, with the next loss of power.
+func TestSegmentOfASpoolStaysRemoved(t *testing.T) {
+	t.Parallel()
+	fs, large := vfs.NewCrashableMem(), strings.Repeat("x", 100)
+	var entries []committed
+	for i, batch := range []string{"small", large, "later"} {
+		entries = append(entries, committed{Index(i + 1), appendEntry(nil, 0, [][]byte{batchOf(write{largeBatches, batch})})})
+	}
+	run := func(fs vfs.FS, life func(r *rig) error) {
+		r, err := openRig(fs)
+		if err == nil {
+			defer r.close()
+			err = life(r)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	apply := func(r *rig, update ...committed) error {
+		saved, err := new(savedEntries).commit(r, update, nil)
+		if err == nil {
+			_, err = r.replica.apply(saved)
+		}
+		return err
+	}
+	run(fs, func(r *rig) error {
+		return errors.Join(apply(r, entries[0]), r.replica.sync(), apply(r, entries[1]), r.store.sync())
+	})
+	run(fs, func(r *rig) error { return errors.Join(apply(r, entries[1:]...), r.replica.sync()) })
+	run(fs.CrashClone(vfs.CrashCloneCfg{}), func(r *rig) error {
+		p, err := r.store.partition(largeBatches)
+		if err == nil {
+			_, err = p.read(2, 3, 1000)
+		}
+		return err
+	})
+}
+
+// A spool stays while an entry with a place in it is on its way, and until Raft's log has given that up.
+func TestSpoolStaysWhileItIsNeeded(t *testing.T) {
+	t.Parallel()
+	r, err := openRig(vfs.NewMem())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.close()
+	s := r.replica.spooler
+	s.limits.large, s.limits.earn = 1, 1
+	propose := func() (spooled, []byte) {
+		payloads := [][]byte{batchOf(write{largeBatches, "a batch"})}
+		e := s.place(payloads)
+		e.entry = appendEntry(nil, 0, payloads)
+		return e, s.write(e)
+	}
+	left := func(when string, compacted Index, want int) {
+		s.compactedTo(compacted)
+		err := s.remove(newRation(r.replica.clock, time.Hour))
+		if names, _ := r.fs.List(s.dir); len(names) != want || err != nil {
+			t.Errorf("%s: spools %v, %v", when, names, err)
+		}
+	}
+	_, stub := propose()
+	left("before it is applied", 4, 1)
+	if _, err := r.replica.apply([]committed{{7, stub}}); err != nil {
+		t.Fatal(err)
+	}
+	left("while Raft's log has it", 6, 1)
+	left("after that", 7, 0)
+	dropped, _ := propose()
+	left("before Raft drops another", 7, 1)
+	s.withdraw(dropped)
+	left("after that", 7, 0)
+}
