@@ -22,6 +22,7 @@ func diskFaults() []*fault {
 		{name: "power-loss-one", nodes: 1, majority: true, short: true, inject: powerLossOne},
 		{name: "power-loss-all", nodes: 1, short: true, inject: powerLossAll},
 		{name: "power-loss-flood", nodes: 1, inject: powerLossInAFlood},
+		{name: "power-loss-batches", nodes: 1, inject: powerLossInBatches},
 		{name: "pause-power-loss", nodes: 3, inject: pausePowerLoss},
 		{name: "sync-error", nodes: 1, majority: true, short: true, inject: syncError},
 		{name: "slow-sync", nodes: 1, majority: true, single: true, inject: slowSync},
