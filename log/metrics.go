@@ -48,7 +48,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 		batches:     histogram("entry_batches", "Batches that shared one Raft entry.", prometheus.ExponentialBuckets(1, 2, 12)),
 		proposed:    counter("proposed_bytes_total", "Bytes of the Raft entries proposed by this node."),
 		written:     counter("segment_bytes_total", "Bytes appended to segments."),
-		spooled:     counter("spooled_bytes_total", "Bytes of large batches that were written once, for Raft's log and for their segment."),
+		spooled:     counter("spooled_bytes_total", "Bytes of large batches that went to spools instead of the Raft log."),
 		commit:      histogram("commit_seconds", "From proposing an entry to its result.", latency),
 		apply:       histogram("apply_seconds", "Applying one Raft update.", latency),
 		checkpoints: counter("checkpoints_total", "Durable checkpoints."),
