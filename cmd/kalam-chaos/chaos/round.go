@@ -57,6 +57,7 @@ func (x *round) play(ctx context.Context) (err error) {
 	if err := x.load.Prepare(ctx); err != nil {
 		return err
 	}
+	x.slowestChange()
 	x.load.Start(ctx)
 	wait(ctx, t.quiet)
 	if err := x.strike(ctx, t.hold); err != nil {
@@ -65,6 +66,9 @@ func (x *round) play(ctx context.Context) (err error) {
 	x.settle(ctx, t.calm)
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	if slowest := x.slowestChange(); slowest >= time.Second {
+		x.result.note("the machine's own disk has kept a node waiting for %v", slowest.Round(100*time.Millisecond))
 	}
 	x.load.Quiesce()
 	x.load.Copied(ctx, stableTime)
@@ -81,6 +85,15 @@ func (x *round) play(ctx context.Context) (err error) {
 	x.load.Finish(ctx, end.ends, end.made(), stableTime)
 	x.judge(end)
 	return nil
+}
+
+// slowestChange returns the longest time that a node has waited for its disk, without any fault of ours,
+// since the last call. It tells a pause of the machine from one of the servers.
+func (x *round) slowestChange() (slowest time.Duration) {
+	for _, n := range x.run.cluster.Nodes() {
+		slowest = max(slowest, n.Disk.Slowest())
+	}
+	return slowest
 }
 
 // strike causes the fault, waits, and repairs it.

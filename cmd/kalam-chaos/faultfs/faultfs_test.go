@@ -278,6 +278,19 @@ func TestSyncFailsOnce(t *testing.T) {
 	}
 }
 
+func TestSlowestChangeIsToldOnce(t *testing.T) {
+	d := newDisk(t)
+	const takes = 30 * time.Millisecond
+	d.change(func() syscall.Errno {
+		<-time.After(takes)
+		return 0
+	})
+	d.change(func() syscall.Errno { return 0 })
+	if first, second := d.Slowest(), d.Slowest(); first < takes || second > 0 {
+		t.Errorf("%v, then %v", first, second)
+	}
+}
+
 func TestLyingDiskLosesWhatWasSynced(t *testing.T) {
 	d := newDisk(t)
 	d.write("a", "true", true)

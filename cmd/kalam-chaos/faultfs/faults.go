@@ -58,10 +58,22 @@ func (f *FS) LimitSpace(n int64) {
 // FreeSpace ends LimitSpace.
 func (f *FS) FreeSpace() { f.LimitSpace(unlimited) }
 
-// change runs an operation that changes something, if the power is on.
-func (f *FS) change(op func() syscall.Errno) syscall.Errno {
+// Slowest returns the longest time since the last call for which the disk below has kept a change
+// waiting. DelaySync does not count.
+func (f *FS) Slowest() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	slowest := f.slowest
+	f.slowest = 0
+	return slowest
+}
+
+// change runs an operation that changes something, if the power is on.
+func (f *FS) change(op func() syscall.Errno) syscall.Errno {
+	began := time.Now()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	defer func() { f.slowest = max(f.slowest, time.Since(began)) }()
 	if f.faults.off {
 		return syscall.EIO
 	}

@@ -29,6 +29,7 @@ type FS struct {
 	mu      sync.Mutex // held for every operation that changes something
 	journal *journal
 	faults  faults
+	slowest time.Duration // of those, since Slowest was called
 }
 
 // Available returns nil if Mount can work here, else the reason why not.
