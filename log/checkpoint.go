@@ -104,7 +104,7 @@ const (
 // keepEntries goes by the size of the entries since the last snapshot.
 func (g *group) keepEntries() uint64 {
 	if !g.hasPeers() {
-		return 1 // each may keep a spool
+		return 1 // nobody needs more, and each may keep a spool of 64 MiB on the disk
 	}
 	return min(max(keepBytes/g.averageEntry(), keepAtLeast), keepAtMost)
 }
