@@ -176,7 +176,7 @@ func (p *partition) appendAt(at *place, f frame) (fits bool, err error) {
 	if at.position == 0 && p.begin(at.spool) != nil {
 		return false, nil //nolint:nilerr // a file system without hard links takes the frame in the usual way
 	}
-	s := p.open()
+	s := p.active()
 	if s == nil || s.spool != at.spool || s.size != at.position {
 		return false, nil
 	}
@@ -218,7 +218,7 @@ func (p *partition) appendable() (*segment, error) {
 	if err := p.removeStale(); err != nil {
 		return nil, err
 	}
-	if s := p.open(); s != nil && s.spool == nil && s.size < p.store.segmentBytes {
+	if s := p.active(); s != nil && s.spool == nil && s.size < p.store.segmentBytes {
 		return s, nil
 	}
 	if err := p.begin(nil); err != nil {
@@ -234,7 +234,7 @@ func (p *partition) begin(from *spool) error {
 	if err := p.store.createSegment(s); err != nil {
 		return fmt.Errorf("create segment: %w", err)
 	}
-	if before := p.open(); before != nil {
+	if before := p.active(); before != nil {
 		p.seal(before)
 	}
 	s.index = &sparseIndex{}
@@ -245,8 +245,8 @@ func (p *partition) begin(from *spool) error {
 	return nil
 }
 
-// open returns the segment that is appended to, nil if all are sealed.
-func (p *partition) open() *segment {
+// active returns the segment that is appended to, nil if all are sealed.
+func (p *partition) active() *segment {
 	if s := p.last(); s != nil && s.limit.Load() == 0 {
 		return s
 	}
@@ -290,7 +290,7 @@ func (p *partition) saveIndex() error {
 
 // publish lets readers see everything appended.
 func (p *partition) publish() {
-	if s := p.open(); s != nil {
+	if s := p.active(); s != nil {
 		s.bytes.Store(s.size)
 	}
 	n := uint64(p.next) - p.end.Load()

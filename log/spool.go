@@ -63,7 +63,8 @@ type place struct {
 	crc   uint32 // of batch
 }
 
-// holds reports whether batch is the very memory that p is for.
+// holds reports whether batch is the very memory that p is for. An entry may have several batches of one
+// size, of which some are refused, and a checksum could not tell them apart for certain.
 func (p *place) holds(batch []byte) bool {
 	return len(batch) == len(p.batch) && len(batch) > 0 && &batch[0] == &p.batch[0]
 }
@@ -87,7 +88,7 @@ func (s *spool) write(places []place) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // the sync has told what there is to tell
+	defer f.Close() // errors of writing come from the sync
 	for _, p := range places {
 		if p.spool != s || !p.large {
 			continue
@@ -99,7 +100,7 @@ func (s *spool) write(places []place) error {
 	return f.SyncData()
 }
 
-var errSpooled = errors.New("wrong checksum")
+var errSpoolChecksum = errors.New("wrong checksum")
 
 // readSpooled reads the batch that a stub lacks from the spool at path.
 func readSpooled(fs vfs.FS, path string, batch []byte, g stubGap) error {
@@ -109,9 +110,9 @@ func readSpooled(fs vfs.FS, path string, batch []byte, g stubGap) error {
 		_, err = io.ReadFull(io.NewSectionReader(f, g.position, int64(g.size)), batch)
 	}
 	if err == nil && checksum(0, batch) != g.crc {
-		err = errSpooled
+		err = errSpoolChecksum
 	}
-	if oserror.IsNotExist(err) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errSpooled) {
+	if oserror.IsNotExist(err) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errSpoolChecksum) {
 		return &CorruptionError{Path: path, Position: g.position, Err: fmt.Errorf("a batch of the raft log cannot be read: %w; restore a backup", err)}
 	}
 	return err

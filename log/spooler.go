@@ -50,11 +50,11 @@ func spoolLimitsOf(segmentBytes int64) spoolLimits {
 // senders only if those give up waiting.
 const proposedMost = 16
 
-// spooled is an entry whose batches have places. Without any it is one like others.
+// spooled is a whole entry, and the places of its batches if they have any.
 type spooled struct {
 	entry  []byte
 	places []place
-	mixed  bool // it has a payload without a place, parts of which the Fold may keep
+	mixed  bool // a payload has no place: the Fold may keep parts of it, so entry is not used again
 }
 
 // open makes the folder and finds the spools of earlier runs. Nothing is placed in them, and they stay
@@ -82,9 +82,9 @@ func (s *spooler) replayed(index Index) {
 	}
 }
 
-// place gives places to the batches in the payloads of an entry that is yet to be encoded. Entries are to be placed in the order
-// in which they are proposed. Small batches get theirs too, or there would be no room for them between
-// the large ones.
+// place gives places to the batches in the payloads of an entry that is yet to be encoded. Entries must
+// be placed in the order in which they are proposed. Small batches get places too, or there would be no
+// room for them between the large ones.
 func (s *spooler) place(payloads [][]byte) (e spooled) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,8 +137,8 @@ func (s *spooler) spoolForLocked(id Partition, size int) *spool {
 }
 
 // write makes the large batches of e durable in their spools, and returns what is to be proposed: the
-// stub of e. The entry's memory is needed until that is applied, or withdrawn. If a spool fails, the
-// node does, and it is the entry itself.
+// stub of e. The entry's memory is needed until that is applied, or withdrawn. If a spool cannot be
+// written the node fails, and write returns the whole entry: the bundles behind it wait for its turn.
 func (s *spooler) write(e spooled) []byte {
 	gaps, to := make([]stubGap, len(e.places)), make(map[*spool]bool)
 	for i := range e.places {
