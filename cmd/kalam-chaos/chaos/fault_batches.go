@@ -26,14 +26,14 @@ func powerLossInBatches(ctx context.Context, s *scene) (func(context.Context) er
 	}
 	producing, stop := context.WithCancel(ctx)
 	var producer sync.WaitGroup
-	var failed error
+	var failed, stalled error
 	producer.Go(func() { failed = b.produce(producing) })
 	defer producer.Wait()
 	defer stop()
 	s.strike()
 	for range batchesLosses {
-		if err := b.awaitMore(ctx, 10+s.rnd.Int64N(150)); err != nil {
-			break // the producer tells why
+		if stalled = b.awaitMore(ctx, 10+s.rnd.Int64N(150)); stalled != nil {
+			break
 		}
 		start, err := powerLossAll(ctx, s)
 		if err == nil {
@@ -46,7 +46,7 @@ func powerLossInBatches(ctx context.Context, s *scene) (func(context.Context) er
 	stop()
 	producer.Wait()
 	s.note("%d records were acknowledged", b.acknowledged.Load())
-	if err := errors.Join(failed, b.check(ctx)); err != nil {
+	if err := errors.Join(stalled, failed, b.check(ctx)); err != nil {
 		s.violation("no acknowledged record is lost or doubled", "%v", err)
 	}
 	return nothing, nil
@@ -98,10 +98,12 @@ func (b *batches) produce(ctx context.Context) error {
 func (b *batches) awaitMore(ctx context.Context, n int64) error {
 	ctx, cancel := context.WithTimeout(ctx, batchesTime)
 	defer cancel()
-	for want := b.acknowledged.Load() + n; b.acknowledged.Load() < want && ctx.Err() == nil; {
-		wait(ctx, 5*time.Millisecond)
+	for want := b.acknowledged.Load() + n; b.acknowledged.Load() < want; wait(ctx, 5*time.Millisecond) {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("wait for record %d: %w", want, err)
+		}
 	}
-	return ctx.Err()
+	return nil
 }
 
 // check reads the topic, which must have the records that were acknowledged, in order, and no others.
