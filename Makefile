@@ -1,5 +1,5 @@
 # Kalam. `make help` lists the targets. Everything a target needs beyond Go, make and git it installs itself:
-# a C/C++ compiler (for DuckDB and the SQL parser), kcat, strace, redis-server, Node and Chromium with apt when they are missing and one is root.
+# a C/C++ compiler (for DuckDB and the SQL parser), kcat, strace, redis-server, PostgreSQL, Node and Chromium with apt when they are missing and one is root.
 
 SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -55,6 +55,13 @@ kcat:
 redis: export RUNLEVEL = 1
 redis:
 	$(call need,redis-server,redis-server)
+
+# PostgreSQL is the reference of the differential tests, which start a server of their own.
+.PHONY: postgres
+postgres: export RUNLEVEL = 1
+postgres: export PATH := $(PATH):$(lastword $(wildcard /usr/lib/postgresql/*/bin))
+postgres:
+	$(call need,initdb,postgresql)
 
 # Debian's Redis has no WAITAOF. The tests use a newer one beside it if micromamba can install it.
 NEWER_REDIS := $(CURDIR)/.tools/redis/bin/redis-server
@@ -143,14 +150,14 @@ demo: build data ## run the main job on real data, check every count, stop
 	$(GO) run ./cmd/kalam-demo -binary $(BIN) -dataset $(DATA)/package/data
 
 .PHONY: test
-test: linker build kcat redis newer-redis deployment-tools strace node python $(SBOM) chromium ## run all tests
+test: linker build kcat redis postgres newer-redis deployment-tools strace node python $(SBOM) chromium ## run all tests
 	@npm ping --fetch-retries=0 >/dev/null 2>&1 || echo "npm's registry cannot be reached: unless TypeScript is cached the types of link/js are NOT checked" >&2
 	KALAM_BINARY=$(CURDIR)/$(BIN) NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) $(GO) test -p $(JOBS) -timeout 12m ./query ./cmd/kalam ./... # the longest first
 
 MINUTES ?= 5
 
 .PHONY: random
-random: compiler ## run the random tests with new seeds, for MINUTES=5 or until one fails
+random: compiler postgres ## run the random tests with new seeds, for MINUTES=5 or until one fails
 	internal/seed/random.sh $(MINUTES)
 
 .PHONY: browser

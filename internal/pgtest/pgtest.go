@@ -1,0 +1,135 @@
+// Package pgtest starts a real PostgreSQL server, the reference of differential tests.
+//
+//	pg := pgtest.Start(t).Connect(t)
+//	pg.MustExec("CREATE TABLE t (id INT)")
+//	result, err := pg.Exec("SELECT id + $1 FROM t", "1") // pgtest.SQLState(err) is its error code
+//
+// Starting a server takes about a second, so a test starts one and uses it for all of its cases.
+// 'make test' installs PostgreSQL.
+package pgtest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// startTimeout bounds the initialization and the start of a server on a busy machine.
+const startTimeout = 3 * time.Minute
+
+// Server is a PostgreSQL server in a temporary directory. It listens only on a Unix socket, uses
+// UTF-8, the collation C and the time zone UTC, and stops when the test ends.
+type Server struct{ dir string }
+
+// Start starts a server and returns when it accepts connections.
+func Start(t testing.TB) *Server {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "pg") //nolint:usetesting // the name of a test can exceed the length of a socket's path
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	s := &Server{dir: dir}
+	if err := s.start(t); err != nil {
+		t.Fatalf("start PostgreSQL: %v", err)
+	}
+	return s
+}
+
+func (s *Server) start(t testing.TB) error {
+	bin, err := programs()
+	if err != nil {
+		return err
+	}
+	account, err := s.account()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+	defer cancel()
+	data := filepath.Join(s.dir, "data")
+	initdb := exec.CommandContext(ctx, filepath.Join(bin, "initdb"), "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	initdb.Dir, initdb.SysProcAttr = s.dir, &syscall.SysProcAttr{Credential: account}
+	if out, err := initdb.CombinedOutput(); err != nil {
+		return fmt.Errorf("initdb: %w\n%s", err, out)
+	}
+
+	var output bytes.Buffer
+	server := exec.Command(filepath.Join(bin, "postgres"), "-D", data, "-k", s.dir, "-h", "", "-F", //nolint:noctx // it runs until the test ends
+		"-c", "timezone=UTC", "-c", "jit=off", "-c", "autovacuum=off", "-c", "shared_buffers=32MB", "-c", "log_min_messages=fatal")
+	server.Dir, server.Stdout, server.Stderr = s.dir, &output, &output
+	server.SysProcAttr = &syscall.SysProcAttr{Credential: account, Pdeathsig: syscall.SIGQUIT}
+	if err := server.Start(); err != nil {
+		return err
+	}
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = server.Wait()
+	}()
+	t.Cleanup(func() {
+		_ = server.Process.Signal(syscall.SIGQUIT) // immediate shutdown, which ends the backends too
+		<-exited
+	})
+	for {
+		conn, err := pgconn.Connect(ctx, s.URL())
+		if err == nil {
+			return conn.Close(ctx)
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-exited:
+			return fmt.Errorf("the server has exited:\n%s", output.String())
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// URL returns the connection string of the superuser.
+func (s *Server) URL() string {
+	return "host=" + s.dir + " port=5432 user=postgres dbname=postgres sslmode=disable"
+}
+
+// account returns the account that runs the server and makes it the owner of the directory. It is
+// nil unless the test runs as root, which PostgreSQL refuses.
+func (s *Server) account() (*syscall.Credential, error) {
+	if os.Geteuid() != 0 {
+		return nil, nil
+	}
+	nobody, err := user.Lookup("nobody")
+	if err != nil {
+		return nil, err
+	}
+	uid, err := strconv.Atoi(nobody.Uid)
+	if err != nil {
+		return nil, err
+	}
+	gid, err := strconv.Atoi(nobody.Gid)
+	if err != nil {
+		return nil, err
+	}
+	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, os.Chown(s.dir, uid, gid)
+}
+
+// programs returns the directory of the server's programs. Debian keeps them off the PATH.
+func programs() (string, error) {
+	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(found) > 0 {
+		return filepath.Dir(found[len(found)-1]), nil
+	}
+	found, err := exec.LookPath("initdb")
+	if err != nil {
+		return "", fmt.Errorf("PostgreSQL is not installed, run 'make postgres': %w", err)
+	}
+	return filepath.Dir(found), nil
+}
