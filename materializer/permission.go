@@ -144,15 +144,17 @@ func (c *Catalog) RequireOnSchema(caller identity.Caller, a identity.Access, nam
 		WithHint("%s needs %s: GRANT %s ON SCHEMA %s TO ...", caller.Describe(), a, a, namespace).Because(errDenied)
 }
 
-// HasPoliciesFor reports whether row policies of a table apply to a caller.
-func (c *Catalog) HasPoliciesFor(caller identity.Caller, t *Table) bool {
+// HasRowSecurity reports whether the row policies of a table apply to anybody.
+func (c *Catalog) HasRowSecurity(t *Table) bool {
 	if now := c.TableByID(t.ID); now != nil {
 		t = now
 	}
-	if t.RowSecurity == RowSecurityDisabled || t.RowSecurity == "" && len(c.rights.Policies(t.ID)) == 0 {
-		return false
-	}
-	return c.rights.IsSubject(&caller, t.Namespace, t.ID)
+	return t.RowSecurity == RowSecurityEnabled || t.RowSecurity == "" && len(c.rights.Policies(t.ID)) > 0
+}
+
+// HasPoliciesFor reports whether row policies of a table apply to a caller.
+func (c *Catalog) HasPoliciesFor(caller identity.Caller, t *Table) bool {
+	return c.HasRowSecurity(t) && c.rights.IsSubject(&caller, t.Namespace, t.ID)
 }
 
 // PoliciesFor returns the row policies of a table that are about a caller and one of Select, Insert,

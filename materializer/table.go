@@ -46,6 +46,9 @@ type Table struct {
 	LastIndex  uint32       `json:"last_index,omitempty"` // highest ID that an index ever had
 
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
+	// Policies that were created at or after this time, in microseconds, apply row security in their
+	// subqueries. Earlier ones, and all if it is 0, were stored by a release that did not.
+	PoliciesSince int64 `json:"policies_since,omitempty"`
 
 	// counts the replacements of the definition, so that none goes unnoticed by another
 	Revision uint64 `json:"revision,omitempty"`
@@ -62,7 +65,8 @@ type Table struct {
 // RowSecurity says whether the row policies of a table apply.
 type RowSecurity string
 
-// What ALTER TABLE ... ROW LEVEL SECURITY sets. Otherwise the policies apply if there are any.
+// What ALTER TABLE ... ROW LEVEL SECURITY sets. The first statement about a policy enables it too. A
+// table of an earlier release may have policies and neither value: they apply.
 const (
 	RowSecurityEnabled  RowSecurity = "enabled"  // without a policy nobody sees a row but the owner
 	RowSecurityDisabled RowSecurity = "disabled" // they are kept, and do not apply

@@ -181,6 +181,7 @@ func New(o Options) (*Engine, error) {
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
 		Partitions: o.DefaultPartitions, CheckSharding: o.CheckSharding,
 	})
+	policy.WarnOfLegacy(o.Materializer.Catalog(), o.Logger)
 	if o.Jobs != nil {
 		e.SetJobs(o.Jobs)
 	}

@@ -22,6 +22,8 @@ type sight struct {
 	sets   []policy.Set     // what the rules have read from other tables
 	// one for each of sets: it gets an event when the set changes
 	watches []*receiver
+	// version of the catalog that has the policies of the tables of sets; 0 if there are no sets
+	catalog uint64
 }
 
 // look returns what a caller may see of t. alarm is called when that may have changed, by whoever
@@ -36,13 +38,17 @@ func (r *Registry) look(ctx context.Context, caller identity.Caller, t *material
 		g.sets, g.watches = before.sets, before.watches
 	}
 	for {
-		g.rules, _ = r.options.Materializer.Catalog().PoliciesFor(caller, t, identity.Select)
+		catalog := r.options.Materializer.Catalog()
+		g.rules, _ = catalog.PoliciesFor(caller, t, identity.Select)
 		bound, err := r.policies.For(ctx, caller, t, identity.Select)
 		if err != nil {
 			if !inherits {
 				g.close()
 			}
 			return nil, err
+		}
+		if len(bound.Sets) > 0 {
+			g.catalog = catalog.Version()
 		}
 		// a set must be watched before it is read, or a change in between would be missed
 		if slices.EqualFunc(g.sets, bound.Sets, sameSet) {
@@ -134,5 +140,6 @@ func (g *sight) close() {
 func (g *sight) holds(c *materializer.Catalog, caller identity.Caller, t *materializer.Table) bool {
 	rules, limited := c.PoliciesFor(caller, t, identity.Select)
 	return g.owner == ownerOf(t, caller) && limited == (g.policy != nil) && slices.Equal(g.rules, rules) &&
+		(g.catalog == 0 || g.catalog == c.Version()) &&
 		g.caller.Login.Claims == caller.Login.Claims && g.caller.Login.Role == caller.Login.Role
 }

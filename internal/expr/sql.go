@@ -58,11 +58,13 @@ func appendSQL(dst []byte, n Node) []byte {
 		if n.Name == asCompiled && len(n.Args) == 1 {
 			return appendSQL(dst, n.Args[0])
 		}
-		name := callName(n.Name)
-		if name == attempt {
-			name = "TRY"
+		if n.Name == attempt {
+			return append(appendSQL(append(dst, "TRY("...), Rewrite(n.Args[0], withoutJoin)), ')')
 		}
-		dst = append(append(dst, name...), '(')
+		if n.Name == lambda {
+			return appendSQL(append(appendSQL(append(dst, "lambda "...), n.Args[0]), ": "...), n.Args[1])
+		}
+		dst = append(append(dst, callName(n.Name)...), '(')
 		return append(appendSQLs(dst, n.Args), ')')
 	case Array:
 		return append(appendSQLs(append(dst, "ARRAY["...), n.Elems), ']')

@@ -16,10 +16,10 @@ type Policy struct {
 	Restrictive bool            // all of these must hold, beside one that is permissive
 	For         identity.Access // Select, Insert, Update, Delete, or all four
 	To          []string        // roles; empty: everybody
-	Using       string          // about rows that exist; empty: none
+	Using       string          // about rows that exist; empty: the policy has no effect on them
 	Check       string          // about new rows; empty: Using
 	Schema      string          // of names without one in the expressions
-	Created     int64           // microseconds
+	Created     int64           // when a condition was last stated, in microseconds
 }
 
 // Row returns the row of system.policies.

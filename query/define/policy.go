@@ -1,6 +1,7 @@
 package define
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -27,9 +28,9 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 		if policyOf(c, t, st.Name) != nil {
 			return nil, problem.New(problem.DuplicatePolicy, "policy %q for table %q already exists", st.Name, t.Name)
 		}
-		return s.putPolicy(c, materializer.Insert, &rights.Policy{
+		return s.statePolicy(c, materializer.Insert, &rights.Policy{
 			Table: t.ID, Name: st.Name, Restrictive: st.Restrictive, For: st.For, To: st.To, Using: st.Using.Of(s.Text), Check: st.Check.Of(s.Text),
-			Schema: s.Namespace, Created: s.Now,
+			Schema: s.Namespace,
 		}, st.Using, st.Check)
 	})
 }
@@ -64,7 +65,10 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 		if !st.Check.Empty() {
 			p.Check = st.Check.Of(s.Text)
 		}
-		return s.putPolicy(c, materializer.Upsert, &p, st.Using, st.Check)
+		if st.Using.Empty() && st.Check.Empty() {
+			return s.putPolicy(c, materializer.Upsert, &p, st.Using, st.Check)
+		}
+		return s.statePolicy(c, materializer.Upsert, &p, st.Using, st.Check)
 	})
 }
 
@@ -72,16 +76,50 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 func (e *Engine) DropPolicy(ctx context.Context, of call.Statement, once write.Once, st parse.DropPolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
 	return s.drop(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
-		_, p, err := s.policy(c, st.Table, st.Name)
+		t, p, err := s.policy(c, st.Table, st.Name)
 		if st.IfExists && (isUnknownTable(err) || problem.Is(err, problem.UnknownPolicy)) {
 			return nil, nil
 		}
 		if err != nil {
 			return nil, err
 		}
+		ms, _, err := s.secure(c, t)
+		if err != nil {
+			return nil, err
+		}
 		m, err := dropPolicyRow(c, p)
-		return []materializer.Mutation{m}, err
+		return append(ms, m), err
 	})
+}
+
+// secure returns the mutations that enable row security on t, unless it was disabled, so that it
+// outlasts the last policy. since is the table's PoliciesSince after them.
+func (s *statement) secure(c *materializer.Catalog, t *materializer.Table) (ms []materializer.Mutation, since int64, err error) {
+	if t.PoliciesSince != 0 {
+		return nil, t.PoliciesSince, nil
+	}
+	next := t.Alter().Table()
+	next.RowSecurity = cmp.Or(t.RowSecurity, materializer.RowSecurityEnabled)
+	next.PoliciesSince = max(s.Now, 1)
+	for _, p := range c.Rights().Policies(t.ID) { // the clock may have gone back
+		next.PoliciesSince = max(next.PoliciesSince, p.Created+1)
+	}
+	ms, err = c.ReplaceTable(next, s.Now)
+	return ms, next.PoliciesSince, err
+}
+
+// statePolicy is putPolicy for a policy that gets new conditions.
+func (s *statement) statePolicy(c *materializer.Catalog, op materializer.MutationOp, p *rights.Policy, using, check parse.Part) ([]materializer.Mutation, error) {
+	ms, since, err := s.secure(c, c.TableByID(p.Table))
+	if err != nil {
+		return nil, err
+	}
+	p.Created = max(s.Now, since)
+	put, err := s.putPolicy(c, op, p, using, check)
+	if err != nil {
+		return nil, err
+	}
+	return append(ms, put...), policy.CheckRecursion(c, p)
 }
 
 // owned finds a table whose policies the caller may change.

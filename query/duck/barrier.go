@@ -24,11 +24,20 @@ const seenFunction = "kalam_seen"
 // may evaluate one of the query on rows that others leave out: an error would then tell what is in
 // a hidden row. Columns of the subquery are no plain columns, so that DuckDB cannot do this.
 func Behind(source string, columns []string, where string) string {
+	return Barrier(columns) + source + " WHERE " + where + ")"
+}
+
+// Barrier returns the beginning of a subquery like that of Behind, up to and including FROM.
+//
+// The ELSE is never evaluated. DuckDB has no statistics of it, and so none of the column. It would
+// otherwise pass on the least and greatest value of all rows, which bitstring_agg, for one, shows.
+func Barrier(columns []string) string {
 	items := make([]string, len(columns))
 	for i, c := range columns {
-		items[i] = "CASE WHEN " + seenFunction + "() THEN " + Ident(c) + " END AS " + Ident(c)
+		c = Ident(c)
+		items[i] = "CASE WHEN " + seenFunction + "() THEN " + c + " ELSE cast_to_type(" + seenFunction + "()::VARCHAR, " + c + ") END AS " + c
 	}
-	return "(SELECT " + strings.Join(items, ", ") + " FROM " + source + " WHERE " + where + ")"
+	return "(SELECT " + strings.Join(items, ", ") + " FROM "
 }
 
 // Name gives a subquery of a table a name, which is that of a view, for places where a subquery

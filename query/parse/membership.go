@@ -40,6 +40,8 @@ type Membership struct {
 	Where   Condition   // over a row of Table
 	// The answer is never NULL, as for EXISTS. Otherwise it is that of IN, and there is one column.
 	Exists bool
+	// The answer is the value of the one column in the one row that fulfils Where, or NULL.
+	Scalar bool
 }
 
 // Columns finds out which columns a table has.
@@ -136,53 +138,43 @@ func (s *scope) outermost() *scope {
 	return s
 }
 
-// membership translates x IN (SELECT ...) and EXISTS (SELECT ...).
+// membership translates x IN (SELECT ...), EXISTS (SELECT ...) and (SELECT ...).
 func (s *scope) membership(t *translator, l *pg.SubLink) (expr.Node, error) {
-	in := l.SubLinkType == pg.SubLinkType_ANY_SUBLINK
-	if !in && l.SubLinkType != pg.SubLinkType_EXISTS_SUBLINK || len(l.OperName) > 0 && names(l.OperName)[0] != "=" {
-		return nil, t.unsupported(l.Location, "this subquery is not supported in a policy").
-			WithHint("write x IN (SELECT column FROM table WHERE ...) or EXISTS (SELECT ...)")
-	}
+	in, scalar := l.SubLinkType == pg.SubLinkType_ANY_SUBLINK, l.SubLinkType == pg.SubLinkType_EXPR_SUBLINK
 	q := l.Subselect.GetSelectStmt()
-	if q == nil || !plainSelect(q) && len(q.DistinctClause) == 0 || len(q.FromClause) != 1 || q.FromClause[0].GetRangeVar() == nil || q.LimitCount != nil || q.LimitOffset != nil {
-		return nil, t.unsupported(l.Location, "a subquery of a policy reads from one table, without GROUP BY or LIMIT").
-			WithHint("put one within the other: x IN (SELECT a FROM t WHERE b IN (SELECT ...))")
+	if err := checkSubquery(t, l, q, s.outermost().renamed); err != nil {
+		return nil, err
+	}
+	if len(q.FromClause) == 0 {
+		return t.node(q.TargetList[0].GetResTarget().GetVal())
 	}
 	inner, m, err := s.table(t, q.FromClause[0].GetRangeVar())
 	if err != nil {
 		return nil, err
 	}
-	m.Exists = !in
-	it := translator{Piece: t.Piece, scope: inner}
+	m.Exists, m.Scalar = !in && !scalar, scalar
+	it := &translator{Piece: t.Piece, scope: inner}
 	var values []expr.Node
 	if in {
 		x, err := t.node(l.Testexpr)
 		if err != nil {
 			return nil, err
 		}
-		if len(q.TargetList) != 1 {
-			return nil, t.unsupported(l.Location, "the subquery of IN gives one column")
-		}
+		values = append(values, x)
+	}
+	if !m.Exists {
 		column, err := it.node(q.TargetList[0].GetResTarget().GetVal())
 		if err != nil {
 			return nil, err
 		}
 		if refers, _ := sides(column); refers {
-			return nil, t.unsupported(l.Location, "the subquery of IN gives a column of the row, not of its own table")
+			return nil, t.unsupported(l.Location, "the subquery gives a column of the row, not of its own table")
 		}
-		values, m.Columns = append(values, x), append(m.Columns, column)
+		m.Columns = append(m.Columns, column)
 	}
-	where, err := it.optional(q.WhereClause)
-	if err != nil {
+	if values, err = m.filter(it, l, q, values); err != nil {
 		return nil, err
 	}
-	if err := inner.checkPositive(where); err != nil {
-		return nil, call(t, l, err)
-	}
-	if values, err = m.split(t, l, where, values); err != nil {
-		return nil, err
-	}
-	m.Where.Members = inner.members
 	if in && len(values) > 1 {
 		m.Exists = true
 		s.plain = append(s.plain, len(s.members))
@@ -190,6 +182,54 @@ func (s *scope) membership(t *translator, l *pg.SubLink) (expr.Node, error) {
 	index := expr.Literal{Value: expr.IntOf(expr.Integer, int64(len(s.members)))}
 	s.members = append(s.members, m)
 	return expr.Call{Name: MemberCall, Args: append([]expr.Node{index}, values...)}, nil
+}
+
+// checkSubquery refuses a subquery that has more than a Membership can express. A scalar one without
+// FROM is just its expression. stored accepts what earlier releases did, so that tables stay readable.
+func checkSubquery(t *translator, l *pg.SubLink, q *pg.SelectStmt, stored bool) error {
+	exists, scalar := l.SubLinkType == pg.SubLinkType_EXISTS_SUBLINK, l.SubLinkType == pg.SubLinkType_EXPR_SUBLINK
+	in := l.SubLinkType == pg.SubLinkType_ANY_SUBLINK && (len(l.OperName) == 0 || names(l.OperName)[0] == "=")
+	if !in && !exists && !scalar || q == nil {
+		return t.unsupported(l.Location, "this subquery is not supported in a policy").
+			WithHint("write x IN (SELECT column FROM table WHERE ...), EXISTS (SELECT ...) or x = (SELECT ...)")
+	}
+	// DISTINCT without ON does not change the answer of IN or EXISTS.
+	distinct := !scalar && len(q.DistinctClause) == 1 && q.DistinctClause[0].GetNode() == nil
+	plain := plainSelect(q) || stored && len(q.DistinctClause) > 0 || distinct && len(q.GroupClause) == 0 && q.HavingClause == nil && q.WithClause == nil
+	oneTable := len(q.FromClause) == 1 && q.FromClause[0].GetRangeVar() != nil
+	noTable := scalar && len(q.FromClause) == 0 && q.WhereClause == nil
+	if !plain || !oneTable && !noTable || q.LimitCount != nil || q.LimitOffset != nil {
+		return t.unsupported(l.Location, "a subquery of a policy reads from one table, without GROUP BY or LIMIT").
+			WithHint("put one within the other: x IN (SELECT a FROM t WHERE b IN (SELECT ...))")
+	}
+	if !exists && len(q.TargetList) != 1 {
+		return t.unsupported(l.Location, "this subquery must give one column")
+	}
+	// An aggregate would give a row even if there is none.
+	if exists && !stored && slices.ContainsFunc(q.TargetList, func(n *pg.Node) bool {
+		v := n.GetResTarget().GetVal()
+		return v.GetAConst() == nil && v.GetColumnRef() == nil
+	}) {
+		return t.unsupported(l.Location, "the subquery of EXISTS may only select columns and constants").WithHint("write EXISTS (SELECT 1 FROM ...)")
+	}
+	return nil
+}
+
+// filter translates the WHERE of a subquery, whose scope t has. It appends to values as split does.
+func (m *Membership) filter(t *translator, l *pg.SubLink, q *pg.SelectStmt, values []expr.Node) ([]expr.Node, error) {
+	where, err := t.optional(q.WhereClause)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.scope.checkPositive(where); err != nil {
+		return nil, call(t, l, err)
+	}
+	if refers, _ := sides(where); refers && m.Scalar {
+		return nil, t.unsupported(l.Location, "a scalar subquery of a policy cannot refer to the row").
+			WithHint("write EXISTS (SELECT 1 FROM t WHERE t.column = x AND ...)")
+	}
+	m.Where.Members = t.scope.members
+	return m.split(t, l, where, values)
 }
 
 func call(t *translator, l *pg.SubLink, err error) error {

@@ -2,6 +2,8 @@ package policy
 
 import (
 	"context"
+	"errors"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -23,6 +25,7 @@ type binding struct {
 	sets    []Set
 	known   []Set // the first ones, if they were read already
 	values  int   // in sets
+	queries int   // subqueries that were begun
 }
 
 // bind works out what the policies of a table leave to a caller, as of one moment. old is what they
@@ -71,6 +74,7 @@ func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.Ta
 // hold. The new rows of a statement that reads must be visible too, so what Select checks is its
 // Using.
 func (b *binding) command(t *materializer.Table, a identity.Access) (using, check expr.Node, err error) {
+	defer func(outer *rights.Policy) { b.policy = outer }(b.policy)
 	policies, _ := b.catalog.PoliciesFor(*b.caller, t, a)
 	var anyUsing, anyCheck, allUsing, allCheck []expr.Node
 	for _, p := range policies {
@@ -94,19 +98,22 @@ func (b *binding) command(t *materializer.Table, a identity.Access) (using, chec
 // explain says which policy an error is about.
 func explain(err error, t *materializer.Table, p *rights.Policy) error {
 	q := problem.As(err)
-	if q == nil {
+	if q == nil || errors.Is(err, errTooManyQueries) {
 		return err
 	}
 	return problem.New(q.Code, "policy %q of %s: %s", p.Name, t.QualifiedName(), q.Message).WithHint("%s", q.Hint).Because(err)
 }
 
-// one binds one policy. What it has no condition for is true.
+// one binds one policy. A missing condition has no effect: a permissive policy then adds no row, and
+// a restrictive one removes none.
 func (b *binding) one(t *materializer.Table, p *rights.Policy) (using, check expr.Node, err error) {
 	read, err := b.parsedOf(p)
 	if err != nil {
 		return nil, nil, err
 	}
-	if using, err = b.condition(t, read.using); err != nil {
+	if p.Using == "" {
+		using = truth(p.Restrictive)
+	} else if using, err = b.condition(t, read.using); err != nil {
 		return nil, nil, err
 	}
 	if p.Check == "" {
@@ -145,6 +152,9 @@ func (b *binding) condition(t *materializer.Table, c parse.Condition) (expr.Node
 		if cast, ok := n.(expr.Cast); ok {
 			return possible(cast)
 		}
+		if b, ok := n.(expr.Binary); ok {
+			return unknownOfNullList(b)
+		}
 		call, ok := n.(expr.Call)
 		if !ok || failed != nil {
 			return n
@@ -172,6 +182,15 @@ func possible(n expr.Cast) expr.Node {
 		n.X = expr.Literal{}
 	}
 	return n
+}
+
+// unknownOfNullList makes x = ANY (list) and its relatives NULL if the list is, as in PostgreSQL.
+// DuckDB takes such a list for an empty one, so that x <> ALL (list) would show the row.
+func unknownOfNullList(n expr.Binary) expr.Node {
+	if !strings.HasSuffix(n.Op, " ANY") && !strings.HasSuffix(n.Op, " ALL") {
+		return n
+	}
+	return expr.Case{Whens: []expr.When{{Cond: expr.Unary{Op: "IS NOT NULL", X: n.R}, Then: n}}}
 }
 
 func truth(b bool) expr.Node { return expr.Literal{Value: expr.BoolOf(b)} }

@@ -40,8 +40,9 @@ func (k *checker) condition(t *materializer.Table, c parse.Condition) error {
 		}
 		if call.Name == parse.MemberCall {
 			i := call.Args[0].(expr.Literal).Value.Int() //nolint:forcetypeassert // parse makes it
-			failed = k.member(t, c.Members[i], call.Args[1:])
-			return unknown(expr.Type{Kind: expr.Bool})
+			var result expr.Type
+			result, failed = k.member(t, c.Members[i], call.Args[1:])
+			return unknown(result)
 		}
 		if _, ok, err := b.callerValue(call); ok || err != nil {
 			failed = err
@@ -67,31 +68,38 @@ func (k *checker) condition(t *materializer.Table, c parse.Condition) error {
 
 func unknown(t expr.Type) expr.Node { return expr.Cast{X: expr.Literal{}, Type: t} }
 
-func (k *checker) member(t *materializer.Table, m parse.Membership, values []expr.Node) error {
+// member checks a subquery and returns the type of its result.
+func (k *checker) member(t *materializer.Table, m parse.Membership, values []expr.Node) (expr.Type, error) {
+	result := expr.Type{Kind: expr.Bool}
 	of, err := tableOf(k.catalog, k.namespace, m.Table)
 	if err != nil {
-		return err
+		return result, err
 	}
 	if err := k.mayReadAll(of); err != nil {
-		return err
+		return result, err
 	}
 	for i, column := range m.Columns {
 		a, err := expr.Compile(column, of.Fields())
 		if err != nil {
-			return err
+			return result, err
 		}
-		b, err := expr.Compile(values[i], t.Fields())
-		if err != nil {
-			return err
-		}
-		if b.Type().Kind == expr.Null {
-			continue
-		}
-		if _, err := expr.Compile(expr.Binary{Op: "=", L: unknown(a.Type()), R: unknown(b.Type())}, nil); err != nil {
-			return err
+		if m.Scalar {
+			result = a.Type()
+		} else if err := checkComparable(a.Type(), t, values[i]); err != nil {
+			return result, err
 		}
 	}
-	return k.condition(of, m.Where)
+	return result, k.condition(of, m.Where)
+}
+
+// checkComparable returns an error if a column cannot be compared with an expression over t.
+func checkComparable(column expr.Type, t *materializer.Table, value expr.Node) error {
+	p, err := expr.Compile(value, t.Fields())
+	if err != nil || p.Type().Kind == expr.Null {
+		return err
+	}
+	_, err = expr.Compile(expr.Binary{Op: "=", L: unknown(column), R: unknown(p.Type())}, nil)
+	return err
 }
 
 // mayReadAll refuses tables of which the maker of the policy does not see all rows: the policy

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"kalamlog.dev/kalam/internal/identity"
@@ -32,6 +33,9 @@ type boundKey struct {
 	name, role string
 	foreign    bool
 	claims     string
+	// of a limited token, which decides whether the caller counts as the owner of a table
+	privileges identity.Access
+	schemas    string
 }
 
 // These are the most Bounds that are remembered, and the most values in them. When there are more
@@ -50,7 +54,7 @@ func New(m *materializer.Materializer, l *log.Log) *Engine {
 // Delete. It is Update|Select or Delete|Select, and Insert|Select, if the statement has a WHERE,
 // RETURNING or ON CONFLICT DO UPDATE that reads the rows too: then the policies for SELECT must hold
 // as well, for the new rows too. Of Insert, Using is what existing rows must fulfil that stand in
-// the way. The subqueries of policies read their tables whole, whoever calls.
+// the way. The subqueries of policies need no grant, and see the rows that the caller sees.
 //
 // The error is a *problem.Error if a policy cannot be evaluated any more, or reads too many rows.
 func (e *Engine) For(ctx context.Context, caller identity.Caller, t *materializer.Table, a identity.Access) (Bound, error) {
@@ -59,6 +63,9 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *materialize
 		return Bound{}, nil
 	}
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
+	if s := caller.Login.Scope; s != nil {
+		key.privileges, key.schemas = s.Access, strings.Join(s.Schemas, "\x00")
+	}
 	old := e.remembered(c.Version(), key)
 	if old != nil && e.Current(old) {
 		return *old, nil

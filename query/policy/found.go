@@ -23,6 +23,15 @@ type group struct {
 
 func compareGroups(a, b group) int { return slices.CompareFunc(a.values, b.values, expr.Compare) }
 
+// rows returns the number of rows that were found.
+func (f *found) rows() int {
+	n := f.nulls
+	for _, g := range f.groups {
+		n += g.rows
+	}
+	return n
+}
+
 // same reports whether a condition that asks for the values of f is the one that asks for those of g.
 func (f *found) same(g *found) bool {
 	return (f.nulls > 0) == (g.nulls > 0) && slices.EqualFunc(f.groups, g.groups, func(a, b group) bool { return compareGroups(a, b) == 0 })
@@ -44,7 +53,7 @@ func (b *binding) renew(old *Bound) (same bool) {
 			if !b.follow(&q, s.ends, ends) && b.scan(&q) != nil {
 				return false
 			}
-			same = q.found.same(&s.read.found)
+			same = q.found.same(&s.read.found) && (!q.scalar || q.found.rows() <= 1)
 			s.read, s.ends = &q, ends
 		}
 		if b.known = append(b.known, s); !same {

@@ -213,14 +213,11 @@ func (g *guard) visible(t *materializer.Table, b *Bound, m *materializer.Mutatio
 			return m.Where
 		}
 	}
-	return both(b.Using, m.Where)
-}
-
-func both(a, b expr.Node) expr.Node {
-	if b == nil {
-		return a
+	if m.Where == nil {
+		return b.Using
 	}
-	return expr.Binary{Op: "AND", L: a, R: b}
+	// AND evaluates its right side if the left one is NULL, so that must be false.
+	return expr.Binary{Op: "AND", L: expr.Unary{Op: "IS TRUE", X: b.Using}, R: m.Where}
 }
 
 func violation(t *materializer.Table) error {

@@ -17,12 +17,23 @@ const (
 	// maxLooked is how many rows of a table a subquery reads, maxValues how many values it may give.
 	maxLooked = 100_000
 	maxValues = 10_000
+	// maxQueries is how many subqueries the policies of a table may have, with the nested ones.
+	maxQueries = 1000
 )
 
-// member replaces the question whether values of a row of t are in another table by a condition
-// over that row alone.
+var errTooManyQueries = problem.New(problem.Unsupported,
+	"the policies of the table and of the tables that they read have more than %d subqueries", maxQueries)
+
+// member replaces a subquery by an expression over the row of t alone.
 func (b *binding) member(t *materializer.Table, m parse.Membership, values []expr.Node) (expr.Node, error) {
 	of, err := tableOf(b.catalog, b.policy.Schema, m.Table)
+	if err != nil {
+		return nil, err
+	}
+	if b.queries++; b.queries > maxQueries {
+		return nil, errTooManyQueries
+	}
+	visible, err := b.visibleIn(of)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +41,10 @@ func (b *binding) member(t *materializer.Table, m parse.Membership, values []exp
 	if err != nil {
 		return nil, err
 	}
-	q := &subquery{of: of, where: safe(of, where), exists: m.Exists, columns: m.Columns, values: values}
+	q := &subquery{
+		of: of, where: all([]expr.Node{visible, safe(of, where)}),
+		exists: m.Exists, scalar: m.Scalar, columns: m.Columns, values: values,
+	}
 	if err := q.compile(t); err != nil {
 		return nil, err
 	}
@@ -41,6 +55,9 @@ func (b *binding) member(t *materializer.Table, m parse.Membership, values []exp
 		return nil, err
 	}
 	b.values += len(q.found.groups)
+	if q.scalar {
+		return q.value()
+	}
 	return q.condition(t), nil
 }
 
@@ -49,6 +66,7 @@ type subquery struct {
 	of      *materializer.Table
 	where   expr.Node
 	exists  bool
+	scalar  bool        // it gives the value of its only column; there are no values
 	columns []expr.Node // over of
 	values  []expr.Node // over the row of the policy: what the columns are compared with
 
@@ -66,6 +84,10 @@ func (q *subquery) compile(t *materializer.Table) error {
 		p, err := expr.Compile(q.columns[i], q.of.Fields())
 		if err != nil {
 			return err
+		}
+		if q.scalar {
+			q.programs, q.alike = append(q.programs, p), append(q.alike, false)
+			continue
 		}
 		x, err := expr.Compile(q.values[i], t.Fields())
 		if err != nil {
@@ -198,6 +220,18 @@ func (q *subquery) valuesOf(row expr.Row) (values []expr.Value, ok bool) {
 		values[i] = v
 	}
 	return values, true
+}
+
+// value returns the result of a scalar subquery, which is NULL if it has found no row.
+func (q *subquery) value() (expr.Node, error) {
+	if q.found.rows() > 1 {
+		return nil, problem.New(problem.Cardinality, "more than one row of %s returned by a subquery used as an expression", q.of.QualifiedName()).
+			WithHint("compare with IN (SELECT ...) if there may be several")
+	}
+	if len(q.found.groups) == 0 {
+		return q.literal(0, expr.Value{}), nil
+	}
+	return q.literal(0, q.found.groups[0].values[0]), nil
 }
 
 // condition says that the values of a row of t were found.

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// parsed is a policy whose expressions were read. Without a Check it has a copy of Using there.
+// parsed is a policy whose expressions were read. A missing one has no Node.
 type parsed struct{ using, check parse.Condition }
 
 // read parses the expressions of a policy.
@@ -26,7 +26,6 @@ func read(c *materializer.Catalog, p *rights.Policy) (*parsed, error) {
 			return nil, err
 		}
 	}
-	out.check = out.using
 	if p.Check != "" {
 		out.check, err = Condition(c, t, p.Schema, p.Check, true)
 	}

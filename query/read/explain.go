@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -38,38 +37,44 @@ func (e *Engine) Explain(ctx context.Context, st call.Statement, p *Plan, change
 		return err
 	}
 	if p.state != nil {
-		r, err := e.newStateRead(ctx, st.Call, p.state)
-		if err == nil && analyze {
-			start := e.Clock.Now()
-			if err = r.run(ctx, e.Materializer, p.catalog, changes); err == nil {
-				x.Path(r.Path, r.sorted())
-				if r.seen.Limited {
-					x.Add("rows", "%d", r.answered()) // the others are not there
-				} else {
-					x.Add("rows", "%d, of %d looked at", r.answered(), r.looked)
-				}
-				x.Add("time", "%s", e.Clock.Now().Sub(start))
-				return nil
-			}
-		}
-		if err == nil {
-			x.Path(r.Path, r.sorted())
-			return nil
-		}
-		if !errors.Is(err, errLeave) {
+		if err := e.explainState(ctx, st, p, changes, analyze, x); !errors.Is(err, errLeave) {
 			return err
 		}
 	}
 	x.Add("path", "DuckDB over the tail and the data files")
-	seen, err := e.sight(ctx, st.Call, p.Tables)
-	if err != nil {
-		return err
-	}
-	whole := slices.DeleteFunc(slices.Clone(p.Tables), func(t *materializer.Table) bool { return seen.isPartial(st.Call, t) })
-	if err := e.explainFiles(x, whole); err != nil {
+	if err := e.explainFiles(x, p.wholeTables(e.Materializer.Catalog(), st.Caller)); err != nil {
 		return err
 	}
 	return e.explainDuck(ctx, st, p, changes, analyze, x)
+}
+
+// explainState is Explain for a query that the state can answer. The error is errLeave if it does not.
+func (e *Engine) explainState(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, analyze bool, x *Explanation) error {
+	r, err := e.newStateRead(ctx, st.Call, p.state)
+	if err != nil {
+		return err
+	}
+	if !analyze {
+		x.Path(r.Path, r.sorted())
+		return nil
+	}
+	start, rows := e.Clock.Now(), ""
+	if e.Materializer.Catalog().ShowsAllRows(st.Caller, r.Table) {
+		err = r.run(ctx, e.Materializer, p.catalog, changes)
+		rows = fmt.Sprintf("%d, of %d looked at", r.answered(), r.looked)
+	} else {
+		// Hidden rows count among those that are looked at, and may hand the query over to DuckDB.
+		n := 0
+		err = e.Run(ctx, st, p, changes, result.Rows(func([]expr.Value) error { n++; return nil }))
+		rows = strconv.Itoa(n)
+	}
+	if err != nil {
+		return err
+	}
+	x.Path(r.Path, r.sorted())
+	x.Add("rows", "%s", rows)
+	x.Add("time", "%s", e.Clock.Now().Sub(start))
+	return nil
 }
 
 // Path adds how the rows are found in the state. sorted says that they are sorted afterwards.

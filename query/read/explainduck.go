@@ -48,8 +48,9 @@ func (p *duckProfile) plan() []duckOperator {
 // rows. It only shows the details that shownInfo lists, because others contain the full paths of
 // files.
 //
-// Who does not see all rows is not shown the plan. DuckDB makes it from statistics of all of them: it
-// leaves out a condition that every row fulfils, and reads nothing if none can.
+// The plan is not shown to a caller from whom policies, user tables or views hide rows. DuckDB makes it
+// from statistics of all rows: it leaves out a condition that every row fulfils, and reads nothing if
+// none can.
 func (e *Engine) explainDuck(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, analyze bool, x *Explanation) error {
 	word := "EXPLAIN (FORMAT JSON) "
 	if analyze {
@@ -64,7 +65,8 @@ func (e *Engine) explainDuck(ctx context.Context, st call.Statement, p *Plan, ch
 	if err != nil {
 		return err
 	}
-	partial := slices.ContainsFunc(p.Tables, func(t *materializer.Table) bool { return snap.sight.isPartial(st.Call, t) })
+	partial := slices.ContainsFunc(p.Tables, func(t *materializer.Table) bool { return snap.sight.isPartial(st.Call, t) }) ||
+		!readsDirectly(snap.catalog, st.Caller, p.readings)
 	if !partial {
 		x.files(tables)
 	}

@@ -16,6 +16,9 @@ func (p *Plan) misread(c *call.Call) error {
 	}
 	for _, e := range p.edits {
 		for _, s := range e.scans {
+			if s.barrier != nil {
+				continue
+			}
 			where, known := p.withLiterals(s.where)
 			where, err := c.Fix(where)
 			if !known || err != nil {

@@ -28,6 +28,8 @@ type scan struct {
 	// not by a subquery, because DuckDB names the column after its text.
 	listed bool
 	where  expr.Node
+	// If barrier is set, this is no use of a table but a place at which a view begins or ends.
+	barrier *barrier
 }
 
 // scanOf returns the scan for the reference r to table t, which the query reads from view.
@@ -119,6 +121,12 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 		var with strings.Builder
 		from := 0
 		for _, s := range e.scans {
+			if s.barrier != nil {
+				text := s.barrier.textFor(snap.catalog, c.Caller)
+				with.WriteString(e.with[from:s.at] + text)
+				from, changed = s.at, changed || text != ""
+				continue
+			}
 			source := ""
 			var err error
 			if s.past {

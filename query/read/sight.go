@@ -2,6 +2,7 @@ package read
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -47,7 +48,8 @@ func (e *Engine) isCurrent(s sight) bool {
 // snapshot is a Snapshot with the rows that the caller sees in it.
 type snapshot struct {
 	*duck.Snapshot
-	sight sight
+	sight   sight
+	catalog *materializer.Catalog // has the caller's rights
 }
 
 // reopened is how often a snapshot is taken again because a table that policies read has changed
@@ -66,14 +68,14 @@ func (e *Engine) openSeen(ctx context.Context, c *call.Call, tables []*materiali
 			return nil, err
 		}
 		if e.isCurrent(s) {
-			return &snapshot{snap, s}, nil
+			return &snapshot{snap, s, e.Materializer.Catalog()}, nil
 		}
 		if attempt == reopened {
 			if s, err = e.sight(ctx, c, tables); err != nil {
 				snap.Close()
 				return nil, err
 			}
-			return &snapshot{snap, s}, nil
+			return &snapshot{snap, s, e.Materializer.Catalog()}, nil
 		}
 		snap.Close()
 	}
@@ -82,6 +84,14 @@ func (e *Engine) openSeen(ctx context.Context, c *call.Call, tables []*materiali
 // isPartial reports whether the caller does not see all rows of a table.
 func (s sight) isPartial(c *call.Call, t *materializer.Table) bool {
 	return s[t.ID] != nil || t.Kind == materializer.User && c.Restricted() != ""
+}
+
+// wholeTables returns those tables of a plan that the caller may read without a view, and with all
+// rows. What is known of the others, such as their size, is not for the caller.
+func (p *Plan) wholeTables(c *materializer.Catalog, caller identity.Caller) []*materializer.Table {
+	return slices.DeleteFunc(slices.Clone(p.Tables), func(t *materializer.Table) bool {
+		return !c.ShowsAllRows(caller, t) || !readsDirectly(c, caller, []reading{{table: t}})
+	})
 }
 
 // behind returns the SQL that reads source, which is what the scan reads, for the caller: those rows

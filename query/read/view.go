@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
@@ -40,7 +41,31 @@ func (p *planner) expand(ctx context.Context, v *materializer.StoredView, at *mo
 	if typed := typedNulls(v, sh.Nulls); typed != "" {
 		before, behind = "(SELECT * REPLACE ("+typed+") FROM "+before, behind+")"
 	}
-	return before + in.plan.sql + behind, shifted(in.plan.scans(listed), len(before)), nil
+	sql := before + in.plan.sql + behind
+	opening := scan{barrier: &barrier{in.plan.readings, duck.Barrier(v.ColumnNames())}}
+	closing := scan{barrier: &barrier{in.plan.readings, ")"}, at: len(sql)}
+	return sql, slices.Concat([]scan{opening}, shifted(in.plan.scans(listed), len(before)), []scan{closing}), nil
+}
+
+// barrier is the text before or after a view that keeps the expressions of the query away from the
+// rows that the view leaves out; see duck.Behind. It also keeps DuckDB from using the query's
+// conditions to skip rows, so it is only inserted for callers who need the view to read its tables.
+type barrier struct {
+	readings []reading // of the view, and of the views in it
+	text     string
+}
+
+// textFor returns what to insert for a caller.
+func (b *barrier) textFor(c *materializer.Catalog, caller identity.Caller) string {
+	if readsDirectly(c, caller, b.readings) {
+		return ""
+	}
+	return b.text
+}
+
+// readsDirectly reports whether the caller's own rights allow all readings, also those within views.
+func readsDirectly(c *materializer.Catalog, caller identity.Caller, readings []reading) bool {
+	return !slices.ContainsFunc(readings, func(r reading) bool { return r.check(c, caller) != nil })
 }
 
 // subquery returns the text to put before and behind a view's query to give it the view's columns.

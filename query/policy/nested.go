@@ -1,0 +1,110 @@
+package policy
+
+import (
+	"log/slog"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// visibleIn returns the condition for the rows of t that a subquery of the current policy sees.
+// These are the rows that the caller would see with a grant on t.
+func (b *binding) visibleIn(t *materializer.Table) (expr.Node, error) {
+	if b.catalog.ShowsAllRows(*b.caller, t) || readsWhole(b.catalog, b.policy, t) {
+		return truth(true), nil
+	}
+	var parts []expr.Node
+	if t.Kind == materializer.User {
+		name := expr.Literal{Value: expr.TextOf(b.caller.Name)}
+		parts = append(parts, expr.Binary{Op: "=", L: expr.Column{Name: materializer.UserColumn}, R: name})
+	}
+	if b.catalog.HasPoliciesFor(*b.caller, t) {
+		using, _, err := b.command(t, identity.Select)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, using)
+	}
+	return all(parts), nil
+}
+
+// isLegacy reports whether a policy was stored by a release whose subqueries ignored row security.
+func isLegacy(c *materializer.Catalog, p *rights.Policy) bool {
+	since := c.TableByID(p.Table).PoliciesSince
+	return since == 0 || p.Created < since
+}
+
+// readsWhole reports whether a subquery of p ignores the row security of t. A legacy policy keeps
+// that meaning, because another one could hide rows that an application needs, or show more through
+// NOT EXISTS. It ends when p is stated again, or when t has been given policies and has no legacy
+// policy left.
+func readsWhole(c *materializer.Catalog, p *rights.Policy, t *materializer.Table) bool {
+	legacy := func(p *rights.Policy) bool { return isLegacy(c, p) }
+	return legacy(p) && (t.PoliciesSince == 0 || slices.ContainsFunc(c.Rights().Policies(t.ID), legacy))
+}
+
+// WarnOfLegacy logs a warning for each policy with a subquery that ignores the row security of its
+// table.
+func WarnOfLegacy(c *materializer.Catalog, logger *slog.Logger) {
+	for _, t := range c.AllTables() {
+		for _, p := range c.Rights().Policies(t.ID) {
+			for _, inner := range tablesIn(c, p, p.Using, p.Check) {
+				if (inner.Kind == materializer.User || c.HasRowSecurity(inner)) && readsWhole(c, p, inner) {
+					logger.Warn("the subquery of a policy from an earlier release also reads rows that are hidden from the user",
+						"policy", p.Name, "table", t.QualifiedName(), "reads", inner.QualifiedName(),
+						"hint", "to apply row security in the subquery, state the condition again with ALTER POLICY")
+				}
+			}
+		}
+	}
+}
+
+// tablesIn returns the tables that conditions of p read. One that does not parse reads none.
+func tablesIn(c *materializer.Catalog, p *rights.Policy, conditions ...string) (tables []*materializer.Table) {
+	for _, sql := range conditions {
+		if sql == "" {
+			continue
+		}
+		parsed, err := Condition(c, c.TableByID(p.Table), p.Schema, sql, true)
+		if err != nil {
+			continue
+		}
+		for _, u := range parsed.Uses {
+			if t, err := tableOf(c, p.Schema, u.Table); !u.Own && err == nil && !slices.Contains(tables, t) {
+				tables = append(tables, t)
+			}
+		}
+	}
+	return tables
+}
+
+// CheckRecursion returns an error if p would have to be applied to one of its own subqueries. Roles
+// and disabled row security are not considered, because they may change.
+func CheckRecursion(c *materializer.Catalog, p *rights.Policy) error {
+	visited := map[log.TableID]bool{}
+	var leadsBack func(q *rights.Policy) bool
+	leadsBack = func(q *rights.Policy) bool {
+		if q.For&identity.Select == 0 {
+			return false
+		}
+		return slices.ContainsFunc(tablesIn(c, q, q.Using), func(t *materializer.Table) bool {
+			if visited[t.ID] {
+				return false
+			}
+			visited[t.ID] = true
+			return t.ID == p.Table || slices.ContainsFunc(c.Rights().Policies(t.ID), leadsBack)
+		})
+	}
+	if !leadsBack(p) {
+		return nil
+	}
+	name := c.TableByID(p.Table).QualifiedName()
+	return problem.New(problem.InvalidDefinition, "infinite recursion in policy %q: its subqueries lead back to %s", p.Name, name).
+		WithHint("a subquery applies the SELECT policies of its table; " +
+			"keep what it asks for in a table without policies and grants, or show the rows through a view")
+}

@@ -1,0 +1,71 @@
+package query
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// storeLegacyPolicy writes a policy as earlier releases did: without a change of its table.
+func (s *stack) storeLegacyPolicy(table, name, using string) {
+	s.Helper()
+	c := s.state.Catalog()
+	t, err := c.Table("default", table)
+	s.must(err)
+	p := rights.Policy{
+		Table: t.ID, Name: name, For: identity.Select | identity.Write, Using: using, Schema: "default",
+		Created: fixedClock{}.Now().UnixMicro(),
+	}
+	row, err := p.Row()
+	s.must(err)
+	m, err := c.TableByID(materializer.SystemPolicies).RowMutation(materializer.Insert, row)
+	s.must(err)
+	_, err = s.writer.Write(as("root"), &materializer.Batch{Mutations: []materializer.Mutation{m}})
+	s.must(err)
+}
+
+func TestPoliciesOfEarlierReleases(t *testing.T) {
+	t.Parallel()
+	const (
+		own     = "member = current_user_id()"
+		inRooms = "room IN (SELECT room FROM members)"
+		mates   = "room IN (SELECT room FROM members WHERE member = current_user_id())"
+	)
+	for _, c := range []struct {
+		name, members, then, want string
+		warns                     bool
+	}{
+		{"keep their meaning", own, "SELECT 1", "1 2", true},
+		{"keep it beside a new policy", own, "CREATE POLICY other ON messages USING (false)", "1 2", true},
+		{"may be recursive", mates, "SELECT 1", "1 2", true},
+		{"change when stated again", own, "ALTER POLICY p ON messages USING (" + inRooms + ")", "1", false},
+		{"apply a policy that comes later", "", "CREATE POLICY p ON members USING (" + own + ")", "1", false},
+		{"read a table without policies", "", "SELECT 1", "1 2", false},
+		{"leave row security on", "", "DROP POLICY p ON messages", "", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s := openChat(t)
+			s.storeLegacyPolicy("messages", "p", inRooms)
+			if c.members != "" {
+				s.storeLegacyPolicy("members", "p", c.members)
+			}
+			s.exec(c.then)
+			got, err := s.runAs(identity.Caller{Name: "bob"}, "SELECT id FROM messages")
+			if err != nil || strings.Join(ids(got), " ") != c.want {
+				t.Errorf("bob sees %v, %v; want %s", ids(got), err, c.want)
+			}
+			var logged bytes.Buffer
+			policy.WarnOfLegacy(s.state.Catalog(), slog.New(slog.NewTextHandler(&logged, nil)))
+			if strings.Contains(logged.String(), "policy=p table=default.messages reads=default.members") != c.warns {
+				t.Errorf("the log has %q", logged.String())
+			}
+		})
+	}
+}
