@@ -1,20 +1,18 @@
 package parse
 
-import (
-	"cmp"
-	"slices"
-	"strings"
-)
+import "strings"
 
 // dialect finds the words that DuckDB and PostgreSQL read differently, and replaces them with words
 // that both read alike:
 //
 //   - In a cast, FLOAT is a DOUBLE in PostgreSQL and a REAL in DuckDB.
+//   - NUMERIC without a precision has three digits after the point in DuckDB.
 //   - DuckDB does not know JSONB, nor the precision of a TIMESTAMPTZ, and gives TIMESTAMP(0) a type
 //     of its own.
 //   - DuckDB calls btrim trim.
 //   - Names that one of them reserves are quoted.
 type dialect struct {
+	all   tokens
 	open  []cast   // one for each open parenthesis
 	last  [2]Token // the last two tokens
 	words []word
@@ -24,6 +22,7 @@ type dialect struct {
 // cast is an open parenthesis, which may be that of CAST(x AS type).
 type cast struct {
 	called bool  // it is that of CAST or TRY_CAST
+	try    bool  // it is that of TRY_CAST
 	at     int   // where x begins
 	as     Token // the word AS, once it was read
 }
@@ -35,21 +34,22 @@ type typedCast struct {
 	digits string
 }
 
-// dialectWords returns the replacements for a statement in ascending order.
+// dialectWords returns the replacements for a statement.
 func dialectWords(statement tokens) []word {
-	var c dialect
-	for _, t := range statement {
-		c.add(t)
+	c := dialect{all: statement}
+	for i, t := range statement {
+		c.add(i, t)
 	}
-	c.add(Token{}) // after which the last word is known
-	slices.SortStableFunc(c.words, func(a, b word) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.size, b.size)) })
+	c.add(len(statement), Token{}) // after which the last word is known
 	return c.words
 }
 
-func (c *dialect) add(t Token) {
+// add reads the token t, which has the index i.
+func (c *dialect) add(i int, t Token) {
 	switch {
 	case t.IsSymbol("("), t.IsSymbol("["), t.IsSymbol("{"):
-		c.open = append(c.open, cast{called: c.last[1].Is("cast") || c.last[1].Is("try_cast"), at: t.End})
+		try := c.last[1].Is("try_cast")
+		c.open = append(c.open, cast{called: try || c.last[1].Is("cast"), try: try, at: t.End})
 	case t.IsSymbol(")"), t.IsSymbol("]"), t.IsSymbol("}"):
 		if len(c.open) > 0 {
 			c.open = c.open[:len(c.open)-1]
@@ -64,23 +64,48 @@ func (c *dialect) add(t Token) {
 		c.words = append(c.words, word{last.Start, last.End - last.Start, `"` + strings.ToLower(last.Text) + `"`})
 	}
 	c.precision(t)
-	if c.last[0].IsSymbol(":") && c.last[1].IsSymbol(":") && c.last[0].End == c.last[1].Start {
-		c.name(t, cast{})
-	} else if top := len(c.open) - 1; top >= 0 && c.open[top].called && c.last[1].Is("as") && t.Kind == TokenWord {
-		c.name(t, c.open[top])
+	switch top := len(c.open) - 1; {
+	case t.Kind != TokenWord:
+	case c.last[0].IsSymbol(":") && c.last[1].IsSymbol(":") && c.last[0].End == c.last[1].Start:
+		c.name(i, c.all[max(i-3, 0)], cast{})
+	case top >= 0 && c.open[top].called && c.last[1].Is("as"):
+		c.name(i, c.castOperand(i), c.open[top])
+	case c.all[i+1:].peek().Kind == TokenString: // as in NUMERIC '1.5'
+		c.name(i, c.all[i+1], cast{})
 	}
 	c.last = [2]Token{c.last[1], t}
 }
 
-// name notes the first word of the type of a cast.
-func (c *dialect) name(t Token, of cast) {
+// castOperand returns the operand of the CAST whose type has the index i, if that is one token with
+// or without a sign.
+func (c *dialect) castOperand(i int) Token {
+	before := i - 3
+	if before > 0 && c.all[before].IsSymbol("-") {
+		before--
+	}
+	if before < 0 || !c.all[before].IsSymbol("(") {
+		return Token{}
+	}
+	return c.all[i-2]
+}
+
+// name notes the first word of the type of a cast, which has the index i.
+func (c *dialect) name(i int, operand Token, of cast) {
+	t, next := c.all[i], c.all[i+1:].peek()
+	with := ""
 	switch {
-	case t.Is("float"):
-		c.words = append(c.words, word{at: t.Start, size: t.End - t.Start, with: "float8"})
-	case t.Is("jsonb"):
-		c.words = append(c.words, word{at: t.Start, size: t.End - t.Start, with: "json"})
 	case t.Is("timestamp"), t.Is("timestamptz"):
 		c.typed = typedCast{name: t, of: of}
+	case next.IsSymbol("("):
+	case t.Is("float"):
+		with = "float8"
+	case t.Is("jsonb"):
+		with = "json"
+	case t.Is("numeric"), t.Is("decimal"), t.Is("dec"):
+		with = numericType(operand)
+	}
+	if with != "" {
+		c.words = append(c.words, word{at: t.Start, size: t.End - t.Start, with: with})
 	}
 }
 
@@ -110,7 +135,11 @@ func (c *dialect) round(t typedCast, end int) {
 		c.words = append(c.words, word{t.name.Start, end - t.name.Start, rounded + "::" + name})
 		return
 	}
-	c.words = append(c.words, word{t.of.at, 0, "("}, word{t.of.as.Start, 0, ")::" + rounded + " "}, word{t.name.Start, end - t.name.Start, name})
+	open, closing := "(", ")::"+rounded+" "
+	if t.of.try {
+		open, closing = "TRY_CAST(", " AS "+name+")::timestamp("+t.digits+") "
+	}
+	c.words = append(c.words, word{t.of.at, 0, open}, word{t.of.as.Start, 0, closing}, word{t.name.Start, end - t.name.Start, name})
 }
 
 // isReservedName reports whether t is a name that one of the grammars reserves; next is the token

@@ -132,9 +132,6 @@ func (t *translator) number(s string, location int32) (expr.Node, error) {
 		v, _ := negate(n.(expr.Literal).Value)
 		return expr.Literal{Value: v}, nil
 	}
-	if i, err := strconv.ParseInt(s, 0, 64); err == nil && strings.ContainsAny(s, "xXoObB") {
-		return expr.Literal{Value: bigLiteral(i)}, nil
-	}
 	v, err := expr.ParseNumber(s)
 	if p := problem.As(err); p != nil {
 		return nil, p.At(t.at(location))
@@ -260,12 +257,16 @@ func (t *translator) cast(c *pg.TypeCast) (expr.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l, ok := x.(expr.Literal); ok && l.Value.Kind() == expr.Text {
+	if typ.Kind == expr.Time && len(c.TypeName.Typmods) > 0 {
+		return nil, t.unsupported(c.TypeName.Location, "a cast to TIME takes no precision")
+	}
+	try := strings.EqualFold(t.replaced(int(c.Location)), "try_cast")
+	if l, ok := x.(expr.Literal); ok && l.Value.Kind() == expr.Text && !try {
 		if p := expr.CheckCast(l.Value.Str(), typ); p != nil {
 			return nil, p.At(t.at(c.Location))
 		}
 	}
-	return rounded(expr.Cast{X: x, Type: typ}, c.TypeName.Typmods), nil
+	return rounded(expr.Cast{X: x, Type: typ, Try: try}, c.TypeName.Typmods), nil
 }
 
 // rounded translates a cast to TIMESTAMP(p) or TIMESTAMPTZ(p). There is no function that rounds

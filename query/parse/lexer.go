@@ -166,18 +166,31 @@ func (l *lexer) dollar() TokenKind {
 	return TokenString
 }
 
-// number scans digits, a point and an exponent. It does not check what follows: the parser does.
+// number scans digits, a point and an exponent, or an integer in another base such as 0x1f. It does
+// not check what follows: the parser does.
 func (l *lexer) number() {
-	l.run(isDigit)
+	if l.at(0) == '0' && isRadix(l.at(1)) && (isHexDigit(l.at(2)) || l.at(2) == '_') {
+		l.pos += 2
+		l.run(func(c byte) bool { return isHexDigit(c) || c == '_' })
+		return
+	}
+	l.digits()
 	if l.at(0) == '.' {
 		l.pos++
-		l.run(isDigit)
+		l.digits()
 	}
 	if c := l.at(0); c == 'e' || c == 'E' {
 		if d := l.at(1); isDigit(d) || (d == '-' || d == '+') && isDigit(l.at(2)) {
 			l.pos += 2
-			l.run(isDigit)
+			l.digits()
 		}
+	}
+}
+
+// digits scans digits, between which there may be underscores.
+func (l *lexer) digits() {
+	for l.run(isDigit); l.at(0) == '_' && isDigit(l.at(1)); l.run(isDigit) {
+		l.pos++
 	}
 }
 
@@ -200,6 +213,11 @@ func isSpace(c byte) bool {
 }
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
+
+func isHexDigit(c byte) bool { return isDigit(c) || c|0x20 >= 'a' && c|0x20 <= 'f' }
+
+// isRadix reports whether c names a base after a zero, as in 0x1f, 0o17 and 0b11.
+func isRadix(c byte) bool { return c|0x20 == 'x' || c|0x20 == 'o' || c|0x20 == 'b' }
 
 func isWordStart(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == '_' || c >= utf8.RuneSelf

@@ -116,14 +116,10 @@ func (b *normalizer) number(t Token) {
 // placeholderOf returns the placeholder of a string. Each kind of string has its own, because their
 // escapes differ.
 func placeholderOf(t Token) string {
-	switch t.Text[0] {
-	case '\'':
-		return "'?'"
-	case '$':
+	if t.Text[0] == '$' {
 		return "$?$"
-	default:
-		return "e'?'"
 	}
+	return "'?'"
 }
 
 // operators are the characters that operators consist of.

@@ -26,13 +26,13 @@ func TestNormalize(t *testing.T) {
 		{
 			same: []string{
 				"SELECT a FROM t WHERE b = 1 AND c='x' LIMIT 10", "select a from t where b=22 and c = 'it''s' limit 5",
-				"SELECT  A -- first\n FROM T /* t */ WHERE b = 0 AND c = '' LIMIT 1",
+				"SELECT  A -- first\n FROM T /* t */ WHERE b = 0 AND c = '' LIMIT 1", "SELECT a FROM t WHERE b = 1 AND c = e'x' LIMIT 10",
 			},
 			other: []string{
 				"SELECT a FROM t WHERE b = 1 AND c = 'x'", "SELECT a FROM t WHERE b = 1.5 AND c = 'x' LIMIT 10",
 				"SELECT a FROM t WHERE b = '1' AND c = 'x' LIMIT 10", "SELECT a FROM t WHERE b = $1 AND c = 'x' LIMIT 10",
 				"SELECT a FROM t WHERE b = ? AND c = 'x' LIMIT 10",
-				"SELECT a FROM t WHERE b = 1 AND c = e'x' LIMIT 10", `SELECT "A" FROM t WHERE b = 1 AND c = 'x' LIMIT 10`,
+				"SELECT a FROM t WHERE b = 1 AND c = $$x$$ LIMIT 10", `SELECT "A" FROM t WHERE b = 1 AND c = 'x' LIMIT 10`,
 				"SELECT a FROM t WHERE b = 1 AND c = 'x' LIMIT 10 OFFSET 1", "SELECT a FROM t WHERE b = 1 AND c = 'x' ORDER BY a LIMIT 10",
 			},
 		},

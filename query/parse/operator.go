@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"cmp"
 	"math/big"
 	"slices"
 	"strings"
@@ -44,18 +45,26 @@ func (t *translator) operator(e *pg.A_Expr) (expr.Node, error) {
 		return expr.Call{Name: "list_has_all", Args: sides}, nil
 	case op == "<@":
 		return expr.Call{Name: "list_has_all", Args: []expr.Node{sides[1], sides[0]}}, nil
-	case op == "~":
-		return expr.Call{Name: "regexp_full_match", Args: sides}, nil
-	case op == "!~":
-		return expr.Unary{Op: "NOT", X: expr.Call{Name: "regexp_full_match", Args: sides}}, nil
+	case op == "~", op == "~*":
+		return regexpMatch(op, sides), nil
+	case op == "!~", op == "!~*":
+		return expr.Unary{Op: "NOT", X: regexpMatch(op, sides)}, nil
 	}
 	return expr.Binary{Op: op, L: sides[0], R: sides[1]}, nil
+}
+
+// regexpMatch translates ~, which matches anywhere in a text, and ~*, which also ignores case.
+func regexpMatch(op string, sides []expr.Node) expr.Node {
+	if strings.HasSuffix(op, "*") {
+		sides = append(sides, expr.Literal{Value: expr.TextOf("i")})
+	}
+	return expr.Call{Name: "regexp_matches", Args: sides}
 }
 
 // operatorName returns the name of a binary operator in package expr.
 func (t *translator) operatorName(e *pg.A_Expr) (string, error) {
 	path := names(e.Name)
-	symbol := path[len(path)-1]
+	symbol := cmp.Or(t.replaced(int(e.Location)), path[len(path)-1])
 	switch e.Kind {
 	case pg.A_Expr_Kind_AEXPR_DISTINCT:
 		return "IS DISTINCT FROM", nil
@@ -63,11 +72,7 @@ func (t *translator) operatorName(e *pg.A_Expr) (string, error) {
 		return "IS NOT DISTINCT FROM", nil
 	case pg.A_Expr_Kind_AEXPR_NULLIF:
 		return symbol, nil
-	case pg.A_Expr_Kind_AEXPR_LIKE:
-		return pattern("LIKE", symbol), nil
-	case pg.A_Expr_Kind_AEXPR_ILIKE:
-		return pattern("ILIKE", symbol), nil
-	case pg.A_Expr_Kind_AEXPR_OP:
+	case pg.A_Expr_Kind_AEXPR_OP, pg.A_Expr_Kind_AEXPR_LIKE, pg.A_Expr_Kind_AEXPR_ILIKE:
 		return t.symbol(e, symbol)
 	case pg.A_Expr_Kind_AEXPR_OP_ANY, pg.A_Expr_Kind_AEXPR_OP_ALL:
 		return t.quantified(e, symbol)
@@ -87,11 +92,6 @@ func pattern(word, symbol string) string {
 
 func (t *translator) symbol(e *pg.A_Expr, symbol string) (string, error) {
 	switch symbol {
-	case "%":
-		if t.isFloor(int(e.Location)) {
-			return "//", nil
-		}
-		return symbol, nil
 	case "!=":
 		return "<>", nil
 	case "==":
@@ -100,7 +100,7 @@ func (t *translator) symbol(e *pg.A_Expr, symbol string) (string, error) {
 		return pattern("LIKE", symbol), nil
 	case "~~*", "!~~*":
 		return pattern("ILIKE", symbol), nil
-	case "+", "-", "*", "/", "||", "=", "<>", "<", "<=", ">", ">=", "->", "->>", "&", "|", "<<", ">>", "~", "!~", "&&", "@>", "<@":
+	case "+", "-", "*", "/", "//", "%", "||", "=", "<>", "<", "<=", ">", ">=", "->", "->>", "&", "|", "<<", ">>", "~", "!~", "~*", "!~*", "&&", "@>", "<@":
 		return symbol, nil
 	}
 	return "", t.unknownOperator(e, symbol)

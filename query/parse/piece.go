@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,38 +21,70 @@ type Piece struct {
 	places  []int    // where the changes begin in the text that the grammar has read
 	counted *counted // nil before the grammar has read the text
 
-	rewritten []rewritten // words of text that were replaced, ascending
+	passes []pass // how text was made of the statement as it was sent
 }
 
 // newPiece returns the statement that has the given tokens in sql[from:].
-func newPiece(sql string, from int, statement tokens) Piece {
+func newPiece(sql string, from int, statement tokens) (Piece, error) {
 	in := statement.part()
 	p := Piece{text: in.Of(sql[from:]), offset: from + in.Start, tokens: statement}
 	for i, t := range statement {
 		statement[i] = t.moved(-in.Start)
-		if t.Kind == TokenParam {
-			if n, err := strconv.Atoi(t.Text[1:]); err == nil {
-				p.params = max(p.params, n)
-			}
+	}
+	// The statements within EXECUTE AS are split by themselves.
+	if !statement.isExecuteAs() {
+		if err := p.respell(); err != nil {
+			return p, p.WithOriginalPosition(err)
+		}
+		p.changes = postgresChanges(p.tokens)
+	}
+	for _, t := range p.tokens {
+		if t.Kind != TokenParam {
+			continue
+		}
+		if n, err := strconv.Atoi(t.Text[1:]); err == nil {
+			p.params = max(p.params, n)
 		}
 	}
-	if statement.isExecuteAs() {
-		return p // its statements are split by themselves
+	return p, nil
+}
+
+// respell replaces what PostgreSQL's grammar and DuckDB would read differently.
+func (p *Piece) respell() error {
+	words, err := constantWords(p.text, p.tokens)
+	if err == nil {
+		err = p.rewrite(words)
 	}
-	if words := dialectWords(statement); len(words) > 0 {
-		p.rewrite(words)
-		p.tokens = scan(p.text) // the text is another one now
+	if err == nil {
+		err = p.rewrite(dialectWords(p.tokens))
 	}
-	p.changes = postgresChanges(p.tokens)
-	return p
+	for err == nil {
+		if words, err = rowWords(p.text, p.tokens); len(words) == 0 {
+			break
+		}
+		if numbered := numberedWords(p.tokens); len(numbered) > 0 {
+			words = numbered
+		}
+		err = p.rewrite(words)
+	}
+	return err
+}
+
+// Respelled returns Piece.Text of a statement, or sql itself if that is not one statement. A text
+// that an earlier release has stored may lack replacements.
+func Respelled(sql string) string {
+	if pieces, err := split(sql); err == nil && len(pieces) == 1 {
+		return pieces[0].text
+	}
+	return sql
 }
 
 // Start returns the byte at which the statement begins in the batch.
 func (p Piece) Start() int { return p.offset }
 
 // Text returns the statement's text. Words that PostgreSQL's grammar and DuckDB would read
-// differently are replaced: names that one of them reserves are quoted, and types have names that
-// mean the same to both.
+// differently are replaced: names that one of them reserves are quoted, types and constants are
+// spelled as both read them alike, and rows are compared field by field.
 func (p Piece) Text() string { return p.text }
 
 // FirstWord returns the keyword with which the statement begins, in lower case. It returns "" if that
@@ -73,40 +106,56 @@ type word struct {
 	with     string
 }
 
-// rewritten is a word that was replaced: size bytes of the new text, from byte at on, stand for
-// before bytes of the old one.
-type rewritten struct{ at, size, before int }
+// pass is one round of replacements: the text before it, and the words that it replaced.
+type pass struct {
+	before string
+	words  []word
+}
 
-// rewrite replaces words, which must be in ascending order.
-func (p *Piece) rewrite(words []word) {
+// rewrite replaces words, which must not overlap, and scans the new text.
+func (p *Piece) rewrite(words []word) (err error) {
+	if len(words) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(words, func(a, b word) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.size, b.size)) })
 	var b strings.Builder
 	last := 0
 	for _, w := range words {
 		b.WriteString(p.text[last:w.at])
-		p.rewritten = append(p.rewritten, rewritten{at: b.Len(), size: len(w.with), before: w.size})
 		b.WriteString(w.with)
 		last = w.at + w.size
 	}
 	b.WriteString(p.text[last:])
+	p.passes = append(p.passes, pass{p.text, words})
 	p.text = b.String()
+	p.tokens, _, err = scanStatement(p.text)
+	return err
+}
+
+// source converts a byte offset in the text after the pass into one in the text before it.
+func (p pass) source(at int) int {
+	for _, w := range p.words {
+		if at <= w.at {
+			break
+		}
+		if at < w.at+len(w.with) {
+			return w.at
+		}
+		at += w.size - len(w.with)
+	}
+	return at
 }
 
 // WithOriginalPosition converts the position of an error from one in Text into one in the statement
 // as it was sent.
 func (p Piece) WithOriginalPosition(err error) error {
 	q := problem.As(err)
-	if q == nil || q.Position == 0 || len(p.rewritten) == 0 {
+	if q == nil || q.Position == 0 || len(p.passes) == 0 {
 		return err
 	}
 	at := len(string([]rune(p.text)[:min(q.Position-1, utf8.RuneCountInString(p.text))]))
-	back := 0 // in bytes, which are characters here: the words are ASCII
-	for _, w := range p.rewritten {
-		switch {
-		case at >= w.at+w.size:
-			back += w.size - w.before
-		case at > w.at:
-			back += at - w.at
-		}
+	for _, pass := range slices.Backward(p.passes) {
+		at = pass.source(at)
 	}
-	return q.At(q.Position - back)
+	return q.At(charPosition(p.passes[0].before, at))
 }

@@ -32,11 +32,30 @@ func postgresChanges(statement tokens) []change {
 			changes = append(changes, change{t.Start, t.Start, "ARRAY", hiddenNothing})
 		case t.Is("interval"):
 			changes = append(changes, interval(t, statement[i+1:])...)
+		case t.Is("try_cast") && statement[i+1:].peek().IsSymbol("("):
+			changes = append(changes, change{t.Start, t.End, "CAST", hiddenNothing})
+		case t.isOperator() && (!last.isOperator() || last.End < t.Start):
+			op := statement[i:].operator()
+			if with := standIn(op); with != "" && !last.beforeOperand() {
+				changes = append(changes, change{t.Start, t.Start + len(op), with, hiddenNothing})
+			}
 		}
 		last = t
 	}
 	slices.SortStableFunc(changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
 	return changes
+}
+
+// standIn returns what PostgreSQL's grammar reads in place of a binary operator to which it would
+// give another precedence than DuckDB does. It returns "" for other operators.
+func standIn(op string) string {
+	switch op {
+	case "==":
+		return "<>" // not =, which SET would take for an assignment
+	case "~", "!~", "~*", "!~*", "~~", "!~~", "~~*", "!~~*":
+		return " LIKE "
+	}
+	return ""
 }
 
 // moved returns the changes with their offsets increased by by.
@@ -78,7 +97,8 @@ func pgProblem(p Piece, err error) error {
 
 // pgText returns the text that PostgreSQL's grammar parses, and the byte offset of each change in
 // it. In this text ARRAY[1] stands for [1], INTERVAL '1 DAY' for INTERVAL 1 DAY, and % for //:
-// PostgreSQL would give // another precedence than DuckDB, but % has the right one.
+// PostgreSQL would give // another precedence than DuckDB, but % has the right one. Likewise LIKE
+// stands for ~ and its relatives, and CAST for TRY_CAST.
 func (p Piece) pgText() (text string, places []int) {
 	if len(p.changes) == 0 {
 		return p.text, nil
@@ -105,8 +125,15 @@ func (p Piece) source(at int) int {
 	return max(c.at, at-p.places[i-1]-len(c.with)+c.end)
 }
 
-// isFloor reports whether the operator at a byte offset in pgText is // in the statement's text.
-func (p Piece) isFloor(at int) bool { return strings.HasPrefix(p.text[p.source(at):], "//") }
+// replaced returns the part of the statement's text for which the token at a byte offset in pgText
+// stands. It returns "" if the token is the statement's own.
+func (p Piece) replaced(at int) string {
+	i, _ := slices.BinarySearch(p.places, at+1)
+	if i == 0 || at >= p.places[i-1]+len(p.changes[i-1].with) {
+		return ""
+	}
+	return p.text[p.changes[i-1].at:p.changes[i-1].end]
+}
 
 // sourcePosition converts a character position in pgText into one in the statement's text.
 func (p Piece) sourcePosition(position int) int {
@@ -127,6 +154,6 @@ func (t Token) beforeOperand() bool {
 	}
 	return t.Kind == TokenWord && slices.Contains([]string{
 		"select", "returning", "values", "where", "on", "having", "set", "by", "and", "or", "not", "in", "between", "like", "ilike", "from", "case", "when",
-		"then", "else", "distinct", "all", "default",
+		"then", "else", "distinct", "all", "default", "qualify",
 	}, t.Name())
 }

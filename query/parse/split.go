@@ -29,7 +29,11 @@ func split(sql string) ([]Piece, error) {
 			return pieces, InStatement(err, len(pieces)+1)
 		}
 		if len(statement) > 0 {
-			pieces = append(pieces, newPiece(sql, at, statement))
+			p, err := newPiece(sql, at, statement)
+			if err != nil {
+				return pieces, InStatement(err, len(pieces)+1)
+			}
+			pieces = append(pieces, p)
 		}
 		at += end
 	}

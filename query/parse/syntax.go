@@ -15,9 +15,6 @@ func ExplainSyntax(text string, p *problem.Error) *problem.Error {
 		return p
 	}
 	m := mistakeAt(text, p.Position)
-	if m.token(0).Is("as") && slices.ContainsFunc(m.tokens[:m.at], func(t Token) bool { return t.Is("try_cast") }) {
-		return problem.New(problem.Unsupported, "TRY_CAST is not supported here").At(p.Position).WithHint("queries, UPDATE, DELETE and MERGE have it")
-	}
 	if m.at == len(m.tokens)-1 && unfinished(text) {
 		m.at++
 		p = problem.New(problem.SyntaxError, "syntax error at end of input").At(charPosition(text, len(text)))

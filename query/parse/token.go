@@ -44,6 +44,11 @@ func (t Token) Is(word string) bool { return t.Kind == TokenWord && strings.Equa
 // IsSymbol reports whether t is the symbol s.
 func (t Token) IsSymbol(s string) bool { return t.Kind == TokenSymbol && t.Text == s }
 
+// isOperator reports whether t is one character of an operator.
+func (t Token) isOperator() bool {
+	return t.Kind == TokenSymbol && len(t.Text) == 1 && strings.Contains("+-*/<>=~!@#%^&|`", t.Text)
+}
+
 // moved returns t with its offsets increased by by.
 func (t Token) moved(by int) Token {
 	t.Start, t.End = t.Start+by, t.End+by

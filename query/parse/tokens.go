@@ -1,6 +1,9 @@
 package parse
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // tokens are the tokens of a statement or of a part of it, in order. Grammars take them from the
 // front.
@@ -127,4 +130,20 @@ func (ts tokens) inner() tokens {
 		return nil
 	}
 	return ts[open+1 : len(ts)-1]
+}
+
+// operator returns the operator with which ts begins, or "" if there is none. Each of its
+// characters is a token. As in PostgreSQL, the sign in a<-1 is no part of it.
+func (ts tokens) operator() string {
+	var op []byte
+	for i, t := range ts {
+		if !t.isOperator() || i > 0 && ts[i-1].End < t.Start {
+			break
+		}
+		op = append(op, t.Text[0])
+	}
+	if bytes.ContainsAny(op, "~!@#%^&|`") {
+		return string(op)
+	}
+	return string(bytes.TrimRight(op, "+-"))
 }

@@ -48,7 +48,11 @@ SELECT NULL, NULL = NULL, NULL IS NULL, NULL AND false, NULL OR true, NOT NULL, 
 ~ SELECT NULL::TEXT AS "NULL", NULL = NULL, NULL IS NULL, NULL AND false, NULL OR true, NOT NULL, NULL::INTEGER + 1
 SELECT NULL IN (1, 2), 1 IN (NULL), 1 IN (1, NULL), 1 NOT IN (2, NULL), NULL NOT IN (SELECT 1 WHERE false)
 SELECT 1 = ANY([1, NULL]), 2 = ANY([1, NULL]), 2 <> ALL([1, NULL]), 1 <> ALL([1, NULL])
-SELECT (NULL, 1) = (NULL, 1), (1, 2) = (1, 3), (1, NULL) < (2, NULL), [NULL] = [NULL], [1, NULL] < [1, 2]
+SELECT [NULL] = [NULL], [1, NULL] < [1, 2]
+# Rows are compared field by field, as the standard says; DuckDB compares them as it does lists.
+SELECT (NULL, 1) = (NULL, 1), (1, 2) = (1, 3), (1, NULL) < (2, NULL), (NULL, 1) > (5, 0)
+~
+= NULL | false | true | NULL
 SELECT a.k, c.k FROM b a JOIN b c ON a.p = c.q AND a.k = c.k
 SELECT a.k, c.k FROM b a JOIN b c ON a.n = c.n WHERE a.k < c.k
 SELECT a.k, c.k FROM b a JOIN b c ON a.n IS NOT DISTINCT FROM c.n WHERE a.k < c.k
