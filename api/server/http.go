@@ -16,6 +16,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("server.trusted_proxies: %w", err)
 	}
+	proxies.Headers = remote.Headers(s.config.Server.ProxyHeaders)
 	s.http, err = api.New(api.Options{
 		Auth:         s.auth,
 		Audit:        s.audit,

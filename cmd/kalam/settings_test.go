@@ -139,6 +139,10 @@ func doorSettings(t *testing.T) []setting {
 			s.body(http.MethodGet, "/health", "", "X-Forwarded-For", "198.51.100.1")
 			s.until("the log names the client", func() bool { return strings.Contains(s.output.String(), `"remote":"198.51.100.1"`) })
 		}},
+		{"server.proxy_headers", `"x-forwarded"`, func(s *served) {
+			s.body(http.MethodGet, "/health", "", "X-Forwarded-For", "198.51.100.2", "Forwarded", "for=203.0.113.9")
+			s.until("the log names the client", func() bool { return strings.Contains(s.output.String(), `"remote":"198.51.100.2"`) })
+		}},
 		{"server.pprof", strconv.Quote(profiler), func(s *served) {
 			beside := *s
 			beside.url = "http://" + profiler

@@ -37,6 +37,7 @@ type Server struct {
 	Insecure        bool          `koanf:"insecure" doc:"Let everybody who reaches the server do everything, from other machines too, as long as root has no password. Nodes need no TLS between them then."`
 	CORSOrigins     []string      `koanf:"cors_origins" doc:"Sites whose pages may use the server from a browser, such as \"https://app.example\". Its own page always may."`
 	TrustedProxies  []string      `koanf:"trusted_proxies" doc:"Addresses and networks of the proxies whose headers Forwarded and X-Forwarded-* say who the client is, such as \"10.0.0.0/8\"."`
+	ProxyHeaders    string        `koanf:"proxy_headers" doc:"The headers that these proxies set: \"x-forwarded\" or \"forwarded\". The other kind is ignored. Empty: either kind, and of a request with both only what they agree on."`
 	Pprof           string        `koanf:"pprof" doc:"Where Go's profiler listens: host:port, on loopback only. Empty: no profiler."`
 	ShutdownTimeout time.Duration `koanf:"shutdown_timeout" doc:"How long requests may take to end after SIGTERM."`
 }

@@ -98,6 +98,9 @@ func (s Server) clients() []error {
 	if _, err := remote.ParseProxies(s.TrustedProxies); err != nil {
 		faults = append(faults, fmt.Errorf("server.trusted_proxies: %w", err))
 	}
+	if h := remote.Headers(s.ProxyHeaders); h != remote.EitherHeaders && h != remote.XForwarded && h != remote.Forwarded {
+		faults = append(faults, fmt.Errorf("server.proxy_headers: %q is neither %q nor %q", h, remote.XForwarded, remote.Forwarded))
+	}
 	return faults
 }
 

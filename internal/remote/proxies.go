@@ -10,8 +10,21 @@ import (
 )
 
 // Proxies are the networks whose word on the client of a request is believed. The zero value
-// believes nobody. They are immutable.
-type Proxies struct{ networks []netip.Prefix }
+// believes nobody.
+type Proxies struct {
+	Headers  Headers
+	networks []netip.Prefix
+}
+
+// Headers is the kind of headers that proxies set.
+type Headers string
+
+// The kinds of headers.
+const (
+	EitherHeaders Headers = ""
+	XForwarded    Headers = "x-forwarded" // X-Forwarded-For, -Proto and -Host
+	Forwarded     Headers = "forwarded"   // RFC 7239
+)
 
 // ParseProxies reads addresses such as 10.0.0.7 and networks such as 10.0.0.0/8.
 func ParseProxies(list []string) (Proxies, error) {
@@ -49,18 +62,42 @@ func (p Proxies) Resolve(ctx context.Context, r *http.Request) context.Context {
 	return context.WithValue(ctx, key{}, p.ask(sender, r.Header))
 }
 
-// ask reads both kinds of headers. A proxy writes one of them, and may pass the other one on as
-// a client made it up: if the two name different clients, neither is believed.
+// ask reads the headers. A proxy writes one kind and may pass on the other as a client has forged
+// it, so unless p names the kind, only what both agree on is believed.
 func (p Proxies) ask(sender netip.Addr, h http.Header) client {
 	standard, common := forwarded(h), xForwarded(h)
-	if len(standard) == 0 {
+	switch {
+	case p.Headers == XForwarded, p.Headers == EitherHeaders && len(standard) == 0:
 		return p.pick(sender, common)
+	case p.Headers == Forwarded, len(common) == 0:
+		return p.pick(sender, standard)
 	}
-	c := p.pick(sender, standard)
-	if len(common) > 0 && p.pick(sender, common).address != c.address {
+	c, other := p.pick(sender, standard), p.pick(sender, common)
+	if c.address != other.address {
 		return client{address: sender}
 	}
+	if c.scheme != other.scheme {
+		c.scheme = ""
+	}
+	if c.host != other.host {
+		c.host = ""
+	}
 	return c
+}
+
+// FromOtherMachine reports whether the headers of r show that a proxy, trusted or not, has forwarded
+// it, and do not show that the client is on this machine.
+func FromOtherMachine(r *http.Request) bool {
+	hops := slices.Concat(forwarded(r.Header), xForwarded(r.Header))
+	for _, name := range []string{"X-Real-Ip", "Cf-Connecting-Ip", "True-Client-Ip"} {
+		for _, client := range r.Header[name] {
+			hops = append(hops, hop{client: client})
+		}
+	}
+	if len(hops) == 0 {
+		return len(r.Header["Via"]) > 0
+	}
+	return slices.ContainsFunc(hops, func(h hop) bool { return !addressOf(h.client).IsLoopback() })
 }
 
 // pick returns the client among the hops of a request, whose last one is told by sender: each
@@ -122,9 +159,9 @@ func listOf(h http.Header, name string) []string {
 // forwarded reads the header of RFC 7239.
 func forwarded(h http.Header) []hop {
 	var hops []hop
-	for _, element := range listOf(h, "Forwarded") {
+	for _, element := range splitUnquoted(strings.Join(h.Values("Forwarded"), ","), ',') {
 		var one hop
-		for pair := range strings.SplitSeq(element, ";") {
+		for _, pair := range splitUnquoted(element, ';') {
 			name, value, _ := strings.Cut(strings.TrimSpace(pair), "=")
 			value = strings.Trim(value, `"`)
 			switch strings.ToLower(name) {
@@ -139,6 +176,28 @@ func forwarded(h http.Header) []hop {
 		hops = append(hops, one)
 	}
 	return hops
+}
+
+// splitUnquoted splits s at the separators outside of quoted strings. It reads from the end, where
+// the nearest proxy writes, so that a quote that a client has left open hides nothing of the proxy's.
+func splitUnquoted(s string, separator byte) (parts []string) {
+	if s == "" {
+		return nil
+	}
+	end, quoted := len(s), false
+	for i := len(s) - 1; i >= 0; i-- {
+		switch {
+		case s[i] == '"':
+			if backslashes := i - len(strings.TrimRight(s[:i], `\`)); backslashes%2 == 0 {
+				quoted = !quoted
+			}
+		case s[i] == separator && !quoted:
+			parts, end = append(parts, s[i+1:end]), i
+		}
+	}
+	parts = append(parts, s[:end])
+	slices.Reverse(parts)
+	return parts
 }
 
 // schemeOf returns a scheme that this server knows, else nothing.

@@ -37,7 +37,10 @@ func TestWhoIsBelieved(t *testing.T) {
 		{"nonsense", "10.0.0.1:99", []string{"X-Forwarded-For", "198.51.100.1, who knows"}, "10.0.0.1 http kalam"},
 		{"the standard header", "10.0.0.1:99", []string{"Forwarded", `for="[2001:db8::1]:4711";Proto=https;host=app.example;by=10.0.0.1`}, "2001:db8::1 https app.example"},
 		{"a hidden client", "10.0.0.1:99", []string{"Forwarded", `for=198.51.100.1, for=_hidden;proto=https`}, "10.0.0.1 https kalam"},
-		{"both headers", "10.0.0.1:99", []string{"Forwarded", `for=198.51.100.1;proto=https`, "X-Forwarded-For", "198.51.100.1"}, "198.51.100.1 https kalam"},
+		{"both headers", "10.0.0.1:99", []string{"Forwarded", `for=198.51.100.1;proto=https`, "X-Forwarded-For", "198.51.100.1", "X-Forwarded-Proto", "https"}, "198.51.100.1 https kalam"},
+		{"both headers, a forged host", "10.0.0.1:99", []string{"Forwarded", `for=198.51.100.1;proto=https;host=evil.example`, "X-Forwarded-For", "198.51.100.1"}, "198.51.100.1 http kalam"},
+		{"separators in quotes", "10.0.0.1:99", []string{"Forwarded", `for=198.51.100.1;x="a\",for=203.0.113.9;for=203.0.113.9"`}, "198.51.100.1 http kalam"},
+		{"a quote that a client leaves open", "10.0.0.1:99", []string{"Forwarded", `for=203.0.113.9;x=", for="[2001:db8::1]"`}, "2001:db8::1 http kalam"},
 		{"both headers, one of them made up", "10.0.0.1:99", []string{"Forwarded", "for=203.0.113.9;proto=https", "X-Forwarded-For", "198.51.100.1"}, "10.0.0.1 http kalam"},
 		{"no network", "@", nil, " http kalam"},
 	} {
@@ -49,6 +52,20 @@ func TestWhoIsBelieved(t *testing.T) {
 		r = r.WithContext(trusted.Resolve(r.Context(), r))
 		if got := Address(r) + " " + Scheme(r) + " " + Host(r); got != c.want {
 			t.Errorf("%s: have %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestOneKindOfHeaders(t *testing.T) {
+	t.Parallel()
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://kalam/", http.NoBody)
+	r.Header.Set("X-Forwarded-For", "198.51.100.1")
+	r.Header.Set("Forwarded", "for=203.0.113.9")
+	p, _ := ParseProxies([]string{Address(r)})
+	for kind, want := range map[Headers]string{XForwarded: "198.51.100.1", Forwarded: "203.0.113.9"} {
+		p.Headers = kind
+		if got := Address(r.WithContext(p.Resolve(r.Context(), r))); got != want {
+			t.Errorf("%s: the address is %s", kind, got)
 		}
 	}
 }
