@@ -33,7 +33,7 @@ func (s *Server) serveSASLHandshake(_ context.Context, p *peer, q *kmsg.SASLHand
 	case !slices.Contains(r.SupportedMechanisms, q.Mechanism):
 		r.ErrorCode = errUnsupportedMechanism
 	default:
-		p.mechanism, p.step = q.Mechanism, nil
+		p.mechanism, p.step, p.failure = q.Mechanism, nil, nil
 	}
 	return r, nil
 }

@@ -39,10 +39,12 @@ func (s *Server) serveSASLAuthenticate(ctx context.Context, p *peer, q *kmsg.SAS
 		r.SASLAuthBytes = []byte(answer)
 		return r, nil // and the next message
 	}
-	p.mechanism, p.step = "", nil
+	p.mechanism, p.step, p.failure = "", nil, nil
 	if err == nil {
 		// here clients show the message to people, which they do not when a connection just ends
-		err = s.count(p, *caller)
+		if err = p.keepUser(caller); err == nil {
+			err = s.count(p, *caller)
+		}
 		p.refused = err != nil
 	}
 	if err != nil {
@@ -62,6 +64,23 @@ func (s *Server) serveSASLAuthenticate(ctx context.Context, p *peer, q *kmsg.SAS
 	return r, nil
 }
 
+// user identifies the user of a connection.
+type user struct {
+	name    string
+	foreign bool
+}
+
+// keepUser refuses a re-authentication as another user (KIP-368): requests that are in progress
+// belong to the first.
+func (p *peer) keepUser(c *identity.Caller) error {
+	u := user{c.Name, c.Login.Foreign}
+	if p.user != nil && *p.user != u {
+		return problem.New(problem.Unauthorized, "a connection cannot sign in again as another user")
+	}
+	p.user = &u
+	return nil
+}
+
 // signIn answers a message of the client's mechanism. The caller is nil if another message follows.
 func (s *Server) signIn(ctx context.Context, p *peer, message string) (answer string, caller *identity.Caller, err error) {
 	if s.o.Auth == nil {
@@ -73,19 +92,36 @@ func (s *Server) signIn(ctx context.Context, p *peer, message string) (answer st
 		}
 		return p.step(ctx, message)
 	}
-	c, err := s.signInAtOnce(ctx, p, message)
+	if p.mechanism == mechanismToken {
+		return s.signInByToken(ctx, p, message)
+	}
+	c, err := s.signInByPlain(ctx, p, message)
 	return "", &c, err
 }
 
-// signInAtOnce returns the caller with the credentials in a message.
-func (s *Server) signInAtOnce(ctx context.Context, p *peer, message string) (identity.Caller, error) {
-	if p.mechanism == mechanismToken {
-		token, ok := bearerOf(message)
-		if !ok {
-			return identity.Caller{}, problem.New(problem.Unauthorized, "the message has no bearer token")
-		}
-		return s.o.Auth.Bearer(ctx, token, p.remote)
+// signInByToken answers a message of OAUTHBEARER (RFC 7628). The answer to a token that is refused is
+// a challenge; the exchange fails when the client has acknowledged it.
+func (s *Server) signInByToken(ctx context.Context, p *peer, message string) (answer string, caller *identity.Caller, err error) {
+	if p.failure != nil {
+		return "", nil, p.failure
 	}
+	token, authorizationID, ok := bearerOf(message)
+	if !ok {
+		return "", nil, problem.New(problem.Unauthorized, "the message has no bearer token")
+	}
+	c, err := s.o.Auth.Bearer(ctx, token, p.remote)
+	switch {
+	case problem.Is(err, problem.Unauthorized):
+		p.failure = err
+		return `{"status":"invalid_token"}`, nil, nil
+	case err == nil && authorizationID != "" && authorizationID != c.Name:
+		err = problem.New(problem.Unauthorized, "the authorization id is not the user of the token")
+	}
+	return "", &c, err
+}
+
+// signInByPlain returns the caller with the credentials in a message of PLAIN (RFC 4616).
+func (s *Server) signInByPlain(ctx context.Context, p *peer, message string) (identity.Caller, error) {
 	parts := strings.Split(message, "\x00") // for whom, who, password
 	if len(parts) != 3 || parts[0] != "" && parts[0] != parts[1] {
 		return identity.Caller{}, problem.New(problem.Unauthorized, "the message is not a user and a password")
@@ -96,13 +132,18 @@ func (s *Server) signInAtOnce(ctx context.Context, p *peer, message string) (ide
 	return s.o.Auth.Password(ctx, parts[1], parts[2], p.remote)
 }
 
-// bearerOf returns the token in a message such as "n,,\x01auth=Bearer TOKEN\x01\x01" (RFC 7628).
-func bearerOf(message string) (string, bool) {
-	for field := range strings.SplitSeq(message, "\x01") {
+// bearerOf returns the token and the optional authorization id in a message such as
+// "n,a=USER,\x01auth=Bearer TOKEN\x01\x01".
+func bearerOf(message string) (token, authorizationID string, ok bool) {
+	header, fields, _ := strings.Cut(message, "\x01")
+	if _, id, has := strings.Cut(header, ",a="); has {
+		authorizationID = strings.NewReplacer("=2C", ",", "=3D", "=").Replace(strings.TrimSuffix(id, ","))
+	}
+	for field := range strings.SplitSeq(fields, "\x01") {
 		if value, ok := strings.CutPrefix(field, "auth="); ok {
 			scheme, token, _ := strings.Cut(value, " ")
-			return strings.TrimSpace(token), strings.EqualFold(scheme, "Bearer")
+			return strings.TrimSpace(token), authorizationID, strings.EqualFold(scheme, "Bearer")
 		}
 	}
-	return "", false
+	return "", "", false
 }

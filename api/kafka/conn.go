@@ -44,6 +44,8 @@ type peer struct {
 
 	mechanism string          // of signing in, from SaslHandshake to the last SaslAuthenticate
 	step      Step            // answers the next message of SCRAM, nil before the first
+	failure   error           // of OAUTHBEARER; it is sent when the client has answered the challenge
+	user      *user           // who signed in first; the connection cannot change its user
 	signedIn  bool            // as caller; else the client is whoever sends no credentials
 	caller    identity.Caller // see callerOf
 	release   func()          // ends the counting of the connection as that caller's

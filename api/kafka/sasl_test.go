@@ -208,6 +208,51 @@ func TestBrokenSCRAM(t *testing.T) {
 	}
 }
 
+// authenticate sends one message of a mechanism, after a handshake unless mechanism is empty.
+func authenticate(c *wire, mechanism, message string) *kmsg.SASLAuthenticateResponse {
+	if mechanism != "" {
+		handshake := kmsg.NewPtrSASLHandshakeRequest()
+		handshake.Version, handshake.Mechanism = 1, mechanism
+		exchange[*kmsg.SASLHandshakeResponse](c, handshake)
+	}
+	q := kmsg.NewPtrSASLAuthenticateRequest()
+	q.Version, q.SASLAuthBytes = 2, []byte(message)
+	return exchange[*kmsg.SASLAuthenticateResponse](c, q)
+}
+
+func TestOAuthBearerExchange(t *testing.T) {
+	t.Parallel()
+	k := closedStack(t)
+	token, id, hash := credential.NewToken()
+	k.write(must(k.state.Catalog().CreateToken(&rights.Token{ID: id, Owner: "ann"}, hash))(t))
+	for header, want := range map[string]errorCode{"n,,": errNone, "n,a=ann,": errNone, "n,a=bob,": errSASLAuthentication} {
+		if r := authenticate(k.dial(), mechanismToken, header+"\x01auth=Bearer "+token+"\x01\x01"); r.ErrorCode != want || len(r.SASLAuthBytes) > 0 {
+			t.Errorf("%s: %+v", header, r)
+		}
+	}
+	c := k.dial()
+	if r := authenticate(c, mechanismToken, "n,,\x01auth=Bearer "+token+"x\x01\x01"); r.ErrorCode != errNone || string(r.SASLAuthBytes) != `{"status":"invalid_token"}` {
+		t.Errorf("the challenge is %+v", r)
+	}
+	if r := authenticate(c, "", "\x01"); r.ErrorCode != errSASLAuthentication || !strings.Contains(*r.ErrorMessage, "the token is wrong") {
+		t.Errorf("after the challenge: %+v", r)
+	}
+}
+
+func TestAConnectionKeepsItsUser(t *testing.T) {
+	t.Parallel()
+	c := closedStack(t).dial()
+	for range 2 {
+		if r := authenticate(c, mechanismPlain, "\x00ann\x00ann"); r.ErrorCode != errNone {
+			t.Fatalf("ann: %+v", r)
+		}
+	}
+	if r := authenticate(c, mechanismPlain, "\x00bob\x00bob"); r.ErrorCode != errSASLAuthentication {
+		t.Errorf("bob: %+v", r)
+	}
+	c.closed()
+}
+
 // watch is a clock that the test moves.
 type watch struct{ passed atomic.Int64 }
 
@@ -221,16 +266,12 @@ func TestTokensEnd(t *testing.T) {
 	k := closedStack(t, func(o *Options) { o.Clock = now })
 	k.sensors(1)
 	k.write(must(k.state.Catalog().Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0))(t))
-	authenticate := func(c *wire, minutes int64) int64 {
+	signIn := func(c *wire, minutes int64) int64 {
 		t.Helper()
 		token, id, hash := credential.NewToken()
 		expires := now.Now().UnixMicro() + minutes*time.Minute.Microseconds()
 		k.write(must(k.state.Catalog().CreateToken(&rights.Token{ID: id, Owner: "ann", Expires: expires}, hash))(t))
-		handshake, q := kmsg.NewPtrSASLHandshakeRequest(), kmsg.NewPtrSASLAuthenticateRequest()
-		handshake.Version, handshake.Mechanism = 1, mechanismToken
-		q.Version, q.SASLAuthBytes = 2, []byte("n,,\x01auth=Bearer "+token+"\x01\x01")
-		exchange[*kmsg.SASLHandshakeResponse](c, handshake)
-		r := exchange[*kmsg.SASLAuthenticateResponse](c, q)
+		r := authenticate(c, mechanismToken, "n,,\x01auth=Bearer "+token+"\x01\x01")
 		if r.ErrorCode != errNone {
 			t.Fatalf("%+v", r)
 		}
@@ -240,7 +281,7 @@ func TestTokensEnd(t *testing.T) {
 	topic.Version, topic.Topics = 5, []kmsg.MetadataRequestTopic{{Topic: new("iot.sensors")}}
 	c := k.dial()
 	for range 3 {
-		if got := authenticate(c, 10); got != 10*time.Minute.Milliseconds() {
+		if got := signIn(c, 10); got != 10*time.Minute.Milliseconds() {
 			t.Errorf("the session lasts %d ms", got)
 		}
 		now.passed.Add(9 * time.Minute.Microseconds())
@@ -253,7 +294,7 @@ func TestTokensEnd(t *testing.T) {
 	c.closed()
 
 	waits := k.dial()
-	authenticate(waits, 10)
+	signIn(waits, 10)
 	fetch, of, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
 	fetch.Version, fetch.MaxWaitMillis, fetch.MinBytes = 4, 100, 1
 	partition.PartitionMaxBytes, of.Topic = 1<<20, "iot.sensors"
