@@ -215,7 +215,7 @@ func (s *Server) fail(c echo.Context, err error) {
 	}
 	if status == http.StatusUnauthorized {
 		challenge(c)
-		w.Hint = cmp.Or(s.hintOfSetup(), w.Hint)
+		w.Hint = cmp.Or(s.hintOfSetup(c.Request()), w.Hint)
 	}
 	if retry := problemOf(err).Retry; retry > 0 {
 		c.Response().Header().Set(echo.HeaderRetryAfter, strconv.Itoa(int(math.Ceil(retry.Seconds()))))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/remote"
 )
@@ -65,7 +66,11 @@ func TestPageBehindAProxy(t *testing.T) {
 	t.Parallel()
 	trusted, err := remote.ParseProxies([]string{"127.0.0.1"})
 	must(t, err)
-	behind := newItems(t, RequestLimits{}).beside(t, func(o *Options) { o.Proxies = trusted })
+	behind := newItems(t, RequestLimits{}).beside(t, func(o *Options) {
+		o.Proxies = trusted
+		o.Auth, err = auth.New(auth.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Open: true, Insecure: true})
+		must(t, err)
+	})
 	from := []string{"Origin", "https://kalam.example", "X-Forwarded-For", "198.51.100.1", "X-Forwarded-Host", "kalam.example"}
 	if a := behind.do(http.MethodPost, "/v1/sql", strings.NewReader(`{"sql":"SELECT 1"}`), from...); a.status != http.StatusOK {
 		t.Errorf("the server's own page is told %d, %s", a.status, a.body)

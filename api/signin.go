@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,8 +30,11 @@ func (s *Server) mintToken(c echo.Context) error {
 	if err != nil {
 		return err
 	}
+	if q.Role != "" {
+		q.Roles = slices.Insert(q.Roles, 0, q.Role)
+	}
 	token, expires, err := s.auth.Mint(c.Request().Context(), &service, auth.Grant{
-		User: q.User, Role: q.Role, Claims: q.Claims, Age: time.Duration(q.TTLSeconds) * time.Second,
+		User: q.User, Roles: q.Roles, Claims: q.Claims, Age: time.Duration(q.TTLSeconds) * time.Second,
 	})
 	if err != nil {
 		return err
@@ -99,9 +103,12 @@ func (s *Server) replySecret(c echo.Context, v any) {
 func inSeconds(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }
 
 func (s *Server) describeCaller(c *identity.Caller) wire.Me {
-	me := wire.Me{User: c.Name, Role: c.Login.Role, Foreign: c.Login.Foreign, Superuser: c.Admin}
+	me := wire.Me{User: c.Name, Role: c.Login.FirstRole(), Foreign: c.Login.Foreign, Superuser: c.Admin}
 	if !c.Login.Foreign {
 		me.Role = c.Name
+	}
+	if roles := slices.Collect(c.Login.Roles()); len(roles) > 1 {
+		me.Roles = roles
 	}
 	if c.Login.Expires != 0 {
 		expires := inSeconds(time.UnixMicro(c.Login.Expires))
@@ -137,7 +144,10 @@ func namesOf(a identity.Access) []string {
 }
 
 // hintOfSetup says how a server begins on which nobody can sign in yet, "" on any other.
-func (s *Server) hintOfSetup() string {
+func (s *Server) hintOfSetup(r *http.Request) string {
+	if len(r.Header["Authorization"]) == 0 && s.auth.IsOpen() && remote.FromOtherMachine(r) {
+		return "a request through a proxy must sign in: give root a password, or start the server with --insecure"
+	}
 	if s.auth.SetupToken() == "" {
 		return ""
 	}

@@ -45,7 +45,7 @@ func actFor(r *rights.Rights, by *identity.Caller, name string, now int64) (iden
 	}
 	login := by.Login
 	login.Claims, login.Role, login.Since = "", "", 0
-	login.Foreign = role == nil || !role.CanLogin && name != rights.Anonymous
+	login.Foreign = role == nil
 	if login.Scope == nil && !by.Admin {
 		login.Scope = &identity.Scope{} // the user's tokens and password are not for services
 	}

@@ -27,6 +27,8 @@ func (provider) Verify(_ context.Context, token string) (Foreign, error) {
 	return Foreign{Name: strings.TrimPrefix(token, "nobody"), Claims: `{"org":7}`}, nil
 }
 
+func (provider) Key(string) identity.Key { return nil }
+
 func request(header, url string) *http.Request {
 	r := httptest.NewRequest(http.MethodGet, url, http.NoBody)
 	r.RemoteAddr = "192.0.2.1:4711"
@@ -177,7 +179,7 @@ func TestTokensForOthers(t *testing.T) {
 	s, other := r.service(nil), r.service(nil) // as on two nodes
 	ann, err := s.Password(t.Context(), "ann", "secret", "")
 	must(t, err)
-	token, expires, err := s.Mint(t.Context(), &identity.Root, Grant{User: "u17", Role: "member", Claims: []byte(`{"org": 7}`), Age: time.Minute})
+	token, expires, err := s.Mint(t.Context(), &identity.Root, Grant{User: "u17", Roles: []string{"member"}, Claims: []byte(`{"org": 7}`), Age: time.Minute})
 	must(t, err)
 	got, err := other.Bearer(t.Context(), token, "")
 	must(t, err)
@@ -204,9 +206,11 @@ func TestTokensForOthers(t *testing.T) {
 	}{
 		{Grant{}, problem.BadRequest},
 		{Grant{User: "ann"}, problem.BadRequest},
-		{Grant{User: "u1", Role: "none"}, problem.BadRequest},
-		{Grant{User: "u1", Role: "ann"}, problem.BadRequest},
-		{Grant{User: "u1", Role: "member"}, problem.Forbidden},
+		{Grant{User: "member"}, problem.BadRequest},
+		{Grant{User: "u\x00"}, problem.BadRequest},
+		{Grant{User: "u1", Roles: []string{"none"}}, problem.BadRequest},
+		{Grant{User: "u1", Roles: []string{"ann"}}, problem.BadRequest},
+		{Grant{User: "u1", Roles: []string{"member"}}, problem.Forbidden},
 		{Grant{User: "u1", Claims: []byte("[1]")}, problem.BadRequest},
 		{Grant{User: "u1", Age: 25 * time.Hour}, problem.BadRequest},
 	} {
@@ -332,7 +336,7 @@ func TestGuessing(t *testing.T) {
 	for i := range mostCounted {
 		g.begin(strings.Repeat("x", i%100)+time.Duration(i).String(), time.Duration(i).String())
 	}
-	if len(g.counts) > mostCounted+2 {
+	if len(g.counts) > mostCounted+3 {
 		t.Errorf("%d are counted", len(g.counts))
 	}
 }

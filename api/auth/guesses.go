@@ -12,13 +12,13 @@ import (
 const (
 	freeGuesses  = 20
 	networkPause = 2 * time.Second // for one network
-	namePause    = 5 * time.Second // for one user, from networks where that user has never signed in
+	namePause    = 5 * time.Second // for one user
 	mostCounted  = 50_000          // networks and users that are counted at a time
 )
 
-// guesses counts wrong passwords by network and by user, and says when the next one may be tried.
-// Nobody is locked out for longer than a pause, and whoever signs in from where it has done so
-// before does not wait for those who guess its password elsewhere.
+// guesses counts wrong passwords by network, by user, and by user and network together, and says
+// when the next password may be tried. A user who signs in from a network where it has done so before
+// is not delayed by guesses from other networks.
 type guesses struct {
 	clock clock.Clock
 	seed  maphash.Seed
@@ -46,29 +46,27 @@ type attempt struct {
 	atHome              bool
 }
 
+func (g *guesses) attemptOf(name, network string) attempt {
+	return attempt{network: g.keyOf("network", network), name: g.keyOf("name", name), home: g.keyOf("home "+network, name)}
+}
+
 // begin counts an attempt as wrong until it turns out to be right. If there were too many it
 // returns how long to wait before the next one.
 func (g *guesses) begin(name, network string) (a attempt, wait time.Duration) {
-	a = attempt{network: g.keyOf("network", network), name: g.keyOf("name", name), home: g.keyOf(name, network)}
-	now := g.clock.Now()
+	a, now := g.attemptOf(name, network), g.clock.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	_, a.atHome = g.homes[a.home]
-	ofNetwork, ofName := g.count(a.network, networkPause, now), g.count(a.name, namePause, now)
-	wait = ofNetwork.wait()
-	if !a.atHome {
-		wait = max(wait, ofName.wait())
-	}
-	if wait > 0 {
+	if wait := g.waitForUserLocked(&a, now); wait > 0 {
 		return a, wait
 	}
+	// The attempt counts against the user even if the network must wait: admit would have accepted a
+	// remembered password, so the client learns that this one is not it.
 	g.makeRoom(now)
-	ofNetwork.wrong++
-	g.counts[a.network] = ofNetwork
-	if !a.atHome {
-		ofName.wrong++
-		g.counts[a.name] = ofName
+	g.addForUserLocked(a, 1, now)
+	if wait := g.count(a.network, networkPause, now).wait(); wait > 0 {
+		return a, wait
 	}
+	g.addLocked(a.network, networkPause, 1, now)
 	return a, 0
 }
 
@@ -77,14 +75,47 @@ func (g *guesses) succeed(a attempt) {
 	now := g.clock.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	ofNetwork := g.count(a.network, networkPause, now)
-	ofNetwork.wrong = max(0, ofNetwork.wrong-1)
-	g.counts[a.network] = ofNetwork
-	if !a.atHome {
-		ofName := g.count(a.name, namePause, now)
-		ofName.wrong = max(0, ofName.wrong-1)
-		g.counts[a.name] = ofName
+	g.addLocked(a.network, networkPause, -1, now)
+	g.addForUserLocked(a, -1, now)
+	g.noteHomeLocked(a)
+}
+
+// admit returns how long a password that is known to be right must wait. It waits as long as a
+// wrong one for the same user; otherwise the refusal would tell them apart. Guesses at other users'
+// passwords do not delay it.
+func (g *guesses) admit(name, network string) (wait time.Duration) {
+	a, now := g.attemptOf(name, network), g.clock.Now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if wait = g.waitForUserLocked(&a, now); wait == 0 && !a.atHome {
+		g.noteHomeLocked(a)
 	}
+	return wait
+}
+
+// waitForUserLocked sets a.atHome and returns the delay that wrong passwords of a's user cause.
+func (g *guesses) waitForUserLocked(a *attempt, now time.Time) time.Duration {
+	wait := g.count(a.home, namePause, now).wait()
+	if _, a.atHome = g.homes[a.home]; a.atHome {
+		return wait
+	}
+	return max(wait, g.count(a.name, namePause, now).wait())
+}
+
+func (g *guesses) addForUserLocked(a attempt, n float64, now time.Time) {
+	g.addLocked(a.home, namePause, n, now)
+	if !a.atHome {
+		g.addLocked(a.name, namePause, n, now)
+	}
+}
+
+func (g *guesses) addLocked(key uint64, pause time.Duration, n float64, now time.Time) {
+	c := g.count(key, pause, now)
+	c.wrong = max(0, c.wrong+n)
+	g.counts[key] = c
+}
+
+func (g *guesses) noteHomeLocked(a attempt) {
 	if len(g.homes) >= mostCounted {
 		clear(g.homes)
 	}
@@ -114,21 +145,17 @@ func (c count) wait() time.Duration {
 	return 0
 }
 
-// makeRoom forgets the counts that have fallen to nothing, and any others if that is not enough.
+// makeRoom forgets the lowest counts, so that a flood of names does not reset a high one.
 func (g *guesses) makeRoom(now time.Time) {
 	if len(g.counts) < mostCounted {
 		return
 	}
-	for key, c := range g.counts {
-		if c.asOf(now).wrong == 0 {
-			delete(g.counts, key)
+	for limit := 0.0; len(g.counts) > mostCounted/2; limit++ {
+		for key, c := range g.counts {
+			if len(g.counts) > mostCounted/2 && c.asOf(now).wrong <= limit {
+				delete(g.counts, key)
+			}
 		}
-	}
-	for key := range g.counts {
-		if len(g.counts) <= mostCounted/2 {
-			return
-		}
-		delete(g.counts, key)
 	}
 }
 

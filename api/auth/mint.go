@@ -1,13 +1,18 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // How long tokens are valid that the server signs.
@@ -20,10 +25,13 @@ const (
 // mostClaims is how many bytes the claims of a token may have: it is sent with every request.
 const mostClaims = 4 << 10
 
+// mostRoles is how many roles a token may have.
+const mostRoles = 32
+
 // Grant is what a service asks for one of its users.
 type Grant struct {
 	User   string          // as the service calls the user
-	Role   string          // a role without login, of which the service is a member; empty: none
+	Roles  []string        // roles without login, of which the service is a member
 	Claims json.RawMessage // what jwt('path') reads, a JSON object; empty: none
 	Age    time.Duration   // 0: DefaultTokenAge
 }
@@ -34,14 +42,14 @@ func (s *Service) Mint(ctx context.Context, service *identity.Caller, g Grant) (
 		return "", time.Time{}, err
 	}
 	expires := s.clock.Now().Add(g.Age)
+	if by := &service.Login; by.Expires != 0 && by.Expires < expires.UnixMicro() && (by.Token != "" || by.Signed != 0) {
+		expires = time.UnixMicro(by.Expires) // a token of this server cannot extend its own life
+	}
 	login := identity.Login{
-		Foreign: true, Role: g.Role, Claims: string(g.Claims), Expires: expires.UnixMicro(),
+		Foreign: true, Role: identity.JoinRoles(g.Roles), Claims: string(g.Claims), Expires: expires.UnixMicro(),
 		// whoever revokes the token of a service, or its right, also ends what was made with it; so does
 		// the first password of root, if nobody has signed in to make it
-		Open: service.Login.Open, Token: service.Login.Token, Scope: service.Login.Scope, By: service.Login.By,
-	}
-	if !service.Login.Foreign {
-		login.By = service.Name
+		Open: service.Login.Open, Token: service.Login.Token, Scope: service.Login.Scope, By: serviceOf(service), Key: service.Login.Key,
 	}
 	user, err := s.caller(g.User, login)
 	if err != nil {
@@ -53,30 +61,43 @@ func (s *Service) Mint(ctx context.Context, service *identity.Caller, g Grant) (
 	return token, expires, err
 }
 
+// serviceOf returns the service on which the tokens that c makes depend.
+func serviceOf(c *identity.Caller) identity.Service {
+	switch {
+	case !c.Login.Foreign:
+		return identity.Service{Name: c.Name, Since: c.Login.Since}
+	case c.Login.By != identity.Service{}:
+		return c.Login.By
+	}
+	// Every foreign user is authenticated. Naming that role keeps the result from being zero.
+	return identity.Service{Roles: cmp.Or(c.Login.Role, rights.Authenticated)}
+}
+
 func (s *Service) checkGrant(service *identity.Caller, g *Grant) error {
 	if g.Age == 0 {
 		g.Age = DefaultTokenAge
 	}
 	var claims map[string]any
 	switch {
-	case g.User == "" || len(g.User) > longestName:
-		return problem.New(problem.BadRequest, "a user has a name of 1 to %d bytes", longestName)
+	case g.User == "" || len(g.User) > longestName || strings.ContainsFunc(g.User, unicode.IsControl):
+		return problem.New(problem.BadRequest, "a user has a name of 1 to %d bytes without control characters", longestName)
+	case len(g.Roles) > mostRoles:
+		return problem.New(problem.BadRequest, "a token has at most %d roles", mostRoles)
 	case g.Age < time.Second || g.Age > MaxTokenAge:
 		return problem.New(problem.BadRequest, "a token is valid for 1 s to %d s", int(MaxTokenAge.Seconds()))
 	case len(g.Claims) > mostClaims:
 		return problem.New(problem.BadRequest, "the claims are longer than %d bytes", mostClaims)
-	case len(g.Claims) > 0 && (json.Unmarshal(g.Claims, &claims) != nil || claims == nil):
+	case len(g.Claims) > 0 && (json.Unmarshal(g.Claims, &claims) != nil || claims == nil || !utf8.Valid(g.Claims)):
 		return problem.New(problem.BadRequest, `the claims are not a JSON object such as {"org": 7}`)
-	case g.Role == "":
-		return nil
 	}
-	role := s.rights().Role(g.Role)
-	switch {
-	case role == nil || role.CanLogin:
-		return problem.New(problem.BadRequest, "%q is not a role for others", g.Role).WithHint("make one with CREATE ROLE, without LOGIN")
-	case !service.Admin && !s.rights().IsMember(service, g.Role):
-		return problem.New(problem.Forbidden, "%s is not a member of the role %q and cannot give it to others", service.Describe(), g.Role).
-			WithHint("an administrator runs GRANT %s TO %s", g.Role, service.Name)
+	for _, name := range g.Roles {
+		switch role := s.rights().Role(name); {
+		case role == nil || role.CanLogin:
+			return problem.New(problem.BadRequest, "%q is not a role for others", name).WithHint("make one with CREATE ROLE, without LOGIN")
+		case !service.Admin && !s.rights().IsMember(service, name):
+			return problem.New(problem.Forbidden, "%s is not a member of the role %q and cannot give it to others", service.Describe(), name).
+				WithHint("an administrator runs GRANT %s TO %s", name, service.Name)
+		}
 	}
 	return nil
 }
@@ -101,7 +122,7 @@ func (s *Service) redeem(ticket, address string) (_ identity.Caller, err error) 
 	if err != nil {
 		return identity.Caller{}, err
 	}
-	return s.Renew(identity.Caller{Name: t.Name, Login: t.login(address)})
+	return s.Renew(identity.Caller{Name: t.Name, Login: s.loginOf(t, address)})
 }
 
 // minted returns the user for whom a service has made a token.
@@ -113,5 +134,5 @@ func (s *Service) minted(token, address string) (identity.Caller, error) {
 	if err != nil {
 		return identity.Caller{}, err
 	}
-	return s.caller(t.Name, t.login(address))
+	return s.caller(t.Name, s.loginOf(t, address))
 }

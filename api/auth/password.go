@@ -47,7 +47,7 @@ func (s *Service) Password(ctx context.Context, name, password, address string) 
 type passwords struct {
 	key     []byte             // known to this process alone, so that what is remembered tells nothing
 	slots   chan struct{}      // one for each check in progress
-	checks  singleflight.Group // by mark
+	checks  singleflight.Group // by mark and network
 	useless string             // the hash of a password that nobody has
 	guesses *guesses
 
@@ -68,17 +68,25 @@ func (p *passwords) check(ctx context.Context, hash, name, password, network str
 	// with the hash, so that a password that was changed is not remembered any more
 	m := markOf(p.key, hash, name, password)
 	if p.remembers(m) {
-		return nil
+		return p.admit(name, network)
 	}
 	// Clients open many connections at once. They wait for one check, which none of them can
 	// cancel.
-	_, err, _ := p.checks.Do(string(m[:]), func() (any, error) {
+	_, err, _ := p.checks.Do(string(m[:])+network, func() (any, error) {
 		if p.remembers(m) {
-			return nil, nil
+			return nil, p.admit(name, network)
 		}
 		return nil, p.try(context.WithoutCancel(ctx), m, hash, name, password, network)
 	})
 	return err
+}
+
+// admit accepts a remembered password unless the user's password is being guessed.
+func (p *passwords) admit(name, network string) error {
+	if wait := p.guesses.admit(name, network); wait > 0 {
+		return tooManyGuesses(wait)
+	}
+	return nil
 }
 
 func (p *passwords) try(ctx context.Context, m mark, hash, name, password, network string) error {

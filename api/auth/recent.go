@@ -8,10 +8,10 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// mostRecent is how many Authorization headers are remembered.
+// mostRecent is how many tokens are remembered.
 const mostRecent = 10_000
 
-// recent remembers who was signed in by which Authorization header, until system.credentials
+// recent remembers who was signed in by which signed token, until system.credentials
 // changes. What the caller may do, and whether it may still sign in, is asked each time.
 type recent struct {
 	key []byte // known to this process alone, so that what is remembered tells nothing

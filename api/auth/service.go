@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/remote"
@@ -31,6 +30,8 @@ type Options struct {
 	// Whoever sends no credentials is root as long as root has no password. This is for servers
 	// that only this machine reaches, and for those that were told to be insecure.
 	Open bool
+	// Open also applies to requests that a proxy has forwarded from other machines.
+	Insecure bool
 }
 
 // Service signs callers in. It is safe for concurrent use.
@@ -42,6 +43,7 @@ type Service struct {
 	audit        *audit.Log
 	verifier     Verifier
 	open         bool
+	insecure     bool
 	secrets      *secrets
 	passwords    *passwords
 	recent       recent
@@ -60,7 +62,7 @@ func New(o Options) (*Service, error) {
 	}
 	return &Service{
 		log: o.Log, materializer: o.Materializer, writer: o.Writer, clock: o.Clock, audit: o.Audit, verifier: o.Verifier, open: o.Open,
-		secrets: newSecrets(o.Log, o.Materializer), passwords: newPasswords(o.Clock), setup: rand.Text(),
+		insecure: o.Insecure, secrets: newSecrets(o.Log, o.Materializer), passwords: newPasswords(o.Clock), setup: rand.Text(),
 		recent: recent{key: []byte(rand.Text()), by: make(map[mark]signIn)},
 	}, nil
 }
@@ -74,20 +76,20 @@ func (s *Service) FromRequest(r *http.Request) (identity.Caller, error) {
 		if ticket := ticketOf(r); ticket != "" {
 			return s.redeem(ticket, address)
 		}
-		return s.Nobody(address)
+		return s.nobodyOf(r, address)
 	}
 	token, bearer := bearerOf(header[0])
-	if _, _, ok := credential.SplitToken(token); bearer && ok {
-		return s.Bearer(r.Context(), token, address) // which is as quick as to remember it
+	if !bearer || !strings.HasPrefix(token, signedPrefix) {
+		return s.fromHeader(r, address)
 	}
+	// All that decides who has a signed token is in the header and in system.credentials.
 	m, end := markOf(s.recent.key, header[0]), s.secrets.now()
 	if known, ok := s.recent.get(m, end); ok {
 		known.login.Address = address
 		return s.caller(known.name, known.login)
 	}
-	c, err := s.fromHeader(r, address)
-	if err == nil && !c.Login.Open && (!bearer || strings.HasPrefix(token, signedPrefix)) {
-		// all that decides who this is lies in the header and in system.credentials
+	c, err := s.Bearer(r.Context(), token, address)
+	if err == nil && !c.Login.Open {
 		s.recent.put(m, end, &c)
 	}
 	return c, err
@@ -98,7 +100,7 @@ func (s *Service) fromHeader(r *http.Request, address string) (identity.Caller, 
 	token, bearer := bearerOf(r.Header.Get("Authorization"))
 	switch {
 	case s.ignores(token):
-		return s.Nobody(address)
+		return s.nobodyOf(r, address)
 	case basic:
 		return s.Password(r.Context(), name, password, address)
 	case bearer:
@@ -126,11 +128,24 @@ func (s *Service) IsOpen() bool {
 // Nobody returns the caller who has no credentials: root on an open server, else the role anonymous
 // if somebody has created it, else a caller without a name who may do nothing.
 func (s *Service) Nobody(address string) (identity.Caller, error) {
-	login := identity.Login{Address: address}
 	if s.IsOpen() {
-		login.Open = true
-		return s.caller(rights.Root, login)
+		return s.caller(rights.Root, identity.Login{Open: true, Address: address})
 	}
+	return s.stranger(address)
+}
+
+// nobodyOf returns the caller of a request without credentials. A request that a proxy has forwarded
+// arrives on loopback, but it is not local.
+func (s *Service) nobodyOf(r *http.Request, address string) (identity.Caller, error) {
+	if s.open && !s.insecure && remote.FromOtherMachine(r) {
+		return s.stranger(address)
+	}
+	return s.Nobody(address)
+}
+
+// stranger is like Nobody, but never returns root.
+func (s *Service) stranger(address string) (identity.Caller, error) {
+	login := identity.Login{Address: address}
 	if s.rights().Role(rights.Anonymous) != nil {
 		return s.caller(rights.Anonymous, login)
 	}
@@ -140,8 +155,12 @@ func (s *Service) Nobody(address string) (identity.Caller, error) {
 // Renew returns a caller who has signed in before with what it may do now, or says why it is not
 // signed in any more.
 func (s *Service) Renew(c identity.Caller) (identity.Caller, error) {
-	if !c.Login.Foreign && (c.Login.Open || c.Name == "" || c.Name == rights.Anonymous) {
+	switch {
+	case c.Login.Foreign:
+	case c.Login.Open:
 		return s.Nobody(c.Login.Address)
+	case c.Name == "" || c.Name == rights.Anonymous:
+		return s.stranger(c.Login.Address)
 	}
 	return s.caller(c.Name, c.Login)
 }

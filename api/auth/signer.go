@@ -37,22 +37,34 @@ type signed struct {
 	Expires int64           `json:"expires,omitempty"`
 	Since   int64           `json:"since,omitempty"`
 	By      string          `json:"by,omitempty"`
+	BySince int64           `json:"by_since,omitempty"`
+	ByRoles string          `json:"by_roles,omitempty"`
+	Key     string          `json:"key,omitempty"`
 }
 
 // signedOf returns what a token says whose bearer is to be c.
 func signedOf(c *identity.Caller) signed {
 	l := &c.Login
-	return signed{
+	t := signed{
 		Name: c.Name, Open: l.Open, Foreign: l.Foreign, Role: l.Role, Claims: json.RawMessage(l.Claims), Token: l.Token, Scope: l.Scope,
-		Expires: l.Expires, Since: l.Since, By: l.By,
+		Expires: l.Expires, Since: l.Since, By: l.By.Name, BySince: l.By.Since, ByRoles: l.By.Roles,
 	}
+	if l.Key != nil {
+		t.Key = l.Key.ID()
+	}
+	return t
 }
 
-func (t *signed) login(address string) identity.Login {
-	return identity.Login{
+// loginOf is the inverse of signedOf.
+func (s *Service) loginOf(t *signed, address string) identity.Login {
+	l := identity.Login{
 		Open: t.Open, Foreign: t.Foreign, Role: t.Role, Claims: string(t.Claims), Token: t.Token, Signed: t.At, Scope: t.Scope,
-		Expires: t.Expires, Since: t.Since, By: t.By, Address: address,
+		Expires: t.Expires, Since: t.Since, By: identity.Service{Name: t.By, Since: t.BySince, Roles: t.ByRoles}, Address: address,
 	}
+	if t.Key != "" && s.verifier != nil {
+		l.Key = s.verifier.Key(t.Key)
+	}
+	return l
 }
 
 // sign returns t as a token. The first one of a cluster makes its key.

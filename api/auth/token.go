@@ -54,7 +54,7 @@ func (s *Service) Bearer(ctx context.Context, token, address string) (_ identity
 	if err != nil {
 		return identity.Caller{}, err
 	}
-	return s.caller(f.Name, identity.Login{Foreign: true, Role: f.Role, Claims: f.Claims, Expires: f.Expires, Address: address})
+	return s.caller(f.Name, identity.Login{Foreign: true, Role: f.Role, Claims: f.Claims, Expires: f.Expires, Key: f.Key, Address: address})
 }
 
 func (s *Service) apiToken(id, secret, address string) (identity.Caller, error) {

@@ -59,18 +59,24 @@ func (q *Quotas) own(c *identity.Caller) rights.Limits {
 	if isNobody(c) {
 		all = &q.Address
 	}
-	role := c.Name
-	if c.Login.Foreign {
-		role = c.Login.Role
+	if !c.Login.Foreign {
+		return q.ofRole(c.Name).Or(*all)
 	}
-	if role == "" {
-		return *all
+	var limits rights.Limits
+	for role := range c.Login.Roles() {
+		limits = limits.Or(q.ofRole(role))
 	}
-	r := q.Rights().Role(role)
-	if r == nil {
-		return *all
+	return limits.Or(*all)
+}
+
+func (q *Quotas) ofRole(name string) rights.Limits {
+	if name == "" {
+		return rights.Limits{}
 	}
-	return r.Limits.Or(*all)
+	if r := q.Rights().Role(name); r != nil {
+		return r.Limits
+	}
+	return rights.Limits{}
 }
 
 func (q *Quotas) ofToken(c *identity.Caller) rights.Limits {

@@ -27,13 +27,21 @@ func (s *Server) openAuth(ctx context.Context) (err error) {
 		Clock:        s.clock,
 		Audit:        s.audit,
 		Open:         password == "" && (len(s.config.Exposed()) == 0 || s.config.Server.Insecure),
+		Insecure:     s.config.Server.Insecure,
 	}
 	if len(s.config.Issuers) > 0 {
 		o.Verifier = s.issuers
 	}
 	s.auth, err = auth.New(o)
-	if err != nil || password == "" {
+	if err != nil {
 		return err
+	}
+	if s.auth.IsOpen() && len(s.config.Issuers)+len(s.config.Server.TrustedProxies) > 0 {
+		s.logger.Warn("root has no password, so requests without credentials are root, also through a proxy that does not say it forwards them: " +
+			"set auth.root_password or run ALTER USER root PASSWORD '...'")
+	}
+	if password == "" {
+		return nil
 	}
 	if err = s.auth.SetRootPassword(ctx, password); problem.As(err) == nil {
 		return err

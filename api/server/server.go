@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -28,6 +29,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
 )
@@ -52,6 +54,7 @@ type Server struct {
 	strategies  *shard.Registry
 	flusher     *flusher.Flusher
 	registry    *subscribe.Registry
+	callers     atomic.Pointer[callers.Watcher] // of registry; issuers use it as soon as it is there
 	issuers     *jwt.Verifier
 	auth        *auth.Service
 	schemas     *schemaregistry.Registry

@@ -21,6 +21,7 @@ func (s *Server) openSubscriptions(context.Context) error {
 		Node:         uint64(s.config.Cluster.NodeID),
 	})
 	s.stores.add(s.registry.Close)
+	s.callers.Store(s.registry.Callers())
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 type TokenRequest struct {
 	User       string          `json:"user"`                  // as the service calls the user
 	Role       string          `json:"role,omitempty"`        // of this server, with the user's privileges
+	Roles      []string        `json:"roles,omitempty"`       // further roles
 	Claims     json.RawMessage `json:"claims,omitempty"`      // an object that jwt('path') reads
 	TTLSeconds int             `json:"ttl_seconds,omitempty"` // default 3600
 }
@@ -37,6 +38,7 @@ type SetupRequest struct {
 type Me struct {
 	User      string     `json:"user"`
 	Role      string     `json:"role,omitempty"`      // the value of current_role()
+	Roles     []string   `json:"roles,omitempty"`     // all roles of the token, if it has several
 	Foreign   bool       `json:"foreign,omitempty"`   // the user is known by a token of somebody else
 	Superuser bool       `json:"superuser,omitempty"` // may do everything
 	Expires   *time.Time `json:"expires,omitempty"`   // when the token does

@@ -51,7 +51,8 @@ func TestIssuerSettings(t *testing.T) {
 		c.Issuers[one.name] = i
 	}
 	s := start(t, c)
-	s.sql(`CREATE ROLE editor`)
+	s.sql(`CREATE ROLE editor; CREATE ROLE viewer; CREATE ROLE bypass BYPASSRLS;
+		CREATE USER kim PASSWORD 'x'; CREATE USER job; CREATE TOKEN FOR job; ALTER USER kim NOLOGIN; ALTER USER job NOLOGIN`)
 	for _, one := range cases {
 		t.Run(one.name, func(t *testing.T) {
 			s.t = t
@@ -95,6 +96,7 @@ func issuerCases(t *testing.T) []issuerCase {
 		return path
 	}
 	const ann, own = `"user":"ann"`, `"user":"own:`
+	everyRole := map[string]any{"group": []string{"kim", "job", "editor", "bypass", "viewer"}}
 	return []issuerCase{
 		{"issuer", func(i *config.Issuer) { i.Issuer = "me" }, map[string]any{"iss": "me"}, nil, ann},
 		{"audience", func(i *config.Issuer) { i.Audience = []string{"kalam"} }, map[string]any{"aud": "kalam"}, nil, ann},
@@ -108,6 +110,8 @@ func issuerCases(t *testing.T) []issuerCase {
 		{"user_claim", func(i *config.Issuer) { i.UserClaim = "email" }, map[string]any{"email": "ann@shop.example"}, nil, `"user":"ann@shop.example"`},
 		{"user_prefix", func(i *config.Issuer) { i.UserPrefix = "shop/" }, nil, nil, `"user":"shop/ann"`},
 		{"role_claim", func(i *config.Issuer) { i.RoleClaim = "group" }, map[string]any{"group": "editor"}, nil, `"role":"editor"`},
+		{"roles", func(i *config.Issuer) { i.RoleClaim, i.Roles = "group", []string{"bypass"} }, everyRole, nil, `"role":"bypass","foreign"`},
+		{"unlisted", func(i *config.Issuer) { i.RoleClaim = "group" }, everyRole, nil, `"roles":["editor","viewer"]`},
 		{"role", func(i *config.Issuer) { i.Role = "editor" }, nil, nil, `"role":"editor"`},
 		{"skew", func(i *config.Issuer) { i.Skew = 0 }, map[string]any{"exp": time.Now().Add(-30 * time.Second).Unix()}, nil, "the token has expired"},
 	}

@@ -27,7 +27,8 @@ type Issuer struct {
 	Algorithms        []string      `koanf:"algorithms" doc:"Signatures that are accepted, such as RS256. Empty: all that the keys are for."`
 	UserClaim         string        `koanf:"user_claim" doc:"The claim that names the user, by the path that jwt() takes in SQL."`
 	UserPrefix        string        `koanf:"user_prefix" doc:"What is put before that name. Each issuer needs another one, since its users are others; issuers with the same jwks, secret or public_key may share one."`
-	RoleClaim         string        `koanf:"role_claim" doc:"The claim that names the user's role, such as $.realm_access.roles. Of several, the first that exists here counts."`
+	RoleClaim         string        `koanf:"role_claim" doc:"The claim that names the user's roles, such as realm_access.roles. The user has all of them that exist here."`
+	Roles             []string      `koanf:"roles" doc:"The roles that the issuer's tokens may name. Empty: all except those with BYPASSRLS."`
 	Role              string        `koanf:"role" doc:"The role of users whose tokens name none."`
 	Skew              time.Duration `koanf:"skew" doc:"How far the clocks of the issuer and of this server may be apart."`
 }

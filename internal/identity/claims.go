@@ -2,43 +2,79 @@ package identity
 
 import (
 	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 )
 
-// Role returns the value of current_role(): of a user of this server its name, of others the role
+// Role returns the value of current_role(): of a user of this server its name, of others the first role
 // that their token names, else the one that everybody has who has signed in.
 func (c Caller) Role() string {
 	switch {
 	case !c.Login.Foreign:
 		return c.Name
 	case c.Login.Role != "":
-		return c.Login.Role
+		return c.Login.FirstRole()
 	}
 	return "authenticated"
 }
 
-// Claim returns a claim of the caller's token by its dotted path, such as "app.tenant" or "roles.0".
-// A text comes without its quotes, anything else as JSON.
+// Claim returns a claim of the caller's token. The path is dotted, as in "app.tenant" and "roles.0",
+// or a JSONPath, as in "$.app.tenant" and "$.roles[0]". A text is returned without its quotes,
+// anything else as JSON.
 func (l Login) Claim(path string) (string, bool) {
-	v, ok := l.AllClaims()[path]
-	return v, ok
+	v := l.RawClaim(path)
+	return textOf(v), v != nil
 }
 
-// AllClaims returns what Claim gives for each path. Of two claims with the same path, as "a.b" may
-// be one name or two, it has the outer one.
+// RawClaim is like Claim, but returns JSON, or nil if there is no such claim.
+func (l Login) RawClaim(path string) json.RawMessage { return l.rawClaims()[dotted(path)] }
+
+// AllClaims returns the result of Claim for each dotted path. If two claims have the same path,
+// because "a.b" can be one name or two, the outer one is returned.
 func (l Login) AllClaims() map[string]string {
-	if l.Claims == "" {
-		return nil
-	}
 	all := map[string]string{}
-	addClaims(all, "", json.RawMessage(l.Claims), 0)
+	for path, v := range l.rawClaims() {
+		all[path] = textOf(v)
+	}
+	return all
+}
+
+// PathStep is a regular expression for a step of a JSONPath that is an index or a quoted name, and
+// has the index or name in one of its three groups. A JSONPath becomes a dotted path when a dot and
+// that group replace each such step, and the leading "$." is removed.
+const PathStep = `\[(\d+)\]|\."([^"]*)"|\[["']([^"']*)["']\]`
+
+var pathStep = regexp.MustCompile(PathStep)
+
+func dotted(path string) string {
+	if !strings.HasPrefix(path, "$.") && !strings.HasPrefix(path, "$[") {
+		return path
+	}
+	return pathStep.ReplaceAllString(path, ".$1$2$3")[len("$."):]
+}
+
+func textOf(v json.RawMessage) (text string) {
+	if json.Unmarshal(v, &text) != nil {
+		return string(v)
+	}
+	return text
+}
+
+func (l Login) rawClaims() map[string]json.RawMessage {
+	all := map[string]json.RawMessage{}
+	if l.Claims != "" {
+		addClaims(all, "", json.RawMessage(l.Claims), 0)
+	}
 	return all
 }
 
 // maxClaimDepth bounds what deeply nested claims take, as each level repeats what is below it.
 const maxClaimDepth = 8
 
-func addClaims(all map[string]string, before string, raw json.RawMessage, depth int) {
+func addClaims(all map[string]json.RawMessage, before string, raw json.RawMessage, depth int) {
 	if depth == maxClaimDepth {
 		return
 	}
@@ -53,16 +89,11 @@ func addClaims(all map[string]string, before string, raw json.RawMessage, depth 
 		}
 	}
 	for name, v := range object {
-		if _, taken := all[before+name]; taken || string(v) == "null" {
-			continue
+		if _, taken := all[before+name]; !taken && string(v) != "null" {
+			all[before+name] = v
 		}
-		var text string
-		if json.Unmarshal(v, &text) != nil {
-			text = string(v)
-		}
-		all[before+name] = text
 	}
-	for name, v := range object {
-		addClaims(all, before+name+".", v, depth+1)
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		addClaims(all, before+name+".", object[name], depth+1)
 	}
 }

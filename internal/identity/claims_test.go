@@ -25,6 +25,12 @@ func TestClaim(t *testing.T) {
 		{"https://example.com/tenant", "x", true},
 		{"a.b", "outer", true},
 		{"a.c", "1", true},
+		{"$.app.tenant", "tä", true},
+		{"$.roles[1]", "b", true},
+		{`$."https://example.com/tenant"`, "x", true},
+		{`$['app']["tenant"]`, "tä", true},
+		{"$", "", false},
+		{"$[", "", false},
 	} {
 		if got, ok := login.Claim(c.path); got != c.want || ok != c.ok {
 			t.Errorf("%s is %q, %v", c.path, got, ok)
@@ -44,6 +50,7 @@ func TestRole(t *testing.T) {
 		{Root, "root"},
 		{Caller{Name: "ann"}, "ann"},
 		{Caller{Name: "u1", Login: Login{Foreign: true, Role: "staff"}}, "staff"},
+		{Caller{Name: "u1", Login: Login{Foreign: true, Role: JoinRoles([]string{"staff", "editor"})}}, "staff"},
 		{Caller{Name: "u1", Login: Login{Foreign: true}}, "authenticated"},
 	} {
 		if got := c.caller.Role(); got != c.want {

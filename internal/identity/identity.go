@@ -5,7 +5,9 @@ package identity
 
 import (
 	"context"
+	"iter"
 	"slices"
+	"strings"
 )
 
 // Caller is the user of a request. The rights package makes callers; it is immutable.
@@ -26,7 +28,7 @@ type Login struct {
 	// a user of an identity provider, or of the service that made the token. Such a user is no role
 	// of this server, even if one has the same name.
 	Foreign bool
-	Role    string // a role that a foreign user has by the token; the value of current_role()
+	Role    string // the roles that a foreign user has by the token, as JoinRoles writes them
 	Claims  string // the token's claims as a JSON object, which jwt('path') reads; empty: none
 	Token   string // id of the API token; empty: none was used
 	Signed  int64  // when the server signed the token or ticket, in microseconds; 0: it was none
@@ -36,7 +38,49 @@ type Login struct {
 	// when the user was created, in microseconds; 0: not known yet. A user who is created later under
 	// the same name is somebody else.
 	Since int64
-	By    string // the user who made the token, a service; empty: nobody who acts for others did
+	By    Service // the maker of the token; zero if nobody who acts for others made it
+	Key   Key     // the identity provider's key that signed the token; nil if it cannot be withdrawn
+}
+
+// Service is a caller that makes tokens for others. The tokens are valid only while it could make
+// them again.
+type Service struct {
+	Name  string // of a user of this server; empty for a foreign user
+	Since int64  // when that user was created, in microseconds; 0: unknown
+	Roles string // of a foreign user, as JoinRoles writes them
+}
+
+// Key is a published key of an identity provider.
+type Key interface {
+	// ID identifies the key on every node.
+	ID() string
+	// Withdrawn reports whether the provider has stopped publishing the key.
+	Withdrawn() bool
+}
+
+// roleSeparator cannot occur in the name of a role.
+const roleSeparator = ":"
+
+// JoinRoles returns a list of roles as one comparable value.
+func JoinRoles(roles []string) string { return strings.Join(roles, roleSeparator) }
+
+// Roles returns the roles that a foreign user has by the token.
+func (l *Login) Roles() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for rest := l.Role; rest != ""; {
+			var role string
+			if role, rest, _ = strings.Cut(rest, roleSeparator); !yield(role) {
+				return
+			}
+		}
+	}
+}
+
+// FirstRole returns the first of Roles, or "" if there is none. It is the value of current_role()
+// and owns what the user creates.
+func (l *Login) FirstRole() string {
+	first, _, _ := strings.Cut(l.Role, roleSeparator)
+	return first
 }
 
 // Scope limits a token.

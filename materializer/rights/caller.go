@@ -14,25 +14,15 @@ import (
 // is in microseconds.
 func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.Caller, error) {
 	c := identity.Caller{Name: name, Login: login}
-	if login.Expires != 0 && login.Expires <= now {
-		return c, problem.New(problem.Unauthorized, "the token has expired")
-	}
-	if login.Token != "" && r.Token(login.Token) == nil {
-		return c, problem.New(problem.Unauthorized, "the token was revoked")
-	}
-	if login.Signed != 0 && login.Signed < r.signedSince {
-		return c, problem.New(problem.Unauthorized, "the token was revoked, with all that the server had signed")
-	}
-	if login.Open && r.closed {
-		return c, problem.New(problem.Unauthorized, "root has a password now").WithHint("sign in")
-	}
-	if login.By != "" && !r.actsForOthers(login.By, now) {
-		return c, problem.New(problem.Unauthorized, "%q has made the token and may not act for others any more", login.By)
+	if err := r.checkToken(&login, now); err != nil {
+		return c, err
 	}
 	role := r.Role(name)
 	switch {
 	case login.Foreign && (name == Anonymous || role != nil && role.CanLogin):
 		return c, problem.New(problem.Unauthorized, "%q is also a user of this server, so a token of others cannot name it", name)
+	case login.Foreign && role != nil: // it may be a user who is locked out, and whose rows are still there
+		return c, problem.New(problem.Unauthorized, "%q is also a role of this server, so a token of others cannot name it", name)
 	case login.Foreign:
 	case role == nil:
 		return c, problem.New(problem.Unauthorized, "there is no user %q", name)
@@ -45,12 +35,9 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 	default:
 		c.Login.Since = role.Created
 	}
-	c.Access = r.standingOf(&c).somewhere
-	if login.Foreign {
-		role = r.groupOf(login.Role)
-	}
-	super := role != nil && role.Superuser && !login.Foreign
-	c.AllRows = super || role != nil && role.AllRows
+	has := r.standingOf(&c)
+	super := has.super
+	c.Access, c.AllRows = has.somewhere, super || has.allRows
 	c.Admin = super && login.Scope == nil
 	if super {
 		c.Access = ^identity.Peer
@@ -67,12 +54,6 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 		}
 	}
 	return c, nil
-}
-
-// actsForOthers reports whether a user may make tokens for others now.
-func (r *Rights) actsForOthers(name string, now int64) bool {
-	c, err := r.Caller(name, identity.Login{}, now)
-	return err == nil && c.May(identity.Impersonate)
 }
 
 // groupOf returns the role that a foreign user has, nil if it was not created. A role with a login is

@@ -25,12 +25,12 @@ func (s *statement) role(name string) string {
 }
 
 // owner returns the role that owns what the caller makes. A user of an identity provider is no role
-// here; what it makes belongs to the role that its token names.
+// here; what it makes belongs to the first role that its token names.
 func (s *statement) owner() (string, error) {
 	if !s.Caller.Login.Foreign {
 		return s.Caller.Name, nil
 	}
-	if role := s.Caller.Login.Role; role != "" {
+	if role := s.Caller.Login.FirstRole(); role != "" {
 		return role, nil
 	}
 	return "", problem.New(problem.Forbidden, "%s cannot own anything", s.Caller.Describe()).WithHint("let the token name a role, which then is the owner")

@@ -34,6 +34,9 @@ func (e *Engine) CreateToken(ctx context.Context, of call.Statement, once write.
 		if err := s.mayMakeToken(c, token.Owner); err != nil {
 			return nil, err
 		}
+		if by := &s.Caller; !by.Admin && (by.Name != token.Owner || by.Login.Token != "") {
+			token.Maker = rights.Maker{Name: by.Name, Since: by.Login.Since, Token: by.Login.Token}
+		}
 		for _, schema := range token.Scope.Schemas {
 			if err := c.CheckNamespace(schema); err != nil {
 				return nil, err
@@ -70,6 +73,9 @@ func (s *statement) mayMakeToken(c *materializer.Catalog, owner string) error {
 	}
 	login := s.Caller.Login
 	unlimited := s.Caller.Name != rights.Anonymous && !login.Foreign && login.Scope == nil && login.Expires == 0
+	if used := c.Rights().Token(login.Token); used != nil && used.Maker.Name != "" {
+		unlimited = false
+	}
 	switch {
 	case s.Caller.Admin,
 		unlimited && login.Token == "" && owner == s.Caller.Name,

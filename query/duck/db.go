@@ -247,7 +247,7 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 		"CREATE MACRO session_user() AS getvariable('" + userVariable + "')",
 		"CREATE MACRO \"user\"() AS getvariable('" + userVariable + "')",
 		"CREATE MACRO current_role() AS getvariable('" + roleVariable + "')",
-		"CREATE MACRO jwt(path) AS map_extract(getvariable('" + claimsVariable + "'), path)[1]",
+		jwtMacro(),
 		"CREATE MACRO uuid_v7() AS uuidv7()",
 		// DuckDB's own read the machine's clock, when the transaction begins.
 		"CREATE MACRO now() AS " + now,

@@ -35,7 +35,7 @@ func (c *Conn) SetCaller(by *identity.Caller) error {
 	}
 	c.user = nil
 	sql := fmt.Sprintf("SET VARIABLE %s = %t; SET VARIABLE %s = %s; SET VARIABLE %s = %s; SET VARIABLE %s = %s",
-		allVariable, u.allRows, userVariable, quote(u.name), roleVariable, quote(u.role), claimsVariable, claims(u.claims))
+		allVariable, u.allRows, userVariable, literal(u.name), roleVariable, quote(u.role), claimsVariable, claims(u.claims))
 	if err := c.Exec(context.Background(), sql); err != nil {
 		return err
 	}
@@ -48,7 +48,22 @@ func claims(object string) string {
 	all := identity.Login{Claims: object}.AllClaims()
 	var names, values []string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		names, values = append(names, quote(name)), append(values, quote(all[name]))
+		names, values = append(names, literal(name)), append(values, literal(all[name]))
 	}
 	return "MAP([" + strings.Join(names, ", ") + "]::TEXT[], [" + strings.Join(values, ", ") + "]::TEXT[])"
+}
+
+// literal returns SQL for a text that may contain NUL, which would end the statement.
+func literal(s string) string {
+	if !strings.Contains(s, "\x00") {
+		return quote(s)
+	}
+	return fmt.Sprintf("decode(unhex('%x'))", s)
+}
+
+// jwtMacro defines jwt(path) with the meaning of identity.Login.Claim.
+func jwtMacro() string {
+	dotted := "regexp_replace(path, " + quote(identity.PathStep) + `, '.\1\2\3', 'g')[3:]`
+	return "CREATE MACRO jwt(path) AS map_extract(getvariable('" + claimsVariable + "'), " +
+		"CASE WHEN left(path, 2) IN ('$.', '$[') THEN " + dotted + " ELSE path END)[1]"
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -23,18 +23,9 @@ const longestName = 512
 // bearer is what a good token says of whoever sends it.
 type bearer struct {
 	name    string
-	roles   []string // the token's, then the one of the settings
+	roles   []string // that the token names and its issuer may give
 	claims  string
 	expires int64 // in microseconds
-}
-
-// foreign returns b with the first of its roles that exists.
-func (b *bearer) foreign(isRole func(string) bool) auth.Foreign {
-	f := auth.Foreign{Name: b.name, Claims: b.claims, Expires: b.expires}
-	if at := slices.IndexFunc(b.roles, isRole); at >= 0 {
-		f.Role = b.roles[at]
-	}
-	return f
 }
 
 // decode reads JSON, and refuses objects that have a key twice: others might read the other one.
@@ -47,17 +38,21 @@ func decode(payload []byte, into any) error {
 
 // bearer reads the claims of a token that the issuer has signed, and checks that it is good now and
 // here.
-func (i *issuer) bearer(payload []byte, now time.Time) (bearer, error) {
+func (i *issuer) bearer(payload []byte, mediaType string, now time.Time) (bearer, error) {
 	var c struct {
 		jwt.Claims
 
 		AuthorizedParty string `json:"azp"`
 	}
 	var all map[string]any // in which no key is twice, however deep
-	for _, into := range []any{&c, &all} {
+	var use purpose
+	for _, into := range []any{&c, &all, &use} {
 		if err := decode(payload, into); err != nil {
 			return bearer{}, err
 		}
+	}
+	if err := use.check(mediaType); err != nil {
+		return bearer{}, err
 	}
 	if err := i.checkTimes(&c.Claims, now); err != nil {
 		return bearer{}, err
@@ -70,7 +65,7 @@ func (i *issuer) bearer(payload []byte, now time.Time) (bearer, error) {
 		return bearer{}, problem.New(problem.Unauthorized, "the token was given to the client %.200q", c.AuthorizedParty).
 			WithHint("clients are set in %s.authorized_parties", i.section)
 	}
-	b := bearer{claims: string(bytes.TrimSpace(payload)), expires: c.Expiry.Time().Add(i.Skew).UnixMicro()}
+	b := bearer{claims: string(bytes.TrimSpace(payload)), expires: min(c.Expiry.Time().Add(i.Skew).UnixMicro(), latest*1e6)}
 	var err error
 	if b.name, err = i.nameIn(b.claims); err != nil {
 		return bearer{}, err
@@ -81,8 +76,34 @@ func (i *issuer) bearer(payload []byte, now time.Time) (bearer, error) {
 	return b, nil
 }
 
-// latest is the last second that fits into microseconds.
-const latest = 1<<63/1_000_000 - 1<<32
+// latest is the last second of the year 9999. A later time is in milliseconds by mistake.
+const latest = 253_402_300_799
+
+// purpose has the claims that tell whether a token is meant for access.
+type purpose struct {
+	Type         any `json:"typ"` // Keycloak's
+	Confirmation any `json:"cnf"`
+	Events       any `json:"events"`
+}
+
+// check refuses tokens that the issuer has signed for another use (RFC 8725, section 3.11). mediaType
+// is the header typ.
+func (p purpose) check(mediaType string) error {
+	mediaType = strings.TrimPrefix(strings.ToLower(mediaType), "application/")
+	events, _ := p.Events.(map[string]any)
+	switch {
+	case strings.HasSuffix(mediaType, "+jwt") && mediaType != "at+jwt":
+		return problem.New(problem.Unauthorized, "the token is not an access token: its type is %.40q", mediaType)
+	case p.Type == "Refresh" || p.Type == "Offline" || p.Type == "Logout":
+		return problem.New(problem.Unauthorized, "the token is not an access token: its type is %q", p.Type)
+	case events["http://schemas.openid.net/event/backchannel-logout"] != nil:
+		return problem.New(problem.Unauthorized, "the token is not an access token: it announces a logout")
+	case p.Confirmation != nil:
+		return problem.New(problem.Unauthorized, "the token is bound to a key of its client (claim cnf), which this server cannot check").
+			WithHint("have the issuer give this client plain bearer tokens, without DPoP or mutual TLS")
+	}
+	return nil
+}
 
 func (i *issuer) checkTimes(c *jwt.Claims, now time.Time) error {
 	switch {
@@ -98,16 +119,23 @@ func (i *issuer) checkTimes(c *jwt.Claims, now time.Time) error {
 	return nil
 }
 
-// claimOf returns what the path finds in the claims, as jwt('path') does in SQL. Nothing is nil.
+// claimOf returns what the path finds in the claims, or nil. It takes the paths of json_extract and
+// those of jwt().
 func claimOf(claims, path string) (any, error) {
 	if path == "" {
 		return nil, nil
 	}
 	v, err := expr.Constant(expr.Call{Name: "json_extract", Args: []expr.Node{expr.Literal{Value: expr.JSONOf(claims)}, expr.Literal{Value: expr.TextOf(path)}}})
-	if err != nil || v.IsNull() {
+	if err != nil {
 		return nil, err
 	}
-	d := json.NewDecoder(strings.NewReader(v.Str()))
+	var found string
+	if !v.IsNull() {
+		found = v.Str()
+	} else if found = string(identity.Login{Claims: claims}.RawClaim(path)); found == "" {
+		return nil, nil
+	}
+	d := json.NewDecoder(strings.NewReader(found))
 	d.SetNumberType(json.UnmarshalJSONNumber)
 	var claim any
 	if err := d.Decode(&claim); err != nil {
@@ -143,7 +171,7 @@ func (i *issuer) nameIn(claims string) (string, error) {
 	return name, nil
 }
 
-// rolesIn returns the roles that the token's user may have, first the ones that the token names.
+// rolesIn returns the roles that the token names and the issuer may give.
 func (i *issuer) rolesIn(claims string) ([]string, error) {
 	claim, err := claimOf(claims, i.RoleClaim)
 	if err != nil {
@@ -154,8 +182,9 @@ func (i *issuer) rolesIn(claims string) ([]string, error) {
 		several = []any{claim}
 	}
 	var roles []string
-	for _, one := range append(several, i.Role) {
-		if role, _ := one.(string); role != "" {
+	for _, one := range several {
+		role, _ := one.(string)
+		if role != "" && !slices.Contains(roles, role) && (len(i.Roles) == 0 || slices.Contains(i.Roles, role)) {
 			roles = append(roles, role)
 		}
 	}

@@ -120,23 +120,24 @@ func (i *issuer) keys() *keySet {
 	return i.remote.keys.Load()
 }
 
-// open returns the payload of a token that the issuer has signed, and the keys that were there.
-func (i *issuer) open(ctx context.Context, token *jose.JSONWebSignature) ([]byte, *keySet, error) {
-	payload, fits := i.fixed.open(token)
+// open returns the payload of a token that the issuer has signed, the keys that were there, and the
+// fingerprint of the key if it is a published one.
+func (i *issuer) open(ctx context.Context, token *jose.JSONWebSignature) (payload []byte, keys *keySet, fingerprint string, err error) {
+	payload, _, fits := i.fixed.open(token)
 	if payload != nil || i.remote == nil {
-		return payload, i.keys(), i.verdict(payload, fits, token)
+		return payload, i.keys(), "", i.verdict(payload, fits, token)
 	}
-	keys := i.keys()
+	keys = i.keys()
 	if keys == nil || !keys.knows(token.Signatures[0].Header.KeyID) {
 		i.remote.renew(ctx)
 		keys = i.keys()
 	}
 	if keys == nil {
-		return nil, nil, problem.New(problem.Timeout, "the keys of the token's issuer could not be read yet").
+		return nil, nil, "", problem.New(problem.Timeout, "the keys of the token's issuer could not be read yet").
 			WithHint("try again; the server's log says what is wrong with %s", i.section)
 	}
-	payload, fitsOthers := keys.only(i.accepted).open(token)
-	return payload, keys, i.verdict(payload, fits || fitsOthers, token)
+	payload, fingerprint, fitsOthers := keys.only(i.accepted).open(token)
+	return payload, keys, fingerprint, i.verdict(payload, fits || fitsOthers, token)
 }
 
 // verdict returns the error for a token that no key of the issuer has signed.

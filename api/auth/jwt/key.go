@@ -1,10 +1,12 @@
 package jwt
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rsa"
+	"encoding/base64"
 	"fmt"
 	"slices"
 
@@ -27,9 +29,10 @@ const (
 
 // key checks signatures.
 type key struct {
-	id         string // the tokens' kid; empty: fits all tokens
-	algorithms []jose.SignatureAlgorithm
-	material   any // *rsa.PublicKey, *ecdsa.PublicKey, ed25519.PublicKey, or a secret as []byte
+	id          string // the tokens' kid; empty: fits all tokens
+	algorithms  []jose.SignatureAlgorithm
+	material    any    // *rsa.PublicKey, *ecdsa.PublicKey, ed25519.PublicKey, or a secret as []byte
+	fingerprint string // of a public key (RFC 7638)
 }
 
 // keySet are the keys of an issuer. It is immutable.
@@ -60,7 +63,9 @@ func publicKey(id string, material any) (key, error) {
 	default:
 		return key{}, fmt.Errorf("%T is not the public key of a signature", material)
 	}
-	return k, nil
+	sum, err := (&jose.JSONWebKey{Key: material}).Thumbprint(crypto.SHA256)
+	k.fingerprint = base64.RawURLEncoding.EncodeToString(sum)
+	return k, err
 }
 
 // secretKey returns a key for the HMACs that are no longer than the secret (RFC 7518, 3.2).
@@ -81,7 +86,7 @@ func (s *keySet) knows(id string) bool {
 
 // open returns the payload of a token if a key has signed it. fits is false if none of the keys is
 // for such a token.
-func (s *keySet) open(token *jose.JSONWebSignature) (payload []byte, fits bool) {
+func (s *keySet) open(token *jose.JSONWebSignature) (payload []byte, fingerprint string, fits bool) {
 	header := token.Signatures[0].Header
 	for _, k := range s.keys {
 		if k.id != "" && header.KeyID != "" && k.id != header.KeyID || !slices.Contains(k.algorithms, jose.SignatureAlgorithm(header.Algorithm)) {
@@ -89,10 +94,10 @@ func (s *keySet) open(token *jose.JSONWebSignature) (payload []byte, fits bool) 
 		}
 		fits = true
 		if payload, err := token.Verify(k.material); err == nil {
-			return payload, true
+			return payload, k.fingerprint, true
 		}
 	}
-	return nil, fits
+	return nil, "", fits
 }
 
 // only returns the set with what is left of its keys if no other algorithms are accepted.

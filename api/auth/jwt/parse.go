@@ -66,7 +66,8 @@ func parseKeys(raw []byte) (*keySet, error) {
 	}
 	s := &keySet{}
 	var err error
-	if list, ok := fields["keys"]; ok {
+	list, isSet := fields["keys"]
+	if isSet {
 		s.keys, err = parseSet(list)
 	} else {
 		s.keys, err = parseCertificates(fields)
@@ -74,7 +75,7 @@ func parseKeys(raw []byte) (*keySet, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case len(s.keys) == 0:
+	case len(s.keys) == 0 && !isSet: // a JWK Set without keys withdraws all of them
 		return nil, errors.New("no key in it is for signatures")
 	case len(s.keys) > mostKeys:
 		return nil, fmt.Errorf("%d keys are in it; %d are the most", len(s.keys), mostKeys)
@@ -90,10 +91,13 @@ func parseSet(list json.RawMessage) ([]key, error) {
 	if err := json.Unmarshal(list, &raw); err != nil {
 		return nil, fmt.Errorf("not a JWK Set: %w", err)
 	}
+	if raw == nil {
+		return nil, errors.New("not a JWK Set: its keys are null")
+	}
 	var keys []key
 	for _, r := range raw {
 		var one jose.JSONWebKey
-		if err := one.UnmarshalJSON(r); err != nil || one.Use != "" && one.Use != "sig" {
+		if err := one.UnmarshalJSON(r); err != nil || one.Use != "" && one.Use != "sig" || !mayVerify(r) {
 			continue
 		}
 		k, err := publicKey(one.KeyID, one.Key)
@@ -109,6 +113,15 @@ func parseSet(list json.RawMessage) ([]key, error) {
 		keys = append(keys, k)
 	}
 	return keys, nil
+}
+
+// mayVerify reports whether the operations of a JWK, if it lists any, include the verification of
+// signatures (RFC 7517, section 4.3).
+func mayVerify(jwk json.RawMessage) bool {
+	var k struct {
+		Operations []string `json:"key_ops"`
+	}
+	return json.Unmarshal(jwk, &k) == nil && (k.Operations == nil || slices.Contains(k.Operations, "verify"))
 }
 
 func parseCertificates(fields map[string]json.RawMessage) ([]key, error) {

@@ -44,7 +44,7 @@ func TestProviders(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &site{}
 				s.publish(p.pages)
-				v := open(t, p.settings, Options{Transport: s, IsRole: func(role string) bool { return role == "editor" || role == "authenticated" }})
+				v := open(t, p.settings, Options{Transport: s, IsRole: func(role string, _ bool) bool { return role == "editor" || role == "authenticated" }})
 				var all claims
 				if err := json.Unmarshal([]byte(p.claims), &all); err != nil {
 					t.Fatal(err)

@@ -23,10 +23,11 @@ const (
 // remote are the keys of an issuer that have to be fetched. The goroutine of run reads them: at
 // once, then every ten minutes, and when a token wants newer ones.
 type remote struct {
-	read   func(context.Context) (*keySet, error)
-	logger *slog.Logger
-	keys   atomic.Pointer[keySet] // the last that could be read; nil: none were
-	wanted chan struct{}          // has an element if run shall read
+	read     func(context.Context) (*keySet, error)
+	replaced func(old, next *keySet) // called by run after each successful reading
+	logger   *slog.Logger
+	keys     atomic.Pointer[keySet] // the last that could be read; nil: none were
+	wanted   chan struct{}          // has an element if run shall read
 
 	mu      sync.Mutex
 	reading chan struct{} // closed when the reading that was wanted is over; nil: none was
@@ -72,7 +73,11 @@ func (r *remote) run(ctx context.Context) {
 func (r *remote) took(keys *keySet, err error, broken bool) {
 	switch {
 	case err == nil:
-		r.keys.Store(keys)
+		old := r.keys.Swap(keys)
+		r.replaced(old, keys)
+		if len(keys.keys) == 0 && (old == nil || len(old.keys) > 0) {
+			r.logger.Warn("the issuer publishes no key for signatures: its tokens are refused")
+		}
 		if broken {
 			r.logger.Info("the issuer's keys can be read again")
 		}

@@ -97,6 +97,41 @@ func TestRotation(t *testing.T) {
 	})
 }
 
+// Keys are withdrawn by a set that has none for signatures, and that ends the logins made with them.
+func TestWithdrawnKeys(t *testing.T) {
+	key := rsaKey()
+	one := published(map[string]crypto.PublicKey{"1": key.Public()})
+	for name, set := range map[string]string{
+		"empty":          `{"keys":[]}`,
+		"for encryption": strings.Replace(one[jwks], `"use":"sig"`, `"key_ops":["encrypt"]`, 1),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, notified := &site{}, make(chan struct{}, 10)
+				s.publish(one)
+				v := open(t, config.Issuer{JWKS: jwks}, Options{Transport: s, KeysWithdrawn: func() { notified <- struct{}{} }})
+				token := sign(t, jose.RS256, key, "1", bob(claims{"exp": 9999999999}))
+				login := must(v.Verify(t.Context(), token))
+				time.Sleep(2 * readAgain)
+				if login.Key.Withdrawn() || len(notified) > 0 {
+					t.Error("a key that is still published is withdrawn")
+				}
+				s.publish(map[string]string{jwks: set})
+				time.Sleep(2 * readAgain)
+				checkRefused(t, v, token, "no key for the token")
+				if !login.Key.Withdrawn() || !v.Key(login.Key.ID()).Withdrawn() || len(notified) != 1 {
+					t.Errorf("withdrawn: %t, %d notifications", login.Key.Withdrawn(), len(notified))
+				}
+				s.publish(one)
+				time.Sleep(2 * readAgain)
+				if must(v.Verify(t.Context(), token)).Key.Withdrawn() {
+					t.Error("a key that is published again is withdrawn")
+				}
+			})
+		})
+	}
+}
+
 // TestStrangeKeysCauseFewRequests: anybody can send tokens with keys that nobody knows.
 func TestStrangeKeysCauseFewRequests(t *testing.T) {
 	key := rsaKey()

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -31,18 +32,22 @@ const (
 type Options struct {
 	Clock  clock.Clock  // default the machine's
 	Logger *slog.Logger // default none
-	// IsRole reports whether a token may give its bearer a role. By default it may give any.
-	IsRole func(name string) bool
+	// IsRole reports whether a token may give its bearer a role. listed is true if the settings of the
+	// token's issuer name the role. By default a token may give any role.
+	IsRole func(name string, listed bool) bool
+	// KeysWithdrawn is called when an issuer has stopped publishing keys. It must be quick.
+	KeysWithdrawn func()
 	// Transport fetches keys. By default it is that of net/http, with the proxy of the environment.
 	Transport http.RoundTripper
 }
 
 // Verifier checks tokens. It is safe for concurrent use.
 type Verifier struct {
-	clock   clock.Clock
-	isRole  func(string) bool
-	issuers map[string]*issuer // by the claim iss of their tokens
-	good    *lru.Cache[[sha256.Size]byte, verdict]
+	clock     clock.Clock
+	isRole    func(string, bool) bool
+	withdrawn *withdrawals
+	issuers   map[string]*issuer // by the claim iss of their tokens
+	good      *lru.Cache[[sha256.Size]byte, verdict]
 
 	fetch   *fetcher
 	cancel  context.CancelFunc
@@ -55,7 +60,25 @@ type verdict struct {
 	bearer
 	issuer *issuer
 	keys   *keySet
+	key    identity.Key // nil for a key of the settings
 }
+
+// foreign returns the bearer with those of its roles that exist now, or else the issuer's default.
+func (v *Verifier) foreign(t *verdict) auth.Foreign {
+	var roles []string
+	for _, role := range t.roles {
+		if v.isRole(role, len(t.issuer.Roles) > 0 || role == t.issuer.Role) {
+			roles = append(roles, role)
+		}
+	}
+	if fallback := t.issuer.Role; len(roles) == 0 && fallback != "" && v.isRole(fallback, true) {
+		roles = append(roles, fallback)
+	}
+	return auth.Foreign{Name: t.name, Role: identity.JoinRoles(roles), Claims: t.claims, Expires: t.expires, Key: t.key}
+}
+
+// Key implements auth.Verifier.
+func (v *Verifier) Key(id string) identity.Key { return publishedKey{id, v.withdrawn} }
 
 // New returns a Verifier for the tokens of issuers, which are given by the names of their sections.
 // It does not wait for keys that have to be fetched. The error joins all settings that are wrong.
@@ -68,13 +91,14 @@ func New(issuers map[string]config.Issuer, o Options) (*Verifier, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.IsRole == nil {
-		o.IsRole = func(string) bool { return true }
+		o.IsRole = func(string, bool) bool { return true }
 	}
 	good, err := lru.New[[sha256.Size]byte, verdict](mostRemembered)
 	if err != nil {
 		return nil, err
 	}
 	v := &Verifier{clock: o.Clock, isRole: o.IsRole, issuers: make(map[string]*issuer), good: good, fetch: newFetcher(o.Transport)}
+	v.withdrawn = &withdrawals{notify: o.KeysWithdrawn}
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(issuers)) {
 		i, err := newIssuer(name, issuers[name], v.fetch, o.Logger)
@@ -98,6 +122,7 @@ func New(issuers map[string]config.Issuer, o Options) (*Verifier, error) {
 	v.cancel = cancel
 	for _, i := range v.issuers {
 		if i.remote != nil {
+			i.remote.replaced = func(old, next *keySet) { v.withdrawn.note(i.section, old, next) }
 			v.readers.Go(func() { i.remote.run(ctx) })
 		}
 	}
@@ -122,7 +147,7 @@ func (v *Verifier) Verify(ctx context.Context, token string) (auth.Foreign, erro
 	now := clock.Micros(v.clock)
 	mark := sha256.Sum256([]byte(token))
 	if known, ok := v.good.Get(mark); ok && known.keys == known.issuer.keys() && now < known.expires {
-		return known.foreign(v.isRole), nil
+		return v.foreign(&known), nil
 	}
 	signed, err := jose.ParseSignedCompact(token, signatures)
 	if err != nil {
@@ -132,16 +157,21 @@ func (v *Verifier) Verify(ctx context.Context, token string) (auth.Foreign, erro
 	if err != nil {
 		return auth.Foreign{}, err
 	}
-	payload, keys, err := i.open(ctx, signed)
+	payload, keys, fingerprint, err := i.open(ctx, signed)
 	if err != nil {
 		return auth.Foreign{}, err
 	}
-	b, err := i.bearer(payload, v.clock.Now())
+	mediaType, _ := signed.Signatures[0].Header.ExtraHeaders[jose.HeaderType].(string)
+	b, err := i.bearer(payload, mediaType, v.clock.Now())
 	if err != nil {
 		return auth.Foreign{}, err
 	}
-	v.good.Add(mark, verdict{bearer: b, issuer: i, keys: keys})
-	return b.foreign(v.isRole), nil
+	good := verdict{bearer: b, issuer: i, keys: keys}
+	if fingerprint != "" {
+		good.key = v.Key(keyID(i.section, fingerprint))
+	}
+	v.good.Add(mark, good)
+	return v.foreign(&good), nil
 }
 
 // issuerOf returns the issuer that a token says it is from, which is not yet proven.

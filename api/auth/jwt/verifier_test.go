@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -158,7 +159,9 @@ func TestNoToken(t *testing.T) {
 // TestForeign: what a token says of its bearer, by the settings.
 func TestForeign(t *testing.T) {
 	t.Parallel()
-	exists := func(role string) bool { return role == "editor" || role == "guest" }
+	exists := func(role string, listed bool) bool {
+		return role == "editor" || role == "guest" || role == "bypass" && listed
+	}
 	for _, c := range []struct {
 		name     string
 		settings config.Issuer
@@ -170,11 +173,17 @@ func TestForeign(t *testing.T) {
 		{"a prefix", config.Issuer{UserPrefix: "shop:"}, nil, auth.Foreign{Name: "shop:bob"}},
 		{"a claim with dots", config.Issuer{RoleClaim: "https://a.example/role"}, claims{"https://a.example/role": "editor"}, auth.Foreign{Name: "bob", Role: "editor"}},
 		{
-			"the first role there is",
+			"all roles that exist",
 			config.Issuer{RoleClaim: "$.realm_access.roles"},
 			claims{"realm_access": claims{"roles": []string{"offline_access", "editor", "guest"}}},
-			auth.Foreign{Name: "bob", Role: "editor"},
+			auth.Foreign{Name: "bob", Role: "editor:guest"},
 		},
+		{"a dotted path", config.Issuer{RoleClaim: "app.roles"}, claims{"app": claims{"roles": []string{"editor"}}}, auth.Foreign{Name: "bob", Role: "editor"}},
+		{"a dotted path to the user", config.Issuer{UserClaim: "app.id"}, claims{"app": claims{"id": "u1"}}, auth.Foreign{Name: "u1"}},
+		{"a role that must be listed", config.Issuer{RoleClaim: "r"}, claims{"r": "bypass"}, auth.Foreign{Name: "bob"}},
+		{"listed roles", config.Issuer{RoleClaim: "r", Roles: []string{"bypass"}}, claims{"r": []string{"editor", "bypass"}}, auth.Foreign{Name: "bob", Role: "bypass"}},
+		{"no default beside a role", config.Issuer{RoleClaim: "r", Role: "guest"}, claims{"r": "editor"}, auth.Foreign{Name: "bob", Role: "editor"}},
+		{"two roles in one name", config.Issuer{RoleClaim: "r"}, claims{"r": "editor:bypass"}, auth.Foreign{Name: "bob"}},
 		{"a role for all", config.Issuer{RoleClaim: "role", Role: "guest"}, nil, auth.Foreign{Name: "bob", Role: "guest"}},
 		{"a role that is not there", config.Issuer{RoleClaim: "role"}, claims{"role": "boss"}, auth.Foreign{Name: "bob"}},
 	} {
@@ -201,7 +210,7 @@ func TestForeign(t *testing.T) {
 func TestRememberedTokens(t *testing.T) {
 	t.Parallel()
 	then, exists := clock.NewManual(time.Now().Add(-time.Hour)), false
-	v := open(t, config.Issuer{Secret: secret, Role: "new"}, Options{Clock: then, IsRole: func(string) bool { return exists }})
+	v := open(t, config.Issuer{Secret: secret, Role: "new"}, Options{Clock: then, IsRole: func(string, bool) bool { return exists }})
 	token := sign(t, jose.HS256, []byte(secret), "", bob(claims{"exp": time.Now().Add(-30 * time.Minute).Unix()}))
 	checkGood(t, v, token, "bob")
 	exists = true
@@ -210,6 +219,29 @@ func TestRememberedTokens(t *testing.T) {
 	}
 	then.Move(time.Hour)
 	checkRefused(t, v, token, "has expired")
+}
+
+func TestTokensForOtherPurposes(t *testing.T) {
+	t.Parallel()
+	v := open(t, config.Issuer{Secret: secret}, Options{})
+	typed := func(mediaType jose.ContentType, c claims) string {
+		signer := must(jose.NewSigner(jose.SigningKey{Algorithm: jose.HS256, Key: []byte(secret)}, (&jose.SignerOptions{}).WithType(mediaType)))
+		return must(must(signer.Sign(must(json.Marshal(bob(c))))).CompactSerialize())
+	}
+	for _, mediaType := range []jose.ContentType{"JWT", "at+jwt", "application/AT+JWT"} {
+		checkGood(t, v, typed(mediaType, claims{"typ": "Bearer"}), "bob")
+	}
+	for _, mediaType := range []jose.ContentType{"logout+jwt", "application/secevent+jwt", "DPoP+JWT"} {
+		checkRefused(t, v, typed(mediaType, nil), "not an access token")
+	}
+	checkRefused(t, v, typed("JWT", claims{"typ": "Refresh"}), "not an access token")
+	checkRefused(t, v, typed("JWT", claims{"events": claims{"http://schemas.openid.net/event/backchannel-logout": claims{}}}), "logout")
+	checkRefused(t, v, typed("JWT", claims{"cnf": claims{"jkt": "x"}}), "bound to a key")
+	checkRefused(t, v, typed("JWT", claims{"exp": time.Now().UnixMilli()}), "not a time in seconds")
+	f := must(v.Verify(t.Context(), typed("JWT", claims{"exp": latest})))
+	if _, err := time.UnixMicro(f.Expires).UTC().MarshalJSON(); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestSettingsThatAreWrong(t *testing.T) {
@@ -267,8 +299,8 @@ func FuzzKeys(f *testing.F) {
 	f.Add([]byte(`{"1":"-----BEGIN CERTIFICATE-----"}`))
 	f.Fuzz(func(t *testing.T, document []byte) {
 		s, err := parseKeys(document)
-		if err == nil && len(s.keys) == 0 {
-			t.Errorf("%q is a set without keys", document)
+		if err == nil && len(s.keys) > mostKeys {
+			t.Errorf("%q has too many keys", document)
 		}
 	})
 }
