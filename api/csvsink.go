@@ -8,9 +8,9 @@ import (
 	"kalamlog.dev/kalam/query"
 )
 
-// csvSink writes RFC 4180 with a header line; NULL is empty, an empty text is "". In a result of
-// one column both are "": readers skip empty lines, and would lose the row. The format has no place
-// for an error: a reply that fails midway is broken off, which the client sees as a truncated body.
+// csvSink writes RFC 4180 with a header line; NULL is empty, an empty text is "". Readers skip empty
+// lines, so NULL in a result of one column is "" in CSV and \N in TSV. The format has no place for an
+// error: a reply that fails midway is broken off, which the client sees as a truncated body.
 type csvSink struct {
 	out       *resultWriter
 	single    single
@@ -18,13 +18,16 @@ type csvSink struct {
 	formulas  bool // texts that a spreadsheet would take for formulas stay as they are
 }
 
+// tsvNull is read as NULL in TSV unless it is in quotes.
+const tsvNull = `\N`
+
 // Begin implements query.Sink.
 func (s *csvSink) Begin(columns []query.Column) error {
 	if len(columns) == 0 {
 		return nil
 	}
 	for i, c := range columns {
-		s.field(i, c.Name)
+		s.field(i, s.harmless(expr.Text, c.Name))
 	}
 	s.out.buf = append(s.out.buf, "\r\n"...)
 	return s.single.next()
@@ -35,7 +38,9 @@ func (s *csvSink) Row(values []expr.Value) error {
 	for i, v := range values {
 		switch {
 		case !v.IsNull():
-			s.field(i, s.harmless(v, csvText(v)))
+			s.field(i, s.harmless(v.Kind(), csvText(v)))
+		case len(values) == 1 && s.separator == '\t':
+			s.out.buf = append(s.out.buf, tsvNull...)
 		case len(values) == 1:
 			s.field(i, "")
 		default:
@@ -59,8 +64,8 @@ func csvText(v expr.Value) string {
 
 // harmless puts an apostrophe before a text that a spreadsheet would run as a formula, unless it may
 // have it.
-func (s *csvSink) harmless(v expr.Value, text string) string {
-	if k := v.Kind(); s.formulas || k != expr.Text && k != expr.JSON || text == "" || !strings.ContainsRune("=+-@\t\r", rune(text[0])) {
+func (s *csvSink) harmless(k expr.Kind, text string) string {
+	if s.formulas || k != expr.Text && k != expr.JSON || text == "" || !strings.ContainsRune("=+-@\t\r", rune(text[0])) {
 		return text
 	}
 	return "'" + text
@@ -74,13 +79,20 @@ func (s *csvSink) separate(i int) {
 
 func (s *csvSink) field(i int, text string) {
 	s.separate(i)
-	if text != "" && !strings.ContainsAny(text, "\"\r\n") && strings.IndexByte(text, s.separator) < 0 {
+	if !s.needsQuotes(i, text) {
 		s.out.buf = append(s.out.buf, text...)
 		return
 	}
 	s.out.buf = append(s.out.buf, '"')
 	s.out.buf = append(s.out.buf, strings.ReplaceAll(text, `"`, `""`)...)
 	s.out.buf = append(s.out.buf, '"')
+}
+
+// needsQuotes reports whether a reader would take the text of column i for something else: several
+// fields, NULL, a blank line or a comment.
+func (s *csvSink) needsQuotes(i int, text string) bool {
+	return strings.TrimSpace(text) == "" || text == tsvNull || i == 0 && text[0] == '#' ||
+		strings.ContainsAny(text, "\"\r\n") || strings.IndexByte(text, s.separator) >= 0
 }
 
 // End implements query.Sink.

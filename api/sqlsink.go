@@ -48,7 +48,7 @@ func newSink(out *resultWriter, accept string, c clock.Clock) (sink, error) {
 			return &csvSink{out: out, separator: ',', formulas: parameters["formulas"] != "escaped"}, nil
 		case "text/tab-separated-values":
 			out.media = mediaTSV
-			return &csvSink{out: out, separator: '\t', formulas: true}, nil
+			return &csvSink{out: out, separator: '\t', formulas: parameters["formulas"] != "escaped"}, nil
 		case mediaParquet:
 			out.media = mediaParquet
 			return &parquetSink{out: out}, nil

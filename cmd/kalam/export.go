@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/gzip"
@@ -19,15 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cmd/kalam/export"
 	"kalamlog.dev/kalam/cmd/kalam/shell"
-	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/query"
 )
-
-// exportMedia are the content types of the formats that kalam export writes.
-var exportMedia = map[tabular.Format]string{
-	tabular.FormatCSV: "text/csv", tabular.FormatTSV: "text/tab-separated-values", tabular.FormatJSON: "application/x-ndjson",
-	tabular.FormatParquet: "application/vnd.apache.parquet", tabular.FormatArrow: "application/vnd.apache.arrow.stream",
-}
 
 // exporting has the flags of kalam export.
 type exporting struct {
@@ -42,9 +35,10 @@ func exportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export TABLE|QUERY [FILE]",
 		Short: "Write a table, or the result of a query, into a file",
-		Long: `Writes a table, or the result of a query, into a file: CSV, TSV, NDJSON, Parquet or Arrow, as its
-name says. A name that ends with .gz or .zst is packed. Without a FILE, or with -, the rows go to
-standard output as CSV. The file appears when it is complete.`,
+		Long: `Writes a table, or the result of a query, into a file: CSV, TSV, NDJSON, Parquet, Arrow or xlsx,
+according to its extension. A name that ends with .gz or .zst is compressed. Without a FILE, or with
+-, the rows go to standard output as CSV. The file appears when it is complete. Statements that
+change something are refused.`,
 		Example: `  kalam export people people.parquet
   kalam export "SELECT * FROM app.orders WHERE day >= '2026-01-01'" orders.csv.gz`,
 		Args: cobra.RangeArgs(1, 2),
@@ -52,9 +46,9 @@ standard output as CSV. The file appears when it is complete.`,
 	}
 	addServerFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&e.format, "format", "", "csv, tsv, json (NDJSON), parquet or arrow, if the file's name does not say it")
+	f.StringVar(&e.format, "format", "", "csv, tsv, json (NDJSON), parquet, arrow, arrows (an Arrow stream) or xlsx, if the file's name does not say it")
 	f.StringArrayVar(&e.params, "param", nil, "value of $1, the next one of $2, and so on; JSON, or text if it is not JSON")
-	f.BoolVar(&e.spreadsheets, "for-spreadsheets", false, "put an apostrophe before texts in a CSV that a spreadsheet would run as formulas")
+	f.BoolVar(&e.spreadsheets, "for-spreadsheets", false, "put an apostrophe before texts in CSV and TSV that a spreadsheet would run as formulas")
 	f.BoolVar(&e.overwrite, "overwrite", false, "replace a file that exists")
 	return cmd
 }
@@ -64,45 +58,38 @@ func (e *exporting) run(cmd *cobra.Command, args []string) error {
 	if len(args) > 1 {
 		file = args[1]
 	}
-	format, err := e.formatOf(file)
+	format, err := export.FormatOf(e.format, file)
 	if err != nil {
 		return err
 	}
-	reply, err := e.query(cmd, args[0], format)
+	if _, err := os.Stat(file); err == nil && file != "-" && !e.overwrite {
+		return fmt.Errorf("%s exists: --overwrite replaces it", file)
+	}
+	reply, err := e.query(cmd, args[0], format.Media)
 	if err != nil {
 		return err
 	}
 	defer reply.Body.Close()
+	write := func(out io.Writer) error { return format.Write(out, reply.Body, cmd.ErrOrStderr()) }
 	if file == "-" {
-		return copyResult(cmd.OutOrStdout(), reply.Body, format)
+		return write(cmd.OutOrStdout())
 	}
-	size, err := e.write(file, reply.Body, format)
+	size, err := writeExport(file, write)
 	if err == nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %d bytes\n", file, size)
 	}
 	return err
 }
 
-func (e *exporting) formatOf(file string) (tabular.Format, error) {
-	format := tabular.FormatCSV
-	if named, ok := tabular.FormatOfName(file); ok {
-		format = named
-	}
-	if e.format != "" {
-		format = tabular.Format(e.format)
-	}
-	if exportMedia[format] == "" {
-		return "", fmt.Errorf("unknown format %q: want one of %v", e.format, slices.Sorted(maps.Keys(exportMedia)))
-	}
-	return format, nil
-}
-
 // tableName is what is no query: a name, perhaps with a schema.
 var tableName = regexp.MustCompile(`^([\p{L}_][\p{L}\p{N}_]*|"[^"]+")(\.([\p{L}_][\p{L}\p{N}_]*|"[^"]+"))?$`)
 
-func (e *exporting) query(cmd *cobra.Command, sql string, format tabular.Format) (*http.Response, error) {
+func (e *exporting) query(cmd *cobra.Command, sql, media string) (*http.Response, error) {
 	if sql = strings.TrimSpace(sql); tableName.MatchString(sql) {
 		sql = "SELECT * FROM " + sql
+	}
+	if !query.ReadsOnly(sql) {
+		return nil, errors.New("kalam export runs only queries: use kalam sql for other statements")
 	}
 	body, err := json.Marshal(wire.SQLRequest{SQL: sql, Params: jsonParams(e.params), AtLeast: "latest"})
 	if err != nil {
@@ -117,10 +104,10 @@ func (e *exporting) query(cmd *cobra.Command, sql string, format tabular.Format)
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("Accept", exportMedia[format])
-	if e.spreadsheets && format == tabular.FormatCSV {
-		req.Header.Set("Accept", "text/csv; formulas=escaped")
+	if e.spreadsheets {
+		media += "; formulas=escaped" // formats without formulas ignore it
 	}
+	req.Header.Set("Accept", media)
 	reply, err := server.HTTP.Do(req)
 	if err != nil {
 		return nil, fmt.Errorf("send the query: %w", err)
@@ -137,11 +124,8 @@ func (e *exporting) query(cmd *cobra.Command, sql string, format tabular.Format)
 	return nil, errSilent
 }
 
-// write makes the file beside its place and moves it there when it is complete.
-func (e *exporting) write(file string, rows io.Reader, format tabular.Format) (size int64, err error) {
-	if _, err := os.Stat(file); err == nil && !e.overwrite {
-		return 0, fmt.Errorf("%s exists: --overwrite replaces it", file)
-	}
+// writeExport writes a temporary file next to file, and renames it when it is complete.
+func writeExport(file string, write func(io.Writer) error) (size int64, err error) {
 	part, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+".*")
 	if err != nil {
 		return 0, err
@@ -149,7 +133,7 @@ func (e *exporting) write(file string, rows io.Reader, format tabular.Format) (s
 	defer func() { _ = os.Remove(part.Name()) }() // there is none after the move
 	packed, err := packer(part, file)
 	if err == nil {
-		err = copyResult(packed, rows, format)
+		err = write(packed)
 	}
 	if err == nil {
 		err = packed.Close()
@@ -183,43 +167,3 @@ type unpacked struct{ io.Writer }
 
 // Close implements io.Closer.
 func (unpacked) Close() error { return nil }
-
-// copyResult copies a result, whose lines end with LF. NDJSON tells an error in its last line, other
-// formats are cut off.
-func copyResult(out io.Writer, rows io.Reader, format tabular.Format) error {
-	last := &lastLine{out: out}
-	switch format {
-	case tabular.FormatCSV, tabular.FormatTSV:
-		out = shell.UnixLines(out)
-	case tabular.FormatJSON:
-		out = last
-	case tabular.FormatParquet, tabular.FormatArrow:
-	}
-	if _, err := io.Copy(out, rows); err != nil {
-		return fmt.Errorf("the result ended early: %w", err)
-	}
-	var failed wire.ErrorReply
-	if json.Unmarshal(last.text, &failed) == nil && failed.Error.Code != "" && failed.Error.SQLState != "" {
-		return fmt.Errorf("the result ended early: %s", failed.Error.Message)
-	}
-	return nil
-}
-
-// lastLine remembers the last line that passes through.
-type lastLine struct {
-	out  io.Writer
-	text []byte
-}
-
-// Write implements io.Writer.
-func (l *lastLine) Write(p []byte) (int, error) {
-	if end := bytes.LastIndexByte(bytes.TrimSuffix(p, []byte("\n")), '\n'); end >= 0 {
-		l.text = append(l.text[:0], p[end+1:]...)
-	} else {
-		if bytes.HasSuffix(l.text, []byte("\n")) {
-			l.text = l.text[:0]
-		}
-		l.text = append(l.text, p...)
-	}
-	return l.out.Write(p)
-}

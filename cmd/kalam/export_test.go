@@ -1,10 +1,15 @@
 package main
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/xuri/excelize/v2"
 )
 
 func exportFlagCases(t *testing.T, s *served) map[string]flagCase {
@@ -68,4 +73,109 @@ func TestExportLeavesNoPart(t *testing.T) {
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
+}
+
+func TestExportFormats(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	s.sql(`CREATE TABLE kept (id BIGINT PRIMARY KEY); INSERT INTO kept VALUES (7)`)
+	exported := func(t *testing.T, query, name string, flags ...string) []byte {
+		t.Helper()
+		file := filepath.Join(t.TempDir(), name)
+		if _, errs, code := command(t, "", append([]string{"export", "--url", s.url, query, file}, flags...)...); code != 0 {
+			t.Fatalf("%s: %s", name, errs)
+		}
+		data, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return data
+	}
+
+	t.Run("refusals", func(t *testing.T) {
+		for _, c := range [][3]string{
+			{"DROP TABLE kept", "a.csv", "only queries"},
+			{"SELECT 1; TRUNCATE kept", "a.csv", "only queries"},
+			{"DELETE FROM kept RETURNING *", "a.csv", "only queries"},
+			{"WITH a AS (SELECT 7 AS n) DELETE FROM kept WHERE id IN (SELECT n FROM a)", "a.csv", ""},
+			{"EXPLAIN ANALYZE DELETE FROM kept", "a.csv", "only queries"},
+			{"kept", "a.xls", ".xls files cannot be written"},
+			{"kept", "a.csv.zip", ".zip files cannot be written"},
+			{"SELECT repeat('x', 32768)", "a.xlsx", "at most 32767 characters"},
+			{"SELECT chr(1)", "a.xlsx", "U+0001"},
+		} {
+			_, errs, code := command(t, "", "export", "--url", s.url, c[0], filepath.Join(t.TempDir(), c[1]))
+			if code != 1 || !strings.Contains(errs, c[2]) {
+				t.Errorf("%s: exit code %d, %s", c[0], code, errs)
+			}
+		}
+		if got := string(exported(t, "kept", "a.csv")); got != "id\n7\n" {
+			t.Errorf("the table has %q", got)
+		}
+	})
+
+	t.Run("text", func(t *testing.T) {
+		for _, c := range [][3]string{
+			{`SELECT '=2' AS "=1", -3 AS n`, "a.csv", "'=1,n\n'=2,-3\n"},
+			{`SELECT '=2' AS "@1", -3 AS n`, "a.tsv", "'@1\tn\n'=2\t-3\n"},
+			{`SELECT * FROM (VALUES ('\N'), (NULL), (''), (' '), ('#1')) AS v(t)`, "a.tsv", "t\n\"\\N\"\n\\N\n\"\"\n\" \"\n\"#1\"\n"},
+		} {
+			if got := string(exported(t, c[0], c[1], "--for-spreadsheets")); got != c[2] {
+				t.Errorf("%s: got %q, want %q", c[0], got, c[2])
+			}
+		}
+	})
+
+	t.Run("arrow", func(t *testing.T) {
+		for _, name := range []string{"a.arrow", "a.feather"} {
+			file, err := ipc.NewFileReader(bytes.NewReader(exported(t, "kept", name)))
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			if batch, err := file.RecordBatch(0); err != nil || batch.Column(0).ValueStr(0) != "7" {
+				t.Errorf("%s has %v, %v", name, batch, err)
+			}
+		}
+		if _, err := ipc.NewReader(bytes.NewReader(exported(t, "kept", "a.arrows"))); err != nil {
+			t.Errorf("a.arrows: %v", err)
+		}
+	})
+
+	t.Run("xlsx", func(t *testing.T) {
+		book, err := excelize.OpenReader(bytes.NewReader(exported(t, `SELECT 7, 9007199254740993, 12.30::DECIMAL(8,2),
+			1234567890123456.78::DECIMAL(38,2), 0.1::REAL, '-inf'::DOUBLE, NULL, '=1+1', '007', true, DATE '2024-02-29',
+			DATE '1899-01-01', TIMESTAMP '2024-01-31 10:00:01', TIMESTAMP '2024-01-31 10:00:00.000001',
+			TIMESTAMPTZ '2024-01-31 10:00:00Z', TIME '10:00:00', 'ab'::BLOB, ['1', NULL], [1, 2],
+			'00000000-0000-0000-0000-000000000001'::UUID`, "a.xlsx")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer book.Close()
+		want := []string{
+			"7", "9007199254740993", "12.3", "1234567890123456.78", "0.1", "-Infinity", "", "=1+1", "007", "TRUE", "2024-02-29",
+			"1899-01-01", "2024-01-31 10:00:01", "2024-01-31T10:00:00.000001", "2024-01-31T10:00:00Z", "10:00:00", "YWI=",
+			`["1",null]`, "[1,2]", "00000000-0000-0000-0000-000000000001",
+		}
+		if rows, err := book.GetRows("Sheet1"); err != nil || len(rows) != 2 || !slices.Equal(rows[1], want) {
+			t.Errorf("got %q, %v\nwant %q", rows, err, want)
+		}
+		for cell, text := range map[string]bool{"A2": false, "B2": true, "C2": false, "H2": true, "K2": false} {
+			if kind, _ := book.GetCellType("Sheet1", cell); (kind == excelize.CellTypeInlineString) != text {
+				t.Errorf("%s has the type %v", cell, kind)
+			}
+		}
+	})
+
+	t.Run("hints", func(t *testing.T) {
+		for sql, hint := range map[string]string{
+			"SELECT 1; SELECT 2":              "its own -c",
+			`\copy kept FROM a.csv`:           "kalam load",
+			"COPY kept FROM 'a.csv'":          "kalam load",
+			"SELECT * FROM read_csv('a.csv')": "kalam load",
+		} {
+			if _, errs, _ := command(t, "", "sql", "--url", s.url, "--format", "csv", "-c", sql); !strings.Contains(errs, hint) {
+				t.Errorf("%s: %s", sql, errs)
+			}
+		}
+	})
 }

@@ -42,8 +42,8 @@ func insteadOf(word string) string {
 		return "SHOW TABLES and DESCRIBE table tell what there is"
 	case "vacuum", "analyze", "checkpoint", "reindex", "cluster":
 		return "nothing needs it: leave it out"
-	case "copy", "import":
-		return "POST /v1/tables/{schema}/{table}/rows takes rows of any number"
+	case "copy", "import", "export":
+		return "kalam load FILE loads a file and kalam export TABLE FILE writes one; over HTTP, POST the file to /v1/tables/{schema}/{table}/rows"
 	case "lock":
 		return "rows are not locked: what stands between BEGIN and COMMIT is applied all at once"
 	case "group":

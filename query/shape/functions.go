@@ -14,8 +14,11 @@ func (w *walker) tableFunction(n map[string]any) {
 	if slices.Contains(tableFunctions(), strings.ToLower(name)) {
 		return
 	}
-	w.fail(problem.New(problem.Forbidden, "table function %s is not allowed", name).
-		WithHint("the table functions are %s", strings.Join(tableFunctions(), ", ")).At(w.Position(place(n))))
+	hint := "the table functions are " + strings.Join(tableFunctions(), ", ")
+	if lower := strings.ToLower(name); strings.HasPrefix(lower, "read_") || lower == "parquet_scan" {
+		hint = "queries cannot read files: kalam load FILE loads a file into a table"
+	}
+	w.fail(problem.New(problem.Forbidden, "table function %s is not allowed", name).WithHint("%s", hint).At(w.Position(place(n))))
 }
 
 // tableFunctions are the table functions that reach nothing but their arguments.

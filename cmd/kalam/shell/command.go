@@ -69,6 +69,9 @@ func (s *session) command(ctx context.Context, line string) error {
 			return c.run(s, ctx, strings.TrimRight(arg, "; "))
 		}
 	}
+	if strings.EqualFold(typed, `\copy`) {
+		return errors.New(`there is no command \copy: "kalam load FILE" loads a file and "kalam export TABLE FILE" writes one`)
+	}
 	return fmt.Errorf(`there is no command %s: \? lists them`, terminal.Clean(typed))
 }
 

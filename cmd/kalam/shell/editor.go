@@ -33,7 +33,12 @@ func Run(ctx context.Context, o Options) error {
 	interrupts := make(chan os.Signal, 1)
 	signal.Notify(interrupts, os.Interrupt)
 	defer signal.Stop(interrupts)
-	for editor := s.editor(h); ; {
+	editor, below := s.editor(h), &margin{session: s}
+	if os.Getenv("TERM") != "dumb" {
+		editor.Hint.SetProvider(below.reserve) // the editor calls it before each redraw
+	}
+	for {
+		below.cursorRow = 0
 		entry, err := editor.Readline()
 		switch {
 		case errors.Is(err, readline.ErrInterrupt):
@@ -148,9 +153,9 @@ func (s *session) editor(h *history) *readline.Shell {
 		return s.prompt(lacks)
 	})
 	rl.AcceptMultiline = func(line []rune) bool { return complete(string(line)) }
-	if os.Getenv("TERM") == "dumb" {
-		_ = rl.Config.Set("cursor-position-probe", false) // as above
-	}
+	// The editor would wait for the terminal to report the cursor position after each key, and discard
+	// the keys that arrive together with the report.
+	_ = rl.Config.Set("cursor-position-probe", false)
 	if s.coloured() {
 		rl.SyntaxHighlighter = func(line []rune) string { return highlight(string(line)) }
 	}

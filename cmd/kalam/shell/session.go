@@ -171,6 +171,12 @@ func (s *session) send(ctx context.Context, key string, request *wire.SQLRequest
 	if err != nil || fault == nil {
 		return err
 	}
+	if accept != mediaJSON && strings.HasPrefix(fault.Hint, "accept "+mediaJSON) { // advice for HTTP clients
+		fault.Hint = "give each query its own -c, or use the format table or json"
+		if s.person {
+			fault.Hint = `enter one query at a time, or use \format table`
+		}
+	}
 	s.complain(fault, request.SQL)
 	return ErrFailed
 }

@@ -23,9 +23,15 @@ import (
 // childURL is set in a test binary that is to be a shell.
 const childURL = "KALAM_SHELL_TEST_URL"
 
+// childTerm is the type of terminal that such a shell assumes, in place of a dumb one.
+const childTerm = "KALAM_SHELL_TEST_TERM"
+
 func TestMain(m *testing.M) {
 	if os.Getenv(childURL) == "" {
 		os.Exit(m.Run())
+	}
+	if name := os.Getenv(childTerm); name != "" {
+		os.Setenv("TERM", name)
 	}
 	o := Options{Connect: at(os.Getenv(childURL)), Format: Table, Out: os.Stdout, Err: os.Stderr}
 	if err := Run(context.Background(), o); err != nil {
@@ -253,5 +259,26 @@ func TestNoServer(t *testing.T) {
 	o := Options{Connect: at(gone.URL), Format: Table, Out: &out, Err: &faults}
 	if err := Script(t.Context(), o, []string{"SELECT 1"}); err == nil || errors.Is(err, ErrFailed) {
 		t.Errorf("a server that is not there gives %v", err)
+	}
+}
+
+// On a slow line the terminal's reports arrive among the keys, so the shell must not ask for any.
+func TestKeysDoNotWaitForTheTerminal(t *testing.T) {
+	t.Parallel()
+	s := serve(t, nil)
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env = append(os.Environ(), childURL+"="+s.url, childTerm+"=xterm")
+	term := typist.Start(t, cmd, t.TempDir())
+	term.Sees("kalam=> ")
+	const sql = "select 'abcdefghij';"
+	for _, key := range sql + "\r" {
+		term.Types(string(key))
+	}
+	term.Sees("1 row", "kalam=> ")
+	if got := (<-s.asked).SQL; got != sql {
+		t.Errorf("the server got %q", got)
+	}
+	if strings.Contains(term.Said(), "\x1b[6n") {
+		t.Error("the shell asked for the cursor position")
 	}
 }
