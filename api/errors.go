@@ -114,7 +114,7 @@ func classOfState(code problem.Code) class {
 		return class{http.StatusConflict, "42710"}
 	case problem.MethodNotAllowed:
 		return class{http.StatusMethodNotAllowed, "08P01"}
-	case problem.NotAtomic:
+	case problem.NotAtomic, problem.TooExpensive:
 		return class{http.StatusBadRequest, "54000"}
 	case problem.OutOfMemory:
 		return class{http.StatusBadRequest, "53200"}

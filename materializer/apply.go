@@ -23,21 +23,31 @@ type effect struct {
 
 func refuse(p *problem.Error) (effect, error) { return effect{refused: p}, nil }
 
-// applier decides what mutations do. What it answers depends on its arguments alone.
+// applier decides what mutations do. What it answers depends on its arguments and on what the
+// earlier mutations of the batch have left of its budget.
 type applier struct {
 	programs *programs
 	values   []expr.Value
 	row      []byte
+
+	allowance expr.Allowance // of the batch; zero: no limit
+	budget    expr.Budget
+	overdrawn func() // not nil: the batch goes on without a limit if it exceeds its budget
 }
 
 // apply folds m over the row it addresses. The error reports damage; what the user did wrong is
 // refused in the effect.
 func (a *applier) apply(t *Table, cur rowState, m *rawMutation) (effect, error) {
 	e, err := a.change(t, cur, m)
-	if err != nil {
-		return e, err
+	if err == nil {
+		e, err = a.checked(t, e)
 	}
-	return a.checked(t, e)
+	if a.overdrawn != nil && e.refused != nil && e.refused.Code == problem.TooExpensive {
+		a.overdrawn()
+		a.begin(expr.Allowance{}, nil)
+		return a.apply(t, cur, m)
+	}
+	return e, err
 }
 
 func (a *applier) change(t *Table, cur rowState, m *rawMutation) (effect, error) {
@@ -118,16 +128,17 @@ func (a *applier) check(t *Table, cur rowState, m *rawMutation) (mismatch, *prob
 
 // condition evaluates m.where over the current row.
 func (a *applier) condition(t *Table, cur rowState, m *rawMutation) (mismatch, *problem.Error, error) {
-	program, err := a.programs.compile(t, m.where)
-	if err != nil {
-		p, err := refusalOf(err)
-		return fits, p, err
-	}
 	row, err := t.DecodeRow(cur.raw)
 	if err != nil {
 		return fits, nil, err
 	}
-	ok, err := program.Match(&row)
+	over := a.meter().Over(&row)
+	program, err := a.compile(t, m.where, len(m.where))
+	if err != nil {
+		p, err := refusalOf(err)
+		return fits, p, err
+	}
+	ok, err := program.Match(over)
 	if err != nil {
 		p, err := refusalOf(err)
 		return fits, p, err
@@ -228,12 +239,13 @@ func (a *applier) patch(t *Table, cur rowState, m *rawMutation) (effect, error) 
 		return effect{}, err
 	}
 	a.load(t, row)
+	over := a.meter().Over(&row)
 	for i := range m.set {
 		place, refused := assigned(t, m.schema, m.set[i].column)
 		if refused != nil {
 			return refuse(refused)
 		}
-		v, err := a.evaluate(t, &row, t.Schema().Columns[place], m.set[i].expr)
+		v, err := a.evaluate(t, over, t.Schema().Columns[place], m.set[i].expr)
 		if err != nil {
 			p, err := refusalOf(err)
 			return effect{refused: p}, err
@@ -261,8 +273,8 @@ func assigned(t *Table, version uint32, column int) (int, *problem.Error) {
 	return place, nil
 }
 
-func (a *applier) evaluate(t *Table, row *Row, c Column, encoded []byte) (expr.Value, error) {
-	program, err := a.programs.compile(t, encoded)
+func (a *applier) evaluate(t *Table, row expr.Row, c Column, encoded []byte) (expr.Value, error) {
+	program, err := a.compile(t, encoded, len(encoded))
 	if err != nil {
 		return expr.Value{}, err
 	}
@@ -272,6 +284,9 @@ func (a *applier) evaluate(t *Table, row *Row, c Column, encoded []byte) (expr.V
 	}
 	if v.IsNull() || program.Type().Equal(c.Type) {
 		return v, nil
+	}
+	if err := a.meter().Spend(expr.CastCost(v, c.Type)); err != nil {
+		return expr.Value{}, err
 	}
 	return assignColumn(c, v)
 }

@@ -11,11 +11,11 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// The first byte of every encoded Batch: its format. batchFormat is written; the older one lacks
-// the bounds of the idempotency memory, which are the default then.
+// The first byte of every encoded Batch: its format.
 const (
-	batchFormat1 = 1
-	batchFormat  = 2
+	batchFormat1 = 1 // lacks the bounds of the idempotency memory, which are the default then
+	batchFormat2 = 2 // lacks the budget
+	batchFormat  = 3
 )
 
 // The bits of a mutation's first byte.
@@ -36,7 +36,7 @@ func appendBatch(dst []byte, b *Batch) []byte {
 	for i := range b.Mutations {
 		size += 24 + len(b.Mutations[i].Key) + len(b.Mutations[i].Row) + len(b.Mutations[i].batch)
 	}
-	dst = append(slices.Grow(dst, size), batchFormat)
+	dst = appendFormat(slices.Grow(dst, size), b.Budget)
 	dst = appendBytes(dst, b.IdempotencyKey)
 	if b.IdempotencyKey != "" {
 		m := b.IdempotencyLimits.orDefault()
@@ -53,6 +53,31 @@ func appendBatch(dst []byte, b *Batch) []byte {
 		last = m
 	}
 	return dst
+}
+
+// appendFormat appends the format of a batch and its budget, if it has one.
+func appendFormat(dst []byte, a expr.Allowance) []byte {
+	if a == (expr.Allowance{}) {
+		return append(dst, batchFormat2)
+	}
+	dst = append(dst, batchFormat)
+	for _, n := range [...]int64{a.Steps, a.MaxSteps, a.Bytes} {
+		dst = binary.AppendUvarint(dst, uint64(n))
+	}
+	return dst
+}
+
+// budget reads what follows the format of a batch.
+func (d *decoder) budget(format byte) expr.Allowance {
+	if format != batchFormat {
+		return expr.Allowance{}
+	}
+	const most = 1 << 50
+	a := expr.Allowance{Steps: int64(d.upTo(most)), MaxSteps: int64(d.upTo(most)), Bytes: int64(d.upTo(most))}
+	if a.MaxSteps == 0 {
+		d.fail()
+	}
+	return a
 }
 
 func appendMutation(dst []byte, m, last *Mutation) []byte {
@@ -109,7 +134,7 @@ func DecodeBatch(raw []byte) (*Batch, error) {
 		return nil, err
 	}
 	b := &Batch{IdempotencyKey: string(r.idempotencyKey), IdempotencyLimits: r.idempotencyLimits, Fingerprint: r.fingerprint, Caller: string(r.caller)}
-	b.Mutations = make([]Mutation, 0, r.left)
+	b.Budget, b.Mutations = r.budget, make([]Mutation, 0, r.left)
 	for {
 		m, err := r.next()
 		if err != nil {
@@ -170,6 +195,7 @@ type batchReader struct {
 	d                 decoder
 	idempotencyKey    []byte
 	idempotencyLimits IdempotencyLimits // zero without a key
+	budget            expr.Allowance    // zero in the formats that have none
 	fingerprint       uint64
 	caller            []byte
 	left              int // mutations not read yet
@@ -181,9 +207,10 @@ func (r *batchReader) reset(raw []byte) error {
 	r.d = decoder{src: raw}
 	r.m = rawMutation{set: r.m.set[:0]}
 	format := r.d.byte()
-	if format != batchFormat && format != batchFormat1 {
+	if format < batchFormat1 || format > batchFormat {
 		return fmt.Errorf("batch: %w", ErrDamaged)
 	}
+	r.budget = r.d.budget(format)
 	r.idempotencyKey = r.d.bytes()
 	r.idempotencyLimits = r.d.idempotencyLimits(format, len(r.idempotencyKey) > 0)
 	r.fingerprint = r.d.fixed64()

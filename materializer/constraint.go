@@ -31,7 +31,7 @@ func (c Constraint) Columns(s *Schema) []string {
 	if err != nil {
 		return nil
 	}
-	p, err := expr.CompileFilter(n, s.Fields())
+	p, err := unlimited.CompileFilter(n, s.Fields())
 	if err != nil {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (t *Table) validateChecks() error {
 		if err != nil {
 			return invalid("constraint %q of %s does not decode", c.Name, t.Name).Because(err)
 		}
-		if _, err := expr.CompileFilter(n, t.Schema().Fields()); err != nil {
+		if _, err := unlimited.CompileFilter(n, t.Schema().Fields()); err != nil {
 			return err
 		}
 	}
@@ -80,8 +80,9 @@ func (a *applier) checked(t *Table, e effect) (effect, error) {
 	if err != nil {
 		return effect{}, err
 	}
+	over := a.meter().Over(&row)
 	for _, c := range t.Checks {
-		v, err := a.holds(t, c, &row)
+		v, err := a.holds(t, c, over)
 		if err != nil {
 			p, err := refusalOf(err)
 			return effect{refused: p}, err
@@ -94,8 +95,8 @@ func (a *applier) checked(t *Table, e effect) (effect, error) {
 }
 
 // holds evaluates a constraint: NULL if it is unknown.
-func (a *applier) holds(t *Table, c Constraint, row *Row) (expr.Value, error) {
-	program, err := a.programs.compile(t, c.Expr)
+func (a *applier) holds(t *Table, c Constraint, row expr.Row) (expr.Value, error) {
+	program, err := a.compile(t, c.Expr, len(c.Expr)/checkShare)
 	if err != nil {
 		return expr.Value{}, err
 	}

@@ -23,6 +23,10 @@ type Options struct {
 	Clock      clock.Clock           // default the machine's
 	Logger     *slog.Logger          // default discards
 	Registerer prometheus.Registerer // metrics kalam_materializer_*; nil: none
+
+	// BudgetFrom has, for some groups, the first entry from which on batches without a budget get
+	// the default one. Earlier releases wrote such batches, and they have no limit otherwise.
+	BudgetFrom map[log.GroupID]log.Index
 }
 
 func (o *Options) setDefaults() error {
@@ -44,6 +48,9 @@ func (o *Options) setDefaults() error {
 type Materializer struct {
 	*groupState
 	groups []*groupState // by log.GroupID, from the first
+
+	logger     *slog.Logger
+	budgetFrom map[log.GroupID]log.Index
 
 	joined  atomic.Pointer[Catalog]
 	joining sync.Mutex // guards what joined is made of, and outdated
@@ -69,7 +76,7 @@ func New(o Options) (*Materializer, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
-	m := &Materializer{outdated: map[log.TableID]bool{}}
+	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, budgetFrom: o.BudgetFrom}
 	metrics, err := newMetrics(o.Registerer, m, o.Clock)
 	if err != nil {
 		return nil, err

@@ -73,6 +73,7 @@ type Batch struct {
 	Fingerprint uint64
 
 	IdempotencyLimits IdempotencyLimits // of the remembered keys; a Writer sets its own
+	Budget            expr.Allowance    // of all its expressions; a Writer sets its own
 	Caller            string
 	Mutations         []Mutation
 

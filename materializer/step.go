@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -138,6 +139,7 @@ func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
 	clear(s.drafts)
 	s.drafts, s.applied, s.volume = s.drafts[:0], s.applied[:0], 0
 	s.indexer.builds = s.indexer.builds[:0]
+	s.beginBudget(meta)
 	if err := s.prefetch.load(s, s.reader); err != nil {
 		return nil, err
 	}
@@ -454,6 +456,7 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 func (s *step) releaseMemory() {
 	s.overlay.reset()
 	s.reader = batchReader{} // it points into the entry
+	s.applier.begin(expr.Allowance{}, nil)
 	if cap(s.drafts) > maxIdleWrites {
 		s.drafts, s.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}
 	}

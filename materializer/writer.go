@@ -32,6 +32,8 @@ type Writer struct {
 	sendAll           func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer
 	state             *Materializer // nil: there is one group
 	idempotencyLimits IdempotencyLimits
+	steps             int64           // see WithSteps; 0: the default
+	catalog           func() *Catalog // has the limits of roles; nil: there are none
 }
 
 // NewWriter returns a Writer over a log of one group, with the default IdempotencyLimits.
@@ -51,7 +53,7 @@ func NewWriter(p Proposer) *Writer {
 
 // Writer returns a Writer over the log of all groups.
 func (m *Materializer) Writer(p GroupProposer) *Writer {
-	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll}
+	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, catalog: m.Catalog}
 	if len(m.groups) > 1 {
 		w.state = m
 	}
@@ -86,6 +88,9 @@ type WriteReceipt struct {
 func (w *Writer) Write(ctx context.Context, b *Batch) (WriteReceipt, error) {
 	if hasLongKey(b) {
 		return WriteReceipt{}, problem.New(problem.BadRequest, "the idempotency key is longer than %d bytes", MaxIdempotencyKey)
+	}
+	if err := b.checkExpressions(); err != nil {
+		return WriteReceipt{}, err
 	}
 	group, err := w.prepare(ctx, b)
 	if err != nil {
@@ -130,7 +135,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*Batch, o log.ProposeOp
 	defer keepBuffer(buffer)
 	ends := make([]int, len(batches))
 	for i, b := range batches {
-		*buffer = w.appendBounded(*buffer, b)
+		*buffer = w.appendBounded(ctx, *buffer, b)
 		ends[i] = len(*buffer)
 	}
 	encoded, start := make([][]byte, len(batches)), 0
@@ -166,9 +171,9 @@ func decodeReceipt(receipt log.Receipt) (WriteReceipt, error) {
 }
 
 // appendBounded encodes b with the limits of the Writer.
-func (w *Writer) appendBounded(dst []byte, b *Batch) []byte {
+func (w *Writer) appendBounded(ctx context.Context, dst []byte, b *Batch) []byte {
 	bounded := *b
-	bounded.IdempotencyLimits = w.idempotencyLimits
+	bounded.IdempotencyLimits, bounded.Budget = w.idempotencyLimits, w.allowance(ctx)
 	return appendBatch(dst, &bounded)
 }
 
@@ -199,7 +204,7 @@ const (
 func (w *Writer) propose(ctx context.Context, group log.GroupID, b *Batch) (log.Receipt, error) {
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
-	*buffer = w.appendBounded(*buffer, b)
+	*buffer = w.appendBounded(ctx, *buffer, b)
 	var first log.Answer
 	first.Receipt, first.Err = w.send(ctx, group, *buffer, b.Propose)
 	return w.settle(ctx, group, b, *buffer, b.Propose, first)

@@ -220,7 +220,7 @@ func codeOfProblem(p *problem.Error) errorCode {
 		return errNotLeaderOrFollower
 	case problem.DiskFull:
 		return errStorage
-	case problem.BodyTooLarge, problem.NotAtomic:
+	case problem.BodyTooLarge, problem.NotAtomic, problem.TooExpensive:
 		return errMessageTooLarge
 	case problem.InvalidDefinition, problem.InvalidValue, problem.BadRequest, problem.Unsupported, problem.OutOfRange, problem.DependentObjects:
 		return errInvalidRequest

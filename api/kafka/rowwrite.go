@@ -156,7 +156,7 @@ func (w *rowWrite) blames(err error) bool {
 		return false
 	}
 	switch p.Code {
-	case problem.UnknownTable, problem.NotAtomic, problem.Serialization:
+	case problem.UnknownTable, problem.NotAtomic, problem.Serialization, problem.TooExpensive:
 		return false
 	default:
 	}

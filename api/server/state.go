@@ -38,6 +38,11 @@ const leastCache = 8 << 20
 func stateOptions(settings config.Config, replica log.ReplicaID, groups int, logger *slog.Logger) materializer.Options {
 	settings.Storage.Cache = max(settings.Storage.Cache/size.Bytes(groups), min(settings.Storage.Cache, leastCache))
 	o := materializer.Options{Backend: openState(settings, replica, 1, logger), Logger: logger.With("part", "materializer")}
+	entries, _ := settings.Storage.BudgetEntries() // the settings are validated
+	o.BudgetFrom = map[log.GroupID]log.Index{}
+	for group, index := range entries {
+		o.BudgetFrom[log.GroupID(group)] = log.Index(index)
+	}
 	for group := 2; group <= groups; group++ {
 		o.Others = append(o.Others, openState(settings, replica, log.GroupID(group), logger))
 	}

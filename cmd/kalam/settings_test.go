@@ -64,6 +64,13 @@ func TestSettings(t *testing.T) {
 				})
 			}},
 		},
+		"budget": {
+			{"server.data", strconv.Quote(unpack(t, "fatal-entry")), nil},
+			{"storage.budget_from", `["1:8"]`, func(s *served) { s.want(s.cell(`SELECT n FROM t`), "20000000") }},
+			{"limits.expression_steps", "100000", func(s *served) {
+				s.want(s.statement(`UPDATE t SET n = strlen(repeat(body, 100000)) WHERE id = 1`), `"code":"too_expensive"`)
+			}},
+		},
 		"patience": append(patienceSettings(), diskSettings(t)...),
 	}
 	shown := map[string]bool{}

@@ -1,6 +1,9 @@
 package config
 
 import (
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"kalamlog.dev/kalam/internal/limit"
@@ -131,6 +134,7 @@ type Limits struct {
 	TotalRequests      int           `koanf:"address_total_requests" doc:"Requests a second from each address, of all who have signed in there and who have not. 0: no limit."`
 	TotalConnections   int           `koanf:"address_total_connections" doc:"WebSockets, event streams and Kafka connections at the same time from each address, likewise."`
 	Statement          time.Duration `koanf:"statement" doc:"How long the statements of one request may take. A request may ask for less. 0: no limit."`
+	ExpressionSteps    int           `koanf:"expression_steps" doc:"Steps, each about a nanosecond, that the expressions of one write may take beyond an allowance for each row. 32 times as many bound the whole write."`
 	QueryMemory        size.Bytes    `koanf:"query_memory" doc:"Memory of DuckDB for all queries together."`
 	QuerySpill         size.Bytes    `koanf:"query_spill" doc:"Disk space for what does not fit into query_memory. 0: no limit but min_free."`
 	QueryThreads       int           `koanf:"query_threads" doc:"Threads of DuckDB. 0: one per core."`
@@ -163,7 +167,23 @@ type Storage struct {
 	Cache             size.Bytes `koanf:"cache" doc:"Memory for current rows that were read from disk. Only for the backend pebble."`
 	UndoBytes         size.Bytes `koanf:"undo_bytes" doc:"Memory for replaced rows that long reads still need. When it is full, the oldest read fails. Only for the backends bbolt and redis."`
 	SegmentBytes      size.Bytes `koanf:"segment_bytes" doc:"Size at which a file of the log is closed and the next one begins."`
+	BudgetFrom        []string   `koanf:"budget_from" doc:"For a log with a write of an earlier release that the server cannot get past: the entries, as \"group:index\", from which on such writes are refused if they exceed the default budget. The server logs what to set."`
 	DefaultPartitions int        `koanf:"default_partitions" doc:"Partitions of a table that is made without WITH (partitions = n)."`
+}
+
+// BudgetEntries returns the indexes in BudgetFrom by Raft group, or an error if one is malformed.
+func (s Storage) BudgetEntries() (map[uint32]uint64, error) {
+	entries := map[uint32]uint64{}
+	for _, e := range s.BudgetFrom {
+		before, after, _ := strings.Cut(e, ":")
+		group, err1 := strconv.ParseUint(before, 10, 16)
+		index, err2 := strconv.ParseUint(after, 10, 64)
+		if err1 != nil || err2 != nil || group == 0 || index == 0 || entries[uint32(group)] != 0 {
+			return nil, fmt.Errorf("storage.budget_from: %q is not an entry: want group:index, once for each group", e)
+		}
+		entries[uint32(group)] = index
+	}
+	return entries, nil
 }
 
 // Log says which messages the server writes to standard error, and in what format.
@@ -187,7 +207,7 @@ func Default() Config {
 		Retention:    limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited},
 		Audit:        Audit{Age: limit.Duration(90 * 24 * time.Hour), Rows: 100_000},
 		Limits: Limits{
-			Body: 64 << 20, Row: 4 << 20, InFlight: 512, ClientTimeout: time.Minute,
+			Body: 64 << 20, Row: 4 << 20, InFlight: 512, ExpressionSteps: 1 << 26, ClientTimeout: time.Minute,
 			AddressRequests: 100, AddressConnections: 100, AddressLiveQueries: 200, QueryMemory: 1 << 30,
 			Subscriber: 1 << 20, Subscribers: 256 << 20, LiveResult: 16 << 20, MinFree: 256 << 20, IdempotencyMax: 1_000_000, IdempotencyAge: 24 * time.Hour,
 		},

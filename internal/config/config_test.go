@@ -73,6 +73,7 @@ func TestValuesReadBack(t *testing.T) {
 	want := Default()
 	want.Server.CORSOrigins, want.Cluster.Peers = []string{"https://app.example", "http://localhost:3000"}, []string{"1=127.0.0.1:1"}
 	want.Server.TrustedProxies = []string{"127.0.0.1", "10.0.0.0/8"}
+	want.Storage.BudgetFrom = []string{"1:8"}
 	want.Limits.Row, want.Limits.Statement, want.Server.Insecure = 1<<20+1, 1500*time.Millisecond, true
 	flags := make(map[string]any)
 	for name, value := range want.Values() {

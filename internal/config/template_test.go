@@ -41,8 +41,8 @@ func TestTemplateHoldsTheDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Cluster.Peers)+len(c.Server.CORSOrigins)+len(c.Server.TrustedProxies) == 0 {
-		c.Cluster.Peers, c.Server.CORSOrigins, c.Server.TrustedProxies = nil, nil, nil
+	if len(c.Cluster.Peers)+len(c.Server.CORSOrigins)+len(c.Server.TrustedProxies)+len(c.Storage.BudgetFrom) == 0 {
+		c.Cluster.Peers, c.Server.CORSOrigins, c.Server.TrustedProxies, c.Storage.BudgetFrom = nil, nil, nil, nil
 	}
 	want := Default()
 	want.Issuers = map[string]Issuer{exampleIssuer: DefaultIssuer()}

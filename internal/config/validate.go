@@ -151,6 +151,7 @@ func (c Config) ranges() []error {
 		within("limits.address_total_connections", c.Limits.TotalConnections, 0, 1e9),
 		within("limits.statement", c.Limits.Statement, 0, most),
 		within("limits.query_memory", c.Limits.QueryMemory, 64<<20, large),
+		within("limits.expression_steps", c.Limits.ExpressionSteps, 1<<16, 1<<34),
 		within("limits.query_spill", c.Limits.QuerySpill, 0, most),
 		within("limits.query_threads", c.Limits.QueryThreads, 0, 1024),
 		within("limits.threads_per_query", c.Limits.ThreadsPerQuery, 0, 1024),
@@ -165,6 +166,9 @@ func (c Config) ranges() []error {
 		within("storage.segment_bytes", c.Storage.SegmentBytes, 1<<20, 4<<30),
 		within("storage.default_partitions", c.Storage.DefaultPartitions, 1, 1024),
 		within("server.shutdown_timeout", c.Server.ShutdownTimeout, time.Millisecond, most),
+	}
+	if _, err := c.Storage.BudgetEntries(); err != nil {
+		faults = append(faults, err)
 	}
 	if c.Limits.MemoryPerQuery != 0 {
 		faults = append(faults, within("limits.memory_per_query", c.Limits.MemoryPerQuery, 16<<20, c.Limits.QueryMemory))

@@ -4,7 +4,7 @@ package expr
 const attempt = "\x00attempt"
 
 // Attempt returns a condition that is NULL where n fails, as for a text that is no number. In SQL it
-// is TRY(n).
+// is TRY(n). Exceeding the budget remains an error.
 func Attempt(n Node) Node { return Call{Name: attempt, Args: []Node{n}} }
 
 func (c *compiler) bindAttempt(xs []operand) (operand, error) {
@@ -15,6 +15,9 @@ func (c *compiler) bindAttempt(xs []operand) (operand, error) {
 	eval := x.eval
 	return computed(x.typ, func(row Row) (Value, error) {
 		v, err := eval(row)
+		if b, ok := row.(*Budget); ok && b.exceeded {
+			return Value{}, b.err()
+		}
 		if err != nil {
 			return Value{}, nil //nolint:nilerr // that is what it is for
 		}

@@ -184,3 +184,42 @@ func (d *decoder) caseNode(depth int) Node {
 	c.Else = d.optional(depth)
 	return c
 }
+
+// Size returns about how many bytes Encode makes of a tree, which may be nil, without making them.
+func Size(n Node) int {
+	switch n := n.(type) {
+	case Literal:
+		return 2 + int(costOf(n.Value).Steps/stepsToPass)
+	case Column:
+		return 2 + len(n.Name)
+	case Unary:
+		return 2 + Size(n.X)
+	case Binary:
+		return 2 + Size(n.L) + Size(n.R)
+	case In:
+		return Size(n.X) + sizeOfAll(n.List)
+	case Between:
+		return 2 + Size(n.X) + Size(n.Low) + Size(n.High)
+	case Case:
+		size := 2 + Size(n.Operand) + Size(n.Else)
+		for _, w := range n.Whens {
+			size += Size(w.Cond) + Size(w.Then)
+		}
+		return size
+	case Cast:
+		return 2 + Size(n.X)
+	case Call:
+		return len(n.Name) + sizeOfAll(n.Args)
+	case Array:
+		return sizeOfAll(n.Elems)
+	}
+	return 0
+}
+
+func sizeOfAll(ns []Node) int {
+	size := 2
+	for _, n := range ns {
+		size += Size(n)
+	}
+	return size
+}

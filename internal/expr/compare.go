@@ -225,6 +225,7 @@ func (c *compiler) bindIn(n In) (operand, error) {
 	if err := c.castAll(xs, t.Type); err != nil {
 		return operand{}, err
 	}
+	c.lookedUp(xs[1:])
 	r := member(xs[0], xs[1:])
 	if n.Not {
 		return not(r), nil

@@ -36,7 +36,14 @@ type Program struct {
 	limit   *Limit
 	misread *problem.Error
 	reads   bool // it casts texts of rows to dates or timestamps
+
+	compiling Cost // what compiling has cost
+	fixed     Cost // see meter
+	costly    bool // see meter
 }
+
+// Cost returns what compiling has cost. Its Bytes bound the memory of the folded constants.
+func (p *Program) Cost() Cost { return p.compiling }
 
 // Type returns the type of the result. Its kind is Null if the result is always NULL.
 func (p *Program) Type() Type { return p.typ }
@@ -54,12 +61,22 @@ func (p *Program) Misread() error {
 	return p.misread
 }
 
-// Eval computes the expression for a row. The error is a *problem.Error (OutOfRange, InvalidValue).
-func (p *Program) Eval(row Row) (Value, error) { return p.eval(row) }
+// Eval computes the expression for a row. If the row is from Budget.Over, that Budget pays for it;
+// otherwise each call has a default Budget. The error is a *problem.Error (OutOfRange,
+// InvalidValue, TooExpensive).
+func (p *Program) Eval(row Row) (Value, error) {
+	if b, ok := row.(*Budget); ok {
+		return b.run(p)
+	}
+	if p.costly {
+		return runAlone(p, row)
+	}
+	return p.eval(row)
+}
 
 // Match reports whether a row satisfies a program of type Bool. As in WHERE, NULL counts as false.
 func (p *Program) Match(row Row) (bool, error) {
-	v, err := p.eval(row)
+	v, err := p.Eval(row)
 	return v.kind == Bool && v.lo != 0, err
 }
 
@@ -87,12 +104,12 @@ func Bind(n Node, params []Value) (Node, error) {
 
 // Compile resolves names, checks types and folds constants. It refuses what it cannot evaluate
 // exactly as DuckDB does. The error is a *problem.Error: UnknownColumn, with a hint if a column has
-// a similar name, UnknownFunction, TypeMismatch, InvalidValue or Unsupported.
+// a similar name, UnknownFunction, TypeMismatch, InvalidValue, Unsupported or TooExpensive.
 //
 // The program evaluates the operands of AND, OR, CASE and COALESCE from left to right, and no more
 // of them than it needs.
 func Compile(n Node, fields []Field) (*Program, error) {
-	return (&compiler{fields: fields}).compile(n, false)
+	return DefaultBudget().Compile(n, fields)
 }
 
 // CompileOutput is Compile for a column of a reply. An integer beyond BIGINT keeps the type
@@ -100,17 +117,21 @@ func Compile(n Node, fields []Field) (*Program, error) {
 // type are of kind BigInt if they fit, else of kind Decimal without digits after the point, else
 // text.
 func CompileOutput(n Node, fields []Field) (*Program, error) {
-	c := compiler{fields: fields}
+	return DefaultBudget().CompileOutput(n, fields)
+}
+
+// CompileOutput is the function CompileOutput, but charges b.
+func (b *Budget) CompileOutput(n Node, fields []Field) (*Program, error) {
+	c := compiler{fields: fields, meter: meter{budget: b}}
 	x, err := c.bind(n)
 	if err != nil {
 		return nil, err
 	}
 	if x.typ.Kind != hugeInt {
-		return Compile(n, fields)
+		return b.Compile(n, fields)
 	}
 	shown := strict1(x, x.typ, func(v Value) (Value, error) { return shownHuge(v.int128()), nil })
-	slices.Sort(c.columns)
-	return &Program{typ: x.typ, eval: shown.run(), columns: c.columns, misread: c.misread, reads: c.reads}, nil
+	return c.program(shown), nil
 }
 
 func shownHuge(u int128) Value {
@@ -125,12 +146,13 @@ func shownHuge(u int128) Value {
 
 // CompileFilter is Compile for a WHERE clause. The result is cast to Bool, as in DuckDB.
 func CompileFilter(n Node, fields []Field) (*Program, error) {
-	return (&compiler{fields: fields}).compile(n, true)
+	return DefaultBudget().CompileFilter(n, fields)
 }
 
 func (c *compiler) compile(n Node, filter bool) (*Program, error) {
 	var x operand
 	var err error
+	before := c.budget.used()
 	if filter {
 		x, err = c.bindFilter(n)
 	} else {
@@ -139,15 +161,28 @@ func (c *compiler) compile(n Node, filter bool) (*Program, error) {
 	if err == nil {
 		x, err = c.columnKind(x)
 	}
+	if c.budget.Exceeded() {
+		err = c.budget.err()
+	}
 	if err != nil {
 		return nil, err
 	}
+	p, after := c.program(x), c.budget.used()
+	p.compiling = Cost{after.Steps - before.Steps, after.Bytes - before.Bytes}
+	return p, nil
+}
+
+func (c *compiler) program(x operand) *Program {
 	slices.Sort(c.columns)
-	return &Program{typ: x.typ, eval: x.run(), columns: c.columns, limit: x.limit, misread: c.misread, reads: c.reads}, nil
+	return &Program{
+		typ: x.typ, eval: x.run(), columns: c.columns, limit: x.limit, misread: c.misread, reads: c.reads,
+		fixed: c.fixed, costly: c.costly(),
+	}
 }
 
 // compiler binds one expression.
 type compiler struct {
+	meter
 	fields  []Field
 	columns []int // indexes of the fields that were used so far
 	depth   int
@@ -229,11 +264,8 @@ func (c *compiler) columnKind(x operand) (operand, error) {
 	return x, nil
 }
 
-func (c *compiler) bind(n Node) (operand, error) {
-	if c.depth++; c.depth > maxDepth {
-		return operand{}, tooDeep()
-	}
-	defer func() { c.depth-- }()
+// bindNode is bind without the limits on depth and cost.
+func (c *compiler) bindNode(n Node) (operand, error) {
 	switch n := n.(type) {
 	case Literal:
 		return c.bindLiteral(n)
@@ -355,7 +387,7 @@ func (c *compiler) bindCast(n Cast) (operand, error) {
 		return operand{}, err
 	case n.Try:
 		refuse := c.refusal(x, to)
-		return fold1(x, to, func(v Value) (Value, error) {
+		return fold1(c.chargedCast(x, to), to, func(v Value) (Value, error) {
 			if refuse(v) != nil {
 				return Value{}, nil //nolint:nilerr // that is what TRY_CAST is for
 			}
@@ -373,6 +405,9 @@ func (c *compiler) castTo(x operand, to Type) (operand, error) {
 	}
 	if !x.literal {
 		return c.convert(x, to), nil
+	}
+	if err := c.budget.Spend(CastCost(x.val, to)); err != nil {
+		return operand{}, err
 	}
 	v, err := cast(x.val, x.typ, to)
 	if err != nil {
@@ -429,7 +464,7 @@ func (c *compiler) convert(x operand, to Type) operand {
 		return x
 	}
 	refuse := c.refusal(x, to)
-	y := fold1(x, to, func(v Value) (Value, error) {
+	y := fold1(c.chargedCast(x, to), to, func(v Value) (Value, error) {
 		r, err := cast(v, from, to)
 		if err == nil {
 			err = refuse(v)

@@ -37,9 +37,12 @@ func (c *compiler) bindCase(n Case) (operand, error) {
 		if n.Operand != nil {
 			cond = Binary{Op: "=", L: n.Operand, R: w.Cond}
 		}
+		again := c.again
+		c.again = again || n.Operand != nil && i > 0
 		if conds[i], err = c.bindFilter(cond); err != nil {
 			return operand{}, err
 		}
+		c.again = again
 		then, err := c.bind(w.Then)
 		if err != nil {
 			return operand{}, err

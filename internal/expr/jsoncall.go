@@ -109,6 +109,7 @@ func (c *compiler) jsonParts(name string, xs []operand) (operand, error) {
 	if steps == nil {
 		return constantOf(Value{}, t), nil
 	}
+	a = c.charged(a, keysPrice)
 	return strict1(a, t, func(v Value) (Value, error) {
 		if v.kind == Text && !ValidJSON(v.str) {
 			return Value{}, problem.New(problem.InvalidValue, "%q is not valid JSON", shorten(v.str))

@@ -205,7 +205,7 @@ func (c *compiler) jsonArguments(name string, a, b operand) (operand, *jsonPath,
 	if err != nil {
 		return a, nil, err
 	}
-	return a, &path, nil
+	return c.charged(a, jsonPrice), &path, nil
 }
 
 // jsonText returns the result of ->> for a value that is not null: the text of a string, or compact

@@ -44,20 +44,23 @@ func (c *compiler) like(op string, a, b operand) (operand, error) {
 	negated := strings.HasPrefix(op, "NOT") || strings.HasPrefix(op, "!")
 	if b.constant && b.val.kind == Text {
 		match := likeMatcher(b.val.str, fold)
+		if fold || strings.ContainsAny(strings.Trim(b.val.str, "%"), "%_") {
+			a = c.charged(a, perByte(likeSteps(b.val.str), 0))
+		}
 		r := strict1(a, typeOf(Bool), func(v Value) (Value, error) { return BoolOf(match(v.str) != negated), nil })
 		if !fold && !negated {
 			r.limit = likeLimit(a, b.val.str)
 		}
 		return r, nil
 	}
-	return strict2(a, b, typeOf(Bool), func(x, y Value) (Value, error) {
-		s, pattern := x.str, y.str
+	return c.payingStrict(typeOf(Bool), costing(likePrice, func(v arguments) (Value, error) {
+		s, pattern := v[0].str, v[1].str
 		if fold {
 			s, pattern = lowerText(s), lowerText(pattern)
 		}
 		ok, _ := likeMatch(s, pattern, -1)
 		return BoolOf(ok != negated), nil
-	}), nil
+	}), a, b), nil
 }
 
 // likeMatcher returns a function that matches a constant pattern. For the most frequent forms of

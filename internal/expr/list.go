@@ -113,7 +113,12 @@ func (c *compiler) listOverlap(name string, xs []operand) (operand, error) {
 		return operand{}, err
 	}
 	all := strings.HasSuffix(name, "all")
-	return strict2(xs[0], xs[1], typeOf(Bool), func(l, of Value) (Value, error) {
+	price := overlapPrice
+	if isHashed(t.Elem.Kind) {
+		price = func(v arguments) Cost { return costOfParts(len(*v[0].list)) }
+	}
+	return c.payingStrict(typeOf(Bool), costing(price, func(v arguments) (Value, error) {
+		l, of := v[0], v[1]
 		find := finder(slices.DeleteFunc(slices.Clone(*l.list), Value.IsNull))
 		for _, e := range *of.list {
 			if e.kind != Null && find(e) != all {
@@ -121,7 +126,7 @@ func (c *compiler) listOverlap(name string, xs []operand) (operand, error) {
 			}
 		}
 		return BoolOf(all), nil
-	}), nil
+	}), xs...), nil
 }
 
 // listElement binds a function that returns the element at an index. Indexes count from 1, or

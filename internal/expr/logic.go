@@ -112,6 +112,7 @@ func (c *compiler) bindLogic(n Binary) (operand, error) {
 func (c *compiler) bindFilter(n Node) (operand, error) {
 	x, ok := n.(Binary)
 	if b, between := n.(Between); between && !b.Not {
+		defer c.twice(c.fixed)
 		return c.between(b, both)
 	}
 	if !ok || x.Op != "AND" && x.Op != "OR" {

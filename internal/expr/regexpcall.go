@@ -73,7 +73,7 @@ func (c *compiler) regexpCall(name string, xs []operand) (operand, error) {
 	if len(xs) == most {
 		options = xs[most-1].val.str
 	}
-	re, global, err := compileRegexp(xs[1].val.str, options, name)
+	re, global, err := c.compileRegexp(xs[1].val.str, options, name)
 	if err != nil {
 		return operand{}, err
 	}
@@ -83,16 +83,28 @@ func (c *compiler) regexpCall(name string, xs []operand) (operand, error) {
 		if group {
 			n = int(xs[required].val.Int())
 		}
-		return extractGroup(xs[0], re, n)
+		return c.extractGroup(xs[0], re, n)
 	case "regexp_replace":
-		return replaceRegexp(xs[0], re, xs[2].val.str, global)
+		return c.replaceRegexp(xs[0], re, xs[2].val.str, global)
 	}
-	return strict1(xs[0], result, func(v Value) (Value, error) { return BoolOf(re.MatchString(v.str)), nil }), nil
+	return c.matching(xs[0], result, re, false, func(_ *Budget, s string) (Value, error) {
+		return BoolOf(re.MatchString(s)), nil
+	}), nil
+}
+
+// matching applies fn to a text after paying for the search for one match of re, or for all.
+func (c *compiler) matching(x operand, t Type, re pattern, all bool, fn func(*Budget, string) (Value, error)) operand {
+	return c.payingStrict(t, func(b *Budget, v arguments) (Value, error) {
+		if err := re.pay(b, v[0].str, all); err != nil {
+			return Value{}, err
+		}
+		return fn(b, v[0].str)
+	}, x)
 }
 
 // compileRegexp compiles a pattern with options, which are DuckDB's letters. global reports the
 // option g, which only regexp_replace has.
-func compileRegexp(pattern, options, name string) (re *regexp.Regexp, global bool, err error) {
+func (c *compiler) compileRegexp(source, options, name string) (re pattern, global bool, err error) {
 	flags := ""
 	for _, o := range options {
 		switch {
@@ -105,65 +117,78 @@ func compileRegexp(pattern, options, name string) (re *regexp.Regexp, global boo
 		case o == 'm', o == 'n', o == 'p':
 			flags = strings.ReplaceAll(flags, "s", "")
 		case o == 'l':
-			pattern = regexp.QuoteMeta(pattern)
+			if err := c.budget.Spend(costOf(TextOf(source))); err != nil { // each l can double it
+				return re, false, err
+			}
+			source = regexp.QuoteMeta(source)
 		case o == 'g' && name == "regexp_replace":
 			global = true
 		case o == ' ', o == '\t', o == '\n':
 		default:
-			return nil, false, problem.New(problem.InvalidValue, "%q is no option of %s", string(o), name).WithHint("options are c, i, l, m, n, p, s, and g for regexp_replace")
+			return re, false, problem.New(problem.InvalidValue, "%q is no option of %s", string(o), name).WithHint("options are c, i, l, m, n, p, s, and g for regexp_replace")
 		}
 	}
-	text := "(?:" + pattern + ")"
+	text := "(?:" + source + ")"
 	if flags != "" {
 		text = "(?" + flags + ")" + text
 	}
 	if name == "regexp_full_match" {
 		text = `\A` + text + `\z`
 	}
-	if _, err := syntax.Parse(pattern, syntax.Perl); err != nil {
-		return nil, false, problem.New(problem.InvalidValue, "%q is no regular expression: %s", shorten(pattern), strings.TrimPrefix(err.Error(), "error parsing regexp: "))
+	if err := c.budget.Spend(parseCost(source, flags != "")); err != nil {
+		return re, false, err
 	}
-	re, err = regexp.Compile(text)
+	if _, err := syntax.Parse(source, syntax.Perl); err != nil {
+		return re, false, problem.New(problem.InvalidValue, "%q is no regular expression: %s", shorten(source), strings.TrimPrefix(err.Error(), "error parsing regexp: "))
+	}
+	re, err = newPattern(c.budget, text)
 	if err != nil {
-		return nil, false, problem.New(problem.InvalidValue, "%q is no regular expression", shorten(pattern)).Because(err)
+		return re, false, problem.New(problem.InvalidValue, "%q is no regular expression", shorten(source)).Because(err)
 	}
 	return re, global, nil
 }
 
 // extractGroup returns the text that group n matched, or the whole match if n is 0. It returns ""
 // if there is no match.
-func extractGroup(x operand, re *regexp.Regexp, n int) (operand, error) {
+func (c *compiler) extractGroup(x operand, re pattern, n int) (operand, error) {
 	if n < 0 || n > re.NumSubexp() {
 		return operand{}, problem.New(problem.OutOfRange, "the regular expression has no group %d", n)
 	}
-	return strict1(x, typeOf(Text), func(v Value) (Value, error) {
-		if m := re.FindStringSubmatchIndex(v.str); m != nil && m[2*n] >= 0 {
-			return TextOf(v.str[m[2*n]:m[2*n+1]]), nil
+	return c.matching(x, typeOf(Text), re, false, func(_ *Budget, s string) (Value, error) {
+		if m := re.FindStringSubmatchIndex(s); m != nil && m[2*n] >= 0 {
+			return TextOf(s[m[2*n]:m[2*n+1]]), nil
 		}
 		return TextOf(""), nil
 	}), nil
 }
 
 // replaceRegexp replaces the first match or, if global is set, all of them.
-func replaceRegexp(x operand, re *regexp.Regexp, replacement string, global bool) (operand, error) {
+func (c *compiler) replaceRegexp(x operand, re pattern, replacement string, global bool) (operand, error) {
+	if err := c.budget.Spend(costOfParts(2 * strings.Count(replacement, `\`))); err != nil {
+		return operand{}, err
+	}
 	parts, err := replacementParts(replacement, re.NumSubexp())
 	if err != nil {
 		return operand{}, err
 	}
-	times := 1
+	times, groups := 1, int64(strings.Count(replacement, `\`))
 	if global {
 		times = -1
 	}
-	return strict1(x, typeOf(Text), func(v Value) (Value, error) {
+	return c.matching(x, typeOf(Text), re, global, func(b *Budget, s string) (Value, error) {
 		var out []byte
 		end := 0
-		for _, m := range re.FindAllStringSubmatchIndex(v.str, times) {
-			out = append(out, v.str[end:m[0]]...)
+		for _, m := range re.FindAllStringSubmatchIndex(s, times) {
+			most := int64(len(replacement)) + groups*int64(m[1]-m[0])
+			if err := b.Spend(Cost{most + 4*int64(len(parts)), most}); err != nil {
+				return Value{}, err
+			}
+			out = append(out, s[end:m[0]]...)
 			for _, p := range parts {
 				if p.group < 0 {
 					out = append(out, p.text...)
 				} else if from := m[2*p.group]; from >= 0 {
-					out = append(out, v.str[from:m[2*p.group+1]]...)
+					out = append(out, s[from:m[2*p.group+1]]...)
 				}
 			}
 			end = m[1]
@@ -171,7 +196,7 @@ func replaceRegexp(x operand, re *regexp.Regexp, replacement string, global bool
 				return Value{}, err
 			}
 		}
-		return TextOf(string(out) + v.str[end:]), nil
+		return TextOf(string(out) + s[end:]), nil
 	}), nil
 }
 

@@ -26,7 +26,7 @@ func toStore(n Node, reads bool) Node {
 
 // CompileStored is Compile for stored expressions.
 func CompileStored(n Node, fields []Field) (*Program, error) {
-	return (&compiler{fields: fields, stored: true}).compile(n, false)
+	return DefaultBudget().CompileStored(n, fields)
 }
 
 // bindAsCompiled binds the argument of a call that ToStore has made.

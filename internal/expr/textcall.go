@@ -40,7 +40,7 @@ func textFunctions() []function {
 		},
 		{
 			call: "replace(text, part, other)", about: "the text with other in place of each part", example: "replace('a-b-c', '-', '+')",
-			bind: strict(text, func(v arguments) (Value, error) { return replaceText(v[0].str, v[1].str, v[2].str) }, Text, Text, Text),
+			bind: priced(text, replacePrice, func(v arguments) (Value, error) { return replaceText(v[0].str, v[1].str, v[2].str) }, Text, Text, Text),
 		},
 		{
 			call: "starts_with(text, part)", aliases: "prefix", about: "whether the text begins with the part", example: "starts_with('kalam', 'ka')",
@@ -71,7 +71,7 @@ func textFunctions() []function {
 
 // likeFunction returns a function that PostgreSQL's grammar makes of LIKE with ESCAPE.
 func likeFunction(name, example string) function {
-	return function{call: name + "(text, pattern, escape)", example: example, bind: strict(typeOf(Bool), likeEscape(name), Text, Text, Text)}
+	return function{call: name + "(text, pattern, escape)", example: example, bind: priced(typeOf(Bool), likeEscapePrice, likeEscape(name), Text, Text, Text)}
 }
 
 // orList binds a call with list if its first argument is a list, else with other.

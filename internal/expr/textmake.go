@@ -20,11 +20,11 @@ func textMakeFunctions() []function {
 		},
 		{
 			call: "lpad(text, size, fill)", about: "the text with so many characters, filled up in front", example: "lpad('7', 3, '0')",
-			bind: strict(text, func(v arguments) (Value, error) { return padText(v[0].str, v[1].Int(), v[2].str, true) }, Text, Integer, Text),
+			bind: priced(text, padPrice, func(v arguments) (Value, error) { return padText(v[0].str, v[1].Int(), v[2].str, true) }, Text, Integer, Text),
 		},
 		{
 			call: "rpad(text, size, fill)", about: "the text with so many characters, filled up behind", example: "rpad('ab', 4, '.')",
-			bind: strict(text, func(v arguments) (Value, error) { return padText(v[0].str, v[1].Int(), v[2].str, false) }, Text, Integer, Text),
+			bind: priced(text, padPrice, func(v arguments) (Value, error) { return padText(v[0].str, v[1].Int(), v[2].str, false) }, Text, Integer, Text),
 		},
 		{
 			call: "split_part(text, separator, place)", about: "the part at a place, from 1, or from -1 backwards", example: "split_part('a,b,c', ',', 2)",
@@ -36,7 +36,7 @@ func textMakeFunctions() []function {
 				if err := c.parameters(name, xs, Text, Text); err != nil {
 					return operand{}, err
 				}
-				return applyTwo(xs[0], xs[1], listType(text), stringSplit), nil
+				return c.paying(listType(text), costing(splitPrice, stringSplit), xs...), nil
 			},
 		},
 		{
@@ -45,7 +45,7 @@ func textMakeFunctions() []function {
 		},
 		{
 			call: "translate(text, from, to)", about: "the text with each character of from replaced by that of to at its place", example: "translate('banana', 'an', 'o')",
-			bind: strict(text, func(v arguments) (Value, error) { return TextOf(translateText(v[0].str, v[1].str, v[2].str)), nil }, Text, Text, Text),
+			bind: priced(text, translatePrice, func(v arguments) (Value, error) { return TextOf(translateText(v[0].str, v[1].str, v[2].str)), nil }, Text, Text, Text),
 		},
 		{
 			call: "decode(blob)", about: "the bytes as text, which must be UTF-8", example: "decode(encode('a'))",
@@ -81,12 +81,12 @@ func (c *compiler) repeat(name string, xs []operand) (operand, error) {
 	if len(xs) == 2 && xs[0].typ.Kind == Null {
 		return operand{}, problem.New(problem.Unsupported, "repeat of an untyped NULL is not supported").WithHint("cast it to TEXT")
 	}
-	return strict(typeOf(Text), func(v arguments) (Value, error) { return repeatText(v[0].str, v[1].Int()) }, Text, BigInt)(c, name, xs)
+	return priced(typeOf(Text), repeatPrice, func(v arguments) (Value, error) { return repeatText(v[0].str, v[1].Int()) }, Text, BigInt)(c, name, xs)
 }
 
 // splitPart binds split_part. Its result is never a constant, because in DuckDB it is a macro.
 func (c *compiler) splitPart(name string, xs []operand) (operand, error) {
-	x, err := strict(typeOf(Text), func(v arguments) (Value, error) {
+	x, err := priced(typeOf(Text), splitPrice, func(v arguments) (Value, error) {
 		return textPart(splitText(v[0].str, v[1].str), v[2].Int()), nil
 	}, Text, Text, BigInt)(c, name, xs)
 	if err != nil {
@@ -131,7 +131,8 @@ func padText(s string, n int64, pad string, left bool) (Value, error) {
 func splitText(s, separator string) []string { return strings.Split(s, separator) }
 
 // stringSplit is string_split. If the separator is NULL, the text is not split.
-func stringSplit(s, separator Value) (Value, error) {
+func stringSplit(v arguments) (Value, error) {
+	s, separator := v[0], v[1]
 	switch {
 	case s.kind == Null:
 		return Value{}, nil
@@ -170,6 +171,7 @@ func (c *compiler) concatWith(_ string, xs []operand) (operand, error) {
 			return operand{}, err
 		}
 	}
+	xs[0] = c.charged(xs[0], perByte(int64(len(xs)), int64(len(xs))))
 	return applyN(xs, typeOf(Text), func(vs []Value) (Value, error) {
 		if vs[0].kind == Null {
 			return Value{}, nil

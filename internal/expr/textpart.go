@@ -70,7 +70,7 @@ func trim(left, right bool) binder {
 	spaces := strict(typeOf(Text), func(v arguments) (Value, error) {
 		return TextOf(trimText(v[0].str, left, right, func(r rune) bool { return unicode.Is(unicode.Zs, r) })), nil
 	}, Text)
-	characters := strict(typeOf(Text), func(v arguments) (Value, error) {
+	characters := priced(typeOf(Text), trimPrice, func(v arguments) (Value, error) {
 		return TextOf(trimText(v[0].str, left, right, func(r rune) bool { return strings.ContainsRune(v[1].str, r) })), nil
 	}, Text, Text)
 	return func(c *compiler, name string, xs []operand) (operand, error) {

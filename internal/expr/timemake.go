@@ -186,6 +186,9 @@ func (c *compiler) strftime(name string, xs []operand) (operand, error) {
 	if !format.constant {
 		return operand{}, selectOnlyError("strftime with a format that is not constant")
 	}
+	if format = c.charged(format, perByte(32, 32)); !format.constant {
+		return operand{}, c.budget.err()
+	}
 	parts, err := parseTimeFormat(format.val.str)
 	if err != nil {
 		return operand{}, err

@@ -5,11 +5,7 @@ func Constant(n Node) (Value, error) {
 	if l, ok := n.(Literal); ok {
 		return l.Value, nil
 	}
-	p, err := Compile(n, nil)
-	if err != nil {
-		return Value{}, err
-	}
-	return p.Eval(Values(nil))
+	return DefaultBudget().Constant(n)
 }
 
 // Conjuncts returns the conditions that n joins with AND. There are none if n is nil.
@@ -33,10 +29,10 @@ type Filter []*Program
 // the Filter is empty.
 func CompileWhere(where Node, fields []Field) (Filter, error) {
 	conjuncts := Conjuncts(where)
-	f := make(Filter, len(conjuncts))
+	f, budget := make(Filter, len(conjuncts)), DefaultBudget()
 	for i, n := range conjuncts {
 		var err error
-		if f[i], err = CompileFilter(n, fields); err != nil {
+		if f[i], err = budget.CompileFilter(n, fields); err != nil {
 			return nil, err
 		}
 	}

@@ -69,6 +69,7 @@ const (
 	Forbidden    Code = "forbidden"     // the caller is not allowed to do this
 	DiskFull     Code = "disk_full"     // nothing was written; reads still work
 	OutOfMemory  Code = "out_of_memory" // a query needs more memory than queries may take
+	TooExpensive Code = "too_expensive" // an expression needs more steps or bytes than its budget
 	Timeout      Code = "timeout"       // it took too long; a write may have been done
 	Cancelled    Code = "cancelled"     // the caller has cancelled or disconnected
 	Overloaded   Code = "overloaded"    // there are too many requests; try again later

@@ -1,0 +1,118 @@
+package materializer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+)
+
+// unlimited is the budget for what earlier releases have stored, which must keep its meaning.
+var unlimited *expr.Budget
+
+// fallback is the allowance of a batch that has none. Replicas must agree on it, so it is fixed.
+var fallback = expr.Allowance{Steps: 1 << 26, MaxSteps: 1 << 31, Bytes: 32 << 20}
+
+// checkShare divides the size of a CHECK where it counts as input of a row. It counts less than an
+// expression of the mutation, because the batch does not grow with it.
+const checkShare = 16
+
+// WithSteps returns a Writer like w whose batches have a budget of so many shared steps.
+func (w *Writer) WithSteps(steps int64) *Writer {
+	other := *w
+	other.steps = steps
+	return &other
+}
+
+// allowance returns the budget of a batch. A time limit on the caller's statements lowers it,
+// because apply cannot be interrupted: all steps then take about an eighth of that time.
+func (w *Writer) allowance(ctx context.Context) expr.Allowance {
+	steps := cmp.Or(w.steps, expr.DefaultSteps)
+	caller, ok := identity.FromContext(ctx)
+	if !ok || w.catalog == nil {
+		return expr.AllowanceOf(steps)
+	}
+	all := w.catalog().Rights()
+	var limit int64
+	if r := all.Role(caller.Role()); r != nil {
+		limit = r.Limits.Statement.Nanoseconds()
+	}
+	if t := all.Token(caller.Login.Token); t != nil && t.Limits.Statement > 0 {
+		limit = min(cmp.Or(limit, t.Limits.Statement.Nanoseconds()), t.Limits.Statement.Nanoseconds())
+	}
+	if limit > 0 {
+		steps = min(steps, max(limit/256, 1<<20))
+	}
+	return expr.AllowanceOf(steps)
+}
+
+// maxExpressionBytes bounds the expressions of a batch before it is encoded. Its mutations share a
+// large parameter in memory, but each has a copy in the encoding.
+const maxExpressionBytes = 64 << 20
+
+// checkExpressions refuses a batch whose encoding would exhaust memory before the log refuses it.
+func (b *Batch) checkExpressions() error {
+	total := 0
+	for i := range b.Mutations {
+		m := &b.Mutations[i]
+		total += expr.Size(m.Where)
+		for _, a := range m.Set {
+			total += expr.Size(a.Expr)
+		}
+		if total > maxExpressionBytes {
+			return problem.New(problem.BodyTooLarge, "the expressions of a write take more than %d MiB", maxExpressionBytes>>20).
+				WithHint("change fewer rows at a time")
+		}
+	}
+	return nil
+}
+
+// beginBudget gives the applier the budget of the batch at work. A batch of an earlier release has
+// none and must have the result that it had. It is metered all the same, so that the operator
+// learns which entry it is if the server does not survive it.
+func (s *step) beginBudget(meta log.EntryMeta) {
+	if s.reader.budget != (expr.Allowance{}) {
+		s.applier.begin(s.reader.budget, nil)
+		return
+	}
+	preview := meta.Index == 0
+	if from, ok := s.m.all.budgetFrom[s.m.id]; preview || ok && meta.Index >= from {
+		s.applier.begin(fallback, nil)
+		return
+	}
+	s.applier.begin(fallback, func() {
+		s.m.all.logger.Warn("applying an expensive write of an earlier release without a limit; "+
+			"if the server does not get past it, set storage.budget_from on every node",
+			"budget_from", fmt.Sprintf("%d:%d", s.m.id, meta.Index), "user", string(s.reader.caller))
+	})
+}
+
+// begin starts a batch.
+func (a *applier) begin(allowance expr.Allowance, overdrawn func()) {
+	a.allowance, a.overdrawn = allowance, overdrawn
+	a.budget.Reset(allowance)
+	a.programs.paid, a.programs.paidBytes = nil, 0
+}
+
+// meter returns the budget of the batch.
+func (a *applier) meter() *expr.Budget {
+	if a.allowance == (expr.Allowance{}) {
+		return unlimited
+	}
+	return &a.budget
+}
+
+// compile returns the program of an encoded expression and charges the current row for it. input is
+// the number of bytes that the expression adds to the row's allowance.
+func (a *applier) compile(t *Table, encoded []byte, input int) (*expr.Program, error) {
+	program, cost, err := a.programs.compile(t, encoded, a.allowance)
+	if err != nil {
+		return nil, err
+	}
+	a.meter().Grant(input)
+	return program, a.meter().Spend(cost)
+}
