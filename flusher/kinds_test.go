@@ -95,6 +95,25 @@ type manyStrategy struct{}
 func (manyStrategy) ShardKey(key string) string { return key }
 func (manyStrategy) ShardCount() int            { return 2 }
 
+// A table that names the default strategy has a file for each shard, like one that names another.
+func TestNamedStrategyGivesAFileForEachShard(t *testing.T) {
+	t.Parallel()
+	for sharding, want := range map[string]int{"": 1, "alphabetic": 3} {
+		r := joiningRig(t)
+		r.letters = 3
+		def := people(2)
+		def.Options.Sharding = sharding
+		table := r.createTable(def)
+		r.scribble(rand.New(rand.NewPCG(1, 1)), table, 60)
+		r.withFlusher(func(f *Flusher) {
+			r.flush(f, table)
+			if m := r.check(table); len(m.Files) != want {
+				t.Errorf("sharding %q gave the files %s, want %d", sharding, shards(m), want)
+			}
+		})
+	}
+}
+
 func TestStrategies(t *testing.T) {
 	t.Parallel()
 	for sharding, want := range map[string]string{

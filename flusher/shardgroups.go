@@ -12,10 +12,10 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// shardGroups says which shards share a file. If the table names another strategy than the default,
-// each shard has its own file. Otherwise a flush writes no more files than it has rows for, because
-// every query opens all of them. Shards that share a file follow each other by name, so that the
-// files of an ordered strategy hold different ranges of keys.
+// shardGroups says which shards share a file. If the table names a strategy, each shard has its own
+// file. Otherwise a flush writes no more files than it has rows for, because every query opens all
+// of them. Shards that share a file follow each other by name, so that the files of an ordered
+// strategy hold different ranges of keys.
 type shardGroups struct {
 	alone bool     // each shard has its own file
 	first []string // of all files but the first, ascending: the first shard in it
@@ -28,7 +28,7 @@ const samples = 4
 // groupShards plans the files of a flush.
 func (f *Flusher) groupShards(p *plan) (shardGroups, error) {
 	shards, files := p.strategy.ShardCount(), int(min((p.total+rowsOf(p.compacted))/f.options.FileRows, shard.MaxShards))
-	if p.sharding != f.options.DefaultStrategy || files >= shards {
+	if p.table.Options.Sharding != "" || files >= shards {
 		return shardGroups{alone: true}, nil
 	}
 	if files <= 1 {
