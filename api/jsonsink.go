@@ -83,6 +83,9 @@ func (j *jsonSink) End(s query.Summary) error {
 	if s.Batches > 1 {
 		buf = strconv.AppendInt(append(buf, `,"batches":`...), int64(s.Batches), 10)
 	}
+	if len(s.Warnings) > 0 {
+		buf = append(append(buf, `,"warnings":`...), encode(s.Warnings)...)
+	}
 	j.out.buf = append(buf, '}')
 	return j.out.spill()
 }

@@ -234,6 +234,24 @@ func TestPreconditions(t *testing.T) {
 	s.write(itemsPath+"?mode=delete", `{"id":1}`, "If-Match", etag)
 }
 
+// The key of a stream is not unique: CREATE TABLE warns of that, and preconditions are refused.
+func TestStreamsRefusePreconditions(t *testing.T) {
+	t.Parallel()
+	s := newItems(t, RequestLimits{})
+	created := s.sql(`CREATE TABLE app.events (id INT PRIMARY KEY) WITH (type = 'stream')`)
+	if w := created.Results[0].Warnings; len(w) != 1 || !strings.Contains(w[0], "is not unique") {
+		t.Errorf("warnings: %q", w)
+	}
+	const path = "/v1/tables/app/events/rows"
+	s.refused(problem.Unsupported, path, `{"id":1}`, "If-None-Match", "*")
+	s.refused(problem.Unsupported, path+"?mode=upsert", `{"id":1}`, "If-None-Match", "*")
+	s.refused(problem.Unsupported, path, `{"id":1,"_version":null}`)
+	s.write(path, `[{"id":1},{"id":1}]`)
+	if got := first(s.sql(`SELECT count(*) FROM app.events`)); got != "2" {
+		t.Errorf("%s rows", got)
+	}
+}
+
 func TestPointReads(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

@@ -3,6 +3,7 @@ package materializer
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
@@ -60,8 +61,8 @@ func visible(s *Schema) []expr.Field {
 
 // AddColumn adds a column at the end. Rows that exist have its default.
 func (a *Alteration) AddColumn(c Column) error {
-	if _, ok := a.schema.Column(c.Name); ok {
-		return problem.New(problem.DuplicateColumn, "column %q of %s already exists", c.Name, a.table.QualifiedName())
+	if err := a.checkFree(c.Name, -1); err != nil {
+		return err
 	}
 	for _, s := range append(slices.Clone(a.table.Versions), a.schema) {
 		for _, old := range s.Columns {
@@ -73,12 +74,23 @@ func (a *Alteration) AddColumn(c Column) error {
 	return nil
 }
 
+// checkFree returns an error if a column other than the one at place has a name, in any case.
+func (a *Alteration) checkFree(name string, place int) error {
+	for i, c := range a.schema.Columns {
+		if i != place && strings.EqualFold(c.Name, name) {
+			return problem.New(problem.DuplicateColumn, "column %q of %s already exists", c.Name, a.table.QualifiedName())
+		}
+	}
+	return nil
+}
+
 // DropColumn removes a column and the constraints that name it.
 func (a *Alteration) DropColumn(name string) error {
-	_, place, err := a.column(name)
+	column, place, err := a.column(name)
 	if err != nil {
 		return err
 	}
+	name = column.Name
 	if a.schema.isKey(place) {
 		return invalid("column %q is part of the primary key of %s and cannot be dropped", name, a.table.QualifiedName())
 	}
@@ -95,12 +107,15 @@ func (a *Alteration) DropColumn(name string) error {
 
 // RenameColumn gives a column another name, in the constraints too.
 func (a *Alteration) RenameColumn(name, to string) error {
-	c, _, err := a.column(name)
+	c, place, err := a.column(name)
 	if err != nil {
 		return err
 	}
-	if _, ok := a.schema.Column(to); ok {
-		return problem.New(problem.DuplicateColumn, "column %q of %s already exists", to, a.table.QualifiedName())
+	if name = c.Name; to == name {
+		place = -1
+	}
+	if err := a.checkFree(to, place); err != nil {
+		return err
 	}
 	if slices.Contains(a.table.Options.PartitionBy, name) {
 		return invalid("column %q cannot be renamed: %s is partitioned by it", name, a.table.QualifiedName())
@@ -111,7 +126,7 @@ func (a *Alteration) RenameColumn(name, to string) error {
 		if err != nil {
 			return invalid("constraint %q does not decode", k.Name).Because(err)
 		}
-		k.Expr = expr.Encode(expr.Rename(n, name, to))
+		k.Expr = expr.Encode(expr.Rename(a.schema.Respell(n), name, to))
 		if k.NotNull == name {
 			k.NotNull = to
 		}
@@ -162,11 +177,12 @@ func (a *Alteration) SetDefault(name string, d *Default) error {
 // SetNotNull makes a column refuse NULL by a constraint, which is Unproven: rows that exist may
 // hold NULL, and older versions of them always will.
 func (a *Alteration) SetNotNull(name string) error {
-	c, place, err := a.column(name)
+	c, _, err := a.column(name)
 	if err != nil {
 		return err
 	}
-	if c.NotNull || slices.ContainsFunc(a.table.Checks, func(k Constraint) bool { return k.NotNull == a.schema.Columns[place].Name }) {
+	name = c.Name
+	if c.NotNull || slices.ContainsFunc(a.table.Checks, func(k Constraint) bool { return k.NotNull == name }) {
 		return nil
 	}
 	return a.AddCheck(Constraint{
@@ -184,7 +200,7 @@ func (a *Alteration) DropNotNull(name string) error {
 	if a.schema.isKey(place) {
 		return invalid("column %q is part of the primary key of %s: it is never NULL", name, a.table.QualifiedName())
 	}
-	a.table.Checks = slices.DeleteFunc(a.table.Checks, func(k Constraint) bool { return k.NotNull == name })
+	a.table.Checks = slices.DeleteFunc(a.table.Checks, func(k Constraint) bool { return k.NotNull == c.Name })
 	a.columns = a.columns || c.NotNull
 	c.NotNull = false
 	return nil

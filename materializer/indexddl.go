@@ -18,7 +18,7 @@ func (c *Catalog) CreateIndex(t *Table, name string, columns []string, now int64
 	next := *t
 	next.LastIndex++
 	ix := &Index{ID: next.LastIndex, Name: name, Created: now}
-	if t.Kind == User && !slices.Contains(columns, UserColumn) {
+	if t.Kind == User && !slices.ContainsFunc(columns, func(c string) bool { return t.Schema().Spelling(c) == UserColumn }) {
 		columns = append([]string{UserColumn}, columns...)
 	}
 	for _, column := range columns {

@@ -1,125 +1,246 @@
 package materializer
 
 import (
-	"iter"
+	"errors"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// Preview is what a batch would do if it were applied to the newest rows. The rows may have changed
-// when the batch is applied.
+// Address identifies a row: its partition and its encoded key.
+type Address struct {
+	Partition log.Partition
+	Key       string
+}
+
+// Address returns the address of the row that m is about.
+func (m *Mutation) Address() Address { return Address{m.Partition, string(m.Key)} }
+
+// Preview is what mutations would do if they were applied to the newest rows. The rows may have
+// changed by the time they are applied. More mutations can be added to a Preview, at a cost that
+// does not depend on how many it has. It is not safe for concurrent use, and must not be used while
+// the Materializer is being closed.
 type Preview struct {
 	Applied []Applied // as in Outcome
-	changes []Change
-	last    map[previewKey]int // of each key, the place in changes of its last change
+
+	state   *Materializer
 	now     int64
+	step    *step       // nil until the first mutation
+	table   log.TableID // of the first mutation
+	parent  *Preview    // the one that this was tried on, or nil
+	changes []Change
+	places  []int                 // for each of Applied that is Done, the index of its change
+	last    map[Address]previewed // the rows that were changed
+	volume  int                   // as in step
 }
 
-type previewKey struct {
-	partition log.Partition
-	key       string
+// previewed is a row as a Preview leaves it.
+type previewed struct {
+	change int    // index of its last change
+	state  []byte // as in draft
 }
 
-// Preview works out b without proposing it; now is the time of its changes, in microseconds. A
-// batch that would be refused is the same *problem.Error that Writer.Write gives. It must not be
-// called while the Materializer is being closed.
+// NewPreview returns a Preview without mutations. now is the time of its changes, in microseconds.
+func (m *Materializer) NewPreview(now int64) *Preview {
+	return &Preview{state: m, now: now, last: map[Address]previewed{}}
+}
+
+// Preview works out b without proposing it. It is NewPreview followed by Add.
 func (m *Materializer) Preview(b *Batch, now int64) (*Preview, error) {
-	group, err := m.groupOfBatch(b)
-	if err != nil {
+	p := m.NewPreview(now)
+	if err := p.Add(b); err != nil {
 		return nil, err
-	}
-	if _, _, err := group.now(); err != nil {
-		return nil, err
-	}
-	s := newStep(group)
-	s.begin()
-	s.catalog = m.Catalog() // the group may not have the definition of a new table yet
-	defer s.batch.Discard()
-	if err := s.reader.reset(EncodeBatch(b)); err != nil {
-		return nil, err
-	}
-	refused, err := s.fold(log.EntryMeta{Timestamp: now})
-	if err != nil {
-		return nil, err
-	}
-	if refused != nil {
-		_, err := decodeResult(refused)
-		return nil, err
-	}
-	p := &Preview{Applied: s.applied, last: map[previewKey]int{}, now: now}
-	for i, d := range s.drafts {
-		p.changes = append(p.changes, d.change)
-		if !d.stream {
-			p.last[previewKey{d.part.id, string(d.change.Key)}] = i
-		}
 	}
 	return p, nil
 }
 
-// Change returns the change that a mutation which is Done would make. Index and Batch are not known
-// yet.
-func (p *Preview) Change(a Applied) Change {
-	for _, c := range p.changes {
-		if c.Partition == a.Partition && c.Offset == a.Offset {
-			c.Timestamp = p.now
-			return c
+// Add works out the mutations of b as if they followed the earlier ones in one batch. If that batch
+// would be refused, p stays as it is and the error is the one that Writer.Write gives.
+func (p *Preview) Add(b *Batch) error {
+	if len(b.Mutations) == 0 {
+		return nil
+	}
+	err := p.fold(b)
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
+		refusal.Mutation += len(p.Applied)
+	}
+	if err != nil {
+		return err
+	}
+	p.record(p.step)
+	p.step.overlay.rollback()
+	return nil
+}
+
+// Try works out what Add would, but leaves p as it is. The result has the mutations of b alone, and
+// a Refusal counts from the first of them. Its Row method also returns the rows of p.
+func (p *Preview) Try(b *Batch) (*Preview, error) {
+	tried := p.state.NewPreview(p.now)
+	tried.parent = p
+	if len(b.Mutations) == 0 {
+		return tried, nil
+	}
+	if err := p.fold(b); err != nil {
+		return nil, err
+	}
+	tried.record(p.step)
+	p.step.rollback()
+	return tried, nil
+}
+
+// fold leaves the drafts of b in the step.
+func (p *Preview) fold(b *Batch) error {
+	if err := p.begin(b); err != nil {
+		return err
+	}
+	s := p.step
+	s.catalog = p.state.Catalog() // the group may not have the definition of a new table yet
+	if err := s.reader.reset(EncodeBatch(b)); err != nil {
+		return err
+	}
+	if err := p.load(b); err != nil {
+		s.overlay.rollback()
+		return err
+	}
+	refused, err := s.fold(log.EntryMeta{Timestamp: p.now})
+	if refused != nil {
+		_, err = decodeResult(refused)
+		return err
+	}
+	if err == nil && p.volume+s.volume > maxVolume {
+		err = errVolume(s.catalog.TableByID(s.drafts[0].part.id.Table))
+	}
+	if err != nil {
+		s.rollback()
+	}
+	return err
+}
+
+// begin makes the step if there is none, and refuses mutations of another Raft group.
+func (p *Preview) begin(b *Batch) error {
+	group, err := p.state.groupOfBatch(b)
+	if err != nil {
+		return err
+	}
+	if _, _, err := group.now(); err != nil {
+		return err
+	}
+	table := b.Mutations[0].Partition.Table
+	if p.step == nil {
+		p.step, p.table = newStep(group), table
+		p.step.begin()
+		p.step.batch.Discard() // fold does not write
+	}
+	if p.step.m != group {
+		return p.state.notAtomic(p.table, table)
+	}
+	return nil
+}
+
+// load puts into the step's overlay the rows of b that earlier mutations have changed. It also puts
+// those there that b names twice: the state may change between two reads, and both halves of an
+// upsert would then be skipped.
+func (p *Preview) load(b *Batch) error {
+	s := p.step
+	named := make(map[Address]int, len(b.Mutations))
+	for i := range b.Mutations {
+		m := &b.Mutations[i]
+		at := m.Address()
+		named[at]++
+		if row, changed := p.last[at]; changed && named[at] == 1 {
+			s.overlay.set(m.Partition, m.Key, row.state)
+		} else if !changed && named[at] == 2 {
+			if err := p.loadStored(m); err != nil {
+				return err
+			}
 		}
 	}
-	return Change{}
+	return nil
 }
+
+func (p *Preview) loadStored(m *Mutation) error {
+	s := p.step
+	t := s.catalog.TableByID(m.Partition.Table)
+	if t == nil || t.Kind == Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
+		return nil
+	}
+	at, err := s.partOf(t, m.Partition)
+	if err != nil {
+		return err
+	}
+	state, err := s.stored(at, m.Key)
+	s.overlay.set(m.Partition, m.Key, state)
+	return err
+}
+
+// record appends what the step has drafted.
+func (p *Preview) record(s *step) {
+	next := len(p.changes)
+	for _, a := range s.applied {
+		p.places = append(p.places, next)
+		if a.Done {
+			next++
+		}
+	}
+	p.Applied = append(p.Applied, s.applied...)
+	p.volume += s.volume
+	for _, d := range s.drafts {
+		if !d.stream {
+			p.last[Address{d.part.id, string(d.change.Key)}] = previewed{len(p.changes), d.state}
+		}
+		d.change.Timestamp = p.now
+		p.changes = append(p.changes, d.change)
+	}
+}
+
+// Change returns the change of the mutation with an index, which must be Done. Its Offset is the
+// one that it gets if nobody else writes to the partition. Index and Batch are not known yet.
+func (p *Preview) Change(mutation int) Change { return p.changes[p.places[mutation]] }
 
 // Changes returns the changes of the mutations that are Done, in order.
 func (p *Preview) Changes() []Change { return p.changes }
 
-// Row returns the row that the batch would leave under a key. changed is false if it would not
-// touch the key; a row that it would delete has no Raw.
+// Row returns the row that the mutations would leave under a key. changed is false if they would
+// not touch the key. A row that they would delete has no Raw.
 func (p *Preview) Row(t *Table, partition log.PartitionID, key []byte) (row KeyedRow, changed bool, err error) {
-	i, changed := p.last[previewKey{log.Partition{Table: t.ID, ID: partition}, string(key)}]
+	last, changed := p.last[Address{log.Partition{Table: t.ID, ID: partition}, string(key)}]
 	if !changed {
+		if p.parent != nil {
+			return p.parent.Row(t, partition, key)
+		}
 		return KeyedRow{}, false, nil
 	}
-	row, err = p.row(t, p.changes[i])
+	c := &p.changes[last.change]
+	row = KeyedRow{Key: c.Key, Raw: c.New, Version: c.Offset, Timestamp: p.now}
+	if c.Op != RowDeleted {
+		row.Row, err = t.DecodeRow(c.New)
+	}
 	return row, true, err
 }
 
-func (p *Preview) row(t *Table, c Change) (KeyedRow, error) {
-	row := KeyedRow{Key: c.Key, Raw: c.New, Version: c.Offset, Timestamp: p.now}
-	if c.Op == RowDeleted {
-		return row, nil
+// IndexEntry returns the place that a row with an encoded key has in an index of t. Entry and Cut
+// of IndexedRow describe the results.
+func (t *Table) IndexEntry(ix *Index, row *Row, key []byte) (entry []byte, cut bool, err error) {
+	plan := indexPlan{Index: ix, places: t.IndexedColumns(ix)}
+	entry, split, err := plan.entry(nil, row, key)
+	if err != nil {
+		return nil, false, err
 	}
-	var err error
-	row.Row, err = t.DecodeRow(c.New)
-	return row, err
+	_, cut, err = keyOfEntry(storage.Entry{Key: entry[:split], Value: entry[split:]})
+	return entry[:split], cut, err
 }
 
-// Rows yields, in the order of their last changes, the rows of a partition that the batch would
-// insert or change.
-func (p *Preview) Rows(t *Table, partition log.PartitionID) iter.Seq2[KeyedRow, error] {
-	return func(yield func(KeyedRow, error) bool) {
-		at := log.Partition{Table: t.ID, ID: partition}
-		for i, c := range p.changes {
-			if c.Partition != at || c.Op == RowDeleted || t.Kind != Stream && p.last[previewKey{at, string(c.Key)}] != i {
-				continue
-			}
-			if row, err := p.row(t, c); !yield(row, err) || err != nil {
-				return
-			}
-		}
+// VersionAt returns the version of the newest row at an address, or problem.NoVersion if there is
+// no such row.
+func (m *Materializer) VersionAt(at Address) (int64, error) {
+	t := m.Catalog().TableByID(at.Partition.Table)
+	if t == nil {
+		return problem.NoVersion, nil
 	}
-}
-
-// Last yields the last change of every key of a table that the batch would touch, of a stream all
-// changes.
-func (p *Preview) Last(t *Table) iter.Seq[Change] {
-	return func(yield func(Change) bool) {
-		for i, c := range p.changes {
-			if c.Partition.Table != t.ID || t.Kind != Stream && p.last[previewKey{c.Partition, string(c.Key)}] != i {
-				continue
-			}
-			c.Timestamp = p.now
-			if !yield(c) {
-				return
-			}
-		}
+	row, _, err := m.Row(t, at.Partition.ID, []byte(at.Key))
+	if problem.Is(err, problem.KeyNotFound) {
+		return problem.NoVersion, nil
 	}
+	return int64(row.Version), err
 }

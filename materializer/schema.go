@@ -3,6 +3,7 @@ package materializer
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 )
@@ -45,14 +46,38 @@ func (s *Schema) Fields() []expr.Field {
 	return fields
 }
 
-// Column returns the place of the column called name.
+// Column returns the place of the column that a name refers to: the one with exactly this name, or
+// else the first whose name differs only in case. Expressions and DuckDB follow the same rule.
 func (s *Schema) Column(name string) (int, bool) {
 	for i := range s.Columns {
 		if s.Columns[i].Name == name {
 			return i, true
 		}
 	}
+	for i := range s.Columns {
+		if strings.EqualFold(s.Columns[i].Name, name) {
+			return i, true
+		}
+	}
 	return 0, false
+}
+
+// Spelling returns the stored name of the column that name refers to, or name if there is none.
+func (s *Schema) Spelling(name string) string {
+	if i, ok := s.Column(name); ok {
+		return s.Columns[i].Name
+	}
+	return name
+}
+
+// Respell returns n with the stored names of the columns that it refers to.
+func (s *Schema) Respell(n expr.Node) expr.Node {
+	return expr.Rewrite(n, func(n expr.Node) expr.Node {
+		if c, ok := n.(expr.Column); ok {
+			return expr.Column{Name: s.Spelling(c.Name)}
+		}
+		return n
+	})
 }
 
 // ColumnNames returns the names of all columns, hidden ones too, in order.

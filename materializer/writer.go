@@ -34,11 +34,12 @@ type Writer struct {
 	idempotencyLimits IdempotencyLimits
 	steps             int64           // see WithSteps; 0: the default
 	catalog           func() *Catalog // has the limits of roles; nil: there are none
+	reserved          *reservations
 }
 
 // NewWriter returns a Writer over a log of one group, with the default IdempotencyLimits.
 func NewWriter(p Proposer) *Writer {
-	w := &Writer{send: func(ctx context.Context, _ log.GroupID, batch []byte, _ log.ProposeOptions) (log.Receipt, error) {
+	w := &Writer{reserved: new(reservations), send: func(ctx context.Context, _ log.GroupID, batch []byte, _ log.ProposeOptions) (log.Receipt, error) {
 		return p.Propose(ctx, batch)
 	}}
 	w.sendAll = func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer {
@@ -53,7 +54,7 @@ func NewWriter(p Proposer) *Writer {
 
 // Writer returns a Writer over the log of all groups.
 func (m *Materializer) Writer(p GroupProposer) *Writer {
-	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, catalog: m.Catalog}
+	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, catalog: m.Catalog, reserved: new(reservations)}
 	if len(m.groups) > 1 {
 		w.state = m
 	}
@@ -96,6 +97,7 @@ func (w *Writer) Write(ctx context.Context, b *Batch) (WriteReceipt, error) {
 	if err != nil {
 		return WriteReceipt{}, err
 	}
+	w.reserved.wait(ctx, b)
 	receipt, err := w.propose(ctx, group, b)
 	if err != nil {
 		return WriteReceipt{}, err
@@ -131,6 +133,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*Batch, o log.ProposeOp
 		}
 		return all
 	}
+	w.reserved.wait(ctx, batches...)
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
 	ends := make([]int, len(batches))

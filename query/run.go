@@ -50,7 +50,7 @@ func (e *Engine) Run(ctx context.Context, r Request, out Sink) error {
 		return err
 	}
 	if err := e.Log.Reach(ctx, r.AtLeast); err != nil {
-		return asProblem(ctx, err)
+		return call.AsProblem(ctx, err)
 	}
 	return e.runAll(ctx, c, pieces, write.Terms{Once: r.once(caller), Steps: r.NotAtomic}, out)
 }
@@ -77,7 +77,7 @@ func (e *Engine) runAll(ctx context.Context, c *call.Call, pieces []parse.Piece,
 			continue
 		}
 		if err := e.run(ctx, c, pieces[i], terms, out); err != nil {
-			return parse.InStatement(pieces[i].WithOriginalPosition(asProblem(ctx, err)), i+1)
+			return parse.InStatement(pieces[i].WithOriginalPosition(call.AsProblem(ctx, err)), i+1)
 		}
 	}
 	return nil
@@ -154,21 +154,6 @@ func (r *Request) fingerprint(user string) uint64 {
 		h.Write(credential.Fingerprint(strings.Join(passwords, "\x00"), user+"\x00"+r.IdempotencyKey))
 	}
 	return h.Sum64()
-}
-
-// asProblem makes a *problem.Error of what a statement failed with, unless it is the sink's.
-func asProblem(ctx context.Context, err error) error {
-	switch {
-	case problem.As(err) != nil:
-		return err
-	case errors.Is(err, context.DeadlineExceeded):
-		return problem.New(problem.Timeout, "the statement took longer than allowed").Because(err)
-	case errors.Is(err, context.Canceled) && ctx.Err() != nil:
-		return problem.New(problem.Cancelled, "the statement was cancelled").Because(err)
-	case errors.Is(err, duck.ErrClosed):
-		return problem.New(problem.ShuttingDown, "the server is shutting down").Because(err)
-	}
-	return err
 }
 
 // elsewhere adds in which schema a table is that does not exist where the statement looks for it, if

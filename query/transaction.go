@@ -51,23 +51,23 @@ func lastOf(pieces []parse.Piece, first int) int {
 	return last
 }
 
-// transact runs the statements of a transaction. They are one entry of the log, all or nothing. If
-// a row that one of them had searched for was changed by others meanwhile, all of them run again.
+// transact runs the statements of a transaction. They are one entry of the log, all or nothing.
+// They run again if another client changes a row that the transaction has changed or searched for.
 func (e *Engine) transact(ctx context.Context, x transaction) error {
-	err := e.writes.Transact(ctx, func() (*write.Transaction, error) { return e.attempt(ctx, x) })
-	return parse.InStatement(asProblem(ctx, err), x.last+1)
+	script := write.Script{
+		Call: x.call, Once: x.once, Number: x.first + 1,
+		Rollback: parse.TransactionWord(x.pieces[x.last]) == parse.RollbackWord,
+		Run:      func(tx *write.Transaction) error { return e.runIn(ctx, x, tx) },
+	}
+	return parse.InStatement(call.AsProblem(ctx, e.writes.Transact(ctx, script, x.out)), x.last+1)
 }
 
-// attempt runs the statements once.
-func (e *Engine) attempt(ctx context.Context, x transaction) (*write.Transaction, error) {
-	tx := e.writes.Begin(x.call, x.once, x.first+1)
+// runIn runs the statements once.
+func (e *Engine) runIn(ctx context.Context, x transaction, tx *write.Transaction) error {
 	for i := x.first + 1; i < x.last; i++ {
 		if err := e.run(ctx, x.call, x.pieces[i], write.Terms{Transaction: tx}, tx); err != nil {
-			return tx, parse.InStatement(x.pieces[i].WithOriginalPosition(asProblem(ctx, tx.Blame(ctx, err))), i+1)
+			return parse.InStatement(x.pieces[i].WithOriginalPosition(call.AsProblem(ctx, tx.Blame(ctx, err))), i+1)
 		}
 	}
-	if parse.TransactionWord(x.pieces[x.last]) == parse.RollbackWord {
-		return tx, e.writes.Rollback(ctx, tx, x.out)
-	}
-	return tx, e.writes.Commit(ctx, tx, x.out)
+	return nil
 }

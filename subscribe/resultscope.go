@@ -1,6 +1,7 @@
 package subscribe
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -40,7 +41,7 @@ func (s *resultScope) group(plan *result.Plan, r *parse.Result) error {
 			return err
 		}
 		s.groups = append(s.groups, expr.Field{Name: keyColumn(len(g.Keys)), Type: p.Type()})
-		s.keys, g.Keys = append(s.keys, expr.SQL(n)), append(g.Keys, p)
+		s.keys, g.Keys = append(s.keys, s.text(n)), append(g.Keys, p)
 	}
 	for i, c := range r.Aggregates {
 		a, err := s.aggregate(c)
@@ -128,18 +129,23 @@ func (s *resultScope) aliased(alias string) expr.Node {
 	return nil
 }
 
+// text returns n as SQL in which each column has its stored name, so that texts can be compared.
+func (s *resultScope) text(n expr.Node) string { return expr.SQL(s.schema.Respell(n)) }
+
 // overGroup rewrites n, which reads columns of the table, to read the keys and aggregates of a
 // group.
 func (s *resultScope) overGroup(n expr.Node) (expr.Node, error) {
 	var failed error
 	out := expr.Replace(n, func(part expr.Node) expr.Node {
-		column, text := s.isColumn(part), expr.SQL(part)
-		for i, key := range s.keys {
-			if key == text || column && strings.EqualFold(key, text) {
-				return expr.Column{Name: keyColumn(i)}
+		if i := slices.Index(s.keys, s.text(part)); i >= 0 {
+			return expr.Column{Name: keyColumn(i)}
+		}
+		if call, ok := part.(expr.Call); ok && failed == nil && expr.FunctionKindOf(call.Name) == "" {
+			if _, err := expr.Compile(call, s.fields); problem.Is(err, problem.UnknownFunction) {
+				failed = err
 			}
 		}
-		if column && failed == nil {
+		if s.isColumn(part) && failed == nil {
 			failed = problem.New(problem.SyntaxError, "column %q is neither in GROUP BY nor in an aggregate", part.(expr.Column).Name).
 				WithHint("add it to GROUP BY, or take its min or max")
 		}

@@ -13,6 +13,7 @@ import (
 // scope resolves the column names of a live query. It also knows the system columns, to refuse them
 // with a reason: the row before a change has no offset and no timestamp.
 type scope struct {
+	schema  *materializer.Schema
 	fields  []expr.Field // columns of the table, then system columns
 	columns int          // number of columns of the table
 }
@@ -25,7 +26,7 @@ func newScope(s *materializer.Schema) scope {
 			fields = append(fields, f)
 		}
 	}
-	return scope{fields: fields, columns: len(own)}
+	return scope{schema: s, fields: fields, columns: len(own)}
 }
 
 func systemFields() []expr.Field {

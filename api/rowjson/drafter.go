@@ -113,6 +113,10 @@ func (d *Drafter) Draft(raw []byte) (m materializer.Mutation, conditional bool, 
 	if err != nil {
 		return m, false, err
 	}
+	if cond.Given() && d.Table.Kind == materializer.Stream {
+		return m, false, problem.New(problem.Unsupported, "%s is a stream: its keys are not unique, so a precondition cannot be checked", d.Table.QualifiedName()).
+			WithHint("an Idempotency-Key keeps a repeated request from adding rows twice; a shared table has unique keys")
+	}
 	if m, err = d.mutation(cond); err != nil {
 		return materializer.Mutation{}, false, err
 	}

@@ -38,6 +38,8 @@ type Result struct {
 	Position string              `json:"position"`
 	// of a write with atomic=false that took several; each was all or nothing
 	Batches int `json:"batches,omitempty"`
+	// about a statement that has succeeded, but may not do what its author expects
+	Warnings []string `json:"warnings,omitempty"`
 	// the statement failed after these rows
 	Incomplete bool `json:"incomplete,omitempty"`
 }

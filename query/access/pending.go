@@ -1,73 +1,165 @@
 package access
 
 import (
-	"slices"
+	"errors"
+	"iter"
+	"maps"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
 // Pending holds the changes of a transaction that is not committed yet. Only the statements of that
 // transaction see them. A nil Pending has no changes.
+//
+// A mutation is evaluated when its batch is applied, unless a later statement reads: Settle then
+// evaluates it at once, and pins its row. The batch is refused if a pinned row has changed, so the
+// transaction commits exactly what it has read.
 type Pending struct {
-	Batch   *materializer.Batch
+	Batch *materializer.Batch
+	Memo  map[any]any // what readers have derived from the changes, under keys of their own types
+
 	state   *materializer.Materializer
-	now     int64
-	preview *materializer.Preview
+	preview *materializer.Preview // of the mutations that are settled
+	refused error                 // why the others cannot be settled
+	tables  map[log.TableID]*written
+	pins    map[materializer.Address]int64 // expected versions, problem.NoVersion for no row
 }
 
 // NewPending returns a Pending without changes. Those that Add takes get the time now, in
 // microseconds.
 func NewPending(b *materializer.Batch, state *materializer.Materializer, now int64) *Pending {
-	return &Pending{Batch: b, state: state, now: now}
+	return &Pending{
+		Batch: b, Memo: map[any]any{}, state: state, preview: state.NewPreview(now),
+		tables: map[log.TableID]*written{}, pins: map[materializer.Address]int64{},
+	}
 }
 
 // Add appends the changes of a statement.
 func (p *Pending) Add(mutations []materializer.Mutation) {
 	p.Batch.Mutations = append(p.Batch.Mutations, mutations...)
-	p.preview = nil
-}
-
-// Has reports whether the transaction has changed a table.
-func (p *Pending) Has(t *materializer.Table) bool {
-	return p != nil && slices.ContainsFunc(p.Batch.Mutations, func(m materializer.Mutation) bool { return m.Partition.Table == t.ID })
-}
-
-// Preview applies the changes to a copy of the rows that they concern. The error is a
-// *materializer.Refusal if they cannot be applied.
-func (p *Pending) Preview() (*materializer.Preview, error) {
-	var err error
-	if p.preview == nil {
-		p.preview, err = p.state.Preview(p.Batch, p.now)
-	}
-	return p.preview, err
-}
-
-// Rows replaces rows of the state by what the transaction has made of them, and adds its new rows.
-// The result has no order.
-func (p *Pending) Rows(t *materializer.Table, rows Rows) (Rows, error) {
-	preview, err := p.Preview()
-	if err != nil {
-		return nil, err
-	}
-	return func(yield func(Row, error) bool) {
-		for row, err := range rows {
-			if err == nil {
-				if _, changed, _ := preview.Row(t, row.Partition, row.Key); changed {
-					continue
-				}
-			}
-			if !yield(row, err) {
-				return
-			}
+	for i := range mutations {
+		id := mutations[i].Partition.Table
+		if p.tables[id] == nil {
+			p.tables[id] = &written{rows: map[materializer.Address]*writtenRow{}}
 		}
-		for i := range t.Partitions {
-			partition := log.PartitionID(i)
-			for row, err := range preview.Rows(t, partition) {
-				if !yield(Row{materializer.IndexedRow{KeyedRow: row, Entry: row.Key}, partition}, err) {
-					return
-				}
-			}
-		}
-	}, nil
+		p.tables[id].mutations++
+	}
 }
+
+// Has reports whether the transaction has written to a table.
+func (p *Pending) Has(t *materializer.Table) bool { return p.Count(t) > 0 }
+
+// Count returns the number of the transaction's mutations of a table.
+func (p *Pending) Count(t *materializer.Table) int {
+	if p == nil || p.tables[t.ID] == nil {
+		return 0
+	}
+	return p.tables[t.ID].mutations
+}
+
+// Changed reports whether a settled mutation has changed the row at an address.
+func (p *Pending) Changed(at materializer.Address) bool {
+	return p != nil && p.tables[at.Partition.Table] != nil && p.tables[at.Partition.Table].rows[at] != nil
+}
+
+// Settle evaluates the mutations that were added since its last call, and rewrites them so that
+// they have the same effect when they are applied, or are refused. A statement calls it before it
+// reads any table. The rows that the transaction has changed then behave as if they were locked.
+//
+// The error has a *materializer.Refusal if the mutations cannot be applied.
+func (p *Pending) Settle() error {
+	if p == nil {
+		return nil
+	}
+	from := len(p.preview.Applied)
+	if p.refused != nil || from == len(p.Batch.Mutations) {
+		return p.refused
+	}
+	added := *p.Batch
+	added.Mutations = added.Mutations[from:]
+	if p.refused = p.preview.Add(&added); p.refused != nil {
+		return p.refused
+	}
+	for i := range added.Mutations {
+		if m := &added.Mutations[i]; p.preview.Applied[from+i].Done {
+			p.settleDone(m, p.preview.Change(from+i))
+		} else {
+			p.settleSkipped(m)
+		}
+	}
+	return nil
+}
+
+// settleDone pins the row of a mutation that makes a change, unless an earlier one has changed it.
+func (p *Pending) settleDone(m *materializer.Mutation, c materializer.Change) {
+	w, at := p.tables[m.Partition.Table], m.Address()
+	if t := p.state.Catalog().TableByID(at.Partition.Table); t != nil && t.Kind == materializer.Stream {
+		w.all = append(w.all, &writtenRow{last: c})
+		return
+	}
+	if w.rows[at] == nil {
+		m.Miss = materializer.Refuse
+		if c.HasPrevious {
+			m.Version = int64(c.Previous)
+		} else {
+			m.Op = materializer.Insert
+		}
+		p.Pin(m)
+	}
+	w.add(at, c)
+}
+
+// settleSkipped replaces a mutation that changes nothing now by one that never does.
+func (p *Pending) settleSkipped(m *materializer.Mutation) {
+	if at := m.Address(); m.Op == materializer.Remove && m.Where == nil && !p.Changed(at) {
+		p.pins[at] = problem.NoVersion // a later INSERT relies on the key being free
+	}
+	*m = materializer.Mutation{
+		Op: materializer.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
+		Version: materializer.AnyVersion, Miss: materializer.Skip,
+	}
+}
+
+// Pin records that m expects its row as the transaction has read it: in a version, or absent for an
+// Insert. If the transaction has changed the row itself, Pin removes the version from m instead.
+// That version is only an estimate, and the row is pinned already.
+func (p *Pending) Pin(m *materializer.Mutation) {
+	switch at := m.Address(); {
+	case p.Changed(at):
+		m.Version = materializer.AnyVersion
+	case m.Op == materializer.Insert:
+		p.pins[at] = problem.NoVersion
+	default:
+		p.pins[at] = m.Version
+	}
+}
+
+// Pins yields the addresses of the pinned rows.
+func (p *Pending) Pins() iter.Seq[materializer.Address] { return maps.Keys(p.pins) }
+
+// Lost reports whether err refuses the batch at a pinned row that another client has changed.
+func (p *Pending) Lost(err error) (at materializer.Address, lost bool) {
+	refusal, ok := errors.AsType[*materializer.Refusal](err)
+	if !ok || refusal.Mutation >= len(p.Batch.Mutations) {
+		return at, false
+	}
+	at = p.Batch.Mutations[refusal.Mutation].Address()
+	version, pinned := p.pins[at]
+	conflict := problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateKey)
+	return at, conflict && pinned && version != refusal.Version
+}
+
+// Stale looks for a pinned row that another client has changed.
+func (p *Pending) Stale() (at materializer.Address, stale bool) {
+	for at, version := range p.pins {
+		if now, err := p.state.VersionAt(at); err == nil && now != version {
+			return at, true
+		}
+	}
+	return at, false
+}
+
+// Preview settles the changes and returns what they do.
+func (p *Pending) Preview() (*materializer.Preview, error) { return p.preview, p.Settle() }

@@ -178,7 +178,7 @@ func (a *alteration) setNotNull(name string) error {
 		return err
 	}
 	for _, c := range a.Table().Checks {
-		if c.NotNull == name && c.Unproven {
+		if c.NotNull == a.Schema().Spelling(name) && c.Unproven {
 			a.unproven = append(a.unproven, c.Name)
 		}
 	}

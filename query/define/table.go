@@ -20,12 +20,22 @@ func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.
 	if err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	sum, err := s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
 		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) {
 			return nil, nil
 		}
 		return s.create(c, def, st.Table)
 	})
+	sum.Warnings = warningsOf(def)
+	return sum, err
+}
+
+// warningsOf returns what a definition probably does not do as its author expects.
+func warningsOf(def *materializer.Table) []string {
+	if def.Kind != materializer.Stream || len(def.Schema().Key) == 0 {
+		return nil
+	}
+	return []string{"the primary key of the stream " + def.QualifiedName() + " is not unique: it only chooses the partition of a row"}
 }
 
 // create makes the mutations that create a table, which belongs to the caller.
@@ -56,6 +66,9 @@ func (s *statement) definition(st parse.CreateTable) (*materializer.Table, error
 	}
 	if def.Kind == materializer.User {
 		schema = materializer.WithUserColumn(schema)
+	}
+	for i, name := range def.Options.PartitionBy {
+		def.Options.PartitionBy[i] = schema.Spelling(name)
 	}
 	def.Versions = []*materializer.Schema{schema}
 	a := def.Alter()
@@ -116,8 +129,11 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*materializer.Default, err
 	v, err := expr.Constant(c.Default)
 	err = parse.ExplainSelectOnly(expr.InDefault, s.Text, err)
 	if problem.Is(err, problem.UnknownColumn) {
-		return nil, problem.New(problem.InvalidDefinition, "the default of column %q names another column", c.Name).
-			WithHint("a text is written in single quotes")
+		hint := "a default cannot depend on its row: compute the value in each write, or in a view"
+		if _, word := c.Default.(expr.Column); word {
+			hint = "a text is written in single quotes"
+		}
+		return nil, problem.New(problem.InvalidDefinition, "the default of column %q names another column", c.Name).WithHint("%s", hint)
 	}
 	if err == nil {
 		v, err = expr.CastInput(v, c.Type)

@@ -37,12 +37,16 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 		return none, problem.New(problem.InvalidDefinition, "table %s has no primary key", def.Name).At(st.Table.Table.Position).
 			WithHint("write CREATE TABLE %s (PRIMARY KEY (...)) AS ..., or WITH (type = 'stream') for an append-only table", def.Name)
 	}
+	var sum result.Summary
 	if st.Empty {
-		return s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+		sum, err = s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
 			return s.create(c, def, st.Table.Table)
 		})
+	} else {
+		sum, err = s.fill(ctx, def, st)
 	}
-	return s.fill(ctx, def, st)
+	sum.Warnings = warningsOf(def)
+	return sum, err
 }
 
 // fill makes the table unseen, inserts the rows of the query in steps, and shows it. It takes no

@@ -12,12 +12,16 @@ import (
 )
 
 // Show creates a view that shows a table as a transaction that is not applied yet will leave it.
-// changes has the last change of each key that the transaction writes. Show returns the name of the
-// view, which exists until the snapshot is closed. With full, the view has the system and hidden
-// columns too.
-func (s *Snapshot) Show(ctx context.Context, t *materializer.Table, full bool, changes iter.Seq[materializer.Change]) (string, error) {
+// find returns the last change of each key that the transaction writes; it is called once for each
+// table. Show returns the name of the view, which exists until the snapshot is closed. With full,
+// the view has the system and hidden columns too.
+func (s *Snapshot) Show(ctx context.Context, t *materializer.Table, full bool, find func() (iter.Seq[materializer.Change], error)) (string, error) {
 	names := map[bool]string{false: writtenView(ViewName(t.ID)), true: writtenView(FullViewName(t.ID))}
 	if !slices.Contains(s.shown, t.ID) {
+		changes, err := find()
+		if err != nil {
+			return "", err
+		}
 		if err := s.show(ctx, t, names, changes); err != nil {
 			return "", fmt.Errorf("show the changes of %s: %w", t.QualifiedName(), err)
 		}
@@ -54,15 +58,15 @@ func (s *Snapshot) show(ctx context.Context, t *materializer.Table, names map[bo
 }
 
 // sameKey returns a join that leaves out the rows whose keys are in a table of changes. It is empty
-// for a stream, which has no keys.
+// for a stream, whose keys are not unique.
 func sameKey(t *materializer.Table, changes string) string {
+	if t.Kind == materializer.Stream {
+		return ""
+	}
 	var same []string
 	for _, k := range t.Schema().Key {
 		name := Ident(t.Schema().Columns[k].Name)
 		same = append(same, "b."+name+" = c."+name)
-	}
-	if len(same) == 0 {
-		return ""
 	}
 	return " ANTI JOIN temp.main." + changes + " c ON " + strings.Join(same, " AND ")
 }

@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -57,7 +58,10 @@ func (t *translator) statement(n *pg.Node) (Statement, error) {
 	case *pg.Node_GrantRoleStmt:
 		return t.grantRole(s.GrantRoleStmt)
 	case *pg.Node_TruncateStmt:
-		if len(s.TruncateStmt.Relations) != 1 || s.TruncateStmt.RestartSeqs {
+		if s.TruncateStmt.RestartSeqs {
+			return nil, problem.New(problem.Unsupported, "RESTART IDENTITY is not supported").At(1).WithHint("leave it out: there are no sequences")
+		}
+		if len(s.TruncateStmt.Relations) != 1 {
 			return nil, problem.New(problem.Unsupported, "TRUNCATE takes one table").At(1)
 		}
 		table, err := t.tableName(s.TruncateStmt.Relations[0].GetRangeVar())
@@ -129,7 +133,7 @@ func (t *translator) columnRef(c *pg.ColumnRef) (expr.Node, error) {
 	case 2:
 		return t.qualified(c, names[0], last)
 	case 3:
-		if len(t.tables) > 0 && names[0] == t.schema && names[1] == t.tables[0] {
+		if len(t.tables) > 0 && strings.EqualFold(names[0], t.schema) && strings.EqualFold(names[1], t.tables[0]) {
 			return expr.Column{Name: last}, nil
 		}
 	}
@@ -138,7 +142,7 @@ func (t *translator) columnRef(c *pg.ColumnRef) (expr.Node, error) {
 
 func (t *translator) qualified(c *pg.ColumnRef, table, column string) (expr.Node, error) {
 	for _, known := range t.tables {
-		if known != table {
+		if known != table && (slices.Contains(t.tables, table) || !strings.EqualFold(known, table)) {
 			continue
 		}
 		if known == excluded {

@@ -36,6 +36,8 @@ type Set struct {
 
 	ends []log.Offset // of the table's partitions when it was read
 	read *subquery    // with what it has found
+
+	changes int // how many mutations of Table the transaction had made then
 }
 
 // Shows reports whether a row of the table exists for the caller. row has the newest schema.

@@ -9,12 +9,19 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/turn"
 )
 
 // Engine binds policies. It remembers what it has bound until the catalog changes, or a table that
 // the policies have read. It is safe for concurrent use.
 type Engine struct {
+	*shared
+	changes *access.Pending // of the transaction that the engine is for, or nil
+}
+
+// shared is what an Engine has in common with those that In returns.
+type shared struct {
 	state *materializer.Materializer
 	log   *log.Log
 	turns *turn.Queues // of Write
@@ -47,7 +54,7 @@ const (
 
 // New returns an engine over the tables of a server. l has their changes.
 func New(m *materializer.Materializer, l *log.Log) *Engine {
-	return &Engine{state: m, log: l, turns: turn.New()}
+	return &Engine{shared: &shared{state: m, log: l, turns: turn.New()}}
 }
 
 // For returns what the policies of t leave to a caller. a is one of Select, Insert, Update and
@@ -65,6 +72,9 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *materialize
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
 	if s := caller.Login.Scope; s != nil {
 		key.privileges, key.schemas = s.Access, strings.Join(s.Schemas, "\x00")
+	}
+	if e.changes != nil {
+		return e.inTransaction(ctx, caller, t, key)
 	}
 	old := e.remembered(c.Version(), key)
 	if old != nil && e.Current(old) {

@@ -36,29 +36,28 @@ type Kind struct {
 	Moves     bool // rows that are removed and inserted are updated: they get other keys
 }
 
-// Guard returns the mutations of a batch from number from on as the policies allow them. Those before
-// are guarded already. Rows that the caller does not see are not there for UPDATE and DELETE. The
-// result is nil if the caller is not subject to policies. now is the time of the new rows, in
-// microseconds.
+// Guard returns the mutations of a batch as the policies allow them. Rows that the caller does not
+// see are not there for UPDATE and DELETE. The result is nil if the caller is not subject to
+// policies. now is the time of the new rows, in microseconds.
 //
 // The error is a *problem.Error Forbidden if a new row violates the policies, or what the batch is
 // refused for anyway.
-func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *materializer.Batch, from int, kind Kind, now int64) (*Guarded, error) {
+func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *materializer.Batch, kind Kind, now int64) (*Guarded, error) {
 	catalog := e.state.Catalog()
-	limited, reads := limitedIn(catalog, caller, b.Mutations[from:])
+	limited, reads := limitedIn(catalog, caller, b.Mutations)
 	if !limited {
 		return nil, nil //nolint:nilnil // nothing to guard is not an error
 	}
 	g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*materializer.Table]*bounds{}}
-	g.alone = reads && len(b.Mutations) == 1
-	return g.run(catalog, b, from, reads, now)
+	g.alone = reads && len(b.Mutations) == 1 && e.changes == nil
+	return g.run(catalog, b, reads, now)
 }
 
 // run is the work of Guard once it is known that policies apply.
-func (g *guard) run(catalog *materializer.Catalog, b *materializer.Batch, from int, reads bool, now int64) (*Guarded, error) {
-	g.out = &Guarded{Mutations: b.Mutations[from:]}
+func (g *guard) run(catalog *materializer.Catalog, b *materializer.Batch, reads bool, now int64) (*Guarded, error) {
+	g.out = &Guarded{Mutations: b.Mutations}
 	if reads { // else none is changed
-		g.out.Mutations, g.out.pinned = slices.Clone(g.out.Mutations), make([]bool, len(b.Mutations)-from)
+		g.out.Mutations, g.out.pinned = slices.Clone(g.out.Mutations), make([]bool, len(b.Mutations))
 	}
 	for i := range g.out.Mutations {
 		if err := g.propose(catalog, &g.out.Mutations[i]); err != nil {
@@ -68,18 +67,21 @@ func (g *guard) run(catalog *materializer.Catalog, b *materializer.Batch, from i
 	if !reads {
 		return g.out, nil
 	}
+	if err := g.changes.Settle(); err != nil {
+		return nil, err
+	}
 	tried := *b
-	tried.Mutations = append(slices.Clone(b.Mutations[:from]), g.out.Mutations...)
-	p, err := g.state.Preview(&tried, now)
+	tried.Mutations = g.out.Mutations
+	p, err := g.preview(&tried, now)
 	if g.seen != nil && (err != nil || p.Applied[0].Done && p.Changes()[0].Previous != *g.seen) {
 		// another row may have been looked at than the one that the caller sees
 		g.alone, g.seen = false, nil
-		return g.run(catalog, b, from, reads, now)
+		return g.run(catalog, b, reads, now)
 	}
 	if err != nil {
 		return nil, g.Hide(g.ctx, g.caller, &tried, err)
 	}
-	return g.out, g.settle(catalog, b, from, p)
+	return g.out, g.settle(catalog, b, p)
 }
 
 // limitedIn reports whether the caller is subject to policies of the tables that mutations change, and
@@ -225,31 +227,22 @@ func violation(t *materializer.Table) error {
 }
 
 // settle looks at what the mutations would do now, and makes them do that or be refused.
-func (g *guard) settle(c *materializer.Catalog, b *materializer.Batch, from int, p *materializer.Preview) error {
-	type address struct {
-		log.Partition
-		key string
-	}
-	touched := map[address]bool{}
-	changes := p.Changes()
+func (g *guard) settle(c *materializer.Catalog, b *materializer.Batch, p *materializer.Preview) error {
+	touched := map[materializer.Address]bool{}
 	for i, a := range p.Applied {
-		var change materializer.Change
-		if a.Done {
-			change, changes = changes[0], changes[1:]
-		}
 		m := &b.Mutations[i]
-		id := address{m.Partition, string(m.Key)}
-		again := touched[id]
+		id := m.Address()
+		again := touched[id] || g.changes.Changed(id)
 		touched[id] = touched[id] || a.Done
 		t := c.TableByID(m.Partition.Table)
-		if i < from || t == nil || t.Kind == materializer.Stream || !g.boundsOf(t).limited() {
+		if t == nil || t.Kind == materializer.Stream || !g.boundsOf(t).limited() {
 			continue
 		}
 		var err error
 		if a.Done {
-			err = g.done(t, i-from, &b.Mutations[i], change, again)
+			err = g.done(t, i, m, p.Change(i), again)
 		} else {
-			err = g.skipped(t, i-from, i, p)
+			err = g.skipped(t, i, p)
 		}
 		if err != nil {
 			return err
@@ -258,8 +251,8 @@ func (g *guard) settle(c *materializer.Catalog, b *materializer.Batch, from int,
 	return nil
 }
 
-// done pins a mutation to the row that it would change. again says that the batch itself has made
-// that row, which is then the same when it is applied.
+// done pins a mutation to the row that it would change. again says that the batch or its
+// transaction has made that row, which is then the same when it is applied.
 func (g *guard) done(t *materializer.Table, place int, asked *materializer.Mutation, change materializer.Change, again bool) error {
 	m := &g.out.Mutations[place]
 	if change.Op != materializer.RowDeleted && change.HasPrevious {
@@ -316,7 +309,7 @@ func (g *guard) replaces(place int) bool {
 
 // skipped keeps a mutation that does nothing now from doing something later. A row that the caller
 // does not see can neither be changed nor inserted by ON CONFLICT DO UPDATE.
-func (g *guard) skipped(t *materializer.Table, place, at int, p *materializer.Preview) error {
+func (g *guard) skipped(t *materializer.Table, place int, p *materializer.Preview) error {
 	m := &g.out.Mutations[place]
 	switch m.Op {
 	case materializer.Patch, materializer.Remove:
@@ -325,7 +318,7 @@ func (g *guard) skipped(t *materializer.Table, place, at int, p *materializer.Pr
 			m.Set = nil
 		}
 	case materializer.Insert:
-		if !g.replaces(place) || p.Applied[at-1].Done {
+		if !g.replaces(place) || p.Applied[place-1].Done {
 			return nil
 		}
 		row, changed, err := p.Row(t, m.Partition.ID, m.Key)
@@ -381,7 +374,7 @@ func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *materializ
 func (e *Engine) Write(ctx context.Context, w *materializer.Writer, caller identity.Caller, b *materializer.Batch, kind Kind, now int64) (materializer.WriteReceipt, error) {
 	var receipt materializer.WriteReceipt
 	attempt := func() (lost bool, err error) {
-		g, refused := e.Guard(ctx, caller, b, 0, kind, now)
+		g, refused := e.Guard(ctx, caller, b, kind, now)
 		if refused != nil {
 			receipt, err = e.repeated(ctx, w, b, refused)
 			return false, err

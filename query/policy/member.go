@@ -123,7 +123,7 @@ func (q *subquery) neverNull(p *expr.Program) bool {
 
 // collect reads the values, and notes what they were read from.
 func (b *binding) collect(q *subquery) error {
-	s := Set{Table: q.of, Columns: q.columns, Where: q.where, read: q}
+	s := Set{Table: q.of, Columns: q.columns, Where: q.where, read: q, changes: b.changes.Count(q.of)}
 	if isTruth(q.where, true) {
 		s.Where = nil
 	}
@@ -155,7 +155,7 @@ func (b *binding) ends(t *materializer.Table) ([]log.Offset, error) {
 func (b *binding) scan(q *subquery) error {
 	q.found = found{}
 	looked, places := 0, map[string]int{}
-	for row, err := range q.path.Rows(b.view, false) {
+	for row, err := range b.changes.Rows(q.path, b.view, false) {
 		if err != nil {
 			return err
 		}

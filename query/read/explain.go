@@ -50,7 +50,7 @@ func (e *Engine) Explain(ctx context.Context, st call.Statement, p *Plan, change
 
 // explainState is Explain for a query that the state can answer. The error is errLeave if it does not.
 func (e *Engine) explainState(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, analyze bool, x *Explanation) error {
-	r, err := e.newStateRead(ctx, st.Call, p.state)
+	r, err := e.newStateRead(ctx, st.Call, p.state, changes)
 	if err != nil {
 		return err
 	}

@@ -151,3 +151,22 @@ func fieldsNamed(names []string) []expr.Field {
 	}
 	return fields
 }
+
+// explainSameNames replaces the error with which DuckDB refuses a table that has two columns whose
+// names differ only in case. Earlier releases allowed ALTER TABLE to add such a column.
+func (p *Plan) explainSameNames(err error) error {
+	if _, ok := errors.AsType[*duck.Error](err); !ok {
+		return err
+	}
+	for _, t := range p.Tables {
+		seen := map[string]string{}
+		for _, name := range t.Schema().ColumnNames() {
+			if other, ok := seen[strings.ToLower(name)]; ok {
+				return problem.New(problem.Ambiguous, "columns %q and %q of %s differ only in case: the table can only be read by its key or an index",
+					other, name, t.QualifiedName()).WithHint("rename one of them with ALTER TABLE ... RENAME COLUMN").Because(err)
+			}
+			seen[strings.ToLower(name)] = name
+		}
+	}
+	return err
+}

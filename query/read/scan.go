@@ -2,6 +2,7 @@ package read
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"strings"
 
@@ -132,11 +133,7 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 			if s.past {
 				source = "" // it has no files of its own
 			} else if changes.Has(s.table) {
-				preview, err := changes.Preview()
-				if err != nil {
-					return nil, nil, err
-				}
-				if source, err = snap.Show(ctx, s.table, s.full, preview.Last(s.table)); err != nil {
+				if source, err = p.showChanges(ctx, c, snap, s, changes); err != nil {
 					return nil, nil, err
 				}
 			} else if s.table.ID >= materializer.FirstUserTable {
@@ -168,16 +165,44 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 // filter returns the filter for the row groups that a scan has to read, given the literals and
 // parameters of a request. If the condition cannot be evaluated, the scan reads all row groups.
 func (p *Plan) filter(c *call.Call, seen sight, s scan) narrow.Filter {
-	where, known := p.withLiterals(s.where)
-	hidden := p.hidesTime(where)
-	where, err := c.Fix(where)
-	if !known || hidden || err != nil {
-		where = nil
-	}
+	where := p.condition(c, s)
 	if b := seen[s.table.ID]; b != nil {
 		where = both(b.Using, where)
 	}
 	return narrow.Of(s.table, where, c.Restricted()).Filter()
+}
+
+// condition returns the condition of a scan with the literals and parameters of a request, or nil if
+// it cannot be evaluated.
+func (p *Plan) condition(c *call.Call, s scan) expr.Node {
+	where, known := p.withLiterals(s.where)
+	hidden := p.hidesTime(where)
+	where, err := c.Fix(where)
+	if !known || hidden || err != nil {
+		return nil
+	}
+	return where
+}
+
+// showChanges returns the view that shows the table of a scan with the changes of a transaction. It
+// leaves out the changes of rows that the conditions of all scans of the table rule out.
+func (p *Plan) showChanges(ctx context.Context, c *call.Call, snap *snapshot, of scan, changes *access.Pending) (string, error) {
+	return snap.Show(ctx, of.table, of.full, func() (iter.Seq[materializer.Change], error) {
+		var paths []*access.Path
+		for _, e := range p.edits {
+			for _, s := range e.scans {
+				if s.table != of.table {
+					continue
+				}
+				where := p.condition(c, s)
+				if snap.shared {
+					where = nil
+				}
+				paths = append(paths, access.To(narrow.Of(s.table, where, c.Restricted()), nil))
+			}
+		}
+		return changes.Changes(of.table, paths)
+	})
 }
 
 // hidesTime reports whether a condition has a function such as current_date, whose name a column of

@@ -112,6 +112,11 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 		return problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", n, len(st.Params)).
 			WithHint("a value may also stand in the text: WHERE id = 1")
 	}
+	if len(p.Tables) > 0 {
+		if err := changes.Settle(); err != nil {
+			return err
+		}
+	}
 	way, err := e.FromState(ctx, st, p, changes, out)
 	if way != "" {
 		e.Statements.WithLabelValues(way).Inc()
@@ -141,7 +146,7 @@ func (e *Engine) overSnapshot(ctx context.Context, st call.Statement, p *Plan, c
 		return p.readProblem(err)
 	}
 	if err != nil {
-		return err
+		return p.explainSameNames(err)
 	}
 	defer snap.Close()
 	if p, _, err = p.over(ctx, st.Call, snap, changes); err != nil {
@@ -163,10 +168,11 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 	if p.clock {
 		r.Now = &c.Now
 	}
-	snap, err := e.openSeen(ctx, c, p.Tables, func() (*duck.Snapshot, error) { return p.reader.mirrors.Open(ctx, r) })
+	snap, err := e.openSeen(ctx, c, p.Tables, changes, func() (*duck.Snapshot, error) { return p.reader.mirrors.Open(ctx, r) })
 	if err != nil || len(p.pivots) == 0 {
 		return snap, err
 	}
+	snap.shared = true
 	if err := p.makeEnums(ctx, c, snap, changes); err != nil {
 		snap.Close()
 		return nil, err

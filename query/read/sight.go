@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
@@ -19,10 +20,10 @@ import (
 type sight map[log.TableID]*policy.Bound
 
 // sight binds the policies of tables to the caller.
-func (e *Engine) sight(ctx context.Context, c *call.Call, tables []*materializer.Table) (sight, error) {
+func (e *Engine) sight(ctx context.Context, c *call.Call, tables []*materializer.Table, changes *access.Pending) (sight, error) {
 	var s sight
 	for _, t := range tables {
-		b, err := e.Policies.For(ctx, c.Caller, t, identity.Select)
+		b, err := e.Policies.In(changes).For(ctx, c.Caller, t, identity.Select)
 		if err != nil {
 			return nil, err
 		}
@@ -50,6 +51,7 @@ type snapshot struct {
 	*duck.Snapshot
 	sight   sight
 	catalog *materializer.Catalog // has the caller's rights
+	shared  bool                  // the queries of pivots read its views too
 }
 
 // reopened is how often a snapshot is taken again because a table that policies read has changed
@@ -57,9 +59,9 @@ type snapshot struct {
 const reopened = 3
 
 // openSeen opens a snapshot, so that the policies are those of its moment.
-func (e *Engine) openSeen(ctx context.Context, c *call.Call, tables []*materializer.Table, open func() (*duck.Snapshot, error)) (*snapshot, error) {
+func (e *Engine) openSeen(ctx context.Context, c *call.Call, tables []*materializer.Table, changes *access.Pending, open func() (*duck.Snapshot, error)) (*snapshot, error) {
 	for attempt := 0; ; attempt++ {
-		s, err := e.sight(ctx, c, tables)
+		s, err := e.sight(ctx, c, tables, changes)
 		if err != nil {
 			return nil, err
 		}
@@ -68,14 +70,14 @@ func (e *Engine) openSeen(ctx context.Context, c *call.Call, tables []*materiali
 			return nil, err
 		}
 		if e.isCurrent(s) {
-			return &snapshot{snap, s, e.Materializer.Catalog()}, nil
+			return &snapshot{Snapshot: snap, sight: s, catalog: e.Materializer.Catalog()}, nil
 		}
 		if attempt == reopened {
-			if s, err = e.sight(ctx, c, tables); err != nil {
+			if s, err = e.sight(ctx, c, tables, changes); err != nil {
 				snap.Close()
 				return nil, err
 			}
-			return &snapshot{snap, s, e.Materializer.Catalog()}, nil
+			return &snapshot{Snapshot: snap, sight: s, catalog: e.Materializer.Catalog()}, nil
 		}
 		snap.Close()
 	}

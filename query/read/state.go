@@ -73,7 +73,7 @@ func (e *Engine) FromState(ctx context.Context, st call.Statement, p *Plan, chan
 // readState runs a plan for the state, again if a table that policies read changes meanwhile.
 func (e *Engine) readState(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*stateRead, error) {
 	for range reopened {
-		r, err := e.newStateRead(ctx, c, p.state)
+		r, err := e.newStateRead(ctx, c, p.state, changes)
 		if err == nil {
 			err = r.run(ctx, e.Materializer, p.catalog, changes)
 		}
@@ -86,8 +86,8 @@ func (e *Engine) readState(ctx context.Context, c *call.Call, p *Plan, changes *
 
 // newStateRead binds the parameters of a plan and decides how to find its rows. The error is
 // errLeave if DuckDB should answer the query, or report what is wrong with it.
-func (e *Engine) newStateRead(ctx context.Context, c *call.Call, k *statePlan) (*stateRead, error) {
-	seen, err := e.Policies.For(ctx, c.Caller, k.table, identity.Select)
+func (e *Engine) newStateRead(ctx context.Context, c *call.Call, k *statePlan, changes *access.Pending) (*stateRead, error) {
+	seen, err := e.Policies.In(changes).For(ctx, c.Caller, k.table, identity.Select)
 	if err != nil {
 		return nil, err
 	}
@@ -177,8 +177,7 @@ func (r *stateRead) compileItems(c *call.Call) error {
 // run reads the rows, including the changes of a transaction. The error is errLeave if there are
 // too many rows, or if the catalog has changed since the query was planned.
 func (r *stateRead) run(ctx context.Context, m *materializer.Materializer, catalog uint64, changes *access.Pending) error {
-	changed := changes.Has(r.Table)
-	if len(r.Keys) == 1 && !changed {
+	if len(r.Keys) == 1 && !changes.Has(r.Table) {
 		return r.runOne(m, catalog)
 	}
 	v, err := m.View()
@@ -190,15 +189,7 @@ func (r *stateRead) run(ctx context.Context, m *materializer.Materializer, catal
 		return errLeave
 	}
 	r.at = v.Position()
-	if !changed {
-		return r.takeAll(ctx, r.Rows(v, len(r.order) > 0 && r.Ordered))
-	}
-	rows, err := changes.Rows(r.Table, r.Rows(v, false))
-	if err != nil {
-		return err
-	}
-	r.Ordered = false
-	return r.takeAll(ctx, rows)
+	return r.takeAll(ctx, changes.Rows(r.Path, v, len(r.order) > 0 && r.Ordered))
 }
 
 // takeAll adds rows to the result until it is complete, and sorts it if necessary.

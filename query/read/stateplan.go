@@ -84,7 +84,7 @@ func (k *statePlan) add(item parse.SelectItem) bool {
 		if !known || s.Columns[i].Hidden {
 			return false
 		}
-		name := c.Name
+		name := s.Columns[i].Name
 		if item.Alias != "" {
 			name = item.Alias
 		}

@@ -27,6 +27,7 @@ type Summary struct {
 	Position  log.Position // that the read shows, or the write's
 	PlanCache string       // "hit" or "miss"
 	Batches   int          // of a write: each was all or nothing
+	Warnings  []string     // about a statement that has succeeded
 }
 
 // Table is a result that is complete in memory. It has no columns if the statement returns no rows.

@@ -8,8 +8,12 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// maxAttempts is how often a write is tried before it fails.
-const maxAttempts = 20
+// These are how often a statement and a transaction are tried before they fail. A transaction gets
+// more attempts because in a cluster it competes with one from each other node.
+const (
+	maxAttempts            = 20
+	maxTransactionAttempts = 100
+)
 
 // Queues has a queue for each table, which tables may share. In it wait the writes that begin again
 // because a row had changed between their reading and their writing.
@@ -30,7 +34,7 @@ func New() *Queues {
 //
 // The error is that of the last attempt, or a *problem.Error Serialization if each has lost.
 func (q *Queues) Repeat(ctx context.Context, table log.TableID, attempt func() (lost bool, err error)) error {
-	queue := q[uint64(table)%uint64(len(q))]
+	queue := q.of(table)
 	var err error
 	mine := false
 	for i := range maxAttempts {
@@ -48,6 +52,33 @@ func (q *Queues) Repeat(ctx context.Context, table log.TableID, attempt func() (
 			return err
 		}
 	}
-	return problem.New(problem.Serialization, "rows that the statement had read were changed by others each of %d times; nothing was changed", maxAttempts).
-		WithHint("try again").Because(err)
+	return exhausted("statement", maxAttempts, err)
+}
+
+// Retry is Repeat for a transaction that has lost once. If it has called attempt, it calls done
+// before the next write gets its turn.
+func (q *Queues) Retry(ctx context.Context, table log.TableID, attempt func() (lost bool, err error), done func()) error {
+	queue := q.of(table)
+	select {
+	case queue <- struct{}{}:
+		defer func() { <-queue }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer done()
+	var err error
+	for range maxTransactionAttempts - 1 {
+		var lost bool
+		if lost, err = attempt(); !lost {
+			return err
+		}
+	}
+	return exhausted("transaction", maxTransactionAttempts, err)
+}
+
+func (q *Queues) of(table log.TableID) chan struct{} { return q[uint64(table)%uint64(len(q))] }
+
+func exhausted(what string, attempts int, last error) error {
+	return problem.New(problem.Serialization, "rows that the %s had read were changed by others each of %d times; nothing was changed", what, attempts).
+		WithHint("try again").Because(last)
 }

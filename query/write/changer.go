@@ -31,7 +31,7 @@ type changer struct {
 func (c *changer) run(ctx context.Context) error {
 	c.batch = c.statement.batch()
 	var err error
-	if c.seen, err = c.Policies.For(ctx, c.Caller, c.table, identity.Select); err != nil {
+	if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select); err != nil {
 		return err
 	}
 	left := narrow.Filtered(c.table, c.filter, c.Restricted())
@@ -75,19 +75,16 @@ func (c *changer) add(address materializer.Mutation, evaluate bool) error {
 
 // bySearch finds the rows in a view of the state and proposes their mutations.
 func (c *changer) bySearch(ctx context.Context, left *narrow.Rows) error {
+	if err := c.Changes().Settle(); err != nil {
+		return err
+	}
 	v, err := c.Materializer.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
 	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
-	rows := access.To(left, nil).Rows(v, false)
-	if changes := c.Changes(); changes.Has(c.table) {
-		if rows, err = changes.Rows(c.table, rows); err != nil {
-			return err
-		}
-	}
-	for row, err := range rows {
+	for row, err := range c.Changes().Rows(access.To(left, nil), v, false) {
 		if err != nil {
 			return err
 		}
@@ -135,7 +132,7 @@ func (c *changer) tooMany() *problem.Error {
 			WithHint("narrow it to at most %d rows, or leave the key out", maxAtomicRows)
 	}
 	return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
-		WithHint("narrow it to at most %d rows, or send the request with \"atomic\": false: it is then applied in several steps", maxAtomicRows)
+		WithHint("%s", c.narrowHint())
 }
 
 func (c *changer) flush(ctx context.Context, w *writing) error {

@@ -50,10 +50,10 @@ type Terms struct {
 // Changes returns the changes that the transaction has made so far. Outside of a transaction it
 // returns nil.
 func (t Terms) Changes() *access.Pending {
-	if t.Transaction == nil {
+	if t.Transaction == nil || t.Transaction.receipt.Replayed {
 		return nil
 	}
-	return t.Transaction.Changes
+	return t.Transaction.changes
 }
 
 // Once identifies a statement, so that its changes are applied only once even if the client repeats
@@ -105,6 +105,9 @@ type proposal struct {
 
 	records int // of a topic, of which a mutation has many; 0: each mutation is a row
 }
+
+// policies returns the row policies as they are after the earlier statements of the transaction.
+func (s *statement) policies() *policy.Engine { return s.Policies.In(s.Changes()) }
 
 // batch returns a new, empty batch of the statement.
 func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.Call)} }

@@ -1,6 +1,8 @@
 package write
 
 import (
+	"strings"
+
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
@@ -73,7 +75,7 @@ func versionIn(n expr.Node) (int64, bool) {
 
 func isOffset(n expr.Node) bool {
 	c, ok := n.(expr.Column)
-	return ok && c.Name == offsetColumn
+	return ok && strings.EqualFold(c.Name, offsetColumn)
 }
 
 func mentionsOffset(n expr.Node) bool {

@@ -209,13 +209,15 @@ func (in *inserter) replaceGiven() {
 
 // isKey reports whether names are the visible columns of the primary key, in any order.
 func (in *inserter) isKey(names []string) bool {
-	var key []string
+	var key, given []string
+	for _, name := range names {
+		given = append(given, in.schema.Spelling(name))
+	}
 	for _, k := range in.schema.Key {
-		if c := in.schema.Columns[k]; !c.Hidden || slices.Contains(names, c.Name) {
+		if c := in.schema.Columns[k]; !c.Hidden || slices.Contains(given, c.Name) {
 			key = append(key, c.Name)
 		}
 	}
-	given := slices.Clone(names)
 	slices.Sort(key)
 	slices.Sort(given)
 	return slices.Equal(key, given)
@@ -321,11 +323,7 @@ func (in *inserter) draftQuery(ctx context.Context) error {
 func (in *inserter) Begin(columns []result.Column) error {
 	if in.ByName {
 		for _, c := range columns {
-			name := c.Name
-			if i := slices.IndexFunc(in.schema.Columns, func(mine materializer.Column) bool { return strings.EqualFold(mine.Name, name) }); i >= 0 {
-				name = in.schema.Columns[i].Name
-			}
-			in.Columns, in.ColumnPositions = append(in.Columns, name), append(in.ColumnPositions, 0)
+			in.Columns, in.ColumnPositions = append(in.Columns, c.Name), append(in.ColumnPositions, 0)
 		}
 		if in.refused = in.resolve(); in.refused != nil {
 			return in.refused
@@ -362,7 +360,7 @@ func (in *inserter) take(values []expr.Value) error {
 		return in.step()
 	case n > maxAtomicRows || in.bytes > maxAtomicBytes:
 		return problem.New(problem.NotAtomic, "the query returns too many rows to be inserted all or nothing; nothing was inserted").
-			WithHint("narrow it to at most %d rows, or send the request with \"atomic\": false: it is then inserted in several steps", maxAtomicRows)
+			WithHint("%s", in.narrowHint())
 	}
 	return nil
 }

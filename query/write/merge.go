@@ -68,10 +68,10 @@ func (m *merger) run(ctx context.Context) error {
 		return problem.New(problem.Unsupported, "a MERGE has at most %d WHENs", maxMergeActions).At(m.Actions[maxMergeActions].Position)
 	}
 	var err error
-	if m.update, err = m.Policies.For(ctx, m.Caller, m.table, identity.Update); err != nil {
+	if m.update, err = m.policies().For(ctx, m.Caller, m.table, identity.Update); err != nil {
 		return err
 	}
-	if m.remove, err = m.Policies.For(ctx, m.Caller, m.table, identity.Delete); err != nil {
+	if m.remove, err = m.policies().For(ctx, m.Caller, m.table, identity.Delete); err != nil {
 		return err
 	}
 	for _, a := range m.Actions {

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -74,7 +75,10 @@ func (w *writing) write(ctx context.Context, b *proposal) error {
 // error says how many rows they have changed.
 func (w *writing) step(ctx context.Context, b *proposal) error {
 	err := w.write(ctx, b)
-	if p := problem.As(err); p != nil && w.sum.Batches > 0 {
+	if err == nil || w.sum.Batches == 0 {
+		return err
+	}
+	if p := problem.As(call.AsProblem(ctx, err)); p != nil {
 		q := *p
 		q.Kept = &w.sum.RowCount
 		return &q
@@ -90,7 +94,8 @@ func (w *writing) applied(applied []materializer.Applied) error {
 		atOnce = readAhead
 	}
 	for i, a := range applied {
-		if !a.Done {
+		// The outcome of an earlier request may have other mutations at these places.
+		if !a.Done || a.Partition.Table != w.table.ID {
 			continue
 		}
 		if w.returning == nil {

@@ -2,9 +2,13 @@ package write
 
 import (
 	"context"
+	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/result"
 )
 
 // repeat calls attempt until no other write changes the rows between its reading and its writing.
@@ -18,20 +22,113 @@ func (s *statement) repeat(ctx context.Context, t *materializer.Table, attempt f
 	})
 }
 
-// Transact calls attempt to run a transaction. If another client has changed a row after the
-// transaction had read it, Transact calls attempt again.
-func (e *Engine) Transact(ctx context.Context, attempt func() (*Transaction, error)) error {
-	x, err := attempt()
-	if !x.lost(err) {
+// Script is the part of a request from BEGIN to COMMIT or ROLLBACK.
+type Script struct {
+	Call     *call.Call
+	Once     Once
+	Number   int  // of BEGIN among the statements of the request
+	Rollback bool // it ends with ROLLBACK
+	// Run runs the statements in a transaction. It passes their errors through Blame.
+	Run func(*Transaction) error
+}
+
+// Transact runs a script and sends its results to out. If another client changes a row that the
+// transaction has pinned, Transact runs the script again. From then on it waits for its turn and
+// reserves the rows, so that it does not lose to the same writers each time.
+func (e *Engine) Transact(ctx context.Context, s Script, out result.Sink) error {
+	x, err := e.attempt(ctx, s, e.Writer)
+	if x.lost != nil {
+		var reserved *materializer.Reservation
+		err = e.turns.Retry(ctx, x.lost.Partition.Table, func() (bool, error) {
+			if reserved == nil {
+				reserved = e.Writer.Reserve()
+			}
+			reserved.Add(x.changes.Pins())
+			var err error
+			x, err = e.attempt(ctx, s, reserved.Writer())
+			return x.lost != nil, err
+		}, func() { reserved.Release() })
+	}
+	if err != nil {
 		return err
 	}
-	table, first := x.Changes.Batch.Mutations[x.pinned[0]].Partition.Table, true
-	return e.turns.Repeat(ctx, table, func() (bool, error) {
-		if first { // which had to tell the table
-			first = false
-			return true, err
+	return x.answer(e, out)
+}
+
+// attempt runs a script once, and commits it with w unless it ends with ROLLBACK.
+func (e *Engine) attempt(ctx context.Context, s Script, w *materializer.Writer) (*Transaction, error) {
+	x := e.begin(s)
+	err := s.Run(x)
+	if err == nil && s.Rollback {
+		x.preview, err = x.changes.Preview()
+		err = x.Blame(ctx, err)
+	}
+	if err == nil && !s.Rollback {
+		return e.commit(ctx, s, x, w)
+	}
+	// Without a commit nothing else tells whether the statements have read a consistent state.
+	if at, stale := x.changes.Stale(); stale && ctx.Err() == nil {
+		x.lost = &at
+	}
+	if x.lost != nil || s.Rollback {
+		return x, err
+	}
+	return e.recall(ctx, s, x, err)
+}
+
+// commit writes the changes as one batch.
+func (e *Engine) commit(ctx context.Context, s Script, x *Transaction, w *materializer.Writer) (*Transaction, error) {
+	b := x.changes.Batch
+	if len(b.Mutations) == 0 && b.IdempotencyKey == "" {
+		return x, nil
+	}
+	var err error
+	if x.receipt, err = w.Write(ctx, b); err != nil {
+		return x, x.Blame(ctx, tooLarge(err, "the transaction is too large to be applied all or nothing; nothing was changed"))
+	}
+	e.Statements.WithLabelValues("write").Inc()
+	isQuery := func(r heldResult) bool { return r.columns != nil }
+	if !x.receipt.Replayed || !slices.ContainsFunc(x.results, isQuery) {
+		return x, nil
+	}
+	again, err := e.replay(ctx, s, x.receipt)
+	if err != nil {
+		return x, err
+	}
+	for i, r := range again.results {
+		if isQuery(r) {
+			x.results[i] = r
 		}
-		x, err := attempt()
-		return x.lost(err), err
-	})
+	}
+	return x, nil
+}
+
+// recall answers a transaction that has failed before its commit. With an idempotency key it may
+// have failed because an earlier request has committed it. Only the log knows that, so recall
+// proposes a mutation under the key that is refused if the key is new.
+func (e *Engine) recall(ctx context.Context, s Script, x *Transaction, failed error) (*Transaction, error) {
+	probe := *x.changes.Batch
+	if probe.IdempotencyKey == "" || len(probe.Mutations) == 0 || ctx.Err() != nil {
+		return x, failed
+	}
+	m := probe.Mutations[0]
+	probe.Mutations = []materializer.Mutation{{
+		Op: materializer.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64,
+	}}
+	receipt, err := e.Writer.Write(ctx, &probe)
+	if err != nil || !receipt.Replayed {
+		return x, failed
+	}
+	return e.replay(ctx, s, receipt)
+}
+
+// replay runs a script that an earlier request has committed. Its queries read the committed rows,
+// which have its changes already, and nothing is written.
+func (e *Engine) replay(ctx context.Context, s Script, receipt materializer.WriteReceipt) (*Transaction, error) {
+	x := e.begin(s)
+	x.receipt = receipt
+	if err := e.Log.Reach(ctx, receipt.Position); err != nil {
+		return x, err
+	}
+	return x, s.Run(x)
 }

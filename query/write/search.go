@@ -88,12 +88,12 @@ func (s *searcher) run(ctx context.Context) error {
 		access = identity.Delete
 	}
 	var err error
-	if s.may, err = s.Policies.For(ctx, s.Caller, s.table, access); err != nil {
+	if s.may, err = s.policies().For(ctx, s.Caller, s.table, access); err != nil {
 		return err
 	}
 	q := s.text()
 	if err := s.query(ctx, q, s); s.refused == nil && err != nil {
-		return err
+		return explainAggregate(err)
 	}
 	if s.refused != nil {
 		return s.refused
@@ -103,6 +103,15 @@ func (s *searcher) run(ctx context.Context) error {
 		return s.Transaction.add(ctx, s.statement, s.table, b, s.result, true)
 	}
 	return s.propose(ctx, s.table, b, s.result)
+}
+
+// explainAggregate rewords the error of a search whose SET clause has an aggregate. DuckDB complains
+// about the first column of the query, which the user has not written.
+func explainAggregate(err error) error {
+	if p := problem.As(err); p != nil && p.Code == problem.Grouping && p.Position == 0 && strings.Contains(p.Message, offsetColumn) {
+		return problem.New(problem.Grouping, "SET cannot contain aggregates").WithHint("use a subquery: SET a = (SELECT max(a) FROM ...)")
+	}
+	return err
 }
 
 // batch returns the batch of all changes, sorted by partition and key like the state. This is also
@@ -162,7 +171,7 @@ func (s *searcher) nameOthers() error {
 	fields := changeFields(s.table.Schema())
 	for _, item := range s.items {
 		for _, name := range columnsIn(item.Expr) {
-			mine := slices.ContainsFunc(fields, func(f expr.Field) bool { return f.Name == name })
+			mine := slices.ContainsFunc(fields, func(f expr.Field) bool { return strings.EqualFold(f.Name, name) })
 			if !mine && !slices.Contains(s.others, name) {
 				s.others = append(s.others, name)
 			}

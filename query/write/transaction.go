@@ -3,12 +3,10 @@ package write
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -21,22 +19,23 @@ import (
 // also the result.Sink of these statements. It holds their results until the batch is applied,
 // because they are not final before that.
 type Transaction struct {
-	Changes *access.Pending
-
+	changes  *access.Pending
 	caller   identity.Caller
 	policies *policy.Engine
 	begin    int // number of BEGIN among the statements of the request
 	results  []heldResult
-	held     int   // size of the rows in results, in bytes
-	pinned   []int // indexes of mutations that expect the version that a search has read
-	guarded  []int // of these, those that row policies have pinned
+	held     int // size of the rows in results, in bytes
+
+	lost    *materializer.Address     // a pinned row that another client has changed, or nil
+	receipt materializer.WriteReceipt // of COMMIT; if it is Replayed, the statements only read
+	preview *materializer.Preview     // of ROLLBACK
 }
 
-// Begin starts a transaction. number is the number of BEGIN among the statements of the request.
-func (e *Engine) Begin(c *call.Call, once Once, number int) *Transaction {
-	b := once.Batch(c)
+func (e *Engine) begin(s Script) *Transaction {
+	b := s.Once.Batch(s.Call)
 	return &Transaction{
-		Changes: access.NewPending(&b, e.Materializer, c.Now), caller: c.Caller, policies: e.Policies, begin: number, results: []heldResult{{}},
+		changes: access.NewPending(&b, e.Materializer, s.Call.Now), caller: s.Call.Caller, policies: e.Policies,
+		begin: s.Number, results: []heldResult{{}},
 	}
 }
 
@@ -52,11 +51,6 @@ type heldResult struct {
 	returning *returning
 	from, to  int // range of its mutations in the batch
 	silent    int // as in proposal
-}
-
-// applied returns the results of the mutations that count as rows.
-func (r heldResult) applied(all []materializer.Applied) []materializer.Applied {
-	return all[min(r.from+r.silent, len(all)):min(r.to, len(all))]
 }
 
 // maxHeldBytes is the largest size of the rows that the queries of a transaction return together.
@@ -92,39 +86,59 @@ func (x *Transaction) End(s result.Summary) error {
 	return nil
 }
 
-// add adds the changes of a statement as the row policies allow them. pinned says that they expect
-// the versions that a search has read.
-func (x *Transaction) add(ctx context.Context, s *statement, t *materializer.Table, b *proposal, ret *returning, pinned bool) error {
-	from := len(x.Changes.Batch.Mutations)
-	whole := *x.Changes.Batch
-	whole.Mutations = append(slices.Clone(whole.Mutations), b.Mutations...)
-	guarded, err := s.Policies.Guard(ctx, s.Caller, &whole, from, policy.Kind{Returning: ret != nil, Moves: b.moves}, s.Now)
+// add adds the changes of a statement as the row policies allow them. searched says that they
+// expect the versions that a query has read.
+func (x *Transaction) add(ctx context.Context, s *statement, t *materializer.Table, b *proposal, ret *returning, searched bool) error {
+	if !x.receipt.Replayed {
+		if err := x.guard(ctx, s, b, ret != nil, searched); err != nil {
+			return err
+		}
+	}
+	from := len(x.changes.Batch.Mutations)
+	x.changes.Add(b.Mutations)
+	x.results = append(x.results, heldResult{
+		write: true, table: t, returning: ret, from: from, to: from + len(b.Mutations), silent: b.silent,
+		summary: result.Summary{PlanCache: s.PlanCache},
+	})
+	return nil
+}
+
+// guard applies the row policies to the mutations of b, and pins the rows that the statement or the
+// policies have read.
+func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, returning, searched bool) error {
+	for i := range b.Mutations {
+		if m := &b.Mutations[i]; searched && m.Version != materializer.AnyVersion {
+			x.changes.Pin(m)
+		}
+	}
+	guarded, err := s.policies().Guard(ctx, s.Caller, &b.Batch, policy.Kind{Returning: returning, Moves: b.moves}, s.Now)
 	if err != nil {
+		if earlier := x.changes.Settle(); earlier != nil {
+			return earlier
+		}
+		if refusal, ok := errors.AsType[*materializer.Refusal](err); ok {
+			refusal.Mutation += len(x.changes.Batch.Mutations)
+		}
 		return err
 	}
 	if guarded != nil {
 		b.Mutations = guarded.Mutations
 	}
-	x.Changes.Add(b.Mutations)
-	to := len(x.Changes.Batch.Mutations)
-	for i := from; i < to; i++ {
-		if pinned || guarded.Pinned(i-from) {
-			x.pinned = append(x.pinned, i)
-		}
-		if guarded.Pinned(i - from) {
-			x.guarded = append(x.guarded, i)
+	for i := range b.Mutations {
+		if guarded.Pinned(i) {
+			x.changes.Pin(&b.Mutations[i])
 		}
 	}
-	x.results = append(x.results, heldResult{
-		write: true, table: t, returning: ret, from: from, to: to, silent: b.silent, summary: result.Summary{PlanCache: s.PlanCache},
-	})
 	return nil
 }
 
 // Blame adds to an error the number of the statement that has caused it, and removes what it tells
-// of rows that the caller does not see.
+// of rows that the caller does not see. It also records whether the transaction has to run again.
 func (x *Transaction) Blame(ctx context.Context, err error) error {
-	err = x.policies.Hide(ctx, x.caller, x.Changes.Batch, err)
+	if at, lost := x.changes.Lost(err); lost {
+		x.lost = &at
+	}
+	err = x.policies.Hide(ctx, x.caller, x.changes.Batch, err)
 	refusal, ok := errors.AsType[*materializer.Refusal](err)
 	if !ok {
 		return err
@@ -137,56 +151,36 @@ func (x *Transaction) Blame(ctx context.Context, err error) error {
 	return err
 }
 
-// lost reports whether err means that a row has changed after a statement of the transaction had
-// searched for it.
-func (x *Transaction) lost(err error) bool {
-	refusal, ok := errors.AsType[*materializer.Refusal](err)
-	return ok && (problem.Is(err, problem.VersionConflict) && slices.Contains(x.pinned, refusal.Mutation) ||
-		problem.Is(err, problem.DuplicateKey) && slices.Contains(x.guarded, refusal.Mutation))
-}
-
-// Commit writes the changes as one batch and sends all results to out.
-func (e *Engine) Commit(ctx context.Context, x *Transaction, out result.Sink) error {
-	receipt := materializer.WriteReceipt{Position: e.Log.Position()}
-	if b := x.Changes.Batch; len(b.Mutations) > 0 || b.IdempotencyKey != "" {
-		var err error
-		if receipt, err = e.Writer.Write(ctx, b); err != nil {
-			return x.Blame(ctx, tooLarge(err, "the transaction is too large to be applied all or nothing; nothing was changed"))
-		}
-		e.Statements.WithLabelValues("write").Inc()
+// changed sends the changes of a write to w: those that COMMIT has made, or after ROLLBACK those
+// that it would have made.
+func (x *Transaction) changed(r heldResult, w *writing) error {
+	first := r.from + r.silent
+	if x.preview == nil {
+		all := x.receipt.Applied
+		return w.applied(all[min(first, len(all)):min(r.to, len(all))])
 	}
-	return x.answer(e, receipt.Position, out, func(r heldResult, w *writing) error {
-		return w.applied(r.applied(receipt.Applied))
-	})
-}
-
-// Rollback changes nothing. It sends to out the results that the transaction would have had.
-func (e *Engine) Rollback(ctx context.Context, x *Transaction, out result.Sink) error {
-	preview, err := x.Changes.Preview()
-	if err != nil {
-		return x.Blame(ctx, err)
-	}
-	return x.answer(e, e.Log.Position(), out, func(r heldResult, w *writing) error {
-		for i, a := range r.applied(preview.Applied) {
-			if !a.Done {
-				continue
-			}
-			if err := w.changed(preview.Change(a), i); err != nil {
-				return err
-			}
+	for i := first; i < r.to; i++ {
+		if !x.preview.Applied[i].Done {
+			continue
 		}
-		return nil
-	})
+		if err := w.changed(x.preview.Change(i), i-first); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// answer sends the held results to out, in the order of their statements. It calls changes for the
-// rows of a write.
-func (x *Transaction) answer(e *Engine, at log.Position, out result.Sink, changes func(heldResult, *writing) error) error {
+// answer sends the held results to out, in the order of their statements.
+func (x *Transaction) answer(e *Engine, out result.Sink) error {
+	at := x.receipt.Position
+	if at.IsZero() {
+		at = e.Log.Position()
+	}
 	for _, r := range append(x.results, heldResult{}) { // the last is for COMMIT or ROLLBACK
 		if r.write {
 			s := &statement{Engine: e, Statement: call.Statement{PlanCache: r.summary.PlanCache}, out: out}
 			w := &writing{statement: s, table: r.table, returning: r.returning, sum: result.Summary{Batches: 1, Position: at}}
-			if err := changes(r, w); err != nil {
+			if err := x.changed(r, w); err != nil {
 				return err
 			}
 			if err := w.end(); err != nil {

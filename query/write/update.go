@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
@@ -119,10 +120,9 @@ func (s *statement) isHeavy(t *materializer.Table, where expr.Node, e expectatio
 }
 
 // Truncate runs TRUNCATE. It deletes each row by a change of its own, which live queries and
-// consumers see. Many rows take several steps, each all or nothing. If TRUNCATE is interrupted,
-// running it again deletes the remaining rows.
+// consumers see. If the rows fit into one batch it is all or nothing. More rows take several steps,
+// except in a transaction or with an idempotency key.
 func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, truncate parse.Truncate, out result.Sink) error {
-	terms.Steps = terms.Transaction == nil && terms.Once.Key == ""
 	s := &statement{e, st, terms, out}
 	t, err := s.writable(truncate.Table, Needs(truncate))
 	if err != nil {
@@ -132,10 +132,35 @@ func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, t
 		return problem.New(problem.Unsupported, "%s is a stream: its changes are its rows, and cannot be truncated", t.QualifiedName()).At(truncate.Table.Position).
 			WithHint("let them expire with ALTER TABLE ... SET (ttl = ...), or drop the table")
 	}
+	err = s.removeAll(ctx, t)
+	if problem.Is(err, problem.NotAtomic) && !terms.Steps {
+		if terms.Transaction != nil || terms.Once.Key != "" {
+			return problem.As(err).WithHint("outside of a transaction and without an idempotency key, TRUNCATE deletes more than %d rows in several steps", maxAtomicRows)
+		}
+		terms.Steps = true
+		err = (&statement{e, st, terms, out}).removeAll(ctx, t)
+	}
+	if p := problem.As(err); p != nil && p.Kept != nil {
+		return p.WithHint("TRUNCATE took several steps and has deleted at least %d rows: run it again to delete the rest", *p.Kept)
+	}
+	return err
+}
+
+// removeAll deletes the rows of a table that the caller may delete.
+func (s *statement) removeAll(ctx context.Context, t *materializer.Table) error {
 	c := &changer{statement: s, table: t}
 	c.mutation = func(m materializer.Mutation) (materializer.Mutation, error) {
 		m.Op = materializer.Remove
 		return m, nil
 	}
 	return c.run(ctx)
+}
+
+// narrowHint returns the hint for a statement that has too many rows and could take steps.
+func (s *statement) narrowHint() string {
+	hint := "narrow it to at most " + strconv.Itoa(maxAtomicRows) + " rows"
+	if s.Transaction != nil || s.Once.Key != "" {
+		return hint
+	}
+	return hint + `, or send the request with "atomic": false: it is then applied in several steps`
 }

@@ -107,6 +107,6 @@ func changeOfOp(op string, before, after []byte) (change, error) {
 }
 
 func (d *Drafter) isColumn(name string) bool {
-	_, ok := d.schema.Column(name)
-	return ok
+	i, ok := d.schema.Column(name)
+	return ok && d.schema.Columns[i].Name == name
 }

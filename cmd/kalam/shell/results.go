@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/terminal"
 )
 
 // results shows the results of a reply in tables while it comes.
@@ -69,6 +70,9 @@ func (p *results) tell(all []wire.Result, complete bool) error {
 		r := &all[p.told]
 		if err := p.result(r); err != nil {
 			return err
+		}
+		for _, warning := range r.Warnings {
+			fmt.Fprintln(p.Err, "WARNING:", terminal.Clean(warning))
 		}
 		foot := footer{rows: r.RowCount, columns: len(r.Columns)}
 		if !p.person {

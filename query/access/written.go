@@ -1,0 +1,296 @@
+package access
+
+import (
+	"bytes"
+	"iter"
+
+	"github.com/tidwall/btree"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// written has the rows of one table that a transaction has changed.
+type written struct {
+	mutations int
+	rows      map[materializer.Address]*writtenRow // empty for a stream
+	all       []*writtenRow                        // in the order of their first changes
+	history   []*writtenRow                        // one for each change
+	orders    map[uint32]*writtenOrder             // by the ID of an index, 0 for the key
+}
+
+// writtenRow is a row that a transaction has changed.
+type writtenRow struct {
+	committed []byte // the row before the transaction, nil if there was none
+	last      materializer.Change
+}
+
+func (w *written) add(at materializer.Address, c materializer.Change) {
+	row := w.rows[at]
+	if row == nil {
+		row = &writtenRow{committed: c.Old}
+		w.rows[at], w.all = row, append(w.all, row)
+	}
+	row.last, w.history = c, append(w.history, row)
+}
+
+// writtenOrder sorts the changed rows by the key or as an index does. A row is in it at the place
+// of its committed version and at that of its new one.
+type writtenOrder struct {
+	entries btree.Map[string, *placed]
+	rows    map[*writtenRow]*placed
+	sorted  int // how much of the history is in entries
+}
+
+// placed has the places of a row in a writtenOrder. A place is empty if there is no such version.
+type placed struct {
+	*writtenRow
+	before, after string
+	cut           bool // of after, as in materializer.IndexedRow
+}
+
+// order returns the rows in the order of a path. It only sorts those changed since its last call.
+func (w *written) order(path *Path) (*writtenOrder, error) {
+	var id uint32
+	if path.Index != nil {
+		id = path.Index.ID
+	}
+	if w.orders == nil {
+		w.orders = map[uint32]*writtenOrder{}
+	}
+	if w.orders[id] == nil {
+		w.orders[id] = &writtenOrder{rows: map[*writtenRow]*placed{}}
+	}
+	o := w.orders[id]
+	for ; o.sorted < len(w.history); o.sorted++ {
+		if err := o.place(path, w.history[o.sorted]); err != nil {
+			return nil, err
+		}
+	}
+	return o, nil
+}
+
+func (o *writtenOrder) place(path *Path, row *writtenRow) (err error) {
+	p := o.rows[row]
+	if p == nil {
+		p = &placed{writtenRow: row}
+		if p.before, _, err = path.entry(row.last.Key, row.committed); err != nil {
+			return err
+		}
+		if o.rows[row] = p; p.before != "" {
+			o.entries.Set(p.before, p)
+		}
+	}
+	if p.after != p.before {
+		o.entries.Delete(p.after)
+	}
+	if p.after, p.cut, err = path.entry(row.last.Key, row.last.New); p.after != "" {
+		o.entries.Set(p.after, p)
+	}
+	return err
+}
+
+// entry returns the place of an encoded row in the order of the path, "" for an empty row.
+func (p *Path) entry(key, raw []byte) (entry string, cut bool, err error) {
+	if len(raw) == 0 {
+		return "", false, nil
+	}
+	if p.Index == nil {
+		return string(key), false, nil
+	}
+	row, err := p.Table.DecodeRow(raw)
+	if err != nil {
+		return "", false, err
+	}
+	place, cut, err := p.Table.IndexEntry(p.Index, &row, key)
+	return string(place), cut, err
+}
+
+// within yields the entries of a range in its direction.
+func (o *writtenOrder) within(r storage.Range) iter.Seq2[string, *placed] {
+	start, end := string(r.Start), string(r.End)
+	return func(yield func(string, *placed) bool) {
+		switch {
+		case !r.Reverse:
+			o.entries.Ascend(start, func(e string, p *placed) bool { return (r.End == nil || e < end) && yield(e, p) })
+		case r.End == nil:
+			o.entries.Reverse(func(e string, p *placed) bool { return e >= start && yield(e, p) })
+		default:
+			o.entries.Descend(end, func(e string, p *placed) bool { return e == end || e >= start && yield(e, p) })
+		}
+	}
+}
+
+// current yields the rows of a range that exist after the transaction.
+func (o *writtenOrder) current(t *materializer.Table, r storage.Range) Rows {
+	return func(yield func(Row, error) bool) {
+		for entry, p := range o.within(r) {
+			if entry != p.after {
+				continue
+			}
+			row, err := p.row(t)
+			row.Entry, row.Cut = []byte(entry), p.cut
+			if !yield(row, err) {
+				return
+			}
+		}
+	}
+}
+
+func (w *writtenRow) row(t *materializer.Table) (out Row, err error) {
+	c := &w.last
+	out.Partition, out.Key, out.Raw, out.Version, out.Timestamp = c.Partition.ID, c.Key, c.New, c.Offset, c.Timestamp
+	out.Row, err = t.DecodeRow(c.New)
+	return out, err
+}
+
+// find returns the changed row with an encoded key, or nil.
+func (w *written) find(t *materializer.Table, p log.PartitionID, key []byte) *writtenRow {
+	return w.rows[materializer.Address{Partition: log.Partition{Table: t.ID, ID: p}, Key: string(key)}]
+}
+
+// Rows yields what path.Rows does, but as the transaction has left the table. The cost does not
+// depend on the changes outside of the path.
+func (p *Pending) Rows(path *Path, v *materializer.View, sorted bool) Rows {
+	if !p.Has(path.Table) {
+		return path.Rows(v, sorted)
+	}
+	w := p.tables[path.Table.ID]
+	if err := p.Settle(); err != nil {
+		return failed(err)
+	}
+	if path.Keys != nil {
+		return w.byKey(path, v)
+	}
+	o, err := w.order(path)
+	if err != nil {
+		return failed(err)
+	}
+	return func(yield func(Row, error) bool) {
+		for i, r := range path.Ranges {
+			one := *path
+			one.Ranges = path.Ranges[i : i+1]
+			if !interleave(w.unchanged(&one, v, sorted), o.current(path.Table, r), r.Reverse, yield) {
+				return
+			}
+		}
+	}
+}
+
+func failed(err error) Rows { return func(yield func(Row, error) bool) { yield(Row{}, err) } }
+
+func (w *written) byKey(path *Path, v *materializer.View) Rows {
+	return func(yield func(Row, error) bool) {
+		for _, key := range path.Keys {
+			row, err := w.read(path.Table, v, key)
+			if !problem.Is(err, problem.KeyNotFound) && (!yield(row, err) || err != nil) {
+				return
+			}
+		}
+	}
+}
+
+// read returns the row with a key, or a *problem.Error KeyNotFound.
+func (w *written) read(t *materializer.Table, v *materializer.View, key []expr.Value) (row Row, err error) {
+	partition, raw, err := AddressOf(t, key)
+	if err != nil {
+		return row, err
+	}
+	switch changed := w.find(t, partition, raw); {
+	case changed == nil:
+		row.Partition = partition
+		row.KeyedRow, err = v.Row(t, partition, raw)
+		return row, err
+	case changed.last.Op == materializer.RowDeleted:
+		return row, materializer.NoSuchKey(t, raw)
+	default:
+		return changed.row(t)
+	}
+}
+
+// unchanged yields the committed rows of a path that the transaction has not changed.
+func (w *written) unchanged(path *Path, v *materializer.View, sorted bool) Rows {
+	return func(yield func(Row, error) bool) {
+		for row, err := range path.Rows(v, sorted) {
+			if (err != nil || w.find(path.Table, row.Partition, row.Key) == nil) && !yield(row, err) {
+				return
+			}
+		}
+	}
+}
+
+// interleave yields the rows of a and b, sorted by their entries if both are. It reports whether
+// more may be yielded.
+func interleave(a, b Rows, reverse bool, yield func(Row, error) bool) bool {
+	next, stop := iter.Pull2(b)
+	defer stop()
+	head, headErr, more := next()
+	for row, err := range a {
+		for ; err == nil && more && (bytes.Compare(head.Entry, row.Entry) > 0) == reverse; head, headErr, more = next() {
+			if !yield(head, headErr) || headErr != nil {
+				return false
+			}
+		}
+		if !yield(row, err) || err != nil {
+			return false
+		}
+	}
+	for ; more; head, headErr, more = next() {
+		if !yield(head, headErr) || headErr != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// Changes returns the last change of each row of t that the transaction has changed and that lies
+// on one of the paths, before or after the change. Of a stream it returns all changes.
+func (p *Pending) Changes(t *materializer.Table, paths []*Path) (iter.Seq[materializer.Change], error) {
+	if err := p.Settle(); err != nil {
+		return nil, err
+	}
+	rows, err := p.tables[t.ID].on(paths)
+	return func(yield func(materializer.Change) bool) {
+		for _, row := range rows {
+			if !yield(row.last) {
+				return
+			}
+		}
+	}, err
+}
+
+// on returns the changed rows that lie on one of the paths.
+func (w *written) on(paths []*Path) ([]*writtenRow, error) {
+	var rows []*writtenRow
+	seen := map[*writtenRow]bool{nil: true}
+	add := func(row *writtenRow) {
+		if !seen[row] {
+			seen[row], rows = true, append(rows, row)
+		}
+	}
+	for _, path := range paths {
+		if path.Table.Kind == materializer.Stream || !path.Limited() {
+			return w.all, nil
+		}
+		for _, key := range path.Keys {
+			partition, raw, err := AddressOf(path.Table, key)
+			if err != nil {
+				return nil, err
+			}
+			add(w.find(path.Table, partition, raw))
+		}
+		for _, r := range path.Ranges {
+			o, err := w.order(path)
+			if err != nil {
+				return nil, err
+			}
+			for _, p := range o.within(r) {
+				add(p.writtenRow)
+			}
+		}
+	}
+	return rows, nil
+}

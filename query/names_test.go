@@ -1,0 +1,55 @@
+package query
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// Earlier releases allowed two columns whose names differ only in case. Each keeps its exact name.
+func TestColumnsThatDifferOnlyInCase(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	integer := expr.Type{Kind: expr.Integer}
+	_, create, err := s.state.Catalog().CreateTable(&materializer.Table{
+		Namespace: materializer.DefaultNamespace, Name: "t", Versions: []*materializer.Schema{{
+			Version: 1, Key: []int{0},
+			Columns: []materializer.Column{{Name: "id", Type: integer}, {Name: "A", Type: integer}, {Name: "a", Type: integer}},
+		}},
+	}, 0)
+	s.must(err)
+	_, err = s.writer.Write(context.Background(), &materializer.Batch{Mutations: create})
+	s.must(err)
+
+	s.exec(`INSERT INTO t (id, a, "A") VALUES (1, 2, 3); UPDATE t SET a = a * 10, "A" = "A" * 100 WHERE id = 1`)
+	if got := s.exec(`SELECT a, "A" FROM t WHERE id = 1`).lines(); got != "20 | 300\n" {
+		t.Errorf("by key: %q", got)
+	}
+	if _, err := s.run("SELECT sum(a) FROM t"); !problem.Is(err, problem.Ambiguous) {
+		t.Errorf("scan: %v", err)
+	}
+	s.exec(`ALTER TABLE t RENAME COLUMN a TO b`)
+	if got := s.exec("SELECT sum(a), sum(b) FROM t").lines(); got != "300 | 20\n" {
+		t.Errorf("after the renaming: %q", got)
+	}
+}
+
+func TestTheKeyOfAStreamGivesAWarning(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	for sql, want := range map[string][]string{
+		"CREATE TABLE a (id INT PRIMARY KEY)":            nil,
+		"CREATE TABLE b (id INT) WITH (type = 'stream')": nil,
+		"CREATE TABLE c (PRIMARY KEY (id)) WITH (type = 'stream') AS SELECT 1 AS id": {
+			"the primary key of the stream default.c is not unique: it only chooses the partition of a row",
+		},
+	} {
+		if got := s.exec(sql).summary.Warnings; !slices.Equal(got, want) {
+			t.Errorf("%s: %q", sql, got)
+		}
+	}
+}

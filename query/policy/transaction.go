@@ -1,0 +1,55 @@
+package policy
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/access"
+)
+
+// In returns the engine for a statement of a transaction that has made changes, which may be nil.
+// Its subqueries and its Guard see these changes. It is not safe for concurrent use.
+func (e *Engine) In(changes *access.Pending) *Engine {
+	if changes == e.changes {
+		return e
+	}
+	return &Engine{shared: e.shared, changes: changes}
+}
+
+// inTransaction is For in a transaction. If the transaction has written to a table that the policies
+// read, they are bound for it alone, and again whenever it writes to such a table.
+func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *materializer.Table, key boundKey) (Bound, error) {
+	changed := func(s Set) bool { return e.changes.Count(s.Table) != s.changes }
+	own, _ := e.changes.Memo[key].(*Bound)
+	if own == nil {
+		b, err := e.In(nil).For(ctx, caller, t, key.access)
+		if err == nil && !slices.ContainsFunc(b.Sets, changed) {
+			return b, nil
+		}
+	} else if own.version == e.state.Catalog().Version() && e.Current(own) && !slices.ContainsFunc(own.Sets, changed) {
+		return *own, nil
+	}
+	if err := e.changes.Settle(); err != nil {
+		return Bound{}, err
+	}
+	own, err := e.bind(ctx, &caller, t.ID, key.access, nil)
+	if err != nil {
+		return Bound{}, err
+	}
+	e.changes.Memo[key] = own
+	return *own, nil
+}
+
+// preview works out what a batch would do after the changes of the transaction, if there is one.
+func (e *Engine) preview(b *materializer.Batch, now int64) (*materializer.Preview, error) {
+	if e.changes == nil {
+		return e.state.Preview(b, now)
+	}
+	earlier, err := e.changes.Preview()
+	if err != nil {
+		return nil, err
+	}
+	return earlier.Try(b)
+}
