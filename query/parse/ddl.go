@@ -135,12 +135,16 @@ func (t *translator) columnConstraint(c *CreateTable, col *ColumnDef, k *pg.Cons
 	return nil
 }
 
+const generatedHint = "a column cannot be computed from others: compute the value in each write, or in a view"
+
 func (t *translator) refuseConstraint(k *pg.Constraint) error {
 	p := t.unsupported(k.Location, "this constraint is not supported")
 	switch k.Contype {
 	case pg.ConstrType_CONSTR_UNIQUE:
 		return p.WithHint("only the primary key is unique")
-	case pg.ConstrType_CONSTR_IDENTITY, pg.ConstrType_CONSTR_GENERATED:
+	case pg.ConstrType_CONSTR_GENERATED:
+		return t.unsupported(k.Location, "generated columns are not supported").WithHint("%s", generatedHint)
+	case pg.ConstrType_CONSTR_IDENTITY:
 		return p.WithHint("use DEFAULT snowflake_id() or DEFAULT uuid_v7()")
 	default:
 		return p.WithHint("PRIMARY KEY, NOT NULL, CHECK and DEFAULT are")

@@ -200,7 +200,7 @@ func (n *native) unexpected() {
 		return
 	}
 	if n.secret != nil && n.secret(n.tok) {
-		n.fail(problem.New(problem.SyntaxError, "syntax error").At(charPosition(n.text, n.tok.Start)).WithHint("a password is a text in single quotes"))
+		n.fail(problem.New(problem.SyntaxError, "syntax error").At(charPosition(n.text, n.tok.Start)).WithHint("%s", n.secretHint()))
 		return
 	}
 	n.fail(problem.New(problem.SyntaxError, "syntax error at or near \"%s\"", n.tok.Text).

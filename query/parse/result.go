@@ -61,6 +61,9 @@ func (s Select) Result() (*SimpleSelect, error) {
 	}
 	stmt, err := parsePG(&pieces[0])
 	if err != nil {
+		if clause := pieces[0].tokens.clauseOfDuckDB(); clause != "" {
+			return nil, beyondResult("it has " + clause)
+		}
 		if err = explainSyntax(s.Text, err); problem.Is(err, problem.SyntaxError) && problem.As(err).Hint == "" {
 			err = problem.As(err).WithHint("%s", resultHint)
 		}
@@ -69,6 +72,9 @@ func (s Select) Result() (*SimpleSelect, error) {
 	q := stmt.GetSelectStmt()
 	if why := moreThanResult(q); why != "" {
 		return nil, beyondResult(why)
+	}
+	if err := pieces[0].checkLiveAggregates(); err != nil {
+		return nil, err
 	}
 	t := translator{Piece: pieces[0]}
 	out, err := t.result(q)

@@ -61,6 +61,24 @@ func (n *native) role(word string, user bool) Statement {
 	}
 }
 
+// secretHint returns the hint for an unexpected token that may be a password, without showing it.
+func (n *native) secretHint() string {
+	before := n.tokens[n.at-1]
+	isOneOf := func(words ...string) bool { return slices.ContainsFunc(words, before.Is) }
+	touches := before.Kind == TokenWord && before.End == n.tok.Start
+	switch {
+	case before.Is("password"):
+		return "a password is a text in single quotes"
+	case n.tok.Kind == TokenParam:
+		return parameterHint
+	case isOneOf("user", "role", "group", "exists"), before.IsSymbol(","), touches:
+		return `a name is written without quotes, or in double quotes: "ann@example.org"`
+	case isOneOf("limit", "until"):
+		return "write CONNECTION LIMIT 10, or VALID UNTIL '2030-01-31'"
+	}
+	return "a password is written PASSWORD 'text', and a quote within it is doubled"
+}
+
 // roleName reads the name of a role. As in PostgreSQL, current_user is the caller.
 func (n *native) roleName() string {
 	if n.tok.Is("current_user") || n.tok.Is("current_role") || n.tok.Is("session_user") {

@@ -81,6 +81,12 @@ func (m mistake) hint() string {
 	}
 	before, here := m.token(-1), m.token(0)
 	switch {
+	case m.isGenerated():
+		return generatedHint
+	case here.Kind == TokenParam && m.expectsName():
+		return parameterHint
+	case controlWord(m.tokens[0].Name()) == BeginWord && slices.ContainsFunc([]string{"isolation", "read", "deferrable"}, here.Is):
+		return "leave it out: BEGIN takes no options, and every transaction is READ COMMITTED"
 	case (m.tokens[0].Is("update") || m.tokens[0].Is("delete")) && (here.Is("limit") || here.Is("order")):
 		return "UPDATE and DELETE have no ORDER BY and LIMIT: write WHERE id IN (SELECT id FROM ... LIMIT ...)"
 	case before.IsSymbol(",") && (here.IsSymbol(")") || here.Kind == TokenEnd || m.beginsClause()):
@@ -97,6 +103,28 @@ func (m mistake) hint() string {
 		return "is there a comma or an operator missing before it?"
 	}
 	return ""
+}
+
+const parameterHint = "a parameter cannot stand here: write the name or value into the statement"
+
+// expectsName reports whether the unexpected token follows a word that introduces a name.
+func (m mistake) expectsName() bool {
+	words := "table from join into update set schema index view column constraint policy token job query to on exists as"
+	return slices.ContainsFunc(strings.Fields(words), m.token(-1).Is)
+}
+
+// isGenerated reports whether the mistake is in a table definition with a column that is computed
+// from others: [GENERATED ALWAYS] AS (expression).
+func (m mistake) isGenerated() bool {
+	if len(m.tokens) < 3 || !m.tokens[1].Is("table") || m.tokens[0].Is("create") && tokens(m.tokens[1:]).isTableAs() {
+		return false
+	}
+	for i := range min(m.at+1, len(m.tokens)-1) {
+		if m.tokens[i].Is("as") && m.tokens[i+1].IsSymbol("(") {
+			return true
+		}
+	}
+	return false
 }
 
 // is reports whether the tokens around the mistake match words. In words, ^ stands before the
@@ -127,6 +155,11 @@ func foreignSyntaxes() []foreignSyntax {
 	const commands = "SHOW TABLES, SHOW SCHEMAS and DESCRIBE tell what there is"
 	const show = "there are SHOW TABLES, SCHEMAS, COLUMNS FROM table, INDEXES FROM table, STATS FOR table and SCHEMA HISTORY FOR table"
 	return []foreignSyntax{
+		{"^ identified", "write PASSWORD 'text'"},
+		{"rollback ^ to", "there are no savepoints: ROLLBACK ends the whole transaction"},
+		{"create or replace ^ table", "write DROP TABLE IF EXISTS, then CREATE TABLE"},
+		{"^ qualify", "only a SELECT that is not live has QUALIFY"},
+		{"struct ( _ ^ _", "a column cannot be a STRUCT: use JSON"},
 		{"^ auto_increment", id},
 		{"^ autoincrement", id},
 		{"^ identity", id},
