@@ -19,14 +19,34 @@ func (e *Engine) explain(ctx context.Context, st call.Statement, x parse.Explain
 		if err := e.reads.Explain(ctx, st, query, terms.Changes(), x.Analyze, &told); err != nil {
 			return st.Inner(err, query.Text)
 		}
-	} else if err := e.explainOther(st, x.Of, &told); err != nil {
-		return err
-	} else if x.Analyze {
-		if err := e.analyze(ctx, st, x.Of, terms, &told); err != nil {
-			return err
+	} else {
+		// The positions in x.Of count from the beginning of the inner statement.
+		inner := st
+		inner.Text = explained(st.Text, x)
+		err := e.explainOther(inner, x.Of, &told)
+		if err == nil && x.Analyze {
+			err = e.analyze(ctx, inner, x.Of, terms, &told)
+		}
+		if err != nil {
+			return st.Inner(err, inner.Text)
 		}
 	}
 	return told.Table().Send(out, Summary{Position: e.Log.Position(), PlanCache: st.PlanCache})
+}
+
+// explained returns the text that follows EXPLAIN [ANALYZE].
+func explained(text string, x parse.Explain) string {
+	keywords := 1
+	if x.Analyze {
+		keywords++
+	}
+	for t := range parse.Tokens(text) {
+		if keywords == 0 {
+			return text[t.Start:]
+		}
+		keywords--
+	}
+	return text
 }
 
 // explainOther tells what a statement does that is no query.
@@ -40,7 +60,7 @@ func (e *Engine) explainOther(st call.Statement, of parse.Statement, told *read.
 	case parse.Show, parse.Describe:
 		told.Add("path", "read of the catalog")
 	case parse.Explain:
-		return problem.New(problem.Unsupported, "EXPLAIN cannot be explained").At(1)
+		return problem.New(problem.Unsupported, "EXPLAIN cannot be explained")
 	default:
 		told.Add("path", "a command")
 	}
@@ -50,7 +70,7 @@ func (e *Engine) explainOther(st call.Statement, of parse.Statement, told *read.
 // analyze runs a statement that is no query.
 func (e *Engine) analyze(ctx context.Context, st call.Statement, of parse.Statement, terms write.Terms, told *read.Explanation) error {
 	if terms.Transaction != nil {
-		return problem.New(problem.Unsupported, "EXPLAIN ANALYZE of this statement cannot be part of a transaction").At(1).WithHint("leave ANALYZE away")
+		return problem.New(problem.Unsupported, "EXPLAIN ANALYZE of this statement cannot be part of a transaction").WithHint("leave ANALYZE away")
 	}
 	counted, start := &counter{}, e.Clock.Now()
 	if err := e.execute(ctx, st, &read.Prepared{Parsed: parse.Parsed{Statement: of, Text: st.Text}}, terms, counted); err != nil {
