@@ -59,7 +59,7 @@ func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.Ta
 		if err != nil {
 			return nil, err
 		}
-		using, check = append(using, u), append(check, c)
+		using, check = append(using, b.withOwner(t, u)), append(check, c)
 	}
 	out.Limited, out.Sets, out.values = true, b.sets, b.values
 	out.Using, out.Check = all(using), all(check)
@@ -68,6 +68,20 @@ func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.Ta
 	}
 	out.check, err = expr.CompileWhere(out.Check, t.Fields())
 	return out, err
+}
+
+// withOwner replaces the column _user of a user table by the caller, who sees no other rows. A query
+// may read the table without that column, and DuckDB would then look for the name in the query.
+func (b *binding) withOwner(t *materializer.Table, n expr.Node) expr.Node {
+	if t.Kind != materializer.User {
+		return n
+	}
+	return safe(t, expr.Rewrite(n, func(n expr.Node) expr.Node {
+		if c, ok := n.(expr.Column); ok && strings.EqualFold(c.Name, materializer.UserColumn) {
+			return expr.Cast{X: expr.Literal{Value: expr.TextOf(b.caller.Name)}, Type: expr.Type{Kind: expr.Text}}
+		}
+		return n
+	}))
 }
 
 // command joins the policies for one right: one permissive policy and all restrictive ones must

@@ -1,10 +1,7 @@
 package policy
 
 import (
-	"slices"
-
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -52,39 +49,4 @@ func (b *Bound) Filter() expr.Filter { return b.using }
 func holds(f expr.Filter, row expr.Row) bool {
 	ok, err := f.Match(row)
 	return ok && err == nil
-}
-
-// safe returns a condition over the rows of t that is not true where n would fail. It is false if n
-// always does, as where a number is compared with the name of a user that is none.
-func safe(t *materializer.Table, n expr.Node) expr.Node {
-	if _, err := expr.CompileFilter(n, t.Fields()); problem.Is(err, problem.InvalidValue) || problem.Is(err, problem.OutOfRange) {
-		return truth(false)
-	}
-	parts := expr.Conjuncts(n)
-	for i, part := range parts {
-		if mayFail(part) {
-			parts[i] = expr.Attempt(part)
-		}
-	}
-	return all(parts)
-}
-
-// mayFail reports whether an expression has anything but columns and constants that are compared.
-func mayFail(n expr.Node) bool {
-	may := false
-	expr.Rewrite(n, func(n expr.Node) expr.Node {
-		switch n := n.(type) {
-		case expr.Call:
-			may = true
-		case expr.Cast:
-			_, constant := n.X.(expr.Literal)
-			may = may || !constant && !n.Try
-		case expr.Binary:
-			may = may || !slices.Contains([]string{"AND", "OR", "=", "<>", "<", "<=", ">", ">=", "IS DISTINCT FROM", "IS NOT DISTINCT FROM"}, n.Op)
-		case expr.Unary:
-			may = may || n.Op == "-" || n.Op == "~"
-		}
-		return n
-	})
-	return may
 }

@@ -1,0 +1,104 @@
+package policy
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// safe returns a condition over the rows of t that is not true where n would fail. It is false if n
+// always does, as where a number is compared with the name of a user that is none.
+func safe(t *materializer.Table, n expr.Node) expr.Node {
+	if _, err := expr.CompileFilter(n, t.Fields()); problem.Is(err, problem.InvalidValue) || problem.Is(err, problem.OutOfRange) {
+		return truth(false)
+	}
+	parts := expr.Conjuncts(n)
+	for i, part := range parts {
+		if mayFail(t, part) || converts(t, part, truth(true)) {
+			parts[i] = expr.Attempt(part)
+		}
+	}
+	return all(parts)
+}
+
+// mayFail reports whether an expression has anything but columns and constants that are compared
+// without a conversion.
+func mayFail(t *materializer.Table, n expr.Node) bool {
+	may := false
+	expr.Rewrite(n, func(n expr.Node) expr.Node {
+		may = may || operatorMayFail(t, n)
+		return n
+	})
+	return may
+}
+
+// operatorMayFail is mayFail for the root of n alone.
+func operatorMayFail(t *materializer.Table, n expr.Node) bool {
+	switch n := n.(type) {
+	case expr.Column, expr.Literal:
+		return false
+	case expr.Cast:
+		_, constant := n.X.(expr.Literal)
+		return !constant && !n.Try
+	case expr.Unary:
+		return n.Op != "IS NULL" && n.Op != "IS NOT NULL" && (n.Op == "-" || n.Op == "~" || converts(t, n.X, truth(true)))
+	case expr.In:
+		return converts(t, n.X, n.List...)
+	case expr.Between:
+		return converts(t, n.X, n.Low, n.High)
+	case expr.Binary:
+		switch n.Op {
+		case "AND", "OR":
+			return converts(t, n.L, truth(true)) || converts(t, n.R, truth(true))
+		case "=", "<>", "<", "<=", ">", ">=", "IS DISTINCT FROM", "IS NOT DISTINCT FROM":
+			return converts(t, n.L, n.R)
+		}
+	}
+	return true
+}
+
+// converts reports whether comparing x with others may cast a value of the row in a way that can
+// fail, as from a text to a number.
+func converts(t *materializer.Table, x expr.Node, others ...expr.Node) bool {
+	a := operandOf(t, x)
+	return slices.ContainsFunc(others, func(other expr.Node) bool {
+		b := operandOf(t, other)
+		return a.failsBeside(b) || b.failsBeside(a)
+	})
+}
+
+// operand describes one side of a comparison.
+type operand struct {
+	expr.Type
+	constant bool
+	adapts   bool // it is NULL or a string literal, which take the type of the other side
+}
+
+// operandOf describes an expression for which operatorMayFail is false. Any other is taken for a
+// condition, because mayFail is true of it anyway.
+func operandOf(t *materializer.Table, n expr.Node) operand {
+	switch n := n.(type) {
+	case expr.Literal:
+		return operand{Type: expr.TypeOf(n.Value), constant: true, adapts: n.Value.IsNull() || n.Value.Kind() == expr.Text}
+	case expr.Cast:
+		_, constant := n.X.(expr.Literal)
+		return operand{Type: n.Type, constant: constant}
+	case expr.Unary:
+		if n.Op == "+" {
+			return operandOf(t, n.X)
+		}
+	case expr.Column:
+		if p, err := expr.Compile(n, t.Fields()); err == nil {
+			return operand{Type: p.Type()}
+		}
+	}
+	return operand{Type: expr.Type{Kind: expr.Bool}}
+}
+
+// failsBeside reports whether a value of the row may fail to be cast when it is compared with b.
+func (a operand) failsBeside(b operand) bool {
+	same := a.Kind == b.Kind && (a.Kind != expr.Decimal && a.Kind != expr.List || a.Equal(b.Type))
+	return !a.constant && !b.adapts && !same && (!a.Kind.IsInteger() || !b.Kind.IsInteger())
+}
