@@ -79,7 +79,7 @@ type pollReply struct {
 
 type pollSubscription interface {
 	subscription
-	ResumePosition() log.Position
+	Covers(p log.Position) bool
 }
 
 // collect returns when the reply can be sent: there is news, and a position behind it, or until is
@@ -88,7 +88,7 @@ func (p *pollReply) collect(ctx, until context.Context) error {
 	for steps := 0; !p.failed && (!p.placed || !p.news); {
 		patience, stop := ctx, func() {}
 		switch late := p.placed && until.Err() != nil; {
-		case late && (steps == pollSteps || p.caughtUp()):
+		case late && (steps == pollSteps || p.sub.Covers(p.present)):
 			return nil
 		case late:
 			patience, stop = context.WithTimeout(ctx, pollStep(steps))
@@ -112,17 +112,6 @@ func (p *pollReply) collect(ctx, until context.Context) error {
 		}
 	}
 	return nil
-}
-
-// caughtUp reports whether the query has seen all that was in the log when the poll came, of the
-// groups that its position speaks of.
-func (p *pollReply) caughtUp() bool {
-	for _, part := range p.sub.ResumePosition().Parts() {
-		if part.Index < p.present.Part(part.Group).Index {
-			return false
-		}
-	}
-	return true
 }
 
 // add appends an event, unless it says no more than the position of the reply.

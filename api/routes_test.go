@@ -117,6 +117,7 @@ func (s *stack) as(caller identity.Caller, method, path string) answer {
 func TestSocketRequestsAskForTheirAccess(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
+	s.sql("CREATE USER ann")
 	for kind, k := range socketKinds {
 		others := identity.Connect &^ k.access
 		// whoever may open a connection may send statements, which ask for more, and a new token

@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/subscribe"
 )
@@ -104,11 +105,13 @@ func (s *Server) follow(ctx, life context.Context, r *liveRequest, lastEventID s
 	if err != nil {
 		return nil, err
 	}
-	if q.AtLeast, err = s.position(ctx, r.AtLeast); err != nil {
+	if q.AtLeast, err = s.position(ctx, r.AtLeast); isOfOtherLog(&q, err) {
+		q.AtLeast = log.Position{}
+	} else if err != nil {
 		return nil, err
 	}
-	q.Transient = r.Poll != nil
 	caller, _ := identity.FromContext(ctx)
+	q.Transient, q.MaxStored = r.Poll != nil, s.quotas.Of(&caller).LiveQueries
 	release, err := s.quotas.Live(&caller)
 	if err != nil {
 		return nil, err
@@ -119,6 +122,12 @@ func (s *Server) follow(ctx, life context.Context, r *liveRequest, lastEventID s
 		return nil, err
 	}
 	return &liveQuery{Subscription: sub, release: release}, nil
+}
+
+// isOfOtherLog reports whether err says that the at_least of a resumed live query is not in this
+// log. Clients repeat the at_least of their first request, also after the cluster was replaced.
+func isOfOtherLog(q *subscribe.Request, err error) bool {
+	return q.From != nil && q.From.Tag() != 0 && !q.AtLeast.IsZero() && (problem.Is(err, problem.PositionInvalid) || problem.Is(err, problem.Trimmed))
 }
 
 // eventStream sends a live query to one client as server-sent events. Its connection has left
@@ -392,7 +401,8 @@ func (e *eventStream) writePieces(b []byte) error {
 func appendFrame(dst []byte, e *subscribe.Event) []byte {
 	dst = append(dst, "event: "...)
 	dst = append(dst, e.Type...)
-	if e.MovesCursor() {
+	// an EventSource keeps its last id, which must not outlive the rows that a reset voids
+	if e.MovesCursor() || e.Type == subscribe.Reset {
 		dst = append(dst, "\nid: "...)
 		dst = append(dst, e.Cursor.String()...)
 	}

@@ -224,7 +224,7 @@ func (c *sseClient) until(event string) []sseFrame {
 		if !json.Valid([]byte(f.data)) {
 			c.t.Errorf("%s is not JSON: %s", f.event, f.data)
 		}
-		moves := slices.Contains([]string{"ready", "insert", "update", "delete", "progress"}, f.event)
+		moves := slices.Contains([]string{"ready", "insert", "update", "delete", "progress", "reset"}, f.event)
 		if moves != (f.id != "") {
 			c.t.Errorf("%s has id %q", f.event, f.id)
 		}
@@ -258,7 +258,7 @@ func TestStreamResumesByLastEventID(t *testing.T) {
 	r.stop()
 	r.start()
 
-	again := r.stream(r.get(map[string]string{"Last-Event-ID": inside}, "sql", "SELECT id FROM t", "from", early))
+	again := r.stream(r.get(map[string]string{"Last-Event-ID": inside}, "sql", "SELECT id, doc FROM t WHERE name <> $1", "params", `["two"]`, "from", early))
 	rest := again.until("insert")
 	rest = append(rest, again.until("insert")...)
 	ids := func(frames []sseFrame) (out []string) {
@@ -275,10 +275,10 @@ func TestStreamResumesByLastEventID(t *testing.T) {
 	}
 	all := append(ids(got), ids(rest)...)
 	slices.Sort(all)
-	if !slices.Equal(all, []string{"3", "4", "5"}) || !strings.Contains(inside, ".") {
+	if !slices.Equal(all, []string{"3", "4", "5"}) || strings.Contains(inside, ".0.") {
 		t.Errorf("got %v with id %s between", all, inside)
 	}
-	r.write(r.row(2, "renamed")) // outside the projection
+	r.write(r.row(1, "renamed")) // outside the projection
 	if p := again.until("progress"); p[len(p)-1].id == "" {
 		t.Error("no progress")
 	}
@@ -319,7 +319,7 @@ func TestSameStreamForAll(t *testing.T) {
 		}
 	}
 	told := map[string]int{}
-	for latest.lastID != at.String() {
+	for !strings.HasPrefix(latest.lastID, at.String()+".0.") {
 		f, ok := latest.next()
 		if !ok {
 			t.Fatal("the stream ended")

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -58,8 +59,10 @@ func TestRevokedRightsEndStreams(t *testing.T) {
 			his.until("ready")
 			polled := make(chan wire.PollReply, 1)
 			from := ann.poll("sql", itemsQuery, "poll", "0").Position
-			go func() { polled <- ann.poll("sql", itemsQuery, "from", from, "poll", "60") }()
-			began := time.Now()
+			go func() { polled <- ann.poll("name", "polled", "sql", itemsQuery, "from", from, "poll", "60") }()
+			for first(root.sql("SELECT id FROM system.live_queries WHERE id LIKE '%polled'")) == "" {
+				runtime.Gosched() // a poll that comes after the statement is refused instead
+			}
 			root.sql(statement)
 			frames := hers.until("error")
 			if last := frames[len(frames)-1]; !strings.Contains(last.data, string(code)) {
@@ -75,12 +78,27 @@ func TestRevokedRightsEndStreams(t *testing.T) {
 			if got := eventsOf(<-polled); !strings.Contains(got, "error") {
 				t.Errorf("the poll gets %s", got)
 			}
-			if took := time.Since(began); took > 10*time.Second {
-				t.Errorf("it took %s", took)
-			}
 			root.sql("INSERT INTO app.items (id, name) VALUES (4711, 'x')")
 			his.until("insert")
 		})
+	}
+}
+
+// TestStreamDoesNotOutliveEarlierRevocation opens streams as a caller who has signed in before a
+// revocation, as a request does that is slow between signing in and subscribing.
+func TestStreamDoesNotOutliveEarlierRevocation(t *testing.T) {
+	t.Parallel()
+	root, ann, _ := newTeam(t)
+	root.sql("ALTER USER ann NOLOGIN")
+	_, stream := ann.open("/v1/subscribe?sql=" + url.QueryEscape(itemsQuery))
+	if f, _ := stream.next(); f.event != "error" || !strings.Contains(f.data, string(problem.Unauthorized)) {
+		t.Errorf("the stream begins with %+v", f)
+	}
+	if got := eventsOf(ann.poll("sql", itemsQuery, "poll", "0")); got != "error" {
+		t.Errorf("the poll gets %s", got)
+	}
+	if why, _ := ann.dial(t).ended(); why == nil || why.Code != string(problem.Unauthorized) {
+		t.Errorf("the socket ends with %+v", why)
 	}
 }
 

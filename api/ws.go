@@ -103,6 +103,7 @@ func (s *Server) webSocket(c echo.Context) error {
 	}
 	defer s.hijacked.remove(k)
 	caller.Follow(k)
+	k.CallerChanged(caller.Ended()) // it may have ended before k followed it
 	k.serve(ctx)
 	return nil
 }
@@ -351,8 +352,12 @@ func (k *socket) beat() {
 
 // CallerChanged implements callers.Follower. Each request asks for the caller's rights anew.
 func (k *socket) CallerChanged(ended *problem.Error) {
-	if ended != nil {
-		k.ended <- ended // it comes once
+	if ended == nil {
+		return
+	}
+	select {
+	case k.ended <- ended:
+	default: // it is known already
 	}
 }
 

@@ -30,8 +30,24 @@ func TestPositionTextForm(t *testing.T) {
 	for _, text := range []string{
 		"", "1", "1:", ":1", "1:0", "0:1", "1:1.0", "1:1.", "01:1", "1:01", "1:+1", "1:-1", " 1:1", "1:1 ", "1:1,", ",1:1", "1:1,1:2", "2:1,1:1",
 		"1:18446744073709551616", "1:1.4294967296", "1:1.1.1", "a:b", "1:1;2:2", "00",
+		"1:1.0.1", "1:1..123456789012345678", "1:1.00.123456789012345678", "1:1.0.123456789012345678,2:1", "0.1.123456789012345678",
 	} {
 		if p, err := ParsePosition(text); !problem.Is(err, problem.PositionInvalid) {
+			t.Errorf("%q: %v, %v", text, p, err)
+		}
+	}
+}
+
+func TestPositionWithTag(t *testing.T) {
+	t.Parallel()
+	for text, untagged := range map[string]string{
+		"0.0.123456789012345678":         "0",
+		"1:10.0.123456789012345678":      "1:10",
+		"1:7.10.123456789012345678":      "1:7.10",
+		"1:2.5,3:4.0.123456789012345678": "1:2.5,3:4",
+	} {
+		p, err := ParsePosition(text)
+		if err != nil || p.Tag() != 123456789012345678 || p.String() != text || p.WithTag(0).String() != untagged {
 			t.Errorf("%q: %v, %v", text, p, err)
 		}
 	}
@@ -64,7 +80,7 @@ func TestPositionOrder(t *testing.T) {
 }
 
 func FuzzParsePosition(f *testing.F) {
-	for _, s := range []string{"0", "1:4711", "1:4711.3,2:1", "1:1,1:1", "", "9:9.9.9"} {
+	for _, s := range []string{"0", "1:4711", "1:4711.3,2:1", "1:1,1:1", "", "9:9.9.9", "1:7.0.123456789012345678"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -75,7 +91,7 @@ func FuzzParsePosition(f *testing.F) {
 			}
 			return
 		}
-		if p.String() != s || !p.Covers(p) || p.Max(p).String() != s || PositionOf(p.Parts()...).String() != s {
+		if p.String() != s || !p.Covers(p) || p.Max(p).WithTag(p.Tag()).String() != s || PositionOf(p.Parts()...).WithTag(p.Tag()).String() != s {
 			t.Fatalf("%q became %q", s, p)
 		}
 	})

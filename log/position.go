@@ -35,9 +35,10 @@ type Partition struct {
 // Position is a point in the history of the groups: for each group the Raft index up to which
 // everything is included. The zero Position lies before the first change. Its text form, a token
 // that users pass around, is "group:index[.seen]" joined by commas: "1:4711" or, in the middle of
-// an entry, "1:4711.3". Positions are immutable.
+// an entry, "1:4711.3". A live query adds a Tag. Positions are immutable.
 type Position struct {
 	parts []Part // ascending by Group
+	tag   Tag
 }
 
 // Part is a Position's share of one group. With Seen = 0 every change of entries up to and
@@ -72,8 +73,9 @@ func PositionOf(parts ...Part) Position {
 // ParsePosition reads the text form of a Position; "0" is the zero Position. The error is a
 // *problem.Error PositionInvalid.
 func ParsePosition(s string) (Position, error) {
-	if s == "0" {
-		return Position{}, nil
+	untagged, tag := cutTag(s)
+	if untagged == "0" {
+		return Position{tag: tag}, nil
 	}
 	invalid := problem.New(problem.PositionInvalid, "%q is not a position", shorten(s)).
 		WithHint("use a position token as a reply or an event carried it, such as 1:4711")
@@ -81,14 +83,14 @@ func ParsePosition(s string) (Position, error) {
 		return Position{}, invalid
 	}
 	var parts []Part
-	for text := range strings.SplitSeq(s, ",") {
+	for text := range strings.SplitSeq(untagged, ",") {
 		part, ok := parsePart(text)
 		if !ok || len(parts) > 0 && parts[len(parts)-1].Group >= part.Group {
 			return Position{}, invalid
 		}
 		parts = append(parts, part)
 	}
-	return Position{parts: parts}, nil
+	return Position{parts: parts, tag: tag}, nil
 }
 
 func parsePart(s string) (Part, bool) {
@@ -132,9 +134,9 @@ func shorten(s string) string {
 // String returns the text form. The zero Position is "0".
 func (p Position) String() string {
 	if len(p.parts) == 0 {
-		return "0"
+		return string(p.appendTag([]byte{'0'}))
 	}
-	b := make([]byte, 0, 24*len(p.parts))
+	b := make([]byte, 0, 64)
 	for i, part := range p.parts {
 		if i > 0 {
 			b = append(b, ',')
@@ -147,7 +149,7 @@ func (p Position) String() string {
 			b = strconv.AppendUint(b, uint64(part.Seen), 10)
 		}
 	}
-	return string(b)
+	return string(p.appendTag(b))
 }
 
 // IsZero reports whether p lies before the first change.

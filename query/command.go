@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/write"
 )
 
 // flusher returns whom FLUSH TABLE and KILL JOB speak to.
@@ -75,29 +74,6 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 		return unknown
 	}
 	return nil
-}
-
-// killLiveQuery forgets a stored live query; its owner or an administrator may.
-func (e *Engine) killLiveQuery(ctx context.Context, st call.Statement, once write.Once, x parse.KillLiveQuery) (Summary, error) {
-	t := e.Materializer.Catalog().TableByID(materializer.SystemLiveQueries)
-	m, err := t.KeyMutation(materializer.Remove, []expr.Value{expr.TextOf(x.ID)})
-	if err != nil {
-		return Summary{}, err
-	}
-	m.Miss = materializer.Skip
-	if !st.Caller.Admin {
-		m.Where = expr.Binary{Op: "=", L: expr.Column{Name: "owner"}, R: expr.Literal{Value: expr.TextOf(st.Caller.Name)}}
-	}
-	b := once.Batch(st.Call)
-	b.Mutations = []materializer.Mutation{m}
-	receipt, err := e.Writer.Write(ctx, &b)
-	if err != nil {
-		return Summary{}, err
-	}
-	if !receipt.Applied[0].Done {
-		return Summary{}, problem.New(problem.UnknownLiveQuery, "live query %q does not exist", x.ID)
-	}
-	return Summary{RowCount: 1, Position: receipt.Position}, nil
 }
 
 // clearCache forgets all plans and registrations. What runs is not disturbed.

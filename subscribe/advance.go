@@ -2,6 +2,7 @@ package subscribe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -14,8 +15,40 @@ import (
 // attaching to the feed, catching up. It returns when there are events, or without any when all
 // further events come from the feed. With an error there may also be events that come before it.
 func (s *Subscription) advance(ctx context.Context) error {
+	for {
+		err := s.advanceQuery(ctx)
+		if !errors.Is(err, errAltered) {
+			return err
+		}
+		if err := s.followAlteration(); err != nil {
+			return err
+		}
+	}
+}
+
+// followAlteration compiles the text of the query for the present columns of its table. The
+// subscriber gets the new columns, a reset and the present rows.
+func (s *Subscription) followAlteration() error {
+	t := s.registry.options.Materializer.Catalog().TableByID(s.table)
+	if t == nil {
+		return errDroppedTable(s.tableName)
+	}
+	query, err := s.compile(t)
+	if err != nil {
+		return err
+	}
+	s.query, s.subscribedDue = query, true
+	if s.result != nil {
+		s.result.replace(query)
+	}
+	s.startOverBecause(otherColumns)
+	return nil
+}
+
+// advanceQuery is advance for as long as the table has the columns that s.query reads.
+func (s *Subscription) advanceQuery(ctx context.Context) error {
 	if s.subscribedDue {
-		s.batch().addSubscribed(s.id, s.query)
+		s.batch().addSubscribed(s.ID(), s.query)
 		s.subscribedDue = false
 	}
 	if s.result != nil {
@@ -44,7 +77,7 @@ func (s *Subscription) advance(ctx context.Context) error {
 		case s.receiver == nil:
 			err = s.openChanges()
 		case s.readyDue:
-			s.batch().addPosition(Ready, s.from)
+			s.batch().addPosition(Ready, s.query.tagged(s.from))
 			s.readyDue = false
 		case s.hasEvents():
 			return nil
@@ -78,7 +111,7 @@ func (s *Subscription) startOver(ctx context.Context) error {
 	if err := s.openInitialRows(ctx); err != nil {
 		return err
 	}
-	s.batch().addReset(s.resetReason, s.from)
+	s.batch().addReset(s.resetReason, s.query.tagged(s.from))
 	s.resetReason, s.readyDue = "", true
 	return nil
 }
@@ -212,7 +245,7 @@ func (s *Subscription) unseen(m *message) *Delivery {
 func (s *Subscription) emitProgress() {
 	sent, _ := s.sent()
 	if at := s.changes.position(); !sent.Covers(at) {
-		s.batch().addPosition(Progress, at)
+		s.batch().addPosition(Progress, s.query.tagged(at))
 	}
 }
 

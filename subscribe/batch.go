@@ -87,14 +87,15 @@ func (b *batch) addPosition(t EventType, p log.Position) {
 	b.add(t, p)
 }
 
-// addReset adds the event that says that the subscriber's rows are void. The rows at p follow.
+// addReset adds the event that says that the subscriber's rows are void. The rows at p follow. A
+// subscriber that resumes at the event's cursor gets another reset.
 func (b *batch) addReset(reason string, p log.Position) {
 	b.buf = append(b.buf, `{"reason":`...)
 	b.buf = appendString(b.buf, reason)
 	b.buf = append(b.buf, `,"position":`...)
 	b.buf = appendString(b.buf, p.String())
 	b.buf = append(b.buf, '}')
-	b.add(Reset, log.Position{})
+	b.add(Reset, p.WithTag(voidTag))
 }
 
 // addFailed adds the event that says why the subscription ends.

@@ -175,7 +175,7 @@ func (s *Subscription) changeOver(ctx context.Context) error {
 		s.startOverBecause(otherRows) // which meets the error again, if it is one of the query
 	case done:
 		s.from, s.query = c.view.Position(), c.now
-		s.batch().addPosition(Progress, s.from)
+		s.batch().addPosition(Progress, s.query.tagged(s.from))
 		s.closeChangeover()
 	}
 	return nil

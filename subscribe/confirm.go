@@ -63,16 +63,25 @@ func (s *Subscription) Resumed() bool { return s.resumed }
 // runs.
 func (s *Subscription) ResumePosition() log.Position {
 	sent, _ := s.sent()
+	var read log.Position
 	switch {
 	case s.result != nil:
-		return sent.Max(s.result.position())
+		read = s.result.position()
 	case s.readyDue || s.receiver == nil:
-		return sent
 	case s.changes == nil:
-		return sent.Max(s.receiver.position())
-	case len(s.changes.pending) > 0:
-		return sent
-	default:
-		return sent.Max(s.changes.position())
+		read = s.receiver.position()
+	case len(s.changes.pending) == 0:
+		read = s.changes.position()
 	}
+	if sent.Covers(read) {
+		return sent
+	}
+	return s.query.tagged(sent.Max(read))
+}
+
+// Covers reports whether the subscriber has all changes of its table up to p. It must not be called
+// while Next runs.
+func (s *Subscription) Covers(p log.Position) bool {
+	group := s.registry.options.Log.GroupOf(log.Partition{Table: s.table})
+	return s.ResumePosition().Covers(log.PositionOf(p.Part(group)))
 }

@@ -108,7 +108,7 @@ func (q *liveQuery) emitRow(b *batch, t rowEvent, row expr.Row, meta metadata, c
 	if b.after, err = q.appendRow(b.after[:0], row); err != nil {
 		return err
 	}
-	b.addRow(t.typ, t.transition, b.after, meta, cursor())
+	b.addRow(t.typ, t.transition, b.after, meta, q.cursorAt(cursor()))
 	return nil
 }
 
@@ -122,9 +122,17 @@ func (q *liveQuery) emitUpdate(b *batch, before, after expr.Row, meta metadata, 
 		return err
 	}
 	if !bytes.Equal(b.before, b.after) {
-		b.addUpdate(b.before, b.after, meta, cursor())
+		b.addUpdate(b.before, b.after, meta, q.cursorAt(cursor()))
 	}
 	return nil
+}
+
+// cursorAt returns the cursor of an event at p. It is zero if the event has no position.
+func (q *liveQuery) cursorAt(p log.Position) log.Position {
+	if p.IsZero() {
+		return p
+	}
+	return q.tagged(p)
 }
 
 // emitInitialRow appends row if it matches.

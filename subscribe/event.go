@@ -30,7 +30,7 @@ func eventTypes() []EventType {
 // Event is one event of a subscription.
 type Event struct {
 	Type    EventType
-	Cursor  log.Position   // the subscriber can resume after it, if MovesCursor
+	Cursor  log.Position   // the subscriber can resume after it, if MovesCursor; see also addReset
 	Data    []byte         // JSON payload
 	Problem *problem.Error // what Data says of a Failed event
 

@@ -268,7 +268,8 @@ func (f *feed) emitProgress() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.publishLocked(f.changes.position())
-	var progress *Delivery // the same for all
+	b := f.registry.getBatch()
+	defer f.registry.putBatch(b)
 	for _, ix := range f.mu.indexes {
 		for _, bc := range ix.broadcasts {
 			idle := bc.idle
@@ -276,14 +277,10 @@ func (f *feed) emitProgress() {
 			if !idle || bc.query.bound.watches || bc.known.Covers(f.mu.published) {
 				continue
 			}
-			if progress == nil {
-				b := f.registry.getBatch()
-				b.addPosition(Progress, f.mu.published)
-				progress = f.registry.shareBatch(b, f.mu.receivers)
-				f.registry.putBatch(b)
-			}
+			b.reset()
+			b.addPosition(Progress, bc.query.tagged(f.mu.published))
 			bc.known = f.mu.published
-			f.sendLocked(bc, progress, 0)
+			f.sendLocked(bc, f.registry.shareBatch(b, len(bc.receivers)), 0)
 		}
 	}
 }

@@ -1,11 +1,13 @@
 package subscribe
 
 import (
+	"cmp"
 	"context"
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/materializer/livequery"
 )
 
 // follower is a Subscription that hears of its caller.
@@ -22,7 +24,7 @@ func (f *follower) CallerChanged(ended *problem.Error) {
 	c := s.registry.options.Materializer.Catalog()
 	t := c.TableByID(s.table)
 	if t == nil {
-		return // endDropped ends it
+		return // followCatalog ends it
 	}
 	caller := s.caller.Caller()
 	if err := problem.As(c.Require(caller, identity.Subscribe, t)); err != nil {
@@ -59,7 +61,7 @@ func (r *Registry) Renew(ctx context.Context, id string) error {
 	if !ok {
 		return problem.New(problem.Forbidden, "the request has no caller")
 	}
-	s := r.find(id)
+	s := cmp.Or(r.find(livequery.Key(caller.Name, id)), r.find(id))
 	if s == nil || s.owner != caller.Name {
 		return problem.New(problem.UnknownLiveQuery, "no live query %q is open", id).WithHint("subscribe again, after the last event's id")
 	}

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/subscribe/result"
@@ -27,6 +28,9 @@ type liveQuery struct {
 	versions   *versions           // shared by all versions of the query
 	key        queryKey            // of the first version in the query cache
 	statement  *parse.SimpleSelect // keeps the parsed text in the query cache
+
+	fingerprint fingerprint // the same for all versions; zero if the query only watches
+	tag         log.Tag     // of the positions that it sends
 }
 
 // output is one selected column.
@@ -98,6 +102,9 @@ func expandItems(items []parse.SelectItem, schema *materializer.Schema) ([]parse
 // compile compiles the query for t's newest schema version.
 func (sh boundQuery) compile(sql string, t *materializer.Table) (*liveQuery, error) {
 	q := &liveQuery{sql: sql, table: t, bound: sh, versions: new(versions)}
+	if !sh.watches {
+		q.fingerprint = sh.fingerprint(t, t.Schema())
+	}
 	scope := newScope(t.Schema())
 	if err := q.addConditions(scope); err != nil {
 		return nil, err
@@ -181,7 +188,12 @@ type versions struct {
 	all map[uint32]*liveQuery
 }
 
-// recompile returns q compiled for the schema version of t, a newer definition of its table.
+// errAltered reports that a column which a query reads was dropped, renamed or converted. The rows
+// that its subscribers have are not those of any query over the new columns.
+var errAltered = problem.New(problem.Serialization, "the table was altered").WithHint("subscribe again")
+
+// recompile returns q compiled for the schema version of t, a newer definition of its table, or
+// errAltered.
 func (q *liveQuery) recompile(t *materializer.Table) (*liveQuery, error) {
 	version := t.Schema().Version
 	if version == q.table.Schema().Version {
@@ -193,10 +205,10 @@ func (q *liveQuery) recompile(t *materializer.Table) (*liveQuery, error) {
 		return known, nil
 	}
 	next, err := q.bound.compile(q.sql, t)
-	if err != nil {
-		return nil, err
+	if err != nil || next.fingerprint != q.fingerprint {
+		return nil, errAltered
 	}
-	next.statement, next.versions, next.coalesce, next.key = q.statement, q.versions, q.coalesce, q.key
+	next.statement, next.versions, next.coalesce, next.key, next.tag = q.statement, q.versions, q.coalesce, q.key, q.tag
 	if q.versions.all == nil {
 		q.versions.all = make(map[uint32]*liveQuery)
 	}

@@ -5,12 +5,8 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
-
-// otherRows is the reason for a reset when the caller may see other rows than before.
-const otherRows = "you may see other rows than before"
 
 var errStale = errors.New("subscribe: the caller may see other rows than before")
 
@@ -31,14 +27,15 @@ func (s *Subscription) wake() {
 }
 
 // lookAgain finds out what the caller may see now. If that has changed the subscriber is told the
-// difference or, if it does not have all rows yet, starts over.
+// difference or, if it does not have all rows yet, starts over. It returns errAltered if the query
+// does not fit the table any more.
 func (s *Subscription) lookAgain(ctx context.Context) error {
 	if !s.stale.Swap(false) {
 		return nil
 	}
 	t := s.registry.options.Materializer.Catalog().TableByID(s.table)
 	if t == nil {
-		return nil // endDropped ends it
+		return nil // followCatalog ends it
 	}
 	now, err := s.registry.look(ctx, s.caller.Caller(), t, s.sight.Load(), s.alarm)
 	if err != nil {
@@ -48,10 +45,10 @@ func (s *Subscription) lookAgain(ctx context.Context) error {
 	s.fresh = true
 	before := s.sight.Swap(now)
 	now.replace(before)
-	if now.owner == before.owner && now.text == before.text {
-		return nil
+	if _, err := s.query.recompile(t); err != nil || now.owner == before.owner && now.text == before.text {
+		return err
 	}
-	query, err := s.registry.queries.seenBy(s.query, now.visibility)
+	query, err := s.registry.queries.seenBy(s.query, t, now.visibility)
 	if err != nil {
 		return err
 	}
@@ -100,70 +97,6 @@ func (s *Subscription) startOverBecause(reason string) {
 	s.closeChanges()
 	s.closeChangeover()
 	s.resetReason = reason
-}
-
-// sawOthers reports whether the caller of g may have seen other rows of t at an earlier position than
-// now: its policies have changed since, or what they read, or the roles of the caller.
-func (r *Registry) sawOthers(g *sight, t *materializer.Table, from log.Position) bool {
-	if g.caller.AllRows {
-		return false
-	}
-	c := r.options.Materializer.Catalog()
-	if r.changedSince(c.TableByID(materializer.SystemPolicies), from, func(row materializer.Row) bool { return row.Column(0).Int() == int64(t.ID) }) {
-		return true
-	}
-	if g.policy == nil {
-		return false
-	}
-	for id, column := range map[log.TableID]int{materializer.SystemRoles: 0, materializer.SystemRoleMembers: 1, materializer.SystemGrants: 0} {
-		if r.changedSince(c.TableByID(id), from, func(row materializer.Row) bool {
-			role := row.Column(column).Str()
-			return role == g.caller.Name || c.Rights().IsMember(&g.caller, role)
-		}) {
-			return true
-		}
-	}
-	for _, rc := range g.watches {
-		q := rc.broadcast.query
-		if r.changedSince(q.table, from, func(row materializer.Row) bool {
-			ok, err := q.match(row)
-			return ok || err != nil
-		}) {
-			return true
-		}
-	}
-	return false
-}
-
-// changedSince reports whether a row for which concerns is true may have been written or removed
-// after a position.
-func (r *Registry) changedSince(t *materializer.Table, from log.Position, concerns func(materializer.Row) bool) bool {
-	tail, err := r.options.Log.Tail(t.ID, t.Partitions, from)
-	if err != nil {
-		return true // the log does not reach back so far
-	}
-	defer tail.Close()
-	for {
-		records, err := tail.Poll(feedBytes)
-		if err != nil || len(records) == 0 {
-			return err != nil
-		}
-		for _, record := range records {
-			c, err := materializer.DecodeChange(record)
-			if err != nil {
-				return true
-			}
-			for _, raw := range [][]byte{c.Old, c.New} {
-				if raw == nil {
-					continue
-				}
-				row, err := t.DecodeRow(raw)
-				if err != nil || concerns(row) {
-					return true
-				}
-			}
-		}
-	}
 }
 
 // seesOthers reports whether a caller with these rights may see other rows than s shows.

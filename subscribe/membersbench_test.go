@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -34,7 +35,7 @@ func BenchmarkMembers(b *testing.B) {
 		all := make([]*Subscription, users)
 		for i := range all {
 			if limited {
-				all[i] = c.subscribe(as(testContext(b), user(i)), Request{SQL: "SELECT id, body FROM messages"})
+				all[i] = c.subscribe(identity.NewContext(testContext(b), identity.Caller{Name: user(i), Login: identity.Login{Foreign: true}}), Request{SQL: "SELECT id, body FROM messages"})
 			} else {
 				all[i] = c.subscribe(testContext(b), Request{SQL: "SELECT id, body FROM messages WHERE room = '" + room(i) + "'"})
 			}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/livequery"
 )
 
 // resolve completes q with the stored query that it names, and returns that. It returns nil if
@@ -20,21 +21,31 @@ func (s *store) resolve(q *Request, caller identity.Caller) (*storedQuery, error
 	if id == "" {
 		return nil, nil //nolint:nilnil // as documented
 	}
-	unknown := problem.New(problem.UnknownLiveQuery, "live query %q is not stored", id).WithHint("subscribe with sql and the last event's id")
+	anonymous := livequery.IsAnonymous(caller)
+	if anonymous && q.Name != "" {
+		return nil, problem.New(problem.Forbidden, "a live query with a name needs a user who has signed in").
+			WithHint("sign in, or leave out the name and resume with from= and the last position")
+	}
 	if s == nil {
-		return nil, unknown
+		return nil, errNotStored(id)
 	}
-	row, err := s.read(id)
-	if err != nil {
-		return nil, err
+	find := livequery.Find
+	if q.SQL != "" {
+		find = livequery.Own
 	}
-	mine := row != nil && (caller.Admin || row.owner == caller.Name) && (row.options.Named || q.Name == "")
+	row, err := s.find(func(v *materializer.View) (*materializer.KeyedRow, error) { return find(v, caller, id) })
 	switch {
-	case q.SQL == "" && !mine:
-		return nil, unknown
-	case row == nil:
+	case err != nil:
+		return nil, err
+	case row == nil && q.SQL != "":
+		q.key = livequery.Key(caller.Name, q.Name)
 		return nil, q.pinStart()
-	case !mine:
+	case row == nil, anonymous && row.options.Named, q.SQL == "" && q.Name != "" && !row.options.Named:
+		return nil, errNotStored(id)
+	}
+	q.key = row.key
+	switch {
+	case q.Name != "" && !row.options.Named:
 		return nil, problem.New(problem.DuplicateLiveQuery, "the name %s is taken", q.Name).WithHint("choose another one")
 	case q.SQL != "" && !row.matches(q) && !q.Replace:
 		return nil, problem.New(problem.DuplicateLiveQuery, "another query is stored as %s", q.Name).
@@ -43,6 +54,10 @@ func (s *store) resolve(q *Request, caller identity.Caller) (*storedQuery, error
 		return row, q.pinStart()
 	}
 	return row, row.applyTo(q)
+}
+
+func errNotStored(id string) error {
+	return problem.New(problem.UnknownLiveQuery, "live query %q is not stored", id).WithHint("subscribe with sql and the last event's id")
 }
 
 // pinStart gives a new named query that starts without initial rows a position, so that it can be
@@ -64,7 +79,7 @@ func (s *store) takeOver(q *Request, row *storedQuery) {
 	if row == nil || q.Name == "" {
 		return
 	}
-	before := s.latest(q.Name)
+	before := s.latest(q.key)
 	if before == nil {
 		return
 	}
@@ -106,7 +121,12 @@ func (s *store) claim(ctx context.Context, sub *Subscription, row *storedQuery) 
 	if err != nil {
 		return err
 	}
-	version, err := s.writeRow(ctx, m)
+	var version int64
+	if row == nil || q.Replace {
+		version, err = s.writeNamed(ctx, sub, m)
+	} else {
+		version, err = s.writeRow(ctx, m)
+	}
 	if err != nil {
 		return err
 	}
@@ -127,21 +147,21 @@ func (s *store) markStored(sub *Subscription, delivered, version int64) {
 	sub.mu.delivered = delivered
 }
 
-// writeRow writes one row and returns its new version. If the row has changed, it waits until this
-// node knows the change and returns errConflict.
+// writeRow writes one row, waits until this node has applied the write, and returns the row's new
+// version. If the row had changed it returns errConflict.
 func (s *store) writeRow(ctx context.Context, m materializer.Mutation) (int64, error) {
 	m.Miss = materializer.Skip
 	r, err := s.registry.options.Writer.Write(ctx, &materializer.Batch{Mutations: []materializer.Mutation{m}})
 	if err != nil {
 		return 0, fmt.Errorf("write row of a live query: %w", err)
 	}
-	if r.Applied[0].Done {
-		return int64(r.Applied[0].Offset), nil
-	}
 	if err := s.registry.options.Log.Wait(ctx, r.Position); err != nil {
 		return 0, err
 	}
-	return 0, errConflict
+	if !r.Applied[0].Done {
+		return 0, errConflict
+	}
+	return int64(r.Applied[0].Offset), nil
 }
 
 // conflictProblem returns what a user gets for errConflict, and any other error as it is.

@@ -134,7 +134,7 @@ func TestNamedQueryHasOneSubscriber(t *testing.T) {
 	for name, q := range map[string]Request{
 		"another query":      {Name: "orders", SQL: "SELECT id FROM t"},
 		"another parameter":  {Name: "orders", SQL: "SELECT id FROM t WHERE id > $1", Params: []expr.Value{expr.IntOf(expr.BigInt, 1)}},
-		"another's":          {Name: "orders", SQL: "SELECT id FROM t WHERE id > $1", Params: []expr.Value{expr.IntOf(expr.BigInt, 0)}},
+		"another's":          {Name: "orders"},
 		"the id of no query": {Name: now.ID() + "x"},
 		"no name":            {Name: "a b", SQL: "SELECT id FROM t"},
 		"replace nothing":    {Replace: true, SQL: "SELECT id FROM t"},

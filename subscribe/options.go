@@ -22,6 +22,10 @@ type Options struct {
 	Registerer   prometheus.Registerer // gets the metrics kalam_subscribe_*; default: none
 	Node         uint64                // number of this node, default 1
 
+	// Cluster is the id of the cluster. Origin is the id of the cluster that made the tables, which
+	// is another one after a restore. Positions of other clusters cause a reset.
+	Cluster, Origin string
+
 	// BufferBytes is about how much memory a subscription may hold between two calls of Next,
 	// default 1 MiB. A single larger Raft entry is held all the same.
 	BufferBytes int

@@ -13,6 +13,7 @@ import (
 // queryCache returns the same compiled query to all subscribers that ask for the same. It holds
 // queries for as long as a subscriber does. It is safe for concurrent use.
 type queryCache struct {
+	cluster    string // for the tags of queries
 	statements internTable[string, parse.SimpleSelect]
 	compiled   internTable[queryKey, liveQuery]
 }
@@ -87,23 +88,24 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 		if err != nil {
 			return nil, err
 		}
-		q.statement, q.coalesce, q.key = s.SimpleSelect, coalesce, key
+		q.statement, q.coalesce, q.key, q.tag = s.SimpleSelect, coalesce, key, q.fingerprint.tagIn(c.cluster)
 		return q, nil
 	})
 }
 
-// seenBy returns the same query as q for callers with another visibility.
-func (c *queryCache) seenBy(q *liveQuery, v visibility) (*liveQuery, error) {
+// seenBy returns the same query as q for callers with another visibility. t is the present
+// definition of its table.
+func (c *queryCache) seenBy(q *liveQuery, t *materializer.Table, v visibility) (*liveQuery, error) {
 	key := q.key
 	key.owner, key.policy = v.owner, v.text
 	return c.compiled.get(key, func() (*liveQuery, error) {
 		bound := q.bound
 		bound.visibility = v
-		next, err := bound.compile(q.sql, q.table)
+		next, err := bound.compile(q.sql, t)
 		if err != nil {
 			return nil, err
 		}
-		next.statement, next.coalesce, next.key = q.statement, q.coalesce, key
+		next.statement, next.coalesce, next.key, next.tag = q.statement, q.coalesce, key, next.fingerprint.tagIn(c.cluster)
 		return next, nil
 	})
 }

@@ -44,13 +44,14 @@ type Registry struct {
 func New(o Options) *Registry {
 	o = o.withDefaults()
 	r := &Registry{options: o, callers: callers.New(o.Materializer, o.Clock), policies: policy.New(o.Materializer, o.Log)}
+	r.queries.cluster = o.Cluster
 	r.metrics = newMetrics(o.Registerer, func() float64 { return float64(r.backlog.Load()) })
 	r.mu.subscriptions, r.mu.feeds = make(map[string]*Subscription), make(map[log.TableID]*feed)
 	r.mu.results = make(map[*liveQuery]*sharedResult)
 	if o.Writer != nil {
 		r.store = newStore(r)
 	}
-	o.Materializer.OnCatalogChange(r.endDropped)
+	o.Materializer.OnCatalogChange(r.followCatalog)
 	return r
 }
 
@@ -66,7 +67,7 @@ func (r *Registry) Callers() *callers.Watcher { return r.callers }
 func (r *Registry) Subscribe(ctx context.Context, q Request) (*Subscription, error) {
 	s, err := r.subscribe(ctx, q)
 	for attempt := 1; err != nil && attempt < maxAttempts; attempt++ {
-		if !errors.Is(err, errConflict) && (attempt > 1 || !r.options.Materializer.CatchUp(ctx, r.options.Log, err)) {
+		if !errors.Is(err, errConflict) && !errors.Is(err, errAltered) && (attempt > 1 || !r.options.Materializer.CatchUp(ctx, r.options.Log, err)) {
 			break
 		}
 		s, err = r.subscribe(ctx, q)
@@ -96,7 +97,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err != nil {
 		return nil, err
 	}
-	if err := r.reach(ctx, q); err != nil {
+	if err := r.reach(ctx, &q); err != nil {
 		return nil, err
 	}
 	find := func(c *materializer.Catalog) (*materializer.Table, error) {
@@ -106,31 +107,28 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		return nil, err
 	}
 	r.store.takeOver(&q, row)
-	s := &Subscription{id: cmp.Or(q.ID, q.Name, rand.Text()), registry: r, request: q, owner: caller.Name, resumed: q.From != nil}
+	s := &Subscription{id: cmp.Or(q.key, rand.Text()), registry: r, request: q, owner: caller.Name, resumed: q.From != nil}
 	s.done, s.poke = make(chan struct{}), make(chan struct{}, 1)
-	if q.From != nil {
-		s.mu.sent, s.mu.confirmed = *q.From, *q.From
-	}
-	sight, err := r.sightOf(ctx, s, caller, find)
-	if err != nil {
+	if err := r.openSight(ctx, s, caller, find); err != nil {
 		return nil, err
+	}
+	s.compile = func(t *materializer.Table) (*liveQuery, error) {
+		return r.queries.compile(&s.request, statement, t, s.sight.Load().visibility)
 	}
 	compile := func(c *materializer.Catalog) (*liveQuery, error) {
 		table, err := find(c)
 		if err != nil {
 			return nil, err
 		}
-		return r.queries.compile(&q, statement, table, sight.visibility)
+		return s.compile(table)
 	}
 	if statement.Result != nil {
 		err = s.startResult(q, compile)
 	} else {
 		err = s.start(ctx, q, compile)
 	}
-	if err == nil && q.From != nil && q.Since == nil && r.sawOthers(sight, s.query.table, *q.From) {
-		s.startOverBecause(otherRows)
-	}
 	if err == nil {
+		s.resume()
 		err = r.store.claim(ctx, s, row)
 	}
 	if err != nil {
@@ -140,32 +138,21 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err := r.register(ctx, s); err != nil {
 		return nil, err
 	}
-	if r.options.Materializer.Catalog().TableByID(s.table) == nil {
-		s.endDropped() // it was dropped before endDropped could find s
-	}
-	(*follower)(s).CallerChanged(s.caller.Ended()) // it may have changed before s followed it
+	// both may have changed before s was registered
+	s.followCatalog(r.options.Materializer.Catalog())
+	(*follower)(s).CallerChanged(s.caller.Ended())
 	return s, nil
 }
 
-// sightOf finds out which rows of its table the caller of a new subscription may see.
-func (r *Registry) sightOf(ctx context.Context, s *Subscription, caller identity.Caller, find func(*materializer.Catalog) (*materializer.Table, error)) (*sight, error) {
+// openSight finds out which rows of its table the caller of a new subscription may see.
+func (r *Registry) openSight(ctx context.Context, s *Subscription, caller identity.Caller, find func(*materializer.Catalog) (*materializer.Table, error)) error {
 	t, err := find(r.options.Materializer.Catalog())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	g, err := r.look(ctx, caller, t, nil, s.alarm)
 	s.sight.Store(g)
-	return g, err
-}
-
-// reach waits until the log has come to the positions that the request names. It does not wait for
-// a position whose changes are gone: that subscription starts over.
-func (r *Registry) reach(ctx context.Context, q Request) error {
-	wanted := q.AtLeast
-	if q.From != nil && r.options.Log.Lost(*q.From) == nil {
-		wanted = wanted.Max(*q.From)
-	}
-	return r.options.Log.Reach(ctx, wanted)
+	return err
 }
 
 // register adds s to the open subscriptions and ends the one that had its id. If the registry is
@@ -177,7 +164,7 @@ func (r *Registry) register(ctx context.Context, s *Subscription) error {
 		return err
 	}
 	if before != nil {
-		before.endWithNotice(resumedElsewhere(s.id))
+		before.endWithNotice(resumedElsewhere(s.ID()))
 	}
 	return nil
 }
@@ -236,13 +223,22 @@ func (r *Registry) remove(s *Subscription) {
 	r.open.Done()
 }
 
-// endDropped ends the subscriptions to tables that are not in c.
-func (r *Registry) endDropped(c *materializer.Catalog) {
+// followCatalog tells all subscriptions that the catalog has changed.
+func (r *Registry) followCatalog(c *materializer.Catalog) {
 	r.mu.Lock()
 	r.dropIdleResultsLocked(c)
 	r.mu.Unlock()
-	for _, s := range r.all(func(s *Subscription) bool { return c.TableByID(s.table) == nil }) {
+	for _, s := range r.all(func(*Subscription) bool { return true }) {
+		s.followCatalog(c)
+	}
+}
+
+// followCatalog ends s if its table was dropped, and makes it look again if the table was altered.
+func (s *Subscription) followCatalog(c *materializer.Catalog) {
+	if c.TableByID(s.table) == nil {
 		s.endDropped()
+	} else if g := s.sight.Load(); g != nil && g.isAltered(c) {
+		s.alarm()
 	}
 }
 
@@ -260,7 +256,7 @@ func (r *Registry) kill(id string) bool {
 	if s == nil {
 		return false
 	}
-	s.endWithNotice(problem.New(problem.Cancelled, "live query %s was killed", id))
+	s.endWithNotice(problem.New(problem.Cancelled, "live query %s was killed", s.ID()))
 	return true
 }
 

@@ -36,6 +36,10 @@ type Request struct {
 	// Transient says that the subscription is short and needs no row in system.live_queries. A
 	// query with a Name gets one all the same.
 	Transient bool
+	// MaxStored is how many live queries the caller may store under a name; 0: the default.
+	MaxStored int
+
+	key string // of the row that Name or ID refers to; set by store.resolve
 }
 
 // AckMode says what moves the stored position of a named live query.

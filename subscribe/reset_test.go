@@ -1,6 +1,7 @@
 package subscribe
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -104,7 +105,7 @@ func TestReset(t *testing.T) {
 			t.Errorf("%s: got %v", name, got)
 			continue
 		}
-		if at := got[3].Cursor.String(); !got[0].Cursor.IsZero() || !strings.Contains(got[0].Data, `"position":"`+at+`"`) {
+		if at := got[3].Cursor.String(); got[0].Cursor.Tag() != voidTag || !strings.Contains(got[0].Data, `"position":"`+at+`"`) {
 			t.Errorf("%s: reset %v, ready at %s", name, got[0], at)
 		}
 	}
@@ -147,10 +148,12 @@ func TestSchemaChanges(t *testing.T) {
 	expect(t, exactly(t, goesOn, 1), `update {"old":{"id":1,"v":1,"w":1},"new":{"id":1,"v":1,"w":2},"partition":`+r.partitionOf(table, 1)+`,"offset":1,"timestamp":T}`)
 	table = r.alter(table, func(s *materializer.Schema) { s.Columns = append(s.Columns[:2:2], s.Columns[3:]...) })
 	r.write(r.put(table, 2, 2, "only v"))
-	for name, s := range map[string]*Subscription{"of the column": usesW, "that shows the column": goesOn} {
-		if got := exactly(t, s, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, `"unknown_column"`) {
-			t.Errorf("subscription %s: got %v", name, got)
-		}
+	if got := exactly(t, usesW, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, `"unknown_column"`) {
+		t.Errorf("the query that names the dropped column got %v", got)
+	}
+	got := until(t, goesOn, isReady)
+	if got[0].Type != Subscribed || !strings.Contains(got[0].Data, `"name":"x"`) || got[1].Type != Reset || !strings.Contains(fmt.Sprint(got), `{"id":1,"v":1,"x":"new"}`) {
+		t.Errorf("the query with * got %v", got)
 	}
 }
 

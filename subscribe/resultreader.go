@@ -117,7 +117,7 @@ func (r *resultReader) advance(ctx context.Context) error {
 func (r *resultReader) emit() {
 	b := r.sub.batch()
 	if r.resetReason != "" {
-		b.addReset(r.resetReason, r.sent.until)
+		b.addReset(r.resetReason, r.sub.query.tagged(r.sent.until))
 		r.resetReason = ""
 	}
 	for len(r.pending) > 0 && b.size() < r.sub.budget() {
@@ -125,7 +125,7 @@ func (r *resultReader) emit() {
 		r.pending = r.pending[1:]
 	}
 	if len(r.pending) == 0 {
-		b.addPosition(r.closing, r.sent.until)
+		b.addPosition(r.closing, r.sub.query.tagged(r.sent.until))
 		r.pending, r.closing, r.pendingInitial = nil, "", false
 	}
 }

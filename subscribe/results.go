@@ -32,7 +32,7 @@ func (r *Registry) releaseResult(s *sharedResult) {
 		return
 	}
 	s.result.close()
-	if r.mu.results[s.result.query] != s || !s.result.complete() || r.mu.closed {
+	if r.mu.results[s.query] != s || !s.result.complete() || r.mu.closed {
 		r.removeResultLocked(s)
 		return
 	}
@@ -63,7 +63,7 @@ func (r *Registry) removeResult(s *sharedResult) {
 }
 
 func (r *Registry) removeResultLocked(s *sharedResult) {
-	if r.mu.results[s.result.query] == s {
-		delete(r.mu.results, s.result.query)
+	if r.mu.results[s.query] == s {
+		delete(r.mu.results, s.query)
 	}
 }

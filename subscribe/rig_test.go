@@ -42,7 +42,7 @@ func newRig(t testing.TB, o Options) *rig {
 	r := &rig{t: t, dir: t.TempDir(), options: o}
 	r.start()
 	t.Cleanup(r.stop)
-	r.grant(rights.Everybody, materializer.DefaultNamespace, identity.Subscribe)
+	r.addUsers()
 	return r
 }
 
@@ -52,8 +52,17 @@ func newStoringRig(t testing.TB, o Options) *rig {
 	r := &rig{t: t, dir: t.TempDir(), options: o, storing: true}
 	r.start()
 	t.Cleanup(r.stop)
-	r.grant(rights.Everybody, materializer.DefaultNamespace, identity.Subscribe)
+	r.addUsers()
 	return r
+}
+
+// addUsers creates the users that tests subscribe as.
+func (r *rig) addUsers() {
+	r.t.Helper()
+	r.grant(rights.Everybody, materializer.DefaultNamespace, identity.Subscribe)
+	for _, user := range []string{"ann", "bob", "eve"} {
+		r.setRole(rights.Role{Name: user, CanLogin: true})
+	}
 }
 
 func (r *rig) start() {

@@ -15,6 +15,7 @@ type sharedResult struct {
 	users   int           // number of subscribers; guarded by Registry.mu
 	working chan struct{} // holds a token while a subscriber updates result; capacity 1
 	result  *liveResult
+	query   *liveQuery // its key in Registry.mu.results; result may have a later version
 
 	mu struct {
 		sync.Mutex
@@ -37,7 +38,7 @@ type resultVersion struct {
 }
 
 func newSharedResult(r *liveResult) *sharedResult {
-	s := &sharedResult{result: r, working: make(chan struct{}, 1)}
+	s := &sharedResult{result: r, query: r.query, working: make(chan struct{}, 1)}
 	s.mu.changed = make(chan struct{})
 	return s
 }

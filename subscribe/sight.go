@@ -18,8 +18,9 @@ import (
 type sight struct {
 	visibility
 	caller identity.Caller
-	rules  []*rights.Policy // those that are about the caller
-	sets   []policy.Set     // what the rules have read from other tables
+	rules  []*rights.Policy      // those that are about the caller
+	sets   []policy.Set          // what the rules have read from other tables
+	tables []*materializer.Table // the subscription's table and those of sets, as they were defined
 	// one for each of sets: it gets an event when the set changes
 	watches []*receiver
 	// version of the catalog that has the policies of the tables of sets; 0 if there are no sets
@@ -54,6 +55,10 @@ func (r *Registry) look(ctx context.Context, caller identity.Caller, t *material
 		if slices.EqualFunc(g.sets, bound.Sets, sameSet) {
 			if bound.Limited {
 				g.policy, g.text = bound.Using, expr.SQL(bound.Using)
+			}
+			g.tables = []*materializer.Table{t}
+			for _, set := range bound.Sets {
+				g.tables = append(g.tables, set.Table)
 			}
 			return g, nil
 		}
@@ -133,6 +138,15 @@ func (g *sight) close() {
 		rc.detach(true)
 	}
 	g.watches, g.sets = nil, nil
+}
+
+// isAltered reports whether c has a later definition of a table that g depends on. It may be called
+// after close.
+func (g *sight) isAltered(c *materializer.Catalog) bool {
+	return slices.ContainsFunc(g.tables, func(t *materializer.Table) bool {
+		now := c.TableByID(t.ID)
+		return now != nil && now.Revision != t.Revision
+	})
 }
 
 // holds reports whether, with other rights or another caller, the same rules are about the rows of

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -37,14 +38,14 @@ func (r *Registry) Statuses() ([]Status, error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, r.status(row.Row.Column(columnID).Str(), q))
+		all = append(all, r.status(q))
 	}
 	return all, nil
 }
 
-func (r *Registry) status(id string, q *storedQuery) Status {
-	s := Status{ID: id, Owner: q.owner, Named: q.options.Named, Position: q.position, Behind: -1}
-	if sub := r.find(id); sub != nil {
+func (r *Registry) status(q *storedQuery) Status {
+	s := Status{ID: livequery.Name(q.key), Owner: q.owner, Named: q.options.Named, Position: q.position, Behind: -1}
+	if sub := r.find(q.key); sub != nil {
 		s.Connected = true
 		if sent, _ := sub.sent(); !sent.IsZero() && q.options.Ack != AckClient {
 			s.Position = &sent

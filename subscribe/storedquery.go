@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/livequery"
 )
 
 // storedQuery is a row of system.live_queries.
 type storedQuery struct {
+	key         string
 	sql         string
 	options     storedOptions
 	owner       string
@@ -24,30 +25,31 @@ type storedQuery struct {
 	resumesHere bool  // it is being resumed at position, not at one that the request names
 }
 
-// read returns the row of id, or nil.
-func (s *store) read(id string) (*storedQuery, error) {
+// read returns the row with a key, or nil.
+func (s *store) read(key string) (*storedQuery, error) {
+	return s.find(func(v *materializer.View) (*materializer.KeyedRow, error) {
+		return livequery.Row(v, key)
+	})
+}
+
+// find returns the row that lookup finds in the present state, or nil.
+func (s *store) find(lookup func(*materializer.View) (*materializer.KeyedRow, error)) (*storedQuery, error) {
 	view, err := s.registry.options.Materializer.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
 	}
 	defer view.Close()
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
-	if err != nil {
+	r, err := lookup(view)
+	if r == nil || err != nil {
 		return nil, err
 	}
-	r, err := view.Row(s.table, 0, key)
-	if problem.Is(err, problem.KeyNotFound) {
-		return nil, nil //nolint:nilnil // as documented
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read live query %s: %w", id, err)
-	}
-	return newStoredQuery(r)
+	return newStoredQuery(*r)
 }
 
 func newStoredQuery(r materializer.KeyedRow) (*storedQuery, error) {
 	q := &storedQuery{
-		sql: r.Row.Column(columnSQL).Str(), owner: r.Row.Column(columnOwner).Str(), delivered: r.Row.Column(columnDelivered).Int(), version: int64(r.Version),
+		key: r.Row.Column(columnID).Str(), sql: r.Row.Column(columnSQL).Str(), owner: r.Row.Column(columnOwner).Str(),
+		delivered: r.Row.Column(columnDelivered).Int(), version: int64(r.Version),
 	}
 	if at := r.Row.Column(columnPosition); !at.IsNull() {
 		p, err := log.ParsePosition(at.Str())
@@ -70,7 +72,7 @@ func (r *storedQuery) matches(q *Request) bool {
 // applyTo completes q with the stored query and its position.
 func (r *storedQuery) applyTo(q *Request) error {
 	if r.options.Named {
-		q.ID, q.Name = "", q.ID+q.Name
+		q.ID, q.Name = "", livequery.Name(r.key)
 	}
 	q.SQL, q.Replace = r.sql, false
 	if q.From == nil && q.Since == nil {

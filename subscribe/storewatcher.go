@@ -73,7 +73,7 @@ func (s *store) handleTakeover(c materializer.Change) error {
 	}
 	id := row.Column(columnID).Str()
 	if sub := s.registry.find(id); sub != nil && !s.isOutdated(id, c) {
-		sub.endWithNotice(problem.New(problem.Cancelled, "live query %s was resumed at node %d", id, o.Node))
+		sub.endWithNotice(problem.New(problem.Cancelled, "live query %s was resumed at node %d", sub.ID(), o.Node))
 	}
 	return nil
 }

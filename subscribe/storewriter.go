@@ -170,7 +170,7 @@ func (s *store) updatedRow(sub *Subscription) (materializer.Mutation, error) {
 func (s *store) newRow(op materializer.MutationOp, sub *Subscription) (materializer.Mutation, error) {
 	cursor, delivered := sub.confirmed()
 	position := expr.Value{}
-	if !cursor.IsZero() {
+	if cursor.Tag() != 0 {
 		position = expr.TextOf(cursor.String())
 	}
 	return s.table.RowMutation(op, []expr.Value{

@@ -11,12 +11,13 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/materializer/livequery"
 )
 
 // Subscription is one running live query. It has no goroutine: Next does all the work, so an idle
 // subscription costs only the memory that it holds.
 type Subscription struct {
-	id           string
+	id           string // key in the registry and in system.live_queries
 	registry     *Registry
 	request      Request
 	owner        string
@@ -32,7 +33,8 @@ type Subscription struct {
 	// The next fields belong to the running Next. While none runs mu guards them.
 
 	query         *liveQuery
-	subscribedDue bool // Subscribed is still to be sent
+	compile       func(*materializer.Table) (*liveQuery, error) // compiles the request's text again
+	subscribedDue bool                                          // Subscribed is still to be sent
 	// for queries with aggregates or ORDER BY, in place of the fields below
 	result *resultReader
 	out    *batch // events being collected, or returned last; nil: none
@@ -79,8 +81,8 @@ type Subscription struct {
 	}
 }
 
-// ID returns the id under which the registry knows the subscription.
-func (s *Subscription) ID() string { return s.id }
+// ID returns the name or id by which the subscriber knows the subscription.
+func (s *Subscription) ID() string { return livequery.Name(s.id) }
 
 // start opens what the first Next needs, so that errors are returned by Subscribe. After an error
 // the caller frees s.
@@ -116,7 +118,7 @@ func (s *Subscription) start(ctx context.Context, q Request, compile func(*mater
 // startOverLater makes the next Next start over with a reset, because changes after s.from are
 // gone.
 func (s *Subscription) startOverLater() {
-	s.resetReason = fmt.Sprintf("the changes after %s are no longer kept", s.from)
+	s.resetReason = fmt.Sprintf("the changes after %s are no longer kept", s.from.WithTag(0))
 }
 
 func (s *Subscription) setQuery(q *liveQuery) {
@@ -277,7 +279,7 @@ func (s *Subscription) recordSent(d *Delivery) *Delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := len(events) - 1; i >= 0; i-- {
-		if events[i].MovesCursor() {
+		if events[i].MovesCursor() || events[i].Type == Reset {
 			s.mu.sent = events[i].Cursor
 			break
 		}

@@ -8,6 +8,10 @@ import (
 )
 
 func (s *Server) openSubscriptions(context.Context) error {
+	origin, err := s.cluster.Origin()
+	if err != nil {
+		return err
+	}
 	s.registry = subscribe.New(subscribe.Options{
 		Clock:        s.clock,
 		Log:          s.core.log,
@@ -19,6 +23,8 @@ func (s *Server) openSubscriptions(context.Context) error {
 		TotalBytes:   int(s.config.Limits.Subscribers),
 		ResultBytes:  int(s.config.Limits.LiveResult),
 		Node:         uint64(s.config.Cluster.NodeID),
+		Cluster:      s.cluster.ID(),
+		Origin:       origin,
 	})
 	s.stores.add(s.registry.Close)
 	s.callers.Store(s.registry.Callers())

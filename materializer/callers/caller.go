@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // Caller is one who stays: the user of a connection or a stream. It is safe for concurrent use.
@@ -86,8 +85,7 @@ func (k *Caller) Renew(c identity.Caller) error {
 	if err := k.replace(c); err != nil {
 		return err
 	}
-	w := k.watcher
-	k.look(w.state.Catalog().Rights(), clock.Micros(w.clock), true)
+	k.look(clock.Micros(k.watcher.clock), true)
 	return nil
 }
 
@@ -106,7 +104,7 @@ func (k *Caller) replace(c identity.Caller) error {
 
 // look finds out what the caller may do at a time, and tells its followers if that may have changed:
 // the rights or the credentials are others than before, or they have expired.
-func (k *Caller) look(r *rights.Rights, now int64, changed bool) {
+func (k *Caller) look(now int64, changed bool) {
 	k.mu.Lock()
 	if k.ended != nil {
 		k.mu.Unlock()
@@ -114,6 +112,7 @@ func (k *Caller) look(r *rights.Rights, now int64, changed bool) {
 	}
 	changed = changed || k.until != 0 && k.until <= now
 	if changed {
+		r := k.watcher.state.Catalog().Rights() // under mu, so that older rights never replace newer ones
 		c, err := r.Caller(k.now.Name, k.now.Login, now)
 		k.now, k.ended, k.until = &c, problem.As(err), expiryOf(r, &c)
 	}

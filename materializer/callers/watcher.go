@@ -53,13 +53,14 @@ func (w *Watcher) Close() {
 	w.running.Wait()
 }
 
-// Watch looks after a caller until its Close.
+// Watch looks after a caller until its Close. c may be from before the last change of the rights,
+// so the returned Caller may have ended already.
 func (w *Watcher) Watch(c identity.Caller) *Caller {
-	k := &Caller{watcher: w, now: &c, until: expiryOf(w.state.Catalog().Rights(), &c)}
+	k := &Caller{watcher: w, now: &c}
 	w.mu.Lock()
 	w.watched[k] = struct{}{}
 	w.mu.Unlock()
-	w.expect(k.until)
+	k.look(clock.Micros(w.clock), true)
 	return k
 }
 
@@ -108,7 +109,7 @@ func (w *Watcher) run(ctx context.Context) {
 		if due := w.due.Load(); changed || due != 0 && due <= now {
 			w.due.Store(0) // each caller that is looked at says it again
 			for _, k := range w.all() {
-				k.look(r, now, changed)
+				k.look(now, changed)
 			}
 		}
 		if w.due.Load() != 0 {

@@ -5,6 +5,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/result"
@@ -21,7 +22,7 @@ func (s *System) storedTables() (all []*duck.Computed) {
 		materializer.SystemTables:      aboutTable(0, 1),
 		materializer.SystemViews:       ofOwner(0, 1),
 		materializer.SystemJobs:        ofFlusher(2, 3),
-		materializer.SystemLiveQueries: aboutUser(3),
+		materializer.SystemLiveQueries: ofUser(3),
 		materializer.SystemRoles:       aboutRole(0),
 		materializer.SystemRoleMembers: aboutRole(1),
 		materializer.SystemGrants:      aboutRole(0),
@@ -62,6 +63,9 @@ func (s *System) read(t *materializer.Table) (rows [][]expr.Value, err error) {
 		for i := range values {
 			values[i] = row.Row.Column(i)
 		}
+		if t.ID == materializer.SystemLiveQueries {
+			values[0] = expr.TextOf(livequery.Name(values[0].Str()))
+		}
 		if values, err = result.Keep(values); err != nil {
 			return nil, err
 		}
@@ -87,6 +91,15 @@ func aboutSchema(schema int) shows {
 func aboutUser(name int) shows {
 	return func(_ *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
 		return !row[name].IsNull() && row[name].Str() == caller.Name
+	}
+}
+
+// ofUser shows what the caller has opened. Callers who have not signed in see nothing, because they
+// all have the same name.
+func ofUser(name int) shows {
+	own := aboutUser(name)
+	return func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+		return !livequery.IsAnonymous(caller) && own(c, caller, row)
 	}
 }
 

@@ -25,9 +25,9 @@ func (s *System) Tables() []*duck.Computed {
 			"name", text, "value", text, "default", text, "description", text)},
 		&duck.Computed{Namespace: "system", Name: "storages", Live: true, Rows: s.storages, Columns: fields(
 			"name", text, "kind", text, "place", text, "bytes", number, "free_bytes", number)},
-		&duck.Computed{Namespace: "system", Name: "sessions", Live: true, Rows: s.clientSessions, Shows: aboutUser(1), Columns: fields(
+		&duck.Computed{Namespace: "system", Name: "sessions", Live: true, Rows: s.clientSessions, Shows: ofUser(1), Columns: fields(
 			"id", number, "user", text, "since", instant, "statements", number, "last_used", instant)},
-		&duck.Computed{Namespace: "system", Name: "subscriptions", Live: true, Rows: s.subscriptions, Shows: aboutUser(2), Columns: fields(
+		&duck.Computed{Namespace: "system", Name: "subscriptions", Live: true, Rows: s.subscriptions, Shows: ofUser(2), Columns: fields(
 			"id", text, "table", text, "owner", text, "named", truth, "connected", truth, "position", text, "behind", number)},
 		&duck.Computed{Namespace: "system", Name: "users", Rows: users, Shows: aboutUser(0), Columns: fields("name", text, "admin", truth)},
 		&duck.Computed{Namespace: "system", Name: "segments", Live: true, Rows: s.segments, Columns: fields(

@@ -12,7 +12,7 @@ var varying = []string{
 	`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`,            // a UUID
 	`\b[0-9A-HJKMNP-TV-Z]{26}\b`,                             // a ULID
 	`\b[1-9]\d{15,17}\b`,                                     // microseconds, a snowflake id
-	`\b\d+:\d+(?:\.\d+)?\b`,                                  // a position
+	`\b\d+:\d+(?:\.\d+){0,2}\b`,                              // a position
 	`\b\d+(?:\.\d+)?(?:µs|ms)`,                               // how long something took
 	`─+`,                                                     // a line of a table
 	`\s+`,

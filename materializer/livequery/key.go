@@ -1,0 +1,89 @@
+package livequery
+
+import (
+	"fmt"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Columns of system.live_queries.
+const (
+	columnID    = 0
+	columnOwner = 3
+)
+
+// Key returns the key of the row that stores a user's new live query with a name.
+func Key(owner, name string) string {
+	if owner == rights.Root {
+		return name
+	}
+	return owner + "/" + name
+}
+
+// Name returns the name or id by which the owner knows the live query with a key.
+func Name(key string) string { return key[strings.LastIndexByte(key, '/')+1:] }
+
+// IsAnonymous reports whether the caller has not signed in. All such callers have the same user
+// name, so that name does not show which of them owns a live query.
+func IsAnonymous(c identity.Caller) bool { return c.Name == "" || c.Name == rights.Anonymous }
+
+// Row returns the row with a key, or nil.
+func Row(v *materializer.View, key string) (*materializer.KeyedRow, error) {
+	encoded, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(key)})
+	if err != nil {
+		return nil, err
+	}
+	row, err := v.Row(v.Catalog().TableByID(materializer.SystemLiveQueries), 0, encoded)
+	if problem.Is(err, problem.KeyNotFound) {
+		return nil, nil //nolint:nilnil // as documented
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read live query %s: %w", key, err)
+	}
+	return &row, nil
+}
+
+// Own returns the row of the caller's live query with a name or id, or nil. Root gets any row that
+// has the name as its key.
+func Own(v *materializer.View, c identity.Caller, name string) (*materializer.KeyedRow, error) {
+	for _, key := range []string{Key(c.Name, name), name} {
+		row, err := Row(v, key)
+		if err != nil || row != nil && (row.Row.Column(columnOwner).Str() == c.Name || c.Admin && c.Name == rights.Root) {
+			return row, err
+		}
+	}
+	return nil, nil //nolint:nilnil // as documented
+}
+
+// Find is Own, except that an administrator also gets another user's live query: by its key, or by
+// its name if only one user has that name.
+func Find(v *materializer.View, c identity.Caller, name string) (*materializer.KeyedRow, error) {
+	row, err := Own(v, c, name)
+	if row != nil || err != nil || !c.Admin {
+		return row, err
+	}
+	if row, err = Row(v, name); row != nil || err != nil {
+		return row, err
+	}
+	var found string
+	for row, err := range v.Scan(v.Catalog().TableByID(materializer.SystemLiveQueries), 0, storage.Range{}) {
+		if err != nil {
+			return nil, fmt.Errorf("read stored live queries: %w", err)
+		}
+		switch key := row.Row.Column(columnID).Str(); {
+		case Name(key) != name:
+		case found != "":
+			return nil, problem.New(problem.DuplicateLiveQuery, "several users have a live query named %q", name).
+				WithHint("put the owner before the name, as in '%s'", found)
+		default:
+			found = strings.Clone(key)
+		}
+	}
+	return Row(v, found)
+}

@@ -1,0 +1,62 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// killLiveQuery deletes a stored live query. Its owner or an administrator may do that.
+func (e *Engine) killLiveQuery(ctx context.Context, st call.Statement, once write.Once, x parse.KillLiveQuery) (Summary, error) {
+	if livequery.IsAnonymous(st.Caller) {
+		return Summary{}, problem.New(problem.Forbidden, "KILL LIVE QUERY needs a user who has signed in").
+			WithHint("close the connection of the live query to end it")
+	}
+	key, err := e.liveQueryKey(st.Caller, x.ID)
+	if err != nil {
+		return Summary{}, err
+	}
+	m, err := e.Materializer.Catalog().TableByID(materializer.SystemLiveQueries).KeyMutation(materializer.Remove, []expr.Value{expr.TextOf(key)})
+	if err != nil {
+		return Summary{}, err
+	}
+	m.Miss = materializer.Skip
+	if !st.Caller.Admin {
+		m.Where = expr.Binary{Op: "=", L: expr.Column{Name: "owner"}, R: expr.Literal{Value: expr.TextOf(st.Caller.Name)}}
+	}
+	b := once.Batch(st.Call)
+	b.Mutations = []materializer.Mutation{m}
+	receipt, err := e.Writer.Write(ctx, &b)
+	if err != nil {
+		return Summary{}, err
+	}
+	if !receipt.Applied[0].Done {
+		return Summary{}, problem.New(problem.UnknownLiveQuery, "live query %q does not exist", x.ID)
+	}
+	return Summary{RowCount: 1, Position: receipt.Position}, nil
+}
+
+// liveQueryKey returns the key of the live query that a caller knows by a name or id. If this node
+// has no such row it returns the key that a new one would have: the node may be behind, or the
+// statement may be repeated with its idempotency key.
+func (e *Engine) liveQueryKey(caller identity.Caller, name string) (string, error) {
+	v, err := e.Materializer.View()
+	if err != nil {
+		return "", fmt.Errorf("open view: %w", err)
+	}
+	defer v.Close()
+	row, err := livequery.Find(v, caller, name)
+	if row == nil || err != nil {
+		return livequery.Key(caller.Name, name), err
+	}
+	return strings.Clone(row.Row.Column(0).Str()), nil
+}

@@ -1,0 +1,179 @@
+package subscribe
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// Reasons for a reset.
+const (
+	otherRows    = "you may see other rows than before"
+	otherQuery   = "the position is of another query, table or cluster, or you may see other rows than before"
+	otherTable   = "the table was replaced"
+	otherColumns = "the columns of the table have changed"
+)
+
+// reach waits until the log has come to the positions that the request names. It does not wait for
+// a position whose changes are gone, nor for a live query's position in another log: such a
+// subscription starts over.
+func (r *Registry) reach(ctx context.Context, q *Request) error {
+	l := r.options.Log
+	if err := l.Reach(ctx, q.AtLeast); err != nil || q.From == nil || l.Lost(*q.From) != nil {
+		return err
+	}
+	err := l.Reach(ctx, *q.From)
+	if q.From.Tag() != 0 && problem.Is(err, problem.PositionInvalid) {
+		q.From = new(l.Position().WithTag(voidTag))
+		return nil
+	}
+	return err
+}
+
+// resume makes a new subscription start over if the rows that its subscriber has at the requested
+// position are not those of its query.
+func (s *Subscription) resume() {
+	q := &s.request
+	if q.From == nil {
+		return
+	}
+	reason := ""
+	switch {
+	case q.From.Tag() != 0 && !s.registry.isOf(*q.From, s.query):
+		reason = otherQuery
+	case q.From.Tag() == 0 && q.Since == nil:
+		reason = s.registry.changedAfter(*q.From, s.query, s.sight.Load())
+	}
+	at := s.query.tagged(*q.From)
+	if reason != "" {
+		s.startOverBecause(reason)
+		at = s.registry.options.Log.Position().WithTag(voidTag)
+	}
+	s.mu.sent, s.mu.confirmed = at, at
+}
+
+// isOf reports whether p is a position that q has sent in this cluster, or in the one whose backup
+// it was restored from. The log refuses positions that the backup does not contain.
+func (r *Registry) isOf(p log.Position, q *liveQuery) bool {
+	return p.Tag() == q.tag || p.Tag() == q.fingerprint.tagIn(r.options.Origin)
+}
+
+// changedAfter returns why q may have had other rows at a position without a tag, or "". Such a
+// position comes from a write, a SELECT or an earlier release. It does not say who has used it, so
+// only changes that the log records can be found.
+func (r *Registry) changedAfter(from log.Position, q *liveQuery, g *sight) string {
+	switch {
+	case r.wasReplaced(q.table, from):
+		return otherTable
+	case r.wasAltered(q, from):
+		return otherColumns
+	case r.rulesChanged(g, q.table, from) || r.setsChanged(g, from):
+		return otherRows
+	}
+	return ""
+}
+
+// Columns of system.tables and system.schema_history.
+const (
+	tablesNamespace, tablesName, tablesID = 0, 1, 2
+	historyTable, historyVersion          = 0, 1
+)
+
+// wasReplaced reports whether another table has had the name of t after a position.
+func (r *Registry) wasReplaced(t *materializer.Table, from log.Position) bool {
+	return r.catalogChanged(materializer.SystemTables, from, func(row materializer.Row) bool {
+		return row.Column(tablesID).Int() != int64(t.ID) && row.Column(tablesName).Str() == t.Name && row.Column(tablesNamespace).Str() == t.Namespace
+	})
+}
+
+// wasAltered reports whether a column that q reads was added or changed after a position.
+func (r *Registry) wasAltered(q *liveQuery, from log.Position) bool {
+	t := q.table
+	return len(t.Versions) > 1 && r.catalogChanged(materializer.SystemSchemaHistory, from, func(row materializer.Row) bool {
+		added := int(row.Column(historyVersion).Int())
+		return row.Column(historyTable).Int() == int64(t.ID) && added > 1 && added <= len(t.Versions) &&
+			q.bound.fingerprint(t, t.Versions[added-2]) != q.fingerprint
+	})
+}
+
+// catalogChanged is changedSince for a table of the catalog. It reports false for a position that
+// says nothing about the catalog's group.
+func (r *Registry) catalogChanged(id log.TableID, from log.Position, concerns func(materializer.Row) bool) bool {
+	l := r.options.Log
+	if from.Part(l.GroupOf(log.Partition{Table: id})).Index == 0 || l.Lost(from) != nil {
+		return false
+	}
+	return r.changedSince(r.options.Materializer.Catalog().TableByID(id), from, concerns)
+}
+
+// rulesChanged reports whether the policies of t or the roles of g's caller have changed after a
+// position.
+func (r *Registry) rulesChanged(g *sight, t *materializer.Table, from log.Position) bool {
+	if g.caller.AllRows {
+		return false
+	}
+	c := r.options.Materializer.Catalog()
+	if r.changedSince(c.TableByID(materializer.SystemPolicies), from, func(row materializer.Row) bool {
+		id := log.TableID(row.Column(0).Int())
+		return id == t.ID || slices.ContainsFunc(g.tables, func(read *materializer.Table) bool { return read.ID == id })
+	}) {
+		return true
+	}
+	if g.policy == nil {
+		return false
+	}
+	for id, column := range map[log.TableID]int{materializer.SystemRoles: 0, materializer.SystemRoleMembers: 1, materializer.SystemGrants: 0} {
+		if r.changedSince(c.TableByID(id), from, func(row materializer.Row) bool {
+			role := row.Column(column).Str()
+			return role == g.caller.Name || c.Rights().IsMember(&g.caller, role)
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
+// setsChanged reports whether the rows that the policies of g read have changed after a position.
+func (r *Registry) setsChanged(g *sight, from log.Position) bool {
+	return slices.ContainsFunc(g.watches, func(rc *receiver) bool {
+		q := rc.broadcast.query
+		return r.changedSince(q.table, from, func(row materializer.Row) bool {
+			ok, err := q.match(row)
+			return ok || err != nil
+		})
+	})
+}
+
+// changedSince reports whether a row for which concerns is true may have been written or removed
+// after a position.
+func (r *Registry) changedSince(t *materializer.Table, from log.Position, concerns func(materializer.Row) bool) bool {
+	tail, err := r.options.Log.Tail(t.ID, t.Partitions, from)
+	if err != nil {
+		return true // the log does not reach back so far
+	}
+	defer tail.Close()
+	for {
+		records, err := tail.Poll(feedBytes)
+		if err != nil || len(records) == 0 {
+			return err != nil
+		}
+		for _, record := range records {
+			c, err := materializer.DecodeChange(record)
+			if err != nil {
+				return true
+			}
+			for _, raw := range [][]byte{c.Old, c.New} {
+				if raw == nil {
+					continue
+				}
+				row, err := t.DecodeRow(raw)
+				if err != nil || concerns(row) {
+					return true
+				}
+			}
+		}
+	}
+}

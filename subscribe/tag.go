@@ -1,0 +1,106 @@
+package subscribe
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"hash"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// fingerprint is a hash of everything that determines the rows of a query at a position, except the
+// cluster: the table, the expressions with their parameters, the columns that they read, and the
+// condition that makes rows visible. Clients and system.live_queries keep tags that are derived
+// from it, so a change in what is hashed resets every live query once.
+type fingerprint [sha256.Size]byte
+
+// voidTag is the tag of no query. A subscriber that resumes at a position with it gets a reset.
+const voidTag = log.MinTag
+
+// tagIn returns the tag of the query's positions in a cluster.
+func (f fingerprint) tagIn(cluster string) log.Tag {
+	sum := sha256.Sum256(append(f[:], cluster...))
+	return voidTag + 1 + log.Tag(binary.BigEndian.Uint64(sum[:]))%(log.MaxTag-voidTag)
+}
+
+// tagged returns p as a position of q.
+func (q *liveQuery) tagged(p log.Position) log.Position { return p.WithTag(q.tag) }
+
+// fingerprint returns the fingerprint of the query over a schema version of t.
+func (sh boundQuery) fingerprint(t *materializer.Table, schema *materializer.Schema) fingerprint {
+	h := hasher{hash: sha256.New(), schema: schema}
+	h.add(t.ID, t.Created, sh.owner, len(sh.items))
+	h.addNode(sh.policy)
+	h.addNode(sh.where)
+	for _, item := range sh.items {
+		h.add(item.Alias)
+		h.addNode(item.Expr)
+	}
+	if r := sh.result; r != nil {
+		h.add(r.Grouped, r.Limit.Given, r.Limit.N, r.Offset.N, len(r.GroupBy), len(r.Aggregates))
+		h.addNode(r.Having)
+		for _, n := range r.GroupBy {
+			h.addNode(n)
+		}
+		for _, c := range r.Aggregates {
+			h.add(c.Name, c.Distinct)
+			h.addNode(c.Arg)
+			h.addNode(c.Filter)
+		}
+		for _, o := range r.OrderBy {
+			h.add(o.Qualified, o.Desc, o.NullsFirst)
+			h.addNode(o.Expr)
+		}
+	}
+	return fingerprint(h.hash.Sum(nil))
+}
+
+// hasher computes a fingerprint.
+type hasher struct {
+	hash   hash.Hash
+	schema *materializer.Schema
+}
+
+// add adds numbers, booleans and texts.
+func (h hasher) add(values ...any) {
+	for _, v := range values {
+		text := fmt.Sprint(v)
+		fmt.Fprintf(h.hash, "%d:%s", len(text), text)
+	}
+}
+
+// addNode adds an expression, which may be nil, and the columns that its names refer to.
+func (h hasher) addNode(n expr.Node) {
+	h.add(textOf(n))
+	expr.Rewrite(n, func(n expr.Node) expr.Node {
+		if c, ok := n.(expr.Column); ok {
+			h.addColumn(c.Name)
+		}
+		return n
+	})
+}
+
+// addColumn adds the identity and type of the column with a name. It leaves out the parts of a type
+// that can be altered without a change to any value.
+func (h hasher) addColumn(name string) {
+	i, ok := h.schema.Column(name)
+	if !ok {
+		i = slices.IndexFunc(h.schema.Columns, func(c materializer.Column) bool { return strings.EqualFold(c.Name, name) })
+	}
+	if i < 0 {
+		return // an alias or an aggregate
+	}
+	switch c := h.schema.Columns[i]; {
+	case c.Type.Kind.IsInteger():
+		h.add(c.ID, "integer")
+	case c.Type.Kind == expr.Decimal:
+		h.add(c.ID, "decimal", c.Type.Scale)
+	default:
+		h.add(c.ID, c.Type.String())
+	}
+}
