@@ -46,7 +46,7 @@ func (s *Server) getRow(c echo.Context) error {
 
 // findRow reads the row whose key is written as segments of a path.
 func (s *Server) findRow(ctx context.Context, namespace, table string, segments []string) (query.Row, error) {
-	t, err := s.engine.Table(ctx, identity.Select, namespace, table)
+	t, may, err := s.engine.TableColumns(ctx, identity.Select, namespace, table)
 	if err != nil {
 		return query.Row{}, err
 	}
@@ -54,7 +54,7 @@ func (s *Server) findRow(ctx context.Context, namespace, table string, segments 
 	if err != nil {
 		return query.Row{}, err
 	}
-	return s.engine.LookupIn(ctx, t, key)
+	return s.engine.LookupIn(ctx, t, may, key)
 }
 
 // appendRowReply appends row as a wire.RowReply.

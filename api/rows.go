@@ -150,14 +150,16 @@ func (s *Server) rowDrafterOf(c echo.Context, caller identity.Caller) (*rowjson.
 
 // newDrafter returns a Drafter for a table that the caller may write to.
 func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespace, table string, mode rowjson.Mode, cond rowjson.Precondition) (*rowjson.Drafter, error) {
-	t, err := s.engine.Table(ctx, rowjson.AccessOf[mode], namespace, table)
+	t, may, err := s.engine.TableColumns(ctx, rowjson.AccessOf[mode], namespace, table)
 	if err != nil {
 		return nil, err
 	}
 	if t.ID < materializer.FirstUserTable {
 		return nil, problem.New(problem.Forbidden, "%s is a system table: it is changed by statements alone", t.QualifiedName())
 	}
-	return rowjson.NewDrafter(t, caller, clock.Micros(s.clock), s.ids, mode, cond), nil
+	d := rowjson.NewDrafter(t, caller, clock.Micros(s.clock), s.ids, mode, cond)
+	d.Columns = may
+	return d, nil
 }
 
 // rememberedSince says from when on a repeated key is sure to be recognized.

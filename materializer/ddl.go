@@ -238,7 +238,12 @@ func (c *Catalog) ReplaceTable(t *Table, now int64) ([]Mutation, error) {
 	if err := c.checkStillThere(t.QualifiedName(), t.Schema().ColumnNames()); err != nil {
 		return nil, err
 	}
-	return c.tableRows(t, Upsert, t.Versions[len(old.Versions):], now)
+	revoked, err := c.revokeDroppedColumns(t)
+	if err != nil {
+		return nil, err
+	}
+	all, err := c.tableRows(t, Upsert, t.Versions[len(old.Versions):], now)
+	return append(all, revoked...), err
 }
 
 // RenameTable returns the mutations that give t another name in its namespace. A hidden table

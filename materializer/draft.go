@@ -173,6 +173,9 @@ func (d *Drafter) columnValue(c *Column, v expr.Value, given bool) (expr.Value, 
 	if err != nil {
 		return expr.Value{}, err
 	}
+	if v.Kind() == expr.Text { // the name of the user or a claim, in a column of any type
+		return enterColumn(*c, v)
+	}
 	return assignColumn(*c, v)
 }
 
@@ -181,7 +184,11 @@ func (d *Drafter) defaultValue(def *Default) (expr.Value, error) {
 		v, _, err := expr.DecodeValue(def.Literal)
 		return v, err
 	}
-	v, ok, err := expr.Session{Now: d.now, User: d.caller.Name, Role: d.caller.Role(), IDs: d.ids}.Call(expr.Call{Name: def.Func})
+	s := expr.Session{Now: d.now, User: d.caller.Name, Role: d.caller.Role(), IDs: d.ids}
+	if def.Func == expr.ClaimFunction {
+		s.Claim = d.caller.Login.Claim
+	}
+	v, ok, err := s.Call(def.Call())
 	if !ok {
 		return expr.Value{}, problem.New(problem.InvalidDefinition, "unknown default function %s()", def.Func)
 	}

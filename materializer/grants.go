@@ -1,6 +1,8 @@
 package materializer
 
 import (
+	"slices"
+
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
@@ -21,7 +23,7 @@ func (c *Catalog) Grant(role string, on rights.Object, a identity.Access, by str
 	}
 	old := c.rights.GrantOf(role, on)
 	if old == nil {
-		return c.insertGrant(&rights.Grant{Role: role, Schema: on.Schema, Table: on.Table, View: on.View, Access: a, By: by, Created: now})
+		return c.insertGrant(rights.NewGrant(role, on, a, by, now))
 	}
 	if old.Access&identity.Own != 0 {
 		return nil, nil // owners have all rights
@@ -29,8 +31,8 @@ func (c *Catalog) Grant(role string, on rights.Object, a identity.Access, by str
 	return c.changeGrant(old, old.Access|a, by)
 }
 
-// Revoke returns the mutations of REVOKE. What the role has through other roles, or on the whole
-// schema, it keeps.
+// Revoke returns the mutations that take rights on this very object from a role. What the role has
+// through other roles, on the whole schema, or on single columns, it keeps.
 func (c *Catalog) Revoke(role string, on rights.Object, a identity.Access, by string) ([]Mutation, error) {
 	if err := c.CheckRole(role); err != nil {
 		return nil, err
@@ -43,6 +45,16 @@ func (c *Catalog) Revoke(role string, on rights.Object, a identity.Access, by st
 		return nil, problem.New(problem.Unsupported, "%s is the owner of %s and has all privileges", role, c.nameOf(on)).WithHint("write ALTER ... OWNER TO")
 	}
 	return c.changeGrant(old, old.Access&^a, by)
+}
+
+// revokeDroppedColumns returns the mutations that remove the grants on columns that t, the next
+// definition of a table, does not have.
+func (c *Catalog) revokeDroppedColumns(t *Table) ([]Mutation, error) {
+	d := removals{catalog: c}
+	d.grants(slices.DeleteFunc(c.rights.GrantsOn(t.Object()), func(g *rights.Grant) bool {
+		return g.Column == 0 || g.Column == rights.ColumnMarker || t.Schema().columnByID(g.Column) >= 0
+	}))
+	return d.all, d.err
 }
 
 func (c *Catalog) insertGrant(g *rights.Grant) ([]Mutation, error) {
@@ -105,7 +117,7 @@ func (c *Catalog) own(on rights.Object, owner, by string, now int64) ([]Mutation
 	if old := c.rights.GrantOf(owner, on); old != nil {
 		return c.changeGrant(old, identity.Own, by)
 	}
-	return c.insertGrant(&rights.Grant{Role: owner, Schema: on.Schema, Table: on.Table, View: on.View, Access: identity.Own, By: by, Created: now})
+	return c.insertGrant(rights.NewGrant(owner, on, identity.Own, by, now))
 }
 
 // AddMember returns the mutations of GRANT role TO member.

@@ -14,8 +14,8 @@ import (
 var errDenied = errors.New("materializer: permission denied")
 
 // Require returns nil if the caller has one of the rights in a on a table, else the *problem.Error
-// that the client is told. Which of the table's rows the caller may see is another question: see
-// ShowsAllRows.
+// that the client is told. Privileges on single columns do not count: see RequireSome. Which of the
+// table's rows the caller may see is another question: see ShowsAllRows.
 func (c *Catalog) Require(caller identity.Caller, a identity.Access, t *Table) error {
 	if t.ID < FirstUserTable {
 		return requireSystem(caller, a, t)
@@ -26,7 +26,7 @@ func (c *Catalog) Require(caller identity.Caller, a identity.Access, t *Table) e
 	switch has := c.rights.On(&caller, t.Namespace, t.ID); {
 	case has&a != 0:
 		return nil
-	case has == 0:
+	case has == 0 && !c.Sees(caller, t):
 		return unseen(caller, a, t.Namespace, t.Name)
 	}
 	return problem.New(problem.Forbidden, "permission denied for table %s", t.QualifiedName()).
@@ -75,12 +75,13 @@ func unseen(caller identity.Caller, a identity.Access, namespace, name string) e
 		WithHint("it does not exist, or %s needs %s: GRANT %s ON %s.%s TO ...", caller.Describe(), a, a, namespace, name).Because(errDenied)
 }
 
-// Sees reports whether a caller may know of a table: because of any right on it.
+// Sees reports whether a caller may know of a table: because of any right on it, or on one of
+// its columns.
 func (c *Catalog) Sees(caller identity.Caller, t *Table) bool {
 	if t.ID < FirstUserTable {
 		return Watches(caller)
 	}
-	return caller.Admin || c.rights.On(&caller, t.Namespace, t.ID) != 0
+	return caller.Admin || c.rights.On(&caller, t.Namespace, t.ID) != 0 || c.ColumnRights(caller, t) != nil
 }
 
 // SeesName reports whether a caller may know of the table or view of a name.

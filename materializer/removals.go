@@ -39,7 +39,7 @@ func (d *removals) member(role, member string) {
 
 func (d *removals) grants(all []*rights.Grant) {
 	for _, g := range all {
-		d.remove(SystemGrants, expr.TextOf(g.Role), expr.TextOf(g.Schema), expr.IntOf(expr.BigInt, int64(g.Table)), expr.TextOf(g.View))
+		d.remove(SystemGrants, expr.TextOf(g.Role), expr.TextOf(g.Schema), expr.IntOf(expr.BigInt, int64(g.Table)), expr.TextOf(g.On().Part()))
 	}
 }
 

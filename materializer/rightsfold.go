@@ -46,7 +46,7 @@ func (c *Catalog) checkRights(table log.TableID, id []expr.Value) error {
 	case SystemRoleMembers:
 		return c.checkMember(id[0].Str(), id[1].Str())
 	case SystemGrants:
-		on := rights.Object{Schema: id[1].Str(), Table: log.TableID(id[2].Int()), View: id[3].Str()}
+		on := rights.ObjectOf(id[1].Str(), log.TableID(id[2].Int()), id[3].Str())
 		if !c.hasObject(on) {
 			return changedMeanwhile("%s was dropped at the same time", c.nameOf(on))
 		}
@@ -70,7 +70,8 @@ func (c *Catalog) hasObject(o rights.Object) bool {
 		return false
 	case o.Table != 0:
 		t := c.TableByID(o.Table)
-		return t != nil && t.Namespace == o.Schema && o.View == ""
+		return t != nil && t.Namespace == o.Schema && o.View == "" &&
+			(o.Column == 0 || o.Column == rights.ColumnMarker || t.Schema().columnByID(o.Column) >= 0)
 	case o.View != "":
 		return c.StoredView(o.Schema, o.View) != nil
 	}
@@ -120,7 +121,7 @@ func (c *Catalog) foldRights(table log.TableID, key, row []byte) error {
 			n.PutMember(id[0].Str(), id[1].Str(), row != nil)
 			return nil
 		case SystemGrants:
-			return n.PutGrant(id[0].Str(), rights.Object{Schema: id[1].Str(), Table: log.TableID(id[2].Int()), View: id[3].Str()}, values)
+			return n.PutGrant(id[0].Str(), rights.ObjectOf(id[1].Str(), log.TableID(id[2].Int()), id[3].Str()), values)
 		case SystemPolicies:
 			return n.PutPolicy(log.TableID(id[0].Int()), id[1].Str(), values)
 		case SystemACLs:

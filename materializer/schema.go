@@ -28,15 +28,6 @@ type Column struct {
 	Default *Default  `json:"default,omitempty"`
 }
 
-// Default fills a column that an insert leaves out. It is evaluated by the proposer, never at
-// apply.
-type Default struct {
-	// one of expr.DefaultFunction; empty for a literal
-	Func string `json:"func,omitempty"`
-
-	Literal []byte `json:"literal,omitempty"` // expr.AppendValue, already of the column's type
-}
-
 // Fields returns all columns, hidden ones too, in order: what expr.Compile needs of a row of s.
 func (s *Schema) Fields() []expr.Field {
 	fields := make([]expr.Field, len(s.Columns))

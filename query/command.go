@@ -24,7 +24,7 @@ func (e *Engine) flusher() (Jobs, error) {
 
 // flush starts a job and answers with its id.
 func (e *Engine) flush(ctx context.Context, st call.Statement, x parse.FlushTable) (none result.Table, err error) {
-	t, err := st.Writable(e.Materializer.Catalog(), x.Table, identity.Flush)
+	t, _, err := st.Writable(e.Materializer.Catalog(), x.Table, identity.Flush)
 	if err != nil {
 		return none, err
 	}

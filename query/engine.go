@@ -201,7 +201,8 @@ func (e *Engine) Write(ctx context.Context, b *materializer.Batch) (materializer
 	if !ok {
 		return materializer.WriteReceipt{}, problem.New(problem.Forbidden, "the request has no caller")
 	}
-	return e.policies.Write(ctx, e.Writer, caller, b, policy.Kind{}, clock.Micros(e.Clock))
+	receipt, err := e.policies.Write(ctx, e.Writer, caller, b, policy.Kind{}, clock.Micros(e.Clock))
+	return receipt, e.Materializer.Catalog().Redact(caller, b, err)
 }
 
 // WriteAll does for batches of one table what Write does for one batch, and
@@ -211,7 +212,11 @@ func (e *Engine) WriteAll(ctx context.Context, batches []*materializer.Batch, o 
 	if !ok {
 		return nil, problem.New(problem.Forbidden, "the request has no caller")
 	}
-	return e.policies.WriteAll(ctx, e.Writer, caller, batches, o, clock.Micros(e.Clock)), nil
+	all := e.policies.WriteAll(ctx, e.Writer, caller, batches, o, clock.Micros(e.Clock))
+	for i := range all {
+		all[i].Err = e.Materializer.Catalog().Redact(caller, batches[i], all[i].Err)
+	}
+	return all, nil
 }
 
 // NewSession begins a session. Close it when the client has gone.

@@ -27,6 +27,28 @@ func (e *Engine) Table(ctx context.Context, a identity.Access, namespace, table 
 	return t, err
 }
 
+// TableColumns is Table for code that checks each column with the result: the caller may have the
+// rights on some columns only.
+func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace, table string) (*materializer.Table, *materializer.ColumnRights, error) {
+	caller, ok := identity.FromContext(ctx)
+	if !ok {
+		return nil, nil, problem.New(problem.Forbidden, "the request has no caller")
+	}
+	for caughtUp := false; ; caughtUp = true {
+		var may *materializer.ColumnRights
+		c := e.Materializer.Catalog()
+		t, err := c.Table(namespace, table)
+		if err != nil {
+			err = c.Missing(caller, a, namespace, table, err)
+		} else {
+			may, err = c.RequireSome(caller, a, t)
+		}
+		if err == nil || caughtUp || !e.Materializer.CatchUp(ctx, e.Log, err) {
+			return t, may, err
+		}
+	}
+}
+
 // Lookup reads one row by its key without SQL. The key of a user table may leave out the user, who
 // then is the caller. The error is a *problem.Error: KeyNotFound, UnknownTable, TypeMismatch,
 // Forbidden.
@@ -34,15 +56,16 @@ func (e *Engine) Lookup(ctx context.Context, namespace, table string, key []expr
 	if err := e.Log.Reach(ctx, atLeast); err != nil {
 		return Row{}, err
 	}
-	t, err := e.Table(ctx, identity.Select, namespace, table)
+	t, may, err := e.TableColumns(ctx, identity.Select, namespace, table)
 	if err != nil {
 		return Row{}, err
 	}
-	return e.LookupIn(ctx, t, key)
+	return e.LookupIn(ctx, t, may, key)
 }
 
-// LookupIn is Lookup in a table that Table has returned for Select.
-func (e *Engine) LookupIn(ctx context.Context, t *materializer.Table, key []expr.Value) (Row, error) {
+// LookupIn is Lookup in a table that TableColumns has returned for Select. The caller must be allowed
+// to read the key, and the row has the columns that it may read.
+func (e *Engine) LookupIn(ctx context.Context, t *materializer.Table, may *materializer.ColumnRights, key []expr.Value) (Row, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return Row{}, problem.New(problem.Forbidden, "the request has no caller")
@@ -50,6 +73,11 @@ func (e *Engine) LookupIn(ctx context.Context, t *materializer.Table, key []expr
 	var err error
 	if t.Kind == materializer.Stream {
 		return Row{}, problem.New(problem.Unsupported, "%s is a stream: its rows cannot be read by key", t.QualifiedName())
+	}
+	for _, k := range t.Schema().Key {
+		if err := may.Require(identity.Select, &t.Schema().Columns[k]); err != nil {
+			return Row{}, err
+		}
 	}
 	if key, err = completeKey(caller, t, key); err != nil {
 		return Row{}, err
@@ -59,7 +87,7 @@ func (e *Engine) LookupIn(ctx context.Context, t *materializer.Table, key []expr
 		if err != nil {
 			return Row{}, err
 		}
-		row, err := e.row(t, key, &seen)
+		row, err := e.row(t, may, key, &seen)
 		if err != nil && !problem.Is(err, problem.KeyNotFound) || e.policies.Current(&seen) || ctx.Err() != nil {
 			return row, err
 		}
@@ -94,7 +122,7 @@ func completeKey(caller identity.Caller, t *materializer.Table, key []expr.Value
 }
 
 // row reads a row that the caller may see by its key.
-func (e *Engine) row(t *materializer.Table, key []expr.Value, seen *policy.Bound) (Row, error) {
+func (e *Engine) row(t *materializer.Table, may *materializer.ColumnRights, key []expr.Value, seen *policy.Bound) (Row, error) {
 	p, raw, err := access.AddressOf(t, key)
 	if err != nil {
 		return Row{}, err
@@ -109,7 +137,7 @@ func (e *Engine) row(t *materializer.Table, key []expr.Value, seen *policy.Bound
 	columns := t.Schema().Columns
 	out := Row{Version: row.Version, Position: position, Columns: make([]string, 0, len(columns)), Values: make([]expr.Value, 0, len(columns))}
 	for i := range columns {
-		if !columns[i].Hidden {
+		if !columns[i].Hidden && may.Has(identity.Select, &columns[i]) {
 			out.Columns, out.Values = append(out.Columns, columns[i].Name), append(out.Values, row.Row.Column(i))
 		}
 	}

@@ -65,12 +65,12 @@ func (s *Server) aclsOf(caller *identity.Caller) []acl {
 	return all
 }
 
-// aclsOfGrant returns a grant as ACLs. Those on views, and of rights that Kafka does not know, are
-// none.
+// aclsOfGrant returns a grant as ACLs. Those on views and columns, and of rights that Kafka does not
+// know, are none.
 func aclsOfGrant(g *rights.Grant, topics *topics) []acl {
 	a := acl{resource: kmsg.ACLResourceTypeTopic, name: g.Schema + ".", pattern: kmsg.ACLResourcePatternTypePrefixed, principal: principalOf(g.Role)}
 	switch {
-	case g.View != "":
+	case g.View != "", g.Column != 0:
 		return nil
 	case g.Table != 0:
 		t, ok := topics.tables.Get(g.Table)

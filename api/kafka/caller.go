@@ -105,15 +105,18 @@ func (o *ownTopics) find(name string) (*topic, errorCode) {
 	return t, errNone
 }
 
-// may reports whether the caller may use a topic. A topic has the rows of all users, so who may not
-// see some of them may not consume it.
+// may reports whether the caller may use a topic. A topic has all rows and columns, so a caller
+// who may not see some of them may not consume it.
 func (o *ownTopics) may(t *topic) bool {
 	if o.caller.Admin {
 		return true
 	}
 	a := o.access
-	if a&identity.Consume != 0 && !o.catalog.ShowsAllRows(o.caller, t.table) {
+	if a&identity.Consume != 0 && (!o.catalog.ShowsAllRows(o.caller, t.table) || o.catalog.StreamedColumns(o.caller, t.table) != nil) {
 		a &^= identity.Consume
+	}
+	if a&identity.Produce != 0 && o.catalog.ColumnRights(o.caller, t.table) != nil && o.mayProduce(t, 0) {
+		return true
 	}
 	return o.catalog.Require(o.caller, a, t.table) == nil
 }
@@ -121,14 +124,14 @@ func (o *ownTopics) may(t *topic) bool {
 // mayProduce reports whether the caller may write records to a topic. It takes what the same writes
 // take in SQL: INSERT, and the rights in also, such as UPDATE where a record may replace a row and
 // DELETE for a tombstone. PRODUCE is all of this, for Kafka alone. Rows of a table are written as
-// its row policies allow it. Records of a topic are not checked against policies, so who is subject
-// to some may not write it.
+// its row policies allow it. Records of a topic are not checked against policies or column
+// privileges, so a caller who is subject to some may not write it.
 func (o *ownTopics) mayProduce(t *topic, also identity.Access) bool {
 	if o.caller.Admin {
 		return true
 	}
-	return (!t.made() || o.catalog.ShowsAllRows(o.caller, t.table)) && (o.catalog.Require(o.caller, identity.Produce, t.table) == nil ||
-		o.catalog.RequireEach(o.caller, identity.Insert|also, t.table) == nil)
+	may, err := o.catalog.RequireProduce(o.caller, identity.Insert|also, t.table)
+	return err == nil && (!t.made() || o.catalog.ShowsAllRows(o.caller, t.table) && may.HasAll(identity.Insert))
 }
 
 // mayUseTransactions reports whether the caller of ctx may go on with the transactions of a

@@ -77,10 +77,18 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		w.add(-1, t.RowsSent(w.part.Partition, w.part.Records))
 	}
 	d := rowrecord.NewDrafter(ctx, t, w.part.Partition, caller, clock.Micros(s.o.Clock), s.o.IDs, s.o.Schemas)
+	may, err := s.o.Materializer.Catalog().RequireProduce(caller, identity.Insert, t)
+	if err != nil {
+		return refuse(errTopicAuthorization, problem.As(err).Message)
+	}
+	d.Limit(may)
 	place := -1
-	err := recordbatch.Each(w.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
+	err = recordbatch.Each(w.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++
 		m, err := d.Draft(r)
+		if may != nil && problem.Is(err, problem.Forbidden) {
+			return refuse(errTopicAuthorization, problem.As(err).Message)
+		}
 		if p := problem.As(err); p != nil {
 			w.bad = append(w.bad, badRecord{place, int(w.header.Records), p})
 			return nil //nolint:nilerr // it is told of later, with the others

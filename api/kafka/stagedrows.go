@@ -21,13 +21,16 @@ import (
 // transaction is aborted in that topic, whose records are needed no more.
 
 // stageRowsOf makes sure that a table has such a topic. The rows are written later, without asking
-// row policies, so who is subject to some cannot write them in a transaction.
+// row policies, so who is subject to some cannot write them in a transaction. The claims of the
+// producer's token are not known then either, so no default may depend on them.
 func (s *Server) stageRowsOf(ctx context.Context, topics *ownTopics, t *topic) errorCode {
 	switch {
 	case t.changes || s.o.Definitions == nil:
 		return errPolicyViolation
 	case !topics.caller.Admin && !topics.catalog.ShowsAllRows(topics.caller, t.table):
 		return errTopicAuthorization
+	case topics.caller.Login.Claims != "" && t.table.Schema().DefaultsFromToken():
+		return errPolicyViolation
 	case topics.catalog.StagingOf(t.table) != nil:
 		return errNone
 	}

@@ -58,6 +58,9 @@ type Drafter struct {
 	// elsewhere. It is asked for when a row has no value for a part of its key. nil: there are none.
 	Rest func() ([]byte, error)
 
+	// Columns limits what the rows may write. nil: the caller has its rights on the whole table.
+	Columns *materializer.ColumnRights
+
 	decoder *decoder
 	drafter *materializer.Drafter
 }
@@ -117,6 +120,9 @@ func (d *Drafter) Draft(raw []byte) (m materializer.Mutation, conditional bool, 
 		return m, false, problem.New(problem.Unsupported, "%s is a stream: its keys are not unique, so a precondition cannot be checked", d.Table.QualifiedName()).
 			WithHint("an Idempotency-Key keeps a repeated request from adding rows twice; a shared table has unique keys")
 	}
+	if err := d.checkColumns(cond); err != nil {
+		return m, false, err
+	}
 	if m, err = d.mutation(cond); err != nil {
 		return materializer.Mutation{}, false, err
 	}
@@ -146,6 +152,28 @@ func (d *Drafter) precondition() (Precondition, error) {
 			WithHint("say it once")
 	}
 	return parseVersionMember(d.decoder.version, d.Mode)
+}
+
+// checkColumns applies the caller's column privileges to the row just decoded. An upsert replaces the
+// whole row, so it updates the columns that it leaves out too.
+func (d *Drafter) checkColumns(cond Precondition) error {
+	if d.Columns == nil {
+		return nil
+	}
+	schema := d.Table.Schema()
+	for i, given := range d.decoder.set {
+		if given && (d.Mode == Insert || d.Mode == Upsert) {
+			if err := d.Columns.Require(identity.Insert, &schema.Columns[i]); err != nil {
+				return err
+			}
+		}
+		if _, isKey := keyPlace(schema, i); !isKey && (d.Mode == Patch && given || d.Mode == Upsert && !cond.Absent) {
+			if err := d.Columns.Require(identity.Update, &schema.Columns[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (d *Drafter) mutation(cond Precondition) (materializer.Mutation, error) {

@@ -265,7 +265,7 @@ func forEverybody() []string {
 		"system.namespaces", "system.tables", "system.views", "system.jobs", "system.live_queries", "system.roles", "system.role_members",
 		"system.grants", "system.tokens", "system.acls", "system.columns", "system.indexes", "system.sessions", "system.subscriptions", "system.users",
 		"information_schema.table_constraints", "information_schema.key_column_usage", "information_schema.schemata",
-		"information_schema.tables", "information_schema.views", "information_schema.columns",
+		"information_schema.tables", "information_schema.views", "information_schema.columns", "information_schema.column_privileges",
 	}
 }
 

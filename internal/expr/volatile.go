@@ -17,6 +17,9 @@ type volatile struct {
 	fills  []Kind // kinds of columns with this DEFAULT; nil if column names another function
 }
 
+// ClaimFunction is the name of the function that returns a claim of the user's token.
+const ClaimFunction = "jwt"
+
 // Session holds what the results of volatile functions depend on.
 type Session struct {
 	Now   int64 // microseconds since 1970-01-01 UTC
@@ -95,15 +98,15 @@ func volatileFunctions() []function {
 		},
 		{
 			call: "current_user_id()", aliases: "current_user", about: "the name of the user", gives: "TEXT",
-			volatile: &volatile{kind: Caller, value: func(s Session) (Value, error) { return TextOf(s.User), nil }, column: "current_user_id", fills: []Kind{Text}},
+			volatile: &volatile{kind: Caller, value: func(s Session) (Value, error) { return TextOf(s.User), nil }, column: "current_user_id", fills: []Kind{Text, UUID, SmallInt, Integer, BigInt}},
 		},
 		{
 			call: "current_role()", about: "the role of a user whose token is from elsewhere, else the name of the user", gives: "TEXT",
 			volatile: &volatile{kind: Caller, value: func(s Session) (Value, error) { return TextOf(s.Role), nil }, column: "current_role", fills: []Kind{Text}},
 		},
 		{
-			call: "jwt(path)", about: "a claim of the user's token: `jwt('app.tenant')`; NULL if it has none; not a DEFAULT", gives: "TEXT",
-			volatile: &volatile{kind: Caller, claim: true},
+			call: "jwt(path)", about: "a claim of the user's token: `jwt('app.tenant')`; NULL if it has none", gives: "TEXT",
+			volatile: &volatile{kind: Caller, claim: true, column: ClaimFunction, fills: []Kind{Text, UUID, SmallInt, Integer, BigInt, Bool}},
 		},
 	}
 }

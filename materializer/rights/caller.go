@@ -75,7 +75,9 @@ func (r *Rights) somewhere(role string) identity.Access {
 		all = identity.Impersonate
 	}
 	for _, g := range r.Grants(role) {
-		all |= expand(g.Access)
+		if g.Column != ColumnMarker {
+			all |= expand(g.Access)
+		}
 	}
 	return all
 }

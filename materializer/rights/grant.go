@@ -6,12 +6,13 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// Grant gives a role rights on a table, on a view, or on a schema and all that is in it.
+// Grant gives a role rights on a table, a column, a view, or a schema and all that is in it.
 type Grant struct {
 	Role    string
 	Schema  string
 	Table   log.TableID // 0: no table. A table keeps its grants when it is renamed.
 	View    string      // a view of the schema; empty: none
+	Column  uint32      // see Object
 	Access  identity.Access
 	By      string // who granted it last
 	Created int64  // microseconds
@@ -20,18 +21,21 @@ type Grant struct {
 // Row returns the row of system.grants.
 func (g *Grant) Row() ([]expr.Value, error) {
 	return []expr.Value{
-		expr.TextOf(g.Role), expr.TextOf(g.Schema), expr.IntOf(expr.BigInt, int64(g.Table)), expr.TextOf(g.View),
+		expr.TextOf(g.Role), expr.TextOf(g.Schema), expr.IntOf(expr.BigInt, int64(g.Table)), expr.TextOf(g.On().Part()),
 		expr.TextOf(g.Access.String()), expr.TextOf(g.By), expr.IntOf(expr.TimestampTZ, g.Created),
 	}, nil
 }
 
 func grantOf(row []expr.Value) (*Grant, error) {
 	access, err := identity.ParseAccess(row[4].Str())
-	return &Grant{
-		Role: row[0].Str(), Schema: row[1].Str(), Table: log.TableID(row[2].Int()), View: row[3].Str(), Access: access,
-		By: row[5].Str(), Created: microsOf(row[6]),
-	}, err
+	on := ObjectOf(row[1].Str(), log.TableID(row[2].Int()), row[3].Str())
+	return NewGrant(row[0].Str(), on, access, row[5].Str(), microsOf(row[6])), err
+}
+
+// NewGrant returns the grant of the rights in a on an object.
+func NewGrant(role string, on Object, a identity.Access, by string, created int64) *Grant {
+	return &Grant{Role: role, Schema: on.Schema, Table: on.Table, View: on.View, Column: on.Column, Access: a, By: by, Created: created}
 }
 
 // On returns what the privileges are granted on.
-func (g *Grant) On() Object { return Object{g.Schema, g.Table, g.View} }
+func (g *Grant) On() Object { return Object{g.Schema, g.Table, g.View, g.Column} }

@@ -6,12 +6,12 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// GrantsOn returns the grants that name this very object.
+// GrantsOn returns the grants that name this very object, or one of its columns.
 func (r *Rights) GrantsOn(o Object) []*Grant {
 	var found []*Grant
 	r.grants.Scan(func(_ string, all []*Grant) bool {
 		for _, g := range all {
-			if g.On().is(o) {
+			if o.contains(g.On()) {
 				found = append(found, g)
 			}
 		}

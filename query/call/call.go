@@ -80,16 +80,17 @@ func (c *Call) Known(catalog *materializer.Catalog, name parse.TableName) (*mate
 }
 
 // Writable resolves the table of a statement that changes rows, for which the caller needs each of
-// the rights in a.
-func (c *Call) Writable(catalog *materializer.Catalog, name parse.TableName, a identity.Access) (*materializer.Table, error) {
-	t, err := c.Table(catalog, name, a)
+// the rights in a, on the table or on some columns. The statement must check its columns.
+func (c *Call) Writable(catalog *materializer.Catalog, name parse.TableName, a identity.Access) (*materializer.Table, *materializer.ColumnRights, error) {
+	t, err := c.Tables(catalog).Table(c.NamespaceOf(name), name.Name)
 	if err != nil {
-		return nil, err
+		return nil, nil, placed(catalog.Missing(c.Caller, a, c.NamespaceOf(name), name.Name, err), name.Position)
 	}
-	if t.Namespace == materializer.SystemNamespace {
-		return nil, problem.New(problem.Forbidden, "%s belongs to the server and cannot be written", t.QualifiedName()).At(name.Position)
+	may, err := catalog.RequireSome(c.Caller, a, t)
+	if err == nil && t.Namespace == materializer.SystemNamespace {
+		err = problem.New(problem.Forbidden, "%s belongs to the server and cannot be written", t.QualifiedName())
 	}
-	return t, nil
+	return t, may, placed(err, name.Position)
 }
 
 // placed gives an error the position of the name that it is about.

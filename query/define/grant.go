@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -26,7 +27,7 @@ func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, 
 				if st.Revoke {
 					all, err = join(all)(s.revoke(c, s.role(role), on, st))
 				} else {
-					all, err = join(all)(c.Grant(s.role(role), on, st.Access, s.Caller.Name, s.Now))
+					all, err = join(all)(s.grant(c, s.role(role), on, st))
 				}
 				if err != nil {
 					return nil, err
@@ -35,6 +36,50 @@ func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, 
 		}
 		return all, nil
 	})
+}
+
+// privilege is a set of rights on one object.
+type privilege struct {
+	on     rights.Object
+	access identity.Access
+}
+
+// columnPrivileges looks up the columns of a statement in the table on. It also returns the union of
+// their privileges.
+func columnPrivileges(c *materializer.Catalog, on rights.Object, st parse.Grant) (all []privilege, union identity.Access, err error) {
+	for _, column := range st.Columns {
+		t := c.TableByID(on.Table)
+		if t == nil {
+			return nil, 0, problem.New(problem.Unsupported, "the columns of a view have no privileges of their own").At(column.Position).
+				WithHint("create a view with these columns, and grant SELECT on it")
+		}
+		place, ok := t.Schema().Column(column.Name)
+		if !ok {
+			return nil, 0, call.UnknownColumn(t.Schema().Fields(), column.Name, column.Position)
+		}
+		on.Column = t.Schema().Columns[place].ID
+		all, union = append(all, privilege{on, column.Access}), union|column.Access
+	}
+	return all, union, nil
+}
+
+// grant gives rights to a role.
+func (s *statement) grant(c *materializer.Catalog, role string, on rights.Object, st parse.Grant) (all []materializer.Mutation, err error) {
+	privileges, union, err := columnPrivileges(c, on, st)
+	if err != nil {
+		return nil, err
+	}
+	marker := on
+	marker.Column = rights.ColumnMarker
+	for _, p := range append(privileges, privilege{marker, union}, privilege{on, st.Access}) {
+		if p.access == 0 {
+			continue
+		}
+		if all, err = join(all)(c.Grant(role, p.on, p.access, s.Caller.Name, s.Now)); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // grantable returns what the statement names, if the caller may grant rights on it.
@@ -67,15 +112,45 @@ func (s *statement) grantable(c *materializer.Catalog, st parse.Grant) ([]rights
 	return objects, nil
 }
 
-// revoke takes rights from a role. Rights on one table that the role has by a grant on the schema
-// stay, so the statement is refused: it would seem to have worked.
+// revoke takes rights from a role. As in PostgreSQL, a right that is revoked on a table is revoked on
+// its columns too. Only REVOKE ALL removes the role's rights.ColumnMarker.
 func (s *statement) revoke(c *materializer.Catalog, role string, on rights.Object, st parse.Grant) ([]materializer.Mutation, error) {
+	columns, union, err := columnPrivileges(c, on, st)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkRevocable(c, role, on, st.Access, union); err != nil {
+		return nil, err
+	}
+	all, err := c.Revoke(role, on, st.Access, s.Caller.Name)
+	for _, g := range c.Rights().Grants(role) {
+		if err != nil || g.Column == 0 || g.Table != on.Table || g.Column == rights.ColumnMarker && st.Access != identity.OnTables&^identity.Own {
+			continue
+		}
+		a := st.Access
+		if i := slices.IndexFunc(columns, func(p privilege) bool { return p.on.Column == g.Column }); i >= 0 {
+			a |= columns[i].access
+		}
+		all, err = join(all)(c.Revoke(role, g.On(), a, s.Caller.Name))
+	}
+	return all, err
+}
+
+// checkRevocable refuses to revoke rights on a table or on its columns that the role would keep
+// through a grant on the schema or on the table. The statement would seem to have worked.
+func checkRevocable(c *materializer.Catalog, role string, on rights.Object, onTable, onColumns identity.Access) error {
 	schema := rights.Object{Schema: on.Schema}
-	if g := c.Rights().GrantOf(role, schema); g != nil && on != schema && g.Access&st.Access != 0 {
-		return nil, problem.New(problem.Unsupported, "%s has %s on the whole schema %s", role, g.Access&st.Access, on.Schema).
+	if g := c.Rights().GrantOf(role, schema); g != nil && on != schema && g.Access&(onTable|onColumns) != 0 {
+		return problem.New(problem.Unsupported, "%s has %s on the whole schema %s", role, g.Access&(onTable|onColumns), on.Schema).
 			WithHint("write REVOKE ... ON SCHEMA %s FROM %s, and grant it on single tables", on.Schema, role)
 	}
-	return c.Revoke(role, on, st.Access, s.Caller.Name)
+	if g := c.Rights().GrantOf(role, on); g != nil && g.Access&onColumns&^onTable != 0 {
+		_, name := c.Describe(on)
+		kept := g.Access & onColumns &^ onTable
+		return problem.New(problem.Unsupported, "%s has %s on the whole table %s", role, kept, name).
+			WithHint("write REVOKE %s ON %s FROM %s, and grant it on single columns", kept, name, role)
+	}
+	return nil
 }
 
 // GrantRole runs GRANT and REVOKE of roles.

@@ -121,10 +121,8 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*materializer.Default, err
 	if c.Default == nil {
 		return nil, nil //nolint:nilnil // no default is not an error
 	}
-	if call, ok := c.Default.(expr.Call); ok && len(call.Args) == 0 {
-		if f := expr.DefaultFunction(call.Name); f != "" {
-			return &materializer.Default{Func: f}, nil
-		}
+	if d := functionDefault(c); d != nil {
+		return d, nil
 	}
 	v, err := expr.Constant(c.Default)
 	err = parse.ExplainSelectOnly(expr.InDefault, s.Text, err)
@@ -145,4 +143,27 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*materializer.Default, err
 		return nil, nil //nolint:nilnil // DEFAULT NULL is none
 	}
 	return &materializer.Default{Literal: expr.AppendValue(nil, v)}, nil
+}
+
+// functionDefault returns the default of a column if it is a function, else nil. A function of the
+// caller may be cast to the type of the column: jwt('tenant')::UUID.
+func functionDefault(c parse.ColumnDef) *materializer.Default {
+	n := c.Default
+	cast, isCast := n.(expr.Cast)
+	if isCast && !cast.Try && cast.Type.Equal(c.Type.Plain()) {
+		n = cast.X
+	}
+	call, ok := n.(expr.Call)
+	if !ok || isCast && expr.FunctionKindOf(call.Name) != expr.Caller {
+		return nil
+	}
+	switch f := expr.DefaultFunction(call.Name); {
+	case f == expr.ClaimFunction && len(call.Args) == 1:
+		if path, err := expr.Constant(call.Args[0]); err == nil && path.Kind() == expr.Text {
+			return &materializer.Default{Func: f, Claim: path.Str()}
+		}
+	case f != "" && f != expr.ClaimFunction && len(call.Args) == 0:
+		return &materializer.Default{Func: f}
+	}
+	return nil
 }

@@ -32,6 +32,8 @@ func defaultText(c materializer.Column) expr.Value {
 	switch {
 	case c.Default == nil:
 		return expr.Value{}
+	case c.Default.Func == expr.ClaimFunction:
+		return expr.TextOf(expr.SQL(c.Default.Call()))
 	case c.Default.Func != "":
 		return expr.TextOf(c.Default.Func + "()")
 	}

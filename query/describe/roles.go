@@ -81,6 +81,13 @@ func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error
 	for _, role := range roles {
 		for _, g := range c.Rights().Grants(role) {
 			kind, name := c.Describe(g.On())
+			if g.Column != 0 {
+				_, column := grantedColumn(c, g)
+				if column == nil {
+					continue
+				}
+				kind, name = "column", name+"."+column.Name
+			}
 			out.Rows = append(out.Rows, textsOf(role, kind, name, g.Access.String(), g.By))
 		}
 	}

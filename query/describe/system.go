@@ -47,9 +47,12 @@ func (s *System) Tables() []*duck.Computed {
 			"table_catalog", text, "table_schema", text, "table_name", text, "table_type", text)},
 		&duck.Computed{Namespace: "information_schema", Name: "views", Rows: schemaViews, Shows: ofOwner(1, 2), Columns: fields(
 			"table_catalog", text, "table_schema", text, "table_name", text, "view_definition", text, "check_option", text, "is_updatable", text)},
-		&duck.Computed{Namespace: "information_schema", Name: "columns", Rows: schemaColumns, Shows: aboutTable(1, 2), Columns: fields(
+		&duck.Computed{Namespace: "information_schema", Name: "columns", Rows: schemaColumns, Shows: showsColumn, Columns: fields(
 			"table_catalog", text, "table_schema", text, "table_name", text, "column_name", text, "ordinal_position", integers,
 			"column_default", text, "is_nullable", text, "data_type", text)},
+		&duck.Computed{Namespace: "information_schema", Name: "column_privileges", Rows: columnPrivileges, Shows: showsColumnPrivilege, Columns: fields(
+			"grantor", text, "grantee", text, "table_catalog", text, "table_schema", text, "table_name", text, "column_name", text,
+			"privilege_type", text, "is_grantable", text)},
 	)
 }
 

@@ -1,6 +1,8 @@
 package parse
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -10,13 +12,21 @@ import (
 )
 
 // Grant is GRANT Access ON what TO Roles, or REVOKE Access ON what FROM Roles if Revoke is set. It
-// has either Schemas or Tables. Tables may be views.
+// has either Schemas or Tables. Tables may be views. Access is 0 if it only has Columns.
 type Grant struct {
 	Revoke  bool
 	Access  identity.Access
+	Columns []ColumnGrant // each column once
 	Schemas []string
 	Tables  []TableName
 	Roles   []string
+}
+
+// ColumnGrant has the privileges that a Grant names for one column.
+type ColumnGrant struct {
+	Name     string
+	Access   identity.Access
+	Position int
 }
 
 // GrantRole is GRANT Roles TO Members, or REVOKE Roles FROM Members if Revoke is set.
@@ -57,10 +67,43 @@ func (t *translator) grant(s *pg.GrantStmt) (Statement, error) {
 		most = identity.OnSchemas
 	}
 	g.Access, err = t.privileges(s.Privileges, most&^identity.Own)
+	if err == nil {
+		err = t.columnPrivileges(&g, s.Privileges)
+	}
 	return g, err
 }
 
-// privileges translates a list of privileges; an empty one is ALL.
+// columnPrivileges adds the privileges that have a list of columns to g.
+func (t *translator) columnPrivileges(g *Grant, list []*pg.Node) error {
+	const all = identity.Select | identity.Insert | identity.Update
+	for _, n := range list {
+		p := n.GetAccessPriv()
+		if len(p.GetCols()) == 0 {
+			continue
+		}
+		a, word := all, cmp.Or(p.GetPrivName(), "all")
+		if p.GetPrivName() != "" {
+			a, _ = identity.ParseAccess(word)
+		}
+		switch {
+		case a&all == 0:
+			return problem.New(problem.Unsupported, "%s is not a privilege of columns", strings.ToUpper(word)).At(t.locate(word)).
+				WithHint("columns have the privileges %s", all)
+		case len(g.Schemas) > 0:
+			return problem.New(problem.Unsupported, "column privileges are granted on tables, not on schemas").At(t.locate(word))
+		}
+		for _, name := range names(p.GetCols()) {
+			i := slices.IndexFunc(g.Columns, func(c ColumnGrant) bool { return c.Name == name })
+			if i < 0 {
+				i, g.Columns = len(g.Columns), append(g.Columns, ColumnGrant{Name: name, Position: t.locate(name)})
+			}
+			g.Columns[i].Access |= a
+		}
+	}
+	return nil
+}
+
+// privileges translates the privileges that have no list of columns. An empty list is ALL.
 func (t *translator) privileges(list []*pg.Node, most identity.Access) (identity.Access, error) {
 	if len(list) == 0 {
 		return most, nil
@@ -71,7 +114,7 @@ func (t *translator) privileges(list []*pg.Node, most identity.Access) (identity
 		name := strings.ToUpper(p.GetPrivName())
 		at := t.locate(p.GetPrivName())
 		if len(p.GetCols()) > 0 {
-			return 0, problem.New(problem.Unsupported, "columns have no privileges of their own").At(at).WithHint("grant on a view that has the columns")
+			continue
 		}
 		a, err := identity.ParseAccess(name)
 		switch {

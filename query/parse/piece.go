@@ -56,7 +56,7 @@ func (p *Piece) respell() error {
 		err = p.rewrite(words)
 	}
 	if err == nil {
-		err = p.rewrite(dialectWords(p.tokens))
+		err = p.rewrite(append(dialectWords(p.tokens), schemaWords(p.tokens)...))
 	}
 	for err == nil {
 		if words, err = rowWords(p.text, p.tokens); len(words) == 0 {

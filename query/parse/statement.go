@@ -173,6 +173,10 @@ type Select struct {
 	Simple   *SimpleSelect
 	WhyNot   string
 	OneTable *OneTable
+
+	// Internal has the bytes of Text at which the server itself names a column, to find the rows of a
+	// write. The caller needs no privilege on these columns and never sees their values.
+	Internal []int
 }
 
 // OneTable is SELECT items FROM one table [WHERE condition] [ORDER BY columns] [LIMIT n] [OFFSET

@@ -26,6 +26,9 @@ type planner struct {
 	full bool    // the query uses a column that only full views have
 	past *moment // when a view's tables are read, nil for now
 	plan *Plan
+
+	internal []int // see parse.Select
+	reads    map[*shape.Table]*columnReads
 }
 
 // numberParameters renumbers the parameters of a query that does not use all parameters of the
@@ -66,7 +69,7 @@ func isHidden(column string) bool {
 // rewrite replaces the names of tables by those of their views. If it uses full views, it also
 // makes sure that * does not show their additional columns.
 func (p *planner) rewrite(ctx context.Context) error {
-	p.full = p.namesHidden()
+	p.full, p.reads = p.namesHidden(), p.findColumns()
 	for _, r := range p.Tables {
 		if r.CTE {
 			continue
@@ -164,7 +167,7 @@ func (p *planner) resolve(ctx context.Context, r *shape.Table, at *moment, names
 	if err != nil {
 		return "", nil, p.catalog.Missing(p.caller, identity.Select, namespace, name, err)
 	}
-	if err := p.need(reading{table: t}); err != nil {
+	if err := p.need(reading{table: t, columns: p.reads[r]}); err != nil {
 		return "", nil, err
 	}
 	if !slices.Contains(p.plan.Tables, t) {

@@ -13,6 +13,7 @@ import (
 // table, view and computed is set.
 type reading struct {
 	table    *materializer.Table
+	columns  *columnReads // of table; nil: the whole table
 	view     *materializer.StoredView
 	computed *duck.Computed
 	whole    bool                     // all rows of computed, not only those that the caller sees
@@ -32,8 +33,10 @@ func (p *planner) need(r reading) error {
 // check returns an error if the caller may not read what r names.
 func (r *reading) check(c *materializer.Catalog, caller identity.Caller) error {
 	switch {
-	case r.table != nil:
+	case r.table != nil && r.columns == nil:
 		return c.Require(caller, identity.Select, r.table)
+	case r.table != nil:
+		return r.columns.check(c, caller, r.table)
 	case r.view != nil:
 		return c.RequireOnView(caller, identity.Select, r.view)
 	case r.whole && !materializer.Watches(caller), !r.whole && r.computed.Shows == nil:

@@ -29,13 +29,14 @@ type scan struct {
 	// not by a subquery, because DuckDB names the column after its text.
 	listed bool
 	where  expr.Node
+	reads  *columnReads
 	// If barrier is set, this is no use of a table but a place at which a view begins or ends.
 	barrier *barrier
 }
 
 // scanOf returns the scan for the reference r to table t, which the query reads from view.
 func (p *planner) scanOf(r *shape.Table, t *materializer.Table, view string) scan {
-	s := scan{table: t, view: view, full: p.full, listed: r.Listed}
+	s := scan{table: t, view: view, full: p.full, listed: r.Listed, reads: p.reads[r]}
 	for _, c := range r.Where {
 		if name, ok := columnIn(r, t, c.Column); ok {
 			s.where = both(s.where, c.On(name))
@@ -146,6 +147,9 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 				told = append(told, scanned{s.table, pruned})
 			}
 			if source, err = p.behind(ctx, c, snap, s, source); err != nil {
+				return nil, nil, err
+			}
+			if source, err = s.masked(ctx, c, snap, source); err != nil {
 				return nil, nil, err
 			}
 			if source != "" {

@@ -82,7 +82,7 @@ func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *materializer.C
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{reader: r, catalog: catalog, caller: c.Caller, namespace: c.Namespace, Shape: sh}
+	p := &planner{reader: r, catalog: catalog, caller: c.Caller, namespace: c.Namespace, Shape: sh, internal: sel.Internal}
 	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock}
 	p.numberParameters()
 	if err := e.planPivots(ctx, c, p); err != nil {

@@ -28,6 +28,8 @@ type Shape struct {
 	Questions int           // parameters that are written ?
 	Arrows    []int         // that have to bind more tightly than DuckDB has them
 	Clock     bool          // it may ask for the time
+
+	references []reference // see Reads
 }
 
 // Table is one place where a query names a table.
@@ -92,6 +94,7 @@ func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
 	relocate(root, pivots)
 	w := &walker{Shape: &Shape{Text: text, AsOf: clauses, Pivots: pivots}}
 	w.walk(root, scope{})
+	w.references = referencesIn(root, text)
 	w.Nulls = nullsOf(member(root.(map[string]any), "node"), nullScope{})
 	return w.Shape, w.err
 }

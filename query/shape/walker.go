@@ -172,7 +172,7 @@ func (w *walker) baseTable(n map[string]any, in scope) {
 		w.fail(problem.New(problem.UnknownTable, "table %s.%s.%s does not exist", catalog, r.Schema, r.Name).
 			WithHint("a table name has at most two parts").At(w.Position(r.At)))
 	}
-	w.Tables = append(w.Tables, r)
+	w.Tables, n[tableMember] = append(w.Tables, r), r
 	if in.direct != nil && !r.CTE {
 		*in.direct = append(*in.direct, r)
 	}

@@ -17,6 +17,7 @@ type composed struct {
 	strings.Builder
 	statement string
 	parts     []copied
+	internal  []int // see parse.Select
 }
 
 // copied says where a part of the statement is in the query, from at to end, and where it begins in
@@ -29,6 +30,13 @@ func (c *composed) copy(p parse.Part) {
 	at := utf8.RuneCountInString(c.String()) + 1
 	c.parts = append(c.parts, copied{at: at, end: at + utf8.RuneCountInString(text), origin: parse.CharPosition(c.statement, p.Start)})
 	c.WriteString(text)
+}
+
+// column appends a comma and a column of the target that the server needs for itself.
+func (c *composed) column(table, name string) {
+	c.WriteString(", ")
+	c.internal = append(c.internal, c.Len())
+	c.WriteString(table + "." + duck.Ident(name))
 }
 
 // target appends the table that the statement changes, with its alias. It adds the namespace if
@@ -65,7 +73,7 @@ func (c *composed) located(err error) error {
 
 // query runs a composed query and sends its rows to out.
 func (s *statement) query(ctx context.Context, q *composed, out result.Sink) error {
-	plan, err := s.Reads.Plan(ctx, s.Call, s.Materializer.Catalog(), parse.Select{Text: q.String()})
+	plan, err := s.Reads.Plan(ctx, s.Call, s.Materializer.Catalog(), parse.Select{Text: q.String(), Internal: q.internal})
 	if err == nil {
 		err = s.Reads.Run(ctx, s.Statement, plan, s.Changes(), out)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -113,15 +112,19 @@ func (s *statement) policies() *policy.Engine { return s.Policies.In(s.Changes()
 func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.Call)} }
 
 // writable returns the table that a statement changes, or an error if the caller lacks one of the
-// rights that the statement needs there.
-func (s *statement) writable(name parse.TableName, needs identity.Access) (*materializer.Table, error) {
-	return s.Writable(s.Materializer.Catalog(), name, needs)
+// rights that the statement needs on it or on its columns.
+func (s *statement) writable(name parse.TableName, st parse.Statement) (*materializer.Table, *materializer.ColumnRights, error) {
+	t, may, err := s.Writable(s.Materializer.Catalog(), name, Needs(st))
+	if err != nil {
+		return nil, nil, err
+	}
+	return t, may, requireColumns(may, t.Schema(), st)
 }
 
 // keyedTable does what writable does, and returns an error if the table is a stream. verb is the
 // statement, which streams do not support.
-func (s *statement) keyedTable(name parse.TableName, needs identity.Access, verb string) (*materializer.Table, error) {
-	t, err := s.writable(name, needs)
+func (s *statement) keyedTable(name parse.TableName, st parse.Statement, verb string) (*materializer.Table, error) {
+	t, _, err := s.writable(name, st)
 	if err == nil && t.Kind == materializer.Stream {
 		return nil, problem.New(problem.Unsupported, "%s is a stream: %s is not possible", t.QualifiedName(), verb).At(name.Position)
 	}

@@ -2,7 +2,6 @@ package write
 
 import (
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/narrow"
@@ -13,35 +12,34 @@ import (
 // Explain adds to x how a write finds its rows. isWrite is false for other statements.
 func (e *Engine) Explain(st call.Statement, of parse.Statement, x *read.Explanation) (isWrite bool, err error) {
 	s := &statement{Engine: e, Statement: st}
-	needs := Needs(of)
 	switch of := of.(type) {
 	case parse.Insert:
 		x.Add("path", "rows proposed to the log as one batch")
-		return true, s.explain(x, of.Table, needs, "INSERT", nil, false)
+		return true, s.explain(x, of.Table, of, "INSERT", nil, false)
 	case parse.Update:
-		t, err := s.keyedTable(of.Table, needs, "UPDATE")
+		t, err := s.keyedTable(of.Table, of, "UPDATE")
 		if err != nil {
 			return true, err
 		}
-		return true, s.explain(x, of.Table, needs, "UPDATE", of.Where, of.Search.Beyond != nil || s.setsKey(t, &of))
+		return true, s.explain(x, of.Table, of, "UPDATE", of.Where, of.Search.Beyond != nil || s.setsKey(t, &of))
 	case parse.Merge:
-		return true, s.explain(x, of.Table, needs, "MERGE", nil, true)
+		return true, s.explain(x, of.Table, of, "MERGE", nil, true)
 	case parse.Delete:
-		return true, s.explain(x, of.Table, needs, "DELETE", of.Where, of.Search.Beyond != nil)
+		return true, s.explain(x, of.Table, of, "DELETE", of.Where, of.Search.Beyond != nil)
 	}
 	return false, nil
 }
 
 // explain adds how a write finds its rows. beyond says that only a query can find them.
-func (s *statement) explain(x *read.Explanation, name parse.TableName, needs identity.Access, verb string, where expr.Node, beyond bool) error {
+func (s *statement) explain(x *read.Explanation, name parse.TableName, of parse.Statement, verb string, where expr.Node, beyond bool) error {
 	if verb == "INSERT" {
-		t, err := s.writable(name, needs)
+		t, _, err := s.writable(name, of)
 		if err == nil {
 			x.Add("table", "%s", t.QualifiedName())
 		}
 		return err
 	}
-	t, err := s.keyedTable(name, needs, verb)
+	t, err := s.keyedTable(name, of, verb)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ type inserter struct {
 	parse.Insert
 	table   *materializer.Table
 	schema  *materializer.Schema
+	may     *materializer.ColumnRights
 	places  []int // indexes of the columns that the rows have values for
 	drafter *materializer.Drafter
 	values  []expr.Value
@@ -58,7 +59,7 @@ func (e *Engine) Insert(ctx context.Context, st call.Statement, terms Terms, ins
 }
 
 func (s *statement) insert(ctx context.Context, st parse.Insert) error {
-	t, err := s.writable(st.Table, Needs(st))
+	t, may, err := s.writable(st.Table, st)
 	if err != nil {
 		return err
 	}
@@ -66,6 +67,7 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 	if err != nil {
 		return err
 	}
+	in.may = may
 	ret, err := s.returning(t, st.Returning)
 	if err != nil {
 		return err
@@ -332,6 +334,9 @@ func (in *inserter) Begin(columns []result.Column) error {
 	if len(columns) > len(in.places) || len(in.Columns) > 0 && len(columns) != len(in.places) {
 		in.refused = problem.New(problem.SyntaxError, "%s takes %d columns and the query returns %d", in.table.QualifiedName(), len(in.places), len(columns)).
 			At(in.Table.Position)
+		return in.refused
+	}
+	if in.refused = in.mayWrite(len(columns)); in.refused != nil {
 		return in.refused
 	}
 	clear(in.set)

@@ -45,7 +45,7 @@ func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, merg
 }
 
 func (s *statement) merge(ctx context.Context, st parse.Merge) error {
-	t, err := s.keyedTable(st.Table, Needs(st), "MERGE")
+	t, err := s.keyedTable(st.Table, st, "MERGE")
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (m *merger) text() *composed {
 	}
 	q.WriteString(", " + version)
 	for _, k := range m.schema.Key {
-		q.WriteString(", " + name + "." + duck.Ident(m.schema.Columns[k].Name))
+		q.column(name, m.schema.Columns[k].Name)
 	}
 	for i, a := range m.Actions {
 		for _, set := range a.Sets {

@@ -134,8 +134,10 @@ func defaultNode(c materializer.Column) expr.Node {
 	switch {
 	case c.Default == nil:
 		return expr.Literal{}
+	case expr.FunctionKindOf(c.Default.Func) == expr.Caller && c.Type.Kind != expr.Text:
+		return expr.Cast{X: c.Default.Call(), Type: c.Type}
 	case c.Default.Func != "":
-		return expr.Call{Name: c.Default.Func}
+		return c.Default.Call()
 	}
 	v, _, err := expr.DecodeValue(c.Default.Literal)
 	if err != nil {

@@ -59,7 +59,7 @@ func tooLarge(err error, message string) error {
 func (w *writing) write(ctx context.Context, b *proposal) error {
 	receipt, err := w.Policies.Write(ctx, w.Writer, w.Caller, &b.Batch, policy.Kind{Returning: w.returning != nil, Moves: b.moves}, w.Now)
 	if err != nil {
-		return err
+		return w.Materializer.Catalog().Redact(w.Caller, &b.Batch, err)
 	}
 	w.Statements.WithLabelValues("write").Inc()
 	w.sum.Batches++

@@ -209,7 +209,7 @@ func (s *searcher) text() *composed {
 	q.WriteString(" SELECT " + name + "." + duck.Ident(offsetColumn))
 	schema := s.table.Schema()
 	for _, k := range schema.Key {
-		q.WriteString(", " + name + "." + duck.Ident(schema.Columns[k].Name))
+		q.column(name, schema.Columns[k].Name)
 	}
 	for _, set := range s.sets {
 		if s.isComputed(set) && set.Place <= 1 {
@@ -217,7 +217,7 @@ func (s *searcher) text() *composed {
 		}
 	}
 	for _, column := range s.kept() {
-		q.WriteString(", " + name + "." + duck.Ident(schema.Columns[column].Name))
+		q.column(name, schema.Columns[column].Name)
 	}
 	for _, o := range s.others {
 		q.WriteString(", ")

@@ -22,6 +22,7 @@ type Transaction struct {
 	changes  *access.Pending
 	caller   identity.Caller
 	policies *policy.Engine
+	state    *materializer.Materializer
 	begin    int // number of BEGIN among the statements of the request
 	results  []heldResult
 	held     int // size of the rows in results, in bytes
@@ -34,7 +35,7 @@ type Transaction struct {
 func (e *Engine) begin(s Script) *Transaction {
 	b := s.Once.Batch(s.Call)
 	return &Transaction{
-		changes: access.NewPending(&b, e.Materializer, s.Call.Now), caller: s.Call.Caller, policies: e.Policies,
+		changes: access.NewPending(&b, e.Materializer, s.Call.Now), caller: s.Call.Caller, policies: e.Policies, state: e.Materializer,
 		begin: s.Number, results: []heldResult{{}},
 	}
 }
@@ -133,12 +134,14 @@ func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, retu
 }
 
 // Blame adds to an error the number of the statement that has caused it, and removes what it tells
-// of rows that the caller does not see. It also records whether the transaction has to run again.
+// of rows and columns that the caller does not see. It also records whether the transaction has to
+// run again.
 func (x *Transaction) Blame(ctx context.Context, err error) error {
 	if at, lost := x.changes.Lost(err); lost {
 		x.lost = &at
 	}
 	err = x.policies.Hide(ctx, x.caller, x.changes.Batch, err)
+	err = x.state.Catalog().Redact(x.caller, x.changes.Batch, err)
 	refusal, ok := errors.AsType[*materializer.Refusal](err)
 	if !ok {
 		return err

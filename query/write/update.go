@@ -32,7 +32,7 @@ func (e *Engine) Update(ctx context.Context, st call.Statement, terms Terms, upd
 }
 
 func (s *statement) update(ctx context.Context, st parse.Update) error {
-	t, err := s.keyedTable(st.Table, Needs(st), "UPDATE")
+	t, err := s.keyedTable(st.Table, st, "UPDATE")
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (e *Engine) Delete(ctx context.Context, st call.Statement, terms Terms, rem
 }
 
 func (s *statement) delete(ctx context.Context, st parse.Delete) error {
-	t, err := s.keyedTable(st.Table, Needs(st), "DELETE")
+	t, err := s.keyedTable(st.Table, st, "DELETE")
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (s *statement) isHeavy(t *materializer.Table, where expr.Node, e expectatio
 // except in a transaction or with an idempotency key.
 func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, truncate parse.Truncate, out result.Sink) error {
 	s := &statement{e, st, terms, out}
-	t, err := s.writable(truncate.Table, Needs(truncate))
+	t, _, err := s.writable(truncate.Table, truncate)
 	if err != nil {
 		return err
 	}

@@ -49,6 +49,9 @@ func NewDrafter(ctx context.Context, t *materializer.Table, partition int32, cal
 	return d
 }
 
+// Limit makes d refuse rows that write columns on which the caller lacks the privilege.
+func (d *Drafter) Limit(may *materializer.ColumnRights) { d.put.Columns = may }
+
 // Deletes reports whether a record was to delete a row.
 func (d *Drafter) Deletes() bool { return d.deletes }
 

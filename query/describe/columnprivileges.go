@@ -1,0 +1,73 @@
+package describe
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/duck"
+)
+
+// grantedColumn returns the column that a grant names with its table. The column is nil if there is
+// none.
+func grantedColumn(c *materializer.Catalog, g *rights.Grant) (*materializer.Table, *materializer.Column) {
+	t := c.TableByID(g.Table)
+	if t == nil {
+		return nil, nil
+	}
+	columns := t.Schema().Columns
+	if i := slices.IndexFunc(columns, func(column materializer.Column) bool { return column.ID == g.Column }); i >= 0 {
+		return t, &columns[i]
+	}
+	return t, nil
+}
+
+// columnPrivileges returns the rows of information_schema.column_privileges: one for each privilege
+// that a role was granted on a column, directly or on its table or schema.
+func columnPrivileges(c *materializer.Catalog) (rows [][]expr.Value) {
+	for _, t := range c.Tables() {
+		grants := slices.Concat(c.Rights().GrantsOn(t.Object()), c.Rights().GrantsOn(rights.Object{Schema: t.Namespace}))
+		for _, column := range t.Schema().Columns {
+			listed := map[string]identity.Access{}
+			for _, g := range grants {
+				if column.Hidden || g.Column != 0 && g.Column != column.ID {
+					continue
+				}
+				for _, a := range []identity.Access{identity.Select, identity.Insert, identity.Update} {
+					if g.Access&(a|identity.Own) == 0 || listed[g.Role]&a != 0 {
+						continue
+					}
+					listed[g.Role] |= a
+					grantable := "NO"
+					if g.Access&identity.Own != 0 {
+						grantable = "YES"
+					}
+					rows = append(rows, textsOf(g.By, g.Role, duck.Catalog, t.Namespace, t.Name, column.Name, a.String(), grantable))
+				}
+			}
+		}
+	}
+	return rows
+}
+
+// showsColumnPrivilege shows a privilege to the members of its grantee and to the table's owners.
+func showsColumnPrivilege(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	t, err := c.Table(row[3].Str(), row[4].Str())
+	return err == nil && c.Sees(caller, t) && (c.Rights().IsMember(&caller, row[1].Str()) || c.RequireOwner(caller, t.Object()) == nil)
+}
+
+// showsColumn decides for information_schema.columns. As in PostgreSQL, a caller with column
+// privileges sees the columns on which it has one.
+func showsColumn(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	if !c.SeesName(caller, row[1].Str(), row[2].Str()) {
+		return false
+	}
+	t, err := c.Table(row[1].Str(), row[2].Str())
+	if err != nil {
+		return true // a view
+	}
+	place, ok := t.Schema().Column(row[3].Str())
+	return ok && c.ColumnRights(caller, t).Has(rights.ColumnPrivileges, &t.Schema().Columns[place])
+}

@@ -1,0 +1,101 @@
+package read
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/shape"
+)
+
+// Column privileges are enforced twice. The syntax tree tells which columns a query reads, and
+// CheckRights refuses the query if the caller lacks one. When it runs, all other columns of the table
+// are replaced by NULL. So a way of naming a column that package shape does not know reveals nothing.
+
+// columnReads has the columns that a query reads at one place where it names a table.
+type columnReads struct {
+	named    []string                 // by the user, who needs SELECT on them
+	internal []string                 // by text that the server has added
+	within   *materializer.StoredView // whose owner reads them; nil: the caller does
+}
+
+// findColumns returns the columns that the query reads of each of its tables.
+func (p *planner) findColumns() map[*shape.Table]*columnReads {
+	all := make(map[*shape.Table]*columnReads, len(p.Tables))
+	for _, r := range p.Tables {
+		all[r] = &columnReads{within: p.within}
+	}
+	for _, read := range p.Reads(p.columnNames) {
+		list := &all[read.Table].named
+		if slices.Contains(p.internal, read.At) {
+			list = &all[read.Table].internal
+		}
+		if !slices.Contains(*list, read.Column) {
+			*list = append(*list, read.Column)
+		}
+	}
+	return all
+}
+
+// columnNames returns the columns that * shows of a table or view, nil if there is none.
+func (p *planner) columnNames(r *shape.Table) []string {
+	names, _, _ := parse.QualifiedName(p.Text, r.At)
+	if len(names) == 0 {
+		return nil
+	}
+	namespace, name := p.namespace, names[len(names)-1]
+	if len(names) == 2 {
+		namespace = names[0]
+	}
+	if v := p.catalog.StoredView(namespace, name); v != nil {
+		return v.ColumnNames()
+	}
+	if t, err := p.catalog.Table(namespace, name); err == nil {
+		return duck.VisibleColumns(t)
+	}
+	return nil
+}
+
+// check returns an error if the caller may not read the columns of t.
+func (r *columnReads) check(c *materializer.Catalog, caller identity.Caller, t *materializer.Table) error {
+	may, err := c.RequireSome(caller, identity.Select, t)
+	if err != nil {
+		return err
+	}
+	return may.RequireNamed(identity.Select, t.Schema(), r.named)
+}
+
+// masked returns the SQL that reads source with NULL in the columns that the query does not read,
+// unless the reader may read the whole table. An empty source stands for the scan's own view.
+func (s *scan) masked(ctx context.Context, c *call.Call, snap *snapshot, source string) (string, error) {
+	reader := c.Caller
+	if v := s.reads.within; v != nil {
+		reader = snap.catalog.ViewOwner(v)
+	}
+	if s.table.ID < materializer.FirstUserTable || snap.catalog.Require(reader, identity.Select, s.table) == nil {
+		return source, nil
+	}
+	visible := duck.VisibleColumns(s.table)
+	columns := visible
+	if s.full {
+		columns = duck.FullColumns(s.table)
+	}
+	items := make([]string, len(columns))
+	for i, name := range columns {
+		items[i] = duck.Ident(name)
+		if slices.Contains(visible, name) && !slices.Contains(s.reads.named, name) && !slices.Contains(s.reads.internal, name) {
+			items[i] = "CASE WHEN false THEN " + items[i] + " END AS " + items[i]
+		}
+	}
+	sql := "(SELECT " + strings.Join(items, ", ") + " FROM " + cmp.Or(source, s.view) + ")"
+	if s.listed {
+		return snap.Name(ctx, s.table.ID, sql)
+	}
+	return sql, nil
+}

@@ -1,0 +1,130 @@
+package shape
+
+import (
+	"slices"
+	"strings"
+)
+
+// Read is a place where a query reads a column of a table.
+type Read struct {
+	Table  *Table
+	Column string
+	At     int // byte in the text, -1 if unknown
+}
+
+// Reads resolves the names and stars of a query as DuckDB does, and returns the columns that they
+// stand for. columnsOf returns the columns that * shows of a table or view, nil if they are not
+// known. Where the syntax does not decide, Reads returns every column that may be meant.
+func (s *Shape) Reads(columnsOf func(*Table) []string) []Read {
+	r := &resolver{columns: map[*Table][]string{}, seen: map[readKey]bool{}}
+	for _, t := range s.Tables {
+		if !t.CTE {
+			r.columns[t] = columnsOf(t)
+		}
+	}
+	for i := range s.references {
+		if r.reference = &s.references[i]; r.star {
+			r.resolveStar()
+		} else {
+			r.resolveName()
+		}
+	}
+	slices.SortStableFunc(r.reads, func(a, b Read) int { return a.At - b.At })
+	return r.reads
+}
+
+// resolver finds the columns of one reference after the other.
+type resolver struct {
+	*reference
+	columns map[*Table][]string
+	seen    map[readKey]bool // columns that a star has read already
+	reads   []Read
+}
+
+type readKey struct {
+	table  *Table
+	column int
+}
+
+// namesOf returns the names that the query knows the columns of a source by.
+func (r *resolver) namesOf(s *source) []string {
+	columns := r.columns[s.table]
+	if len(s.names) == 0 {
+		return columns
+	}
+	return slices.Concat(s.names, columns[min(len(s.names), len(columns)):])
+}
+
+// read notes the columns of a source that have a name, and reports whether there are any.
+func (r *resolver) read(s *source, name string) (found bool) {
+	for i, n := range r.namesOf(s) {
+		if !strings.EqualFold(n, name) {
+			continue
+		}
+		if found = true; i < len(r.columns[s.table]) {
+			r.reads = append(r.reads, Read{s.table, r.columns[s.table][i], r.at})
+		}
+	}
+	return found
+}
+
+// readRow notes all columns of a source that the reference does not leave out.
+func (r *resolver) readRow(s *source) {
+	names := r.namesOf(s)
+	for i, column := range r.columns[s.table] {
+		key := readKey{s.table, i}
+		if r.seen[key] || hasName(r.except, names[i]) || r.common != nil && !r.isCommon(names[i]) {
+			continue
+		}
+		r.seen[key], r.reads = true, append(r.reads, Read{s.table, column, r.at})
+	}
+}
+
+// isCommon reports whether the other side of a NATURAL JOIN may have a column.
+func (r *resolver) isCommon(name string) bool {
+	return slices.ContainsFunc(r.common, func(s *source) bool {
+		return !s.complete && r.columns[s.table] == nil || hasName(r.namesOf(s), name)
+	})
+}
+
+func (r *resolver) resolveStar() {
+	for in := r.in; in != nil; in = in.outer {
+		found := false
+		for _, s := range in.sources {
+			if len(r.names) == 0 || strings.EqualFold(s.alias, r.names[0]) {
+				r.readRow(s)
+				found = true
+			} else {
+				r.read(s, r.names[0]) // the fields of a column
+			}
+		}
+		if len(r.names) == 0 || found && !in.lateral {
+			return
+		}
+	}
+}
+
+// resolveName looks for a name from the innermost query outwards. At each level it may be a column,
+// with a table before it or fields after it, or else the whole row of a table.
+func (r *resolver) resolveName() {
+	last := len(r.names) - 1
+	for in := r.in; in != nil; in = in.outer {
+		found := false
+		for _, s := range in.sources {
+			found = r.read(s, r.names[0]) || found
+			for i, name := range r.names[:last] {
+				if strings.EqualFold(s.alias, name) && r.read(s, r.names[i+1]) && i == 0 {
+					found = true
+				}
+			}
+		}
+		if found && !in.lateral {
+			return
+		}
+		for _, s := range in.sources {
+			if !found && strings.EqualFold(s.alias, r.names[last]) {
+				r.readRow(s)
+			}
+		}
+	}
+}

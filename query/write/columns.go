@@ -1,0 +1,136 @@
+package write
+
+import (
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// columnNeeds has the columns of its table on which a statement needs each privilege, by
+// PostgreSQL's rules. Expressions that only DuckDB evaluates are missing: they are checked as part of
+// their query.
+type columnNeeds struct {
+	schema                 *materializer.Schema
+	read, inserted, update []string
+}
+
+// requireColumns returns an error if a caller with column privileges may not run a statement.
+func requireColumns(may *materializer.ColumnRights, schema *materializer.Schema, st parse.Statement) error {
+	if may == nil {
+		return nil
+	}
+	n := columnNeeds{schema: schema}
+	switch st := st.(type) {
+	case parse.Insert:
+		n.ofInsert(&st)
+	case parse.Update:
+		n.sets(st.Set)
+		n.reads(st.Where)
+		n.returning(st.Returning)
+	case parse.Delete:
+		n.reads(st.Where)
+		n.returning(st.Returning)
+	case parse.Merge:
+		n.ofMerge(&st)
+	}
+	return n.require(may)
+}
+
+func (n *columnNeeds) require(may *materializer.ColumnRights) error {
+	for i, names := range [][]string{n.inserted, n.update, n.read} {
+		if len(names) == 0 {
+			continue
+		}
+		if err := may.RequireNamed([]identity.Access{identity.Insert, identity.Update, identity.Select}[i], n.schema, names); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (n *columnNeeds) ofInsert(st *parse.Insert) {
+	if n.inserted = st.Columns; len(st.Columns) == 0 && len(st.Rows) > 0 {
+		n.inserted = n.visible(len(st.Rows[0]))
+	}
+	if st.Replace && len(st.Columns) > 0 {
+		n.replaces(st.Columns)
+	} else if st.Replace && !st.ByName {
+		n.replaces(n.visible(len(n.schema.Columns)))
+	}
+	n.read = append(n.read, st.ConflictKey...)
+	n.sets(st.Update)
+	n.reads(st.UpdateWhere)
+	n.returning(st.Returning)
+}
+
+// replaces adds what INSERT OR REPLACE updates: those of its columns that are not part of the key.
+func (n *columnNeeds) replaces(columns []string) {
+	key := keyNames(n.schema)
+	n.update = slices.DeleteFunc(slices.Clone(columns), func(name string) bool {
+		return name == materializer.UserColumn || slices.Contains(key, n.schema.Spelling(name))
+	})
+}
+
+func (n *columnNeeds) ofMerge(st *parse.Merge) {
+	for _, a := range st.Actions {
+		names := &n.update
+		if a.Do == parse.MergeInsert {
+			names = &n.inserted
+		}
+		if a.Unnamed {
+			*names = append(*names, n.visible(len(a.Sets))...)
+		}
+		for _, set := range a.Sets {
+			*names = append(*names, set.Column)
+		}
+	}
+}
+
+// visible returns the names of the first count columns that * shows.
+func (n *columnNeeds) visible(count int) (names []string) {
+	for _, c := range n.schema.Columns {
+		if !c.Hidden && len(names) < count {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+func (n *columnNeeds) sets(sets []parse.Set) {
+	for _, set := range sets {
+		n.update = append(n.update, set.Column)
+		n.reads(set.Value)
+	}
+}
+
+func (n *columnNeeds) reads(x expr.Node) {
+	for _, name := range columnsIn(x) {
+		n.read = append(n.read, strings.TrimPrefix(name, excludedPrefix))
+	}
+}
+
+func (n *columnNeeds) returning(items []parse.SelectItem) {
+	for _, item := range items {
+		if item.Star {
+			n.read = append(n.read, n.visible(len(n.schema.Columns))...)
+		}
+		n.reads(item.Expr)
+	}
+}
+
+// mayWrite checks the columns of an INSERT whose query returns count columns. Without a list of
+// columns they are not known before.
+func (in *inserter) mayWrite(count int) error {
+	n := columnNeeds{schema: in.schema}
+	for _, place := range in.places[:count] {
+		n.inserted = append(n.inserted, in.schema.Columns[place].Name)
+	}
+	if in.Replace {
+		n.replaces(n.inserted)
+	}
+	return n.require(in.may)
+}
