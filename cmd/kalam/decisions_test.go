@@ -225,15 +225,14 @@ func (s *served) showsQueryMemory() {
 	s.await(`SELECT 1`, "1")
 }
 
-// A small flush is one file, with the strategy that nobody has chosen and with the same one by its
-// name.
+// A small flush is one file, unless the table names a strategy, even the default one.
 func (s *served) showsFewFiles() {
 	for name, options := range map[string]string{"small": "", "chosen": ` WITH (sharding = 'alphabetic')`} {
 		s.sql(fmt.Sprintf(`CREATE TABLE %s (id TEXT PRIMARY KEY)%s`, name, options))
 		s.sql(fmt.Sprintf(`INSERT INTO %s SELECT chr((97 + i %% 26)::INTEGER) || i FROM range(20000) AS r(i)`, name))
 		s.flush(name, 1)
 		files := s.cell(`SELECT count(*) FROM system.data_files JOIN system.tables ON table_id = id WHERE name = '` + name + `'`)
-		if strings.TrimSpace(files) != "1" {
+		if want := map[string]string{"small": "1", "chosen": "26"}[name]; strings.TrimSpace(files) != want {
 			s.t.Errorf("20,000 rows of %s are in %s files", name, files)
 		}
 	}
