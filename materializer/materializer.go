@@ -58,6 +58,8 @@ type Materializer struct {
 	// tables whose group lacks the newest definition
 	outdated map[log.TableID]bool
 
+	reserved reservations // shared by its Writers
+
 	notifying sync.Mutex // held while listeners are called
 	notified  *Catalog
 	listeners []func(*Catalog)

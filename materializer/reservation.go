@@ -3,6 +3,8 @@ package materializer
 import (
 	"context"
 	"iter"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,91 +13,163 @@ import (
 // maxReservedWait is the longest time that a write waits for a Reservation.
 const maxReservedWait = time.Second
 
-// reservations has the rows that are reserved with a Writer and its copies.
-type reservations struct {
-	rows atomic.Int64 // length of holders, read without mu
-
-	mu      sync.RWMutex
-	holders map[Address]*Reservation
-}
+// A Check that is skipped on a miss changes nothing. With one of these versions, which no row has,
+// it tells all nodes that its row is reserved, or is no longer.
+const (
+	reserveVersion = math.MaxInt64
+	releaseVersion = math.MaxInt64 - 1
+)
 
 // Reservation gives one writer precedence on some rows. A batch that expects the version of a row
-// is always refused if others change the row all the time. While the row is reserved, the other
-// writes of this node to it wait, for maxReservedWait at most. A Reservation is not a lock: it is
-// not replicated, and no result depends on it.
+// is always refused if others change the row all the time. While the row is reserved, other writes
+// to it wait before they are proposed, for maxReservedWait at most. A Reservation is not a lock: it
+// is not part of the state, and no result depends on it.
 type Reservation struct {
-	writer   Writer // which does not wait
-	all      *reservations
-	rows     []Address
-	released chan struct{}
+	writer    Writer // which does not wait
+	all       *reservations
+	hold      *hold
+	announced []Address
 }
 
 // Reserve returns a Reservation without rows. The caller must release it.
 func (w *Writer) Reserve() *Reservation {
-	r := &Reservation{writer: *w, all: w.reserved, released: make(chan struct{})}
+	r := &Reservation{writer: *w, all: w.reserved, hold: newHold()}
 	r.writer.reserved = new(reservations)
 	return r
-}
-
-// Add reserves those of the rows that are not reserved yet.
-func (r *Reservation) Add(rows iter.Seq[Address]) {
-	r.all.mu.Lock()
-	defer r.all.mu.Unlock()
-	if r.all.holders == nil {
-		r.all.holders = map[Address]*Reservation{}
-	}
-	for at := range rows {
-		if r.all.holders[at] == nil {
-			r.all.holders[at], r.rows = r, append(r.rows, at)
-		}
-	}
-	r.all.rows.Store(int64(len(r.all.holders)))
 }
 
 // Writer returns a Writer that waits for no Reservation.
 func (r *Reservation) Writer() *Writer { return &r.writer }
 
-// Release lets the waiting writes proceed.
-func (r *Reservation) Release() {
+// Add reserves rows on this node, unless they are reserved already.
+func (r *Reservation) Add(rows iter.Seq[Address]) {
 	r.all.mu.Lock()
 	defer r.all.mu.Unlock()
-	for _, at := range r.rows {
-		delete(r.all.holders, at)
+	for at := range rows {
+		r.all.addLocked(r.hold, at)
 	}
-	if len(r.all.holders) == 0 {
-		r.all.holders = nil // a map does not shrink
-	}
-	r.all.rows.Store(int64(len(r.all.holders)))
-	close(r.released)
 }
 
-// wait waits until the first Reservation that has a row of the batches is released. It does not
-// wait for a second one, so a series of reservations cannot starve a write.
+// Announce reserves a row on all nodes, together with those announced before. It takes an entry of
+// the log, and lasts for maxReservedWait at most.
+func (r *Reservation) Announce(ctx context.Context, at Address) error {
+	if !slices.Contains(r.announced, at) {
+		r.announced = append(r.announced, at)
+	}
+	return r.send(ctx, reserveVersion)
+}
+
+// Release lets the waiting writes proceed.
+func (r *Reservation) Release(ctx context.Context) {
+	r.all.release(r.hold)
+	if len(r.announced) > 0 {
+		_ = r.send(ctx, releaseVersion) // if this fails, the announcement expires
+	}
+}
+
+func (r *Reservation) send(ctx context.Context, version int64) error {
+	var b Batch
+	for _, at := range r.announced {
+		b.Mutations = append(b.Mutations, Mutation{Op: Check, Partition: at.Partition, Key: []byte(at.Key), Version: version, Miss: Skip})
+	}
+	_, err := r.writer.Write(ctx, &b)
+	return err
+}
+
+// reservations has the rows that are reserved on a node. The zero value has none.
+type reservations struct {
+	rows atomic.Int64 // length of holds, read without mu
+
+	mu    sync.RWMutex
+	holds map[Address]*hold
+}
+
+// hold has the rows of one Reservation on one node. The mutex of reservations guards it.
+type hold struct {
+	rows     []Address // nil once it is released
+	released chan struct{}
+	expiry   *time.Timer // of an announced one, else nil
+}
+
+func newHold() *hold { return &hold{rows: []Address{}, released: make(chan struct{})} }
+
+func (all *reservations) addLocked(h *hold, at Address) {
+	if all.holds == nil {
+		all.holds = map[Address]*hold{}
+	}
+	if all.holds[at] == nil {
+		all.holds[at], h.rows = h, append(h.rows, at)
+		all.rows.Add(1)
+	}
+}
+
+// release is idempotent.
+func (all *reservations) release(h *hold) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.releaseLocked(h)
+}
+
+func (all *reservations) releaseLocked(h *hold) {
+	if h.rows == nil {
+		return
+	}
+	for _, at := range h.rows {
+		delete(all.holds, at)
+	}
+	if all.rows.Add(-int64(len(h.rows))) == 0 {
+		all.holds = nil // a map does not shrink
+	}
+	h.rows = nil
+	close(h.released)
+}
+
+// observe reserves or releases the row of a Check that is being applied, if that is an announcement.
+func (all *reservations) observe(m *rawMutation) {
+	if m.miss != Skip || m.version < releaseVersion {
+		return
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	at := Address{m.partition, string(m.key)}
+	switch known := all.holds[at]; {
+	case m.version == reserveVersion && known == nil:
+		h := newHold()
+		h.expiry = time.AfterFunc(maxReservedWait, func() { all.release(h) })
+		all.addLocked(h, at)
+	case m.version == releaseVersion && known != nil && known.expiry != nil:
+		known.expiry.Stop()
+		all.releaseLocked(known)
+	}
+}
+
+// wait waits until the first hold that has a row of the batches is released. It does not wait for a
+// second one, so a series of reservations cannot starve a write.
 func (all *reservations) wait(ctx context.Context, batches ...*Batch) {
 	if all.rows.Load() == 0 {
 		return
 	}
-	r := all.holder(batches)
-	if r == nil {
+	h := all.find(batches)
+	if h == nil {
 		return
 	}
 	timer := time.NewTimer(maxReservedWait)
 	defer timer.Stop()
 	select {
-	case <-r.released:
+	case <-h.released:
 	case <-timer.C:
 	case <-ctx.Done():
 	}
 }
 
-func (all *reservations) holder(batches []*Batch) *Reservation {
+func (all *reservations) find(batches []*Batch) *hold {
 	all.mu.RLock()
 	defer all.mu.RUnlock()
 	for _, b := range batches {
 		for i := range b.Mutations {
 			m := &b.Mutations[i]
-			if r := all.holders[Address{m.Partition, string(m.Key)}]; r != nil {
-				return r
+			if h := all.holds[Address{m.Partition, string(m.Key)}]; h != nil {
+				return h
 			}
 		}
 	}

@@ -213,6 +213,9 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *rawMutation) (*problem.E
 	if m.op == Publish {
 		return s.publish(meta, t, m)
 	}
+	if m.op == Check {
+		s.m.all.reserved.observe(m)
+	}
 	at, cur, err := s.row(t, place, m)
 	if err != nil {
 		return nil, err

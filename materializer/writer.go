@@ -54,7 +54,7 @@ func NewWriter(p Proposer) *Writer {
 
 // Writer returns a Writer over the log of all groups.
 func (m *Materializer) Writer(p GroupProposer) *Writer {
-	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, catalog: m.Catalog, reserved: new(reservations)}
+	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, catalog: m.Catalog, reserved: &m.reserved}
 	if len(m.groups) > 1 {
 		w.state = m
 	}

@@ -88,9 +88,16 @@ func (e *Engine) checkSyntax(ctx context.Context, c *call.Call, pieces []parse.P
 	if len(pieces) == 1 {
 		return nil
 	}
+	checked := map[string]bool{} // normal forms of queries
 	for i, p := range pieces {
 		if e.reads.Knows(c, p) {
 			continue
+		}
+		if n, ok := p.Normalize(); ok {
+			if checked[n.Key] {
+				continue
+			}
+			checked[n.Key] = true
 		}
 		parsed, err := parse.Parse(p)
 		if err == nil {

@@ -33,26 +33,35 @@ type Script struct {
 }
 
 // Transact runs a script and sends its results to out. If another client changes a row that the
-// transaction has pinned, Transact runs the script again. From then on it waits for its turn and
-// reserves the rows, so that it does not lose to the same writers each time.
+// transaction has pinned, Transact runs the script again.
 func (e *Engine) Transact(ctx context.Context, s Script, out result.Sink) error {
 	x, err := e.attempt(ctx, s, e.Writer)
 	if x.lost != nil {
-		var reserved *materializer.Reservation
-		err = e.turns.Retry(ctx, x.lost.Partition.Table, func() (bool, error) {
-			if reserved == nil {
-				reserved = e.Writer.Reserve()
-			}
-			reserved.Add(x.changes.Pins())
-			var err error
-			x, err = e.attempt(ctx, s, reserved.Writer())
-			return x.lost != nil, err
-		}, func() { reserved.Release() })
+		x, err = e.retry(ctx, s, x)
 	}
 	if err != nil {
 		return err
 	}
 	return x.answer(e, out)
+}
+
+// localLosses is how often a transaction loses before it reserves its rows on the other nodes too:
+// once without a reservation, and once to the writes that were proposed before that.
+const localLosses = 2
+
+// retry runs a script again after the attempt x has lost. It waits for its turn and reserves the
+// pinned rows, so that it does not lose to the same writers each time.
+func (e *Engine) retry(ctx context.Context, s Script, x *Transaction) (*Transaction, error) {
+	reserved, losses := e.Writer.Reserve(), 0
+	err := e.turns.Retry(ctx, x.lost.Partition.Table, func() (lost bool, err error) {
+		reserved.Add(x.changes.Pins())
+		if losses++; losses > localLosses {
+			_ = reserved.Announce(ctx, *x.lost) // the attempt meets the same error, or does without
+		}
+		x, err = e.attempt(ctx, s, reserved.Writer())
+		return x.lost != nil, err
+	}, func() { reserved.Release(ctx) })
+	return x, err
 }
 
 // attempt runs a script once, and commits it with w unless it ends with ROLLBACK.
