@@ -9,8 +9,17 @@ func Attempt(n Node) Node { return Call{Name: attempt, Args: []Node{n}} }
 
 func (c *compiler) bindAttempt(xs []operand) (operand, error) {
 	x, err := c.castTo(xs[0], typeOf(Bool))
-	if err != nil || x.constant {
+	if err != nil {
 		return x, err
+	}
+	return orNull(x), nil
+}
+
+// orNull returns an operand that is NULL where x fails.
+func orNull(x operand) operand {
+	if x.constant {
+		x.literal = false
+		return x
 	}
 	eval := x.eval
 	return computed(x.typ, func(row Row) (Value, error) {
@@ -22,7 +31,7 @@ func (c *compiler) bindAttempt(xs []operand) (operand, error) {
 			return Value{}, nil //nolint:nilerr // that is what it is for
 		}
 		return v, nil
-	}), nil
+	})
 }
 
 // lambda is the name of a call that SQL prints as a lambda function of DuckDB. Its arguments are the

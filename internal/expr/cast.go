@@ -6,28 +6,38 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// CastValue converts v to t by SQL's rules for explicit casts, in a session whose time zone is UTC.
-// NULL stays NULL. The error is a *problem.Error (InvalidValue, OutOfRange, TypeMismatch).
-func CastValue(v Value, t Type) (Value, error) {
+// CastValue converts v to t by DuckDB's rules for explicit casts, in a session whose time zone is
+// UTC. Its results never change, because stored rows and log entries depend on them; for new values
+// see Convert. NULL stays NULL. The error is a *problem.Error (InvalidValue, OutOfRange,
+// TypeMismatch).
+func CastValue(v Value, t Type) (Value, error) { return castValue(v, t, casting{}) }
+
+// casting holds the options of a cast.
+type casting struct {
+	try bool // elements of a list that cannot be cast become NULL
+	own bool // use the casts of owncast.go
+}
+
+func castValue(v Value, t Type, how casting) (Value, error) {
 	if v.kind == Null {
 		return v, nil
 	}
 	if v.kind == List && t.Kind == List {
-		return castEach(*v.list, *t.Elem)
+		return castEach(*v.list, *t.Elem, how)
 	}
 	from := TypeOf(v)
 	if err := castable(from, t); err != nil {
 		return Value{}, err
 	}
-	return cast(v, from, t)
+	return castMode(v, from, t, how)
 }
 
 // castEach casts the elements of a list, each from its narrowest type.
-func castEach(vs []Value, elem Type) (Value, error) {
+func castEach(vs []Value, elem Type, how casting) (Value, error) {
 	out := make([]Value, len(vs))
 	for i, v := range vs {
 		var err error
-		if out[i], err = CastValue(v, elem); err != nil {
+		if out[i], err = castValue(v, elem, how); err != nil {
 			return Value{}, err
 		}
 	}
@@ -96,53 +106,53 @@ func castable(from, to Type) error {
 }
 
 // cast converts v from its static type to another type, for which castable must have returned nil.
-func cast(v Value, from, to Type) (Value, error) { return castMode(v, from, to, false) }
+func cast(v Value, from, to Type) (Value, error) { return castMode(v, from, to, casting{}) }
 
-// tryCast is cast, but returns NULL instead of an error, also for elements of lists.
-func tryCast(v Value, from, to Type) Value {
-	r, err := castMode(v, from, to, true)
-	if err != nil {
-		return Value{}
-	}
+// tryCast is castMode, but returns NULL instead of an error, also for elements of lists.
+func tryCast(v Value, from, to Type, how casting) Value {
+	how.try = true
+	r, _ := castElement(v, from, to, how)
 	return r
 }
 
-// castMode is cast. If try is set, elements of a list that cannot be cast become NULL.
-func castMode(v Value, from, to Type, try bool) (Value, error) {
+// castMode is cast with options.
+func castMode(v Value, from, to Type, how casting) (Value, error) {
 	if v.kind == Null || v.kind == to.Kind && v.kind != Decimal && v.kind != List {
 		return v, nil
 	}
 	switch {
+	case how.own && isOwnCast(v.kind, to.Kind):
+		return ownCast(v, to)
 	case v.kind == JSON && to.Kind == Text:
 		return TextOf(v.str), nil
 	case v.kind == JSON:
-		return castFromJSON(v.str, to, try)
+		return castFromJSON(v.str, to, how.try)
 	case to.Kind == Text:
 		return TextOf(string(appendTextAs(nil, v, from))), nil
 	case to.Kind == JSON:
 		return castToJSON(v, from)
 	case v.kind == Text && to.Kind == List:
-		return castTextToList(v.str, to, try)
+		return castTextToList(v.str, to, how)
 	case v.kind == Text:
 		return castText(v, to)
 	case v.kind == List:
-		return castList(v, from, to, try)
+		return castList(v, from, to, how)
 	case isNumeric(v.kind) || v.kind == Bool:
 		return castNumber(v, to)
 	}
 	return castTime(v, to)
 }
 
-// castElement casts an element of a list. If that fails and try is set, it returns NULL.
-func castElement(v Value, from, to Type, try bool) (Value, error) {
-	r, err := castMode(v, from, to, try)
-	if err != nil && try {
+// castElement casts an element of a list. If that fails and how.try is set, it returns NULL.
+func castElement(v Value, from, to Type, how casting) (Value, error) {
+	r, err := castMode(v, from, to, how)
+	if err != nil && how.try {
 		return Value{}, nil
 	}
 	return r, err
 }
 
-func castList(v Value, from, to Type, try bool) (Value, error) {
+func castList(v Value, from, to Type, how casting) (Value, error) {
 	if from.Elem != nil && from.Elem.Equal(*to.Elem) {
 		return v, nil
 	}
@@ -150,7 +160,7 @@ func castList(v Value, from, to Type, try bool) (Value, error) {
 	out := make([]Value, len(src))
 	for i, e := range src {
 		var err error
-		if out[i], err = castElement(e, *from.Elem, *to.Elem, try); err != nil {
+		if out[i], err = castElement(e, *from.Elem, *to.Elem, how); err != nil {
 			return Value{}, err
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// CastInput converts a value that a user gives for a column of type t. It is CastValue, but refuses
+// CastInput converts a value that a user gives for a column of type t. It is Convert, but refuses
 // values that a cast would silently change: a date whose year has fewer than four digits (DuckDB
 // reads 1/2/24 as a day in the year 1), text after a date, and digits that a NUMERIC does not hold.
 func CastInput(v Value, t Type) (Value, error) {
@@ -18,7 +18,7 @@ func CastInput(v Value, t Type) (Value, error) {
 			return Value{}, textError(v.str, t)
 		}
 	}
-	r, err := CastValue(v, t)
+	r, err := Convert(v, t)
 	if err != nil {
 		return Value{}, err
 	}

@@ -140,7 +140,7 @@ func parseUUID(s string) (hi, lo uint64, ok bool) {
 
 // castTextToList reads a list such as [a, b, NULL]. Elements may be quoted with ' or ", and a
 // backslash escapes the next character.
-func castTextToList(s string, to Type, try bool) (Value, error) {
+func castTextToList(s string, to Type, how casting) (Value, error) {
 	parts, ok := splitList(s)
 	if !ok {
 		return Value{}, invalidText(s, to).WithHint("write it as [a, b, c]")
@@ -151,7 +151,7 @@ func castTextToList(s string, to Type, try bool) (Value, error) {
 			continue
 		}
 		var err error
-		if out[i], err = castElement(TextOf(p.text()), typeOf(Text), *to.Elem, try); err != nil {
+		if out[i], err = castElement(TextOf(p.text()), typeOf(Text), *to.Elem, how); err != nil {
 			return Value{}, err
 		}
 	}

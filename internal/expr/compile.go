@@ -35,7 +35,7 @@ type Program struct {
 	columns []int
 	limit   *Limit
 	misread *problem.Error
-	reads   bool // it casts texts of rows to dates or timestamps
+	marks   marks
 
 	compiling Cost // what compiling has cost
 	fixed     Cost // see meter
@@ -175,7 +175,7 @@ func (c *compiler) compile(n Node, filter bool) (*Program, error) {
 func (c *compiler) program(x operand) *Program {
 	slices.Sort(c.columns)
 	return &Program{
-		typ: x.typ, eval: x.run(), columns: c.columns, limit: x.limit, misread: c.misread, reads: c.reads,
+		typ: x.typ, eval: x.run(), columns: c.columns, limit: x.limit, misread: c.misread, marks: c.marks,
 		fixed: c.fixed, costly: c.costly(),
 	}
 }
@@ -183,12 +183,13 @@ func (c *compiler) program(x operand) *Program {
 // compiler binds one expression.
 type compiler struct {
 	meter
-	fields  []Field
-	columns []int // indexes of the fields that were used so far
-	depth   int
-	stored  bool           // see CompileStored
-	reads   bool           // see Program
-	misread *problem.Error // of the first text for which Program.Misread has one
+	fields     []Field
+	columns    []int // indexes of the fields that were used so far
+	depth      int
+	stored     bool // see CompileStored
+	plainCasts bool // DuckDB's casts, not those of owncast.go
+	marks      marks
+	misread    *problem.Error // of the first text for which Program.Misread has one
 }
 
 // operand is an expression whose names and types are resolved, and whose casts are explicit.
@@ -386,12 +387,12 @@ func (c *compiler) bindCast(n Cast) (operand, error) {
 	case err != nil:
 		return operand{}, err
 	case n.Try:
-		refuse := c.refusal(x, to)
+		refuse, how := c.refusal(x, to), c.casting(from, to)
 		return fold1(c.chargedCast(x, to), to, func(v Value) (Value, error) {
 			if refuse(v) != nil {
 				return Value{}, nil //nolint:nilerr // that is what TRY_CAST is for
 			}
-			return tryCast(v, from, to), nil
+			return tryCast(v, from, to, how), nil
 		}), nil
 	}
 	c.noteMisread(x, n.Type)
@@ -409,7 +410,7 @@ func (c *compiler) castTo(x operand, to Type) (operand, error) {
 	if err := c.budget.Spend(CastCost(x.val, to)); err != nil {
 		return operand{}, err
 	}
-	v, err := cast(x.val, x.typ, to)
+	v, err := castMode(x.val, x.typ, to, c.casting(x.typ, to))
 	if err != nil {
 		return operand{}, err
 	}
@@ -434,7 +435,7 @@ func (c *compiler) refusal(x operand, to Type) func(Value) error {
 	if from.Kind != Text || to.Kind != Date && !isTimestamp(to.Kind) {
 		return func(Value) error { return nil }
 	}
-	c.reads = c.reads || !x.constant
+	c.marks.dates = c.marks.dates || !x.constant
 	if c.stored {
 		return func(Value) error { return nil }
 	}
@@ -463,9 +464,9 @@ func (c *compiler) convert(x operand, to Type) operand {
 		x.literal = false
 		return x
 	}
-	refuse := c.refusal(x, to)
+	refuse, how := c.refusal(x, to), c.casting(from, to)
 	y := fold1(c.chargedCast(x, to), to, func(v Value) (Value, error) {
-		r, err := cast(v, from, to)
+		r, err := castMode(v, from, to, how)
 		if err == nil {
 			err = refuse(v)
 		}

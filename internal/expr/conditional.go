@@ -18,6 +18,10 @@ func conditionalFunctions() []function {
 			bind: exactly(2, func(c *compiler, _ string, xs []operand) (operand, error) { return c.nullif(xs[0], xs[1]) }),
 		},
 		{
+			call: "try(value)", about: "the value, or NULL if computing it fails, as `TRY_CAST` for a cast", gives: "the argument's type", example: "try(decode(encode('a')))",
+			bind: exactly(1, func(_ *compiler, _ string, xs []operand) (operand, error) { return orNull(xs[0]), nil }),
+		},
+		{
 			call: "greatest(value, ...)", about: "the greatest value; NULLs do not count", gives: "the type of all values", example: "greatest(1, 3, NULL)",
 			bind: atLeast(1, func(c *compiler, _ string, xs []operand) (operand, error) { return c.extreme(xs, true) }),
 		},

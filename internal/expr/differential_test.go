@@ -88,6 +88,11 @@ func (o *oracle) filter(where string) ([]string, error) {
 	return o.column("SELECT id FROM t WHERE " + where + " ORDER BY id")
 }
 
+// compilePlain compiles with the casts of a plain DuckDB, which the oracle is.
+func compilePlain(n Node, fields []Field, filter bool) (*Program, error) {
+	return (&compiler{fields: fields, plainCasts: true}).compile(n, filter)
+}
+
 // tally counts the outcomes of a differential run.
 type tally struct{ same, bothFail, refused, fault, differ int }
 
@@ -126,7 +131,7 @@ func faulty(n Node, fields []Field, row Values) bool {
 		if c, ok := n.(Cast); ok && (isInteger(c.Type.Kind) && wraps(c, fields, row) || readsWordAsZone(c, fields, row)) {
 			found = true
 		}
-		if p, err := Compile(n, fields); err == nil {
+		if p, err := compilePlain(n, fields, false); err == nil {
 			v, _ := p.Eval(row)
 			found = found || isFloat(v.kind) && v.float() != v.float() || v.kind == Text && v.str == "nan"
 		}
@@ -138,7 +143,7 @@ func faulty(n Node, fields []Field, row Values) bool {
 // readsWordAsZone reports whether c casts a text to a time in which a word follows the time. DuckDB
 // takes the word for a time zone.
 func readsWordAsZone(c Cast, fields []Field, row Values) bool {
-	p, err := Compile(c.X, fields)
+	p, err := compilePlain(c.X, fields, false)
 	if err != nil || c.Type.Kind != Date && c.Type.Kind != Time && c.Type.Kind != Timestamp {
 		return false
 	}
@@ -147,7 +152,7 @@ func readsWordAsZone(c Cast, fields []Field, row Values) bool {
 }
 
 func wraps(c Cast, fields []Field, row Values) bool {
-	p, err := Compile(c.X, fields)
+	p, err := compilePlain(c.X, fields, false)
 	if err != nil {
 		return false
 	}
@@ -178,7 +183,7 @@ func failsSomewhere(n Node, fields []Field, rows []Values) bool {
 		if failed {
 			return n
 		}
-		p, err := Compile(n, fields)
+		p, err := compilePlain(n, fields, false)
 		if err != nil {
 			failed = true
 			return n
@@ -214,7 +219,7 @@ func compareFilter(t *testing.T, o *oracle, g *generator, n Node, sum *tally) {
 	t.Helper()
 	where := SQL(n)
 	want, wantErr := o.filter(where)
-	p, err := CompileFilter(n, g.fields)
+	p, err := compilePlain(n, g.fields, true)
 	if wantErr != nil {
 		if err == nil {
 			_, err = matching(p, g.rows)
@@ -281,7 +286,7 @@ func (g *generator) skipsOperands(n Node) bool {
 		if _, ok := n.(Literal); ok || found {
 			return n
 		}
-		p, err := Compile(n, g.fields)
+		p, err := compilePlain(n, g.fields, false)
 		found = err == nil && !slices.ContainsFunc(g.rows, func(row Values) bool {
 			v, err := p.Eval(row)
 			return err != nil || v.kind != Null
@@ -360,7 +365,7 @@ func (g *generator) firstDifference(got, want []string, n Node) string {
 		}
 		var out strings.Builder
 		out.WriteString("\nrow " + id)
-		p, err := Compile(n, g.fields)
+		p, err := compilePlain(n, g.fields, false)
 		if err != nil {
 			return out.String()
 		}

@@ -76,8 +76,8 @@ func functionOf(name string) *function {
 
 // bindCall binds a function call.
 func (c *compiler) bindCall(n Call) (operand, error) {
-	if n.Name == asCompiled && len(n.Args) == 1 {
-		return c.bindAsCompiled(n.Args[0])
+	if isMarker(n) {
+		return c.bindMarked(n)
 	}
 	xs, err := c.bindAll(n.Args)
 	if err != nil {

@@ -13,11 +13,11 @@ import (
 func regexpFunctions() []function {
 	return []function{
 		{
-			call: "regexp_matches(text, pattern [, options])", about: "whether the pattern matches somewhere in the text; the option `i` ignores case", example: "regexp_matches('kalam', 'A.A', 'i')",
+			call: "regexp_matches(text, pattern [, options])", about: "whether the pattern matches somewhere in the text, as `~` does; the option `i` ignores case, as `~*` does", example: "regexp_matches('kalam', 'A.A', 'i')",
 			bind: (*compiler).regexpCall,
 		},
 		{
-			call: "regexp_full_match(text, pattern [, options])", about: "whether the pattern matches all of the text, as `~` does", example: "regexp_full_match('kalam', 'a.a')",
+			call: "regexp_full_match(text, pattern [, options])", about: "whether the pattern matches all of the text, as `SIMILAR TO` does", example: "regexp_full_match('kalam', 'a.a')",
 			bind: (*compiler).regexpCall,
 		},
 		{

@@ -55,7 +55,7 @@ func appendSQL(dst []byte, n Node) []byte {
 		if n.Name == "interval" && len(n.Args) == 1 {
 			return append(appendSQL(append(dst, "CAST("...), n.Args[0]), " AS INTERVAL)"...)
 		}
-		if n.Name == asCompiled && len(n.Args) == 1 {
+		if isMarker(n) {
 			return appendSQL(dst, n.Args[0])
 		}
 		if n.Name == attempt {
@@ -155,9 +155,23 @@ func appendLiteral(dst []byte, v Value) []byte {
 		panic(v.wrong("literal"))
 	}
 	dst = append(dst, "CAST("...)
-	dst = appendQuoted(dst, v.String())
+	dst = appendQuoted(dst, castableText(v))
 	dst = append(append(dst, " AS "...), v.kind.String()...)
 	return append(dst, ')')
+}
+
+// castableText returns a text whose cast is v. The usual text of a blob may look like the hex
+// format, as \x00AB does; then each byte is escaped.
+func castableText(v Value) string {
+	text := v.String()
+	if _, ambiguous := parseHexFormat(text); !ambiguous || v.kind != Blob || len(v.str) == 1 {
+		return text
+	}
+	var escaped []byte
+	for _, c := range []byte(v.str) {
+		escaped = append(escaped, '\\', 'x', hexDigits[c>>4], hexDigits[c&15])
+	}
+	return string(escaped)
 }
 
 // appendDecimalLiteral writes a decimal so that DuckDB gives its text the type that Compile gives

@@ -1,27 +1,43 @@
 package expr
 
-import "slices"
-
 // Replicas apply stored expressions again, so these keep their meaning. Those that were stored
-// before Compile refused dates such as '1/2/24' still read them as days in the year 1.
+// before Compile refused dates such as '1/2/24' still read them as days in the year 1, and those
+// from before owncast.go still use DuckDB's casts. A new expression whose result depends on one of
+// these rules is stored within a call that says so.
 
-// asCompiled is the name of the calls that ToStore makes. No function has this name.
-const asCompiled = "\x00compiled"
+// The names of the calls that ToStore makes. No function has these names.
+const (
+	asCompiled   = "\x00compiled" // refuses such dates
+	withOwnCasts = "\x00casts"    // refuses them, and uses the casts of owncast.go
+)
+
+// marks records the rules that an expression depends on.
+type marks struct {
+	dates bool // it casts texts of rows to dates or timestamps
+	casts bool // it has a cast of owncast.go
+}
 
 // ToStore returns n, of which p was compiled, as it is to be stored: CompileStored makes a program
-// of it that refuses what p refuses.
-func (p *Program) ToStore(n Node) Node { return toStore(n, p.reads) }
+// of it that has the results of p.
+func (p *Program) ToStore(n Node) Node { return p.marks.on(n) }
 
 // ToStore is Program.ToStore for a condition, of which f was compiled.
 func (f Filter) ToStore(n Node) Node {
-	return toStore(n, slices.ContainsFunc(f, func(p *Program) bool { return p.reads }))
+	var all marks
+	for _, p := range f {
+		all.dates, all.casts = all.dates || p.marks.dates, all.casts || p.marks.casts
+	}
+	return all.on(n)
 }
 
-func toStore(n Node, reads bool) Node {
-	if !reads || n == nil {
-		return n
+func (m marks) on(n Node) Node {
+	switch {
+	case n != nil && m.casts:
+		return Call{Name: withOwnCasts, Args: []Node{n}}
+	case n != nil && m.dates:
+		return Call{Name: asCompiled, Args: []Node{n}}
 	}
-	return Call{Name: asCompiled, Args: []Node{n}}
+	return n
 }
 
 // CompileStored is Compile for stored expressions.
@@ -29,9 +45,23 @@ func CompileStored(n Node, fields []Field) (*Program, error) {
 	return DefaultBudget().CompileStored(n, fields)
 }
 
-// bindAsCompiled binds the argument of a call that ToStore has made.
-func (c *compiler) bindAsCompiled(n Node) (operand, error) {
-	defer func(stored bool) { c.stored = stored }(c.stored)
-	c.stored = false
-	return c.bind(n)
+// isMarker reports whether n only says how its one argument is compiled.
+func isMarker(n Call) bool {
+	return len(n.Args) == 1 && (n.Name == asCompiled || n.Name == withOwnCasts || n.Name == exactQuotient)
+}
+
+// bindMarked binds a call for which isMarker is true.
+func (c *compiler) bindMarked(n Call) (operand, error) {
+	if cast, ok := n.Args[0].(Cast); ok && n.Name == exactQuotient {
+		return c.bindQuotient(cast)
+	}
+	defer func(stored, plain bool) { c.stored, c.plainCasts = stored, plain }(c.stored, c.plainCasts)
+	c.stored, c.plainCasts = false, c.plainCasts && n.Name != withOwnCasts
+	return c.bind(n.Args[0])
+}
+
+// casting returns the options of a cast, and notes whether the expression depends on them.
+func (c *compiler) casting(from, to Type) casting {
+	c.marks.casts = c.marks.casts || HasOwnCast(from, to)
+	return casting{own: !c.plainCasts}
 }

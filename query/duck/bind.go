@@ -8,32 +8,36 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/parse"
 )
 
 // bind gives a prepared statement its parameters. If the statement determines a parameter's type, a
 // text is converted to it as a string literal would be.
-func bind(stmt capi.PreparedStatement, params []expr.Value) error {
+func bind(stmt capi.PreparedStatement, sql string, params []expr.Value) error {
 	want := int(capi.NParams(stmt))
 	if want > len(params) {
 		return problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", want, len(params))
 	}
 	for i := range want {
-		if err := bindOne(stmt, capi.IdxT(i+1), params); err != nil {
+		if err := bindOne(stmt, sql, capi.IdxT(i+1), params); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func bindOne(stmt capi.PreparedStatement, place capi.IdxT, params []expr.Value) error {
+func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []expr.Value) error {
 	n, err := parameterNumber(capi.ParameterName(stmt, place))
 	if err != nil || n > len(params) {
 		return problem.New(problem.BadRequest, "parameter %s has no value", capi.ParameterName(stmt, place)).
 			WithHint("parameters are $1, $2, ...")
 	}
 	v, err := coerceText(params[n-1], capi.ParamType(stmt, place))
-	if err != nil {
+	if err != nil && len(parse.Keywords(sql, "try", "try_cast")) == 0 {
 		return err
+	}
+	if err != nil {
+		v = params[n-1] // the statement casts it, and may turn the failure into NULL
 	}
 	cv := newValue(v)
 	defer capi.DestroyValue(&cv)

@@ -17,12 +17,15 @@ extern int duckdb_connect(void *database, void **connection);
 extern void duckdb_disconnect(void **connection);
 extern int duckdb_register_cast_function(void *connection, void *cast);
 extern void *duckdb_create_logical_type(int type);
+extern void *duckdb_create_decimal_type(uint8_t width, uint8_t scale);
+extern void duckdb_logical_type_set_alias(void *type, const char *alias);
 extern void duckdb_destroy_logical_type(void **type);
 extern void *duckdb_vector_get_data(void *vector);
 extern uint64_t *duckdb_vector_get_validity(void *vector);
 extern void duckdb_vector_ensure_validity_writable(void *vector);
 
-enum { type_timestamp = 12, type_date = 13, type_varchar = 17, type_timestamptz = 31 }; // of duckdb.h
+// These are the numbers of duckdb.h.
+enum { type_float = 10, type_double = 11, type_timestamp = 12, type_date = 13, type_varchar = 17, type_blob = 18, type_timestamptz = 31 };
 
 // owner is the handle of the DB whose database this thread is about to open.
 static _Thread_local uintptr_t owner;
@@ -153,24 +156,46 @@ static bool read_dates(void *info, uint64_t count, void *input, void *output) {
 	return true;
 }
 
-// register_cast replaces the cast of texts to a type.
-static void register_cast(void *connection, int type) {
+// register_cast replaces the cast of one type to another, which it destroys. A cost of -1 means that
+// arguments of functions are not cast. extra is given to the function, and freed with it.
+static void register_cast(void *connection, int type, void *to, int64_t cost, bool (*function)(void *, uint64_t, void *, void *), void *extra) {
+	void *cast = duckdb_create_cast_function();
+	void *from = duckdb_create_logical_type(type);
+	duckdb_cast_function_set_source_type(cast, from);
+	duckdb_cast_function_set_target_type(cast, to);
+	duckdb_cast_function_set_implicit_cast_cost(cast, cost);
+	duckdb_cast_function_set_function(cast, function);
+	if (extra != NULL) {
+		duckdb_cast_function_set_extra_info(cast, extra, free);
+	}
+	duckdb_register_cast_function(connection, cast);
+	duckdb_destroy_logical_type(&from);
+	duckdb_destroy_logical_type(&to);
+	duckdb_destroy_cast_function(&cast);
+}
+
+// register_dates replaces the cast of texts to a type.
+static void register_dates(void *connection, int type) {
 	target *extra = malloc(sizeof *extra);
 	if (extra == NULL) {
 		abort(); // as Go does when memory runs out
 	}
 	*extra = (target){owner, type};
-	void *cast = duckdb_create_cast_function();
-	void *from = duckdb_create_logical_type(type_varchar), *to = duckdb_create_logical_type(type);
-	duckdb_cast_function_set_source_type(cast, from);
-	duckdb_cast_function_set_target_type(cast, to);
-	duckdb_cast_function_set_implicit_cast_cost(cast, -1); // as before: arguments of functions are not cast
-	duckdb_cast_function_set_function(cast, read_dates);
-	duckdb_cast_function_set_extra_info(cast, extra, free);
-	duckdb_register_cast_function(connection, cast);
-	duckdb_destroy_logical_type(&from);
-	duckdb_destroy_logical_type(&to);
-	duckdb_destroy_cast_function(&cast);
+	register_cast(connection, type_varchar, duckdb_create_logical_type(type), -1, read_dates, extra);
+}
+
+// register_conversions registers the casts of casts.go. Each DECIMAL(p,s) is a type of its own.
+static void register_conversions(void *connection) {
+	register_cast(connection, type_varchar, duckdb_create_logical_type(type_blob), -1, kalam_convert, NULL);
+	void *json = duckdb_create_logical_type(type_varchar);
+	duckdb_logical_type_set_alias(json, "JSON");
+	register_cast(connection, type_blob, json, 100, kalam_convert, NULL); // the cost of DuckDB's own
+	for (int precision = 1; precision <= 38; precision++) {
+		for (int scale = 0; scale <= precision; scale++) {
+			register_cast(connection, type_float, duckdb_create_decimal_type(precision, scale), -1, kalam_convert, NULL);
+			register_cast(connection, type_double, duckdb_create_decimal_type(precision, scale), -1, kalam_convert, NULL);
+		}
+	}
 }
 
 // extension_access is how an extension reaches the database that loads it.
@@ -190,9 +215,10 @@ static bool load(void *info, const extension_access *access) {
 		access->set_error(info, "register the casts of texts to dates");
 		return false;
 	}
-	register_cast(connection, type_date);
-	register_cast(connection, type_timestamp);
-	register_cast(connection, type_timestamptz);
+	register_dates(connection, type_date);
+	register_dates(connection, type_timestamp);
+	register_dates(connection, type_timestamptz);
+	register_conversions(connection);
 	duckdb_disconnect(&connection);
 	return true;
 }

@@ -53,14 +53,9 @@ func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, first, c
 		v, err := d.readDate(string(bytesAt(texts, i)), kind)
 		switch {
 		case err != nil:
-			message := C.CString(err.Error())
-			defer C.free(unsafe.Pointer(message))
-			if C.duckdb_cast_function_get_cast_mode(info) == 0 {
-				C.duckdb_cast_function_set_error(info, message)
+			if all = false; !failCast(info, output, i, err.Error()) {
 				return false
 			}
-			C.duckdb_cast_function_set_row_error(info, message, C.uint64_t(i), output)
-			all = false
 		case kind == expr.Date:
 			*at[int32](values, i) = int32(v)
 		default:

@@ -1,145 +1,152 @@
 package parse
 
-import "strings"
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // dialect finds the words that DuckDB and PostgreSQL read differently, and replaces them with words
 // that both read alike:
 //
 //   - In a cast, FLOAT is a DOUBLE in PostgreSQL and a REAL in DuckDB.
 //   - NUMERIC without a precision has three digits after the point in DuckDB.
-//   - DuckDB does not know JSONB, nor the precision of a TIMESTAMPTZ, and gives TIMESTAMP(0) a type
-//     of its own.
+//   - DuckDB does not know JSONB, nor the precision of a TIMESTAMPTZ, and has only some precisions
+//     of a TIMESTAMP.
 //   - DuckDB calls btrim trim.
 //   - Names that one of them reserves are quoted.
 type dialect struct {
 	all   tokens
-	open  []cast   // one for each open parenthesis
-	last  [2]Token // the last two tokens
 	words []word
-	typed typedCast // the cast whose type is being read
-}
-
-// cast is an open parenthesis, which may be that of CAST(x AS type).
-type cast struct {
-	called bool  // it is that of CAST or TRY_CAST
-	try    bool  // it is that of TRY_CAST
-	at     int   // where x begins
-	as     Token // the word AS, once it was read
-}
-
-// typedCast is TIMESTAMP or TIMESTAMPTZ after :: or AS, as far as its precision was read.
-type typedCast struct {
-	name   Token
-	of     cast // the CAST around it; not called if it stands after ::
-	digits string
 }
 
 // dialectWords returns the replacements for a statement.
 func dialectWords(statement tokens) []word {
 	c := dialect{all: statement}
+	open := make([]int, 0, 8) // the indexes of the open brackets
 	for i, t := range statement {
-		c.add(i, t)
+		if nesting := t.nesting(); nesting > 0 {
+			open = append(open, i)
+		} else if nesting < 0 && len(open) > 0 {
+			open = open[:len(open)-1]
+		} else if t.Kind == TokenWord {
+			c.add(i, open)
+		}
 	}
-	c.add(len(statement), Token{}) // after which the last word is known
+	slices.Reverse(c.words) // of two insertions at one place, that of the outer cast comes first
 	return c.words
 }
 
-// add reads the token t, which has the index i.
-func (c *dialect) add(i int, t Token) {
-	switch {
-	case t.IsSymbol("("), t.IsSymbol("["), t.IsSymbol("{"):
-		try := c.last[1].Is("try_cast")
-		c.open = append(c.open, cast{called: try || c.last[1].Is("cast"), try: try, at: t.End})
-	case t.IsSymbol(")"), t.IsSymbol("]"), t.IsSymbol("}"):
-		if len(c.open) > 0 {
-			c.open = c.open[:len(c.open)-1]
-		}
-	case t.Is("as") && len(c.open) > 0:
-		c.open[len(c.open)-1].as = t
-	}
-	switch last := c.last[1]; {
-	case last.Is("btrim") && t.IsSymbol("("):
-		c.words = append(c.words, word{last.Start, last.End - last.Start, "trim"})
-	case last.isReservedName(t):
-		c.words = append(c.words, word{last.Start, last.End - last.Start, `"` + strings.ToLower(last.Text) + `"`})
-	}
-	c.precision(t)
-	switch top := len(c.open) - 1; {
-	case t.Kind != TokenWord:
-	case c.last[0].IsSymbol(":") && c.last[1].IsSymbol(":") && c.last[0].End == c.last[1].Start:
-		c.name(i, c.all[max(i-3, 0)], cast{})
-	case top >= 0 && c.open[top].called && c.last[1].Is("as"):
-		c.name(i, c.castOperand(i), c.open[top])
-	case c.all[i+1:].peek().Kind == TokenString: // as in NUMERIC '1.5'
-		c.name(i, c.all[i+1], cast{})
-	}
-	c.last = [2]Token{c.last[1], t}
-}
-
-// castOperand returns the operand of the CAST whose type has the index i, if that is one token with
-// or without a sign.
-func (c *dialect) castOperand(i int) Token {
-	before := i - 3
-	if before > 0 && c.all[before].IsSymbol("-") {
-		before--
-	}
-	if before < 0 || !c.all[before].IsSymbol("(") {
+// at returns the token with an index, or the zero Token if there is none.
+func (c *dialect) at(i int) Token {
+	if i < 0 || i >= len(c.all) {
 		return Token{}
 	}
-	return c.all[i-2]
+	return c.all[i]
 }
 
-// name notes the first word of the type of a cast, which has the index i.
-func (c *dialect) name(i int, operand Token, of cast) {
-	t, next := c.all[i], c.all[i+1:].peek()
-	with := ""
-	switch {
-	case t.Is("timestamp"), t.Is("timestamptz"):
-		c.typed = typedCast{name: t, of: of}
-	case next.IsSymbol("("):
-	case t.Is("float"):
-		with = "float8"
-	case t.Is("jsonb"):
-		with = "json"
-	case t.Is("numeric"), t.Is("decimal"), t.Is("dec"):
-		with = numericType(operand)
-	}
-	if with != "" {
-		c.words = append(c.words, word{at: t.Start, size: t.End - t.Start, with: with})
-	}
+func (c *dialect) replace(t Token, with string) {
+	c.words = append(c.words, word{t.Start, t.End - t.Start, with})
 }
 
-// precision reads the tokens (digits) after TIMESTAMP and TIMESTAMPTZ.
-func (c *dialect) precision(t Token) {
-	typed := &c.typed
+// add reads the word with the index i, which is within the brackets open.
+func (c *dialect) add(i int, open []int) {
+	t, before, next := c.all[i], c.at(i-1), c.at(i+1)
 	switch {
-	case typed.name.Kind == TokenEnd:
-	case c.last[1] == typed.name && t.IsSymbol("("):
-	case typed.digits == "" && c.last[1].IsSymbol("(") && t.Kind == TokenNumber:
-		typed.digits = t.Text
-	case typed.digits != "" && t.IsSymbol(")"):
-		c.round(*typed, t.End)
-		c.typed = typedCast{}
+	case t.Is("btrim") && next.IsSymbol("("):
+		c.replace(t, "trim")
+	case t.isReservedName(next):
+		c.replace(t, `"`+strings.ToLower(t.Text)+`"`)
+	case before.IsSymbol(":") && c.at(i-2).IsSymbol(":") && c.at(i-2).End == before.Start:
+		c.name(i, c.at(i-3))
+		if end, ok := c.precision(i); ok {
+			c.round(i, c.operandStart(i-2), end-1)
+		}
+	case before.Is("as") && len(open) > 0:
+		c.cast(i, open[len(open)-1])
+	case next.Kind == TokenString: // as in NUMERIC '1.5'
+		c.name(i, next)
 	default:
-		c.typed = typedCast{}
+		if end, ok := c.precision(i); ok && c.at(end).Kind == TokenString {
+			c.round(i, i, end)
+		}
 	}
 }
 
-// round writes x::TIMESTAMPTZ(0) as x::timestamptz::timestamp(0)::timestamptz, and CAST(x AS
-// TIMESTAMPTZ(0)) as CAST((x)::timestamptz::timestamp(0) AS timestamptz). So texts are never cast to
-// the type that DuckDB makes of TIMESTAMP(0).
-func (c *dialect) round(t typedCast, end int) {
-	name := strings.ToLower(t.name.Text)
-	rounded := name + "::timestamp(" + t.digits + ")"
-	if !t.of.called {
-		c.words = append(c.words, word{t.name.Start, end - t.name.Start, rounded + "::" + name})
+// cast reads the word after AS, if the parenthesis at the index open is that of a CAST.
+func (c *dialect) cast(i, open int) {
+	if call := c.at(open - 1); !call.Is("cast") && !call.Is("try_cast") {
 		return
 	}
-	open, closing := "(", ")::"+rounded+" "
-	if t.of.try {
-		open, closing = "TRY_CAST(", " AS "+name+")::timestamp("+t.digits+") "
+	var operand Token
+	if i-open == 3 || i-open == 4 && c.all[open+1].IsSymbol("-") {
+		operand = c.all[i-2]
 	}
-	c.words = append(c.words, word{t.of.at, 0, open}, word{t.of.as.Start, 0, closing}, word{t.name.Start, end - t.name.Start, name})
+	c.name(i, operand)
+	if end, ok := c.precision(i); ok && c.at(end).IsSymbol(")") {
+		c.round(i, open-1, end)
+	}
+}
+
+// name reads the first word of the type of a cast. operand is the token that is cast, if the
+// operand is a single one.
+func (c *dialect) name(i int, operand Token) {
+	switch t := c.all[i]; {
+	case c.at(i + 1).IsSymbol("("):
+	case t.Is("float"):
+		c.replace(t, "float8")
+	case t.Is("jsonb"):
+		c.replace(t, "json")
+	case t.Is("numeric"), t.Is("decimal"), t.Is("dec"):
+		c.replace(t, numericType(operand))
+	}
+}
+
+// precision reports whether TIMESTAMP(p) or TIMESTAMPTZ(p) begins at the index i, and returns the
+// index of the token after this type.
+func (c *dialect) precision(i int) (end int, ok bool) {
+	if !c.at(i+1).IsSymbol("(") || c.at(i+2).Kind != TokenNumber || !c.at(i+3).IsSymbol(")") {
+		return 0, false
+	}
+	if end = i + 4; c.at(end+1).Is("time") && c.at(end+2).Is("zone") && !c.at(end).Is("at") {
+		end += 3
+	}
+	return end, (c.all[i].Is("timestamp") || c.all[i].Is("timestamptz")) && !c.at(end).IsSymbol("[")
+}
+
+// operandStart returns the index at which the operand of the :: at the index i begins.
+func (c *dialect) operandStart(i int) int {
+	for depth := 0; i > 0; i-- {
+		t := c.all[i-1]
+		inside := t.IsSymbol(":") && (c.at(i-2).IsSymbol(":") || c.all[i].IsSymbol(":")) || t.IsSymbol(".") || t.IsSymbol("?")
+		switch {
+		case t.nesting() < 0, t.Is("end") && !c.at(i-2).IsSymbol("."):
+			depth++
+		case depth > 0 && (t.nesting() > 0 || t.Is("case")):
+			depth--
+		case depth == 0 && !inside && (t.beforeOperand() || t.Is("using")):
+			return i
+		}
+	}
+	return 0
+}
+
+// round replaces a cast to the type at the index i, which has a precision. The cast consists of the
+// tokens from first to last. No function rounds times, so half of the last digit's unit is added,
+// and time_bucket cuts off the rest.
+func (c *dialect) round(i, first, last int) {
+	digits, _ := strconv.Atoi(c.all[i+2].Text)
+	unit := 1_000_000
+	for range min(digits, 6) {
+		unit /= 10
+	}
+	if unit > 1 {
+		interval := func(n int) string { return "INTERVAL '" + strconv.Itoa(n) + " microseconds'" }
+		c.words = append(c.words,
+			word{c.all[first].Start, 0, " time_bucket(" + interval(unit) + ", "},
+			word{c.all[last].End, 0, " + " + interval(unit/2) + ")"})
+	}
+	c.words = append(c.words, word{c.all[i+1].Start, c.all[i+3].End - c.all[i+1].Start, " "})
 }
 
 // isReservedName reports whether t is a name that one of the grammars reserves; next is the token

@@ -3,7 +3,6 @@ package parse
 import (
 	"encoding/hex"
 	"slices"
-	"strconv"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -266,26 +265,7 @@ func (t *translator) cast(c *pg.TypeCast) (expr.Node, error) {
 			return nil, p.At(t.at(c.Location))
 		}
 	}
-	return rounded(expr.Cast{X: x, Type: typ, Try: try}, c.TypeName.Typmods), nil
-}
-
-// rounded translates a cast to TIMESTAMP(p) or TIMESTAMPTZ(p). There is no function that rounds
-// times, so it adds half of the last digit's unit and cuts the rest off with time_bucket.
-func rounded(c expr.Cast, typmods []*pg.Node) expr.Node {
-	if len(typmods) != 1 || c.Type.Kind != expr.Timestamp && c.Type.Kind != expr.TimestampTZ {
-		return c
-	}
-	unit := 1_000_000
-	for range typmods[0].GetAConst().GetIval().GetIval() {
-		unit /= 10
-	}
-	if unit <= 1 {
-		return c
-	}
-	micros := func(n int) expr.Node {
-		return expr.Call{Name: "interval", Args: []expr.Node{expr.Literal{Value: expr.TextOf(strconv.Itoa(n) + " microseconds")}}}
-	}
-	return expr.Call{Name: "time_bucket", Args: []expr.Node{micros(unit), expr.Binary{Op: "+", L: c, R: micros(unit / 2)}}}
+	return expr.Cast{X: x, Type: typ, Try: try}, nil
 }
 
 // intervalOf joins the number and the unit of an interval into one constant if both are constants.

@@ -252,9 +252,9 @@ func TestListsInWrites(t *testing.T) {
 func TestWordsOfDialects(t *testing.T) {
 	t.Parallel()
 	for sql, want := range map[string]string{
-		"SELECT CAST(at AS TIMESTAMP(0)) FROM default.t":      `SELECT CAST(("at" )::timestamp::timestamp(0) AS timestamp) FROM "default".t`,
-		"SELECT CAST(btrim(a) AS TIMESTAMPTZ(3)), b::FLOAT[]": `SELECT CAST((trim(a) )::timestamptz::timestamp(3) AS timestamptz), b::float8[]`,
-		"SELECT a AT TIME ZONE 'UTC' AS at, 1":                `SELECT a AT TIME ZONE 'UTC' AS "at", 1`,
+		"SELECT CAST(at AS TIMESTAMP(6)) FROM default.t":    `SELECT CAST("at" AS TIMESTAMP ) FROM "default".t`,
+		"SELECT 1 + btrim(t.a)::TIMESTAMPTZ(3), b::FLOAT[]": `SELECT 1 +  time_bucket(INTERVAL '1000 microseconds', trim(t.a)::TIMESTAMPTZ  + INTERVAL '500 microseconds'), b::float8[]`,
+		"SELECT a AT TIME ZONE 'UTC' AS at, 1":              `SELECT a AT TIME ZONE 'UTC' AS "at", 1`,
 	} {
 		pieces, err := Split("; " + sql + ";")
 		if err != nil || len(pieces) != 1 || pieces[0].Text() != want || pieces[0].Start() != 2 {

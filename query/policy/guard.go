@@ -215,11 +215,12 @@ func (g *guard) visible(t *materializer.Table, b *Bound, m *materializer.Mutatio
 			return m.Where
 		}
 	}
+	using := b.using.ToStore(b.Using)
 	if m.Where == nil {
-		return b.Using
+		return using
 	}
 	// AND evaluates its right side if the left one is NULL, so that must be false.
-	return expr.Binary{Op: "AND", L: expr.Unary{Op: "IS TRUE", X: b.Using}, R: m.Where}
+	return expr.Binary{Op: "AND", L: expr.Unary{Op: "IS TRUE", X: using}, R: m.Where}
 }
 
 func violation(t *materializer.Table) error {

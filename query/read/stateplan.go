@@ -125,19 +125,30 @@ func (k *statePlan) sort(o parse.OrderColumn) bool {
 
 // sameInBoth reports whether an expression means the same to DuckDB and to PostgreSQL's grammar. It
 // does not if it has blobs such as X'61', or if a parameter is used more often than uses, because
-// its type could then follow from different places.
+// its type could then follow from different places. Comparisons with one column count as one use.
 func sameInBoth(n expr.Node, uses int) bool {
 	same := true
 	params := map[int]int{}
+	compared := map[expr.Binary]bool{}
 	expr.Rewrite(n, func(n expr.Node) expr.Node {
 		switch n := n.(type) {
 		case expr.Literal:
 			same = same && n.Value.Kind() != expr.Blob
 		case expr.Param:
 			params[n.Number]++
-			same = same && params[n.Number] <= uses
+		case expr.Binary:
+			_, isColumn := n.L.(expr.Column)
+			if p, ok := n.R.(expr.Param); ok && isColumn && strings.Contains("<=>=", n.Op) {
+				if n.Op = ""; compared[n] {
+					params[p.Number]--
+				}
+				compared[n] = true
+			}
 		}
 		return n
 	})
+	for _, count := range params {
+		same = same && count <= uses
+	}
 	return same
 }

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/shape"
 )
 
@@ -25,7 +26,7 @@ func (p *planner) expand(ctx context.Context, v *materializer.StoredView, at *mo
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
 	}
-	sh, err := shape.Of(ctx, p.db, v.Query)
+	sh, err := shape.Of(ctx, p.db, queryOf(v))
 	if err != nil {
 		return "", nil, inView(err, v)
 	}
@@ -66,6 +67,17 @@ func (b *barrier) textFor(c *materializer.Catalog, caller identity.Caller) strin
 // readsDirectly reports whether the caller's own rights allow all readings, also those within views.
 func readsDirectly(c *materializer.Catalog, caller identity.Caller, readings []reading) bool {
 	return !slices.ContainsFunc(readings, func(r reading) bool { return r.check(c, caller) != nil })
+}
+
+// queryOf returns the query of a view as DuckDB is to read it. An earlier release may have stored
+// it with fewer replacements. They would change the name that DuckDB gives to an expression, so a
+// view with a *, whose columns are found by name, stays as it is if it has such a column.
+func queryOf(v *materializer.StoredView) string {
+	unnamed := func(c materializer.ViewColumn) bool { return strings.ContainsAny(c.Source, "('.") }
+	if strings.Contains(v.Query, "*") && slices.ContainsFunc(v.Columns, unnamed) {
+		return v.Query
+	}
+	return parse.Respelled(v.Query)
 }
 
 // subquery returns the text to put before and behind a view's query to give it the view's columns.

@@ -37,7 +37,10 @@ func (w *walker) arrow(n map[string]any) {
 	if w.allArrows == nil {
 		w.allArrows = parse.Arrows(w.Text)
 	}
-	if behind, _ := slices.BinarySearch(w.allArrows, firstPlace(right)); behind > 0 {
-		w.Arrows = append(w.Arrows, w.allArrows[behind-1])
+	// The arrows before it in a chain must bind as tightly, or they would take it into their operand.
+	for ; n["class"] == "LAMBDA"; n = member(n, "lhs") {
+		if behind, _ := slices.BinarySearch(w.allArrows, firstPlace(member(n, "expr"))); behind > 0 {
+			w.Arrows = append(w.Arrows, w.allArrows[behind-1])
+		}
 	}
 }

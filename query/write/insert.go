@@ -237,7 +237,7 @@ func (in *inserter) draft(ctx context.Context) error {
 			if n == nil {
 				continue
 			}
-			v, err := in.Constant(n)
+			v, err := in.Constant(expr.ForColumn(n, in.schema.Columns[in.places[j]].Type))
 			if needsQuery(err) && in.isQuery() {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				if in.records != nil {

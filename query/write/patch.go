@@ -57,12 +57,15 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 	if err != nil {
 		return err
 	}
+	t := s.Columns[place].Type
+	bound = expr.ForColumn(bound, t)
 	program, err := p.check(s, place, bound, excluded, set.Position)
 	if err != nil {
 		return err
 	}
-	if t := s.Columns[place].Type; program.Type().Kind == expr.Text && isDay(t.Kind) && len(program.Columns()) > 0 {
-		// Texts that have no cast become dates when they are applied, also '1/2/24'.
+	if program.Type().Kind == expr.Text && isDay(t.Kind) && len(program.Columns()) > 0 || expr.HasOwnCast(program.Type(), t) {
+		// A value without a cast is converted at apply as the first release did it, which accepts
+		// '1/2/24' as a date and rounds 0.575 to 0.57.
 		bound = expr.Cast{X: bound, Type: t.Plain()}
 		if program, err = p.check(s, place, bound, excluded, set.Position); err != nil {
 			return err

@@ -64,7 +64,9 @@ SELECT string_agg(a, ',' ORDER BY k), string_agg(DISTINCT left(a, 1), '' ORDER B
 SELECT lower(left(a, 1)) AS l, count(*) FROM x GROUP BY l
 SELECT levenshtein('kitten', 'sitting'), jaccard('duck', 'luck'), damerau_levenshtein('ab', 'ba'), hamming('duck', 'luck')
 SELECT 'a'::BLOB, '\xAA\x41'::BLOB
-SELECT 'ü'::BLOB
+SELECT 'ü'::BLOB AS a, '\x4142'::BLOB AS b
+~ SELECT encode('ü') AS a, 'AB'::BLOB AS b
+SELECT '\x4'::BLOB
 ! invalid_value
 SELECT 'x'::UUID
 ! invalid_value

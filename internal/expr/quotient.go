@@ -1,0 +1,109 @@
+package expr
+
+import "math/big"
+
+// The result of / is a DOUBLE, which has about 15 digits. A DECIMAL column can have more, so a
+// quotient that is stored in one is computed exactly and rounded once.
+
+// exactQuotient is the name of the calls that ForColumn makes. No function has this name.
+const exactQuotient = "\x00quotient"
+
+const (
+	maxExactOperands = 32   // bounds the size of the fractions; longer calculations use DOUBLE
+	stepsOfFraction  = 2000 // the cost of each operand
+)
+
+// ForColumn returns the expression that computes the value n for a column of type t.
+func ForColumn(n Node, t Type) Node {
+	if t.Kind != Decimal || !divides(n) {
+		return n
+	}
+	return Call{Name: exactQuotient, Args: []Node{Cast{X: n, Type: t.Plain()}}}
+}
+
+// divides reports whether n is arithmetic that contains a division.
+func divides(n Node) bool {
+	switch n := n.(type) {
+	case Unary:
+		return n.Op == "-" && divides(n.X)
+	case Binary:
+		return n.Op == "/" || (n.Op == "+" || n.Op == "-" || n.Op == "*") && (divides(n.L) || divides(n.R))
+	}
+	return false
+}
+
+// fractionFn computes an exact number. It returns nil for NULL, an error or a division by zero.
+type fractionFn func(Row) *big.Rat
+
+// bindQuotient binds the argument of a call that ForColumn has made. The cast itself gives the
+// result wherever there is no exact one.
+func (c *compiler) bindQuotient(n Cast) (operand, error) {
+	x, err := c.bind(n)
+	if err != nil || n.Type.Kind != Decimal {
+		return x, err
+	}
+	operands, again := maxExactOperands, c.again
+	c.again = true
+	exact, inexact := c.fraction(n.X, &operands), x.run()
+	c.again = again
+	if exact == nil {
+		return x, nil
+	}
+	return computed(n.Type, func(row Row) (Value, error) {
+		r := exact(row)
+		if r == nil {
+			return inexact(row)
+		}
+		return castText(TextOf(r.FloatString(int(n.Type.Scale))), n.Type) // halves round away from zero
+	}), nil
+}
+
+// fraction binds arithmetic over integers and decimals. It returns nil if n has other operands, or
+// more than *operands.
+func (c *compiler) fraction(n Node, operands *int) fractionFn {
+	if !divides(n) {
+		return c.exactOperand(n, operands)
+	}
+	b, binary := n.(Binary)
+	if !binary {
+		b = Binary{Op: "-", L: Literal{Value: IntOf(Integer, 0)}, R: n.(Unary).X} //nolint:forcetypeassert // divides accepts nothing else
+	}
+	left, right := c.fraction(b.L, operands), c.fraction(b.R, operands)
+	if left == nil || right == nil {
+		return nil
+	}
+	return func(row Row) *big.Rat {
+		switch x, y := left(row), right(row); {
+		case x == nil || y == nil || b.Op == "/" && y.Sign() == 0:
+			return nil
+		case b.Op == "+":
+			return x.Add(x, y)
+		case b.Op == "-":
+			return x.Sub(x, y)
+		case b.Op == "*":
+			return x.Mul(x, y)
+		default:
+			return x.Quo(x, y)
+		}
+	}
+}
+
+func (c *compiler) exactOperand(n Node, operands *int) fractionFn {
+	if *operands--; *operands < 0 {
+		return nil
+	}
+	x, err := c.bind(n)
+	if err != nil || !isInteger(x.typ.Kind) && x.typ.Kind != Decimal {
+		return nil
+	}
+	c.fixed.Steps += stepsOfFraction
+	eval := x.run()
+	return func(row Row) *big.Rat {
+		v, err := eval(row)
+		if err != nil || v.kind == Null {
+			return nil
+		}
+		r, _ := new(big.Rat).SetString(v.String())
+		return r
+	}
+}

@@ -1,0 +1,59 @@
+package duck
+
+// #include "dates.h"
+import "C"
+
+import (
+	"unsafe"
+
+	capi "github.com/duckdb/duckdb-go-bindings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// Package expr has casts of its own: of TEXT to BLOB, of BLOB to JSON and of floats to DECIMAL.
+// They replace DuckDB's, so that a cast has one meaning. dates.c registers them.
+
+// kalam_convert casts the values of a vector with expr.Convert. DuckDB calls it on its own threads.
+//
+//export kalam_convert
+func kalam_convert(info unsafe.Pointer, count C.uint64_t, input, output unsafe.Pointer) C.bool {
+	in, out := capi.Vector{Ptr: input}, capi.Vector{Ptr: output}
+	from, to := capi.VectorGetColumnType(in), capi.VectorGetColumnType(out)
+	defer capi.DestroyLogicalType(&from)
+	defer capi.DestroyLogicalType(&to)
+	target := expr.Type{Kind: expr.JSON}
+	switch capi.GetTypeId(to) {
+	case capi.TypeBlob:
+		target.Kind = expr.Blob
+	case capi.TypeDecimal:
+		target = expr.Type{Kind: expr.Decimal, Precision: capi.DecimalWidth(to), Scale: capi.DecimalScale(to)}
+	}
+	r, w := newReader(from), newWriter(target)
+	r.load(in)
+	w.load(out)
+	all := true
+	for i := range int(count) {
+		v, err := expr.Convert(r.value(i), target)
+		if err == nil {
+			w.put(i, v)
+		} else if all = false; !failCast(info, output, i, problem.As(err).Message) {
+			break
+		}
+	}
+	return C.bool(all)
+}
+
+// failCast reports that a row cannot be cast. It returns true if the row has become NULL and the
+// cast continues, as in TRY_CAST.
+func failCast(info, output unsafe.Pointer, row int, message string) bool {
+	text := C.CString(message)
+	defer C.free(unsafe.Pointer(text))
+	if C.duckdb_cast_function_get_cast_mode(info) == 0 {
+		C.duckdb_cast_function_set_error(info, text)
+		return false
+	}
+	C.duckdb_cast_function_set_row_error(info, text, C.uint64_t(row), output)
+	return true
+}
