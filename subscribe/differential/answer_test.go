@@ -1,0 +1,109 @@
+package differential
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"math/big"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/pgtest"
+)
+
+// answer maps the id of each row of a result to its value in a canonical form, or to "" if the
+// result has only ids.
+type answer map[string]string
+
+const null = "NULL"
+
+// answerOf returns the answer of Kalam's rows, whose second column is a result of a symbol.
+func answerOf(symbol string, rows [][]expr.Value) answer {
+	a := answer{}
+	for _, row := range rows {
+		switch {
+		case len(row) == 1:
+			a.add(row[0].String(), "")
+		case row[1].IsNull():
+			a.add(row[0].String(), null)
+		default:
+			a.add(row[0].String(), canonical(symbol, postgresText(row[1])))
+		}
+	}
+	return a
+}
+
+// add adds a row. A row that appears twice makes the answer differ from every right one.
+func (a answer) add(id, value string) {
+	if _, ok := a[id]; ok {
+		id += " again"
+	}
+	a[id] = value
+}
+
+// postgresAnswer is answerOf for a result of PostgreSQL.
+func postgresAnswer(symbol string, r pgtest.Result) answer {
+	a := answer{}
+	for _, row := range r.Rows {
+		if a[*row[0]] = null; row[1] != nil {
+			a[*row[0]] = canonical(symbol, *row[1])
+		}
+	}
+	return a
+}
+
+// where returns the ids of the rows that have a value.
+func (a answer) where(value string) answer {
+	ids := answer{}
+	for id, v := range a {
+		if v == value {
+			ids[id] = ""
+		}
+	}
+	return ids
+}
+
+// postgresText writes a value as PostgreSQL does.
+func postgresText(v expr.Value) string {
+	switch v.Kind() {
+	case expr.Bool:
+		return v.String()[:1]
+	case expr.Blob:
+		return `\x` + hex.EncodeToString([]byte(v.Str()))
+	case expr.List:
+		var elements []string
+		for _, e := range v.List() {
+			elements = append(elements, postgresText(e))
+		}
+		return "{" + strings.Join(elements, ",") + "}"
+	}
+	return v.String()
+}
+
+// canonical removes what differs between the texts of equal values.
+func canonical(symbol, text string) string {
+	switch symbol {
+	case "int", "dec":
+		if r, ok := new(big.Rat).SetString(text); ok {
+			digits, _ := r.FloatPrec()
+			return r.FloatString(digits)
+		}
+	case "float", "quotient":
+		if f, err := strconv.ParseFloat(text, 64); err == nil {
+			digits := -1
+			if symbol == "quotient" { // exact in PostgreSQL
+				digits = 12
+			}
+			return strconv.FormatFloat(f+0, 'g', digits, 64) // -0 + 0 is 0
+		}
+	case "json":
+		var document any
+		if json.Unmarshal([]byte(text), &document) == nil {
+			sorted, _ := json.Marshal(document)
+			return string(sorted)
+		}
+	case "text":
+		return strconv.Quote(text)
+	}
+	return text
+}

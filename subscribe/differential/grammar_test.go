@@ -1,0 +1,161 @@
+package differential
+
+import (
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// expression is the input of a comparison.
+type expression struct {
+	symbol     string // of the grammar, which determines the type
+	text       string
+	withParams string // text, with parameters in place of some constants
+	params     []expr.Value
+	difference string // the name of one that the text uses; "" if PostgreSQL gives the same result
+}
+
+// rule is a line of testdata/grammar.txt, which explains the format.
+type rule struct {
+	precedence int
+	text       string
+	difference string
+}
+
+// grammar holds the rules of each symbol.
+type grammar map[string][]rule
+
+var (
+	hole = regexp.MustCompile(`\{(\$?)([a-z]+)(?: (\d+))?\}`)
+	// recursive matches the holes for expressions, as opposed to constants and words.
+	recursive  = regexp.MustCompile(`\{(bool|int|dec|quotient|float|text|blob|date|ts|tz|json|ints)[ }]`)
+	annotation = regexp.MustCompile(` -- ([a-z-]+)$`)
+)
+
+// readLines returns the lines of a file in testdata, without comments and empty lines.
+func readLines(t *testing.T, name string) []string {
+	t.Helper()
+	content, err := os.ReadFile("testdata/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var lines []string
+	for line := range strings.SplitSeq(string(content), "\n") {
+		if line != "" && line[0] != '#' {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// cutDifference removes the name of a difference from the end of a line.
+func cutDifference(line string) (text, difference string) {
+	if m := annotation.FindStringSubmatch(line); m != nil {
+		return strings.TrimSuffix(line, m[0]), m[1]
+	}
+	return line, ""
+}
+
+func readGrammar(t *testing.T) grammar {
+	t.Helper()
+	g := grammar{}
+	for _, line := range readLines(t, "grammar.txt") {
+		fields := strings.SplitN(line, " ", 3)
+		var r rule
+		var err error
+		if r.precedence, err = strconv.Atoi(fields[1]); err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		r.text, r.difference = cutDifference(fields[2])
+		g[fields[0]] = append(g[fields[0]], r)
+	}
+	return g
+}
+
+func readCases(t *testing.T) []expression {
+	t.Helper()
+	var cases []expression
+	for _, line := range readLines(t, "cases.txt") {
+		var e expression
+		e.symbol, line, _ = strings.Cut(line, " ")
+		e.text, e.difference = cutDifference(line)
+		cases = append(cases, e)
+	}
+	return cases
+}
+
+// generator draws one expression.
+type generator struct {
+	grammar
+	*rand.Rand
+	dialect bool // rules that differ from PostgreSQL may be used
+	result  expression
+}
+
+// draw returns a random expression with up to depth levels of operators.
+func (g grammar) draw(rng *rand.Rand, symbol string, depth int) expression {
+	gen := generator{grammar: g, Rand: rng, dialect: rng.IntN(4) == 0}
+	gen.result.symbol = symbol
+	gen.result.text, gen.result.withParams = gen.expand(symbol, 0, depth)
+	return gen.result
+}
+
+// expand returns a text for a symbol, without and with parameters.
+func (g *generator) expand(symbol string, precedence, depth int) (text, withParams string) {
+	r := g.pick(symbol, depth)
+	last := 0
+	for _, m := range hole.FindAllStringSubmatchIndex(r.text, -1) {
+		least := 0
+		if m[6] >= 0 {
+			least, _ = strconv.Atoi(r.text[m[6]:m[7]])
+		}
+		inner, innerParams := g.expand(r.text[m[4]:m[5]], least, depth-1-g.IntN(2))
+		if m[3] > m[2] && g.IntN(2) == 0 {
+			innerParams = g.parameter(inner)
+		}
+		text += r.text[last:m[0]] + inner
+		withParams += r.text[last:m[0]] + innerParams
+		last = m[1]
+	}
+	text, withParams = text+r.text[last:], withParams+r.text[last:]
+	if r.precedence < precedence {
+		return "(" + text + ")", "(" + withParams + ")"
+	}
+	return text, withParams
+}
+
+func (g *generator) pick(symbol string, depth int) rule {
+	rules := g.grammar[symbol]
+	for {
+		r := rules[g.IntN(len(rules))]
+		if depth <= 0 && recursive.MatchString(r.text) || r.difference != "" && !g.dialect {
+			continue
+		}
+		if r.difference != "" {
+			g.result.difference = r.difference
+		}
+		return r
+	}
+}
+
+// parameter returns a parameter for a constant, with the type that it gets when it is sent as JSON.
+// It returns the text itself if that is more than a constant.
+func (g *generator) parameter(constant string) string {
+	n, err := parse.Expr(constant)
+	literal, ok := n.(expr.Literal)
+	if err != nil || !ok {
+		return constant
+	}
+	v := literal.Value
+	if v.Kind().IsInteger() {
+		v = expr.IntOf(expr.BigInt, v.Int())
+	}
+	g.result.params = append(g.result.params, v)
+	return " $" + strconv.Itoa(len(g.result.params))
+}
