@@ -6,8 +6,10 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 )
@@ -21,8 +23,66 @@ type FileProgram struct {
 	Dir     string // where it may keep the file meanwhile
 }
 
-// filePrograms is how many of them run at once.
-const filePrograms = 2
+// How many of them run at once, and how many for one user. A program runs as long as its client
+// sends the file, so no user gets all of them.
+const (
+	filePrograms       = 3
+	fileProgramsOfUser = 2
+)
+
+// fileSlots admits file programs. The zero value is ready for use.
+type fileSlots struct {
+	mu      sync.Mutex
+	running int
+	byUser  map[string]int
+	freed   chan struct{} // closed when a program ends; nil: nobody waits
+}
+
+// take waits until the user may run a program. The caller must call free when that has ended.
+func (s *fileSlots) take(ctx context.Context, user string) (free func(), err error) {
+	for {
+		freed := s.tryTake(user)
+		if freed == nil {
+			return func() { s.free(user) }, nil
+		}
+		select {
+		case <-freed:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// tryTake takes a slot and returns nil, or returns a channel that is closed when one is freed.
+func (s *fileSlots) tryTake(user string) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running >= filePrograms || s.byUser[user] >= fileProgramsOfUser {
+		if s.freed == nil {
+			s.freed = make(chan struct{})
+		}
+		return s.freed
+	}
+	if s.byUser == nil {
+		s.byUser = make(map[string]int)
+	}
+	s.running++
+	s.byUser[user]++
+	return nil
+}
+
+func (s *fileSlots) free(user string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running--
+	if s.byUser[user]--; s.byUser[user] == 0 {
+		delete(s.byUser, user)
+	}
+	if s.freed != nil {
+		close(s.freed)
+		s.freed = nil
+	}
+}
 
 // fileRows is the rows of a file that a program reads.
 type fileRows struct {
@@ -38,14 +98,14 @@ func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader,
 	if len(s.files.Command) == 0 {
 		return nil, problem.New(problem.Unsupported, "this server reads no %s", f).WithHint("send JSON, NDJSON or CSV, or use kalam load")
 	}
-	select {
-	case s.fileSlots <- struct{}{}:
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	caller, _ := identity.FromContext(ctx)
+	free, err := s.fileSlots.take(ctx, caller.Name)
+	if err != nil {
+		return nil, err
 	}
 	args := append(s.files.Command[1:len(s.files.Command):len(s.files.Command)], string(f))
 	ctx, end := context.WithCancel(ctx)
-	rows := &fileRows{cmd: exec.CommandContext(ctx, s.files.Command[0], args...), end: end, free: func() { <-s.fileSlots }}
+	rows := &fileRows{cmd: exec.CommandContext(ctx, s.files.Command[0], args...), end: end, free: free}
 	rows.cmd.WaitDelay = time.Second // for a client that sends no more
 	rows.cmd.Dir, rows.cmd.Stdin, rows.cmd.Stderr, rows.cmd.Env = s.files.Dir, body, &rows.faults, []string{}
 	out, err := rows.cmd.StdoutPipe()
@@ -67,8 +127,12 @@ func (r *fileRows) Next() ([]byte, error) {
 	if err == nil || r.free == nil {
 		return row, err
 	}
+	if !errors.Is(err, io.EOF) {
+		r.stop() // it would wait for ever to write the rest
+		return nil, err
+	}
 	failed := r.close()
-	if !errors.Is(err, io.EOF) || failed == nil {
+	if failed == nil {
 		return nil, err
 	}
 	if p := problem.As(failed); p != nil { // what the client did to its body

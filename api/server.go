@@ -142,11 +142,11 @@ type Server struct {
 	requests  atomic.Uint64 // numbers them
 	slots     chan struct{} // one for each statement or write in progress
 	files     FileProgram
-	fileSlots chan struct{} // one for each that runs
-	buffers   sync.Pool     // *[]byte, first buffers of bodies and replies
-	zippers   sync.Pool     // *gzip.Writer
-	sessions  sync.Map      // *query.ClientSession by net.Conn
-	plain     atomic.Int64  // connections that net/http has
+	fileSlots fileSlots
+	buffers   sync.Pool    // *[]byte, first buffers of bodies and replies
+	zippers   sync.Pool    // *gzip.Writer
+	sessions  sync.Map     // *query.ClientSession by net.Conn
+	plain     atomic.Int64 // connections that net/http has
 	hijacked  hijackedConns
 	workers   *workers // of the WebSockets
 	draining  atomic.Bool
@@ -168,7 +168,7 @@ func New(o Options) (*Server, error) {
 		auth: o.Auth, schemas: o.Schemas, audit: o.Audit, clock: o.Clock, logger: o.Logger, gatherer: o.Gatherer, cluster: o.Cluster, backups: o.Backups, limits: o.Limits,
 		guard: guard, proxies: o.Proxies,
 		boot: bootID(), slots: make(chan struct{}, o.Limits.InFlight), workers: newWorkers(),
-		files: o.Files, fileSlots: make(chan struct{}, filePrograms),
+		files: o.Files,
 	}
 	s.quotas = quota.New(quota.Options{
 		Clock: o.Clock, Rights: func() *rights.Rights { return o.Materializer.Catalog().Rights() },

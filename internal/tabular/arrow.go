@@ -21,12 +21,28 @@ const arrowMagic = "ARROW1\x00\x00"
 // Arrow reads the rows of an Arrow stream or file, with memory for one record batch.
 type Arrow struct {
 	reader *ipc.Reader
+	in     *messages
 	names  [][]byte // of the columns, as JSON strings
 	kinds  []expr.Kind
 	batch  arrow.RecordBatch
 	next   int64 // row of the batch
 	rows   int64
 	row    []byte
+}
+
+// messages is the input of the library, which takes the end of the input for the end of the stream
+// wherever it comes. A stream may end between two messages, a file only with its marker.
+type messages struct {
+	in     io.Reader
+	isFile bool
+	read   int64
+	ended  bool
+}
+
+func (m *messages) Read(p []byte) (int, error) {
+	n, err := m.in.Read(p)
+	m.read, m.ended = m.read+int64(n), n == 0 && errors.Is(err, io.EOF)
+	return n, err
 }
 
 // arrowBatch is the most memory that a record batch may take.
@@ -39,27 +55,32 @@ func NewArrow(r io.Reader) (a *Arrow, err error) {
 			err = problem.New(problem.InvalidValue, "the Arrow data cannot be read: %v", damage)
 		}
 	}()
-	in := bufio.NewReader(r)
-	if head, _ := in.Peek(len(arrowMagic)); bytes.Equal(head, []byte(arrowMagic)) {
-		_, _ = in.Discard(len(arrowMagic))
+	buffered := bufio.NewReader(r)
+	head, _ := buffered.Peek(len(arrowMagic))
+	if bytes.HasPrefix(head, []byte("FEA1")) {
+		return nil, problem.New(problem.Unsupported, "version 1 of Feather is not supported").WithHint("write the file with version=2")
+	}
+	in := &messages{in: buffered, isFile: string(head) == arrowMagic}
+	if in.isFile {
+		_, _ = buffered.Discard(len(arrowMagic))
 	}
 	reader, err := ipc.NewReader(in, ipc.WithAllocator(&allocator{limit: arrowBatch}))
 	if err != nil {
-		return nil, problem.New(problem.InvalidValue, "this is no Arrow stream, or a damaged one: %s", err)
+		return nil, problem.New(problem.InvalidValue, "this is not an Arrow stream, or it is damaged: %s", err)
 	}
-	a = &Arrow{reader: reader}
+	a = &Arrow{reader: reader, in: in}
 	for _, f := range reader.Schema().Fields() {
 		a.names = append(a.names, jsontext.AppendString(nil, []byte(f.Name)))
 		a.kinds = append(a.kinds, arrowFieldType(f).Kind)
 	}
-	return a, nil
+	return a, checkNames(a.Columns())
 }
 
 // Columns returns those of the stream.
 func (a *Arrow) Columns() []Column {
 	var columns []Column
 	for _, f := range a.reader.Schema().Fields() {
-		columns = append(columns, Column{Name: f.Name, Type: arrowFieldType(f)})
+		columns = append(columns, Column{Name: f.Name, Type: arrowFieldType(f), Note: arrowNote(f.Type)})
 	}
 	return columns
 }
@@ -79,10 +100,14 @@ func (a *Arrow) Next() (row []byte, err error) {
 	}()
 	for a.batch == nil || a.next == a.batch.NumRows() {
 		a.next = 0
+		before := a.in.read
 		if !a.reader.Next() {
 			a.batch = nil
 			if err := a.reader.Err(); err != nil && !errors.Is(err, io.EOF) {
 				return nil, a.damaged(err)
+			}
+			if a.in.ended && (a.in.isFile || a.in.read > before) {
+				return nil, a.damaged(io.ErrUnexpectedEOF)
 			}
 			return nil, io.EOF
 		}
@@ -103,7 +128,10 @@ func (a *Arrow) Next() (row []byte, err error) {
 }
 
 func (a *Arrow) damaged(cause any) error {
-	return problem.New(problem.InvalidValue, "the Arrow data are damaged behind row %d: %v", a.rows, cause)
+	if bad, ok := cause.(badValue); ok {
+		return bad.at(a.rows)
+	}
+	return problem.New(problem.InvalidValue, "the Arrow data are damaged after row %d: %v", a.rows, cause)
 }
 
 // Close frees what reading holds.

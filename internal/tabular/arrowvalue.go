@@ -3,6 +3,7 @@ package tabular
 import (
 	"encoding/json"
 	"math/big"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -20,6 +21,7 @@ var arrowKinds = map[arrow.Type]expr.Kind{
 	arrow.STRING: expr.Text, arrow.LARGE_STRING: expr.Text, arrow.STRING_VIEW: expr.Text, arrow.NULL: expr.Text,
 	arrow.BINARY: expr.Blob, arrow.LARGE_BINARY: expr.Blob, arrow.BINARY_VIEW: expr.Blob, arrow.FIXED_SIZE_BINARY: expr.Blob,
 	arrow.DATE32: expr.Date, arrow.DATE64: expr.Date, arrow.TIME32: expr.Time, arrow.TIME64: expr.Time,
+	arrow.DURATION: expr.Text, arrow.INTERVAL_MONTHS: expr.Text, arrow.INTERVAL_DAY_TIME: expr.Text, arrow.INTERVAL_MONTH_DAY_NANO: expr.Text,
 }
 
 func arrowColumnType(t arrow.DataType) expr.Type {
@@ -30,7 +32,7 @@ func arrowColumnType(t arrow.DataType) expr.Type {
 		}
 		return expr.Type{Kind: expr.Timestamp}
 	case arrow.DecimalType:
-		return expr.Type{Kind: expr.Decimal, Precision: uint8(min(t.GetPrecision(), 38)), Scale: uint8(max(t.GetScale(), 0))}
+		return decimalType(t.GetPrecision(), t.GetScale())
 	case *arrow.Uint64Type:
 		return expr.Type{Kind: expr.Decimal, Precision: 20}
 	case *arrow.MapType:
@@ -40,6 +42,8 @@ func arrowColumnType(t arrow.DataType) expr.Type {
 		return expr.Type{Kind: expr.List, Elem: &elem}
 	case *arrow.DictionaryType:
 		return arrowColumnType(t.ValueType)
+	case *arrow.RunEndEncodedType:
+		return arrowColumnType(t.Encoded())
 	case arrow.ExtensionType:
 		if t.ExtensionName() == "arrow.uuid" {
 			return expr.Type{Kind: expr.UUID}
@@ -50,6 +54,22 @@ func arrowColumnType(t arrow.DataType) expr.Type {
 		return expr.Type{Kind: k}
 	}
 	return expr.Type{Kind: expr.JSON}
+}
+
+// arrowNote returns the Column.Note of a column of type t.
+func arrowNote(t arrow.DataType) string {
+	switch t := t.(type) {
+	case *arrow.TimestampType, *arrow.Time64Type:
+		if t.(arrow.TemporalWithUnit).TimeUnit() == arrow.Nanosecond {
+			return nanosecondNote
+		}
+	case *arrow.DictionaryType:
+		return arrowNote(t.ValueType)
+	case *arrow.MapType:
+	case arrow.ListLikeType:
+		return arrowNote(t.Elem())
+	}
+	return ""
 }
 
 // arrowFieldType is the type of a column. Its metadata say more of it than its type if the writer
@@ -75,8 +95,8 @@ func appendArrowField(dst []byte, k expr.Kind, a arrow.Array, i int) []byte {
 	}
 	switch a := a.(type) {
 	case interface{ Value(i int) string }:
-		if text := a.Value(i); k == expr.JSON && expr.ValidJSON(text) {
-			return append(dst, text...)
+		if k == expr.JSON {
+			return appendDocument(dst, []byte(a.Value(i)))
 		}
 	case *array.FixedSizeBinary:
 		if u := a.Value(i); k == expr.UUID && len(u) == 16 {
@@ -93,7 +113,7 @@ func appendArrow(dst []byte, a arrow.Array, i int) []byte {
 	}
 	switch a := a.(type) {
 	case interface{ Value(i int) string }:
-		return jsontext.AppendString(dst, []byte(a.Value(i)))
+		return appendText(dst, []byte(a.Value(i)))
 	case interface{ Value(i int) []byte }:
 		return expr.AppendJSON(dst, expr.BlobOf(a.Value(i)))
 	case *array.Int64:
@@ -102,17 +122,20 @@ func appendArrow(dst []byte, a arrow.Array, i int) []byte {
 		return expr.AppendJSON(dst, expr.FloatOf(expr.Double, a.Value(i)))
 	case *array.Float32:
 		return expr.AppendJSON(dst, expr.FloatOf(expr.Real, float64(a.Value(i))))
-	case *array.Timestamp:
-		unit := a.DataType().(*arrow.TimestampType)
-		return appendMicros(dst, arrowColumnType(unit).Kind, int64(a.Value(i)), unit.Unit)
-	case *array.Time32:
-		return appendMicros(dst, expr.Time, int64(a.Value(i)), a.DataType().(*arrow.Time32Type).Unit)
-	case *array.Time64:
-		return appendMicros(dst, expr.Time, int64(a.Value(i)), a.DataType().(*arrow.Time64Type).Unit)
+	case *array.Decimal32:
+		return appendArrowDecimal(dst, big.NewInt(int64(a.Value(i))), a.DataType())
+	case *array.Decimal64:
+		return appendArrowDecimal(dst, big.NewInt(int64(a.Value(i))), a.DataType())
 	case *array.Decimal128:
 		return appendArrowDecimal(dst, a.Value(i).BigInt(), a.DataType())
 	case *array.Decimal256:
 		return appendArrowDecimal(dst, a.Value(i).BigInt(), a.DataType())
+	case *array.Float16:
+		return appendFloat16(dst, a.Value(i).Uint16())
+	case *array.RunEndEncoded:
+		return appendArrow(dst, a.Values(), a.GetPhysicalIndex(i))
+	case array.ExtensionArray:
+		return appendArrow(dst, a.Storage(), i)
 	case *array.Dictionary:
 		return appendArrow(dst, a.Dictionary(), a.GetValueIndex(i))
 	case *array.Map:
@@ -122,6 +145,9 @@ func appendArrow(dst []byte, a arrow.Array, i int) []byte {
 	case *array.Struct:
 		return appendArrowStruct(dst, a, i)
 	}
+	if more := appendArrowTime(dst, a, i); more != nil {
+		return more
+	}
 	value, err := json.Marshal(a.GetOneForMarshal(i))
 	if err != nil {
 		panic(err) // the caller says where
@@ -129,19 +155,37 @@ func appendArrow(dst []byte, a arrow.Array, i int) []byte {
 	return append(dst, value...)
 }
 
-func appendMicros(dst []byte, k expr.Kind, n int64, unit arrow.TimeUnit) []byte {
-	if unit == arrow.Nanosecond {
-		n = floorDiv(n, 1000)
-	} else {
-		n *= int64(unit.Multiplier() / arrow.Microsecond.Multiplier())
+// appendArrowTime writes the i-th value of an array of dates, times or intervals. It returns nil for
+// any other array.
+func appendArrowTime(dst []byte, a arrow.Array, i int) []byte {
+	var unit time.Duration
+	if t, ok := a.DataType().(arrow.TemporalWithUnit); ok {
+		unit = t.TimeUnit().Multiplier()
 	}
-	return expr.AppendJSON(dst, expr.IntOf(k, n))
+	switch a := a.(type) {
+	case *array.Date32:
+		return expr.AppendJSON(dst, expr.IntOf(expr.Date, int64(a.Value(i))))
+	case *array.Timestamp:
+		return appendTime(dst, arrowColumnType(a.DataType()).Kind, int64(a.Value(i)), unit)
+	case *array.Time32:
+		return appendTime(dst, expr.Time, int64(a.Value(i)), unit)
+	case *array.Time64:
+		return appendTime(dst, expr.Time, int64(a.Value(i)), unit)
+	case *array.Duration:
+		return appendInterval(dst, 0, 0, int64(a.Value(i)), unit)
+	case *array.MonthInterval:
+		return appendInterval(dst, int64(a.Value(i)), 0, 0, time.Second)
+	case *array.DayTimeInterval:
+		return appendInterval(dst, 0, int64(a.Value(i).Days), int64(a.Value(i).Milliseconds), time.Millisecond)
+	case *array.MonthDayNanoInterval:
+		v := a.Value(i)
+		return appendInterval(dst, int64(v.Months), int64(v.Days), v.Nanoseconds, time.Nanosecond)
+	}
+	return nil
 }
 
 func appendArrowDecimal(dst []byte, n *big.Int, t arrow.DataType) []byte {
-	dst = append(dst, '"')
-	dst = appendDecimal(dst, n, int(t.(arrow.DecimalType).GetScale()))
-	return append(dst, '"')
+	return appendDecimal(dst, n, int(t.(arrow.DecimalType).GetScale()))
 }
 
 func appendArrowList(dst []byte, a array.ListLike, i int) []byte {

@@ -18,12 +18,12 @@ import (
 var (
 	written = []string{
 		`{"id":1,"small":1,"big":18446744073709551615,"u32":4294967295,"ok":true,"ratio":0.1,"price":"12.30","huge":"12345678901234567890.123",` +
-			`"name":"a \"b\"","raw":"AP8=","day":"2024-02-29","clock":"12:30:01.000005","at":"2024-01-02T03:04:05.678","atz":"2024-01-02T03:04:05.678901Z",` +
+			`"name":"a \"b\"","raw":"AP8=","day":"2024-02-29","clock":"12:30:01.000005","at":"2024-01-02T03:04:05.678","atz":"2024-01-02T03:04:05.678901234Z",` +
 			`"tags":["x",null],"deep":[[1,2],[]],"who":{"n":"ann","tags":["q"],"at":{"x":1.5}},"props":{"k":1,"l":null},"items":[{"sku":"a","n":1},{"sku":null,"n":2}]}`,
 		`{"id":2,"small":null,"big":null,"u32":null,"ok":null,"ratio":null,"price":null,"huge":null,"name":null,"raw":null,"day":null,"clock":null,` +
 			`"at":null,"atz":null,"tags":null,"deep":null,"who":null,"props":null,"items":null}`,
 		`{"id":3,"small":-3,"big":0,"u32":0,"ok":false,"ratio":"NaN","price":"-0.05","huge":"-1.000","name":"Zürich","raw":"","day":"1969-12-31",` +
-			`"clock":"00:00:00","at":"1969-12-31T23:59:59.999999","atz":"1969-12-31T23:59:59.999999Z","tags":[],"deep":[null,[3]],` +
+			`"clock":"00:00:00","at":"1969-12-31T23:59:59.999999","atz":"1969-12-31T23:59:59.999999999Z","tags":[],"deep":[null,[3]],` +
 			`"who":{"n":null,"tags":null,"at":null},"props":{},"items":[]}`,
 	}
 	writtenTypes = "id BIGINT, small SMALLINT, big DECIMAL(20,0), u32 BIGINT, ok BOOLEAN, ratio REAL, price DECIMAL(12,2), huge DECIMAL(30,3), " +

@@ -2,7 +2,9 @@ package tabular
 
 import (
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 
@@ -15,6 +17,19 @@ import (
 type Column struct {
 	Name string
 	Type expr.Type
+	Note string // what a person should know about its conversion; empty: nothing
+}
+
+// checkNames refuses columns with the same name, of which a row could keep only one.
+func checkNames(columns []Column) error {
+	seen := make(map[string]bool)
+	for _, c := range columns {
+		if seen[c.Name] {
+			return problem.New(problem.InvalidValue, "the file has two columns named %q", c.Name).WithHint("rename one of them and write the file again")
+		}
+		seen[c.Name] = true
+	}
+	return nil
 }
 
 // parquetBatch is how many rows of a Parquet file are decoded at once.
@@ -30,6 +45,8 @@ type Parquet struct {
 	fields  []*field
 	values  [][]parquet.Value // of the current row, by leaf
 	rows    int64
+	end     int64 // the value of rows after the current group, according to the file's metadata
+	failed  error // what the reader returned with the pending rows
 	row     []byte
 }
 
@@ -40,25 +57,31 @@ func NewParquet(file io.ReaderAt, size int64) (p *Parquet, err error) {
 			err = problem.New(problem.InvalidValue, "the Parquet file cannot be read: %v", damage)
 		}
 	}()
-	f, err := parquet.OpenFile(file, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+	f, err := parquet.OpenFile(file, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.FileCompressionCodecs(boundedCodecs...))
+	if isEncrypted(file, err) {
+		return nil, problem.New(problem.Unsupported, "the Parquet file is encrypted").WithHint("decrypt it with the program that wrote it")
+	}
 	if err != nil {
-		return nil, problem.New(problem.InvalidValue, "this is no Parquet file, or a damaged one: %s", err)
+		return nil, problem.New(problem.InvalidValue, "this is not a Parquet file, or it is damaged: %s", err)
 	}
 	p = &Parquet{groups: f.RowGroups()}
+	if err := errors.Join(checkTypes(f), checkDictionaries(f)); err != nil {
+		return nil, p.damaged(err)
+	}
 	for _, c := range f.Root().Columns() {
 		p.fields = append(p.fields, newField(c))
 	}
 	for _, c := range p.fields {
 		p.values = append(p.values, make([][]parquet.Value, c.leaves)...)
 	}
-	return p, nil
+	return p, checkNames(p.Columns())
 }
 
 // Columns returns those of the file.
 func (p *Parquet) Columns() []Column {
 	columns := make([]Column, len(p.fields))
 	for i, f := range p.fields {
-		columns[i] = Column{Name: f.name, Type: f.columnType()}
+		columns[i] = Column{Name: f.name, Type: f.columnType(), Note: f.note()}
 	}
 	return columns
 }
@@ -98,33 +121,52 @@ func (p *Parquet) Next() (row []byte, err error) {
 		p.row = append(jsontext.AppendString(p.row, []byte(f.name)), ':')
 		p.row = f.append(p.row, p.values)
 	}
+	if slices.ContainsFunc(p.values, func(left []parquet.Value) bool { return len(left) > 0 }) {
+		return nil, p.damaged("the columns of a nested value disagree")
+	}
 	p.row = append(p.row, '}')
 	return p.row, nil
 }
 
 // fill reads the next batch of rows, of the next group if the current one has no more.
 func (p *Parquet) fill() error {
+	switch {
+	case p.failed != nil && !errors.Is(p.failed, io.EOF):
+		return p.damaged(p.failed)
+	case p.failed != nil && p.rows != p.end:
+		return p.damaged(fmt.Sprintf("its metadata count %d rows", p.end))
+	case p.failed != nil:
+		_ = p.reader.Close()
+		p.reader, p.failed = nil, nil
+	}
 	if p.reader == nil {
 		if len(p.groups) == 0 {
 			return io.EOF
 		}
+		p.end += p.groups[0].NumRows()
 		p.reader, p.groups = p.groups[0].Rows(), p.groups[1:]
 	}
 	n, err := p.reader.ReadRows(p.batch[:])
-	p.pending = p.batch[:n]
-	if n > 0 || err == nil {
-		return nil
+	if n == 0 && err == nil {
+		err = io.ErrNoProgress
 	}
-	_ = p.reader.Close()
-	p.reader = nil
-	if !errors.Is(err, io.EOF) {
-		return p.damaged(err)
+	if err != nil && !errors.Is(err, io.EOF) {
+		n = 0 // the columns of these rows may be incomplete
 	}
+	p.pending, p.failed = p.batch[:n], err
 	return nil
 }
 
+// damaged returns the error for what the library has returned or panicked with.
 func (p *Parquet) damaged(cause any) error {
-	return problem.New(problem.InvalidValue, "the Parquet file is damaged behind row %d: %v", p.rows, cause)
+	if bad, ok := cause.(badValue); ok {
+		return bad.at(p.rows)
+	}
+	if err, ok := cause.(error); ok && errors.Is(err, errLargePage) {
+		return problem.New(problem.InvalidValue, "the Parquet file cannot be read after row %d: %v", p.rows, errLargePage).
+			WithHint("write it with smaller pages")
+	}
+	return problem.New(problem.InvalidValue, "the Parquet file is damaged after row %d: %v", p.rows, cause)
 }
 
 // Close frees what reading holds.

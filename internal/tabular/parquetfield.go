@@ -22,6 +22,8 @@ type field struct {
 	entries  *field // of an annotated map: its keys and values
 	fields   []*field
 	leaf     leaf
+	nanos    bool // a leaf of it has nanoseconds
+	variant  bool
 }
 
 func newField(c *parquet.Column) *field {
@@ -30,13 +32,16 @@ func newField(c *parquet.Column) *field {
 		first: firstLeaf(c),
 	}
 	if c.Leaf() {
-		f.leaves, f.leaf = 1, leafOf(c.Type())
+		f.leaves, f.leaf, f.nanos = 1, leafOf(c.Type()), hasNanoseconds(c.Type())
 		return f
 	}
 	for _, child := range c.Columns() {
 		g := newField(child)
 		f.fields = append(f.fields, g)
-		f.leaves += g.leaves
+		f.leaves, f.nanos, f.variant = f.leaves+g.leaves, f.nanos || g.nanos, f.variant || g.variant
+	}
+	if _, ok := logicalType(c.Type()).(*format.VariantType); ok {
+		f.variant = true
 	}
 	if len(f.fields) == 1 && f.fields[0].repeated {
 		f.annotate(c)
@@ -50,7 +55,7 @@ func (f *field) annotate(c *parquet.Column) {
 	switch logicalType(c.Type()).(type) {
 	case *format.ListType:
 		f.list = inner
-		if len(inner.fields) == 1 && inner.name != "array" && inner.name != c.Name()+"_tuple" {
+		if len(inner.fields) == 1 && !inner.fields[0].repeated && inner.name != "array" && inner.name != c.Name()+"_tuple" {
 			element := *inner.fields[0] // one level is there for the list alone
 			f.list = &element
 		}
@@ -75,20 +80,35 @@ func logicalType(t parquet.Type) format.LogicalTypeValue {
 	return nil
 }
 
+// note returns the Column.Note of a column that holds the field.
+func (f *field) note() string {
+	switch {
+	case f.variant:
+		return "it has a VARIANT, which is stored in its binary encoding"
+	case f.nanos && f.columnType().Kind != expr.JSON:
+		return nanosecondNote
+	}
+	return ""
+}
+
 // columnType is the type of a column that holds the field.
 func (f *field) columnType() expr.Type {
-	t := expr.Type{Kind: expr.JSON}
-	switch {
-	case f.list != nil:
-		elem := f.list.columnType()
-		return expr.Type{Kind: expr.List, Elem: &elem}
-	case len(f.fields) == 0:
-		t = f.leaf.typ
-	}
+	t := f.valueType()
 	if f.repeated && f.fields == nil {
 		return expr.Type{Kind: expr.List, Elem: &t}
 	}
 	return t
+}
+
+// valueType is the type of one value of the field, whether or not that is repeated.
+func (f *field) valueType() expr.Type {
+	switch {
+	case f.list != nil:
+		return expr.Type{Kind: expr.List, Elem: new(f.list.valueType())}
+	case len(f.fields) == 0:
+		return f.leaf.typ
+	}
+	return expr.Type{Kind: expr.JSON}
 }
 
 // append writes what the field has next in values, and takes it from there.

@@ -1,17 +1,15 @@
 package tabular
 
 import (
+	"encoding/binary"
 	"math/big"
-	"slices"
 	"time"
-	"unicode/utf8"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
 )
 
 // leaf is how the values of a Parquet type are read.
@@ -20,15 +18,26 @@ type leaf struct {
 	append func(dst []byte, v parquet.Value) []byte
 }
 
+// hasNanoseconds reports whether values of t can have digits below a microsecond.
+func hasNanoseconds(t parquet.Type) bool {
+	switch l := logicalType(t).(type) {
+	case *format.TimeType:
+		return l.Unit.Value.Duration() < time.Microsecond
+	case *format.TimestampType:
+		return l.Unit.Value.Duration() < time.Microsecond
+	}
+	return t.Kind() == parquet.Int96
+}
+
 // julianEpoch is the Julian day of 1970-01-01, from which old timestamps of 96 bits count.
 const julianEpoch = 2440588
 
 func leafOf(t parquet.Type) leaf {
 	switch l := logicalType(t).(type) {
 	case *format.StringType, *format.EnumType:
-		return leaf{expr.Type{Kind: expr.Text}, appendText}
+		return leaf{expr.Type{Kind: expr.Text}, func(dst []byte, v parquet.Value) []byte { return appendText(dst, v.ByteArray()) }}
 	case *format.JsonType:
-		return leaf{expr.Type{Kind: expr.JSON}, func(dst []byte, v parquet.Value) []byte { return append(dst, v.ByteArray()...) }}
+		return leaf{expr.Type{Kind: expr.JSON}, func(dst []byte, v parquet.Value) []byte { return appendDocument(dst, v.ByteArray()) }}
 	case *format.UUIDType:
 		return leaf{expr.Type{Kind: expr.UUID}, appendUUID}
 	case *format.DateType:
@@ -46,6 +55,18 @@ func leafOf(t parquet.Type) leaf {
 		return decimalLeaf(l)
 	case *format.IntType:
 		return integerLeaf(l)
+	case *format.Float16Type:
+		return leaf{expr.Type{Kind: expr.Real}, func(dst []byte, v parquet.Value) []byte {
+			return appendFloat16(dst, binary.LittleEndian.Uint16(v.ByteArray()))
+		}}
+	case *format.NullType:
+		return leaf{expr.Type{Kind: expr.Text}, func(dst []byte, _ parquet.Value) []byte { return append(dst, "null"...) }}
+	}
+	if c := t.ConvertedType(); c != nil && *c == deprecated.Interval {
+		return leaf{expr.Type{Kind: expr.Text}, func(dst []byte, v parquet.Value) []byte {
+			part := func(i int) int64 { return int64(binary.LittleEndian.Uint32(v.ByteArray()[4*i:])) }
+			return appendInterval(dst, part(0), part(1), part(2), time.Millisecond)
+		}}
 	}
 	return plainLeaf(t.Kind())
 }
@@ -59,9 +80,7 @@ func plainLeaf(k parquet.Kind) leaf {
 	case parquet.Int64:
 		return integerLeaf(&format.IntType{BitWidth: 64, IsSigned: true})
 	case parquet.Int96:
-		return leaf{expr.Type{Kind: expr.Timestamp}, func(dst []byte, v parquet.Value) []byte {
-			return expr.AppendJSON(dst, expr.IntOf(expr.Timestamp, microsOfInt96(v.Int96())))
-		}}
+		return leaf{expr.Type{Kind: expr.Timestamp}, appendInt96}
 	case parquet.Float:
 		return leaf{expr.Type{Kind: expr.Real}, func(dst []byte, v parquet.Value) []byte {
 			return expr.AppendJSON(dst, expr.FloatOf(expr.Real, float64(v.Float())))
@@ -73,14 +92,6 @@ func plainLeaf(k parquet.Kind) leaf {
 	case parquet.ByteArray, parquet.FixedLenByteArray:
 	}
 	return leaf{expr.Type{Kind: expr.Blob}, func(dst []byte, v parquet.Value) []byte { return expr.AppendJSON(dst, expr.BlobOf(v.ByteArray())) }}
-}
-
-func appendText(dst []byte, v parquet.Value) []byte {
-	text := v.ByteArray()
-	if !utf8.Valid(text) {
-		text = []byte(string([]rune(string(text)))) // U+FFFD in place of what is no letter
-	}
-	return jsontext.AppendString(dst, text)
 }
 
 func appendUUID(dst []byte, v parquet.Value) []byte {
@@ -115,40 +126,22 @@ func integerOf(v parquet.Value) int64 {
 }
 
 func timeLeaf(k expr.Kind, unit format.TimeUnit) leaf {
-	multiply, divide := int64(1), int64(1)
-	switch unit.Value.(type) {
-	case *format.MilliSeconds:
-		multiply = 1000
-	case *format.NanoSeconds:
-		divide = 1000
-	}
-	return leaf{expr.Type{Kind: k}, func(dst []byte, v parquet.Value) []byte {
-		return expr.AppendJSON(dst, expr.IntOf(k, floorDiv(integerOf(v)*multiply, divide)))
-	}}
+	length := unit.Value.Duration()
+	return leaf{expr.Type{Kind: k}, func(dst []byte, v parquet.Value) []byte { return appendTime(dst, k, integerOf(v), length) }}
 }
 
-func floorDiv(a, b int64) int64 {
-	q := a / b
-	if a%b < 0 {
-		q--
-	}
-	return q
-}
-
-// microsOfInt96 reads the nanoseconds of a day and its Julian number, as Impala and old versions of
-// Spark write a time.
-func microsOfInt96(v deprecated.Int96) int64 {
+// appendInt96 appends a timestamp as Impala and Spark write it: the nanoseconds of a day, and its
+// Julian number. Spark's arithmetic wraps around for very late times, and so does its inverse here.
+func appendInt96(dst []byte, value parquet.Value) []byte {
+	v := value.Int96()
 	nanos := int64(v[1])<<32 | int64(v[0])
-	return (int64(v[2])-julianEpoch)*(24*time.Hour).Microseconds() + nanos/1000
+	below := (nanos%1000 + 1000) % 1000
+	micros := (int64(int32(v[2]))-julianEpoch)*(24*time.Hour).Microseconds() + (nanos-below)/1000
+	return appendMicros(dst, expr.Timestamp, micros, below)
 }
 
 func decimalLeaf(t *format.DecimalType) leaf {
-	typ := expr.Type{Kind: expr.Decimal, Precision: uint8(min(t.Precision, 38)), Scale: uint8(t.Scale)}
-	return leaf{typ, func(dst []byte, v parquet.Value) []byte {
-		dst = append(dst, '"')
-		dst = appendDecimal(dst, unscaled(v), int(t.Scale))
-		return append(dst, '"')
-	}}
+	return leaf{decimalType(t.Precision, t.Scale), func(dst []byte, v parquet.Value) []byte { return appendDecimal(dst, unscaled(v), int(t.Scale)) }}
 }
 
 // unscaled returns the digits of a decimal as a whole number.
@@ -162,20 +155,4 @@ func unscaled(v parquet.Value) *big.Int {
 		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(len(raw))*8))
 	}
 	return n
-}
-
-func appendDecimal(dst []byte, n *big.Int, scale int) []byte {
-	if n.Sign() < 0 {
-		dst = append(dst, '-')
-		n = new(big.Int).Neg(n)
-	}
-	start := len(dst)
-	dst = n.Append(dst, 10)
-	for len(dst)-start <= scale {
-		dst = slices.Insert(dst, start, '0')
-	}
-	if scale > 0 {
-		dst = slices.Insert(dst, len(dst)-scale, '.')
-	}
-	return dst
 }
