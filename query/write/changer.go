@@ -93,6 +93,7 @@ func (c *changer) bySearch(ctx context.Context, left *narrow.Rows) error {
 		}
 	}
 	if c.Transaction != nil {
+		c.batch.found = true
 		return c.propose(ctx, c.table, c.batch, c.returning)
 	}
 	return c.finish(ctx, w)

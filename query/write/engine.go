@@ -101,6 +101,7 @@ type proposal struct {
 	materializer.Batch
 	silent int
 	moves  bool // rows get other keys: they are removed and inserted
+	found  bool // the rows were looked for, not named by the statement
 
 	records int // of a topic, of which a mutation has many; 0: each mutation is a row
 }

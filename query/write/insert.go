@@ -83,6 +83,7 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 		return err
 	}
 	in.endRecords()
+	in.batch.found = !in.Select.Empty()
 	return s.propose(ctx, t, in.batch, ret)
 }
 

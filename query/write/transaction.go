@@ -50,8 +50,9 @@ type heldResult struct {
 	write     bool
 	table     *materializer.Table
 	returning *returning
-	from, to  int // range of its mutations in the batch
-	silent    int // as in proposal
+	from, to  int  // range of its mutations in the batch
+	silent    int  // as in proposal
+	found     bool // as in proposal
 }
 
 // maxHeldBytes is the largest size of the rows that the queries of a transaction return together.
@@ -99,7 +100,7 @@ func (x *Transaction) add(ctx context.Context, s *statement, t *materializer.Tab
 	x.changes.Add(b.Mutations)
 	x.results = append(x.results, heldResult{
 		write: true, table: t, returning: ret, from: from, to: from + len(b.Mutations), silent: b.silent,
-		summary: result.Summary{PlanCache: s.PlanCache},
+		found: searched || b.found, summary: result.Summary{PlanCache: s.PlanCache},
 	})
 	return nil
 }
@@ -178,6 +179,9 @@ func (x *Transaction) answer(e *Engine, out result.Sink) error {
 	at := x.receipt.Position
 	if at.IsZero() {
 		at = e.Log.Position()
+	}
+	if x.receipt.Replayed && len(x.receipt.Applied) != len(x.changes.Batch.Mutations) {
+		realign(x.results, x.receipt.Applied)
 	}
 	for _, r := range append(x.results, heldResult{}) { // the last is for COMMIT or ROLLBACK
 		if r.write {
