@@ -12,13 +12,14 @@ import (
 
 // kept is what has been stored of a body so far.
 type kept struct {
-	rows     int64
-	rejected int64 // rows that went to the table of rejects
-	batches  int
-	position log.Position
-	offsets  []partitionOffsets // ascending
-	replayed bool
-	unknown  bool // whether the chunk after these rows was stored too
+	rows         int64
+	rejected     int64   // rows that went to the table of rejects
+	rejectedRows []int64 // the numbers in the body of the first chunkRows of them
+	batches      int
+	position     log.Position
+	offsets      []partitionOffsets // ascending
+	replayed     bool
+	unknown      bool // whether the chunk after these rows was stored too
 }
 
 // partitionOffsets are the offsets that a body's rows got in a partition.
@@ -36,7 +37,9 @@ func (k *kept) add(w written) {
 			continue
 		}
 		if w.chunk.aside[i] {
-			k.rejected++
+			if k.rejected++; k.rejected <= chunkRows {
+				k.rejectedRows = append(k.rejectedRows, w.chunk.first+int64(i))
+			}
 			continue
 		}
 		k.rows++
@@ -71,6 +74,9 @@ func (k *kept) append(dst []byte, position log.Position) []byte {
 	if k.rejected > 0 {
 		dst = strconv.AppendInt(append(dst, `,"rejected":`...), k.rejected, 10)
 	}
+	if len(k.rejectedRows) > 0 {
+		dst = append(append(dst, `,"rejected_rows":`...), encode(k.rejectedRows)...)
+	}
 	return append(dst, '}')
 }
 
@@ -80,7 +86,7 @@ func (k *kept) reply() wire.WriteReply {
 	for _, o := range k.offsets {
 		offsets[strconv.Itoa(int(o.partition))] = o.OffsetRange
 	}
-	w := wire.WriteReply{RowCount: k.rows, Offsets: offsets, Batches: k.batches, Rejected: k.rejected}
+	w := wire.WriteReply{RowCount: k.rows, Offsets: offsets, Batches: k.batches, Rejected: k.rejected, RejectedRows: k.rejectedRows}
 	if !k.position.IsZero() {
 		w.Position = k.position.String()
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"io"
 	"maps"
 	"mime"
@@ -109,14 +110,17 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 	done = func() {}
 	switch f.format {
 	case tabular.FormatCSV, tabular.FormatTSV:
-		csv := tabular.CSVOptions{Separator: o.Separator, Null: o.Null}
-		if f.format == tabular.FormatTSV {
-			csv.Separator, csv.Null = '\t', append([]string{`\N`}, o.Null...)
-		}
+		csv := o.CSV(f.format)
 		if o.Headless {
 			csv.Names = visibleColumns(t)
 		}
-		rows = tabular.NewCSV(body, buf, s.limits.Row, csv)
+		cells := tabular.NewCSV(body, buf, s.limits.Row, csv)
+		if o.Lenient && o.Shape.Into == "" && len(o.Shape.Paths) == 0 {
+			if err := checkHeader(cells, t); err != nil {
+				return nil, nil, err
+			}
+		}
+		rows = cells
 	case tabular.FormatParquet, tabular.FormatArrow:
 		file, err := s.readFile(ctx, f.format, body, buf)
 		if err != nil {
@@ -131,6 +135,25 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 		}
 	}
 	return tabular.Shaped(rows, &o.Shape), done, nil
+}
+
+// checkHeader refuses a CSV whose first line names no column of t. It is a title or a row then, and
+// with ignore_unknown every row would be stored without its values.
+func checkHeader(csv *tabular.CSV, t *materializer.Table) error {
+	names, err := csv.Columns()
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, column := range visibleColumns(t) {
+		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, column) }) {
+			return nil
+		}
+	}
+	return problem.New(problem.UnknownColumn, "the first line names no column of %s", t.QualifiedName()).
+		WithHint("remove titles above the header, or send header=false if there is no header")
 }
 
 func visibleColumns(t *materializer.Table) []string {

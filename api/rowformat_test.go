@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -120,7 +121,7 @@ func TestBadRowsAreSetAside(t *testing.T) {
 	s.sql(create) // the hint is a statement that works
 	s.write(ordersPath, `{"id":1,"name":"old"}`)
 	lines := "{\"id\":1,\"name\":\"twice\"}\n{\"id\":2,\"nam\":\"x\"}\n{\"id\":3,\"name\":\"good\"}\n{\"id\":4,\"price\":\"much\"}\n{\"id\":5,,}\n{\"id\":6,\"name\":\"good\"}\n"
-	if reply := s.write(ordersPath+"?rejects=bad", lines); reply.RowCount != 2 || reply.Rejected != 4 {
+	if reply := s.write(ordersPath+"?rejects=bad", lines); reply.RowCount != 2 || reply.Rejected != 4 || !slices.Equal(reply.RejectedRows, []int64{1, 2, 4, 5}) {
 		t.Errorf("NDJSON: %+v", reply)
 	}
 	if reply := s.write(ordersPath+"?rejects=default.bad", "id,name\n7,good\n8\n9,\"x\"y\n7,twice\n10,good\n", "Content-Type", "text/csv"); reply.RowCount != 2 || reply.Rejected != 3 {
@@ -155,6 +156,12 @@ func TestRowFormatsThatAreRefused(t *testing.T) {
 		{"", "text/csv", "id,price\n1,\"1,5\"\n", problem.InvalidValue, "decimal=comma or decimal=point"},
 		{"", "text/csv", "id,day\n1,1/2/2024\n", problem.InvalidValue, "dates=dmy"},
 		{"", "text/csv", "id,name\n1,a\n2\n", problem.InvalidValue, "row 2: line 3"},
+		{"", "text/csv", "id,name,name\n1,a,b\n", problem.DuplicateColumn, "given twice"},
+		{"?decimal=point", "text/csv", "id,price\n1,\"0,125\"\n", problem.InvalidValue, "decimal=point"},
+		{"?ignore_unknown=true", "text/csv", "1,a\n2,b\n", problem.UnknownColumn, "the first line names no column"},
+		{"", "text/tab-separated-values", "id\tname\n1\t\"\n2\tx\n3\t\"\n", problem.InvalidValue, "quote=none"},
+		{"", "text/csv", "PK\x03\x04", problem.Unsupported, "Excel workbook"},
+		{"", "text/csv; charset=shift_jis", "id,name\n1,\x81\n", problem.BadRequest, "not characters in its encoding"},
 		{"?epochs=s", "", "{}", problem.BadRequest, "did you mean epoch?"},
 		{"?epoch=min", "", "{}", problem.BadRequest, "s, ms, us or ns"},
 		{"?path.=a", "", "{}", problem.BadRequest, `unknown query parameter "path."`},
@@ -169,5 +176,16 @@ func TestRowFormatsThatAreRefused(t *testing.T) {
 	}
 	if a := s.do(http.MethodGet, ordersPath+"/1", nil); a.status != http.StatusNotFound {
 		t.Errorf("a refused row was written: %s", a.body)
+	}
+}
+
+func TestEmptyCellsInUploads(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE TABLE cells (n BIGINT, data BLOB, note TEXT) WITH (type = 'stream')`)
+	s.write("/v1/tables/default/cells/rows", "sep=\t\nn\tdata\tnote\n\t\t\n1\t\"\"\t\"\\N\"\n2\t\t\\N\n", "Content-Type", "text/tab-separated-values")
+	s.write("/v1/tables/default/cells/rows", "n,data\n3,\"\"\n,\n", "Content-Type", "text/csv")
+	if got := first(s.sql(`SELECT * FROM cells ORDER BY n`)); got != `1|""|"\\N"`+"\n2|null|null\n3|\"\"|null" {
+		t.Errorf("rows are\n%s", got)
 	}
 }

@@ -1,6 +1,7 @@
 package rowjson
 
 import (
+	"math"
 	"unicode/utf8"
 	"unsafe"
 
@@ -52,7 +53,7 @@ func (d *decoder) headerOf(names [][]byte) []int {
 // look. The value of a text shares the cell's memory.
 func readCell(v *expr.Value, c *tabular.Cell, t *expr.Type) bool {
 	text := c.Text
-	if len(text) == 0 && (t.Kind != expr.Text || !c.Quoted) {
+	if len(text) == 0 && (t.Kind != expr.Text && t.Kind != expr.Blob || !c.Quoted) {
 		*v = expr.Value{}
 		return true
 	}
@@ -60,6 +61,9 @@ func readCell(v *expr.Value, c *tabular.Cell, t *expr.Type) bool {
 	if t.Kind == expr.Text {
 		*v = expr.TextOf(s)
 		return utf8.Valid(text)
+	}
+	if len(text) == 0 {
+		return false
 	}
 	if number(v, text, 0, t.Kind) == len(text) {
 		return true
@@ -69,7 +73,7 @@ func readCell(v *expr.Value, c *tabular.Cell, t *expr.Type) bool {
 	}
 	var err error
 	*v, err = expr.FromJSONText(s, *t)
-	return err == nil
+	return err == nil && (t.Kind != expr.Real && t.Kind != expr.Double || !math.IsInf(v.Float(), 0))
 }
 
 // trimmed reports whether a text has surely no space around it.

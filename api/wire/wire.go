@@ -65,9 +65,11 @@ type WriteReply struct {
 	Position string                 `json:"position"`
 	Offsets  map[string]OffsetRange `json:"offsets"` // by partition number
 	// each was all or nothing; of one batch the whole write was
-	Batches  int    `json:"batches"`
-	Rejected int64  `json:"rejected,omitempty"` // rows that went to the table of rejects
-	Error    *Error `json:"error,omitempty"`
+	Batches  int   `json:"batches"`
+	Rejected int64 `json:"rejected,omitempty"` // rows that went to the table of rejects
+	// the numbers in the body, from 1, of the first 1,000 of them
+	RejectedRows []int64 `json:"rejected_rows,omitempty"`
+	Error        *Error  `json:"error,omitempty"`
 }
 
 // RowReply answers GET /v1/tables/{namespace}/{table}/rows/{key}.

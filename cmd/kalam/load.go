@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,6 +21,7 @@ import (
 type loadFlags struct {
 	loader.Options
 	format string
+	skip   uint32
 	types  []string
 	paths  []string
 }
@@ -28,13 +31,15 @@ func loadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "load FILE...",
 		Short: "Write files into tables",
-		Long: `Writes files into tables: CSV, TSV, JSON, NDJSON, Parquet and Arrow, packed with gzip or zstd or not.
-- is standard input. How a file is written, its encoding, separator, numbers and dates, is found out.
+		Long: `Writes files into tables: CSV, TSV, JSON, NDJSON, xlsx, Parquet and Arrow, also when compressed with
+gzip, zstd, bzip2, xz or zip. - is standard input. The encoding, the separator, the header and the
+way numbers and dates are written are detected. Notes say what was decided and what was skipped.
 
-If there is no table of the file's name it is made, with the types that fit the rows. The statement
-that makes it is printed; --dry-run does no more than that.
+If there is no table of the file's name, it is created with the types that fit the rows. The
+statement is printed; --dry-run does no more than that.
 
-If the command is interrupted, run it again: it goes on without writing a row twice.`,
+The command can be run again, after an interruption or with a corrected or longer file: it writes
+only the rows that are missing.`,
 		Example: `  kalam load people.csv
   kalam load flights.parquet --table app.flights --key id
   curl -s https://example.com/data.json | kalam load - --table data`,
@@ -44,7 +49,11 @@ If the command is interrupted, run it again: it goes on without writing a row tw
 	addServerFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&f.Table, "table", "t", "", "the table, with its schema if that is not default; by default it is called as the file")
-	flags.StringVar(&f.format, "format", "", "csv, tsv, json, parquet or arrow, if the file does not show it")
+	flags.StringVar(&f.format, "format", "", "csv, tsv, json, ndjson, xlsx, parquet or arrow, if the file does not show it")
+	flags.StringVar(&f.Encoding, "encoding", "", "the encoding of a text, such as utf-8, windows-1252 or shift_jis; by default it is detected")
+	flags.StringVar(&f.Sheet, "sheet", "", "the sheet of a workbook; by default the first")
+	flags.Uint32Var(&f.skip, "skip", 0, "the number of lines above the header; by default titles and comments are detected")
+	flags.BoolVar(&f.AllLines, "all-lines", false, "load lines that look like comments, repeated headers or a footer as rows")
 	flags.StringVar(&f.Mode, "mode", "insert", "insert new rows, upsert replaces those that exist, patch changes the given columns, delete takes keys")
 	flags.StringSliceVar(&f.Key, "key", nil, "the columns of a new table's primary key; by default id if all are different, else rows get a row_id")
 	flags.StringArrayVar(&f.types, "type", nil, "the type of a column of a new table: --type zip=TEXT")
@@ -118,13 +127,18 @@ func (f *loadFlags) run(cmd *cobra.Command, files []string) error {
 		}
 		f.Types[column] = typ
 	}
-	f.Format = tabular.Format(f.format)
+	if f.Format, err = loader.ParseFormat(f.format); err != nil {
+		return err
+	}
+	if cmd.Flag("skip").Changed {
+		f.Skip = new(int64(f.skip))
+	}
 	server, err := connect(cmd)
 	if err != nil {
 		return err
 	}
 	l := &loader.Loader{
-		Server: loader.Server{URL: server.URL, HTTP: server.HTTP}, Options: f.Options,
+		Server: loader.Server{URL: server.URL, HTTP: server.HTTP}, Options: f.Options, StateDir: loadStateDir(),
 		Stdin: cmd.InOrStdin(), Out: cmd.ErrOrStderr(), Progress: terminal(cmd.ErrOrStderr()), Now: clock.System{}.Now,
 	}
 	for _, file := range files {
@@ -133,6 +147,14 @@ func (f *loadFlags) run(cmd *cobra.Command, files []string) error {
 		}
 	}
 	return nil
+}
+
+// loadStateDir returns the folder for the journals of loads. Tests replace it.
+var loadStateDir = func() string {
+	if cache, err := os.UserCacheDir(); err == nil {
+		return filepath.Join(cache, "kalam", "load")
+	}
+	return filepath.Join(os.TempDir(), "kalam-load-"+strconv.Itoa(os.Getuid()))
 }
 
 // terminal returns w if somebody looks at it, else nil.

@@ -2,13 +2,13 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/xuri/excelize/v2"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 )
@@ -41,6 +41,12 @@ func loadFlagCases(t *testing.T, s *served) map[string]flagCase {
 	events := fileOf(t, "stripe.json", []byte(`{"data":{"id":7},"created":1700000000,"more":1}`))
 	misnamed := fileOf(t, "rows.csv", []byte(`{"x":1}`))
 	nested := fileOf(t, "nested.json", []byte(`{"meta":[{},{}],"found":{"hits":[{"id":1},{"id":2},{"id":3}]}}`))
+	quotes := fileOf(t, "quotes.csv", []byte("\"a\",b\nx,1\n# the end\n"))
+	russian := fileOf(t, "russian.csv", []byte("\xe4\xe0\n1\n"))
+	workbook := filepath.Join(t.TempDir(), "book.xlsx")
+	if err := excelize.NewFile().SaveAs(workbook); err != nil {
+		t.Fatal(err)
+	}
 	load := func(file, table string, more ...string) []string {
 		return append([]string{"load", "--url", s.url, file, "--table", table}, more...)
 	}
@@ -58,6 +64,11 @@ func loadFlagCases(t *testing.T, s *served) map[string]flagCase {
 		"kalam load --again":          {load(people, "a14", "--again"), "a14: 2 rows in"},
 		"kalam load --dry-run":        {load(people, "a7", "--dry-run"), "CREATE TABLE a7 ("},
 		"kalam load --separator":      {load(people, "a8", "--separator", "semicolon"), `"id,zip,born,n" TEXT`},
+		"kalam load --quote":          {load(quotes, "a15", "--quote", "none"), `"""a""" TEXT`},
+		"kalam load --encoding":       {load(russian, "a16", "--encoding", "windows-1251"), `"да" BIGINT`},
+		"kalam load --sheet":          {load(workbook, "a17", "--sheet", "none"), `no sheet "none"`},
+		"kalam load --skip":           {load(people, "a18", "--skip", "2"), "a18: 1 row"},
+		"kalam load --all-lines":      {load(quotes, "a19", "--all-lines"), "a19: 2 rows"},
 		"kalam load --header":         {load(people, "a9", "--header", "false"), "column4 TEXT"},
 		"kalam load --null":           {load(people, "a10", "--null", "NA", "--null", "00501"), "a10: 2 rows"},
 		"kalam load --decimal":        {load(people, "a11", "--decimal", "comma"), "n DOUBLE"},
@@ -67,41 +78,6 @@ func loadFlagCases(t *testing.T, s *served) map[string]flagCase {
 		"kalam load --path":           {load(events, "events", "--path", "id=more"), "events: "},
 		"kalam load --rows":           {load(nested, "a13", "--rows", "found.hits"), "a13: 3 rows"},
 		"kalam load --ignore-unknown": {load(people, "events", "--ignore-unknown", "--mode", "upsert"), "events: 2 rows"},
-	}
-}
-
-// A load that breaks off goes on without a row written twice, also after the file was mended: rows
-// with a generated key would show it.
-func TestLoadGoesOn(t *testing.T) {
-	t.Parallel()
-	s := startWith(t, nil)
-	var lines strings.Builder
-	lines.WriteString("name,n\n")
-	for i := range 5000 {
-		fmt.Fprintf(&lines, "row %d,%d\n", i, i)
-	}
-	good := lines.String()
-	path := fileOf(t, "numbers.csv", []byte(good))
-	s.load(path, "--dry-run")
-	s.sql(`CREATE TABLE numbers (row_id BIGINT PRIMARY KEY DEFAULT snowflake_id(), name TEXT, n BIGINT)`)
-	if err := os.WriteFile(path, []byte(strings.Replace(good, "row 3000,3000", "row 3000,many", 1)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	_, errs, code := command(t, "", "load", "--url", s.url, path)
-	if code != 1 || !strings.Contains(errs, `row 3001: column "n": "many" is not a valid BIGINT`) {
-		t.Fatalf("exit code %d, %s", code, errs)
-	}
-	if err := os.WriteFile(path, []byte(good), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s.load(path)
-	if got := s.cell(`SELECT count(*) || ' ' || count(DISTINCT n) FROM numbers`); got != "5000 5000" {
-		t.Errorf("after the file was mended there are %s rows", got)
-	}
-	s.want(s.load(path), "5,000 of them were there from an earlier run")
-	s.load(path, "--again")
-	if got := s.cell(`SELECT count(*) FROM numbers`); got != "10000" {
-		t.Errorf("after --again there are %s rows", got)
 	}
 }
 

@@ -20,7 +20,13 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", atOnce); err != nil {
 		panic(err)
 	}
+	journals, err := os.MkdirTemp("", "kalam-journals")
+	if err != nil {
+		panic(err)
+	}
+	loadStateDir = func() string { return journals }
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		_ = os.RemoveAll(journals)
 		_ = os.RemoveAll(buildDir)
 		os.Exit(code)
 	}))

@@ -4,6 +4,7 @@ package charset
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"io"
 	"mime"
 	"strings"
@@ -39,11 +40,32 @@ func charsetOf(contentType string) (encoding.Encoding, error) {
 	if err != nil || name == "" || name == "utf-8" || name == "utf8" || name == "us-ascii" {
 		return nil, nil //nolint:nilnil,nilerr // a type that does not parse is judged by what the body is
 	}
-	e, err := htmlindex.Get(name)
+	return lookup(name)
+}
+
+// lookup returns the encoding that has the given name, nil for UTF-8.
+func lookup(name string) (encoding.Encoding, error) {
+	e, err := htmlindex.Get(cmp.Or(aliases[strings.ToLower(name)], name))
 	if err != nil || e == encoding.Replacement {
 		return nil, problem.New(problem.Unsupported, "charset=%s is no encoding that is known here", jsontext.Shortened([]byte(name))).WithHint("send UTF-8")
 	}
+	if e == unicode.UTF8 { // its decoder would replace invalid bytes
+		return nil, nil //nolint:nilnil // UTF-8 needs no decoder
+	}
 	return e, nil
+}
+
+// aliases are common names that the WHATWG Encoding Standard lacks.
+var aliases = map[string]string{"latin-1": "latin1", "cp932": "shift_jis", "cp936": "gbk", "cp949": "euc-kr", "macroman": "macintosh", "utf-8-sig": "utf-8"}
+
+// Decode reads text in the named encoding as UTF-8. A byte-order mark takes precedence over the
+// name, and "" stands for UTF-8.
+func Decode(in io.Reader, name string) (io.Reader, error) {
+	declared, err := lookup(cmp.Or(name, "utf-8"))
+	if err != nil {
+		return nil, err
+	}
+	return &decoder{in: in, declared: declared}, nil
 }
 
 // decoder looks at the beginning of a body when it is first read: a client may wait with it until
@@ -67,6 +89,9 @@ func (d *decoder) Read(p []byte) (int, error) {
 	if name := packedAs(p[:n]); name != "" {
 		return 0, problem.New(problem.BadRequest, "the body is packed with %s, and no header says so", name).WithHint("add the header Content-Encoding: %s", name)
 	}
+	if name := unreadable(p[:n]); name != "" {
+		return 0, problem.New(problem.Unsupported, "the body is %s, not text", name).WithHint("kalam load reads such files")
+	}
 	e, mark := sniff(p[:n])
 	if e == nil && mark == 0 {
 		e = d.declared
@@ -75,6 +100,9 @@ func (d *decoder) Read(p []byte) (int, error) {
 		return copy(p, p[mark:n]), err
 	}
 	d.in = transform.NewReader(bufio.NewReader(&remainder{in: d.in, head: bytes.Clone(p[mark:n]), err: err}), e.NewDecoder())
+	if e != little && e != big {
+		d.in = transform.NewReader(d.in, exact{})
+	}
 	return d.in.Read(p)
 }
 
@@ -90,6 +118,29 @@ func packedAs(head []byte) string {
 		return "zstd"
 	}
 	return ""
+}
+
+// unreadable names a binary format that begins with head.
+func unreadable(head []byte) string {
+	switch {
+	case bytes.HasPrefix(head, []byte("PK\x03")):
+		return "a zip archive or an Excel workbook"
+	case bytes.HasPrefix(head, []byte("\xFD7z")):
+		return "compressed with xz"
+	}
+	return ""
+}
+
+// exact refuses the replacement character, which decoders write for bytes that their encoding lacks.
+type exact struct{ transform.NopResetter }
+
+// Transform implements transform.Transformer.
+func (exact) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	if bytes.Contains(src, []byte("\uFFFD")) {
+		return 0, 0, problem.New(problem.BadRequest, "the text has bytes that are not characters in its encoding").
+			WithHint("name the encoding in which it was saved")
+	}
+	return encoding.UTF8Validator.Transform(dst, src, atEOF)
 }
 
 var (

@@ -14,7 +14,8 @@ import (
 )
 
 // CSV reads comma-separated values, or with another separator. The cells become JSON strings, an
-// empty one null unless it is in quotes. Lines end with LF, CR LF or CR; blank ones are skipped.
+// empty one null unless it is in quotes. Lines end with LF, CR LF or CR. Blank lines are
+// skipped, and so are those with nothing but spaces and separators if there are several columns.
 type CSV struct {
 	// Take reads the cells of a record itself and returns true, or leaves them to whoever gets the row
 	// as JSON. Next returns the text of a record that was taken. May be nil.
@@ -22,7 +23,11 @@ type CSV struct {
 
 	source
 	separator byte
+	quote     Quote
 	null      []string
+	begun     bool // the separator is known, and a line that names it has been skipped
+	width     int  // cells of the previous record
+	afterCR   bool // the last line ended with CR, so an LF that follows is part of that line end
 	maxRow    int
 	names     [][]byte // of the columns, as JSON strings; nil before the first line
 	rows      int64
@@ -37,7 +42,8 @@ type CSV struct {
 // CSVOptions say how a file is written. The zero value has it found out, and takes the first line
 // for the names of the columns.
 type CSVOptions struct {
-	Separator byte     // 0: the one that the first lines agree on
+	Separator byte // 0: the most frequent one in the first line
+	Quote     Quote
 	Names     []string // of the columns, if the file does not begin with them
 	Null      []string // what stands for NULL beside the empty cell
 }
@@ -50,7 +56,7 @@ type Cell struct {
 
 // NewCSV reads rows of at most maxRow bytes from r, using buf's memory first.
 func NewCSV(r io.Reader, buf []byte, maxRow int, o CSVOptions) *CSV {
-	c := &CSV{source: source{r: r, buf: buf[:0]}, separator: o.Separator, null: o.Null, maxRow: maxRow, next: 1}
+	c := &CSV{source: source{r: r, buf: buf[:0]}, separator: o.Separator, quote: o.Quote, width: len(o.Names), null: o.Null, maxRow: maxRow, next: 1}
 	for _, name := range o.Names {
 		c.names = append(c.names, jsontext.AppendString(nil, []byte(name)))
 	}
@@ -60,8 +66,28 @@ func NewCSV(r io.Reader, buf []byte, maxRow int, o CSVOptions) *CSV {
 // Rows implements Reader.
 func (c *CSV) Rows() int64 { return c.rows }
 
-// Separator returns what is between the cells, once a row was read.
-func (c *CSV) Separator() byte { return c.separator }
+// Line returns the number of the line in which the current record begins, from 1.
+func (c *CSV) Line() int64 { return c.begins }
+
+// Cells returns the cells of the next line that is not empty, however many there are. They are
+// valid until the next call. It is for callers that find the header themselves and do not use Next.
+func (c *CSV) Cells() ([]Cell, error) {
+	if err := c.findSeparator(); err != nil {
+		return nil, err
+	}
+	err := c.record()
+	return c.cells, err
+}
+
+// Blank reports whether cells hold nothing but spaces. A quoted cell is never blank.
+func Blank(cells ...Cell) bool {
+	for _, v := range cells {
+		if v.Quoted || len(bytes.TrimSpace(v.Text)) > 0 {
+			return false
+		}
+	}
+	return true
+}
 
 // Record returns the text of the row that Next has returned, without its line end and valid as long.
 func (c *CSV) Record() []byte { return c.buf[c.taken:c.pos] }
@@ -84,15 +110,18 @@ func (c *CSV) Next() ([]byte, error) {
 		return nil, err
 	}
 	c.rows++
-	if err := c.record(); err != nil {
+	err := c.record()
+	for err == nil && len(c.names) > 1 && Blank(c.cells...) {
+		err = c.record()
+	}
+	if err != nil {
 		if errors.Is(err, io.EOF) {
 			c.rows--
 		}
 		return nil, err
 	}
 	if len(c.cells) != len(c.names) && !c.trimmed() {
-		return nil, c.broken("the number of its cells is %d, that of the columns %d", len(c.cells), len(c.names)).
-			WithHint("a cell with the separator %q in it must be in double quotes", c.separator)
+		return nil, c.wrongWidth()
 	}
 	if c.Take != nil && len(c.null) == 0 && c.Take(c.Record(), c.names, c.cells) {
 		return c.Record(), nil
@@ -108,15 +137,22 @@ func (c *CSV) Next() ([]byte, error) {
 	return append(c.row, '}'), nil
 }
 
+func (c *CSV) wrongWidth() error {
+	p := c.broken("the number of its cells is %d, that of the columns %d", len(c.cells), len(c.names))
+	if len(c.cells) < len(c.names) || c.rows == 1 {
+		return p.WithHint("each line needs one cell for each column; kalam load also reads files with titles, comments, footers and short rows")
+	}
+	return p.WithHint("a cell with the separator %q in it must be in double quotes", c.separator)
+}
+
 // Rejected implements Reader.
 func (c *CSV) Rejected() (text []byte, ok bool) {
-	if c.names == nil || c.brokenOff() {
+	if !c.begun || c.brokenOff() {
 		return nil, false
 	}
 	if c.taken >= 0 {
 		return c.buf[c.taken:c.pos], true
 	}
-	c.next++
 	return c.line(c.maxRow), true
 }
 
@@ -141,15 +177,14 @@ func (c *CSV) appendCell(dst []byte, v Cell) []byte {
 
 // begin finds the separator and reads the names.
 func (c *CSV) begin() error {
-	if c.separator == 0 {
-		if err := c.findSeparator(); err != nil {
-			return err
-		}
-	}
-	if c.names != nil {
+	if c.names != nil && c.begun {
 		return nil
 	}
+	if err := c.findSeparator(); err != nil || c.names != nil {
+		return err
+	}
 	if err := c.record(); err != nil {
+		c.begun = false // without a header no row can be skipped
 		return err
 	}
 	for len(c.cells) > 1 && len(c.cells[len(c.cells)-1].Text) == 0 {
@@ -173,8 +208,13 @@ func (c *CSV) record() error {
 			return err
 		}
 		if complete {
-			c.next += int64(bytes.Count(c.buf[c.pos:end], []byte("\n")))
-			c.taken, c.pos = c.pos, end
+			breaks := bytes.Count(c.buf[c.pos:end], []byte("\n"))
+			if breaks > 0 && c.joinsRows(c.buf[c.pos:end]) {
+				return c.broken("a double quote joins %d lines, each of which has the cells of a whole row", breaks+1).
+					WithHint("quote=none reads them as rows, quote=double as one row").Because(ErrQuote)
+			}
+			c.next += int64(breaks)
+			c.taken, c.pos, c.width = c.pos, end, max(len(c.cells), len(c.names))
 			return nil
 		}
 		if len(c.buf)-c.pos > c.maxRow {
@@ -190,11 +230,13 @@ func (c *CSV) record() error {
 func (c *CSV) skipBlank() error {
 	for {
 		for ; c.pos < len(c.buf) && (c.buf[c.pos] == '\n' || c.buf[c.pos] == '\r'); c.pos++ {
-			if c.buf[c.pos] == '\n' {
+			if c.buf[c.pos] == '\r' || !c.afterCR {
 				c.next++
 			}
+			c.afterCR = c.buf[c.pos] == '\r'
 		}
 		if c.pos < len(c.buf) {
+			c.afterCR = false
 			return nil
 		}
 		if err := c.fill(); err != nil {
@@ -226,7 +268,7 @@ func (c *CSV) split() (end int, complete bool, err error) {
 // cell reads the value at the beginning of text, and the place of what ends it: a separator or the
 // end of the line. ok is false if text ends before that is certain.
 func (c *CSV) cell(text []byte) (v Cell, n int, ok bool, err error) {
-	if len(text) > 0 && text[0] == '"' {
+	if len(text) > 0 && text[0] == c.quote.char() && c.quote != NoQuote {
 		return c.quotedCell(text)
 	}
 	n = plainCell(text, c.separator)
@@ -252,47 +294,16 @@ func plainCell(text []byte, separator byte) int {
 	return at
 }
 
-func (c *CSV) quotedCell(text []byte) (v Cell, n int, ok bool, err error) {
-	start, n := 1, 1
-	parts := len(c.text)
-	for {
-		quote := bytes.IndexByte(text[n:], '"')
-		if quote < 0 {
-			if c.atEnd() {
-				return v, 0, false, c.broken("a cell begins with a double quote, and no other closes it")
-			}
-			return v, 0, false, nil
-		}
-		n += quote
-		if n+1 == len(text) && !c.atEnd() {
-			return v, 0, false, nil
-		}
-		if n+1 < len(text) && text[n+1] == '"' {
-			c.text = append(c.text, text[start:n+1]...)
-			n += 2
-			start = n
-			continue
-		}
-		break
-	}
-	v = Cell{Text: text[start:n], Quoted: true}
-	if len(c.text) > parts {
-		c.text = append(c.text, v.Text...)
-		v.Text = c.text[parts:len(c.text):len(c.text)]
-	}
-	if n++; n < len(text) && text[n] != c.separator && text[n] != '\n' && text[n] != '\r' {
-		return v, 0, false, c.broken("more follows after the closing double quote of a cell").WithHint("a quote within quotes is written twice")
-	}
-	return v, n, true, nil
-}
-
 // broken reports what is wrong with the current record.
 func (c *CSV) broken(format string, args ...any) *problem.Error {
 	p := problem.New(problem.InvalidValue, format, args...)
-	p.Message = RowPrefix(c.rows) + "line " + strconv.FormatInt(c.begins, 10) + ": " + p.Message
+	p.Message = "line " + strconv.FormatInt(c.begins, 10) + ": " + p.Message
+	if c.rows > 0 {
+		p.Message = RowPrefix(c.rows) + p.Message
+	}
 	return p
 }
 
 func (c *CSV) tooLarge() error {
-	return c.broken("it is larger than %d bytes", c.maxRow).WithHint("perhaps a double quote is not closed")
+	return c.broken("it is larger than %d bytes", c.maxRow).WithHint("perhaps a double quote is not closed").Because(ErrQuote)
 }

@@ -3,7 +3,6 @@ package tabular
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -19,50 +18,96 @@ const (
 	YearFirst  DateOrder = "ymd" // 24/12/31
 )
 
-// dated finds the three parts of a date, and what follows it.
-var dated = regexp.MustCompile(`^(?:[A-Z][a-z]+,? )?([0-9]{1,4}|[A-Za-z]{3,9})\.?[ ./-]+([0-9]{1,2}|[A-Za-z]{3,9})[.,]?[ ./-]+([0-9]{1,4})(?:,?[ T]+(.*))?$`)
+// Date is a date as a file writes it, perhaps with a time of day.
+type Date struct {
+	parts     [3]string // numbers or the name of a month, in the order of the text
+	clock     string    // what follows the date, on the 24-hour clock
+	Separator byte      // after the first part
+}
 
-// iso rewrites a date, perhaps with a time, as YYYY-MM-DD HH:MM:SS. A year of two digits is one from
-// 1970 to 2069, as in PostgreSQL.
-func (o DateOrder) iso(text string) (string, bool) {
-	parts := dated.FindStringSubmatch(text)
-	if parts == nil {
-		return "", false
-	}
-	year, month, day := parts[3], parts[2], parts[1]
-	switch {
-	case len(parts[1]) > 2 && isNumber(parts[1]), o == YearFirst && isNumber(parts[1]):
-		year, day = day, year
-	case !isNumber(parts[1]), o == MonthFirst && isNumber(parts[2]):
-		month, day = day, month
-	}
-	y, err := strconv.Atoi(year)
-	m, known := monthOf(month)
-	d, err2 := strconv.Atoi(day)
-	if err != nil || err2 != nil || !known || d > 31 {
-		return "", false
-	}
-	if len(year) <= 2 {
-		y += 1900
-		if y < 1970 {
-			y += 100
+// ScanDate splits a text such as 31.12.2024, 2024/12/31 10:00 or Tue, Dec 31, 2024 into its parts.
+func ScanDate(text string) (d Date, ok bool) {
+	text = withoutWeekday(text)
+	var gaps [2]string
+	for i := range d.parts {
+		n := max(leadingDigits(text), leadingLetters(text))
+		if n == 0 {
+			return d, false
+		}
+		if d.parts[i], text = text[:n], text[n:]; !isDigit(d.parts[i][0]) {
+			if _, known := monthOf(d.parts[i]); !known {
+				return d, false
+			}
+		}
+		if i < len(gaps) {
+			rest := strings.TrimLeft(text, " ./-,")
+			if gaps[i], text = text[:len(text)-len(rest)], rest; gaps[i] == "" {
+				return d, false
+			}
 		}
 	}
-	clock, ok := clockOf(parts[4])
-	return strings.TrimSpace(fmt.Sprintf("%04d-%02d-%02d %s", y, m, d, clock)), ok
-}
-
-// EitherOrder reports whether text is one day if the day comes first, and another if the month does.
-func EitherOrder(text string) bool {
-	one, ok := DayFirst.iso(text)
-	if !ok {
-		return false
+	d.Separator = gaps[0][0]
+	numeric := isDigit(d.parts[0][0]) && isDigit(d.parts[1][0])
+	if !isDigit(d.parts[2][0]) || numeric && (gaps[0] != gaps[1] || d.Separator == ' ' || d.Separator == ',') {
+		return d, false
 	}
-	other, ok := MonthFirst.iso(text)
-	return ok && one != other
+	if text == "" {
+		return d, true
+	}
+	clock := strings.TrimLeft(text, ", T")
+	d.clock, ok = clockOf(clock)
+	return d, ok && len(clock) < len(text) && leadingDigits(clock) > 0
 }
 
-func isNumber(s string) bool { return s[0] <= '9' }
+// ShortYear reports whether the year has two digits, so that its century is unknown.
+func (d *Date) ShortYear() bool { return len(d.parts[2]) < 4 && leadingDigits(d.parts[0]) < 4 }
+
+// AppendISO appends the date as YYYY-MM-DD, followed by its time. The order applies only where the
+// text does not show it. A year of two digits is one from 1970 to 2069, as in PostgreSQL.
+func (d *Date) AppendISO(dst []byte, o DateOrder) (iso []byte, ok bool) {
+	year, month, day := d.parts[2], d.parts[1], d.parts[0]
+	switch first := leadingDigits(d.parts[0]); {
+	case first > 2, first > 0 && o == YearFirst:
+		year, day = day, year
+	case first == 0, o == MonthFirst && isDigit(month[0]):
+		month, day = day, month
+	}
+	m, known := monthOf(month)
+	n, err := strconv.Atoi(day)
+	if err != nil || !known || n > 31 || len(day) > 2 || len(month) > 2 && isDigit(month[0]) || len(year) != 2 && len(year) != 4 {
+		return dst, false
+	}
+	switch {
+	case len(year) == 4:
+	case year < "70":
+		dst = append(dst, "20"...)
+	default:
+		dst = append(dst, "19"...)
+	}
+	dst = append(append(dst, year...), '-', byte('0'+m/10), byte('0'+m%10), '-', byte('0'+n/10), byte('0'+n%10))
+	if d.clock != "" {
+		dst = append(append(dst, ' '), d.clock...)
+	}
+	return dst, true
+}
+
+func leadingLetters(text string) int {
+	n := 0
+	for n < len(text) && text[n]|0x20 >= 'a' && text[n]|0x20 <= 'z' {
+		n++
+	}
+	return n
+}
+
+func withoutWeekday(text string) string {
+	n := leadingLetters(text)
+	for day := time.Sunday; n >= 3 && day <= time.Saturday; day++ {
+		if name := day.String(); n <= len(name) && strings.EqualFold(text[:n], name[:n]) {
+			return strings.TrimLeft(text[n:], ", ")
+		}
+	}
+	return text
+}
 
 // monthOf reads a number, or an English name or its beginning.
 func monthOf(text string) (int, bool) {
@@ -80,12 +125,15 @@ func monthOf(text string) (int, bool) {
 // clockOf turns a time of the 12-hour clock into one of 24 hours, and leaves others as they are.
 func clockOf(text string) (string, bool) {
 	text = strings.TrimSpace(text)
+	if !strings.ContainsAny(text, "Mm") {
+		return text, true
+	}
 	upper := strings.ToUpper(strings.ReplaceAll(text, ".", ""))
 	half := strings.TrimSpace(upper[max(len(upper)-2, 0):])
 	if half != "AM" && half != "PM" {
 		return text, true
 	}
-	hour, rest, _ := strings.Cut(strings.TrimSpace(text[:strings.LastIndexAny(strings.ToUpper(text), half[:1])]), ":")
+	hour, rest, _ := strings.Cut(strings.TrimSpace(strings.TrimRight(text, "AaPpMm.")), ":")
 	h, err := strconv.Atoi(hour)
 	if err != nil || h < 1 || h > 12 {
 		return "", false

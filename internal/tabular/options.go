@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,14 +12,23 @@ import (
 
 // Options say how the rows of a file are written and which columns they fill.
 type Options struct {
-	Separator byte     // of CSV; 0: found out
-	Headless  bool     // the first line of a CSV is a row
-	Names     []string // of its columns then
+	Separator byte // of CSV; 0: found out
+	Quote     Quote
+	Headless  bool // the first line of a CSV is a row
 	Null      []string
 	Spelling  Spelling
 	Within    string // the path to the rows within JSON documents; "": the documents are rows
 	Shape     Shape
 	Lenient   bool // members that no column is named after are left out
+}
+
+// CSV returns the options for reading a file of format f, which is FormatCSV or FormatTSV.
+func (o *Options) CSV(f Format) CSVOptions {
+	c := CSVOptions{Separator: o.Separator, Quote: o.Quote, Null: o.Null}
+	if f == FormatTSV {
+		c.Separator, c.Null = cmp.Or(o.Separator, '\t'), append([]string{`\N`}, o.Null...)
+	}
+	return c
 }
 
 // Option is one of Options as users write it: a query parameter of the rows endpoint, and a flag of
@@ -31,6 +41,9 @@ type Option struct {
 // List is every option.
 var List = []Option{
 	{"separator", "What is between the cells of a CSV: comma, semicolon, tab, pipe, or another character. By default its first line decides.", setSeparator},
+	{"quote", "The character that encloses cells of a CSV: double, which is the default, single or none.", func(o *Options, _, v string) error {
+		return choose(&o.Quote, v, "quote", DoubleQuote, SingleQuote, NoQuote)
+	}},
 	{"header", "false if a CSV has no line with the names of its columns. They are those of the table then, in their order.", setHeader},
 	{"null", "A text that stands for NULL in a CSV, beside the empty cell, such as NA. It may be given several times.", func(o *Options, _, v string) error {
 		o.Null = append(o.Null, v)

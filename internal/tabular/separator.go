@@ -2,16 +2,22 @@ package tabular
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
+	"strings"
 )
 
 // separators are those that files have, the most frequent first.
 const separators = ",;\t|"
 
-// findSeparator decides on the separator by the first line alone: so it is the same each time that
-// a text is read, however it arrives. A line such as "sep=;" says it, as spreadsheets know it.
+// findSeparator decides on the separator by the first line alone, so the result does not depend on
+// how the text arrives. A first line such as "sep=;" names it, as in spreadsheets, and is skipped.
+// A separator that the caller has given takes precedence.
 func (c *CSV) findSeparator() error {
+	if c.begun {
+		return nil
+	}
 	if err := c.skipBlank(); err != nil {
 		return err
 	}
@@ -19,13 +25,23 @@ func (c *CSV) findSeparator() error {
 	if err != nil {
 		return err
 	}
-	if said, ok := bytes.CutPrefix(bytes.ToLower(line), []byte("sep=")); ok && len(said) == 1 {
-		c.separator = line[len(line)-1]
+	separator, named := NamedSeparator(line)
+	if named {
 		c.pos += len(line)
-		return nil
+	} else {
+		separator = Separator(line)
 	}
-	c.separator = Separator(line)
+	c.separator, c.begun = cmp.Or(c.separator, separator), true
 	return nil
+}
+
+// NamedSeparator returns the separator that a line such as "sep=;" names.
+func NamedSeparator(line []byte) (separator byte, ok bool) {
+	line = bytes.Trim(line, `"`)
+	if len(line) < 5 || !bytes.EqualFold(line[:4], []byte("sep=")) || len(bytes.Trim(line[5:], string(line[4:5]))) > 0 {
+		return 0, false
+	}
+	return line[4], true
 }
 
 // firstLine returns the line at pos without taking it.
@@ -44,13 +60,13 @@ func (c *CSV) firstLine() ([]byte, error) {
 	}
 }
 
-// lineEnd is the place of the first line end that is not in double quotes, or the end of text.
+// lineEnd is the place of the first line end that is not in a quoted cell, or the end of text.
 func lineEnd(text []byte) int {
 	quoted := false
 	for i, b := range text {
 		switch {
 		case b == '"':
-			quoted = !quoted
+			quoted = !quoted && (i == 0 || strings.IndexByte(separators+`"`, text[i-1]) >= 0)
 		case !quoted && (b == '\n' || b == '\r'):
 			return i
 		}

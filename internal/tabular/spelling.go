@@ -2,8 +2,9 @@ package tabular
 
 import (
 	"bytes"
+	"cmp"
+	"math"
 	"slices"
-	"strconv"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
@@ -18,15 +19,6 @@ type Spelling struct {
 	Epoch   EpochUnit
 	Cells   bool // strings are the cells of a file without types: lists and JSON are texts there
 }
-
-// Decimal is the sign before the fraction of a number. The other one may group its digits.
-type Decimal string
-
-// The signs.
-const (
-	Point Decimal = "point" // 1,234.5
-	Comma Decimal = "comma" // 1.234,5
-)
 
 var (
 	numbers  = []expr.Kind{expr.SmallInt, expr.Integer, expr.BigInt, expr.Real, expr.Double, expr.Decimal}
@@ -73,7 +65,7 @@ func (s *Spelling) bare(raw []byte, t expr.Type) (expr.Value, error) {
 // text reads a string. raw is the whole value, text what is in it but for the space around.
 func (s *Spelling) text(raw, text []byte, t expr.Type) (expr.Value, error) {
 	switch {
-	case s.Cells && len(text) == 0:
+	case s.Cells && len(text) == 0 && t.Kind != expr.Blob:
 		return expr.Value{}, nil
 	case s.Cells && (t.Kind == expr.JSON || t.Kind == expr.List):
 		return expr.FromJSON(text, t)
@@ -88,70 +80,22 @@ func (s *Spelling) text(raw, text []byte, t expr.Type) (expr.Value, error) {
 }
 
 func (s *Spelling) number(text []byte, t expr.Type) (expr.Value, error) {
-	if s.Decimal != "" {
-		plain, ok := s.Decimal.plain(text)
-		if !ok {
-			return expr.Value{}, problem.New(problem.InvalidValue, "%q is not a %s that is written with decimal=%s", jsontext.Shortened(text), t, s.Decimal)
+	n, ok := cmp.Or(s.Decimal, Point).Scan(text)
+	if ok && (s.Decimal != "" || n.Group == 0) {
+		v, err := expr.FromJSON(jsontext.AppendString(nil, n.Append(nil)), t)
+		if err == nil && (t.Kind == expr.Real || t.Kind == expr.Double) && math.IsInf(v.Float(), 0) {
+			return expr.Value{}, problem.New(problem.OutOfRange, "%s is out of the range of %s", jsontext.Shortened(text), t)
 		}
-		return expr.FromJSON(jsontext.AppendString(nil, plain), t)
+		return v, err
 	}
-	v, err := expr.FromJSON(jsontext.AppendString(nil, text), t)
-	if err == nil {
-		return v, nil
+	if s.Decimal != "" && bytes.ContainsAny(text, ".,") {
+		return expr.Value{}, problem.New(problem.InvalidValue, "%q is not a %s that is written with decimal=%s", jsontext.Shortened(text), t, s.Decimal)
 	}
-	for _, d := range []Decimal{Comma, Point} {
-		plain, ok := d.plain(text)
-		if _, unfit := expr.FromJSON(jsontext.AppendString(nil, plain), expr.Type{Kind: expr.Double}); ok && unfit == nil && !bytes.Equal(plain, text) {
-			return v, problem.New(problem.InvalidValue, "%q may be written with a comma before the fraction or between thousands", jsontext.Shortened(text)).
-				WithHint("say which: decimal=comma or decimal=point")
-		}
+	if _, comma := Comma.Scan(text); ok || comma {
+		return expr.Value{}, problem.New(problem.InvalidValue, "%q may be written with a comma before the fraction or between thousands", jsontext.Shortened(text)).
+			WithHint("say which: decimal=comma or decimal=point")
 	}
-	return v, err
-}
-
-// plain returns a number with a point before its fraction and without signs that group its digits.
-// ok is false if these are not behind every third digit.
-func (d Decimal) plain(text []byte) (number []byte, ok bool) {
-	point, group := byte('.'), byte(',')
-	if d == Comma {
-		point, group = group, point
-	}
-	whole, fraction, pointed := bytes.Cut(text, []byte{point})
-	digits := make([]byte, 0, len(text)+1)
-	since := 0 // digits behind the last group
-	grouped := false
-	for i := 0; i < len(whole); i++ {
-		c := whole[i]
-		space := spaceAt(whole[i:])
-		if c != group && c != '\'' && space == 0 {
-			digits = append(digits, c)
-			since++
-			continue
-		}
-		if grouped && since != 3 || since == 0 {
-			return nil, false
-		}
-		grouped, since = true, 0
-		i += max(space, 1) - 1
-	}
-	if grouped && since != 3 {
-		return nil, false
-	}
-	if pointed {
-		digits = append(append(digits, '.'), fraction...)
-	}
-	return digits, true
-}
-
-// spaceAt returns the length of the space that text begins with, 0 if it does not. Some countries
-// group digits by one that does not break.
-func spaceAt(text []byte) int {
-	for _, space := range []string{" ", "\u00a0", "\u202f", "\u2009"} {
-		if bytes.HasPrefix(text, []byte(space)) {
-			return len(space)
-		}
-	}
-	return 0
+	return expr.FromJSON(jsontext.AppendString(nil, text), t)
 }
 
 func (s *Spelling) instant(text []byte, t expr.Type) (expr.Value, error) {
@@ -160,16 +104,15 @@ func (s *Spelling) instant(text []byte, t expr.Type) (expr.Value, error) {
 			return expr.FromJSON(instant, t)
 		}
 	}
-	if s.Dates != "" {
-		if iso, ok := s.Dates.iso(string(text)); ok {
-			return expr.FromJSON(strconv.AppendQuote(nil, iso), t)
+	date, dated := ScanDate(string(text))
+	if dated && s.Dates != "" {
+		if iso, ok := date.AppendISO(nil, s.Dates); ok {
+			return expr.FromJSON(jsontext.AppendString(nil, iso), t)
 		}
 	}
 	v, err := expr.FromJSON(jsontext.AppendString(nil, text), t)
-	if p := problem.As(err); p != nil && s.Dates == "" {
-		if _, ok := DayFirst.iso(string(text)); ok {
-			return v, p.WithHint("say what comes first: dates=dmy, dates=mdy or dates=ymd")
-		}
+	if p := problem.As(err); p != nil && dated && s.Dates == "" {
+		return v, p.WithHint("say what comes first: dates=dmy, dates=mdy or dates=ymd")
 	}
 	return v, err
 }

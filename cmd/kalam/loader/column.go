@@ -2,139 +2,149 @@ package loader
 
 import (
 	"bytes"
-	"hash/maphash"
+	"encoding/json"
+	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
+
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/jsontext"
-	"kalamlog.dev/kalam/internal/tabular"
 )
 
-// column is what the values of one column have in common, as far as they were seen.
+// column is what the values of one column of a file have in common.
 type column struct {
-	name        string // in the file
-	values      int    // that are not NULL
-	may         uint64 // the readings that all values allow, a bit each
-	json        bool   // it has objects or arrays
-	objects     bool   // it has an array of more than one object
-	eitherOrder bool   // it has a date that is another one if the month comes first
-
-	last string // the last value: many columns repeat it
-
-	digits int // most digits of a number, before and behind the point
-	scale  int // of them behind it
-	power  bool
-
+	name     string    // in the file
 	declared expr.Type // by a file that has types; Null: none
-	seen     map[uint64]struct{}
+
+	values int // that are not NULL
+	filled int // of them, those that are not blank cells
+	texts  int // of them, those that the file marks as text
+
+	numbers   numbers
+	dates     dates
+	times     times
+	booleans  int
+	uuids     int
+	documents int    // cells that hold a JSON array or object
+	nested    bool   // it has a JSON array or object
+	other     string // the first value that is none of these
+
+	keys []uint64 // hashes of the values, if the name suggests a key
 }
 
-var seed = maphash.MakeSeed()
-
 func newColumn(name string) *column {
-	c := &column{name: name, may: 1<<len(readings) - 1}
-	if named := strings.ToLower(name); named == "id" || named == "_id" || named == "uuid" || named == "key" || named == "guid" {
-		c.seen = make(map[uint64]struct{})
+	c := &column{name: name}
+	if slices.Contains([]string{"id", "_id", "uuid", "key", "guid"}, strings.ToLower(name)) {
+		c.keys = []uint64{}
 	}
 	return c
 }
 
-// add looks at a value. cells says that strings are cells of a file without types.
-func (c *column) add(raw []byte, cells bool) {
-	if string(raw) == "null" {
+// add looks at a value.
+func (c *column) add(v *value) {
+	if v.kind == nullValue {
 		return
 	}
-	c.values++
-	if c.seen != nil {
-		c.seen[maphash.Bytes(seed, raw)] = struct{}{}
+	text := bytes.TrimSpace(v.text)
+	if c.values++; c.keys != nil && len(text) > 0 {
+		c.keys = append(c.keys, xxhash.Sum64(text))
 	}
-	if c.may == 0 || c.last == string(raw) {
+	if c.declared.Kind != expr.Null || len(text) == 0 && v.kind == cellValue {
 		return
 	}
-	c.last = string(raw)
-	quoted := raw[0] == '"'
-	if !quoted && (raw[0] == '{' || raw[0] == '[') {
-		c.json = true
-		c.objects = c.objects || severalObjects(raw)
-		return
+	c.filled++
+	switch {
+	case v.kind == literalValue:
+		c.addLiteral(text)
+	case len(text) > 0 && c.addText(text, v):
+	case c.other == "":
+		c.other = shortened(string(text))
 	}
-	text := c.last
-	if quoted {
-		text = jsontext.Unquote(raw)
-	}
-	for i := range readings {
-		if c.may&(1<<i) == 0 {
-			continue
-		}
-		r := &readings[i]
-		if quoted && !cells && !r.inJSON || !r.reads(raw, text) {
-			c.may &^= 1 << i
-		}
-	}
-	c.measure(text)
-	c.eitherOrder = c.eitherOrder || tabular.EitherOrder(text)
 }
 
-// severalObjects reports whether raw is an array with more than one object.
-func severalObjects(raw []byte) bool {
-	if raw[0] != '[' {
+func (c *column) addLiteral(text []byte) {
+	switch text[0] {
+	case '{', '[':
+		c.nested = true
+	case 't', 'f':
+		c.booleans++
+	default:
+		c.numbers.addLiteral(text)
+	}
+}
+
+// addText counts a text for the type that it may be, and reports whether there is one.
+func (c *column) addText(text []byte, v *value) bool {
+	switch first := text[0]; {
+	case c.numbers.add(text):
+		if v.kind == textValue && !special(text) {
+			c.texts++
+		}
+	case first == '{' || first == '[':
+		if v.json != nil || c.documents+1 < c.filled || !json.Valid(text) {
+			return false
+		}
+		c.documents++
+	case v.kind == cellValue && (bytes.EqualFold(text, []byte("true")) || bytes.EqualFold(text, []byte("false"))):
+		c.booleans++
+	case isUUID(text):
+		c.uuids++
+	case first > '9' && c.filled > sampleRecords && c.dates.count == 0: // spares columns of words the search for a month
+		return false
+	default:
+		return c.times.add(text) || c.dates.add(text)
+	}
+	return true
+}
+
+func isUUID(text []byte) bool {
+	if len(text) != 36 {
 		return false
 	}
-	elements := tabular.NewJSON(bytes.NewReader(raw), nil, len(raw))
-	for range 2 {
-		if _, err := elements.Next(); err != nil {
+	for i, c := range text {
+		if dash := i == 8 || i == 13 || i == 18 || i == 23; dash != (c == '-') || !dash && (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'f') {
 			return false
 		}
 	}
 	return true
 }
 
-// measure notes the digits of a number.
-func (c *column) measure(text string) {
-	mantissa, _, power := strings.Cut(strings.ToLower(text), "e")
-	before, behind := 0, 0
-	point := strings.LastIndexAny(mantissa, ".,")
-	for i, r := range mantissa {
-		switch {
-		case r < '0' || r > '9':
-		case point >= 0 && i > point:
-			behind++
-		default:
-			before++
-		}
-	}
-	c.power = c.power || power
-	c.scale = max(c.scale, behind)
-	c.digits = max(c.digits, before+behind, before+c.scale)
+// numeric reports whether all values are numbers, in one way of writing them or another.
+func (c *column) numeric() bool {
+	return c.numbers.count > 0 && c.numbers.count+c.numbers.specials == c.filled && c.texts == 0
 }
 
-// unique reports whether the column can be the key, as far as it was seen.
-func (c *column) unique(rows int) bool {
-	return c.seen != nil && c.values == rows && len(c.seen) == rows
-}
+// dated reports whether all values are dates, in one order or another.
+func (c *column) dated() bool { return c.filled > 0 && c.dates.count == c.filled }
 
-// typeIn returns the type of the column in a file that is spelled in one way.
-func (c *column) typeIn(s *spelled) expr.Type {
+// plainType returns the type of a column that holds neither numbers nor dates.
+func (c *column) plainType() expr.Type {
 	switch {
 	case c.declared.Kind != expr.Null:
 		return c.declared
-	case c.json:
+	case c.filled == 0:
+	case c.nested, c.documents == c.filled:
 		return expr.Type{Kind: expr.JSON}
-	}
-	for i := range readings {
-		r := &readings[i]
-		if c.values == 0 || c.may&(1<<i) == 0 || !s.allows(r) {
-			continue
-		}
-		if r.kind == expr.Double && c.digits > exactDigits && !c.power && c.digits <= maxDigits {
-			return expr.Type{Kind: expr.Decimal, Precision: maxDigits, Scale: uint8(c.scale)}
-		}
-		return expr.Type{Kind: r.kind}
+	case c.booleans == c.filled:
+		return expr.Type{Kind: expr.Bool}
+	case c.uuids == c.filled:
+		return expr.Type{Kind: expr.UUID}
+	case c.times.count == c.filled && c.times.certain && !c.times.fine:
+		return expr.Type{Kind: expr.Time}
 	}
 	return expr.Type{Kind: expr.Text}
 }
 
-const (
-	exactDigits = 15 // that a DOUBLE keeps
-	maxDigits   = 38 // that a DECIMAL keeps
-)
+// unique reports whether the name suggests a key and all values are different.
+func (c *column) unique() bool {
+	if c.keys == nil || len(c.keys) != c.values {
+		return false
+	}
+	slices.Sort(c.keys)
+	for i := 1; i < len(c.keys); i++ {
+		if c.keys[i] == c.keys[i-1] {
+			return false
+		}
+	}
+	return true
+}

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"kalamlog.dev/kalam/internal/expr"
 )
 
 // generated is the key of rows that have none.
@@ -20,46 +18,27 @@ type definition struct {
 	stream          bool
 }
 
-// define makes the definition of a table for what a file holds. types says more of some columns than
-// the file does.
-func (t *table) define(o *Options, namespace, name string) (*definition, error) {
-	given := make([]string, len(t.columns))
-	for i, c := range t.columns {
-		given[i] = c.name
-	}
-	d := &definition{namespace: namespace, name: name, columns: columnNames(given), stream: o.Stream}
-	for i, c := range t.columns {
-		d.types = append(d.types, c.typeIn(&t.spelled).String())
-		if len(o.Key) == 0 && len(d.key) == 0 && c.unique(t.rows) && !o.Stream {
-			d.key = []string{d.columns[i]}
+// define returns the definition of a table for the fields of a file.
+func (j *job) define(found *survey) (*definition, error) {
+	d := &definition{namespace: j.namespace, name: j.name, stream: j.Stream}
+	for i := range j.fields {
+		if f := &j.fields[i]; f.name != "" {
+			d.columns, d.types = append(d.columns, f.name), append(d.types, f.typ.Declared())
 		}
 	}
-	for column, typ := range o.Types {
-		i, err := d.place(column)
+	for _, column := range j.Key {
+		f, err := j.fieldNamed(column)
 		if err != nil {
 			return nil, err
 		}
-		if _, err := expr.ParseType(typ); err != nil {
-			return nil, err
-		}
-		d.types[i] = typ
+		d.key = append(d.key, f.name)
 	}
-	for _, column := range o.Key {
-		i, err := d.place(column)
-		if err != nil {
-			return nil, err
+	if len(d.key) == 0 && !j.Stream {
+		if i := found.key(j.fields); i >= 0 {
+			d.key = []string{j.fields[i].name}
 		}
-		d.key = append(d.key, d.columns[i])
 	}
 	return d, nil
-}
-
-func (d *definition) place(column string) (int, error) {
-	i := slices.IndexFunc(d.columns, func(c string) bool { return strings.EqualFold(c, column) })
-	if i < 0 {
-		return 0, fmt.Errorf("the file has no column %q: there are %s", column, strings.Join(d.columns, ", "))
-	}
-	return i, nil
 }
 
 // String is the statement that makes the table.
@@ -95,12 +74,10 @@ func (d *definition) String() string {
 
 // free returns a name that no column of the file has.
 func (d *definition) free(name string) string {
-	for {
-		if _, err := d.place(name); err != nil {
-			return name
-		}
+	for slices.ContainsFunc(d.columns, func(c string) bool { return strings.EqualFold(c, name) }) {
 		name += "_"
 	}
+	return name
 }
 
 // reserved are the words that SQL does not take for names without quotes.

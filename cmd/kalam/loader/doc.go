@@ -1,3 +1,6 @@
-// Package loader writes files into tables of a server: it finds out how a file is written and which
-// types its columns have, makes the table, and sends the rows in parts that may be repeated.
+// Package loader writes files into tables of a server. It reads a file twice: first to find the
+// table in it and the types of its columns, then to send its rows in parts that may be repeated.
+//
+// A value is stored as the file means it, stays text, or is refused with the cause. Every decision
+// that the file does not force is printed as a note. DESIGN.md has the rules and their reasons.
 package loader

@@ -1,252 +1,216 @@
 package loader
 
 import (
-	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
-
 	"kalamlog.dev/kalam/internal/charset"
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
-// headBytes is how much of a file tells how it is written, and all that is looked at of one that
-// cannot be read twice.
-const headBytes = 4 << 20
+const (
+	headBytes = 4096    // that show the format of a file
+	maxRow    = 8 << 20 // the largest row in bytes, as the server's default
+)
 
-// maxRow is the largest row in bytes, as the server's.
-const maxRow = 8 << 20
+// formatXLSX is an Excel workbook. The server does not read it.
+const formatXLSX tabular.Format = "xlsx"
 
-// file is where the rows come from.
+// ParseFormat reads the name of a format; "" stands for the one that the file shows.
+func ParseFormat(name string) (tabular.Format, error) {
+	if name = strings.ToLower(name); name == "" || name == string(formatXLSX) {
+		return tabular.Format(name), nil
+	}
+	if f, ok := tabular.FormatOfName("." + name); ok {
+		return f, nil
+	}
+	return "", fmt.Errorf("--format %s: want csv, tsv, json, ndjson, xlsx, parquet or arrow", name)
+}
+
+// file is an input that can be read any number of times. What is appended to it after it was
+// opened is ignored.
 type file struct {
-	name    string // "-" for standard input
-	format  tabular.Format
-	charset string // "" for UTF-8 and what says its encoding itself
-	packed  string // "gzip", "zstd" or ""
-	size    int64  // packed; 0 if unknown
-
-	stdin io.Reader // with head in front of it again; nil for a file
-	head  []byte    // the beginning, unpacked
+	name     string // shows the format: that of the member, for an archive
+	data     *os.File
+	size     int64        // of data
+	packed   *compression // of data, or nil
+	format   tabular.Format
+	encoding string // "" for UTF-8, and for what shows its encoding by a byte-order mark
 }
 
-// openFile looks at the beginning of the file name, or of stdin for "-".
-func openFile(name string, stdin io.Reader, format tabular.Format) (*file, error) {
-	f := &file{name: name, format: format}
-	in := stdin
-	if name != "-" {
-		info, err := os.Stat(name)
-		if err != nil {
-			return nil, err
-		}
-		if info.IsDir() {
-			return nil, fmt.Errorf("%s is a directory: name its files, %s", name, filepath.Join(name, "*"))
-		}
-		opened, err := os.Open(name)
-		if err != nil {
-			return nil, err
-		}
-		defer opened.Close()
-		f.size, in = info.Size(), opened
+// openFile opens the file name, or stdin for "-". A pipe is copied to a temporary file.
+func openFile(name string, stdin io.Reader) (*file, error) {
+	f := &file{name: name}
+	if name == "-" {
+		return f, f.spool(stdin, unlimited)
 	}
-	if err := f.examine(in); err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+	opened, err := os.Open(name)
+	if err != nil {
+		return nil, errors.Unwrap(err) // the caller names the file
 	}
-	return f, nil
+	info, err := opened.Stat()
+	if err == nil && info.Mode().IsRegular() {
+		f.data, f.size = opened, info.Size()
+		return f, nil
+	}
+	defer opened.Close()
+	if err == nil && info.IsDir() {
+		return nil, fmt.Errorf("it is a directory: name its files, %s", filepath.Join(name, "*"))
+	}
+	return f, f.spool(opened, unlimited)
 }
 
-// examine finds out how the file is packed, its format and its encoding.
-func (f *file) examine(in io.Reader) error {
-	buffered := bufio.NewReader(in)
-	magic, _ := buffered.Peek(4)
-	switch {
-	case bytes.HasPrefix(magic, []byte("\x1F\x8B")):
-		f.packed = "gzip"
-	case bytes.HasPrefix(magic, []byte("\x28\xB5\x2F\xFD")):
-		f.packed = "zstd"
-	}
-	plain, err := f.unpack(buffered)
+func (f *file) close() { _ = f.data.Close() }
+
+// spool replaces the data of f by a temporary file without a name that holds what in gives.
+func (f *file) spool(in io.Reader, limit int64) error {
+	temporary, err := os.CreateTemp("", "kalam-load")
 	if err != nil {
 		return err
 	}
-	if f.head, err = io.ReadAll(io.LimitReader(plain, headBytes)); err != nil {
+	_ = os.Remove(temporary.Name())
+	size, err := io.Copy(temporary, io.LimitReader(in, limit))
+	if err == nil && size == limit {
+		err = fmt.Errorf("it decompresses to more than %d MiB: decompress it first", limit>>20)
+	}
+	if err != nil {
+		_ = temporary.Close()
 		return err
 	}
-	if f.format == "" {
-		f.format = formatOf(f.name, f.head)
+	if f.data != nil {
+		f.close()
 	}
-	if f.name == "-" {
-		if f.format == tabular.FormatParquet { // its index is at the end
-			rest, err := io.ReadAll(plain)
-			if err != nil {
-				return err
-			}
-			f.head = append(f.head, rest...)
-		}
-		f.stdin = io.MultiReader(bytes.NewReader(f.head), plain)
-	}
-	if text := f.format != tabular.FormatParquet && f.format != tabular.FormatArrow; text && charset.CheckUTF8(f.wholeLines()) != nil && !marked(f.head) {
-		f.charset = "windows-1252"
-	}
+	f.data, f.size, f.packed = temporary, size, nil
 	return nil
 }
 
-// wholeLines returns the head without a line that it has cut.
-func (f *file) wholeLines() []byte {
-	if end := bytes.LastIndexByte(f.head, '\n'); len(f.head) == headBytes && end > 0 && f.format != tabular.FormatParquet {
-		return f.head[:end]
+// stream is the decompressed content of a file.
+type stream struct {
+	io.Reader
+	stored *io.SectionReader
+	close  func()
+}
+
+// read returns how many bytes of the stored file have been read.
+func (s *stream) read() int64 {
+	at, _ := s.stored.Seek(0, io.SeekCurrent)
+	return at
+}
+
+// open reads the content from its beginning.
+func (f *file) open() (*stream, error) {
+	stored := io.NewSectionReader(f.data, 0, f.size)
+	if f.packed == nil {
+		return &stream{stored, stored, func() {}}, nil
 	}
-	return f.head
+	plain, err := f.packed.open(stored)
+	if err != nil {
+		return nil, f.packed.damaged(err)
+	}
+	return &stream{decompressed{plain, f.packed}, stored, func() { _ = plain.Close() }}, nil
 }
 
-// marked reports whether a text says itself that it is UTF-16, by its mark or by its zeros.
-func marked(head []byte) bool {
-	return bytes.HasPrefix(head, []byte("\xFF\xFE")) || bytes.HasPrefix(head, []byte("\xFE\xFF")) || len(head) > 1 && (head[0] == 0) != (head[1] == 0)
+// text is open for a text, which it converts to UTF-8.
+func (f *file) text() (*stream, error) {
+	s, err := f.open()
+	if err != nil {
+		return nil, err
+	}
+	if s.Reader, err = charset.Decode(s.Reader, f.encoding); err != nil {
+		s.close()
+		return nil, fmt.Errorf("--encoding %s: want a name such as utf-8, windows-1252, windows-1251 or shift_jis", f.encoding)
+	}
+	return s, nil
 }
 
-// formatOf tells the format by what the file begins with, and if that says nothing by its name.
-func formatOf(name string, head []byte) tabular.Format {
+// head returns the first bytes of what open gives.
+func head(open func() (*stream, error)) ([]byte, error) {
+	s, err := open()
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	return io.ReadAll(io.LimitReader(s, headBytes))
+}
+
+// examine finds the compression, the format and the encoding, unless the options give them.
+func (f *file) examine(o *Options, notes *notes) error {
+	first, err := f.unpack(notes)
+	if err != nil {
+		return err
+	}
+	if binary := binaryFormat(first); binary != "" {
+		f.format = binary
+		return nil
+	}
+	if err := refuseForeign(first); err != nil {
+		return err
+	}
+	if o.Format == tabular.FormatParquet || o.Format == tabular.FormatArrow || o.Format == formatXLSX {
+		f.format = o.Format // its reader says what is wrong
+		return nil
+	}
+	f.encoding = o.Encoding
+	if first, err = head(f.text); err != nil {
+		return err
+	}
+	if bytes.Count(first, []byte{0}) > len(first)/100 {
+		return errors.New("it is a binary file in none of the formats CSV, TSV, JSON, xlsx, Parquet and Arrow")
+	}
+	if f.format = o.Format; f.format == "" {
+		f.format = textFormat(f.name, first)
+	}
+	if o.Encoding != "" {
+		return nil
+	}
+	return f.detectEncoding(notes)
+}
+
+func (f *file) detectEncoding(notes *notes) error {
+	s, err := f.open()
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	name, example, err := charset.Detect(s)
+	if errors.Is(err, charset.ErrUnknown) {
+		return fmt.Errorf("%w\nhint: --encoding names it, such as windows-1252, windows-1251 or shift_jis; "+
+			"--encoding utf-8 --rejects TABLE sets the rows aside that are not UTF-8", err)
+	}
+	if f.encoding = name; name != "" {
+		decoded, _ := charset.Decode(bytes.NewReader(example), name)
+		example, _ = io.ReadAll(decoded)
+		notes.add("the file is not UTF-8 and is read as %s, which gives %q; --encoding names another encoding", name, example)
+	}
+	return err
+}
+
+// binaryFormat returns the format of a file that begins with head, "" for a text.
+func binaryFormat(head []byte) tabular.Format {
 	switch {
-	case bytes.HasPrefix(head, []byte("PAR1")):
+	case bytes.HasPrefix(head, []byte("PAR1")) && bytes.ContainsAny(head, "\x00\x15"):
 		return tabular.FormatParquet
-	case bytes.HasPrefix(head, []byte("ARROW1")), bytes.HasPrefix(head, []byte("\xFF\xFF\xFF\xFF")):
+	case bytes.HasPrefix(head, []byte("ARROW1\x00")), bytes.HasPrefix(head, []byte("\xFF\xFF\xFF\xFF")):
 		return tabular.FormatArrow
+	case bytes.HasPrefix(head, []byte(zipMagic)): // unpack leaves no other archive
+		return formatXLSX
 	}
-	if f, ok := tabular.FormatOfName(name); ok && f != tabular.FormatParquet && f != tabular.FormatArrow {
-		return f
+	return ""
+}
+
+// textFormat returns the format of a text by its name, or else by its first character.
+func textFormat(name string, head []byte) tabular.Format {
+	named, ok := tabular.FormatOfName(name)
+	if ok && !strings.EqualFold(filepath.Ext(name), ".txt") {
+		return named
 	}
-	if text := bytes.TrimLeft(head, "\xEF\xBB\xBF \t\r\n\x00\xFF\xFE"); len(text) > 0 && (text[0] == '{' || text[0] == '[') {
+	if text := bytes.TrimSpace(head); len(text) > 0 && (text[0] == '{' || text[0] == '[' && !ok) {
 		return tabular.FormatJSON
 	}
 	return tabular.FormatCSV
-}
-
-func (f *file) unpack(in io.Reader) (io.Reader, error) {
-	switch f.packed {
-	case "gzip":
-		return gzip.NewReader(in)
-	case "zstd":
-		return zstd.NewReader(in, zstd.WithDecoderConcurrency(1))
-	}
-	return in, nil
-}
-
-// reader is the rows of a file from the first on, and how far it has been read.
-type reader struct {
-	tabular.Reader
-	read  *counter // of the packed bytes
-	close func() error
-}
-
-// Close frees the file.
-func (r *reader) Close() error { return r.close() }
-
-// open reads the rows from the first on. Only once for the standard input.
-func (f *file) open(o *tabular.Options) (*reader, error) {
-	if f.stdin != nil {
-		in := &counter{in: f.stdin}
-		rows, err := f.rows(in, o)
-		return &reader{rows, in, func() error { return nil }}, err
-	}
-	opened, err := os.Open(f.name)
-	if err != nil {
-		return nil, err
-	}
-	if f.format == tabular.FormatParquet && f.packed == "" {
-		rows, err := tabular.NewParquet(opened, f.size)
-		return &reader{rows, &counter{}, opened.Close}, err
-	}
-	in := &counter{in: opened}
-	plain, err := f.unpack(in)
-	if err != nil {
-		return nil, err
-	}
-	rows, err := f.rows(plain, o)
-	return &reader{rows, in, opened.Close}, err
-}
-
-// look reads the rows to find out what they are: all of them, or those of the head if the file can be
-// read only once.
-func (f *file) look(o *tabular.Options) (rows tabular.Reader, done func(), err error) {
-	if f.stdin != nil {
-		rows, err = f.sample(o)
-		return rows, func() {}, err
-	}
-	r, err := f.open(o)
-	if err != nil {
-		return nil, nil, err
-	}
-	return r.Reader, func() { _ = r.Close() }, nil
-}
-
-// sample reads the rows that the head holds.
-func (f *file) sample(o *tabular.Options) (tabular.Reader, error) {
-	return f.rows(bytes.NewReader(f.wholeLines()), o)
-}
-
-// rows reads unpacked rows. Their shape is left to the server.
-func (f *file) rows(in io.Reader, o *tabular.Options) (tabular.Reader, error) {
-	if f.format == tabular.FormatArrow {
-		return tabular.NewArrow(in)
-	}
-	if f.format == tabular.FormatParquet {
-		whole, err := io.ReadAll(in)
-		if err != nil {
-			return nil, err
-		}
-		return tabular.NewParquet(bytes.NewReader(whole), int64(len(whole)))
-	}
-	kind := "text/plain"
-	if f.charset != "" {
-		kind += "; charset=" + f.charset
-	}
-	text, err := charset.UTF8(in, kind)
-	if err != nil {
-		return nil, err
-	}
-	buf := make([]byte, 0, 256<<10)
-	switch {
-	case f.format == tabular.FormatJSON && o.Within != "":
-		return tabular.NewNested(text, buf, maxRow, o.Within), nil
-	case f.format == tabular.FormatJSON:
-		return tabular.NewJSON(text, buf, maxRow), nil
-	}
-	return tabular.NewCSV(text, buf, maxRow, csvOptions(f.format, o)), nil
-}
-
-func csvOptions(f tabular.Format, o *tabular.Options) tabular.CSVOptions {
-	c := tabular.CSVOptions{Separator: o.Separator, Null: o.Null, Names: o.Names}
-	if f == tabular.FormatTSV {
-		c.Separator, c.Null = '\t', append([]string{`\N`}, o.Null...)
-	}
-	return c
-}
-
-// tableName is the name of the table that a file makes: people for data/People 2024.csv.gz is
-// people_2024.
-func tableName(file string) string {
-	name := filepath.Base(file)
-	for _, packed := range []string{".gz", ".gzip", ".zst", ".zstd"} {
-		name = strings.TrimSuffix(name, packed)
-	}
-	name = strings.TrimSuffix(name, filepath.Ext(name))
-	return strings.ToLower(plainName(name))
-}
-
-// counter counts what is read.
-type counter struct {
-	in   io.Reader
-	read int64
-}
-
-// Read implements io.Reader.
-func (c *counter) Read(p []byte) (int, error) {
-	n, err := c.in.Read(p)
-	c.read += int64(n)
-	return n, err
 }

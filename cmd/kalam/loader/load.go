@@ -2,414 +2,258 @@ package loader
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-	"golang.org/x/sync/errgroup"
-
-	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/api/rowjson"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
 // Options say what is to be loaded, and where.
 type Options struct {
-	Table   string            // schema.table; "": named after the file
-	Format  tabular.Format    // "": found out
-	Query   url.Values        // how the rows are written, by the names of tabular.List
-	Mode    string            // insert, upsert, patch or delete; "": insert
-	Key     []string          // columns of the primary key of a new table; none: found out
-	Types   map[string]string // types of columns of a new table that are not as the file says
-	Stream  bool              // a new table is a stream
-	Rejects string            // the table that takes bad rows; "": the first one ends the loading
-	Again   bool              // write rows that were loaded before once more
-	DryRun  bool              // only show what would be done
+	Table    string            // schema.table; "": named after the file
+	Format   tabular.Format    // "": detected
+	Encoding string            // "": detected
+	Sheet    string            // of a workbook; "": the first
+	Skip     *int64            // lines above the header; nil: detected
+	AllLines bool              // comments, repeated headers and footers are rows
+	Query    url.Values        // how the rows are written, by the names of tabular.List
+	Mode     string            // insert, upsert, patch or delete; "": insert
+	Key      []string          // columns of the primary key of a new table; none: detected
+	Types    map[string]string // types of columns of a new table, instead of the detected ones
+	Stream   bool              // a new table is a stream
+	Rejects  string            // the table that takes bad rows; "": the first one ends the load
+	Again    bool              // write rows that were loaded before once more
+	DryRun   bool              // only show what would be done
+}
+
+func (o *Options) skip() int64 {
+	if o.Skip == nil {
+		return 0
+	}
+	return *o.Skip
 }
 
 // Loader loads files.
 type Loader struct {
 	Server
 	Options
+	StateDir string // holds the journals of loads
 	Stdin    io.Reader
 	Out      io.Writer // what was done
 	Progress io.Writer // a terminal, or nil
 	Now      func() time.Time
 }
 
-// lookRows is how many rows decide on the types of columns.
-const lookRows = 1_000_000
+// job is the load of one file.
+type job struct {
+	*Loader
+	path            string
+	began           time.Time
+	mode            rowjson.Mode
+	written         tabular.Options // what the user says about the rows
+	namespace, name string
+	notes           notes
 
-// senders is how many parts are on their way at once.
-const senders = 4
+	source *source
+	hashes []uint64 // of the rows
+	fault  error    // of the first row that cannot be read
+	fields []field
+
+	table      *table // nil until it exists
+	created    bool
+	rejects    *table // nil: the first bad row ends the load
+	parameters url.Values
+
+	seed     uint64 // is mixed into hashes
+	journal  *journal
+	presence *presence
+	known    []bool         // by row: an earlier run has written it
+	setAside map[uint64]int // by hash: how many such rows earlier runs have put into rejects
+}
 
 // File loads one file, "-" for standard input.
-func (l *Loader) File(ctx context.Context, name string) error {
-	f, err := openFile(name, l.Stdin, l.Format)
-	if err != nil {
-		return err
+func (l *Loader) File(ctx context.Context, path string) error {
+	j := &job{Loader: l, path: path, began: l.Now()}
+	if err := j.parseOptions(); err != nil {
+		return explain(err)
 	}
-	j := &job{Loader: l, file: f}
-	j.namespace, j.table = l.target(name)
-	for option, values := range l.Query {
+	f, err := openFile(path, l.Stdin)
+	if err == nil {
+		defer f.close()
+		err = j.prepare(ctx, f)
+	}
+	if err == nil && !l.DryRun {
+		err = j.run(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, explain(err))
+	}
+	return nil
+}
+
+func (j *job) parseOptions() (err error) {
+	if j.namespace, j.name = splitName(j.Table, "default"); j.Table == "" {
+		j.name = tableName(j.path)
+	}
+	for option, values := range j.Query {
 		for _, v := range values {
 			if err := j.written.Set(option, v); err != nil {
 				return err
 			}
 		}
 	}
-	if err := j.prepare(ctx); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	if l.DryRun {
-		return nil
-	}
-	return j.run(ctx)
+	j.mode, err = rowjson.ParseMode(j.Mode)
+	return err
 }
 
-// target returns the schema and the name of the table that a file goes to.
-func (l *Loader) target(file string) (namespace, table string) {
-	if l.Table == "" {
-		return "default", tableName(file)
+func splitName(qualified, otherwise string) (namespace, name string) {
+	if namespace, name, ok := strings.Cut(qualified, "."); ok {
+		return namespace, name
 	}
-	if namespace, table, ok := strings.Cut(l.Table, "."); ok {
-		return namespace, table
-	}
-	return "default", l.Table
+	return otherwise, qualified
 }
 
-// job is the loading of one file.
-type job struct {
-	*Loader
-	file             *file
-	written          tabular.Options // how the rows are
-	namespace, table string
-	header           []string // of the parts of a CSV
-	query            url.Values
-	salt             string
-}
-
-// prepare looks at the file and makes the table if there is none.
-func (j *job) prepare(ctx context.Context) error {
-	found, err := j.look()
-	if err != nil {
+// prepare reads the whole file, prints what it has decided, and creates the tables that are missing.
+func (j *job) prepare(ctx context.Context, f *file) (err error) {
+	if err := f.examine(&j.Options, &j.notes); err != nil {
 		return err
 	}
-	existing, err := j.sql(ctx, `SELECT column_name FROM information_schema.columns WHERE table_schema = $1 AND table_name = $2 ORDER BY ordinal_position`, j.namespace, j.table)
-	if err != nil {
+	if j.table, err = j.describe(ctx, j.namespace, j.name); err != nil {
 		return err
 	}
-	columns := make([]string, len(found.columns))
-	for i, c := range found.columns {
-		columns[i] = c.name
+	if j.table == nil && (j.mode == rowjson.Patch || j.mode == rowjson.Delete) {
+		return fmt.Errorf("there is no table %s.%s", j.namespace, j.name)
 	}
-	if len(existing) == 0 {
-		d, err := found.define(&j.Options, j.namespace, j.table)
-		if err != nil {
-			return err
-		}
-		if j.written.Shape.Into != "" || len(j.written.Shape.Paths) > 0 {
-			return fmt.Errorf("there is no table %s.%s: make it first, with the columns of --into and --path", j.namespace, j.table)
-		}
-		if err := j.create(ctx, d); err != nil {
-			return err
-		}
-		j.rename(columns, d.columns)
-		columns = d.columns
-	} else if j.written.Headless {
-		columns = nil
-		for _, row := range existing[:min(len(existing), len(found.columns))] {
-			var text string
-			if err := json.Unmarshal(row[0], &text); err != nil {
-				return err
-			}
-			columns = append(columns, text)
-		}
+	found, err := j.study(ctx, f)
+	if found == nil {
+		return err
 	}
-	for _, note := range found.notes {
+	fmt.Fprintf(j.Out, "%s: %s\n", j.path, j.source)
+	for _, note := range j.notes {
 		fmt.Fprintln(j.Out, "note:", note)
 	}
-	j.header = columns
-	return j.address(ctx, found)
+	if err != nil || j.table != nil {
+		return err
+	}
+	return j.create(ctx, found)
 }
 
-// look infers what the file holds: from all of it, or from its beginning if it can be read only once.
-func (j *job) look() (*table, error) {
-	cells := j.file.format == tabular.FormatCSV || j.file.format == tabular.FormatTSV
-	if cells && j.written.Headless {
-		if err := j.nameColumns(); err != nil {
+// study reads the whole file and plans its columns. It returns a survey if the file can be read,
+// even if it is refused.
+func (j *job) study(ctx context.Context, f *file) (*survey, error) {
+	j.source = &source{file: f, options: &j.Options, written: &j.written, table: j.table}
+	found, err := j.source.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	j.hashes, j.fault, j.notes = found.hashes, found.fault, append(j.notes, found.notes...)
+	p := problem.As(j.fault)
+	switch {
+	case p != nil && len(found.columns) == 0:
+		return found, p
+	case p != nil && j.Rejects == "":
+		return found, p.WithHint("%s", p.Hint+choice(p.Hint != "", "; ")+"--rejects TABLE sets such rows aside")
+	}
+	return found, j.plan(found)
+}
+
+func (j *job) create(ctx context.Context, found *survey) error {
+	d, err := j.define(found)
+	if err != nil {
+		return err
+	}
+	if fmt.Fprintln(j.Out, d.String()+";"); j.DryRun {
+		return nil
+	}
+	j.table, err = j.createTable(ctx, j.namespace, j.name, d.String())
+	j.created = err == nil
+	return err
+}
+
+// createTable runs the statement that creates a table, after creating its schema.
+func (j *job) createTable(ctx context.Context, namespace, table, statement string) (*table, error) {
+	if namespace != "default" {
+		if _, err := j.sql(ctx, "CREATE SCHEMA IF NOT EXISTS "+name(namespace)); err != nil {
 			return nil, err
 		}
 	}
-	rows, done, err := j.file.look(&j.written)
-	if err != nil {
+	if _, err := j.sql(ctx, statement); err != nil {
 		return nil, err
 	}
-	defer done()
-	found, err := infer(rows, cells, lookRows)
-	if err != nil {
-		return nil, err
+	t, err := j.describe(ctx, namespace, table)
+	if t == nil && err == nil {
+		err = fmt.Errorf("the table %s.%s has been dropped", namespace, table)
 	}
-	if len(found.columns) == 0 {
-		return nil, errors.New("there are no rows in it")
-	}
-	if csv, ok := rows.(*tabular.CSV); ok {
-		j.written.Separator = csv.Separator()
-	}
-	found.decide(j.written.Spelling, j.written.Separator)
-	if within := found.document(); within != "" && j.written.Within == "" && j.written.Shape.Into == "" {
-		fmt.Fprintf(j.Out, "note: the file is one document, and its rows are taken from %s; --into COLUMN takes the whole of it\n", within)
-		j.written.Within = within
-		return j.look()
-	}
-	return found, nil
+	return t, err
 }
 
-// nameColumns gives the columns of a CSV without names some.
-func (j *job) nameColumns() error {
-	first, err := j.file.sample(&j.written)
-	if err != nil {
-		return err
-	}
-	names, err := first.(*tabular.CSV).Columns()
-	if err != nil {
-		return err
-	}
-	j.written.Names = columnNames(make([]string, len(names)))
-	return nil
-}
-
-func (j *job) create(ctx context.Context, d *definition) error {
-	fmt.Fprintln(j.Out, d.String()+";")
-	if j.DryRun {
+func (j *job) openRejects(ctx context.Context) (err error) {
+	if j.Rejects == "" {
 		return nil
 	}
-	if j.namespace != "default" {
-		if _, err := j.sql(ctx, "CREATE SCHEMA IF NOT EXISTS "+name(j.namespace)); err != nil {
-			return err
-		}
+	namespace, table := splitName(j.Rejects, j.namespace)
+	if namespace == j.namespace && table == j.name {
+		return errors.New("--rejects names the table that is being loaded")
 	}
-	_, err := j.sql(ctx, d.String())
+	if j.rejects, err = j.describe(ctx, namespace, table); j.rejects == nil && err == nil {
+		j.rejects, err = j.createTable(ctx, namespace, table, fmt.Sprintf(
+			"CREATE TABLE IF NOT EXISTS %s.%s (source TEXT, row BIGINT, reason TEXT, text TEXT) WITH (type = 'stream')", name(namespace), name(table)))
+	}
 	return err
 }
 
-// rename has the server find the values of columns that are not called as in the file. A CSV gets
-// another first line instead.
-func (j *job) rename(given, columns []string) {
-	if j.file.format == tabular.FormatCSV || j.file.format == tabular.FormatTSV || slices.Equal(given, columns) {
+// run sends the rows and reports what became of them.
+func (j *job) run(ctx context.Context) error {
+	var total sum
+	err := j.openRejects(ctx)
+	if err == nil {
+		j.parameters = j.query()
+		j.resume(ctx)
+		p := &progress{out: j.Progress, now: j.Now, name: j.name, size: j.source.size, began: j.Now()}
+		total, err = j.send(ctx, p)
+		p.clear()
+		if err := j.journal.end(); err != nil {
+			j.warnOfJournal(err.Error())
+		}
+		j.report(ctx, total)
+	}
+	if err != nil && j.created && total.written == 0 {
+		j.dropIfEmpty(ctx)
+	}
+	return err
+}
+
+// dropIfEmpty removes the table that a failed load has created, so that a corrected file gets its own.
+func (j *job) dropIfEmpty(ctx context.Context) {
+	if rows, err := j.sql(ctx, fmt.Sprintf("SELECT 1 FROM %s LIMIT 1", j.table)); err != nil || len(rows) > 0 {
 		return
 	}
-	for i, column := range columns {
-		j.written.Shape.Paths = append(j.written.Shape.Paths, tabular.Path{Column: column, Path: escaped(given[i])})
+	if _, err := j.sql(ctx, fmt.Sprintf("DROP TABLE %s", j.table)); err == nil {
+		fmt.Fprintf(j.Out, "the new table %s is dropped, because no row was written\n", j.name)
 	}
 }
 
-// escaped writes the name of a member as a path that means it alone.
-func escaped(member string) string {
-	var b strings.Builder
-	for _, r := range member {
-		if strings.ContainsRune(`.*?|#@!{}[]()=<>%\`, r) {
-			b.WriteByte('\\')
-		}
-		b.WriteRune(r)
-	}
-	return b.String()
-}
-
-// address makes the URL to which the parts go, and what their keys begin with.
-func (j *job) address(ctx context.Context, found *table) error {
-	j.query = url.Values{}
-	set := func(name, value string) {
-		if value != "" {
-			j.query.Add(name, value)
-		}
-	}
-	set("mode", j.Mode)
-	set("decimal", string(found.spelled.decimal))
-	set("dates", string(found.spelled.dates))
-	set("epoch", string(j.written.Spelling.Epoch))
-	set("into", j.written.Shape.Into)
-	for _, p := range j.written.Shape.Paths {
-		set("path."+p.Column, p.Path)
-	}
-	if j.written.Lenient {
-		set("ignore_unknown", "true")
-	}
-	if found.cells {
-		set("separator", string(rune(j.written.Separator)))
-		for _, null := range j.written.Null {
-			set("null", null)
-		}
-		if j.file.format == tabular.FormatTSV {
-			set("null", `\N`)
-		}
-	}
-	if j.Rejects != "" {
-		if err := j.makeRejects(ctx); err != nil {
-			return err
-		}
-	}
-	j.salt = "load/" + strconv.FormatUint(xxhash.Sum64String(j.namespace+"."+j.table+"?"+j.query.Encode()), 36) + "/"
-	if made, err := j.sql(ctx, "SELECT id FROM system.tables WHERE namespace = $1 AND name = $2", j.namespace, j.table); err == nil && len(made) == 1 {
-		j.salt += string(made[0][0]) + "/" // another table of that name is not this one
-	}
-	if j.Again {
-		j.salt += strconv.FormatInt(j.Now().UnixNano(), 36) + "/"
-	}
-	return nil
-}
-
-func (j *job) makeRejects(ctx context.Context) error {
-	namespace, table, ok := strings.Cut(j.Rejects, ".")
-	if !ok {
-		namespace, table = j.namespace, j.Rejects
-	}
-	j.query.Set("rejects", namespace+"."+table)
-	if j.DryRun {
-		return nil
-	}
-	_, err := j.sql(ctx, fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s.%s (source TEXT, row BIGINT, reason TEXT, text TEXT) WITH (type = 'stream')", name(namespace), name(table)))
-	return err
-}
-
-// run sends the rows.
-func (j *job) run(ctx context.Context) error {
-	rows, err := j.file.open(&j.written)
-	if err != nil {
-		return fmt.Errorf("%s: %w", j.file.name, err)
-	}
-	defer func() { _ = rows.Close() }()
-	cut := &cutter{rows: rows, salt: j.salt, seen: make(map[uint64]int), first: 1}
-	if csv, ok := rows.Reader.(*tabular.CSV); ok {
-		if _, err := csv.Columns(); err != nil {
-			return err
-		}
-		cut.header = csvLine(j.header, j.written.Separator)
-	}
-	p := &progress{out: j.Progress, now: j.Now, name: j.table, size: j.file.size, began: j.Now()}
-	total, err := j.send(ctx, cut, p)
-	p.clear()
-	j.report(total, p)
-	if total.rejected > 0 {
-		j.tellRejects(ctx)
-	}
-	return err
-}
-
-// sum is what became of the rows.
-type sum struct{ rows, rejected, known int64 }
-
-// send writes all parts, several at once unless their order counts.
-func (j *job) send(ctx context.Context, cut *cutter, p *progress) (total sum, err error) {
-	path := tablePath(j.namespace, j.table, j.query)
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(senders)
-	if j.Mode != "" && j.Mode != "insert" {
-		group.SetLimit(1)
-	}
-	sums := make(chan sum)
-	added := make(chan struct{})
-	go func() {
-		defer close(added)
-		for s := range sums {
-			total = sum{total.rows + s.rows, total.rejected + s.rejected, total.known + s.known}
-		}
-	}()
-	var ended error
-	for ctx.Err() == nil {
-		next, err := cut.next()
-		if err != nil {
-			ended = err
-			break
-		}
-		group.Go(func() error {
-			s, err := j.sendPart(ctx, path, next)
-			sums <- s
-			p.add(s.rows, next.read)
-			return err
-		})
-	}
-	err = group.Wait()
-	close(sums)
-	<-added
-	if err == nil && !errors.Is(ended, io.EOF) {
-		err = ended
-	}
-	return total, err
-}
-
-func (j *job) sendPart(ctx context.Context, path string, p *part) (sum, error) {
-	if j.Rejects != "" {
-		path += "&first_row=" + strconv.Itoa(p.first)
-	}
-	reply, err := j.rows(ctx, path, contentTypes[j.file.format], p)
-	if refused, ok := errors.AsType[*refusal](err); ok {
-		refused.text = inFile(refused.text, p.first)
-		if refused.code == "duplicate_key" {
-			refused.hint = "--mode upsert replaces rows that exist, --rejects TABLE sets them aside"
-		}
-		return sum{}, refused
-	}
-	if err != nil {
-		return sum{}, err
-	}
-	s := sum{rows: reply.RowCount, rejected: reply.Rejected}
-	if reply.replayed {
-		s.known = s.rows
-	}
-	return s, nil
-}
-
-// contentTypes of the parts. What is no CSV is sent as NDJSON.
-var contentTypes = map[tabular.Format]string{
-	tabular.FormatCSV: "text/csv", tabular.FormatTSV: "text/csv", tabular.FormatJSON: "application/x-ndjson",
-	tabular.FormatParquet: "application/x-ndjson", tabular.FormatArrow: "application/x-ndjson",
-}
-
-// place finds the row, and the line, that a message about a part begins with.
-var place = regexp.MustCompile(`^row ([0-9]+): (?:line [0-9]+: )?`)
-
-// inFile has a message about a part name the row of the file.
-func inFile(message string, first int) string {
-	found := place.FindStringSubmatch(message)
-	if found == nil {
-		return message
-	}
-	row, err := strconv.Atoi(found[1])
-	if err != nil {
-		return message
-	}
-	return fmt.Sprintf("row %d: %s", first+row-1, message[len(found[0]):])
-}
-
-func (j *job) report(total sum, p *progress) {
-	took := max(j.Now().Sub(p.began), time.Millisecond)
-	fmt.Fprintf(j.Out, "%s: %s in %s, %s/s\n", j.table, rowsOf(total.rows), took.Round(10*time.Millisecond), grouped(int64(float64(total.rows)/took.Seconds())))
+func (j *job) report(ctx context.Context, total sum) {
+	took, rows := max(j.Now().Sub(j.began), time.Millisecond), total.written+total.known
+	fmt.Fprintf(j.Out, "%s: %s in %s, %s/s\n", j.name, rowsOf(rows), took.Round(10*time.Millisecond), grouped(int64(float64(rows)/took.Seconds())))
 	if total.known > 0 {
 		fmt.Fprintf(j.Out, "%s of them were there from an earlier run, and were not written twice; --again does that\n", grouped(total.known))
 	}
-	if total.rejected > 0 {
-		fmt.Fprintf(j.Out, "%s left out: SELECT row, reason, text FROM %s\n", rowsOf(total.rejected), j.query.Get("rejects"))
-	}
-}
-
-// tellRejects says of the last rows that were left out why.
-func (j *job) tellRejects(ctx context.Context) {
-	namespace, table, _ := strings.Cut(j.query.Get("rejects"), ".")
-	rows, err := j.sql(ctx, fmt.Sprintf(`SELECT row, reason FROM (SELECT row, reason, _timestamp AS at FROM %s.%s WHERE source = $1 ORDER BY at DESC, row LIMIT 5) ORDER BY row`,
-		name(namespace), name(table)), j.namespace+"."+j.table)
-	if err != nil { // who may write rows may not read them
+	if total.rejected == 0 {
 		return
 	}
-	for _, row := range rows {
-		fmt.Fprintf(j.Out, "  row %s: %s\n", row[0], jsontext.Unquote(row[1]))
+	fmt.Fprintf(j.Out, "%s left out: SELECT row, reason, text FROM %s.%s\n", rowsOf(total.rejected), j.rejects.namespace, j.rejects.name)
+	last, _ := j.sql(ctx, fmt.Sprintf( // a user who may write the table may not be allowed to read it
+		`SELECT row, reason FROM (SELECT row, reason, _timestamp AS at FROM %s WHERE source = $1 ORDER BY at DESC, row LIMIT %d) ORDER BY row`,
+		j.rejects, min(total.rejected, 5)), j.namespace+"."+j.name)
+	for _, row := range last {
+		fmt.Fprintf(j.Out, "  row %s: %s\n", row[0], row[1])
 	}
 }
 
@@ -418,16 +262,4 @@ func rowsOf(n int64) string {
 		return "1 row"
 	}
 	return grouped(n) + " rows"
-}
-
-// csvLine is the first line of a part.
-func csvLine(names []string, separator byte) []byte {
-	var line []byte
-	for i, name := range names {
-		if i > 0 {
-			line = append(line, separator)
-		}
-		line = append(line, quoted(name)...)
-	}
-	return append(line, '\n')
 }

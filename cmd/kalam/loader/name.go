@@ -2,6 +2,7 @@ package loader
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -30,24 +31,47 @@ func plainName(text string) string {
 	return name
 }
 
-// columnNames returns names that columns can have for those of a file: as they are where that is
-// possible, in the letters of the file. No two are the same but for their letters.
+// tableName is the name of the table that a file makes: people_2024 for data/People 2024.csv.gz.
+func tableName(file string) string {
+	name := withoutCompression(filepath.Base(file))
+	return strings.ToLower(plainName(strings.TrimSuffix(name, filepath.Ext(name))))
+}
+
+// columnNames returns valid and distinct names for the columns of a file. Names that are valid
+// already take precedence, so the result for them does not depend on the order of the columns.
 func columnNames(given []string) []string {
 	taken := make(map[string]bool, len(given))
 	names := make([]string, len(given))
-	for i, g := range given {
-		name := cut(strings.TrimLeft(strings.ReplaceAll(strings.TrimSpace(strings.ToValidUTF8(g, "")), ".", "_"), "_"), maxName)
-		if name == "" {
-			name = fmt.Sprintf("column%d", i+1)
+	for i, name := range given {
+		if name == validName(name, i) && !taken[strings.ToLower(name)] {
+			names[i], taken[strings.ToLower(name)] = name, true
 		}
-		unique := name
-		for n := 2; taken[strings.ToLower(unique)]; n++ {
-			unique = fmt.Sprintf("%s_%d", cut(name, maxName-4), n)
+	}
+	for i := range given {
+		if names[i] != "" {
+			continue
 		}
-		taken[strings.ToLower(unique)] = true
-		names[i] = unique
+		name := validName(given[i], i)
+		names[i] = name
+		for n := 2; taken[strings.ToLower(names[i])]; n++ {
+			names[i] = fmt.Sprintf("%s_%d", cut(name, maxName-5), n)
+		}
+		taken[strings.ToLower(names[i])] = true
 	}
 	return names
+}
+
+// validName returns a name that the column at a place can have.
+func validName(given string, place int) string {
+	words := strings.FieldsFunc(strings.ToValidUTF8(given, ""), unicode.IsControl)
+	for i := range words {
+		words[i] = strings.TrimSpace(words[i])
+	}
+	name := strings.TrimSpace(cut(strings.TrimLeft(strings.ReplaceAll(strings.Join(words, " "), ".", "_"), "_ "), maxName))
+	if name == "" {
+		return fmt.Sprintf("column%d", place+1)
+	}
+	return name
 }
 
 // cut returns as much of text as fits into size bytes.
@@ -55,7 +79,7 @@ func cut(text string, size int) string {
 	if len(text) <= size {
 		return text
 	}
-	for !utf8.RuneStart(text[size]) {
+	for size > 0 && !utf8.RuneStart(text[size]) {
 		size--
 	}
 	return text[:size]

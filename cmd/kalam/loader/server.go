@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/problem"
 )
 
 // patience is how long a server that does not answer is asked again.
@@ -47,46 +49,56 @@ func (r *refusal) Error() string {
 	return r.text + "\nhint: " + r.hint
 }
 
+// aboutRow reports whether the content of a row is the cause.
+func (r *refusal) aboutRow() bool {
+	return r.status == http.StatusBadRequest || r.status == http.StatusConflict || r.status == http.StatusUnprocessableEntity ||
+		r.code == string(problem.KeyNotFound)
+}
+
 // passes reports whether the same request may succeed later.
 func (r *refusal) passes() bool {
 	return r.status == http.StatusTooManyRequests || r.status >= http.StatusInternalServerError && r.code != "disk_full" && r.code != "internal"
 }
 
-// sql runs statements and returns the rows of the last result.
-func (s *Server) sql(ctx context.Context, text string, params ...string) ([][]json.RawMessage, error) {
+// sql runs a statement and returns its rows, with each value as text and NULL as "".
+func (s *Server) sql(ctx context.Context, text string, params ...string) ([][]string, error) {
+	rows, _, err := s.sqlAt(ctx, text, params...)
+	return rows, err
+}
+
+// sqlAt is sql that also returns the position of the result.
+func (s *Server) sqlAt(ctx context.Context, text string, params ...string) (rows [][]string, position string, err error) {
 	request := wire.SQLRequest{SQL: text, AtLeast: "latest"}
 	for _, p := range params {
-		raw, err := json.Marshal(p)
-		if err != nil {
-			return nil, err
-		}
-		request.Params = append(request.Params, raw)
+		request.Params = append(request.Params, jsontext.AppendString(nil, []byte(p)))
 	}
 	body, err := json.Marshal(request)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	var reply wire.SQLReply
-	if err := s.post(ctx, "/v1/sql", http.Header{"Content-Type": {"application/json"}}, body, &reply); err != nil {
-		return nil, err
+	if err := s.post(ctx, "/v1/sql", http.Header{"Content-Type": {"application/json"}}, body, &reply); err != nil || len(reply.Results) == 0 {
+		return nil, "", err
 	}
-	if len(reply.Results) == 0 {
-		return nil, nil
+	for _, values := range reply.Results[0].Rows {
+		row := make([]string, len(values))
+		for i, v := range values {
+			row[i] = jsontext.Unquote(v)
+		}
+		rows = append(rows, row)
 	}
-	return reply.Results[len(reply.Results)-1].Rows, nil
+	return rows, reply.Results[0].Position, nil
 }
 
-// rows writes a part, again and again while the server cannot be reached: it takes effect once.
-func (s *Server) rows(ctx context.Context, path, contentType string, p *part) (*written, error) {
+// rows writes NDJSON, and repeats the request while the server cannot be reached: the key makes it
+// take effect once.
+func (s *Server) rows(ctx context.Context, path, key string, body []byte) (*written, error) {
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
-	header := http.Header{"Content-Type": {contentType}, "Idempotency-Key": {p.key}}
+	header := http.Header{"Content-Type": {"application/x-ndjson"}, "Idempotency-Key": {key}}
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
 		reply := &written{}
-		err := s.post(ctx, path, header, p.body, reply)
-		if ctx.Err() != nil { // another part was refused: its error is the cause of this one
-			return nil, ctx.Err()
-		}
+		err := s.post(ctx, path, header, body, reply)
 		var refused *refusal
 		if err == nil || errors.As(err, &refused) && !refused.passes() {
 			return reply, err
@@ -123,7 +135,7 @@ func (s *Server) post(ctx context.Context, path string, header http.Header, body
 		return fmt.Errorf("the reply is not Kalam's: status %d", answer.StatusCode)
 	}
 	if failed.Error != nil {
-		return &refusal{answer.StatusCode, failed.Error.Code, failed.Error.Message, failed.Error.Hint}
+		return &refusal{answer.StatusCode, failed.Error.Code, failed.Error.Message, optionsAsFlags.Replace(failed.Error.Hint)}
 	}
 	if w, ok := reply.(*written); ok {
 		w.replayed = answer.Header.Get("Idempotency-Replayed") != ""

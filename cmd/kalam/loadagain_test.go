@@ -1,0 +1,170 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/cmd/kalam/loader"
+)
+
+// numberedRows returns a CSV of n rows without a key.
+func numberedRows(n int) string {
+	var lines strings.Builder
+	lines.WriteString("name,n\n")
+	for i := range n {
+		fmt.Fprintf(&lines, "row %d,%d\n", i, i)
+	}
+	return lines.String()
+}
+
+func rewrite(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// loadFails runs kalam load, which must fail, and returns what it printed.
+func (s *served) loadFails(args ...string) string {
+	s.t.Helper()
+	out, errs, code := command(s.t, "", append([]string{"load", "--url", s.url}, args...)...)
+	if code != 1 {
+		s.t.Fatalf("load %v: exit code %d\n%s%s", args, code, out, errs)
+	}
+	return out + errs
+}
+
+// wantRows fails unless a table has n rows, all with different names.
+func (s *served) wantRows(table string, n int) {
+	s.t.Helper()
+	if got, want := s.cell(`SELECT count(*) || ' ' || count(DISTINCT name) FROM `+table), fmt.Sprint(n, n); got != want {
+		s.t.Errorf("%s has %s rows and names, want %s", table, got, want)
+	}
+}
+
+// A load can be run again with other options, a corrected file or a longer one. Rows with a
+// generated key would show a duplicate.
+func TestLoadAgainWritesWhatIsMissing(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	s.sql(`CREATE TABLE numbers (row_id BIGINT PRIMARY KEY DEFAULT snowflake_id(), name TEXT, n BIGINT CHECK (n <> 7000))`)
+	path := fileOf(t, "numbers.csv", []byte(strings.NewReplacer(",1500\n", ",many\n", ",2100\n", ",7000\n").Replace(numberedRows(3200))))
+	said := s.loadFails(path)
+	s.want(said, `row 1501: column "n": "many" is not a valid BIGINT (line 1502)`)
+	s.want(strings.ReplaceAll(said, ",", ""), "numbers: "+s.cell(`SELECT count(*) FROM numbers`)+" rows")
+	for range 2 {
+		s.want(s.load(path, "--rejects", "bad", "--null", "NA", "--decimal", "point"), "2 rows left out")
+		s.wantRows("numbers", 3198)
+	}
+	if got := s.cell(`SELECT string_agg(row::TEXT, ' ' ORDER BY row) FROM bad`); got != "1501 2101" {
+		t.Errorf("the rejected rows are %s", got)
+	}
+	rewrite(t, path, numberedRows(3200))
+	s.want(s.load(path), "3,198 of them were there from an earlier run")
+	s.wantRows("numbers", 3200)
+	s.load(fileOf(t, "copy.csv", []byte(numberedRows(3300))), "--table", "numbers")
+	s.wantRows("numbers", 3300)
+	s.load(path, "--again")
+	if got := s.cell(`SELECT count(*) FROM numbers`); got != "6500" {
+		t.Errorf("after --again there are %s rows", got)
+	}
+}
+
+func TestLoadAgainAfterTheTableHasChanged(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	path, other := fileOf(t, "t.csv", []byte(numberedRows(3))), fileOf(t, "other.csv", []byte("name,n\nx,10\ny,11\n"))
+	elsewhere := func() { // another machine has no journal
+		l := &loader.Loader{StateDir: t.TempDir(), Out: t.Output(), Now: time.Now}
+		l.URL, l.HTTP = s.url, http.DefaultClient
+		if err := l.File(t.Context(), path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, load := range []func(){func() { s.load(path) }, elsewhere} {
+		for range 2 {
+			load()
+			s.wantRows("t", 3)
+			elsewhere()
+			s.wantRows("t", 3)
+			s.sql(`TRUNCATE t`)
+		}
+	}
+	s.load(path, other, "--table", "t")
+	s.sql(`DELETE FROM t WHERE n < 10`)
+	s.load(path, other, "--table", "t")
+	s.wantRows("t", 5)
+	s.sql(`UPDATE t SET n = n + 100`)
+	s.want(s.load(path), "changed or deleted in the table since an earlier run, and not restored: 3 rows")
+	s.wantRows("t", 5)
+}
+
+func TestLoadAgainInOtherModes(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	for _, price := range []string{"20", "30", "20"} {
+		s.load(fileOf(t, "prices.csv", []byte("id,price\n1,"+price+"\n")), "--mode", "upsert")
+		if got := s.cell(`SELECT price FROM prices`); got != price {
+			t.Errorf("the price is %s, want %s", got, price)
+		}
+	}
+	keys := fileOf(t, "prices.csv", []byte("id\n1\n"))
+	for range 2 {
+		s.load(keys, "--mode", "delete")
+		s.load(keys, "--mode", "delete")
+		s.sql(`INSERT INTO prices VALUES (1, 5)`) // fails if the row is still there
+	}
+	for name, c := range map[string]struct {
+		text, columns, want string
+		flags               []string
+	}{
+		"headless.csv": {"a,b\nc,d\n", "column1, column2", "a,b c,d", []string{"--header", "false"}},
+		"renamed.csv":  {"_id,Unit.Price,\n1,2.5,x\n", "*", "1,2.5,x", nil},
+		"members.json": {`{"_id":1,"Unit.Price":2.5,"":"x"}`, "*", "1,2.5,x", nil},
+	} {
+		table, _, _ := strings.Cut(name, ".")
+		args := append([]string{fileOf(t, name, []byte(c.text))}, c.flags...)
+		s.load(args...)
+		s.sql(`TRUNCATE ` + table)
+		s.load(args...)
+		s.load(args...)
+		if _, got, _ := strings.Cut(s.sql(`SELECT `+c.columns+` FROM `+table+` ORDER BY 1`, "--format", "csv"), "\n"); strings.Join(strings.Fields(got), " ") != c.want {
+			t.Errorf("%s became\n%s", name, got)
+		}
+	}
+}
+
+func TestRefusedLoadLeavesNoTable(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	path := fileOf(t, "t.csv", []byte("name,n\na,1\nb,2,3\n"))
+	s.want(s.loadFails(path), "line 3 has 3 cells")
+	rewrite(t, path, "name,n\na,1\nb,x\n")
+	s.want(s.loadFails(path, "--type", "n=BIGINT"), "the new table t is dropped")
+	s.want(s.load(path), "n TEXT")
+	s.want(s.loadFails(path, "--type", "n=BIGINT"), `its column "n" is a TEXT, not a BIGINT`)
+	s.wantRows("t", 2)
+}
+
+// All of a pipe decides on the columns, not its beginning.
+func TestLoadOfAPipe(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	text := `{"_id":1}` + strings.Repeat(" ", 5<<20) + `{"_id":2,"late":"x"}`
+	if out, errs, code := command(t, text, "load", "--url", s.url, "-", "--table", "t"); code != 0 || s.cell(`SELECT late FROM t WHERE id = 2`) != "x" {
+		t.Errorf("exit code %d\n%s%s", code, out, errs)
+	}
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	w.WriteString(numberedRows(2))
+	w.Close()
+	s.load(fmt.Sprint("/dev/fd/", r.Fd()), "--table", "substituted")
+	s.wantRows("substituted", 2)
+}

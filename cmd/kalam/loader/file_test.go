@@ -1,0 +1,125 @@
+package loader
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/ulikunitz/xz"
+	"github.com/xuri/excelize/v2"
+)
+
+func TestEncodings(t *testing.T) {
+	t.Parallel()
+	const russian = "a\n\xcc\xee\xf1\xea\xe2\xe0\n"
+	checkConversions(t, []conversion{
+		{name: "Western", text: "a\nM\xfcller\n", rows: `"Müller"`, note: `read as windows-1252, which gives "Müller"`},
+		{name: "a stray byte", text: "a\nMüller\nx\xa0\n", refusal: "line 3 has the byte 0xA0"},
+		{name: "a late stray byte", text: "a\nü\n" + strings.Repeat("abcdefg\n", 40_000) + "\xa0\n", refusal: "line 40003"},
+		{name: "a stray byte, said", text: "a\nMüller\nx\xa0\n", options: Options{Encoding: "utf-8"}, refusal: "is not UTF-8"},
+		{name: "another script", text: russian, refusal: "--encoding"},
+		{name: "said", text: russian, options: Options{Encoding: "cp1251"}, rows: `"Москва"`},
+		{name: "said wrongly", text: "a\n\x81\n", options: Options{Encoding: "shift_jis"}, refusal: "not characters in its encoding"},
+		{name: "unknown", text: "a\n", options: Options{Encoding: "morse"}, refusal: "--encoding morse"},
+	})
+}
+
+func packed(t *testing.T, text string, open func(io.Writer) (io.WriteCloser, error)) string {
+	t.Helper()
+	var out bytes.Buffer
+	w, err := open(&out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.WriteString(w, text); errors.Join(err, w.Close()) != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func zipped(t *testing.T, text string, names ...string) string {
+	t.Helper()
+	var out bytes.Buffer
+	archive := zip.NewWriter(&out)
+	for _, name := range names {
+		w, err := archive.Create(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		io.WriteString(w, text)
+	}
+	archive.Close()
+	return out.String()
+}
+
+func TestCompressedAndForeignFiles(t *testing.T) {
+	t.Parallel()
+	const text = "a,b\n1,2\n"
+	gz := packed(t, text, func(w io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(w), nil })
+	bz2, _ := hex.DecodeString("425a6839314159265359bf87407f00000359000010000430003000200030c00869b28823278bb9229c28485fc3a03f80") // Go has no writer for it
+	checkConversions(t, []conversion{
+		{name: "gzip", file: "a.csv.gz", text: gz, rows: "1 2"},
+		{name: "bzip2", file: "a.csv.bz2", text: string(bz2), rows: "1 2"},
+		{name: "xz", file: "a.csv.xz", text: packed(t, text, func(w io.Writer) (io.WriteCloser, error) { return xz.NewWriter(w) }), rows: "1 2"},
+		{name: "zip", file: "a.zip", text: zipped(t, text, "x/a.csv", "__MACOSX/._a.csv"), rows: "1 2", note: "member x/a.csv"},
+		{name: "zip of two", file: "a.zip", text: zipped(t, text, "a.csv", "b.csv"), refusal: "2 files (a.csv, b.csv)"},
+		{name: "cut off", file: "a.csv.gz", text: gz[:len(gz)-5], refusal: "gzip data is damaged or incomplete"},
+		{name: "xls", file: "a.xls", text: "\xD0\xCF\x11\xE0\x00\x00", refusal: "Excel 97"},
+		{name: "binary", text: "\x01\x02\x03\x00\x00", refusal: "binary file"},
+		{name: "empty", refusal: "no rows"},
+	})
+}
+
+func TestJSONDocuments(t *testing.T) {
+	t.Parallel()
+	large := `{"type":"FeatureCollection","bbox":[1,2],"features":[{"id":1},` + strings.Repeat(" ", maxRow) + `{"id":2}]}`
+	checkConversions(t, []conversion{
+		{name: "larger than a row", file: "a.geojson", text: large, rows: "1 / 2", note: "taken from features"},
+		{name: "a row with a list", file: "a.json", text: `{"id":1,"items":[{},{}]}`, table: "id BIGINT, items JSON", rows: "1 [{},{}]"},
+		{name: "deep", file: "a.json", text: `{"a":` + strings.Repeat("[", 600) + strings.Repeat("]", 600) + "}", refusal: "nest deeper"},
+		{name: "wrong path", file: "a.json", text: `{"a":[{"b":1}]}`, query: "rows=b", refusal: "no rows at --rows b"},
+	})
+	if f, err := ParseFormat("ndjson"); f != "json" || err != nil {
+		t.Errorf("ndjson is %q, %v", f, err)
+	}
+	if _, err := ParseFormat("xml"); err == nil {
+		t.Error("xml is accepted")
+	}
+}
+
+func TestWorkbooks(t *testing.T) {
+	t.Parallel()
+	book := excelize.NewFile()
+	defer book.Close()
+	at := time.Date(1965, 12, 25, 10, 30, 0, 0, time.UTC)
+	book.SetSheetRow("Sheet1", "B1", &[]any{"Report"})
+	book.SetSheetRow("Sheet1", "B3", &[]any{"id", "code", "share", "at", "ok", "zip", "clock"})
+	book.SetSheetRow("Sheet1", "B4", &[]any{1, "123", 0.12345, at, true, 501, 0.4375})
+	book.SetSheetRow("Sheet1", "B5", &[]any{9007199254740993, "1.5", 2, at.Truncate(24 * time.Hour), false})
+	for cell, format := range map[string]string{"D4": "0%", "G4": "00000", "H4": "hh:mm"} {
+		style, _ := book.NewStyle(&excelize.Style{CustomNumFmt: &format})
+		book.SetCellStyle("Sheet1", cell, cell, style)
+	}
+	book.NewSheet("Other")
+	book.SetSheetCol("Other", "A1", &[]any{"n", 7})
+	saved, err := book.WriteToBuffer()
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkConversions(t, []conversion{
+		{
+			name: "first sheet", file: "a.xlsx", text: saved.String(), note: "--sheet chooses one of Sheet1, Other",
+			columns: "id BIGINT, code TEXT, share DOUBLE, at TIMESTAMP, ok BOOLEAN, zip TEXT, clock TIME",
+			rows:    `1 "123" 0.12345 "1965-12-25 10:30:00" true "00501" "10:30:00" / 9007199254740993 "1.5" 2 "1965-12-25" false null null`,
+		},
+		{name: "named sheet", file: "a.xlsx", text: saved.String(), options: Options{Sheet: "other"}, rows: "7"},
+		{name: "no such sheet", file: "a.xlsx", text: saved.String(), options: Options{Sheet: "x"}, refusal: "there are Sheet1, Other"},
+		{name: "cut off", file: "a.xlsx", text: saved.String()[:saved.Len()/2], refusal: "damaged"},
+	})
+}

@@ -1,0 +1,209 @@
+package loader
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"regexp"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/internal/tabular"
+)
+
+// maxFooter is the most lines that a footer has.
+const maxFooter = 100
+
+// grid reads the rows of a CSV or a sheet, without the lines that are not rows.
+type grid struct {
+	*layout
+	records  records
+	null     []string
+	typed    bool // a sheet: quoted cells are texts, and the others JSON literals
+	allLines bool // only empty lines are skipped
+	strict   bool // short rows are refused
+
+	held    []*record // lines that are a footer unless a row follows
+	ready   []*record // lines that turned out to be rows
+	gap     bool      // empty lines precede the next record
+	current row
+	hashed  []byte
+
+	empty, comments, repeated, footer, between, short, long, total tally
+}
+
+func (g *grid) names() []string { return g.layout.names }
+
+func (g *grid) next() (*row, error) {
+	for len(g.ready) == 0 {
+		r, err := g.records()
+		if errors.Is(err, io.EOF) {
+			for _, r := range g.held {
+				g.footer.add(r)
+			}
+			g.held = nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if g.skips(r) {
+			continue
+		}
+		r.gap, g.gap = r.gap || g.gap, false
+		footer := !g.allLines && len(g.held) < maxFooter && g.mayBeFooter(r)
+		if !footer && len(g.held) == 0 {
+			return g.row(r), nil
+		}
+		if g.held = append(g.held, r.clone()); !footer {
+			if g.ready, g.held = g.held, nil; g.ready[0].gap {
+				g.between.add(g.ready[0])
+			}
+		}
+	}
+	r := g.ready[0]
+	g.ready = g.ready[1:]
+	return g.row(r), nil
+}
+
+// skips reports whether r is not a row, wherever it stands.
+func (g *grid) skips(r *record) bool {
+	marked, spaced := r.commented()
+	switch {
+	case r.line < g.first:
+	case tabular.Blank(r.cells...):
+		g.empty.add(r)
+		g.gap = true
+	case g.allLines:
+		return false
+	case marked && g.isComment(r, spaced):
+		g.comments.add(r)
+	case g.repeatsHeader(r):
+		g.repeated.add(r)
+	default:
+		return false
+	}
+	return true
+}
+
+// isComment reports whether a line that begins with # does not fit the table.
+func (g *grid) isComment(r *record, spaced bool) bool {
+	narrow := r.filled() == 1 && len(g.columns) > 1
+	misshapen := len(r.cells) != len(g.columns) && len(r.cells) != g.trailing
+	misplaced := g.columns[0] != looksLabel
+	return spaced && (narrow || misshapen || misplaced) || misplaced && misshapen
+}
+
+func (g *grid) repeatsHeader(r *record) bool {
+	if g.header == nil || len(g.columns) == 1 && g.columns[0] == looksLabel {
+		return false
+	}
+	for i := range max(len(r.cells), len(g.header.cells)) {
+		if !bytes.Equal(bytes.TrimPrefix(r.cell(i), []byte("\uFEFF")), g.header.cell(i)) {
+			return false
+		}
+	}
+	return true
+}
+
+var (
+	totalLabel = regexp.MustCompile(`(?i)^(grand |sub)?(totals?|sum|summe|gesamt|totale|totaal):?$`)
+	remark     = regexp.MustCompile(`^[\pL ]+:( |$)|^[-*=(]|^[0-9]+ (rows?|records?|lines?)\b`)
+	sentence   = regexp.MustCompile(`\S+ +\S+ +\S`)
+)
+
+// isTotal reports whether r begins with a word such as Total.
+func isTotal(r *record) bool {
+	cell := r.cell(r.firstFilled())
+	if len(cell) < 3 || len(cell) > 13 {
+		return false
+	}
+	first := cell[0] | 0x20
+	return (first == 't' || first == 's' || first == 'g') && bytes.ContainsAny(cell[1:3], "mMtTsSaAbB") && totalLabel.Match(cell)
+}
+
+// mayBeFooter reports whether r is not a row if nothing but such lines follow it.
+func (g *grid) mayBeFooter(r *record) bool {
+	at, width := r.firstFilled(), len(g.columns)
+	if width == 1 || at >= width || r.fault != nil && !r.gap {
+		return false
+	}
+	apart, misplaced := r.gap || len(g.held) > 0, g.columns[at] != looksLabel
+	if isTotal(r) {
+		return apart || misplaced || at > 0
+	}
+	narrow, alone := len(r.cells) < width, r.extent() == at+1
+	if cell := r.cell(at); !apart && !narrow && !alone || lookOf(cell) != looksLabel && !bytes.HasPrefix(cell, []byte("---")) {
+		return false
+	}
+	if !alone {
+		return (narrow || 2*r.filled() <= width) && (misplaced || remark.Match(r.cell(at)))
+	}
+	return at == 0 && (misplaced || remark.Match(r.cell(0)) && (narrow || width > 2) || narrow && sentence.Match(r.cell(0))) ||
+		apart && (sentence.Match(r.cell(at)) || remark.Match(r.cell(at)))
+}
+
+// row turns a record into a row with one value for each column.
+func (g *grid) row(r *record) *row {
+	g.current = row{line: r.line, values: g.current.values[:0], source: r, fault: r.fault}
+	if r.fault == nil {
+		g.current.fault = g.checkWidth(r)
+	}
+	if g.total = (tally{}); isTotal(r) {
+		g.total.add(r)
+	}
+	g.hashed = g.hashed[:0]
+	for i := range r.extent() {
+		g.hashed = append(append(g.hashed, r.cells[i].Text...), 0)
+	}
+	g.current.hash = xxhash.Sum64(g.hashed)
+	for i := range g.columns {
+		v := value{column: i}
+		if i < len(r.cells) {
+			v.text, v.kind = r.cells[i].Text, g.kindOf(r.cells[i])
+		}
+		g.current.values = append(g.current.values, v)
+	}
+	return &g.current
+}
+
+func (g *grid) kindOf(c tabular.Cell) valueKind {
+	switch {
+	case (!c.Quoted || g.typed) && slices.Contains(g.null, string(c.Text)), !c.Quoted && len(c.Text) == 0:
+		return nullValue
+	case !g.typed:
+		return cellValue
+	case c.Quoted:
+		return textValue
+	}
+	return literalValue
+}
+
+func (g *grid) checkWidth(r *record) error {
+	cells, width := len(r.cells), len(g.columns)
+	switch {
+	case cells == width:
+	case cells > width && r.extent() > width:
+		return invalid("line %d has %d cells, but the table has %d columns", r.line, r.extent(), width).
+			WithHint("a cell that contains the separator must be in double quotes; --separator, --skip and --header correct what was detected")
+	case cells > width && cells != g.trailing:
+		g.long.add(r)
+	case cells < width && slices.ContainsFunc(g.layout.names[cells:], func(name string) bool { return name != "" || g.header == nil }):
+		if g.strict {
+			return invalid("line %d has %d of %d cells", r.line, cells, width)
+		}
+		g.short.add(r)
+	}
+	return nil
+}
+
+func (g *grid) report(notes *notes) {
+	notes.tally(&g.empty, "skipped as empty")
+	notes.tally(&g.comments, "skipped as a comment (--all-lines loads it)")
+	notes.tally(&g.repeated, "skipped as a repeated header (--all-lines loads it)")
+	notes.tally(&g.footer, "skipped as a footer (--all-lines loads it)")
+	notes.tally(&g.between, "loaded as a row, although it may be a remark or the title of another table")
+	notes.tally(&g.short, "too few cells, so the last columns are NULL")
+	notes.tally(&g.long, "empty cells after the last column are ignored")
+	notes.tally(&g.total, "the last row looks like a total, and is loaded like the others")
+}

@@ -1,0 +1,193 @@
+package loader
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/api/wire"
+)
+
+// journalAge is how long a journal is kept after its last use.
+const journalAge = 90 * 24 * time.Hour
+
+// journal records which rows of one file have been written to one table. It is a local file of JSON
+// lines: the header, then an entry for each part. It holds hashes of rows, never their values.
+type journal struct {
+	journalHeader
+	path    string
+	entries []entry
+
+	mu   sync.Mutex // guards file and err
+	file *os.File   // nil if nothing is recorded
+	err  error      // of the first append that failed
+}
+
+type journalHeader struct {
+	Salt       string   `json:"salt"`       // of the idempotency keys
+	Generation int      `json:"generation"` // of the keys: it grows when written rows have been deleted
+	File       string   `json:"file"`       // absolute path; "" for standard input
+	Head       []uint64 `json:"head"`       // hashes of the first rows
+}
+
+// entry is the outcome of one request.
+type entry struct {
+	Key      string                      `json:"key"`
+	Runs     []run                       `json:"runs,omitempty"`
+	Offsets  map[string]wire.OffsetRange `json:"offsets,omitempty"`  // of the rows of Runs, by partition
+	Rejected []uint64                    `json:"rejected,omitempty"` // hashes of the rows that were set aside
+	Rejects  string                      `json:"rejects,omitempty"`  // identity of the table that has them
+}
+
+// run is consecutive rows of a file.
+type run struct {
+	First  int    `json:"first"`  // place in the file, from 0
+	Hashes []byte `json:"hashes"` // eight bytes for each row
+}
+
+func (r *run) hashes() []uint64 {
+	hashes := make([]uint64, len(r.Hashes)/8)
+	for i := range hashes {
+		hashes[i] = binary.LittleEndian.Uint64(r.Hashes[8*i:])
+	}
+	return hashes
+}
+
+// add records the row at a place of the file as written.
+func (e *entry) add(place int, hash uint64) {
+	if n := len(e.Runs); n == 0 || e.Runs[n-1].First+len(e.Runs[n-1].Hashes)/8 != place {
+		e.Runs = append(e.Runs, run{First: place})
+	}
+	last := &e.Runs[len(e.Runs)-1]
+	last.Hashes = binary.LittleEndian.AppendUint64(last.Hashes, hash)
+}
+
+func (e *entry) rows() (n int64) {
+	for _, r := range e.Runs {
+		n += int64(len(r.Hashes) / 8)
+	}
+	return n
+}
+
+func digest(text string) string { return strconv.FormatUint(xxhash.Sum64String(text), 36) }
+
+// newJournal returns an empty journal in dir for a file whose rows have the given hashes.
+func newJournal(dir, file string, hashes []uint64) *journal {
+	sum := xxhash.New()
+	var space [8]byte
+	for _, hash := range hashes {
+		_, _ = sum.Write(binary.LittleEndian.AppendUint64(space[:0], hash))
+	}
+	salt := strconv.FormatUint(sum.Sum64(), 36)
+	return &journal{journalHeader: journalHeader{Salt: salt, File: file, Head: hashes[:min(len(hashes), 4)]}, path: filepath.Join(dir, salt)}
+}
+
+// earlier returns the journal of an earlier run for the same file, which may have been corrected or
+// extended since. It returns j if there is none.
+func (j *journal) earlier(hashes []uint64) *journal {
+	best, most := j, -1
+	others, _ := os.ReadDir(filepath.Dir(j.path))
+	for _, name := range others {
+		other := readJournal(filepath.Join(filepath.Dir(j.path), name.Name()), j.mayPrecede)
+		if other == nil {
+			continue
+		}
+		m := other.match(hashes)
+		if (other.Salt == j.Salt || m.sameFile(j.File != "" && other.File == j.File)) && m.count > most {
+			best, most = other, m.count
+		}
+	}
+	best.File, best.Head = j.File, j.Head
+	return best
+}
+
+func (j *journal) mayPrecede(h *journalHeader) bool {
+	return h.Salt == j.Salt || h.File == j.File && j.File != "" || slices.ContainsFunc(h.Head, func(hash uint64) bool { return slices.Contains(j.Head, hash) })
+}
+
+// readJournal returns the journal at path if it can be read and wanted accepts its header. A last
+// line that a crash has cut off is ignored.
+func readJournal(path string, wanted func(*journalHeader) bool) *journal {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	j := &journal{path: path}
+	decoder := json.NewDecoder(file)
+	if decoder.Decode(&j.journalHeader) != nil || j.Salt != filepath.Base(path) || !wanted(&j.journalHeader) {
+		return nil
+	}
+	seen := make(map[string]bool) // concurrent runs may both record a part
+	for {
+		var e entry
+		if decoder.Decode(&e) != nil {
+			return j
+		}
+		if !seen[e.Key] {
+			j.entries, seen[e.Key] = append(j.entries, e), true
+		}
+	}
+}
+
+// begin replaces the stored journal by j, and opens it for record.
+func (j *journal) begin() error {
+	if err := os.MkdirAll(filepath.Dir(j.path), 0o700); err != nil {
+		return err
+	}
+	file, err := os.CreateTemp(filepath.Dir(j.path), "new")
+	if err != nil {
+		return err
+	}
+	j.file = file
+	j.record(j.journalHeader)
+	for _, e := range j.entries {
+		j.record(e)
+	}
+	if j.err == nil {
+		j.err = os.Rename(file.Name(), j.path)
+	}
+	return j.err
+}
+
+// record appends a line. It is safe for concurrent use, and end returns its error.
+func (j *journal) record(line any) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.file != nil && j.err == nil {
+		j.err = json.NewEncoder(j.file).Encode(line)
+	}
+}
+
+// end closes the journal.
+func (j *journal) end() error {
+	if j.file == nil {
+		return nil
+	}
+	defer j.file.Close()
+	if j.err != nil {
+		return j.err
+	}
+	return j.file.Sync()
+}
+
+// expireJournals removes the journals and empty folders below dir that were last used before a time.
+func expireJournals(dir string, before time.Time) {
+	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if info, err := d.Info(); err == nil && info.ModTime().Before(before) {
+			_ = os.Remove(path)
+		}
+		return nil
+	})
+}

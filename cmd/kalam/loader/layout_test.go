@@ -1,0 +1,73 @@
+package loader
+
+import "testing"
+
+func TestTableIsFound(t *testing.T) {
+	t.Parallel()
+	const header, first, second = "id,name,n\n", "1,Ann,10\n", "2,Bob,20\n"
+	const body = header + first + second
+	var cases []conversion
+	for name, c := range map[string]struct{ text, note string }{
+		"title":                {"Report\n" + body, `above the table (--skip says how many lines to skip): line 1, "Report"`},
+		"titles from Excel":    {"Report 2024,,\n,,\n\"Made by Ann, May\",,\n" + body, "2 lines"},
+		"title with a comma":   {"Sales, May 2024\n" + body, "line 1"},
+		"title with quotes":    {"\"Sales\" in May\n" + body, "line 1"},
+		"keys and values":      {"Report,Sales\nMade,2024-01-31\n\n" + body, "2 lines"},
+		"comments":             {"# made by x, y, z\n#\n" + header + first + "# a remark\n" + second, "comment (--all-lines loads it): line 5"},
+		"separator line":       {"sep=;\nid;name;n\n1;Ann;10\n2;Bob;20\n", ""},
+		"title and semicolons": {"Sales, May, Kiel\nid;name;n\n1;Ann;10\n2;Bob;20\n", "line 1"},
+		"spaces":               {header + first + "   \n" + second, "skipped as empty: line 3"},
+		"empty rows":           {header + ",,\n" + first + second + ",,\n,,\n", "skipped as empty: 3 lines"},
+		"margins":              {",id,name,n,\n,1,Ann,10,\n,2,Bob,20,\n", ""},
+		"repeated header":      {header + first + header + second, "repeated header"},
+		"footer":               {body + "\nSource: a survey, 2024\n(2 rows)\n", "footer (--all-lines loads it): 2 lines"},
+		"total":                {body + "Total,,30\n", `footer (--all-lines loads it): line 4, "Total,,30"`},
+		"old line ends":        {"Report\rid,name,n\r1,Ann,10\r2,Bob,20\r", "line 1"},
+		"single quotes":        {"id,name,n\n1,'Ann',10\n2,'Bob',20\n", "single quotes"},
+	} {
+		cases = append(cases, conversion{name: name, text: c.text, note: c.note, columns: "id BIGINT, name TEXT, n BIGINT", rows: `1 "Ann" 10 / 2 "Bob" 20`})
+	}
+	checkConversions(t, cases)
+}
+
+func TestHeaders(t *testing.T) {
+	t.Parallel()
+	checkConversions(t, []conversion{
+		{name: "none", text: "1,Ann\n2,Bob\n", columns: "column1 BIGINT, column2 TEXT", rows: `1 "Ann" / 2 "Bob"`, note: "has no header"},
+		{name: "none, texts", text: "Ann,Kiel\nBob,Kiel\nEve,Kiel\n", rows: `"Ann" "Kiel" / "Bob" "Kiel" / "Eve" "Kiel"`},
+		{name: "none, a gap", text: "1,,\n2,x,3\n4,y,5\n", rows: `1 null null / 2 "x" 3 / 4 "y" 5`},
+		{name: "said", text: "1,Ann\n2,Bob\n", query: "header=true", columns: "1 BIGINT, Ann TEXT", rows: `2 "Bob"`},
+		{name: "unsure", text: "Ann,Kiel\nBob,Bonn\n", rows: `"Bob" "Bonn"`, note: "--header false loads it"},
+		{name: "years", text: "land,2019,2020\nx,5,6\n", columns: "land TEXT, 2019 BIGINT, 2020 BIGINT", rows: `"x" 5 6`},
+		{name: "repeated name", text: "id,phone,phone,note\n1,111,222,\n", columns: "id BIGINT, phone BIGINT, phone_2 BIGINT, note TEXT", rows: "1 111 222 null", note: "renamed"},
+		{name: "line break", text: "id,\"unit\nprice\"\n1,2\n", columns: "id BIGINT, unit price BIGINT", rows: "1 2"},
+		{name: "index without a name", text: ",v\n0,5\n1,6\n", columns: "column1 BIGINT, v BIGINT", rows: "0 5 / 1 6"},
+		{name: "commented", text: "# made by x\n# x,y\n1,2\n3,4\n", columns: "# x BIGINT, y BIGINT", rows: "1 2 / 3 4"},
+		{name: "names of rows", text: "\"a\",\"b\"\n\"x\",1,2\n\"y\",3,4\n", columns: "column1 TEXT, a BIGINT, b BIGINT", rows: `"x" 1 2 / "y" 3 4`, note: "as R writes"},
+		{name: "two lines", text: "a,,b,\nx,y,x,y\n1,2,3,4\n", columns: "a x BIGINT, a y BIGINT, b x BIGINT, b y BIGINT", rows: "1 2 3 4", note: "joined"},
+		{name: "separator line, said", text: "sep=;\na;b\n1;2\n", query: "separator=semicolon", columns: "a BIGINT, b BIGINT", rows: "1 2"},
+		{name: "skip", text: "a,b\nc,d\ne,f\n", options: Options{Skip: new(int64(1))}, columns: "c TEXT, d TEXT", rows: `"e" "f"`},
+	})
+}
+
+func TestRowsAreNotLost(t *testing.T) {
+	t.Parallel()
+	checkConversions(t, []conversion{
+		{name: "short rows", text: "name,n,m\nAnn,1\nBob\nEve,2,3\nJo Lee\n", rows: `"Ann" 1 null / "Bob" null null / "Eve" 2 3 / "Jo Lee" null null`, note: "too few cells"},
+		{name: "text amid rows", text: "id,n\n1,2\nsee below\n3,4\n", rows: `"1" 2 / "see below" null / "3" 4`},
+		{name: "two tables", text: "a,n\nx,1\n\nThe other table\ny,2\n", rows: `"x" 1 / "The other table" null / "y" 2`, note: "title of another table"},
+		{name: "colors", text: "color,n\n#ff0000,1\n#00ff00,2\n", rows: `"#ff0000" 1 / "#00ff00" 2`},
+		{name: "total as a name", text: "firm,n\nShell,1\nTotal,2\n", rows: `"Shell" 1 / "Total" 2`, note: "looks like a total"},
+		{name: "all lines", text: "id,n\n1,2\nTotal,2\n", options: Options{AllLines: true}, rows: `"1" 2 / "Total" 2`},
+		{name: "list", text: "name\nAnn\na;b\nname\n", columns: "name TEXT", rows: `"Ann" / "a;b" / "name"`},
+		{name: "list with commas", text: "name\nSmith, John\nDoe, Jane\n", refusal: "line 2 has 2 cells"},
+		{name: "list of fractions", text: "price\n1,5\n2,5\n", refusal: "line 2 has 2 cells"},
+		{name: "names of rows", text: "a,b\nx,1,2\ny,3,4\n", refusal: "line 2 has 3 cells"},
+		{name: "long row", text: "a,b\n1,2\n3,4,5\n6,7\n", refusal: "line 3 has 3 cells"},
+		{name: "open quote", text: "a,b\n1,\"x\n2,y\n", refusal: "line 2: a cell begins with a double quote"},
+		{name: "ditto marks", text: "a,b\n1,\"\n2,x\n3,\"\n", refusal: "--quote none"},
+		{name: "lone quotes in TSV", file: "a.tsv", text: "a\tb\n1\t\"\n2\tx\n3\t5\"\n", rows: `1 "\"" / 2 "x" / 3 "5\""`, note: "ordinary characters"},
+		{name: "quoted word in TSV", file: "a.tsv", text: "a\tb\n1\t\"Hi\" he said\n", rows: `1 "\"Hi\" he said"`},
+		{name: "line break in TSV", file: "a.tsv", text: "a\tb\n1\t\"x\ny\"\n", rows: `1 "x\ny"`},
+	})
+}

@@ -1,0 +1,108 @@
+package loader
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+// remarks are the decisions about columns, each with the columns that it applies to.
+type remarks map[string][]string
+
+func (r remarks) add(f *field, example, format string, args ...any) {
+	column := quoted(f.name)
+	if example != "" {
+		column += " (" + example + ")"
+	}
+	text := fmt.Sprintf(format, args...)
+	r[text] = append(r[text], column)
+}
+
+func (r remarks) report(notes *notes) {
+	for _, text := range slices.Sorted(maps.Keys(r)) {
+		notes.add("%s: %s", listed(r[text]), text)
+	}
+}
+
+var textType = expr.Type{Kind: expr.Text}
+
+// spellNumbers gives a new numeric column its type, and remarks on what the file does not force.
+// given says that the user has named the decimal separator. The error says that the numbers are
+// ambiguous although the column needs them.
+func (f *field) spellNumbers(given bool, habits *numberHabits, remarks remarks) error {
+	s := &f.column.numbers
+	if f.typ.Kind == expr.Null {
+		f.typ = textType
+		switch {
+		case s.codes():
+			remarks.add(f, "", "stays TEXT, because a leading zero, a plus sign or an E suggests a code; --type changes that")
+			return nil
+		case f.decimal == "":
+			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a number; --decimal point or --decimal comma does")
+			return nil
+		}
+		if f.typ = s.typeWith(f.decimal); f.typ.Kind == expr.Text {
+			remarks.add(f, s.example, "stays TEXT, because no numeric type holds every value exactly; --type changes that")
+			return nil
+		}
+	} else if f.decimal == "" {
+		return ambiguousNumber(s.example)
+	}
+	r := s.with(f.decimal)
+	if doubt := s.dots && s.proven() == "" && habits.separator == ';' && !habits.point; !given && (s.commas || r.groups != 0 || doubt) {
+		remarks.add(f, s.example, "read with a decimal %s; --decimal or --type changes that", f.decimal)
+	}
+	f.rounds = f.typ.Kind == expr.Decimal && r.scale > int(f.typ.Scale)
+	if f.rounds || f.typ.Kind == expr.Double && r.inexact || f.typ.Kind == expr.Real && r.significant > 7 {
+		remarks.add(f, "", "some values have more digits than a %s keeps, and are rounded", f.typ)
+	}
+	return nil
+}
+
+// spellDates is spellNumbers for dates.
+func (f *field) spellDates(given bool, remarks remarks) error {
+	s := &f.column.dates
+	if f.typ.Kind == expr.Null {
+		f.typ = textType
+		switch {
+		case s.short && !given:
+			remarks.add(f, s.example, "stays TEXT, because the year has two digits; --dates dmy, mdy or ymd reads it as one from 1970 to 2069")
+			return nil
+		case f.dates == "" || s.versions && !given:
+			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a date; --dates dmy, --dates mdy or --dates ymd does")
+			return nil
+		}
+		if f.typ = s.typeWith(f.dates); f.typ.Kind == expr.Text {
+			remarks.add(f, s.example, "stays TEXT, because the values have nanoseconds, or differ in their order or in having a time zone; --type changes that")
+			return nil
+		}
+	} else if f.dates == "" {
+		return ambiguousDate(s.example)
+	}
+	if s.short {
+		remarks.add(f, s.example, "years of two digits are read as 1970 to 2069")
+	} else if !given && (s.ambiguous || s.proven() != "") {
+		remarks.add(f, s.example, "read in the order %s; --dates or --type changes that", f.dates)
+	}
+	if s.fine {
+		remarks.add(f, "", "times are cut to microseconds")
+	}
+	if s.offset && f.typ.Kind != expr.TimestampTZ {
+		remarks.add(f, "", "time zones are dropped, because a %s has none", f.typ)
+	}
+	if s.zoned < s.count && f.typ.Kind == expr.TimestampTZ {
+		remarks.add(f, "", "values without a time zone are read as UTC")
+	}
+	return nil
+}
+
+// remarkOnText names the value that keeps a column of mostly numbers or dates from having their type.
+func (f *field) remarkOnText(remarks remarks) {
+	if c := f.column; f.typ.Kind == expr.Text && c.other != "" && c.texts == 0 && 2*max(c.numbers.count, c.dates.count) > c.filled {
+		hint := choice(lookOf([]byte(c.other)) == looksMissing, "; --null VALUE reads it as NULL")
+		remarks.add(f, strings.Join(strings.Fields(c.other), " "), "stays TEXT because of this value%s", hint)
+	}
+}

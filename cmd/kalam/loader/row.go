@@ -1,0 +1,186 @@
+package loader
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/tabular"
+)
+
+// valueKind is what a file says about the type of a value.
+type valueKind uint8
+
+const (
+	nullValue    valueKind = iota
+	cellValue              // of a CSV, which has no types
+	textValue              // a string of JSON, or a text of a sheet
+	literalValue           // a number, true, false, an array or an object, as JSON
+)
+
+// value is one cell or member of a row.
+type value struct {
+	column int
+	kind   valueKind
+	text   []byte
+	json   []byte // the value as a JSON file has it; nil for other files
+}
+
+// row is one row of a file, in any format.
+type row struct {
+	line   int64 // 0 if the format has no lines
+	values []value
+	hash   uint64  // of the content, whatever the options
+	object []byte  // the row as a JSON file has it; nil for other files
+	source *record // the row as a CSV or a sheet has it; nil for other files
+	fault  error   // why the row cannot be loaded
+}
+
+// String returns the row as the file has it.
+func (r *row) String() string {
+	if r.source != nil {
+		return r.source.String()
+	}
+	return string(r.object)
+}
+
+// rows reads a file once.
+type rows interface {
+	// next returns the next row, valid until the next call, and io.EOF after the last.
+	next() (*row, error)
+	// names returns those of the columns so far. A value's column is a place in it.
+	names() []string
+	// report notes what was skipped.
+	report(*notes)
+}
+
+// objects reads the rows of a format whose rows are JSON objects.
+type objects struct {
+	reader  tabular.Reader
+	whole   bool // the values are not needed
+	columns []string
+	places  map[string]int
+	current row
+}
+
+func newObjects(reader tabular.Reader) *objects {
+	o := &objects{reader: reader, places: make(map[string]int)}
+	for _, c := range declaredColumns(reader) {
+		o.place([]byte(c.Name))
+	}
+	return o
+}
+
+// declaredColumns returns the columns of a format that has a schema.
+func declaredColumns(reader tabular.Reader) []tabular.Column {
+	if typed, ok := reader.(interface{ Columns() []tabular.Column }); ok {
+		return typed.Columns()
+	}
+	return nil
+}
+
+func (o *objects) names() []string { return o.columns }
+
+func (o *objects) report(*notes) {}
+
+func (o *objects) next() (*row, error) {
+	object, err := o.reader.Next()
+	o.current = row{values: o.current.values[:0], object: object}
+	if err != nil {
+		ok := problem.As(err) != nil
+		if ok {
+			o.current.object, ok = o.reader.Rejected()
+		}
+		if !ok {
+			return nil, err
+		}
+		o.current.fault = err
+	} else if !o.whole {
+		if _, err := jsontext.Members(object, o.member); problem.As(err) != nil {
+			o.current.fault = invalid("%s%s", tabular.RowPrefix(o.reader.Rows()), problem.As(err).Message)
+		}
+	}
+	o.current.hash = xxhash.Sum64(o.current.object)
+	return &o.current, nil
+}
+
+func (o *objects) member(name, raw []byte) error {
+	v := value{column: o.place(name), kind: literalValue, text: raw, json: raw}
+	switch {
+	case string(raw) == "null":
+		v.kind = nullValue
+	case raw[0] == '"' && bytes.IndexByte(raw, '\\') < 0:
+		v.kind, v.text = textValue, raw[1:len(raw)-1]
+	case raw[0] == '"':
+		v.kind, v.text = textValue, []byte(jsontext.Unquote(raw))
+	}
+	o.current.values = append(o.current.values, v)
+	return nil
+}
+
+func (o *objects) place(name []byte) int {
+	if next := len(o.current.values); next < len(o.columns) && o.columns[next] == string(name) {
+		return next
+	}
+	place, ok := o.places[string(name)]
+	if !ok {
+		place = len(o.columns)
+		o.places[string(name)], o.columns = place, append(o.columns, string(name))
+	}
+	return place
+}
+
+// rowsMember returns the member that holds the rows of a text that is a single JSON object: the
+// features of GeoJSON, or the only array of several objects. It returns "" if there is none.
+func rowsMember(text io.Reader) string {
+	decoder := json.NewDecoder(text)
+	decoder.UseNumber()
+	if token, err := decoder.Token(); err != nil || token != json.Delim('{') {
+		return ""
+	}
+	found, candidates := "", 0
+	for decoder.More() {
+		token, _ := decoder.Token() // countObjects repeats the error
+		name, _ := token.(string)
+		n, err := countObjects(decoder)
+		if err != nil {
+			return ""
+		}
+		if n > 1 || n == 1 && name == "features" {
+			found = name
+			candidates++
+		}
+	}
+	_, _ = decoder.Token()
+	if _, err := decoder.Token(); !errors.Is(err, io.EOF) || candidates != 1 {
+		return ""
+	}
+	return found
+}
+
+// countObjects skips a value, and returns the number of objects in it if it is an array.
+func countObjects(decoder *json.Decoder) (n int, err error) {
+	opening, err := decoder.Token()
+	if _, nested := opening.(json.Delim); err != nil || !nested {
+		return 0, err
+	}
+	var element json.RawMessage
+	for decoder.More() {
+		if opening == json.Delim('{') {
+			_, _ = decoder.Token() // Decode repeats the error
+		}
+		if err := decoder.Decode(&element); err != nil {
+			return 0, err
+		}
+		if opening == json.Delim('[') && element[0] == '{' {
+			n++
+		}
+	}
+	_, err = decoder.Token()
+	return n, err
+}

@@ -1,0 +1,224 @@
+package loader
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xuri/excelize/v2"
+
+	"kalamlog.dev/kalam/internal/tabular"
+)
+
+// maxWorkbook is the most bytes that a workbook may decompress to. A sheet is held in memory.
+const maxWorkbook = 1 << 30
+
+// sheet reads the stored values of a worksheet, not what their formats round them to.
+type sheet struct {
+	book     *excelize.File
+	name     string
+	from1904 bool
+	formats  map[int]numberFormat // by style
+}
+
+// numberFormat is what a style makes of a number.
+type numberFormat uint8
+
+const (
+	formatNumber numberFormat = iota
+	formatDate
+	formatTime
+	formatShown // a duration, or a code with leading zeros: the text that Excel shows is loaded
+)
+
+// readSheet returns the rows of the named sheet, or of the first visible one that has any.
+func readSheet(f *file, name string, notes *notes) (lines []record, err error) {
+	defer func() {
+		if recover() != nil { // excelize trusts the indexes in a file
+			err = errors.New("the workbook is damaged")
+		}
+	}()
+	book, err := excelize.OpenReader(io.NewSectionReader(f.data, 0, f.size), excelize.Options{UnzipSizeLimit: maxWorkbook})
+	if err != nil {
+		return nil, fmt.Errorf("the workbook cannot be read: %w", err)
+	}
+	defer func() { _ = book.Close() }()
+	properties, err := book.GetWorkbookProps()
+	if err != nil {
+		return nil, err
+	}
+	s := &sheet{book: book, from1904: properties.Date1904 != nil && *properties.Date1904, formats: make(map[int]numberFormat)}
+	all := book.GetSheetList()
+	if name != "" && !slices.ContainsFunc(all, func(s string) bool { return strings.EqualFold(s, name) }) {
+		return nil, fmt.Errorf("the workbook has no sheet %q: there are %s", name, strings.Join(all, ", "))
+	}
+	for _, s.name = range all {
+		if visible, _ := book.GetSheetVisible(s.name); !strings.EqualFold(s.name, name) && (name != "" || !visible) {
+			continue
+		}
+		if lines, err = s.records(); err != nil || len(lines) > 0 {
+			if name == "" && len(all) > 1 {
+				notes.add("only the sheet %q is loaded; --sheet chooses one of %s", s.name, strings.Join(all, ", "))
+			}
+			return lines, err
+		}
+	}
+	return nil, errNoRows
+}
+
+// records returns the rows that are not empty, all with the same columns.
+func (s *sheet) records() ([]record, error) {
+	if _, err := s.book.GetCellType(s.name, "A1"); err != nil { // GetRows ends silently at a damage
+		return nil, fmt.Errorf("the sheet %q cannot be read: %w", s.name, err)
+	}
+	stored, err := s.book.GetRows(s.name, excelize.Options{RawCellValue: true})
+	if err != nil {
+		return nil, err
+	}
+	width := 0
+	for _, texts := range stored {
+		width = max(width, len(texts))
+	}
+	var lines []record
+	for y, texts := range stored {
+		if len(texts) == 0 {
+			continue
+		}
+		r := record{line: int64(y + 1), cells: make([]tabular.Cell, width), gap: y > 0 && len(stored[y-1]) == 0}
+		for x, text := range texts {
+			address, _ := excelize.CoordinatesToCellName(x+1, y+1)
+			if r.cells[x], err = s.cell(address, text); err != nil {
+				return nil, fmt.Errorf("cell %s: %w", address, err)
+			}
+		}
+		lines = append(lines, r)
+	}
+	return lines, nil
+}
+
+// cell returns a text, a date or a time as a quoted cell, and a number or boolean as JSON.
+func (s *sheet) cell(address, stored string) (tabular.Cell, error) {
+	kind, err := s.book.GetCellType(s.name, address)
+	if err != nil {
+		return tabular.Cell{}, err
+	}
+	if stored == "" {
+		if formula, _ := s.book.GetCellFormula(s.name, address); formula != "" && kind == excelize.CellTypeUnset {
+			stored = "=" + formula // no program has computed it yet
+		}
+		return tabular.Cell{Text: []byte(stored), Quoted: stored != ""}, nil
+	}
+	if kind == excelize.CellTypeBool {
+		return tabular.Cell{Text: strconv.AppendBool(nil, stored == "1" || strings.EqualFold(stored, "true"))}, nil
+	}
+	if _, ok := tabular.Point.Scan([]byte(stored)); !ok || kind != excelize.CellTypeUnset && kind != excelize.CellTypeNumber {
+		return tabular.Cell{Text: []byte(stored), Quoted: true}, nil
+	}
+	return s.number(address, stored)
+}
+
+func (s *sheet) number(address, stored string) (tabular.Cell, error) {
+	n, err := strconv.ParseFloat(stored, 64)
+	if err != nil {
+		return tabular.Cell{}, err
+	}
+	format, err := s.formatOf(address)
+	if err != nil {
+		return tabular.Cell{}, err
+	}
+	switch {
+	case format == formatNumber:
+		if _, err := strconv.ParseInt(stored, 10, 64); err != nil {
+			stored = strconv.FormatFloat(n, 'f', -1, 64)
+		}
+		return tabular.Cell{Text: []byte(stored)}, nil
+	case format == formatTime && n >= 0 && n < 1:
+		stored = s.instant(n).Format("15:04:05.999")
+	case format == formatDate && n >= 1 && n <= lastDay && (s.from1904 || int(n) != leapDay):
+		stored = strings.TrimSuffix(s.instant(n).Format("2006-01-02 15:04:05.999"), " 00:00:00")
+	default:
+		stored, err = s.book.GetCellValue(s.name, address)
+	}
+	return tabular.Cell{Text: []byte(stored), Quoted: true}, err
+}
+
+// Days as Excel counts them.
+const (
+	leapDay = 60      // 1900-02-29, which did not exist
+	lastDay = 2958465 // 9999-12-31
+)
+
+// instant converts a number of days to a time, to the millisecond as Excel does.
+func (s *sheet) instant(days float64) time.Time {
+	epoch := time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
+	if s.from1904 {
+		epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
+	} else if days < leapDay {
+		days++
+	}
+	return time.UnixMilli(epoch.UnixMilli() + int64(math.Round(days*86_400_000))).UTC()
+}
+
+func (s *sheet) formatOf(address string) (numberFormat, error) {
+	id, err := s.book.GetCellStyle(s.name, address)
+	if format, known := s.formats[id]; known || err != nil || id == 0 {
+		return format, err
+	}
+	style, err := s.book.GetStyle(id)
+	if err != nil {
+		return 0, err
+	}
+	if s.formats[id] = builtInFormat(style.NumFmt); style.CustomNumFmt != nil {
+		s.formats[id] = customFormat(*style.CustomNumFmt)
+	}
+	return s.formats[id], nil
+}
+
+// builtInFormat classifies the formats of ECMA-376, part 1, section 18.8.30.
+func builtInFormat(id int) numberFormat {
+	switch {
+	case id == 46:
+		return formatShown
+	case id >= 18 && id <= 21, id == 45, id == 47, id == 32, id == 33:
+		return formatTime
+	case id >= 14 && id <= 22, id >= 27 && id <= 36, id >= 50 && id <= 58:
+		return formatDate
+	}
+	return formatNumber
+}
+
+var (
+	shownFormat = regexp.MustCompile(`\[(h+|m+|s+)\]|^00[-0\\ ]*$`)
+	decoration  = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].|general`)
+)
+
+func customFormat(code string) numberFormat {
+	code = strings.ToLower(code)
+	switch bare := decoration.ReplaceAllString(code, ""); {
+	case shownFormat.MatchString(code):
+		return formatShown
+	case strings.ContainsAny(bare, "yd"), strings.Contains(bare, "mmm"):
+		return formatDate
+	case strings.ContainsAny(bare, "hs"):
+		return formatTime
+	}
+	return formatNumber
+}
+
+// replay returns the records of a sheet one by one.
+func replay(lines []record) records {
+	return func() (*record, error) {
+		if len(lines) == 0 {
+			return nil, io.EOF
+		}
+		r := lines[0]
+		lines = lines[1:]
+		return &r, nil
+	}
+}

@@ -1,0 +1,261 @@
+package loader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/tabular"
+)
+
+// source is a file with everything that is needed to read its rows.
+type source struct {
+	*file
+	options *Options
+	written *tabular.Options // what the user says about the rows
+	table   *table           // nil if it does not exist yet
+
+	csv    tabular.CSVOptions
+	sheet  []record
+	layout *layout // of a CSV or a sheet; nil for other formats
+	within string  // the path to the rows of a JSON document
+}
+
+// reader is the rows of a source from the first on.
+type reader struct {
+	rows
+	*stream
+}
+
+// survey is what the first pass has found.
+type survey struct {
+	columns []*column
+	hashes  []uint64 // of the rows
+	fault   error    // of the first row that cannot be loaded
+	ragged  bool     // a row has too few cells
+	notes   notes
+}
+
+// survey finds the table in the file and reads all of it.
+func (s *source) survey(ctx context.Context) (*survey, error) {
+	switch s.format {
+	case tabular.FormatCSV, tabular.FormatTSV:
+		return s.surveyCSV(ctx)
+	case tabular.FormatJSON:
+		return s.surveyJSON(ctx)
+	case tabular.FormatParquet, tabular.FormatArrow:
+		return s.scan(ctx, nil)
+	}
+	var found notes
+	var err error
+	if s.sheet, err = readSheet(s.file, s.options.Sheet, &found); err != nil {
+		return nil, err
+	}
+	if err := s.findLayout(replay(s.sheet), &found); err != nil {
+		return nil, err
+	}
+	return s.scan(ctx, found)
+}
+
+func (s *source) surveyCSV(ctx context.Context) (*survey, error) {
+	dialect, err := findDialect(s.file, s.written.CSV(s.format), s.options.skip())
+	if err != nil {
+		return nil, err
+	}
+	found, err := s.surveyDialect(ctx, dialect)
+	fault := err
+	if err == nil {
+		fault = found.fault
+	}
+	if !errors.Is(fault, tabular.ErrQuote) || dialect.Separator != '\t' || s.written.Quote != "" {
+		return found, err
+	}
+	literal := *s // many programs write TSV without any quoting
+	dialect.Quote = tabular.NoQuote
+	if other, err := literal.surveyDialect(ctx, dialect); err == nil && other.fault == nil && !other.ragged {
+		*s = literal
+		other.notes.add("quotes are read as ordinary characters, because they do not enclose cells; --quote double changes that")
+		return other, nil
+	}
+	return found, err
+}
+
+func (s *source) surveyDialect(ctx context.Context, dialect tabular.CSVOptions) (*survey, error) {
+	s.csv = dialect
+	text, err := s.text()
+	if err != nil {
+		return nil, err
+	}
+	defer text.close()
+	var found notes
+	if dialect.Quote == tabular.SingleQuote && s.written.Quote == "" {
+		found.add("cells are read as enclosed in single quotes; --quote double keeps these quotes in the values")
+	}
+	if err := s.findLayout(csvRecords(text, dialect), &found); err != nil {
+		return nil, err
+	}
+	return s.scan(ctx, found)
+}
+
+func (s *source) findLayout(next records, found *notes) error {
+	sample, err := next.sample(s.options.skip())
+	if err != nil {
+		return err
+	}
+	rule := headerRule{absent: s.written.Headless, exact: s.options.Skip != nil, tabs: s.csv.Separator == '\t', known: s.table.namedBy}
+	rule.present = s.options.Query.Has("header") && !rule.absent
+	s.layout, err = findLayout(sample, rule, found)
+	return err
+}
+
+func (s *source) surveyJSON(ctx context.Context) (*survey, error) {
+	s.within = s.written.Within
+	found, err := s.scan(ctx, nil)
+	if s.within != "" && errors.Is(err, errNoRows) {
+		return nil, fmt.Errorf("there are no rows at --rows %s", s.within)
+	}
+	single := err == nil && (len(found.hashes) == 1 || problem.Is(found.fault, problem.BodyTooLarge))
+	if !single || s.within != "" || s.written.Shape.Into != "" {
+		return found, err
+	}
+	text, err := s.text()
+	if err != nil {
+		return nil, err
+	}
+	defer text.close()
+	member := rowsMember(text)
+	if member == "" || strings.Contains(member, ".") || s.table.column(member) != nil {
+		if p := problem.As(found.fault); p != nil && p.Code == problem.BodyTooLarge {
+			found.fault = p.WithHint("if the file is one document, --rows PATH says where its rows are")
+		}
+		return found, nil
+	}
+	s.within = member
+	return s.scan(ctx, notes{fmt.Sprintf("the file is one document, and its rows are taken from %s; --into COLUMN takes the whole of it", member)})
+}
+
+// scan reads all rows and looks at their values.
+func (s *source) scan(ctx context.Context, before notes) (*survey, error) {
+	r, err := s.open()
+	if err != nil {
+		return nil, err
+	}
+	defer r.close()
+	found := &survey{notes: before}
+	found.extend(r.names())
+	if o, ok := r.rows.(*objects); ok && s.table == nil {
+		for i, c := range declaredColumns(o.reader) {
+			found.columns[min(i, len(found.columns)-1)].declared = c.Type
+		}
+	}
+	for err == nil {
+		var next *row
+		if next, err = r.next(); err == nil {
+			found.add(next, r.names())
+		}
+		if err == nil && len(found.hashes)%4096 == 0 {
+			err = ctx.Err()
+		}
+	}
+	if !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if len(found.columns) == 0 && found.fault == nil {
+		return nil, errNoRows
+	}
+	if g, ok := r.rows.(*grid); ok {
+		found.ragged = g.short.count > 0
+	}
+	r.report(&found.notes)
+	return found, nil
+}
+
+func (s *survey) extend(names []string) {
+	for _, name := range names[len(s.columns):] {
+		s.columns = append(s.columns, newColumn(name))
+	}
+}
+
+func (s *survey) add(r *row, names []string) {
+	s.hashes = append(s.hashes, r.hash)
+	s.extend(names)
+	if r.fault != nil {
+		if s.fault == nil {
+			s.fault = r.fault
+		}
+		return
+	}
+	for i := range r.values {
+		s.columns[r.values[i].column].add(&r.values[i])
+	}
+}
+
+// key returns the place of the column that can be the primary key, or -1.
+func (s *survey) key(fields []field) int {
+	rows := 0
+	for _, c := range s.columns {
+		rows = max(rows, c.values)
+	}
+	return slices.IndexFunc(fields, func(f field) bool {
+		return f.typ.Kind != expr.JSON && f.typ.Kind != expr.List && f.column.unique() && (s.fault != nil && f.column.values == rows || f.column.values == len(s.hashes))
+	})
+}
+
+// open reads the rows from the first on.
+func (s *source) open() (*reader, error) {
+	open := s.file.open
+	if s.format == tabular.FormatJSON || s.layout != nil && s.sheet == nil {
+		open = s.text
+	}
+	in, err := open()
+	if err != nil {
+		return nil, err
+	}
+	if s.layout != nil {
+		g := &grid{layout: s.layout, null: s.csv.Null, allLines: s.options.AllLines, strict: s.options.Rejects != ""}
+		if s.sheet != nil {
+			g.records, g.null, g.typed = replay(s.sheet), s.written.Null, true
+		} else {
+			g.records = csvRecords(in, s.csv)
+		}
+		return &reader{g, in}, nil
+	}
+	rows, err := s.objects(in)
+	if err != nil {
+		in.close()
+		return nil, err
+	}
+	return &reader{newObjects(rows), in}, nil
+}
+
+func (s *source) objects(in io.Reader) (tabular.Reader, error) {
+	switch {
+	case s.format == tabular.FormatParquet:
+		return tabular.NewParquet(s.data, s.size)
+	case s.format == tabular.FormatArrow:
+		return tabular.NewArrow(in)
+	case s.within != "":
+		return tabular.NewNested(in, make([]byte, 0, 256<<10), maxRow, s.within), nil
+	}
+	return tabular.NewJSON(in, make([]byte, 0, 256<<10), maxRow), nil
+}
+
+// String describes how the file is read.
+func (s *source) String() string {
+	text := strings.ToUpper(string(s.format))
+	if s.layout == nil {
+		return text
+	}
+	if s.sheet == nil && len(s.layout.names) > 1 {
+		text += fmt.Sprintf(", separator %q", s.csv.Separator)
+	}
+	if s.layout.header == nil {
+		return text + ", no header"
+	}
+	return fmt.Sprintf("%s, header in line %d", text, s.layout.header.line)
+}
