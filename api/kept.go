@@ -36,14 +36,19 @@ func (k *kept) add(w written) {
 		if !a.Done || i >= len(w.chunk.batch.Mutations) {
 			continue
 		}
-		if w.chunk.aside[i] {
+		partition := w.chunk.batch.Mutations[i].Partition
+		aside := w.chunk.aside[i]
+		if w.receipt.Replayed { // the first time, keys may have been generated otherwise, and the row refused
+			partition, aside = a.Partition, aside || a.Partition.Table != partition.Table
+		}
+		if aside {
 			if k.rejected++; k.rejected <= chunkRows {
 				k.rejectedRows = append(k.rejectedRows, w.chunk.first+int64(i))
 			}
 			continue
 		}
 		k.rows++
-		k.note(w.chunk.batch.Mutations[i].Partition.ID, uint64(a.Offset))
+		k.note(partition.ID, uint64(a.Offset))
 	}
 }
 

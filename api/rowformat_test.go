@@ -3,10 +3,12 @@ package api
 import (
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -187,5 +189,21 @@ func TestEmptyCellsInUploads(t *testing.T) {
 	s.write("/v1/tables/default/cells/rows", "n,data\n3,\"\"\n,\n", "Content-Type", "text/csv")
 	if got := first(s.sql(`SELECT * FROM cells ORDER BY n`)); got != `1|""|"\\N"`+"\n2|null|null\n3|\"\"|null" {
 		t.Errorf("rows are\n%s", got)
+	}
+}
+
+// A repeated upload gets the first reply, although its generated keys lie in other partitions and
+// the table does not refuse its rows again.
+func TestRepeatedUploadGetsTheFirstReply(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE TABLE numbers (id UUID PRIMARY KEY DEFAULT uuid_v7(), n BIGINT) WITH (partitions = 64);
+		CREATE TABLE bad (source TEXT, row BIGINT, reason TEXT, text TEXT) WITH (type = 'stream')`)
+	const twice = `{"id":"123e4567-e89b-12d3-a456-426614174000"}`
+	upload := func() wire.WriteReply {
+		return s.write("/v1/tables/default/numbers/rows?rejects=bad", `{"n":1}{"n":2}{"n":3}`+twice+twice, "Idempotency-Key", "once")
+	}
+	if first, again := upload(), upload(); first.Rejected != 1 || !reflect.DeepEqual(first, again) {
+		t.Errorf("the replies are\n%+v\n%+v", first, again)
 	}
 }
