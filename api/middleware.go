@@ -16,7 +16,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/remote"
 )
 
@@ -171,34 +170,4 @@ func (s *Server) logAccess(c echo.Context, id string, took time.Duration) {
 	s.logger.LogAttrs(r.Context(), slog.LevelDebug, "request", slog.String("request_id", id), slog.String("method", r.Method),
 		slog.String("path", r.URL.Path), slog.Int("status", c.Response().Status), slog.Int64("bytes", c.Response().Size),
 		slog.Duration("took", took), slog.String("remote", remote.Address(r)))
-}
-
-// inSlot lets a bounded number of requests work at once. The others wait for a while, then are
-// refused.
-func (s *Server) inSlot(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		if err := s.acquireSlot(c.Request().Context()); err != nil {
-			return err
-		}
-		defer func() { <-s.slots }()
-		return next(c)
-	}
-}
-
-func (s *Server) acquireSlot(ctx context.Context) error {
-	select {
-	case s.slots <- struct{}{}:
-		return nil
-	default:
-	}
-	timer := time.NewTimer(s.limits.SlotWait)
-	defer timer.Stop()
-	select {
-	case s.slots <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return problem.New(problem.Overloaded, "%d requests are in progress", cap(s.slots)).WithHint("retry later, or raise limits.in_flight")
-	}
 }

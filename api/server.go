@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/fastlane"
 	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/internal/share"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
@@ -141,6 +142,7 @@ type Server struct {
 	boot      string        // begins every request id of this process
 	requests  atomic.Uint64 // numbers them
 	slots     chan struct{} // one for each statement or write in progress
+	shares    *share.Gate   // of the slots
 	files     FileProgram
 	fileSlots fileSlots
 	buffers   sync.Pool    // *[]byte, first buffers of bodies and replies
@@ -168,7 +170,7 @@ func New(o Options) (*Server, error) {
 		auth: o.Auth, schemas: o.Schemas, audit: o.Audit, clock: o.Clock, logger: o.Logger, gatherer: o.Gatherer, cluster: o.Cluster, backups: o.Backups, limits: o.Limits,
 		guard: guard, proxies: o.Proxies,
 		boot: bootID(), slots: make(chan struct{}, o.Limits.InFlight), workers: newWorkers(),
-		files: o.Files,
+		files: o.Files, shares: share.NewGate(o.Limits.InFlight / userShare),
 	}
 	s.quotas = quota.New(quota.Options{
 		Clock: o.Clock, Rights: func() *rights.Rights { return o.Materializer.Catalog().Rights() },

@@ -123,10 +123,11 @@ func (s *Server) write(r *writeRun) error {
 	if err := r.turn.wait(r.ctx); err != nil {
 		return err
 	}
-	if err := s.acquireSlot(r.ctx); err != nil {
+	pass, err := s.acquireSlot(r.ctx, 1)
+	if err != nil {
 		return err
 	}
-	defer func() { <-s.slots }()
+	defer s.releaseSlot(pass)
 	caller, ok := identity.FromContext(r.ctx)
 	if !ok {
 		return problem.New(problem.Forbidden, "the request has no caller")

@@ -37,15 +37,8 @@ func (w *Writer) allowance(ctx context.Context) expr.Allowance {
 		return expr.AllowanceOf(steps)
 	}
 	all := w.catalog().Rights()
-	var limit int64
-	if r := all.Role(caller.Role()); r != nil {
-		limit = r.Limits.Statement.Nanoseconds()
-	}
-	if t := all.Token(caller.Login.Token); t != nil && t.Limits.Statement > 0 {
-		limit = min(cmp.Or(limit, t.Limits.Statement.Nanoseconds()), t.Limits.Statement.Nanoseconds())
-	}
-	if limit > 0 {
-		steps = min(steps, max(limit/256, 1<<20))
+	if limit := all.LimitsOf(&caller).Within(all.TokenLimits(&caller)).Statement; limit > 0 {
+		steps = min(steps, max(limit.Nanoseconds()/256, 1<<20))
 	}
 	return expr.AllowanceOf(steps)
 }

@@ -49,7 +49,9 @@ func New(o Options) *Quotas { return &Quotas{Options: o, meters: make(map[key]*m
 
 // Of returns the limits of a caller: those of its role, and the server's where the role has none,
 // but no more than its token may. Whoever is root because nobody signs in has none.
-func (q *Quotas) Of(c *identity.Caller) rights.Limits { return q.own(c).Within(q.ofToken(c)) }
+func (q *Quotas) Of(c *identity.Caller) rights.Limits {
+	return q.own(c).Within(q.Rights().TokenLimits(c))
+}
 
 func (q *Quotas) own(c *identity.Caller) rights.Limits {
 	if c.Login.Open && !c.Login.Foreign {
@@ -59,34 +61,7 @@ func (q *Quotas) own(c *identity.Caller) rights.Limits {
 	if isNobody(c) {
 		all = &q.Address
 	}
-	if !c.Login.Foreign {
-		return q.ofRole(c.Name).Or(*all)
-	}
-	var limits rights.Limits
-	for role := range c.Login.Roles() {
-		limits = limits.Or(q.ofRole(role))
-	}
-	return limits.Or(*all)
-}
-
-func (q *Quotas) ofRole(name string) rights.Limits {
-	if name == "" {
-		return rights.Limits{}
-	}
-	if r := q.Rights().Role(name); r != nil {
-		return r.Limits
-	}
-	return rights.Limits{}
-}
-
-func (q *Quotas) ofToken(c *identity.Caller) rights.Limits {
-	if c.Login.Token == "" {
-		return rights.Limits{}
-	}
-	if t := q.Rights().Token(c.Login.Token); t != nil {
-		return t.Limits
-	}
-	return rights.Limits{}
+	return q.Rights().LimitsOf(c).Or(*all)
 }
 
 func isNobody(c *identity.Caller) bool { return c.Name == "" || c.Name == rights.Anonymous }
@@ -100,7 +75,7 @@ type share struct {
 // shares returns the limits that count for a caller, the widest one first: whoever sends too much
 // from an address or with a token takes nothing of what the user has elsewhere.
 func (q *Quotas) shares(c *identity.Caller, of func(rights.Limits) int) [3]share {
-	own, token := q.own(c), q.ofToken(c)
+	own, token := q.own(c), q.Rights().TokenLimits(c)
 	s := [3]share{{addressKind, of(q.Total)}, {tokenKind, of(token)}, {userKind, of(own)}}
 	if c.Login.Address == "" { // the server's own work, or a program that has the server within it
 		s[0].most = 0

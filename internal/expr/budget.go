@@ -118,7 +118,8 @@ func (b *Budget) take(c Cost) bool {
 	return !b.exceeded
 }
 
-func (b *Budget) used() Cost {
+// Spent returns the steps that b has paid since Reset, and the bytes since Over.
+func (b *Budget) Spent() Cost {
 	if b == nil {
 		return Cost{}
 	}

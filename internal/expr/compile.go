@@ -45,6 +45,9 @@ type Program struct {
 // Cost returns what compiling has cost. Its Bytes bound the memory of the folded constants.
 func (p *Program) Cost() Cost { return p.compiling }
 
+// Costly reports whether the program can take more than a few passes over the values of a row.
+func (p *Program) Costly() bool { return p.costly }
+
 // Type returns the type of the result. Its kind is Null if the result is always NULL.
 func (p *Program) Type() Type { return p.typ }
 
@@ -152,7 +155,7 @@ func CompileFilter(n Node, fields []Field) (*Program, error) {
 func (c *compiler) compile(n Node, filter bool) (*Program, error) {
 	var x operand
 	var err error
-	before := c.budget.used()
+	before := c.budget.Spent()
 	if filter {
 		x, err = c.bindFilter(n)
 	} else {
@@ -167,7 +170,7 @@ func (c *compiler) compile(n Node, filter bool) (*Program, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, after := c.program(x), c.budget.used()
+	p, after := c.program(x), c.budget.Spent()
 	p.compiling = Cost{after.Steps - before.Steps, after.Bytes - before.Bytes}
 	return p, nil
 }

@@ -89,6 +89,9 @@ func (p pattern) pay(b *Budget, s string, all bool) error {
 	if size <= smallPattern && !all {
 		return b.Spend(Cost{Steps: 8 * size * int64(len(s)+1)})
 	}
+	if worst := size * int64(len(s)); worst > b.limit.MaxSteps/8 { // hopeless: tracing would waste the budget
+		return b.Spend(Cost{Steps: worst * stepsOfState})
+	}
 	// Each thread of package regexp has a copy of the positions of all groups.
 	if !b.take(Cost{size, 16 * size * groups}) {
 		return b.err()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/size"
 )
 
@@ -41,4 +42,34 @@ func lower[L int | size.Bytes | time.Duration](a, b L) L {
 		return b
 	}
 	return a
+}
+
+// LimitsOf returns the limits of a caller's role. Of several roles, the first that sets a limit
+// decides it.
+func (r *Rights) LimitsOf(c *identity.Caller) (limits Limits) {
+	if !c.Login.Foreign {
+		return r.roleLimits(c.Name)
+	}
+	for role := range c.Login.Roles() {
+		limits = limits.Or(r.roleLimits(role))
+	}
+	return limits
+}
+
+func (r *Rights) roleLimits(name string) Limits {
+	if role := r.Role(name); role != nil {
+		return role.Limits
+	}
+	return Limits{}
+}
+
+// TokenLimits returns the limits of the API token that a caller has used, if any.
+func (r *Rights) TokenLimits(c *identity.Caller) Limits {
+	if c.Login.Token == "" {
+		return Limits{}
+	}
+	if t := r.Token(c.Login.Token); t != nil {
+		return t.Limits
+	}
+	return Limits{}
 }

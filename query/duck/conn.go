@@ -69,7 +69,9 @@ func (c *Conn) setNow(ctx context.Context, us int64) error {
 func (c *Conn) Exec(ctx context.Context, sql string) error {
 	stop := c.interruptOn(ctx)
 	var result capi.Result
+	c.db.bindThread(false)
 	state := capi.Query(c.conn, sql, &result)
+	unbindThread()
 	stop()
 	defer capi.DestroyResult(&result)
 	if state == capi.StateError {

@@ -16,6 +16,7 @@ import (
 	capi "github.com/duckdb/duckdb-go-bindings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/share"
 	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
@@ -84,6 +85,7 @@ type DB struct {
 	threads  int    // Options.Threads
 	tailRows int    // Options.TailRows
 	slots    chan struct{}
+	shares   *share.Gate // of slots, and of the memory of cells
 	dead     *deadSets
 	batches  *batches
 	self     cgo.Handle // by which DuckDB's casts find this DB
@@ -156,6 +158,7 @@ func openIn(parent string, o Options, dead *deadSets, batches *batches) (*DB, er
 		return nil, fmt.Errorf("resolve temporary directory: %w", err)
 	}
 	d := &DB{dir: dir, tmp: tmp, memory: int64(memory), threads: o.Threads, tailRows: o.TailRows, slots: make(chan struct{}, o.MaxConnections), dead: dead, batches: batches, endGuard: func() {}, batched: o.Batched, ensure: o.Ensure, replace: o.Replace}
+	d.shares = share.NewGate(o.MaxConnections / userShare)
 	d.mu.readers = map[*Conn]struct{}{}
 	d.self = cgo.NewHandle(d)
 	d.returned = sync.NewCond(&d.mu)
@@ -224,7 +227,7 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 		return err
 	}
 	defer d.Release(c)
-	if err := errors.Join(d.dead.register(c), registerSeen(c), d.registerBatches(c)); err != nil {
+	if err := errors.Join(d.boundHeap(c), d.dead.register(c), registerSeen(c), d.registerBatches(c)); err != nil {
 		return err
 	}
 	if spillLimit == "" {

@@ -1,6 +1,27 @@
 package duck
 
-import "kalamlog.dev/kalam/internal/size"
+import (
+	"context"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/share"
+	"kalamlog.dev/kalam/internal/size"
+)
+
+// userShare divides the connections to give those that one user may hold.
+const userShare = 4
+
+// admit waits until the caller of a read may run one more query. A query keeps its connection and
+// its cell until its client has read the result. So one user gets a share of the connections, and
+// cells with up to half of the memory, but always one.
+func (d *DB) admit(ctx context.Context, r *Read) (share.Pass, error) {
+	memory := int64(r.Quota.Memory)
+	if memory == 0 && r.Quota.Threads > 0 {
+		memory = d.memory / 4
+	}
+	units := (2*min(memory, d.memory)*int64(d.shares.Units()) + d.memory - 1) / d.memory
+	return d.shares.Enter(share.UserOf(&r.Caller), int(units), func() context.Context { return ctx })
+}
 
 // Readers returns how many connections that Conn has returned are in use now, and how many Conn has
 // returned since the start.
@@ -13,3 +34,14 @@ func (d *DB) Readers() (now int, ever uint64) {
 // RetryQuota returns the quota for a query that runs again after other queries had left it too
 // little memory: half of the memory that all queries share.
 func (d *DB) RetryQuota() Quota { return Quota{Memory: size.Bytes(d.memory / 2)} }
+
+// SerialQuota returns the quota with which a query that has failed with e may still succeed, and
+// reports whether there is one. Each thread of a query that spills keeps some blocks in memory. If
+// they leave no room for another one DuckDB fails, although a single thread would get through.
+func (d *DB) SerialQuota(e *Error) (Quota, bool) {
+	threads, q := e.Quota.Threads, Quota{Memory: e.Quota.Memory, Threads: 1}
+	if e.Quota == (Quota{}) {
+		threads, q.Memory = d.threads, size.Bytes(d.memory/4*3)
+	}
+	return q, threads > 1 && e.Type == "Out of Memory" && strings.Contains(e.Message, " block of size ")
+}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/share"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -58,6 +59,7 @@ type Snapshot struct {
 	*Conn
 	Position log.Position
 	db       *DB
+	pass     share.Pass
 	number   uint64 // of the transaction, for deadSets
 	pictures []picture
 	shown    []log.TableID // tables that Show has shown
@@ -73,6 +75,7 @@ func (s *Snapshot) Close() {
 		s.db.Release(s.Conn)
 	}
 	s.db.dead.end(s.number)
+	s.pass.Leave()
 }
 
 // Read tells Open what a read needs.

@@ -27,6 +27,8 @@ func (r *Rows) startOnce(sql string) (started bool, err error) {
 		capi.DestroyPrepare(&c.once)
 		return false, err
 	}
+	c.db.bindThread(true)
+	defer unbindThread()
 	text := capi.CreateVarchar(sql)
 	defer capi.DestroyValue(&text)
 	if capi.BindValue(c.once, 1, text) == capi.StateError {

@@ -30,6 +30,20 @@ type opening struct {
 // The snapshot shows everything that was written before the call. Reads wait for each other only if
 // a mirror has to be moved: then one read moves it, and the others wait and use it.
 func (m *Mirrors) Open(ctx context.Context, r Read) (*Snapshot, error) {
+	pass, err := m.db.admit(ctx, &r)
+	if err != nil {
+		return nil, err
+	}
+	s, err := m.openAdmitted(ctx, r)
+	if err != nil {
+		pass.Leave()
+		return nil, err
+	}
+	s.pass = pass
+	return s, nil
+}
+
+func (m *Mirrors) openAdmitted(ctx context.Context, r Read) (*Snapshot, error) {
 	o := &opening{Mirrors: m, Read: r}
 	o.tables = slices.SortedFunc(slices.Values(r.Tables), func(a, b *materializer.Table) int { return cmp.Compare(a.ID, b.ID) })
 	o.tables = slices.Compact(o.tables)

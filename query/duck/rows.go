@@ -43,6 +43,8 @@ func (r *Rows) start(sql string, params []expr.Value) error {
 			return err
 		}
 	}
+	r.conn.db.bindThread(true)
+	defer unbindThread()
 	if capi.Prepare(r.conn.conn, sql, &r.stmt) == capi.StateError {
 		return r.conn.failed(r.ctx, capi.PrepareError(r.stmt))
 	}
@@ -59,6 +61,8 @@ func (r *Rows) start(sql string, params []expr.Value) error {
 // has computed any row. A query that fails at its first rows would then fail only after its caller
 // has begun to send the result.
 func (r *Rows) execute() error {
+	r.conn.db.bindThread(false)
+	defer unbindThread()
 	if capi.ExecutePending(r.pending, &r.result) == capi.StateError {
 		return r.conn.failed(r.ctx, capi.ResultError(&r.result))
 	}
@@ -116,7 +120,9 @@ func (r *Rows) Next() (bool, error) {
 func (r *Rows) fetch() (bool, error) {
 	capi.DestroyDataChunk(&r.chunk)
 	r.row, r.size = 0, 0
+	r.conn.db.bindThread(false)
 	r.chunk = capi.FetchChunk(r.result)
+	unbindThread()
 	if r.chunk.Ptr == nil {
 		if text := capi.ResultError(&r.result); text != "" {
 			return false, r.conn.failed(r.ctx, text)

@@ -13,7 +13,7 @@ import (
 func TestSpillStopsWithoutRoom(t *testing.T) {
 	errFull := errors.New("no room")
 	var full atomic.Bool
-	db, err := Open(Options{DataDir: t.TempDir(), MemoryLimit: "40MB", Threads: 2, Room: func() error {
+	db, err := Open(Options{DataDir: t.TempDir(), MemoryLimit: "40MB", Threads: 1, Room: func() error {
 		if full.Load() {
 			return errFull
 		}

@@ -22,9 +22,23 @@ const (
 // of memory while no other query runs, it needs too much, and retrying returns the error. If other
 // queries run, they may have left it too little. Then it runs again with a quota of its own, unless
 // out has received rows already. So a query that needs too much memory fails, and does not affect
-// the others.
+// the others. If its own threads have left each other too little, it runs once more with one thread.
 func (e *Engine) retrying(ctx context.Context, p *Plan, out result.Sink, run func(out result.Sink, own duck.Quota) error) error {
 	watched := &watched{Sink: out}
+	err := e.sharing(ctx, p, watched, run)
+	if short := outOfMemory(err); short != nil && !watched.begun {
+		if quota, ok := p.reader.db.SerialQuota(short); ok {
+			e.Statements.WithLabelValues("again").Inc()
+			if again := run(watched, quota); outOfMemory(again) == nil || watched.begun {
+				return again
+			}
+		}
+	}
+	return err
+}
+
+// sharing runs a query, and again if other queries have left it too little memory.
+func (e *Engine) sharing(ctx context.Context, p *Plan, watched *watched, run func(out result.Sink, own duck.Quota) error) error {
 	beside, before := p.reader.db.Readers()
 	err := run(watched, duck.Quota{})
 	if problem.Is(err, problem.Trimmed) && !watched.begun {
