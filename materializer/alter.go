@@ -212,7 +212,7 @@ func (a *Alteration) AddCheck(c Constraint) error {
 		return invalid("constraint %q of %s already exists", c.Name, a.table.QualifiedName())
 	}
 	a.table.Checks = append(a.table.Checks, c)
-	return nil
+	return a.table.checkCostOfChecks()
 }
 
 func (a *Alteration) check(name string) int {

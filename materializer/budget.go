@@ -21,13 +21,6 @@ var fallback = expr.Allowance{Steps: 1 << 26, MaxSteps: 1 << 31, Bytes: 32 << 20
 // expression of the mutation, because the batch does not grow with it.
 const checkShare = 16
 
-// WithSteps returns a Writer like w whose batches have a budget of so many shared steps.
-func (w *Writer) WithSteps(steps int64) *Writer {
-	other := *w
-	other.steps = steps
-	return &other
-}
-
 // allowance returns the budget of a batch. A time limit on the caller's statements lowers it,
 // because apply cannot be interrupted: all steps then take about an eighth of that time.
 func (w *Writer) allowance(ctx context.Context) expr.Allowance {
@@ -51,17 +44,38 @@ const maxExpressionBytes = 64 << 20
 func (b *Batch) checkExpressions() error {
 	total := 0
 	for i := range b.Mutations {
-		m := &b.Mutations[i]
-		total += expr.Size(m.Where)
-		for _, a := range m.Set {
-			total += expr.Size(a.Expr)
-		}
-		if total > maxExpressionBytes {
+		if total += b.Mutations[i].ExpressionSize(); total > maxExpressionBytes {
 			return problem.New(problem.BodyTooLarge, "the expressions of a write take more than %d MiB", maxExpressionBytes>>20).
 				WithHint("change fewer rows at a time")
 		}
 	}
 	return nil
+}
+
+// ExpressionSize returns about how many bytes the encoded expressions of m take.
+func (m *Mutation) ExpressionSize() int {
+	size := expr.Size(m.Where)
+	for _, a := range m.Set {
+		size += expr.Size(a.Expr)
+	}
+	return size
+}
+
+// Size returns about how many bytes the encoding of m takes.
+func (m *Mutation) Size() int { return len(m.Key) + len(m.Row) + len(m.batch) + m.ExpressionSize() }
+
+// checkCostOfChecks refuses new constraints if compiling all of t's is too expensive. Apply does
+// that without a budget for each change of the definition.
+func (t *Table) checkCostOfChecks() error {
+	budget := expr.DefaultBudget()
+	for _, c := range t.Checks {
+		if n, err := c.Node(); err == nil && len(t.Versions) > 0 {
+			if _, err := budget.CompileFilter(n, t.Schema().Fields()); problem.Is(err, problem.TooExpensive) {
+				return err
+			}
+		}
+	}
+	return nil // Validate reports other faults
 }
 
 // beginBudget gives the applier the budget of the batch at work. A batch of an earlier release has
@@ -72,8 +86,11 @@ func (s *step) beginBudget(meta log.EntryMeta) {
 		s.applier.begin(s.reader.budget, nil)
 		return
 	}
-	preview := meta.Index == 0
-	if from, ok := s.m.all.budgetFrom[s.m.id]; preview || ok && meta.Index >= from {
+	if preview := meta.Index == 0; preview {
+		s.applier.begin(expr.AllowanceOf(s.m.all.steps), nil)
+		return
+	}
+	if from, ok := s.m.all.budgetFrom[s.m.id]; ok && meta.Index >= from {
 		s.applier.begin(fallback, nil)
 		return
 	}

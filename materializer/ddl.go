@@ -95,6 +95,9 @@ func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error)
 	for _, s := range def.Versions {
 		t.Versions = append(t.Versions, numberColumns(s))
 	}
+	if err := t.checkCostOfChecks(); err != nil {
+		return nil, nil, err
+	}
 	if err := t.Validate(); err != nil {
 		return nil, nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -24,6 +25,8 @@ type Options struct {
 	Logger     *slog.Logger          // default discards
 	Registerer prometheus.Registerer // metrics kalam_materializer_*; nil: none
 
+	// ExpressionSteps is the shared steps in the budget of new batches, default expr.DefaultSteps.
+	ExpressionSteps int64
 	// BudgetFrom has, for some groups, the first entry from which on batches without a budget get
 	// the default one. Earlier releases wrote such batches, and they have no limit otherwise.
 	BudgetFrom map[log.GroupID]log.Index
@@ -32,6 +35,9 @@ type Options struct {
 func (o *Options) setDefaults() error {
 	if o.Backend == nil {
 		return errors.New("materializer: Options.Backend is nil")
+	}
+	if o.ExpressionSteps == 0 {
+		o.ExpressionSteps = expr.DefaultSteps
 	}
 	if o.Clock == nil {
 		o.Clock = clock.System{}
@@ -50,6 +56,7 @@ type Materializer struct {
 	groups []*groupState // by log.GroupID, from the first
 
 	logger     *slog.Logger
+	steps      int64 // Options.ExpressionSteps
 	budgetFrom map[log.GroupID]log.Index
 
 	joined  atomic.Pointer[Catalog]
@@ -78,7 +85,7 @@ func New(o Options) (*Materializer, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
-	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, budgetFrom: o.BudgetFrom}
+	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom}
 	metrics, err := newMetrics(o.Registerer, m, o.Clock)
 	if err != nil {
 		return nil, err

@@ -91,6 +91,9 @@ func (p *Preview) Try(b *Batch) (*Preview, error) {
 
 // fold leaves the drafts of b in the step.
 func (p *Preview) fold(b *Batch) error {
+	if err := b.checkExpressions(); err != nil {
+		return err
+	}
 	if err := p.begin(b); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ type Writer struct {
 	sendAll           func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer
 	state             *Materializer // nil: there is one group
 	idempotencyLimits IdempotencyLimits
-	steps             int64           // see WithSteps; 0: the default
+	steps             int64           // of the budget of batches; 0: the default
 	catalog           func() *Catalog // has the limits of roles; nil: there are none
 	reserved          *reservations
 }
@@ -54,7 +54,7 @@ func NewWriter(p Proposer) *Writer {
 
 // Writer returns a Writer over the log of all groups.
 func (m *Materializer) Writer(p GroupProposer) *Writer {
-	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, catalog: m.Catalog, reserved: &m.reserved}
+	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, reserved: &m.reserved}
 	if len(m.groups) > 1 {
 		w.state = m
 	}

@@ -25,6 +25,7 @@ type feed struct {
 	ends       []log.Offset // of the partitions, up to where changes have been evaluated
 	cursor     log.Position // after the change being evaluated; zero: not yet computed
 	spareBatch *batch       // for the next query that has events
+	budget     feedBudget
 
 	due []*Subscription // those that events were published to since give
 
@@ -156,7 +157,7 @@ func (f *feed) evaluate(r log.Record) error {
 		return err
 	}
 	f.mu.change++
-	f.cursor = log.Position{}
+	f.cursor, f.budget.extra = log.Position{}, feedExtraSteps
 	for _, ix := range f.mu.indexes {
 		rows, err := decodeRows(ix.table, c)
 		if err != nil {
@@ -189,7 +190,7 @@ func (f *feed) emitLocked(bc *broadcast, c *rowChange) {
 		b = f.spareBatch
 	}
 	before := b.size()
-	if err := bc.query.emit(b, c, f.changeCursor); err != nil {
+	if err := f.emit(bc.query, b, c); err != nil {
 		f.detachAllLocked(bc)
 		return
 	}

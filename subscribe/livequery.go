@@ -20,6 +20,7 @@ type liveQuery struct {
 	table      *materializer.Table
 	bound      boundQuery          // the same query, not tied to a schema version
 	conditions []*expr.Program     // a row must match all of them; evaluated in this order
+	expense    *expense            // of all its expressions
 	hiding     int                 // so many of them never fail
 	limits     []*expr.Limit       // of the simple conditions, for the filter index
 	outputs    []output            // the selected columns
@@ -127,6 +128,7 @@ func (sh boundQuery) compile(sql string, t *materializer.Table) (*liveQuery, err
 // these come first of all, because they cannot fail. So the filter index can pass over a row that does
 // not match a simple condition: evaluating the others would not have failed on it.
 func (q *liveQuery) addConditions(s scope) error {
+	q.expense = s.expense
 	var others []*expr.Program
 	visible, hiding := q.bound.conditions(), 0
 	for i, n := range append(visible, expr.Conjuncts(q.bound.where)...) {
@@ -148,8 +150,11 @@ func (q *liveQuery) addConditions(s scope) error {
 // match reports whether row matches all conditions.
 func (q *liveQuery) match(row expr.Row) (bool, error) {
 	for i, p := range q.conditions {
+		if i == q.hiding { // policies have the same budget as in a SELECT
+			row = q.bounded(row)
+		}
 		ok, err := p.Match(row)
-		if err != nil && i < q.hiding {
+		if err != nil && i < q.hiding && !isOverBudget(row) {
 			ok, err = false, nil // a policy that fails on a row hides it
 		}
 		if !ok || err != nil {
@@ -161,9 +166,16 @@ func (q *liveQuery) match(row expr.Row) (bool, error) {
 
 // appendRow appends the selected columns of row as a JSON object.
 func (q *liveQuery) appendRow(dst []byte, row expr.Row) ([]byte, error) {
-	dst = append(dst, '{')
+	dst, row = append(dst, '{'), q.bounded(row)
+	paid := len(dst)
 	for i := range q.outputs {
 		o := &q.outputs[i]
+		if q.expense.costly {
+			if err := charge(row, len(dst)-paid); err != nil {
+				return dst, err
+			}
+			paid = len(dst)
+		}
 		if i > 0 {
 			dst = append(dst, ',')
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -143,7 +144,7 @@ func (r *liveResult) applyChange(c materializer.Change) error {
 		return err
 	}
 	if was {
-		if err := r.output.Remove(id, before); err != nil {
+		if err := r.output.Remove(id, r.query.bounded(before)); err != nil {
 			return err
 		}
 	}
@@ -151,7 +152,16 @@ func (r *liveResult) applyChange(c materializer.Change) error {
 	if !is || err != nil {
 		return err
 	}
-	return r.output.Add(id, after)
+	return r.add(id, after)
+}
+
+// add adds a matching row to the result. A costly query can make much of a small row, so its memory
+// is checked at once and not after a batch of changes.
+func (r *liveResult) add(id string, row expr.Row) error {
+	if err := r.output.Add(id, r.query.bounded(row)); err != nil || !r.query.expense.costly {
+		return err
+	}
+	return r.checkMemory()
 }
 
 // decodeMatch decodes a row and reports whether it matches. A row that does not exist (nil) does

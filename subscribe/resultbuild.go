@@ -159,7 +159,7 @@ func (r *liveResult) addRow(p log.PartitionID, row materializer.KeyedRow) (bool,
 	if !ok || err != nil {
 		return true, err
 	}
-	if err := r.output.Add(id, row.Row); err != nil {
+	if err := r.add(id, row.Row); err != nil {
 		return false, err
 	}
 	return true, r.checkMemory()
@@ -170,7 +170,7 @@ func (r *liveResult) addOldRow(id string, raw []byte) error {
 	if !matched || err != nil {
 		return err
 	}
-	return r.output.Add(id, row)
+	return r.add(id, row)
 }
 
 // stopBuild closes what the build reads from.

@@ -55,7 +55,7 @@ func (s *resultScope) group(plan *result.Plan, r *parse.Result) error {
 	}
 	having, err := s.overGroup(s.expandAliases(r.Having))
 	if err == nil {
-		g.Having, err = expr.CompileFilter(having, s.groups)
+		g.Having, err = s.expense.compiling.CompileFilter(having, s.groups)
 	}
 	if err == nil {
 		err = g.Having.Misread()
@@ -163,7 +163,7 @@ func (s *resultScope) output(item parse.SelectItem, schema *materializer.Schema)
 	if err != nil {
 		return output{}, err
 	}
-	p, err := expr.CompileOutput(n, s.groups)
+	p, err := s.expense.compiling.CompileOutput(n, s.groups)
 	if err == nil {
 		err = p.Misread()
 	}
@@ -184,7 +184,7 @@ func (s *resultScope) orderKey(o parse.OrderItem) (result.OrderKey, error) {
 		return key, err
 	}
 	if n, err = s.overGroup(n); err == nil {
-		key.Program, err = expr.Compile(n, s.groups)
+		key.Program, err = s.expense.compiling.Compile(n, s.groups)
 	}
 	return key, err
 }

@@ -68,8 +68,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 	if err != nil {
 		return nil, err
 	}
-	writer := m.Writer(l).WithSteps(int64(settings.Limits.ExpressionSteps)).
-		WithIdempotencyLimits(materializer.IdempotencyLimits{Keys: settings.Limits.IdempotencyMax, Age: settings.Limits.IdempotencyAge})
+	writer := m.Writer(l).WithIdempotencyLimits(materializer.IdempotencyLimits{Keys: settings.Limits.IdempotencyMax, Age: settings.Limits.IdempotencyAge})
 	c := &core{materializer: m, log: l, writer: writer}
 	if o.Offline {
 		return c, nil

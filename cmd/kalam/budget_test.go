@@ -2,13 +2,22 @@ package main
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/internal/problem"
 )
 
 // memoryCap is the memory of a server that startCapped starts.
@@ -52,4 +61,125 @@ func TestStartWithAFatalEntry(t *testing.T) {
 	k.verify()
 	k.start()
 	shows(t, k.server, map[string]string{`SELECT n FROM t`: `[[20000001]]`})
+}
+
+// expensiveStatements are short, and would take seconds or gigabytes without a budget.
+var expensiveStatements = []struct {
+	sql  string
+	code problem.Code
+}{
+	{`UPDATE notes SET body = 'y' WHERE id = 1 AND regexp_matches(repeat(body, 300000), '(x?){900}y')`, problem.TooExpensive},
+	{`UPDATE notes SET body = 'y' WHERE id = 1 AND length(string_split(repeat(body, 60000000), '')) = 1`, problem.TooExpensive},
+	{`UPDATE notes SET body = repeat(body, 10000000) WHERE id = 1`, problem.TooExpensive}, // only for a limited user
+	{`DELETE FROM notes WHERE id = 1 AND repeat(body, 200000) LIKE '%' || repeat(body, 100000) || 'y'`, problem.TooExpensive},
+	{`SELECT length(repeat('x', 2000000000))`, problem.OutOfMemory},
+	{`SELECT length(repeat(body, 2000000000)) FROM notes WHERE id = 1`, problem.OutOfMemory},
+	{`SELECT len(range(300000000))`, problem.OutOfMemory},
+}
+
+// bearer sends a token with each request.
+type bearer struct {
+	token string
+	next  http.RoundTripper
+}
+
+func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+b.token)
+	return b.next.RoundTrip(r)
+}
+
+// startWithTwoUsers starts a server under memoryCap. Each user has a row in notes, and the first
+// one has limits.
+func startWithTwoUsers(t testing.TB, statement string) (o process.Options, s *process.Server, limited, other process.Client) {
+	t.Helper()
+	o = process.Options{Binary: kalamBinary(t), Data: t.TempDir(), Start: startCapped}
+	s, err := process.Start(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Kill)
+	run := func(c process.Client, sql string) []wire.Result {
+		results, err := c.SQL(t.Context(), sql)
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", sql, err, s.Output())
+		}
+		return results
+	}
+	run(s.Client, `CREATE TABLE notes (id INT PRIMARY KEY, body TEXT) WITH (type = 'user'); CREATE USER ann; CREATE USER bob;
+		GRANT SELECT, INSERT, UPDATE, DELETE ON notes TO ann, bob;
+		ALTER USER ann SET (statement = '`+statement+`', query_memory = '256MiB')`)
+	transport := &http.Transport{MaxIdleConnsPerHost: 64}
+	t.Cleanup(transport.CloseIdleConnections)
+	signIn := func(name string) process.Client {
+		created, _ := json.Marshal(run(s.Client, `CREATE TOKEN '`+name+`' FOR `+name)[0].Rows)
+		token := regexp.MustCompile(`kalam_[\w-]+`).FindString(string(created))
+		c := process.Client{URL: s.URL, HTTP: &http.Client{Transport: bearer{token, transport}}}
+		run(c, `INSERT INTO notes (id, body) VALUES (1, 'x')`)
+		return c
+	}
+	return o, s, signIn("ann"), signIn("bob")
+}
+
+const ordinaryWrite = `UPDATE notes SET body = md5(body) WHERE id = 1`
+
+func TestExpensiveStatementsFailAloneUnderAMemoryCap(t *testing.T) {
+	t.Parallel()
+	o, s, limited, other := startWithTwoUsers(t, "10s")
+	var requests sync.WaitGroup
+	for _, c := range slices.Repeat(expensiveStatements, 3) {
+		requests.Go(func() {
+			_, err := limited.SQL(t.Context(), c.sql)
+			if refused, ok := errors.AsType[*process.RefusedError](err); !ok || refused.Reply.Code != string(c.code) {
+				t.Errorf("%s: got %v, want %s", c.sql, err, c.code)
+			}
+		})
+		if _, err := other.SQL(t.Context(), ordinaryWrite); err != nil {
+			t.Errorf("the other user's write: %v", err)
+		}
+	}
+	requests.Wait()
+
+	s.Kill() // the refused entries are replayed
+	s, err := process.Start(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Kill()
+	shows(t, s, map[string]string{`SELECT length(body) FROM notes ORDER BY 1`: `[[1],[32]]`})
+}
+
+// BenchmarkWritesBesideExpensiveStatements reports the p99 latency of one user's writes, alone and
+// while a limited user sends expensive statements on four connections without a pause.
+func BenchmarkWritesBesideExpensiveStatements(b *testing.B) {
+	_, _, limited, other := startWithTwoUsers(b, "1s")
+	p99 := func() float64 {
+		took := make([]time.Duration, b.N)
+		for i := range took {
+			began := time.Now()
+			if _, err := other.SQL(b.Context(), ordinaryWrite); err != nil {
+				b.Fatal(err)
+			}
+			took[i] = time.Since(began)
+		}
+		slices.Sort(took)
+		return float64(took[len(took)*99/100].Microseconds())
+	}
+	alone := p99()
+	ctx, cancel := context.WithCancel(b.Context())
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	defer cancel()
+	for first := range 4 {
+		senders.Go(func() {
+			for i := first; ctx.Err() == nil; i++ {
+				_, _ = limited.SQL(ctx, expensiveStatements[i%len(expensiveStatements)].sql)
+			}
+		})
+	}
+	beside := p99()
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(alone, "p99-µs-alone")
+	b.ReportMetric(beside, "p99-µs-beside")
+	b.ReportMetric(beside/alone, "ratio")
 }

@@ -33,7 +33,7 @@ var build = sync.OnceValues(func() (path string, err error) {
 })
 
 // kalamBinary returns the binary under test: KALAM_BINARY, or one built for the tests.
-func kalamBinary(t *testing.T) string {
+func kalamBinary(t testing.TB) string {
 	t.Helper()
 	if path := os.Getenv("KALAM_BINARY"); path != "" {
 		return path

@@ -10,6 +10,9 @@ import (
 // values that a cast would silently change: a date whose year has fewer than four digits (DuckDB
 // reads 1/2/24 as a day in the year 1), text after a date, and digits that a NUMERIC does not hold.
 func CastInput(v Value, t Type) (Value, error) {
+	if t.Kind == List && v.kind != List && CastCost(v, t).Bytes > maxListBytes {
+		return Value{}, problem.New(problem.TooExpensive, "the text has too many elements for a list")
+	}
 	if v.kind == Text {
 		if p := checkYear(v.str, t); p != nil {
 			return Value{}, p

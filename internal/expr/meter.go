@@ -13,7 +13,7 @@ type meter struct {
 
 // costly reports whether the program can exceed a default Budget. One that cannot runs without.
 func (m *meter) costly() bool {
-	return m.budget != nil && (m.priced || m.passed > 4 || m.fixed.Steps > 1<<20)
+	return m.budget != nil && (m.priced || m.passed > 4 || m.fixed.Steps > stepsPerRow)
 }
 
 // bind binds a node and adds its cost to that of the program.

@@ -189,6 +189,9 @@ func listCastCost(v Value, to Type, depth int64) (c Cost) {
 	return c
 }
 
+// maxListBytes bounds the CastCost of a text that a user gives for a list: two million elements.
+const maxListBytes = 256 << 20
+
 // CastCost returns the cost of casting v to t outside of a program.
 func CastCost(v Value, t Type) Cost {
 	if price := castPrice(v.kind, t); price != nil {

@@ -43,9 +43,14 @@ func (c *Call) functions() expr.Session {
 
 // Constant evaluates an expression that reads no column.
 func (c *Call) Constant(n expr.Node) (expr.Value, error) {
+	return c.ConstantWithin(expr.DefaultBudget(), n)
+}
+
+// ConstantWithin is Constant for expressions that share a budget.
+func (c *Call) ConstantWithin(b *expr.Budget, n expr.Node) (expr.Value, error) {
 	fixed, err := c.Fix(n)
 	if err != nil {
 		return expr.Value{}, err
 	}
-	return expr.Constant(fixed)
+	return b.Constant(fixed)
 }

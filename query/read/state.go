@@ -40,7 +40,8 @@ type stateRead struct {
 	skip     int64
 	most     int64 // the most rows of the result, -1 for all
 
-	looked  int // number of rows read
+	budget  expr.Budget // of the select list and the condition, for all rows
+	looked  int         // number of rows read
 	bytes   int
 	matched int64
 	kept    []stateRow
@@ -92,6 +93,7 @@ func (e *Engine) newStateRead(ctx context.Context, c *call.Call, k *statePlan, c
 		return nil, err
 	}
 	r := &stateRead{statePlan: k, columns: k.columns, most: -1, seen: &seen}
+	r.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
 	where, err := c.Fix(k.where)
 	if err != nil {
 		return nil, err
@@ -158,7 +160,7 @@ func (r *stateRead) compileItems(c *call.Call) error {
 		if err != nil {
 			return errLeave
 		}
-		program, err := expr.Compile(fixed, r.table.Fields())
+		program, err := r.budget.Compile(fixed, r.table.Fields())
 		if err != nil || program.Type().Kind == expr.Null {
 			return errLeave
 		}
@@ -205,7 +207,7 @@ func (r *stateRead) takeAll(ctx context.Context, rows access.Rows) error {
 		if row.Cut && sorted {
 			return errLeave
 		}
-		if r.looked++; r.looked%256 == 0 && ctx.Err() != nil {
+		if r.looked++; r.looked%64 == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if r.bytes += row.Row.Size(); r.looked > maxStateRows || r.bytes > maxStateBytes {
@@ -252,7 +254,8 @@ func (r *stateRead) take(row *materializer.Row) error {
 	if !r.seen.Shows(row) {
 		return nil
 	}
-	if ok, err := r.filter.Match(row); err != nil {
+	over := r.budget.Over(row)
+	if ok, err := r.filter.Match(over); err != nil {
 		return errLeave // DuckDB may not evaluate this part, or reports the error in its own words
 	} else if !ok {
 		return nil
@@ -268,7 +271,10 @@ func (r *stateRead) take(row *materializer.Row) error {
 			continue
 		}
 		var err error
-		if out.values[i], err = r.programs[i].Eval(row); err != nil {
+		if out.values[i], err = r.programs[i].Eval(over); err != nil {
+			return errLeave
+		}
+		if r.bytes += out.values[i].Size(); r.bytes > maxStateBytes {
 			return errLeave
 		}
 	}

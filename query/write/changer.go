@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"math"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -12,6 +13,10 @@ import (
 	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/policy"
 )
+
+// maxExpressionBytes bounds the encoded expressions of a batch while it is built, because each
+// mutation has its own copy of them. The log takes no larger batch.
+const maxExpressionBytes = 16 << 20
 
 // changer proposes a mutation for each row that a condition selects.
 type changer struct {
@@ -26,6 +31,10 @@ type changer struct {
 	batch *proposal
 	bytes int
 	seen  policy.Bound // which rows the caller sees
+
+	expressions int          // size of those in batch, in bytes
+	search      *expr.Budget // of filter, for all rows
+	looked      int          // number of rows that were searched
 }
 
 func (c *changer) run(ctx context.Context) error {
@@ -70,7 +79,18 @@ func (c *changer) add(address materializer.Mutation, evaluate bool) error {
 	}
 	c.batch.Mutations = append(c.batch.Mutations, c.expect.expect(m))
 	c.bytes += len(m.Key) + 64
+	if c.expressions += m.ExpressionSize(); c.expressions > maxExpressionBytes {
+		return c.tooMany()
+	}
 	return nil
+}
+
+// searchAllowance returns the budget of a search. It can be cancelled, so the number of rows has no
+// limit.
+func searchAllowance() expr.Allowance {
+	a := expr.AllowanceOf(expr.DefaultSteps)
+	a.MaxSteps = math.MaxInt64
+	return a
 }
 
 // bySearch finds the rows in a view of the state and proposes their mutations.
@@ -84,6 +104,7 @@ func (c *changer) bySearch(ctx context.Context, left *narrow.Rows) error {
 	}
 	defer v.Close()
 	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
+	c.search = expr.NewBudget(searchAllowance())
 	for row, err := range c.Changes().Rows(access.To(left, nil), v, false) {
 		if err != nil {
 			return err
@@ -100,10 +121,13 @@ func (c *changer) bySearch(ctx context.Context, left *narrow.Rows) error {
 }
 
 func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row materializer.KeyedRow) error {
+	if c.looked++; c.looked%64 == 0 && ctx.Err() != nil {
+		return ctx.Err()
+	}
 	if !c.seen.Shows(&row.Row) {
 		return nil
 	}
-	if ok, err := c.filter.Match(&row.Row); err != nil || !ok {
+	if ok, err := c.filter.Match(c.search.Over(&row.Row)); err != nil || !ok {
 		return err
 	}
 	address := materializer.Mutation{
@@ -120,7 +144,7 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 		}
 		return nil
 	}
-	if len(c.batch.Mutations) < maxStepRows && c.bytes < maxStepBytes {
+	if len(c.batch.Mutations) < maxStepRows && c.bytes+c.expressions < maxStepBytes {
 		return nil
 	}
 	return c.flush(ctx, w)
@@ -138,7 +162,7 @@ func (c *changer) tooMany() *problem.Error {
 
 func (c *changer) flush(ctx context.Context, w *writing) error {
 	err := w.step(ctx, c.batch)
-	c.batch, c.bytes = c.statement.batch(), 0
+	c.batch, c.bytes, c.expressions = c.statement.batch(), 0, 0
 	if p := problem.As(err); p != nil && (p.Code == problem.BodyTooLarge || p.Code == problem.NotAtomic) && w.sum.Batches == 0 {
 		return c.tooMany().Because(p)
 	}

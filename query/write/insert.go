@@ -231,14 +231,19 @@ func (in *inserter) draft(ctx context.Context) error {
 	if !in.Select.Empty() {
 		return in.draftQuery(ctx)
 	}
-	row := make([]expr.Value, len(in.places))
+	row, budget := make([]expr.Value, len(in.places)), expr.DefaultBudget()
 	for i, nodes := range in.Rows {
+		if in.bytes > maxAtomicBytes {
+			return problem.New(problem.NotAtomic, "the statement is too large to be applied all or nothing; nothing was changed").
+				WithHint("split it into several")
+		}
+		budget.Over(nil)
 		clear(in.set)
 		for j, n := range nodes {
 			if n == nil {
 				continue
 			}
-			v, err := in.Constant(expr.ForColumn(n, in.schema.Columns[in.places[j]].Type))
+			v, err := in.ConstantWithin(budget, expr.ForColumn(n, in.schema.Columns[in.places[j]].Type))
 			if needsQuery(err) && in.isQuery() {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				if in.records != nil {
@@ -300,6 +305,7 @@ func (in *inserter) add(row []expr.Value) error {
 		// does not exist, the patch does nothing and the insert adds the row. Both are applied
 		// together.
 		in.batch.Mutations = append(in.batch.Mutations, patch)
+		in.bytes += patch.ExpressionSize()
 	}
 	in.batch.Mutations = append(in.batch.Mutations, m)
 	in.bytes += len(m.Key) + len(m.Row)

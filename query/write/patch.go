@@ -25,6 +25,7 @@ type patcher struct {
 	where    expr.Node       // evaluated when the patch is applied; nil for all rows
 	filter   expr.Filter     // where, compiled
 	keys     bool            // columns of the key may be set
+	budget   *expr.Budget    // for compiling values; nil until the first one
 }
 
 // newPatcher checks a SET clause and a condition for a table. With excluded, expressions may use
@@ -100,7 +101,10 @@ func (p *patcher) check(s *materializer.Schema, place int, n expr.Node, excluded
 	if err != nil {
 		return nil, err
 	}
-	program, err := expr.Compile(fixed, fieldsOf(s, excluded))
+	if p.budget == nil {
+		p.budget = expr.DefaultBudget()
+	}
+	program, err := p.budget.Compile(fixed, fieldsOf(s, excluded))
 	if err == nil {
 		err = program.Misread()
 	}

@@ -13,6 +13,7 @@ import (
 type returning struct {
 	columns  []result.Column
 	programs []*expr.Program
+	budget   *expr.Budget // for compiling them, and then for each row
 	fields   []expr.Field // columns that the clause may use
 	// others has, for each mutation of the batch, the values of other tables' columns. It is nil if
 	// the clause uses none.
@@ -30,7 +31,7 @@ func (s *statement) returningWith(t *materializer.Table, items []parse.SelectIte
 	if len(items) == 0 {
 		return nil, nil //nolint:nilnil // no clause is not an error
 	}
-	r := &returning{fields: append(changeFields(t.Schema()), others...)}
+	r := &returning{fields: append(changeFields(t.Schema()), others...), budget: expr.DefaultBudget()}
 	for _, item := range items {
 		if !item.Star {
 			if err := r.add(s, item.Expr, item.Alias); err != nil {
@@ -55,7 +56,7 @@ func (r *returning) add(s *statement, n expr.Node, alias string) error {
 	if err != nil {
 		return err
 	}
-	program, err := expr.Compile(fixed, r.fields)
+	program, err := r.budget.Compile(fixed, r.fields)
 	if err == nil {
 		err = program.Misread()
 	}
@@ -130,8 +131,10 @@ func (r *returning) values(t *materializer.Table, c materializer.Change, place i
 	if r.others != nil {
 		changed.others = r.others[place]
 	}
+	r.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
+	over := r.budget.Over(&changed)
 	for i, p := range r.programs {
-		if values[i], err = p.Eval(&changed); err != nil {
+		if values[i], err = p.Eval(over); err != nil {
 			return nil, err
 		}
 	}

@@ -26,6 +26,7 @@ type Transaction struct {
 	begin    int // number of BEGIN among the statements of the request
 	results  []heldResult
 	held     int // size of the rows in results, in bytes
+	written  int // size of the rows and expressions in changes, in bytes
 
 	lost    *materializer.Address     // a pinned row that another client has changed, or nil
 	receipt materializer.WriteReceipt // of COMMIT; if it is Replayed, the statements only read
@@ -91,6 +92,13 @@ func (x *Transaction) End(s result.Summary) error {
 // add adds the changes of a statement as the row policies allow them. searched says that they
 // expect the versions that a query has read.
 func (x *Transaction) add(ctx context.Context, s *statement, t *materializer.Table, b *proposal, ret *returning, searched bool) error {
+	for i := range b.Mutations {
+		x.written += b.Mutations[i].Size()
+	}
+	if x.written > maxAtomicBytes {
+		return problem.New(problem.NotAtomic, "the transaction is too large to be applied all or nothing; nothing was changed").
+			WithHint("split it into several")
+	}
 	if !x.receipt.Replayed {
 		if err := x.guard(ctx, s, b, ret != nil, searched); err != nil {
 			return err

@@ -1,0 +1,95 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// TestStatementsHaveABudget has statements whose parts are affordable one by one.
+func TestStatementsHaveABudget(t *testing.T) {
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT, tags TEXT[]); INSERT INTO t (id, body) SELECT i, 'x' FROM range(2000) r(i)`)
+	const large = "repeat('x', 5000000)"
+	times := func(n int, part, between string) string { return strings.Repeat(part+between, n-1) + part }
+	for sql, want := range map[string]problem.Code{
+		"DELETE FROM t WHERE strlen(repeat(body, 100000)) = 0":                                    problem.TooExpensive,
+		"UPDATE t SET body = left(repeat(body, 100000), 1)":                                       problem.TooExpensive,
+		"UPDATE t SET body = 'y' WHERE " + times(50, "body = "+large, " AND "):                    problem.TooExpensive,
+		"UPDATE t SET body = 'x' WHERE id = 1 RETURNING " + times(50, large, ", "):                problem.TooExpensive,
+		"UPDATE t SET tags = '[' || repeat(',', 5000000) || ']' WHERE id = 1":                     problem.TooExpensive,
+		"UPDATE t SET body = concat(" + times(5000, "body", ", ") + ")":                           problem.NotAtomic,
+		"INSERT INTO t (id, tags) VALUES (-1, '[' || repeat(',', 5000000) || ']')":                problem.TooExpensive,
+		"INSERT INTO t (id, body) VALUES " + times(50, "(-1, "+large+")", ", "):                   problem.TooExpensive,
+		"BEGIN; " + times(50, "INSERT INTO t (id, body) VALUES (-1, "+large+")", ";") + ";COMMIT": problem.NotAtomic,
+		"CREATE TABLE c (a TEXT, " + times(50, "CHECK (a <> "+large+")", ", ") + ")":              problem.TooExpensive,
+		"CREATE TABLE d (a INT DEFAULT len(string_split(" + large + ", '')))":                     problem.TooExpensive,
+	} {
+		if err := s.Run(as("root"), Request{SQL: sql}, drop{}); !problem.Is(err, want) {
+			t.Errorf("%.80s: got %v, want %s", sql, err, want)
+		}
+	}
+	s.exec(`UPDATE t SET body = regexp_replace(upper(body || id), '[0-9]+', '#', 'g') WHERE body ILIKE '%x%'`)
+	if got := s.exec(`SELECT DISTINCT body FROM t`).lines(); got != "X#\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// stalled is a Sink whose client does not read.
+type stalled struct {
+	drop
+	reading chan<- struct{}
+	gone    <-chan struct{}
+}
+
+func (s stalled) Row([]expr.Value) error {
+	s.reading <- struct{}{}
+	<-s.gone
+	return context.Canceled
+}
+
+func TestSlowReadersLeaveConnectionsAndMemoryToOthers(t *testing.T) {
+	s := openStack(t)
+	user := func(ctx context.Context, name string) context.Context {
+		return identity.NewContext(ctx, identity.Caller{Name: name, Access: identity.Connect})
+	}
+	for share, quota := range map[int]Quota{16: {}, 1: {Memory: 200 << 20}} {
+		request := Request{SQL: "SELECT * FROM range(10)", Quota: quota}
+		ctx, cancel := context.WithCancel(t.Context())
+		reading := make(chan struct{}, 70)
+		var readers sync.WaitGroup
+		for range cap(reading) {
+			readers.Go(func() { _ = s.Run(user(ctx, "ann"), request, stalled{reading: reading, gone: ctx.Done()}) })
+		}
+		for range share {
+			<-reading
+		}
+		short, stop := context.WithTimeout(ctx, 100*time.Millisecond)
+		if err := s.Run(user(short, "ann"), request, drop{}); !problem.Is(err, problem.Timeout) && !errors.Is(err, context.DeadlineExceeded) || len(reading) > 0 {
+			t.Errorf("a query beyond the share of %d: %v, and %d more are running", share, err, len(reading))
+		}
+		stop()
+		s.must(s.Run(user(ctx, "bob"), request, drop{}))
+		cancel()
+		readers.Wait()
+	}
+}
+
+func TestQueryWhoseThreadsLackMemoryRunsWithOne(t *testing.T) {
+	s := openStack(t)
+	var c collect
+	s.must(s.Run(as("root"), Request{
+		SQL:   "SELECT count(*) FROM (SELECT DISTINCT md5(i::TEXT) FROM (" + strings.Repeat("FROM range(40000) UNION ALL ", 15) + "FROM range(40000)) r(i))",
+		Quota: Quota{Memory: 32 << 20, Threads: 16},
+	}, &c))
+	if got := c.results[0].lines(); got != "40000\n" {
+		t.Errorf("got %q", got)
+	}
+}
