@@ -30,8 +30,30 @@ func (s *Server) inSlot(next echo.HandlerFunc) echo.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		defer s.releaseSlot(pass)
+		defer func() {
+			if c.Get(exceededKey) == nil {
+				s.releaseSlot(pass)
+				return
+			}
+			<-s.slots
+			time.AfterFunc(exceededPause, pass.Leave)
+		}()
 		return next(c)
+	}
+}
+
+// A statement that exceeds a limit has wasted work, and fails quickly enough to be repeated
+// thousands of times a second. So it keeps its part of the user's share for exceededPause after its
+// reply. exceededKey marks such a request.
+const (
+	exceededPause = 200 * time.Millisecond
+	exceededKey   = "exceeded"
+)
+
+// noteExceeded marks a request if its error is that of a limit on expressions or memory.
+func noteExceeded(c echo.Context, err error) {
+	if problem.Is(err, problem.TooExpensive) || problem.Is(err, problem.OutOfMemory) {
+		c.Set(exceededKey, true)
 	}
 }
 

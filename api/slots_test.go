@@ -39,3 +39,15 @@ func TestSlowClientsHoldOnlyTheirShareOfTheSlots(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusedStatementsKeepTheirShareForAMoment(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{InFlight: 4})
+	ann := s.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect})
+	began := time.Now()
+	s.checkError(ann.try(`SELECT repeat('x', 4000000000)`), "a long text", problem.OutOfMemory)
+	ann.sql(`SELECT 1`)
+	if took := time.Since(began); took < exceededPause { // a busy machine only makes it longer
+		t.Errorf("the next statement has ended after %s", took)
+	}
+}

@@ -26,6 +26,7 @@ func (s *Server) sql(c echo.Context) error {
 		return err
 	}
 	if err := s.engine.Run(c.Request().Context(), request, sink); err != nil {
+		noteExceeded(c, err)
 		return sink.fail(err)
 	}
 	return sink.finish()
