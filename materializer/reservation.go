@@ -124,7 +124,8 @@ func (all *reservations) releaseLocked(h *hold) {
 	close(h.released)
 }
 
-// observe reserves or releases the row of a Check that is being applied, if that is an announcement.
+// observe reserves or releases the row of a Check that is being applied, if that is an
+// announcement.
 func (all *reservations) observe(m *rawMutation) {
 	if m.miss != Skip || m.version < releaseVersion {
 		return

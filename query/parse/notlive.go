@@ -29,8 +29,8 @@ func (ts tokens) clauseOfDuckDB() string {
 	return ""
 }
 
-// checkLiveAggregates returns an error if a query calls a window function, or an aggregate that live
-// queries do not have.
+// checkLiveAggregates returns an error if a query calls a window function, or an aggregate that
+// live queries do not have.
 func (p Piece) checkLiveAggregates() error {
 	for at, t := range p.tokens {
 		m := mistake{tokens: p.tokens, at: at}

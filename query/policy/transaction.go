@@ -18,8 +18,8 @@ func (e *Engine) In(changes *access.Pending) *Engine {
 	return &Engine{shared: e.shared, changes: changes}
 }
 
-// inTransaction is For in a transaction. If the transaction has written to a table that the policies
-// read, they are bound for it alone, and again whenever it writes to such a table.
+// inTransaction is For in a transaction. If the transaction has written to a table that the
+// policies read, they are bound for it alone, and again whenever it writes to such a table.
 func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *materializer.Table, key boundKey) (Bound, error) {
 	changed := func(s Set) bool { return e.changes.Count(s.Table) != s.changes }
 	own, _ := e.changes.Memo[key].(*Bound)

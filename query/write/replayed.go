@@ -8,8 +8,8 @@ import (
 
 // realign assigns the outcome of an earlier request to the statements of its repetition. The log
 // remembers one result for each mutation, and a statement that looks for its rows may find another
-// number of them now. The assignment is exact if there is one such statement, or if each is followed
-// by a write to another table. Otherwise rows may be counted for a neighbouring statement.
+// number of them now. The assignment is exact if there is one such statement, or if each is
+// followed by a write to another table. Otherwise rows may be counted for a neighbouring statement.
 func realign(results []heldResult, applied []materializer.Applied) {
 	var writes []*heldResult
 	fixed := 0 // mutations of the statements that name their rows and are not assigned yet

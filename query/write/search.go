@@ -105,8 +105,8 @@ func (s *searcher) run(ctx context.Context) error {
 	return s.propose(ctx, s.table, b, s.result)
 }
 
-// explainAggregate rewords the error of a search whose SET clause has an aggregate. DuckDB complains
-// about the first column of the query, which the user has not written.
+// explainAggregate rewords the error of a search whose SET clause has an aggregate. DuckDB
+// complains about the first column of the query, which the user has not written.
 func explainAggregate(err error) error {
 	if p := problem.As(err); p != nil && p.Code == problem.Grouping && p.Position == 0 && strings.Contains(p.Message, offsetColumn) {
 		return problem.New(problem.Grouping, "SET cannot contain aggregates").WithHint("use a subquery: SET a = (SELECT max(a) FROM ...)")
