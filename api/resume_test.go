@@ -1,9 +1,12 @@
 package api
 
 import (
+	"encoding/json"
 	"net/url"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/api/wire"
 )
 
 // untagged returns a live query's position as an earlier release sent it.
@@ -93,5 +96,49 @@ func TestStarFollowsAlteredColumns(t *testing.T) {
 				t.Errorf("%s after %s: %+v", query, c.change, got)
 			}
 		}
+	}
+}
+
+// rowsOf returns the types of a poll's events after subscribed, with the ids of their rows.
+func rowsOf(t *testing.T, reply wire.PollReply) string {
+	t.Helper()
+	var all []string
+	for _, e := range reply.Events[1:] {
+		var data struct{ Row struct{ ID json.Number } }
+		must(t, json.Unmarshal(e.Data, &data))
+		all = append(all, e.Event+data.Row.ID.String())
+	}
+	return strings.Join(all, " ")
+}
+
+func TestNamedConsumerKeepsItsPlaceWhenMembershipsChange(t *testing.T) {
+	t.Parallel()
+	const query = "SELECT id FROM app.messages"
+	root, ann, _ := newTeam(t)
+	for _, table := range []string{"(id INT PRIMARY KEY, room TEXT) WITH (partitions = 1)", "(id INT, room TEXT) WITH (partitions = 1, type = 'stream')"} {
+		root.sql(`CREATE TABLE app.members (member TEXT, room TEXT, PRIMARY KEY (member, room)); CREATE TABLE app.messages ` + table + `;
+			CREATE POLICY p ON app.messages USING (room IN (SELECT room FROM app.members WHERE member = current_user_id()));
+			INSERT INTO app.members VALUES ('ann', 'lobby'); INSERT INTO app.messages VALUES (1, 'lobby'), (2, 'attic')`)
+		at := ann.poll("name", "mailer", "ack", "client", "sql", query, "poll", "0").Position
+		for _, c := range []struct{ change, want string }{
+			{"INSERT INTO app.messages VALUES (3, 'lobby'); INSERT INTO app.members VALUES ('ann', 'empty')", "ready insert3"},
+			{"INSERT INTO app.members VALUES ('ann', 'attic'); INSERT INTO app.messages VALUES (4, 'lobby')", "ready insert4 insert2"},
+			{"INSERT INTO app.messages VALUES (5, 'attic'), (6, 'lobby'); DELETE FROM app.members WHERE room = 'attic'", "ready insert6 delete2"},
+		} {
+			ann.post("/v1/subscriptions/mailer/ack", wire.Ack{Position: at})
+			root.sql(c.change)
+			reply := ann.poll("name", "mailer", "poll", "60")
+			if at = reply.Position; rowsOf(t, reply) != c.want {
+				t.Errorf("%s: after %s: %s, want %s", table, c.change, rowsOf(t, reply), c.want)
+			}
+		}
+		// a query that was stored after ann had left a room does not get its rows as deletes
+		member := root.sql("INSERT INTO app.members VALUES ('ann', 'attic')").Results[0].Position
+		root.sql("DELETE FROM app.members WHERE room = 'attic'")
+		ann.poll("name", "late", "sql", query, "poll", "0")
+		if got := rowsOf(t, ann.poll("name", "late", "from", member, "poll", "0")); !strings.HasPrefix(got, "reset") || strings.Contains(got, "delete") {
+			t.Errorf("%s: a later query gets %s", table, got)
+		}
+		root.sql("DROP TABLE app.messages CASCADE; DROP TABLE app.members")
 	}
 }

@@ -2,6 +2,7 @@ package subscribe
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -24,20 +25,22 @@ import (
 type changeover struct {
 	before, now *liveQuery
 	view        *materializer.View
-	rows        *difference         // in view
+	rows        *difference         // in view, of a table with a key
+	streamRows  *streamRows         // in view, of a stream
 	changes     *log.Tail           // up to view; nil: all are read
 	last        log.Index           // the entry of the last change that view has
-	touched     map[string]struct{} // the rows that were changed, by identityOf
+	withheld    map[string]struct{} // changed rows that only the first query matches, by rowID
 }
 
-// maxTouched is how many rows may have been changed meanwhile. If there are more, sending the present
-// rows is the shorter way.
-const maxTouched = 10_000
+// maxWithheld is how many hidden rows may have been changed meanwhile. If there are more, sending the
+// present rows is the shorter way.
+const maxWithheld = 10_000
 
-// canChangeOver reports whether s has all rows of its query, as they were at one position.
+// canChangeOver reports whether s has all rows of its query, as they were at one position. All rows
+// of a stream must be read for a changeover, which only pays for a consumer with a name.
 func (s *Subscription) canChangeOver(query *liveQuery) bool {
 	return s.resetReason == "" && s.initial == nil && !s.readyDue && s.changeover == nil && !s.request.Coalesce &&
-		s.query.table.Kind != materializer.Stream && s.query.bound.owner == query.bound.owner
+		(s.query.table.Kind != materializer.Stream || s.request.Name != "") && s.query.bound.owner == query.bound.owner
 }
 
 // startChangeover begins to lead s to another query over the same table.
@@ -50,7 +53,7 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 	if err != nil {
 		return fmt.Errorf("open view: %w", err)
 	}
-	c := &changeover{before: s.query, now: now, view: view, last: view.Position().Part(group).Index, touched: make(map[string]struct{})}
+	c := &changeover{before: s.query, now: now, view: view, last: view.Position().Part(group).Index, withheld: make(map[string]struct{})}
 	s.changeover = c
 	t := view.Catalog().TableByID(s.table)
 	if t == nil {
@@ -65,7 +68,11 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 	if err := l.Wait(ctx, view.Position()); err != nil {
 		return err
 	}
-	c.rows = newDifference(view, t, c.before, c.now)
+	if t.Kind != materializer.Stream {
+		c.rows = newDifference(view, t, c.before, c.now)
+	} else if c.streamRows, err = newStreamRows(newStreamSource(&s.registry.options, view, t.ID), c.now); err != nil {
+		return err
+	}
 	c.changes, err = l.Tail(t.ID, t.Partitions, from)
 	return err
 }
@@ -73,12 +80,19 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 // read adds events until b has about maxBytes, and reports whether there are no more.
 func (c *changeover) read(ctx context.Context, b *batch, maxBytes int) (done bool, err error) {
 	for c.changes != nil {
-		if err := c.readChanges(b, maxBytes); err != nil || b.size() >= maxBytes {
+		if err := c.readChanges(b, maxBytes); err != nil || b.size() >= maxBytes || len(c.withheld) > maxWithheld {
 			return false, err
 		}
 	}
+	if c.streamRows != nil {
+		both := &differencePart{left: true, entered: true}
+		return c.streamRows.each(ctx, maxBytes, func(row expr.Row, meta metadata) (bool, error) {
+			err := c.compare(b, both, nil, row, meta)
+			return b.size() < maxBytes, err
+		})
+	}
 	return c.rows.each(ctx, func(part *differencePart, r access.Row) (bool, error) {
-		err := c.compare(b, part, r)
+		err := c.compare(b, part, r.Key, r.Row, metadataOf(r.Partition, r.KeyedRow))
 		return b.size() < maxBytes, err
 	})
 }
@@ -113,44 +127,55 @@ func (c *changeover) emitChange(b *batch, r log.Record) error {
 	if err != nil {
 		return err
 	}
-	id := identityOf(change.Key, r.Partition.ID)
+	id := c.rowID(change.Key, r.Partition.ID, r.Offset)
 	had, err := c.has(id, rows.before)
 	if err != nil {
 		return err
 	}
-	c.touched[id] = struct{}{}
-	has, err := c.has(id, rows.after)
+	delete(c.withheld, id)
+	has, err := c.before.matchOrNone(rows.after)
+	if has {
+		if has, err = c.now.match(rows.after); !has {
+			c.withheld[id] = struct{}{}
+		}
+	}
 	if err != nil {
 		return err
 	}
 	return c.now.emitMatched(b, rows, had, has, noCursor)
 }
 
-// has reports whether the subscriber has a row: what the first query matches and, once the row was
-// touched, the second one too.
-func (c *changeover) has(id string, row expr.Row) (bool, error) {
-	ok, err := c.before.matchOrNone(row)
-	if _, touched := c.touched[id]; ok && touched && err == nil {
-		return c.now.match(row)
+// rowID identifies a row: by its key, or in a stream by its offset.
+func (c *changeover) rowID(key []byte, p log.PartitionID, offset log.Offset) string {
+	if c.streamRows != nil {
+		key = binary.BigEndian.AppendUint64(nil, uint64(offset))
 	}
-	return ok, err
+	return identityOf(key, p)
+}
+
+// has reports whether the subscriber has a row, which may be nil.
+func (c *changeover) has(id string, row expr.Row) (bool, error) {
+	if _, withheld := c.withheld[id]; withheld {
+		return false, nil
+	}
+	return c.before.matchOrNone(row)
 }
 
 // compare tells about a present row that the subscriber has and should not have, or the other way
 // round, whichever the part is for.
-func (c *changeover) compare(b *batch, part *differencePart, r access.Row) error {
-	had, err := c.has(identityOf(r.Key, r.Partition), r.Row)
+func (c *changeover) compare(b *batch, part *differencePart, key []byte, row expr.Row, meta metadata) error {
+	had, err := c.has(c.rowID(key, meta.partition, meta.offset), row)
 	if err != nil {
 		return err
 	}
-	has, err := c.now.match(r.Row)
+	has, err := c.now.match(row)
 	switch {
 	case err != nil || had == has:
 		return err
 	case has && part.entered:
-		return c.now.emitRow(b, rowEvent{Inserted, transitionEnter}, r.Row, metadataOf(r.Partition, r.KeyedRow), noCursor)
+		return c.now.emitRow(b, rowEvent{Inserted, transitionEnter}, row, meta, noCursor)
 	case had && part.left:
-		return c.now.emitRow(b, rowEvent{Deleted, transitionLeave}, r.Row, metadataOf(r.Partition, r.KeyedRow), noCursor)
+		return c.now.emitRow(b, rowEvent{Deleted, transitionLeave}, row, meta, noCursor)
 	}
 	return nil
 }
@@ -167,11 +192,16 @@ func (c *changeover) close() error {
 // changeOver continues the changeover of s. If it does not succeed s starts over.
 func (s *Subscription) changeOver(ctx context.Context) error {
 	c := s.changeover
+	if s.readyDue { // a resumed query, whose subscriber has the rows of c.before
+		s.batch().addPosition(Ready, c.before.tagged(s.from))
+		s.readyDue = false
+	}
 	done, err := c.read(ctx, s.batch(), s.budget())
 	switch {
 	case err != nil && isEndOf(ctx, err):
 		return err
-	case err != nil || len(c.touched) > maxTouched:
+	case err != nil || len(c.withheld) > maxWithheld:
+		s.query = c.now
 		s.startOverBecause(otherRows) // which meets the error again, if it is one of the query
 	case done:
 		s.from, s.query = c.view.Position(), c.now

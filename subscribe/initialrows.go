@@ -3,7 +3,6 @@ package subscribe
 import (
 	"context"
 
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -16,14 +15,14 @@ type initialRows interface {
 }
 
 // newInitialRows returns a reader of the rows at v. The rows of a keyed table come from its current
-// state, those of a stream from the log.
-func newInitialRows(l *log.Log, v *materializer.View, q *liveQuery, lastRows int) (initialRows, error) {
+// state, those of a stream from the log and the data files.
+func newInitialRows(o *Options, v *materializer.View, q *liveQuery, lastRows int) (initialRows, error) {
 	stream := q.table.Kind == materializer.Stream
 	switch {
 	case stream && lastRows > 0:
-		return newLastStreamRows(l, v, q, lastRows)
+		return newLastStreamRows(newStreamSource(o, v, q.table.ID), q, lastRows)
 	case stream:
-		return newStreamRows(l, v, q)
+		return newStreamRows(newStreamSource(o, v, q.table.ID), q)
 	}
 	scan, err := newTableScan(v, q)
 	if err != nil {

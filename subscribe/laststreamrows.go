@@ -2,41 +2,35 @@ package subscribe
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 )
 
 // lastStreamRows reads the newest n matching rows of a stream, the oldest of them first. It
-// searches the log backwards and remembers only where the rows are.
+// searches backwards and remembers only where the rows are.
 type lastStreamRows struct {
-	log        logReader
+	source     *streamSource
 	query      *liveQuery
 	n          int
-	partitions []*backwardReader
+	partitions []backwardReader
 	found      []recordRef // newest first during the search, then oldest first
 	searched   bool
 }
 
-// recordRef refers to a record of the log.
+// recordRef refers to a row of the stream.
 type recordRef struct {
-	partition log.Partition
+	partition log.PartitionID
 	offset    log.Offset
 }
 
-func newLastStreamRows(h logReader, v *materializer.View, q *liveQuery, most int) (*lastStreamRows, error) {
-	runs, err := forwardReaders(h, v, q)
-	if err != nil {
-		return nil, err
+func newLastStreamRows(source *streamSource, q *liveQuery, most int) (*lastStreamRows, error) {
+	ranges, err := source.ranges()
+	n := &lastStreamRows{source: source, query: q, n: most}
+	for _, unread := range ranges {
+		n.partitions = append(n.partitions, backwardReader{unread: unread, end: unread.end, step: firstStep})
 	}
-	n := &lastStreamRows{log: h, query: q, n: most}
-	for _, r := range runs {
-		n.partitions = append(n.partitions, &backwardReader{partition: r.partition, start: r.next, end: r.end, step: firstStep})
-	}
-	return n, nil
+	return n, err
 }
 
 func (n *lastStreamRows) read(ctx context.Context, b *batch, maxBytes int) (bool, error) {
@@ -46,22 +40,37 @@ func (n *lastStreamRows) read(ctx context.Context, b *batch, maxBytes int) (bool
 		}
 		slices.Reverse(n.found)
 		n.searched = true
-	}
-	for len(n.found) > 0 && b.size() < maxBytes {
-		at := n.found[0]
-		records, err := n.log.Read(at.partition, at.offset, 1)
-		switch {
-		case problem.Is(err, problem.Trimmed): // retention has removed it since
-		case err != nil:
-			return false, fmt.Errorf("read partition %d at %d again: %w", at.partition.ID, at.offset, err)
-		default:
-			if err := n.query.emitRecord(b, records[0]); err != nil {
-				return false, err
-			}
+		for i := range n.partitions {
+			n.partitions[i].records = nil
 		}
-		n.found = n.found[1:]
+	}
+	for ; len(n.found) > 0 && b.size() < maxBytes; n.found = n.found[1:] {
+		if err := n.emit(ctx, b, n.found[0]); err != nil {
+			return false, err
+		}
 	}
 	return len(n.found) == 0, nil
+}
+
+// emit reads a row again and appends it, unless it has expired since the search.
+func (n *lastStreamRows) emit(ctx context.Context, b *batch, at recordRef) (err error) {
+	p := &n.partitions[at.partition]
+	for len(p.records) > 0 && p.records[0].Offset < at.offset {
+		p.records = p.records[1:]
+	}
+	if len(p.records) == 0 {
+		if p.records, err = n.source.read(ctx, &offsetRange{p.unread.partition, at.offset, p.end}, 1); err != nil {
+			return err
+		}
+	}
+	if len(p.records) == 0 || p.records[0].Offset != at.offset {
+		return nil
+	}
+	row, err := p.records[0].row(n.query.table)
+	if err != nil {
+		return err
+	}
+	return n.query.emitInitialRow(b, row, p.records[0].metadata())
 }
 
 // search finds the newest matching records.
@@ -70,12 +79,11 @@ func (n *lastStreamRows) search(ctx context.Context, maxBytes int) error {
 		if looked%checkEvery == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		newest, err := n.newest(maxBytes)
+		newest, err := n.newest(ctx, maxBytes)
 		if newest == nil || err != nil {
 			return err
 		}
-		record := newest.records[len(newest.records)-1]
-		row, err := n.query.decodeRecord(record)
+		row, err := newest.last().row(n.query.table)
 		if err != nil {
 			return err
 		}
@@ -84,7 +92,7 @@ func (n *lastStreamRows) search(ctx context.Context, maxBytes int) error {
 			return err
 		}
 		if ok {
-			n.found = append(n.found, recordRef{partition: record.Partition, offset: record.Offset})
+			n.found = append(n.found, recordRef{partition: newest.unread.partition.ID, offset: newest.last().Offset})
 		}
 		newest.records = newest.records[:len(newest.records)-1]
 	}
@@ -92,14 +100,15 @@ func (n *lastStreamRows) search(ctx context.Context, maxBytes int) error {
 }
 
 // newest returns the partition whose last record is the newest, or nil if all are read.
-func (n *lastStreamRows) newest(maxBytes int) (*backwardReader, error) {
+func (n *lastStreamRows) newest(ctx context.Context, maxBytes int) (*backwardReader, error) {
 	var last *backwardReader
-	for _, candidate := range n.partitions {
-		if err := candidate.fill(n.log, maxBytes/len(n.partitions)); err != nil {
+	for i := range n.partitions {
+		p := &n.partitions[i]
+		if err := p.fill(ctx, n.source, maxBytes); err != nil {
 			return nil, err
 		}
-		if k := len(candidate.records); k > 0 && (last == nil || candidate.records[k-1].Index >= last.records[len(last.records)-1].Index) {
-			last = candidate
+		if len(p.records) > 0 && (last == nil || !p.last().before(last.last())) {
+			last = p
 		}
 	}
 	return last, nil
@@ -107,56 +116,39 @@ func (n *lastStreamRows) newest(maxBytes int) (*backwardReader, error) {
 
 // backwardReader reads the records of one partition from the last to the first.
 type backwardReader struct {
-	partition  log.Partition
-	start, end log.Offset   // first record, and the one after the last still to read
-	records    []log.Record // read and not yet used, in order
-	step       log.Offset   // number of records to read next
+	unread  offsetRange
+	end     log.Offset     // of the partition
+	records []streamRecord // read and not yet used, in order
+	step    log.Offset     // number of records to read next
 }
 
 // firstStep is how many records are read first. Later steps depend on their size.
 const firstStep log.Offset = 16
 
-// fill reads the records before end if there are none left.
-func (r *backwardReader) fill(h logReader, maxBytes int) error {
-	for len(r.records) == 0 && r.end > r.start {
-		from := max(r.start, r.end-min(r.end, r.step))
-		bytes, err := r.read(h, from)
-		switch {
-		case problem.Is(err, problem.Trimmed):
-			r.start = max(r.start+1, h.Start(r.partition))
-			continue
-		case err != nil:
-			return fmt.Errorf("read partition %d from %d: %w", r.partition.ID, from, err)
+func (r *backwardReader) last() *streamRecord { return &r.records[len(r.records)-1] }
+
+// fill reads the last unread records if there are none left.
+func (r *backwardReader) fill(ctx context.Context, source *streamSource, maxBytes int) error {
+	for len(r.records) == 0 && r.unread.start < r.unread.end {
+		from := r.unread.end - min(r.unread.end-r.unread.start, r.step)
+		var records []streamRecord
+		for part := (offsetRange{r.unread.partition, from, r.unread.end}); part.start < part.end; {
+			more, err := source.read(ctx, &part, maxBytes)
+			if err != nil {
+				return err
+			}
+			records = append(records, more...)
 		}
-		r.end = from
-		if bytes < maxBytes/2 {
+		r.records, r.unread.end = records, from
+		bytes := 0
+		for i := range records {
+			bytes += records[i].size()
+		}
+		if bytes < source.budget(r.unread.partition, from, maxBytes)/2 {
 			r.step *= 2
 		} else {
 			r.step = max(1, r.step/2)
 		}
 	}
 	return nil
-}
-
-// read reads the records between `from` and r.end and returns their size.
-func (r *backwardReader) read(h logReader, from log.Offset) (bytes int, err error) {
-	r.records = r.records[:0]
-	for from < r.end {
-		const chunk = 64 << 10
-		records, err := h.Read(r.partition, from, chunk)
-		if err != nil {
-			r.records = r.records[:0]
-			return 0, err
-		}
-		if len(records) == 0 {
-			return 0, fmt.Errorf("it ends at %d, not at %d", from, r.end)
-		}
-		records = records[:min(len(records), int(r.end-from))]
-		for _, record := range records {
-			bytes += len(record.Data)
-		}
-		r.records = append(r.records, records...)
-		from += log.Offset(len(records))
-	}
-	return bytes, nil
 }

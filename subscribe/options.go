@@ -2,12 +2,14 @@ package subscribe
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -38,6 +40,10 @@ type Options struct {
 	// Progress is how often a subscriber that gets no events is told how far the log is, default 5
 	// s.
 	Progress time.Duration
+
+	// Select runs a query as the caller in ctx and calls row for each row. It reads the rows of streams
+	// that have left the log. Without it these are left out.
+	Select func(ctx context.Context, sql string, row func([]expr.Value) error) error
 
 	// Writer writes the table system.live_queries. Without it live queries are not stored.
 	Writer *materializer.Writer

@@ -120,6 +120,9 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		if err != nil {
 			return nil, err
 		}
+		if table.ID != s.sight.Load().tables[0].ID {
+			return nil, errAltered // another table has taken the name since openSight
+		}
 		return s.compile(table)
 	}
 	if statement.Result != nil {
@@ -128,7 +131,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		err = s.start(ctx, q, compile)
 	}
 	if err == nil {
-		s.resume()
+		s.resume(ctx, row)
 		err = r.store.claim(ctx, s, row)
 	}
 	if err != nil {

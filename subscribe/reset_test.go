@@ -6,47 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
-
-// trimmedHistory is a log whose partitions have lost their first changes. kept has the log index of
-// each change from start on, by partition.
-type trimmedHistory struct {
-	start log.Offset
-	kept  [][]log.Index
-}
-
-func (h trimmedHistory) Start(log.Partition) log.Offset { return h.start }
-
-func (h trimmedHistory) Read(p log.Partition, from log.Offset, _ int) ([]log.Record, error) {
-	if from < h.start {
-		return nil, problem.New(problem.Trimmed, "gone")
-	}
-	var out []log.Record
-	for i, index := range h.kept[p.ID][from-h.start:] {
-		out = append(out, log.Record{Partition: p, Offset: from + log.Offset(i), Index: index})
-	}
-	return out, nil
-}
-
-func TestRetentionDuringInitialRows(t *testing.T) {
-	t.Parallel()
-	h := trimmedHistory{3, [][]log.Index{{10, 11}}}
-	r := &forwardReader{next: 0, end: 5}
-	if err := r.fill(h, 100); err != nil || len(r.records) != 2 || r.records[0].Offset != 3 || r.next != 5 {
-		t.Errorf("forward: %+v, %v", r, err)
-	}
-	gone := &forwardReader{next: 0, end: 2}
-	if err := gone.fill(h, 100); err != nil || len(gone.records) != 0 {
-		t.Errorf("all gone: %+v, %v", gone, err)
-	}
-	b := &backwardReader{start: 0, end: 5, step: firstStep}
-	if err := b.fill(h, 100); err != nil || len(b.records) != 2 || b.end != 3 || b.start != 3 {
-		t.Errorf("backward: %+v, %v", b, err)
-	}
-}
 
 // retain deletes all changes of t so far from the log, as retention does once they are flushed.
 func (r *rig) retain(t *materializer.Table) {
@@ -113,6 +75,23 @@ func TestReset(t *testing.T) {
 	exactly(t, onResume, 1)
 	exactly(t, following, 1)
 	exactly(t, upToDate, 1)
+}
+
+// TestRetentionDuringInitialRows removes rows from the log of a stream that has no data files, while
+// they are being sent.
+func TestRetentionDuringInitialRows(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("s", materializer.Stream, 1, 0, "id BIGINT")
+	r.write(r.put(table, 1), r.put(table, 2))
+	all := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM s", Snapshot: true})
+	last := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM s", Snapshot: true, LastRows: 1})
+	r.retain(table)
+	for _, s := range []*Subscription{all, last} {
+		if got := until(t, s, isReady); len(got) != 2 {
+			t.Errorf("got %v", got)
+		}
+	}
 }
 
 // TestResetOfAStream expects the rows that the log has kept.

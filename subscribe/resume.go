@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // Reasons for a reset.
@@ -33,26 +34,58 @@ func (r *Registry) reach(ctx context.Context, q *Request) error {
 	return err
 }
 
-// resume makes a new subscription start over if the rows that its subscriber has at the requested
-// position are not those of its query.
-func (s *Subscription) resume() {
+// resume checks that the rows which the subscriber of a new subscription has at the requested
+// position are those of its query. If not, the subscription changes over or starts over. row is the
+// stored query that it resumes, or nil.
+func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 	q := &s.request
 	if q.From == nil {
 		return
 	}
 	reason := ""
 	switch {
-	case q.From.Tag() != 0 && !s.registry.isOf(*q.From, s.query):
-		reason = otherQuery
 	case q.From.Tag() == 0 && q.Since == nil:
 		reason = s.registry.changedAfter(*q.From, s.query, s.sight.Load())
+	case q.From.Tag() != 0 && !s.registry.isOf(*q.From, s.query):
+		reason = otherQuery
 	}
-	at := s.query.tagged(*q.From)
-	if reason != "" {
+	s.mu.sent = s.query.tagged(*q.From)
+	if reason != "" && !s.resumeByChangeover(ctx, row) {
 		s.startOverBecause(reason)
-		at = s.registry.options.Log.Position().WithTag(voidTag)
+		s.mu.sent = s.registry.options.Log.Position().WithTag(voidTag)
 	}
-	s.mu.sent, s.mu.confirmed = at, at
+	s.mu.confirmed = s.mu.sent
+}
+
+// resumeByChangeover continues a named query whose caller has other memberships than at the
+// requested position, and reports whether that was possible.
+//
+// A changeover sends rows that the caller may no longer see, as deletes. So the earlier memberships
+// are computed from the log, never taken from the client, and are none that ended before the query
+// was stored.
+func (s *Subscription) resumeByChangeover(ctx context.Context, row *storedQuery) bool {
+	r, g, now, from := s.registry, s.sight.Load(), s.query, *s.request.From
+	if row == nil || s.request.Name == "" || s.request.Replace || s.result != nil || s.resetReason != "" || len(g.sets) == 0 || r.rulesChanged(g, now.table, from) {
+		return false
+	}
+	// without a tag, only the stored position shows that the subscriber has rows of this query
+	if from.Tag() == 0 && (row.position == nil || !from.Covers(*row.position) || r.wasReplaced(now.table, from) || r.wasAltered(now, from)) {
+		return false
+	}
+	bound, err := r.policies.Earlier(ctx, g.caller, now.table, policy.Past{Position: from, Time: row.created})
+	if err != nil {
+		return false
+	}
+	before, err := r.queries.seenBy(now, now.table, visibility{owner: g.owner, policy: bound.Using, text: textOf(bound.Using)})
+	if err != nil || from.Tag() != 0 && !r.isOf(from, before) {
+		return false
+	}
+	s.query, s.mu.sent = before, before.tagged(from)
+	if s.startChangeover(ctx, now) != nil {
+		s.query = now
+		return false
+	}
+	return true
 }
 
 // isOf reports whether p is a position that q has sent in this cluster, or in the one whose backup

@@ -146,6 +146,6 @@ const (
 	columnOptions
 	columnOwner
 	columnPosition
-	_ // created
+	columnCreated
 	columnDelivered
 )

@@ -20,6 +20,7 @@ type storedQuery struct {
 	options     storedOptions
 	owner       string
 	position    *log.Position // nil: the subscriber has not received all initial rows
+	created     int64         // microseconds
 	delivered   int64
 	version     int64 // of the row
 	resumesHere bool  // it is being resumed at position, not at one that the request names
@@ -49,7 +50,7 @@ func (s *store) find(lookup func(*materializer.View) (*materializer.KeyedRow, er
 func newStoredQuery(r materializer.KeyedRow) (*storedQuery, error) {
 	q := &storedQuery{
 		key: r.Row.Column(columnID).Str(), sql: r.Row.Column(columnSQL).Str(), owner: r.Row.Column(columnOwner).Str(),
-		delivered: r.Row.Column(columnDelivered).Int(), version: int64(r.Version),
+		created: r.Row.Column(columnCreated).Int(), delivered: r.Row.Column(columnDelivered).Int(), version: int64(r.Version),
 	}
 	if at := r.Row.Column(columnPosition); !at.IsNull() {
 		p, err := log.ParsePosition(at.Str())

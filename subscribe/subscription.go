@@ -134,7 +134,7 @@ func (s *Subscription) openInitialRows(ctx context.Context) error {
 	if err := l.Wait(ctx, s.from); err != nil {
 		return fmt.Errorf("wait for the view's position: %w", err)
 	}
-	rows, err := newInitialRows(l, s.view, s.query, s.request.LastRows)
+	rows, err := newInitialRows(&s.registry.options, s.view, s.query, s.request.LastRows)
 	s.initial = rows
 	return err
 }

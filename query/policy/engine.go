@@ -18,6 +18,7 @@ import (
 type Engine struct {
 	*shared
 	changes *access.Pending // of the transaction that the engine is for, or nil
+	past    *Past           // of Earlier; nil: subqueries read the present rows
 }
 
 // shared is what an Engine has in common with those that In returns.

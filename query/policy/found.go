@@ -83,15 +83,18 @@ func (b *binding) follow(q *subquery, from, to []log.Offset) bool {
 		}
 	}
 	q.found.groups = slices.Clone(q.found.groups) // the old ones are in use
+	apply := func(c materializer.Change) bool { return q.change(c.Old, -1) && q.change(c.New, 1) }
 	for i := range to {
-		if !b.followPartition(q, log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, from[i], to[i]) {
+		if !b.eachChange(log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, from[i], to[i], apply) {
 			return false
 		}
 	}
 	return len(q.found.groups) <= maxValues
 }
 
-func (b *binding) followPartition(q *subquery, p log.Partition, from, to log.Offset) bool {
+// eachChange calls apply for the changes of a partition between two offsets. It reports whether the
+// log has all of them and apply has accepted each.
+func (b *binding) eachChange(p log.Partition, from, to log.Offset, apply func(materializer.Change) bool) bool {
 	const readBytes = 64 << 10
 	for from < to {
 		records, err := b.log.Read(p, from, readBytes)
@@ -107,7 +110,7 @@ func (b *binding) followPartition(q *subquery, p log.Partition, from, to log.Off
 			}
 			from++
 			change, err := materializer.DecodeChange(r)
-			if err != nil || !q.change(change.Old, -1) || !q.change(change.New, 1) {
+			if err != nil || !apply(change) {
 				return false
 			}
 		}

@@ -136,7 +136,10 @@ func (b *binding) collect(q *subquery) error {
 		return err
 	}
 	b.sets = append(b.sets, s)
-	return b.scan(q)
+	if err := b.scan(q); err != nil || b.past == nil {
+		return err
+	}
+	return b.rewind(q, s.ends)
 }
 
 // ends returns where the partitions of a table end in the view.
@@ -174,7 +177,7 @@ func (b *binding) scan(q *subquery) error {
 		if err := q.take(&row.Row, places); err != nil {
 			return err
 		}
-		if len(q.programs) == 0 {
+		if len(q.programs) == 0 && b.past == nil { // rewind needs the number of rows
 			break
 		}
 	}

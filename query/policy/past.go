@@ -1,0 +1,49 @@
+package policy
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// Past is a moment in the history of the tables that policies read: the later one of a position and
+// a time.
+type Past struct {
+	Position log.Position
+	Time     int64 // microseconds
+}
+
+// Earlier returns what the present SELECT policies of t left to a caller when the tables that they
+// read had the rows of an earlier moment. The error is a *problem.Error Trimmed if the log does not
+// reach back that far.
+func (e *Engine) Earlier(ctx context.Context, caller identity.Caller, t *materializer.Table, at Past) (Bound, error) {
+	b, err := (&Engine{shared: e.shared, past: &at}).bind(ctx, &caller, t.ID, identity.Select, nil)
+	if err != nil {
+		return Bound{}, err
+	}
+	return *b, nil
+}
+
+// rewind removes the effect of the changes after b.past from what q has found. ends are those of
+// its table's partitions in the view.
+func (b *binding) rewind(q *subquery, ends []log.Offset) error {
+	starts, err := b.log.EndsAt(q.of.ID, q.of.Partitions, b.past.Position)
+	if err != nil {
+		return err
+	}
+	// old rows are added before new ones are removed, so that no count becomes negative
+	for _, undo := range []func(materializer.Change) bool{
+		func(c materializer.Change) bool { return c.Timestamp < b.past.Time || q.change(c.Old, 1) },
+		func(c materializer.Change) bool { return c.Timestamp < b.past.Time || q.change(c.New, -1) },
+	} {
+		for i, end := range ends {
+			if starts[i] > end || !b.eachChange(log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, starts[i], end, undo) {
+				return problem.New(problem.Trimmed, "the earlier rows of %s are no longer known", q.of.QualifiedName())
+			}
+		}
+	}
+	return nil
+}

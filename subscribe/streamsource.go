@@ -1,0 +1,185 @@
+package subscribe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// streamSource reads the rows of a stream by offset: from the log or, after retention has removed
+// them there, from the data files. It reads the files with SELECT, which knows where they are, which
+// rows have expired, and how to convert older schema versions.
+type streamSource struct {
+	options *Options
+	view    *materializer.View
+	table   *materializer.Table // in view
+	window  log.Offset          // how many offsets the next SELECT asks for
+}
+
+// streamRecord is a row of a stream.
+type streamRecord struct {
+	log.Record             // Index and Data are zero for a row from a data file
+	values     expr.Values // of a row from a data file
+}
+
+// One SELECT is expensive, so a subscription holds up to fileBytes of rows from data files.
+const (
+	fileBytes   = 4 << 20
+	firstWindow = 1024
+)
+
+var errPageFull = errors.New("subscribe: enough rows were read from data files")
+
+func newStreamSource(o *Options, v *materializer.View, id log.TableID) *streamSource {
+	return &streamSource{options: o, view: v, table: v.Catalog().TableByID(id), window: firstWindow}
+}
+
+// offsetRange is the offsets of a partition from start up to, but not including, end.
+type offsetRange struct {
+	partition  log.Partition
+	start, end log.Offset
+}
+
+// ranges returns the offsets that each partition has in the view.
+func (s *streamSource) ranges() ([]offsetRange, error) {
+	all := make([]offsetRange, s.table.Partitions)
+	for i := range all {
+		p := log.Partition{Table: s.table.ID, ID: log.PartitionID(i)}
+		start, err := s.view.Start(p)
+		if err != nil {
+			return nil, fmt.Errorf("read start of partition %d: %w", i, err)
+		}
+		end, err := s.view.End(p)
+		if err != nil {
+			return nil, fmt.Errorf("read end of partition %d: %w", i, err)
+		}
+		all[i] = offsetRange{partition: p, start: start.Expired, end: end}
+	}
+	return all, nil
+}
+
+// budget returns how many bytes of a partition are read at once at an offset, given the budget for
+// the log of all partitions.
+func (s *streamSource) budget(p log.Partition, at log.Offset, maxBytes int) int {
+	if at < s.options.Log.Start(p) {
+		maxBytes = max(maxBytes, fileBytes)
+	}
+	return maxBytes / s.table.Partitions
+}
+
+// read returns the first rows of r, which is not empty, and moves its start past them. It returns
+// none if these offsets have no rows any more.
+func (s *streamSource) read(ctx context.Context, r *offsetRange, maxBytes int) ([]streamRecord, error) {
+	records, err := s.options.Log.Read(r.partition, r.start, s.budget(r.partition, r.start, maxBytes))
+	if problem.Is(err, problem.Trimmed) {
+		return s.readFiles(ctx, r, s.budget(r.partition, r.start, maxBytes))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read partition %d from %d: %w", r.partition.ID, r.start, err)
+	}
+	rows := make([]streamRecord, 0, len(records))
+	for _, record := range records {
+		if record.Offset < r.end {
+			rows = append(rows, streamRecord{Record: record})
+		}
+	}
+	if r.start = r.end; len(rows) > 0 {
+		r.start = rows[len(rows)-1].Offset + 1
+	}
+	return rows, nil
+}
+
+// readFiles is read for a range that begins before the log.
+func (s *streamSource) readFiles(ctx context.Context, r *offsetRange, maxBytes int) (rows []streamRecord, err error) {
+	end := min(r.end, max(r.start+1, s.options.Log.Start(r.partition)))
+	if s.options.Select == nil {
+		r.start = end
+		return nil, nil
+	}
+	end = min(end, r.start+s.window)
+	bytes := 0
+	err = s.options.Select(identity.NewContext(ctx, identity.Root), s.statement(r.partition, r.start, end), func(values []expr.Value) error {
+		row, err := s.recordOf(r.partition, values)
+		if rows, bytes = append(rows, row), bytes+row.size(); err == nil && bytes >= maxBytes {
+			return errPageFull
+		}
+		return err
+	})
+	switch now := s.options.Materializer.Catalog().TableByID(s.table.ID); {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case now == nil || now.Revision != s.table.Revision:
+		return nil, errAltered // the names in the statement may have meant something else
+	case errors.Is(err, errPageFull):
+		end, s.window = rows[len(rows)-1].Offset+1, log.Offset(len(rows))
+	case err != nil:
+		return nil, err
+	case end-r.start == s.window && bytes < maxBytes/2:
+		s.window *= 2
+	}
+	r.start = end
+	return rows, nil
+}
+
+// statement returns the SELECT of the offset, the time and all columns of some rows.
+func (s *streamSource) statement(p log.Partition, start, end log.Offset) string {
+	quote := func(name string) string { return expr.SQL(expr.Column{Name: name}) }
+	columns := []string{"_offset", "_timestamp"}
+	for _, c := range s.table.Schema().Columns {
+		columns = append(columns, quote(c.Name))
+	}
+	return fmt.Sprintf("SELECT %s FROM %s.%s WHERE _partition = %d AND _offset >= %d AND _offset < %d ORDER BY _offset",
+		strings.Join(columns, ", "), quote(s.table.Namespace), quote(s.table.Name), p.ID, start, end)
+}
+
+// recordOf copies a row that the statement has returned.
+func (s *streamSource) recordOf(p log.Partition, values []expr.Value) (streamRecord, error) {
+	kept, err := result.Keep(values[2:])
+	return streamRecord{Record: log.Record{Partition: p, Offset: log.Offset(values[0].Int()), Timestamp: values[1].Int()}, values: kept}, err
+}
+
+// size returns about how many bytes the record takes.
+func (r *streamRecord) size() int {
+	const valueBytes = 48
+	size := len(r.Data) + eventOverhead
+	for _, v := range r.values {
+		size += valueBytes + len(expr.AppendValue(nil, v))
+	}
+	return size
+}
+
+// before reports whether r was written before o, a row of another partition.
+func (r *streamRecord) before(o *streamRecord) bool {
+	if r.values == nil && o.values == nil {
+		return r.Index < o.Index
+	}
+	return r.Timestamp < o.Timestamp
+}
+
+// row returns the row in the newest schema version of t.
+func (r *streamRecord) row(t *materializer.Table) (expr.Row, error) {
+	if r.values != nil {
+		return r.values, nil
+	}
+	c, err := materializer.DecodeChange(r.Record)
+	if err != nil {
+		return nil, fmt.Errorf("decode change %d of partition %d: %w", r.Offset, r.Partition.ID, err)
+	}
+	row, err := t.DecodeRow(c.New)
+	if err != nil {
+		return nil, fmt.Errorf("decode row of %s: %w", t.QualifiedName(), err)
+	}
+	return row, nil
+}
+
+func (r *streamRecord) metadata() metadata {
+	return metadata{partition: r.Partition.ID, offset: r.Offset, timestamp: r.Timestamp}
+}
