@@ -128,8 +128,9 @@ func (s *Server) describeCaller(c *identity.Caller) wire.Me {
 		}
 	}
 	for _, t := range catalog.Tables() {
-		if on := catalog.Rights().On(c, t.Namespace, t.ID); on&^onSchema[t.Namespace] != 0 {
-			me.Tables[t.QualifiedName()] = namesOf(on)
+		on, columns := catalog.Rights().On(c, t.Namespace, t.ID), catalog.ColumnRights(*c, t).Describe()
+		if on&^onSchema[t.Namespace] != 0 || columns != nil {
+			me.Tables[t.QualifiedName()] = append(namesOf(on), columns...)
 		}
 	}
 	return me

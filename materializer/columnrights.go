@@ -126,6 +126,24 @@ func (r *ColumnRights) Readable() []uint32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.granted)), func(id uint32) bool { return r.granted[id]&identity.Select == 0 })
 }
 
+// Describe returns the privileges that the caller has on some columns only, as GRANT names them:
+// "SELECT (id, name)".
+func (r *ColumnRights) Describe() (privileges []string) {
+	for _, a := range []identity.Access{identity.Select, identity.Insert, identity.Update} {
+		if r.HasAll(a) || r.some&a == 0 {
+			continue
+		}
+		var names []string
+		for _, c := range r.table.Schema().Columns {
+			if r.granted[c.ID]&a != 0 {
+				names = append(names, c.Name)
+			}
+		}
+		privileges = append(privileges, a.String()+" ("+strings.Join(names, ", ")+")")
+	}
+	return privileges
+}
+
 // Redact removes from the error of a refused batch the values of columns that a caller with column
 // privileges may not read: the key of the row, and what the evaluation of a CHECK quotes.
 func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {

@@ -37,12 +37,17 @@ func (s *Subscription) followAlteration() error {
 	if err != nil {
 		return err
 	}
+	s.restart(query, otherColumns)
+	return nil
+}
+
+// restart replaces the query by one that may have other columns, and starts over.
+func (s *Subscription) restart(query *liveQuery, reason string) {
 	s.query, s.subscribedDue = query, true
 	if s.result != nil {
 		s.result.replace(query)
 	}
-	s.startOverBecause(otherColumns)
-	return nil
+	s.startOverBecause(reason)
 }
 
 // advanceQuery is advance for as long as the table has the columns that s.query reads.

@@ -1,6 +1,9 @@
 package subscribe
 
 import (
+	"cmp"
+	"slices"
+
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/parse"
@@ -8,67 +11,52 @@ import (
 
 // bindParams replaces $1, $2... in s by params.
 func bindParams(s *parse.SimpleSelect, params []expr.Value) (*parse.SimpleSelect, error) {
-	bound := *s
-	bound.Items = make([]parse.SelectItem, len(s.Items))
-	for i, item := range s.Items {
-		if !item.Star {
-			var err error
-			if item.Expr, err = expr.Bind(item.Expr, params); err != nil {
-				return nil, err
+	var failed error
+	bound := mapExpressions(s, func(n expr.Node) expr.Node {
+		b, err := expr.Bind(n, params)
+		failed = cmp.Or(failed, err)
+		return b
+	})
+	if r := bound.Result; r != nil {
+		for _, b := range []*parse.LimitValue{&r.Limit, &r.Offset} {
+			if b.Param > 0 && failed == nil {
+				failed = bindBound(b, params)
 			}
 		}
-		bound.Items[i] = item
 	}
-	if s.Where != nil {
-		var err error
-		if bound.Where, err = expr.Bind(s.Where, params); err != nil {
-			return nil, err
-		}
-	}
-	if s.Result != nil {
-		var err error
-		if bound.Result, err = bindResult(s.Result, params); err != nil {
-			return nil, err
-		}
-	}
-	return &bound, nil
+	return bound, failed
 }
 
-// bindResult replaces $1, $2... in the GROUP BY, HAVING, ORDER BY and LIMIT of r by params.
-func bindResult(r *parse.Result, params []expr.Value) (*parse.Result, error) {
-	bound := *r
-	var failed error
-	bind := func(n expr.Node) expr.Node {
-		if n == nil {
-			return nil
-		}
-		b, err := expr.Bind(n, params)
-		if err != nil {
-			failed = err
-		}
-		return b
-	}
-	bound.GroupBy = make([]expr.Node, len(r.GroupBy))
-	for i, n := range r.GroupBy {
-		bound.GroupBy[i] = bind(n)
-	}
-	bound.Aggregates = make([]parse.AggregateCall, len(r.Aggregates))
-	for i, c := range r.Aggregates {
-		c.Arg, c.Filter = bind(c.Arg), bind(c.Filter)
-		bound.Aggregates[i] = c
-	}
-	bound.Having = bind(r.Having)
-	bound.OrderBy = make([]parse.OrderItem, len(r.OrderBy))
-	for i, o := range r.OrderBy {
-		o.Expr = bind(o.Expr)
-		bound.OrderBy[i] = o
-	}
-	for _, b := range []*parse.LimitValue{&bound.Limit, &bound.Offset} {
-		if b.Param > 0 && failed == nil {
-			failed = bindBound(b, params)
+// mapExpressions returns a copy of s in which each expression is replaced by what f returns for it.
+func mapExpressions(s *parse.SimpleSelect, f func(expr.Node) expr.Node) *parse.SimpleSelect {
+	replace := func(n *expr.Node) {
+		if *n != nil {
+			*n = f(*n)
 		}
 	}
-	return &bound, failed
+	out := *s
+	out.Items = slices.Clone(s.Items)
+	for i := range out.Items {
+		replace(&out.Items[i].Expr)
+	}
+	replace(&out.Where)
+	if s.Result == nil {
+		return &out
+	}
+	r := *s.Result
+	out.Result, r.GroupBy, r.Aggregates, r.OrderBy = &r, slices.Clone(r.GroupBy), slices.Clone(r.Aggregates), slices.Clone(r.OrderBy)
+	for i := range r.GroupBy {
+		replace(&r.GroupBy[i])
+	}
+	for i := range r.Aggregates {
+		replace(&r.Aggregates[i].Arg)
+		replace(&r.Aggregates[i].Filter)
+	}
+	replace(&r.Having)
+	for i := range r.OrderBy {
+		replace(&r.OrderBy[i].Expr)
+	}
+	return &out
 }
 
 func bindBound(b *parse.LimitValue, params []expr.Value) error {

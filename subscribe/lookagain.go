@@ -45,7 +45,13 @@ func (s *Subscription) lookAgain(ctx context.Context) error {
 	s.fresh = true
 	before := s.sight.Swap(now)
 	now.replace(before)
-	if _, err := s.query.recompile(t); err != nil || now.owner == before.owner && now.text == before.text {
+	if _, err := s.query.recompile(t); err != nil {
+		return err
+	}
+	if err := now.reader.mayRead(s.query); err != nil {
+		return err
+	}
+	if restarted, err := s.followClaims(t); restarted || err != nil || now.owner == before.owner && now.text == before.text {
 		return err
 	}
 	query, err := s.registry.queries.seenBy(s.query, t, now.visibility)

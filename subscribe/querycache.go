@@ -60,6 +60,7 @@ type queryKey struct {
 	params  string // encoded
 	owner   string // only this user's rows; empty: all
 	policy  string // what the table's policies ask of a row
+	caller  string // results of the caller's functions in the query, encoded
 	table   log.TableID
 	version uint32 // schema version of the table
 
@@ -79,18 +80,36 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 	// a slow subscriber gets only the latest result anyway
 	coalesce := r.Coalesce && s.Result == nil
 	key := queryKey{sql: r.SQL, params: string(params), owner: v.owner, policy: v.text, table: t.ID, version: t.Schema().Version, coalesce: coalesce}
-	return c.compiled.get(key, func() (*liveQuery, error) {
-		bound, err := s.bind(r.Params)
+	bind := func() (*parse.SimpleSelect, error) { return s.bind(r.Params) }
+	if usesCaller(s.SimpleSelect) {
+		bound, err := bind()
+		if err == nil {
+			bound, key.caller, err = v.reader.bind(bound)
+		}
 		if err != nil {
 			return nil, err
 		}
-		q, err := newLiveQuery(r.SQL, bound, t, v)
+		bind = func() (*parse.SimpleSelect, error) { return bound, nil }
+	}
+	q, err := c.compiled.get(key, func() (*liveQuery, error) {
+		bound, err := bind()
+		if err != nil {
+			return nil, err
+		}
+		q, err := newLiveQuery(r.SQL, bound, t, v.shared())
 		if err != nil {
 			return nil, err
 		}
 		q.statement, q.coalesce, q.key, q.tag = s.SimpleSelect, coalesce, key, q.fingerprint.tagIn(c.cluster)
 		return q, nil
 	})
+	if err == nil {
+		err = v.reader.mayRead(q)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return q, nil
 }
 
 // seenBy returns the same query as q for callers with another visibility. t is the present
@@ -100,7 +119,7 @@ func (c *queryCache) seenBy(q *liveQuery, t *materializer.Table, v visibility) (
 	key.owner, key.policy = v.owner, v.text
 	return c.compiled.get(key, func() (*liveQuery, error) {
 		bound := q.bound
-		bound.visibility = v
+		bound.visibility = v.shared()
 		next, err := bound.compile(q.sql, t)
 		if err != nil {
 			return nil, err

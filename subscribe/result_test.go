@@ -292,7 +292,6 @@ func TestResultRefusals(t *testing.T) {
 		"SELECT id FROM t WHERE name > now()":                         "now() cannot be in a live query: it compares each change with a fixed condition, and time passing",
 		"SELECT id FROM t WHERE name > current_timestamp":             "current_timestamp cannot be in a live query",
 		"SELECT id FROM t WHERE id > random()":                        "random() cannot be in a live query",
-		"SELECT id FROM t WHERE name = current_user":                  "current_user cannot be in a live query",
 		"SELECT id, uuid_v7() AS u FROM t":                            "uuid_v7() cannot be in a live query",
 		"SELECT id FROM t WHERE id ^ 2 > 4":                           "operator ^ works in a SELECT, but not in a live query",
 		"SELECT id FROM t WHERE levenshtein(name, 'x') > 4":           "function levenshtein works in a SELECT, but not in a live query",

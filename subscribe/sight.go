@@ -34,6 +34,7 @@ type sight struct {
 func (r *Registry) look(ctx context.Context, caller identity.Caller, t *materializer.Table, before *sight, alarm func()) (*sight, error) {
 	g := &sight{caller: caller}
 	g.owner = ownerOf(t, caller)
+	g.reader = reader{r.options.Materializer.Catalog().StreamedColumns(caller, t), &g.caller}
 	inherits := before != nil && before.catchUp()
 	if inherits {
 		g.sets, g.watches = before.sets, before.watches
@@ -149,11 +150,11 @@ func (g *sight) isAltered(c *materializer.Catalog) bool {
 	})
 }
 
-// holds reports whether, with other rights or another caller, the same rules are about the rows of
-// t. What these rules read is watched.
+// holds reports whether, with other rights or another caller, the same rules are about the rows and
+// columns of t. What these rules read is watched.
 func (g *sight) holds(c *materializer.Catalog, caller identity.Caller, t *materializer.Table) bool {
 	rules, limited := c.PoliciesFor(caller, t, identity.Select)
-	return g.owner == ownerOf(t, caller) && limited == (g.policy != nil) && slices.Equal(g.rules, rules) &&
+	return g.reader.hasColumns(c.StreamedColumns(caller, t)) && g.owner == ownerOf(t, caller) && limited == (g.policy != nil) && slices.Equal(g.rules, rules) &&
 		(g.catalog == 0 || g.catalog == c.Version()) &&
 		g.caller.Login.Claims == caller.Login.Claims && g.caller.Login.Role == caller.Login.Role
 }

@@ -11,6 +11,13 @@ type visibility struct {
 	owner  string    // only this user's rows; empty: those of all
 	policy expr.Node // what the table's policies ask of a row; nil: nothing
 	text   string    // of policy, as SQL
+	reader reader    // not in the visibility of a query
+}
+
+// shared returns v without what concerns a single caller.
+func (v visibility) shared() visibility {
+	v.reader = reader{}
+	return v
 }
 
 // ownerOf returns the user whose rows of t the caller may see; empty means all rows.

@@ -5,13 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/coder/websocket"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -35,6 +38,8 @@ func TestColumnPrivileges(t *testing.T) {
 	m.testColumnsOverKafka()
 	m.testColumnsWithTokens()
 	m.testDefaultsFromTokens()
+	m.testColumnsOfLiveQueries()
+	m.testCallerInLiveQueries()
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	if out, errs, code := command(t, "", "backup", backup, "--url", m.as("root:root")); code != 0 {
@@ -164,6 +169,7 @@ func (m *matrix) testColumnsWithTokens() {
 	const read, patch = "GET /v1/tables/app/p/rows/1", `POST /v1/tables/app/p/rows?mode=patch {"id": 1, "name": "Ann"}`
 	reader, elsewhere := m.apiToken("privileges = 'SELECT'"), m.apiToken("schemas = 'default'")
 	m.expect(reader, read, `{"row":{"id":1,"name":"Ann"},`)
+	m.expect(reader, "GET /v1/auth/me", `"tables":{"app.p":["SELECT (id, name)"]}`)
 	m.expect(reader, patch, `"forbidden"`)
 	m.expect(reader, `POST /v1/sql {"sql": "UPDATE app.p SET name = 'x'"}`, `"forbidden"`)
 	m.expect(elsewhere, read, `it does not exist, or`)
@@ -194,8 +200,103 @@ func (m *matrix) testDefaultsFromTokens() {
 	m.expect(kim, `POST /v1/sql {"sql": "UPDATE app.notes SET level = 0; UPDATE app.notes SET level = DEFAULT WHERE id = 1; SELECT sum(level)::INT FROM app.notes"}`, `[[3]]`)
 	m.expect(kim, `POST /v1/sql {"sql": "SELECT count(*) FROM app.notes WHERE owner = current_user_id()"}`, `[[2]]`)
 	m.expect(kim, "GET /v1/tables/app/notes/rows/1", `{"id":1,"owner":"`+id+`","tenant":"north","level":3}`)
+	m.testDefaultsOverKafka(kim)
 	m.expect(lee, insert+`{"id": 3}`, `"not_null_violation"`)
 	m.expect(lee, `POST /v1/sql {"sql": "SELECT count(*) FROM app.notes"}`, `[[0]]`)
 	m.expect("ann", insert+`{"id": 3}`, `is not a valid UUID`)
 	m.expect("ann", `POST /v1/sql {"sql": "SELECT count(*) FROM app.notes"}`, `[[0]]`)
+}
+
+// testDefaultsOverKafka: the rows of a transaction are written when the token is no longer known.
+func (m *matrix) testDefaultsOverKafka(token string) {
+	m.must(`CREATE TABLE app.events (id INT, tenant TEXT DEFAULT jwt('org.name')) WITH (type = 'stream');
+		GRANT INSERT (id), SELECT ON app.events TO authenticated`)
+	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	defer cancel()
+	mechanism := oauth.Auth{Token: token}.AsMechanism()
+	if err := m.kafkaUser(mechanism).ProduceSync(ctx, &kgo.Record{Topic: "app.events", Value: []byte(`{"id": 1}`)}).FirstErr(); err != nil {
+		m.t.Error(err)
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(m.kafka), kgo.SASL(mechanism), kgo.DisableClientMetrics(), kgo.TransactionalID("events"))
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	defer client.Close()
+	if err = client.BeginTransaction(); err == nil {
+		err = client.ProduceSync(ctx, &kgo.Record{Topic: "app.events", Value: []byte(`{"id": 2}`)}).FirstErr()
+	}
+	if !errors.Is(err, kerr.PolicyViolation) {
+		m.t.Errorf("in a transaction: %v", err)
+	}
+	m.expect(token, `POST /v1/sql {"sql": "SELECT * FROM app.events"}`, `[[1,"north"]]`)
+}
+
+func poll(sql string) string { return "GET /v1/subscribe?poll=0&sql=" + url.QueryEscape(sql) }
+
+// subscribed returns a WebSocket with a live query, and its events up to ready.
+func (m *matrix) subscribed(authorization, sql string) (*websocket.Conn, string) {
+	m.t.Helper()
+	conn, _, err := websocket.Dial(m.t.Context(), m.url+"/v1/ws", &websocket.DialOptions{HTTPHeader: http.Header{"Authorization": {authorization}}}) //nolint:bodyclose // Dial closes it
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	m.t.Cleanup(func() { _ = conn.CloseNow() })
+	return conn, m.exchange(conn, `{"type": "subscribe", "id": "1", "body": {"sql": "`+sql+`"}}`, `"event":"ready"`, `"error"`)
+}
+
+func (m *matrix) testColumnsOfLiveQueries() {
+	m.must(`CREATE TABLE app.live (pin TEXT PRIMARY KEY, name TEXT, n INT, more TEXT); INSERT INTO app.live VALUES ('SECRET', 'a', 1, 'SECRET');
+		GRANT SELECT (name, n), SUBSCRIBE ON app.live TO ann`)
+	m.expect("root", poll("SELECT name FROM app.live WHERE more > ''"), `{"name":"a"}`) // which others may then share
+	for _, sql := range []string{
+		"SELECT * FROM app.live", "SELECT upper(PIN) AS name FROM app.live", "SELECT name FROM app.live WHERE more > ''",
+		"SELECT name FROM app.live ORDER BY more LIMIT 1", "SELECT count(*) FROM app.live GROUP BY more", "SELECT max(more) FROM app.live",
+		"SELECT count(*) FILTER (WHERE more > '') AS c FROM app.live", "SELECT name FROM app.live GROUP BY name HAVING max(pin) > ''",
+	} {
+		m.expect("ann", poll(sql), "permission denied for column")
+	}
+	subscriber := m.apiToken("privileges = 'SUBSCRIBE'")
+	m.expect(subscriber, poll("SELECT name FROM app.live"), `{"name":"a"}`)
+	m.expect(subscriber, poll("SELECT more FROM app.live"), "permission denied for column")
+
+	ann := basic("ann", "ann")
+	names, _ := m.subscribed(ann, "SELECT name FROM app.live")
+	sums, _ := m.subscribed(ann, "SELECT sum(n) FROM app.live")
+	m.must("UPDATE app.live SET more = 'SECRET too'; REVOKE SELECT (n) ON app.live FROM ann")
+	m.want(m.read(sums, `"event":"error"`), `permission denied for column \"n\"`)
+	m.must("UPDATE app.live SET name = 'b'")
+	if got := m.read(names, `"b"`, `"event":"error"`); strings.Count(got, `"event":"update"`) != 1 || strings.Contains(got, "SECRET") {
+		m.t.Errorf("after changes of a hidden and a readable column: %s", got)
+	}
+	m.must("ALTER TABLE app.live RENAME name TO title; ALTER TABLE app.live RENAME more TO name; UPDATE app.live SET name = 'SECRET again'")
+	if got := m.read(names, "SECRET", `"event":"error"`); strings.Contains(got, "SECRET") {
+		m.t.Errorf("after a hidden column got the name: %s", got)
+	}
+
+	// Without any column, SUBSCRIBE does not cover all of them again.
+	counts, _ := m.subscribed(ann, "SELECT count(*) FROM app.live")
+	m.must("REVOKE SELECT (title) ON app.live FROM ann")
+	m.want(m.read(counts, `"event":"error"`), `"forbidden"`)
+	m.expect("ann", poll("SELECT * FROM app.live"), `"forbidden"`)
+	m.must("REVOKE ALL ON app.live FROM ann; GRANT SUBSCRIBE ON app.live TO ann")
+	m.expect("ann", poll("SELECT n FROM app.live"), `{"n":1}`)
+}
+
+func (m *matrix) testCallerInLiveQueries() {
+	const id = "0192f0c1-7b00-7000-8000-000000000001"
+	m.must(`CREATE TABLE app.inbox (id INT PRIMARY KEY, reader UUID, tenant TEXT); GRANT SUBSCRIBE ON app.inbox TO authenticated;
+		INSERT INTO app.inbox VALUES (1, '` + id + `', 'north'), (2, uuid_v7(), 'south')`)
+	north, south := m.signedToken(id, `{"tenant": "north"}`), m.signedToken(id, `{"tenant": "south"}`)
+	m.expect(north, poll("SELECT count(*) AS c, min(id) AS m FROM app.inbox WHERE reader = current_user_id()"), `{"c":1,"m":1}`)
+	m.expect("ann", poll("SELECT current_user AS me FROM app.inbox"), `{"me":"ann"}`)
+	const sql = "SELECT id FROM app.inbox WHERE tenant = jwt('tenant')"
+	conn, first := m.subscribed("Bearer "+north, sql)
+	_, second := m.subscribed("Bearer "+south, sql)
+	renewed := m.exchange(conn, `{"type": "auth", "id": "2", "token": "`+south+`"}`, `"event":"ready"`, `"error"`)
+	m.want(renewed, `"event":"reset"`)
+	for _, c := range [][2]string{{first, `{"id":1}`}, {second, `{"id":2}`}, {renewed, `{"id":2}`}} {
+		if !strings.Contains(c[0], c[1]) || strings.Count(c[0], `"event":"row"`) != 1 {
+			m.t.Errorf("%s\nwant the row %s", c[0], c[1])
+		}
+	}
 }

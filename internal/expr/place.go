@@ -83,8 +83,6 @@ func (p Place) changing(kind FunctionKind) (why, instead string) {
 		return "it compares each change with a fixed condition, and time passing changes no row", "give the time as a parameter: $1"
 	case p == InLiveQuery && kind == Random:
 		return "its condition is fixed, and this would give another value for each change", "give the value as a parameter: $1"
-	case p == InLiveQuery:
-		return "its condition is fixed, whoever asks", "give the name as a parameter: $1"
 	case p == InCheck && kind == Clock:
 		return "a row that fulfils it now might not later", "compare columns: one with DEFAULT now() holds the time of the insert"
 	case p == InCheck:

@@ -58,7 +58,12 @@ func columnPrivileges(c *materializer.Catalog, on rights.Object, st parse.Grant)
 			return nil, 0, call.UnknownColumn(t.Schema().Fields(), column.Name, column.Position)
 		}
 		on.Column = t.Schema().Columns[place].ID
-		all, union = append(all, privilege{on, column.Access}), union|column.Access
+		i := slices.IndexFunc(all, func(p privilege) bool { return p.on == on })
+		if i < 0 {
+			i, all = len(all), append(all, privilege{on: on})
+		}
+		all[i].access |= column.Access
+		union |= column.Access
 	}
 	return all, union, nil
 }

@@ -2,7 +2,6 @@ package parse
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -16,13 +15,13 @@ import (
 type Grant struct {
 	Revoke  bool
 	Access  identity.Access
-	Columns []ColumnGrant // each column once
+	Columns []ColumnGrant
 	Schemas []string
 	Tables  []TableName
 	Roles   []string
 }
 
-// ColumnGrant has the privileges that a Grant names for one column.
+// ColumnGrant is one column of a privilege in a Grant.
 type ColumnGrant struct {
 	Name     string
 	Access   identity.Access
@@ -93,11 +92,7 @@ func (t *translator) columnPrivileges(g *Grant, list []*pg.Node) error {
 			return problem.New(problem.Unsupported, "column privileges are granted on tables, not on schemas").At(t.locate(word))
 		}
 		for _, name := range names(p.GetCols()) {
-			i := slices.IndexFunc(g.Columns, func(c ColumnGrant) bool { return c.Name == name })
-			if i < 0 {
-				i, g.Columns = len(g.Columns), append(g.Columns, ColumnGrant{Name: name, Position: t.locate(name)})
-			}
-			g.Columns[i].Access |= a
+			g.Columns = append(g.Columns, ColumnGrant{Name: name, Access: a, Position: t.locate(name)})
 		}
 	}
 	return nil
