@@ -72,20 +72,21 @@ func (w *world) poll(sql string, newest int) string {
 
 var keyOfEvent = regexp.MustCompile(`"id":\d+`)
 
-// follow opens a live query. The function that it returns reads its events up to that of the row with
-// the key 0, and returns them in the order of their keys, then in the order in which they came.
-func (w *world) follow(sql string, options map[string]any) (finish func() string) {
+// follow opens a live query. The function that it returns reads its events up to the first that matches
+// a pattern, and returns them in the order of their keys, then in the order in which they came.
+func (w *world) follow(sql string, options map[string]any) (finish func(last string) string) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Minute)
 	response := w.send(ctx, w.token, http.MethodPost, "/v1/subscribe", w.body(sql, options))
 	lines := bufio.NewScanner(response.Body)
 	var events []string
 	readUntil := func(last string) {
+		pattern := regexp.MustCompile(last)
 		for event := ""; lines.Scan(); {
 			if name, ok := strings.CutPrefix(lines.Text(), "event: "); ok {
 				event = name
 			} else if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok && event != "progress" {
 				events = append(events, event+" "+masked([]byte(data)))
-				if strings.Contains(events[len(events)-1], last) {
+				if pattern.MatchString(events[len(events)-1]) {
 					return
 				}
 			}
@@ -93,12 +94,12 @@ func (w *world) follow(sql string, options map[string]any) (finish func() string
 		w.t.Fatalf("%s: %s, ends with %v after %q", sql, response.Status, lines.Err(), events)
 	}
 	if options["from"] == nil {
-		readUntil("ready ")
+		readUntil("^ready ")
 	}
-	return func() string {
+	return func(last string) string {
 		defer cancel()
 		defer response.Body.Close()
-		readUntil(`"id":0,`)
+		readUntil(last)
 		slices.SortStableFunc(events, func(a, b string) int { return strings.Compare(keyOfEvent.FindString(a), keyOfEvent.FindString(b)) })
 		return strings.Join(events, "\n")
 	}

@@ -109,12 +109,13 @@ func (p *pair) step() {
 
 // follow opens live queries. The function that it returns compares their events, and the topics.
 func (p *pair) follow() (finish func()) {
+	const last = `"id":0,`
 	queries := []string{
 		"SELECT * FROM docs",
 		p.expand("SELECT x.id, {fragile} AS v FROM docs x WHERE x.id = 0 OR {where}"),
 		p.expand("SELECT x.id, {fragile} AS v FROM notes x WHERE x.id = 0 OR {where}"),
 	}
-	streams := map[*world][]func() string{}
+	streams := map[*world][]func(string) string{}
 	for _, w := range p.worlds {
 		for _, sql := range queries {
 			streams[w] = append(streams[w], w.follow(sql, nil))
@@ -125,9 +126,9 @@ func (p *pair) follow() (finish func()) {
 			w.admin("INSERT INTO docs (id, n, body) VALUES (0, 1, '1'); INSERT INTO notes (_user, id, n, body) VALUES ('ann', 0, 1, '1')")
 		}
 		for i, sql := range queries {
-			p.compare("live "+sql, func(w *world) string { return streams[w][i]() })
+			p.compare("live "+sql, func(w *world) string { return streams[w][i](last) })
 		}
-		p.compare("replay", func(w *world) string { return w.follow(queries[0], map[string]any{"from": w.past})() })
+		p.compare("replay", func(w *world) string { return w.follow(queries[0], map[string]any{"from": w.past})(last) })
 		for _, table := range []string{"docs", "notes", "events"} {
 			p.compare("fetch "+table, func(w *world) string { return w.fetch(table) })
 		}
