@@ -161,7 +161,7 @@ func (p *planner) resolve(ctx context.Context, r *shape.Table, at *moment, names
 			return "", nil, err
 		}
 		p.use(r, namespace, name, v.ColumnNames())
-		return p.expand(ctx, v, at, r.Listed)
+		return p.expand(ctx, r, v, at)
 	}
 	t, err := p.catalog.Table(namespace, name)
 	if err != nil {

@@ -124,7 +124,7 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 		from := 0
 		for _, s := range e.scans {
 			if s.barrier != nil {
-				text := s.barrier.textFor(snap.catalog, c.Caller)
+				text := p.barrierText(c, snap, s)
 				with.WriteString(e.with[from:s.at] + text)
 				from, changed = s.at, changed || text != ""
 				continue

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
@@ -22,7 +21,7 @@ const maxViews = 64
 
 // expand returns a view as a subquery, and the scans in it. The view's query is checked again for
 // each query that uses it. It reads its tables with the rights of the view's owner.
-func (p *planner) expand(ctx context.Context, v *materializer.StoredView, at *moment, listed bool) (string, []scan, error) {
+func (p *planner) expand(ctx context.Context, r *shape.Table, v *materializer.StoredView, at *moment) (string, []scan, error) {
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
 	}
@@ -43,30 +42,9 @@ func (p *planner) expand(ctx context.Context, v *materializer.StoredView, at *mo
 		before, behind = "(SELECT * REPLACE ("+typed+") FROM "+before, behind+")"
 	}
 	sql := before + in.plan.sql + behind
-	opening := scan{barrier: &barrier{in.plan.readings, duck.Barrier(v.ColumnNames())}}
-	closing := scan{barrier: &barrier{in.plan.readings, ")"}, at: len(sql)}
-	return sql, slices.Concat([]scan{opening}, shifted(in.plan.scans(listed), len(before)), []scan{closing}), nil
-}
-
-// barrier is the text before or after a view that keeps the expressions of the query away from the
-// rows that the view leaves out; see duck.Behind. It also keeps DuckDB from using the query's
-// conditions to skip rows, so it is only inserted for callers who need the view to read its tables.
-type barrier struct {
-	readings []reading // of the view, and of the views in it
-	text     string
-}
-
-// textFor returns what to insert for a caller.
-func (b *barrier) textFor(c *materializer.Catalog, caller identity.Caller) string {
-	if readsDirectly(c, caller, b.readings) {
-		return ""
-	}
-	return b.text
-}
-
-// readsDirectly reports whether the caller's own rights allow all readings, also those within views.
-func readsDirectly(c *materializer.Catalog, caller identity.Caller, readings []reading) bool {
-	return !slices.ContainsFunc(readings, func(r reading) bool { return r.check(c, caller) != nil })
+	opening, closing := barriers(r, v, in.plan)
+	closing.at = len(sql)
+	return sql, slices.Concat([]scan{opening}, shifted(in.plan.scans(r.Listed), len(before)), []scan{closing}), nil
 }
 
 // queryOf returns the query of a view as DuckDB is to read it. An earlier release may have stored

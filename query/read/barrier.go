@@ -1,0 +1,83 @@
+package read
+
+import (
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/shape"
+)
+
+// barrier is the text before or after a view that keeps the expressions of the query away from the
+// rows that the view leaves out; see duck.Behind. It also keeps DuckDB from using most conditions of
+// the query to skip rows, so it is only inserted for callers who need the view to read its tables.
+type barrier struct {
+	readings []reading // of the view, and of the views in it
+	text     string
+}
+
+// barriers returns the scans that mark the beginning and the end of the view v, which r refers to
+// and whose plan is in. The closing one has the query's conditions on the view's plain columns.
+func barriers(r *shape.Table, v *materializer.StoredView, in *Plan) (opening, closing scan) {
+	opening.barrier = &barrier{in.readings, duck.Barrier(v.ColumnNames())}
+	closing.barrier = &barrier{in.readings, ")"}
+	if len(r.Where) == 0 || len(in.readings) != 1 || in.readings[0].table == nil {
+		return opening, closing
+	}
+	closing.table = in.readings[0].table
+	plain := plainColumns(v)
+	for _, c := range r.Where {
+		if name, ok := columnIn(r, closing.table, c.Column); ok && slices.Contains(plain, name) {
+			closing.where = both(closing.where, c.On(name))
+		}
+	}
+	return opening, closing
+}
+
+// plainColumns returns the columns of a view over one table that are columns of that table under
+// the same name. A condition on any other would make DuckDB compute it for rows that the view hides.
+func plainColumns(v *materializer.StoredView) (names []string) {
+	pieces, err := parse.Split(v.Query)
+	if err != nil || len(pieces) != 1 {
+		return nil
+	}
+	parsed, err := parse.Parse(pieces[0])
+	sel, _ := parsed.Statement.(parse.Select)
+	if err != nil || sel.OneTable == nil {
+		return nil
+	}
+	items := sel.OneTable.Items
+	if len(items) > 1 && slices.ContainsFunc(items, func(item parse.SelectItem) bool { return item.Star }) {
+		return nil
+	}
+	for i, c := range v.Columns {
+		item := items[min(i, len(items)-1)]
+		if column, ok := item.Expr.(expr.Column); ok && column.Name == c.Name || item.Star && c.Source == c.Name {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+// barrierText returns what to insert for the caller at a scan that has a barrier.
+func (p *Plan) barrierText(c *call.Call, snap *snapshot, s scan) string {
+	if readsDirectly(snap.catalog, c.Caller, s.barrier.readings) {
+		return ""
+	}
+	if s.where != nil {
+		if conditions := p.harmless(c, s); len(conditions) > 0 {
+			return " WHERE " + strings.Join(conditions, " AND ") + s.barrier.text
+		}
+	}
+	return s.barrier.text
+}
+
+// readsDirectly reports whether the caller's own rights allow all readings, also those within views.
+func readsDirectly(c *materializer.Catalog, caller identity.Caller, readings []reading) bool {
+	return !slices.ContainsFunc(readings, func(r reading) bool { return r.check(c, caller) != nil })
+}
