@@ -32,8 +32,8 @@ func (g *Guarded) Lost(err error) bool {
 
 // Kind tells Guard what it cannot see in a batch.
 type Kind struct {
-	Returning bool // the caller will see the new rows
-	Moves     bool // rows that are removed and inserted are updated: they get other keys
+	Reads bool // the statement reads the new rows, so the policies for SELECT must show them
+	Moves bool // rows that are removed and inserted are updated: they get other keys
 }
 
 // Guard returns the mutations of a batch as the policies allow them. Rows that the caller does not
@@ -139,7 +139,7 @@ func (g *guard) inserts(t *materializer.Table) (*Bound, error) {
 	switch {
 	case g.kind.Moves:
 		return g.updates(t)
-	case g.kind.Returning:
+	case g.kind.Reads:
 		a |= identity.Select
 	}
 	return g.bound(&g.boundsOf(t).insert, t, a)

@@ -102,6 +102,7 @@ type proposal struct {
 	silent int
 	moves  bool // rows get other keys: they are removed and inserted
 	found  bool // the rows were looked for, not named by the statement
+	probes bool // ON CONFLICT names the key, which counts as reading the new rows
 
 	records int // of a topic, of which a mutation has many; 0: each mutation is a row
 }

@@ -294,7 +294,7 @@ func (in *inserter) add(row []expr.Value) error {
 		return err
 	}
 	if in.OnConflict != parse.ConflictError {
-		m.Miss = materializer.Skip
+		m.Miss, in.batch.probes = materializer.Skip, len(in.ConflictKey) > 0
 	}
 	if in.update != nil {
 		patch, err := in.update.patch(m, complete)

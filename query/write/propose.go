@@ -57,7 +57,8 @@ func tooLarge(err error, message string) error {
 }
 
 func (w *writing) write(ctx context.Context, b *proposal) error {
-	receipt, err := w.Policies.Write(ctx, w.Writer, w.Caller, &b.Batch, policy.Kind{Returning: w.returning != nil, Moves: b.moves}, w.Now)
+	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves}
+	receipt, err := w.Policies.Write(ctx, w.Writer, w.Caller, &b.Batch, kind, w.Now)
 	if err != nil {
 		return w.Materializer.Catalog().Redact(w.Caller, &b.Batch, err)
 	}

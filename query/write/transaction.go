@@ -121,7 +121,7 @@ func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, retu
 			x.changes.Pin(m)
 		}
 	}
-	guarded, err := s.policies().Guard(ctx, s.Caller, &b.Batch, policy.Kind{Returning: returning, Moves: b.moves}, s.Now)
+	guarded, err := s.policies().Guard(ctx, s.Caller, &b.Batch, policy.Kind{Reads: returning || b.probes, Moves: b.moves}, s.Now)
 	if err != nil {
 		if earlier := x.changes.Settle(); earlier != nil {
 			return earlier
