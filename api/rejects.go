@@ -101,10 +101,12 @@ func (in *ingest) commit(ctx context.Context, c *chunk) (materializer.WriteRecei
 	}
 }
 
+// setRefusedAside moves the refused row to the rejects. An exceeded budget is that of the whole
+// chunk, so no row is to blame for it.
 func (in *ingest) setRefusedAside(c *chunk, refused error) bool {
 	reason := problem.As(refused)
 	var r *materializer.Refusal
-	if reason == nil || !errors.As(refused, &r) || r.Mutation >= len(c.texts) || c.aside[r.Mutation] {
+	if reason == nil || reason.Code == problem.TooExpensive || !errors.As(refused, &r) || r.Mutation >= len(c.texts) || c.aside[r.Mutation] {
 		return false
 	}
 	m, err := in.rejects.mutation(c.first+int64(r.Mutation), c.texts[r.Mutation], reason)

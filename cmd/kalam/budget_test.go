@@ -70,7 +70,7 @@ var expensiveStatements = []struct {
 }{
 	{`UPDATE notes SET body = 'y' WHERE id = 1 AND regexp_matches(repeat(body, 300000), '(x?){900}y')`, problem.TooExpensive},
 	{`UPDATE notes SET body = 'y' WHERE id = 1 AND length(string_split(repeat(body, 60000000), '')) = 1`, problem.TooExpensive},
-	{`UPDATE notes SET body = repeat(body, 10000000) WHERE id = 1`, problem.TooExpensive}, // only for a limited user
+	{`UPDATE notes SET body = left(repeat(body, 12000000), 1) WHERE id = 1`, problem.TooExpensive}, // only for a limited user
 	{`DELETE FROM notes WHERE id = 1 AND repeat(body, 200000) LIKE '%' || repeat(body, 100000) || 'y'`, problem.TooExpensive},
 	{`SELECT length(repeat('x', 2000000000))`, problem.OutOfMemory},
 	{`SELECT length(repeat(body, 2000000000)) FROM notes WHERE id = 1`, problem.OutOfMemory},
