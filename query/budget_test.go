@@ -42,6 +42,27 @@ func TestStatementsHaveABudget(t *testing.T) {
 	}
 }
 
+func TestExceededBudgetOpensNoRows(t *testing.T) {
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT); CREATE TABLE bans (id INT PRIMARY KEY, body TEXT);
+		INSERT INTO t VALUES (1, 'x'); INSERT INTO bans VALUES (1, 'x'); CREATE USER ann; GRANT SELECT, DELETE ON t TO ann`)
+	for _, using := range []string{
+		"try(left(repeat(body, 60000000), 1)) IS NULL",
+		"NOT EXISTS (SELECT 1 FROM bans b WHERE left(repeat(b.body, 60000000), 1) = t.body)",
+		"NOT EXISTS (SELECT 1 FROM bans b WHERE left(repeat(b.body, 60000000), 1) = 'x')",
+		"body NOT IN (SELECT left(repeat(body, 60000000), 1) FROM bans)",
+	} {
+		s.exec("DROP POLICY IF EXISTS p ON t; CREATE POLICY p ON t USING (" + using + ")")
+		for _, sql := range []string{"SELECT id FROM t WHERE id = 1", "DELETE FROM t RETURNING id", "DELETE FROM t WHERE id = 1 RETURNING id"} {
+			var c collect
+			err := s.Run(as("ann"), Request{SQL: sql}, &c)
+			if err != nil && !problem.Is(err, problem.TooExpensive) || err == nil && len(c.results[0].rows) > 0 {
+				t.Errorf("%s under %s: %v, %v", sql, using, c.results, err)
+			}
+		}
+	}
+}
+
 // stalled is a Sink whose client does not read.
 type stalled struct {
 	drop

@@ -31,9 +31,9 @@ func (r *Rows) User() string { return r.user }
 // are left.
 func Of(t *materializer.Table, where expr.Node, user string) *Rows {
 	var known expr.Filter
-	conjuncts, fields := expr.Conjuncts(where), t.Schema().Fields()
+	conjuncts, fields, budget := expr.Conjuncts(where), t.Schema().Fields(), expr.DefaultBudget()
 	for _, n := range conjuncts {
-		if p, err := expr.CompileFilter(n, fields); err == nil && p.Misread() == nil {
+		if p, err := budget.CompileFilter(n, fields); err == nil && p.Misread() == nil {
 			known = append(known, p)
 		}
 	}

@@ -131,7 +131,10 @@ func (q *subquery) change(raw []byte, rows int) bool {
 	if err != nil || !ok {
 		return err == nil
 	}
-	values, ok := q.valuesOf(&row)
+	values, ok, err := q.valuesOf(&row)
+	if err != nil {
+		return false
+	}
 	if !ok {
 		q.found.nulls += rows
 		return q.found.nulls >= 0

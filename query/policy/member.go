@@ -188,7 +188,10 @@ func (b *binding) scan(q *subquery) error {
 // take notes the values of a row that fulfils the condition. places has those of the groups by their
 // encoded values.
 func (q *subquery) take(row expr.Row, places map[string]int) error {
-	values, ok := q.valuesOf(row)
+	values, ok, err := q.valuesOf(row)
+	if err != nil {
+		return err
+	}
 	if !ok {
 		q.found.nulls++
 		return nil
@@ -212,17 +215,21 @@ func (q *subquery) take(row expr.Row, places map[string]int) error {
 }
 
 // valuesOf returns the values of the columns in a row. ok is false if one is NULL or fails: an error
-// would tell what is in the row.
-func (q *subquery) valuesOf(row expr.Row) (values []expr.Value, ok bool) {
+// would tell what is in the row. Only an exceeded budget is an error, because NOT EXISTS would hold
+// without a row that has a value.
+func (q *subquery) valuesOf(row expr.Row) (values []expr.Value, ok bool, err error) {
 	values = make([]expr.Value, len(q.programs))
 	for i, p := range q.programs {
 		v, err := p.Eval(row)
+		if problem.Is(err, problem.TooExpensive) {
+			return nil, false, err
+		}
 		if err != nil || v.IsNull() {
-			return nil, false
+			return nil, false, nil //nolint:nilerr // see above
 		}
 		values[i] = v
 	}
-	return values, true
+	return values, true, nil
 }
 
 // value returns the result of a scalar subquery, which is NULL if it has found no row.

@@ -14,6 +14,7 @@ func (p *Plan) misread(c *call.Call) error {
 	if !slices.ContainsFunc(p.literals, p.isMisread) {
 		return nil
 	}
+	budget := expr.DefaultBudget()
 	for _, e := range p.edits {
 		for _, s := range e.scans {
 			if s.barrier != nil {
@@ -25,7 +26,7 @@ func (p *Plan) misread(c *call.Call) error {
 				continue
 			}
 			for _, n := range expr.Conjuncts(where) {
-				if program, err := expr.CompileFilter(n, s.table.Schema().Fields()); err == nil && program.Misread() != nil {
+				if program, err := budget.CompileFilter(n, s.table.Schema().Fields()); err == nil && program.Misread() != nil {
 					return call.Statement{Text: p.Text}.Locate(program.Misread())
 				}
 			}

@@ -135,8 +135,9 @@ func (p *Plan) harmless(c *call.Call, s scan) []string {
 		return nil
 	}
 	var out []string
+	budget := expr.DefaultBudget()
 	for _, n := range expr.Conjuncts(where) {
-		if program, err := expr.CompileFilter(n, s.table.Fields()); err == nil && program.Limit() != nil {
+		if program, err := budget.CompileFilter(n, s.table.Fields()); err == nil && program.Limit() != nil {
 			out = append(out, expr.SQL(n))
 		}
 	}
