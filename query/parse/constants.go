@@ -3,6 +3,7 @@ package parse
 import (
 	"errors"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -133,19 +134,25 @@ func invalidEscape(text string, constants []Part, err error) error {
 		WithHint("a text is UTF-8 without NUL characters; write bytes as X'00ff'")
 }
 
-// numericType returns the type that a cast to NUMERIC without a precision stands for. operand is
-// the token that is cast, if the operand is a single one. A constant keeps all its digits. Other
-// values get the type of a NUMERIC column.
-func numericType(operand Token) string {
+// numericType returns the type that a cast of operand to NUMERIC without a precision stands for. A
+// constant keeps all its digits. Other values get the type of a NUMERIC column.
+func numericType(operand tokens) string {
 	const (
 		column    = "decimal(38,10)"
 		precision = 38
 		wide      = 19 // whole digits; with fewer, DuckDB limits products to 18 digits
 	)
-	digits := operand.Text
-	if operand.Kind == TokenString {
+	for operand.peek().IsSymbol("(") || operand.peek().IsSymbol("-") {
+		operand.next()
+	}
+	constant := operand.next()
+	if slices.ContainsFunc(operand, func(t Token) bool { return !t.IsSymbol(")") }) {
+		return column
+	}
+	digits := constant.Text
+	if constant.Kind == TokenString {
 		digits = strings.TrimLeft(strings.Trim(digits, "' "), "+-")
-	} else if operand.Kind != TokenNumber {
+	} else if constant.Kind != TokenNumber {
 		return column
 	}
 	digits, exponent, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(digits, "_", "")), "e")

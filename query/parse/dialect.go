@@ -29,7 +29,7 @@ func dialectWords(statement tokens) []word {
 			open = append(open, i)
 		} else if nesting < 0 && len(open) > 0 {
 			open = open[:len(open)-1]
-		} else if t.Kind == TokenWord {
+		} else if t.Kind == TokenWord || t.Kind == TokenQuoted {
 			c.add(i, open)
 		}
 	}
@@ -58,14 +58,14 @@ func (c *dialect) add(i int, open []int) {
 	case t.isReservedName(next):
 		c.replace(t, `"`+strings.ToLower(t.Text)+`"`)
 	case before.IsSymbol(":") && c.at(i-2).IsSymbol(":") && c.at(i-2).End == before.Start:
-		c.name(i, c.at(i-3))
+		c.name(i, func() tokens { return c.all[c.operandStart(i-2) : i-2] })
 		if end, ok := c.precision(i); ok {
 			c.round(i, c.operandStart(i-2), end-1)
 		}
 	case before.Is("as") && len(open) > 0:
 		c.cast(i, open[len(open)-1])
 	case next.Kind == TokenString: // as in NUMERIC '1.5'
-		c.name(i, next)
+		c.name(i, func() tokens { return tokens{next} })
 	default:
 		if end, ok := c.precision(i); ok && c.at(end).Kind == TokenString {
 			c.round(i, i, end)
@@ -78,27 +78,22 @@ func (c *dialect) cast(i, open int) {
 	if call := c.at(open - 1); !call.Is("cast") && !call.Is("try_cast") {
 		return
 	}
-	var operand Token
-	if i-open == 3 || i-open == 4 && c.all[open+1].IsSymbol("-") {
-		operand = c.all[i-2]
-	}
-	c.name(i, operand)
+	c.name(i, func() tokens { return c.all[open+1 : i-1] })
 	if end, ok := c.precision(i); ok && c.at(end).IsSymbol(")") {
 		c.round(i, open-1, end)
 	}
 }
 
-// name reads the first word of the type of a cast. operand is the token that is cast, if the
-// operand is a single one.
-func (c *dialect) name(i int, operand Token) {
+// name reads the first word of the type of a cast. operand returns what is cast.
+func (c *dialect) name(i int, operand func() tokens) {
 	switch t := c.all[i]; {
 	case c.at(i + 1).IsSymbol("("):
 	case t.Is("float"):
 		c.replace(t, "float8")
 	case t.Is("jsonb"):
 		c.replace(t, "json")
-	case t.Is("numeric"), t.Is("decimal"), t.Is("dec"):
-		c.replace(t, numericType(operand))
+	case t.Is("numeric"), t.Is("decimal"), t.Is("dec"), t.Text == `"numeric"`:
+		c.replace(t, numericType(operand()))
 	}
 }
 

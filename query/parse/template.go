@@ -28,6 +28,9 @@ func TemplateOf(sql string) (t Template, ok bool) {
 		case next.Kind == TokenUnclosed, next.Kind == TokenParam && !b.param(next):
 			return Template{}, false
 		case b.compared() && (next.Kind == TokenNumber || next.Kind == TokenString):
+			if TokenAt(sql, next.End).IsSymbol(":") {
+				break // the digits of a literal that is cast to NUMERIC determine the type
+			}
 			if !b.take(next) {
 				return Template{}, false
 			}

@@ -59,7 +59,9 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 		return err
 	}
 	t := s.Columns[place].Type
-	bound = expr.ForColumn(bound, t)
+	if bound = expr.ForColumn(bound, t); t.Kind == expr.Blob {
+		bound = joinedAsBytes(bound, fieldsOf(s, excluded))
+	}
 	program, err := p.check(s, place, bound, excluded, set.Position)
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/materializer"
 )
 
 // TestOneMeaning runs all comparisons in one test, because starting the servers takes long.
@@ -21,7 +20,10 @@ func TestOneMeaning(t *testing.T) {
 		})
 	}
 	run("differences", c.differences)
+	run("plans", c.plans)
 	run("topic", c.topic)
+	run("writes", c.exactWrites)
+	run("older view", c.olderView)
 	run("cases", func(t *testing.T) {
 		for _, column := range columns {
 			c.compare(expression{symbol: column.symbol, text: column.name}, false)
@@ -32,7 +34,7 @@ func TestOneMeaning(t *testing.T) {
 			}
 		}
 		// A path that refuses everything would agree with every other.
-		for _, path := range []string{"live query", "filter of changes", "policy in UPDATE", "CHECK"} {
+		for _, path := range []string{"live query", "filter of changes", "policy in UPDATE", "CHECK", "RETURNING"} {
 			if c.answers[path] < 5 {
 				t.Errorf("the path %q has answered %d times", path, c.answers[path])
 			}
@@ -67,29 +69,4 @@ func (c *comparer) compare(e expression, writes bool) bool {
 		t.writes()
 	}
 	return true
-}
-
-// topic reads records of which only some are JSON, or UTF-8 at all.
-func (c *comparer) topic(t *testing.T) {
-	c.must(c.engine.CreateTopic(c.ctx, materializer.TopicChange{Name: "events", Topic: materializer.Topic{Partitions: 1}}))
-	c.exec(`INSERT INTO kafka.events (key, value) VALUES ('1', '{"a": "x"}'), ('2', X'ff'), ('3', 'text'), ('4', '{"a": "€"}')`)
-	want := answer{"1": `"x"`, "2": null, "3": null, "4": `"€"`}
-	for _, text := range []string{
-		"TRY_CAST(value AS JSON)->>'a'", "try(value::JSON->>'a')", "try(decode(value)::JSON)->>'a'",
-		"TRY_CAST(try(decode(value)) AS JSONB)->>'a'",
-	} {
-		tr := trial{comparer: c, expression: expression{symbol: "text", text: text}}
-		tr.expectSQL("scan", "SELECT decode(key), <e> FROM kafka.events", want)
-		sub, rows, err := c.subscribe("SELECT decode(key)::INT AS id FROM kafka.events WHERE " + text + " IS NOT NULL")
-		if tr.expect("live query", liveIDs(rows), err, answer{"1": "", "4": ""}); err == nil {
-			sub.Close()
-		}
-	}
-	const strict = "SELECT value::JSON->>'a' AS a FROM kafka.events"
-	if out, err := c.run(strict); err == nil {
-		t.Errorf("%s gives %v", strict, out.rows)
-	}
-	if _, rows, err := c.subscribe(strict); err == nil {
-		t.Errorf("the live query %s gives %s", strict, rows)
-	}
 }

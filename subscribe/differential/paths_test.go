@@ -214,6 +214,9 @@ func (t *trial) liveValues() {
 func (t *trial) writes() {
 	t.expectSQL("view", "CREATE VIEW v AS SELECT id, <e> AS v FROM flushed; SELECT * FROM v", t.want)
 	t.exec("DROP VIEW IF EXISTS v")
+	if out, err := t.run("UPDATE written SET g = g RETURNING id, " + t.text + " AS v"); !refused(err) {
+		t.expect("RETURNING", answerOf(t.symbol, out.rows), err, t.want)
+	}
 	t.storedValues()
 	if t.symbol != "bool" {
 		return

@@ -31,6 +31,7 @@ const patience = 2 * time.Minute
 type server struct {
 	t       *testing.T
 	ctx     context.Context // of the user root
+	writer  *materializer.Writer
 	engine  *query.Engine
 	flusher *flusher.Flusher
 	live    *subscribe.Registry
@@ -48,15 +49,15 @@ func startServer(t *testing.T) *server {
 	defer cancel()
 	l, err := log.Open(ctx, log.Options{Dir: dir, Fold: state, Logger: slog.New(slog.DiscardHandler)})
 	s.must(err)
-	writer := state.Writer(l)
+	s.writer = state.Writer(l)
 	strategies, err := shard.NewRegistry(1)
 	s.must(err)
 	s.flusher, err = flusher.New(flusher.Options{
-		Log: l, State: state, Writer: writer, Store: objstore.NewDir(vfs.Default, dir), Strategies: strategies, CheckInterval: -1,
+		Log: l, State: state, Writer: s.writer, Store: objstore.NewDir(vfs.Default, dir), Strategies: strategies, CheckInterval: -1,
 	})
 	s.must(err)
 	s.engine, err = query.New(query.Options{
-		Log: l, Materializer: state, Writer: writer, Jobs: s.flusher, DataDir: dir, Threads: 1, DefaultPartitions: 1,
+		Log: l, Materializer: state, Writer: s.writer, Jobs: s.flusher, DataDir: dir, Threads: 1, DefaultPartitions: 1,
 	})
 	s.must(err)
 	s.live = subscribe.New(subscribe.Options{Log: l, Materializer: state})

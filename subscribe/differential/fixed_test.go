@@ -1,0 +1,87 @@
+package differential
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// plans checks that the statements of the paths are answered as their names say.
+func (c *comparer) plans(t *testing.T) {
+	params := []expr.Value{expr.TextOf("2024-05-01 10:00:01"), expr.IntOf(expr.BigInt, 3)}
+	for sql, want := range map[string]string{
+		"SELECT id, s || 'a' AS v FROM fresh":                                "duckdb",
+		"SELECT DISTINCT id FROM fresh WHERE i = 1":                          "duckdb",
+		"SELECT id, s || 'a' AS v FROM fresh WHERE id IN " + allIDs:          "key",
+		"SELECT id FROM fresh WHERE g IN (0, 1) AND (s ~ 'a')":               "index",
+		"SELECT id FROM fresh WHERE (ts, id) < ($1, $2) ORDER BY ts LIMIT 2": "index",
+	} {
+		out, err := c.run("EXPLAIN "+sql, params...)
+		if err != nil || !strings.HasPrefix(strings.ToLower(out.rows[0][1].String()), want) {
+			t.Errorf("%s has the plan %v, %v; want %s", sql, out.rows, err, want)
+		}
+	}
+}
+
+// exactWrites stores values that a SELECT computes differently from PostgreSQL.
+func (c *comparer) exactWrites(t *testing.T) {
+	c.both("CREATE TABLE exact (id INT PRIMARY KEY, n NUMERIC(30,2), b BYTEA DEFAULT '\\x4142')")
+	for _, sql := range []string{
+		"INSERT INTO exact (id, n) VALUES (1, 246913578024691357801.15 / 2), (2, -1.15)",
+		"UPDATE exact SET n = n / 2, b = '\\x00' || b",
+		"UPDATE exact SET n = -(n * 7 / 3) + 1, b = b || '\\x4344' || 'EF' WHERE id = 1",
+		"INSERT INTO exact VALUES (1, 8, '\\x45') ON CONFLICT (id) DO UPDATE SET n = exact.n / excluded.n, b = 'a' || excluded.b",
+	} {
+		c.both(sql)
+		for symbol, column := range map[string]string{"dec": "n", "blob": "b"} {
+			read := "SELECT id, " + column + " FROM exact"
+			got, want := answerOf(symbol, c.exec(read).rows), postgresAnswer(symbol, c.postgres.MustExec(read))
+			if !maps.Equal(got, want) {
+				t.Errorf("%s stores %v, want %v", sql, got, want)
+			}
+		}
+	}
+}
+
+// olderView reads a view whose text is stored as it was typed, as earlier releases did.
+func (c *comparer) olderView(t *testing.T) {
+	c.exec("CREATE VIEW older AS SELECT id, s AS v FROM fresh WHERE i > 0")
+	catalog := c.engine.Materializer.Catalog()
+	view := *catalog.StoredView(materializer.DefaultNamespace, "older")
+	view.Query = `SELECT id, E'\u00e4' AS v FROM fresh WHERE (i, id) > (0, 0) AND id <= 2`
+	mutations, err := catalog.CreateView(&view, true, view.Created)
+	c.must(err)
+	_, err = c.writer.Write(c.ctx, &materializer.Batch{Caller: "root", Mutations: mutations})
+	c.must(err)
+	if got, want := answerOf("text", c.exec("SELECT * FROM older").rows), (answer{"2": `"ä"`}); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// topic reads records of which only some are JSON, or UTF-8 at all.
+func (c *comparer) topic(t *testing.T) {
+	c.must(c.engine.CreateTopic(c.ctx, materializer.TopicChange{Name: "events", Topic: materializer.Topic{Partitions: 1}}))
+	c.exec(`INSERT INTO kafka.events (key, value) VALUES ('1', '{"a": "x"}'), ('2', X'ff'), ('3', 'text'), ('4', '{"a": "€"}')`)
+	want := answer{"1": `"x"`, "2": null, "3": null, "4": `"€"`}
+	for _, text := range []string{
+		"TRY_CAST(value AS JSON)->>'a'", "try(value::JSON->>'a')", "try(decode(value)::JSON)->>'a'",
+		"TRY_CAST(try(decode(value)) AS JSONB)->>'a'",
+	} {
+		tr := trial{comparer: c, expression: expression{symbol: "text", text: text}}
+		tr.expectSQL("scan", "SELECT decode(key), <e> FROM kafka.events", want)
+		sub, rows, err := c.subscribe("SELECT decode(key)::INT AS id FROM kafka.events WHERE " + text + " IS NOT NULL")
+		if tr.expect("live query", liveIDs(rows), err, answer{"1": "", "4": ""}); err == nil {
+			sub.Close()
+		}
+	}
+	const strict = "SELECT value::JSON->>'a' AS a FROM kafka.events"
+	if out, err := c.run(strict); err == nil {
+		t.Errorf("%s gives %v", strict, out.rows)
+	}
+	if _, rows, err := c.subscribe(strict); err == nil {
+		t.Errorf("the live query %s gives %s", strict, rows)
+	}
+}
