@@ -73,10 +73,33 @@ func (s *Subscription) ResumePosition() log.Position {
 	case len(s.changes.pending) == 0:
 		read = s.changes.position()
 	}
+	if !read.IsZero() {
+		read = s.skipOtherTables(read)
+	}
 	if sent.Covers(read) {
 		return sent
 	}
 	return s.query.tagged(sent.Max(read))
+}
+
+// skipOtherTables returns the present position if the table has no changes after p, else p. A feed
+// or result that waits for changes does not notice the entries of other tables.
+func (s *Subscription) skipOtherTables(p log.Position) log.Position {
+	l := s.registry.options.Log
+	present := log.PositionOf(l.Position().Part(l.GroupOf(log.Partition{Table: s.table})))
+	if p.Covers(present) {
+		return p
+	}
+	ends, err := l.EndsAt(s.table, s.query.table.Partitions, p)
+	if err != nil {
+		return p
+	}
+	for i, end := range ends {
+		if l.End(log.Partition{Table: s.table, ID: log.PartitionID(i)}) > end {
+			return p
+		}
+	}
+	return p.Max(present)
 }
 
 // Covers reports whether the subscriber has all changes of its table up to p. It must not be called

@@ -55,9 +55,6 @@ func (rc *receiver) waiting() int64 {
 
 // position returns up to where the subscriber has received everything.
 func (rc *receiver) position() log.Position {
-	// the feed passes the entries of other tables only when it reports progress
-	present := rc.feed.registry.options.Log.Position().Part(rc.feed.group)
-	current := !rc.feed.isBehind()
 	rc.feed.mu.Lock()
 	defer rc.feed.mu.Unlock()
 	rc.mu.Lock()
@@ -67,8 +64,6 @@ func (rc *receiver) position() log.Position {
 		return rc.resumeAt
 	case rc.last.next.Load() != nil:
 		return rc.last.next.Load().start
-	case current:
-		return rc.feed.mu.published.Max(log.PositionOf(present))
 	default:
 		return rc.feed.mu.published
 	}
