@@ -41,6 +41,7 @@ var (
 		"SELECT * FROM app.t WHERE n >= $1",
 		"SELECT id, n FROM app.t WHERE n >= $1",
 		"SELECT id, n FROM app.t WHERE n < $1 + 5",
+		"SELECT id, n FROM app.t WHERE n >= $1 AND (owner = current_user_id() OR room = jwt('tenant'))",
 		"SELECT room, count(*) AS c, max(n) AS top FROM app.t WHERE n >= $1 GROUP BY room",
 		"SELECT count(*) AS c FROM app.t WHERE n >= $1",
 		"SELECT * FROM app.t WHERE n >= $1 ORDER BY n DESC, id LIMIT 3",

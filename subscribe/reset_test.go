@@ -94,6 +94,25 @@ func TestRetentionDuringInitialRows(t *testing.T) {
 	}
 }
 
+// TestPositionOfAnotherCluster resumes in logs with the same content, as restores of one backup have.
+func TestPositionOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+	resumeIn := func(cluster string, from *log.Position) []received {
+		r.options.Cluster, r.options.Origin = cluster, "origin"
+		r.restart()
+		return until(t, r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t", From: from}), isReady)
+	}
+	restored := resumeIn("restored", &resumeIn("origin", nil)[1].Cursor)
+	if restored[1].Type != Ready {
+		t.Errorf("a position that the backup contains gives %v", restored)
+	}
+	if got := resumeIn("restored again", &restored[1].Cursor); got[1].Type != Reset {
+		t.Errorf("a position of another restore gives %v", got)
+	}
+}
+
 // TestResetOfAStream expects the rows that the log has kept.
 func TestResetOfAStream(t *testing.T) {
 	t.Parallel()
