@@ -245,3 +245,22 @@ func TestUnreadColumnsAreNull(t *testing.T) {
 		t.Errorf("ann gets %s and root %s", got, all)
 	}
 }
+
+// TestWritesKeepHiddenColumnsApart: the query of a write reads the key, and all columns if it sets
+// the key. The user's expressions cannot reach them, however DuckDB resolves their names.
+func TestWritesKeepHiddenColumnsApart(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec(columnTables + "; GRANT SELECT (a, n), UPDATE (id, a) ON app.t TO ann")
+	for _, sql := range []string{
+		"WITH c (x, id) AS (SELECT 1) UPDATE t SET a = (SELECT id FROM c) RETURNING a",
+		"WITH c AS (SELECT id AS x) UPDATE t SET a = (SELECT x FROM c) RETURNING a",
+		"UPDATE t SET id = n, a = (SELECT b FROM (SELECT unnest({'x': 1}) AS b)) RETURNING a",
+		"UPDATE t SET a = (SELECT t::TEXT FROM (SELECT unnest({'x': 1}) AS t)) RETURNING a",
+		"MERGE INTO t USING u ON n = k * 10 WHEN MATCHED THEN UPDATE SET a = (SELECT t.id FROM (SELECT unnest({'x': 1}) AS id) t)",
+	} {
+		if got := s.outcomeFor("ann", sql); got != "denied" {
+			t.Errorf("%s: %s", sql, got)
+		}
+	}
+}

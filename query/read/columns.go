@@ -33,7 +33,8 @@ func (p *planner) findColumns() map[*shape.Table]*columnReads {
 	}
 	for _, read := range p.Reads(p.columnNames) {
 		list := &all[read.Table].named
-		if slices.Contains(p.internal, read.At) {
+		// An internal column keeps its values, so the user's text must not reach it in any way.
+		if slices.Contains(p.internal, read.At) && !p.Mentions(read.Table, read.Column, p.internal) {
 			list = &all[read.Table].internal
 		}
 		if !slices.Contains(*list, read.Column) {

@@ -1,6 +1,7 @@
 package shape
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -31,6 +32,22 @@ func (s *Shape) Reads(columnsOf func(*Table) []string) []Read {
 	}
 	slices.SortStableFunc(r.reads, func(a, b Read) int { return a.At - b.At })
 	return r.reads
+}
+
+// Mentions reports whether a name outside of the places in except could stand for a column of t, or
+// for its whole row. Unlike Reads it ignores scopes, so it does not depend on how DuckDB resolves
+// them.
+func (s *Shape) Mentions(t *Table, column string, except []int) bool {
+	alias := cmp.Or(t.Alias, t.Name)
+	return slices.ContainsFunc(s.references, func(r reference) bool {
+		for i, name := range r.names {
+			isColumn := strings.EqualFold(name, column) && (i == 0 || strings.EqualFold(r.names[i-1], alias))
+			if isColumn || i == len(r.names)-1 && strings.EqualFold(name, alias) {
+				return !slices.Contains(except, r.at)
+			}
+		}
+		return false
+	})
 }
 
 // resolver finds the columns of one reference after the other.
