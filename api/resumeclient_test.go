@@ -93,8 +93,8 @@ func bagOf(r wire.SQLReply) rowBag {
 	return bag
 }
 
-// foldingClient keeps the rows of a live query as the manual describes: it applies events when their
-// position comes.
+// foldingClient keeps the rows of a live query as the manual describes: it applies events when
+// their position comes.
 type foldingClient struct {
 	t        *testing.T
 	rows     rowBag

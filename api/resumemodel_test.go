@@ -141,8 +141,8 @@ func (m *resumeModel) connect(brief bool) {
 			m.client.foldUntil(c, want)
 		}
 	}
-	// The rows can be right before the last change has come. Move past it, so that it cannot cause a
-	// reset in the next step.
+	// The rows can be right before the last change has come. Move past it, so that it cannot cause
+	// a reset in the next step.
 	m.client.foldUntil(overPolls(m.t, s, wire.SubscribeRequest{SQL: q.SQL, Params: q.Params, From: m.client.position}), m.client.rows)
 	if m.stored = q.Name != ""; m.stored {
 		s.post("/v1/subscriptions/model/ack", wire.Ack{Position: m.client.position})

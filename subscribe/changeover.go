@@ -32,8 +32,8 @@ type changeover struct {
 	withheld    map[string]struct{} // changed rows that only the first query matches, by rowID
 }
 
-// maxWithheld is how many hidden rows may have been changed meanwhile. If there are more, sending the
-// present rows is the shorter way.
+// maxWithheld is how many hidden rows may have been changed meanwhile. If there are more, sending
+// the present rows is the shorter way.
 const maxWithheld = 10_000
 
 // canChangeOver reports whether s has all rows of its query, as they were at one position. All rows

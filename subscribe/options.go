@@ -41,8 +41,8 @@ type Options struct {
 	// s.
 	Progress time.Duration
 
-	// Select runs a query as the caller in ctx and calls row for each row. It reads the rows of streams
-	// that have left the log. Without it these are left out.
+	// Select runs a query as the caller in ctx and calls row for each row. It reads the rows of
+	// streams that have left the log. Without it these are left out.
 	Select func(ctx context.Context, sql string, row func([]expr.Value) error) error
 
 	// Writer writes the table system.live_queries. Without it live queries are not stored.

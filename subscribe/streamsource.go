@@ -15,8 +15,8 @@ import (
 )
 
 // streamSource reads the rows of a stream by offset: from the log or, after retention has removed
-// them there, from the data files. It reads the files with SELECT, which knows where they are, which
-// rows have expired, and how to convert older schema versions.
+// them there, from the data files. It reads the files with SELECT, which knows where they are,
+// which rows have expired, and how to convert older schema versions.
 type streamSource struct {
 	options *Options
 	view    *materializer.View
