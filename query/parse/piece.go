@@ -62,6 +62,9 @@ func (p *Piece) respell() error {
 		if words, err = rowWords(p.text, p.tokens); len(words) == 0 {
 			break
 		}
+		if len(p.passes) >= maxPasses {
+			return problem.New(problem.Unsupported, "row comparisons are too deeply nested").At(charPosition(p.text, words[0].at))
+		}
 		if numbered := numberedWords(p.tokens); len(numbered) > 0 {
 			words = numbered
 		}

@@ -13,9 +13,15 @@ import (
 // expr has no rows at all. A comparison of rows is therefore replaced by comparisons of their
 // fields, which all parsers read alike and which can use an index.
 
-// maxRowText bounds the bytes of a statement after its row comparisons are replaced. Replacing
-// repeats fields, and those may contain row comparisons again.
-const maxRowText = 16 << 20
+const (
+	// maxRowText bounds the bytes of a statement after its row comparisons are replaced. Replacing
+	// repeats fields, and those may contain row comparisons again.
+	maxRowText = 16 << 20
+	// maxPasses bounds the rounds of replacements, of which each level of nested rows takes one.
+	maxPasses = 10
+	// fewChoices is the length up to which a list of rows becomes a plain OR.
+	fewChoices = 16
+)
 
 // row holds the fields of a row constructor, each as the text of an operand.
 type row []string
@@ -195,25 +201,30 @@ func (ts *tokens) rowMembership(text string, left row) string {
 	if !ts.accept("in") {
 		return ""
 	}
-	var choices []string
+	var choices, firsts []string
 	size := 0
 	for _, item := range ts.group().list() {
-		equal := left.compare("=", item.row(text))
+		right := item.row(text)
+		equal := left.compare("=", right)
 		if equal == "" || len(item) > 0 {
 			return ""
 		}
-		choices = append(choices, equal)
+		choices, firsts = append(choices, equal), append(firsts, right[0])
 		if size += len(equal); size > maxRowText {
 			break // rowWords refuses it
 		}
 	}
-	return anyOf(choices)
+	if len(choices) <= fewChoices {
+		return anyOf(choices)
+	}
+	// DuckDB's optimizer takes more than quadratic time for a long OR, unless that is within a call.
+	// The IN does not change the result, and excludes most rows by a hash table or an index.
+	return left[0] + " IN (" + strings.Join(firsts, ", ") + ") AND coalesce(" + anyOf(choices) + ", NULL)"
 }
 
 // anyOf joins conditions with OR as a balanced tree, because the parsers limit the depth.
 func anyOf(conditions []string) string {
-	const few = 16
-	if len(conditions) <= few {
+	if len(conditions) <= fewChoices {
 		return strings.Join(conditions, " OR ")
 	}
 	half := len(conditions) / 2
