@@ -25,7 +25,7 @@ func mathFunctions() []function {
 			call: "mod(a, b)", about: "the rest of a division, as `%`; NULL if b is 0", gives: "the type of `a % b`", example: "mod(7, 3)",
 			bind: exactly(2, func(c *compiler, _ string, xs []operand) (operand, error) { return c.arithmetic("%", xs[0], xs[1]) }),
 		},
-		{call: "sqrt(number)", about: "the square root", example: "sqrt(2)", bind: strict(typeOf(Double), squareRoot, Double)},
+		{call: "sqrt(number)", about: "the square root; an error for a negative number", example: "sqrt(2)", bind: (*compiler).squareRoot},
 		{
 			call: "xor(a, b)", about: "the bits that are set in one of two whole numbers", gives: "the type of the wider one", example: "xor(6, 3)",
 			bind: exactly(2, func(c *compiler, name string, xs []operand) (operand, error) { return c.bitwise(name, xs[0], xs[1]) }),
@@ -36,8 +36,17 @@ func mathFunctions() []function {
 	}
 }
 
-func squareRoot(v arguments) (Value, error) {
-	return FloatOf(Double, math.Sqrt(v[0].float())), nil
+// squareRoot binds sqrt, which fails for a negative number as it does in a SELECT. In expressions
+// that earlier releases have stored it is NaN.
+func (c *compiler) squareRoot(name string, xs []operand) (operand, error) {
+	refuses := !c.plainCasts
+	c.marks.casts = true
+	return strict(typeOf(Double), func(v arguments) (Value, error) {
+		if refuses && v[0].float() < 0 {
+			return Value{}, problem.New(problem.OutOfRange, "there is no square root of a negative number")
+		}
+		return FloatOf(Double, math.Sqrt(v[0].float())), nil
+	}, Double)(c, name, xs)
 }
 
 // numericArgument chooses the overload for the first argument and casts the argument to it. A

@@ -46,6 +46,23 @@ func TestStoredCastsKeepTheirResults(t *testing.T) {
 	}
 }
 
+func TestStoredSquareRootStaysNaN(t *testing.T) {
+	n := Call{Name: "sqrt", Args: []Node{Literal{Value: IntOf(Integer, -1)}}}
+	p, err := Compile(n, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, stored := range []Node{n, p.ToStore(n)} {
+		p, err := CompileStored(stored, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if v, err := p.Eval(Values(nil)); (err != nil) != (i == 1) {
+			t.Errorf("%#v is %s, %v", stored, v, err)
+		}
+	}
+}
+
 // TestBlobLiteralsReadBack prints bytes whose usual text would be taken for the hex format.
 func TestBlobLiteralsReadBack(t *testing.T) {
 	if got, want := SQL(Literal{Value: BlobOf([]byte("\x00AB"))}), `CAST('\x00\x41\x42' AS BLOB)`; got != want {

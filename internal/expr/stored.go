@@ -8,13 +8,13 @@ package expr
 // The names of the calls that ToStore makes. No function has these names.
 const (
 	asCompiled   = "\x00compiled" // refuses such dates
-	withOwnCasts = "\x00casts"    // refuses them, and uses the casts of owncast.go
+	withOwnCasts = "\x00casts"    // refuses them and sqrt(-1), and uses the casts of owncast.go
 )
 
 // marks records the rules that an expression depends on.
 type marks struct {
 	dates bool // it casts texts of rows to dates or timestamps
-	casts bool // it has a cast of owncast.go
+	casts bool // it has a cast of owncast.go, or sqrt
 }
 
 // ToStore returns n, of which p was compiled, as it is to be stored: CompileStored makes a program

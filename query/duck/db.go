@@ -281,11 +281,12 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 }
 
 // strict returns a statement that makes a function fail for arguments for which it is undefined, as
-// PostgreSQL does. DuckDB's own function returns NaN or an infinity.
+// PostgreSQL does. DuckDB's own function returns NaN or an infinity. A cast causes the failure,
+// because try() and policies cannot contain a call of error().
 func strict(function, parameters, undefined, what string) string {
 	call := "system.main." + function + "(" + parameters + ")"
-	return "CREATE MACRO " + function + "(" + parameters + ") AS CASE WHEN NOT isfinite(" + call + ") AND (" + undefined + ") THEN error(" +
-		quote("there is no "+what) + ") ELSE " + call + " END"
+	return "CREATE MACRO " + function + "(" + parameters + ") AS CASE WHEN NOT isfinite(" + call + ") AND (" + undefined + ") THEN " +
+		quote("there is no "+what) + "::DOUBLE ELSE " + call + " END"
 }
 
 // Dir returns the absolute data directory.

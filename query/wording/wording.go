@@ -40,6 +40,7 @@ var phrases = []phrase{
 		regexp.MustCompile(`^(GROUP|ORDER)(?: BY)? term out of range - should be between 1 and (\d+)`), problem.UnknownColumn,
 		`the number in $1 BY names no column of the select list`, `that has $2`,
 	},
+	{regexp.MustCompile(`^Could not convert string ['"](there is no (?:square root|logarithm) of [a-z ]+)['"]`), problem.OutOfRange, `$1`, ""},
 	{
 		regexp.MustCompile(`(?s)^Could not convert string ['"](.*)['"] to (\w+(?:\(\d+,\d+\))?)`), problem.InvalidValue, `"$1" is not a valid $2`, "",
 	},
@@ -75,7 +76,6 @@ var phrases = []phrase{
 		`a subquery that stands for a value returned more than one row`, `narrow it, or compare with IN`,
 	},
 	{regexp.MustCompile(`specifier "(.*)" not recognized`), problem.InvalidValue, `"$1" is no part of a date or time`, `year, month, week, day, hour, minute and second are`},
-	{regexp.MustCompile(`^(there is no (?:square root|logarithm) of .*)`), problem.OutOfRange, `$1`, ""},
 	{regexp.MustCompile(`^Set operations can only apply`), problem.SyntaxError, `the queries of UNION, INTERSECT and EXCEPT must have the same number of columns`, ""},
 	{regexp.MustCompile(`^errhint NOT IMPLEMENTED`), problem.SyntaxError, `LIMIT takes one number`, `write LIMIT 10 OFFSET 5`},
 	{regexp.MustCompile(`^LIMIT/OFFSET cannot be negative`), problem.InvalidValue, `LIMIT and OFFSET cannot be negative`, ""},

@@ -21,6 +21,7 @@ func TestOneMeaning(t *testing.T) {
 	}
 	run("differences", c.differences)
 	run("plans", c.plans)
+	run("undefined", c.undefined)
 	run("topic", c.topic)
 	run("writes", c.exactWrites)
 	run("older view", c.olderView)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -42,6 +43,16 @@ func (c *comparer) exactWrites(t *testing.T) {
 			if !maps.Equal(got, want) {
 				t.Errorf("%s stores %v, want %v", sql, got, want)
 			}
+		}
+	}
+}
+
+// undefined checks the error of functions that have no result for an argument.
+func (c *comparer) undefined(t *testing.T) {
+	for _, text := range []string{"sqrt(-1)", "sqrt(-f)", "ln(0)", "log(2, -f)"} {
+		_, err := c.run("SELECT " + text + " FROM fresh")
+		if !problem.Is(err, problem.OutOfRange) || !strings.HasPrefix(problem.As(err).Message, "there is no ") {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }
