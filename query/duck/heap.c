@@ -146,4 +146,6 @@ __attribute__((weak)) void _ZdlPv(void *block) {
 	}
 	free(block);
 }
+
+__attribute__((weak)) void _ZdlPvm(void *block, size_t size) { _ZdlPv(block); }
 #endif
