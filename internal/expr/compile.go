@@ -79,6 +79,10 @@ func (p *Program) Eval(row Row) (Value, error) {
 
 // Match reports whether a row satisfies a program of type Bool. As in WHERE, NULL counts as false.
 func (p *Program) Match(row Row) (bool, error) {
+	if _, budgeted := row.(*Budget); !budgeted && !p.costly { // it saves a call in the hottest path
+		v, err := p.eval(row)
+		return v.kind == Bool && v.lo != 0, err
+	}
 	v, err := p.Eval(row)
 	return v.kind == Bool && v.lo != 0, err
 }

@@ -65,10 +65,20 @@ type Snapshot struct {
 	shown    []log.TableID // tables that Show has shown
 	named    int           // views that Name has made
 	cell     *cell         // cell that Conn belongs to, nil if Conn belongs to db
+
+	abandoned <-chan queried // the query that QueryInTime has left running, or nil
 }
 
 // Close ends the transaction and releases the connection.
 func (s *Snapshot) Close() {
+	if s.abandoned != nil {
+		go s.closeLater()
+		return
+	}
+	s.release()
+}
+
+func (s *Snapshot) release() {
 	if s.cell != nil {
 		s.db.cells.put(s.cell)
 	} else {

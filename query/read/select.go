@@ -182,7 +182,7 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 
 // stream runs the plan's query on a snapshot and sends its rows to out.
 func (p *Plan) stream(ctx context.Context, st call.Statement, snap *duck.Snapshot, out result.Sink) error {
-	rows, err := snap.Query(ctx, p.sql, p.given(st.Params))
+	rows, err := snap.QueryInTime(ctx, p.sql, p.given(st.Params))
 	if err != nil {
 		return p.readProblem(err)
 	}
