@@ -47,5 +47,6 @@ func (s *Snapshot) closeLater() {
 	if q := <-s.abandoned; q.rows != nil {
 		q.rows.Close()
 	}
+	s.db.dead.end(s.number) // first: DB.Close frees the sets once the connection is back
 	s.release()
 }

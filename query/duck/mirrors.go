@@ -76,15 +76,16 @@ func (s *Snapshot) Close() {
 		return
 	}
 	s.release()
+	s.db.dead.end(s.number)
 }
 
+// release gives back the connection and the user's share.
 func (s *Snapshot) release() {
 	if s.cell != nil {
 		s.db.cells.put(s.cell)
 	} else {
 		s.db.Release(s.Conn)
 	}
-	s.db.dead.end(s.number)
 	s.pass.Leave()
 }
 
