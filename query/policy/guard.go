@@ -190,6 +190,15 @@ func (g *guard) propose(c *materializer.Catalog, m *materializer.Mutation) error
 		if !b.Admits(&row) {
 			return violation(t)
 		}
+		if m.Op == materializer.Upsert && m.Version >= 0 { // a hidden row has no version to guess
+			seen, err := g.For(g.ctx, g.caller, t, identity.Select)
+			if err != nil {
+				return err
+			}
+			if seen.Limited {
+				m.Where = g.visible(t, &seen, m)
+			}
+		}
 	case materializer.Patch:
 		b, err := g.updates(t)
 		if err != nil || !b.Limited {
