@@ -51,7 +51,7 @@ only the rows that are missing.`,
 	flags.StringVarP(&f.Table, "table", "t", "", "the table, with its schema if that is not default; by default it is called as the file")
 	flags.StringVar(&f.format, "format", "", "csv, tsv, json, ndjson, xlsx, parquet or arrow, if the file does not show it")
 	flags.StringVar(&f.Encoding, "encoding", "", "the encoding of a text, such as utf-8, windows-1252 or shift_jis; by default it is detected")
-	flags.StringVar(&f.Sheet, "sheet", "", "the sheet of a workbook; by default the first")
+	flags.StringVar(&f.Sheet, "sheet", "", "the sheet of a workbook; by default the first that holds a table")
 	flags.Uint32Var(&f.skip, "skip", 0, "the number of lines above the header; by default titles and comments are detected")
 	flags.BoolVar(&f.AllLines, "all-lines", false, "load lines that look like comments, repeated headers or a footer as rows")
 	flags.StringVar(&f.Mode, "mode", "insert", "insert new rows, upsert replaces those that exist, patch changes the given columns, delete takes keys")

@@ -138,3 +138,21 @@ func TestLoadSetsBadRowsAside(t *testing.T) {
 		t.Errorf("the rows left out are %s", got)
 	}
 }
+
+// Values that are easily taken for others come back from an export, also in renamed columns.
+func TestLoadOfLookalikes(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	const query = `SELECT 1 AS _id, 1.234::DECIMAL(8,3) AS d, ''::BLOB AS b, '\N' AS t`
+	for _, name := range []string{"a.parquet", "a.csv", "a.tsv"} { // the first creates the table
+		file := filepath.Join(t.TempDir(), name)
+		if _, errs, code := command(t, "", "export", "--url", s.url, query, file); code != 0 {
+			t.Fatalf("%s: %s", name, errs)
+		}
+		s.load(file)
+		if got := s.cell(`SELECT count(*) FROM a WHERE id = 1 AND d = 1.234 AND b = ''::BLOB AND t = '\N'`); got != "1" {
+			t.Errorf("%s became\n%s", name, s.sql(`SELECT * FROM a`))
+		}
+		s.sql(`TRUNCATE a`)
+	}
+}

@@ -73,6 +73,8 @@ func (f *field) append(dst []byte, v *value) ([]byte, error) {
 	switch {
 	case v.kind == nullValue:
 		return append(dst, "null"...), nil
+	case f.column.declared.Kind != expr.Null && f.typ.Kind == f.column.declared.Kind:
+		return append(dst, v.json...), nil
 	case v.kind == literalValue && (kind != expr.Text || text[0] != '{' && text[0] != '['):
 		return append(dst, text...), f.checkScale(text)
 	case kind == expr.Text || kind == expr.Null:

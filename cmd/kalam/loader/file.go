@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/charset"
@@ -163,7 +164,9 @@ func (f *file) examine(o *Options, notes *notes) error {
 		return errors.New("it is a binary file in none of the formats CSV, TSV, JSON, xlsx, Parquet and Arrow")
 	}
 	if f.format = o.Format; f.format == "" {
-		f.format = textFormat(f.name, first)
+		if f.format = textFormat(f.name, first); f.format != tabular.FormatJSON && jsonStart.Match(first) {
+			return errors.New("its content looks like JSON, but its name does not: say --format json or --format csv")
+		}
 	}
 	if o.Encoding != "" {
 		return nil
@@ -203,13 +206,15 @@ func binaryFormat(head []byte) tabular.Format {
 	return ""
 }
 
+var jsonStart = regexp.MustCompile(`^\s*(\[\s*)?\{\s*"`)
+
 // textFormat returns the format of a text by its name, or else by its first character.
 func textFormat(name string, head []byte) tabular.Format {
 	named, ok := tabular.FormatOfName(name)
 	if ok && !strings.EqualFold(filepath.Ext(name), ".txt") {
 		return named
 	}
-	if text := bytes.TrimSpace(head); len(text) > 0 && (text[0] == '{' || text[0] == '[' && !ok) {
+	if text := bytes.TrimSpace(head); len(text) > 0 && (jsonStart.Match(text) || !ok && (text[0] == '{' || text[0] == '[')) {
 		return tabular.FormatJSON
 	}
 	return tabular.FormatCSV

@@ -82,6 +82,7 @@ func TestJSONDocuments(t *testing.T) {
 	checkConversions(t, []conversion{
 		{name: "larger than a row", file: "a.geojson", text: large, rows: "1 / 2", note: "taken from features"},
 		{name: "a row with a list", file: "a.json", text: `{"id":1,"items":[{},{}]}`, table: "id BIGINT, items JSON", rows: "1 [{},{}]"},
+		{name: "named as CSV", text: `{"a":1}`, refusal: "--format json"},
 		{name: "deep", file: "a.json", text: `{"a":` + strings.Repeat("[", 600) + strings.Repeat("]", 600) + "}", refusal: "nest deeper"},
 		{name: "wrong path", file: "a.json", text: `{"a":[{"b":1}]}`, query: "rows=b", refusal: "no rows at --rows b"},
 	})
@@ -112,14 +113,25 @@ func TestWorkbooks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	text := saved.String()
+	book.MoveSheet("Other", "Sheet1")
+	book.SetSheetCol("Sheet1", "B3", &[]any{"n", 8, 9})
+	for range 6 {
+		book.RemoveCol("Sheet1", "D")
+	}
+	covered, err := book.WriteToBuffer()
+	if err != nil {
+		t.Fatal(err)
+	}
 	checkConversions(t, []conversion{
+		{name: "cover sheet", file: "a.xlsx", text: covered.String(), rows: `8 "123" / 9 "1.5"`, note: `only the sheet "Sheet1"`},
 		{
-			name: "first sheet", file: "a.xlsx", text: saved.String(), note: "--sheet chooses one of Sheet1, Other",
+			name: "first sheet", file: "a.xlsx", text: text, note: "--sheet chooses one of Sheet1, Other",
 			columns: "id BIGINT, code TEXT, share DOUBLE, at TIMESTAMP, ok BOOLEAN, zip TEXT, clock TIME",
 			rows:    `1 "123" 0.12345 "1965-12-25 10:30:00" true "00501" "10:30:00" / 9007199254740993 "1.5" 2 "1965-12-25" false null null`,
 		},
-		{name: "named sheet", file: "a.xlsx", text: saved.String(), options: Options{Sheet: "other"}, rows: "7"},
-		{name: "no such sheet", file: "a.xlsx", text: saved.String(), options: Options{Sheet: "x"}, refusal: "there are Sheet1, Other"},
-		{name: "cut off", file: "a.xlsx", text: saved.String()[:saved.Len()/2], refusal: "damaged"},
+		{name: "named sheet", file: "a.xlsx", text: text, options: Options{Sheet: "other"}, rows: "7"},
+		{name: "no such sheet", file: "a.xlsx", text: text, options: Options{Sheet: "x"}, refusal: "there are Sheet1, Other"},
+		{name: "cut off", file: "a.xlsx", text: text[:len(text)/2], refusal: "damaged"},
 	})
 }

@@ -53,7 +53,7 @@ func (c *cutter) cut() error {
 	if o, ok := c.rows.rows.(*objects); ok {
 		c.verbatim = true
 		for i := range c.fields {
-			c.verbatim = c.verbatim && c.fields[i].verbatim()
+			c.verbatim = c.verbatim && (c.written.Shape.Into != "" || c.fields[i].verbatim())
 		}
 		o.whole = c.verbatim && c.fault == nil
 	}

@@ -37,7 +37,7 @@ const (
 	formatShown // a duration, or a code with leading zeros: the text that Excel shows is loaded
 )
 
-// readSheet returns the rows of the named sheet, or of the first visible one that has any.
+// readSheet returns the rows of the named sheet, or of the first one that holds a table.
 func readSheet(f *file, name string, notes *notes) (lines []record, err error) {
 	defer func() {
 		if recover() != nil { // excelize trusts the indexes in a file
@@ -55,21 +55,39 @@ func readSheet(f *file, name string, notes *notes) (lines []record, err error) {
 	}
 	s := &sheet{book: book, from1904: properties.Date1904 != nil && *properties.Date1904, formats: make(map[int]numberFormat)}
 	all := book.GetSheetList()
-	if name != "" && !slices.ContainsFunc(all, func(s string) bool { return strings.EqualFold(s, name) }) {
+	if name == "" {
+		lines, err = s.firstTable(all)
+		if err == nil && len(all) > 1 {
+			notes.add("only the sheet %q is loaded; --sheet chooses one of %s", s.name, strings.Join(all, ", "))
+		}
+		return lines, err
+	}
+	at := slices.IndexFunc(all, func(s string) bool { return strings.EqualFold(s, name) })
+	if at < 0 {
 		return nil, fmt.Errorf("the workbook has no sheet %q: there are %s", name, strings.Join(all, ", "))
 	}
+	s.name = all[at]
+	return s.records()
+}
+
+// firstTable reads the first visible sheet with several rows and columns, so that a cover sheet is
+// passed over. If there is none, it reads the first that is not empty.
+func (s *sheet) firstTable(all []string) (first []record, err error) {
+	firstName := ""
 	for _, s.name = range all {
-		if visible, _ := book.GetSheetVisible(s.name); !strings.EqualFold(s.name, name) && (name != "" || !visible) {
+		if visible, _ := s.book.GetSheetVisible(s.name); !visible {
 			continue
 		}
-		if lines, err = s.records(); err != nil || len(lines) > 0 {
-			if name == "" && len(all) > 1 {
-				notes.add("only the sheet %q is loaded; --sheet chooses one of %s", s.name, strings.Join(all, ", "))
-			}
+		lines, err := s.records()
+		if err != nil || len(lines) > 1 && slices.ContainsFunc(lines, func(r record) bool { return r.filled() > 1 }) {
 			return lines, err
 		}
+		if first == nil {
+			first, firstName = lines, s.name
+		}
 	}
-	return nil, errNoRows
+	s.name = firstName
+	return first, nil
 }
 
 // records returns the rows that are not empty, all with the same columns.

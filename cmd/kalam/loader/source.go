@@ -149,8 +149,8 @@ func (s *source) scan(ctx context.Context, before notes) (*survey, error) {
 	found := &survey{notes: before}
 	found.extend(r.names())
 	if o, ok := r.rows.(*objects); ok && s.table == nil {
-		for i, c := range declaredColumns(o.reader) {
-			found.columns[min(i, len(found.columns)-1)].declared = c.Type
+		for _, c := range declaredColumns(o.reader) {
+			found.columns[o.places[c.Name]].declared = c.Type
 		}
 	}
 	for err == nil {
