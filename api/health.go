@@ -26,6 +26,9 @@ var homePage []byte
 
 // health answers load balancers: 200 while the server takes requests, 503 while it drains.
 func (s *Server) health(c echo.Context) error {
+	if err := explainOrigin(c); err != nil {
+		return err
+	}
 	if s.draining.Load() {
 		s.reply(c, http.StatusServiceUnavailable, wire.Health{Status: "draining"})
 		return nil

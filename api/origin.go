@@ -50,6 +50,18 @@ func crossOriginHeaders(sites []string) echo.MiddlewareFunc {
 	})
 }
 
+// explainOrigin answers the query parameter origin for a page of a site that is not let in, with a
+// refusal that the page may read. To a page all other refusals look like a proxy's error page.
+func explainOrigin(c echo.Context) error {
+	origin, header := c.Request().Header.Get(echo.HeaderOrigin), c.Response().Header()
+	if origin == "" || !c.QueryParams().Has("origin") || header.Get(echo.HeaderAccessControlAllowOrigin) != "" {
+		return nil
+	}
+	header.Set(echo.HeaderAccessControlAllowOrigin, "*")
+	return problem.New(problem.Forbidden, "the server does not allow pages of %s", origin).
+		WithHint("start it with server.cors_origins = [%q]", origin)
+}
+
 // check refuses requests that change something and come from a page of another site, and, on a
 // server that trusts whoever is on this machine, requests by any name that is not this machine's: a
 // page can have its own name point here (DNS rebinding), and would then count as the same site.

@@ -40,18 +40,20 @@ func (s *Server) routes() []route { return append(s.ownRoutes(), s.schemaRoutes(
 
 func (s *Server) ownRoutes() []route {
 	live := append(membersOf(reflect.TypeFor[wire.SubscribeRequest]()), auth.TicketParameter)
+	running := new(runningRequests)
 	return []route{
 		{http.MethodGet, "/", identity.Public, s.home, nil},
 		{http.MethodGet, "/openapi.json", identity.Public, s.openAPI, nil},
-		{http.MethodGet, "/health", identity.Public, s.health, nil},
+		{http.MethodGet, "/health", identity.Public, s.health, []string{"origin"}},
 		{http.MethodHead, "/health", identity.Public, s.health, nil}, // load balancers ask so
 		{http.MethodGet, "/ready", identity.Public, s.ready, nil},
 		{http.MethodHead, "/ready", identity.Public, s.ready, nil},
 		{http.MethodGet, "/metrics", identity.Monitor, s.showMetrics(), nil},
 
-		{http.MethodPost, "/v1/sql", identity.Connect, s.inSlot(s.sql), nil},
+		{http.MethodPost, "/v1/sql", identity.Connect, running.track(s.inSlot(s.sql)), nil},
+		{http.MethodGet, "/v1/sql/running", identity.Connect, running.answer, []string{"key"}},
 		{http.MethodPost, rowsRoute, identity.Write, s.inSlot(s.postRows), rowParameters},
-		{http.MethodGet, rowRoute, identity.Select, s.getRow, []string{"at_least"}},
+		{http.MethodGet, rowRoute, identity.Select, s.getRowWithColumns, []string{"at_least", "columns"}},
 		{http.MethodGet, "/v1/subscribe", identity.Subscribe, s.subscribe, live},
 		{http.MethodPost, "/v1/subscribe", identity.Subscribe, s.subscribe, nil},
 		{http.MethodPost, "/v1/subscriptions/:name/ack", identity.Subscribe, s.acknowledge, nil},

@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/http1"
@@ -24,6 +25,7 @@ type Client struct {
 	address  string // http://host:port, perhaps with a path, without a slash at the end
 	path     string // of the address, escaped
 	defaults settings
+	session  atomic.Pointer[session]
 	seen     frontier
 	short    http1.Asker // for rows; nil: they are like all other requests
 	members  sync.Map    // *members of the structs that rows were read into, by their types
@@ -53,10 +55,13 @@ func New(address string, options ...Option) (*Client, error) {
 	}
 	c.defaults.backoff = defaultBackoff
 	c.defaults.silence = defaultSilence
+	c.defaults.timeout = defaultTimeout
 	c.defaults.onRetry = (&outage{address: c.address, report: reportOutage}).note
 	if err := c.defaults.apply(forClient, options); err != nil {
 		return nil, err
 	}
+	c.defaults.session = newSession(c.defaults.header[authorization], c.defaults.tokens)
+	c.session.Store(c.defaults.session)
 	if c.defaults.client == own {
 		own.Transport, err = newTransport(u, &c.defaults)
 		c.short, _ = own.Transport.(http1.Asker)
@@ -76,6 +81,7 @@ const readKey = "read"
 func (c *Client) settingsFor(u use, options []Option) (*settings, error) {
 	s := c.defaults
 	s.header = maps.Clone(s.header)
+	c.session.Load().signIn(&s)
 	s.key = readKey
 	if u != forRead {
 		s.key = rand.Text()
@@ -92,7 +98,12 @@ func (c *Client) settingsFor(u use, options []Option) (*settings, error) {
 // Health returns nil if the server takes requests, else the reason why not. It asks once.
 func (c *Client) Health(ctx context.Context) error {
 	var health wire.Health
-	err := c.call(ctx, &c.defaults, request{method: http.MethodGet, path: "/health"}, &health)
+	s, err := c.settingsFor(forRead, nil)
+	if err != nil {
+		return err
+	}
+	r := &request{method: http.MethodGet, path: "/health"}
+	err = c.try(ctx, s, r, 1, func(ctx context.Context) error { return c.call(ctx, s, *r, &health) })
 	if health.Status != "" && health.Status != "ok" {
 		return fmt.Errorf("link: the server is %s: %w", health.Status, err)
 	}
@@ -106,6 +117,10 @@ type request struct {
 	accept string // media type; empty: JSON
 	key    string // Idempotency-Key
 	body   []byte // JSON
+	writes bool   // it keeps its order among the writes of the client
+
+	turn    *turn    // its place among them; nil: none
+	attempt *attempt // the current one; nil: it has no deadline of its own
 }
 
 // do sends r once, or twice if its token has expired, and returns the response. The caller closes its
@@ -119,6 +134,9 @@ func (c *Client) do(ctx context.Context, s *settings, r request) (*http.Response
 
 // doAs sends r once, with a token unless it is empty.
 func (c *Client) doAs(ctx context.Context, s *settings, r request, token string) (*http.Response, error) {
+	if s.session.hasEnded() { // the token may be the next user's
+		return nil, ErrUserChanged
+	}
 	q, err := http.NewRequestWithContext(ctx, r.method, c.address+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, fmt.Errorf("link: %w", err)
@@ -182,7 +200,7 @@ func (c *Client) ask(ctx context.Context, s *settings, r request) ([]byte, error
 		return nil, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
+	body, err := io.ReadAll(r.attempt.watch(response.Body))
 	if err != nil {
 		return nil, fmt.Errorf("link: read the reply: %w", err)
 	}
@@ -195,18 +213,21 @@ func (c *Client) ask(ctx context.Context, s *settings, r request) ([]byte, error
 // askShort is ask for writes of rows and reads by key. Others would push them off the connections on
 // which the server answers them soonest.
 func (c *Client) askShort(ctx context.Context, s *settings, r *request) (answer []byte, ok bool, err error) {
-	authorization := s.header["Authorization"]
-	if c.short == nil || !strings.HasPrefix(r.path, tablesPath) || r.accept != "" || len(s.header) > len(authorization) || len(authorization) > 1 {
+	credentials := s.header[authorization]
+	if c.short == nil || !strings.HasPrefix(r.path, tablesPath) || r.accept != "" || len(s.header) > len(credentials) || len(credentials) > 1 {
 		return nil, false, nil
 	}
 	short := http1.Request{Method: r.method, Target: c.path + r.path, IdempotencyKey: r.key, Body: r.body}
-	if len(authorization) == 1 {
-		short.Authorization = authorization[0]
+	if len(credentials) == 1 {
+		short.Authorization = credentials[0]
 	}
 	if s.tokens != nil {
 		token, err := s.tokens.other(ctx, "")
 		if err != nil {
 			return nil, true, err
+		}
+		if s.session.hasEnded() { // the token may be the next user's
+			return nil, true, ErrUserChanged
 		}
 		short.Authorization = "Bearer " + token
 	}

@@ -2,13 +2,14 @@ package link
 
 import (
 	"bytes"
-	"encoding/json"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"syscall/js"
 
-	"kalamlog.dev/kalam/api/wire"
+	"github.com/tidwall/gjson"
 )
 
 // reportOutage tells the console of the browser that the server does not answer.
@@ -17,30 +18,30 @@ func reportOutage(address string, err error) {
 }
 
 // refusedOrigin returns an error reply if r has failed because the server does not allow pages of
-// this origin, else nil. A browser does not say why a request failed. But a page may send a request
-// whose reply it may not read, so this function can find out whether the server is there.
+// this origin, else nil. A browser does not say why a request failed: the error page of a proxy,
+// which lacks the CORS headers, looks the same. So the server is asked with a request whose refusal
+// every page may read.
 func refusedOrigin(r *http.Request) *http.Response {
 	location := js.Global().Get("location")
-	server := r.URL.Scheme + "://" + r.URL.Host
-	if !location.Truthy() || location.Get("origin").String() == server {
+	if !location.Truthy() || location.Get("origin").String() == r.URL.Scheme+"://"+r.URL.Host {
 		return nil
 	}
-	answers := func(mode string) bool {
-		limit := js.Global().Get("AbortSignal").Call("timeout", 5000)
-		_, err := await(js.Global().Call("fetch", server+"/health", map[string]any{"mode": mode, "signal": limit}))
-		return err == nil
-	}
-	if !answers("no-cors") || answers("cors") {
-		return nil
-	}
-	origin := location.Get("origin").String()
-	body, err := json.Marshal(wire.ErrorReply{Error: wire.Error{
-		Code: "forbidden", Message: server + " does not allow pages of " + origin, Hint: fmt.Sprintf("start it with server.cors_origins = [%q]", origin),
-	}})
+	ctx, cancel := context.WithTimeout(r.Context(), defaultTimeout/2)
+	defer cancel()
+	address, _, _ := strings.Cut(r.URL.String(), "/v1/")
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/health")+"/health?origin", nil)
 	if err != nil {
 		return nil
 	}
-	return &http.Response{
-		Status: http.StatusText(http.StatusForbidden), StatusCode: http.StatusForbidden, Header: make(http.Header), Request: r, Body: io.NopCloser(bytes.NewReader(body)),
+	response, err := fetch(q)
+	if err != nil {
+		return nil
 	}
+	body, err := io.ReadAll(response.Body)
+	response.Body.Close()
+	if err != nil || gjson.GetBytes(body, "error.code").Str != "forbidden" {
+		return nil
+	}
+	response.Body, response.Request = io.NopCloser(bytes.NewReader(body)), r
+	return response
 }

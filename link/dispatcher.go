@@ -136,6 +136,9 @@ func (d *dispatcher) dispatch(event Event, cursor string) error {
 // position. If the loop is left before, the rest is delivered to the next one.
 func (s *Subscription) deliver(yield func(Event, error) bool) error {
 	for len(s.due) > 0 {
+		if _, reset := s.due[0].(*Reset); !reset && s.settings.session.hasEnded() {
+			return ErrUserChanged
+		}
 		event := s.due[0]
 		if s.due = s.due[1:]; len(s.due) == 0 {
 			s.advance(s.dueCursor)

@@ -66,7 +66,7 @@ func refusalOf(r *http.Response, body []byte) error {
 
 // mayPass reports whether a request that failed with err may succeed later.
 func mayPass(err error) bool {
-	if errors.Is(err, errForeign) {
+	if errors.Is(err, errForeign) || errors.Is(err, ErrUserChanged) {
 		return false
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
@@ -79,11 +79,10 @@ func mayPass(err error) bool {
 	switch refusal.Code {
 	case "shutting_down", "overloaded", "rate_limited", "timeout":
 		return true
-	case "http_status":
-		switch refusal.Status {
-		case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-			return true
-		}
 	}
-	return false
+	switch refusal.Status {
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return true
+	}
+	return refusal.Status >= 520 && refusal.Status <= 524 // Cloudflare's, in place of 502 and 504
 }

@@ -44,8 +44,8 @@ type Delete struct {
 type Progress struct{ Position string }
 
 // Reset says that all rows received so far are void, and that the initial rows follow again. It
-// comes if the server no longer keeps the changes that the client has missed, or if the connection
-// was lost among the initial rows.
+// comes if the server no longer keeps the changes that the client has missed, if the connection
+// was lost among the initial rows, or if the user has changed.
 type Reset struct{ Reason string }
 
 func (*Initial) event()  {}

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall/js"
 	"time"
 
@@ -22,10 +23,10 @@ import (
 type lines struct {
 	fetch func(*http.Request) (*http.Response, error) // sends a single request
 
-	turn    chan struct{} // a lock that can be waited for with a context; guards what follows up to mu
-	socket  *socket       // the last one that was opened; nil: none
-	as      string        // the Authorization on whose behalf it was opened
-	blocked time.Time     // when WebSockets were found to be blocked
+	turn    chan struct{}          // a lock that can be waited for with a context; guards what follows up to mu
+	socket  atomic.Pointer[socket] // the last one that was opened; nil: none
+	as      string                 // the Authorization on whose behalf it was opened
+	blocked time.Time              // when WebSockets were found to be blocked
 
 	mu      sync.Mutex
 	streams []context.CancelFunc // cancel live queries that have a request of their own
@@ -90,8 +91,6 @@ func (l *lines) subscribe(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-const authorization = "Authorization"
-
 // open returns an open WebSocket to the server at address, for the holder of an Authorization. If
 // the server refuses the page, it returns that reply. If opening fails again and again while the
 // server answers other requests, a proxy blocks WebSockets: one or two failures may be a server
@@ -103,17 +102,18 @@ func (l *lines) open(ctx context.Context, address, as string) (s *socket, refusa
 	case <-ctx.Done():
 		return nil, nil, context.Cause(ctx)
 	}
-	if l.socket != nil && l.socket.free() {
+	last := l.socket.Load()
+	if last != nil && last.free() {
 		if l.as != as {
 			return nil, nil, errBlocked // it is somebody else's
 		}
-		return l.socket, nil, nil
+		return last, nil, nil
 	}
 	if time.Since(l.blocked) < blockedTime {
 		return nil, nil, errBlocked
 	}
 	attempts := firstAttempts
-	if l.socket != nil {
+	if last != nil {
 		attempts = laterAttempts
 	}
 	for attempt := range attempts {
@@ -124,7 +124,8 @@ func (l *lines) open(ctx context.Context, address, as string) (s *socket, refusa
 			}
 		}
 		if s, err = openSocket(ctx, address+socketPath+query); err == nil {
-			l.socket, l.as = s, as
+			l.socket.Store(s)
+			l.as = as
 			l.replace()
 			return s, nil, nil
 		}
@@ -135,7 +136,7 @@ func (l *lines) open(ctx context.Context, address, as string) (s *socket, refusa
 			return nil, nil, err
 		}
 	}
-	l.blocked = time.Now() //nolint:forbidigo // the client takes no clock
+	l.blocked = now()
 	return nil, nil, errBlocked
 }
 

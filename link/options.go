@@ -57,6 +57,9 @@ type settings struct {
 	silence   time.Duration // a live query's connection without data for so long is considered dead
 	onRetry   func(error)   // nil: the client reports retries itself
 	ownWrites bool
+	timeout   time.Duration // an attempt without an answer for so long is given up
+	unordered bool
+	session   *session
 
 	namespace string
 	atLeast   string
@@ -127,9 +130,11 @@ func Token(token string) Option { return Header("Authorization", "Bearer "+token
 
 // TokenFrom gets the bearer tokens of every request from f: the first one, and another when the one
 // before is about to expire or the server refuses it. Live queries go on with the new one. f may be
-// called from any goroutine, one at a time.
+// called from any goroutine, one at a time, and must return when its context ends. If it fails, or
+// has no new token yet, it is called again for as long as Patience says. It must return tokens of
+// one user: see Client.SetToken.
 func TokenFrom(f func(context.Context) (string, error)) Option {
-	return option("TokenFrom", forClient, func(s *settings) { s.tokens = &tokens{source: f} })
+	return option("TokenFrom", forClient, func(s *settings) { s.tokens = newTokens(f) })
 }
 
 // Backoff sets the pauses before a request is sent again and before a live query connects again.
@@ -147,9 +152,29 @@ func Backoff(first, longest time.Duration) Option {
 
 // Patience is how long a statement or write is sent again after a failure that may pass, such as a
 // lost connection or a server that restarts. The default is 30 s. Live queries connect again until
-// they are closed. An attempt that gets no answer ends only with its context.
+// they are closed.
 func Patience(d time.Duration) Option {
 	return option("Patience", forClient|forStatement|forRows|forRead, func(s *settings) { s.backoff.patience = d })
+}
+
+// Timeout is how long an attempt waits for a silent server before the request is sent again. The
+// default is 10 s. Later attempts and large requests get more time, and a statement as much as the
+// server works on it.
+func Timeout(d time.Duration) Option {
+	return Option{name: "Timeout", uses: forAll, set: func(s *settings) error {
+		if d <= 0 {
+			return fmt.Errorf("%s is not a positive duration", d)
+		}
+		s.timeout = d
+		return nil
+	}}
+}
+
+// Unordered sends writes regardless of earlier ones that are being retried or are overdue. By
+// default they wait for those, and are then sent one at a time in the order of the calls. It is for
+// programs whose goroutines write independently of each other.
+func Unordered() Option {
+	return option("Unordered", forClient|forStatement|forRows, func(s *settings) { s.unordered = true })
 }
 
 // OnRetry calls f with the reason before a request is sent again or a live query connects again. f

@@ -29,7 +29,7 @@ type outage struct {
 func (o *outage) note(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now := time.Now() //nolint:forbidigo // the client takes no clock
+	now := now()
 	if now.Sub(o.last) > outageGap {
 		o.since, o.reported = now, false
 	}

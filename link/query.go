@@ -18,6 +18,8 @@ import (
 const (
 	mediaArrow  = "application/vnd.apache.arrow.stream"
 	mediaEvents = "text/event-stream"
+
+	sqlPath = "/v1/sql"
 )
 
 // Exec runs one or more statements and returns the result of each. If one fails, it returns the
@@ -29,9 +31,9 @@ func (c *Client) Exec(ctx context.Context, sql string, options ...Option) ([]wir
 		return nil, err
 	}
 	var reply wire.SQLReply
-	err = again(ctx, s, func() error {
+	err = c.again(ctx, s, r, func(ctx context.Context) error {
 		reply = wire.SQLReply{}
-		return c.call(ctx, s, r, &reply)
+		return c.call(ctx, s, *r, &reply)
 	})
 	for _, result := range reply.Results {
 		c.seen.add(result.Position)
@@ -50,7 +52,7 @@ func (c *Client) Query(ctx context.Context, sql string, options ...Option) iter.
 		s, r, err := c.statement(sql, options)
 		if err == nil {
 			r.accept = mediaArrow
-			err = again(ctx, s, func() error { return c.stream(ctx, s, r, yield) })
+			err = c.again(ctx, s, r, func(ctx context.Context) error { return c.stream(ctx, s, *r, yield) })
 		}
 		if err != nil && !errors.Is(err, errLeft) {
 			yield(nil, err)
@@ -60,8 +62,6 @@ func (c *Client) Query(ctx context.Context, sql string, options ...Option) iter.
 
 // stream runs the statement once. Errors after the first batch are final.
 func (c *Client) stream(ctx context.Context, s *settings, r request, yield func(arrow.RecordBatch, error) bool) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	response, err := c.send(ctx, s, r)
 	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == "timeout" {
 		return finalError{err} // a query that takes too long would do so again
@@ -71,12 +71,13 @@ func (c *Client) stream(ctx context.Context, s *settings, r request, yield func(
 	}
 	defer response.Body.Close()
 	c.seen.add(response.Header.Get("Kalam-Position"))
-	in, err := ipc.NewReader(bufio.NewReaderSize(response.Body, firstBuffer))
+	in, err := ipc.NewReader(bufio.NewReaderSize(r.attempt.watch(response.Body), firstBuffer))
 	if err != nil {
 		return fmt.Errorf("link: read the result: %w", err)
 	}
 	batches := 0
 	for ; in.Next(); batches++ {
+		r.turn.leave(true) // the statement is not repeated any more, and the loop may write
 		batch := in.RecordBatch()
 		batch.Retain() // the reader lets go of it
 		if !yield(batch, nil) {
@@ -91,6 +92,7 @@ func (c *Client) stream(ctx context.Context, s *settings, r request, yield func(
 		return err
 	}
 	c.seen.add(response.Trailer.Get("Kalam-Position"))
+	r.turn.leave(true)
 	if batches == 0 && !yield(emptyBatch(in.Schema()), nil) {
 		return finalError{errLeft}
 	}
@@ -98,14 +100,14 @@ func (c *Client) stream(ctx context.Context, s *settings, r request, yield func(
 }
 
 // statement returns the request of Exec and Query.
-func (c *Client) statement(sql string, options []Option) (*settings, request, error) {
+func (c *Client) statement(sql string, options []Option) (*settings, *request, error) {
 	s, err := c.settingsFor(forStatement, options)
 	if err != nil {
-		return nil, request{}, err
+		return nil, nil, err
 	}
 	body, err := json.Marshal(wire.SQLRequest{SQL: sql, Params: s.params, AtLeast: s.atLeast, Namespace: s.namespace, Atomic: s.atomic})
 	if err != nil {
-		return nil, request{}, fmt.Errorf("link: %w", err)
+		return nil, nil, fmt.Errorf("link: %w", err)
 	}
-	return s, request{method: http.MethodPost, path: "/v1/sql", key: s.key, body: body}, nil
+	return s, &request{method: http.MethodPost, path: sqlPath, key: s.key, body: body, writes: !isQuery(sql)}, nil
 }

@@ -43,8 +43,9 @@ func (t *Table) Read(ctx context.Context, key, row any, options ...Option) (foun
 		path += "?at_least=" + url.QueryEscape(s.atLeast)
 	}
 	var reply []byte // a wire.RowReply
-	err = again(ctx, s, func() error {
-		reply, err = t.client.ask(ctx, s, request{method: http.MethodGet, path: path})
+	r := &request{method: http.MethodGet, path: path}
+	err = t.client.again(ctx, s, r, func(ctx context.Context) error {
+		reply, err = t.client.ask(ctx, s, *r)
 		if err == nil && !gjson.ValidBytes(reply) {
 			err = errForeign
 		}

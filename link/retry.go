@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -34,10 +35,11 @@ func (b backoff) after(err error, n int) time.Duration {
 	return b.pause(n)
 }
 
-// wait waits for d. If ctx ends first it returns the cause.
+// wait waits for d, or until a browser is online again. If ctx ends first it returns the cause.
 func wait(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
+	defer whenOnline(func() { timer.Reset(0) })()
 	select {
 	case <-timer.C:
 		return nil
@@ -51,31 +53,58 @@ type finalError struct{ error }
 
 func (e finalError) Unwrap() error { return e.error }
 
-// again calls try until it succeeds, fails with an error that will not pass, or patience has ended.
-// Without an idempotency key it calls try once.
-func again(ctx context.Context, s *settings, try func() error) error {
-	var patience context.Context
-	for n := 0; ; n++ {
-		err := try()
-		if err == nil {
-			return nil
+// again makes attempts of r until one succeeds, fails with an error that will not pass, or patience
+// has ended. Without an idempotency key it makes one.
+func (c *Client) again(ctx context.Context, s *settings, r *request, do func(context.Context) error) (err error) {
+	ctx, release := s.session.bind(ctx)
+	defer release()
+	if r.writes && !s.unordered {
+		r.turn = s.session.writes.enter(s.header.Get(authorization))
+		defer func() { r.turn.leave(err == nil || !mayPass(err)) }()
+	}
+	failed, err := r.turn.wait(ctx, s.backoff.patience) // the time of the first failure
+	for n, periods := 0, 1; err == nil; n++ {
+		if s.session.hasEnded() {
+			return ErrUserChanged
 		}
+		err = c.try(ctx, s, r, periods, do)
 		if final, ok := errors.AsType[finalError](err); ok {
 			return final.error
 		}
-		if ctx.Err() != nil || s.key == "" || !mayPass(err) {
+		if err == nil || ctx.Err() != nil || s.key == "" || !mayPass(err) && !s.tokens.areLate(err) {
 			return err
 		}
-		if patience == nil {
-			var cancel context.CancelFunc
-			patience, cancel = context.WithTimeout(ctx, s.backoff.patience)
-			defer cancel()
+		if errors.Is(err, errUnanswered) || errors.Is(err, errSilent) {
+			periods *= 2
 		}
-		if s.onRetry != nil {
-			s.onRetry(err)
+		if failed.IsZero() || errors.Is(err, errUnanswered) {
+			failed = now()
 		}
-		if wait(patience, s.backoff.after(err, n)) != nil {
-			return err
-		}
+		err = beforeRetry(ctx, s, r.turn, err, n, failed)
 	}
+	return err
+}
+
+// beforeRetry waits until a request may be sent again after its n-th failure, which was err. If it
+// may not, it returns the error of the request.
+func beforeRetry(ctx context.Context, s *settings, t *turn, err error, n int, failed time.Time) error {
+	patience, cancel := context.WithDeadline(ctx, failed.Add(s.backoff.patience))
+	defer cancel()
+	if patience.Err() == nil {
+		t.failed(err)
+	}
+	if s.onRetry != nil {
+		s.onRetry(err)
+	}
+	stopped := cmp.Or(patience.Err(), wait(patience, s.backoff.after(err, n)))
+	if stopped == nil {
+		_, stopped = t.wait(ctx, s.backoff.patience)
+	}
+	switch {
+	case stopped == nil:
+		return nil
+	case s.session.hasEnded():
+		return ErrUserChanged
+	}
+	return err
 }

@@ -27,7 +27,7 @@ const (
 
 	// listenTime is after how long without a message the server is asked for one. After the third
 	// time the connection is considered dead.
-	listenTime = 15 * time.Second
+	listenTime = 10 * time.Second
 
 	idleTime = time.Second / 2 // for which the connection stays open without live queries
 )
@@ -206,6 +206,7 @@ func reasonOf(text string) error {
 func (s *socket) listen() {
 	ticker := time.NewTicker(listenTime)
 	defer ticker.Stop()
+	defer whenOnline(func() { s.end(errNetwork) })()
 	for {
 		select {
 		case <-s.ended:

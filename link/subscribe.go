@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
+	"time"
 
 	"kalamlog.dev/kalam/api/wire"
 )
@@ -17,7 +19,8 @@ import (
 // Acknowledge may be called from any goroutine.
 type Subscription struct {
 	client   *Client
-	settings *settings
+	options  []Option
+	settings *settings             // of the user whose rows were delivered; replaced under mu
 	request  wire.SubscribeRequest // without From
 	ctx      context.Context       // of Subscribe; the iterator that Events returns has no other
 	fault    error                 // in the options
@@ -43,14 +46,13 @@ var (
 	errClosed = errors.New("link: the subscription is closed")
 	errInUse  = errors.New("link: another loop reads this subscription")
 	errLeft   = errors.New("link: the loop was left")
-	errSilent = errors.New("link: the server was silent for too long")
 	errMisfit = errors.New("link: an event does not fit the columns that the server has announced")
 )
 
 // Subscribe returns the live query sql: SELECT columns FROM table WHERE condition, or a result with
 // aggregates or ORDER BY. It connects when Events is read, and ends with ctx.
 func (c *Client) Subscribe(ctx context.Context, sql string, options ...Option) *Subscription {
-	s := &Subscription{client: c, ctx: ctx}
+	s := &Subscription{client: c, options: options, ctx: ctx}
 	s.settings, s.fault = c.settingsFor(forSubscribe, options)
 	if s.fault != nil {
 		return s
@@ -85,8 +87,11 @@ func (s *Subscription) Acknowledge(ctx context.Context, position string) error {
 	if err != nil {
 		return fmt.Errorf("link: %w", err)
 	}
-	r := request{method: http.MethodPost, path: "/v1/subscriptions/" + url.PathEscape(s.request.Name) + "/ack", body: body}
-	return again(ctx, s.settings, func() error { return s.client.call(ctx, s.settings, r, new(wire.Ack)) })
+	s.mu.Lock()
+	settings := s.settings
+	s.mu.Unlock()
+	r := &request{method: http.MethodPost, path: "/v1/subscriptions/" + url.PathEscape(s.request.Name) + "/ack", body: body}
+	return s.client.again(ctx, settings, r, func(ctx context.Context) error { return s.client.call(ctx, settings, *r, new(wire.Ack)) })
 }
 
 // Close ends the subscription. A loop that reads it ends without an error. Close is idempotent.
@@ -131,7 +136,37 @@ func (s *Subscription) read(plain bool, yield func(Event, error) bool) error {
 		return errMixed
 	}
 	s.plain = plain
-	return s.run(ctx, yield)
+	for {
+		if err := s.followUser(yield); err != nil {
+			return err
+		}
+		if err := s.run(ctx, yield); errors.Is(err, errLeft) || !s.settings.session.hasEnded() {
+			return err
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// followUser moves on to the client's current user, if that has changed. The former user's rows are
+// void even if the server refuses the query for the next one.
+func (s *Subscription) followUser(yield func(Event, error) bool) error {
+	if !s.settings.session.hasEnded() {
+		return nil
+	}
+	settings, err := s.client.settingsFor(forSubscribe, s.options)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	s.settings = settings
+	s.mu.Unlock()
+	s.due = nil
+	if !s.started && !s.ready {
+		return nil
+	}
+	return (&dispatcher{subscription: s, yield: yield}).reset("the user has changed")
 }
 
 // begin makes the caller the only loop that reads s.
@@ -157,15 +192,18 @@ func (s *Subscription) begin() (ctx context.Context, end func(), err error) {
 	}, nil
 }
 
-// run delivers events over as many connections as it takes.
+// run delivers events over as many connections as it takes, until the user changes.
 func (s *Subscription) run(ctx context.Context, yield func(Event, error) bool) error {
+	ctx, release := s.settings.session.bind(ctx)
+	defer release()
 	if err := s.deliver(yield); err != nil {
 		return err
 	}
+	var refused time.Time // since when the source of tokens has had no valid one
 	for failures := 0; ; failures++ {
 		delivered, err := s.follow(ctx, yield)
 		if delivered {
-			failures = 0
+			failures, refused = 0, time.Time{}
 		}
 		switch {
 		case errors.Is(err, errLeft):
@@ -176,6 +214,10 @@ func (s *Subscription) run(ctx context.Context, yield func(Event, error) bool) e
 			continue
 		case errors.Is(err, errMisfit) && delivered:
 			continue // the table was altered: the server sends the new columns after a reconnect
+		case s.settings.tokens.areLate(err):
+			if refused = cmp.Or(refused, now()); time.Since(refused) >= s.settings.backoff.patience {
+				return err
+			}
 		case errors.Is(err, errMisfit), !mayPass(err):
 			return err
 		}
@@ -192,7 +234,11 @@ func (s *Subscription) run(ctx context.Context, yield func(Event, error) bool) e
 func (s *Subscription) follow(ctx context.Context, yield func(Event, error) bool) (delivered bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := newWatchdog(s.settings.silence, func() { cancel(errSilent) })
+	silence := newWatchdog(s.settings.silence, func() {
+		s.settings.client.CloseIdleConnections() // they are probably dead too
+		cancel(errSilent)
+	})
+	defer whenOnline(func() { cancel(errNetwork) })()
 	defer silence.stop()
 	silence.start()
 	response, err := s.connect(ctx)

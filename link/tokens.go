@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"sync"
+	"strings"
+	"sync/atomic"
 )
 
 // tokens are the credentials of a client whose tokens expire. The last one is used until it is about
@@ -15,23 +16,47 @@ import (
 type tokens struct {
 	source func(context.Context) (string, error)
 
-	mu   sync.Mutex // held while source is called, so that all requests wait for one new token
-	last string     // empty: there was none
+	// a lock that is held while source is called, so that all requests wait for one new token
+	asking chan struct{}
+	last   atomic.Value // a string; empty: there is none
+}
+
+func newTokens(source func(context.Context) (string, error)) *tokens {
+	return &tokens{source: source, asking: make(chan struct{}, 1)}
+}
+
+func (t *tokens) current() string {
+	token, _ := t.last.Load().(string)
+	return token
 }
 
 // other returns a token that is not used.
 func (t *tokens) other(ctx context.Context, used string) (string, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.last != used && t.last != "" {
-		return t.last, nil // somebody else has got one meanwhile
+	if last := t.current(); last != used && last != "" {
+		return last, nil
+	}
+	select {
+	case t.asking <- struct{}{}:
+		defer func() { <-t.asking }()
+	case <-ctx.Done():
+		return "", fmt.Errorf("link: get a token: %w", context.Cause(ctx))
+	}
+	if last := t.current(); last != used && last != "" {
+		return last, nil // another request has got one meanwhile
 	}
 	token, err := t.source(ctx)
 	if err != nil {
 		return "", fmt.Errorf("link: get a token: %w", err)
 	}
-	t.last = token
+	t.last.Store(token)
 	return token, nil
+}
+
+// areLate reports whether a request was refused because the source has no token yet, or still one
+// that has expired. t may be nil.
+func (t *tokens) areLate(err error) bool {
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && t != nil && refusal.Status == http.StatusUnauthorized && (t.current() == "" || strings.Contains(refusal.Message, "expired"))
 }
 
 // send sends a request with the last token and, if the server refuses that, once more with a new one.
@@ -58,10 +83,9 @@ func (s *Subscription) renew(ctx context.Context) {
 	if t == nil {
 		return
 	}
-	t.mu.Lock()
-	used := t.last
-	t.mu.Unlock()
-	if _, err := t.other(ctx, used); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, s.settings.timeout)
+	defer cancel()
+	if _, err := t.other(ctx, t.current()); err != nil {
 		return
 	}
 	var none json.RawMessage

@@ -32,6 +32,15 @@ func newTransport(_ *url.URL, s *settings) (http.RoundTripper, error) {
 	return t, nil
 }
 
+// closeSignedIn closes the WebSocket, which is signed in as a former user.
+func closeSignedIn(c *http.Client) {
+	if t, ok := c.Transport.(*fetchTransport); ok {
+		if s := t.lines.socket.Load(); s != nil {
+			s.end(errLost)
+		}
+	}
+}
+
 // RoundTrip implements http.RoundTripper.
 func (t *fetchTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if t.lines.carry(r) {
@@ -64,7 +73,7 @@ func fetch(r *http.Request) (*http.Response, error) {
 	abort := js.Global().Get("AbortController").New()
 	options["signal"] = abort.Get("signal")
 	forget := context.AfterFunc(r.Context(), func() { abort.Call("abort") })
-	reply, err := await(js.Global().Call("fetch", r.URL.String(), options))
+	reply, err := await(r.Context(), js.Global().Call("fetch", r.URL.String(), options))
 	if err != nil {
 		forget()
 		return nil, fmt.Errorf("fetch: %w", err)
@@ -104,7 +113,7 @@ func responseOf(r *http.Request, reply js.Value, end func()) *http.Response {
 	status := reply.Get("status").Int()
 	response := &http.Response{
 		Status: fmt.Sprintf("%d %s", status, http.StatusText(status)), StatusCode: status, Header: make(http.Header), ContentLength: -1, Request: r,
-		Body: &fetchBody{reader: reply.Get("body"), end: end},
+		Body: &fetchBody{ctx: r.Context(), reader: reply.Get("body"), end: end},
 	}
 	add := js.FuncOf(func(_ js.Value, args []js.Value) any {
 		response.Header.Add(args[1].String(), args[0].String())
@@ -122,7 +131,8 @@ func responseOf(r *http.Request, reply js.Value, end func()) *http.Response {
 // fetchBody reads a ReadableStream. The browser reads little more from the connection than
 // fetchBody does.
 type fetchBody struct {
-	reader js.Value // null: no body
+	ctx    context.Context // of the request
+	reader js.Value        // null: no body
 	opened bool
 	chunk  []byte // received and not yet read
 	end    func()
@@ -137,7 +147,7 @@ func (b *fetchBody) Read(p []byte) (int, error) {
 		b.reader, b.opened = b.reader.Call("getReader"), true
 	}
 	for len(b.chunk) == 0 {
-		result, err := await(b.reader.Call("read"))
+		result, err := await(b.ctx, b.reader.Call("read"))
 		if err != nil {
 			return 0, fmt.Errorf("read the body: %w", err)
 		}
@@ -159,26 +169,30 @@ func (b *fetchBody) Close() error {
 	return nil
 }
 
-// await waits for a promise.
-func await(promise js.Value) (js.Value, error) {
+// await waits for a promise, or until ctx ends: in Node, aborting a request does not always settle
+// a read of its body.
+func await(ctx context.Context, promise js.Value) (js.Value, error) {
 	type outcome struct {
 		value js.Value
 		err   error
 	}
 	settled := make(chan outcome, 1)
-	fulfilled := js.FuncOf(func(_ js.Value, args []js.Value) any {
-		settled <- outcome{value: args[0]}
+	var fulfilled, rejected js.Func
+	settle := func(o outcome) any {
+		fulfilled.Release()
+		rejected.Release()
+		settled <- o
 		return nil
-	})
-	defer fulfilled.Release()
-	rejected := js.FuncOf(func(_ js.Value, args []js.Value) any {
-		settled <- outcome{err: errors.New(errorText(args[0]))}
-		return nil
-	})
-	defer rejected.Release()
+	}
+	fulfilled = js.FuncOf(func(_ js.Value, args []js.Value) any { return settle(outcome{value: args[0]}) })
+	rejected = js.FuncOf(func(_ js.Value, args []js.Value) any { return settle(outcome{err: errors.New(errorText(args[0]))}) })
 	promise.Call("then", fulfilled, rejected)
-	o := <-settled
-	return o.value, o.err
+	select {
+	case o := <-settled:
+		return o.value, o.err
+	case <-ctx.Done():
+		return js.Undefined(), context.Cause(ctx)
+	}
 }
 
 // errorText returns the message of a JavaScript error with its causes.

@@ -24,6 +24,7 @@ func newTransport(server *url.URL, s *settings) (http.RoundTripper, error) {
 		Proxy:               http.ProxyFromEnvironment,
 		TLSClientConfig:     s.tls.Clone(),
 		ForceAttemptHTTP2:   true,
+		HTTP2:               &http.HTTP2Config{SendPingTimeout: defaultTimeout, PingTimeout: defaultTimeout},
 		MaxIdleConnsPerHost: mostConnections,
 		IdleConnTimeout:     90 * time.Second,
 		TLSHandshakeTimeout: 10 * time.Second,
@@ -35,6 +36,12 @@ func newTransport(server *url.URL, s *settings) (http.RoundTripper, error) {
 	}
 	return single, nil
 }
+
+// closeSignedIn closes the connections that may be signed in as a former user.
+func closeSignedIn(c *http.Client) { c.CloseIdleConnections() }
+
+// whenOnline does nothing outside of browsers.
+func whenOnline(func()) (forget func()) { return func() {} }
 
 // reportOutage logs that the server does not answer.
 func reportOutage(address string, err error) {

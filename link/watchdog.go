@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// defaultSilence is three times the longest pause between two messages of the server.
-const defaultSilence = 45 * time.Second
+// defaultSilence is twice the longest pause between two messages of the server.
+const defaultSilence = 30 * time.Second
 
 // watchdog calls a function if it is not stopped in time.
 type watchdog struct {

@@ -64,10 +64,10 @@ func (t *Table) write(ctx context.Context, mode string, rows any, options []Opti
 	if s.atomic != nil {
 		path += "&atomic=" + strconv.FormatBool(*s.atomic)
 	}
-	r := request{method: http.MethodPost, path: path, key: s.key, body: body}
-	err = again(ctx, s, func() error {
+	r := &request{method: http.MethodPost, path: path, key: s.key, body: body, writes: true}
+	err = t.client.again(ctx, s, r, func(ctx context.Context) error {
 		reply = wire.WriteReply{}
-		return t.client.call(ctx, s, r, &reply)
+		return t.client.call(ctx, s, *r, &reply)
 	})
 	t.client.seen.add(reply.Position)
 	return reply, err

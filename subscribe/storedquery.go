@@ -75,6 +75,11 @@ func (r *storedQuery) applyTo(q *Request) error {
 	if r.options.Named {
 		q.ID, q.Name = "", livequery.Name(r.key)
 	}
+	// As in Kafka, earliest and latest only say where a consumer that acknowledges starts the first
+	// time: it repeats its request at every run.
+	if q.Ack == AckClient && !q.Replace && r.position != nil && q.Since != nil && (*q.Since == Earliest || *q.Since == Latest) {
+		q.Since, q.From = nil, nil
+	}
 	q.SQL, q.Replace = r.sql, false
 	if q.From == nil && q.Since == nil {
 		q.From, r.resumesHere = r.position, true

@@ -351,6 +351,7 @@ func routes() map[string]struct {
 		"post /v1/subscriptions/{name}/ack":             {identity.Subscribe, `{"position": "1:1"}`},
 		"post /v1/subscriptions/{id}/renew":             {identity.Subscribe, ""},
 		"get /v1/ws":                                    {user, ""},
+		"get /v1/sql/running":                           {user, ""},
 		"get /v1/auth/me":                               {user, ""},
 		"post /v1/auth/ticket":                          {user, ""},
 		"post /v1/auth/token":                           {identity.Impersonate, `{"user": "u1"}`},

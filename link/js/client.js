@@ -1,22 +1,22 @@
-import { KalamError, refusal } from './error.js';
-import { admitted } from './origin.js';
-import { parse, stringify, typed } from './json.js';
+import { KalamError } from './error.js';
+import { stringify } from './json.js';
 import { randomKey } from './key.js';
-import { Lines } from './lines.js';
 import { Outage } from './outage.js';
 import { Frontier } from './position.js';
-import { again } from './retry.js';
+import { resultOf } from './result.js';
+import { Session } from './session.js';
 import { Subscription } from './subscription.js';
-import { Tokens } from './tokens.js';
+import { tableOf } from './table.js';
+import { isQuery } from './writes.js';
 
 /**
- * @import { ClientOptions, Input, RequestOptions, Result, StatementOptions, SubscribeOptions,
- * Table, WriteOptions, Written } from './index.js'
+ * @import { ClientOptions, RequestOptions, Result, StatementOptions, SubscribeOptions, Table,
+ * Token } from './index.js'
  */
 
 /** A client of one server. */
 export class Client {
-  #seen = new Frontier();
+  seen = new Frontier();
 
   /**
    * @param {string | URL} [address]
@@ -29,10 +29,18 @@ export class Client {
     url.username = url.password = ''; // fetch takes no address with a user
     this.address = url.href.replace(/\/$/, '');
     this.settings = { backoff: { first: 100, longest: 10_000 }, namespace: 'default', ...options };
-    this.headers = { ...user, ...options.headers, ...(typeof options.token === 'string' && { Authorization: `Bearer ${options.token}` }) };
-    this.tokens = typeof options.token === 'function' ? new Tokens(options.token) : undefined;
     this.outage = new Outage(this.address, options.onRetry);
-    this.lines = new Lines(this);
+    /** @type {Session} */
+    this.session = new Session(this, { ...user, ...options.headers }, options.token);
+  }
+
+  /** @param {Token | null | undefined} token */
+  setToken(token) {
+    const former = this.session;
+    if (typeof token === 'string' && token === former.token) return;
+    const headers = Object.entries(former.headers).filter(([name]) => name.toLowerCase() !== 'authorization');
+    this.session = new Session(this, Object.fromEntries(headers), token || undefined);
+    former.end();
   }
 
   /**
@@ -62,9 +70,11 @@ export class Client {
    */
   async exec(sql, options = {}) {
     const body = stringify({ sql, params: options.params, namespace: options.namespace ?? this.settings.namespace, at_least: this.atLeast(options) });
-    const reply = await this.send('/v1/sql', body, options);
-    const results = reply.results.map(this.#resultOf);
-    for (const r of results) this.#seen.add(r.position);
+    const request = { path: '/v1/sql', body, key: options.idempotencyKey ?? randomKey() };
+    const reply = await (isQuery(sql) ? this.session.send(request, options.signal) : this.session.writes.add(request, options.signal));
+    /** @type {Result[]} */
+    const results = reply.results.map((/** @type {unknown} */ result) => resultOf(result, this.settings.integers));
+    for (const r of results) this.seen.add(r.position);
     if (reply.error) throw new KalamError(reply.error, 0, results);
     return results;
   }
@@ -74,21 +84,12 @@ export class Client {
    * @returns {Table}
    */
   table(name) {
-    const [table, namespace = this.settings.namespace] = name.split('.', 2).reverse();
-    const path = `/v1/tables/${encodeURIComponent(namespace)}/${encodeURIComponent(table ?? '')}/rows`;
-    /** @param {string} mode */
-    const writer = (mode) => async (/** @type {object} */ rows, /** @type {WriteOptions} */ options = {}) => {
-      const atomic = options.atomic === undefined ? '' : `&atomic=${options.atomic}`;
-      const reply = await this.send(`${path}?mode=${mode}${atomic}`, stringify(rows), options);
-      this.#seen.add(reply.position);
-      return { rowCount: reply.row_count, position: reply.position };
-    };
-    return { insert: writer('insert'), upsert: writer('upsert'), patch: writer('patch'), delete: writer('delete') };
+    return tableOf(this, name);
   }
 
   /** @param {RequestOptions} [options] */
   async health(options = {}) {
-    await this.fetch('/health', { signal: options.signal });
+    await this.session.ask({ path: '/health' }, options.signal);
   }
 
   /**
@@ -96,67 +97,8 @@ export class Client {
    * @param {{ atLeast?: string }} options
    */
   atLeast(options) {
-    return options.atLeast ?? (this.settings.readOwnWrites ? this.#seen.toString() : undefined);
+    return options.atLeast ?? (this.settings.readOwnWrites ? this.seen.toString() : undefined);
   }
-
-  /**
-   * Sends JSON, again if it fails for a reason that may pass, and returns the reply.
-   * @param {string} path
-   * @param {string} body
-   * @param {RequestOptions & { idempotencyKey?: string }} options
-   */
-  async send(path, body, { signal, idempotencyKey = randomKey() }) {
-    /** @type {Record<string, string>} */
-    const headers = { 'Content-Type': 'application/json' };
-    const attempt = async () => parse(await (await this.fetch(path, { method: 'POST', headers, body, signal })).text());
-    if (!idempotencyKey) return attempt();
-    headers['Idempotency-Key'] = idempotencyKey;
-    return again(this, signal, attempt);
-  }
-
-  /**
-   * Sends one request. A refusal by the server is a KalamError.
-   * @param {string} path
-   * @param {RequestInit} init
-   */
-  async fetch(path, init) {
-    const response = await this.#send(path, init);
-    if (response.ok) this.outage.end();
-    else this.outage.reached = true;
-    if (response.ok) return response;
-    const { error, results } = refusal(await response.text());
-    const retry = Number(response.headers.get('Retry-After')) || 0; // it may be a date
-    throw new KalamError(
-      error ?? { code: 'http_status', message: `the answer was ${response.status}`, retry_after: retry }, response.status, results?.map(this.#resultOf),
-    );
-  }
-
-  /**
-   * @param {string} path
-   * @param {RequestInit} init
-   */
-  async #send(path, init) {
-    const send = this.settings.fetch ?? fetch;
-    /** @param {Record<string, string>} [authorization] */
-    const attempt = (authorization) => send(this.address + path, { ...init, headers: { ...this.headers, ...authorization, ...init.headers } });
-    try {
-      return await (this.tokens ? this.tokens.send(attempt) : attempt());
-    } catch (error) {
-      if (!init.signal?.aborted && !this.outage.reached && !this.settings.fetch) await admitted(this.address);
-      throw error;
-    }
-  }
-
-  /**
-   * @param {any} result as the server sends it
-   * @returns {Result}
-   */
-  #resultOf = ({ columns, rows, row_count, position }) => {
-    const type = typed(columns, this.settings.integers);
-    /** @param {any[]} values */
-    const named = (values) => type(Object.fromEntries(values.map((v, i) => [columns[i].name, v])));
-    return { columns, rows: rows.map(named), rowCount: row_count, position };
-  };
 }
 
 /**

@@ -1,6 +1,7 @@
 import { parse } from './json.js';
+import { resultOf } from './result.js';
 
-/** @import { Result } from './index.js' */
+/** @import { ClientOptions, Conflict, Result } from './index.js' */
 
 /** A refusal by the server. */
 export class KalamError extends Error {
@@ -20,11 +21,37 @@ export class KalamError extends Error {
     this.retryAfter = Number(error.retry_after ?? 0);
     this.rowsKept = Number(error.rows_kept ?? 0);
     this.results = results;
+    const { key, row = 0, current_version: version = null } = error.conflict ?? {};
+    /** @type {Conflict | undefined} */
+    this.conflict = error.conflict && { key, row, currentVersion: version === null ? null : BigInt(version) };
+  }
+}
+
+/** Ends an attempt during which the server was silent. */
+export class Silence extends Error {
+  /** @param {boolean} reachable the server has answered another request meanwhile */
+  constructor(reachable) {
+    super('the server was silent for too long');
+    this.reachable = reachable;
   }
 }
 
 const passing = new Set(['shutting_down', 'overloaded', 'rate_limited', 'timeout']);
-const passingStatus = new Set([429, 502, 503, 504]);
+
+/** Cloudflare answers 520 to 524 in place of 502 and 504. */
+const passingStatus = new Set([408, 429, 502, 503, 504, 520, 521, 522, 523, 524]);
+
+/** @type {WeakSet<Error>} */
+const temporary = new WeakSet();
+
+/**
+ * Marks an error as one that may pass, and returns it.
+ * @param {unknown} error
+ */
+export function asTemporary(error) {
+  if (error instanceof Error) temporary.add(error);
+  return error;
+}
 
 /**
  * Reports whether a request that failed may succeed later. All errors but refusals and unreadable
@@ -32,18 +59,27 @@ const passingStatus = new Set([429, 502, 503, 504]);
  * @param {unknown} error
  */
 export function mayPass(error) {
+  if (error instanceof Error && temporary.has(error)) return true;
   if (!(error instanceof KalamError)) return !(error instanceof SyntaxError || error instanceof RangeError);
-  return passing.has(error.code) || (error.code === 'http_status' && passingStatus.has(error.status));
+  return passing.has(error.code) || passingStatus.has(error.status);
 }
 
 /**
- * Parses the body of a refusal. It returns an empty object if a proxy has sent it.
- * @param {string} body
+ * Returns the error in a refusal. One that a proxy has sent gets the code http_status.
+ * @param {Response} response
+ * @param {ClientOptions['integers']} integers
  */
-export function refusal(body) {
+export async function refusalOf(response, integers) {
+  const text = await response.text();
+  let reply;
   try {
-    return parse(body) ?? {};
+    reply = parse(text);
   } catch {
-    return {};
+    // the error page of a proxy
   }
+  if (typeof reply?.error?.code === 'string') {
+    return new KalamError(reply.error, response.status, reply.results?.map((/** @type {unknown} */ result) => resultOf(result, integers)));
+  }
+  const retry = Number(response.headers.get('Retry-After')) || 0; // it may be a date
+  return new KalamError({ code: 'http_status', message: `the answer was ${response.status}`, retry_after: retry }, response.status);
 }

@@ -1,4 +1,5 @@
 import { parse } from './json.js';
+import { unlessAborted } from './signal.js';
 
 /** @import { Watchdog } from './watchdog.js' */
 
@@ -11,15 +12,16 @@ import { parse } from './json.js';
  * Splits the body of a response into server-sent events.
  * @param {Response} response
  * @param {Pick<Watchdog, 'start' | 'stop'>} watchdog runs while the client waits for the server
+ * @param {AbortSignal} [signal] of the request: in Node it does not always end a read
  * @returns {AsyncGenerator<Frame, void, void>}
  */
-export async function* frames(response, watchdog) {
+export async function* frames(response, watchdog, signal) {
   const reader = /** @type {ReadableStream<Uint8Array>} */ (response.body).getReader();
   const decoder = new TextDecoder();
   let text = '';
   for (;;) {
     watchdog.start();
-    const { done, value } = await reader.read();
+    const { done, value } = await unlessAborted(reader.read(), signal);
     watchdog.stop();
     if (done) return;
     const more = decoder.decode(value, { stream: true });

@@ -48,14 +48,17 @@ export type Event<R = Row> =
   /** All rows received so far are void. The initial rows follow again. */
   | { type: 'reset'; reason: string };
 
+/**
+ * A bearer token, or a function that is called for the first one, and for another when the one
+ * before is about to expire or the server refuses it. If the function fails, or has no new token
+ * yet, it is called again. It must return tokens of one user: see `setToken`.
+ */
+export type Token = string | (() => string | Promise<string>);
+
 export interface ClientOptions {
   /** Headers of every request. */
   headers?: Record<string, string>;
-  /**
-   * Bearer token. A function is called for the first one, and for another when the one before is
-   * about to expire or the server refuses it. Live queries go on with the new one.
-   */
-  token?: string | (() => string | Promise<string>);
+  token?: Token;
   /** Namespace of tables that are named without one; default "default". */
   namespace?: string;
   /**
@@ -68,6 +71,16 @@ export interface ClientOptions {
    * server has never answered. Live queries connect again until they are closed.
    */
   patience?: number;
+  /**
+   * After so many ms without an answer an attempt is given up and repeated; default 10000. Later
+   * attempts and large requests get more time, and a statement as much as the server works on it.
+   */
+  timeout?: number;
+  /**
+   * Writes are applied in the order of the calls; default true. With false each write is sent at
+   * once, and those that are not awaited may be applied in any order.
+   */
+  ordered?: boolean;
   /**
    * Called with the reason before each retry. Without it there is a warning on the console when the
    * server has not answered for two seconds.
@@ -129,7 +142,17 @@ export interface WriteOptions extends RequestOptions {
   atomic?: boolean;
 }
 
+export interface ReadOptions extends RequestOptions {
+  atLeast?: string;
+  /**
+   * Add the row's version as the member `_version`, a bigint. A write of that row then fails if the
+   * row was changed meanwhile.
+   */
+  version?: boolean;
+}
+
 export interface Result<R = Row> {
+  /** Columns of the same name are numbered: id, id_1. */
   columns: Column[];
   rows: R[];
   rowCount: number;
@@ -155,6 +178,8 @@ export interface Subscription<R = Row> extends AsyncIterable<Event<R>> {
 }
 
 export interface Table {
+  /** Returns the row with a key, which is an array if it has several columns. */
+  read<R = Row>(key: Input, options?: ReadOptions): Promise<R | undefined>;
   /** Stores new rows. It fails if a key exists already. */
   insert(rows: object | readonly object[], options?: WriteOptions): Promise<Written>;
   /** Stores rows, in place of those with the same keys. */
@@ -168,6 +193,11 @@ export interface Table {
 export class Client {
   /** @param address http://host:port of the server; default: the server of the page */
   constructor(address?: string | URL, options?: ClientOptions);
+  /**
+   * Switches to another user, or signs out with null. Requests that have no answer yet fail with
+   * the code `user_changed`. Live queries get "reset" and start over as the new user.
+   */
+  setToken(token: Token | null | undefined): void;
   /**
    * Returns the live query `SELECT columns FROM table WHERE condition`. It connects when a loop
    * reads it.
@@ -186,7 +216,17 @@ export class Client {
   health(options?: RequestOptions): Promise<void>;
 }
 
-/** A refusal by the server. */
+/** The row at which a write was refused. */
+export interface Conflict {
+  /** Its key columns. */
+  key: Row;
+  /** Its place among the rows of the write, from 1; 0: not known. */
+  row: number;
+  /** Its version now; null if there is no such row. */
+  currentVersion: bigint | null;
+}
+
+/** A refusal by the server, or `user_changed`. */
 export class KalamError extends Error {
   /** Stable name: unknown_table, duplicate_key ... */
   readonly code: string;
@@ -204,6 +244,7 @@ export class KalamError extends Error {
   readonly rowsKept: number;
   /** Results of the statements before the one that failed. */
   readonly results: Result[];
+  readonly conflict: Conflict | undefined;
 }
 
 /**

@@ -1,10 +1,12 @@
-import { KalamError, mayPass } from './error.js';
+import { KalamError, mayPass, Silence } from './error.js';
 import { frames } from './frames.js';
+import { whenOnline } from './online.js';
 import { pause, wait } from './retry.js';
+import { unlessAborted, whenAborted } from './signal.js';
 import { Socket } from './socket.js';
 import { Watchdog } from './watchdog.js';
 
-/** @import { Client } from './client.js' */
+/** @import { Session } from './session.js' */
 /** @import { Frame } from './frames.js' */
 
 /** After WebSockets were found to be blocked, none is tried for so many ms. */
@@ -22,7 +24,7 @@ const attempts = { first: 3, later: 10 };
  * them. Where no WebSocket is possible, each live query has a request of its own.
  */
 export class Lines {
-  #client;
+  #session;
   #possible;
   /** @type {Socket | undefined} */
   #socket;
@@ -32,13 +34,13 @@ export class Lines {
   /** @type {Set<AbortController>} */
   #streams = new Set(); // of live queries with requests of their own
 
-  /** @param {Client} client */
-  constructor(client) {
-    this.#client = client;
+  /** @param {Session} session */
+  constructor(session) {
+    this.#session = session;
     // Browsers cannot send headers with a WebSocket, and do not use the fetch of the options for
     // it. In place of an Authorization there is a ticket.
-    const others = Object.keys(client.headers).filter((name) => name.toLowerCase() !== 'authorization');
-    this.#possible = 'WebSocket' in globalThis && !client.settings.fetch && others.length === 0;
+    const others = Object.keys(session.headers).filter((name) => name.toLowerCase() !== 'authorization');
+    this.#possible = 'WebSocket' in globalThis && !session.settings.fetch && others.length === 0;
   }
 
   /**
@@ -53,6 +55,14 @@ export class Lines {
   }
 
   /**
+   * Closes the WebSocket without waiting for the loops that read its live queries.
+   * @param {unknown} reason
+   */
+  close(reason) {
+    this.#socket?.close(reason);
+  }
+
+  /**
    * Returns the WebSocket, or undefined if none is possible. It stops waiting when the signal is
    * aborted.
    * @param {AbortSignal} signal
@@ -62,12 +72,7 @@ export class Lines {
     if (!this.#possible || performance.now() < this.#blocked + blockedTime) return undefined;
     if (this.#socket?.free) return this.#socket;
     this.#opening ??= this.#connect().finally(() => (this.#opening = undefined));
-    const opening = this.#opening;
-    return new Promise((resolve, reject) => {
-      const abort = () => reject(signal.reason);
-      signal.addEventListener('abort', abort, { once: true });
-      opening.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
-    });
+    return unlessAborted(this.#opening, signal);
   }
 
   /**
@@ -79,13 +84,13 @@ export class Lines {
     const path = '/v1/ws';
     for (let attempt = 0; attempt < (this.#socket ? attempts.later : attempts.first); attempt++) {
       try {
-        this.#socket = await Socket.open(this.#client.address + path, this.#client.tokens, await this.#ticket());
+        this.#socket = await Socket.open(this.#session.address + path, this.#session.tokens, await this.#ticket());
       } catch {
         await this.#ask(path);
-        await wait(pause(this.#client.settings.backoff, attempt), undefined);
+        await wait(pause(this.#session.settings.backoff, attempt), undefined);
         continue;
       }
-      this.#client.outage.end();
+      this.#session.outage.end();
       // they may occupy all connections
       for (const stream of this.#streams) stream.abort(new Error('the live query continues on a WebSocket'));
       return this.#socket;
@@ -100,9 +105,8 @@ export class Lines {
    * @returns {Promise<string | undefined>}
    */
   async #ticket() {
-    if (Object.keys(this.#client.headers).length === 0 && !this.#client.tokens) return undefined;
-    const response = await this.#client.fetch('/v1/auth/ticket', { method: 'POST' });
-    return (await response.json()).ticket;
+    if (Object.keys(this.#session.headers).length === 0 && !this.#session.tokens) return undefined;
+    return (await this.#session.ask({ path: '/v1/auth/ticket', body: '' })).ticket;
   }
 
   /**
@@ -112,9 +116,9 @@ export class Lines {
    */
   async #ask(path) {
     try {
-      await this.#client.fetch(path, {});
+      await this.#session.ask({ path });
     } catch (error) {
-      if (!(error instanceof KalamError) || mayPass(error) || error.status === 401 || error.status === 403) throw error;
+      if (mayPass(error) || (error instanceof KalamError && [0, 401, 403].includes(error.status))) throw error;
     }
   }
 
@@ -127,15 +131,19 @@ export class Lines {
   async *#stream(body, signal) {
     const connection = new AbortController();
     this.#streams.add(connection);
-    const watchdog = new Watchdog(() => connection.abort(new Error('the server was silent for too long')));
+    const watchdog = new Watchdog(() => connection.abort(new Silence(false)));
+    const forgetSignal = whenAborted(signal, (reason) => connection.abort(reason));
+    const forgetOnline = whenOnline(() => connection.abort(new Error('the network has changed')));
     try {
       watchdog.start();
-      const response = await this.#client.fetch('/v1/subscribe', {
-        method: 'POST', body, headers: { 'Content-Type': 'application/json', Accept: 'text/event-stream' }, signal: AbortSignal.any([signal, connection.signal]),
+      const response = await this.#session.fetch('/v1/subscribe', {
+        method: 'POST', body, headers: { 'Content-Type': 'application/json', Accept: 'text/event-stream' }, signal: connection.signal,
       });
-      yield* frames(response, watchdog);
+      yield* frames(response, watchdog, connection.signal);
     } finally {
       watchdog.stop();
+      forgetSignal();
+      forgetOnline();
       connection.abort();
       this.#streams.delete(connection);
     }

@@ -1,7 +1,8 @@
-import { KalamError, mayPass } from './error.js';
+import { KalamError, mayPass, Silence } from './error.js';
+import { whenOnline } from './online.js';
 
 /** @import { ClientOptions } from './index.js' */
-/** @import { Outage } from './outage.js' */
+/** @import { Session } from './session.js' */
 
 /**
  * Returns the pause in ms after the n-th failure in a row, from 0. It is random, so that the
@@ -17,7 +18,8 @@ export function pause(backoff, n, error) {
 }
 
 /**
- * Waits for so many ms. If the signal is aborted first it rejects with the reason.
+ * Waits for so many ms, or until the browser is online again. If the signal is aborted first it
+ * rejects with the reason.
  * @param {number} ms
  * @param {AbortSignal | undefined} signal
  * @returns {Promise<void>}
@@ -25,15 +27,16 @@ export function pause(backoff, n, error) {
 export function wait(ms, signal) {
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted();
-    const abort = () => {
+    const end = () => {
       clearTimeout(timer);
-      reject(signal?.reason);
+      forget();
+      signal?.removeEventListener('abort', end);
+      if (signal?.aborted) reject(signal.reason);
+      else resolve();
     };
-    const timer = setTimeout(() => {
-      signal?.removeEventListener('abort', abort);
-      resolve();
-    }, ms);
-    signal?.addEventListener('abort', abort, { once: true });
+    const timer = setTimeout(end, ms);
+    const forget = whenOnline(end);
+    signal?.addEventListener('abort', end);
   });
 }
 
@@ -41,30 +44,44 @@ export function wait(ms, signal) {
  * For how many ms failed requests are repeated: fewer if there was never a reply, because the
  * address is probably wrong.
  */
-const patience = { reached: 30_000, unreached: 10_000 };
+const defaultPatience = { reached: 30_000, unreached: 10_000 };
+
+/**
+ * The time of a request's first failure, as performance.now(); Infinity if there was none.
+ * @typedef {{ since: number }} Patience
+ */
+
+/**
+ * Returns the time after which a request is not repeated.
+ * @param {Session} session
+ * @param {Patience} patience
+ * @returns {number}
+ */
+export function patienceEnds({ settings, outage }, { since }) {
+  return since + (settings.patience ?? defaultPatience[outage.reached ? 'reached' : 'unreached']);
+}
 
 /**
  * Calls attempt until it succeeds, fails with an error that will not pass, or patience has ended.
  * @template T
- * @param {{ settings: { backoff: { first: number, longest: number }, patience?: number }, outage:
- *   Outage }} client
- * @param {AbortSignal | undefined} signal
+ * @param {Session} session
+ * @param {AbortSignal} signal
  * @param {() => Promise<T>} attempt
+ * @param {Patience} [patience] is updated
  * @returns {Promise<T>}
  */
-export async function again({ settings, outage }, signal, attempt) {
-  let failed = Infinity; // time of the first failure
+export async function again(session, signal, attempt, patience = { since: Infinity }) {
   for (let n = 0; ; n++) {
     const began = performance.now();
     try {
       return await attempt();
     } catch (error) {
-      if (signal?.aborted || !mayPass(error)) throw error;
+      if (signal.aborted || !mayPass(error)) throw error;
       const now = performance.now();
-      failed = Math.min(failed, now);
-      const ms = pause(settings.backoff, n, error);
-      if (now + ms > failed + (settings.patience ?? patience[outage.reached ? 'reached' : 'unreached'])) throw error;
-      outage.note(error, began);
+      patience.since = error instanceof Silence && error.reachable ? now : Math.min(patience.since, now);
+      const ms = pause(session.settings.backoff, n, error);
+      if (now + ms > patienceEnds(session, patience)) throw error;
+      session.outage.note(error, began);
       await wait(ms, signal);
     }
   }

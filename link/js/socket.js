@@ -1,6 +1,7 @@
-import { KalamError } from './error.js';
+import { KalamError, Silence } from './error.js';
 import { Feed } from './feed.js';
 import { parse } from './json.js';
+import { whenOnline } from './online.js';
 
 /**
  * @import { Frame } from './frames.js'
@@ -20,7 +21,7 @@ const openingTime = 10_000;
  * After so many ms without a message the server is asked for one. After the third time the
  * connection is considered dead.
  */
-const silence = 15_000;
+const silence = 10_000;
 
 /** For so many ms the connection stays open without live queries. */
 const idleTime = 500;
@@ -41,6 +42,7 @@ export class Socket {
   /** @type {unknown} */
   #why; // the server closes the connection
   #ended = false;
+  #forgetOnline = whenOnline(() => this.close(new Error('the network has changed')));
 
   /**
    * @param {WebSocket} socket an open one
@@ -51,7 +53,7 @@ export class Socket {
     this.#tokens = tokens;
     this.#token = tokens?.last;
     socket.onmessage = ({ data }) => this.#take(data);
-    socket.onclose = () => this.#end(new Error('the connection was lost'));
+    socket.onclose = () => this.close(new Error('the connection was lost'));
     this.#heart = setInterval(() => this.#listen(), silence);
     this.#rest();
   }
@@ -68,15 +70,18 @@ export class Socket {
       const socket = new WebSocket(url.replace(/^http/, 'ws') + (ticket ? `?ticket=${encodeURIComponent(ticket)}` : ''));
       const fail = () => {
         clearTimeout(timer);
+        forgetOnline();
         socket.onopen = socket.onclose = null;
         socket.close();
         reject(new Error(`no WebSocket can be opened to ${url}`));
       };
       const timer = setTimeout(fail, openingTime);
+      const forgetOnline = whenOnline(fail);
       socket.onerror = () => undefined; // "close" follows
       socket.onclose = fail;
       socket.onopen = () => {
         clearTimeout(timer);
+        forgetOnline();
         resolve(new Socket(socket, tokens));
       };
     });
@@ -131,7 +136,7 @@ export class Socket {
       if (event) feed.add({ event, id: position, data }, text.length);
       else feed.end(new KalamError(body.error, status));
     } catch (fault) {
-      this.#end(fault);
+      this.close(fault);
     }
   }
 
@@ -147,20 +152,21 @@ export class Socket {
    * WebSocket itself.
    */
   #listen() {
-    if (++this.#silent === 3) this.#end(new Error('the server was silent for too long'));
+    if (++this.#silent === 3) this.close(new Silence(false));
     else this.#send('{"type":"ping","id":"ping"}');
   }
 
   /** Closes the connection if it is not used soon. */
   #rest() {
     clearTimeout(this.#idle);
-    if (!this.#ended) this.#idle = setTimeout(() => this.#end(undefined), idleTime);
+    if (!this.#ended) this.#idle = setTimeout(() => this.close(undefined), idleTime);
   }
 
   /** @param {unknown} error for the live queries, unless the server has given a reason */
-  #end(error) {
+  close(error) {
     if (this.#ended) return;
     this.#ended = true;
+    this.#forgetOnline();
     clearInterval(this.#heart);
     clearTimeout(this.#idle);
     this.#socket.onmessage = this.#socket.onclose = null;

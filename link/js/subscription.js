@@ -1,6 +1,8 @@
 import { KalamError, mayPass } from './error.js';
 import { stringify, typed } from './json.js';
-import { pause, wait } from './retry.js';
+import { randomKey } from './key.js';
+import { patienceEnds, pause, wait } from './retry.js';
+import { isUnauthorized } from './tokens.js';
 
 /** @import { Client } from './client.js' */
 /** @import { Frame } from './frames.js' */
@@ -8,11 +10,10 @@ import { pause, wait } from './retry.js';
 
 const changes = new Set(['insert', 'update', 'delete']);
 
-const closed = new Error('the subscription is closed');
-
 /** A live query that resumes after a lost connection. */
 export class Subscription {
   #client;
+  #session; // to which the position and the delivered rows belong
   #options;
   #request;
   #ending = new AbortController();
@@ -30,6 +31,7 @@ export class Subscription {
    */
   constructor(client, sql, options) {
     this.#client = client;
+    this.#session = client.session;
     this.#options = options;
     this.#request = {
       sql, params: options.params, namespace: options.namespace ?? client.settings.namespace, last_rows: options.lastRows, at_least: client.atLeast(options),
@@ -43,7 +45,7 @@ export class Subscription {
   }
 
   close() {
-    this.#ending.abort(closed);
+    this.#ending.abort(new Error('the subscription is closed'));
   }
 
   /**
@@ -51,13 +53,53 @@ export class Subscription {
    * @param {RequestOptions} [options]
    */
   async acknowledge(position, options = {}) {
-    await this.#client.send(`/v1/subscriptions/${encodeURIComponent(this.#options.name ?? '')}/ack`, stringify({ position }), options);
+    const path = `/v1/subscriptions/${encodeURIComponent(this.#options.name ?? '')}/ack`;
+    const session = this.#ready ? this.#session : this.#client.session; // not the next user's position
+    await session.send({ path, body: stringify({ position }), key: randomKey() }, options.signal);
   }
 
   /** @returns {AsyncGenerator<Event, void, void>} */
   async *[Symbol.asyncIterator]() {
     const signal = AbortSignal.any([this.#ending.signal, ...(this.#options.signal ? [this.#options.signal] : [])]);
-    yield* this.#deliver();
+    try {
+      while (!signal.aborted) {
+        if (this.#session.ended) yield* this.#changeUser();
+        const session = this.#session;
+        const call = session.begin(signal);
+        try {
+          yield* this.#deliver();
+          yield* this.#connections(call.signal);
+        } catch (error) {
+          if (!session.ended) throw error;
+        } finally {
+          call.release();
+        }
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    }
+    if (!this.#ending.signal.aborted) signal.throwIfAborted();
+  }
+
+  /**
+   * Moves on to the client's current session. The former user's rows are void even if the server
+   * refuses the query for the next one.
+   * @returns {Generator<Event, void, void>}
+   */
+  *#changeUser() {
+    this.#session = this.#client.session;
+    this.#due = [];
+    if (this.#started || this.#ready) yield this.#reset('the user has changed');
+  }
+
+  /**
+   * Returns the events of one connection after another. It ends only with an error.
+   * @param {AbortSignal} signal
+   * @returns {AsyncGenerator<Event, void, void>}
+   */
+  async *#connections(signal) {
+    const session = this.#session;
+    const refused = { since: Infinity }; // since when the token function has had no valid token
     for (let failures = 0; ; failures++) {
       const began = performance.now();
       let told = false;
@@ -69,20 +111,16 @@ export class Subscription {
           yield event;
         }
       } catch (error) {
-        if (this.#ending.signal.aborted) return;
         signal.throwIfAborted();
-        if (this.#client.tokens?.hasExpired(error)) continue;
-        if (!mayPass(error)) throw error;
+        if (told) refused.since = Infinity;
+        if (session.tokens?.hasExpired(error)) continue;
+        if (isUnauthorized(error)) refused.since = Math.min(refused.since, performance.now());
+        if (!mayPass(error) || (isUnauthorized(error) && performance.now() >= patienceEnds(session, refused))) throw error;
         failure = error;
-        this.#client.outage.note(error, told ? performance.now() : began);
+        session.outage.note(error, told ? performance.now() : began);
       }
       if (told) failures = 0;
-      try {
-        await wait(pause(this.#client.settings.backoff, failures, failure), signal);
-      } catch (error) {
-        if (error === closed) return;
-        throw error;
-      }
+      await wait(pause(session.settings.backoff, failures, failure), signal);
     }
   }
 
@@ -100,14 +138,15 @@ export class Subscription {
     let token; // the last one that the server got, if the live query has a request of its own
     /** @type {Event[]} */
     let open = []; // changes of a result whose position has not come yet
-    for await (const frame of await this.#client.lines.subscribe(body, signal)) {
+    for await (const frame of await this.#session.lines.subscribe(body, signal)) {
+      signal.throwIfAborted();
       if (frame.event === 'expiring') {
-        token = this.#client.tokens?.renewStream(this.#client, id, token);
+        token = this.#session.tokens?.renewStream(this.#session, id, token);
         continue;
       }
       if (frame.event === 'subscribed') {
         id = frame.data.id;
-        token = this.#client.tokens?.last;
+        token = this.#session.tokens?.last;
         type = typed(frame.data.columns, this.#client.settings.integers);
         if (this.#started) yield this.#reset('the connection was lost before all initial rows had come');
         continue;
@@ -129,7 +168,7 @@ export class Subscription {
    * @returns {Generator<Event, void, void>}
    */
   *#deliver() {
-    for (let event = this.#due.shift(); event; event = this.#due.shift()) {
+    for (let event = this.#due.shift(); event && !this.#session.ended; event = this.#due.shift()) {
       if ('position' in event && this.#due.length === 0) this.#position = event.position;
       yield event;
     }

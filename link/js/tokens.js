@@ -1,6 +1,7 @@
-import { KalamError } from './error.js';
+import { asTemporary, KalamError } from './error.js';
+import { unlessAborted } from './signal.js';
 
-/** @import { Client } from './client.js' */
+/** @import { Session } from './session.js' */
 
 /**
  * The bearer tokens of a client. The last one is used until it is about to expire, or the server
@@ -36,26 +37,50 @@ export class Tokens {
 
   /**
    * Sends a request with the last token and, if the server refuses that, once more with a new one.
-   * @param {(headers: Record<string, string>) => Promise<Response>} send
+   * If the function has no token yet, or still one that has expired, the error is temporary.
+   * @param {(headers: Record<string, string>) => Promise<Response>} send rejects with a refusal
+   * @param {AbortSignal | undefined} signal
    */
-  async send(send) {
-    /** @param {Promise<string>} token */
-    const attempt = async (token) => send({ Authorization: `Bearer ${await token}` });
+  async send(send, signal) {
     const used = this.other(undefined);
-    const response = await attempt(used);
-    return response.status === 401 ? attempt(this.other(used)) : response;
+    try {
+      return await send({ Authorization: `Bearer ${await this.#await(used, signal)}` });
+    } catch (error) {
+      if (!isUnauthorized(error)) throw error;
+    }
+    const token = await this.#await(this.other(used), signal);
+    try {
+      return await send({ Authorization: `Bearer ${token}` });
+    } catch (error) {
+      throw isUnauthorized(error) && (!token || /expired/.test(error.message)) ? asTemporary(error) : error;
+    }
+  }
+
+  /**
+   * Waits for a token. If the request ends first the next one calls the function again: this call
+   * may never return.
+   * @param {Promise<string>} token
+   * @param {AbortSignal | undefined} signal
+   */
+  async #await(token, signal) {
+    try {
+      return await unlessAborted(token, signal);
+    } catch (error) {
+      if (this.#last === token) this.#last = undefined;
+      throw error instanceof KalamError || signal?.aborted ? error : asTemporary(error);
+    }
   }
 
   /**
    * Gives a live query with a request of its own another token than the one that was used, and
    * returns that. If it fails the server ends the live query, which then connects again.
-   * @param {Client} client
+   * @param {Session} session
    * @param {string} id of the live query
    * @param {Promise<string> | undefined} used
    */
-  renewStream(client, id, used) {
+  renewStream(session, id, used) {
     const next = this.other(used);
-    next.then(() => client.fetch(`/v1/subscriptions/${encodeURIComponent(id)}/renew`, { method: 'POST' })).catch(() => undefined);
+    next.then(() => session.ask({ path: `/v1/subscriptions/${encodeURIComponent(id)}/renew`, body: '' })).catch(() => undefined);
     return next;
   }
 
@@ -66,4 +91,12 @@ export class Tokens {
   hasExpired(error) {
     return error instanceof KalamError && error.code === 'unauthorized' && error.status === 0;
   }
+}
+
+/**
+ * @param {unknown} error
+ * @returns {error is KalamError}
+ */
+export function isUnauthorized(error) {
+  return error instanceof KalamError && error.status === 401;
 }

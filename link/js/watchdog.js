@@ -1,8 +1,8 @@
 /**
- * After so many ms without data a connection is considered dead: three times the longest pause
- * between two messages of the server.
+ * After so many ms without data a connection is considered dead: twice the longest pause between
+ * two messages of the server.
  */
-const silence = 45_000;
+const silence = 30_000;
 
 /** Calls a function if it is not stopped in time. */
 export class Watchdog {

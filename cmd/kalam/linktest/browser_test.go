@@ -153,8 +153,9 @@ func TestBrowserJavaScript(t *testing.T) {
 	r, env := newRig(t)
 	script := `import { tests } from '/test/suite.js';
 import { tests as more } from '/test/eventsource.js';
+import { online, tests as faults } from '/test/faults.js';
 const env = ` + asObject(t, env) + `;
-const lines = await Promise.all(Object.entries({ ...tests, ...more }).map(async ([name, run]) => {
+const attempt = async ([name, run]) => {
   try {
     const began = performance.now();
     await run({ rig: env.LINKTEST_RIG, shared: env.KALAM_URL });
@@ -162,7 +163,8 @@ const lines = await Promise.all(Object.entries({ ...tests, ...more }).map(async 
   } catch (error) {
     return 'FAILED: ' + name + ': ' + error.stack;
   }
-}));
+};
+const lines = [await attempt(['online', online]), ...await Promise.all(Object.entries({ ...tests, ...more, ...faults }).map(attempt))];
 report(lines.every((line) => line.startsWith('passed')), lines.join('\n'));
 `
 	said := browse(t, r, script, http.FileServerFS(os.DirFS(jsDir)))

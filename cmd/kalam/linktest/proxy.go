@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 )
 
 // proxy passes TCP connections on, and breaks some on purpose.
@@ -15,7 +16,8 @@ type proxy struct {
 	work     sync.WaitGroup
 
 	mu     sync.Mutex
-	open   map[net.Conn]struct{}
+	open   map[net.Conn]*atomic.Bool // whether what is sent to it is dropped
+	down   bool                      // it answers every request with status 502
 	closed bool
 	most   int64 // bytes that a connection carries before it is cut, at most; 0: no limit
 	random *rand.Rand
@@ -27,7 +29,7 @@ func newProxy(target func() (string, error)) (*proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &proxy{listener: l, target: target, open: make(map[net.Conn]struct{})}
+	p := &proxy{listener: l, target: target, open: make(map[net.Conn]*atomic.Bool)}
 	p.work.Go(func() {
 		for {
 			c, err := l.Accept()
@@ -49,6 +51,13 @@ func (p *proxy) cut(most int64, seed uint64) {
 func (p *proxy) serve(client net.Conn) {
 	defer p.forget(client)
 	if !p.keep(client) {
+		return
+	}
+	p.mu.Lock()
+	refuses := p.down
+	p.mu.Unlock()
+	if refuses {
+		refuse(client)
 		return
 	}
 	address, err := p.target()
@@ -90,7 +99,10 @@ func (p *proxy) pass(to, from net.Conn, limit int64) {
 	if limit >= 0 {
 		in = io.LimitReader(from, limit)
 	}
-	n, _ := io.Copy(to, in) // whatever ended it, both sides are closed
+	p.mu.Lock()
+	out := mutable{to, p.open[to]}
+	p.mu.Unlock()
+	n, _ := io.Copy(out, in) // whatever ended it, both sides are closed
 	for _, c := range []net.Conn{to, from} {
 		if tcp, ok := c.(*net.TCPConn); ok && n == limit {
 			_ = tcp.SetLinger(0)
@@ -104,7 +116,7 @@ func (p *proxy) keep(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.closed {
-		p.open[c] = struct{}{}
+		p.open[c] = new(atomic.Bool)
 	}
 	return !p.closed
 }

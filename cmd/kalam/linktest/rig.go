@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +29,10 @@ const patience = 2 * time.Minute
 //	POST /servers/{name}/start                starts it again, with the same data
 //	POST /servers/{name}/cut?bytes=n&seed=s   breaks each new connection after a random number of bytes up to n, 0: none
 //	/plain/{name}/...                         the server behind a proxy that lets no WebSocket through
+//	/stranger/{name}/...                      the server as pages see it that it does not let in
+//	POST /gateways/{name}/up                  the address of a proxy in front of the server "shared"
+//	POST /gateways/{name}/down                closes its connections; it answers 502 until it is up
+//	POST /gateways/{name}/mute                its open connections drop all bytes from now on
 //
 // A server starts when it is first connected to. Safe for concurrent use.
 type Rig struct {
@@ -41,9 +46,10 @@ type Rig struct {
 	served chan struct{}
 	binary func() (string, error)
 
-	mu      sync.Mutex
-	servers map[string]*Server
-	page    http.Handler
+	mu       sync.Mutex
+	servers  map[string]*Server
+	gateways map[string]*proxy
+	page     http.Handler
 }
 
 // Host is a name that no machine has.
@@ -66,6 +72,7 @@ func New() (*Rig, error) {
 	}
 	r := &Rig{
 		URL: "http://" + address, Elsewhere: "http://" + net.JoinHostPort(Host, port), dir: dir, served: make(chan struct{}), servers: make(map[string]*Server), page: http.NotFoundHandler(),
+		gateways: make(map[string]*proxy),
 	}
 	r.binary = sync.OnceValues(func() (string, error) { return binary(context.Background(), dir) })
 	r.http = &http.Server{Handler: r.handler(), ReadHeaderTimeout: patience}
@@ -104,6 +111,12 @@ func (r *Rig) handler() http.Handler {
 		return errors.Join(err1, err2)
 	})
 	mux.HandleFunc("/plain/{name}/", r.passPlain)
+	mux.HandleFunc("/stranger/{name}/", func(w http.ResponseWriter, q *http.Request) {
+		q.Header.Set("Origin", "http://stranger.test")
+		q.URL.Path = "/plain" + strings.TrimPrefix(q.URL.Path, "/stranger")
+		r.passPlain(w, q)
+	})
+	mux.HandleFunc("POST /gateways/{name}/{state}", r.steerGateway)
 	mux.HandleFunc("/", func(w http.ResponseWriter, q *http.Request) {
 		r.mu.Lock()
 		page := r.page
@@ -174,6 +187,9 @@ func (r *Rig) Close() error {
 	for _, s := range r.servers {
 		s.Kill()
 		s.proxy.close()
+	}
+	for _, p := range r.gateways {
+		p.close()
 	}
 	err := r.http.Close()
 	<-r.served

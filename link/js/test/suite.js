@@ -38,7 +38,7 @@ export async function newTable(client, definition) {
  * @param {Promise<unknown>} promise
  * @returns {Promise<any>}
  */
-async function failure(promise) {
+export async function failure(promise) {
   try {
     await promise;
   } catch (error) {
@@ -47,7 +47,7 @@ async function failure(promise) {
   throw new Error('nothing failed');
 }
 
-const eager = { backoff: { first: 1, longest: 100 }, patience: 180_000 };
+export const eager = { backoff: { first: 1, longest: 100 }, patience: 180_000 };
 
 /** @type {Record<string, (world: World) => Promise<void>>} */
 export const tests = {

@@ -35,3 +35,8 @@ export const rows: Promise<Message[]> = client.query<Message>('SELECT id, body F
 client.table('app.messages').insert(5);
 
 export const reset: Event = { type: 'reset', reason: '' };
+
+export const one: Promise<Message | undefined> = client.table('app.messages').read<Message>(1n);
+
+client.setToken(async () => 'secret');
+client.setToken(null);

@@ -2,6 +2,7 @@ import dataclasses
 import datetime
 import decimal
 import math
+import pickle
 import threading
 import time
 import uuid
@@ -10,7 +11,7 @@ from collections.abc import Callable
 import pytest
 from conftest import Rig
 
-from kalam_link import Client, Delete, Event, Initial, Insert, KalamError, Progress, Ready, Update
+from kalam_link import Client, Conflict, Delete, Event, Initial, Insert, KalamError, Progress, Ready, Update
 
 MakeTable = Callable[[str], str]
 
@@ -73,6 +74,52 @@ def test_writes(root: Client, table: MakeTable) -> None:
     assert rows.insert({"id": 9}, idempotency_key=name) == first
 
 
+def test_the_first_dot_ends_the_namespace(root: Client) -> None:
+    assert root.table("kafka.a.b")._path == "/v1/tables/kafka/a.b/rows"
+
+
+def test_a_row_is_read_by_key_and_written_if_unchanged(root: Client, table: MakeTable) -> None:
+    name = table("(a TEXT, day DATE, m DECIMAL(4,2), PRIMARY KEY (a, day)) WITH (partitions = 1)")
+    rows, day = root.table(name), datetime.date(2026, 1, 31)
+    position = rows.insert({"a": "x/y", "day": day, "m": 1.5}).position
+    row = rows.read(("x/y", day), version=True, at_least=position)
+    assert row == {"a": "x/y", "day": day, "m": decimal.Decimal("1.50"), "_version": 0}
+    assert rows.read(("x", day)) is None
+    rows.upsert(row)
+    with pytest.raises(KalamError) as refused:
+        rows.upsert(row)
+    assert pickle.loads(pickle.dumps(refused.value)).conflict == Conflict({"a": "x/y", "day": "2026-01-31"}, 1, 1)
+
+
+def test_results(root: Client, table: MakeTable) -> None:
+    assert root.query("SELECT 1 AS a, 2 AS a, 3 AS a_1").rows == [{"a": 1, "a_2": 2, "a_1": 3}]
+    name = table("(id BIGINT PRIMARY KEY, n INTEGER)")
+    root.table(name).insert({"id": 1})
+    assert root.query(f"UPDATE {name} SET n = 1")
+    assert not root.query(f"UPDATE {name} SET n = 1 WHERE id = 2")
+    assert not root.query(f"SELECT * FROM {name} WHERE id = 2")
+
+
+@pytest.mark.parametrize("span", [datetime.timedelta(1, 2, 3), datetime.timedelta(seconds=-1.5)])
+def test_a_timedelta_is_an_interval(root: Client, table: MakeTable, span: datetime.timedelta) -> None:
+    name, start = table("(id BIGINT PRIMARY KEY, at TIMESTAMP)"), datetime.datetime(2026, 1, 31)
+    root.table(name).insert({"id": 1, "at": start})
+    assert root.query(f"SELECT at + $1::INTERVAL AS at FROM {name}", [span]).rows == [{"at": start + span}]
+
+
+def test_events_have_their_origin(root: Client, table: MakeTable) -> None:
+    name = table("(id BIGINT PRIMARY KEY) WITH (partitions = 1)")
+    root.table(name).insert({"id": 1})
+    for event in root.subscribe(f"SELECT * FROM {name}"):
+        if isinstance(event, Ready):
+            root.table(name).insert({"id": 2})
+        if isinstance(event, (Initial, Insert)):
+            assert (event.partition, event.offset) == (0, event.row["id"] - 1)
+            assert isinstance(event.timestamp, datetime.datetime)
+        if isinstance(event, Insert):
+            break
+
+
 def test_statements_before_an_error_have_results(root: Client) -> None:
     with pytest.raises(KalamError) as refused:
         root.exec("SELECT 1 AS n; SELECT * FROM nowhere")
@@ -122,10 +169,11 @@ def test_the_result_of_an_aggregate_follows_its_table(root: Client, table: MakeT
     assert isinstance(next(iter(live)), Progress), "another loop goes on where the first was left"
 
 
-def test_a_live_query_with_a_name_goes_on_where_it_was_acknowledged(root: Client, table: MakeTable) -> None:
+@pytest.mark.parametrize("start", ["", "earliest", "latest"])
+def test_a_live_query_with_a_name_goes_on_where_it_was_acknowledged(root: Client, table: MakeTable, start: str) -> None:
     name = table("(id BIGINT PRIMARY KEY)")
     for n in range(3):
-        with root.subscribe(f"SELECT * FROM {name}", name=name) as live:
+        with root.subscribe(f"SELECT * FROM {name}", name=name, from_position=start) as live:
             for event in live:
                 if isinstance(event, Ready) and n == 0:
                     root.table(name).insert({"id": n})

@@ -7,13 +7,14 @@ for row in client.query("SELECT * FROM app.messages"):
 """
 
 from .client import Client, Column, Result, Table, Written
-from .error import KalamError
+from .error import Conflict, KalamError
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
 from .subscription import Subscription
 
 __all__ = [
     "Client",
     "Column",
+    "Conflict",
     "Delete",
     "Event",
     "Initial",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import secrets
 import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -10,10 +12,11 @@ from urllib.parse import quote
 
 from .error import KalamError
 from .events import Row
+from .order import is_query
 from .position import Frontier
 from .subscription import Subscription
-from .transport import Transport
-from .values import encode, parameters, plain, reader
+from .transport import SQL, Request, Transport
+from .values import encode, parameters, plain, reader, typed
 
 if TYPE_CHECKING:
     import pandas
@@ -34,6 +37,7 @@ class Result:
     """What a statement has returned. It is a sequence of its rows."""
 
     columns: list[Column]
+    """Columns of the same name are numbered: id, id_1."""
     rows: list[Row]
     row_count: int
     """Number of rows returned or, by a write, changed."""
@@ -44,6 +48,10 @@ class Result:
 
     def __len__(self) -> int:
         return len(self.rows)
+
+    def __bool__(self) -> bool:
+        """Report whether the statement has returned or changed any rows."""
+        return bool(self.rows) or self.row_count > 0
 
     def __getitem__(self, index: int) -> Row:
         return self.rows[index]
@@ -74,24 +82,39 @@ class Client:
         patience: float | None = None,
         on_retry: Callable[[Exception], None] | None = None,
         read_own_writes: bool = False,
+        timeout: float = 10.0,
+        ordered: bool = True,
     ) -> None:
         """Make a client of the server at http://host:port; nothing is sent yet.
 
         token is a bearer token, or a function that is called for the first one, and for another
-        when the server refuses the last one or says that it expires.
+        when the server refuses the last one or says that it expires. If it fails, or has no new
+        token yet, it is called again. It must return tokens of one user: see set_token.
         tls is for servers whose certificate the system does not trust.
         patience is for how many seconds a request is repeated after its first failure: 30, or 10 if
         the server has never answered.
         on_retry is called before each retry, in place of the warning in the log.
         With read_own_writes queries and live queries include the client's earlier writes, on
         whichever node of a cluster they run.
+        timeout is after how many seconds without an answer an attempt is given up and repeated.
+        Later attempts get more time, and a statement as much as the server works on it.
+        With ordered, writes wait for earlier ones that are being retried or are overdue, and are
+        then sent one at a time in the order of the calls.
         """
         if user:
             scheme, _, host = address.partition("://")
             address = f"{scheme}://{quote(user, safe='')}:{quote(password, safe='')}@{host.rpartition('@')[2]}"
-        self._transport = Transport(address, dict(headers or {}), token, tls, patience, on_retry)
+        self._transport = Transport(address, dict(headers or {}), token, tls, patience, on_retry, timeout, ordered)
         self._namespace = namespace
         self._seen = Frontier() if read_own_writes else None
+
+    def set_token(self, token: str | Callable[[], str] | None) -> None:
+        """Switch to another user, or sign out with None.
+
+        Requests that have no answer yet fail with the code user_changed. Live queries get a Reset
+        and start over as the new user.
+        """
+        self._transport.set_token(token)
 
     def close(self) -> None:
         """Close the connections that are kept. The client may be used again."""
@@ -119,10 +142,11 @@ class Client:
         self, sql: str, params: Iterable[Any] = (), *, at_least: str | None = None, idempotency_key: str | None = None
     ) -> list[Result]:
         """Run one or more statements and return the result of each."""
+        statement = self._statement(sql, params, at_least)
         try:
-            reply = self._transport.post("/v1/sql", self._statement(sql, params, at_least), idempotency_key)
+            reply = self._transport.post(SQL, statement, idempotency_key, writes=not is_query(sql))
         except KalamError as error:
-            error.results = [_result(r) for r in error.results]
+            error.results = [r if isinstance(r, Result) else _result(r) for r in error.results]
             raise
         results = [_result(r) for r in reply["results"]]
         for result in results:
@@ -136,8 +160,9 @@ class Client:
         import pyarrow.ipc
 
         body = encode(self._statement(sql, params, at_least))
-        headers = {"Content-Type": "application/json", "Accept": "application/vnd.apache.arrow.stream"}
-        reply = self._transport.again(lambda: self._transport.request("POST", "/v1/sql", body, headers))
+        arrow = "application/vnd.apache.arrow.stream"
+        request = Request(self._transport.session, SQL, body, secrets.token_hex(16), arrow)
+        reply = self._transport.send(request, writes=not is_query(sql))
         with pyarrow.ipc.open_stream(reply.body) as stream:
             return stream.read_all()
 
@@ -146,10 +171,10 @@ class Client:
         return self.arrow(sql, params, at_least=at_least).to_pandas()
 
     def table(self, name: str) -> Table:
-        """Return the table with the name "namespace.table", to write rows."""
-        namespace, _, table = name.rpartition(".")
+        """Return the table with the name "namespace.table". The first dot ends the namespace."""
+        namespace, table = name.split(".", 1) if "." in name else ("", name)
         path = f"/v1/tables/{quote(namespace or self._namespace, safe='')}/{quote(table, safe='')}/rows"
-        return Table(self._transport, path, self._wrote)
+        return Table(self._transport, path, self._wrote, self._at_least)
 
     def subscribe(
         self,
@@ -184,9 +209,12 @@ class Client:
         request: dict[str, Any] = {"sql": sql, "namespace": self._namespace}
         if values := parameters(params):
             request["params"] = values
-        if at_least := at_least or (str(self._seen) if self._seen else None):
+        if at_least := self._at_least(at_least):
             request["at_least"] = at_least
         return request
+
+    def _at_least(self, position: str | None) -> str | None:
+        return position or (str(self._seen) if self._seen else None)
 
     def _wrote(self, position: str) -> None:
         if self._seen:
@@ -194,15 +222,38 @@ class Client:
 
 
 class Table:
-    """A table that rows are written to: a mapping, a dataclass, or several of them.
+    """Reads and writes the rows of a table. Writes take a mapping, a dataclass, or several of them.
 
     Each write takes effect once, however often it has to be sent. idempotency_key is the name under
     which the server remembers it, a random one by default; with an empty one it is sent only once.
     atomic stores all rows or none, however many.
     """
 
-    def __init__(self, transport: Transport, path: str, wrote: Callable[[str], None]) -> None:
-        self._transport, self._path, self._wrote = transport, path, wrote
+    def __init__(
+        self, transport: Transport, path: str, wrote: Callable[[str], None],
+        at_least: Callable[[str | None], str | None],
+    ) -> None:  # fmt: skip
+        self._transport, self._path, self._wrote, self._at_least = transport, path, wrote, at_least
+
+    def read(self, key: object, *, version: bool = False, at_least: str | None = None) -> Row | None:
+        """Return the row with a key, which is a tuple if it has several columns, or None.
+
+        With version the row has its version as "_version". A write of that row then fails if the
+        row was changed meanwhile.
+        """
+        values = plain(key if isinstance(key, (tuple, list)) else [key])
+        path = "/".join(quote(v if isinstance(v, str) else json.dumps(v), safe="") for v in values)
+        path = f"{self._path}/{path}?columns=true"
+        if position := self._at_least(at_least):
+            path += f"&at_least={quote(position, safe='')}"
+        try:
+            reply = json.loads(self._transport.send(Request(self._transport.session, path)).body)
+        except KalamError as error:
+            if error.code == "key_not_found":
+                return None
+            raise
+        row = typed(reply["columns"])(reply["row"])
+        return {**row, "_version": reply["version"]} if version else row
 
     def insert(self, rows: object, *, idempotency_key: str | None = None, atomic: bool | None = None) -> Written:
         """Store new rows. It fails if a key exists already."""
@@ -224,16 +275,29 @@ class Table:
         several = isinstance(rows, Iterable) and not isinstance(rows, (Mapping, str, bytes))
         body = [plain(row) for row in rows] if several else plain(rows)  # type: ignore[attr-defined]
         path = f"{self._path}?mode={mode}" + ("" if atomic is None else f"&atomic={str(atomic).lower()}")
-        reply = self._transport.post(path, body, key)
+        reply = self._transport.post(path, body, key, writes=True)
         self._wrote(reply["position"])
         return Written(reply["row_count"], reply["position"])
 
 
 def _result(result: dict[str, Any]) -> Result:
-    columns = [Column(c["name"], c["type"]) for c in result.get("columns") or []]
+    columns = _distinct([Column(c["name"], c["type"]) for c in result.get("columns") or []])
     readers = [reader(c.type) for c in columns]
     rows = [
         {c.name: read(value) if read else value for c, read, value in zip(columns, readers, row, strict=True)}
         for row in result.get("rows") or []
     ]
     return Result(columns, rows, result.get("row_count", 0), result.get("position", ""))
+
+
+def _distinct(columns: list[Column]) -> list[Column]:
+    """Number columns of the same name as the server does in NDJSON: id, id_1."""
+    given = {c.name for c in columns}
+    distinct: dict[str, Column] = {}
+    for column in columns:
+        name, n = column.name, 0
+        while name in distinct or (n > 0 and name in given):
+            n += 1
+            name = f"{column.name}_{n}"
+        distinct[name] = Column(name, column.type)
+    return list(distinct.values())

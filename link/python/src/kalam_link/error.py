@@ -5,11 +5,24 @@ from __future__ import annotations
 import http.client
 import json
 import ssl
+from dataclasses import dataclass
 from typing import Any
 
 
+@dataclass(frozen=True)
+class Conflict:
+    """The row at which a write was refused."""
+
+    key: dict[str, Any]
+    """Its key columns."""
+    row: int
+    """Its place among the rows of the write, from 1; 0: not known."""
+    current_version: int | None
+    """Its version now; None if there is no such row."""
+
+
 class KalamError(Exception):
-    """A refusal by the server."""
+    """A refusal by the server, or user_changed."""
 
     def __init__(self, error: dict[str, Any], status: int, results: list[Any] | None = None) -> None:
         self.code: str = error["code"]
@@ -27,6 +40,9 @@ class KalamError(Exception):
         """Of a write that is stored in steps: number of rows stored before the error."""
         self.results = results or []
         """Results of the statements before the one that failed."""
+        self.conflict: Conflict | None = None
+        if at := error.get("conflict"):
+            self.conflict = Conflict(at.get("key", {}), at.get("row", 0), at.get("current_version"))
         hint = f" ({self.hint})" if self.hint else ""
         super().__init__(f"{self.code}: {self.message}{hint}")
 
@@ -35,19 +51,39 @@ class KalamError(Exception):
 
 
 def _restore(fields: dict[str, Any]) -> KalamError:
-    error = KalamError(fields, fields["status"], fields["results"])
+    error = KalamError({**fields, "conflict": None}, fields["status"], fields["results"])
     error.__dict__.update(fields)
     return error
 
 
+class SilenceError(TimeoutError):
+    """Ends an attempt during which the server was silent."""
+
+    def __init__(self, *args: object, reachable: bool = False) -> None:
+        super().__init__(*(args or ["the server was silent for too long"]))
+        self.reachable = reachable
+        """The server has answered another request meanwhile."""
+
+
+class TokenError(Exception):
+    """Carries an error of the token function, which may pass whatever its type."""
+
+    def __init__(self, error: Exception) -> None:
+        super().__init__(error)
+        self.error = error
+
+
 _PASSING = {"shutting_down", "overloaded", "rate_limited", "timeout"}
-_PASSING_STATUS = {429, 502, 503, 504}
+_PASSING_STATUS = {408, 429, 502, 503, 504, 520, 521, 522, 523, 524}
+"""Cloudflare answers 520 to 524 in place of 502 and 504."""
 
 
 def may_pass(error: Exception) -> bool:
     """Report whether a request that failed may succeed later."""
     if isinstance(error, KalamError):
-        return error.code in _PASSING or (error.code == "http_status" and error.status in _PASSING_STATUS)
+        return error.code in _PASSING or error.status in _PASSING_STATUS
+    if isinstance(error, TokenError):
+        return not isinstance(error.error, KalamError) or may_pass(error.error)
     if isinstance(error, ssl.SSLCertVerificationError):
         return False
     return isinstance(error, (OSError, http.client.HTTPException))
@@ -57,7 +93,7 @@ def refusal(body: bytes, status: int, retry_after: str | None) -> tuple[dict[str
     """Return the error of a reply, and the results before it. A proxy may have sent the reply."""
     try:
         reply = json.loads(body)
-        if reply["error"]["code"]:
+        if isinstance(reply["error"]["code"], str):
             return reply["error"], reply.get("results", [])
     except (ValueError, KeyError, TypeError):
         pass

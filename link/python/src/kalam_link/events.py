@@ -2,15 +2,29 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import datetime
+from dataclasses import dataclass, field
 from typing import Any, Union
 
 Row = dict[str, Any]
 """A row by column name."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Origin:
+    """Where and when a row was changed. The rows of aggregates and of ORDER BY have no origin.
+
+    It is ignored when events are compared.
+    """
+
+    partition: int | None = field(default=None, compare=False)
+    offset: int | None = field(default=None, compare=False)
+    """In the partition; also the version of the row."""
+    timestamp: datetime.datetime | None = field(default=None, compare=False)
+
+
 @dataclass(frozen=True)
-class Initial:
+class Initial(Origin):
     """A row that matches now."""
 
     row: Row
@@ -26,7 +40,7 @@ class Ready:
 
 
 @dataclass(frozen=True)
-class Insert:
+class Insert(Origin):
     """A row began to match. With the transition "enter" it was there before."""
 
     row: Row
@@ -36,7 +50,7 @@ class Insert:
 
 
 @dataclass(frozen=True)
-class Update:
+class Update(Origin):
     """A row that matched before and after."""
 
     old: Row
@@ -47,7 +61,7 @@ class Update:
 
 
 @dataclass(frozen=True)
-class Delete:
+class Delete(Origin):
     """A row ceased to match. With the transition "leave" it is still there."""
 
     row: Row

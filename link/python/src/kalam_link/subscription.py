@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import contextlib
+import socket
 import threading
 import time
 from collections.abc import Callable, Generator, Iterator
 from typing import Any
 from urllib.parse import quote
 
-from .error import KalamError, may_pass
+from .connections import Frame, Stream, interrupt
+from .error import KalamError, TokenError, may_pass
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
 from .retry import pause
-from .transport import Frame, Stream, Transport
-from .values import reader
+from .transport import Request, Transport
+from .values import instant, typed
 
 _CHANGES = {"insert", "update", "delete"}
 
@@ -34,8 +36,10 @@ class Subscription:
         self._ready = False  # "ready" has come
         self._fresh = False  # after a reset: resume with new initial rows
         self._due: list[Event] = []  # events that belong together and are not all delivered
-        self._stream: Stream | None = None
-        self._closed = threading.Event()
+        self._session = transport.session  # to which the position and the delivered rows belong
+        self._socket: socket.socket | None = None
+        self._closed = False
+        self._wake = threading.Event()  # ends a pause
 
     @property
     def position(self) -> str:
@@ -44,9 +48,10 @@ class Subscription:
 
     def close(self) -> None:
         """End the live query, and the loop that reads it without an error."""
-        self._closed.set()
-        if stream := self._stream:
-            stream.interrupt()
+        self._closed = True
+        self._wake.set()
+        if sock := self._socket:
+            interrupt(sock)
 
     def __enter__(self) -> Subscription:
         return self
@@ -57,64 +62,84 @@ class Subscription:
     def acknowledge(self, position: str) -> None:
         """Let the server remember, for a live query with a name, what has been dealt with."""
         path = f"/v1/subscriptions/{quote(self._request.get('name') or '', safe='')}/ack"
-        self._transport.post(path, {"position": position})
+        session = self._session if self._ready else None  # the position is not the next user's
+        self._transport.post(path, {"position": position}, session=session)
 
     def __iter__(self) -> Iterator[Event]:
-        yield from self._deliver()
-        failures = 0
-        while not self._closed.is_set():
+        while not self._closed:
+            if self._session.ended:
+                yield from self._change_user()
+            try:
+                yield from self._deliver()
+                yield from self._connections()
+            except Exception:
+                if not self._closed and not self._session.ended:
+                    raise
+
+    def _change_user(self) -> Iterator[Event]:
+        """Move on to the client's current user. The former user's rows are void in any case."""
+        self._session, self._due = self._transport.session, []
+        self._wake.clear()
+        if self._started or self._ready:
+            yield self._reset("the user has changed")
+
+    def _connections(self) -> Iterator[Event]:
+        """Return the events of one connection after another, until the user changes."""
+        session, failures = self._session, 0
+        refused: float | None = None  # since when the token function has had no valid token
+        while not self._closed:
             began, told = time.monotonic(), False
             failure: Exception | None = None
             try:
                 with contextlib.closing(self._connection()) as events:
                     for event in events:
-                        told = True
+                        told, refused = True, None
                         yield event
             except Exception as error:
-                if self._closed.is_set():
+                if self._closed or session.ended:
                     return
-                if (
-                    self._transport.tokens
-                    and isinstance(error, KalamError)
-                    and (error.code, error.status) == ("unauthorized", 0)
-                ):
+                failure = error.error if isinstance(error, TokenError) else error
+                expired = isinstance(error, KalamError) and (error.code, error.status) == ("unauthorized", 0)
+                if session.tokens and expired:
                     continue  # it goes on with a new token
-                if not may_pass(error):
-                    raise
-                failure = error
-                self._transport.outage.note(error, time.monotonic() if told else began)
+                if session.tokens and session.tokens.are_late(error):
+                    refused = refused or time.monotonic()
+                    if time.monotonic() >= refused + self._transport.patience:
+                        raise
+                elif not may_pass(error):
+                    raise failure from failure.__cause__
+                self._transport.outage.note(failure, time.monotonic() if told else began)
             failures = 0 if told else failures + 1
-            self._closed.wait(pause(max(failures - 1, 0), failure))
+            session.sleep(pause(max(failures - 1, 0), failure), self._wake)
 
     def _connection(self) -> Generator[Event, None, None]:
         """Return the events of one connection."""
         start = {"from": self._position or None, "snapshot": None if self._fresh else self._snapshot}
-        stream = self._transport.stream(
-            "/v1/subscribe", {k: v for k, v in {**self._request, **start}.items() if v is not None}
-        )
-        self._stream = stream
-        try:
-            if not self._closed.is_set():
-                yield from self._events(stream)
-        finally:
-            self._stream = None
-            stream.close()
+        request = {k: v for k, v in {**self._request, **start}.items() if v is not None}
+        with self._transport.stream(self._session, "/v1/subscribe", request, self._opened) as stream:
+            yield from self._events(stream)
+
+    def _opened(self, sock: socket.socket) -> None:
+        self._socket = sock
+        if self._closed:
+            interrupt(sock)
 
     def _events(self, stream: Stream) -> Iterator[Event]:
-        typed: Callable[[Row], Row] = dict
+        convert: Callable[[Row], Row] = dict
         query = ""  # the id under which the server knows the live query
         open_changes: list[Event] = []  # of a result, whose position has not come yet
         for frame in stream.frames():
+            self._session.check()
             if frame.event == "expiring":
                 self._renew(query)
                 continue
             if frame.event == "subscribed":
                 query = frame.data.get("id", "")
-                typed = _typed(frame.data["columns"])
+                convert = typed(frame.data["columns"])
                 if self._started:
                     yield self._reset("the connection was lost before all initial rows had come")
                 continue
-            event = self._event(frame, typed)
+            event = self._event(frame, convert)
             if event is None:
                 continue
             if isinstance(event, Reset):
@@ -128,23 +153,24 @@ class Subscription:
     def _deliver(self) -> Iterator[Event]:
         """Deliver the due events. With the last one the subscription moves on to its position."""
         while self._due:
+            self._session.check()
             event = self._due.pop(0)
             if not self._due and not isinstance(event, (Initial, Reset)):
                 self._position = event.position
             yield event
 
-    def _event(self, frame: Frame, typed: Callable[[Row], Row]) -> Event | None:
+    def _event(self, frame: Frame, convert: Callable[[Row], Row]) -> Event | None:
         """Turn a frame into an event for the loop; None if it is none, or one of a newer server."""
         data, position = frame.data, frame.id or self._position
         if frame.event == "row":
             self._started = True
-            return Initial(typed(data["row"]), data.get("index"))
-        if frame.event == "insert":
-            return Insert(typed(data["row"]), position, data.get("transition", ""), data.get("index"))
-        if frame.event == "delete":
-            return Delete(typed(data["row"]), position, data.get("transition", ""), data.get("index"))
+            return Initial(convert(data["row"]), data.get("index"), **_origin(data))
+        if frame.event in ("insert", "delete"):
+            kind = Insert if frame.event == "insert" else Delete
+            return kind(convert(data["row"]), position, data.get("transition", ""), data.get("index"), **_origin(data))
         if frame.event == "update":
-            return Update(typed(data["old"]), typed(data["new"]), position, data.get("index"), data.get("old_index"))
+            old, new = convert(data["old"]), convert(data["new"])
+            return Update(old, new, position, data.get("index"), data.get("old_index"), **_origin(data))
         if frame.event == "ready":
             before = self._ready  # it came before the connection was lost
             self._position, self._ready = position, True
@@ -167,23 +193,17 @@ class Subscription:
 
     def _renew(self, query: str) -> None:
         """Give the live query a new token. If that fails it ends, and starts again."""
-        tokens = self._transport.tokens
+        tokens = self._session.tokens
         if tokens is None:
             return
         try:
             tokens.other(tokens.other())
-            self._transport.request("POST", f"/v1/subscriptions/{quote(query, safe='')}/renew", b"", {})
+            self._transport.attempt(Request(self._session, f"/v1/subscriptions/{quote(query, safe='')}/renew", b""))
         except Exception as error:
             self._transport.outage.note(error, time.monotonic())
 
 
-def _typed(columns: list[dict[str, str]]) -> Callable[[Row], Row]:
-    """Return what turns the JSON of a row into Python's values."""
-    readers = [(c["name"], read) for c in columns if (read := reader(c["type"]))]
-
-    def convert(row: Row) -> Row:
-        for name, read in readers:
-            row[name] = read(row[name])
-        return row
-
-    return convert
+def _origin(data: dict[str, Any]) -> dict[str, Any]:
+    if "partition" not in data:
+        return {}
+    return {"partition": data["partition"], "offset": data["offset"], "timestamp": instant(data["timestamp"])}

@@ -1,4 +1,4 @@
-"""Requests to one server, over connections that are kept."""
+"""Requests to one server, with their retries and deadlines."""
 
 from __future__ import annotations
 
@@ -6,98 +6,40 @@ import base64
 import contextlib
 import http.client
 import json
-import os
 import secrets
 import socket
 import ssl
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple
-from urllib.parse import SplitResult, unquote, urlsplit
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import SplitResult, quote, unquote, urlsplit
 
-from .error import KalamError, may_pass, refusal
+from .connections import SILENCE, Connections, Reply, Stream
+from .error import KalamError, SilenceError, TokenError, may_pass, refusal
+from .order import Turn
 from .retry import Outage, pause
+from .session import Session
 from .values import encode
 
-SILENCE = 45.0
-"""Seconds without data after which a live query's connection is dead.
-
-The server's longest pause is a third of that.
-"""
-
-CONNECT = 10.0
-"""Seconds that a connection may take to be made."""
+SQL = "/v1/sql"
 
 
-class Reply(NamedTuple):
-    """A whole answer."""
+@dataclass
+class Request:
+    """A request on behalf of a user. It is a GET if it has no body."""
 
-    status: int
-    headers: http.client.HTTPMessage
-    body: bytes
-
-
-class Frame(NamedTuple):
-    """An event as the server sends it. Its id is the position, or empty."""
-
-    event: str
-    id: str
-    data: Any
-
-
-class Stream:
-    """The answer to a live query. close may be called by another thread."""
-
-    def __init__(
-        self, connection: http.client.HTTPConnection, sock: socket.socket, response: http.client.HTTPResponse
-    ) -> None:
-        self._connection, self._socket, self._response = connection, sock, response
-
-    def frames(self) -> Iterator[Frame]:
-        """Return the events as they come."""
-        waiting = b""
-        while more := self._response.read1(1 << 16):
-            *whole, waiting = (waiting + more).split(b"\n\n")
-            for text in whole:
-                frame = _frame(text.decode())
-                if frame.event:
-                    yield frame
-
-    def interrupt(self) -> None:
-        """End a read that waits in another thread."""
-        with contextlib.suppress(OSError):  # it may have ended already
-            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # TLS's own would wait for the read
-
-    def close(self) -> None:
-        """Free the connection."""
-        self._response.close()
-        self._connection.close()
-
-
-def _frame(text: str) -> Frame:
-    fields = {"event": "", "id": "", "data": ""}
-    for line in text.split("\n"):
-        name, _, value = line.partition(":")
-        if name in fields:
-            fields[name] += value.removeprefix(" ")
-    return Frame(fields["event"], fields["id"], json.loads(fields["data"]) if fields["event"] else None)
-
-
-class Tokens:
-    """The bearer tokens of a function. The last one is used until the server refuses it."""
-
-    def __init__(self, source: Callable[[], str]) -> None:
-        self._source = source
-        self._last = ""
-        self._lock = threading.Lock()
-
-    def other(self, used: str = "") -> str:
-        """Return another token than the one used. All who ask for it at once get the same."""
-        with self._lock:
-            if self._last == used:
-                self._last = self._source()
-            return self._last
+    session: Session
+    path: str
+    body: bytes | None = None
+    key: str = ""
+    """The idempotency key."""
+    accept: str = "application/json"
+    once: bool = False
+    """It must not be repeated."""
+    periods: int = 1
+    """For how many timeouts the server may be silent. Each attempt that exceeds it doubles it."""
 
 
 class Transport:
@@ -106,150 +48,182 @@ class Transport:
     def __init__(
         self, address: str, headers: dict[str, str], token: str | Callable[[], str] | None,
         tls: ssl.SSLContext | None, patience: float | None, on_retry: Callable[[Exception], None] | None,
+        timeout: float, ordered: bool,
     ) -> None:  # fmt: skip
         url = urlsplit(address)
         if url.scheme not in ("http", "https") or not url.hostname:
             raise ValueError(f"{address!r} is not the address of a server: use http://host:port")
-        self._url, self._tls = url, tls
-        self._headers = {**_basic(url), **headers}
-        if isinstance(token, str):
-            self._headers["Authorization"] = f"Bearer {token}"
-        self.tokens = Tokens(token) if callable(token) else None
+        if not timeout > 0:
+            raise ValueError(f"the timeout must be positive, not {timeout}")
+        self.session = Session({**_basic(url), **headers}, token)
         self.outage = Outage(f"{url.scheme}://{url.netloc.rpartition('@')[2]}", on_retry)
-        self._patience = patience
-        self._idle: list[http.client.HTTPConnection] = []
-        self._owner = os.getpid()
+        self._connections = Connections(url, tls, timeout)
+        self._patience, self._ordered = patience, ordered
+        self._lock = threading.Lock()
 
     def close(self) -> None:
         """Close the connections that are kept."""
-        while self._idle:
-            self._idle.pop().close()
+        self._connections.close()
 
-    def post(self, path: str, payload: object, key: str | None = None) -> Any:
+    def set_token(self, token: str | Callable[[], str] | None) -> None:
+        """End the session and start that of another user."""
+        with self._lock:
+            former = self.session
+            if isinstance(token, str) and token == former.token:
+                return
+            headers = {name: value for name, value in former.headers.items() if name.lower() != "authorization"}
+            self.session = Session(headers, token or None)
+        former.end()
+
+    @property
+    def patience(self) -> float:
+        """For how many seconds a request is repeated after its first failure."""
+        return self._patience if self._patience is not None else 30.0 if self.outage.reached else 10.0
+
+    def post(
+        self, path: str, payload: object, key: str | None = None, *, writes: bool = False,
+        session: Session | None = None,
+    ) -> Any:  # fmt: skip
         """Send JSON and return the reply's.
 
         key is the idempotency key: by default a random one. With an empty one it is sent only once.
         """
-        body = encode(payload)
-        headers = {"Content-Type": "application/json"}
-        if key is None:
-            key = secrets.token_hex(16)
-        if not key:
-            return json.loads(self.request("POST", path, body, headers, fresh=True).body)
-        headers["Idempotency-Key"] = key
-        return json.loads(self.again(lambda: self.request("POST", path, body, headers)).body)
+        key = secrets.token_hex(16) if key is None else key
+        request = Request(session or self.session, path, encode(payload), key, once=not key)
+        return json.loads(self.send(request, writes=writes).body)
 
-    def again(self, attempt: Callable[[], Reply]) -> Reply:
-        """Call attempt until it succeeds, fails for good, or patience has ended."""
-        failed: float | None = None
-        n = 0
-        while True:
-            began = time.monotonic()
-            try:
-                return attempt()
-            except Exception as error:
-                if not may_pass(error):
-                    raise
-                now, seconds = time.monotonic(), pause(n, error)
-                failed = now if failed is None else failed
-                patience = self._patience if self._patience is not None else 30.0 if self.outage.reached else 10.0
-                if now + seconds > failed + patience:
-                    raise
-                self.outage.note(error, began)
-            time.sleep(seconds)
-            n += 1
-
-    def request(self, method: str, path: str, body: bytes, headers: dict[str, str], fresh: bool = False) -> Reply:
-        """Send one request. A refusal by the server is a KalamError."""
-        reply = self._authorized(lambda signed: self._exchange(method, path, body, {**headers, **signed}, fresh))
-        self._check(reply)
+    def send(self, request: Request, *, writes: bool = False) -> Reply:
+        """Send a request until it is answered. With writes it keeps its order among the writes."""
+        if not writes or not self._ordered:
+            return self._again(request, None)
+        order, answered = request.session.writes, False
+        turn = order.enter()
+        try:
+            reply = self._again(request, turn)
+            answered = True
+        except KalamError as error:
+            answered = not may_pass(error)
+            raise
+        finally:
+            order.leave(turn, answered)
         return reply
 
-    def stream(self, path: str, payload: object) -> Stream:
-        """Start a live query."""
-        body = encode(payload)
-        opened: list[Stream] = []
+    def _again(self, request: Request, turn: Turn | None) -> Reply:
+        """Make attempts until one succeeds, fails for good, or patience has ended."""
+        session = request.session
+        failed: float | None = None  # the time of the first failure
+        n = 0
+        while True:
+            if turn:
+                since = session.writes.wait(turn, self.patience)
+                failed = failed or since
+            began = time.monotonic()
+            try:
+                return self.attempt(request)
+            except Exception as caught:
+                session.check()
+                error = caught.error if isinstance(caught, TokenError) else caught
+                now, seconds = time.monotonic(), pause(n, error)
+                if failed is None or (isinstance(error, SilenceError) and error.reachable):
+                    failed = now
+                passing = may_pass(caught) or (session.tokens and session.tokens.are_late(error))
+                final = request.once or not passing or now + seconds > failed + self.patience
+            if final:
+                raise error
+            if turn:
+                session.writes.failed(turn, error)
+            self.outage.note(error, began)
+            session.sleep(seconds, threading.Event())
+            n += 1
+
+    def attempt(self, request: Request) -> Reply:
+        """Send a request once. A refusal by the server is a KalamError."""
+        headers = {"Accept": request.accept}
+        if request.body is not None:
+            headers["Content-Type"] = "application/json"
+        if request.key:
+            headers["Idempotency-Key"] = request.key
+        return self._authorized(request.session, lambda signed: self._exchange(request, {**signed, **headers}))
+
+    @contextlib.contextmanager
+    def stream(
+        self, session: Session, path: str, payload: object, opened: Callable[[socket.socket], None]
+    ) -> Iterator[Stream]:
+        """Start a live query. opened gets its socket, so that another thread can interrupt it."""
+        headers = {"Content-Type": "application/json", "Accept": "text/event-stream"}
+        streams: list[Stream] = []
 
         def attempt(signed: dict[str, str]) -> Reply:
-            connection = self._connect(SILENCE)
-            try:
-                sock = connection.sock
-                headers = {"Content-Type": "application/json", "Accept": "text/event-stream", **self._headers, **signed}
-                connection.request("POST", self._url.path.rstrip("/") + path, body, headers)
-                response = connection.getresponse()
-                if response.status == http.client.OK:
-                    opened.append(Stream(connection, sock, response))
-                    return Reply(response.status, response.headers, b"")
-                return Reply(response.status, response.headers, response.read())
-            finally:
-                if not opened:
-                    connection.close()
+            connection = held.enter_context(contextlib.closing(self._connections.connect()))
+            connection.sock.settimeout(SILENCE)
+            held.enter_context(session.using(connection.sock))
+            opened(connection.sock)
+            self._connections.send(connection, path, encode(payload), {**signed, **headers})
+            response = held.enter_context(connection.getresponse())
+            streams.append(Stream(response))
+            return Reply(response.status, response.headers, b"" if response.status == 200 else response.read())
 
-        self._check(self._authorized(attempt))
-        return opened[0]
+        with contextlib.ExitStack() as held:
+            self._authorized(session, attempt)
+            yield streams[-1]
 
-    def _authorized(self, attempt: Callable[[dict[str, str]], Reply]) -> Reply:
+    def _authorized(self, session: Session, attempt: Callable[[dict[str, str]], Reply]) -> Reply:
         """Send a request with the last token and, if that is refused, once more with a new one."""
-        if self.tokens is None:
-            return attempt({})
-        used = self.tokens.other()
-        reply = attempt({"Authorization": f"Bearer {used}"})
-        if reply.status != http.client.UNAUTHORIZED:
-            return reply
-        return attempt({"Authorization": f"Bearer {self.tokens.other(used)}"})
-
-    def _check(self, reply: Reply) -> None:
+        session.check()
+        if session.tokens is None:
+            reply = attempt(session.headers)
+        else:
+            used = session.tokens.other()
+            reply = attempt({**session.headers, "Authorization": f"Bearer {used}"})
+            if reply.status == http.client.UNAUTHORIZED:
+                reply = attempt({**session.headers, "Authorization": f"Bearer {session.tokens.other(used)}"})
         if reply.status < 300:
             self.outage.end()
-            return
+            return reply
         self.outage.reached = True
         error, results = refusal(reply.body, reply.status, reply.headers["Retry-After"])
         raise KalamError(error, reply.status, results)
 
-    def _exchange(self, method: str, path: str, body: bytes, headers: dict[str, str], fresh: bool) -> Reply:
-        connection = None if fresh else self._kept()
-        if connection is not None:
+    def _exchange(self, request: Request, headers: dict[str, str]) -> Reply:
+        def exchange(connection: http.client.HTTPConnection) -> Reply:
+            with contextlib.ExitStack() as unused:
+                unused.callback(connection.close)
+                with request.session.using(connection.sock):
+                    unused.pop_all()
+                    return self._connections.exchange(
+                        connection, request.path, request.body, headers, lambda n: self._judge(request, n)
+                    )
+
+        if not request.once and (kept := self._connections.kept()):
             try:
-                return self._send(connection, method, path, body, headers)
+                return exchange(kept)
             except (ConnectionError, http.client.BadStatusLine):
                 self.close()  # the server has closed those that were idle
-        return self._send(self._connect(None), method, path, body, headers)
+        return exchange(self._connections.connect())
 
-    def _send(
-        self, connection: http.client.HTTPConnection, method: str, path: str, body: bytes, headers: dict[str, str]
-    ) -> Reply:
-        whole = False
+    def _judge(self, request: Request, periods: int) -> None:
+        """Raise SilenceError if an attempt ends after so many timeouts without data.
+
+        A statement may rightly take any time. The server is asked whether it runs the statement,
+        and the attempt goes on if it does. In a cluster another node may get that question, which
+        is why the time also grows for statements.
+        """
+        self.close()  # the idle connections may be dead too
+        asks = request.path == SQL or request.once
+        if asks and (self._is_running(request) or request.once):
+            return
+        if periods >= request.periods:
+            request.periods *= 2
+            raise SilenceError(reachable=asks)
+
+    def _is_running(self, request: Request) -> bool:
         try:
-            connection.request(method, self._url.path.rstrip("/") + path, body, {**self._headers, **headers})
-            response = connection.getresponse()
-            reply = Reply(response.status, response.headers, response.read())
-            whole = not response.will_close
-        finally:
-            if whole:
-                self._idle.append(connection)
-            else:
-                connection.close()
-        return reply
-
-    def _kept(self) -> http.client.HTTPConnection | None:
-        if self._owner != os.getpid():  # the parent process goes on with these
-            self._idle, self._owner = [], os.getpid()
-        try:
-            return self._idle.pop()
-        except IndexError:
-            return None
-
-    def _connect(self, timeout: float | None) -> http.client.HTTPConnection:
-        host, port = self._url.hostname or "", self._url.port
-        connection = (
-            http.client.HTTPSConnection(host, port, timeout=CONNECT, context=self._tls)
-            if self._url.scheme == "https"
-            else http.client.HTTPConnection(host, port, timeout=CONNECT)
-        )
-        connection.connect()
-        connection.sock.settimeout(timeout)  # a query may take long
-        connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        return connection
+            reply = self.attempt(Request(request.session, f"{SQL}/running?key={quote(request.key, safe='')}"))
+            return bool(json.loads(reply.body).get("running"))
+        except (KalamError, ValueError):
+            return False
+        except (OSError, http.client.HTTPException, TokenError) as error:
+            raise SilenceError(reachable=False) from error
 
 
 def _basic(url: SplitResult) -> dict[str, str]:

@@ -33,6 +33,9 @@ def plain(value: Any) -> Any:
         return [plain(v) for v in value]
     if isinstance(value, (datetime.date, datetime.time)):  # a datetime is a date too
         return value.isoformat()
+    if isinstance(value, datetime.timedelta):  # the text of an INTERVAL
+        sign, span = ("-", -value) if value < datetime.timedelta() else ("", value)
+        return f"{sign}{span.days} days {sign}{span.seconds} seconds {sign}{span.microseconds} microseconds"
     if isinstance(value, (decimal.Decimal, uuid.UUID)):
         return str(value)
     if isinstance(value, (bytes, bytearray, memoryview)):
@@ -80,6 +83,9 @@ def _or_text(read: Callable[[str], Any]) -> Callable[[Any], Any]:
     return convert
 
 
+instant = _or_text(lambda text: datetime.datetime.fromisoformat(_iso(text)))
+"""Reads a TIMESTAMP or TIMESTAMPTZ."""
+
 _READERS: dict[str, Callable[[Any], Any]] = {
     "REAL": float,
     "DOUBLE": float,
@@ -89,8 +95,8 @@ _READERS: dict[str, Callable[[Any], Any]] = {
     "UUID": uuid.UUID,
     "DATE": _or_text(datetime.date.fromisoformat),
     "TIME": _or_text(lambda text: datetime.time.fromisoformat(_iso(text))),
-    "TIMESTAMP": _or_text(lambda text: datetime.datetime.fromisoformat(_iso(text))),
-    "TIMESTAMPTZ": _or_text(lambda text: datetime.datetime.fromisoformat(_iso(text))),
+    "TIMESTAMP": instant,
+    "TIMESTAMPTZ": instant,
 }
 
 
@@ -106,3 +112,15 @@ def reader(sql_type: str) -> Callable[[Any], Any] | None:
         return [each(v) for v in value] if isinstance(value, list) else convert(value)
 
     return each
+
+
+def typed(columns: list[dict[str, str]]) -> Callable[[Row], Row]:
+    """Return what turns the JSON of a row into Python's values."""
+    readers = [(c["name"], read) for c in columns if (read := reader(c["type"]))]
+
+    def convert(row: Row) -> Row:
+        for name, read in readers:
+            row[name] = read(row[name])
+        return row
+
+    return convert

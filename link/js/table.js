@@ -1,0 +1,67 @@
+import { KalamError } from './error.js';
+import { stringify, typed } from './json.js';
+import { randomKey } from './key.js';
+
+/** @import { Client } from './client.js' */
+/** @import { Input, ReadOptions, Table, WriteOptions } from './index.js' */
+
+/**
+ * Returns the table with a name. The namespace ends at the first dot: a table's own name may
+ * contain more, as those of Kafka topics do.
+ * @param {Client} client
+ * @param {string} name
+ * @returns {Table}
+ */
+export function tableOf(client, name) {
+  const dot = name.indexOf('.');
+  const namespace = dot < 0 ? client.settings.namespace : name.slice(0, dot);
+  const path = `/v1/tables/${encodeURIComponent(namespace)}/${encodeURIComponent(name.slice(dot + 1))}/rows`;
+  /**
+   * @param {string} mode
+   * @returns {Table['insert']}
+   */
+  const writer = (mode) => (rows, options = {}) => write(client, `${path}?mode=${mode}`, rows, options);
+  return {
+    insert: writer('insert'), upsert: writer('upsert'), patch: writer('patch'), delete: writer('delete'),
+    read: (key, options = {}) => read(client, path, key, options),
+  };
+}
+
+/**
+ * @param {Client} client
+ * @param {string} path
+ * @param {object} rows
+ * @param {WriteOptions} options
+ */
+async function write(client, path, rows, { signal, atomic, idempotencyKey }) {
+  const body = stringify(rows) ?? '';
+  const request = { path: atomic === undefined ? path : `${path}&atomic=${atomic}`, body, key: idempotencyKey ?? randomKey() };
+  const [text, count] = Array.isArray(rows) ? [body.slice(1, -1), rows.length] : [body, 1];
+  // The server remembers a key together with the rows, so a write with its own key is sent alone.
+  const shared = idempotencyKey === undefined && text.startsWith('{') ? { path, text, count } : undefined;
+  const reply = await client.session.writes.add(request, signal, shared);
+  client.seen.add(reply.position);
+  return { rowCount: reply.row_count, position: reply.position };
+}
+
+/**
+ * @param {Client} client
+ * @param {string} path
+ * @param {Input} key
+ * @param {ReadOptions} options
+ * @returns {Promise<any>} a row of the caller's type
+ */
+async function read(client, path, key, options) {
+  const texts = (Array.isArray(key) ? key : [key]).map((value) => (value instanceof Date ? value.toISOString() : String(value)));
+  if (texts.includes('.') || texts.includes('..')) throw new TypeError('the keys "." and ".." cannot be part of a URL: use query');
+  const position = client.atLeast(options);
+  const query = `?columns=true${position ? `&at_least=${encodeURIComponent(position)}` : ''}`;
+  try {
+    const reply = await client.session.send({ path: `${path}/${texts.map(encodeURIComponent).join('/')}${query}` }, options.signal);
+    const row = typed(reply.columns, client.settings.integers)(reply.row);
+    return options.version ? { ...row, _version: BigInt(reply.version) } : row;
+  } catch (error) {
+    if (error instanceof KalamError && error.code === 'key_not_found') return undefined;
+    throw error;
+  }
+}

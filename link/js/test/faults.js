@@ -1,0 +1,209 @@
+// Tests of the client behind a failing network, and with changing users.
+
+import { Client } from '../index.js';
+import { eager, equal, failure, newTable } from './suite.js';
+
+/** @import { World } from './suite.js' */
+/** @import { Event, Subscription } from '../index.js' */
+
+/**
+ * Sets the state of a gateway to the shared server, and returns its address.
+ * @param {string} rig
+ * @param {string} name
+ * @param {'up' | 'down' | 'mute'} state
+ */
+async function gateway(rig, name, state) {
+  return (await fetch(`${rig}/gateways/${name}/${state}`, { method: 'POST' })).text();
+}
+
+/**
+ * @param {string} server
+ * @param {string} user
+ * @param {number} [seconds]
+ * @returns {Promise<string>}
+ */
+async function tokenOf(server, user, seconds = 3600) {
+  const reply = await fetch(`${server}/v1/auth/token`, { method: 'POST', body: JSON.stringify({ user, ttl_seconds: seconds }) });
+  return (await reply.json()).token;
+}
+
+/**
+ * Returns a function that returns the next event of a live query other than "progress", as text.
+ * @param {Subscription} live
+ */
+function reader(live) {
+  const events = live[Symbol.asyncIterator]();
+  return async () => {
+    for (;;) {
+      const event = /** @type {Event} */ ((await events.next()).value);
+      if (event?.type !== 'progress') return event && ('row' in event ? `${event.type} ${event.row.id}` : event.type);
+    }
+  };
+}
+
+/** Returns an onRetry, and a function that waits for so many further calls of it. */
+function retries() {
+  let count = () => {};
+  /** @param {number} n */
+  const after = (n) => new Promise((resolve) => (count = () => void (--n === 0 && resolve(undefined))));
+  return { onRetry: () => count(), after };
+}
+
+/** @type {Record<string, (world: World) => Promise<void>>} */
+export const tests = {
+  async 'writes are applied in the order of the calls, also after an outage'({ rig, shared }) {
+    const name = await newTable(new Client(shared, eager), '(id INTEGER PRIMARY KEY, log TEXT)');
+    const { onRetry, after } = retries();
+    const client = new Client(await gateway(rig, 'order', 'down'), { ...eager, onRetry });
+    const table = client.table(name);
+    const abort = new AbortController();
+    const writes = [
+      ...Array.from({ length: 12 }, (_, n) => table.upsert({ id: 1, log: String(n + 1) })),
+      table.upsert({ id: 1, log: 'aborted' }, { signal: abort.signal }).catch(() => undefined),
+      ...['a', 'b', 'c'].map((s) => client.exec(`UPDATE ${name} SET log = log || $1`, { params: [s] })),
+    ];
+    await after(3);
+    abort.abort();
+    await gateway(rig, 'order', 'up');
+    await Promise.all(writes);
+    equal(await table.read(1), { id: 1, log: '12abc' }, 'the row');
+  },
+
+  async 'concurrent writes share requests, and each gets its own answer'({ shared }) {
+    let sent = 0;
+    const client = new Client(shared, { ...eager, fetch: (input, init) => (sent++, fetch(input, init)) });
+    const name = await newTable(client, '(id INTEGER PRIMARY KEY, n INTEGER) WITH (partitions = 1)');
+    const table = client.table(name);
+    const ids = Array.from({ length: 200 }, (_, id) => id);
+    const answers = await Promise.all([
+      ...ids.map((id) => table.insert({ id })), table.insert({ id: 7 }), table.insert([{ id: 200 }, { id: 201 }]),
+      table.delete({ id: 200 }), table.delete({ id: 200 }), table.delete({ id: 201 }),
+      table.patch({ id: 199, n: 1 }), table.patch({ id: 199, n: 2 }), table.patch({ id: 199 }),
+    ].map((write) => write.then(({ rowCount }) => rowCount, (error) => error.code)));
+    equal(answers, [...ids.map(() => 1), 'duplicate_key', 2, 1, 'key_not_found', 1, 1, 1, 1], 'the answers');
+    if (sent > 40) throw new Error(`${sent} requests were sent`);
+    const { rows } = await client.query(`SELECT id, n FROM ${name} ORDER BY _offset`);
+    equal(rows, ids.map((id) => ({ id, n: id === 199 ? 2 : null })), 'the rows');
+  },
+
+  async 'queued writes give up together'() {
+    let sent = 0;
+    const client = new Client('http://played', { ...eager, patience: 20, onRetry() {}, fetch: async () => (sent++, new Response('', { status: 503 })) });
+    const errors = await Promise.all(Array.from({ length: 100 }, () => failure(client.exec('DELETE FROM t'))));
+    equal([errors.every((error) => error.status === 503), sent < 100], [true, true], 'all have failed, most without a request');
+  },
+
+  async 'a live query outlasts the error pages of a proxy'({ rig, shared }) {
+    const name = await newTable(new Client(shared, eager), '(id INTEGER PRIMARY KEY)');
+    const { onRetry, after } = retries();
+    const live = new Client(await gateway(rig, 'proxy', 'down'), { ...eager, onRetry }).subscribe(`SELECT * FROM ${name}`);
+    const next = reader(live);
+    const first = next();
+    await Promise.race([after(2), first]);
+    await gateway(rig, 'proxy', 'up');
+    equal(await first, 'ready', 'the first event');
+    live.close();
+    await next();
+  },
+
+  async 'a write on a silent connection is sent again'({ rig }) {
+    const client = new Client(await gateway(rig, 'silent', 'up'), { ...eager, timeout: 300, onRetry() {} });
+    const name = await newTable(client, '(id INTEGER PRIMARY KEY)');
+    await gateway(rig, 'silent', 'mute');
+    await client.table(name).insert({ id: 1 });
+    await gateway(rig, 'silent', 'mute');
+    equal((await client.query(`INSERT INTO ${name} VALUES (2)`)).rowCount, 1, 'the statement');
+  },
+
+  async 'a statement takes as long as the server works on it'() {
+    let sent = 0;
+    let asked = 0;
+    let finish = () => {};
+    /** @type {typeof fetch} */
+    const slow = async (input) => {
+      if (!String(input).includes('/running')) return new Promise((resolve) => (sent++, finish = () => resolve(new Response('{"results":[]}'))));
+      if (++asked === 5) finish();
+      return new Response('{"running":true}');
+    };
+    await new Client('http://played', { ...eager, timeout: 5, fetch: slow }).exec('SELECT');
+    equal(sent, 1, 'attempts');
+  },
+
+  async 'a new user gets neither the rows nor the writes of the former'({ rig, shared }) {
+    const root = new Client(shared, eager);
+    const name = await newTable(root, '(id TEXT PRIMARY KEY)');
+    await root.exec(`INSERT INTO ${name} VALUES ('ann'), ('bob'); GRANT SELECT, INSERT, SUBSCRIBE ON ${name} TO authenticated;
+      CREATE POLICY own ON ${name} USING (id = current_user) WITH CHECK (true)`);
+    const client = new Client(await gateway(rig, 'users', 'up'), { ...eager, onRetry() {}, token: await tokenOf(shared, 'ann') });
+    const live = client.subscribe(`SELECT * FROM ${name}`);
+    const next = reader(live);
+    equal([await next(), await next()], ['row ann', 'ready'], 'the first user');
+    const waiting = next();
+    client.setToken(() => tokenOf(shared, 'bob'));
+    equal([await waiting, await next(), await next()], ['reset', 'row bob', 'ready'], 'the second user');
+    await gateway(rig, 'users', 'down');
+    const queued = ['x', 'y'].map((id) => failure(client.table(name).insert({ id })));
+    client.setToken(null);
+    equal(await next(), 'reset', 'signing out while the server is down');
+    live.close();
+    await gateway(rig, 'users', 'up');
+    equal((await Promise.all(queued)).map((error) => error.code), ['user_changed', 'user_changed'], 'the queued writes');
+    equal((await client.query(`SELECT current_user AS u, count(*) AS n FROM ${name}`)).rows, [{ u: 'root', n: 2n }], 'without a token');
+  },
+
+  async 'a token function may be late, fail or hang'({ shared }) {
+    const root = new Client(shared, eager);
+    const name = await newTable(root, '(id INTEGER PRIMARY KEY)');
+    await root.exec(`GRANT SUBSCRIBE ON ${name} TO authenticated`);
+    const { onRetry, after } = retries();
+    let token = await tokenOf(shared, 'guest', 1);
+    const live = new Client(shared, { ...eager, onRetry, token: () => token }).subscribe(`SELECT * FROM ${name}`);
+    const inserted = (async () => {
+      for await (const event of live) if ('row' in event) break;
+    })();
+    await Promise.race([after(2), inserted]);
+    token = await tokenOf(shared, 'guest');
+    await root.table(name).insert({ id: 1 });
+    await inserted;
+    const calls = [() => JSON.parse('<html>'), () => new Promise(() => undefined)];
+    const client = new Client(shared, { ...eager, timeout: 200, onRetry() {}, token: () => (calls.shift() ?? (() => token))() });
+    equal((await client.query('SELECT current_user AS u')).rows, [{ u: 'guest' }], 'the user');
+    equal((await failure(new Client(shared, { ...eager, token: () => `${token}wrong` }).query('SELECT 1'))).status, 401, 'a wrong token');
+  },
+
+  async 'rows are read by key, and a conflict has the current version'({ shared }) {
+    const client = new Client(shared, { ...eager, readOwnWrites: true });
+    const name = await newTable(client, '(a TEXT, b BIGINT, PRIMARY KEY (a, b)) WITH (partitions = 1)');
+    const table = client.table(name);
+    await table.insert({ a: 'x/y', b: 1 });
+    const row = await table.read(['x/y', 1n], { version: true });
+    equal([row, await table.read(['x', 1])], [{ a: 'x/y', b: 1n, _version: 0n }, undefined], 'the rows');
+    await table.upsert(row ?? {});
+    equal((await failure(table.upsert(row ?? {}))).conflict.currentVersion, 1n, 'the conflict');
+    equal((await client.query('SELECT 1 AS a, 2 AS a, 3 AS a_1')).rows, [{ a: 1, a_2: 2, a_1: 3 }], 'columns of the same name');
+    const dotted = new Client('http://played', { fetch: async (url) => new Response(JSON.stringify({ position: url })) }).table('kafka.a.b');
+    equal((await dotted.insert({})).position, 'http://played/v1/tables/kafka/a.b/rows?mode=insert', 'a name with dots');
+  },
+};
+
+/**
+ * A test for browsers, which runs alone: the event reaches every client.
+ * @param {World} world
+ */
+export async function online({ rig, shared }) {
+  const root = new Client(shared, eager);
+  const name = await newTable(root, '(id INTEGER PRIMARY KEY)');
+  /** @type {unknown[]} */
+  const reasons = [];
+  const client = new Client(await gateway(rig, 'online', 'up'), { ...eager, onRetry: (error) => reasons.push(String(error)) });
+  const live = client.subscribe(`SELECT * FROM ${name}`);
+  const next = reader(live);
+  equal(await next(), 'ready', 'the first event');
+  const inserted = next();
+  await gateway(rig, 'online', 'mute');
+  await root.table(name).insert({ id: 1 });
+  dispatchEvent(new globalThis.Event('online'));
+  equal([await inserted, reasons[0]], ['insert 1', 'Error: the network has changed'], 'the next event');
+  live.close();
+  await next();
+}

@@ -1,0 +1,121 @@
+"""The client behind a failing network, and with changing users."""
+
+import os
+import time
+import urllib.request
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+
+import pytest
+
+from kalam_link import Client, Event, Initial, Insert, KalamError, Progress
+
+MakeTable = Callable[[str], str]
+
+
+def gateway(name: str, state: str) -> str:
+    """Set a gateway to the shared server "up", "down" or "mute", and return its address."""
+    request = urllib.request.Request(f"{os.environ['LINKTEST_RIG']}/gateways/{name}/{state}", method="POST")
+    with urllib.request.urlopen(request) as reply:
+        address: str = reply.read().decode()
+    return address
+
+
+def token_of(root: Client, user: str, seconds: int = 3600) -> str:
+    token: str = root._transport.post("/v1/auth/token", {"user": user, "ttl_seconds": seconds}, "")["token"]
+    return token
+
+
+def quiet(address: str, token: str | None = None, timeout: float = 10) -> Client:
+    return Client(address, token=token, timeout=timeout, patience=180, on_retry=lambda _: None)
+
+
+def queue(pool: ThreadPoolExecutor, client: Client, write: Callable[..., object], *args: object) -> Future[object]:
+    """Start a write during an outage, and return when it is in line."""
+    turns = client._transport.session.writes._turns
+    before = len(turns)
+    done = pool.submit(write, *args)
+    while not done.done() and (len(turns) == before or not turns[-1].in_line):
+        time.sleep(0.001)
+    return done
+
+
+def take(events: Iterator[Event], n: int) -> list[object]:
+    """Return the next events other than Progress: the id of a row, else the type's name."""
+    wanted = (e for e in events if not isinstance(e, Progress))
+    return [e.row["id"] if isinstance(e := next(wanted), Initial) else type(e).__name__ for _ in range(n)]
+
+
+def test_writes_keep_their_order_through_an_outage(table: MakeTable) -> None:
+    name = table("(id BIGINT PRIMARY KEY) WITH (partitions = 1)")
+    client = quiet(gateway(name, "down"))
+    with ThreadPoolExecutor(12) as pool:
+        writes = [
+            queue(pool, client, client.table(name).insert, {"id": n})
+            if n % 3
+            else queue(pool, client, client.exec, f"INSERT INTO {name} VALUES ({n})")
+            for n in range(12)
+        ]
+        gateway(name, "up")
+        for write in writes:
+            write.result()
+    assert [row["id"] for row in client.query(f"SELECT id FROM {name} ORDER BY _offset")] == list(range(12))
+
+
+def test_a_write_on_a_silent_connection_is_sent_again(table: MakeTable) -> None:
+    name = table("(id BIGINT PRIMARY KEY, body TEXT)")
+    client = quiet(gateway(name, "up"), timeout=0.3)
+    client.table(name).insert({"id": 0, "body": "x" * 200_000})
+    gateway(name, "mute")
+    assert client.table(name).insert({"id": 1}).row_count == 1
+    gateway(name, "mute")
+    assert client.query(f"INSERT INTO {name} VALUES (2, '')").row_count == 1
+
+
+def test_a_new_user_gets_neither_the_rows_nor_the_writes_of_the_former(root: Client, table: MakeTable) -> None:
+    name = table("(id TEXT PRIMARY KEY)")
+    root.exec(
+        f"INSERT INTO {name} VALUES ('ann'), ('bob'); GRANT SELECT, INSERT, SUBSCRIBE ON {name} TO authenticated;"
+        f"CREATE POLICY own ON {name} USING (id = current_user) WITH CHECK (true)"
+    )
+    client = quiet(gateway(name, "up"), token_of(root, "ann"))
+    with ThreadPoolExecutor(3) as pool, client.subscribe(f"SELECT * FROM {name}") as live:
+        events = iter(live)
+        assert take(events, 2) == ["ann", "Ready"]
+        waiting = pool.submit(take, events, 3)
+        client.set_token(lambda: token_of(root, "bob"))
+        assert waiting.result() == ["Reset", "bob", "Ready"]
+        gateway(name, "down")
+        writes = [queue(pool, client, client.table(name).insert, {"id": key}) for key in "xy"]
+        client.set_token(None)
+        assert take(events, 1) == ["Reset"]
+        gateway(name, "up")
+        for write in writes:
+            with pytest.raises(KalamError, match="user_changed"):
+                write.result()
+        assert take(events, 3) == ["ann", "bob", "Ready"]  # the test server lets everybody in as root
+
+
+def test_a_token_function_may_be_late_or_fail(url: str, root: Client, table: MakeTable) -> None:
+    name = table("(id BIGINT PRIMARY KEY)")
+    root.exec(f"GRANT SUBSCRIBE ON {name} TO authenticated")
+    tokens = [token_of(root, "guest", 1)]
+    retries: list[Exception] = []
+
+    def token() -> str:
+        if not retries:
+            raise ValueError("not signed in yet")
+        return tokens[-1]
+
+    def on_retry(error: Exception) -> None:
+        retries.append(error)
+        if len(retries) == 3:
+            tokens.append(token_of(root, "guest"))
+            root.table(name).insert({"id": 1})
+
+    for event in Client(url, token=token, on_retry=on_retry, patience=180).subscribe(f"SELECT * FROM {name}"):
+        if isinstance(event, (Initial, Insert)):
+            break
+    assert [type(error) for error in retries[:3]] == [ValueError, KalamError, KalamError]
+    with pytest.raises(KalamError, match="unauthorized"):
+        Client(url, token=lambda: tokens[-1] + "x", on_retry=lambda error: pytest.fail(str(error))).query("SELECT 1")
