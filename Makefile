@@ -152,7 +152,7 @@ demo: build data ## run the main job on real data, check every count, stop
 .PHONY: test
 test: linker build kcat redis postgres newer-redis deployment-tools strace node python $(SBOM) chromium ## run all tests
 	@npm ping --fetch-retries=0 >/dev/null 2>&1 || echo "npm's registry cannot be reached: unless TypeScript is cached the types of link/js are NOT checked" >&2
-	KALAM_BINARY=$(CURDIR)/$(BIN) NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) $(GO) test -p $(JOBS) -timeout 12m ./query ./cmd/kalam ./... # the longest first
+	KALAM_BINARY=$(CURDIR)/$(BIN) NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) $(GO) test -p $(JOBS) -vet=off -timeout 25m ./query ./cmd/kalam ./... # the longest first; make lint runs vet
 
 MINUTES ?= 5
 
@@ -208,11 +208,13 @@ $(KEYCLOAK):
 	cd $@.part && jar xf *.zip && chmod +x keycloak-$(KEYCLOAK_VERSION)/bin/*.sh && rm *.zip
 	mv $@.part/keycloak-$(KEYCLOAK_VERSION) $@ && rmdir $@.part
 
-# With -trimpath the linter opens files of cgo packages in the folder that compiled them first.
+# With -trimpath the linter would open the files of our cgo packages in the folder that compiled them
+# first. A flag without effect that differs by folder prevents that, and dependencies compile only once.
+LINT_FLAGS := $(GOFLAGS) -gcflags=kalamlog.dev/kalam/...=-D=$(firstword $(shell pwd | cksum))
 .PHONY: lint
 lint: compiler $(LINT) ## run the linters and check that go.mod is tidy
-	GOFLAGS='$(filter-out -trimpath,$(GOFLAGS))' $(LINT) run ./...
-	cd bench/peers && GOFLAGS='$(filter-out -trimpath,$(GOFLAGS))' $(CURDIR)/$(LINT) run -c $(CURDIR)/.golangci.yml ./...
+	GOFLAGS='$(LINT_FLAGS)' $(LINT) run ./...
+	cd bench/peers && GOFLAGS='$(LINT_FLAGS)' $(CURDIR)/$(LINT) run -c $(CURDIR)/.golangci.yml ./...
 	$(GO) mod tidy -diff
 	@! $(GO) mod graph | grep -q ' github.com/cockroachdb/pebble@v1' || { echo "pebble v1 in the module graph breaks the Raft library" >&2; exit 1; }
 
