@@ -69,3 +69,15 @@ func TestPoliciesOfEarlierReleases(t *testing.T) {
 		})
 	}
 }
+
+func TestLegacyPatternsAreWarnedOf(t *testing.T) {
+	t.Parallel()
+	s := openChat(t)
+	s.storeLegacyPolicy("members", "pattern", "member ~ current_user_id()")
+	s.storeLegacyPolicy("members", "like", "member ~~ 'a%'")
+	var logged bytes.Buffer
+	policy.WarnOfLegacy(s.state.Catalog(), slog.New(slog.NewTextHandler(&logged, nil)))
+	if got := logged.String(); !strings.Contains(got, "policy=pattern") || strings.Contains(got, "policy=like") {
+		t.Errorf("the log has %q", got)
+	}
+}

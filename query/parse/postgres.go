@@ -92,7 +92,21 @@ func pgProblem(p Piece, err error) error {
 	if position <= 0 || strings.Contains(e.Message, "end of input") {
 		position = charPosition(p.text, len(p.text))
 	}
-	return problem.New(problem.SyntaxError, "%s", e.Message).At(position)
+	return problem.New(problem.SyntaxError, "%s", p.asWritten(e)).At(position)
+}
+
+// asWritten returns the message of a syntax error with the user's token in place of its stand-in.
+func (p Piece) asWritten(e *parser.Error) string {
+	before, _, quotes := strings.Cut(e.Message, ` at or near "`)
+	if !quotes || len(p.changes) == 0 {
+		return e.Message
+	}
+	text, _ := p.pgText()
+	chars := []rune(text)
+	if written := p.replaced(len(string(chars[:min(max(e.Cursorpos-1, 0), len(chars))]))); written != "" {
+		return before + ` at or near "` + written + `"`
+	}
+	return e.Message
 }
 
 // pgText returns the text that PostgreSQL's grammar parses, and the byte offset of each change in

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"log/slog"
+	"regexp"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -48,11 +49,18 @@ func readsWhole(c *materializer.Catalog, p *rights.Policy, t *materializer.Table
 	return legacy(p) && (t.PoliciesSince == 0 || slices.ContainsFunc(c.Rights().Policies(t.ID), legacy))
 }
 
+// regexpOperator finds ~ and !~, but not ~~, which is LIKE.
+var regexpOperator = regexp.MustCompile(`[^~]~[^~]`)
+
 // WarnOfLegacy logs a warning for each policy with a subquery that ignores the row security of its
-// table.
+// table, and for each that may match more rows than it did when it was stored.
 func WarnOfLegacy(c *materializer.Catalog, logger *slog.Logger) {
 	for _, t := range c.AllTables() {
 		for _, p := range c.Rights().Policies(t.ID) {
+			if isLegacy(c, p) && regexpOperator.MatchString(p.Using+" "+p.Check) {
+				logger.Warn("a policy from an earlier release uses ~, which now matches anywhere in a text instead of the whole text",
+					"policy", p.Name, "table", t.QualifiedName(), "hint", "anchor the pattern as '^(...)$' with ALTER POLICY")
+			}
 			for _, inner := range tablesIn(c, p, p.Using, p.Check) {
 				if (inner.Kind == materializer.User || c.HasRowSecurity(inner)) && readsWhole(c, p, inner) {
 					logger.Warn("the subquery of a policy from an earlier release also reads rows that are hidden from the user",

@@ -169,6 +169,7 @@ var foreignFormats = []struct {
 	{0, "\x04\x22\x4D\x18", "compressed with lz4: decompress it first"},
 	{0, "SQLite format 3\x00", "an SQLite database: export its tables as CSV"},
 	{0, "Obj\x01", "an Avro file: convert it to Parquet or JSON"},
+	{0, "FEA1\x00", "a Feather file of version 1: write it with version 2"},
 	{0, "%PDF-", "a PDF document, not a table"},
 	{0, "<?xml", "an XML document: convert it to CSV or JSON"},
 	{0, "<!DOCTYPE", "an HTML page, not a table"},

@@ -196,7 +196,8 @@ func (f *file) detectEncoding(notes *notes) error {
 // binaryFormat returns the format of a file that begins with head, "" for a text.
 func binaryFormat(head []byte) tabular.Format {
 	switch {
-	case bytes.HasPrefix(head, []byte("PAR1")) && bytes.ContainsAny(head, "\x00\x15"):
+	case bytes.HasPrefix(head, []byte("PAR1")) && bytes.ContainsAny(head, "\x00\x15"),
+		bytes.HasPrefix(head, []byte("PARE")) && bytes.IndexByte(head, 0) >= 0: // encrypted, as its reader will say
 		return tabular.FormatParquet
 	case bytes.HasPrefix(head, []byte("ARROW1\x00")), bytes.HasPrefix(head, []byte("\xFF\xFF\xFF\xFF")):
 		return tabular.FormatArrow

@@ -53,6 +53,9 @@ func (g *grid) next() (*row, error) {
 		r.gap, g.gap = r.gap || g.gap, false
 		footer := !g.allLines && len(g.held) < maxFooter && g.mayBeFooter(r)
 		if !footer && len(g.held) == 0 {
+			if r.gap && r.extent() == 1 && len(g.columns) > 2 {
+				g.between.add(r)
+			}
 			return g.row(r), nil
 		}
 		if g.held = append(g.held, r.clone()); !footer {

@@ -56,6 +56,7 @@ func TestRowsAreNotLost(t *testing.T) {
 		{name: "short rows", text: "name,n,m\nAnn,1\nBob\nEve,2,3\nJo Lee\n", rows: `"Ann" 1 null / "Bob" null null / "Eve" 2 3 / "Jo Lee" null null`, note: "too few cells"},
 		{name: "text amid rows", text: "id,n\n1,2\nsee below\n3,4\n", rows: `"1" 2 / "see below" null / "3" 4`},
 		{name: "two tables", text: "a,n\nx,1\n\nThe other table\ny,2\n", rows: `"x" 1 / "The other table" null / "y" 2`, note: "title of another table"},
+		{name: "sections", text: "a,b,n\nx,y,1\n,,\nGifts,,\nu,v,2\n", rows: `"x" "y" 1 / "Gifts" null null / "u" "v" 2`, note: "title of another table"},
 		{name: "colors", text: "color,n\n#ff0000,1\n#00ff00,2\n", rows: `"#ff0000" 1 / "#00ff00" 2`},
 		{name: "total as a name", text: "firm,n\nShell,1\nTotal,2\n", rows: `"Shell" 1 / "Total" 2`, note: "looks like a total"},
 		{name: "all lines", text: "id,n\n1,2\nTotal,2\n", options: Options{AllLines: true}, rows: `"1" 2 / "Total" 2`},

@@ -151,6 +151,9 @@ func (s *source) scan(ctx context.Context, before notes) (*survey, error) {
 	if o, ok := r.rows.(*objects); ok && s.table == nil {
 		for _, c := range declaredColumns(o.reader) {
 			found.columns[o.places[c.Name]].declared = c.Type
+			if c.Note != "" {
+				found.notes.add("column %q: %s", shortened(c.Name), c.Note)
+			}
 		}
 	}
 	for err == nil {
