@@ -81,3 +81,13 @@ func TestLegacyPatternsAreWarnedOf(t *testing.T) {
 		t.Errorf("the log has %q", got)
 	}
 }
+
+// Earlier releases accepted HAVING after DISTINCT and ignored it.
+func TestLegacyHavingFailsClosed(t *testing.T) {
+	t.Parallel()
+	s := openChat(t)
+	s.storeLegacyPolicy("messages", "p", "room IN (SELECT DISTINCT room FROM members GROUP BY room, member HAVING member = current_user_id())")
+	if got, err := s.runAs(identity.Caller{Name: "bob"}, "SELECT id FROM messages"); err == nil {
+		t.Errorf("bob sees %v", ids(got))
+	}
+}

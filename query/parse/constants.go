@@ -135,12 +135,15 @@ func invalidEscape(text string, constants []Part, err error) error {
 }
 
 // numericType returns the type that a cast of operand to NUMERIC without a precision stands for. A
-// constant keeps all its digits. Other values get the type of a NUMERIC column.
-func numericType(operand tokens) string {
+// constant keeps all its digits, and has at least the scale of a NUMERIC column, because values beside
+// it are converted to its type. A factor has no more digits than it needs: those of a product add up.
+// Other values get the type of a NUMERIC column.
+func numericType(operand tokens, factor bool) string {
 	const (
-		column    = "decimal(38,10)"
-		precision = 38
-		wide      = 19 // whole digits; with fewer, DuckDB limits products to 18 digits
+		column      = "decimal(38,10)"
+		columnScale = 10
+		precision   = 38
+		wide        = 19 // whole digits; with fewer, DuckDB limits products to 18 digits
 	)
 	for operand.peek().IsSymbol("(") || operand.peek().IsSymbol("-") {
 		operand.next()
@@ -162,6 +165,10 @@ func numericType(operand tokens) string {
 		return column
 	}
 	before := min(max(len(strings.TrimLeft(whole, "0"))+int(shift), 0), precision)
-	scale := min(max(len(fraction)-int(shift), 0), precision-before)
+	least := columnScale
+	if factor {
+		least = 0
+	}
+	scale := min(max(len(fraction)-int(shift), least), precision-before)
 	return "decimal(" + strconv.Itoa(min(max(before, wide)+scale, precision)) + "," + strconv.Itoa(scale) + ")"
 }

@@ -93,7 +93,9 @@ func (c *dialect) name(i int, operand func() tokens) {
 	case t.Is("jsonb"):
 		c.replace(t, "json")
 	case t.Is("numeric"), t.Is("decimal"), t.Is("dec"), t.Text == `"numeric"`:
-		c.replace(t, numericType(operand()))
+		of := operand()
+		factor := c.at(i-1).IsSymbol(":") && (c.at(i+1).IsSymbol("*") || c.at(i-3-len(of)).IsSymbol("*"))
+		c.replace(t, numericType(of, factor))
 	}
 }
 

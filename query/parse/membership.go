@@ -195,7 +195,7 @@ func checkSubquery(t *translator, l *pg.SubLink, q *pg.SelectStmt, stored bool) 
 	}
 	// DISTINCT without ON does not change the answer of IN or EXISTS.
 	distinct := !scalar && len(q.DistinctClause) == 1 && q.DistinctClause[0].GetNode() == nil
-	plain := plainSelect(q) || stored && len(q.DistinctClause) > 0 || distinct && len(q.GroupClause) == 0 && q.HavingClause == nil && q.WithClause == nil
+	plain := plainSelect(q) || stored && len(q.DistinctClause) > 0 && q.HavingClause == nil || distinct && len(q.GroupClause) == 0 && q.HavingClause == nil && q.WithClause == nil
 	oneTable := len(q.FromClause) == 1 && q.FromClause[0].GetRangeVar() != nil
 	noTable := scalar && len(q.FromClause) == 0 && q.WhereClause == nil
 	if !plain || !oneTable && !noTable || q.LimitCount != nil || q.LimitOffset != nil {

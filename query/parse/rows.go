@@ -51,7 +51,7 @@ func rowWords(text string, statement tokens) ([]word, error) {
 			if ok {
 				with = rest.rowComparison(text)
 			}
-			if with == "" {
+			if with == "" || statement[start:len(statement)-len(rest)].callsRandom() { // fields are repeated
 				continue
 			}
 			if size += len(with); size > maxRowText {
@@ -92,8 +92,33 @@ func (ts tokens) rowStart(open int, assigns bool) (start int, ok bool) {
 	case before.Is("on") && slices.ContainsFunc(ts[:open], func(t Token) bool { return t.Is("pivot") }):
 		return open, false
 	default:
-		return open, before.beforeOperand()
+		return open, before.beforeOperand() && !ts[:open].endInASOFJoin()
 	}
+}
+
+// endInASOFJoin reports whether the last clause that begins in ts is an ASOF JOIN. Such a join
+// needs its inequality as a single comparison.
+func (ts tokens) endInASOFJoin() bool {
+	ts = ts[max(len(ts)-200, 0):] // keeps a long list of comparisons linear
+	for i, t := range slices.Backward(ts) {
+		switch {
+		case t.Is("join"):
+			return slices.ContainsFunc(ts[max(i-3, 0):i], func(t Token) bool { return t.Is("asof") })
+		case t.Is("where"), t.Is("select"), t.Is("having"), t.Is("by"), t.Is("qualify"), t.Is("set"), t.Is("values"):
+			return false
+		}
+	}
+	return false
+}
+
+// callsRandom reports whether ts has a function that returns another value each time.
+func (ts tokens) callsRandom() bool {
+	for i, t := range ts {
+		if ts[i+1:].peek().IsSymbol("(") && slices.ContainsFunc([]string{"random", "uuid", "gen_random_uuid", "uuidv4", "uuidv7", "uuid_v7"}, t.Is) {
+			return true
+		}
+	}
+	return false
 }
 
 // row takes a row constructor. It returns nil if ts begins with something else.

@@ -243,7 +243,11 @@ func (in *inserter) draft(ctx context.Context) error {
 			if n == nil {
 				continue
 			}
-			v, err := in.ConstantWithin(budget, expr.ForColumn(n, in.schema.Columns[in.places[j]].Type))
+			t := in.schema.Columns[in.places[j]].Type
+			if t.Kind == expr.Blob {
+				n = joinedAsBytes(n, nil)
+			}
+			v, err := in.ConstantWithin(budget, expr.ForColumn(n, t))
 			if needsQuery(err) && in.isQuery() {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				if in.records != nil {

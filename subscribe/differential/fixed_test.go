@@ -35,6 +35,9 @@ func (c *comparer) exactWrites(t *testing.T) {
 		"UPDATE exact SET n = n / 2, b = '\\x00' || b",
 		"UPDATE exact SET n = -(n * 7 / 3) + 1, b = b || '\\x4344' || 'EF' WHERE id = 1",
 		"INSERT INTO exact VALUES (1, 8, '\\x45') ON CONFLICT (id) DO UPDATE SET n = exact.n / excluded.n, b = 'a' || excluded.b",
+		"INSERT INTO exact VALUES (3, coalesce('19.99', 0::numeric), '\\x01'::bytea || '1234'), (4, 1, '\\x01'), (5, 1, '\\x01')",
+		"UPDATE exact SET n = greatest(0::numeric, '0.125'), b = coalesce(b || '1234', '') WHERE id = 4",
+		"UPDATE exact SET b = CASE WHEN n = 1 THEN b || '1234' ELSE b END WHERE id = 5",
 	} {
 		c.both(sql)
 		for symbol, column := range map[string]string{"dec": "n", "blob": "b"} {

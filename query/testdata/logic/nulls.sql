@@ -73,3 +73,6 @@ DELETE FROM b WHERE NOT q
 SELECT k FROM b
 DELETE FROM b WHERE q IS NULL AND coalesce(t, '') = ''
 SELECT k FROM b
+# Row comparisons that must stay one comparison.
+SELECT x.k, y.k FROM b x ASOF JOIN b y ON (x.k // 4, x.k) >= (y.k // 4, y.k)
+SELECT count(*) FROM range(2000) WHERE (floor(random() * 2), 0) IN ((0, 0), (1, 0))
