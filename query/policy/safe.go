@@ -16,11 +16,26 @@ func safe(t *materializer.Table, n expr.Node) expr.Node {
 	}
 	parts := expr.Conjuncts(n)
 	for i, part := range parts {
-		if mayFail(t, part) || converts(t, part, truth(true)) {
-			parts[i] = expr.Attempt(part)
-		}
+		parts[i] = attempted(t, part)
 	}
 	return all(parts)
+}
+
+// attempted makes each operand of AND, OR and NOT unknown where it fails. The result then does not
+// depend on the order of evaluation, which differs between DuckDB and package expr.
+func attempted(t *materializer.Table, n expr.Node) expr.Node {
+	if b, ok := n.(expr.Binary); ok && (b.Op == "AND" || b.Op == "OR") {
+		b.L, b.R = attempted(t, b.L), attempted(t, b.R)
+		return b
+	}
+	if u, ok := n.(expr.Unary); ok && u.Op == "NOT" {
+		u.X = attempted(t, u.X)
+		return u
+	}
+	if mayFail(t, n) || converts(t, n, truth(true)) {
+		return expr.Attempt(n)
+	}
+	return n
 }
 
 // mayFail reports whether an expression has anything but columns and constants that are compared
