@@ -124,6 +124,9 @@ linters:
       - path: _test\.go|^bench/|^cmd/|^internal/(clock|peer)/
         linters: [forbidigo]
         text: time\.(Now|Sleep)
+      - path: _test\.go # the speed of building a test's statement does not matter
+        linters: [perfsprint]
+        text: concat-loop
       - path: ^cmd/
         linters: [forbidigo]
       - path: _test\.go

@@ -26,7 +26,7 @@ var liveTransports = []func(*testing.T, *stack, wire.SubscribeRequest) liveConne
 const livePatience = time.Minute
 
 func overEvents(t *testing.T, s *stack, q wire.SubscribeRequest) liveConnection {
-	values := url.Values{"sql": {q.SQL}, "params": {string(encode(q.Params))}, "name": {q.Name}, "ack": {q.Ack}, "replace": {fmt.Sprint(q.Replace)}}
+	values := url.Values{"sql": {q.SQL}, "params": {string(encode(q.Params))}, "name": {q.Name}, "ack": {q.Ack}, "replace": {strconv.FormatBool(q.Replace)}}
 	reply, stream := s.open("/v1/subscribe?"+values.Encode(), "Last-Event-ID", q.From)
 	if reply.StatusCode != http.StatusOK {
 		t.Fatalf("%+v: status %d", q, reply.StatusCode)

@@ -236,7 +236,7 @@ func poll(sql string) string { return "GET /v1/subscribe?poll=0&sql=" + url.Quer
 // subscribed returns a WebSocket with a live query, and its events up to ready.
 func (m *matrix) subscribed(authorization, sql string) (*websocket.Conn, string) {
 	m.t.Helper()
-	conn, _, err := websocket.Dial(m.t.Context(), m.url+"/v1/ws", &websocket.DialOptions{HTTPHeader: http.Header{"Authorization": {authorization}}}) //nolint:bodyclose // Dial closes it
+	conn, _, err := websocket.Dial(m.t.Context(), m.url+"/v1/ws", &websocket.DialOptions{HTTPHeader: http.Header{"Authorization": {authorization}}})
 	if err != nil {
 		m.t.Fatal(err)
 	}

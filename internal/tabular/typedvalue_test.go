@@ -42,7 +42,7 @@ func TestParquetWithEveryCodec(t *testing.T) {
 	var want []string
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
-		r := row{random.Int64(), fmt.Sprint(random.Int64())}
+		r := row{random.Int64(), strconv.FormatInt(random.Int64(), 10)}
 		rows, want = append(rows, r), append(want, fmt.Sprintf(`{"n":%d,"s":%q}`, r.N, r.S))
 	}
 	for _, codec := range []compress.Codec{&parquet.Uncompressed, &parquet.Snappy, &parquet.Gzip, &parquet.Brotli, &parquet.Zstd, &parquet.Lz4Raw} {

@@ -58,7 +58,8 @@ func (e *Engine) explainState(ctx context.Context, st call.Statement, p *Plan, c
 		x.Path(r.Path, r.sorted())
 		return nil
 	}
-	start, rows := e.Clock.Now(), ""
+	start := e.Clock.Now()
+	var rows string
 	if e.Materializer.Catalog().ShowsAllRows(st.Caller, r.Table) {
 		err = r.run(ctx, e.Materializer, p.catalog, changes)
 		rows = fmt.Sprintf("%d, of %d looked at", r.answered(), r.looked)

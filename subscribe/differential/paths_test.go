@@ -15,11 +15,24 @@ import (
 
 // columns lists the columns that expressions use, with the symbols of their values.
 var columns = []struct{ name, typ, symbol string }{
-	{"i", "INTEGER", "int"}, {"k", "BIGINT", "int"}, {"h", "SMALLINT", "int"},
-	{"c", "NUMERIC(6,2)", "dec"}, {"p", "NUMERIC(12,6)", "dec"}, {"f", "DOUBLE PRECISION", "float"},
-	{"s", "TEXT", "text"}, {"w", "TEXT", "numeral"}, {"b", "BYTEA", "blob"}, {"o", "BOOLEAN", "bool"},
-	{"d", "DATE", "date"}, {"ts", "TIMESTAMP", "ts"}, {"tz", "TIMESTAMPTZ", "tz"}, {"m", "TIME", "time"},
-	{"u", "UUID", "uuid"}, {"j", "JSONB", "json"}, {"l", "INTEGER[]", "ints"}, {"a", "TEXT[]", "texts"},
+	{"i", "INTEGER", "int"},
+	{"k", "BIGINT", "int"},
+	{"h", "SMALLINT", "int"},
+	{"c", "NUMERIC(6,2)", "dec"},
+	{"p", "NUMERIC(12,6)", "dec"},
+	{"f", "DOUBLE PRECISION", "float"},
+	{"s", "TEXT", "text"},
+	{"w", "TEXT", "numeral"},
+	{"b", "BYTEA", "blob"},
+	{"o", "BOOLEAN", "bool"},
+	{"d", "DATE", "date"},
+	{"ts", "TIMESTAMP", "ts"},
+	{"tz", "TIMESTAMPTZ", "tz"},
+	{"m", "TIME", "time"},
+	{"u", "UUID", "uuid"},
+	{"j", "JSONB", "json"},
+	{"l", "INTEGER[]", "ints"},
+	{"a", "TEXT[]", "texts"},
 }
 
 // storedAs maps the symbols of expressions to the type of the column in which they are stored.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -111,9 +112,7 @@ func (n *node) body(sql string, more map[string]any) string {
 	if n.schema != "" {
 		members["namespace"] = n.schema
 	}
-	for name, value := range more {
-		members[name] = value
-	}
+	maps.Copy(members, more)
 	body, err := json.Marshal(members)
 	must(n.t, err)
 	return string(body)
