@@ -114,6 +114,13 @@ func (c *column) numeric() bool {
 	return c.numbers.count > 0 && c.numbers.count+c.numbers.specials == c.filled && c.texts == 0
 }
 
+// versioned reports whether the numbers may be versions, which a numeric type would change.
+func (c *column) versioned() bool {
+	v, name := &c.numbers.versions, strings.ToLower(c.name)
+	named := strings.HasSuffix(name, "version") || strings.HasSuffix(name, "release")
+	return !v.excluded && !c.numbers.commas && (v.merged || v.padded && named)
+}
+
 // dated reports whether all values are dates, in one order or another.
 func (c *column) dated() bool { return c.filled > 0 && c.dates.count == c.filled }
 

@@ -135,3 +135,17 @@ func TestWorkbooks(t *testing.T) {
 		{name: "cut off", file: "a.xlsx", text: text[:len(text)/2], refusal: "damaged"},
 	})
 }
+
+func TestDateInACellFormattedAsATime(t *testing.T) {
+	t.Parallel()
+	book := excelize.NewFile()
+	defer book.Close()
+	book.SetSheetCol("Sheet1", "A1", &[]any{"t", time.Date(2024, 3, 1, 15, 30, 0, 0, time.UTC)})
+	style, _ := book.NewStyle(&excelize.Style{NumFmt: 20}) // h:mm
+	book.SetCellStyle("Sheet1", "A2", "A2", style)
+	saved, err := book.WriteToBuffer()
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkConversions(t, []conversion{{name: "h:mm", file: "a.xlsx", text: saved.String(), columns: "t TIMESTAMP", rows: `"2024-03-01 15:30:00"`}})
+}

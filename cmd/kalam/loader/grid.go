@@ -94,6 +94,9 @@ func (g *grid) isComment(r *record, spaced bool) bool {
 	narrow := r.filled() == 1 && len(g.columns) > 1
 	misshapen := len(r.cells) != len(g.columns) && len(r.cells) != g.trailing
 	misplaced := g.columns[0] != looksLabel
+	if r.cells[0].Quoted && (!g.typed || !misplaced) { // a sheet marks all texts as quoted
+		return false
+	}
 	return spaced && (narrow || misshapen || misplaced) || misplaced && misshapen
 }
 

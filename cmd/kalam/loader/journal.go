@@ -4,10 +4,12 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,7 +22,8 @@ import (
 const journalAge = 90 * 24 * time.Hour
 
 // journal records which rows of one file have been written to one table. It is a local file of JSON
-// lines: the header, then an entry for each part. It holds hashes of rows, never their values.
+// lines: the header, then an entry before and after each request. It holds hashes of rows, never their
+// values.
 type journal struct {
 	journalHeader
 	path    string
@@ -32,19 +35,23 @@ type journal struct {
 }
 
 type journalHeader struct {
-	Salt       string   `json:"salt"`       // of the idempotency keys
-	Generation int      `json:"generation"` // of the keys: it grows when written rows have been deleted
-	File       string   `json:"file"`       // absolute path; "" for standard input
-	Head       []uint64 `json:"head"`       // hashes of the first rows
+	Salt       string         `json:"salt"`       // of the idempotency keys
+	Generation int            `json:"generation"` // of the keys: it grows when written rows have been deleted
+	File       string         `json:"file"`       // absolute path and sheet or path to the rows; "" for standard input
+	Rows       int            `json:"rows"`       // in the file
+	Reading    interpretation `json:"reading"`    // of the written rows
+	Head       []uint64       `json:"head"`       // hashes of the first rows
 }
 
-// entry is the outcome of one request.
+// entry is the outcome of one request, or a request whose outcome is not known.
 type entry struct {
-	Key      string                      `json:"key"`
-	Runs     []run                       `json:"runs,omitempty"`
-	Offsets  map[string]wire.OffsetRange `json:"offsets,omitempty"`  // of the rows of Runs, by partition
-	Rejected []uint64                    `json:"rejected,omitempty"` // hashes of the rows that were set aside
-	Rejects  string                      `json:"rejects,omitempty"`  // identity of the table that has them
+	Key        string                      `json:"key"`                  // without the generation, unless rows were written
+	Pending    bool                        `json:"pending,omitempty"`    // the rows of Runs may or may not have been written
+	Generation int                         `json:"generation,omitempty"` // of the first key of a pending request
+	Runs       []run                       `json:"runs,omitempty"`
+	Offsets    map[string]wire.OffsetRange `json:"offsets,omitempty"`  // of the rows of Runs, by partition
+	Rejected   []uint64                    `json:"rejected,omitempty"` // hashes of the rows that were set aside
+	Rejects    string                      `json:"rejects,omitempty"`  // identity of the table that has them
 }
 
 // run is consecutive rows of a file.
@@ -87,30 +94,74 @@ func newJournal(dir, file string, hashes []uint64) *journal {
 		_, _ = sum.Write(binary.LittleEndian.AppendUint64(space[:0], hash))
 	}
 	salt := strconv.FormatUint(sum.Sum64(), 36)
-	return &journal{journalHeader: journalHeader{Salt: salt, File: file, Head: hashes[:min(len(hashes), 4)]}, path: filepath.Join(dir, salt)}
+	return &journal{journalHeader: journalHeader{Salt: salt, File: file, Rows: len(hashes), Head: hashes[:min(len(hashes), 4)]}, path: filepath.Join(dir, salt)}
+}
+
+// stored returns the paths of the journals of j's table, the most recently used first.
+func (j *journal) stored() []string {
+	dir := filepath.Dir(j.path)
+	files, _ := os.ReadDir(dir)
+	used := make(map[string]time.Time)
+	for _, file := range files {
+		if info, err := file.Info(); err == nil {
+			used[filepath.Join(dir, file.Name())] = info.ModTime()
+		}
+	}
+	paths := slices.Sorted(maps.Keys(used))
+	slices.SortStableFunc(paths, func(a, b string) int { return used[b].Compare(used[a]) })
+	return paths
 }
 
 // earlier returns the journal of an earlier run for the same file, which may have been corrected or
-// extended since. It returns j if there is none.
+// extended since. It returns nil if there is none.
 func (j *journal) earlier(hashes []uint64) *journal {
-	best, most := j, -1
-	others, _ := os.ReadDir(filepath.Dir(j.path))
-	for _, name := range others {
-		other := readJournal(filepath.Join(filepath.Dir(j.path), name.Name()), j.mayPrecede)
+	var best *journal
+	most := -1
+	for _, path := range j.stored() {
+		other := readJournal(path, j.mayPrecede)
 		if other == nil {
 			continue
 		}
 		m := other.match(hashes)
-		if (other.Salt == j.Salt || m.sameFile(j.File != "" && other.File == j.File)) && m.count > most {
+		if (other.Salt == j.Salt || m.sameFile(j.samePath(&other.journalHeader))) && m.count > most {
 			best, most = other, m.count
 		}
 	}
-	best.File, best.Head = j.File, j.Head
+	if best != nil {
+		best.File, best.Rows, best.Head = j.File, j.Rows, j.Head
+	}
 	return best
 }
 
+// previous returns the journal of the last load from j's path, or else that of the last load into
+// the table if it is unfinished. It returns nil if there is neither.
+func (j *journal) previous() *journal {
+	paths := j.stored()
+	for _, path := range paths {
+		if other := readJournal(path, j.samePath); other != nil {
+			return other
+		}
+	}
+	if len(paths) > 0 {
+		if last := readJournal(paths[0], func(*journalHeader) bool { return true }); last != nil && last.unfinished() {
+			return last
+		}
+	}
+	return nil
+}
+
+func (j *journal) unfinished() bool {
+	done := 0
+	for _, e := range j.entries {
+		done += choice(!e.Pending, int(e.rows())+len(e.Rejected))
+	}
+	return done < j.Rows
+}
+
+func (j *journal) samePath(h *journalHeader) bool { return j.File != "" && h.File == j.File }
+
 func (j *journal) mayPrecede(h *journalHeader) bool {
-	return h.Salt == j.Salt || h.File == j.File && j.File != "" || slices.ContainsFunc(h.Head, func(hash uint64) bool { return slices.Contains(j.Head, hash) })
+	return h.Salt == j.Salt || j.samePath(h) || slices.ContainsFunc(h.Head, func(hash uint64) bool { return slices.Contains(j.Head, hash) })
 }
 
 // readJournal returns the journal at path if it can be read and wanted accepts its header. A last
@@ -127,15 +178,25 @@ func readJournal(path string, wanted func(*journalHeader) bool) *journal {
 		return nil
 	}
 	seen := make(map[string]bool) // concurrent runs may both record a part
+	pending := make(map[string]entry)
 	for {
 		var e entry
 		if decoder.Decode(&e) != nil {
-			return j
+			break
 		}
+		if e.Pending {
+			pending[e.Key] = e
+			continue
+		}
+		delete(pending, e.Key[:strings.LastIndexByte(e.Key, '/')+1])
 		if !seen[e.Key] {
 			j.entries, seen[e.Key] = append(j.entries, e), true
 		}
 	}
+	for _, key := range slices.Sorted(maps.Keys(pending)) {
+		j.entries = append(j.entries, pending[key])
+	}
+	return j
 }
 
 // begin replaces the stored journal by j, and opens it for record.

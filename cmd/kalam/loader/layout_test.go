@@ -57,6 +57,7 @@ func TestRowsAreNotLost(t *testing.T) {
 		{name: "text amid rows", text: "id,n\n1,2\nsee below\n3,4\n", rows: `"1" 2 / "see below" null / "3" 4`},
 		{name: "two tables", text: "a,n\nx,1\n\nThe other table\ny,2\n", rows: `"x" 1 / "The other table" null / "y" 2`, note: "title of another table"},
 		{name: "sections", text: "a,b,n\nx,y,1\n,,\nGifts,,\nu,v,2\n", rows: `"x" "y" 1 / "Gifts" null null / "u" "v" 2`, note: "title of another table"},
+		{name: "quoted #", text: "t,u\na,\n\"# x\",\nb,\n\"# y\",\n", rows: `"a" null / "# x" null / "b" null / "# y" null`},
 		{name: "colors", text: "color,n\n#ff0000,1\n#00ff00,2\n", rows: `"#ff0000" 1 / "#00ff00" 2`},
 		{name: "total as a name", text: "firm,n\nShell,1\nTotal,2\n", rows: `"Shell" 1 / "Total" 2`, note: "looks like a total"},
 		{name: "all lines", text: "id,n\n1,2\nTotal,2\n", options: Options{AllLines: true}, rows: `"1" 2 / "Total" 2`},

@@ -74,6 +74,7 @@ type job struct {
 	journal  *journal
 	presence *presence
 	known    []bool         // by row: an earlier run has written it
+	pending  map[int]*entry // by first row: requests of an earlier run that are repeated as they were
 	setAside map[uint64]int // by hash: how many such rows earlier runs have put into rejects
 }
 
@@ -214,7 +215,9 @@ func (j *job) run(ctx context.Context) error {
 	err := j.openRejects(ctx)
 	if err == nil {
 		j.parameters = j.query()
-		j.resume(ctx)
+		err = j.resume(ctx)
+	}
+	if err == nil {
 		p := &progress{out: j.Progress, now: j.Now, name: j.name, size: j.source.size, began: j.Now()}
 		total, err = j.send(ctx, p)
 		p.clear()

@@ -5,10 +5,13 @@ import "slices"
 // maxShift is how many lines may have been added or removed before a run that is still found whole.
 const maxShift = 64
 
-// match is the rows of a file that a journal lists as written.
+// match is the rows of a file that a journal lists as written or pending.
 type match struct {
 	known []bool // by row of the file
 	count int    // of known rows
+
+	pending map[int]*entry // the requests without an outcome, by the place of their rows in the file
+	lost    *entry         // such a request whose rows the file does not have unchanged, or nil
 
 	recorded int // rows in the journal
 	whole    int // of them, those in runs that the file has unchanged
@@ -18,19 +21,27 @@ type match struct {
 // match finds the written rows in a file whose rows have the given hashes. Each recorded row
 // accounts for one row of the file, so equal rows are told apart by their number.
 func (j *journal) match(hashes []uint64) *match {
-	m := &match{known: make([]bool, len(hashes))}
+	m := &match{known: make([]bool, len(hashes)), pending: make(map[int]*entry)}
 	loose := make(map[uint64]int)
 	shift := 0
-	for _, e := range j.entries {
+	for n := range j.entries {
+		e := &j.entries[n]
+		reach := max(maxShift, choice(e.Pending, len(hashes)+j.Rows))
 		for _, r := range e.Runs {
 			run := r.hashes()
 			m.recorded += len(run)
-			if at := m.find(hashes, run, r.First+shift); at >= 0 {
+			if at := m.find(hashes, run, r.First+shift, reach); at >= 0 {
 				for i := range run {
 					m.known[at+i] = true
 				}
 				shift, m.whole = at-r.First, m.whole+len(run)
+				if e.Pending {
+					m.pending[at] = e
+				}
 				continue
+			}
+			if e.Pending {
+				m.lost = e
 			}
 			for _, hash := range run {
 				loose[hash]++
@@ -51,8 +62,8 @@ func (j *journal) match(hashes []uint64) *match {
 }
 
 // find returns the place nearest to expected at which the file has a run, or -1.
-func (m *match) find(hashes, run []uint64, expected int) int {
-	for distance := range maxShift {
+func (m *match) find(hashes, run []uint64, expected, reach int) int {
+	for distance := range reach {
 		for _, at := range [2]int{expected + distance, expected - distance} {
 			if end := at + len(run); at >= 0 && end <= len(hashes) && slices.Equal(hashes[at:end], run) && !slices.Contains(m.known[at:end], true) {
 				return at

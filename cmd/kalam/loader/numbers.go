@@ -25,6 +25,38 @@ type numbers struct {
 	zeros        bool   // a value has leading zeros, as codes have
 	plus, minus  bool
 	coded        bool // a value such as 32E0134 may be a code
+	versions     versions
+}
+
+// maxVersions is how many different values of a column are compared for trailing zeros.
+const maxVersions = 1000
+
+// versions finds values such as 1.1 and 1.10, which differ as versions but not as numbers.
+type versions struct {
+	excluded bool           // a value does not have the form of a version
+	padded   bool           // a value such as 1.10 would lose a zero
+	merged   bool           // two values differ only in such zeros
+	digits   map[string]int // after the point, by the value without trailing zeros
+}
+
+func (v *versions) add(text []byte, n *tabular.Number) {
+	if v.excluded || len(n.Fraction) == 0 {
+		return
+	}
+	significant := len(bytes.TrimRight(n.Fraction, "0"))
+	if v.excluded = n.Sign != 0 || n.Group != 0 || len(n.Exponent) > 0 || len(n.Fraction) > 3 || n.Fraction[0] == '0' && significant > 0; v.excluded {
+		return
+	}
+	v.padded = v.padded || significant > 0 && significant < len(n.Fraction)
+	value := bytes.TrimRight(text, "0")
+	if digits, ok := v.digits[string(value)]; ok {
+		v.merged = v.merged || digits != len(n.Fraction)
+	} else if len(v.digits) < maxVersions {
+		if v.digits == nil {
+			v.digits = make(map[string]int)
+		}
+		v.digits[string(value)] = len(n.Fraction)
+	}
 }
 
 // reading is what the numbers of a column are with one decimal separator.
@@ -68,6 +100,7 @@ func (s *numbers) add(text []byte) bool {
 	}
 	if point {
 		s.point.add(&n)
+		s.versions.add(text, &n)
 	}
 	if comma {
 		s.comma.add(&other)
@@ -215,6 +248,7 @@ func (h *numberHabits) add(s *numbers) {
 func (h *numberHabits) decimal(s *numbers, target expr.Kind) tabular.Decimal {
 	typed := target != expr.Null
 	pointFile, commaFile := h.point && !h.comma, h.comma && !h.point
+	integer := target == expr.SmallInt || target == expr.Integer || target == expr.BigInt
 	switch proven := s.proven(); {
 	case !s.dots && !s.commas:
 		return choice(s.point.groups != ' ' || typed || commaFile, tabular.Point) // 415 555 123
@@ -226,14 +260,13 @@ func (h *numberHabits) decimal(s *numbers, target expr.Kind) tabular.Decimal {
 		return choice(typed || commaFile && h.commaGrouped && s.comma.addresses < s.count, proven)
 	case s.point.count < s.count || s.dots && s.commas:
 		return ""
-	case s.dots && !h.comma:
-		return tabular.Point
+	case s.dots && !h.comma: // 25.000 is an unlikely way to write the integer 25
+		return choice(!integer || h.point || h.separator == ',', tabular.Point)
 	case s.dots:
 		return choice(commaFile && h.commaGrouped, tabular.Comma)
 	case commaFile:
 		return tabular.Comma
 	}
-	integer := target == expr.SmallInt || target == expr.Integer || target == expr.BigInt
 	return choice(pointFile && h.pointGrouped || integer && h.separator == ',', tabular.Point)
 }
 

@@ -45,6 +45,7 @@ type cutter struct {
 	verbatim bool
 	encoded  []byte
 	stopped  bool
+	boundary int // the place after the rows of the last pending request
 	skipped  sum // rows that needed no request
 }
 
@@ -73,6 +74,12 @@ func (c *cutter) cut() error {
 }
 
 func (c *cutter) add(place int, r *row) error {
+	if e := c.pending[place]; e != nil {
+		c.flush(newRows)
+		c.boundary = place + int(e.rows())
+	} else if place == c.boundary {
+		c.flush(newRows)
+	}
 	if c.known[place] {
 		c.skipped.known++
 		return nil

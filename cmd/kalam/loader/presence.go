@@ -19,7 +19,8 @@ type presence struct {
 	table  *table
 
 	mu       sync.Mutex
-	unknown  bool                          // the user cannot see all rows
+	unknown  bool                          // the user cannot read the table
+	partial  bool                          // a policy may hide rows, which then look deleted
 	position log.Position                  // of ranges; zero before the first query
 	from     uint64                        // lower offsets are not in ranges
 	ranges   map[string][]wire.OffsetRange // of the current rows, ascending, by partition
@@ -30,6 +31,7 @@ type presence struct {
 type fate struct {
 	present int64 // rows that are unchanged
 	deleted bool  // all have been deleted
+	unseen  bool  // they count as present, but the user cannot see them
 	later   bool  // other rows have been written after them
 }
 
@@ -44,7 +46,7 @@ func (p *presence) of(ctx context.Context, offsets map[string]wire.OffsetRange, 
 		p.unknown = p.read(ctx, from) != nil
 	}
 	if p.unknown {
-		return fate{present: n}
+		return fate{present: n, unseen: true}
 	}
 	var f fate
 	for partition, own := range offsets {
@@ -57,8 +59,26 @@ func (p *presence) of(ctx context.Context, offsets map[string]wire.OffsetRange, 
 			f.present += int64(min(r.Last, own.Last) - max(r.First, own.First) + 1)
 		}
 	}
+	if p.partial {
+		return fate{present: n, unseen: f.present == 0}
+	}
 	f.deleted = f.present == 0 && (p.updated < n || !f.later) // otherwise they may have been updated
 	return f
+}
+
+// empty reports whether the table is known to have no rows.
+func (p *presence) empty(ctx context.Context) bool {
+	rows, err := p.server.sql(ctx, fmt.Sprintf("SELECT 1 FROM %s LIMIT 1", p.table))
+	return err == nil && len(rows) == 0 && !p.restricted(ctx)
+}
+
+// restricted reports whether rows may be hidden from the user, who is then refused the statistics.
+func (p *presence) restricted(ctx context.Context) bool {
+	if p.table.kind == "user" {
+		return false
+	}
+	_, err := p.server.sql(ctx, "SHOW STATS FOR TABLE "+p.table.String())
+	return err != nil
 }
 
 func lowest(offsets map[string]wire.OffsetRange) uint64 {
@@ -71,10 +91,8 @@ func lowest(offsets map[string]wire.OffsetRange) uint64 {
 
 // read queries the offsets of the current rows from an offset on.
 func (p *presence) read(ctx context.Context, from uint64) error {
-	if p.ranges == nil && p.table.kind != "user" { // refused if a policy hides rows, which would look deleted
-		if _, err := p.server.sql(ctx, "SHOW STATS FOR TABLE "+p.table.String()); err != nil {
-			return err
-		}
+	if p.ranges == nil {
+		p.partial = p.restricted(ctx)
 	}
 	rows, position, err := p.server.sqlAt(ctx, fmt.Sprintf(`SELECT p, min(o), max(o), count(*) FILTER (WHERE op = 'update')
 		FROM (SELECT _partition AS p, _offset AS o, _op AS op, _offset - row_number() OVER (PARTITION BY _partition ORDER BY _offset) AS run

@@ -40,6 +40,9 @@ func (f *field) spellNumbers(given bool, habits *numberHabits, remarks remarks) 
 		case s.codes():
 			remarks.add(f, "", "stays TEXT, because a leading zero, a plus sign or an E suggests a code; --type changes that")
 			return nil
+		case f.column.versioned() && !given:
+			remarks.add(f, "", "stays TEXT, because versions such as 1.1 and 1.10 would be the same number; --type changes that")
+			return nil
 		case f.decimal == "":
 			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a number; --decimal point or --decimal comma does")
 			return nil

@@ -24,42 +24,117 @@ func (j *job) appends() bool {
 	})
 }
 
-// resume finds out which rows earlier runs have written or set aside, and begins the journal.
-func (j *job) resume(ctx context.Context) {
+// resume finds out which rows earlier runs have written or set aside, and begins the journal. It
+// refuses the load if that cannot be told, or if leaving these rows out would ignore the options.
+func (j *job) resume(ctx context.Context) error {
 	j.presence = &presence{server: &j.Server, table: j.table}
-	j.seed = xxhash.Sum64String(fmt.Sprint(j.written.Shape)) // other paths make other rows of the same file
+	section := j.source.section()
+	j.seed = xxhash.Sum64String(fmt.Sprint(j.written.Shape) + section) // these make other rows of the same file
 	for i := range j.hashes {
 		j.hashes[i] ^= j.seed
 	}
 	path, _ := filepath.Abs(j.path)
 	dir := filepath.Join(j.StateDir, digest(j.table.identity))
-	j.journal = newJournal(dir, choice(j.path != "-", path), j.hashes)
+	j.journal = newJournal(dir, choice(j.path != "-", path+"#"+section), j.hashes)
 	j.known = make([]bool, len(j.hashes))
 	if j.Again || !j.appends() && j.mode != rowjson.Delete {
 		j.journal.Salt = rand.Text()
 		j.journal.path = filepath.Join(dir, j.journal.Salt)
 	}
 	if !j.appends() {
-		return
+		return nil
 	}
 	expireJournals(j.StateDir, j.Now().Add(-journalAge))
 	if !j.Again {
-		j.journal = j.journal.earlier(j.hashes)
-		j.recall(ctx)
+		if err := j.follow(ctx); err != nil {
+			return err
+		}
 	}
+	j.journal.Reading = j.interpretation()
 	if err := j.journal.begin(); err != nil {
 		j.journal.file = nil
 		j.warnOfJournal(err.Error())
 	}
+	return nil
+}
+
+const startOver = "empty the table and run the command again, or add --again to write all rows in addition"
+
+// follow continues the journal of an earlier run for the file, if there is one.
+func (j *job) follow(ctx context.Context) error {
+	earlier := j.journal.earlier(j.hashes)
+	if earlier == nil {
+		return j.checkPrevious(ctx)
+	}
+	j.journal = earlier
+	unseen := j.recall(ctx)
+	m := j.journal.match(j.hashes)
+	if m.lost != nil {
+		return errInterrupted(m.lost)
+	}
+	j.known, j.pending = m.known, m.pending
+	if err := j.checkInterpretation(); err != nil {
+		return err
+	}
+	for at, e := range m.pending {
+		clear(j.known[at : at+int(e.rows())])
+	}
+	if unseen > 0 && !slices.Contains(j.known, false) {
+		return invalid("an earlier run wrote all rows, but this user cannot see %s of them: they are deleted or hidden", grouped(unseen)).
+			WithHint("--again writes all rows once more")
+	}
+	if unseen > 0 {
+		fmt.Fprintf(j.Out, "note: written by an earlier run and not written again, although this user cannot see them in the table: %s\n", rowsOf(unseen))
+	}
+	if m.count < m.recorded {
+		fmt.Fprintf(j.Out, "note: written by an earlier run and left in the table, but no longer in the file: %s\n", rowsOf(int64(m.recorded-m.count)))
+	}
+	return nil
+}
+
+// errInterrupted says that a pending request cannot be repeated as it was.
+func errInterrupted(e *entry) error {
+	first := int64(e.Runs[0].First)
+	return invalid("an interrupted run may have written rows %d to %d, and these rows or the options have changed since", first+1, first+e.rows()).
+		WithHint("finish that load with the file and the options as they were; or %s", startOver)
+}
+
+// checkPrevious looks for a load of which this file may be a version, although its rows differ.
+func (j *job) checkPrevious(ctx context.Context) error {
+	previous := j.journal.previous()
+	if previous == nil {
+		return nil
+	}
+	var left int64
+	for _, e := range previous.entries {
+		if !e.Pending && len(e.Runs) > 0 {
+			left += j.presence.of(ctx, e.Offsets, e.rows(), "").present
+		}
+	}
+	samePath := j.journal.samePath(&previous.journalHeader)
+	switch {
+	case left == 0:
+	case samePath && previous.unfinished():
+		return invalid("an unfinished load from this path wrote %s, but the file has changed too much to tell which they are", rowsOf(left)).
+			WithHint("%s", startOver)
+	default:
+		fmt.Fprintf(j.Out, "note: the file is loaded whole, as a new one; the table keeps %s of %s\n",
+			rowsOf(left), cmp.Or(choice(samePath, "an earlier file at this path"), "an unfinished load of another file"))
+	}
+	return nil
 }
 
 func (j *job) warnOfJournal(cause string) {
 	fmt.Fprintf(j.Out, "note: the loaded rows are not recorded (%s), so only an unchanged file can be loaded again without duplicates\n", cause)
 }
 
-// recall forgets the rows of the journal that have been deleted, and finds the others in the file.
-func (j *job) recall(ctx context.Context) {
+// recall forgets the rows of the journal that have been deleted. It returns how many of the others the
+// user cannot see.
+func (j *job) recall(ctx context.Context) (unseen int64) {
 	entries := j.journal.entries
+	if pending := func(e entry) bool { return e.Pending }; slices.ContainsFunc(entries, pending) && j.presence.empty(ctx) {
+		entries = slices.DeleteFunc(entries, pending)
+	}
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(lowest(a.Offsets), lowest(b.Offsets)) })
 	j.setAside = make(map[uint64]int)
 	var changed int64
@@ -71,27 +146,24 @@ func (j *job) recall(ctx context.Context) {
 				j.setAside[hash]++
 			}
 		}
-		if len(e.Runs) == 0 {
+		if len(e.Runs) == 0 || e.Pending {
 			continue
 		}
 		if fate := j.presence.of(ctx, e.Offsets, e.rows(), ""); fate.deleted {
 			e.Runs, e.Offsets, deleted = nil, nil, true
 		} else {
 			changed += max(e.rows()-fate.present, 0)
+			unseen += choice(fate.unseen, e.rows())
 		}
 	}
 	j.journal.entries = slices.DeleteFunc(entries, func(e entry) bool { return len(e.Runs)+len(e.Rejected) == 0 })
 	if deleted {
 		j.journal.Generation++
 	}
-	m := j.journal.match(j.hashes)
-	j.known = m.known
 	if changed > 0 {
 		fmt.Fprintf(j.Out, "note: changed or deleted in the table since an earlier run, and not restored: %s\n", rowsOf(changed))
 	}
-	if m.count < m.recorded {
-		fmt.Fprintf(j.Out, "note: written by an earlier run and left in the table, but no longer in the file: %s\n", rowsOf(int64(m.recorded-m.count)))
-	}
+	return unseen
 }
 
 // stands reports whether the effect of a write that the server remembers is still in the table.

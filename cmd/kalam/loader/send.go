@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
@@ -126,19 +127,47 @@ func (j *job) deliver(ctx context.Context, p *part) (reply *written, key string,
 	if p.kind == refusedRows {
 		target, query = j.rejects, url.Values{"ignore_unknown": {"true"}}
 	}
-	prefix := fmt.Sprintf("load/%s/%s/%d/%x/", digest(target.identity+"?"+query.Encode()), j.journal.Salt, p.places[0], xxhash.Sum64(p.body))
+	request, err := j.announce(p, digest(target.identity+"?"+query.Encode()))
+	if err != nil {
+		return nil, "", err
+	}
 	if p.kind == newRows && j.rejects != nil {
 		query.Set("rejects", j.rejects.namespace+"."+j.rejects.name)
 		query.Set("first_row", strconv.Itoa(p.places[0]+1))
 	}
 	repeatable := p.kind == refusedRows || !j.appends() && j.mode != rowjson.Delete
-	for generation := j.journal.Generation; ; generation++ {
-		key = prefix + strconv.Itoa(generation)
+	for generation := request.Generation; ; generation++ {
+		key = request.Key + strconv.Itoa(generation)
 		reply, err = j.rows(ctx, tablePath(target.namespace, target.name, query), key, p.body)
+		if refused, ok := errors.AsType[*refusal](err); ok && (refused.aboutRow() || refused.status < http.StatusInternalServerError && j.pending[p.places[0]] == nil) {
+			j.journal.record(entry{Key: request.Key}) // nothing was written
+		}
 		if err != nil || !reply.replayed || repeatable || j.stands(ctx, reply) {
 			return reply, key, err
 		}
 	}
+}
+
+// announce records that a part is about to be sent to a target. If an earlier run got no reply for
+// the same rows, it returns that request, so that the key is the same even if the rows have moved.
+func (j *job) announce(p *part, target string) (*entry, error) {
+	key := func(place int) string {
+		return fmt.Sprintf("load/%s/%s/%d/%x/", target, j.journal.Salt, place, xxhash.Sum64(p.body))
+	}
+	if e := j.pending[p.places[0]]; e != nil {
+		if p.kind == refusedRows || e.Key != key(e.Runs[0].First) {
+			return nil, errInterrupted(e)
+		}
+		return e, nil
+	}
+	e := &entry{Key: key(p.places[0]), Pending: true, Generation: j.journal.Generation}
+	if p.kind != refusedRows {
+		for _, place := range p.places {
+			e.add(place, j.hashes[place])
+		}
+		j.journal.record(e)
+	}
+	return e, nil
 }
 
 var rowPrefix = regexp.MustCompile(`^row ([0-9]+): `)

@@ -37,8 +37,8 @@ const (
 	formatShown // a duration, or a code with leading zeros: the text that Excel shows is loaded
 )
 
-// readSheet returns the rows of the named sheet, or of the first one that holds a table.
-func readSheet(f *file, name string, notes *notes) (lines []record, err error) {
+// readSheet returns the rows of the named sheet, or of the first one that holds a table, and its name.
+func readSheet(f *file, name string, notes *notes) (lines []record, chosen string, err error) {
 	defer func() {
 		if recover() != nil { // excelize trusts the indexes in a file
 			err = errors.New("the workbook is damaged")
@@ -46,12 +46,12 @@ func readSheet(f *file, name string, notes *notes) (lines []record, err error) {
 	}()
 	book, err := excelize.OpenReader(io.NewSectionReader(f.data, 0, f.size), excelize.Options{UnzipSizeLimit: maxWorkbook})
 	if err != nil {
-		return nil, fmt.Errorf("the workbook cannot be read: %w", err)
+		return nil, "", fmt.Errorf("the workbook cannot be read: %w", err)
 	}
 	defer func() { _ = book.Close() }()
 	properties, err := book.GetWorkbookProps()
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	s := &sheet{book: book, from1904: properties.Date1904 != nil && *properties.Date1904, formats: make(map[int]numberFormat)}
 	all := book.GetSheetList()
@@ -60,14 +60,15 @@ func readSheet(f *file, name string, notes *notes) (lines []record, err error) {
 		if err == nil && len(all) > 1 {
 			notes.add("only the sheet %q is loaded; --sheet chooses one of %s", s.name, strings.Join(all, ", "))
 		}
-		return lines, err
+		return lines, s.name, err
 	}
 	at := slices.IndexFunc(all, func(s string) bool { return strings.EqualFold(s, name) })
 	if at < 0 {
-		return nil, fmt.Errorf("the workbook has no sheet %q: there are %s", name, strings.Join(all, ", "))
+		return nil, "", fmt.Errorf("the workbook has no sheet %q: there are %s", name, strings.Join(all, ", "))
 	}
 	s.name = all[at]
-	return s.records()
+	lines, err = s.records()
+	return lines, s.name, err
 }
 
 // firstTable reads the first visible sheet with several rows and columns, so that a cover sheet is
@@ -158,7 +159,7 @@ func (s *sheet) number(address, stored string) (tabular.Cell, error) {
 		return tabular.Cell{Text: []byte(stored)}, nil
 	case format == formatTime && n >= 0 && n < 1:
 		stored = s.instant(n).Format("15:04:05.999")
-	case format == formatDate && n >= 1 && n <= lastDay && (s.from1904 || int(n) != leapDay):
+	case format != formatShown && n >= 1 && n <= lastDay && (s.from1904 || int(n) != leapDay):
 		stored = strings.TrimSuffix(s.instant(n).Format("2006-01-02 15:04:05.999"), " 00:00:00")
 	default:
 		stored, err = s.book.GetCellValue(s.name, address)

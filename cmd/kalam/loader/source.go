@@ -20,10 +20,11 @@ type source struct {
 	written *tabular.Options // what the user says about the rows
 	table   *table           // nil if it does not exist yet
 
-	csv    tabular.CSVOptions
-	sheet  []record
-	layout *layout // of a CSV or a sheet; nil for other formats
-	within string  // the path to the rows of a JSON document
+	csv       tabular.CSVOptions
+	sheet     []record
+	sheetName string
+	layout    *layout // of a CSV or a sheet; nil for other formats
+	within    string  // the path to the rows of a JSON document
 }
 
 // reader is the rows of a source from the first on.
@@ -53,7 +54,7 @@ func (s *source) survey(ctx context.Context) (*survey, error) {
 	}
 	var found notes
 	var err error
-	if s.sheet, err = readSheet(s.file, s.options.Sheet, &found); err != nil {
+	if s.sheet, s.sheetName, err = readSheet(s.file, s.options.Sheet, &found); err != nil {
 		return nil, err
 	}
 	if err := s.findLayout(replay(s.sheet), &found); err != nil {
@@ -247,6 +248,9 @@ func (s *source) objects(in io.Reader) (tabular.Reader, error) {
 	}
 	return tabular.NewJSON(in, make([]byte, 0, 256<<10), maxRow), nil
 }
+
+// section names the part of the file that holds the rows. It is empty if that is the whole file.
+func (s *source) section() string { return s.sheetName + s.within }
 
 // String describes how the file is read.
 func (s *source) String() string {
