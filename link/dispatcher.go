@@ -60,6 +60,9 @@ func (d *dispatcher) control(f frame) error {
 	case "progress":
 		return d.dispatch(&Progress{Position: string(f.id)}, string(f.id))
 	case "reset":
+		if s.fresh && !s.started {
+			return nil // no row has come since the last one
+		}
 		return d.reset(gjson.GetBytes(f.data, "reason").Str)
 	case wire.Expiring:
 		d.expiring()

@@ -64,6 +64,13 @@ func refusalOf(r *http.Response, body []byte) error {
 	}
 }
 
+// isProxyFailure reports whether a proxy has answered with a server error of its own. Live queries
+// outlast these.
+func isProxyFailure(err error) bool {
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && refusal.Code == "http_status" && refusal.Status >= http.StatusInternalServerError
+}
+
 // mayPass reports whether a request that failed with err may succeed later.
 func mayPass(err error) bool {
 	if errors.Is(err, errForeign) || errors.Is(err, ErrUserChanged) {

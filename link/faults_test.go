@@ -264,3 +264,44 @@ func TestLateToken(t *testing.T) {
 		t.Error("a wrong token was accepted")
 	}
 }
+
+func TestNamedQueryAfterReset(t *testing.T) {
+	root := shared(t)
+	table := newTable(t, root, "(id TEXT PRIMARY KEY)")
+	_, err := root.Exec(within(t), fmt.Sprintf("INSERT INTO %[1]s VALUES ('a'); GRANT SELECT, SUBSCRIBE ON %[1]s TO authenticated", table))
+	must(t, err)
+	token := tokenOf(t, root, "ann", 3600)
+	c := shared(t, quiet, Token(token))
+	s := c.Subscribe(within(t), "SELECT * FROM "+table, Name("room:"+table))
+	expect := expectEvents(t, s)
+	expect("row a", "ready")
+	must(t, s.Acknowledge(within(t), s.Position()))
+	c.SetTokenFrom(func(context.Context) (string, error) { return token, nil })
+	expect("reset", "row a", "ready")
+}
+
+func TestLiveQueryOutlastsProxyFailure(t *testing.T) {
+	bodies := []string{"<html>", "", `{"error":{"code":"internal"}}`}
+	c := newClient(t, "http://proxy", quiet, HTTPClient(&http.Client{Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+		body := bodies[0]
+		bodies = bodies[1:]
+		return answer(http.StatusInternalServerError, strings.NewReader(body)), nil
+	})}))
+	for _, err := range c.Subscribe(within(t), "SELECT * FROM t").Events() {
+		if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != "internal" {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+// TestLostPosition checks that a position which the server has lost makes only one read fail.
+func TestLostPosition(t *testing.T) {
+	c := shared(t, ReadOwnWrites())
+	c.seen.add("1:99999999")
+	_, err := c.Exec(within(t), "SELECT 1")
+	if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != "invalid_position" {
+		t.Errorf("the first read: %v", err)
+	}
+	_, err = c.Exec(within(t), "SELECT 1")
+	must(t, err)
+}

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -33,6 +34,18 @@ func (f *frontier) add(position string) {
 		}
 		f.groups[g] = max(f.groups[g], i)
 	}
+}
+
+// forgetIfLost forgets the position if err says that the server does not have it. Its writes are
+// lost, and every later read would fail too.
+func (f *frontier) forgetIfLost(err error) {
+	refusal, ok := errors.AsType[*Error](err)
+	if !ok || refusal.Code != "invalid_position" || !strings.Contains(refusal.Message, "position "+f.String()+" ") {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.groups)
 }
 
 // String returns the position that covers all that were added, or "" if there is none.

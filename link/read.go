@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -71,11 +72,10 @@ func keyPath(key any) (string, error) {
 	}
 	var path strings.Builder
 	for _, v := range columns {
-		raw, err := encode(v)
+		text, err := keyText(v)
 		if err != nil {
 			return "", err
 		}
-		text := textOf(gjson.ParseBytes(raw))
 		if dotsVanish && (text == "." || text == "..") {
 			return "", fmt.Errorf("browsers take %q out of addresses: read the row with Query", text)
 		}
@@ -83,6 +83,24 @@ func keyPath(key any) (string, error) {
 		path.WriteString(url.PathEscape(text))
 	}
 	return path.String(), nil
+}
+
+// keyText returns the value of a key column as the server reads it in a path.
+func keyText(v any) (string, error) {
+	raw, err := encode(v)
+	if err != nil {
+		return "", err
+	}
+	value := gjson.ParseBytes(raw)
+	if value.Type == gjson.Null {
+		return "", errors.New("a key cannot be nil")
+	}
+	// a slice of bytes is a BLOB unless its type encodes itself in another way
+	if b := reflect.Indirect(reflect.ValueOf(v)); b.Kind() == reflect.Slice && b.Type().Elem().Kind() == reflect.Uint8 &&
+		value.Type == gjson.String && value.Str == base64.StdEncoding.EncodeToString(b.Bytes()) {
+		return `\x` + hex.EncodeToString(b.Bytes()), nil
+	}
+	return textOf(value), nil
 }
 
 // readRow stores a row, as the server encodes it in JSON, in a variable.

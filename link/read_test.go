@@ -118,3 +118,21 @@ func TestReadVersion(t *testing.T) {
 		t.Errorf("the second change: %v", err)
 	}
 }
+
+func TestReadBlobKey(t *testing.T) {
+	c := shared(t)
+	table := c.Table(newTable(t, c, "(id BLOB PRIMARY KEY)"))
+	type row struct{ ID []byte }
+	rows := []row{{[]byte("abc")}, {[]byte("YWJj")}, {[]byte{0, 255}}}
+	_, err := table.Insert(within(t), rows)
+	must(t, err)
+	for _, want := range rows {
+		var got row
+		if found, err := table.Read(within(t), want.ID, &got); !found || err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: got %q, %v, %v", want.ID, got.ID, found, err)
+		}
+	}
+	if _, err := table.Read(within(t), nil, new(row)); err == nil {
+		t.Error("nil was accepted as a key")
+	}
+}

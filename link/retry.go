@@ -68,6 +68,7 @@ func (c *Client) again(ctx context.Context, s *settings, r *request, do func(con
 			return ErrUserChanged
 		}
 		err = c.try(ctx, s, r, periods, do)
+		c.seen.forgetIfLost(err)
 		if final, ok := errors.AsType[finalError](err); ok {
 			return final.error
 		}

@@ -202,6 +202,7 @@ func (s *Subscription) run(ctx context.Context, yield func(Event, error) bool) e
 	var refused time.Time // since when the source of tokens has had no valid one
 	for failures := 0; ; failures++ {
 		delivered, err := s.follow(ctx, yield)
+		s.client.seen.forgetIfLost(err)
 		if delivered {
 			failures, refused = 0, time.Time{}
 		}
@@ -218,7 +219,7 @@ func (s *Subscription) run(ctx context.Context, yield func(Event, error) bool) e
 			if refused = cmp.Or(refused, now()); time.Since(refused) >= s.settings.backoff.patience {
 				return err
 			}
-		case errors.Is(err, errMisfit), !mayPass(err):
+		case errors.Is(err, errMisfit), !mayPass(err) && !isProxyFailure(err):
 			return err
 		}
 		if s.settings.onRetry != nil {
@@ -278,12 +279,19 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
+// voidPosition is a position of no query, which the server answers with a reset and the current
+// rows. Without a position a query with a name would resume at the stored one, and get no rows.
+const voidPosition = "0.0.100000000000000000"
+
 // connect sends the request for the live query, from the position that the loop has reached.
 func (s *Subscription) connect(ctx context.Context) (*http.Response, error) {
 	q := s.request
 	q.From = s.Position()
 	if s.fresh {
 		q.Snapshot = nil
+		if q.Name != "" {
+			q.From = voidPosition
+		}
 	}
 	body, err := json.Marshal(q)
 	if err != nil {

@@ -71,7 +71,11 @@ export class Client {
   async exec(sql, options = {}) {
     const body = stringify({ sql, params: options.params, namespace: options.namespace ?? this.settings.namespace, at_least: this.atLeast(options) });
     const request = { path: '/v1/sql', body, key: options.idempotencyKey ?? randomKey() };
-    const reply = await (isQuery(sql) ? this.session.send(request, options.signal) : this.session.writes.add(request, options.signal));
+    const sent = isQuery(sql) ? this.session.send(request, options.signal) : this.session.writes.add(request, options.signal);
+    const reply = await sent.catch((error) => {
+      this.seen.forgetIfLost(error);
+      throw error;
+    });
     /** @type {Result[]} */
     const results = reply.results.map((/** @type {unknown} */ result) => resultOf(result, this.settings.integers));
     for (const r of results) this.seen.add(r.position);

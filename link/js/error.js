@@ -65,6 +65,14 @@ export function mayPass(error) {
 }
 
 /**
+ * Reports whether a proxy has answered with a server error of its own. Live queries outlast these.
+ * @param {unknown} error
+ */
+export function isProxyFailure(error) {
+  return error instanceof KalamError && error.code === 'http_status' && error.status >= 500;
+}
+
+/**
  * Returns the error in a refusal. One that a proxy has sent gets the code http_status.
  * @param {Response} response
  * @param {ClientOptions['integers']} integers

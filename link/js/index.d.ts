@@ -134,6 +134,8 @@ export interface SubscribeOptions extends RequestOptions {
    * acknowledged position, and ends the one that is open.
    */
   name?: string;
+  /** Replace another query that is stored under the name. Without it that is an error. */
+  replace?: boolean;
 }
 
 export interface WriteOptions extends RequestOptions {
@@ -177,9 +179,12 @@ export interface Subscription<R = Row> extends AsyncIterable<Event<R>> {
   acknowledge(position: string, options?: RequestOptions): Promise<void>;
 }
 
+/** The key of a row. Give a BLOB as a Uint8Array: a string is not decoded from base64. */
+export type Key = Input | Uint8Array | readonly (Input | Uint8Array)[];
+
 export interface Table {
   /** Returns the row with a key, which is an array if it has several columns. */
-  read<R = Row>(key: Input, options?: ReadOptions): Promise<R | undefined>;
+  read<R = Row>(key: Key, options?: ReadOptions): Promise<R | undefined>;
   /** Stores new rows. It fails if a key exists already. */
   insert(rows: object | readonly object[], options?: WriteOptions): Promise<Written>;
   /** Stores rows, in place of those with the same keys. */

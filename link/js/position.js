@@ -1,3 +1,5 @@
+import { KalamError } from './error.js';
+
 /** The latest position that a client has seen, for each Raft group. */
 export class Frontier {
   /** @type {Map<string, bigint>} */
@@ -13,6 +15,15 @@ export class Frontier {
       const index = BigInt(text);
       if (index > (this.#groups.get(group) ?? 0n)) this.#groups.set(group, index);
     }
+  }
+
+  /**
+   * Forgets the position if error says that the server does not have it. Its writes are lost, and
+   * every later read would fail too.
+   * @param {unknown} error
+   */
+  forgetIfLost(error) {
+    if (error instanceof KalamError && error.code === 'invalid_position' && error.message.includes(`position ${this} `)) this.#groups.clear();
   }
 
   /** Returns the position that covers all that were added, or an empty string. */

@@ -1,4 +1,4 @@
-import { KalamError, mayPass } from './error.js';
+import { isProxyFailure, KalamError, mayPass } from './error.js';
 import { stringify, typed } from './json.js';
 import { randomKey } from './key.js';
 import { patienceEnds, pause, wait } from './retry.js';
@@ -9,6 +9,12 @@ import { isUnauthorized } from './tokens.js';
 /** @import { Event, RequestOptions, Row, SubscribeOptions } from './index.js' */
 
 const changes = new Set(['insert', 'update', 'delete']);
+
+/**
+ * A position of no query, which the server answers with a reset and the current rows. Without a
+ * position a query with a name would resume at the stored one, and get no rows.
+ */
+const voidPosition = '0.0.100000000000000000';
 
 /** A live query that resumes after a lost connection. */
 export class Subscription {
@@ -35,7 +41,7 @@ export class Subscription {
     this.#options = options;
     this.#request = {
       sql, params: options.params, namespace: options.namespace ?? client.settings.namespace, last_rows: options.lastRows, at_least: client.atLeast(options),
-      coalesce: options.coalesce ? 'key' : undefined, name: options.name, ack: options.name && 'client',
+      coalesce: options.coalesce ? 'key' : undefined, name: options.name, ack: options.name && 'client', replace: options.replace,
     };
     this.#position = options.from ?? '';
   }
@@ -53,7 +59,8 @@ export class Subscription {
    * @param {RequestOptions} [options]
    */
   async acknowledge(position, options = {}) {
-    const path = `/v1/subscriptions/${encodeURIComponent(this.#options.name ?? '')}/ack`;
+    const name = encodeURIComponent(this.#options.name ?? '').replaceAll('%3A', ':'); // the server does not decode it
+    const path = `/v1/subscriptions/${name}/ack`;
     const session = this.#ready ? this.#session : this.#client.session; // not the next user's position
     await session.send({ path, body: stringify({ position }), key: randomKey() }, options.signal);
   }
@@ -76,6 +83,7 @@ export class Subscription {
         }
       }
     } catch (error) {
+      this.#client.seen.forgetIfLost(error);
       if (!signal.aborted) throw error;
     }
     if (!this.#ending.signal.aborted) signal.throwIfAborted();
@@ -115,7 +123,8 @@ export class Subscription {
         if (told) refused.since = Infinity;
         if (session.tokens?.hasExpired(error)) continue;
         if (isUnauthorized(error)) refused.since = Math.min(refused.since, performance.now());
-        if (!mayPass(error) || (isUnauthorized(error) && performance.now() >= patienceEnds(session, refused))) throw error;
+        if (!mayPass(error) && !isProxyFailure(error)) throw error;
+        if (isUnauthorized(error) && performance.now() >= patienceEnds(session, refused)) throw error;
         failure = error;
         session.outage.note(error, told ? performance.now() : began);
       }
@@ -130,7 +139,8 @@ export class Subscription {
    * @returns {AsyncGenerator<Event, void, void>}
    */
   async *#connection(signal) {
-    const body = stringify({ ...this.#request, from: this.#position || undefined, snapshot: this.#fresh ? undefined : this.#options.snapshot });
+    const from = this.#fresh && this.#options.name ? voidPosition : this.#position || undefined;
+    const body = stringify({ ...this.#request, from, snapshot: this.#fresh ? undefined : this.#options.snapshot });
     /** @type {(row: Row) => Row} */
     let type = (row) => row;
     let id = ''; // under which the server knows the live query
@@ -202,7 +212,7 @@ export class Subscription {
       case 'progress':
         return { type: event, position };
       case 'reset':
-        return this.#reset(data.reason);
+        return this.#fresh && !this.#started ? undefined : this.#reset(data.reason); // one is enough
       case 'error':
         throw new KalamError(data.error, 0);
     }

@@ -3,7 +3,7 @@ import { stringify, typed } from './json.js';
 import { randomKey } from './key.js';
 
 /** @import { Client } from './client.js' */
-/** @import { Input, ReadOptions, Table, WriteOptions } from './index.js' */
+/** @import { Key, ReadOptions, Table, WriteOptions } from './index.js' */
 
 /**
  * Returns the table with a name. The namespace ends at the first dot: a table's own name may
@@ -36,10 +36,7 @@ export function tableOf(client, name) {
 async function write(client, path, rows, { signal, atomic, idempotencyKey }) {
   const body = stringify(rows) ?? '';
   const request = { path: atomic === undefined ? path : `${path}&atomic=${atomic}`, body, key: idempotencyKey ?? randomKey() };
-  const [text, count] = Array.isArray(rows) ? [body.slice(1, -1), rows.length] : [body, 1];
-  // The server remembers a key together with the rows, so a write with its own key is sent alone.
-  const shared = idempotencyKey === undefined && text.startsWith('{') ? { path, text, count } : undefined;
-  const reply = await client.session.writes.add(request, signal, shared);
+  const reply = await client.session.writes.add(request, signal);
   client.seen.add(reply.position);
   return { rowCount: reply.row_count, position: reply.position };
 }
@@ -47,12 +44,12 @@ async function write(client, path, rows, { signal, atomic, idempotencyKey }) {
 /**
  * @param {Client} client
  * @param {string} path
- * @param {Input} key
+ * @param {Key} key
  * @param {ReadOptions} options
  * @returns {Promise<any>} a row of the caller's type
  */
 async function read(client, path, key, options) {
-  const texts = (Array.isArray(key) ? key : [key]).map((value) => (value instanceof Date ? value.toISOString() : String(value)));
+  const texts = (Array.isArray(key) ? key : [key]).map(keyText);
   if (texts.includes('.') || texts.includes('..')) throw new TypeError('the keys "." and ".." cannot be part of a URL: use query');
   const position = client.atLeast(options);
   const query = `?columns=true${position ? `&at_least=${encodeURIComponent(position)}` : ''}`;
@@ -62,6 +59,17 @@ async function read(client, path, key, options) {
     return options.version ? { ...row, _version: BigInt(reply.version) } : row;
   } catch (error) {
     if (error instanceof KalamError && error.code === 'key_not_found') return undefined;
+    client.seen.forgetIfLost(error);
     throw error;
   }
+}
+
+/**
+ * Returns the value of a key column as the server reads it in a path.
+ * @param {unknown} value
+ */
+function keyText(value) {
+  if (value === null || value === undefined) throw new TypeError(`a key cannot be ${value}`);
+  if (value instanceof Uint8Array) return `\\x${Array.from(value, (byte) => byte.toString(16).padStart(2, '0')).join('')}`;
+  return value instanceof Date ? value.toISOString() : String(value);
 }

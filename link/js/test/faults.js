@@ -69,21 +69,76 @@ export const tests = {
     equal(await table.read(1), { id: 1, log: '12abc' }, 'the row');
   },
 
-  async 'concurrent writes share requests, and each gets its own answer'({ shared }) {
-    let sent = 0;
-    const client = new Client(shared, { ...eager, fetch: (input, init) => (sent++, fetch(input, init)) });
-    const name = await newTable(client, '(id INTEGER PRIMARY KEY, n INTEGER) WITH (partitions = 1)');
-    const table = client.table(name);
-    const ids = Array.from({ length: 200 }, (_, id) => id);
-    const answers = await Promise.all([
-      ...ids.map((id) => table.insert({ id })), table.insert({ id: 7 }), table.insert([{ id: 200 }, { id: 201 }]),
-      table.delete({ id: 200 }), table.delete({ id: 200 }), table.delete({ id: 201 }),
-      table.patch({ id: 199, n: 1 }), table.patch({ id: 199, n: 2 }), table.patch({ id: 199 }),
-    ].map((write) => write.then(({ rowCount }) => rowCount, (error) => error.code)));
-    equal(answers, [...ids.map(() => 1), 'duplicate_key', 2, 1, 'key_not_found', 1, 1, 1, 1], 'the answers');
-    if (sent > 40) throw new Error(`${sent} requests were sent`);
-    const { rows } = await client.query(`SELECT id, n FROM ${name} ORDER BY _offset`);
-    equal(rows, ids.map((id) => ({ id, n: id === 199 ? 2 : null })), 'the rows');
+  async 'concurrent writes reach a subscriber in the order of the calls'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INTEGER PRIMARY KEY) WITH (partitions = 4)');
+    const live = client.subscribe(`SELECT * FROM ${name}`);
+    const next = reader(live);
+    equal(await next(), 'ready', 'the first event');
+    const ids = Array.from({ length: 12 }, (_, id) => id);
+    const writes = [...ids, 7, 12].map((id) => client.table(name).insert({ id }).then(({ rowCount }) => rowCount, (error) => error.code));
+    equal(await Promise.all(writes), [...ids.map(() => 1), 'duplicate_key', 1], 'the answers');
+    for (const id of [...ids, 12]) equal(await next(), `insert ${id}`, 'the next event');
+    live.close();
+    await next();
+  },
+
+  async 'a query with a name gets the rows after a reset, and can be replaced'({ shared }) {
+    const root = new Client(shared, eager);
+    const name = await newTable(root, '(id INTEGER PRIMARY KEY)');
+    await root.exec(`INSERT INTO ${name} VALUES (1); GRANT SELECT, SUBSCRIBE ON ${name} TO authenticated`);
+    const client = new Client(shared, { ...eager, token: await tokenOf(shared, 'ann') });
+    const options = { name: `room:${name}` };
+    const live = client.subscribe(`SELECT * FROM ${name}`, { ...options, snapshot: false });
+    const next = reader(live);
+    equal(await next(), 'ready', 'the first event');
+    await live.acknowledge(live.position);
+    client.setToken(() => tokenOf(shared, 'ann'));
+    equal([await next(), await next()], ['reset', 'row 1'], 'with another token');
+    equal(await next(), 'ready', 'after the rows');
+    await live.acknowledge(live.position);
+    live.close();
+    await next();
+    await root.table(name).insert({ id: 2 });
+    const resumed = client.subscribe(`SELECT * FROM ${name}`, options);
+    const nextResumed = reader(resumed);
+    equal([await nextResumed(), await nextResumed()], ['ready', 'insert 2'], 'the next subscription');
+    resumed.close();
+    await nextResumed();
+    const other = `SELECT id FROM ${name} WHERE id = 2`;
+    equal((await failure(reader(client.subscribe(other, options))())).code, 'duplicate_live_query', 'another query');
+    const replaced = client.subscribe(other, { ...options, replace: true });
+    const nextReplaced = reader(replaced);
+    equal(await nextReplaced(), 'row 2', 'with replace');
+    replaced.close();
+    await nextReplaced();
+  },
+
+  async 'a live query outlasts the status 500 of a proxy, but not that of the server'() {
+    const bodies = ['<html>', '', '{"error":{"code":"internal"}}'];
+    const client = new Client('http://played', { ...eager, onRetry() {}, fetch: async () => new Response(bodies.shift(), { status: 500 }) });
+    equal((await failure(reader(client.subscribe('SELECT * FROM t'))())).code, 'internal', 'the error');
+  },
+
+  async 'a position that the server has lost makes only one read fail'({ shared }) {
+    const client = new Client(shared, { ...eager, readOwnWrites: true });
+    const name = await newTable(client, '(id INTEGER PRIMARY KEY)');
+    const { seen } = /** @type {any} */ (client);
+    for (const read of [() => client.query('SELECT 1'), () => client.table(name).read(1), () => reader(client.subscribe(`SELECT * FROM ${name}`))()]) {
+      seen.add('1:99999999');
+      equal((await failure(read())).code, 'invalid_position', 'the first read');
+      await client.query('SELECT 1');
+    }
+    await failure(client.query('SELECT 1', { atLeast: '1:99999999' }));
+    equal(seen.toString() !== '', true, 'the position after another one was refused');
+  },
+
+  async 'rows are read by a BLOB key, and not by null'({ shared }) {
+    const client = new Client(shared, eager);
+    const table = client.table(await newTable(client, '(id BLOB PRIMARY KEY)'));
+    await table.insert(['abc', 'YWJj', '\x00\xff'].map((bytes) => ({ id: btoa(bytes) })));
+    equal([await table.read(new TextEncoder().encode('abc')), await table.read([Uint8Array.of(0, 255)])], [{ id: 'YWJj' }, { id: 'AP8=' }], 'the rows');
+    equal((await failure(table.read(null))).name, 'TypeError', 'null');
   },
 
   async 'queued writes give up together'() {

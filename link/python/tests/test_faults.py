@@ -119,3 +119,55 @@ def test_a_token_function_may_be_late_or_fail(url: str, root: Client, table: Mak
     assert [type(error) for error in retries[:3]] == [ValueError, KalamError, KalamError]
     with pytest.raises(KalamError, match="unauthorized"):
         Client(url, token=lambda: tokens[-1] + "x", on_retry=lambda error: pytest.fail(str(error))).query("SELECT 1")
+
+
+def test_a_named_query_gets_the_rows_after_a_reset_and_can_be_replaced(
+    url: str, root: Client, table: MakeTable
+) -> None:
+    name = table("(id BIGINT PRIMARY KEY)")
+    root.exec(f"INSERT INTO {name} VALUES (1); GRANT SELECT, SUBSCRIBE ON {name} TO authenticated")
+    client = quiet(url, token_of(root, "ann"))
+    with client.subscribe(f"SELECT * FROM {name}", name=f"room:{name}") as live:
+        events = iter(live)
+        assert take(events, 2) == [1, "Ready"]
+        live.acknowledge(live.position)
+        client.set_token(lambda: token_of(root, "ann"))
+        assert take(events, 2) == ["Reset", 1]
+        assert take(events, 1) == ["Ready"]
+    other = f"SELECT id FROM {name} WHERE id = 1"
+    with pytest.raises(KalamError, match="duplicate_live_query"):
+        take(iter(client.subscribe(other, name=f"room:{name}")), 1)
+    with client.subscribe(other, name=f"room:{name}", replace=True) as live:
+        assert take(iter(live), 2) == [1, "Ready"]
+
+
+def test_a_live_query_outlasts_the_status_500_of_a_proxy(monkeypatch: pytest.MonkeyPatch, url: str) -> None:
+    codes = ["http_status", "http_status", "internal"]
+
+    def refuse(*_: object) -> None:
+        raise KalamError({"code": codes.pop(0)}, 500)
+
+    client = quiet(url)
+    monkeypatch.setattr(client._transport, "stream", refuse)
+    with pytest.raises(KalamError, match="internal"):
+        take(iter(client.subscribe("SELECT * FROM t")), 1)
+
+
+def test_rows_are_read_by_a_blob_key_and_not_by_none(root: Client, table: MakeTable) -> None:
+    rows = root.table(table("(id BLOB PRIMARY KEY)"))
+    keys = [b"abc", b"YWJj", b"\x00\xff", b""]
+    rows.insert([{"id": key} for key in keys])
+    assert [rows.read(key) for key in keys] == [{"id": key} for key in keys]
+    with pytest.raises(TypeError):
+        rows.read(None)
+
+
+def test_a_position_that_the_server_has_lost_makes_only_one_read_fail(url: str, table: MakeTable) -> None:
+    sql = f"SELECT * FROM {table('(id BIGINT PRIMARY KEY)')}"
+    client = Client(url, read_own_writes=True, patience=180)
+    reads: list[Callable[[], object]] = [lambda: client.query(sql), lambda: next(iter(client.subscribe(sql)))]
+    for read in reads:
+        client._transport.seen.add("1:99999999")
+        with pytest.raises(KalamError, match="invalid_position"):
+            read()
+        assert client.query(sql).rows == []

@@ -13,10 +13,9 @@ from urllib.parse import quote
 from .error import KalamError
 from .events import Row
 from .order import is_query
-from .position import Frontier
 from .subscription import Subscription
 from .transport import SQL, Request, Transport
-from .values import encode, parameters, plain, reader, typed
+from .values import encode, key_text, parameters, plain, reader, typed
 
 if TYPE_CHECKING:
     import pandas
@@ -106,7 +105,7 @@ class Client:
             address = f"{scheme}://{quote(user, safe='')}:{quote(password, safe='')}@{host.rpartition('@')[2]}"
         self._transport = Transport(address, dict(headers or {}), token, tls, patience, on_retry, timeout, ordered)
         self._namespace = namespace
-        self._seen = Frontier() if read_own_writes else None
+        self._seen = self._transport.seen if read_own_writes else None
 
     def set_token(self, token: str | Callable[[], str] | None) -> None:
         """Switch to another user, or sign out with None.
@@ -186,6 +185,7 @@ class Client:
         last_rows: int | None = None,
         coalesce: bool = False,
         name: str | None = None,
+        replace: bool = False,
         at_least: str | None = None,
     ) -> Subscription:
         """Return the live query; it connects when a loop reads it.
@@ -195,12 +195,14 @@ class Client:
         coalesce merges changes of the same row that wait for a slow loop.
         name makes it durable: a later one with that name goes on after the last position that was
         acknowledged, and ends the one that is open.
+        replace replaces another query that is stored under the name. Without it that is an error.
         """
         request = {
             **self._statement(sql, params, at_least),
             "last_rows": last_rows,
             "coalesce": "key" if coalesce else None,
             "name": name,
+            "replace": replace or None,
             "ack": "client" if name else None,
         }
         return Subscription(self._transport, request, from_position, snapshot)
@@ -241,8 +243,8 @@ class Table:
         With version the row has its version as "_version". A write of that row then fails if the
         row was changed meanwhile.
         """
-        values = plain(key if isinstance(key, (tuple, list)) else [key])
-        path = "/".join(quote(v if isinstance(v, str) else json.dumps(v), safe="") for v in values)
+        values = key if isinstance(key, (tuple, list)) else [key]
+        path = "/".join(quote(key_text(v), safe="") for v in values)
         path = f"{self._path}/{path}?columns=true"
         if position := self._at_least(at_least):
             path += f"&at_least={quote(position, safe='')}"

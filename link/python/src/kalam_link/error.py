@@ -89,6 +89,11 @@ def may_pass(error: Exception) -> bool:
     return isinstance(error, (OSError, http.client.HTTPException))
 
 
+def is_proxy_failure(error: Exception) -> bool:
+    """Report whether a proxy has answered with a server error of its own."""
+    return isinstance(error, KalamError) and error.code == "http_status" and error.status >= 500
+
+
 def refusal(body: bytes, status: int, retry_after: str | None) -> tuple[dict[str, Any], list[Any]]:
     """Return the error of a reply, and the results before it. A proxy may have sent the reply."""
     try:

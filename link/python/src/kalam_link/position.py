@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 import threading
 
+from .error import KalamError
+
 _GROUP = re.compile(r"(\d+):(\d+)")
 
 
@@ -23,6 +25,12 @@ class Frontier:
         with self._lock:
             for group, index in _GROUP.findall(position):
                 self._groups[int(group)] = max(int(index), self._groups.get(int(group), 0))
+
+    def forget_if_lost(self, error: Exception) -> None:
+        """Forget the position if the server does not have it: every later read would fail too."""
+        if isinstance(error, KalamError) and error.code == "invalid_position" and f"position {self} " in error.message:
+            with self._lock:
+                self._groups.clear()
 
     def __str__(self) -> str:
         with self._lock:

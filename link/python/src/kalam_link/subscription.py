@@ -11,13 +11,19 @@ from typing import Any
 from urllib.parse import quote
 
 from .connections import Frame, Stream, interrupt
-from .error import KalamError, TokenError, may_pass
+from .error import KalamError, TokenError, is_proxy_failure, may_pass
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
 from .retry import pause
 from .transport import Request, Transport
 from .values import instant, typed
 
 _CHANGES = {"insert", "update", "delete"}
+
+_VOID_POSITION = "0.0.100000000000000000"
+"""A position of no query, which the server answers with a reset and the current rows.
+
+Without a position a query with a name would resume at the stored one, and get no rows.
+"""
 
 
 class Subscription:
@@ -61,7 +67,7 @@ class Subscription:
 
     def acknowledge(self, position: str) -> None:
         """Let the server remember, for a live query with a name, what has been dealt with."""
-        path = f"/v1/subscriptions/{quote(self._request.get('name') or '', safe='')}/ack"
+        path = f"/v1/subscriptions/{quote(self._request.get('name') or '', safe=':')}/ack"
         session = self._session if self._ready else None  # the position is not the next user's
         self._transport.post(path, {"position": position}, session=session)
 
@@ -98,6 +104,7 @@ class Subscription:
             except Exception as error:
                 if self._closed or session.ended:
                     return
+                self._transport.seen.forget_if_lost(error)
                 failure = error.error if isinstance(error, TokenError) else error
                 expired = isinstance(error, KalamError) and (error.code, error.status) == ("unauthorized", 0)
                 if session.tokens and expired:
@@ -106,7 +113,7 @@ class Subscription:
                     refused = refused or time.monotonic()
                     if time.monotonic() >= refused + self._transport.patience:
                         raise
-                elif not may_pass(error):
+                elif not may_pass(error) and not is_proxy_failure(error):
                     raise failure from failure.__cause__
                 self._transport.outage.note(failure, time.monotonic() if told else began)
             failures = 0 if told else failures + 1
@@ -114,7 +121,8 @@ class Subscription:
 
     def _connection(self) -> Generator[Event, None, None]:
         """Return the events of one connection."""
-        start = {"from": self._position or None, "snapshot": None if self._fresh else self._snapshot}
+        position = _VOID_POSITION if self._fresh and self._request.get("name") else self._position
+        start = {"from": position or None, "snapshot": None if self._fresh else self._snapshot}
         request = {k: v for k, v in {**self._request, **start}.items() if v is not None}
         with self._transport.stream(self._session, "/v1/subscribe", request, self._opened) as stream:
             yield from self._events(stream)
@@ -179,7 +187,7 @@ class Subscription:
         if frame.event == "progress":
             return Progress(position)
         if frame.event == "reset":
-            return self._reset(data["reason"])
+            return None if self._fresh and not self._started else self._reset(data["reason"])  # one is enough
         if frame.event == "error":
             raise KalamError(data["error"], 0)
         return None

@@ -19,6 +19,7 @@ from urllib.parse import SplitResult, quote, unquote, urlsplit
 from .connections import SILENCE, Connections, Reply, Stream
 from .error import KalamError, SilenceError, TokenError, may_pass, refusal
 from .order import Turn
+from .position import Frontier
 from .retry import Outage, pause
 from .session import Session
 from .values import encode
@@ -60,6 +61,8 @@ class Transport:
         self._connections = Connections(url, tls, timeout)
         self._patience, self._ordered = patience, ordered
         self._lock = threading.Lock()
+        self.seen = Frontier()
+        """What the client has written; empty without read_own_writes."""
 
     def close(self) -> None:
         """Close the connections that are kept."""
@@ -122,6 +125,7 @@ class Transport:
                 return self.attempt(request)
             except Exception as caught:
                 session.check()
+                self.seen.forget_if_lost(caught)
                 error = caught.error if isinstance(caught, TokenError) else caught
                 now, seconds = time.monotonic(), pause(n, error)
                 if failed is None or (isinstance(error, SilenceError) and error.reachable):

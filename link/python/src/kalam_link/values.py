@@ -51,6 +51,16 @@ def _name(value: float) -> str:
     return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
 
 
+def key_text(value: Any) -> str:
+    """Return the value of a key column as the server reads it in a path."""
+    if value is None:
+        raise TypeError("a key cannot be None")
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return "\\x" + value.hex()
+    value = plain(value)
+    return value if isinstance(value, str) else json.dumps(value)
+
+
 def parameters(values: Iterable[Any]) -> list[Any]:
     """Return the values of $1, $2, ... In a statement a text for a BLOB is the bytes themselves."""
     if isinstance(values, (str, bytes, Mapping)):
