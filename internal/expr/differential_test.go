@@ -436,7 +436,7 @@ func compareProjection(t *testing.T, o *oracle, g *generator, n Node, sum *tally
 
 // project evaluates n on all rows and returns DuckDB's name of the type and the text.
 func project(n Node, g *generator) (out []string, err error, compiled bool) {
-	c := compiler{fields: g.fields}
+	c := compiler{fields: g.fields, plainCasts: true}
 	x, err := c.bind(n)
 	if err != nil {
 		return nil, err, false
