@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/api/rowjson"
 	"kalamlog.dev/kalam/internal/expr"
@@ -35,11 +36,13 @@ func (j *job) interpretation() interpretation {
 // columnKey identifies a column of the file, also if its name is empty or repeated.
 func (j *job) columnKey(i int) string {
 	name := j.fields[i].column.name
-	key := name
+	repeats := 0
 	for k := range j.fields[:i] {
-		key += choice(j.fields[k].column.name == name, "\n")
+		if j.fields[k].column.name == name {
+			repeats++
+		}
 	}
-	return key
+	return name + strings.Repeat("\n", repeats)
 }
 
 func (j *job) spelling(f *field) spelling {
