@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -115,6 +116,9 @@ func arrowField(name, sqlType string) arrow.Field {
 	if t.Kind == expr.UUID || t.Kind == expr.JSON { // Arrow has extension types for these
 		name := "arrow." + strings.ToLower(t.Kind.String())
 		f.Metadata = arrow.MetadataFrom(map[string]string{ipc.ExtensionTypeKeyName: name, ipc.ExtensionMetadataKeyName: ""})
+	}
+	if t.Elem != nil && (t.Elem.Kind == expr.UUID || t.Elem.Kind == expr.JSON) {
+		f.Metadata = arrow.MetadataFrom(map[string]string{tabular.ArrowElementKey: t.Elem.Kind.String()})
 	}
 	return f
 }

@@ -15,6 +15,7 @@ type csvSink struct {
 	out       *resultWriter
 	single    single
 	separator byte
+	oneColumn bool // no separator shows a reader which one is meant
 	formulas  bool // texts that a spreadsheet would take for formulas stay as they are
 }
 
@@ -26,6 +27,7 @@ func (s *csvSink) Begin(columns []query.Column) error {
 	if len(columns) == 0 {
 		return nil
 	}
+	s.oneColumn = len(columns) == 1
 	for i, c := range columns {
 		s.field(i, s.harmless(expr.Text, c.Name))
 	}
@@ -92,7 +94,8 @@ func (s *csvSink) field(i int, text string) {
 // fields, NULL, a blank line or a comment.
 func (s *csvSink) needsQuotes(i int, text string) bool {
 	return strings.TrimSpace(text) == "" || text == tsvNull || i == 0 && text[0] == '#' ||
-		strings.ContainsAny(text, "\"\r\n") || strings.IndexByte(text, s.separator) >= 0
+		strings.ContainsAny(text, "\"\r\n") || strings.IndexByte(text, s.separator) >= 0 ||
+		s.oneColumn && strings.ContainsAny(text, ",;|\t")
 }
 
 // End implements query.Sink.

@@ -46,6 +46,7 @@ const (
 // of a body that fails is always its first rows. Each chunk is applied whole or not at all.
 type ingest struct {
 	rows    tabular.Reader
+	csv     *tabular.CSV // behind rows; nil for other formats
 	drafter *rowjson.Drafter
 	write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) // does not keep b
 	key     string                                                                              // idempotency key of the body, scoped; chunk n has key/n
@@ -95,6 +96,9 @@ type written struct {
 // started goes on.
 func (in *ingest) run(ctx context.Context) error {
 	err := in.chunks(ctx)
+	if in.csv != nil {
+		in.kept.warnings = in.csv.Warnings()
+	}
 	return errors.Join(in.finishChunk(), err)
 }
 

@@ -15,6 +15,7 @@ type kept struct {
 	rows         int64
 	rejected     int64   // rows that went to the table of rejects
 	rejectedRows []int64 // the numbers in the body of the first chunkRows of them
+	warnings     []string
 	batches      int
 	position     log.Position
 	offsets      []partitionOffsets // ascending
@@ -82,6 +83,9 @@ func (k *kept) append(dst []byte, position log.Position) []byte {
 	if len(k.rejectedRows) > 0 {
 		dst = append(append(dst, `,"rejected_rows":`...), encode(k.rejectedRows)...)
 	}
+	if len(k.warnings) > 0 {
+		dst = append(append(dst, `,"warnings":`...), encode(k.warnings)...)
+	}
 	return append(dst, '}')
 }
 
@@ -92,6 +96,7 @@ func (k *kept) reply() wire.WriteReply {
 		offsets[strconv.Itoa(int(o.partition))] = o.OffsetRange
 	}
 	w := wire.WriteReply{RowCount: k.rows, Offsets: offsets, Batches: k.batches, Rejected: k.rejected, RejectedRows: k.rejectedRows}
+	w.Warnings = k.warnings
 	if !k.position.IsZero() {
 		w.Position = k.position.String()
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/materializer"
@@ -38,6 +39,7 @@ var rowParameters = func() []string {
 type rowFormat struct {
 	format  tabular.Format
 	options tabular.Options
+	csv     *tabular.CSV // reads the body; nil for other formats
 }
 
 func parseRowFormat(c echo.Context) (*rowFormat, error) {
@@ -114,13 +116,16 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 		if o.Headless {
 			csv.Names = visibleColumns(t)
 		}
-		cells := tabular.NewCSV(body, buf, s.limits.Row, csv)
+		if o.Spelling.Decimal == "" {
+			csv.KindOf = func(name string) expr.Kind { return kindOfCell(name, o, t) }
+		}
+		f.csv = tabular.NewCSV(body, buf, s.limits.Row, csv)
 		if o.Lenient && o.Shape.Into == "" && len(o.Shape.Paths) == 0 {
-			if err := checkHeader(cells, t); err != nil {
+			if err := checkHeader(f.csv, t); err != nil {
 				return nil, nil, err
 			}
 		}
-		rows = cells
+		rows = f.csv
 	case tabular.FormatParquet, tabular.FormatArrow:
 		file, err := s.readFile(ctx, f.format, body, buf)
 		if err != nil {
@@ -135,6 +140,20 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 		}
 	}
 	return tabular.Shaped(rows, &o.Shape), done, nil
+}
+
+// kindOfCell returns the type of the column of t that takes the cells under a name, or Null.
+func kindOfCell(name string, o *tabular.Options, t *materializer.Table) expr.Kind {
+	if i := slices.IndexFunc(o.Shape.Paths, func(p tabular.Path) bool { return p.Path == name }); i >= 0 {
+		name = o.Shape.Paths[i].Column
+	}
+	kind := expr.Null
+	for _, c := range t.Schema().Columns {
+		if c.Name == name || kind == expr.Null && strings.EqualFold(c.Name, name) {
+			kind = c.Type.Kind
+		}
+	}
+	return kind
 }
 
 // checkHeader refuses a CSV whose first line names no column of t. It is a title or a row then, and

@@ -207,3 +207,34 @@ func TestRepeatedUploadGetsTheFirstReply(t *testing.T) {
 		t.Errorf("the replies are\n%+v\n%+v", first, again)
 	}
 }
+
+// A point that may separate thousands is never read as a decimal point without a word, except in
+// Kalam's own CSV: commas between the cells, and a column that holds fractions.
+func TestPointThatMaySeparateThousands(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE TABLE amounts (id BIGINT PRIMARY KEY, n BIGINT, x DOUBLE, note TEXT)`)
+	const path = "/v1/tables/default/amounts/rows?mode=upsert&format=csv"
+	for _, c := range []struct{ query, body, want, warning string }{
+		{"", "id;x\n1;25.000\n1;26.000", "null|26", `row 1: column "x": the point in "25.000"`},
+		{"&path.id=a&path.x=b", "a;b\n1; -1.250 ", "null|-1.25", `"-1.250"`},
+		{"", "id,n\n1,25.000", "25|null", "decimal=comma"},
+		{"", "id,x\n1,25.000", "null|25", ""},
+		{"", "id;n;x;note\n1;25.00;0.125;25.000", "25|0.125", ""},
+		{"&decimal=point", "id;n;x\n1;25.000;25.000", "25|25", ""},
+		{"&decimal=comma", "id;n;x\n1;25.000;25.000", "25000|25000", ""},
+	} {
+		warnings := s.write(path+c.query, c.body).Warnings
+		if len(warnings) != min(len(c.warning), 1) || !strings.Contains(strings.Join(warnings, ""), c.warning) {
+			t.Errorf("%q: warnings %q, want %q", c.body, warnings, c.warning)
+		}
+		if got := first(s.sql(`SELECT n, x FROM amounts`)); got != c.want {
+			t.Errorf("%q: stored %s, want %s", c.body, got, c.want)
+		}
+	}
+	for _, body := range []string{"id;N\n1;25.000", "id\tn\n1\t\"25.000\""} {
+		if reply := s.refused(problem.InvalidValue, path, body); !strings.Contains(reply.Error.Hint, "decimal=comma") {
+			t.Errorf("%q: %+v", body, reply.Error)
+		}
+	}
+}

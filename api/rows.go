@@ -117,7 +117,7 @@ func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) 
 		}
 	}
 	in = &ingest{
-		rows: rows, drafter: drafter, write: s.engine.Write, key: key, caller: caller.Name, atomic: atomic,
+		rows: rows, csv: format.csv, drafter: drafter, write: s.engine.Write, key: key, caller: caller.Name, atomic: atomic,
 		turn: turnOf(r.Context()), rejects: rejects,
 	}
 	return in, func() {

@@ -53,7 +53,7 @@ only the rows that are missing.`,
 	flags.StringVar(&f.Encoding, "encoding", "", "the encoding of a text, such as utf-8, windows-1252 or shift_jis; by default it is detected")
 	flags.StringVar(&f.Sheet, "sheet", "", "the sheet of a workbook; by default the first that holds a table")
 	flags.Uint32Var(&f.skip, "skip", 0, "the number of lines above the header; by default titles and comments are detected")
-	flags.BoolVar(&f.AllLines, "all-lines", false, "load lines that look like comments, repeated headers or a footer as rows")
+	flags.BoolVar(&f.AllLines, "all-lines", false, "load lines that look like comments, repeated headers or a footer, and lines of empty cells, as rows")
 	flags.StringVar(&f.Mode, "mode", "insert", "insert new rows, upsert replaces those that exist, patch changes the given columns, delete takes keys")
 	flags.StringSliceVar(&f.Key, "key", nil, "the columns of a new table's primary key; by default id if all are different, else rows get a row_id")
 	flags.StringArrayVar(&f.types, "type", nil, "the type of a column of a new table: --type zip=TEXT")

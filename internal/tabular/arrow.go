@@ -20,10 +20,11 @@ const arrowMagic = "ARROW1\x00\x00"
 
 // Arrow reads the rows of an Arrow stream or file, with memory for one record batch.
 type Arrow struct {
+	nullDocuments
 	reader *ipc.Reader
 	in     *messages
 	names  [][]byte // of the columns, as JSON strings
-	kinds  []expr.Kind
+	types  []expr.Type
 	batch  arrow.RecordBatch
 	next   int64 // row of the batch
 	rows   int64
@@ -71,7 +72,7 @@ func NewArrow(r io.Reader) (a *Arrow, err error) {
 	a = &Arrow{reader: reader, in: in}
 	for _, f := range reader.Schema().Fields() {
 		a.names = append(a.names, jsontext.AppendString(nil, []byte(f.Name)))
-		a.kinds = append(a.kinds, arrowFieldType(f).Kind)
+		a.types = append(a.types, ArrowFieldType(f))
 	}
 	return a, checkNames(a.Columns())
 }
@@ -80,7 +81,7 @@ func NewArrow(r io.Reader) (a *Arrow, err error) {
 func (a *Arrow) Columns() []Column {
 	var columns []Column
 	for _, f := range a.reader.Schema().Fields() {
-		columns = append(columns, Column{Name: f.Name, Type: arrowFieldType(f), Note: arrowNote(f.Type)})
+		columns = append(columns, Column{Name: f.Name, Type: ArrowFieldType(f), Note: arrowNote(f.Type)})
 	}
 	return columns
 }
@@ -120,7 +121,10 @@ func (a *Arrow) Next() (row []byte, err error) {
 			a.row = append(a.row, ',')
 		}
 		a.row = append(append(a.row, name...), ':')
-		a.row = appendArrowField(a.row, a.kinds[i], a.batch.Column(i), int(a.next))
+		a.row = AppendArrowField(a.row, &a.types[i], a.batch.Column(i), int(a.next))
+		if a.types[i].Kind == expr.JSON && a.batch.Column(i).IsValid(int(a.next)) {
+			a.countNull(a.row)
+		}
 	}
 	a.next++
 	a.row = append(a.row, '}')

@@ -72,9 +72,13 @@ func arrowNote(t arrow.DataType) string {
 	return ""
 }
 
-// arrowFieldType is the type of a column. Its metadata say more of it than its type if the writer
+// ArrowElementKey names the metadata of a list whose elements are of the type UUID or JSON. Extension
+// types as elements would change what other programs read.
+const ArrowElementKey = "kalam.element"
+
+// ArrowFieldType is the type of a column. Its metadata say more of it than its type if the writer
 // knows extensions.
-func arrowFieldType(f arrow.Field) expr.Type {
+func ArrowFieldType(f arrow.Field) expr.Type {
 	extension, _ := f.Metadata.GetValue(ipc.ExtensionTypeKeyName)
 	switch extension {
 	case "arrow.json":
@@ -82,11 +86,18 @@ func arrowFieldType(f arrow.Field) expr.Type {
 	case "arrow.uuid":
 		return expr.Type{Kind: expr.UUID}
 	}
-	return arrowColumnType(f.Type)
+	t := arrowColumnType(f.Type)
+	if name, ok := f.Metadata.GetValue(ArrowElementKey); ok && t.Kind == expr.List {
+		if element, err := expr.ParseType(name); err == nil {
+			t.Elem = &element
+		}
+	}
+	return t
 }
 
-// appendArrowField writes the i-th value of a column of kind k.
-func appendArrowField(dst []byte, k expr.Kind, a arrow.Array, i int) []byte {
+// AppendArrowField appends the i-th value of a column of type t as JSON. It panics if the value is
+// not valid for its type.
+func AppendArrowField(dst []byte, t *expr.Type, a arrow.Array, i int) []byte {
 	if a.IsNull(i) {
 		return append(dst, "null"...)
 	}
@@ -95,12 +106,16 @@ func appendArrowField(dst []byte, k expr.Kind, a arrow.Array, i int) []byte {
 	}
 	switch a := a.(type) {
 	case interface{ Value(i int) string }:
-		if k == expr.JSON {
+		if t.Kind == expr.JSON {
 			return appendDocument(dst, []byte(a.Value(i)))
 		}
 	case *array.FixedSizeBinary:
-		if u := a.Value(i); k == expr.UUID && len(u) == 16 {
+		if u := a.Value(i); t.Kind == expr.UUID && len(u) == 16 {
 			return expr.AppendJSON(dst, expr.UUIDOf([16]byte(u)))
+		}
+	case *array.List:
+		if t.Elem != nil && (t.Elem.Kind == expr.UUID || t.Elem.Kind == expr.JSON) {
+			return appendArrowList(dst, a, i, func(dst []byte, a arrow.Array, i int) []byte { return AppendArrowField(dst, t.Elem, a, i) })
 		}
 	}
 	return appendArrow(dst, a, i)
@@ -141,7 +156,7 @@ func appendArrow(dst []byte, a arrow.Array, i int) []byte {
 	case *array.Map:
 		return appendArrowMap(dst, a, i)
 	case array.ListLike:
-		return appendArrowList(dst, a, i)
+		return appendArrowList(dst, a, i, appendArrow)
 	case *array.Struct:
 		return appendArrowStruct(dst, a, i)
 	}
@@ -188,14 +203,14 @@ func appendArrowDecimal(dst []byte, n *big.Int, t arrow.DataType) []byte {
 	return appendDecimal(dst, n, int(t.(arrow.DecimalType).GetScale()))
 }
 
-func appendArrowList(dst []byte, a array.ListLike, i int) []byte {
+func appendArrowList(dst []byte, a array.ListLike, i int, element func([]byte, arrow.Array, int) []byte) []byte {
 	dst = append(dst, '[')
 	start, end := a.ValueOffsets(i)
 	for at := start; at < end; at++ {
 		if at > start {
 			dst = append(dst, ',')
 		}
-		dst = appendArrow(dst, a.ListValues(), int(at))
+		dst = element(dst, a.ListValues(), int(at))
 	}
 	return append(dst, ']')
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -37,6 +38,10 @@ type CSV struct {
 	cells     []Cell
 	text      []byte // of cells whose quotes had to be undone
 	row       []byte
+
+	kindOf   func(name string) expr.Kind // nil once watched is set
+	watched  []watchedColumn
+	warnings []string
 }
 
 // CSVOptions say how a file is written. The zero value has it found out, and takes the first line
@@ -46,6 +51,10 @@ type CSVOptions struct {
 	Quote     Quote
 	Names     []string // of the columns, if the file does not begin with them
 	Null      []string // what stands for NULL beside the empty cell
+
+	// KindOf returns the type that the cells of a column will be read as. If it is set, Next refuses
+	// or warns of numbers such as 25.000 where the point may separate thousands.
+	KindOf func(name string) expr.Kind
 }
 
 // Cell is one value of a record.
@@ -57,6 +66,7 @@ type Cell struct {
 // NewCSV reads rows of at most maxRow bytes from r, using buf's memory first.
 func NewCSV(r io.Reader, buf []byte, maxRow int, o CSVOptions) *CSV {
 	c := &CSV{source: source{r: r, buf: buf[:0]}, separator: o.Separator, quote: o.Quote, width: len(o.Names), null: o.Null, maxRow: maxRow, next: 1}
+	c.kindOf = o.KindOf
 	for _, name := range o.Names {
 		c.names = append(c.names, jsontext.AppendString(nil, []byte(name)))
 	}
@@ -122,6 +132,9 @@ func (c *CSV) Next() ([]byte, error) {
 	}
 	if len(c.cells) != len(c.names) && !c.trimmed() {
 		return nil, c.wrongWidth()
+	}
+	if err := c.checkThousands(); err != nil {
+		return nil, err
 	}
 	if c.Take != nil && len(c.null) == 0 && c.Take(c.Record(), c.names, c.cells) {
 		return c.Record(), nil

@@ -31,7 +31,7 @@ func ScanDate(text string) (d Date, ok bool) {
 	var gaps [2]string
 	for i := range d.parts {
 		n := max(leadingDigits(text), leadingLetters(text))
-		if n == 0 {
+		if n == 0 || n > 4 && isDigit(text[0]) { // a year after 9999 has only the ISO form
 			return d, false
 		}
 		if d.parts[i], text = text[:n], text[n:]; !isDigit(d.parts[i][0]) {

@@ -38,6 +38,7 @@ const parquetBatch = 64
 // Parquet reads the rows of a Parquet file, whoever wrote it. Groups of columns and maps become JSON
 // objects, repeated ones arrays.
 type Parquet struct {
+	nullDocuments
 	groups  []parquet.RowGroup // that follow
 	reader  parquet.Rows       // of the current group, nil before the first
 	batch   [parquetBatch]parquet.Row
@@ -119,7 +120,10 @@ func (p *Parquet) Next() (row []byte, err error) {
 			p.row = append(p.row, ',')
 		}
 		p.row = append(jsontext.AppendString(p.row, []byte(f.name)), ':')
-		p.row = f.append(p.row, p.values)
+		document := f.leaf.typ.Kind == expr.JSON && f.exists(p.values)
+		if p.row = f.append(p.row, p.values); document {
+			p.countNull(p.row)
+		}
 	}
 	if slices.ContainsFunc(p.values, func(left []parquet.Value) bool { return len(left) > 0 }) {
 		return nil, p.damaged("the columns of a nested value disagree")

@@ -29,7 +29,7 @@ const mediaArrow = "application/vnd.apache.arrow.stream"
 
 var formats = map[string]Format{
 	"csv":     {"text/csv", writeCSV},
-	"tsv":     {"text/tab-separated-values", writeCSV},
+	"tsv":     {"text/tab-separated-values", writeTSV},
 	"json":    {"application/x-ndjson", writeNDJSON},
 	"parquet": {"application/vnd.apache.parquet", writeUnchanged},
 	"arrow":   {mediaArrow, writeArrowFile},
@@ -91,8 +91,42 @@ func writeUnchanged(out io.Writer, reply io.Reader, _ io.Writer) error {
 	return nil
 }
 
-// writeCSV ends lines with LF.
+// writeCSV is writeTSV with a note if NULL cannot be told from an empty text.
 func writeCSV(out io.Writer, reply io.Reader, notes io.Writer) error {
+	empty := &emptyRows{}
+	err := writeTSV(io.MultiWriter(out, empty), reply, notes)
+	if err == nil && empty.count > 0 {
+		fmt.Fprintf(notes, "note: rows written as \"\", which in a CSV of one column is NULL or an empty text (TSV tells them apart): %d\n", empty.count)
+	}
+	return err
+}
+
+// emptyRows counts the rows of a CSV that are one quoted, empty cell.
+type emptyRows struct {
+	count          int
+	length, quotes int // in the current row
+}
+
+// Write implements io.Writer.
+func (e *emptyRows) Write(p []byte) (int, error) {
+	for _, c := range p {
+		switch {
+		case c == '"':
+			e.quotes++
+		case c == '\n' && e.quotes%2 == 0:
+			if e.length == 2 && e.quotes == 2 {
+				e.count++
+			}
+			e.length, e.quotes = 0, 0
+			continue
+		}
+		e.length++
+	}
+	return len(p), nil
+}
+
+// writeTSV ends lines with LF.
+func writeTSV(out io.Writer, reply io.Reader, notes io.Writer) error {
 	return writeUnchanged(shell.UnixLines(out), reply, notes)
 }
 

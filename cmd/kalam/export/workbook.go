@@ -1,7 +1,6 @@
 package export
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +13,11 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
-	"github.com/google/uuid"
 	"github.com/xuri/excelize/v2"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/tabular"
 )
 
 // mostDigits is the number of significant digits that a spreadsheet keeps of a number.
@@ -27,7 +29,8 @@ type sheet struct {
 	writer          *excelize.StreamWriter
 	date, timestamp int // ids of styles
 	rows            int
-	rounded         int // floating-point values with more than mostDigits digits
+	empty           int // texts and BLOBs
+	types           []expr.Type
 }
 
 // writeWorkbook converts an Arrow stream to an xlsx workbook.
@@ -49,8 +52,8 @@ func writeWorkbook(out io.Writer, reply io.Reader, notes io.Writer) (err error) 
 	if err := errors.Join(checkComplete(in, reply), s.writer.Flush()); err != nil {
 		return err
 	}
-	if s.rounded > 0 {
-		fmt.Fprintf(notes, "note: floating-point values rounded to the %d digits of a spreadsheet: %d\n", mostDigits, s.rounded)
+	if s.empty > 0 {
+		fmt.Fprintf(notes, "note: empty texts and BLOBs become empty cells, as NULL does: %d\n", s.empty)
 	}
 	return book.Write(out)
 }
@@ -63,9 +66,10 @@ func newSheet(book *excelize.File, schema *arrow.Schema) (*sheet, error) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, fmt.Errorf("create the workbook: %w", err)
 	}
+	s := &sheet{writer: writer, date: date, timestamp: timestamp}
 	names := make([]any, schema.NumFields())
 	for i, f := range schema.Fields() {
-		names[i] = f.Name
+		names[i], s.types = f.Name, append(s.types, tabular.ArrowFieldType(f))
 		if id := f.Type.ID(); id != arrow.DATE32 && id != arrow.TIMESTAMP {
 			continue
 		}
@@ -74,7 +78,6 @@ func newSheet(book *excelize.File, schema *arrow.Schema) (*sheet, error) {
 			return nil, fmt.Errorf("create the workbook: %w", err)
 		}
 	}
-	s := &sheet{writer: writer, date: date, timestamp: timestamp}
 	return s, s.addRow(names)
 }
 
@@ -82,7 +85,7 @@ func (s *sheet) addBatch(batch arrow.RecordBatch) error {
 	cells := make([]any, batch.NumCols())
 	for row := range int(batch.NumRows()) {
 		for i, column := range batch.Columns() {
-			cells[i] = s.cell(column, row)
+			cells[i] = s.cell(&s.types[i], column, row)
 		}
 		if err := s.addRow(cells); err != nil {
 			return err
@@ -120,28 +123,32 @@ func checkText(text string) error {
 }
 
 // cell returns a value in the form that excelize takes.
-func (s *sheet) cell(column arrow.Array, row int) any {
+func (s *sheet) cell(t *expr.Type, column arrow.Array, row int) any {
 	if column.IsNull(row) {
 		return nil
 	}
+	text := textOf(t, column, row)
 	switch c := column.(type) {
 	case *array.Boolean:
 		return c.Value(row)
 	case *array.Int16, *array.Int32, *array.Int64, *array.Decimal128:
-		return exactNumber(textOf(c, row))
+		return exactNumber(text)
 	case *array.Float32:
-		shortest, _ := strconv.ParseFloat(c.ValueStr(row), 64) // 0.1, not 0.10000000149
-		return s.float(shortest)
+		shortest, _ := strconv.ParseFloat(text, 64) // 0.1, not 0.10000000149
+		return float(shortest, text)
 	case *array.Float64:
-		return s.float(c.Value(row))
+		return float(c.Value(row), text)
 	case *array.Date32:
-		return moment(c.Value(row).ToTime(), s.date, textOf(c, row))
+		return moment(c.Value(row).ToTime(), s.date, text)
 	case *array.Timestamp:
-		if !hasZone(c) {
-			return moment(c.Value(row).ToTime(arrow.Microsecond), s.timestamp, textOf(c, row))
+		if t.Kind == expr.Timestamp {
+			return moment(c.Value(row).ToTime(arrow.Microsecond), s.timestamp, text)
 		}
 	}
-	return textOf(column, row)
+	if text == "" {
+		s.empty++
+	}
+	return text
 }
 
 // exactNumber returns a decimal as a number, or as text if it has too many digits.
@@ -154,15 +161,12 @@ func exactNumber(text string) any {
 	return number
 }
 
-func (s *sheet) float(f float64) any {
-	rounded, err := strconv.ParseFloat(strconv.FormatFloat(f, 'g', mostDigits, 64), 64)
-	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
-		return strings.NewReplacer("+Inf", "Infinity", "Inf", "Infinity").Replace(fmt.Sprint(f))
+// float returns a number with all its digits, or text if it is not finite.
+func float(f float64, text string) any {
+	if math.IsNaN(f) || math.IsInf(f, 0) {
+		return text
 	}
-	if rounded != f {
-		s.rounded++
-	}
-	return rounded
+	return f
 }
 
 // moment returns a date cell, or text if t has a fraction of a second or is out of range.
@@ -175,51 +179,11 @@ func moment(t time.Time, style int, text string) any {
 	return excelize.Cell{StyleID: style, Value: unixEpoch + float64(t.Unix())/day}
 }
 
-func hasZone(c *array.Timestamp) bool {
-	t, ok := c.DataType().(*arrow.TimestampType)
-	return ok && t.TimeZone != ""
-}
-
 // textOf returns a value as it is written in CSV.
-func textOf(column arrow.Array, row int) string {
-	switch c := column.(type) {
-	case array.ExtensionArray:
-		return textOf(c.Storage(), row)
-	case *array.FixedSizeBinary:
-		return uuid.UUID(c.Value(row)).String()
-	case *array.Decimal128:
-		if t, ok := c.DataType().(*arrow.Decimal128Type); ok {
-			return c.Value(row).ToString(t.Scale)
-		}
-	case *array.Time64:
-		return c.Value(row).ToTime(arrow.Microsecond).Format("15:04:05.999999")
-	case *array.Timestamp:
-		text := c.Value(row).ToTime(arrow.Microsecond).Format("2006-01-02T15:04:05.999999")
-		if hasZone(c) {
-			text += "Z"
-		}
-		return text
-	case *array.List:
-		return listText(c, row)
+func textOf(t *expr.Type, column arrow.Array, row int) string {
+	value := tabular.AppendArrowField(nil, t, column, row)
+	if value[0] == '"' && t.Kind != expr.JSON {
+		return jsontext.Unquote(value)
 	}
-	return column.ValueStr(row)
-}
-
-// listText returns a list as a JSON array.
-func listText(list *array.List, row int) string {
-	var elements []string
-	values := list.ListValues()
-	for i, end := list.ValueOffsets(row); i < end; i++ {
-		if values.IsNull(int(i)) {
-			elements = append(elements, "null")
-			continue
-		}
-		text := textOf(values, int(i))
-		if values.DataType().ID() == arrow.STRING || values.DataType().ID() == arrow.BINARY || !json.Valid([]byte(text)) {
-			quoted, _ := json.Marshal(text) // a string always has a form in JSON
-			text = string(quoted)
-		}
-		elements = append(elements, text)
-	}
-	return "[" + strings.Join(elements, ",") + "]"
+	return string(value)
 }

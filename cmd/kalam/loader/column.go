@@ -27,6 +27,7 @@ type column struct {
 	uuids     int
 	documents int    // cells that hold a JSON array or object
 	nested    bool   // it has a JSON array or object
+	null      bool   // a cell holds the word null
 	other     string // the first value that is none of these
 
 	keys []uint64 // hashes of the values, if the name suggests a key
@@ -53,6 +54,7 @@ func (c *column) add(v *value) {
 		return
 	}
 	c.filled++
+	c.null = c.null || v.json == nil && string(text) == "null"
 	switch {
 	case v.kind == literalValue:
 		c.addLiteral(text)
@@ -119,6 +121,13 @@ func (c *column) versioned() bool {
 	v, name := &c.numbers.versions, strings.ToLower(c.name)
 	named := strings.HasSuffix(name, "version") || strings.HasSuffix(name, "release")
 	return !v.excluded && !c.numbers.commas && (v.merged || v.padded && named)
+}
+
+// mayBeText reports whether a numeric type may drop digits or signs that belong to a code or a
+// version. Trailing zeros do not suggest a version if all values have equally many digits.
+func (c *column) mayBeText() bool {
+	v := &c.numbers.versions
+	return c.numbers.codes() || c.numbers.coded || c.versioned() || !v.excluded && !c.numbers.commas && v.padded && v.uneven
 }
 
 // dated reports whether all values are dates, in one order or another.

@@ -31,6 +31,8 @@ func isNumeric(k expr.Kind) bool {
 	return slices.Contains([]expr.Kind{expr.SmallInt, expr.Integer, expr.BigInt, expr.Real, expr.Double, expr.Decimal}, k)
 }
 
+func isInteger(k expr.Kind) bool { return k == expr.SmallInt || k == expr.Integer || k == expr.BigInt }
+
 func isInstant(k expr.Kind) bool {
 	return k == expr.Date || k == expr.Timestamp || k == expr.TimestampTZ
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -74,7 +75,7 @@ func (g *grid) skips(r *record) bool {
 	marked, spaced := r.commented()
 	switch {
 	case r.line < g.first:
-	case tabular.Blank(r.cells...):
+	case tabular.Blank(r.cells...) && (!g.allLines || len(r.cells) == 1):
 		g.empty.add(r)
 		g.gap = true
 	case g.allLines:
@@ -204,7 +205,7 @@ func (g *grid) checkWidth(r *record) error {
 }
 
 func (g *grid) report(notes *notes) {
-	notes.tally(&g.empty, "skipped as empty")
+	notes.tally(&g.empty, "skipped as empty"+choice(strings.TrimSpace(g.empty.text) != "", " (--all-lines loads it)"))
 	notes.tally(&g.comments, "skipped as a comment (--all-lines loads it)")
 	notes.tally(&g.repeated, "skipped as a repeated header (--all-lines loads it)")
 	notes.tally(&g.footer, "skipped as a footer (--all-lines loads it)")

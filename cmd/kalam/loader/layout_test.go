@@ -17,7 +17,7 @@ func TestTableIsFound(t *testing.T) {
 		"separator line":       {"sep=;\nid;name;n\n1;Ann;10\n2;Bob;20\n", ""},
 		"title and semicolons": {"Sales, May, Kiel\nid;name;n\n1;Ann;10\n2;Bob;20\n", "line 1"},
 		"spaces":               {header + first + "   \n" + second, "skipped as empty: line 3"},
-		"empty rows":           {header + ",,\n" + first + second + ",,\n,,\n", "skipped as empty: 3 lines"},
+		"empty rows":           {header + ",,\n" + first + second + ",,\n,,\n", "skipped as empty (--all-lines loads it): 3 lines"},
 		"margins":              {",id,name,n,\n,1,Ann,10,\n,2,Bob,20,\n", ""},
 		"repeated header":      {header + first + header + second, "repeated header"},
 		"footer":               {body + "\nSource: a survey, 2024\n(2 rows)\n", "footer (--all-lines loads it): 2 lines"},

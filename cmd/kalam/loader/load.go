@@ -21,7 +21,7 @@ type Options struct {
 	Encoding string            // "": detected
 	Sheet    string            // of a workbook; "": the first
 	Skip     *int64            // lines above the header; nil: detected
-	AllLines bool              // comments, repeated headers and footers are rows
+	AllLines bool              // comments, repeated headers, footers and lines of empty cells are rows
 	Query    url.Values        // how the rows are written, by the names of tabular.List
 	Mode     string            // insert, upsert, patch or delete; "": insert
 	Key      []string          // columns of the primary key of a new table; none: detected

@@ -36,6 +36,8 @@ type versions struct {
 	excluded bool           // a value does not have the form of a version
 	padded   bool           // a value such as 1.10 would lose a zero
 	merged   bool           // two values differ only in such zeros
+	uneven   bool           // the values differ in the number of digits after the point
+	last     int            // that number in the last value
 	digits   map[string]int // after the point, by the value without trailing zeros
 }
 
@@ -48,6 +50,7 @@ func (v *versions) add(text []byte, n *tabular.Number) {
 		return
 	}
 	v.padded = v.padded || significant > 0 && significant < len(n.Fraction)
+	v.uneven, v.last = v.uneven || v.last != 0 && v.last != len(n.Fraction), len(n.Fraction)
 	value := bytes.TrimRight(text, "0")
 	if digits, ok := v.digits[string(value)]; ok {
 		v.merged = v.merged || digits != len(n.Fraction)
@@ -248,7 +251,7 @@ func (h *numberHabits) add(s *numbers) {
 func (h *numberHabits) decimal(s *numbers, target expr.Kind) tabular.Decimal {
 	typed := target != expr.Null
 	pointFile, commaFile := h.point && !h.comma, h.comma && !h.point
-	integer := target == expr.SmallInt || target == expr.Integer || target == expr.BigInt
+	integer := isInteger(target)
 	switch proven := s.proven(); {
 	case !s.dots && !s.commas:
 		return choice(s.point.groups != ' ' || typed || commaFile, tabular.Point) // 415 555 123

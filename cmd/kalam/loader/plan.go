@@ -243,6 +243,8 @@ func (j *job) spell() error {
 			f.remarkOnText(remarks)
 		case f.typ.Kind == expr.Time && c.times.fine:
 			remarks.add(f, "", "times are cut to microseconds")
+		case f.typ.Kind == expr.JSON && c.null:
+			remarks.add(f, "", nullDocumentNote)
 		}
 		if err != nil && j.Rejects == "" {
 			return expr.InColumn(f.name, err)

@@ -53,9 +53,12 @@ func (f *field) spellNumbers(given bool, habits *numberHabits, remarks remarks) 
 		}
 	} else if f.decimal == "" {
 		return ambiguousNumber(s.example)
+	} else if f.column.mayBeText() {
+		remarks.add(f, "", "read as numbers, because the column is a %s; a TEXT column would keep codes such as 007 or 32E01 and versions such as 1.10", f.typ)
 	}
 	r := s.with(f.decimal)
-	if doubt := s.dots && s.proven() == "" && habits.separator == ';' && !habits.point; !given && (s.commas || r.groups != 0 || doubt) {
+	doubt := s.dots && s.proven() == "" && !habits.point && (habits.separator == ';' || isInteger(f.typ.Kind))
+	if !given && (s.commas || r.groups != 0 || doubt) {
 		remarks.add(f, s.example, "read with a decimal %s; --decimal or --type changes that", f.decimal)
 	}
 	f.rounds = f.typ.Kind == expr.Decimal && r.scale > int(f.typ.Scale)

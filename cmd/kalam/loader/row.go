@@ -86,7 +86,14 @@ func declaredColumns(reader tabular.Reader) []tabular.Column {
 
 func (o *objects) names() []string { return o.columns }
 
-func (o *objects) report(*notes) {}
+// nullDocumentNote is about a value that rows in JSON cannot carry.
+const nullDocumentNote = "the JSON document null is stored as NULL"
+
+func (o *objects) report(notes *notes) {
+	if typed, ok := o.reader.(interface{ NullDocuments() int64 }); ok && typed.NullDocuments() > 0 {
+		notes.add(nullDocumentNote)
+	}
+}
 
 func (o *objects) next() (*row, error) {
 	object, err := o.reader.Next()

@@ -156,6 +156,9 @@ func (s *sheet) number(address, stored string) (tabular.Cell, error) {
 		if _, err := strconv.ParseInt(stored, 10, 64); err != nil {
 			stored = strconv.FormatFloat(n, 'f', -1, 64)
 		}
+		if len(stored) > decimalDigits {
+			stored = strconv.FormatFloat(n, 'e', -1, 64)
+		}
 		return tabular.Cell{Text: []byte(stored)}, nil
 	case format == formatTime && n >= 0 && n < 1:
 		stored = s.instant(n).Format("15:04:05.999")

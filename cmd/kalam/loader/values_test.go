@@ -47,6 +47,10 @@ func TestNumbersKeepTheirValue(t *testing.T) {
 		{name: "thousands, said", text: "a;n\n1;25.000\n", query: "decimal=comma", table: "a BIGINT, n BIGINT", rows: "1 25000"},
 		{name: "versions", text: "v,n\n1.10,1.10\n1.1,1.5\n", columns: "v TEXT, n DOUBLE", rows: `"1.10" 1.10 / "1.1" 1.5`, note: "versions"},
 		{name: "versions by name", text: "version\n1.9\n1.10\n", columns: "version TEXT", rows: `"1.9" / "1.10"`},
+		{name: "versions, typed", text: "v\n1.9\n1.10\n", table: "v DOUBLE", rows: "1.9 / 1.10", note: "read as numbers, because the column is a DOUBLE"},
+		{name: "code, typed", text: "v\n32E01\n1.5\n", table: "v DOUBLE", rows: "32e01 / 1.5", note: "read as numbers, because"},
+		{name: "zeros, typed", text: "v\n007\n", table: "v DECIMAL(5,1)", rows: `"007"`, note: "read as numbers, because"},
+		{name: "thousands, commas", text: "a,n\n1,25.000\n", table: "a BIGINT, n BIGINT", rows: "1 25.000", note: "read with a decimal point"},
 		{name: "prices", text: "v\n1.10\n1.1\n1.05\n", columns: "v DOUBLE", rows: "1.10 / 1.1 / 1.05"},
 		{name: "TSV", file: "a.tsv", text: "id\tkg\n1\t0,125\n", rows: `1 0.125`, note: "decimal comma"},
 		{name: "list", text: "id,sizes\n1,\"38,40\"\n", rows: `1 "38,40"`, note: "--decimal"},
@@ -99,6 +103,8 @@ func TestNullsAndEmptyValues(t *testing.T) {
 	checkConversions(t, []conversion{
 		{name: "empty BLOB", text: "a,b,c\n\"\",,\"\"\n1,,\n", table: "a TEXT, b BLOB, c BLOB", rows: `"" null "" / "1" null null`},
 		{name: `\N`, file: "a.tsv", text: "a\tb\n\\N\t\"\\N\"\n", rows: `null "\\N"`},
+		{name: "the document null", text: "a\nnull\n", table: "a JSON", rows: "null", note: "null is stored as NULL"},
+		{name: "a row of NULL", text: "a,b\n,\n\n \n1,2\n", options: Options{AllLines: true}, rows: "null null / 1 2"},
 		{name: `\N in CSV`, text: "a,b\n\\N,x\n", rows: `"\\N" "x"`},
 	})
 }
