@@ -1,12 +1,18 @@
 package log
 
 import (
+	"bytes"
 	"context"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/client"
+
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -93,4 +99,61 @@ func TestProposeAll(t *testing.T) {
 	if string(text) != "abd" || err != nil || queued != 1 {
 		t.Errorf("%s, %v, queued %d times", text, err, queued)
 	}
+}
+
+// losingHost shows the entries that are proposed, and loses them.
+type losingHost chan []byte
+
+func (h losingHost) Propose(_ *client.Session, entry []byte, _ time.Duration) (*dragonboat.RequestState, error) {
+	h <- bytes.Clone(entry)
+	return &dragonboat.RequestState{}, nil
+}
+
+// TestPipelineKeepsOrderAtALeaderChange loses entries with their leaders. An idempotent batch is
+// proposed again before later ones, and its outcome remains unknown if its writer gives up.
+func TestPipelineKeepsOrderAtALeaderChange(t *testing.T) {
+	t.Parallel()
+	m, err := newMetrics(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var leader leadership
+	leader.init()
+	leader.set(Leader{Replica: 1, Term: 1})
+	host := make(losingHost, 8)
+	p := &proposer{
+		host: host, clock: clock.System{}, metrics: m, failure: newFailure(func(error) {}), leader: &leader,
+		barrier: func(context.Context) (Position, error) { return Position{}, nil },
+		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Hour, takeover: time.Millisecond, senders: 2},
+	}
+	p.start(nil)
+	defer p.close()
+	var pipeline Pipeline
+	propose := func(ctx context.Context, batch string, idempotent bool) <-chan error {
+		queued, answer := make(chan struct{}), make(chan error, 1)
+		o := ProposeOptions{Pipeline: &pipeline, Queued: func() { close(queued) }, Idempotent: func(int) bool { return idempotent }}
+		go func() { _, err := p.propose(ctx, []byte(batch), o); answer <- err }()
+		<-queued
+		return answer
+	}
+	ctx, giveUp := context.WithCancel(testContext(t))
+	defer giveUp()
+	first := propose(ctx, "first", true)
+	<-host
+	second := propose(testContext(t), "second", false)
+	leader.set(Leader{Replica: 2, Term: 2})
+	if entry := <-host; !bytes.Contains(entry, []byte("first")) || bytes.Index(entry, []byte("second")) < bytes.Index(entry, []byte("first")) {
+		t.Errorf("the entry for the new leader is %q", entry)
+	}
+	leader.set(Leader{Replica: 3, Term: 3})
+	if entry := <-host; !bytes.Contains(entry, []byte("first")) || bytes.Contains(entry, []byte("second")) {
+		t.Errorf("the entry for the third leader is %q", entry)
+	}
+	giveUp()
+	for _, answer := range []<-chan error{first, second} {
+		if err := <-answer; !problem.Is(err, problem.Timeout) {
+			t.Errorf("a batch that may have been applied: %v", err)
+		}
+	}
+	leader.set(Leader{Replica: 1, Term: 4})
 }

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -78,6 +79,10 @@ type proposal struct {
 	pipeline *Pipeline     // nil: none
 	encoded  chan struct{} // closed when batch is no longer needed; nil while the proposal waits
 	answer   chan Answer   // gets one
+
+	// The rest is guarded by proposer.mu.
+	repeatable bool  // it is proposed again if its outcome is unknown
+	unknown    error // why the outcome of an earlier attempt is unknown; nil: there was none
 }
 
 // Answer is what became of one batch of several.
@@ -109,7 +114,7 @@ func (p *proposer) close() {
 	p.work.Broadcast()
 	p.mu.Unlock()
 	for _, w := range waiting {
-		w.answer <- Answer{Err: errClosing()}
+		w.answer <- Answer{Err: cmp.Or(w.unknown, errClosing())}
 	}
 	idle := make(chan struct{})
 	go func() {
@@ -130,7 +135,7 @@ func errClosing() error {
 
 // propose is Log.Propose.
 func (p *proposer) propose(ctx context.Context, batch []byte, o ProposeOptions) (Receipt, error) {
-	w, err := p.newProposal(batch, o)
+	w, err := p.newProposal(batch, 0, o)
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -151,7 +156,7 @@ func (p *proposer) proposeAll(ctx context.Context, batches [][]byte, o ProposeOp
 	answers := make([]Answer, len(batches))
 	all, size := make([]*proposal, 0, len(batches)), 0
 	for i, batch := range batches {
-		w, err := p.newProposal(batch, o)
+		w, err := p.newProposal(batch, i, o)
 		if answers[i].Err = err; err == nil {
 			all = append(all, w)
 			size += len(batch)
@@ -175,12 +180,14 @@ func (p *proposer) proposeAll(ctx context.Context, batches [][]byte, o ProposeOp
 	return answers
 }
 
-func (p *proposer) newProposal(batch []byte, o ProposeOptions) (*proposal, error) {
+// newProposal returns the proposal of the i-th batch of a call.
+func (p *proposer) newProposal(batch []byte, i int, o ProposeOptions) (*proposal, error) {
 	if len(batch) > p.limits.batch {
 		return nil, problem.New(problem.BodyTooLarge, "a write of %d bytes is over the limit of %d", len(batch), p.limits.batch).
 			WithHint("send the rows in smaller requests")
 	}
-	return &proposal{batch: batch, pipeline: o.Pipeline, answer: make(chan Answer, 1)}, nil
+	repeatable := o.Pipeline != nil && o.Idempotent != nil && o.Idempotent(i)
+	return &proposal{batch: batch, pipeline: o.Pipeline, repeatable: repeatable, answer: make(chan Answer, 1)}, nil
 }
 
 // await returns what became of a proposal that is queued.
@@ -237,7 +244,8 @@ func (p *proposer) wakeRoomLocked() {
 // is unknown.
 func (p *proposer) abandon(ctx context.Context, w *proposal) (Receipt, error) {
 	p.mu.Lock()
-	encoded := w.encoded
+	encoded, unknown := w.encoded, w.unknown
+	w.repeatable = false
 	if encoded == nil {
 		for i, other := range p.mu.waiting {
 			if other == w {
@@ -255,7 +263,7 @@ func (p *proposer) abandon(ctx context.Context, w *proposal) (Receipt, error) {
 	default:
 	}
 	if encoded == nil {
-		return Receipt{}, errNotSent(ctx)
+		return Receipt{}, cmp.Or(unknown, errNotSent(ctx))
 	}
 	<-encoded // batch belongs to the caller again
 	return Receipt{}, errUnknown(context.Cause(ctx))
@@ -291,12 +299,12 @@ func (p *proposer) send() {
 	for p.take(&b) {
 		p.encode(&b)
 		receipts, err := p.deliver(context.Background(), &b)
+		if err != nil {
+			p.fail(&b, err)
+			continue
+		}
 		for i, w := range b.proposals {
-			a := Answer{Err: err}
-			if err == nil {
-				a.Receipt = receipts[i]
-			}
-			w.answer <- a
+			w.answer <- Answer{Receipt: receipts[i]}
 		}
 	}
 }

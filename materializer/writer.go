@@ -145,6 +145,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*Batch, o log.ProposeOp
 	for i, end := range ends {
 		encoded[i], start = (*buffer)[start:end], end
 	}
+	o.Idempotent = func(i int) bool { return batches[i].IdempotencyKey != "" }
 	for i, a := range w.sendAll(ctx, group, encoded, o) {
 		again := log.ProposeOptions{Pipeline: o.Pipeline, FreesSpace: o.FreesSpace}
 		receipt, err := w.settle(ctx, group, batches[i], encoded[i], again, a)
@@ -208,8 +209,12 @@ func (w *Writer) propose(ctx context.Context, group log.GroupID, b *Batch) (log.
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
 	*buffer = w.appendBounded(ctx, *buffer, b)
+	o := b.Propose
+	if b.IdempotencyKey != "" {
+		o.Idempotent = func(int) bool { return true }
+	}
 	var first log.Answer
-	first.Receipt, first.Err = w.send(ctx, group, *buffer, b.Propose)
+	first.Receipt, first.Err = w.send(ctx, group, *buffer, o)
 	return w.settle(ctx, group, b, *buffer, b.Propose, first)
 }
 
