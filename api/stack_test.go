@@ -37,13 +37,23 @@ type stack struct {
 // newStack starts a stack in a temporary folder; it ends with the test.
 func newStack(t testing.TB, limits RequestLimits) *stack {
 	t.Helper()
+	return newStackOfGroups(t, limits, 1)
+}
+
+// newStackOfGroups is newStack with several Raft groups.
+func newStackOfGroups(t testing.TB, limits RequestLimits, groups int) *stack {
+	t.Helper()
 	dir := t.TempDir()
-	m, err := materializer.New(materializer.Options{Backend: func(before func() error) (storage.Backend, error) {
-		return pebble.Open(pebble.Options{Dir: filepath.Join(dir, "state"), BeforeDurable: before})
-	}})
+	states := make([]materializer.Opener, groups)
+	for i := range states {
+		states[i] = func(before func() error) (storage.Backend, error) {
+			return pebble.Open(pebble.Options{Dir: filepath.Join(dir, "state"+strings.Repeat("+", i)), BeforeDurable: before})
+		}
+	}
+	m, err := materializer.New(materializer.Options{Backend: states[0], Others: states[1:]})
 	must(t, err)
 	quiet := slog.New(slog.DiscardHandler)
-	l, err := log.Open(t.Context(), log.Options{Dir: dir, Fold: m, Logger: quiet})
+	l, err := log.Open(t.Context(), log.Options{Dir: dir, Fold: m, Others: m.Others(), Logger: quiet})
 	must(t, err)
 	t.Cleanup(func() { must(t, l.Close()) })
 	w := m.Writer(l)

@@ -7,7 +7,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/query/policy"
 )
 
 // Reasons for a reset.
@@ -57,27 +56,19 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 	s.mu.confirmed = s.mu.sent
 }
 
-// resumeByChangeover continues a named query whose caller has other memberships than at the
-// requested position, and reports whether that was possible.
-//
-// A changeover sends rows that the caller may no longer see, as deletes. So the earlier memberships
-// are computed from the log, never taken from the client, and are none that ended before the query
-// was stored.
+// resumeByChangeover continues a named query whose caller has other memberships or more rights than
+// at the requested position, and reports whether that was possible.
 func (s *Subscription) resumeByChangeover(ctx context.Context, row *storedQuery) bool {
-	r, g, now, from := s.registry, s.sight.Load(), s.query, *s.request.From
-	if row == nil || s.request.Name == "" || s.request.Replace || s.result != nil || s.resetReason != "" || len(g.sets) == 0 || r.rulesChanged(g, now.table, from) {
+	r, now, from := s.registry, s.query, *s.request.From
+	if row == nil || s.request.Name == "" || s.request.Replace || s.result != nil || s.resetReason != "" {
 		return false
 	}
 	// without a tag, only the stored position shows that the subscriber has rows of this query
 	if from.Tag() == 0 && (row.position == nil || !from.Covers(*row.position) || r.wasReplaced(now.table, from) || r.wasAltered(now, from)) {
 		return false
 	}
-	bound, err := r.policies.Earlier(ctx, g.caller, now.table, policy.Past{Position: from, Time: row.created})
-	if err != nil {
-		return false
-	}
-	before, err := r.queries.seenBy(now, now.table, visibility{owner: g.owner, policy: bound.Using, text: textOf(bound.Using)})
-	if err != nil || from.Tag() != 0 && !r.isOf(from, before) {
+	before := r.earlierQuery(ctx, now, s.sight.Load(), from, row.created)
+	if before == nil {
 		return false
 	}
 	s.query, s.mu.sent = before, before.tagged(from)
@@ -142,70 +133,71 @@ func (r *Registry) catalogChanged(id log.TableID, from log.Position, concerns fu
 	return r.changedSince(r.options.Materializer.Catalog().TableByID(id), from, concerns)
 }
 
-// rulesChanged reports whether the policies of t or the roles of g's caller have changed after a
-// position.
+// rulesChanged reports whether other policies applied to g's caller at a position than now.
 func (r *Registry) rulesChanged(g *sight, t *materializer.Table, from log.Position) bool {
 	if g.caller.AllRows {
 		return false
 	}
-	c := r.options.Materializer.Catalog()
-	if r.changedSince(c.TableByID(materializer.SystemPolicies), from, func(row materializer.Row) bool {
-		id := log.TableID(row.Column(0).Int())
-		return id == t.ID || slices.ContainsFunc(g.tables, func(read *materializer.Table) bool { return read.ID == id })
-	}) {
-		return true
+	now := rules{r.options.Materializer.Catalog(), g.caller}
+	if before, err := r.rulesAt(now, from, 0); err == nil {
+		return !before.sameFor(now, g.tables)
 	}
-	if g.policy == nil {
-		return false
-	}
-	for id, column := range map[log.TableID]int{materializer.SystemRoles: 0, materializer.SystemRoleMembers: 1, materializer.SystemGrants: 0} {
-		if r.changedSince(c.TableByID(id), from, func(row materializer.Row) bool {
-			role := row.Column(column).Str()
-			return role == g.caller.Name || c.Rights().IsMember(&g.caller, role)
-		}) {
-			return true
-		}
-	}
-	return false
+	return g.policy != nil || r.changedSince(now.catalog.TableByID(materializer.SystemPolicies), from, func(row materializer.Row) bool {
+		return log.TableID(row.Column(0).Int()) == t.ID
+	})
 }
 
 // setsChanged reports whether the rows that the policies of g read have changed after a position.
 func (r *Registry) setsChanged(g *sight, from log.Position) bool {
 	return slices.ContainsFunc(g.watches, func(rc *receiver) bool {
 		q := rc.broadcast.query
-		return r.changedSince(q.table, from, func(row materializer.Row) bool {
-			ok, err := q.match(row)
-			return ok || err != nil
-		})
+		return r.changedSince(q.table, from, q.mayMatch)
 	})
+}
+
+// mayMatch reports whether q matches a row, or fails on it.
+func (q *liveQuery) mayMatch(row materializer.Row) bool {
+	ok, err := q.match(row)
+	return ok || err != nil
 }
 
 // changedSince reports whether a row for which concerns is true may have been written or removed
 // after a position.
 func (r *Registry) changedSince(t *materializer.Table, from log.Position, concerns func(materializer.Row) bool) bool {
+	changed := false
+	err := r.eachChange(t, from, func(c materializer.Change) bool {
+		changed = touches(t, c, concerns)
+		return !changed
+	})
+	return changed || err != nil // the log may not reach back so far
+}
+
+// touches reports whether a change may have written or removed a row for which concerns is true.
+func touches(t *materializer.Table, c materializer.Change, concerns func(materializer.Row) bool) bool {
+	return slices.ContainsFunc([][]byte{c.Old, c.New}, func(raw []byte) bool {
+		if raw == nil {
+			return false
+		}
+		row, err := t.DecodeRow(raw)
+		return err != nil || concerns(row)
+	})
+}
+
+// eachChange calls f with the changes of t after a position, until it returns false.
+func (r *Registry) eachChange(t *materializer.Table, from log.Position, f func(materializer.Change) bool) error {
 	tail, err := r.options.Log.Tail(t.ID, t.Partitions, from)
 	if err != nil {
-		return true // the log does not reach back so far
+		return err
 	}
 	defer tail.Close()
 	for {
 		records, err := tail.Poll(feedBytes)
 		if err != nil || len(records) == 0 {
-			return err != nil
+			return err
 		}
 		for _, record := range records {
-			c, err := materializer.DecodeChange(record)
-			if err != nil {
-				return true
-			}
-			for _, raw := range [][]byte{c.Old, c.New} {
-				if raw == nil {
-					continue
-				}
-				row, err := t.DecodeRow(raw)
-				if err != nil || concerns(row) {
-					return true
-				}
+			if c, err := materializer.DecodeChange(record); err != nil || !f(c) {
+				return err
 			}
 		}
 	}

@@ -129,6 +129,12 @@ func (r *Rights) OnObject(c *identity.Caller, o Object) identity.Access {
 // RolesOf returns the roles that a caller acts through. Nobody changes the list.
 func (r *Rights) RolesOf(c *identity.Caller) []string { return r.standingOf(c).roles }
 
+// BypassesPolicies reports whether the roles of a caller let it see all rows.
+func (r *Rights) BypassesPolicies(c *identity.Caller) bool {
+	has := r.standingOf(c)
+	return has.super || has.allRows
+}
+
 // IsMember reports whether a caller acts through a role.
 func (r *Rights) IsMember(c *identity.Caller, role string) bool {
 	return slices.Contains(r.RolesOf(c), role)

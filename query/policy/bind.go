@@ -37,6 +37,9 @@ func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.Ta
 	}
 	defer v.Close()
 	b := &binding{Engine: e, ctx: ctx, view: v, catalog: v.Catalog(), caller: caller}
+	if e.past != nil {
+		b.catalog = b.catalog.WithRights(e.past.Rights)
+	}
 	t := b.catalog.TableByID(table)
 	if t == nil {
 		return nil, problem.New(problem.UnknownTable, "the table does not exist any more")

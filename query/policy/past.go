@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // Past is a moment in the history of the tables that policies read: the later one of a position and
@@ -14,11 +15,12 @@ import (
 type Past struct {
 	Position log.Position
 	Time     int64 // microseconds
+	// Rights has the roles, grants and policies of that moment.
+	Rights *rights.Rights
 }
 
-// Earlier returns what the present SELECT policies of t left to a caller when the tables that they
-// read had the rows of an earlier moment. The error is a *problem.Error Trimmed if the log does not
-// reach back that far.
+// Earlier returns what the SELECT policies of t left to a caller at an earlier moment. The error is
+// a *problem.Error Trimmed if the log does not reach back that far.
 func (e *Engine) Earlier(ctx context.Context, caller identity.Caller, t *materializer.Table, at Past) (Bound, error) {
 	b, err := (&Engine{shared: e.shared, past: &at}).bind(ctx, &caller, t.ID, identity.Select, nil)
 	if err != nil {

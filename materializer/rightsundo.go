@@ -1,0 +1,17 @@
+package materializer
+
+import "kalamlog.dev/kalam/materializer/rights"
+
+// WithRights returns a catalog that has the definitions of c and other rights. Its version is 0,
+// because it is not a state that the log has produced.
+func (c *Catalog) WithRights(r *rights.Rights) *Catalog {
+	n := *c
+	n.version, n.rights = 0, r
+	return &n
+}
+
+// UndoRights returns c as it was before a change to a role, a membership, a grant or a policy.
+func (c *Catalog) UndoRights(change Change) (*Catalog, error) {
+	n := c.WithRights(c.rights)
+	return n, n.foldRights(change.Partition.Table, change.Key, change.Old)
+}

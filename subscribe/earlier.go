@@ -1,0 +1,131 @@
+package subscribe
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// maxMoments is how many earlier moments are compared with the tag of a position.
+const maxMoments = 32
+
+// moment is an earlier state of everything that decides which rows a caller sees.
+type moment struct {
+	rules    rules
+	position log.Position // of the tables that the policies read
+}
+
+// earlierQuery returns q as it was for the caller of g at a position, or nil if that is not known.
+//
+// A changeover from the result sends rows that the caller may no longer see, as deletes. So the
+// result is computed from the log, never taken from the client. It has no membership that ended
+// before the time since, and no policy that has stopped applying.
+func (r *Registry) earlierQuery(ctx context.Context, q *liveQuery, g *sight, from log.Position, since int64) *liveQuery {
+	now := rules{r.options.Materializer.Catalog(), g.caller}
+	for _, m := range r.moments(now, g, from, since) {
+		if !m.rules.within(now, q.table) {
+			continue
+		}
+		past := policy.Past{Position: m.position, Time: since, Rights: m.rules.catalog.Rights()}
+		bound, err := r.policies.Earlier(ctx, m.rules.caller, q.table, past)
+		if err != nil {
+			return nil
+		}
+		if slices.ContainsFunc(bound.Sets, func(s policy.Set) bool { return !m.rules.sameFor(now, []*materializer.Table{s.Table}) }) {
+			continue
+		}
+		before, err := r.queries.seenBy(q, q.table, visibility{owner: g.owner, policy: bound.Using, text: textOf(bound.Using)})
+		if err == nil && (from.Tag() == 0 || r.isOf(from, before)) {
+			return before
+		}
+	}
+	return nil
+}
+
+// moments returns the moments that a position may stand for, the latest first. There is one if it
+// names the Raft groups of the catalog and of all tables that the policies read. But the position of
+// an event names only the group of its table. Then each change in the other groups that concerns the
+// caller adds a moment, and only the tag can tell which is right.
+func (r *Registry) moments(now rules, g *sight, from log.Position, since int64) []moment {
+	m := moment{now, from}
+	for _, part := range r.options.Log.Position().Parts() {
+		if from.Part(part.Group).Index == 0 {
+			m.position = m.position.Max(log.PositionOf(part))
+		}
+	}
+	var err error
+	if m.rules, err = r.rulesAt(now, m.position, since); err != nil {
+		return nil
+	}
+	changes, err := r.changesOutside(now.catalog, g, from, since)
+	if err != nil || len(changes) > 0 && from.Tag() == 0 {
+		return nil
+	}
+	all := []moment{m}
+	for _, c := range slices.Backward(changes) {
+		later := m
+		if slices.Contains(ruleTables, c.Partition.Table) {
+			if m.rules, err = m.rules.undo(c); err != nil {
+				break
+			}
+		} else {
+			m.position = withPart(m.position, log.Part{Group: r.options.Log.GroupOf(c.Partition), Index: c.Index - 1})
+		}
+		if m.position.Covers(later.position) && m.rules.sameFor(later.rules, g.tables) {
+			continue
+		}
+		if all = append(all, m); len(all) == maxMoments {
+			break
+		}
+	}
+	return all
+}
+
+// withPart returns p with another part for one of its groups.
+func withPart(p log.Position, part log.Part) log.Position {
+	others := slices.DeleteFunc(p.Parts(), func(other log.Part) bool { return other.Group == part.Group })
+	return log.PositionOf(others...).Max(log.PositionOf(part))
+}
+
+// changesOutside returns the changes since a time that may have altered what the caller of g sees,
+// and that lie in groups which a position does not name. They are in the order of their times, and
+// lack those that the log no longer keeps.
+func (r *Registry) changesOutside(c *materializer.Catalog, g *sight, p log.Position, since int64) ([]materializer.Change, error) {
+	l := r.options.Log
+	var all []materializer.Change
+	add := func(t *materializer.Table, concerns func(materializer.Row) bool) error {
+		if p.Part(l.GroupOf(log.Partition{Table: t.ID})).Index != 0 {
+			return nil
+		}
+		kept, err := l.Earliest(t.ID, t.Partitions)
+		if err != nil {
+			return err
+		}
+		start, err := l.PositionAtTime(t.ID, t.Partitions, since)
+		if err != nil {
+			return err
+		}
+		return r.eachChange(t, start.Max(kept), func(c materializer.Change) bool {
+			if touches(t, c, concerns) {
+				all = append(all, c)
+			}
+			return true
+		})
+	}
+	for _, id := range ruleTables {
+		if err := add(c.TableByID(id), func(materializer.Row) bool { return true }); err != nil {
+			return nil, err
+		}
+	}
+	for _, rc := range g.watches {
+		if err := add(rc.broadcast.query.table, rc.broadcast.query.mayMatch); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortStableFunc(all, func(a, b materializer.Change) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
+	return all, nil
+}
