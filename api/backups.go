@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/url"
 
 	"github.com/labstack/echo/v4"
 
@@ -66,10 +65,7 @@ func (s *Server) backupPart(c echo.Context) error {
 	if s.backups == nil {
 		return errNoBackups()
 	}
-	name, err := url.PathUnescape(c.Param("*"))
-	if err != nil {
-		return problem.New(problem.BadRequest, "the path is malformed").Because(err)
-	}
+	name := c.Param("*")
 	ctx := c.Request().Context()
 	part, err := s.backups.Part(ctx, c.Param("id"), name)
 	if err != nil {

@@ -24,12 +24,7 @@ func (s *Server) getRow(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.URL.RawQuery != "" {
-		if _, err = s.position(r.Context(), r.URL.Query().Get("at_least")); err != nil {
-			return err
-		}
-	}
-	row, err := s.findRow(r.Context(), namespace, table, segments)
+	row, err := s.findRowAsAsked(c, namespace, table, segments)
 	if err != nil {
 		return err
 	}
@@ -44,13 +39,27 @@ func (s *Server) getRow(c echo.Context) error {
 	return nil
 }
 
-// findRow reads the row whose key is written as segments of a path.
-func (s *Server) findRow(ctx context.Context, namespace, table string, segments []string) (query.Row, error) {
+// findRowAsAsked is findRow with the query parameters of a request.
+func (s *Server) findRowAsAsked(c echo.Context, namespace, table string, segments []string) (query.Row, error) {
+	ctx, asked := c.Request().Context(), queryOf(c)
+	inBase64, err := boolParam(asked.Get("base64"), "base64", false)
+	if err != nil {
+		return query.Row{}, err
+	}
+	if _, err := s.position(ctx, asked.Get("at_least")); err != nil {
+		return query.Row{}, err
+	}
+	return s.findRow(ctx, namespace, table, segments, inBase64)
+}
+
+// findRow reads the row whose key is written as segments of a path. inBase64 says that those of
+// BLOB columns are in base64, as in a row, and not the text of a BLOB in SQL.
+func (s *Server) findRow(ctx context.Context, namespace, table string, segments []string, inBase64 bool) (query.Row, error) {
 	t, may, err := s.engine.TableColumns(ctx, identity.Select, namespace, table)
 	if err != nil {
 		return query.Row{}, err
 	}
-	key, err := parseKey(t, segments)
+	key, err := parseKey(t, segments, inBase64)
 	if err != nil {
 		return query.Row{}, err
 	}
@@ -106,7 +115,7 @@ func splitRowPath(u *url.URL) (namespace, table string, key []string, err error)
 
 // parseKey reads a key's segments as the types of t's key columns. The user column of a user table
 // may be left out: it is the caller's then, which Lookup fills in.
-func parseKey(t *materializer.Table, segments []string) ([]expr.Value, error) {
+func parseKey(t *materializer.Table, segments []string, inBase64 bool) ([]expr.Value, error) {
 	s := t.Schema()
 	columns := s.Key
 	if t.Kind == materializer.User && len(segments) == len(columns)-1 {
@@ -121,13 +130,20 @@ func parseKey(t *materializer.Table, segments []string) ([]expr.Value, error) {
 	}
 	key := make([]expr.Value, len(columns))
 	for i, place := range columns {
-		v, err := expr.CastInput(expr.TextOf(segments[i]), s.Columns[place].Type)
+		v, err := parseKeyColumn(segments[i], s.Columns[place].Type, inBase64)
 		if err != nil {
 			return nil, expr.InColumn(s.Columns[place].Name, err)
 		}
 		key[i] = v
 	}
 	return key, nil
+}
+
+func parseKeyColumn(text string, t expr.Type, inBase64 bool) (expr.Value, error) {
+	if inBase64 && t.Kind == expr.Blob {
+		return expr.FromJSONText(text, t)
+	}
+	return expr.CastInput(expr.TextOf(text), t)
 }
 
 // appendObject appends a row as a JSON object.

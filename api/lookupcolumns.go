@@ -12,23 +12,18 @@ import (
 // getRowWithColumns is getRow, except that with columns=true the reply also has the types of the
 // row's columns. Clients need them to tell a DECIMAL or a DATE from a text.
 func (s *Server) getRowWithColumns(c echo.Context) error {
-	query := queryOf(c)
-	wanted, err := boolParam(query.Get("columns"), "columns", false)
+	wanted, err := boolParam(queryOf(c).Get("columns"), "columns", false)
 	if err != nil {
 		return err
 	}
 	if !wanted {
 		return s.getRow(c)
 	}
-	ctx := c.Request().Context()
 	namespace, table, key, err := splitRowPath(c.Request().URL)
 	if err != nil {
 		return err
 	}
-	if _, err := s.position(ctx, query.Get("at_least")); err != nil {
-		return err
-	}
-	row, err := s.findRow(ctx, namespace, table, key)
+	row, err := s.findRowAsAsked(c, namespace, table, key)
 	if err != nil {
 		return err
 	}

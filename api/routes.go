@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"net/url"
 	"reflect"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
 )
 
 // route is one entry of the table of routes. Its literals name no fields, so that none can be left
@@ -52,8 +54,9 @@ func (s *Server) ownRoutes() []route {
 
 		{http.MethodPost, "/v1/sql", identity.Connect, running.track(s.inSlot(s.sql)), nil},
 		{http.MethodGet, "/v1/sql/running", identity.Connect, running.answer, []string{"key"}},
+		{http.MethodPost, "/v1/writes", identity.Connect, running.track(s.postWrites), nil},
 		{http.MethodPost, rowsRoute, identity.Write, s.inSlot(s.postRows), rowParameters},
-		{http.MethodGet, rowRoute, identity.Select, s.getRowWithColumns, []string{"at_least", "columns"}},
+		{http.MethodGet, rowRoute, identity.Select, s.getRowWithColumns, []string{"at_least", "base64", "columns"}},
 		{http.MethodGet, "/v1/subscribe", identity.Subscribe, s.subscribe, live},
 		{http.MethodPost, "/v1/subscribe", identity.Subscribe, s.subscribe, nil},
 		{http.MethodPost, "/v1/subscriptions/:name/ack", identity.Subscribe, s.acknowledge, nil},
@@ -131,7 +134,7 @@ func (s *Server) router() *echo.Echo {
 		if strings.HasPrefix(r.path, "/v1/") {
 			handler = takes(r.parameters, handler)
 		}
-		e.Add(r.method, r.path, requires(r.access, handler))
+		e.Add(r.method, r.path, requires(r.access, unescaped(handler)))
 	}
 	return e
 }
@@ -142,6 +145,25 @@ func requires(a identity.Access, next echo.HandlerFunc) echo.HandlerFunc {
 		if err := identity.Require(c.Request().Context(), a); err != nil {
 			return err
 		}
+		return next(c)
+	}
+}
+
+// unescaped decodes the parameters of a request's path. The router matches the escaped path if that
+// differs from Go's own escaping, and then leaves the parameters escaped.
+func unescaped(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if c.Request().URL.RawPath == "" {
+			return next(c)
+		}
+		values := c.ParamValues()
+		for i, escaped := range values {
+			var err error
+			if values[i], err = url.PathUnescape(escaped); err != nil {
+				return problem.New(problem.BadRequest, "the path has an invalid escape").Because(err)
+			}
+		}
+		c.SetParamValues(values...)
 		return next(c)
 	}
 }

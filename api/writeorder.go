@@ -26,6 +26,7 @@ type turn struct {
 	pipeline *log.Pipeline     // that it is proposed in; nil: none
 	next     func()            // lets the next write of its table follow
 	done     func()            // says that nothing of it goes on; calls next
+	repeats  bool              // it may lose a race and begin again, so no write follows before it is done
 }
 
 // maxOrdered is how many tables are remembered before those without a write in progress are
@@ -122,7 +123,7 @@ func (t *turn) proposal(last bool) log.ProposeOptions {
 	switch {
 	case t == nil:
 		return log.ProposeOptions{}
-	case last:
+	case last && !t.repeats:
 		return log.ProposeOptions{Pipeline: t.pipeline, Queued: t.next}
 	default:
 		return log.ProposeOptions{Pipeline: t.pipeline}

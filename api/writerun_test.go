@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
 )
 
 // dialCorked returns a client whose messages leave together while its connection expects more.
@@ -129,6 +130,24 @@ func TestPlainRequests(t *testing.T) {
 		}
 		if err := json.Unmarshal([]byte(text), &want); plain && (err != nil || !reflect.DeepEqual(got, want)) {
 			t.Errorf("%s: %+v, not %+v, %v", text, got, want, err)
+		}
+	}
+}
+
+// TestSocketWritesUnderAPolicyKeepTheirOrder sends writes of one row without waiting. Each reads the
+// row for the policy, and would begin again behind later ones if it lost a race with the one before.
+func TestSocketWritesUnderAPolicyKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	const writes = 60
+	root := newStack(t, RequestLimits{})
+	root.sql(`CREATE USER ann; CREATE TABLE t (id INT PRIMARY KEY, n INT); GRANT ALL ON t TO ann; CREATE POLICY p ON t USING (n >= 0)`)
+	c := root.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect | identity.Write | identity.Select}).dial(t)
+	for n := range writes {
+		c.send(`{"type":"rows","id":"%d","table":"t","mode":"upsert","body":{"id":1,"n":%[1]d}}`, n)
+	}
+	for n := range writes {
+		if m := c.next(strconv.Itoa(n), ""); !strings.Contains(string(m.Body), `{"first":`+strconv.Itoa(n)+`,`) {
+			t.Fatalf("write %d: %s", n, m.Body)
 		}
 	}
 }

@@ -130,14 +130,16 @@ func (k *socket) runSQL(ctx context.Context, m *wire.SocketRequest, size int) er
 }
 
 func (k *socket) writeRows(ctx context.Context, m *wire.SocketRequest, size int) error {
-	if isShort(m) && !k.underPolicy(ctx, m) {
+	guarded := k.underPolicy(ctx, m)
+	if isShort(m) && !guarded {
 		return k.join(ctx, m, size)
 	}
 	if err := k.catchUp(); err != nil {
 		return err
 	}
-	path := tablePath(m) + "?" + url.Values{"atomic": {strconv.FormatBool(m.Atomic)}, "mode": {m.Mode}}.Encode()
-	return k.startRelay(ctx, m, size, k.order.of(strings.ToLower(tablePath(m))), path)
+	t := k.order.of(strings.ToLower(tablePath(m)))
+	t.repeats = guarded
+	return k.startRelay(ctx, m, size, t, rowsPath(m))
 }
 
 func (k *socket) acknowledge(ctx context.Context, m *wire.SocketRequest, size int) error {
@@ -157,6 +159,11 @@ func readsOnly(body []byte) bool {
 
 func tablePath(m *wire.SocketRequest) string {
 	return rowsPrefix + url.PathEscape(cmp.Or(m.Namespace, materializer.DefaultNamespace)) + "/" + url.PathEscape(m.Table) + "/rows"
+}
+
+// rowsPath returns the path and query of the HTTP request that writes the rows of m.
+func rowsPath(m *wire.SocketRequest) string {
+	return tablePath(m) + "?" + url.Values{"atomic": {strconv.FormatBool(m.Atomic)}, "mode": {m.Mode}}.Encode()
 }
 
 // startRelay answers a request beside the others with what the HTTP request to path gets, when its
@@ -195,42 +202,31 @@ func (k *socket) start(ctx context.Context, id string, size int, run func()) (be
 // refuse answers a request with an error.
 func (k *socket) refuse(id string, err error) error { return k.send(k.refusal(id, err)) }
 
-func (k *socket) refusal(id string, err error) []byte {
-	w, status := k.server.describe(k.opened, err)
-	return encode(wire.SocketAnswer{ID: id, Status: status, Body: encode(wire.ErrorReply{Error: w})})
-}
+func (k *socket) refusal(id string, err error) []byte { return k.server.refusal(k.opened, id, err) }
 
 // relay answers a request with what the HTTP request gets, when its turn has come.
 func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t turn, path string) {
-	reply := &socketReply{socket: k, ctx: ctx, id: m.ID}
+	reply := &socketReply{ctx: ctx, id: m.ID, room: k.large, most: k.server.limits.Body}
 	defer reply.free()
-	err := func() error {
+	answer, err := func() ([]byte, error) {
 		defer t.done()
 		if err := t.wait(ctx); err != nil {
-			return err
+			return nil, err
 		}
-		r, err := http.NewRequestWithContext(t.newContext(ctx), http.MethodPost, path, bytes.NewReader(m.Body))
-		if err != nil {
-			return err
-		}
-		r.Host, r.RemoteAddr = k.opened.Host, k.opened.RemoteAddr
-		if m.IdempotencyKey != "" {
-			r.Header.Set("Idempotency-Key", m.IdempotencyKey)
-		}
-		return reply.collect(k.server, r)
+		return k.server.relay(t.newContext(ctx), k.opened, m, path, reply)
 	}()
 	if err != nil {
-		_ = k.refuse(m.ID, err) // the connection is broken off if it fails
-		return
+		answer = k.refusal(m.ID, err)
 	}
-	_ = k.send(append(bytes.TrimSuffix(reply.buf, []byte("\n")), '}'))
+	_ = k.send(answer) // the connection is broken off if it fails
 }
 
 // socketReply collects the reply to an HTTP request as a wire.SocketAnswer, without its last brace.
 // One that outgrows a buffer waits until the connection has no other such, so that a connection
 // holds one large answer at most.
 type socketReply struct {
-	socket *socket
+	room   chan struct{}   // for the one large answer
+	most   int64           // bytes
 	ctx    context.Context // of the connection
 	id     string
 	header http.Header
@@ -279,15 +275,15 @@ func (w *socketReply) Write(p []byte) (int, error) {
 	}
 	if !w.large && len(w.buf)+len(p) > bufferBytes {
 		select {
-		case w.socket.large <- struct{}{}:
+		case w.room <- struct{}{}:
 			w.large = true
 		case <-w.ctx.Done():
 			w.failed = w.ctx.Err()
 			return 0, w.failed
 		}
 	}
-	if most := w.socket.server.limits.Body; int64(len(w.buf)+len(p)) > most {
-		w.failed = problem.New(problem.BodyTooLarge, "the answer is larger than %d bytes", most).
+	if int64(len(w.buf)+len(p)) > w.most {
+		w.failed = problem.New(problem.BodyTooLarge, "the answer is larger than %d bytes", w.most).
 			WithHint("ask for fewer rows, or by POST /v1/sql, which streams them; statements that change something may have been done")
 		w.buf = nil
 		return 0, w.failed
@@ -299,6 +295,6 @@ func (w *socketReply) Write(p []byte) (int, error) {
 // free lets the next large answer begin.
 func (w *socketReply) free() {
 	if w.large {
-		<-w.socket.large
+		<-w.room
 	}
 }

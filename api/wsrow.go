@@ -55,7 +55,7 @@ func (k *socket) appendRow(ctx context.Context, dst []byte, m *wire.SocketReques
 	if _, err := k.server.position(ctx, m.AtLeast); err != nil {
 		return dst, err
 	}
-	row, err := k.server.findRow(ctx, cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table, key)
+	row, err := k.server.findRow(ctx, cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table, key, false)
 	if err != nil {
 		return dst, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,20 +64,8 @@ func page[T any](c echo.Context, all []T) []T {
 
 // named returns the subject in the path.
 func (r *Registry) named(c echo.Context) subject {
-	name := strings.TrimPrefix(nameIn(c), ":.:") // of the only context
+	name := strings.TrimPrefix(c.Param("subject"), ":.:") // of the only context
 	return subjectOf(r.o.Materializer.Catalog(), name)
-}
-
-// nameIn returns the subject's name as the path has it: clients look for it in the reply.
-func nameIn(c echo.Context) string {
-	name := c.Param("subject")
-	if c.Request().URL.RawPath == "" { // it is decoded already
-		return name
-	}
-	if decoded, err := url.PathUnescape(name); err == nil {
-		return decoded
-	}
-	return name
 }
 
 // allowed returns the subject in the path if the caller has one of the rights in a on it. Of what

@@ -55,7 +55,7 @@ func (r *Registry) Version(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	d, err := p.describeVersion(c, nameIn(c), v)
+	d, err := p.describeVersion(c, c.Param("subject"), v)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (r *Registry) Register(c echo.Context) error {
 	}
 	answer := described{ID: e.id}
 	if takesMore(c) { // but no schema: clients would keep it in place of the one that they have sent
-		answer.Subject, answer.Version, answer.GUID = nameIn(c), v.number, e.guid()
+		answer.Subject, answer.Version, answer.GUID = c.Param("subject"), v.number, e.guid()
 	}
 	return reply(c, http.StatusOK, answer)
 }
@@ -138,7 +138,7 @@ func (r *Registry) Lookup(c echo.Context) error {
 	if v == nil {
 		return noSchema()
 	}
-	found, err := p.describeVersion(c, nameIn(c), v)
+	found, err := p.describeVersion(c, c.Param("subject"), v)
 	if err != nil {
 		return err
 	}

@@ -352,6 +352,7 @@ func routes() map[string]struct {
 		"post /v1/subscriptions/{id}/renew":             {identity.Subscribe, ""},
 		"get /v1/ws":                                    {user, ""},
 		"get /v1/sql/running":                           {user, ""},
+		"post /v1/writes":                               {user, `{"writes": []}`},
 		"get /v1/auth/me":                               {user, ""},
 		"post /v1/auth/ticket":                          {user, ""},
 		"post /v1/auth/token":                           {identity.Impersonate, `{"user": "u1"}`},
