@@ -19,7 +19,8 @@ import (
 )
 
 // Read reads the row with a key into row, and reports whether there is one. key is the value of the
-// key column, or a []any with those of several columns.
+// key column, or a []any with those of several columns. Give a BLOB as a []byte: a string is not
+// decoded from base64.
 //
 // row is a pointer to a struct, whose fields are matched and converted as Rows does it, or to a
 // map[string]any, in which dates, times and blobs are texts. A field with the name _version gets the

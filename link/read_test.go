@@ -136,3 +136,24 @@ func TestReadBlobKey(t *testing.T) {
 		t.Error("nil was accepted as a key")
 	}
 }
+
+func TestReadByKeysOfEveryType(t *testing.T) {
+	c := shared(t)
+	table := c.Table(newTable(t, c, `(a BOOLEAN, b BIGINT, c DOUBLE, d DECIMAL(20,2), e TEXT, f BLOB, g UUID, h DATE, i TIME, j TIMESTAMP,
+		k TIMESTAMPTZ, PRIMARY KEY (a, b, c, d, e, f, g, h, i, j, k))`))
+	moment := time.Date(2026, 1, 31, 1, 2, 3, 4000, time.FixedZone("", 7200))
+	key := []any{
+		false, int64(-1 << 63), 1e21, "-1.50", "a/%2F ü", []byte{0xff, 0xfe},
+		"0190163d-8694-739b-aea5-966c26f8ad91", time.Date(2026, 1, 31, 0, 0, 0, 0, time.UTC), "01:02:03.000004", moment.UTC(), moment,
+	}
+	row := make(map[string]any)
+	for i, v := range key {
+		row[string(rune('a'+i))] = v
+	}
+	if _, err := table.Insert(within(t), row); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := table.Read(within(t), key, &row); err != nil || !found {
+		t.Errorf("found: %t, %v", found, err)
+	}
+}

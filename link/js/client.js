@@ -7,7 +7,7 @@ import { resultOf } from './result.js';
 import { Session } from './session.js';
 import { Subscription } from './subscription.js';
 import { tableOf } from './table.js';
-import { isQuery } from './writes.js';
+import { isQuery, sharedOf } from './writes.js';
 
 /**
  * @import { ClientOptions, RequestOptions, Result, StatementOptions, SubscribeOptions, Table,
@@ -71,7 +71,7 @@ export class Client {
   async exec(sql, options = {}) {
     const body = stringify({ sql, params: options.params, namespace: options.namespace ?? this.settings.namespace, at_least: this.atLeast(options) });
     const request = { path: '/v1/sql', body, key: options.idempotencyKey ?? randomKey() };
-    const sent = isQuery(sql) ? this.session.send(request, options.signal) : this.session.writes.add(request, options.signal);
+    const sent = isQuery(sql) ? this.session.send(request, options.signal) : this.session.writes.add(request, sharedOf(sql), options.signal);
     const reply = await sent.catch((error) => {
       this.seen.forgetIfLost(error);
       throw error;

@@ -33,7 +33,7 @@ export class Deadline {
     this.#session = session;
     this.#key = key ?? '';
     this.repeatable = body === undefined || Boolean(key);
-    this.#asks = path === '/v1/sql' || !this.repeatable;
+    this.#asks = path === '/v1/sql' || path === '/v1/writes' || !this.repeatable;
     this.#upload = Math.floor((body?.length ?? 0) / charactersPerPeriod);
   }
 

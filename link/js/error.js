@@ -73,6 +73,16 @@ export function isProxyFailure(error) {
 }
 
 /**
+ * Returns the error in a reply of the server.
+ * @param {any} reply
+ * @param {number} status
+ * @param {ClientOptions['integers']} integers
+ */
+export function errorOf(reply, status, integers) {
+  return new KalamError(reply.error, status, reply.results?.map((/** @type {unknown} */ result) => resultOf(result, integers)));
+}
+
+/**
  * Returns the error in a refusal. One that a proxy has sent gets the code http_status.
  * @param {Response} response
  * @param {ClientOptions['integers']} integers
@@ -85,9 +95,7 @@ export async function refusalOf(response, integers) {
   } catch {
     // the error page of a proxy
   }
-  if (typeof reply?.error?.code === 'string') {
-    return new KalamError(reply.error, response.status, reply.results?.map((/** @type {unknown} */ result) => resultOf(result, integers)));
-  }
+  if (typeof reply?.error?.code === 'string') return errorOf(reply, response.status, integers);
   const retry = Number(response.headers.get('Retry-After')) || 0; // it may be a date
   return new KalamError({ code: 'http_status', message: `the answer was ${response.status}`, retry_after: retry }, response.status);
 }

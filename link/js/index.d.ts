@@ -179,7 +179,7 @@ export interface Subscription<R = Row> extends AsyncIterable<Event<R>> {
   acknowledge(position: string, options?: RequestOptions): Promise<void>;
 }
 
-/** The key of a row. Give a BLOB as a Uint8Array: a string is not decoded from base64. */
+/** The key of a row. A BLOB is base64, as in rows, or a Uint8Array. */
 export type Key = Input | Uint8Array | readonly (Input | Uint8Array)[];
 
 export interface Table {

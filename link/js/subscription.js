@@ -59,7 +59,7 @@ export class Subscription {
    * @param {RequestOptions} [options]
    */
   async acknowledge(position, options = {}) {
-    const name = encodeURIComponent(this.#options.name ?? '').replaceAll('%3A', ':'); // the server does not decode it
+    const name = encodeURIComponent(this.#options.name ?? '').replaceAll('%3A', ':'); // older servers do not decode it
     const path = `/v1/subscriptions/${name}/ack`;
     const session = this.#ready ? this.#session : this.#client.session; // not the next user's position
     await session.send({ path, body: stringify({ position }), key: randomKey() }, options.signal);

@@ -15,12 +15,13 @@ import { randomKey } from './key.js';
 export function tableOf(client, name) {
   const dot = name.indexOf('.');
   const namespace = dot < 0 ? client.settings.namespace : name.slice(0, dot);
-  const path = `/v1/tables/${encodeURIComponent(namespace)}/${encodeURIComponent(name.slice(dot + 1))}/rows`;
+  const table = name.slice(dot + 1);
+  const path = `/v1/tables/${encodeURIComponent(namespace)}/${encodeURIComponent(table)}/rows`;
   /**
    * @param {string} mode
    * @returns {Table['insert']}
    */
-  const writer = (mode) => (rows, options = {}) => write(client, `${path}?mode=${mode}`, rows, options);
+  const writer = (mode) => (rows, options = {}) => write(client, `${path}?mode=${mode}`, { namespace, table, mode }, rows, options);
   return {
     insert: writer('insert'), upsert: writer('upsert'), patch: writer('patch'), delete: writer('delete'),
     read: (key, options = {}) => read(client, path, key, options),
@@ -30,13 +31,14 @@ export function tableOf(client, name) {
 /**
  * @param {Client} client
  * @param {string} path
+ * @param {{ namespace: string, table: string, mode: string }} target
  * @param {object} rows
  * @param {WriteOptions} options
  */
-async function write(client, path, rows, { signal, atomic, idempotencyKey }) {
+async function write(client, path, target, rows, { signal, atomic, idempotencyKey }) {
   const body = stringify(rows) ?? '';
   const request = { path: atomic === undefined ? path : `${path}&atomic=${atomic}`, body, key: idempotencyKey ?? randomKey() };
-  const reply = await client.session.writes.add(request, signal);
+  const reply = await client.session.writes.add(request, { type: 'rows', ...target, atomic }, signal);
   client.seen.add(reply.position);
   return { rowCount: reply.row_count, position: reply.position };
 }
@@ -52,7 +54,7 @@ async function read(client, path, key, options) {
   const texts = (Array.isArray(key) ? key : [key]).map(keyText);
   if (texts.includes('.') || texts.includes('..')) throw new TypeError('the keys "." and ".." cannot be part of a URL: use query');
   const position = client.atLeast(options);
-  const query = `?columns=true${position ? `&at_least=${encodeURIComponent(position)}` : ''}`;
+  const query = `?columns=true&base64=true${position ? `&at_least=${encodeURIComponent(position)}` : ''}`;
   try {
     const reply = await client.session.send({ path: `${path}/${texts.map(encodeURIComponent).join('/')}${query}` }, options.signal);
     const row = typed(reply.columns, client.settings.integers)(reply.row);
@@ -70,6 +72,6 @@ async function read(client, path, key, options) {
  */
 function keyText(value) {
   if (value === null || value === undefined) throw new TypeError(`a key cannot be ${value}`);
-  if (value instanceof Uint8Array) return `\\x${Array.from(value, (byte) => byte.toString(16).padStart(2, '0')).join('')}`;
+  if (value instanceof Uint8Array) return btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join(''));
   return value instanceof Date ? value.toISOString() : String(value);
 }

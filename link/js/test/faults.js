@@ -138,7 +138,51 @@ export const tests = {
     const table = client.table(await newTable(client, '(id BLOB PRIMARY KEY)'));
     await table.insert(['abc', 'YWJj', '\x00\xff'].map((bytes) => ({ id: btoa(bytes) })));
     equal([await table.read(new TextEncoder().encode('abc')), await table.read([Uint8Array.of(0, 255)])], [{ id: 'YWJj' }, { id: 'AP8=' }], 'the rows');
+    equal([await table.read('YWJj'), await table.read('AP8=')], [{ id: 'YWJj' }, { id: 'AP8=' }], 'by base64');
     equal((await failure(table.read(null))).name, 'TypeError', 'null');
+  },
+
+  async 'every row is read by the key that it has'({ shared }) {
+    const client = new Client(shared, eager);
+    const keys = {
+      BOOLEAN: [false], SMALLINT: [-1], BIGINT: [-(2n ** 63n), 2n ** 53n + 1n], REAL: [0.1], DOUBLE: [1e21, 1e-7, Infinity], 'DECIMAL(20,2)': ['-1.50'],
+      TEXT: ['', 'a/b', '%2F', 'a b+c?#', '\\x41', 'ü😀'], BLOB: ['', '//4=', '+w=='], UUID: ['0190163d-8694-739b-aea5-966c26f8ad91'],
+      DATE: [new Date('2026-01-31')], TIME: ['01:02:03.000004'], TIMESTAMP: [new Date(1)], TIMESTAMPTZ: [new Date(1), '2026-01-31T01:02:03.000004+02:00'],
+    };
+    await Promise.all(Object.entries(keys).map(async ([type, values]) => {
+      const name = await newTable(client, `(id ${type} PRIMARY KEY, n INTEGER)`);
+      const table = client.table(name);
+      await table.insert(values.map((id, n) => ({ id, n })));
+      for (const row of (await client.query(`SELECT * FROM ${name}`)).rows) {
+        equal([await table.read(row.id), await table.read(values[Number(row.n)] ?? null)], [row, row], `${type} ${row.id}`);
+      }
+    }));
+  },
+
+  async 'queued writes share a request, and each is applied once and in order'({ shared }) {
+    const root = new Client(shared, eager);
+    const limited = { error: { code: 'rate_limited', message: 'later' } };
+    /** @type {Record<string, [(send: () => Promise<Response>, n: number) => Promise<Response>, number]>} */
+    const servers = { // what becomes of the n-th shared request, and how many requests are expected
+      plain: [(send) => send(), 2],
+      'lost answers': [async (send, n) => (n % 2 ? send() : send().then(() => Promise.reject(new TypeError('cut')))), 4],
+      'a rate limit': [async (send, n) => (n ? send() : new Response(JSON.stringify({ answers: [{ status: 429, body: limited }] }))), 7],
+      'an older server': [async () => new Response('{"error":{"code":"not_found"}}', { status: 404 }), 9],
+    };
+    for (const [what, [serve, expected]] of Object.entries(servers)) {
+      const name = await newTable(root, '(id INTEGER PRIMARY KEY, log TEXT)');
+      const sent = { all: 0, shared: 0 };
+      /** @type {typeof fetch} */
+      const through = (url, init) => (sent.all++, String(url).endsWith('/writes') ? serve(() => fetch(url, init), sent.shared++) : fetch(url, init));
+      const client = new Client(shared, { ...eager, onRetry() {}, fetch: through });
+      const table = client.table(name);
+      /** @param {string} s */
+      const append = (s) => client.query(`UPDATE ${name} SET log = log || $1`, { params: [s] });
+      const writes = [append('x'), table.insert({ id: 1, log: 'a' }), append('b'), table.insert({ id: 1 }), table.delete({ id: 1 }),
+        table.insert({ id: 1, log: 'c' }), append('d'), append('e')];
+      equal(await Promise.all(writes.map((write) => write.then(({ rowCount }) => rowCount, (error) => error.code))), [0, 1, 1, 'duplicate_key', 1, 1, 1, 1], what);
+      equal([await root.table(name).read(1), sent.all], [{ id: 1, log: 'cde' }, expected], what);
+    }
   },
 
   async 'queued writes give up together'() {

@@ -1,10 +1,15 @@
 """The client behind a failing network, and with changing users."""
 
+import asyncio
 import os
+import threading
 import time
 import urllib.request
+import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
 
 import pytest
 
@@ -158,8 +163,53 @@ def test_rows_are_read_by_a_blob_key_and_not_by_none(root: Client, table: MakeTa
     keys = [b"abc", b"YWJj", b"\x00\xff", b""]
     rows.insert([{"id": key} for key in keys])
     assert [rows.read(key) for key in keys] == [{"id": key} for key in keys]
+    assert rows.read("YWJj") == {"id": b"abc"}  # a text is base64, as in a write
     with pytest.raises(TypeError):
         rows.read(None)
+
+
+def test_rows_are_read_by_keys_of_every_type(root: Client, table: MakeTable) -> None:
+    moment = datetime(2026, 1, 31, 1, 2, 3, 4, timezone(timedelta(hours=2)))
+    keys: dict[str, object] = {
+        "BOOLEAN": False,
+        "BIGINT": -(2**63),
+        "DOUBLE": 1e21,
+        "DECIMAL(20,2)": Decimal("1E+2"),
+        "TEXT": "../%2F ü",
+        "BLOB": b"\xff\xfe",
+        "UUID": uuid.UUID(int=7),
+        "DATE": date(2026, 1, 31),
+        "TIME": moment.time(),
+        "TIMESTAMP": moment.replace(tzinfo=None),
+        "TIMESTAMPTZ": moment,
+    }
+    row = {f"c{n}": key for n, key in enumerate(keys.values())}
+    columns = ", ".join(f"c{n} {sql_type}" for n, sql_type in enumerate(keys))
+    rows = root.table(table(f"({columns}, PRIMARY KEY ({', '.join(row)}))"))
+    rows.insert(row)
+    assert rows.read(tuple(keys.values())) == row
+
+
+def test_submitted_writes_keep_their_order_and_their_user(url: str, root: Client, table: MakeTable) -> None:
+    name = table("(id INTEGER PRIMARY KEY, log TEXT)")
+    client = Client(url, patience=180)
+
+    async def append(n: int) -> None:
+        await client.submit(client.query, f"UPDATE {name} SET log = log || $1", [f"{n} "])
+
+    async def main() -> None:
+        inserted = client.submit(client.table(name).insert, {"id": 1, "log": ""})
+        await asyncio.gather(inserted, *map(append, range(30)))
+        switched = threading.Event()
+        held, removed = client.submit(switched.wait), client.submit(client.table(name).delete, {"id": 1})
+        client.set_token(None)
+        switched.set()
+        await held
+        with pytest.raises(KalamError, match="user_changed"):
+            await removed
+
+    asyncio.run(main())
+    assert root.table(name).read(1) == {"id": 1, "log": "".join(f"{n} " for n in range(30))}
 
 
 def test_a_position_that_the_server_has_lost_makes_only_one_read_fail(url: str, table: MakeTable) -> None:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import secrets
 import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from urllib.parse import quote
 
 from .error import KalamError
@@ -18,8 +19,13 @@ from .transport import SQL, Request, Transport
 from .values import encode, key_text, parameters, plain, reader, typed
 
 if TYPE_CHECKING:
+    import asyncio
+
     import pandas
     import pyarrow
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -114,6 +120,18 @@ class Client:
         and start over as the new user.
         """
         self._transport.set_token(token)
+
+    def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> asyncio.Future[T]:
+        """Run a call of this client, such as table.upsert, without blocking the asyncio loop.
+
+        Submitted calls run one at a time in the order of their submission, awaited or not. They
+        are made as the present user, or fail with the code user_changed.
+        """
+        import asyncio
+
+        session = self._transport.session
+        bound = functools.partial(call, *args, **kwargs)
+        return asyncio.get_running_loop().run_in_executor(session.worker, self._transport.run_in, session, bound)
 
     def close(self) -> None:
         """Close the connections that are kept. The client may be used again."""
@@ -245,7 +263,7 @@ class Table:
         """
         values = key if isinstance(key, (tuple, list)) else [key]
         path = "/".join(quote(key_text(v), safe="") for v in values)
-        path = f"{self._path}/{path}?columns=true"
+        path = f"{self._path}/{path}?columns=true&base64=true"
         if position := self._at_least(at_least):
             path += f"&at_least={quote(position, safe='')}"
         try:

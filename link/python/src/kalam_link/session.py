@@ -6,6 +6,7 @@ import contextlib
 import socket
 import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 from .connections import interrupt
 from .error import KalamError, TokenError
@@ -49,6 +50,7 @@ class Session:
         self.token = token
         self.tokens = Tokens(token) if callable(token) else None
         self.writes = WriteOrder()
+        self.worker = ThreadPoolExecutor(1, "kalam-link")  # its thread starts with the first call
         self.ended = False
         self._waits: list[Callable[[], None]] = []  # each ends a wait of another thread
 

@@ -12,8 +12,9 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import SplitResult, quote, unquote, urlsplit
 
 from .connections import SILENCE, Connections, Reply, Stream
@@ -25,6 +26,8 @@ from .session import Session
 from .values import encode
 
 SQL = "/v1/sql"
+
+T = TypeVar("T")
 
 
 @dataclass
@@ -56,13 +59,27 @@ class Transport:
             raise ValueError(f"{address!r} is not the address of a server: use http://host:port")
         if not timeout > 0:
             raise ValueError(f"the timeout must be positive, not {timeout}")
-        self.session = Session({**_basic(url), **headers}, token)
+        self._session = Session({**_basic(url), **headers}, token)
+        self._pinned: ContextVar[Session] = ContextVar("session")
         self.outage = Outage(f"{url.scheme}://{url.netloc.rpartition('@')[2]}", on_retry)
         self._connections = Connections(url, tls, timeout)
         self._patience, self._ordered = patience, ordered
         self._lock = threading.Lock()
         self.seen = Frontier()
         """What the client has written; empty without read_own_writes."""
+
+    @property
+    def session(self) -> Session:
+        """The session of new requests."""
+        return self._pinned.get(self._session)
+
+    def run_in(self, session: Session, call: Callable[[], T]) -> T:
+        """Run a call whose requests belong to a session, even if that has been replaced."""
+        token = self._pinned.set(session)
+        try:
+            return call()
+        finally:
+            self._pinned.reset(token)
 
     def close(self) -> None:
         """Close the connections that are kept."""
@@ -71,11 +88,11 @@ class Transport:
     def set_token(self, token: str | Callable[[], str] | None) -> None:
         """End the session and start that of another user."""
         with self._lock:
-            former = self.session
+            former = self._session
             if isinstance(token, str) and token == former.token:
                 return
             headers = {name: value for name, value in former.headers.items() if name.lower() != "authorization"}
-            self.session = Session(headers, token or None)
+            self._session = Session(headers, token or None)
         former.end()
 
     @property

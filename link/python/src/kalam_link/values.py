@@ -55,8 +55,6 @@ def key_text(value: Any) -> str:
     """Return the value of a key column as the server reads it in a path."""
     if value is None:
         raise TypeError("a key cannot be None")
-    if isinstance(value, (bytes, bytearray, memoryview)):
-        return "\\x" + value.hex()
     value = plain(value)
     return value if isinstance(value, str) else json.dumps(value)
 
