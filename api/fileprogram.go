@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +23,10 @@ type FileProgram struct {
 	Command []string
 	Dir     string // where it may keep the file meanwhile
 }
+
+// TextColumnsVariable names the environment variable that lists for a FileProgram, one in each line,
+// the columns whose binary values are texts.
+const TextColumnsVariable = "TEXT_COLUMNS"
 
 // How many of them run at once, and how many for one user. A program runs as long as its client
 // sends the file, so no user gets all of them.
@@ -93,8 +98,8 @@ type fileRows struct {
 	free   func() // gives its place back; nil when that is done
 }
 
-// readFile starts to read a body of the format f.
-func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader, buf []byte) (*fileRows, error) {
+// readFile starts to read a body of the format f. texts are the columns of the file that go to texts.
+func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader, buf []byte, texts []string) (*fileRows, error) {
 	if len(s.files.Command) == 0 {
 		return nil, problem.New(problem.Unsupported, "this server reads no %s", f).WithHint("send JSON, NDJSON or CSV, or use kalam load")
 	}
@@ -107,7 +112,7 @@ func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader,
 	ctx, end := context.WithCancel(ctx)
 	rows := &fileRows{cmd: exec.CommandContext(ctx, s.files.Command[0], args...), end: end, free: free}
 	rows.cmd.WaitDelay = time.Second // for a client that sends no more
-	rows.cmd.Dir, rows.cmd.Stdin, rows.cmd.Stderr, rows.cmd.Env = s.files.Dir, body, &rows.faults, []string{}
+	rows.cmd.Dir, rows.cmd.Stdin, rows.cmd.Stderr, rows.cmd.Env = s.files.Dir, body, &rows.faults, []string{TextColumnsVariable + "=" + strings.Join(texts, "\n")}
 	out, err := rows.cmd.StdoutPipe()
 	if err == nil {
 		err = rows.cmd.Start()

@@ -14,7 +14,7 @@ func TestFileProgramEndsAtARefusedRow(t *testing.T) {
 	t.Parallel()
 	s := &Server{files: FileProgram{Command: []string{"/bin/sh", "-c", `printf '{"a":"'; exec /bin/cat /dev/zero`}}, limits: RequestLimits{Row: 1 << 10}}
 	for range filePrograms + 1 {
-		rows, err := s.readFile(t.Context(), tabular.FormatParquet, strings.NewReader(""), nil)
+		rows, err := s.readFile(t.Context(), tabular.FormatParquet, strings.NewReader(""), nil, nil)
 		must(t, err)
 		if _, err := rows.Next(); err == nil || err == io.EOF { //nolint:errorlint // the reader returns it unwrapped
 			t.Fatalf("err = %v", err)

@@ -127,7 +127,7 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 		}
 		rows = f.csv
 	case tabular.FormatParquet, tabular.FormatArrow:
-		file, err := s.readFile(ctx, f.format, body, buf)
+		file, err := s.readFile(ctx, f.format, body, buf, textColumns(o, t))
 		if err != nil {
 			return nil, nil, err
 		}
@@ -154,6 +154,22 @@ func kindOfCell(name string, o *tabular.Options, t *materializer.Table) expr.Kin
 		}
 	}
 	return kind
+}
+
+// textColumns returns the names under which a file may have values for the TEXT columns of t.
+func textColumns(o *tabular.Options, t *materializer.Table) []string {
+	var names []string
+	for _, c := range t.Schema().Columns {
+		if tabular.Element(c.Type).Kind != expr.Text {
+			continue
+		}
+		name := c.Name
+		if i := slices.IndexFunc(o.Shape.Paths, func(p tabular.Path) bool { return strings.EqualFold(p.Column, name) }); i >= 0 {
+			name = strings.ReplaceAll(o.Shape.Paths[i].Path, "\x00", "") // an environment cannot hold it
+		}
+		names = append(names, name)
+	}
+	return names
 }
 
 // checkHeader refuses a CSV whose first line names no column of t. It is a title or a row then, and

@@ -213,7 +213,7 @@ func TestRepeatedUploadGetsTheFirstReply(t *testing.T) {
 func TestPointThatMaySeparateThousands(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
-	s.sql(`CREATE TABLE amounts (id BIGINT PRIMARY KEY, n BIGINT, x DOUBLE, note TEXT)`)
+	s.sql(`CREATE TABLE amounts (id BIGINT PRIMARY KEY, n BIGINT, x DOUBLE, note TEXT, r REAL)`)
 	const path = "/v1/tables/default/amounts/rows?mode=upsert&format=csv"
 	for _, c := range []struct{ query, body, want, warning string }{
 		{"", "id;x\n1;25.000\n1;26.000", "null|26", `row 1: column "x": the point in "25.000"`},
@@ -232,6 +232,7 @@ func TestPointThatMaySeparateThousands(t *testing.T) {
 			t.Errorf("%q: stored %s, want %s", c.body, got, c.want)
 		}
 	}
+	s.refused(problem.OutOfRange, path, "id,r\n1,1e50")
 	for _, body := range []string{"id;N\n1;25.000", "id\tn\n1\t\"25.000\""} {
 		if reply := s.refused(problem.InvalidValue, path, body); !strings.Contains(reply.Error.Hint, "decimal=comma") {
 			t.Errorf("%q: %+v", body, reply.Error)

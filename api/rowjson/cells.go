@@ -73,7 +73,12 @@ func readCell(v *expr.Value, c *tabular.Cell, t *expr.Type) bool {
 	}
 	var err error
 	*v, err = expr.FromJSONText(s, *t)
-	return err == nil && (t.Kind != expr.Real && t.Kind != expr.Double || !math.IsInf(v.Float(), 0))
+	return err == nil && !infinite(v)
+}
+
+// infinite reports whether v is an infinite number, which may have been a finite one out of range.
+func infinite(v *expr.Value) bool {
+	return (v.Kind() == expr.Real || v.Kind() == expr.Double) && math.IsInf(v.Float(), 0)
 }
 
 // trimmed reports whether a text has surely no space around it.

@@ -161,7 +161,7 @@ func (d *decoder) typedText(v *expr.Value, text []byte, at int, t *expr.Type) (n
 		return 0 // NULL, or a value with space around it
 	}
 	var err error
-	if *v, err = expr.FromJSONText(unsafe.String(unsafe.SliceData(text[at:]), end-at), *t); err != nil {
+	if *v, err = expr.FromJSONText(unsafe.String(unsafe.SliceData(text[at:]), end-at), *t); err != nil || d.cells && infinite(v) {
 		return 0
 	}
 	return end + 1

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -62,7 +63,9 @@ func (e *exporting) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := os.Stat(file); err == nil && file != "-" && !e.overwrite {
+	old, err := os.Stat(file)
+	device := err == nil && !old.Mode().IsRegular()
+	if err == nil && !device && file != "-" && !e.overwrite {
 		return fmt.Errorf("%s exists: --overwrite replaces it", file)
 	}
 	reply, err := e.query(cmd, args[0], format.Media)
@@ -70,9 +73,21 @@ func (e *exporting) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer reply.Body.Close()
-	write := func(out io.Writer) error { return format.Write(out, reply.Body, cmd.ErrOrStderr()) }
+	write := func(out io.Writer) error {
+		packed, err := packer(out, file)
+		if err == nil {
+			err = format.Write(packed, reply.Body, cmd.ErrOrStderr())
+		}
+		if err != nil {
+			return err
+		}
+		return packed.Close()
+	}
 	if file == "-" {
 		return write(cmd.OutOrStdout())
+	}
+	if device {
+		return writeDevice(file, write)
 	}
 	size, err := writeExport(file, write)
 	if err == nil {
@@ -124,31 +139,37 @@ func (e *exporting) query(cmd *cobra.Command, sql, media string) (*http.Response
 	return nil, errSilent
 }
 
-// writeExport writes a temporary file next to file, and renames it when it is complete.
+// writeExport writes a temporary file next to file, and renames it when it is complete. A file that
+// exists keeps its permissions, and a symbolic link keeps pointing to it.
 func writeExport(file string, write func(io.Writer) error) (size int64, err error) {
-	part, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+".*")
+	if target, err := filepath.EvalSymlinks(file); err == nil {
+		file = target
+	}
+	part, err := os.OpenFile(filepath.Join(filepath.Dir(file), ".kalam-"+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = os.Remove(part.Name()) }() // there is none after the move
-	packed, err := packer(part, file)
-	if err == nil {
-		err = write(packed)
+	if old, missing := os.Stat(file); missing == nil {
+		err = part.Chmod(old.Mode().Perm())
 	}
 	if err == nil {
-		err = packed.Close()
+		err = write(part)
 	}
+	size, _ = part.Seek(0, io.SeekCurrent) // only reported
 	if err := errors.Join(err, part.Close()); err != nil {
 		return 0, err
 	}
-	if err := os.Chmod(part.Name(), 0o644); err != nil {
-		return 0, err
-	}
-	info, err := os.Stat(part.Name())
+	return size, os.Rename(part.Name(), file)
+}
+
+// writeDevice writes to a pipe or a device, which must not be replaced.
+func writeDevice(file string, write func(io.Writer) error) error {
+	out, err := os.OpenFile(file, os.O_WRONLY, 0)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	return info.Size(), os.Rename(part.Name(), file)
+	return errors.Join(write(out), out.Close())
 }
 
 // packer packs what is written to out as the name of the file says.

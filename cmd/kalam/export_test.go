@@ -2,10 +2,13 @@ package main
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow/ipc"
@@ -178,4 +181,30 @@ func TestExportFormats(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestExportOverwritesOnlyTheContent(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	private := fileOf(t, "private.csv", nil)
+	link, pipe := private+".link", private+".pipe"
+	if err := errors.Join(os.Chmod(private, 0o600), os.Symlink(private, link), syscall.Mkfifo(pipe, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := os.OpenFile(pipe, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	for _, file := range []string{link, pipe} {
+		if _, errs, code := command(t, "", "export", "--url", s.url, "SELECT 1 AS a", file, "--overwrite"); code != 0 {
+			t.Fatal(errs)
+		}
+	}
+	if info, err := os.Stat(private); err != nil || info.Mode() != 0o600 || info.Size() != 4 {
+		t.Errorf("the file is %+v, %v", info, err)
+	}
+	if got, err := io.ReadAll(reader); err != nil || string(got) != "a\n1\n" {
+		t.Errorf("the pipe has %q, %v", got, err)
+	}
 }

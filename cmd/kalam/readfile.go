@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"kalamlog.dev/kalam/api"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 )
@@ -52,6 +55,10 @@ func readFile(in io.Reader, out io.Writer, f tabular.Format) error {
 		return err
 	}
 	defer done()
+	texts := strings.Split(os.Getenv(api.TextColumnsVariable), "\n")
+	rows.Fit(func(column string) bool {
+		return slices.ContainsFunc(texts, func(name string) bool { return strings.EqualFold(name, column) })
+	})
 	w := bufio.NewWriterSize(out, 64<<10)
 	for {
 		row, err := rows.Next()
@@ -69,7 +76,7 @@ func readFile(in io.Reader, out io.Writer, f tabular.Format) error {
 
 // openRows reads Arrow as it comes. The index of a Parquet file is at its end, so that is kept in a
 // file that has no name.
-func openRows(in io.Reader, f tabular.Format) (rows tabular.Reader, done func(), err error) {
+func openRows(in io.Reader, f tabular.Format) (rows tabular.Typed, done func(), err error) {
 	if f == tabular.FormatArrow {
 		rows, err = tabular.NewArrow(in)
 		return rows, func() {}, err

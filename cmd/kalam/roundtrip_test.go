@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -110,4 +111,38 @@ func TestLimitsOfExportAndLoad(t *testing.T) {
 	s.want(s.exportAndLoad(odd, "f.csv"), "skipped as empty (--all-lines loads it)")
 	s.exportAndLoad(odd, "g.csv", "--all-lines")
 	s.want(s.cell(`SELECT count(*) FROM g`), "4")
+}
+
+// The types of Parquet and Arrow say what a value is, whatever the column and the options.
+func TestTypedValuesInOtherColumns(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	const query = `SELECT 1 AS id, 'hello'::BLOB AS b, ['a"'::BLOB, NULL] AS l, 1.250::DECIMAL(6,3) AS d, '1.250' AS t`
+	const want = `hello a 1.25 1250`
+	got := func(table string) string {
+		return s.cell(`SELECT concat_ws(' ', b, replace(l[1], '"', ''), d::DOUBLE, t) FROM ` + table)
+	}
+	for _, format := range []string{"parquet", "arrow"} {
+		s.sql(`DROP TABLE IF EXISTS typed; DROP TABLE IF EXISTS given; CREATE TABLE typed (id BIGINT PRIMARY KEY, b TEXT, l TEXT[], d DOUBLE, t BIGINT)`)
+		s.exportAndLoad(query, "typed."+format, "--decimal", "comma")
+		s.want(got("typed"), want)
+		s.exportAndLoad(query, "given."+format, "--decimal", "comma", "--type", "b=TEXT", "--type", "l=TEXT[]", "--type", "d=REAL", "--type", "t=BIGINT")
+		s.want(got("given"), want)
+
+		file, _, _ := command(t, "", "export", "--url", s.url, query, "--format", format)
+		s.sql(`TRUNCATE typed`)
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost,
+			s.url+"/v1/tables/default/typed/rows?decimal=comma&format="+format, strings.NewReader(file))
+		reply, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reply.Body.Close()
+		s.want(reply.Status+got("typed"), "200 OK"+want)
+	}
+	s.want(s.exportAndLoad(`SELECT 'abcd' AS b, now() AS at`, "notes.parquet", "--type", "b=BLOB", "--type", "at=TIMESTAMP"),
+		"decoded from Base64, because it goes to a BLOB\nnote: column \"at\": it is stored in UTC")
+	binary, _, _ := command(t, "", "export", "--url", s.url, `SELECT '\xFF'::BLOB AS b`, "--format", "arrows")
+	s.want(s.loadFails(fileOf(t, "binary.arrows", []byte(binary)), "--type", "b=TEXT"), "is not UTF-8")
+	s.want(s.loadFails(fileOf(t, "two.arrows", []byte(binary+binary))), "more data follow the end of the Arrow stream")
 }

@@ -20,7 +20,7 @@ const arrowMagic = "ARROW1\x00\x00"
 
 // Arrow reads the rows of an Arrow stream or file, with memory for one record batch.
 type Arrow struct {
-	nullDocuments
+	fitting
 	reader *ipc.Reader
 	in     *messages
 	names  [][]byte // of the columns, as JSON strings
@@ -86,6 +86,9 @@ func (a *Arrow) Columns() []Column {
 	return columns
 }
 
+// Fit implements Typed.
+func (a *Arrow) Fit(isText func(string) bool) { a.fit(a.Columns(), isText) }
+
 // Rows implements Reader.
 func (a *Arrow) Rows() int64 { return a.rows }
 
@@ -110,7 +113,7 @@ func (a *Arrow) Next() (row []byte, err error) {
 			if a.in.ended && (a.in.isFile || a.in.read > before) {
 				return nil, a.damaged(io.ErrUnexpectedEOF)
 			}
-			return nil, io.EOF
+			return nil, a.end()
 		}
 		a.batch = a.reader.RecordBatch()
 	}
@@ -121,14 +124,28 @@ func (a *Arrow) Next() (row []byte, err error) {
 			a.row = append(a.row, ',')
 		}
 		a.row = append(append(a.row, name...), ':')
-		a.row = AppendArrowField(a.row, &a.types[i], a.batch.Column(i), int(a.next))
-		if a.types[i].Kind == expr.JSON && a.batch.Column(i).IsValid(int(a.next)) {
-			a.countNull(a.row)
-		}
+		start, column := len(a.row), a.batch.Column(i)
+		a.row = AppendArrowField(a.row, &a.types[i], column, int(a.next))
+		a.row = a.finish(a.row, start, i, a.types[i].Kind == expr.JSON && column.IsValid(int(a.next)))
 	}
 	a.next++
 	a.row = append(a.row, '}')
 	return a.row, nil
+}
+
+// end returns io.EOF, unless a stream is followed by more than padding.
+func (a *Arrow) end() error {
+	if a.in.isFile {
+		return io.EOF
+	}
+	rest, err := io.ReadAll(io.LimitReader(a.in.in, 4096))
+	if err != nil {
+		return a.damaged(err)
+	}
+	if len(bytes.Trim(rest, "\x00 \r\n")) > 0 {
+		return problem.New(problem.InvalidValue, "more data follow the end of the Arrow stream, after row %d", a.rows).WithHint("load each stream separately")
+	}
+	return io.EOF
 }
 
 func (a *Arrow) damaged(cause any) error {

@@ -2,12 +2,17 @@ package tabular
 
 import (
 	"bytes"
+	"encoding/base64"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/parquet-go/parquet-go"
 
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -127,5 +132,28 @@ func TestFilesThatAreCutOff(t *testing.T) {
 				t.Errorf("%s of %d bytes: %v", name, size, err)
 			}
 		}
+	}
+}
+
+func TestParquetDurations(t *testing.T) {
+	t.Parallel()
+	var schema bytes.Buffer
+	fields := []arrow.Field{{Name: "took", Type: arrow.FixedWidthTypes.Duration_ms}}
+	if err := ipc.NewWriter(&schema, ipc.WithSchema(arrow.NewSchema(fields, nil))).Close(); err != nil {
+		t.Fatal(err)
+	}
+	type row struct {
+		Took int64 `parquet:"took"`
+	}
+	var file bytes.Buffer
+	if err := parquet.Write(&file, []row{{90}}, parquet.KeyValueMetadata("ARROW:schema", base64.StdEncoding.EncodeToString(schema.Bytes()))); err != nil {
+		t.Fatal(err)
+	}
+	p, err := NewParquet(bytes.NewReader(file.Bytes()), int64(file.Len()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if note := p.Columns()[0].Note; !strings.HasSuffix(note, "in the unit ms") {
+		t.Errorf("the note is %q", note)
 	}
 }

@@ -1,11 +1,14 @@
 package tabular
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/parquet-go/parquet-go"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -38,7 +41,7 @@ const parquetBatch = 64
 // Parquet reads the rows of a Parquet file, whoever wrote it. Groups of columns and maps become JSON
 // objects, repeated ones arrays.
 type Parquet struct {
-	nullDocuments
+	fitting
 	groups  []parquet.RowGroup // that follow
 	reader  parquet.Rows       // of the current group, nil before the first
 	batch   [parquetBatch]parquet.Row
@@ -75,7 +78,24 @@ func NewParquet(file io.ReaderAt, size int64) (p *Parquet, err error) {
 	for _, c := range p.fields {
 		p.values = append(p.values, make([][]parquet.Value, c.leaves)...)
 	}
+	schema, _ := f.Lookup("ARROW:schema")
+	p.findDurations(schema)
 	return p, checkNames(p.Columns())
+}
+
+// findDurations marks the fields that are durations. Parquet stores them as integers, and only the
+// schema that Arrow adds to the metadata, in Base64, has their unit.
+func (p *Parquet) findDurations(schema string) {
+	stream, err := NewArrow(base64.NewDecoder(base64.StdEncoding, strings.NewReader(schema)))
+	if err != nil {
+		return // there is none
+	}
+	defer func() { _ = stream.Close() }()
+	for i, f := range stream.reader.Schema().Fields() {
+		if d, ok := f.Type.(*arrow.DurationType); ok && i < len(p.fields) {
+			p.fields[i].unit = d.Unit.String()
+		}
+	}
 }
 
 // Columns returns those of the file.
@@ -86,6 +106,9 @@ func (p *Parquet) Columns() []Column {
 	}
 	return columns
 }
+
+// Fit implements Typed.
+func (p *Parquet) Fit(isText func(string) bool) { p.fit(p.Columns(), isText) }
 
 // Rows implements Reader.
 func (p *Parquet) Rows() int64 { return p.rows }
@@ -120,10 +143,8 @@ func (p *Parquet) Next() (row []byte, err error) {
 			p.row = append(p.row, ',')
 		}
 		p.row = append(jsontext.AppendString(p.row, []byte(f.name)), ':')
-		document := f.leaf.typ.Kind == expr.JSON && f.exists(p.values)
-		if p.row = f.append(p.row, p.values); document {
-			p.countNull(p.row)
-		}
+		start, document := len(p.row), f.leaf.typ.Kind == expr.JSON && f.exists(p.values)
+		p.row = p.finish(f.append(p.row, p.values), start, i, document)
 	}
 	if slices.ContainsFunc(p.values, func(left []parquet.Value) bool { return len(left) > 0 }) {
 		return nil, p.damaged("the columns of a nested value disagree")

@@ -24,6 +24,7 @@ type field struct {
 	leaf     leaf
 	nanos    bool // a leaf of it has nanoseconds
 	variant  bool
+	unit     string // of a duration, such as ms; "" for other fields
 }
 
 func newField(c *parquet.Column) *field {
@@ -62,6 +63,8 @@ func (f *field) annotate(c *parquet.Column) {
 	case *format.MapType:
 		if len(inner.fields) == 2 {
 			f.entries = inner
+		} else if len(inner.fields) == 1 { // a set of keys
+			f.list = new(*inner.fields[0])
 		}
 	}
 }
@@ -83,6 +86,8 @@ func logicalType(t parquet.Type) format.LogicalTypeValue {
 // note returns the Column.Note of a column that holds the field.
 func (f *field) note() string {
 	switch {
+	case f.unit != "":
+		return "it has durations, which are stored as numbers in the unit " + f.unit
 	case f.variant:
 		return "it has a VARIANT, which is stored in its binary encoding"
 	case f.nanos && f.columnType().Kind != expr.JSON:

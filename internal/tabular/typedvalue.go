@@ -45,20 +45,6 @@ func appendDocument(dst, text []byte) []byte {
 	return append(dst, bytes.ReplaceAll(text, []byte("\n"), []byte(" "))...)
 }
 
-// nullDocuments counts the values of JSON columns that are the document null. A row in JSON cannot
-// tell them from NULL.
-type nullDocuments int64
-
-// NullDocuments returns how many have been read.
-func (n *nullDocuments) NullDocuments() int64 { return int64(*n) }
-
-// countNull looks at the value that row ends with.
-func (n *nullDocuments) countNull(row []byte) {
-	if bytes.HasSuffix(bytes.TrimSpace(row), []byte("null")) {
-		*n++
-	}
-}
-
 // appendFloat16 appends an IEEE 754 binary16 number. Arrow's library converts subnormal ones wrongly.
 func appendFloat16(dst []byte, bits uint16) []byte {
 	exponent, fraction := int(bits>>10&0x1F), float64(bits&0x3FF)

@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/tabular"
 )
 
 // column is what the values of one column of a file have in common.
@@ -21,6 +22,7 @@ type column struct {
 	texts  int // of them, those that the file marks as text
 
 	numbers   numbers
+	elements  *reading // of its arrays; nil unless it goes to a list of numbers
 	dates     dates
 	times     times
 	booleans  int
@@ -55,6 +57,9 @@ func (c *column) add(v *value) {
 	}
 	c.filled++
 	c.null = c.null || v.json == nil && string(text) == "null"
+	if c.elements != nil {
+		eachElement(text, func(_ []byte, n tabular.Number) { c.elements.add(&n) })
+	}
 	switch {
 	case v.kind == literalValue:
 		c.addLiteral(text)
@@ -119,7 +124,7 @@ func (c *column) numeric() bool {
 // versioned reports whether the numbers may be versions, which a numeric type would change.
 func (c *column) versioned() bool {
 	v, name := &c.numbers.versions, strings.ToLower(c.name)
-	named := strings.HasSuffix(name, "version") || strings.HasSuffix(name, "release")
+	named := strings.HasSuffix(name, "version") || strings.HasSuffix(name, "release") || name == "month" || name == "period"
 	return !v.excluded && !c.numbers.commas && (v.merged || v.padded && named)
 }
 

@@ -21,7 +21,7 @@ type field struct {
 
 	decimal tabular.Decimal   // "": numbers with a point or a comma are ambiguous
 	dates   tabular.DateOrder // "": dates that do not begin with the year are ambiguous
-	rounds  bool              // a value has more digits than the type's scale
+	rounds  bool              // a value has more digits than the type keeps
 
 	member  []byte // the name as JSON, with its colon
 	scratch []byte
@@ -91,7 +91,7 @@ func (f *field) append(dst []byte, v *value) ([]byte, error) {
 		if !json.Valid(text) {
 			return nil, invalid("%q is not valid JSON", shortened(string(text)))
 		}
-		return append(dst, text...), nil
+		return append(dst, text...), f.checkScale(text)
 	}
 	if v.json != nil && v.kind == textValue {
 		return append(dst, v.json...), nil
@@ -132,15 +132,21 @@ func ambiguousNumber(example string) error {
 		WithHint("--decimal point reads 1,234.5, --decimal comma reads 1.234,5")
 }
 
-// checkScale refuses a number that its DECIMAL column would round to zero.
-func (f *field) checkScale(number []byte) error {
-	if !f.rounds || len(significand(nil, bytes.ToLower(number))) == 0 {
+// checkScale refuses a number, or a list with one, that its column would round to zero.
+func (f *field) checkScale(value []byte) (refusal error) {
+	if !f.rounds {
 		return nil
 	}
-	if v, err := expr.FromJSON(number, f.typ); err == nil && strings.Trim(v.String(), "-0.") == "" {
-		return invalid("%s would be 0 as a %s", number, f.typ).WithHint("the column needs the type DOUBLE or a larger scale")
-	}
-	return nil
+	t := tabular.Element(f.typ)
+	eachElement(value, func(number []byte, n tabular.Number) {
+		if len(bytes.Trim(n.Whole, "0"))+len(bytes.Trim(n.Fraction, "0")) == 0 {
+			return
+		}
+		if v, err := expr.FromJSON(number, t); err == nil && strings.Trim(v.String(), "-0.") == "" {
+			refusal = invalid("%s would be 0 as a %s", number, t).WithHint("the column needs a type with more digits after the point, or TEXT")
+		}
+	})
+	return refusal
 }
 
 func (f *field) appendInstant(dst, text []byte) ([]byte, error) {

@@ -26,6 +26,7 @@ func TestEncodings(t *testing.T) {
 		{name: "another script", text: russian, refusal: "--encoding"},
 		{name: "said", text: russian, options: Options{Encoding: "cp1251"}, rows: `"Москва"`},
 		{name: "said wrongly", text: "a\n\x81\n", options: Options{Encoding: "shift_jis"}, refusal: "not characters in its encoding"},
+		{name: "converted wrongly", text: "a\n£1\u00962\n", rows: "\"£1\u00962\"", note: "control characters are kept"},
 		{name: "unknown", text: "a\n", options: Options{Encoding: "morse"}, refusal: "--encoding morse"},
 	})
 }
@@ -148,4 +149,25 @@ func TestDateInACellFormattedAsATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkConversions(t, []conversion{{name: "h:mm", file: "a.xlsx", text: saved.String(), columns: "t TIMESTAMP", rows: `"2024-03-01 15:30:00"`}})
+}
+
+func TestFormatsOfCellsKeepTheValue(t *testing.T) {
+	t.Parallel()
+	book := excelize.NewFile()
+	defer book.Close()
+	book.SetSheetRow("Sheet1", "A1", &[]any{"a", "b", "c", "d", "e", "f"})
+	book.SetSheetRow("Sheet1", "A2", &[]any{12.5, 1.5 + 29.0/86400, -0.25, -3.5, nil, 1})
+	for i, format := range []string{"00000", "[h]:mm", "[mm]:ss", "yyyy-mm-dd"} {
+		style, _ := book.NewStyle(&excelize.Style{CustomNumFmt: &format})
+		cell, _ := excelize.CoordinatesToCellName(i+1, 2)
+		book.SetCellStyle("Sheet1", cell, cell, style)
+	}
+	book.MergeCell("Sheet1", "F2", "F3")
+	saved, err := book.WriteToBuffer()
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkConversions(t, []conversion{{
+		name: "formats", file: "a.xlsx", text: saved.String(), rows: `12.5 "36:00:29" "-6:00:00" -3.5 null 1`, note: "merged cells, such as F2:F3",
+	}})
 }

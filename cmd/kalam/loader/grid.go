@@ -31,7 +31,7 @@ type grid struct {
 	current row
 	hashed  []byte
 
-	empty, comments, repeated, footer, between, short, long, total tally
+	empty, comments, repeated, footer, between, short, long, total, controls tally
 }
 
 func (g *grid) names() []string { return g.layout.names }
@@ -159,6 +159,9 @@ func (g *grid) row(r *record) *row {
 	if g.total = (tally{}); isTotal(r) {
 		g.total.add(r)
 	}
+	if hasControl(r.text) {
+		g.controls.add(r)
+	}
 	g.hashed = g.hashed[:0]
 	for i := range r.extent() {
 		g.hashed = append(append(g.hashed, r.cells[i].Text...), 0)
@@ -172,6 +175,17 @@ func (g *grid) row(r *record) *row {
 		g.current.values = append(g.current.values, v)
 	}
 	return &g.current
+}
+
+// hasControl reports whether text has a character from U+0080 to U+009F. Dashes and quotes become
+// these when windows-1252 is converted to UTF-8 as if it were ISO 8859-1.
+func hasControl(text []byte) bool {
+	for {
+		_, after, found := bytes.Cut(text, []byte{0xC2})
+		if text = after; !found || len(text) > 0 && text[0] >= 0x80 && text[0] <= 0x9F {
+			return found
+		}
+	}
 }
 
 func (g *grid) kindOf(c tabular.Cell) valueKind {
@@ -212,5 +226,6 @@ func (g *grid) report(notes *notes) {
 	notes.tally(&g.between, "loaded as a row, although it may be a remark or the title of another table")
 	notes.tally(&g.short, "too few cells, so the last columns are NULL")
 	notes.tally(&g.long, "empty cells after the last column are ignored")
+	notes.tally(&g.controls, "control characters are kept, although they may be dashes or quotes that were converted wrongly")
 	notes.tally(&g.total, "the last row looks like a total, and is loaded like the others")
 }

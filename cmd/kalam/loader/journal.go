@@ -41,6 +41,8 @@ type journalHeader struct {
 	Rows       int            `json:"rows"`       // in the file
 	Reading    interpretation `json:"reading"`    // of the written rows
 	Head       []uint64       `json:"head"`       // hashes of the first rows
+	Likenesses []uint64       `json:"likenesses"` // of the first rows
+	User       string         `json:"user"`       // of the last run; idempotency keys hold for one user
 }
 
 // entry is the outcome of one request, or a request whose outcome is not known.

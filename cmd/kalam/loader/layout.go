@@ -33,7 +33,11 @@ func findLayout(sample []*record, rule headerRule, notes *notes) (*layout, error
 	}
 	if !rule.exact {
 		var titles tally
+		width := usualWidth(sample)
 		for _, r := range sample[:titleCount(sample)] {
+			if rule.absent && width > 1 && len(r.cells) == width {
+				break
+			}
 			titles.add(r)
 		}
 		notes.tally(&titles, "skipped above the table (--skip says how many lines to skip)")
@@ -54,6 +58,9 @@ func findLayout(sample []*record, rule headerRule, notes *notes) (*layout, error
 			notes.add("line %d is taken as the header; --header false loads it as a row", first.line)
 		}
 		sample = l.readHeader(sample, rule.present && rule.exact, notes)
+		if len(sample) > 1 && allLabels(sample[0]) && roleOf(sample) == roleHeader && sample[0].String() != first.String() {
+			notes.add("loaded as a row, although it may belong to the header: line %d, %q", sample[0].line, shortened(sample[0].String()))
+		}
 	}
 	if l.header != nil && hasRowNames(l.header, sample, rule.tabs) {
 		l.names = slices.Insert(l.names, 0, "")

@@ -73,3 +73,12 @@ func TestRowsAreNotLost(t *testing.T) {
 		{name: "line break in TSV", file: "a.tsv", text: "a\tb\n1\t\"x\ny\"\n", rows: `1 "x\ny"`},
 	})
 }
+
+func TestFirstRows(t *testing.T) {
+	t.Parallel()
+	checkConversions(t, []conversion{
+		{name: "like a comment", text: "#1,a,5\n#2,b,6\nx3,c,7\n", query: "header=false", rows: `"#1" "a" 5 / "#2" "b" 6 / "x3" "c" 7`},
+		{name: "like a title", text: "Ann,,\nBob,1,2\nCy,3,4\n", query: "header=false", rows: `"Ann" null null / "Bob" 1 2 / "Cy" 3 4`},
+		{name: "units", text: "a,b\n,kg\n1,2\n3,4\n", rows: `null "kg" / 1 "2" / 3 "4"`, note: `may belong to the header: line 2, ",kg"`},
+	})
+}

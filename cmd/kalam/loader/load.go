@@ -189,7 +189,7 @@ func (j *job) createTable(ctx context.Context, namespace, table, statement strin
 	}
 	t, err := j.describe(ctx, namespace, table)
 	if t == nil && err == nil {
-		err = fmt.Errorf("the table %s.%s has been dropped", namespace, table)
+		err = fmt.Errorf("the table %s.%s has been dropped, or this user has no rights on it", namespace, table)
 	}
 	return t, err
 }

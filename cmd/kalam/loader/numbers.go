@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/tabular"
@@ -11,6 +12,8 @@ import (
 
 const (
 	floatDigits   = 15 // that every DOUBLE keeps
+	realDigits    = 7  // that a REAL usually keeps
+	realScale     = 44 // a REAL has no digits further after the point
 	decimalDigits = 38 // that a DECIMAL keeps
 )
 
@@ -161,6 +164,15 @@ func (r *reading) add(n *tabular.Number) {
 		r.large = err != nil
 	}
 	r.inexact = r.inexact || !isDouble(plain, len(n.Fraction) >= 10 || len(n.Exponent) > 0)
+}
+
+// eachElement calls visit for each number in a JSON array, at any depth and also in quotes.
+func eachElement(list []byte, visit func(text []byte, n tabular.Number)) {
+	for text := range bytes.FieldsFuncSeq(list, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`[],"`, r) }) {
+		if n, ok := tabular.Point.Scan(text); ok {
+			visit(text, n)
+		}
+	}
 }
 
 // isDouble reports whether a DOUBLE keeps all digits of a number. If printed is set, it also accepts

@@ -142,11 +142,31 @@ func (j *job) matchColumns() error {
 			}
 		}
 	}
+	if err := j.checkRenamed(claimed); err != nil {
+		return err
+	}
 	if len(claimed) == 0 && len(unknown) > 0 {
 		return fmt.Errorf("%s has none of the columns %s", j.table, listed(unknown))
 	}
 	if len(unknown) > 0 {
 		j.notes.add("left out, because the table has no such column: %s", listed(unknown))
+	}
+	return nil
+}
+
+// checkRenamed refuses a column of the file that goes to one of another name, such as _id to id, if
+// an earlier file with both names may have put its values into id_2.
+func (j *job) checkRenamed(claimed map[string]bool) error {
+	for _, f := range j.fields {
+		given := f.column.name
+		if f.name == "" || given == "" || given == f.name {
+			continue
+		}
+		other := j.table.column(f.name + "_2")
+		if other != nil && !claimed[other.name] && other.name == validName(given, 0)+"_2" {
+			return invalid("the column %q of the file may be %q or %q of %s", given, f.name, other.name, j.table).
+				WithHint("rename it in the file to the one that is meant")
+		}
 	}
 	return nil
 }
@@ -243,6 +263,8 @@ func (j *job) spell() error {
 			f.remarkOnText(remarks)
 		case f.typ.Kind == expr.Time && c.times.fine:
 			remarks.add(f, "", "times are cut to microseconds")
+		case c.elements != nil:
+			f.noteRounding(c.elements, remarks)
 		case f.typ.Kind == expr.JSON && c.null:
 			remarks.add(f, "", nullDocumentNote)
 		}

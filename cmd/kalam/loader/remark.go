@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/tabular"
 )
 
 // remarks are the decisions about columns, each with the columns that it applies to.
@@ -61,11 +62,18 @@ func (f *field) spellNumbers(given bool, habits *numberHabits, remarks remarks) 
 	if !given && (s.commas || r.groups != 0 || doubt) {
 		remarks.add(f, s.example, "read with a decimal %s; --decimal or --type changes that", f.decimal)
 	}
-	f.rounds = f.typ.Kind == expr.Decimal && r.scale > int(f.typ.Scale)
-	if f.rounds || f.typ.Kind == expr.Double && r.inexact || f.typ.Kind == expr.Real && r.significant > 7 {
-		remarks.add(f, "", "some values have more digits than a %s keeps, and are rounded", f.typ)
-	}
+	f.noteRounding(r, remarks)
 	return nil
+}
+
+// noteRounding finds out whether the type of the field, or of its elements, rounds the numbers of r.
+func (f *field) noteRounding(r *reading, remarks remarks) {
+	t := tabular.Element(f.typ)
+	f.rounds = t.Kind == expr.Decimal && r.scale > int(t.Scale) || t.Kind == expr.Double && r.inexact ||
+		t.Kind == expr.Real && (r.significant > realDigits || r.scale > realScale)
+	if f.rounds {
+		remarks.add(f, "", "some values have more digits than a %s keeps, and are rounded", t)
+	}
 }
 
 // spellDates is spellNumbers for dates.

@@ -50,7 +50,12 @@ func (j *job) resume(ctx context.Context) error {
 			return err
 		}
 	}
-	j.journal.Reading = j.interpretation()
+	j.journal.Reading, j.journal.User, j.journal.Likenesses = j.interpretation(), j.table.user, nil
+	if err := j.likenesses(j.journal.Reading.Columns, likenessRows, func(_ int, likeness uint64) {
+		j.journal.Likenesses = append(j.journal.Likenesses, likeness)
+	}); err != nil {
+		return err
+	}
 	if err := j.journal.begin(); err != nil {
 		j.journal.file = nil
 		j.warnOfJournal(err.Error())
@@ -71,6 +76,10 @@ func (j *job) follow(ctx context.Context) error {
 	m := j.journal.match(j.hashes)
 	if m.lost != nil {
 		return errInterrupted(m.lost)
+	}
+	if len(m.pending) > 0 && earlier.User != j.table.user {
+		return invalid("an interrupted run of another user may have written rows that this user cannot recognize").
+			WithHint("finish that load as that user; or %s", startOver)
 	}
 	j.known, j.pending = m.known, m.pending
 	if err := j.checkInterpretation(); err != nil {
@@ -111,11 +120,19 @@ func (j *job) checkPrevious(ctx context.Context) error {
 			left += j.presence.of(ctx, e.Offsets, e.rows(), "").present
 		}
 	}
-	samePath := j.journal.samePath(&previous.journalHeader)
+	if left == 0 {
+		return nil
+	}
+	samePath, m := j.journal.samePath(&previous.journalHeader), previous.match(j.hashes)
+	rewritten, err := j.rewrites(previous, m.known)
 	switch {
-	case left == 0:
+	case err != nil:
+		return err
 	case samePath && previous.unfinished():
 		return invalid("an unfinished load from this path wrote %s, but the file has changed too much to tell which they are", rowsOf(left)).
+			WithHint("%s", startOver)
+	case rewritten || m.sameFile(true):
+		return invalid("an earlier run wrote %s that this file seems to have in another form or order, or with other columns", rowsOf(left)).
 			WithHint("%s", startOver)
 	default:
 		fmt.Fprintf(j.Out, "note: the file is loaded whole, as a new one; the table keeps %s of %s\n",

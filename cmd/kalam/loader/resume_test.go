@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -29,6 +30,7 @@ type fakeTable struct {
 	columns []string // such as "n BIGINT"
 
 	mu        sync.Mutex
+	user      string
 	rows      []string // that have not been deleted
 	deleted   int
 	replies   map[string]wire.WriteReply
@@ -75,7 +77,7 @@ func (f *fakeTable) query(w http.ResponseWriter, sql string) {
 	var rows [][]any
 	switch {
 	case strings.Contains(sql, "system.tables"):
-		rows = [][]any{{1, 1, "ann", "shared"}}
+		rows = [][]any{{1, 1, f.user, "shared"}}
 	case strings.Contains(sql, "system.columns"):
 		rows = [][]any{{generated, "BIGINT", 1, "snowflake_id()"}}
 		for _, c := range f.columns {
@@ -224,8 +226,35 @@ func TestRewrittenFileIsNotLoadedTwiceSilently(t *testing.T) {
 	f.load(t.Context(), "a.csv", mended, Options{}, "an unfinished load from this path wrote 1,000 rows", partRows)
 	f.truncate()
 	f.load(t.Context(), "a.csv", mended, Options{}, "", partRows+1)
-	unfinished().load(t.Context(), "b.csv", mended, Options{}, "keeps 1,000 rows of an unfinished load", 2*partRows+1)
-	f = newFakeTable(t, "a TEXT", "n DOUBLE")
-	f.load(t.Context(), "a.csv", "a,n\nx,1.50\n", Options{}, "", 1)
-	f.load(t.Context(), "a.csv", "a,n\nx,1.5\n", Options{}, "keeps 1 row of an earlier file at this path", 2)
+	const refusal = "that this file seems to have in another form"
+	unfinished().load(t.Context(), "b.csv", mended, Options{}, refusal, partRows)
+	lines := strings.SplitAfter(numbered(partRows+1, ".50"), "\n")
+	slices.Reverse(lines)
+	unfinished().load(t.Context(), "b.csv", "a,n\n"+strings.Join(lines, ""), Options{}, refusal, partRows)
+	unfinished().load(t.Context(), "b.csv", "a,n\ny,1\n", Options{}, "keeps 1,000 rows of an unfinished load", partRows+1)
+
+	f = newFakeTable(t, "a TEXT", "n DOUBLE", "w TEXT")
+	f.load(t.Context(), "a.csv", "a,n\nx,1.50\ny,2.00\n", Options{}, "", 2)
+	for _, text := range []string{"a,n\nx,1.5\ny,2\n", "n,a\n1.50,x\n2.00,y\n3,z\n", "a,n,w\nx,1.50,p\ny,2.00,q\n"} {
+		f.load(t.Context(), "a.csv", text, Options{}, refusal, 2)
+	}
+	f.load(t.Context(), "a.csv", "a,n\nx,2\ny,1.5\n", Options{}, "keeps 2 rows of an earlier file at this path", 4)
+	f.load(t.Context(), "a.json", `{"a":"x","n":7} {"a":"y","n":8}`, Options{}, "", 6)
+	f.load(t.Context(), "a.json", `{"n":7,"a":"x"} {"n":8,"a":"y"} {"a":"z"}`, Options{}, refusal, 6)
+}
+
+func TestLoadAgainAsAnotherUser(t *testing.T) {
+	t.Parallel()
+	f, text := newFakeTable(t, "a TEXT", "n BIGINT"), "a,n\n"+numbered(3, "")
+	f.load(t.Context(), "a.csv", text, Options{}, "", 3)
+	f.user = "root"
+	f.load(t.Context(), "a.csv", text, Options{}, "3 of them were there", 3)
+
+	text = "a,n\n" + numbered(6000, "0")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	f.interrupt = cancel
+	f.load(ctx, "b.csv", text, Options{}, "interrupted", -1)
+	f.interrupt, f.user = nil, "bob"
+	f.load(t.Context(), "b.csv", text, Options{}, "an interrupted run of another user", len(f.rows))
 }

@@ -78,7 +78,7 @@ func newObjects(reader tabular.Reader) *objects {
 
 // declaredColumns returns the columns of a format that has a schema.
 func declaredColumns(reader tabular.Reader) []tabular.Column {
-	if typed, ok := reader.(interface{ Columns() []tabular.Column }); ok {
+	if typed, ok := reader.(tabular.Typed); ok {
 		return typed.Columns()
 	}
 	return nil
@@ -90,7 +90,7 @@ func (o *objects) names() []string { return o.columns }
 const nullDocumentNote = "the JSON document null is stored as NULL"
 
 func (o *objects) report(notes *notes) {
-	if typed, ok := o.reader.(interface{ NullDocuments() int64 }); ok && typed.NullDocuments() > 0 {
+	if typed, ok := o.reader.(tabular.Typed); ok && typed.NullDocuments() > 0 {
 		notes.add(nullDocumentNote)
 	}
 }

@@ -25,6 +25,8 @@ type sheet struct {
 	name     string
 	from1904 bool
 	formats  map[int]numberFormat // by style
+
+	uncomputed map[string]string // by sheet: a cell with a formula that has no stored result
 }
 
 // numberFormat is what a style makes of a number.
@@ -34,7 +36,8 @@ const (
 	formatNumber numberFormat = iota
 	formatDate
 	formatTime
-	formatShown // a duration, or a code with leading zeros: the text that Excel shows is loaded
+	formatDuration
+	formatCode // with leading zeros: an integer is loaded as the text that Excel shows
 )
 
 // readSheet returns the rows of the named sheet, or of the first one that holds a table, and its name.
@@ -54,6 +57,8 @@ func readSheet(f *file, name string, notes *notes) (lines []record, chosen strin
 		return nil, "", err
 	}
 	s := &sheet{book: book, from1904: properties.Date1904 != nil && *properties.Date1904, formats: make(map[int]numberFormat)}
+	s.uncomputed = make(map[string]string)
+	defer s.report(notes)
 	all := book.GetSheetList()
 	if name == "" {
 		lines, err = s.firstTable(all)
@@ -69,6 +74,16 @@ func readSheet(f *file, name string, notes *notes) (lines []record, chosen strin
 	s.name = all[at]
 	lines, err = s.records()
 	return lines, s.name, err
+}
+
+// report notes the cells of the chosen sheet that a spreadsheet would show otherwise.
+func (s *sheet) report(notes *notes) {
+	if address := s.uncomputed[s.name]; address != "" {
+		notes.add("formulas without a stored result, as in %s, are loaded as text; a spreadsheet stores the results when it saves the file", address)
+	}
+	if merged, _ := s.book.GetMergeCells(s.name, true); len(merged) > 0 {
+		notes.add("of merged cells, such as %s:%s, only the first has the value", merged[0].GetStartAxis(), merged[0].GetEndAxis())
+	}
 }
 
 // firstTable reads the first visible sheet with several rows and columns, so that a cover sheet is
@@ -129,7 +144,7 @@ func (s *sheet) cell(address, stored string) (tabular.Cell, error) {
 	}
 	if stored == "" {
 		if formula, _ := s.book.GetCellFormula(s.name, address); formula != "" && kind == excelize.CellTypeUnset {
-			stored = "=" + formula // no program has computed it yet
+			stored, s.uncomputed[s.name] = "="+formula, address
 		}
 		return tabular.Cell{Text: []byte(stored), Quoted: stored != ""}, nil
 	}
@@ -151,8 +166,17 @@ func (s *sheet) number(address, stored string) (tabular.Cell, error) {
 	if err != nil {
 		return tabular.Cell{}, err
 	}
+	dated := (format == formatDate || format == formatTime) && n >= 1 && n < lastDay+1
 	switch {
-	case format == formatNumber:
+	case format == formatDuration && math.Abs(n) <= lastDay:
+		stored = duration(n)
+	case format == formatTime && n >= 0 && n < 1:
+		stored = s.instant(n).Format("15:04:05.999")
+	case dated && (s.from1904 || int(n) != leapDay):
+		stored = strings.TrimSuffix(s.instant(n).Format("2006-01-02 15:04:05.999"), " 00:00:00")
+	case dated, format == formatCode && n == math.Trunc(n) && n >= 0 && n < 1e15:
+		stored, err = s.book.GetCellValue(s.name, address)
+	default:
 		if _, err := strconv.ParseInt(stored, 10, 64); err != nil {
 			stored = strconv.FormatFloat(n, 'f', -1, 64)
 		}
@@ -160,14 +184,14 @@ func (s *sheet) number(address, stored string) (tabular.Cell, error) {
 			stored = strconv.FormatFloat(n, 'e', -1, 64)
 		}
 		return tabular.Cell{Text: []byte(stored)}, nil
-	case format == formatTime && n >= 0 && n < 1:
-		stored = s.instant(n).Format("15:04:05.999")
-	case format != formatShown && n >= 1 && n <= lastDay && (s.from1904 || int(n) != leapDay):
-		stored = strings.TrimSuffix(s.instant(n).Format("2006-01-02 15:04:05.999"), " 00:00:00")
-	default:
-		stored, err = s.book.GetCellValue(s.name, address)
 	}
 	return tabular.Cell{Text: []byte(stored), Quoted: true}, err
+}
+
+// duration writes a number of days as hours, minutes and seconds, to the millisecond.
+func duration(days float64) string {
+	millis := int64(math.Round(math.Abs(days) * 86_400_000))
+	return fmt.Sprintf("%s%d:%s", choice(days < 0, "-"), millis/3_600_000, time.UnixMilli(millis).UTC().Format("04:05.999"))
 }
 
 // Days as Excel counts them.
@@ -206,7 +230,7 @@ func (s *sheet) formatOf(address string) (numberFormat, error) {
 func builtInFormat(id int) numberFormat {
 	switch {
 	case id == 46:
-		return formatShown
+		return formatDuration
 	case id >= 18 && id <= 21, id == 45, id == 47, id == 32, id == 33:
 		return formatTime
 	case id >= 14 && id <= 22, id >= 27 && id <= 36, id >= 50 && id <= 58:
@@ -216,15 +240,18 @@ func builtInFormat(id int) numberFormat {
 }
 
 var (
-	shownFormat = regexp.MustCompile(`\[(h+|m+|s+)\]|^00[-0\\ ]*$`)
-	decoration  = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].|general`)
+	durationFormat = regexp.MustCompile(`\[(h+|m+|s+)\]`)
+	codeFormat     = regexp.MustCompile(`^00[-0\\ ]*$`)
+	decoration     = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].|general`)
 )
 
 func customFormat(code string) numberFormat {
 	code = strings.ToLower(code)
 	switch bare := decoration.ReplaceAllString(code, ""); {
-	case shownFormat.MatchString(code):
-		return formatShown
+	case durationFormat.MatchString(code):
+		return formatDuration
+	case codeFormat.MatchString(code):
+		return formatCode
 	case strings.ContainsAny(bare, "yd"), strings.Contains(bare, "mmm"):
 		return formatDate
 	case strings.ContainsAny(bare, "hs"):

@@ -1,6 +1,7 @@
 package loader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,7 @@ type survey struct {
 	fault   error    // of the first row that cannot be loaded
 	ragged  bool     // a row has too few cells
 	notes   notes
+	target  func(column string) expr.Type
 }
 
 // survey finds the table in the file and reads all of it.
@@ -147,14 +149,11 @@ func (s *source) scan(ctx context.Context, before notes) (*survey, error) {
 		return nil, err
 	}
 	defer r.close()
-	found := &survey{notes: before}
+	found := &survey{notes: before, target: s.target}
 	found.extend(r.names())
-	if o, ok := r.rows.(*objects); ok && s.table == nil {
+	if o, ok := r.rows.(*objects); ok {
 		for _, c := range declaredColumns(o.reader) {
-			found.columns[o.places[c.Name]].declared = c.Type
-			if c.Note != "" {
-				found.notes.add("column %q: %s", shortened(c.Name), c.Note)
-			}
+			s.declare(found.columns[o.places[c.Name]], c, &found.notes)
 		}
 	}
 	for err == nil {
@@ -179,9 +178,45 @@ func (s *source) scan(ctx context.Context, before notes) (*survey, error) {
 	return found, nil
 }
 
+// target returns the type that the table or --type gives a column of the file, or Null.
+func (s *source) target(name string) expr.Type {
+	valid := validName(name, 0)
+	if c := cmp.Or(s.table.column(name), s.table.column(valid)); c != nil {
+		return c.typ
+	}
+	for column, declared := range s.options.Types {
+		if strings.EqualFold(column, name) || strings.EqualFold(column, valid) {
+			typ, _ := declaredType(declared) // plan reports the error
+			return typ
+		}
+	}
+	return expr.Type{}
+}
+
+// declare takes over what a file with a schema says about a column.
+func (s *source) declare(c *column, declared tabular.Column, notes *notes) {
+	target := s.target(c.name).Kind
+	if s.table == nil && target == expr.Null {
+		c.declared = declared.Type
+	}
+	if declared.Note != "" {
+		notes.add("column %q: %s", shortened(c.name), declared.Note)
+	}
+	switch {
+	case declared.Type.Kind == expr.Text && target == expr.Blob:
+		notes.add("column %q: its texts are decoded from Base64, because it goes to a BLOB", shortened(c.name))
+	case declared.Type.Kind == expr.TimestampTZ && (target == expr.Timestamp || target == expr.Date):
+		notes.add("column %q: it is stored in UTC, because a %s has no time zone", shortened(c.name), target)
+	}
+}
+
 func (s *survey) extend(names []string) {
 	for _, name := range names[len(s.columns):] {
-		s.columns = append(s.columns, newColumn(name))
+		c := newColumn(name)
+		if t := s.target(name); t.Kind == expr.List && isNumeric(tabular.Element(t).Kind) {
+			c.elements = &reading{}
+		}
+		s.columns = append(s.columns, c)
 	}
 }
 
@@ -233,6 +268,9 @@ func (s *source) open() (*reader, error) {
 	if err != nil {
 		in.close()
 		return nil, err
+	}
+	if typed, ok := rows.(tabular.Typed); ok {
+		typed.Fit(func(column string) bool { return tabular.Element(s.target(column)).Kind == expr.Text })
 	}
 	return &reader{newObjects(rows), in}, nil
 }

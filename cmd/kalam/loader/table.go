@@ -13,7 +13,8 @@ import (
 // table is a table of the server.
 type table struct {
 	namespace, name string
-	identity        string // differs between tables of the same name, and between users
+	identity        string // differs between tables of the same name, and between users with rows of their own
+	user            string // who reads it
 	kind            string // shared, user or stream
 	columns         []tableColumn
 }
@@ -31,7 +32,8 @@ func (s *Server) describe(ctx context.Context, namespace, name string) (*table, 
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
-	t := &table{namespace: namespace, name: name, identity: strings.Join(found[0][:3], "/"), kind: found[0][3]}
+	t := &table{namespace: namespace, name: name, user: found[0][2], kind: found[0][3]}
+	t.identity = strings.Join(found[0][:2], "/") + "/" + choice(t.kind == "user", t.user)
 	columns, err := s.sql(ctx, `SELECT name, type, key_position, "default" FROM system.columns
 		WHERE namespace = $1 AND "table" = $2 AND NOT hidden ORDER BY "position"`, namespace, name)
 	if err != nil {

@@ -67,6 +67,12 @@ func TestNumbersKeepTheirValue(t *testing.T) {
 		{name: "beyond every type", text: "a,b\n1e+999,1e-999\n", columns: "a TEXT, b TEXT", rows: `"1e+999" "1e-999"`},
 		{name: "rounded to zero", text: "a\n1.5e-20\n", table: "a DECIMAL(38,16)", refusal: "1.5e-20 would be 0"},
 		{name: "rounded to zero, JSON", file: "a.json", text: `{"a":1.5e-20}`, table: "a DECIMAL(38,16)", refusal: "1.5e-20 would be 0"},
+		{name: "too small for a REAL", text: "a\n1e-50\n", table: "a REAL", refusal: "1e-50 would be 0"},
+		{name: "too small for a DOUBLE", text: "a\n1e-400\n", table: "a DOUBLE", refusal: "1e-400 would be 0"},
+		{name: "zero in a list", text: "a\n[0.01]\n", table: "a DECIMAL(5,1)[]", refusal: "0.01 would be 0"},
+		{name: "zero in a list, JSON", file: "a.json", text: `{"a":[[0, 1e-60]]}`, table: "a REAL[][]", refusal: "1e-60 would be 0"},
+		{name: "rounded in a list", text: "a\n[1.25]\n", table: "a DECIMAL(5,1)[]", rows: "[1.25]", note: "are rounded"},
+		{name: "months", text: "month\n2023.10\n2023.11\n", columns: "month TEXT", rows: `"2023.10" / "2023.11"`},
 		{name: "rounded", text: "a\n1.005\n", table: "a DECIMAL(6,2)", rows: "1.005", note: "are rounded"},
 	})
 }
@@ -114,6 +120,9 @@ func TestColumnsOfAnExistingTable(t *testing.T) {
 	checkConversions(t, []conversion{
 		{name: "renamed", text: "_id,Unit.Price,,id\n1,2,3,4\n", table: "id_2 BIGINT, Unit_Price BIGINT, column3 BIGINT, id BIGINT", columns: "id_2 BIGINT, Unit_Price BIGINT, column3 BIGINT, id BIGINT", rows: "1 2 3 4"},
 		{name: "other letters", file: "a.json", text: `{"A":1,"a":2}`, table: "a BIGINT, A_2 TEXT", columns: "A_2 TEXT, a BIGINT", rows: "1 2"},
+		{name: "renamed before", text: "_id\n7\n", table: "id BIGINT, id_2 BIGINT", refusal: `may be "id" or "id_2"`},
+		{name: "other letters before", text: "T\n7\n", table: "t BIGINT, T_2 BIGINT", refusal: `may be "t" or "T_2"`},
+		{name: "a second line", text: "Line\nx\n", table: "line TEXT, line_2 TEXT", columns: "line TEXT", rows: `"x"`},
 		{name: "no header", text: "1,x\n2,y\n", table: "row_id BIGINT, n BIGINT, s TEXT", columns: "n BIGINT, s TEXT", rows: `1 "x" / 2 "y"`, note: "fill the columns n, s"},
 		{name: "numbers as names", text: "1,2\n3,4\n", table: "1 BIGINT, 2 BIGINT", rows: "3 4"},
 		{name: "unknown", text: "nmae\nx\n", table: "name TEXT", refusal: `did you mean "name"?`},
