@@ -177,9 +177,8 @@ func (d *decoder) place(member int, name []byte) (int, error) {
 // inOtherCase finds the column that has the name but for upper and lower case, as SQL does: Go's
 // structs without tags have names that begin with a capital.
 func (d *decoder) inOtherCase(name string) (place int, ok bool) {
-	folded := strings.ToLower(name)
 	for i, c := range d.columns {
-		if _, ok := d.named()[c.Name]; ok && strings.ToLower(c.Name) == folded {
+		if _, ok := d.named()[c.Name]; ok && strings.EqualFold(c.Name, name) {
 			return i, true
 		}
 	}

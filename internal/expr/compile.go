@@ -383,6 +383,9 @@ func (c *compiler) bindCast(n Cast) (operand, error) {
 	if !n.Type.Valid() {
 		return operand{}, problem.New(problem.Unsupported, "cannot cast to %s", n.Type)
 	}
+	if n.Type.Kind == Blob && !c.plainCasts {
+		n.X, _ = joiningBytes(n.X)
+	}
 	x, err := c.bind(n.X)
 	if err != nil {
 		return operand{}, err

@@ -78,6 +78,8 @@ func (c *compiler) bindBinary(n Binary) (operand, error) {
 		return c.bitwise(n.Op, a, b)
 	case "||":
 		return c.concat(a, b)
+	case JoinBytes:
+		return c.joinBytes(a, b)
 	case "IS DISTINCT FROM":
 		return c.distinct(a, b, false)
 	case "IS NOT DISTINCT FROM":

@@ -15,6 +15,11 @@ const (
 
 // ForColumn returns the expression that computes the value n for a column of type t.
 func ForColumn(n Node, t Type) Node {
+	if t.Kind == Blob {
+		if _, joins := joiningBytes(n); joins {
+			return Cast{X: n, Type: t}
+		}
+	}
 	if t.Kind != Decimal || !divides(n) {
 		return n
 	}

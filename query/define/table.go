@@ -2,6 +2,7 @@ package define
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -89,14 +90,10 @@ func (s *statement) definition(st parse.CreateTable) (*materializer.Table, error
 
 func (s *statement) schema(st parse.CreateTable) (*materializer.Schema, error) {
 	schema := &materializer.Schema{Version: 1}
-	folded := map[string]bool{}
 	for i, c := range st.Columns {
-		// DuckDB's names are the same in upper and lower case.
-		name := strings.ToLower(c.Name)
-		if folded[name] {
+		if slices.ContainsFunc(st.Columns[:i], func(o parse.ColumnDef) bool { return strings.EqualFold(o.Name, c.Name) }) {
 			return nil, problem.New(problem.DuplicateColumn, "column %q appears twice", c.Name).At(c.Position)
 		}
-		folded[name] = true
 		def, err := s.columnDefault(c)
 		if err != nil {
 			return nil, call.At(err, c.Position)
@@ -124,7 +121,7 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*materializer.Default, err
 	if d := functionDefault(c); d != nil {
 		return d, nil
 	}
-	v, err := expr.Constant(c.Default)
+	v, err := expr.Constant(expr.ForColumn(c.Default, c.Type))
 	err = parse.ExplainSelectOnly(expr.InDefault, s.Text, err)
 	if problem.Is(err, problem.UnknownColumn) {
 		hint := "a default cannot depend on its row: compute the value in each write, or in a view"

@@ -3,8 +3,6 @@ package parse
 import (
 	"errors"
 	"math/big"
-	"slices"
-	"strconv"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -14,10 +12,10 @@ import (
 )
 
 // constantWords returns the replacements for the constants that DuckDB reads differently from
-// PostgreSQL, such as E'\u00e4' and 0x10. Each is replaced by its plainest spelling.
-func constantWords(text string, statement tokens) ([]word, error) {
-	var words []word
-	var escaped []Part
+// PostgreSQL, such as E'\u00e4' and 0x10. Each is replaced by its plainest spelling. If a string has
+// an invalid escape, constantWords returns an error, and the replacements of all other constants.
+func constantWords(text string, statement tokens) (words []word, err error) {
+	var escaped []tokens
 	for i := 0; i < len(statement); i++ {
 		t := statement[i]
 		if t.Kind == TokenNumber {
@@ -25,26 +23,34 @@ func constantWords(text string, statement tokens) ([]word, error) {
 				words = append(words, respelling(text, Part{t.Start, t.End}, plain))
 			}
 		} else if n := statement[i:].escapedString(text); n > 0 {
-			escaped = append(escaped, statement[i:i+n].part())
+			escaped = append(escaped, statement[i:i+n])
 			i += n - 1
 		}
 	}
 	if len(escaped) == 0 {
 		return words, nil
 	}
-	values, err := decodeStrings(text, escaped)
-	if err != nil {
-		return nil, invalidEscape(text, escaped, err)
+	all, some := decodeStrings(escaped)
+	for i, constant := range escaped {
+		values := all[min(i, len(all)):]
+		if some != nil {
+			var wrong error
+			if values, wrong = decodeStrings(escaped[i : i+1]); wrong != nil {
+				if err == nil {
+					err = invalidEscape(wrong).At(charPosition(text, constant[0].Start))
+				}
+				continue
+			}
+		}
+		words = append(words, respelling(text, constant.part(), "'"+strings.ReplaceAll(values[0], "'", "''")+"'"))
 	}
-	for i, p := range escaped {
-		words = append(words, respelling(text, p, "'"+strings.ReplaceAll(values[i], "'", "''")+"'"))
-	}
-	return words, nil
+	return words, err
 }
 
-// respelling replaces a constant, and keeps it apart from a token that directly precedes it.
+// respelling replaces a constant, and keeps it apart from a token that directly precedes it. A
+// plain string stays next to a prefix, as in X'00'.
 func respelling(text string, p Part, with string) word {
-	if p.Start > 0 && (isWordPart(text[p.Start-1]) || text[p.Start-1] == '\'') {
+	if p.Start > 0 && text[p.Start] != '\'' && (isWordPart(text[p.Start-1]) || text[p.Start-1] == '\'') {
 		with = " " + with
 	}
 	return word{p.Start, p.End - p.Start, with}
@@ -80,7 +86,7 @@ func (ts tokens) escapedString(text string) int {
 	if first.Kind != TokenString || first.Text[0] == '$' {
 		return 0
 	}
-	for n < len(ts) && ts[n].Kind == TokenString && ts[n].Text[0] == '\'' && strings.Contains(text[ts[n-1].End:ts[n].Start], "\n") {
+	for n < len(ts) && ts[n].Kind == TokenString && ts[n].Text[0] == '\'' && continues(text[ts[n-1].End:ts[n].Start]) {
 		n++
 	}
 	if unicode && n+1 < len(ts) && ts[n].Is("uescape") && ts[n+1].Kind == TokenString {
@@ -93,10 +99,18 @@ func (ts tokens) escapedString(text string) int {
 }
 
 // decodeStrings returns the values that PostgreSQL's grammar gives to string constants.
-func decodeStrings(text string, constants []Part) ([]string, error) {
+func decodeStrings(constants []tokens) ([]string, error) {
 	written := make([]string, len(constants))
-	for i, p := range constants {
-		written[i] = p.Of(text)
+	for i, constant := range constants {
+		// The grammar's library does not accept comments between the parts of a constant.
+		var b strings.Builder
+		for j, t := range constant {
+			if j > 0 && constant[j-1].End < t.Start {
+				b.WriteByte('\n')
+			}
+			b.WriteString(t.Text)
+		}
+		written[i] = b.String()
 	}
 	tree, err := pg.Parse("SELECT " + strings.Join(written, ","))
 	if err != nil {
@@ -116,59 +130,16 @@ func decodeStrings(text string, constants []Part) ([]string, error) {
 	return values, nil
 }
 
-// invalidEscape returns the error for the first constant that decodeStrings refuses. The message
-// does not quote the constant, which may be a password.
-func invalidEscape(text string, constants []Part, err error) error {
-	at := constants[0].Start
-	for i, p := range constants {
-		if _, wrong := decodeStrings(text, constants[i:i+1]); wrong != nil {
-			at, err = p.Start, wrong
-			break
-		}
-	}
+// invalidEscape converts an error of decodeStrings. The message does not quote the constant, which
+// may be a password.
+func invalidEscape(err error) *problem.Error {
 	message := "invalid escape in a string"
 	if e := (*parser.Error)(nil); errors.As(err, &e) {
 		message, _, _ = strings.Cut(e.Message, " at or near")
 	}
-	return problem.New(problem.SyntaxError, "%s", message).At(charPosition(text, at)).
-		WithHint("a text is UTF-8 without NUL characters; write bytes as X'00ff'")
-}
-
-// numericType returns the type that a cast of operand to NUMERIC without a precision stands for. A
-// constant keeps all its digits, and has at least the scale of a NUMERIC column, because values beside
-// it are converted to its type. A factor has no more digits than it needs: those of a product add up.
-// Other values get the type of a NUMERIC column.
-func numericType(operand tokens, factor bool) string {
-	const (
-		column      = "decimal(38,10)"
-		columnScale = 10
-		precision   = 38
-		wide        = 19 // whole digits; with fewer, DuckDB limits products to 18 digits
-	)
-	for operand.peek().IsSymbol("(") || operand.peek().IsSymbol("-") {
-		operand.next()
+	hint := "a text is UTF-8 without NUL characters; write bytes as X'00ff'"
+	if strings.Contains(message, "Unicode") {
+		hint = `write a character as E'\u00e4' or U&'\00e4', and a backslash as \\`
 	}
-	constant := operand.next()
-	if slices.ContainsFunc(operand, func(t Token) bool { return !t.IsSymbol(")") }) {
-		return column
-	}
-	digits := constant.Text
-	if constant.Kind == TokenString {
-		digits = strings.TrimLeft(strings.Trim(digits, "' "), "+-")
-	} else if constant.Kind != TokenNumber {
-		return column
-	}
-	digits, exponent, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(digits, "_", "")), "e")
-	whole, fraction, _ := strings.Cut(digits, ".")
-	shift, _ := strconv.ParseInt(exponent, 10, 16)
-	if whole+fraction == "" || strings.Trim(whole+fraction, "0123456789") != "" {
-		return column
-	}
-	before := min(max(len(strings.TrimLeft(whole, "0"))+int(shift), 0), precision)
-	least := columnScale
-	if factor {
-		least = 0
-	}
-	scale := min(max(len(fraction)-int(shift), least), precision-before)
-	return "decimal(" + strconv.Itoa(min(max(before, wide)+scale, precision)) + "," + strconv.Itoa(scale) + ")"
+	return problem.New(problem.SyntaxError, "%s", message).WithHint("%s", hint)
 }

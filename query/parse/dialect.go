@@ -16,8 +16,9 @@ import (
 //   - DuckDB calls btrim trim.
 //   - Names that one of them reserves are quoted.
 type dialect struct {
-	all   tokens
-	words []word
+	all      tokens
+	words    []word
+	numerics map[int]*numericCast // by the index of the type
 }
 
 // dialectWords returns the replacements for a statement.
@@ -33,6 +34,7 @@ func dialectWords(statement tokens) []word {
 			c.add(i, open)
 		}
 	}
+	c.replaceNumerics()
 	slices.Reverse(c.words) // of two insertions at one place, that of the outer cast comes first
 	return c.words
 }
@@ -93,9 +95,10 @@ func (c *dialect) name(i int, operand func() tokens) {
 	case t.Is("jsonb"):
 		c.replace(t, "json")
 	case t.Is("numeric"), t.Is("decimal"), t.Is("dec"), t.Text == `"numeric"`:
-		of := operand()
-		factor := c.at(i-1).IsSymbol(":") && (c.at(i+1).IsSymbol("*") || c.at(i-3-len(of)).IsSymbol("*"))
-		c.replace(t, numericType(of, factor))
+		if c.numerics == nil {
+			c.numerics = map[int]*numericCast{}
+		}
+		c.numerics[i] = newNumericCast(operand())
 	}
 }
 

@@ -33,6 +33,17 @@ func Arrows(text string) []int {
 	return out
 }
 
+// Joins returns the byte offsets of the operator || in an SQL text.
+func Joins(text string) []int {
+	var out []int
+	for t := range Tokens(text) {
+		if t.IsSymbol("|") && strings.HasPrefix(text[t.End:], "|") {
+			out = append(out, t.Start)
+		}
+	}
+	return out
+}
+
 // Blobs returns the places of the literals X'...' in an SQL text.
 func Blobs(text string) []Part {
 	if !strings.Contains(text, "x'") && !strings.Contains(text, "X'") {

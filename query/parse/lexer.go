@@ -30,6 +30,8 @@ func TokenAt(text string, at int) Token {
 type lexer struct {
 	src string
 	pos int
+
+	escapesEnd int // end of the last string with escapes, which hold in its continuation too
 }
 
 // next takes the next token. At the end of the text it returns a token of kind TokenEnd.
@@ -101,7 +103,7 @@ func (l *lexer) scan() TokenKind {
 	c := l.src[l.pos]
 	switch {
 	case c == '\'':
-		return l.quoted(TokenString, false)
+		return l.quoted(TokenString, l.escapesEnd > 0 && continues(l.src[l.escapesEnd:l.pos]))
 	case c == '"':
 		return l.quoted(TokenQuoted, false)
 	case c == '$':
@@ -135,12 +137,27 @@ func (l *lexer) quoted(kind TokenKind, backslash bool) TokenKind {
 		case c == quote && l.at(1) == quote:
 			l.pos++
 		case c == quote:
-			l.pos++
+			if l.pos, l.escapesEnd = l.pos+1, 0; backslash {
+				l.escapesEnd = l.pos
+			}
 			return kind
 		}
 	}
 	l.pos = len(l.src)
 	return TokenUnclosed
+}
+
+// continues reports whether two strings are one constant, given the text between them. It must be
+// white space with a line break, and may have comments that begin with --.
+func continues(gap string) bool {
+	for l := (lexer{src: gap}); l.pos < len(gap); l.pos++ {
+		if strings.HasPrefix(gap[l.pos:], "--") {
+			l.skipLine()
+		} else if !isSpace(gap[l.pos]) {
+			return false
+		}
+	}
+	return strings.ContainsAny(gap, "\r\n")
 }
 
 // dollar scans $1, $name or $tag$text$tag$.

@@ -63,7 +63,7 @@ func (b *normalizer) add(t Token) {
 	b.Bounds = append(b.Bounds, t.Start, t.End)
 	switch t.Kind {
 	case TokenWord:
-		b.word(t.Name())
+		b.word(LowerASCII(t.Text))
 	case TokenString:
 		b.key.WriteString(placeholderOf(t))
 	case TokenNumber:

@@ -33,7 +33,7 @@ func newPiece(sql string, from int, statement tokens) (Piece, error) {
 	}
 	// The statements within EXECUTE AS are split by themselves.
 	if !statement.isExecuteAs() {
-		if err := p.respell(); err != nil {
+		if err := p.respell(false); err != nil {
 			return p, p.WithOriginalPosition(err)
 		}
 		p.changes = postgresChanges(p.tokens)
@@ -49,10 +49,11 @@ func newPiece(sql string, from int, statement tokens) (Piece, error) {
 	return p, nil
 }
 
-// respell replaces what PostgreSQL's grammar and DuckDB would read differently.
-func (p *Piece) respell() error {
+// respell replaces what PostgreSQL's grammar and DuckDB would read differently. In a stored
+// text, strings with invalid escapes stay as they are: DuckDB accepts some.
+func (p *Piece) respell(stored bool) error {
 	words, err := constantWords(p.text, p.tokens)
-	if err == nil {
+	if err == nil || stored {
 		err = p.rewrite(words)
 	}
 	if err == nil {
@@ -73,11 +74,12 @@ func (p *Piece) respell() error {
 	return err
 }
 
-// Respelled returns Piece.Text of a statement, or sql itself if that is not one statement. A text
-// that an earlier release has stored may lack replacements.
+// Respelled returns Piece.Text of a stored query, or sql itself if that fails. A text that an
+// earlier release has stored may lack replacements.
 func Respelled(sql string) string {
-	if pieces, err := split(sql); err == nil && len(pieces) == 1 {
-		return pieces[0].text
+	statement, _, err := scanStatement(sql)
+	if p := (Piece{text: sql, tokens: statement}); err == nil && p.respell(true) == nil {
+		return p.text
 	}
 	return sql
 }

@@ -40,6 +40,12 @@ func split(sql string) ([]Piece, error) {
 	return pieces, nil
 }
 
+// CheckDepth returns an error if a statement is too deeply nested or too long.
+func CheckDepth(sql string) error {
+	_, _, err := scanStatement(sql)
+	return err
+}
+
 // scanStatement returns the tokens of the first statement in a text, without the semicolon after
 // it, and the byte at which the next statement may begin.
 func scanStatement(text string) (statement tokens, end int, err error) {

@@ -177,6 +177,14 @@ type Select struct {
 	// Internal has the bytes of Text at which the server itself names a column, to find the rows of a
 	// write. The caller needs no privilege on these columns and never sees their values.
 	Internal []int
+	// Bytes has the columns of the result that a write stores in BLOB columns.
+	Bytes ResultColumns
+}
+
+// ResultColumns selects columns of a query's result, by their indexes or their names.
+type ResultColumns struct {
+	Indexes []int
+	Names   []string
 }
 
 // OneTable is SELECT items FROM one table [WHERE condition] [ORDER BY columns] [LIMIT n] [OFFSET

@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/shape"
 )
 
@@ -46,7 +45,7 @@ func (p *planner) findColumns() map[*shape.Table]*columnReads {
 
 // columnNames returns the columns that * shows of a table or view, nil if there is none.
 func (p *planner) columnNames(r *shape.Table) []string {
-	names, _, _ := parse.QualifiedName(p.Text, r.At)
+	names, _, _ := p.tableName(r)
 	if len(names) == 0 {
 		return nil
 	}

@@ -27,7 +27,8 @@ type planner struct {
 	past *moment // when a view's tables are read, nil for now
 	plan *Plan
 
-	internal []int // see parse.Select
+	internal []int               // see parse.Select
+	bytes    parse.ResultColumns // likewise
 	reads    map[*shape.Table]*columnReads
 }
 
@@ -91,6 +92,8 @@ func (p *planner) rewrite(ctx context.Context) error {
 		return err
 	}
 	p.tighten()
+	p.joinBytes()
+	p.matchCase()
 	if p.full {
 		if err := p.hide(); err != nil {
 			return err
@@ -102,7 +105,7 @@ func (p *planner) rewrite(ctx context.Context) error {
 // replace replaces a table's name by what the query reads instead, with the table's name as alias,
 // so that the query can still use it for columns.
 func (p *planner) replace(ctx context.Context, r *shape.Table) error {
-	names, starts, end := parse.QualifiedName(p.Text, r.At)
+	names, starts, end := p.tableName(r)
 	written := r.Name
 	if r.Schema != "" {
 		written = r.Schema + "." + r.Name

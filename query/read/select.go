@@ -82,7 +82,7 @@ func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *materializer.C
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{reader: r, catalog: catalog, caller: c.Caller, namespace: c.Namespace, Shape: sh, internal: sel.Internal}
+	p := &planner{reader: r, catalog: catalog, caller: c.Caller, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
 	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock}
 	p.numberParameters()
 	if err := e.planPivots(ctx, c, p); err != nil {
@@ -92,7 +92,7 @@ func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *materializer.C
 		return nil, err
 	}
 	if len(p.plan.Views) > 0 { // only each view by itself was checked for its depth
-		if _, err := parse.Split(p.plan.sql); err != nil {
+		if err := parse.CheckDepth(p.plan.sql); err != nil {
 			return nil, problem.New(problem.Unsupported, "the query is too deeply nested with the views that it opens").Because(err)
 		}
 	}

@@ -107,7 +107,7 @@ func (p *Plan) behind(ctx context.Context, c *call.Call, snap *snapshot, s scan,
 	}
 	var conditions []string
 	if b := snap.sight[s.table.ID]; b != nil {
-		conditions = append(conditions, expr.SQL(b.Using))
+		conditions = append(conditions, expr.ForDuckDB(b.Using))
 	}
 	if !s.listed {
 		conditions = append(conditions, p.harmless(c, s)...)
@@ -138,7 +138,7 @@ func (p *Plan) harmless(c *call.Call, s scan) []string {
 	budget := expr.DefaultBudget()
 	for _, n := range expr.Conjuncts(where) {
 		if program, err := budget.CompileFilter(n, s.table.Fields()); err == nil && program.Limit() != nil {
-			out = append(out, expr.SQL(n))
+			out = append(out, expr.ForDuckDB(n))
 		}
 	}
 	return out

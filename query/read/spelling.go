@@ -43,6 +43,9 @@ func (p *Plan) columnsOf(in []duck.Column) []result.Column {
 		if len(p.planner.Arrows) > 0 {
 			out[i].Name = strings.ReplaceAll(c.Name, tightArrow, "->")
 		}
+		if strings.Contains(p.sql, expr.JoinBytes) {
+			out[i].Name = strings.ReplaceAll(out[i].Name, expr.JoinBytes, "||")
+		}
 		if strings.Contains(c.Name, duck.Internal+".") || strings.Contains(c.Name, `"temp".main.`) {
 			out[i].Name = viewName.ReplaceAllStringFunc(out[i].Name, p.written)
 		}
@@ -114,5 +117,12 @@ func (p *planner) tighten() {
 	slices.Sort(p.Arrows)
 	for _, at := range slices.Compact(p.Arrows) {
 		p.plan.edits = append(p.plan.edits, edit{at: at, end: at, with: tightener})
+	}
+}
+
+// joinBytes replaces || where its result becomes a BLOB.
+func (p *planner) joinBytes() {
+	for _, at := range p.ByteJoins(p.bytes) {
+		p.plan.edits = append(p.plan.edits, edit{at: at, end: at + len("||"), with: " " + expr.JoinBytes + " "})
 	}
 }

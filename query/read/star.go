@@ -88,7 +88,7 @@ func (p *planner) hiddenIn(s *shape.Star, table string) []string {
 }
 
 func (p *planner) hiddenOf(r *shape.Table) []string {
-	names, _, _ := parse.QualifiedName(p.Text, r.At)
+	names, _, _ := p.tableName(r)
 	namespace, name := p.namespace, names[len(names)-1]
 	if len(names) == 2 {
 		namespace = names[0]

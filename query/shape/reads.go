@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"kalamlog.dev/kalam/query/parse"
 )
 
 // Read is a place where a query reads a column of a table.
@@ -11,6 +13,15 @@ type Read struct {
 	Table  *Table
 	Column string
 	At     int // byte in the text, -1 if unknown
+	// Shadowed says that a nearer source has the name too. The name is not ASCII, so it depends on
+	// its spelling whether DuckDB finds it there.
+	Shadowed bool
+}
+
+// SameName reports whether DuckDB takes two names for the same: it ignores only the case of ASCII
+// letters.
+func SameName(a, b string) bool {
+	return len(a) == len(b) && parse.LowerASCII(a) == parse.LowerASCII(b)
 }
 
 // Reads resolves the names and stars of a query as DuckDB does, and returns the columns that they
@@ -24,7 +35,7 @@ func (s *Shape) Reads(columnsOf func(*Table) []string) []Read {
 		}
 	}
 	for i := range s.references {
-		if r.reference = &s.references[i]; r.star {
+		if r.reference, r.shadowed = &s.references[i], false; r.star {
 			r.resolveStar()
 		} else {
 			r.resolveName()
@@ -56,6 +67,8 @@ type resolver struct {
 	columns map[*Table][]string
 	seen    map[readKey]bool // columns that a star has read already
 	reads   []Read
+
+	shadowed bool // see Read
 }
 
 type readKey struct {
@@ -78,8 +91,8 @@ func (r *resolver) read(s *source, name string) (found bool) {
 		if !strings.EqualFold(n, name) {
 			continue
 		}
-		if found = true; i < len(r.columns[s.table]) {
-			r.reads = append(r.reads, Read{s.table, r.columns[s.table][i], r.at})
+		if found = found || SameName(n, name) || !parse.IsASCII(name); i < len(r.columns[s.table]) {
+			r.reads = append(r.reads, Read{s.table, r.columns[s.table][i], r.at, r.shadowed})
 		}
 	}
 	return found
@@ -93,7 +106,7 @@ func (r *resolver) readRow(s *source) {
 		if r.seen[key] || hasName(r.except, names[i]) || r.common != nil && !r.isCommon(names[i]) {
 			continue
 		}
-		r.seen[key], r.reads = true, append(r.reads, Read{s.table, column, r.at})
+		r.seen[key], r.reads = true, append(r.reads, Read{s.table, column, r.at, r.shadowed})
 	}
 }
 
@@ -110,7 +123,7 @@ func (r *resolver) resolveStar() {
 		for _, s := range in.sources {
 			if len(r.names) == 0 || strings.EqualFold(s.alias, r.names[0]) {
 				r.readRow(s)
-				found = true
+				found = found || len(r.names) == 0 || SameName(s.alias, r.names[0])
 			} else {
 				r.read(s, r.names[0]) // the fields of a column
 			}
@@ -130,13 +143,15 @@ func (r *resolver) resolveName() {
 		for _, s := range in.sources {
 			found = r.read(s, r.names[0]) || found
 			for i, name := range r.names[:last] {
-				if strings.EqualFold(s.alias, name) && r.read(s, r.names[i+1]) && i == 0 {
+				if strings.EqualFold(s.alias, name) && r.read(s, r.names[i+1]) && i == 0 && SameName(s.alias, name) {
 					found = true
 				}
 			}
 		}
 		if found && !in.lateral {
-			return
+			if r.shadowed = true; parse.IsASCII(strings.Join(r.names, "")) {
+				return
+			}
 		}
 		for _, s := range in.sources {
 			if !found && strings.EqualFold(s.alias, r.names[last]) {

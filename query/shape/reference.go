@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"kalamlog.dev/kalam/query/parse"
 )
 
 // tableMember is the member in which the walker leaves the *Table of a BASE_TABLE node.
@@ -92,10 +94,10 @@ func (c *collector) commonTables(entries []map[string]any, in *level) {
 		value := member(e, "value")
 		result := resultOf(member(value, "query_node"), texts(value["aliases"]))
 		if member(value, "query_node")["type"] == "RECURSIVE_CTE_NODE" {
-			c.common[strings.ToLower(name)] = result
+			c.common[parse.LowerASCII(name)] = result
 		}
 		c.walk(value, in)
-		c.common[strings.ToLower(name)] = result
+		c.common[parse.LowerASCII(name)] = result
 	}
 }
 
@@ -133,7 +135,7 @@ func (c *collector) selectNode(n map[string]any, outer *level) {
 			by := member(o, "expression")
 			names, _ := columnNames(by)
 			all := by["class"] == "STAR" && by["columns"] == true && place(by) < 0
-			if !all && (len(names) != 1 || !hasName(results, names[0])) { // else it sorts by the select list
+			if !all && (len(names) != 1 || !slices.ContainsFunc(results, func(n string) bool { return SameName(n, names[0]) })) { // else it sorts by the select list
 				c.walk(by, in)
 			}
 		}
@@ -148,7 +150,7 @@ func (c *collector) from(n map[string]any, outer *level) []*source {
 	case t != nil:
 		if !t.CTE {
 			s.table = t
-		} else if known := c.common[strings.ToLower(t.Name)]; known != nil {
+		} else if known := c.common[parse.LowerASCII(t.Name)]; known != nil {
 			s = known.renamed(renamed)
 		}
 		s.alias = t.Name

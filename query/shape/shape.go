@@ -29,7 +29,8 @@ type Shape struct {
 	Arrows    []int         // that have to bind more tightly than DuckDB has them
 	Clock     bool          // it may ask for the time
 
-	references []reference // see Reads
+	references []reference    // see Reads
+	root       map[string]any // the syntax tree if the text has ||, for ByteJoins
 }
 
 // Table is one place where a query names a table.
@@ -94,6 +95,9 @@ func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
 	relocate(root, pivots)
 	w := &walker{Shape: &Shape{Text: text, AsOf: clauses, Pivots: pivots}}
 	w.walk(root, scope{})
+	if strings.Contains(text, "||") {
+		w.root, _ = root.(map[string]any)
+	}
 	w.references = referencesIn(root, text)
 	w.Nulls = nullsOf(member(root.(map[string]any), "node"), nullScope{})
 	return w.Shape, w.err

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/duck"
@@ -17,7 +18,8 @@ type composed struct {
 	strings.Builder
 	statement string
 	parts     []copied
-	internal  []int // see parse.Select
+	internal  []int               // see parse.Select
+	bytes     parse.ResultColumns // likewise
 }
 
 // copied says where a part of the statement is in the query, from at to end, and where it begins in
@@ -37,6 +39,22 @@ func (c *composed) column(table, name string) {
 	c.WriteString(", ")
 	c.internal = append(c.internal, c.Len())
 	c.WriteString(table + "." + duck.Ident(name))
+}
+
+// value appends a part of the statement that is the value for a column.
+func (c *composed) value(p parse.Part, column materializer.Column) {
+	c.WriteString("(")
+	c.copy(p)
+	c.WriteString(")" + c.cast(column))
+}
+
+// cast returns the cast that a value for a column needs within the query, or "": see
+// expr.JoinBytes.
+func (c *composed) cast(column materializer.Column) string {
+	if column.Type.Kind == expr.Blob && strings.Contains(c.statement, "||") {
+		return "::BLOB"
+	}
+	return ""
 }
 
 // target appends the table that the statement changes, with its alias. It adds the namespace if
@@ -73,7 +91,7 @@ func (c *composed) located(err error) error {
 
 // query runs a composed query and sends its rows to out.
 func (s *statement) query(ctx context.Context, q *composed, out result.Sink) error {
-	plan, err := s.Reads.Plan(ctx, s.Call, s.Materializer.Catalog(), parse.Select{Text: q.String(), Internal: q.internal})
+	plan, err := s.Reads.Plan(ctx, s.Call, s.Materializer.Catalog(), parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
 	if err == nil {
 		err = s.Reads.Run(ctx, s.Statement, plan, s.Changes(), out)
 	}

@@ -243,11 +243,7 @@ func (in *inserter) draft(ctx context.Context) error {
 			if n == nil {
 				continue
 			}
-			t := in.schema.Columns[in.places[j]].Type
-			if t.Kind == expr.Blob {
-				n = joinedAsBytes(n, nil)
-			}
-			v, err := in.ConstantWithin(budget, expr.ForColumn(n, t))
+			v, err := in.ConstantWithin(budget, expr.ForColumn(n, in.schema.Columns[in.places[j]].Type))
 			if needsQuery(err) && in.isQuery() {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				if in.records != nil {
@@ -319,6 +315,16 @@ func (in *inserter) add(row []expr.Value) error {
 // draftQuery adds the mutations of the rows that a query returns.
 func (in *inserter) draftQuery(ctx context.Context) error {
 	q := &composed{statement: in.Text}
+	for i, c := range in.schema.Columns {
+		if c.Type.Kind != expr.Blob {
+			continue
+		}
+		if in.ByName {
+			q.bytes.Names = append(q.bytes.Names, c.Name)
+		} else if at := slices.Index(in.places, i); at >= 0 {
+			q.bytes.Indexes = append(q.bytes.Indexes, at)
+		}
+	}
 	if in.With.Empty() {
 		q.copy(in.Select)
 	} else {

@@ -152,13 +152,13 @@ func (m *merger) text() *composed {
 		q.column(name, m.schema.Columns[k].Name)
 	}
 	for i, a := range m.Actions {
-		for _, set := range a.Sets {
+		for j, set := range a.Sets {
 			if set.Value.Empty() {
 				continue
 			}
-			q.WriteString(", CASE WHEN " + dueColumn + " = " + strconv.Itoa(i+1) + " THEN (")
-			q.copy(set.Value)
-			q.WriteString(") END")
+			q.WriteString(", CASE WHEN " + dueColumn + " = " + strconv.Itoa(i+1) + " THEN ")
+			q.value(set.Value, m.schema.Columns[m.places[i][j]])
+			q.WriteString(" END")
 		}
 	}
 	q.clause(" FROM ", m.Source)

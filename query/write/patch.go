@@ -59,9 +59,7 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 		return err
 	}
 	t := s.Columns[place].Type
-	if bound = expr.ForColumn(bound, t); t.Kind == expr.Blob {
-		bound = joinedAsBytes(bound, fieldsOf(s, excluded))
-	}
+	bound = expr.ForColumn(bound, t)
 	program, err := p.check(s, place, bound, excluded, set.Position)
 	if err != nil {
 		return err

@@ -245,20 +245,24 @@ func (s *searcher) text() *composed {
 // value adds a computed value to the query. If a subquery sets several columns, the value is a
 // struct of all of them, so that the subquery runs only once.
 func (s *searcher) value(q *composed, set parse.Set) {
+	schema := s.table.Schema()
 	if set.Of == 0 {
-		q.WriteString(", (")
-		q.copy(set.Text)
-		q.WriteString(")")
+		place, _ := schema.Column(set.Column)
+		q.WriteString(", ")
+		q.value(set.Text, schema.Columns[place])
 		return
 	}
-	var names []string
-	for i := range set.Of {
-		names = append(names, "v"+strconv.Itoa(i+1))
+	var names, fields []string
+	for _, each := range s.sets {
+		if each.Of > 0 && each.Text == set.Text {
+			place, _ := schema.Column(each.Column)
+			name := "v" + strconv.Itoa(each.Place)
+			names, fields = append(names, name), append(fields, name+q.cast(schema.Columns[place]))
+		}
 	}
-	list := strings.Join(names, ", ")
-	q.WriteString(", (SELECT row(" + list + ") FROM ")
+	q.WriteString(", (SELECT row(" + strings.Join(fields, ", ") + ") FROM ")
 	q.copy(set.Text)
-	q.WriteString(" AS v (" + list + "))")
+	q.WriteString(" AS v (" + strings.Join(names, ", ") + "))")
 }
 
 // packed returns names for the columns of the query, in which the columns of one subquery are still

@@ -38,6 +38,14 @@ func (c *comparer) exactWrites(t *testing.T) {
 		"INSERT INTO exact VALUES (3, coalesce('19.99', 0::numeric), '\\x01'::bytea || '1234'), (4, 1, '\\x01'), (5, 1, '\\x01')",
 		"UPDATE exact SET n = greatest(0::numeric, '0.125'), b = coalesce(b || '1234', '') WHERE id = 4",
 		"UPDATE exact SET b = CASE WHEN n = 1 THEN b || '1234' ELSE b END WHERE id = 5",
+		"INSERT INTO exact SELECT 6, 1, '\\x00'::bytea || '1234' UNION ALL SELECT 7, 1, '\\x01'::bytea || '' || '\\x4344'",
+		"INSERT INTO exact (b, id) SELECT x, k FROM (SELECT 8 AS k, '\\x02'::bytea || '12' AS x) s",
+		"WITH s (k, n, x) AS (VALUES (9, 1, '\\x03'::bytea||'12')) INSERT INTO exact SELECT * FROM s",
+		"INSERT INTO exact VALUES (10, (SELECT 1), '\\x00' || 'AB'::bytea), (11, 1, ('\\x' || '04')::bytea)",
+		"UPDATE exact SET b = b || '1234' FROM (SELECT 11 AS k) s WHERE id = k",
+		"UPDATE exact SET (n, b) = (SELECT 2, '\\x05'::bytea || '12') WHERE id = 9",
+		"MERGE INTO exact e USING (VALUES (11), (12)) s (k) ON id = k WHEN MATCHED THEN UPDATE SET b = e.b || '12' || '\\x4344' " +
+			"WHEN NOT MATCHED THEN INSERT VALUES (k, 1, '\\x06'::bytea || 'cafe')",
 	} {
 		c.both(sql)
 		for symbol, column := range map[string]string{"dec": "n", "blob": "b"} {
@@ -65,7 +73,8 @@ func (c *comparer) olderView(t *testing.T) {
 	c.exec("CREATE VIEW older AS SELECT id, s AS v FROM fresh WHERE i > 0")
 	catalog := c.engine.Materializer.Catalog()
 	view := *catalog.StoredView(materializer.DefaultNamespace, "older")
-	view.Query = `SELECT id, E'\u00e4' AS v FROM fresh WHERE (i, id) > (0, 0) AND id <= 2`
+	view.Query = `SELECT id, E'\u00e4' AS v FROM fresh WHERE (i, id) > (0, 0) AND id <= 2
+		AND E'C:\users' = 'C:users' AND id::numeric * id::numeric * id::numeric * id::numeric > 0`
 	mutations, err := catalog.CreateView(&view, true, view.Created)
 	c.must(err)
 	_, err = c.writer.Write(c.ctx, &materializer.Batch{Caller: "root", Mutations: mutations})
