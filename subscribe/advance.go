@@ -65,7 +65,10 @@ func (s *Subscription) advanceQuery(ctx context.Context) error {
 	for {
 		var err error
 		switch {
-		case s.stale.Load() && !s.hasEvents():
+		case s.stale.Load():
+			if s.hasEvents() {
+				return nil
+			}
 			err = s.lookAgain(ctx)
 		case s.changeover != nil:
 			if err = s.changeOver(ctx); err == nil && s.hasEvents() {

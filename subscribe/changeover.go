@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
@@ -15,21 +16,23 @@ import (
 // leads from a position, where the subscriber has the rows that one query matches, to those that
 // another query matches in a view:
 //
-//  1. Of each change in between, the subscriber learns what both queries show. A row that only the
-//     first one matches is told as deleted when it is changed.
+//  1. Of each change in between, the subscriber learns what both queries show, and all that the
+//     caller has had in the meantime. Any other row that it has is told as deleted when it is changed.
 //  2. Of the rows in the view that are left, those that only the first query matches are told as
-//     deleted, and those that only the second one matches as inserted.
+//     deleted, and those that the second one matches and the subscriber lacks as inserted.
 //
 // So the subscriber never gets a value that its caller may not see any more. Its position moves only
 // at the end: who is cut off before that starts over.
 type changeover struct {
 	before, now *liveQuery
+	interim     []*liveQuery // the other queries that the caller has had since the position
+	begun       bool         // events may have been sent
 	view        *materializer.View
 	rows        *difference         // in view, of a table with a key
 	streamRows  *streamRows         // in view, of a stream
 	changes     *log.Tail           // up to view; nil: all are read
 	last        log.Index           // the entry of the last change that view has
-	withheld    map[string]struct{} // changed rows that only the first query matches, by rowID
+	withheld    map[string]struct{} // changed rows that the first query matches and another hides, by rowID
 }
 
 // maxWithheld is how many hidden rows may have been changed meanwhile. If there are more, sending
@@ -39,7 +42,9 @@ const maxWithheld = 10_000
 // canChangeOver reports whether s has all rows of its query, as they were at one position. All rows
 // of a stream must be read for a changeover, which only pays for a consumer with a name.
 func (s *Subscription) canChangeOver(query *liveQuery) bool {
-	return s.resetReason == "" && s.initial == nil && !s.readyDue && s.changeover == nil && !s.request.Coalesce &&
+	resumesByName := s.resumed && s.request.Name != "" && s.request.Since == nil
+	return s.resetReason == "" && s.initial == nil && (!s.readyDue || resumesByName) &&
+		(s.changeover == nil || !s.changeover.begun) && !s.request.Coalesce &&
 		(s.query.table.Kind != materializer.Stream || s.request.Name != "") && s.query.bound.owner == query.bound.owner
 }
 
@@ -47,8 +52,10 @@ func (s *Subscription) canChangeOver(query *liveQuery) bool {
 func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) error {
 	l := s.registry.options.Log
 	group := l.GroupOf(log.Partition{Table: s.table})
-	from := log.PositionOf(s.ResumePosition().Part(group))
+	from := s.rowsPosition()
+	s.from = s.from.Max(from)
 	s.closeChanges()
+	s.closeChangeover()
 	view, err := s.registry.options.Materializer.View()
 	if err != nil {
 		return fmt.Errorf("open view: %w", err)
@@ -68,8 +75,13 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 	if err := l.Wait(ctx, view.Position()); err != nil {
 		return err
 	}
+	if c.interim, err = s.registry.interimQueries(ctx, s.sight.Load(), c.now, from); err != nil {
+		return err
+	}
+	c.interim = slices.DeleteFunc(c.interim, func(q *liveQuery) bool { return q.bound.text == c.before.bound.text })
+	s.checkSight()
 	if t.Kind != materializer.Stream {
-		c.rows = newDifference(view, t, c.before, c.now)
+		c.rows = newDifference(view, t, c.before, c.now, len(c.interim) > 0)
 	} else if c.streamRows, err = newStreamRows(newStreamSource(&s.registry.options, view, t.ID), c.now); err != nil {
 		return err
 	}
@@ -135,7 +147,7 @@ func (c *changeover) emitChange(b *batch, r log.Record) error {
 	delete(c.withheld, id)
 	has, err := c.before.matchOrNone(rows.after)
 	if has {
-		if has, err = c.now.match(rows.after); !has {
+		if has, err = c.staysVisible(rows.after); !has {
 			c.withheld[id] = struct{}{}
 		}
 	}
@@ -143,6 +155,16 @@ func (c *changeover) emitChange(b *batch, r log.Record) error {
 		return err
 	}
 	return c.now.emitMatched(b, rows, had, has, noCursor)
+}
+
+// staysVisible reports whether every query after the first one matches a row.
+func (c *changeover) staysVisible(row expr.Row) (bool, error) {
+	for _, q := range c.interim {
+		if ok, err := q.match(row); !ok || err != nil {
+			return false, err
+		}
+	}
+	return c.now.match(row)
 }
 
 // rowID identifies a row: by its key, or in a stream by its offset.
@@ -192,6 +214,7 @@ func (c *changeover) close() error {
 // changeOver continues the changeover of s. If it does not succeed s starts over.
 func (s *Subscription) changeOver(ctx context.Context) error {
 	c := s.changeover
+	c.begun = true
 	if s.readyDue { // a resumed query, whose subscriber has the rows of c.before
 		s.batch().addPosition(Ready, c.before.tagged(s.from))
 		s.readyDue = false

@@ -27,10 +27,14 @@ type differencePart struct {
 }
 
 // newDifference returns the difference of two queries over t, a table of the view's catalog.
-func newDifference(v *materializer.View, t *materializer.Table, before, now *liveQuery) *difference {
+// With allOfNow, it looks for entered rows among those that both match too.
+func newDifference(v *materializer.View, t *materializer.Table, before, now *liveQuery, allOfNow bool) *difference {
 	d := &difference{view: v}
 	shown, shows := expr.Conjuncts(before.bound.policy), expr.Conjuncts(now.bound.policy)
 	left, entered := pathTo(t, before, without(shown, shows)), pathTo(t, now, without(shows, shown))
+	if allOfNow {
+		entered = pathTo(t, now, shows)
+	}
 	for _, p := range []*access.Path{left, entered} {
 		if p != nil && !p.Limited() {
 			d.add(p, true, true)

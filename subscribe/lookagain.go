@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -42,7 +43,6 @@ func (s *Subscription) lookAgain(ctx context.Context) error {
 		s.stale.Store(true)
 		return err
 	}
-	s.fresh = true
 	before := s.sight.Swap(now)
 	now.replace(before)
 	if _, err := s.query.recompile(t); err != nil {
@@ -51,26 +51,78 @@ func (s *Subscription) lookAgain(ctx context.Context) error {
 	if err := now.reader.mayRead(s.query); err != nil {
 		return err
 	}
-	if restarted, err := s.followClaims(t); restarted || err != nil || now.owner == before.owner && now.text == before.text {
+	if restarted, err := s.followClaims(t); restarted || err != nil {
 		return err
 	}
-	query, err := s.registry.queries.seenBy(s.query, t, now.visibility)
-	if err != nil {
-		return err
+	return s.followSight(ctx, t)
+}
+
+// followSight leads the subscriber to the rows of the present sight. t is the present definition of
+// the table. After the end of ctx, the next lookAgain repeats the attempt.
+func (s *Subscription) followSight(ctx context.Context, t *materializer.Table) error {
+	g, query := s.sight.Load(), s.query
+	if s.changeover != nil {
+		query = s.changeover.now
 	}
-	if s.result != nil {
+	same := g.owner == query.bound.owner && g.text == query.bound.text
+	var err error
+	if !same {
+		if query, err = s.registry.queries.seenBy(s.query, t, g.visibility); err != nil {
+			return err
+		}
+	}
+	switch {
+	case s.result != nil && !same:
 		s.query = query
 		s.result.replace(query)
 		return nil
+	case same && (s.result != nil || s.resetReason != ""):
+		return nil
+	case same && (s.changeover == nil || s.changeover.begun):
+		// a membership may have ended and begun again
+		var interim []*liveQuery
+		if interim, err = s.registry.interimQueries(ctx, g, query, s.rowsPosition()); err == nil && len(interim) == 0 {
+			return nil
+		}
 	}
-	if s.canChangeOver(query) {
+	if err == nil && s.canChangeOver(query) {
 		if err = s.startChangeover(ctx, query); err == nil {
 			return nil
 		}
 	}
+	if err != nil && isEndOf(ctx, err) {
+		if s.changeover != nil && !s.changeover.begun {
+			s.closeChangeover()
+		}
+		s.stale.Store(true)
+		return err
+	}
 	s.query = query
 	s.startOverBecause(otherRows)
 	return nil
+}
+
+// checkResumed is followSight for a new subscription that resumes with the tag of its query. The
+// caller may have seen other rows for a part of the time since.
+func (s *Subscription) checkResumed(ctx context.Context) error {
+	history := s.request.Since != nil && *s.request.Since != Latest // is read with the present rights
+	if !s.resumed || history || s.changeover != nil || len(s.sight.Load().watches) == 0 {
+		return nil
+	}
+	return s.followSight(ctx, s.query.table)
+}
+
+// rowsPosition returns the position of the rows that the subscriber has, or is being sent.
+func (s *Subscription) rowsPosition() log.Position {
+	if c := s.changeover; c != nil && c.begun {
+		return s.tablePart(c.view.Position())
+	}
+	return s.tablePart(s.from.Max(s.ResumePosition()))
+}
+
+// tablePart returns the part of p for the Raft group of the table.
+func (s *Subscription) tablePart(p log.Position) log.Position {
+	return log.PositionOf(p.Part(s.registry.options.Log.GroupOf(log.Partition{Table: s.table})))
 }
 
 // alarm makes the subscription look again soon. It is called with locks held.
@@ -79,19 +131,27 @@ func (s *Subscription) alarm() {
 	s.registry.alarms.raise(s)
 }
 
-// isOutdated is called when there are events that the subscriber does not have yet. It reports whether
-// something has changed before them that may hide them, and that s has not looked at. They are left
-// alone then, and the next step looks again.
+// isOutdated is called after rows were read and before they are sent. It reports whether a set of the
+// sight has changed, which may hide them. They are left alone then, and the next step looks again.
 func (s *Subscription) isOutdated() bool {
-	fresh := s.fresh
-	s.fresh = false
-	g := s.sight.Load()
-	if fresh || len(g.watches) == 0 || !s.stale.Load() && !g.isBehind() {
+	if len(s.sight.Load().watches) == 0 {
 		return false
 	}
-	s.stale.Store(true)
-	return true
+	s.checkSight()
+	return s.stale.Load()
 }
+
+// checkSight sets stale if the log has a change of a set of the sight. A view must be covered by the
+// log before it is checked.
+func (s *Subscription) checkSight() {
+	if g := s.sight.Load(); g.isBehind() && !s.stale.Load() && !s.registry.setsHold(g) {
+		s.stale.Store(true)
+	}
+}
+
+// mayBeOutdated is isOutdated for a feed, which must not read the log. The order matters: a feed
+// raises its alarms before it stops being behind.
+func (s *Subscription) mayBeOutdated() bool { return s.sight.Load().isBehind() || s.stale.Load() }
 
 // startOverBecause makes the next Next start over with a reset.
 func (s *Subscription) startOverBecause(reason string) {

@@ -36,7 +36,12 @@ type chat struct {
 
 func newChat(t testing.TB, o Options) chat {
 	t.Helper()
-	c := chat{rig: newRig(t, o)}
+	return chatOn(newRig(t, o))
+}
+
+func chatOn(r *rig) chat {
+	r.t.Helper()
+	c := chat{rig: r}
 	c.messages = c.create("messages", materializer.Shared, 2, 1, "id BIGINT", "room TEXT", "body TEXT")
 	c.members = c.create("members", materializer.Shared, 1, 2, "member TEXT", "room TEXT")
 	c.setPolicy(c.messages, "members", "room IN (SELECT room FROM members WHERE member = current_user_id())")

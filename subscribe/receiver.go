@@ -20,6 +20,13 @@ type receiver struct {
 	resumeAt log.Position // when detached: the subscriber has everything up to here
 }
 
+// query returns the query whose events the receiver gets.
+func (rc *receiver) query() *liveQuery {
+	rc.feed.mu.Lock()
+	defer rc.feed.mu.Unlock()
+	return rc.broadcast.query
+}
+
 // more reports whether there is another message, and whether the receiver is attached: if not, none
 // will come.
 func (rc *receiver) more() (waiting, attached bool) {

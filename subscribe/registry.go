@@ -132,6 +132,9 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	}
 	if err == nil {
 		s.resume(ctx, row)
+		err = s.checkResumed(ctx)
+	}
+	if err == nil {
 		err = r.store.claim(ctx, s, row)
 	}
 	if err != nil {

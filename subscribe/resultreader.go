@@ -76,7 +76,7 @@ func (r *resultReader) replace(query *liveQuery) {
 		r.startOver(otherRows)
 		return
 	}
-	r.sent.number = 0
+	r.sent.number, r.sent.until = 0, r.sub.tablePart(r.sub.registry.options.Log.Position())
 }
 
 // resetIfTrimmed makes the subscriber start over if err says that the log does not reach back far
@@ -146,15 +146,20 @@ func (r *resultReader) restore(ctx context.Context) error {
 func (r *resultReader) follow(ctx context.Context) error {
 	quiet, cancel := context.WithTimeout(ctx, r.sub.registry.options.Progress)
 	defer cancel()
-	now, err := r.shared.wait(quiet, r.sent.number, r.sent.until)
+	// A shared result may lag, and have rows from before the caller could see them.
+	from := r.sent.until
+	if readBy := r.sub.sight.Load().readBy; !readBy.IsZero() {
+		from = from.Max(r.sub.tablePart(readBy))
+	}
+	now, err := r.shared.wait(quiet, r.sent.number, from)
 	switch {
 	case err != nil && ctx.Err() == nil && isEndOf(quiet, err):
 		r.emitProgress()
 		return nil
+	case err != nil && ctx.Err() != nil: // err may be the end of quiet
+		return context.Cause(ctx)
 	case err != nil:
-		if ctx.Err() == nil {
-			r.sub.registry.removeResult(r.shared)
-		}
+		r.sub.registry.removeResult(r.shared)
 		return err
 	}
 	if r.sub.isOutdated() {

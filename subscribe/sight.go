@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
@@ -14,7 +15,7 @@ import (
 )
 
 // sight is what a subscription may see of its table, and what tells when that may have changed. It
-// is immutable until it is closed.
+// is immutable until it is closed, except for checked.
 type sight struct {
 	visibility
 	caller identity.Caller
@@ -25,6 +26,9 @@ type sight struct {
 	watches []*receiver
 	// version of the catalog that has the policies of the tables of sets; 0 if there are no sets
 	catalog uint64
+	// sets were read between checked and readBy. They are right from checked on, for as long as the
+	// log has no later change of them. checked belongs to Next, which moves it forward.
+	checked, readBy log.Position
 }
 
 // look returns what a caller may see of t. alarm is called when that may have changed, by whoever
@@ -42,7 +46,13 @@ func (r *Registry) look(ctx context.Context, caller identity.Caller, t *material
 	for {
 		catalog := r.options.Materializer.Catalog()
 		g.rules, _ = catalog.PoliciesFor(caller, t, identity.Select)
+		if len(g.watches) > 0 {
+			g.checked = r.options.Log.Position()
+		}
 		bound, err := r.policies.For(ctx, caller, t, identity.Select)
+		if err == nil && len(g.watches) > 0 {
+			g.readBy, err = r.awaitState(ctx)
+		}
 		if err != nil {
 			if !inherits {
 				g.close()

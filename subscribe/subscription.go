@@ -54,7 +54,6 @@ type Subscription struct {
 
 	sight atomic.Pointer[sight]
 	stale atomic.Bool   // sight may not be right any more
-	fresh bool          // sight is newer than the next event
 	poke  chan struct{} // wakes a Next that waits for the feed; capacity 1
 
 	held atomic.Pointer[message] // holds the events returned last, if they came from receiver
@@ -104,6 +103,7 @@ func (s *Subscription) start(ctx context.Context, q Request, compile func(*mater
 	}
 	if q.From == nil {
 		s.from = l.Position()
+		s.checkSight()
 	} else {
 		s.from = *q.From
 	}
@@ -134,6 +134,7 @@ func (s *Subscription) openInitialRows(ctx context.Context) error {
 	if err := l.Wait(ctx, s.from); err != nil {
 		return fmt.Errorf("wait for the view's position: %w", err)
 	}
+	s.checkSight()
 	rows, err := newInitialRows(&s.registry.options, s.view, s.query, s.request.LastRows)
 	s.initial = rows
 	return err

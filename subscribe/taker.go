@@ -63,7 +63,7 @@ func (s *Subscription) act() (woken bool) {
 		if attached && !waiting {
 			return false
 		}
-		if !attached || s.taker == nil || s.request.Coalesce || s.stale.Load() || s.isOutdated() || !s.pass() {
+		if !attached || s.taker == nil || s.request.Coalesce || s.mayBeOutdated() || !s.pass() {
 			s.lent = false
 			s.nudge()
 			return true

@@ -1,0 +1,141 @@
+package subscribe
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// maxInterim is how many changes of its sets a subscription may lag behind without a reset.
+const maxInterim = 128
+
+var errTooManyInterim = errors.New("subscribe: the sets of the policies have changed too often")
+
+// setChange is a log entry that has changed one of the sets of a sight.
+type setChange struct {
+	part      log.Part
+	timestamp int64
+}
+
+// awaitState waits until the log shows everything that the state has, and returns that position. The
+// state is committed first, so it may be slightly ahead.
+func (r *Registry) awaitState(ctx context.Context) (log.Position, error) {
+	view, err := r.options.Materializer.View()
+	if err != nil {
+		return log.Position{}, fmt.Errorf("open view: %w", err)
+	}
+	at := view.Position()
+	if err := view.Close(); err != nil {
+		return log.Position{}, fmt.Errorf("close view: %w", err)
+	}
+	return at, r.options.Log.Wait(ctx, at)
+}
+
+// setsHold reports whether the sets of g are unchanged from g.checked to the end of the log. It reads
+// the changes that the feeds have not published yet.
+func (r *Registry) setsHold(g *sight) bool {
+	end := r.options.Log.Position()
+	for _, rc := range g.watches {
+		from := g.checked.Max(rc.position())
+		if changes, err := r.setChanges(rc, from, 0); err != nil || len(changes) > 0 {
+			return false
+		}
+	}
+	g.checked = end
+	return true
+}
+
+// setChanges returns the entries after a position that have changed the set of a watch. It stops as
+// soon as it has more than limit.
+func (r *Registry) setChanges(watch *receiver, from log.Position, limit int) ([]setChange, error) {
+	q, scratch := watch.query(), r.getBatch()
+	defer r.putBatch(scratch)
+	var found []setChange
+	err := r.eachChange(q.table, from, func(c materializer.Change) bool {
+		if len(found) > 0 && found[len(found)-1].part.Index == c.Index {
+			return true
+		}
+		scratch.reset()
+		rows, err := decodeRows(q.table, c)
+		if err == nil {
+			err = q.emit(scratch, rows, noCursor)
+		}
+		if err != nil || len(scratch.events) > 0 {
+			found = append(found, setChange{log.Part{Group: watch.feed.group, Index: c.Index}, c.Timestamp})
+		}
+		return len(found) <= limit
+	})
+	return found, err
+}
+
+// setChangesSince returns the changes of the sets of g that are not earlier than a change of another
+// table, in order. Entries of different Raft groups are ordered by their timestamps.
+func (r *Registry) setChangesSince(g *sight, first materializer.Change) ([]setChange, error) {
+	l := r.options.Log
+	var all []setChange
+	for _, rc := range g.watches {
+		from := log.PositionOf(log.Part{Group: rc.feed.group, Index: first.Index - 1})
+		if t := rc.feed.table; rc.feed.group != l.GroupOf(first.Partition) {
+			var err error
+			if from, err = l.PositionAtTime(t.ID, t.Partitions, first.Timestamp); err != nil {
+				return nil, err
+			}
+		}
+		changes, err := r.setChanges(rc, from, maxInterim)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, changes...)
+	}
+	slices.SortStableFunc(all, func(a, b setChange) int {
+		return cmp.Or(cmp.Compare(a.timestamp, b.timestamp), cmp.Compare(a.part.Index, b.part.Index))
+	})
+	if all = slices.Compact(all); len(all) > maxInterim {
+		return nil, errTooManyInterim
+	}
+	return all, nil
+}
+
+// interimQueries returns the other forms that the query now has had for the caller of g since the
+// first change of its table after a position. A row version from that time may have been overwritten
+// while one of them hid it. The rows of a stream are never overwritten, so it has none.
+func (r *Registry) interimQueries(ctx context.Context, g *sight, now *liveQuery, from log.Position) ([]*liveQuery, error) {
+	if len(g.watches) == 0 || now.table.Kind == materializer.Stream {
+		return nil, nil
+	}
+	var first *materializer.Change
+	if err := r.eachChange(now.table, from, func(c materializer.Change) bool { first = &c; return false }); err != nil || first == nil {
+		return nil, err
+	}
+	past := policy.Past{Position: r.options.Log.Position(), Rights: r.options.Materializer.Catalog().Rights()}
+	changes, err := r.setChangesSince(g, *first)
+	if err != nil {
+		return nil, err
+	}
+	var interim []*liveQuery
+	for _, c := range slices.Backward(changes) {
+		past.Position = withPart(past.Position, log.Part{Group: c.part.Group, Index: c.part.Index - 1})
+		bound, err := r.policies.Earlier(ctx, g.caller, now.table, past)
+		if err != nil {
+			return nil, err
+		}
+		v := visibility{owner: g.owner, policy: bound.Using, text: textOf(bound.Using)}
+		if v.text == now.bound.text {
+			continue
+		}
+		q, err := r.queries.seenBy(now, now.table, v)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(interim, q) {
+			interim = append(interim, q)
+		}
+	}
+	return interim, nil
+}
