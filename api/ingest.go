@@ -49,7 +49,8 @@ type ingest struct {
 	csv     *tabular.CSV // behind rows; nil for other formats
 	drafter *rowjson.Drafter
 	write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) // does not keep b
-	key     string                                                                              // idempotency key of the body, scoped; chunk n has key/n
+	key     string                                                                              // idempotency key of the body; chunk n has key/n
+	scope   string                                                                              // of key
 	caller  string
 	atomic  bool  // the body is one chunk or is refused
 	turn    *turn // of the body among the writes of a connection; nil: it needs no order
@@ -149,7 +150,7 @@ func (in *ingest) cut(row []byte) (*chunk, []byte, error) {
 		return nil, nil, notAtomic()
 	}
 	if in.key != "" {
-		c.batch.IdempotencyKey = in.key + "/" + strconv.Itoa(in.cuts)
+		c.batch.IdempotencyKey = in.key + "/" + strconv.Itoa(in.cuts) + in.scope
 		c.batch.Fingerprint = in.sum(err != nil)
 	}
 	in.cuts++

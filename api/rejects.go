@@ -30,7 +30,7 @@ func (s *Server) rejectsOf(ctx context.Context, caller identity.Caller, name, fi
 		return nil, nil //nolint:nilnil // most requests have none
 	}
 	first, err := strconv.ParseInt(cmp.Or(firstRow, "1"), 10, 64)
-	if err != nil || first < 1 {
+	if err != nil || first < 1 || first > 1<<62 {
 		return nil, problem.New(problem.BadRequest, "%s is the number of a row, from 1", firstRowOption)
 	}
 	namespace, table, ok := strings.Cut(name, ".")

@@ -42,7 +42,9 @@ func (s *Server) routes() []route { return append(s.ownRoutes(), s.schemaRoutes(
 
 func (s *Server) ownRoutes() []route {
 	live := append(membersOf(reflect.TypeFor[wire.SubscribeRequest]()), auth.TicketParameter)
-	running := new(runningRequests)
+	running := &runningRequests{scope: func(c *identity.Caller, key, sql string) string {
+		return s.engine.Policies().KeyScope(c, key, sql)
+	}}
 	return []route{
 		{http.MethodGet, "/", identity.Public, s.home, nil},
 		{http.MethodGet, "/openapi.json", identity.Public, s.openAPI, nil},

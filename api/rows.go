@@ -94,7 +94,7 @@ func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) 
 	if atomic && rejects != nil {
 		return nil, nil, problem.New(problem.BadRequest, "atomic writes all rows or none, and rejects leaves some out: say one of them")
 	}
-	key, err := rowsKey(caller, r.Header.Get("Idempotency-Key"))
+	key, scope, err := s.rowsKey(&caller, r.Header.Get("Idempotency-Key"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -117,7 +117,7 @@ func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) 
 		}
 	}
 	in = &ingest{
-		rows: rows, csv: format.csv, drafter: drafter, write: s.engine.Write, key: key, caller: caller.Name, atomic: atomic,
+		rows: rows, csv: format.csv, drafter: drafter, write: s.engine.Write, key: key, scope: scope, caller: caller.Name, atomic: atomic,
 		turn: turnOf(r.Context()), rejects: rejects,
 	}
 	return in, func() {
@@ -176,10 +176,12 @@ func checkIdempotencyKey(key string) error {
 	return nil
 }
 
-// rowsKey returns the key under which the rows of a caller's request are remembered, "" for none.
-func rowsKey(caller identity.Caller, key string) (string, error) {
-	if err := checkIdempotencyKey(key); err != nil || key == "" {
-		return "", err
+// rowsKey returns the key under which the rows of a caller's request are remembered, "" for none,
+// and its scope.
+func (s *Server) rowsKey(caller *identity.Caller, given string) (key, scope string, err error) {
+	if err := checkIdempotencyKey(given); err != nil || given == "" {
+		return "", "", err
 	}
-	return "rows/" + url.PathEscape(caller.Name) + "/" + key, nil // a name may have a slash too
+	key = "rows/" + url.PathEscape(caller.Name) + "/" + given // a name may have a slash too
+	return key, s.engine.Policies().KeyScope(caller, given, ""), nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -33,8 +34,9 @@ func (s *Server) mintToken(c echo.Context) error {
 	if q.Role != "" {
 		q.Roles = slices.Insert(q.Roles, 0, q.Role)
 	}
+	seconds := min(max(q.TTLSeconds, -1), math.MaxInt32) // Mint refuses both, and neither overflows
 	token, expires, err := s.auth.Mint(c.Request().Context(), &service, auth.Grant{
-		User: q.User, Roles: q.Roles, Claims: q.Claims, Age: time.Duration(q.TTLSeconds) * time.Second,
+		User: q.User, Roles: q.Roles, Claims: q.Claims, Age: time.Duration(seconds) * time.Second,
 	})
 	if err != nil {
 		return err

@@ -40,6 +40,10 @@ func TestSignIn(t *testing.T) {
 	}
 
 	s.sql(`GRANT impersonator TO ann; GRANT member TO ann`)
+	for _, seconds := range []string{"-1", "86401", "18446744134", "-18446744013", "36028797018963968", "9223372036854775807"} {
+		body := strings.NewReader(`{"user": "u1", "ttl_seconds": ` + seconds + `}`)
+		closed.checkError(closed.do(http.MethodPost, "/v1/auth/token", body, "Authorization", ann), seconds, problem.BadRequest)
+	}
 	var token wire.TokenReply
 	closed.do(http.MethodPost, "/v1/auth/token", strings.NewReader(`{"user": "u1", "role": "member", "ttl_seconds": 60}`), "Authorization", ann).decode(t, &token)
 	me = wire.Me{}

@@ -172,13 +172,13 @@ func (s *Server) draft(w *runWrite, caller identity.Caller, drafter *rowjson.Dra
 	if most := stricter(s.limits.RowsBody, int64(s.quotas.Of(&caller).Body)); most > 0 && int64(len(w.request.Body)) > most {
 		return &http.MaxBytesError{Limit: most}
 	}
-	key, err := rowsKey(caller, w.request.IdempotencyKey)
+	key, scope, err := s.rowsKey(&caller, w.request.IdempotencyKey)
 	if err != nil {
 		return err
 	}
 	rows := tabular.NewJSON(bytes.NewReader(w.request.Body), buf, s.limits.Row)
 	rows.End = drafter.End
-	w.rows = &ingest{rows: rows, drafter: drafter, key: key, caller: caller.Name, atomic: w.request.Atomic}
+	w.rows = &ingest{rows: rows, drafter: drafter, key: key, scope: scope, caller: caller.Name, atomic: w.request.Atomic}
 	w.rows.last.chunk, err = w.rows.only()
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -25,15 +26,20 @@ const checkShare = 16
 // because apply cannot be interrupted: all steps then take about an eighth of that time.
 func (w *Writer) allowance(ctx context.Context) expr.Allowance {
 	steps := cmp.Or(w.steps, expr.DefaultSteps)
-	caller, ok := identity.FromContext(ctx)
-	if !ok || w.catalog == nil {
-		return expr.AllowanceOf(steps)
-	}
-	all := w.catalog().Rights()
-	if limit := all.LimitsOf(&caller).Within(all.TokenLimits(&caller)).Statement; limit > 0 {
+	if limit := w.statementLimit(ctx); limit > 0 {
 		steps = min(steps, max(limit.Nanoseconds()/256, 1<<20))
 	}
 	return expr.AllowanceOf(steps)
+}
+
+// statementLimit returns the time limit of the caller's statements, or 0 if there is none.
+func (w *Writer) statementLimit(ctx context.Context) time.Duration {
+	caller, ok := identity.FromContext(ctx)
+	if !ok || w.catalog == nil {
+		return 0
+	}
+	all := w.catalog().Rights()
+	return all.LimitsOf(&caller).Within(all.TokenLimits(&caller)).Statement
 }
 
 // maxExpressionBytes bounds the expressions of a batch before it is encoded. Its mutations share a

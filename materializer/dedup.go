@@ -1,9 +1,13 @@
 package materializer
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -80,6 +84,32 @@ func replyKey(idempotencyKey []byte) []byte {
 	return append([]byte{metaReply}, idempotencyKey...)
 }
 
+// KeyScope returns a suffix for idempotency keys that separates callers who have the same name. A
+// reply is remembered under each of the scopes, and a batch that has one of them repeats it. No
+// scope is empty or contains NUL.
+func KeyScope(scopes ...string) string {
+	return scopeMark + strings.Join(slices.Compact(scopes), scopeMark)
+}
+
+const scopeMark = "\x00"
+
+// scopedKeys returns the keys under which the reply to an idempotency key is stored: one for each of
+// its scopes, or the key itself if it has none.
+func scopedKeys(key []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		base, scopes, scoped := bytes.Cut(key, []byte(scopeMark))
+		if !scoped {
+			yield(key)
+			return
+		}
+		for scope := range bytes.SplitSeq(scopes, []byte(scopeMark)) {
+			if !yield(slices.Concat(base, []byte(scopeMark), scope)) {
+				return
+			}
+		}
+	}
+}
+
 func replyOrderKey(number uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{metaReplyOrder}, number)
 }
@@ -123,9 +153,22 @@ func (d *dedup) remembered() IdempotencyStats {
 	return r
 }
 
-// remembered looks up the reply to an idempotency key at time now. A reply that is older than m
-// counts as forgotten, whether it still lies there or not.
+// remembered looks up the reply to an idempotency key at time now. A reply that is stored without a
+// scope, as earlier releases did, belongs to every scope.
 func (s *step) remembered(key []byte, now int64, m IdempotencyLimits) (reply, bool, error) {
+	base, _, scoped := bytes.Cut(key, []byte(scopeMark))
+	if scoped {
+		for key := range scopedKeys(key) {
+			if r, ok, err := s.replyUnder(key, now, m); ok || err != nil {
+				return r, ok, err
+			}
+		}
+	}
+	return s.replyUnder(base, now, m)
+}
+
+// replyUnder reads a stored reply. One that is older than m counts as forgotten.
+func (s *step) replyUnder(key []byte, now int64, m IdempotencyLimits) (reply, bool, error) {
 	if d := s.m.dedup; d.filter.isNew(key, d.head) {
 		return reply{}, false, nil
 	}
@@ -146,8 +189,10 @@ func (s *step) remember(key []byte, r reply, m IdempotencyLimits) error {
 	r.number = d.next
 	order := appendBytes(binary.AppendVarint(nil, r.timestamp), key)
 	s.write(s.meta, replyOrderKey(d.next), order)
-	s.write(s.meta, replyKey(key), appendReply(nil, r))
-	d.filter.add(key, d.next)
+	for key := range scopedKeys(key) {
+		s.write(s.meta, replyKey(key), appendReply(nil, r))
+		d.filter.add(key, d.next)
+	}
 	d.next++
 	if err := s.forget(r.timestamp, m); err != nil {
 		return err
@@ -205,11 +250,14 @@ func (s *step) oldest() ([]byte, error) {
 // forgetReply removes the oldest reply, which key once had. The key may have been used again since.
 func (s *step) forgetReply(key []byte) error {
 	d := s.m.dedup
-	raw, err := s.read(s.meta, replyKey(key))
-	if err != nil {
-		return err
-	}
-	if raw != nil {
+	for key := range scopedKeys(key) {
+		raw, err := s.read(s.meta, replyKey(key))
+		if err != nil {
+			return err
+		}
+		if raw == nil {
+			continue
+		}
 		r, err := decodeReply(raw)
 		if err != nil {
 			return err

@@ -57,6 +57,33 @@ func TestReplay(t *testing.T) {
 	l.verify()
 }
 
+func TestScopesOfKeys(t *testing.T) {
+	l := newLedger(t)
+	l.idempotencyLimits.Keys = 4
+	users := l.createTable(usersTable(1))
+	for i, c := range []struct {
+		key      string
+		replayed bool
+	}{
+		{"k" + KeyScope("a", "b"), false},
+		{"k" + KeyScope("a", "c"), true},
+		{"k" + KeyScope("c", "b"), true},
+		{"k" + KeyScope("c", "c"), false},
+		{"old", false}, // as an earlier release has stored it
+		{"old" + KeyScope("a", "b"), true},
+		{"k", false},
+		{strings.Repeat("k", MaxIdempotencyKey) + KeyScope("a"), false},
+	} {
+		if r, err := l.writeOnce(c.key, 1, l.row(users, Insert, big(int64(i)), str("x"), big(1))); err != nil || r.Replayed != c.replayed {
+			t.Errorf("%q: replayed %t, %v", c.key, r.Replayed, err)
+		}
+	}
+	if n := l.replies(); n != 4 { // the first is forgotten under both of its scopes
+		t.Errorf("%d replies are remembered", n)
+	}
+	l.verify()
+}
+
 func TestReplayWithinStep(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))

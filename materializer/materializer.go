@@ -66,6 +66,7 @@ type Materializer struct {
 	outdated map[log.TableID]bool
 
 	reserved reservations // shared by its Writers
+	pacer    pacer
 
 	notifying sync.Mutex // held while listeners are called
 	notified  *Catalog

@@ -66,7 +66,8 @@ type Assignment struct {
 
 // Batch is the mutations that one writer proposes together: all of them are applied, or none.
 type Batch struct {
-	// begins with protocol and caller, so that no two clients share one; empty: none
+	// begins with protocol and caller, so that no two clients share one, and may end in a KeyScope;
+	// empty: none
 	IdempotencyKey string
 
 	// hash of the request behind IdempotencyKey: the same key with another is refused

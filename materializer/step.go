@@ -96,6 +96,7 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	if err != nil {
 		return nil, err
 	}
+	s.m.all.pacer.charge(s.reader.caller, s.applier.meter().Worked()-ordinarySteps*int64(len(s.applied)+ordinaryRows), meta.Timestamp)
 	if refused != nil {
 		s.m.metrics.refused.Inc()
 		return refused, nil

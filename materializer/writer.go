@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 )
 
 // MaxIdempotencyKey is the longest idempotency key in bytes, including what the protocol puts
-// before the client's key.
+// before the client's key, but not its KeyScope.
 const MaxIdempotencyKey = 512
 
 // Proposer is what the Writer needs of the log. The batch belongs to the Writer again when it returns.
@@ -35,6 +36,7 @@ type Writer struct {
 	steps             int64           // of the budget of batches; 0: the default
 	catalog           func() *Catalog // has the limits of roles; nil: there are none
 	reserved          *reservations
+	pacer             *pacer
 }
 
 // NewWriter returns a Writer over a log of one group, with the default IdempotencyLimits.
@@ -54,7 +56,7 @@ func NewWriter(p Proposer) *Writer {
 
 // Writer returns a Writer over the log of all groups.
 func (m *Materializer) Writer(p GroupProposer) *Writer {
-	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, reserved: &m.reserved}
+	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, reserved: &m.reserved, pacer: &m.pacer}
 	if len(m.groups) > 1 {
 		w.state = m
 	}
@@ -93,7 +95,7 @@ func (w *Writer) Write(ctx context.Context, b *Batch) (WriteReceipt, error) {
 	if err := b.checkExpressions(); err != nil {
 		return WriteReceipt{}, err
 	}
-	group, err := w.prepare(ctx, b)
+	group, err := w.admit(ctx, b)
 	if err != nil {
 		return WriteReceipt{}, err
 	}
@@ -107,6 +109,16 @@ func (w *Writer) Write(ctx context.Context, b *Batch) (WriteReceipt, error) {
 		w.copyDefinitions(ctx, b)
 	}
 	return out, err
+}
+
+// admit waits until the caller may propose b, and returns its group.
+func (w *Writer) admit(ctx context.Context, b *Batch) (log.GroupID, error) {
+	if w.pacer != nil && w.pacer.isActive() && w.statementLimit(ctx) > 0 {
+		if err := w.pacer.wait(ctx, b.Caller); err != nil {
+			return 0, err
+		}
+	}
+	return w.prepare(ctx, b)
 }
 
 // Written is what became of one batch of several.
@@ -126,7 +138,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*Batch, o log.ProposeOp
 		}
 		return all
 	}
-	group, err := w.prepare(ctx, batches[0])
+	group, err := w.admit(ctx, batches[0])
 	if err != nil {
 		for i := range all {
 			all[i].Err = err
@@ -157,7 +169,10 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*Batch, o log.ProposeOp
 	return all
 }
 
-func hasLongKey(b *Batch) bool { return len(b.IdempotencyKey) > MaxIdempotencyKey }
+func hasLongKey(b *Batch) bool {
+	key, _, _ := strings.Cut(b.IdempotencyKey, scopeMark)
+	return len(key) > MaxIdempotencyKey
+}
 
 func decodeReceipt(receipt log.Receipt) (WriteReceipt, error) {
 	r, err := decodeResult(receipt.Result)

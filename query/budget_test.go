@@ -114,3 +114,69 @@ func TestQueryWhoseThreadsLackMemoryRunsWithOne(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestSelectsAgreeOnAPolicyOverBudget(t *testing.T) {
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT); INSERT INTO t VALUES (1, 'x'), (2, 'y'); CREATE USER ann;
+		GRANT SELECT ON t TO ann; CREATE POLICY p ON t USING (starts_with(repeat(body, 34000000), 'x'))`)
+	for _, sql := range []string{"SELECT id FROM t", "SELECT id FROM t WHERE id = 1", "SELECT id FROM t WHERE id IN (1, 2)"} {
+		var c collect
+		if s.must(s.Run(as("ann"), Request{SQL: sql}, &c)); c.results[0].lines() != "1\n" {
+			t.Errorf("%s: got %q", sql, c.results[0].lines())
+		}
+	}
+}
+
+func TestFailingSubqueryOpensNoRows(t *testing.T) {
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE bans (id INT PRIMARY KEY, member TEXT, level TEXT);
+		INSERT INTO t VALUES (1); INSERT INTO bans VALUES (1, 'ann', 'SECRET'), (2, 'bob', '0'), (3, 'bob', NULL);
+		CREATE USER ann; CREATE USER bob; GRANT SELECT ON t TO ann, bob`)
+	const own = " FROM bans b WHERE member = current_user_id()"
+	for _, using := range []string{
+		"NOT EXISTS (SELECT 1" + own + " AND level::INT > 0)",
+		"NOT EXISTS (SELECT 1" + own + " AND NOT (level::INT <= 0 OR id < 0))",
+		"NOT EXISTS (SELECT 1" + own + " AND level::INT > 0 AND b.id = t.id)",
+		"NOT EXISTS (SELECT 1" + own + " AND level::INT = t.id)",
+		"NOT EXISTS (SELECT 1" + own + " AND level = 1)",
+		"NOT EXISTS (SELECT 1" + own + " AND level::BOOLEAN)",
+		"NOT EXISTS (SELECT 1" + own + " AND id IN (SELECT id" + own + " AND level::INT > 0))",
+		"NOT EXISTS (SELECT 1 FROM bans WHERE id = replace(current_user_id(), 'bob', '9')::INT)",
+		"EXISTS (SELECT 1" + own + " AND level::INT > 0) = false",
+		"id NOT IN (SELECT id" + own + " AND level::INT > 0)",
+		"(id IN (SELECT level::INT" + own + ")) IS NOT TRUE",
+		"(SELECT id" + own + " AND level::INT > 0) IS NULL",
+	} {
+		s.exec("DROP POLICY IF EXISTS p ON t; CREATE POLICY p ON t USING (" + using + ")")
+		var c collect
+		if err := s.Run(as("bob"), Request{SQL: "SELECT id FROM t"}, &c); err != nil || c.results[0].lines() != "1\n" {
+			t.Errorf("%s: the row of another user has an effect: %v, %v", using, c.results, err)
+		}
+		err := s.Run(as("ann"), Request{SQL: "SELECT id FROM t"}, drop{})
+		if !problem.Is(err, problem.InvalidValue) || strings.Contains(err.Error(), "SECRET") {
+			t.Errorf("%s: got %v", using, err)
+		}
+	}
+	// The failing row may arrive after the policy was bound.
+	s.exec("INSERT INTO bans VALUES (4, 'bob', 'SECRET')")
+	if err := s.Run(as("bob"), Request{SQL: "SELECT id FROM t"}, drop{}); !problem.Is(err, problem.InvalidValue) {
+		t.Errorf("after a change: %v", err)
+	}
+}
+
+func TestExpensiveWritesOfALimitedUserArePaced(t *testing.T) {
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT); INSERT INTO t VALUES (1, 'x'); CREATE USER ann; CREATE USER bob;
+		GRANT SELECT, UPDATE ON t TO ann, bob; ALTER USER ann SET (statement = '1h'); ALTER USER bob SET (statement = '1h')`)
+	const cheap, expensive = "UPDATE t SET body = 'x' WHERE id = 1", "UPDATE t SET body = left(repeat(body, 5000000), 1) WHERE id = 1"
+	// On a busy machine the pause may be over before the next write arrives.
+	for range 20 {
+		s.must(s.Run(as("ann"), Request{SQL: expensive}, drop{}))
+		err := s.Run(as("ann"), Request{SQL: cheap, Timeout: 200 * time.Millisecond}, drop{})
+		if s.must(s.Run(as("bob"), Request{SQL: cheap}, drop{})); problem.Is(err, problem.RateLimited) {
+			s.must(s.Run(as("ann"), Request{SQL: cheap}, drop{}))
+			return
+		}
+	}
+	t.Error("no write had to wait")
+}

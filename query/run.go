@@ -52,7 +52,7 @@ func (e *Engine) Run(ctx context.Context, r Request, out Sink) error {
 	if err := e.Log.Reach(ctx, r.AtLeast); err != nil {
 		return call.AsProblem(ctx, err)
 	}
-	return e.runAll(ctx, c, pieces, write.Terms{Once: r.once(caller), Steps: r.NotAtomic}, out)
+	return e.runAll(ctx, c, pieces, write.Terms{Once: e.once(&r, &caller), Steps: r.NotAtomic}, out)
 }
 
 // check finds what is wrong with a batch before any of it runs.
@@ -135,11 +135,14 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 }
 
 // once identifies the request, if that has an idempotency key.
-func (r *Request) once(caller identity.Caller) write.Once {
+func (e *Engine) once(r *Request, caller *identity.Caller) write.Once {
 	if r.IdempotencyKey == "" {
 		return write.Once{}
 	}
-	return write.Once{User: caller.Name, Key: r.IdempotencyKey, Fingerprint: r.fingerprint(caller.Name)}
+	return write.Once{
+		User: caller.Name, Key: r.IdempotencyKey, Scope: e.policies.KeyScope(caller, r.IdempotencyKey, r.SQL),
+		Fingerprint: r.fingerprint(caller.Name),
+	}
 }
 
 // fingerprint hashes what the client sent. The hash is stored, and who has it could try which

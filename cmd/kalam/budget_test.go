@@ -152,7 +152,23 @@ func TestExpensiveStatementsFailAloneUnderAMemoryCap(t *testing.T) {
 // BenchmarkWritesBesideExpensiveStatements reports the p99 latency of one user's writes, alone and
 // while a limited user sends expensive statements on four connections without a pause.
 func BenchmarkWritesBesideExpensiveStatements(b *testing.B) {
+	var refused []string
+	for _, s := range expensiveStatements {
+		refused = append(refused, s.sql)
+	}
+	b.Run("refused", func(b *testing.B) { writeBeside(b, refused...) })
+	b.Run("within the budget", func(b *testing.B) { writeBeside(b, affordableWrite) })
+}
+
+// affordableWrite takes nearly all steps of a user whose statements may take a second.
+const affordableWrite = `UPDATE notes SET body = 'x' WHERE id = 1 AND NOT regexp_matches(repeat(body, 1000), '(x?){30}y')`
+
+func writeBeside(b *testing.B, statements ...string) {
+	b.Helper()
 	_, _, limited, other := startWithTwoUsers(b, "1s")
+	if _, err := limited.SQL(b.Context(), affordableWrite); err != nil {
+		b.Fatal(err)
+	}
 	p99 := func() float64 {
 		took := make([]time.Duration, b.N)
 		for i := range took {
@@ -173,7 +189,7 @@ func BenchmarkWritesBesideExpensiveStatements(b *testing.B) {
 	for first := range 4 {
 		senders.Go(func() {
 			for i := first; ctx.Err() == nil; i++ {
-				_, _ = limited.SQL(ctx, expensiveStatements[i%len(expensiveStatements)].sql)
+				_, _ = limited.SQL(ctx, statements[i%len(statements)])
 			}
 		})
 	}

@@ -47,6 +47,7 @@ type Budget struct {
 	own      int64 // steps left of the row's allowance; if negative, they are owed to shared
 	room     int64 // bytes that the row may take
 	exceeded bool
+	worked   int64 // steps that were spent before it was exceeded
 
 	row  Row
 	read uint64 // bit i%64: column i of row has added to the allowance
@@ -113,6 +114,9 @@ func (b *Budget) Spend(c Cost) error {
 func (b *Budget) take(c Cost) bool {
 	b.spent, b.own = b.spent.plus(c), b.own-c.Steps
 	if b.own+b.shared < 0 || b.spent.Steps > b.limit.MaxSteps || b.spent.Bytes > b.room {
+		if !b.exceeded {
+			b.worked = b.spent.Steps - c.Steps
+		}
 		b.exceeded = true
 	}
 	return !b.exceeded
@@ -124,6 +128,14 @@ func (b *Budget) Spent() Cost {
 		return Cost{}
 	}
 	return b.spent
+}
+
+// Worked returns the steps that b has paid since Reset, without those that it has refused.
+func (b *Budget) Worked() int64 {
+	if b.Exceeded() {
+		return b.worked
+	}
+	return b.Spent().Steps
 }
 
 // Exceeded reports whether b has refused some work.

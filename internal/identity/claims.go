@@ -42,6 +42,25 @@ func (l Login) AllClaims() map[string]string {
 	return all
 }
 
+// StableClaims returns AllClaims without those that differ between two tokens of the same person.
+// If paths is not nil, it returns only the claims that Claim finds for them.
+func (l Login) StableClaims(paths []string) map[string]string {
+	wanted := map[string]bool{}
+	for _, path := range paths {
+		wanted[dotted(path)] = true
+	}
+	claims := l.AllClaims()
+	maps.DeleteFunc(claims, func(path, _ string) bool {
+		name, _, _ := strings.Cut(path, ".")
+		return slices.Contains(sessionClaims, name) || paths != nil && !wanted[path]
+	})
+	return claims
+}
+
+// sessionClaims describe a token or a sign-in, in the standards and at common providers.
+var sessionClaims = strings.Fields(`exp iat nbf jti nonce auth_time at_hash c_hash s_hash rt_hash acr amr aal
+	sid session_id session_state origin_jti event_id uti rh aio fva`)
+
 // PathStep is a regular expression for a step of a JSONPath that is an index or a quoted name, and
 // has the index or name in one of its three groups. A JSONPath becomes a dotted path when a dot and
 // that group replace each such step, and the leading "$." is removed.

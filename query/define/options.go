@@ -88,7 +88,7 @@ func duration(o parse.Option) (limit.Duration, error) {
 	}
 	n, err := strconv.ParseInt(fields[0], 10, 64)
 	unit := unitOf(strings.TrimSuffix(strings.ToLower(fields[len(fields)-1]), "s"))
-	if err != nil || len(fields) != 2 || unit == 0 || n > int64(1<<62)/int64(unit) {
+	if err != nil || len(fields) != 2 || unit == 0 || n < 0 || n > int64(1<<62)/int64(unit) {
 		return 0, invalidOption(o, "a duration").WithHint("write '36h', '7 days' or a number of seconds")
 	}
 	return limit.Duration(time.Duration(n) * unit), nil

@@ -130,13 +130,13 @@ func (b *binding) one(t *materializer.Table, p *rights.Policy) (using, check exp
 	}
 	if p.Using == "" {
 		using = truth(p.Restrictive)
-	} else if using, err = b.condition(t, read.using); err != nil {
+	} else if using, err = b.condition(t, read.using, false); err != nil {
 		return nil, nil, err
 	}
 	if p.Check == "" {
 		return using, using, nil
 	}
-	check, err = b.condition(t, read.check)
+	check, err = b.condition(t, read.check, false)
 	return using, check, err
 }
 
@@ -160,13 +160,14 @@ func (b *binding) parsedOf(p *rights.Policy) (*parsed, error) {
 }
 
 // condition binds a condition over the rows of t. Its result is true, not nil, if there is none.
-func (b *binding) condition(t *materializer.Table, c parse.Condition) (expr.Node, error) {
+// strict says that it is the WHERE of a strict subquery.
+func (b *binding) condition(t *materializer.Table, c parse.Condition, strict bool) (expr.Node, error) {
 	if c.Node == nil {
 		return truth(true), nil
 	}
 	var failed error
 	out := expr.Rewrite(c.Node, func(n expr.Node) expr.Node {
-		if cast, ok := n.(expr.Cast); ok {
+		if cast, ok := n.(expr.Cast); ok && !strict {
 			return possible(cast)
 		}
 		if b, ok := n.(expr.Binary); ok {
@@ -177,8 +178,9 @@ func (b *binding) condition(t *materializer.Table, c parse.Condition) (expr.Node
 			return n
 		}
 		if call.Name == parse.MemberCall {
-			i := call.Args[0].(expr.Literal).Value.Int() //nolint:forcetypeassert // parse makes it
-			n, failed = b.member(t, c.Members[i], call.Args[1:])
+			i := memberOf(call)
+			m := c.Members[i]
+			n, failed = b.member(t, m, call.Args[1:], strict || m.Scalar || !onlyAddsRows(c.Node, i))
 			return n
 		}
 		if v, ok, err := b.callerValue(call); ok || err != nil {
@@ -188,6 +190,21 @@ func (b *binding) condition(t *materializer.Table, c parse.Condition) (expr.Node
 		return n
 	})
 	return out, failed
+}
+
+// memberOf returns the index of the subquery for which a parse.MemberCall stands.
+func memberOf(call expr.Call) int64 {
+	return call.Args[0].(expr.Literal).Value.Int() //nolint:forcetypeassert // parse makes it
+}
+
+// onlyAddsRows reports whether subquery i is joined to the condition n by AND and OR alone. A row
+// that such a subquery misses cannot make the condition true.
+func onlyAddsRows(n expr.Node, i int64) bool {
+	if b, ok := n.(expr.Binary); ok && (b.Op == "AND" || b.Op == "OR") {
+		return onlyAddsRows(b.L, i) || onlyAddsRows(b.R, i)
+	}
+	call, ok := n.(expr.Call)
+	return ok && call.Name == parse.MemberCall && memberOf(call) == i
 }
 
 // possible returns the cast of a claim that has no value of the type as NULL.

@@ -40,6 +40,9 @@ type Set struct {
 // Shows reports whether a row of the table exists for the caller. row has the newest schema.
 func (b *Bound) Shows(row expr.Row) bool { return holds(b.using, row) }
 
+// Evaluate is like Shows, but returns an error if the policies exceed their budget on the row.
+func (b *Bound) Evaluate(row expr.Row) (bool, error) { return b.using.Match(row) }
+
 // Admits reports whether the caller may write a row. row has the newest schema.
 func (b *Bound) Admits(row expr.Row) bool { return holds(b.check, row) }
 

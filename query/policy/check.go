@@ -39,9 +39,8 @@ func (k *checker) condition(t *materializer.Table, c parse.Condition) error {
 			return n
 		}
 		if call.Name == parse.MemberCall {
-			i := call.Args[0].(expr.Literal).Value.Int() //nolint:forcetypeassert // parse makes it
 			var result expr.Type
-			result, failed = k.member(t, c.Members[i], call.Args[1:])
+			result, failed = k.member(t, c.Members[memberOf(call)], call.Args[1:])
 			return unknown(result)
 		}
 		if _, ok, err := b.callerValue(call); ok || err != nil {

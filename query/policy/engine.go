@@ -31,7 +31,9 @@ type shared struct {
 	version uint64 // of the catalog that what follows belongs to
 	parsed  map[*rights.Policy]*parsed
 	bound   map[boundKey]*Bound
-	values  int // in bound
+	values  int         // in bound
+	claims  *claimPaths // nil: not known yet
+	scopes  map[scopeKey]string
 }
 
 // boundKey is what a Bound depends on, beside the catalog and the tables that were read.
@@ -134,5 +136,6 @@ func (e *Engine) remember(version uint64, key boundKey, b *Bound) {
 func (e *Engine) begin(version uint64) {
 	if version > e.version || e.bound == nil {
 		e.version, e.parsed, e.bound, e.values = version, map[*rights.Policy]*parsed{}, map[boundKey]*Bound{}, 0
+		e.claims, e.scopes = nil, map[scopeKey]string{}
 	}
 }

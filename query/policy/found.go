@@ -127,7 +127,7 @@ func (q *subquery) change(raw []byte, rows int) bool {
 	if err != nil {
 		return false
 	}
-	ok, err := q.filter.Match(&row)
+	ok, err := q.matches(&row)
 	if err != nil || !ok {
 		return err == nil
 	}

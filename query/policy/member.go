@@ -25,7 +25,7 @@ var errTooManyQueries = problem.New(problem.Unsupported,
 	"the policies of the table and of the tables that they read have more than %d subqueries", maxQueries)
 
 // member replaces a subquery by an expression over the row of t alone.
-func (b *binding) member(t *materializer.Table, m parse.Membership, values []expr.Node) (expr.Node, error) {
+func (b *binding) member(t *materializer.Table, m parse.Membership, values []expr.Node, strict bool) (expr.Node, error) {
 	of, err := tableOf(b.catalog, b.policy.Schema, m.Table)
 	if err != nil {
 		return nil, err
@@ -37,13 +37,16 @@ func (b *binding) member(t *materializer.Table, m parse.Membership, values []exp
 	if err != nil {
 		return nil, err
 	}
-	where, err := b.condition(of, m.Where)
+	where, err := b.condition(of, m.Where, strict)
 	if err != nil {
 		return nil, err
 	}
 	q := &subquery{
-		of: of, where: all([]expr.Node{visible, safe(of, where)}),
+		of: of, where: visible, strict: strict,
 		exists: m.Exists, scalar: m.Scalar, columns: m.Columns, values: values,
+	}
+	if err := q.restrict(where); err != nil {
+		return nil, err
 	}
 	if err := q.compile(t); err != nil {
 		return nil, err
@@ -70,11 +73,53 @@ type subquery struct {
 	columns []expr.Node // over of
 	values  []expr.Node // over the row of the policy: what the columns are compared with
 
+	// A strict subquery, such as that of NOT EXISTS, could show rows by missing one. Its where also
+	// holds for the rows for which a condition fails, and these are an error.
+	strict  bool
+	certain []expr.Filter // hold for the rows for which no condition fails
+
 	programs []*expr.Program // of columns
 	alike    []bool          // whether the value has the type of the column
 	filter   expr.Filter     // where, compiled
 	path     *access.Path    // to the rows
 	found    found
+}
+
+// restrict adds a condition to that of the subquery.
+func (q *subquery) restrict(n expr.Node) error {
+	holds := safe(q.of, n)
+	if !q.strict || !mayFail(q.of, n) && !converts(q.of, n, truth(true)) && !alwaysFails(q.of, n) {
+		q.where = all([]expr.Node{q.where, holds})
+		return nil
+	}
+	if alwaysFails(q.of, n) {
+		return q.failure()
+	}
+	certain, err := expr.CompileWhere(holds, q.of.Fields())
+	q.where, q.certain = all([]expr.Node{q.where, assumed(q.of, n, true)}), append(q.certain, certain)
+	return err
+}
+
+// failure is the error of a strict subquery. It omits the cause, which would quote a row that the
+// caller may not read.
+func (q *subquery) failure() error {
+	return problem.New(problem.InvalidValue, "its subquery cannot be evaluated for %s", q.of.QualifiedName()).
+		WithHint("correct the row or claim for which it fails, or use TRY_CAST in the policy")
+}
+
+// matches reports whether a row fulfils the condition.
+func (q *subquery) matches(row expr.Row) (bool, error) {
+	if ok, err := q.filter.Match(row); err != nil || !ok {
+		return false, err
+	}
+	for _, f := range q.certain {
+		if ok, err := f.Match(row); err != nil {
+			return false, err
+		} else if !ok {
+			return false, q.failure()
+		}
+	}
+	return true, nil
 }
 
 // compile checks the expressions, and moves values that are the same for all rows into the
@@ -100,7 +145,10 @@ func (q *subquery) compile(t *materializer.Table) error {
 				return err
 			}
 			if q.exists || !v.IsNull() {
-				q.exists, q.where = true, all([]expr.Node{q.where, safe(q.of, equal)})
+				if err := q.restrict(equal); err != nil {
+					return err
+				}
+				q.exists = true
 				q.columns, q.values = slices.Delete(slices.Clone(q.columns), i, i+1), slices.Delete(slices.Clone(q.values), i, i+1)
 				i--
 				continue
@@ -169,7 +217,7 @@ func (b *binding) scan(q *subquery) error {
 			return problem.New(problem.Unsupported, "its subquery looks at more than %d rows of %s", maxLooked, q.of.QualifiedName()).
 				WithHint("CREATE INDEX on the columns of %s that its WHERE compares", q.of.QualifiedName())
 		}
-		if ok, err := q.filter.Match(&row.Row); err != nil {
+		if ok, err := q.matches(&row.Row); err != nil {
 			return err
 		} else if !ok {
 			continue
@@ -215,14 +263,17 @@ func (q *subquery) take(row expr.Row, places map[string]int) error {
 }
 
 // valuesOf returns the values of the columns in a row. ok is false if one is NULL or fails: an error
-// would tell what is in the row. Only an exceeded budget is an error, because NOT EXISTS would hold
-// without a row that has a value.
+// would tell what is in the row. An exceeded budget is an error, and so is any failure in a strict
+// subquery.
 func (q *subquery) valuesOf(row expr.Row) (values []expr.Value, ok bool, err error) {
 	values = make([]expr.Value, len(q.programs))
 	for i, p := range q.programs {
 		v, err := p.Eval(row)
 		if problem.Is(err, problem.TooExpensive) {
 			return nil, false, err
+		}
+		if err != nil && q.strict {
+			return nil, false, q.failure()
 		}
 		if err != nil || v.IsNull() {
 			return nil, false, nil //nolint:nilerr // see above

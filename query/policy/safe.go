@@ -11,7 +11,7 @@ import (
 // safe returns a condition over the rows of t that is not true where n would fail. It is false if n
 // always does, as where a number is compared with the name of a user that is none.
 func safe(t *materializer.Table, n expr.Node) expr.Node {
-	if _, err := expr.CompileFilter(n, t.Fields()); problem.Is(err, problem.InvalidValue) || problem.Is(err, problem.OutOfRange) {
+	if alwaysFails(t, n) {
 		return truth(false)
 	}
 	parts := expr.Conjuncts(n)
@@ -36,6 +36,30 @@ func attempted(t *materializer.Table, n expr.Node) expr.Node {
 		return expr.Attempt(n)
 	}
 	return n
+}
+
+// assumed returns a condition in which each operand of AND, OR and NOT that fails has the value that
+// favors the result want.
+func assumed(t *materializer.Table, n expr.Node, want bool) expr.Node {
+	if b, ok := n.(expr.Binary); ok && (b.Op == "AND" || b.Op == "OR") {
+		b.L, b.R = assumed(t, b.L, want), assumed(t, b.R, want)
+		return b
+	}
+	if u, ok := n.(expr.Unary); ok && u.Op == "NOT" {
+		u.X = assumed(t, u.X, !want)
+		return u
+	}
+	if !mayFail(t, n) && !converts(t, n, truth(true)) {
+		return n
+	}
+	fails := expr.Unary{Op: "IS NULL", X: expr.Attempt(expr.Unary{Op: "IS NULL", X: expr.Unary{Op: "NOT", X: n}})}
+	return expr.Case{Whens: []expr.When{{Cond: fails, Then: truth(want)}}, Else: expr.Attempt(n)}
+}
+
+// alwaysFails reports whether a condition has a constant that cannot be converted.
+func alwaysFails(t *materializer.Table, n expr.Node) bool {
+	_, err := expr.CompileFilter(n, t.Fields())
+	return problem.Is(err, problem.InvalidValue) || problem.Is(err, problem.OutOfRange)
 }
 
 // mayFail reports whether an expression has anything but columns and constants that are compared

@@ -251,7 +251,9 @@ func (r *stateRead) runOne(m *materializer.Materializer, catalog uint64) error {
 
 // take adds a row to the result if it fulfils the condition.
 func (r *stateRead) take(row *materializer.Row) error {
-	if !r.seen.Shows(row) {
+	if shown, err := r.seen.Evaluate(row); err != nil {
+		return errLeave // over budget: DuckDB decides, as it does in a scan
+	} else if !shown {
 		return nil
 	}
 	over := r.budget.Over(row)

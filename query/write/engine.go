@@ -60,6 +60,7 @@ func (t Terms) Changes() *access.Pending {
 type Once struct {
 	User        string // who has sent the request
 	Key         string // the request's idempotency key; empty: it has none
+	Scope       string // of Key, as policy.Engine.KeyScope returns it
 	Place       string // of the statement in the request: "2", or "2.1" within an EXECUTE AS
 	Fingerprint uint64 // hash of what the client has sent
 }
@@ -79,7 +80,7 @@ func (o Once) key() string {
 	if o.Key == "" {
 		return ""
 	}
-	return url.PathEscape(o.User) + "/sql/" + o.Place + "/" + o.Key
+	return url.PathEscape(o.User) + "/sql/" + o.Place + "/" + o.Key + o.Scope
 }
 
 // Batch returns an empty batch for the statement.

@@ -36,8 +36,13 @@ var unprotected = regexp.MustCompile(strings.Join([]string{
 func masked(text []byte) string { return string(unprotected.ReplaceAll(text, []byte("_"))) }
 
 // statements returns all that ann is told about statements, with sorted rows.
-func (w *world) statements(sql string) string {
-	reply := w.sql(w.token, strings.ReplaceAll(sql, "@", w.past))
+func (w *world) statements(sql string, socket bool) string {
+	var reply sqlReply
+	if text := strings.ReplaceAll(sql, "@", w.past); socket {
+		reply = w.socketSQL(text)
+	} else {
+		reply = w.sql(w.token, text)
+	}
 	if reply.Error != nil && strings.Contains(sql, "@") {
 		reply.Error.Position = 0 // the positions may differ in length
 	}
@@ -100,9 +105,13 @@ func (w *world) follow(sql string, options map[string]any) (finish func(last str
 		defer cancel()
 		defer response.Body.Close()
 		readUntil(last)
-		slices.SortStableFunc(events, func(a, b string) int { return strings.Compare(keyOfEvent.FindString(a), keyOfEvent.FindString(b)) })
-		return strings.Join(events, "\n")
+		return inOrderOfKeys(events)
 	}
+}
+
+func inOrderOfKeys(events []string) string {
+	slices.SortStableFunc(events, func(a, b string) int { return strings.Compare(keyOfEvent.FindString(a), keyOfEvent.FindString(b)) })
+	return strings.Join(events, "\n")
 }
 
 func (w *world) kafka() *kgo.Client {

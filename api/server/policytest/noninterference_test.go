@@ -1,6 +1,7 @@
 package policytest
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -12,7 +13,7 @@ import (
 )
 
 // TestNonInterference sends the same random requests of ann to two servers that differ only in rows
-// that are hidden from her, in the changes of these rows, and in what is flushed. She must get the
+// and a column that are hidden from her, in their changes, and in what is flushed. She must get the
 // same results, errors, counts, plans and events from both, on every interface. The exceptions are
 // those under "Not protected" in docs/security.md; see unprotected and requestRules.
 func TestNonInterference(t *testing.T) {
@@ -20,6 +21,7 @@ func TestNonInterference(t *testing.T) {
 	rules := conditions()
 	maps.Copy(rules, hiddenRules())
 	maps.Copy(rules, requestRules())
+	maps.Copy(rules, columnRules())
 	p := &pair{t: t, drawer: drawer{seed.Rand(t), rules}, worlds: [2]*world{{node: startNode(t)}, {node: startNode(t)}}}
 	for round := range seed.Count(t, 3) {
 		p.begin(fmt.Sprint("s", round))
@@ -48,7 +50,7 @@ func (p *pair) begin(schema string) {
 	token := token(p.pick(claims...))
 	for _, w := range p.worlds {
 		w.useNewSchema(schema)
-		w.token, w.past = token, w.admin(p.setup+p.hiddenRows()+"SELECT 1").Position
+		w.token, w.past = token, w.admin(p.setup+p.hiddenRows()+p.expand("{new_secrets}; SELECT 1")).Position
 	}
 }
 
@@ -71,6 +73,9 @@ func (p *pair) step() {
 			w.admin(p.expand("{hidden_change}"))
 		}
 	}
+	if p.IntN(4) == 0 {
+		p.columnStep()
+	}
 	table, key := p.expand("{table}"), p.expand("{key}")
 	switch p.IntN(22) {
 	case 20:
@@ -84,10 +89,9 @@ func (p *pair) step() {
 			w.admin(sql)
 		}
 	case 0:
-		p.compare("GET "+table+" "+key, func(w *world) string { return w.route(http.MethodGet, table, "/"+key, "") })
+		p.readRow(table, key)
 	case 1, 2, 3:
-		mode, body, _ := strings.Cut(p.expand("{rows}"), " ")
-		p.compare(mode+" "+table+" "+body, func(w *world) string { return w.route(http.MethodPost, table, "?mode="+mode, body) })
+		p.writeRows(table, p.expand("{rows}"))
 	case 4, 5:
 		sql, newest := p.expand("{live}"), 0
 		if strings.HasPrefix(sql, "SELECT *") {
@@ -102,9 +106,52 @@ func (p *pair) step() {
 		}
 		p.compare("produce "+key+" "+value, func(w *world) string { return w.produce(key, value) })
 	default:
-		sql := p.expand("{sql}")
-		p.compare(sql, func(w *world) string { return w.statements(sql) })
+		p.run(p.expand("{sql}"))
 	}
+}
+
+// columnStep may change the column of people that ann may not read, and then sends one request for
+// that table.
+func (p *pair) columnStep() {
+	switch p.IntN(10) {
+	case 0:
+		for _, w := range p.worlds {
+			w.admin(p.expand("{new_secrets}"))
+		}
+	case 1:
+		p.readRow("people", p.expand("{1-9}"))
+	case 2, 3:
+		p.writeRows("people", p.expand("{people_rows}"))
+	case 4:
+		sql := p.expand("{people_live}")
+		p.compare("poll "+sql, func(w *world) string { return w.poll(sql, 0) })
+	default:
+		p.run(p.expand("{people_sql}"))
+	}
+}
+
+// run compares statements, over HTTP or a WebSocket.
+func (p *pair) run(sql string) {
+	socket := p.IntN(3) == 0
+	p.compare(fmt.Sprint(sql, "; socket: ", socket), func(w *world) string { return w.statements(sql, socket) })
+}
+
+// readRow compares a read by key, over HTTP and a WebSocket.
+func (p *pair) readRow(table, key string) {
+	p.compare("GET "+table+" "+key, func(w *world) string {
+		return w.route(http.MethodGet, table, "/"+key, "") + w.socketRows(message{Type: "row", Table: table, Key: key})
+	})
+}
+
+// writeRows compares a write, which is a mode and a body, over HTTP or a WebSocket.
+func (p *pair) writeRows(table, write string) {
+	mode, body, _ := strings.Cut(write, " ")
+	if p.IntN(2) == 0 {
+		p.compare(table+" "+write, func(w *world) string { return w.route(http.MethodPost, table, "?mode="+mode, body) })
+		return
+	}
+	m := message{Type: "rows", Table: table, Mode: mode, Body: json.RawMessage(body)}
+	p.compare("socket "+table+" "+write, func(w *world) string { return w.socketRows(m) })
 }
 
 // follow opens live queries. The function that it returns compares their events, and the topics.
@@ -114,22 +161,24 @@ func (p *pair) follow() (finish func()) {
 		"SELECT * FROM docs",
 		p.expand("SELECT x.id, {fragile} AS v FROM docs x WHERE x.id = 0 OR {where}"),
 		p.expand("SELECT x.id, {fragile} AS v FROM notes x WHERE x.id = 0 OR {where}"),
+		"SELECT id, name, n FROM people",
 	}
 	streams := map[*world][]func(string) string{}
 	for _, w := range p.worlds {
 		for _, sql := range queries {
-			streams[w] = append(streams[w], w.follow(sql, nil))
+			streams[w] = append(streams[w], w.follow(sql, nil), w.socketFollow(sql))
 		}
 	}
 	return func() {
 		for _, w := range p.worlds {
-			w.admin("INSERT INTO docs (id, n, body) VALUES (0, 1, '1'); INSERT INTO notes (_user, id, n, body) VALUES ('ann', 0, 1, '1')")
+			w.admin("INSERT INTO docs (id, n, body) VALUES (0, 1, '1'); INSERT INTO notes (_user, id, n, body) VALUES ('ann', 0, 1, '1');" +
+				"INSERT INTO people (id) VALUES (0)")
 		}
 		for i, sql := range queries {
-			p.compare("live "+sql, func(w *world) string { return streams[w][i](last) })
+			p.compare("live "+sql, func(w *world) string { return streams[w][2*i](last) + streams[w][2*i+1](last) })
 		}
 		p.compare("replay", func(w *world) string { return w.follow(queries[0], map[string]any{"from": w.past})(last) })
-		for _, table := range []string{"docs", "notes", "events"} {
+		for _, table := range []string{"docs", "notes", "events", "people"} {
 			p.compare("fetch "+table, func(w *world) string { return w.fetch(table) })
 		}
 	}
@@ -142,6 +191,6 @@ func (p *pair) readCatalog() {
 	computed := []string{"system.columns", "system.indexes", "system.segments", "system.storages", "system.caches", "information_schema.tables"}
 	for _, name := range slices.Concat(names, computed) {
 		sql := "SELECT * FROM " + strings.TrimSuffix(name, "|")
-		p.compare(sql, func(w *world) string { return w.statements(sql) })
+		p.compare(sql, func(w *world) string { return w.statements(sql, false) })
 	}
 }

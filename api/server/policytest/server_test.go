@@ -26,6 +26,7 @@ import (
 const (
 	secret       = "a-secret-of-32-bytes-or-more-0001"
 	rootPassword = "correct horse"
+	visitor      = "none" // in place of a token: the caller has not signed in
 )
 
 // node is a running server with the roles editor and other.
@@ -41,7 +42,7 @@ func startNode(t *testing.T) *node {
 	c, err := config.Load(config.Sources{Flags: map[string]any{
 		"server.data": t.TempDir(), "server.http": "127.0.0.1:0", "server.kafka": "127.0.0.1:0",
 		"auth.root_password": rootPassword, "auth.test.secret": secret, "auth.test.role_claim": "role",
-		"storage.default_partitions": "2", "limits.query_threads": "1",
+		"storage.default_partitions": "2", "limits.query_threads": "1", "server.trusted_proxies": "127.0.0.1",
 	}})
 	must(t, err)
 	strategies, err := shard.NewRegistry(c.Sharding.HashShards)
@@ -82,7 +83,9 @@ func (n *node) send(ctx context.Context, token, method, path, body string, heade
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+n.HTTPAddr().String()+path, strings.NewReader(body))
 	must(n.t, err)
 	r.SetBasicAuth("root", rootPassword)
-	if token != "" {
+	if token == visitor {
+		r.Header.Del("Authorization")
+	} else if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	for i := 0; i < len(header); i += 2 {

@@ -13,6 +13,7 @@ const hiddenMark = "xyzzy"
 //   - docs has random policies, of which those that show rows are guards.
 //   - events is a stream with a policy, and notes is a user table.
 //   - ann may not read ledger, but a part of it through views.
+//   - ann may read people, except for the column secret.
 //
 // Keys below 100 are those of rows that both servers have. The row with the key 0 is visible under all
 // policies, and marks the end of live queries.
@@ -27,7 +28,7 @@ func (d drawer) scenario() string {
 		CREATE POLICY p ON rooms USING ({rooms_guard});
 		CREATE POLICY p ON events USING ({view_guard});
 		CREATE POLICY last ON docs FOR SELECT USING (id = 0);
-		INSERT INTO profiles VALUES ('ann', 'a');`) +
+		INSERT INTO profiles VALUES ('ann', 'a');{people}`) +
 		d.pick("", "CREATE POLICY p ON profiles USING (id = current_user_id());") +
 		d.pick("", "CREATE INDEX ON docs (room); CREATE INDEX ON notes (n);", "CREATE INDEX ON docs (n); CREATE INDEX ON members (member);") +
 		d.rows("rooms", 1, 4, "{tenant}") + d.rows("members", 1, 5, "{room}, {owner}") +
@@ -158,6 +159,47 @@ func requestRules() grammar {
 			`upsert {"id":{100-110},{members},"_version":{0-30}}`, `upsert {"id":{100-110},{members},"_version":"*"}`,
 			`patch {"id":{key},"n":{1-9}}`, `patch {"id":{100-110},"n":1,"_version":{0-30}}`, `patch [{"id":{1-14},"n":2},{"id":{key},"n":3}]`,
 			`delete {"id":{key}}`, `delete {"id":{100-110},"_version":{0-30}}`, `delete {"id":{key},"_version":"*"}`,
+		},
+	}
+}
+
+// columnRules are the rules for the table people, whose column secret differs between the servers.
+// Both change it in the same rows, because the version of a row is not protected.
+func columnRules() grammar {
+	return grammar{
+		"people": {`CREATE TABLE people (id INT PRIMARY KEY, name TEXT, secret TEXT, n INT CHECK (n < 50), CHECK (n <> 49 OR secret IS NULL));
+			INSERT INTO people SELECT i, 'p' || i, NULL, i % 3 FROM range(1, 7) r(i);
+			GRANT SELECT (id, name, n), INSERT (id, name, n), UPDATE (name, n), DELETE, SUBSCRIBE, CONSUME ON people TO editor;{people_index}`},
+		"people_index": {"", "CREATE INDEX ON people (secret);", "CREATE INDEX ON people (n, secret);"},
+		"new_secrets":  {"UPDATE people SET secret = '" + hiddenMark + "{1-999}' || id * {1-99} % 7{people_flush}"},
+		"people_flush": {"", "; FLUSH TABLE people"},
+		"column":       {"x.id", "x.name", "x.n", "x.n", "x.id", "x.name", "x.secret", "x.SECRET", "x", "to_json(x)", "x.secret::INT"},
+		"people_where": {"x.id = {1-9}", "x.n = {0-2}", "{column} IS NOT NULL", "{column}::TEXT > 'xyzz'", "x.id = {1-9} AND {column} IS NULL"},
+		"people_list":  {"x.id, {column}", "x.id, x.name", "*", "x.*", "* EXCLUDE (secret)", "COLUMNS('.*e.*')", "#3", "max({column})"},
+		"people_from":  {"people x", "people x", "people x (id, name, n, other)", "people AS OF POSITION '@' x", "(FROM people) x"},
+		"people_query": {
+			"SELECT {people_list} FROM {people_from} WHERE {people_where}", "SELECT x.id FROM {people_from} ORDER BY {column}, x.id LIMIT 2",
+			"SELECT count(DISTINCT {column}) FROM {people_from}", "SELECT count(*) FROM people x NATURAL JOIN people y",
+			"SELECT id FROM people y WHERE EXISTS (SELECT 1 FROM {people_from} WHERE {column}::TEXT > y.name)",
+		},
+		"people_returning": {"", " RETURNING id, n", " RETURNING *", " RETURNING secret"},
+		"people_write": {
+			"UPDATE people x SET n = {people_n} WHERE {people_where}{people_returning}", "UPDATE people x SET name = {column}::TEXT WHERE id = {1-9}",
+			"DELETE FROM people x WHERE x.id = {1-9} AND {people_where}{people_returning}",
+			"INSERT INTO people (id, n) VALUES ({1-9}, {people_n}){conflict}{people_returning}",
+			"INSERT INTO people AS x (id) VALUES ({1-9}) ON CONFLICT (id) DO UPDATE SET name = {column}::TEXT WHERE {people_where}",
+			"MERGE INTO people x USING (SELECT {1-9} AS k) s ON x.id = k WHEN MATCHED AND {people_where} THEN UPDATE SET name = {column}::TEXT",
+		},
+		"people_n": {"{0-2}", "{0-2}", "49", "50"},
+		"people_sql": {
+			"{people_query}", "{people_query}", "{people_write}", "{people_write}", "EXPLAIN ANALYZE {people_query}",
+			"BEGIN; {people_write}; {people_query}; {end}", "{people_inspection}",
+		},
+		"people_inspection": {"SHOW STATS FOR TABLE people", "SUMMARIZE people", "PIVOT people ON secret USING count(*)", "SHOW INDEXES FROM people"},
+		"people_live":       {"SELECT {people_list} FROM people x WHERE {people_where}", "SELECT x.id FROM people x ORDER BY {column}, x.id LIMIT 2"},
+		"people_rows": {
+			`insert {"id":{1-9},"n":{people_n}}`, `upsert {"id":{1-9},"n":1}`, `patch {"id":{1-9},"n":{people_n}}`,
+			`patch {"id":{1-9},"secret":"x"}`, `patch {"id":{1-9},"n":1,"_version":1000000}`, `delete {"id":{1-9}}`,
 		},
 	}
 }

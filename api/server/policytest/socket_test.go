@@ -1,0 +1,111 @@
+package policytest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"regexp"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/coder/websocket/wsjson"
+
+	"kalamlog.dev/kalam/api/wire"
+)
+
+type message = wire.SocketRequest
+
+// socket is a WebSocket with one request at a time.
+type socket struct {
+	*node
+	conn *websocket.Conn
+}
+
+// dial opens a WebSocket. header has names and values.
+func (n *node) dial(token string, header ...string) *socket {
+	n.t.Helper()
+	options := &websocket.DialOptions{HTTPHeader: http.Header{}}
+	if token != visitor {
+		options.HTTPHeader.Set("Authorization", "Bearer "+token)
+	}
+	for i := 0; i < len(header); i += 2 {
+		options.HTTPHeader.Set(header[i], header[i+1])
+	}
+	conn, _, err := websocket.Dial(n.t.Context(), "ws://"+n.HTTPAddr().String()+"/v1/ws", options) //nolint:bodyclose // Dial closes it
+	must(n.t, err)
+	conn.SetReadLimit(-1)
+	return &socket{n, conn}
+}
+
+func (s *socket) close() { _ = s.conn.CloseNow() }
+
+func (s *socket) write(m message) {
+	s.t.Helper()
+	m.ID = "r"
+	must(s.t, wsjson.Write(s.t.Context(), s.conn, m))
+}
+
+func (s *socket) read(into any) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Minute)
+	defer cancel()
+	must(s.t, wsjson.Read(ctx, s.conn, into))
+}
+
+// ask sends a request and returns its answer.
+func (s *socket) ask(m message) (answer wire.SocketAnswer) {
+	s.t.Helper()
+	s.write(m)
+	if s.read(&answer); answer.Status == 0 || answer.Status >= http.StatusInternalServerError {
+		s.t.Fatalf("%+v: %s", m, answer.Body)
+	}
+	return answer
+}
+
+// ask sends one request over a WebSocket.
+func (w *world) ask(m message) wire.SocketAnswer {
+	s := w.dial(w.token)
+	defer s.close()
+	return s.ask(m)
+}
+
+// socketRows is like route, over a WebSocket.
+func (w *world) socketRows(m message) string {
+	m.Namespace = w.schema
+	answer := w.ask(m)
+	return fmt.Sprint(answer.Status, " ", masked(answer.Body))
+}
+
+// socketSQL is like node.sql, over a WebSocket.
+func (w *world) socketSQL(sql string) (reply sqlReply) {
+	must(w.t, json.Unmarshal(w.ask(message{Type: "sql", Body: json.RawMessage(w.body(sql, nil))}).Body, &reply))
+	return reply
+}
+
+// socketFollow is like follow, over a WebSocket.
+func (w *world) socketFollow(sql string) (finish func(last string) string) {
+	s := w.dial(w.token)
+	s.write(message{Type: "subscribe", Body: json.RawMessage(w.body(sql, nil))})
+	var events []string
+	readUntil := func(last string) {
+		for pattern := regexp.MustCompile(last); ; {
+			var e wire.SocketEvent
+			if s.read(&e); e.Event == "" || e.Event == "error" {
+				w.t.Fatalf("%s ends with %s after %q", sql, e.Data, events)
+			}
+			if e.Event == "progress" {
+				continue
+			}
+			if events = append(events, e.Event+" "+masked(e.Data)); pattern.MatchString(events[len(events)-1]) {
+				return
+			}
+		}
+	}
+	readUntil("^ready ")
+	return func(last string) string {
+		defer s.close()
+		readUntil(last)
+		return inOrderOfKeys(events)
+	}
+}
