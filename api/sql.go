@@ -1,6 +1,7 @@
 package api
 
 import (
+	"runtime"
 	"strings"
 	"time"
 
@@ -70,7 +71,7 @@ func queryQuota(w wire.SQLRequest) (own query.Quota, err error) {
 	if w.Threads < 0 {
 		return own, problem.New(problem.BadRequest, "threads is no number of threads: %d", w.Threads)
 	}
-	own.Threads = w.Threads
+	own.Threads = min(w.Threads, runtime.NumCPU()) // each one is a thread of the process
 	if w.MemoryLimit == "" {
 		return own, nil
 	}

@@ -64,7 +64,7 @@ func TestSQLLimits(t *testing.T) {
 	}
 	const hungry = `SELECT length(string_agg(repeat('x', 1000), '')) FROM range(20000)`
 	s.checkError(ask(`"memory_limit":"32MiB"`, hungry), "a query that needs more than its own limit", problem.OutOfMemory)
-	for _, limits := range []string{`"memory_limit":"400MiB"`, `"threads":1`, `"memory_limit":"400MB","threads":2`} {
+	for _, limits := range []string{`"memory_limit":"400MiB"`, `"threads":1`, `"threads":9000000000`, `"memory_limit":"400MB","threads":2`} {
 		if a := ask(limits, hungry); a.status != http.StatusOK {
 			t.Errorf("%s: %s", limits, a.body)
 		}

@@ -144,8 +144,8 @@ func (r *ColumnRights) Describe() (privileges []string) {
 	return privileges
 }
 
-// Redact removes from the error of a refused batch the values of columns that a caller with column
-// privileges may not read: the key of the row, and what the evaluation of a CHECK quotes.
+// Redact removes from the error of a refused batch the values of columns that the caller may not
+// read: the key of the row, and what the evaluation of a CHECK quotes.
 func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 	refusal, ok := errors.AsType[*Refusal](err)
 	p := problem.As(err)
@@ -157,6 +157,9 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 		return err
 	}
 	r, s := c.ColumnRights(caller, t), t.Schema()
+	if r == nil && quotesStoredRow(b, refusal.Mutation, p) && c.Require(caller, identity.Select, t) != nil {
+		r = c.columnRights(caller, t, nil)
+	}
 	if r.HasAll(identity.Select) {
 		return err
 	}
@@ -180,4 +183,16 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 		return err
 	}
 	return &q
+}
+
+// quotesStoredRow reports whether the error of mutation i may have values that the caller has not
+// sent: those of a row that is updated, or that is removed and inserted under another key.
+func quotesStoredRow(b *Batch, i int, p *problem.Error) bool {
+	m := &b.Mutations[i]
+	if m.Op == Patch {
+		return p.Code != problem.KeyNotFound && p.Code != problem.VersionConflict
+	}
+	return m.Op == Insert && slices.ContainsFunc(b.Mutations[:i], func(other Mutation) bool {
+		return other.Op == Remove && other.Partition.Table == m.Partition.Table
+	})
 }

@@ -24,6 +24,9 @@ func (c *Catalog) Require(caller identity.Caller, a identity.Access, t *Table) e
 		return nil
 	}
 	switch has := c.rights.On(&caller, t.Namespace, t.ID); {
+	case has&a != 0 && has&a&^reading == 0 && c.withholdsDeadLetters(caller, t):
+		return problem.New(problem.Forbidden, "permission denied for table %s", t.QualifiedName()).
+			WithHint("dead letters are read by those who see all rows and columns of their table").Because(errDenied)
 	case has&a != 0:
 		return nil
 	case has == 0 && !c.Sees(caller, t):
@@ -33,9 +36,19 @@ func (c *Catalog) Require(caller identity.Caller, a identity.Access, t *Table) e
 		WithHint("%s needs %s: GRANT %s ON %s TO ...", caller.Describe(), a, a, t.QualifiedName()).Because(errDenied)
 }
 
+// reading is the rights that show the rows of a table.
+const reading = identity.Select | identity.Subscribe | identity.Consume
+
+// withholdsDeadLetters reports whether t has the bad records of a table that hides rows or columns
+// from the caller.
+func (c *Catalog) withholdsDeadLetters(caller identity.Caller, t *Table) bool {
+	source := c.sourceOfDeadLetters(t)
+	return source != nil && (!c.ShowsAllRows(caller, source) || c.StreamedColumns(caller, source) != nil)
+}
+
 // RequireEach is Require for a caller who needs all of the rights in a.
 func (c *Catalog) RequireEach(caller identity.Caller, a identity.Access, t *Table) error {
-	if t.ID >= FirstUserTable && a != 0 && (caller.Admin || c.rights.On(&caller, t.Namespace, t.ID)&a == a) {
+	if t.ID >= FirstUserTable && a != 0 && (caller.Admin || c.rights.On(&caller, t.Namespace, t.ID)&a == a && !c.withholdsDeadLetters(caller, t)) {
 		return nil
 	}
 	if a == 0 || t.ID >= FirstUserTable && !c.Sees(caller, t) {
@@ -122,7 +135,7 @@ func Watches(caller identity.Caller) bool {
 // requireSystem decides for the tables of the server. Those who watch over it read them, and nobody
 // but administrators writes what the server lets them write.
 func requireSystem(caller identity.Caller, a identity.Access, t *Table) error {
-	reads := a&^(identity.Select|identity.Subscribe|identity.Consume) == 0
+	reads := a&^reading == 0
 	if caller.Admin || reads && Watches(caller) {
 		return nil
 	}
@@ -172,5 +185,5 @@ func (c *Catalog) PoliciesFor(caller identity.Caller, t *Table, a identity.Acces
 // those of other users in a user table. Otherwise what tells of the table as a whole, such as its
 // statistics and its topic, is not for the caller.
 func (c *Catalog) ShowsAllRows(caller identity.Caller, t *Table) bool {
-	return (t.Kind != User || caller.AllRows) && !c.HasPoliciesFor(caller, t)
+	return (t.Kind != User || caller.AllRows) && !c.HasPoliciesFor(caller, t) && (caller.AllRows || !c.withholdsDeadLetters(caller, t))
 }

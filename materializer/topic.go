@@ -140,7 +140,19 @@ func (c *Catalog) StagingOf(t *Table) *Table {
 
 // DeadLetterTopic returns the name of the topic that takes the bad records of t, if t wants them
 // aside.
-func (t *Table) DeadLetterTopic() string { return t.QualifiedName() + ".dead_letters" }
+func (t *Table) DeadLetterTopic() string { return t.QualifiedName() + deadLetterSuffix }
+
+const deadLetterSuffix = ".dead_letters"
+
+// sourceOfDeadLetters returns the table whose bad records go to the topic t, or nil.
+func (c *Catalog) sourceOfDeadLetters(t *Table) *Table {
+	qualified, ok := strings.CutSuffix(t.Name, deadLetterSuffix)
+	if !ok || t.Namespace != TopicNamespace {
+		return nil
+	}
+	namespace, name, _ := strings.Cut(qualified, ".")
+	return c.tables.named(namespace, name)
+}
 
 // BatchPartition returns where the batches of a topic's partition lie.
 func (t *Table) BatchPartition(number int32) log.Partition {

@@ -180,3 +180,30 @@ func TestExpensiveWritesOfALimitedUserArePaced(t *testing.T) {
 	}
 	t.Error("no write had to wait")
 }
+
+// leaving is a Sink whose client goes away at the first row.
+type leaving struct {
+	drop
+	leave func()
+	rows  *int
+}
+
+func (l leaving) Row([]expr.Value) error {
+	l.leave()
+	*l.rows++
+	return nil
+}
+
+func TestReturningEndsWithItsRequest(t *testing.T) {
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t SELECT i, 0 FROM range(10) r(i)`)
+	const update = "UPDATE t SET n = 1 RETURNING id"
+	for _, sql := range []string{update, "BEGIN; " + update + "; COMMIT", "BEGIN; " + update + "; ROLLBACK"} {
+		ctx, cancel := context.WithCancel(as("root"))
+		rows := 0
+		if err := s.Run(ctx, Request{SQL: sql}, leaving{leave: cancel, rows: &rows}); err == nil || rows != 1 {
+			t.Errorf("%s: %d rows, %v", sql, rows, err)
+		}
+		cancel()
+	}
+}

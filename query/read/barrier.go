@@ -1,11 +1,13 @@
 package read
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -19,13 +21,19 @@ import (
 type barrier struct {
 	readings []reading // of the view, and of the views in it
 	text     string
+	// past is the view if all of its tables, of which it has several, are read at an earlier moment
+	past *materializer.StoredView
 }
 
 // barriers returns the scans that mark the beginning and the end of the view v, which r refers to
 // and whose plan is in. The closing one has the query's conditions on the view's plain columns.
 func barriers(r *shape.Table, v *materializer.StoredView, in *Plan) (opening, closing scan) {
-	opening.barrier = &barrier{in.readings, duck.Barrier(v.ColumnNames())}
-	closing.barrier = &barrier{in.readings, ")"}
+	opening.barrier = &barrier{readings: in.readings, text: duck.Barrier(v.ColumnNames())}
+	closing.barrier = &barrier{readings: in.readings, text: ")"}
+	scans := slices.DeleteFunc(in.scans(false), func(s scan) bool { return s.barrier != nil })
+	if len(scans) > 1 && !slices.ContainsFunc(scans, func(s scan) bool { return !s.past }) {
+		opening.barrier.past = v
+	}
 	if len(r.Where) == 0 || len(in.readings) != 1 || in.readings[0].table == nil {
 		return opening, closing
 	}
@@ -63,6 +71,24 @@ func plainColumns(v *materializer.StoredView) (names []string) {
 	}
 	return names
 }
+
+// checkPast refuses the past of a view that may decide by one table which rows of another one the
+// caller gets. It would restore a membership that has ended.
+func (b *barrier) checkPast(c *materializer.Catalog, caller identity.Caller) error {
+	if b.past == nil || readsDirectly(c, caller, b.readings) {
+		return nil
+	}
+	if !callerFunction.MatchString(b.past.Query) && !slices.ContainsFunc(b.readings, func(r reading) bool {
+		return r.view != nil && callerFunction.MatchString(r.view.Query) || r.table != nil && !c.ShowsAllRows(caller, r.table)
+	}) {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "permission denied for the past of view %s", b.past.QualifiedName()).
+		WithHint("it combines tables and depends on the user, so AS OF needs SELECT on the tables that it reads")
+}
+
+// callerFunction finds the names of the functions whose results depend on the caller.
+var callerFunction = regexp.MustCompile(`(?i)\b(current_user(_id)?|current_role|session_user|jwt)\b`)
 
 // barrierText returns what to insert for the caller at a scan that has a barrier.
 func (p *Plan) barrierText(c *call.Call, snap *snapshot, s scan) string {

@@ -124,6 +124,9 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 		from := 0
 		for _, s := range e.scans {
 			if s.barrier != nil {
+				if err := s.barrier.checkPast(snap.catalog, c.Caller); err != nil {
+					return nil, nil, err
+				}
 				text := p.barrierText(c, snap, s)
 				with.WriteString(e.with[from:s.at] + text)
 				from, changed = s.at, changed || text != ""

@@ -69,7 +69,7 @@ func (w *writing) write(ctx context.Context, b *proposal) error {
 		w.sum.RowCount += int64(b.records)
 		return nil
 	}
-	return w.applied(receipt.Applied[min(b.silent, len(receipt.Applied)):])
+	return w.applied(ctx, receipt.Applied[min(b.silent, len(receipt.Applied)):])
 }
 
 // step writes one of several batches. If it fails, the changes of the earlier ones stay, and the
@@ -89,7 +89,7 @@ func (w *writing) step(ctx context.Context, b *proposal) error {
 
 // applied counts the rows that a batch has changed, and sends them to the client if there is a
 // RETURNING clause.
-func (w *writing) applied(applied []materializer.Applied) error {
+func (w *writing) applied(ctx context.Context, applied []materializer.Applied) error {
 	atOnce := 1
 	if len(applied) > 1 {
 		atOnce = readAhead
@@ -107,7 +107,7 @@ func (w *writing) applied(applied []materializer.Applied) error {
 		if err != nil {
 			return err
 		}
-		if err := w.changed(c, i); err != nil {
+		if err := w.changed(ctx, c, i); err != nil {
 			return err
 		}
 	}
@@ -116,10 +116,13 @@ func (w *writing) applied(applied []materializer.Applied) error {
 
 // changed counts the change that the mutation at place has made, and sends the row to the client if
 // there is a RETURNING clause.
-func (w *writing) changed(c materializer.Change, place int) error {
+func (w *writing) changed(ctx context.Context, c materializer.Change, place int) error {
 	w.sum.RowCount++
 	if w.returning == nil {
 		return nil
+	}
+	if err := ctx.Err(); err != nil { // the clause has a budget for each row, but none for all
+		return err
 	}
 	if err := w.begin(); err != nil {
 		return err

@@ -42,7 +42,7 @@ func (e *Engine) Transact(ctx context.Context, s Script, out result.Sink) error 
 	if err != nil {
 		return err
 	}
-	return x.answer(e, out)
+	return x.answer(ctx, e, out)
 }
 
 // localLosses is how often a transaction loses before it reserves its rows on the other nodes too:

@@ -165,17 +165,17 @@ func (x *Transaction) Blame(ctx context.Context, err error) error {
 
 // changed sends the changes of a write to w: those that COMMIT has made, or after ROLLBACK those
 // that it would have made.
-func (x *Transaction) changed(r heldResult, w *writing) error {
+func (x *Transaction) changed(ctx context.Context, r heldResult, w *writing) error {
 	first := r.from + r.silent
 	if x.preview == nil {
 		all := x.receipt.Applied
-		return w.applied(all[min(first, len(all)):min(r.to, len(all))])
+		return w.applied(ctx, all[min(first, len(all)):min(r.to, len(all))])
 	}
 	for i := first; i < r.to; i++ {
 		if !x.preview.Applied[i].Done {
 			continue
 		}
-		if err := w.changed(x.preview.Change(i), i-first); err != nil {
+		if err := w.changed(ctx, x.preview.Change(i), i-first); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (x *Transaction) changed(r heldResult, w *writing) error {
 }
 
 // answer sends the held results to out, in the order of their statements.
-func (x *Transaction) answer(e *Engine, out result.Sink) error {
+func (x *Transaction) answer(ctx context.Context, e *Engine, out result.Sink) error {
 	at := x.receipt.Position
 	if at.IsZero() {
 		at = e.Log.Position()
@@ -195,7 +195,7 @@ func (x *Transaction) answer(e *Engine, out result.Sink) error {
 		if r.write {
 			s := &statement{Engine: e, Statement: call.Statement{PlanCache: r.summary.PlanCache}, out: out}
 			w := &writing{statement: s, table: r.table, returning: r.returning, sum: result.Summary{Batches: 1, Position: at}}
-			if err := x.changed(r, w); err != nil {
+			if err := x.changed(ctx, r, w); err != nil {
 				return err
 			}
 			if err := w.end(); err != nil {

@@ -30,7 +30,7 @@ type world struct {
 // count the changes of all users, and times and random identifiers.
 var unprotected = regexp.MustCompile(strings.Join([]string{
 	`"(position|id|timestamp)":"[^"]*"`, `"(offset|version|current_version|first|last|took_ms)":[\d.e-]+`, `has version \d+`,
-	`\d+(\.\d+)?(ns|µs|ms|s)"`, `\d{4}-\d\d-\d\dT[\d:.]+Z`, `\d{16}`,
+	`\d+(\.\d+)?(ns|µs|ms|s)("|\\n)`, `\d{4}-\d\d-\d\dT[\d:.]+Z`, `\d{16}`,
 }, "|"))
 
 func masked(text []byte) string { return string(unprotected.ReplaceAll(text, []byte("_"))) }

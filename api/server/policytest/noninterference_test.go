@@ -115,8 +115,9 @@ func (p *pair) step() {
 func (p *pair) columnStep() {
 	switch p.IntN(10) {
 	case 0:
+		flush := p.pick("", "; FLUSH TABLE people") // ann sees all rows, so she may know where they are
 		for _, w := range p.worlds {
-			w.admin(p.expand("{new_secrets}"))
+			w.admin(p.expand("{new_secrets}") + flush)
 		}
 	case 1:
 		p.readRow("people", p.expand("{1-9}"))

@@ -42,6 +42,8 @@ func startNode(t *testing.T) *node {
 	c, err := config.Load(config.Sources{Flags: map[string]any{
 		"server.data": t.TempDir(), "server.http": "127.0.0.1:0", "server.kafka": "127.0.0.1:0",
 		"auth.root_password": rootPassword, "auth.test.secret": secret, "auth.test.role_claim": "role",
+		"auth.x.issuer": "x", "auth.x.secret": secret, "auth.x.role_claim": "role",
+		"auth.y.issuer": "y", "auth.y.secret": secret, "auth.y.role_claim": "role",
 		"storage.default_partitions": "2", "limits.query_threads": "1", "server.trusted_proxies": "127.0.0.1",
 	}})
 	must(t, err)

@@ -48,7 +48,7 @@ func (s *socket) write(m message) {
 
 func (s *socket) read(into any) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
 	must(s.t, wsjson.Read(ctx, s.conn, into))
 }
@@ -83,29 +83,44 @@ func (w *world) socketSQL(sql string) (reply sqlReply) {
 	return reply
 }
 
-// socketFollow is like follow, over a WebSocket.
-func (w *world) socketFollow(sql string) (finish func(last string) string) {
-	s := w.dial(w.token)
+// stream is a live query on a WebSocket, and its events so far.
+type stream struct {
+	*socket
+	sql    string
+	events []string
+}
+
+// open starts a live query and reads its initial rows.
+func (w *world) open(sql string) *stream {
+	s := &stream{socket: w.dial(w.token), sql: sql}
 	s.write(message{Type: "subscribe", Body: json.RawMessage(w.body(sql, nil))})
-	var events []string
-	readUntil := func(last string) {
-		for pattern := regexp.MustCompile(last); ; {
-			var e wire.SocketEvent
-			if s.read(&e); e.Event == "" || e.Event == "error" {
-				w.t.Fatalf("%s ends with %s after %q", sql, e.Data, events)
-			}
-			if e.Event == "progress" {
-				continue
-			}
-			if events = append(events, e.Event+" "+masked(e.Data)); pattern.MatchString(events[len(events)-1]) {
-				return
-			}
+	s.readUntil("^ready ")
+	return s
+}
+
+// readUntil reads events up to the first that matches a pattern.
+func (s *stream) readUntil(last string) {
+	for pattern := regexp.MustCompile(last); ; {
+		var e wire.SocketEvent
+		if s.read(&e); e.Event == "" || e.Event == "error" {
+			s.t.Fatalf("%s ends with %s after %q", s.sql, e.Data, s.events)
+		}
+		if e.Event == "progress" {
+			continue
+		}
+		event := e.Event + " " + masked(e.Data)
+		if s.events = append(s.events, event); pattern.MatchString(event) {
+			return
 		}
 	}
-	readUntil("^ready ")
+}
+
+// socketFollow is like follow, over a WebSocket.
+func (w *world) socketFollow(sql string) (finish func(last string) string) {
+	s := w.open(sql)
 	return func(last string) string {
 		defer s.close()
-		readUntil(last)
-		return inOrderOfKeys(events)
+		s.readUntil(last)
+		return inOrderOfKeys(s.events)
 	}
 }
