@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"os/exec"
 	"regexp"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"testing"
@@ -152,23 +154,32 @@ func TestExpensiveStatementsFailAloneUnderAMemoryCap(t *testing.T) {
 // BenchmarkWritesBesideExpensiveStatements reports the p99 latency of one user's writes, alone and
 // while a limited user sends expensive statements on four connections without a pause.
 func BenchmarkWritesBesideExpensiveStatements(b *testing.B) {
-	var refused []string
-	for _, s := range expensiveStatements {
-		refused = append(refused, s.sql)
-	}
-	b.Run("refused", func(b *testing.B) { writeBeside(b, refused...) })
-	b.Run("within the budget", func(b *testing.B) { writeBeside(b, affordableWrite) })
+	b.Run("refused", func(b *testing.B) {
+		_, _, limited, other := startWithTwoUsers(b, "1s")
+		var statements []string
+		for _, s := range expensiveStatements {
+			statements = append(statements, s.sql)
+		}
+		writeBeside(b, limited, other, statements...)
+	})
+	b.Run("within the budget", func(b *testing.B) {
+		_, _, limited, other := startWithTwoUsers(b, "1s")
+		update := func(n int) string {
+			return fmt.Sprintf(`UPDATE notes SET body = 'x' WHERE id = 1 AND NOT regexp_matches(repeat(body, %d), '(x?){30}y')`, n)
+		}
+		refused := sort.Search(1<<20, func(n int) bool {
+			_, err := limited.SQL(b.Context(), update(n))
+			return err != nil
+		})
+		if refused < 100 {
+			b.Fatalf("%s is refused", update(refused))
+		}
+		writeBeside(b, limited, other, update(refused-1))
+	})
 }
 
-// affordableWrite takes nearly all steps of a user whose statements may take a second.
-const affordableWrite = `UPDATE notes SET body = 'x' WHERE id = 1 AND NOT regexp_matches(repeat(body, 1000), '(x?){30}y')`
-
-func writeBeside(b *testing.B, statements ...string) {
+func writeBeside(b *testing.B, limited, other process.Client, statements ...string) {
 	b.Helper()
-	_, _, limited, other := startWithTwoUsers(b, "1s")
-	if _, err := limited.SQL(b.Context(), affordableWrite); err != nil {
-		b.Fatal(err)
-	}
 	p99 := func() float64 {
 		took := make([]time.Duration, b.N)
 		for i := range took {
