@@ -145,14 +145,7 @@ func TestParquetDurations(t *testing.T) {
 	type row struct {
 		Took int64 `parquet:"took"`
 	}
-	var file bytes.Buffer
-	if err := parquet.Write(&file, []row{{90}}, parquet.KeyValueMetadata("ARROW:schema", base64.StdEncoding.EncodeToString(schema.Bytes()))); err != nil {
-		t.Fatal(err)
-	}
-	p, err := NewParquet(bytes.NewReader(file.Bytes()), int64(file.Len()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := parquetOf(t, []row{{90}}, parquet.KeyValueMetadata("ARROW:schema", base64.StdEncoding.EncodeToString(schema.Bytes())))
 	if note := p.Columns()[0].Note; !strings.HasSuffix(note, "in the unit ms") {
 		t.Errorf("the note is %q", note)
 	}

@@ -2,6 +2,7 @@ package tabular
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"math/big"
@@ -112,6 +113,29 @@ func TestListsOfTwoLevels(t *testing.T) {
 	outer := &field{list: inner, fields: []*field{inner}}
 	if got := outer.columnType().String(); got != "INTEGER[][]" {
 		t.Errorf("the type is %s", got)
+	}
+}
+
+// mapGroup is a group that is annotated as a map, whatever its fields are.
+type mapGroup struct{ parquet.Group }
+
+func (mapGroup) Type() parquet.Type { return parquet.Map(parquet.String(), parquet.String()).Type() }
+
+func TestMapWithoutValuesIsAList(t *testing.T) {
+	t.Parallel()
+	keys := mapGroup{parquet.Group{"key_value": parquet.Repeated(parquet.Group{"key": parquet.Int(32)})}}
+	var file bytes.Buffer
+	w := parquet.NewWriter(&file, parquet.NewSchema("", parquet.Group{"s": keys}))
+	_, err := w.WriteRows([]parquet.Row{{parquet.Int32Value(1).Level(0, 1, 0), parquet.Int32Value(2).Level(1, 1, 0)}})
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	p, err := NewParquet(bytes.NewReader(file.Bytes()), int64(file.Len()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := describe(p.Columns()) + " " + readAll(t, p)[0]; got != `s INTEGER[] {"s":[1,2]}` {
+		t.Errorf("got %s", got)
 	}
 }
 

@@ -206,7 +206,7 @@ func (g *grid) checkWidth(r *record) error {
 	case cells == width:
 	case cells > width && r.extent() > width:
 		return invalid("line %d has %d cells, but the table has %d columns", r.line, r.extent(), width).
-			WithHint("a cell that contains the separator must be in double quotes; --separator, --skip and --header correct what was detected")
+			WithHint("a cell that contains the separator must be in double quotes, with no space before them; --separator, --skip and --header correct what was detected")
 	case cells > width && cells != g.trailing:
 		g.long.add(r)
 	case cells < width && slices.ContainsFunc(g.layout.names[cells:], func(name string) bool { return name != "" || g.header == nil }):

@@ -129,9 +129,6 @@ func (j *journal) earlier(hashes []uint64) *journal {
 			best, most = other, m.count
 		}
 	}
-	if best != nil {
-		best.File, best.Rows, best.Head = j.File, j.Rows, j.Head
-	}
 	return best
 }
 

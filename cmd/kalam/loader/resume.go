@@ -71,11 +71,17 @@ func (j *job) follow(ctx context.Context) error {
 	if earlier == nil {
 		return j.checkPrevious(ctx)
 	}
+	unfinished, rowsBefore := earlier.unfinished(), earlier.Rows
+	earlier.File, earlier.Rows, earlier.Head = j.journal.File, j.journal.Rows, j.journal.Head
 	j.journal = earlier
 	unseen := j.recall(ctx)
 	m := j.journal.match(j.hashes)
 	if m.lost != nil {
 		return errInterrupted(m.lost)
+	}
+	if unfinished && m.count < m.recorded && len(j.hashes)-m.count > rowsBefore-m.recorded {
+		return invalid("of the rows that an unfinished load wrote, the file has changed %s, which would be stored twice", grouped(int64(m.recorded-m.count))).
+			WithHint("%s", startOver)
 	}
 	if len(m.pending) > 0 && earlier.User != j.table.user {
 		return invalid("an interrupted run of another user may have written rows that this user cannot recognize").

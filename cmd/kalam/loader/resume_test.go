@@ -226,6 +226,9 @@ func TestRewrittenFileIsNotLoadedTwiceSilently(t *testing.T) {
 	f.load(t.Context(), "a.csv", mended, Options{}, "an unfinished load from this path wrote 1,000 rows", partRows)
 	f.truncate()
 	f.load(t.Context(), "a.csv", mended, Options{}, "", partRows+1)
+	partly := "a,n\n" + numbered(partRows, ".50") + "x,1\n"
+	unfinished().load(t.Context(), "a.csv", strings.Replace(partly, ".50", ".5", 200), Options{}, "has changed 200, which would be stored twice", partRows)
+	unfinished().load(t.Context(), "a.csv", strings.Replace(partly, "x,7.50\n", "", 1), Options{}, "no longer in the file: 1 row", partRows+1)
 	const refusal = "that this file seems to have in another form"
 	unfinished().load(t.Context(), "b.csv", mended, Options{}, refusal, partRows)
 	lines := strings.SplitAfter(numbered(partRows+1, ".50"), "\n")

@@ -179,6 +179,8 @@ func (p *part) locate(refused *refusal) {
 			refused.text = fmt.Sprintf("row %d: %s", p.places[row-1]+1, refused.text[len(found[0]):])
 			refused.text += choice(p.lines[row-1] > 0, fmt.Sprintf(" (line %d)", p.lines[row-1]))
 		}
+	} else if refused.status == http.StatusForbidden { // a policy does not say which row it refuses
+		refused.text += fmt.Sprintf(" (while writing rows %d to %d)", p.places[0]+1, p.places[len(p.places)-1]+1)
 	}
 	if refused.code == string(problem.DuplicateKey) {
 		refused.hint = "--mode upsert replaces rows that exist, --rejects TABLE sets them aside"
