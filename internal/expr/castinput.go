@@ -21,11 +21,31 @@ func CastInput(v Value, t Type) (Value, error) {
 			return Value{}, textError(v.str, t)
 		}
 	}
+	if err := checkYears(v, t); err != nil {
+		return Value{}, err
+	}
 	r, err := Convert(v, t)
 	if err != nil {
 		return Value{}, err
 	}
 	return r, checkDigits(v, r, t)
+}
+
+// checkYears is checkYear for the texts within a list, within the text of a list, or in JSON.
+func checkYears(v Value, t Type) error {
+	elem, texts := t, typeOf(Text)
+	for elem.Kind == List && elem.Elem != nil {
+		elem, texts = *elem.Elem, listType(texts)
+	}
+	if elem.Kind != Date && !isTimestamp(elem.Kind) || v.kind != List && v.kind != JSON && (v.kind != Text || t.Kind != List) {
+		return nil
+	}
+	if v.kind == JSON && t.Kind != List {
+		v = TextOf(strings.Trim(v.str, "\" \t\r\n"))
+	} else if written, err := CastValue(v, texts); err == nil && v.kind != List {
+		v = written
+	}
+	return checkTexts(v, elem)
 }
 
 // wholeTime reports whether all of a text is a date or time of type t, or a timestamp that contains

@@ -29,24 +29,16 @@ func ForDuckDB(n Node) string {
 func joiningBytes(n Node) (_ Node, found bool) {
 	var replace func(Node) Node
 	replace = func(n Node) Node {
-		switch x := n.(type) {
-		case Binary:
-			if x.Op == "||" {
+		return mapResults(n, func(n Node) Node {
+			if x, ok := n.(Binary); ok && x.Op == "||" {
 				found = true
 				return Binary{Op: JoinBytes, L: replace(x.L), R: replace(x.R)}
 			}
-		case Case:
-			whens := make([]When, len(x.Whens))
-			for i, w := range x.Whens {
-				whens[i] = When{Cond: w.Cond, Then: replace(w.Then)}
-			}
-			return Case{Operand: x.Operand, Whens: whens, Else: replace(x.Else)}
-		case Call:
-			if ReturnsArgument(x.Name) {
+			if x, ok := n.(Call); ok && ReturnsArgument(x.Name) {
 				return mapChildren(x, replace)
 			}
-		}
-		return n
+			return n
+		})
 	}
 	n = replace(n)
 	return n, found

@@ -27,10 +27,13 @@ func (c *compiler) quantified(op string, all bool, x, list operand) (operand, er
 	if list.typ.Kind == Null {
 		return constantOf(BoolOf(all), typeOf(Bool)), nil
 	}
-	if list.typ.Kind != List || list.typ.Elem.Kind == Null {
+	if list.typ.Kind != List {
 		return operand{}, problem.New(problem.TypeMismatch, "ANY and ALL need a list, not %s", list.typ)
 	}
 	elem, ok := comparisonType(x.static(), staticType{Type: *list.typ.Elem}, m.equality())
+	if list.typ.Elem.Kind == Null { // the list is empty or has only NULLs
+		elem, ok = x.typ, true
+	}
 	if !ok || elem.Kind == interval {
 		return operand{}, problem.New(problem.TypeMismatch, "cannot compare %s with %s", x.typ, list.typ.Elem).WithHint("add an explicit cast")
 	}

@@ -9,7 +9,8 @@ import "math/big"
 const exactQuotient = "\x00quotient"
 
 const (
-	maxExactOperands = 32   // bounds the size of the fractions; longer calculations use DOUBLE
+	// MaxExactOperands bounds the size of the fractions. Longer calculations use DOUBLE.
+	MaxExactOperands = 32
 	stepsOfFraction  = 2000 // the cost of each operand
 )
 
@@ -20,10 +21,45 @@ func ForColumn(n Node, t Type) Node {
 			return Cast{X: n, Type: t}
 		}
 	}
-	if t.Kind != Decimal || !divides(n) {
+	if !IsExactColumn(t) {
 		return n
 	}
-	return Call{Name: exactQuotient, Args: []Node{Cast{X: n, Type: t.Plain()}}}
+	divided := false
+	each := mapResults(n, func(n Node) Node {
+		cast := Cast{X: n, Type: t.Plain()}
+		if divided = divided || divides(n); divides(n) && t.Kind == Decimal {
+			return Call{Name: exactQuotient, Args: []Node{cast}}
+		}
+		return cast
+	})
+	if divided {
+		return each
+	}
+	return n
+}
+
+// IsExactColumn reports whether a column of type t holds numbers that a DOUBLE cannot.
+func IsExactColumn(t Type) bool { return t.Kind == Decimal || t.Kind == BigInt }
+
+// mapResults returns n with fn applied to the results of CASE and the arguments of coalesce, or else
+// to n itself. If one of them were a DOUBLE, the others would be converted to that.
+func mapResults(n Node, fn func(Node) Node) Node {
+	inner := func(n Node) Node { return mapResults(n, fn) }
+	switch x := n.(type) {
+	case nil:
+		return nil
+	case Case:
+		whens := make([]When, len(x.Whens))
+		for i, w := range x.Whens {
+			whens[i] = When{Cond: w.Cond, Then: inner(w.Then)}
+		}
+		return Case{Operand: x.Operand, Whens: whens, Else: inner(x.Else)}
+	case Call:
+		if x.Name == "coalesce" {
+			return mapChildren(x, inner)
+		}
+	}
+	return fn(n)
 }
 
 // divides reports whether n is arithmetic that contains a division.
@@ -47,7 +83,7 @@ func (c *compiler) bindQuotient(n Cast) (operand, error) {
 	if err != nil || n.Type.Kind != Decimal {
 		return x, err
 	}
-	operands, again := maxExactOperands, c.again
+	operands, again := MaxExactOperands, c.again
 	c.again = true
 	exact, inexact := c.fraction(n.X, &operands), x.run()
 	c.again = again

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -105,24 +106,58 @@ func (s *statement) mayProve(t *materializer.Table, c materializer.Constraint) e
 		WithHint("add the constraint NOT VALID: it then holds for new rows")
 }
 
-// breaks reports whether a row of t breaks a constraint, also one that the caller may not see.
+// errBroken ends the query of breaks at the first row that breaks the constraint.
+var errBroken = errors.New("a row breaks the constraint")
+
+// breaks reports whether a row of t breaks a constraint, also one that the caller may not see. The
+// condition is evaluated as it is for new rows: DuckDB would turn n * 2 > 0 into n > 0, which does not
+// fail where the product overflows.
 func (s *statement) breaks(ctx context.Context, t *materializer.Table, c materializer.Constraint) (bool, error) {
 	all := *s.Call
 	all.Caller = identity.Root
 	st := call.Statement{Call: &all, Text: s.Text}
-	text := "SELECT count(*) FROM " + duck.Ident(t.Namespace) + "." + duck.Ident(t.Name) + " WHERE NOT (" + describe.Condition(c) + ")"
+	text, program, err := proof(t, c)
+	if err != nil {
+		return false, err
+	}
+	check := result.Rows(func(values []expr.Value) error {
+		v, err := program.Eval(expr.Values(values))
+		if err == nil && v.Kind() == expr.Bool && !v.Bool() {
+			return errBroken
+		}
+		return err
+	})
 	for {
 		plan, err := s.Reads.Plan(ctx, &all, s.Materializer.Catalog(), parse.Select{Text: text})
 		if err != nil {
 			return false, err
 		}
-		n := int64(0)
-		count := result.Rows(func(values []expr.Value) error {
-			n = values[0].Int()
-			return nil
-		})
-		if err = s.Reads.Run(ctx, st, plan, nil, count); !errors.Is(err, duck.ErrCatalogChanged) {
-			return n > 0, err
+		if err = s.Reads.Run(ctx, st, plan, nil, check); errors.Is(err, errBroken) {
+			return true, nil
+		} else if !errors.Is(err, duck.ErrCatalogChanged) {
+			return false, err
 		}
 	}
+}
+
+// proof returns the query for the columns of a constraint, and its condition for rows of that query.
+func proof(t *materializer.Table, c materializer.Constraint) (string, *expr.Program, error) {
+	n, err := c.Node()
+	if err != nil {
+		return "", nil, err
+	}
+	var fields []expr.Field
+	var list []string
+	names := c.Columns(t.Schema())
+	for _, f := range t.Schema().Fields() {
+		if slices.Contains(names, f.Name) {
+			fields, list = append(fields, f), append(list, duck.Ident(f.Name))
+		}
+	}
+	text := "SELECT " + strings.Join(append(list, "true"), ", ") + " FROM " + duck.Ident(t.Namespace) + "." + duck.Ident(t.Name)
+	if c.NotNull != "" {
+		text += " WHERE " + duck.Ident(c.NotNull) + " IS NULL"
+	}
+	program, err := expr.CompileStored(n, fields)
+	return text, program, err
 }

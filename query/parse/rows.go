@@ -178,7 +178,11 @@ func (ts *tokens) rowComparison(text string) string {
 	var with string
 	if op := ts.operator(); op != "" {
 		*ts = (*ts)[len(op):]
-		with = left.compare(op, ts.row(text))
+		if next := ts.peek(); next.Is("any") || next.Is("some") || next.Is("all") {
+			with = ts.rowQuantified(text, left, op)
+		} else {
+			with = left.compare(op, ts.row(text))
+		}
 	} else if ts.peek().Is("is") || ts.peek().Is("isnull") || ts.peek().Is("notnull") {
 		with = ts.rowTest(text, left)
 	} else {

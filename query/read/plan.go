@@ -23,6 +23,7 @@ type Plan struct {
 	// params has the numbers of the request's parameters that sql calls $1, $2 and so on. Nil means
 	// that sql has all parameters under their own numbers.
 	params   []int
+	lists    map[int]expr.Type          // by the number of a parameter, see listParameters
 	state    *statePlan                 // plan for the state, nil if it cannot answer the query
 	planner  *planner                   // makes plans for texts with other literals
 	Views    []*materializer.StoredView // views that the query reads, each as often as it is used
@@ -42,7 +43,7 @@ type edit struct {
 
 // given returns the parameters that sql has, in order. all has the parameters of the request.
 func (p *Plan) given(all []expr.Value) []expr.Value {
-	if p.params == nil {
+	if all = p.typedLists(all); p.params == nil {
 		return all
 	}
 	out := make([]expr.Value, 0, len(p.params))

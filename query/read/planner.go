@@ -94,6 +94,7 @@ func (p *planner) rewrite(ctx context.Context) error {
 	p.tighten()
 	p.joinBytes()
 	p.matchCase()
+	p.listParameters()
 	if p.full {
 		if err := p.hide(); err != nil {
 			return err

@@ -3,7 +3,6 @@ package write
 import (
 	"context"
 	"strings"
-	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
@@ -23,14 +22,13 @@ type composed struct {
 }
 
 // copied says where a part of the statement is in the query, from at to end, and where it begins in
-// the statement. All three count characters from 1.
+// the statement. All three count bytes.
 type copied struct{ at, end, origin int }
 
 // copy appends a part of the statement.
 func (c *composed) copy(p parse.Part) {
 	text := p.Of(c.statement)
-	at := utf8.RuneCountInString(c.String()) + 1
-	c.parts = append(c.parts, copied{at: at, end: at + utf8.RuneCountInString(text), origin: parse.CharPosition(c.statement, p.Start)})
+	c.parts = append(c.parts, copied{at: c.Len(), end: c.Len() + len(text), origin: p.Start})
 	c.WriteString(text)
 }
 
@@ -41,11 +39,14 @@ func (c *composed) column(table, name string) {
 	c.WriteString(table + "." + duck.Ident(name))
 }
 
-// value appends a part of the statement that is the value for a column.
-func (c *composed) value(p parse.Part, column materializer.Column) {
+// value appends a part of the statement that is the value for a column. What the query returns for
+// it must go through quotients.resolve.
+func (c *composed) value(p parse.Part, column materializer.Column) quotient {
+	exact := quotientOf(c.statement, p, column)
 	c.WriteString("(")
-	c.copy(p)
+	exact.write(c, p)
 	c.WriteString(")" + c.cast(column))
+	return exact
 }
 
 // cast returns the cast that a value for a column needs within the query, or "": see
@@ -81,9 +82,11 @@ func (c *composed) located(err error) error {
 	if p == nil || p.Position == 0 {
 		return err
 	}
+	chars := []rune(c.String())
+	at := len(string(chars[:min(p.Position-1, len(chars))]))
 	for _, part := range c.parts {
-		if p.Position >= part.at && p.Position <= part.end {
-			return parse.ExplainSyntax(c.statement, p.At(p.Position-part.at+part.origin))
+		if at >= part.at && at <= part.end {
+			return parse.ExplainSyntax(c.statement, p.At(parse.CharPosition(c.statement, at-part.at+part.origin)))
 		}
 	}
 	return p.At(0)

@@ -244,7 +244,7 @@ func (in *inserter) draft(ctx context.Context) error {
 				continue
 			}
 			v, err := in.ConstantWithin(budget, expr.ForColumn(n, in.schema.Columns[in.places[j]].Type))
-			if needsQuery(err) && in.isQuery() {
+			if needsQuery(err) {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				if in.records != nil {
 					in.records = materializer.NewRecordDrafter(in.table, in.Now)
@@ -264,11 +264,6 @@ func (in *inserter) draft(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// isQuery reports whether DuckDB can compute the VALUES. It cannot if they contain DEFAULT.
-func (in *inserter) isQuery() bool {
-	return !slices.ContainsFunc(in.Rows, func(row []expr.Node) bool { return slices.Contains(row, nil) })
 }
 
 // add adds the mutations of one row to the batch. It uses the values whose columns are set.
@@ -314,6 +309,9 @@ func (in *inserter) add(row []expr.Value) error {
 
 // draftQuery adds the mutations of the rows that a query returns.
 func (in *inserter) draftQuery(ctx context.Context) error {
+	if rows := parse.ValueRows(in.Text, in.Select); rows != nil && !in.ByName {
+		return in.draftValues(ctx, rows)
+	}
 	q := &composed{statement: in.Text}
 	for i, c := range in.schema.Columns {
 		if c.Type.Kind != expr.Blob {

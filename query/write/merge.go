@@ -36,6 +36,7 @@ type merger struct {
 	seen    map[string]bool
 	refused error
 
+	quotients      quotients
 	update, remove policy.Bound // which rows the caller may change
 }
 
@@ -151,13 +152,16 @@ func (m *merger) text() *composed {
 	for _, k := range m.schema.Key {
 		q.column(name, m.schema.Columns[k].Name)
 	}
+	values := 0
 	for i, a := range m.Actions {
 		for j, set := range a.Sets {
 			if set.Value.Empty() {
 				continue
 			}
 			q.WriteString(", CASE WHEN " + dueColumn + " = " + strconv.Itoa(i+1) + " THEN ")
-			q.value(set.Value, m.schema.Columns[m.places[i][j]])
+			column := m.schema.Columns[m.places[i][j]]
+			m.quotients.note(2+len(m.schema.Key)+values, q.value(set.Value, column), column)
+			values++
 			q.WriteString(" END")
 		}
 	}
@@ -210,6 +214,10 @@ func (m *merger) take(values []expr.Value) error {
 	due := int(values[0].Int()) - 1
 	if due < 0 || m.Actions[due].Do == parse.MergeNothing {
 		return nil
+	}
+	values, err := m.quotients.resolve(values)
+	if err != nil {
+		return err
 	}
 	version, key, values := values[1], values[2:2+len(m.schema.Key)], values[2+len(m.schema.Key):]
 	mutation, err := m.draft(due, version, key, values[m.first[due]:])

@@ -64,7 +64,7 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 	if err != nil {
 		return err
 	}
-	if program.Type().Kind == expr.Text && isDay(t.Kind) && len(program.Columns()) > 0 || expr.HasOwnCast(program.Type(), t) {
+	if readsDay(program.Type(), t) && len(program.Columns()) > 0 || expr.HasOwnCast(program.Type(), t) {
 		// A value without a cast is converted at apply as the first release did it, which accepts
 		// '1/2/24' as a date and rounds 0.575 to 0.57.
 		bound = expr.Cast{X: bound, Type: t.Plain()}
@@ -92,7 +92,13 @@ func (p *patcher) place(set parse.Set) (int, error) {
 	return place, nil
 }
 
-func isDay(k expr.Kind) bool { return k == expr.Date || k == expr.Timestamp || k == expr.TimestampTZ }
+// readsDay reports whether a cast reads texts, also those in lists, as dates or timestamps.
+func readsDay(from, to expr.Type) bool {
+	if from.Kind == expr.List && to.Kind == expr.List {
+		return readsDay(*from.Elem, *to.Elem)
+	}
+	return from.Kind == expr.Text && (to.Kind == expr.Date || to.Kind == expr.Timestamp || to.Kind == expr.TimestampTZ)
+}
 
 // check compiles an assignment, and evaluates it if it is constant, so that errors are found before
 // anything is proposed.

@@ -51,6 +51,8 @@ type searcher struct {
 	mover    *mover       // nil if the rows keep their keys
 	may      policy.Bound // which rows the caller may change
 
+	quotients quotients
+
 	rows    []foundRow
 	bytes   int
 	seen    map[string]bool // rows found so far: one that matches several others is changed once
@@ -249,7 +251,8 @@ func (s *searcher) value(q *composed, set parse.Set) {
 	if set.Of == 0 {
 		place, _ := schema.Column(set.Column)
 		q.WriteString(", ")
-		q.value(set.Text, schema.Columns[place])
+		at := 1 + len(schema.Key) + slices.Index(s.computed, place)
+		s.quotients.note(at, q.value(set.Text, schema.Columns[place]), schema.Columns[place])
 		return
 	}
 	var names, fields []string
@@ -327,7 +330,9 @@ func (s *searcher) Begin(columns []result.Column) error {
 
 // Row implements result.Sink.
 func (s *searcher) Row(values []expr.Value) error {
-	s.refused = s.found(values)
+	if values, s.refused = s.quotients.resolve(values); s.refused == nil {
+		s.refused = s.found(values)
+	}
 	return s.refused
 }
 

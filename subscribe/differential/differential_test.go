@@ -24,6 +24,7 @@ func TestOneMeaning(t *testing.T) {
 	run("undefined", c.undefined)
 	run("topic", c.topic)
 	run("writes", c.exactWrites)
+	run("list parameters", c.listParameters)
 	run("older view", c.olderView)
 	run("cases", func(t *testing.T) {
 		for _, column := range columns {

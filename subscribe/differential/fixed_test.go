@@ -46,6 +46,15 @@ func (c *comparer) exactWrites(t *testing.T) {
 		"UPDATE exact SET (n, b) = (SELECT 2, '\\x05'::bytea || '12') WHERE id = 9",
 		"MERGE INTO exact e USING (VALUES (11), (12)) s (k) ON id = k WHEN MATCHED THEN UPDATE SET b = e.b || '12' || '\\x4344' " +
 			"WHEN NOT MATCHED THEN INSERT VALUES (k, 1, '\\x06'::bytea || 'cafe')",
+		"INSERT INTO exact VALUES (13, 1234567890123456789.89, DEFAULT), (14, '12.75', 'a'), ((SELECT 15), (SELECT 0.5::real), NULL)",
+		"INSERT INTO exact (id, n) VALUES (16, (SELECT 246913578024691357801.15) / 2), (pow(17, 1), 246913578024691357801.15 / 2)",
+		"UPDATE exact SET n = -(n * 7 / s.d) + 1 FROM (SELECT 3 AS d) s WHERE id = 13",
+		"UPDATE exact SET n = CASE WHEN id = 16 THEN n ELSE coalesce(n / 2, 0) END WHERE id > 12",
+		"UPDATE exact SET n = CASE WHEN id = k THEN n ELSE coalesce((n - 1) / 2, 0) END FROM (SELECT 16 AS k) s WHERE id > 7",
+		"MERGE INTO exact e USING (VALUES (16), (18)) s (k) ON id = k WHEN MATCHED THEN UPDATE SET n = e.n * -3 / 4 " +
+			"WHEN NOT MATCHED THEN INSERT (id, n) VALUES (k, 246913578024691357801.15 / k)",
+		"DELETE FROM exact WHERE (nullif(id, 1), id) > ANY (SELECT 17, 0) OR (id, n) < ALL (SELECT NULL::int, 0)",
+		"DELETE FROM exact WHERE NOT (nullif(id, 2), id) <= ALL (VALUES (16, 16), (20, 0))",
 	} {
 		c.both(sql)
 		for symbol, column := range map[string]string{"dec": "n", "blob": "b"} {
@@ -53,6 +62,23 @@ func (c *comparer) exactWrites(t *testing.T) {
 			got, want := answerOf(symbol, c.exec(read).rows), postgresAnswer(symbol, c.postgres.MustExec(read))
 			if !maps.Equal(got, want) {
 				t.Errorf("%s stores %v, want %v", sql, got, want)
+			}
+		}
+	}
+}
+
+// listParameters compares a column with lists of texts and empty lists, by a scan and by keys.
+func (c *comparer) listParameters(t *testing.T) {
+	c.exec("CREATE TABLE listed (id INT PRIMARY KEY, u UUID); INSERT INTO listed VALUES (1, '00000000-0000-0000-0000-00000000000a')")
+	ids := expr.ListOf([]expr.Value{expr.TextOf("00000000-0000-0000-0000-00000000000A")})
+	for condition, list := range map[string]expr.Value{"u = ANY($1)": ids, "u <> ALL ($1)": expr.ListOf(nil)} {
+		for _, sql := range []string{
+			"SELECT id FROM listed WHERE " + condition,
+			"SELECT id FROM listed WHERE id = 1 AND " + condition,
+			"UPDATE listed SET u = u WHERE " + condition + " RETURNING id",
+		} {
+			if out, err := c.run(sql, list); err != nil || len(out.rows) != 1 {
+				t.Errorf("%s: %v, %v; want one row", sql, out.rows, err)
 			}
 		}
 	}

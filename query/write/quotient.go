@@ -1,0 +1,134 @@
+package write
+
+import (
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// A quotient is a DOUBLE in DuckDB, and so is a CASE of which one result is a quotient. To store what
+// expr.ForColumn computes, the query returns such a value as a list of texts: the index of the formula
+// that applies, DuckDB's result, and the operands, of which those that are floats are NULL.
+
+// quotient has the formulas of a value for a column. It is nil if the query returns the value itself.
+type quotient []*parse.Formula
+
+// quotientOf returns the formulas of a value if it divides and its column holds exact numbers.
+func quotientOf(text string, value parse.Part, column materializer.Column) quotient {
+	// Operands are repeated, which a parameter ? cannot be.
+	if written := value.Of(text); !expr.IsExactColumn(column.Type) || !strings.Contains(written, "/") || strings.Contains(written, "?") {
+		return nil
+	}
+	all := parse.Formulas(text, value)
+	tooLong := func(f *parse.Formula) bool { return len(f.Operands()) > expr.MaxExactOperands }
+	if !slices.ContainsFunc(all, (*parse.Formula).Divides) || slices.ContainsFunc(all, tooLong) {
+		return nil
+	}
+	return all
+}
+
+// write appends the value with a list in place of each formula.
+func (fs quotient) write(q *composed, value parse.Part) {
+	around := func(before string, p parse.Part, behind string) {
+		q.WriteString(before)
+		q.copy(p)
+		q.WriteString(behind)
+	}
+	at := value.Start
+	for i, f := range fs {
+		q.copy(parse.Part{Start: at, End: f.Text.Start})
+		around(" CASE WHEN (", f.Text, ") IS NOT NULL THEN ['"+strconv.Itoa(i)+"'")
+		around(", (", f.Text, ")::DOUBLE::VARCHAR")
+		operands := []parse.Part{f.Text}
+		if f.Divides() {
+			operands = f.Operands()
+		}
+		for _, operand := range operands {
+			around(", CASE WHEN typeof((", operand, ")) NOT IN ('DOUBLE', 'FLOAT')")
+			around(" THEN (", operand, ")::VARCHAR END")
+		}
+		q.WriteString("] END ")
+		at = f.Text.End
+	}
+	q.copy(parse.Part{Start: at, End: value.End})
+}
+
+// value returns the value for a column of type t, given what the query has returned for it.
+func (fs quotient) value(v expr.Value, t expr.Type) (expr.Value, error) {
+	if v.Kind() != expr.List {
+		return v, nil
+	}
+	i, _ := strconv.Atoi(v.List()[0].Str())
+	inexact, operands := v.List()[1], v.List()[2:]
+	if !fs[i].Divides() && !operands[0].IsNull() {
+		return expr.Convert(operands[0], t.Plain())
+	}
+	if fs[i].Divides() && t.Kind == expr.Decimal {
+		if r := fraction(fs[i], &operands); r != nil {
+			return expr.TextOf(r.FloatString(int(t.Scale))), nil // halves round away from zero
+		}
+	}
+	return expr.Convert(inexact, expr.Type{Kind: expr.Double})
+}
+
+// quotients has those columns of a query that are lists in place of values.
+type quotients []quotientColumn
+
+type quotientColumn struct {
+	quotient
+	index  int
+	column materializer.Column
+}
+
+// note adds the column of the query with an index, unless it is the value itself.
+func (qs *quotients) note(index int, q quotient, column materializer.Column) {
+	if q != nil {
+		*qs = append(*qs, quotientColumn{q, index, column})
+	}
+}
+
+// resolve returns a row of the query with values in place of the lists.
+func (qs *quotients) resolve(row []expr.Value) (_ []expr.Value, err error) {
+	if len(*qs) > 0 {
+		row = slices.Clone(row)
+	}
+	for _, q := range *qs {
+		if row[q.index], err = q.value(row[q.index], q.column.Type); err != nil {
+			return nil, expr.InColumn(q.column.Name, err)
+		}
+	}
+	return row, nil
+}
+
+// fraction takes the operands of f and computes it. It returns nil if there is no exact result.
+func fraction(f *parse.Formula, operands *[]expr.Value) *big.Rat {
+	if f == nil {
+		return new(big.Rat) // before a sign
+	}
+	if f.Op == 0 {
+		const longest = 41 // 38 digits, a sign, a zero and a point
+		text := (*operands)[0].String()
+		if *operands = (*operands)[1:]; len(text) > longest || strings.Trim(text, "-.0123456789") != "" {
+			return nil
+		}
+		r, _ := new(big.Rat).SetString(text)
+		return r
+	}
+	switch x, y := fraction(f.L, operands), fraction(f.R, operands); {
+	case x == nil || y == nil || f.Op == '/' && y.Sign() == 0:
+		return nil
+	case f.Op == '+':
+		return x.Add(x, y)
+	case f.Op == '-':
+		return x.Sub(x, y)
+	case f.Op == '*':
+		return x.Mul(x, y)
+	default:
+		return x.Quo(x, y)
+	}
+}
