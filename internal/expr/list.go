@@ -132,6 +132,9 @@ func (c *compiler) listOverlap(name string, xs []operand) (operand, error) {
 // listElement binds a function that returns the element at an index. Indexes count from 1, or
 // backwards from -1; beyond the list the result is NULL. The elements of a text are its characters.
 func (c *compiler) listElement(name string, xs []operand) (operand, error) {
+	if xs[0].typ.Kind == JSON { // DuckDB has j['key'], so a write can leave it to a query
+		return operand{}, wrongArguments(name, xs)
+	}
 	if implicitCost(xs[1].static(), BigInt) < 0 {
 		return operand{}, wrongArguments(name, xs)
 	}

@@ -267,7 +267,7 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 		// This is expr.JoinBytes. An overloaded macro binds its arguments twice, which would be
 		// exponential in a chain, so they are passed through a lambda.
 		`CREATE MACRO kalam_join(a BLOB, b BLOB) AS a || b, (a BLOB, b) AS a || b::VARCHAR::BLOB,
-			(a, b BLOB) AS a::VARCHAR::BLOB || b, (a, b) AS a || b`,
+			(a, b BLOB) AS a::VARCHAR::BLOB || b, (a VARCHAR, b VARCHAR) AS a || b, (a, b) AS a || b`,
 		`CREATE MACRO "@||"(a, b) AS list_transform([struct_pack(l := a, r := b)], lambda kalam_pair: kalam_join(kalam_pair.l, kalam_pair.r))[1]`,
 		strict("sqrt", "x", "x < 0", "square root of a negative number"),
 		strict("ln", "x", "x <= 0", "logarithm of a number that is not positive"),

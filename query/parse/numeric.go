@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -163,16 +164,20 @@ func (c *dialect) measureProducts() {
 	open[0].endProduct()
 }
 
-// numericAliases returns the casts to NUMERIC that are followed by AS, by their names.
+// numericAliases returns the casts to NUMERIC that are followed by an alias, by their names.
 func (c *dialect) numericAliases() map[string]*numericCast {
 	aliases := map[string]*numericCast{}
-	for i := range c.all {
-		n, next := c.numerics[i], i+1
+	for _, i := range slices.Sorted(maps.Keys(c.numerics)) {
+		next := i + 1
 		if c.at(next).IsSymbol(")") {
 			next++
 		}
-		if n != nil && c.at(next).Is("as") && c.at(next+1).Name() != "" {
-			aliases[c.at(next+1).Name()] = n
+		if c.at(next).Is("as") {
+			next++
+		}
+		after := c.at(next + 1)
+		if name := c.at(next).Name(); name != "" && !c.at(next).Is("end") && (after.IsSymbol(",") || after.IsSymbol(")") || after.Is("from")) {
+			aliases[name] = c.numerics[i]
 		}
 	}
 	return aliases

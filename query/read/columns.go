@@ -49,10 +49,7 @@ func (p *planner) columnNames(r *shape.Table) []string {
 	if len(names) == 0 {
 		return nil
 	}
-	namespace, name := p.namespace, names[len(names)-1]
-	if len(names) == 2 {
-		namespace = names[0]
-	}
+	namespace, name := p.inNamespace(names)
 	if v := p.catalog.StoredView(namespace, name); v != nil {
 		return v.ColumnNames()
 	}

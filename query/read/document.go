@@ -47,6 +47,16 @@ func (p *planner) isBlob(written []string) bool {
 	if named != 0 {
 		return false
 	}
-	t, _ := p.columnType(written)
-	return t.Kind == expr.Blob
+	for _, r := range p.Tables {
+		for _, t := range p.plan.Tables {
+			if r.CTE || !strings.EqualFold(t.Name, r.Name) {
+				continue
+			}
+			if column, ok := columnIn(r, t, written); ok {
+				place, _ := t.Schema().Column(column)
+				return t.Schema().Columns[place].Type.Kind == expr.Blob
+			}
+		}
+	}
+	return false
 }

@@ -6,36 +6,34 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/shape"
 )
 
 // listParameters notes the types of the columns that are compared as in id = ANY($1). DuckDB converts
 // a text to the type of such a column, but not a list of texts.
 func (p *planner) listParameters() {
-	all := parse.Parameters(p.Text)
-	if len(all) == 0 {
+	numbers := map[int]int{} // of the parameters, by where they begin
+	for _, a := range parse.Parameters(p.Text) {
+		numbers[a.At] = a.Number
+	}
+	if len(numbers) == 0 || len(parse.Keywords(p.Text, "any", "some", "all")) == 0 {
 		return
 	}
-	for _, c := range p.Columns {
-		if c.At < 0 {
+	p.plan.lists = map[int]expr.Type{}
+	for _, read := range p.Reads(p.columnNames) {
+		if read.At < 0 || read.Shadowed {
 			continue
 		}
-		_, _, end := parse.QualifiedName(p.Text, c.At)
-		at := quantifiedAt(p.Text, end)
-		if at < 0 {
+		_, _, end := parse.QualifiedName(p.Text, read.At)
+		n := numbers[quantifiedAt(p.Text, end)]
+		if n == 0 || strings.HasSuffix(strings.TrimSpace(p.Text[:read.At]), "||") {
 			continue
 		}
-		i := slices.IndexFunc(all, func(a parse.Parameter) bool { return a.At == at })
-		t, ok := p.columnType(c.Names)
-		if i < 0 || !ok {
-			continue
-		}
-		if p.plan.lists == nil {
-			p.plan.lists = map[int]expr.Type{}
-		}
-		if other, ok := p.plan.lists[all[i].Number]; ok && !other.Equal(t) {
+		t := p.typeOfRead(read)
+		if other, ok := p.plan.lists[n]; ok && !other.Equal(t) {
 			t = expr.Type{Kind: expr.Text}
 		}
-		p.plan.lists[all[i].Number] = t
+		p.plan.lists[n] = t
 	}
 }
 
@@ -56,20 +54,20 @@ func quantifiedAt(text string, from int) int {
 	return x.Start
 }
 
-// columnType returns the type of the column of a table that has a name as written.
-func (p *planner) columnType(written []string) (expr.Type, bool) {
-	for _, r := range p.Tables {
-		for _, t := range p.plan.Tables {
-			if r.CTE || !strings.EqualFold(t.Name, r.Name) {
-				continue
-			}
-			if column, ok := columnIn(r, t, written); ok {
-				place, _ := t.Schema().Column(column)
-				return t.Schema().Columns[place].Type.Plain(), true
-			}
+// typeOfRead returns the type of a column of a table or view, or TEXT if package expr does not have it.
+func (p *planner) typeOfRead(read shape.Read) expr.Type {
+	names, _, _ := p.tableName(read.Table)
+	namespace, name := p.inNamespace(names)
+	if v := p.catalog.StoredView(namespace, name); v != nil {
+		if t, err := expr.ParseType(v.Columns[slices.Index(v.ColumnNames(), read.Column)].Type); err == nil {
+			return t
+		}
+	} else if t, err := p.catalog.Table(namespace, name); err == nil {
+		if place, ok := t.Schema().Column(read.Column); ok {
+			return t.Schema().Columns[place].Type.Plain()
 		}
 	}
-	return expr.Type{}, false
+	return expr.Type{Kind: expr.Text}
 }
 
 // typedLists returns the parameters with the lists of texts converted that listParameters has noted.
@@ -80,7 +78,7 @@ func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 	}
 	isText := func(v expr.Value) bool { return v.Kind() == expr.Text }
 	for n, t := range p.lists {
-		if n > len(params) || params[n-1].Kind() != expr.List || !slices.ContainsFunc(params[n-1].List(), isText) {
+		if t.Kind == expr.Text || n > len(params) || params[n-1].Kind() != expr.List || !slices.ContainsFunc(params[n-1].List(), isText) {
 			continue
 		}
 		if v, err := expr.CastInput(params[n-1], expr.Type{Kind: expr.List, Elem: &t}); err == nil {

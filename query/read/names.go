@@ -23,14 +23,19 @@ func (p *planner) tableName(r *shape.Table) (names []string, starts []int, end i
 			exact[i] = parse.LowerASCII(t.Text)
 		}
 	}
-	namespace, name := p.namespace, exact[len(exact)-1]
-	if len(exact) == 2 {
-		namespace = exact[0]
-	}
+	namespace, name := p.inNamespace(exact)
 	if _, err := p.catalog.Table(namespace, name); err == nil || p.catalog.StoredView(namespace, name) != nil {
 		return exact, starts, end
 	}
 	return names, starts, end
+}
+
+// inNamespace returns the namespace and the name of a table, given the parts of its name.
+func (p *planner) inNamespace(names []string) (namespace, name string) {
+	if len(names) == 2 {
+		return names[0], names[1]
+	}
+	return p.namespace, names[len(names)-1]
 }
 
 // matchCase makes the name of a column match in any case. DuckDB ignores the case of ASCII letters

@@ -118,10 +118,7 @@ func (p *planner) replace(ctx context.Context, r *shape.Table) error {
 		return problem.New(problem.Unsupported, "table %s is named in a way that is not supported here", written).
 			At(p.Position(r.At)).WithHint("write FROM %s", written)
 	}
-	namespace, name := p.namespace, names[len(names)-1]
-	if len(names) == 2 {
-		namespace = names[0]
-	}
+	namespace, name := p.inNamespace(names)
 	at, err := p.momentAt(end)
 	if err != nil {
 		return err

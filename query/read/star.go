@@ -89,10 +89,7 @@ func (p *planner) hiddenIn(s *shape.Star, table string) []string {
 
 func (p *planner) hiddenOf(r *shape.Table) []string {
 	names, _, _ := p.tableName(r)
-	namespace, name := p.namespace, names[len(names)-1]
-	if len(names) == 2 {
-		namespace = names[0]
-	}
+	namespace, name := p.inNamespace(names)
 	t, err := p.catalog.Table(namespace, name)
 	if err != nil || p.computedTable(namespace, name) != nil {
 		return nil

@@ -53,6 +53,8 @@ func (c *comparer) exactWrites(t *testing.T) {
 		"UPDATE exact SET n = CASE WHEN id = k THEN n ELSE coalesce((n - 1) / 2, 0) END FROM (SELECT 16 AS k) s WHERE id > 7",
 		"MERGE INTO exact e USING (VALUES (16), (18)) s (k) ON id = k WHEN MATCHED THEN UPDATE SET n = e.n * -3 / 4 " +
 			"WHEN NOT MATCHED THEN INSERT (id, n) VALUES (k, 246913578024691357801.15 / k)",
+		"INSERT INTO exact SELECT 19, a * b * c * d, coalesce(NULL || 'a', lower('B'))::bytea " +
+			"FROM (SELECT id::numeric a, id::numeric b, CAST(id AS numeric) AS c, n::numeric d FROM exact WHERE id = 3) s",
 		"DELETE FROM exact WHERE (nullif(id, 1), id) > ANY (SELECT 17, 0) OR (id, n) < ALL (SELECT NULL::int, 0)",
 		"DELETE FROM exact WHERE NOT (nullif(id, 2), id) <= ALL (VALUES (16, 16), (20, 0))",
 	} {
@@ -74,6 +76,7 @@ func (c *comparer) listParameters(t *testing.T) {
 	for condition, list := range map[string]expr.Value{"u = ANY($1)": ids, "u <> ALL ($1)": expr.ListOf(nil)} {
 		for _, sql := range []string{
 			"SELECT id FROM listed WHERE " + condition,
+			"SELECT id FROM (SELECT id, upper(u::text) AS u FROM listed) s WHERE " + condition,
 			"SELECT id FROM listed WHERE id = 1 AND " + condition,
 			"UPDATE listed SET u = u WHERE " + condition + " RETURNING id",
 		} {
