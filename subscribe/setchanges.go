@@ -15,7 +15,7 @@ import (
 // maxInterim is how many changes of its sets a subscription may lag behind without a reset.
 const maxInterim = 128
 
-var errTooManyInterim = errors.New("subscribe: the sets of the policies have changed too often")
+var errInterimUnknown = errors.New("subscribe: the earlier sets of the policies are not known")
 
 // setChange is a log entry that has changed one of the sets of a sight.
 type setChange struct {
@@ -43,7 +43,7 @@ func (r *Registry) setsHold(g *sight) bool {
 	end := r.options.Log.Position()
 	for _, rc := range g.watches {
 		from := g.checked.Max(rc.position())
-		if changes, err := r.setChanges(rc, from, 0); err != nil || len(changes) > 0 {
+		if changes, err := r.setChanges(rc.query(), from, 0); err != nil || len(changes) > 0 {
 			return false
 		}
 	}
@@ -51,10 +51,10 @@ func (r *Registry) setsHold(g *sight) bool {
 	return true
 }
 
-// setChanges returns the entries after a position that have changed the set of a watch. It stops as
-// soon as it has more than limit.
-func (r *Registry) setChanges(watch *receiver, from log.Position, limit int) ([]setChange, error) {
-	q, scratch := watch.query(), r.getBatch()
+// setChanges returns the entries after a position that have changed the set that q watches. It stops
+// as soon as it has more than limit.
+func (r *Registry) setChanges(q *liveQuery, from log.Position, limit int) ([]setChange, error) {
+	group, scratch := r.options.Log.GroupOf(log.Partition{Table: q.table.ID}), r.getBatch()
 	defer r.putBatch(scratch)
 	var found []setChange
 	err := r.eachChange(q.table, from, func(c materializer.Change) bool {
@@ -67,27 +67,31 @@ func (r *Registry) setChanges(watch *receiver, from log.Position, limit int) ([]
 			err = q.emit(scratch, rows, noCursor)
 		}
 		if err != nil || len(scratch.events) > 0 {
-			found = append(found, setChange{log.Part{Group: watch.feed.group, Index: c.Index}, c.Timestamp})
+			found = append(found, setChange{log.Part{Group: group, Index: c.Index}, c.Timestamp})
 		}
 		return len(found) <= limit
 	})
 	return found, err
 }
 
-// setChangesSince returns the changes of the sets of g that are not earlier than a change of another
-// table, in order. Entries of different Raft groups are ordered by their timestamps.
-func (r *Registry) setChangesSince(g *sight, first materializer.Change) ([]setChange, error) {
+// setChangesSince returns the changes of sets that are not earlier than a change of another table,
+// in order. Entries of different Raft groups are ordered by their timestamps.
+func (r *Registry) setChangesSince(sets []policy.Set, first materializer.Change) ([]setChange, error) {
 	l := r.options.Log
 	var all []setChange
-	for _, rc := range g.watches {
-		from := log.PositionOf(log.Part{Group: rc.feed.group, Index: first.Index - 1})
-		if t := rc.feed.table; rc.feed.group != l.GroupOf(first.Partition) {
-			var err error
+	for _, set := range sets {
+		q, err := watchQuery(set)
+		if err != nil {
+			return nil, err
+		}
+		t, group := set.Table, l.GroupOf(log.Partition{Table: set.Table.ID})
+		from := log.PositionOf(log.Part{Group: group, Index: first.Index - 1})
+		if group != l.GroupOf(first.Partition) {
 			if from, err = l.PositionAtTime(t.ID, t.Partitions, first.Timestamp); err != nil {
 				return nil, err
 			}
 		}
-		changes, err := r.setChanges(rc, from, maxInterim)
+		changes, err := r.setChanges(q, from, maxInterim)
 		if err != nil {
 			return nil, err
 		}
@@ -97,7 +101,7 @@ func (r *Registry) setChangesSince(g *sight, first materializer.Change) ([]setCh
 		return cmp.Or(cmp.Compare(a.timestamp, b.timestamp), cmp.Compare(a.part.Index, b.part.Index))
 	})
 	if all = slices.Compact(all); len(all) > maxInterim {
-		return nil, errTooManyInterim
+		return nil, errInterimUnknown
 	}
 	return all, nil
 }
@@ -114,7 +118,7 @@ func (r *Registry) interimQueries(ctx context.Context, g *sight, now *liveQuery,
 		return nil, err
 	}
 	past := policy.Past{Position: r.options.Log.Position(), Rights: r.options.Materializer.Catalog().Rights()}
-	changes, err := r.setChangesSince(g, *first)
+	changes, err := r.setChangesSince(g.sets, *first)
 	if err != nil {
 		return nil, err
 	}
@@ -124,6 +128,9 @@ func (r *Registry) interimQueries(ctx context.Context, g *sight, now *liveQuery,
 		bound, err := r.policies.Earlier(ctx, g.caller, now.table, past)
 		if err != nil {
 			return nil, err
+		}
+		if r.missesChanges(g, bound.Sets, *first) {
+			return nil, errInterimUnknown
 		}
 		v := visibility{owner: g.owner, policy: bound.Using, text: textOf(bound.Using)}
 		if v.text == now.bound.text {
@@ -138,4 +145,14 @@ func (r *Registry) interimQueries(ctx context.Context, g *sight, now *liveQuery,
 		}
 	}
 	return interim, nil
+}
+
+// missesChanges reports whether one of the earlier sets that g does not have has changed since
+// first. The condition of a nested subquery depends on the values of other sets.
+func (r *Registry) missesChanges(g *sight, earlier []policy.Set, first materializer.Change) bool {
+	others := slices.DeleteFunc(slices.Clone(earlier), func(set policy.Set) bool {
+		return slices.ContainsFunc(g.sets, func(own policy.Set) bool { return sameSet(own, set) })
+	})
+	changes, err := r.setChangesSince(others, first)
+	return err != nil || len(changes) > 0
 }

@@ -72,6 +72,25 @@ func TestValueBetweenMemberships(t *testing.T) {
 	}
 }
 
+// TestValueHiddenByNestedSet hides a value by a row that ann's policies read only for a while.
+func TestValueHiddenByNestedSet(t *testing.T) {
+	t.Parallel()
+	c := newChat(t, Options{Progress: time.Hour})
+	bans := c.create("bans", materializer.Shared, 1, 1, "room TEXT")
+	c.setPolicy(bans, "members", "room IN (SELECT room FROM members WHERE member = current_user_id())")
+	c.setPolicy(c.messages, "members", "room NOT IN (SELECT room FROM bans)")
+	c.say(1, "lobby", "old")
+	s := c.subscribe(as(testContext(t), "ann"), Request{SQL: plainMessages, Snapshot: true})
+	told(t, s, "ready")
+	c.join("ann", "lobby")
+	c.write(c.put(bans, "lobby"), c.put(c.messages, 1, "lobby", "hidden"))
+	c.write(c.remove(bans, "lobby"), c.put(c.messages, 1, "lobby", "mine"))
+	c.leave("ann", "lobby")
+	if got := told(t, s, "mine"); strings.Contains(got, "hidden") {
+		t.Errorf("ann is told %s", got)
+	}
+}
+
 // TestViewAfterMembership ends ann's membership between her subscription's look and its view.
 func TestViewAfterMembership(t *testing.T) {
 	t.Parallel()

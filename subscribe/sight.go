@@ -67,7 +67,7 @@ func (r *Registry) look(ctx context.Context, caller identity.Caller, t *material
 			if bound.Limited {
 				g.policy, g.text = bound.Using, expr.SQL(bound.Using)
 			}
-			g.tables = []*materializer.Table{t}
+			g.sets, g.tables = bound.Sets, []*materializer.Table{t}
 			for _, set := range bound.Sets {
 				g.tables = append(g.tables, set.Table)
 			}
@@ -101,11 +101,7 @@ func textOf(n expr.Node) string {
 func (g *sight) watch(r *Registry, sets []policy.Set, alarm func()) error {
 	g.sets = sets
 	for _, set := range sets {
-		b := boundQuery{where: set.Where, watches: true}
-		for i, c := range set.Columns {
-			b.items = append(b.items, parse.SelectItem{Expr: c, Alias: strconv.Itoa(i)})
-		}
-		q, err := b.compile("", set.Table)
+		q, err := watchQuery(set)
 		if err != nil {
 			return err
 		}
@@ -116,6 +112,15 @@ func (g *sight) watch(r *Registry, sets []policy.Set, alarm func()) error {
 		g.watches = append(g.watches, rc)
 	}
 	return nil
+}
+
+// watchQuery returns the query that has an event whenever a set changes.
+func watchQuery(set policy.Set) (*liveQuery, error) {
+	b := boundQuery{where: set.Where, watches: true}
+	for i, c := range set.Columns {
+		b.items = append(b.items, parse.SelectItem{Expr: c, Alias: strconv.Itoa(i)})
+	}
+	return b.compile("", set.Table)
 }
 
 // catchUp takes what the watches have been told. It reports whether they still watch.
