@@ -72,14 +72,15 @@ export class Socket {
         clearTimeout(timer);
         forgetOnline();
         socket.onopen = socket.onclose = null;
+        socket.onerror = () => undefined;
         socket.close();
         reject(new Error(`no WebSocket can be opened to ${url}`));
       };
       const timer = setTimeout(fail, openingTime);
       const forgetOnline = whenOnline(fail);
-      socket.onerror = () => undefined; // "close" follows
-      socket.onclose = fail;
+      socket.onclose = socket.onerror = fail; // in Node no "close" follows a refused handshake
       socket.onopen = () => {
+        socket.onerror = () => undefined; // "close" follows
         clearTimeout(timer);
         forgetOnline();
         resolve(new Socket(socket, tokens));

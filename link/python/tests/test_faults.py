@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import socket
 import threading
 import time
 import urllib.request
@@ -221,3 +222,22 @@ def test_a_position_that_the_server_has_lost_makes_only_one_read_fail(url: str, 
         with pytest.raises(KalamError, match="invalid_position"):
             read()
         assert client.query(sql).rows == []
+
+
+def test_a_reply_that_is_cut_anywhere_is_asked_for_again() -> None:
+    body = b'{"row_count":1,"position":"1:7"}'
+    reply = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+    cuts = [10, 17, 25, 36, 53, 56, 60]
+
+    def serve(listener: socket.socket) -> None:
+        for length in (n for cut in cuts for n in (cut, len(reply))):
+            with listener.accept()[0] as connection:
+                request = b""
+                while not request.endswith(b"}"):
+                    request += connection.recv(1 << 16) or b"}"
+                connection.sendall(reply[:length])
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=serve, args=(listener,), daemon=True).start()
+        client = Client(f"http://127.0.0.1:{listener.getsockname()[1]}", patience=180, on_retry=lambda _: None)
+        assert [client.table("t").insert({"id": cut}).position for cut in cuts] == ["1:7"] * len(cuts)

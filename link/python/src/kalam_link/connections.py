@@ -79,6 +79,7 @@ class _PatientReader(io.RawIOBase):
 
     def __init__(self, sock: socket.socket, silent: Callable[[int], None]) -> None:
         self._socket, self._silent = sock, silent
+        self.ended = False  # the other side has closed the connection
 
     def makefile(self, _mode: str) -> io.BufferedReader:
         """Stand in for the socket of an HTTPResponse."""
@@ -91,10 +92,13 @@ class _PatientReader(io.RawIOBase):
         periods = 0
         while True:
             try:
-                return self._socket.recv_into(buffer)
+                size = self._socket.recv_into(buffer)
             except TimeoutError as error:
                 if error.errno is not None:  # the operating system has given up the connection
                     raise
+            else:
+                self.ended = size == 0
+                return size
             periods += 1
             self._silent(periods)
 
@@ -160,6 +164,8 @@ class Connections:
             connection.response_class = response_class
             self.send(connection, path, body, headers)
             response = connection.getresponse()
+            if reader.ended:  # http.client takes that for the end of the headers
+                raise http.client.IncompleteRead(b"")
             reply = Reply(response.status, response.headers, response.read())
             keep = not response.will_close
         finally:
