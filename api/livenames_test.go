@@ -102,3 +102,17 @@ func TestAcknowledgementNeedsAName(t *testing.T) {
 	s := newItems(t, RequestLimits{})
 	s.checkError(s.do(http.MethodPost, "/v1/subscriptions//ack", strings.NewReader(`{"position":"1:1"}`)), "no name", problem.BadRequest)
 }
+
+// TestKeyWithoutOwnerIsKilledByOwnerAndName uses a name of root, whose key has the form that earlier
+// releases gave the names of all users.
+func TestKeyWithoutOwnerIsKilledByOwnerAndName(t *testing.T) {
+	t.Parallel()
+	root, ann, _ := newTeam(t)
+	root.store("inbox", itemsQuery)
+	ann.store("inbox", itemsQuery)
+	root.checkError(root.try("KILL LIVE QUERY 'bob/inbox'"), "another owner", problem.UnknownLiveQuery)
+	root.sql("KILL LIVE QUERY 'root/inbox'")
+	if got := first(root.sql("SELECT string_agg(owner) FROM system.live_queries")); got != `"ann"` {
+		t.Errorf("the queries of %s are left", got)
+	}
+}

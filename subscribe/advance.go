@@ -52,19 +52,19 @@ func (s *Subscription) restart(query *liveQuery, reason string) {
 
 // advanceQuery is advance for as long as the table has the columns that s.query reads.
 func (s *Subscription) advanceQuery(ctx context.Context) error {
-	if s.subscribedDue {
-		s.batch().addSubscribed(s.ID(), s.query)
-		s.subscribedDue = false
-	}
+	s.emitSubscribed()
 	if s.result != nil {
 		if err := s.lookAgain(ctx); err != nil {
 			return err
 		}
+		s.emitSubscribed()
 		return s.result.advance(ctx)
 	}
 	for {
 		var err error
 		switch {
+		case s.subscribedDue: // lookAgain has replaced the query
+			s.emitSubscribed()
 		case s.stale.Load():
 			if s.hasEvents() {
 				return nil
@@ -97,6 +97,14 @@ func (s *Subscription) advanceQuery(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+	}
+}
+
+// emitSubscribed adds the columns of the query, if the subscriber does not have them yet.
+func (s *Subscription) emitSubscribed() {
+	if s.subscribedDue {
+		s.batch().addSubscribed(s.ID(), s.query)
+		s.subscribedDue = false
 	}
 }
 

@@ -26,16 +26,17 @@ type moment struct {
 // before the time since, and no policy that has stopped applying.
 func (r *Registry) earlierQuery(ctx context.Context, q *liveQuery, g *sight, from log.Position, since int64) *liveQuery {
 	now := rules{r.options.Materializer.Catalog(), g.caller}
-	for _, m := range r.moments(now, g, from, since) {
+	moments := r.momentsAfter
+	if from.Tag() == 0 {
+		moments = r.momentAt
+	}
+	for _, m := range moments(now, g, from, since) {
 		if !m.rules.within(now, q.table) {
 			continue
 		}
 		past := policy.Past{Position: m.position, Time: since, Rights: m.rules.catalog.Rights()}
 		bound, err := r.policies.Earlier(ctx, m.rules.caller, q.table, past)
-		if err != nil {
-			return nil
-		}
-		if slices.ContainsFunc(bound.Sets, func(s policy.Set) bool { return !m.rules.sameFor(now, []*materializer.Table{s.Table}) }) {
+		if err != nil || slices.ContainsFunc(bound.Sets, func(s policy.Set) bool { return !m.rules.sameFor(now, []*materializer.Table{s.Table}) }) {
 			continue
 		}
 		before, err := r.queries.seenBy(q, q.table, visibility{owner: g.owner, policy: bound.Using, text: textOf(bound.Using)})
@@ -46,26 +47,30 @@ func (r *Registry) earlierQuery(ctx context.Context, q *liveQuery, g *sight, fro
 	return nil
 }
 
-// moments returns the moments that a position may stand for, the latest first. There is one if it
-// names the Raft groups of the catalog and of all tables that the policies read. But the position of
-// an event names only the group of its table. Then each change in the other groups that concerns the
-// caller adds a moment, and only the tag can tell which is right.
-func (r *Registry) moments(now rules, g *sight, from log.Position, since int64) []moment {
-	m := moment{now, from}
-	for _, part := range r.options.Log.Position().Parts() {
-		if from.Part(part.Group).Index == 0 {
-			m.position = m.position.Max(log.PositionOf(part))
-		}
+// momentAt returns the moment of a position, or none if the position does not name the Raft groups
+// of the catalog and of all tables that the policies read.
+func (r *Registry) momentAt(now rules, g *sight, p log.Position, since int64) []moment {
+	unnamed := func(t *materializer.Table) bool {
+		return p.Part(r.options.Log.GroupOf(log.Partition{Table: t.ID})).Index == 0
 	}
-	var err error
-	if m.rules, err = r.rulesAt(now, m.position, since); err != nil {
+	before, err := r.rulesAt(now, p, since)
+	if err != nil || unnamed(now.catalog.TableByID(materializer.SystemPolicies)) || slices.ContainsFunc(g.tables, unnamed) {
 		return nil
 	}
-	changes, err := r.changesOutside(now.catalog, g, from, since)
-	if err != nil || len(changes) > 0 && from.Tag() == 0 {
+	return []moment{{before, p}}
+}
+
+// momentsAfter returns the moments that the tag of a position may stand for. An event that was sent
+// late has the tag of a later moment than its position, and its position names only the Raft group
+// of its table. So each change that concerns the caller adds a moment. Of too many, the earliest
+// and the latest are kept.
+func (r *Registry) momentsAfter(now rules, g *sight, from log.Position, since int64) []moment {
+	m := moment{now, r.options.Log.Position()}
+	changes, err := r.changesToSight(now.catalog, g, from, since)
+	if err != nil {
 		return nil
 	}
-	all := []moment{m}
+	var all []moment
 	for _, c := range slices.Backward(changes) {
 		later := m
 		if slices.Contains(ruleTables, c.Partition.Table) {
@@ -78,29 +83,27 @@ func (r *Registry) moments(now rules, g *sight, from log.Position, since int64) 
 		if m.position.Covers(later.position) && m.rules.sameFor(later.rules, g.tables) {
 			continue
 		}
-		if all = append(all, m); len(all) == maxMoments {
-			break
+		if all = append(all, m); len(all) > maxMoments {
+			all = slices.Delete(all, maxMoments/2, maxMoments/2+1)
 		}
 	}
+	slices.Reverse(all) // the earliest is the most likely
 	return all
 }
 
 // withPart returns p with another part for one of its groups.
 func withPart(p log.Position, part log.Part) log.Position {
 	others := slices.DeleteFunc(p.Parts(), func(other log.Part) bool { return other.Group == part.Group })
-	return log.PositionOf(others...).Max(log.PositionOf(part))
+	return log.PositionOf(append(others, part)...)
 }
 
-// changesOutside returns the changes since a time that may have altered what the caller of g sees,
-// and that lie in groups which a position does not name. They are in the order of their times, and
-// lack those that the log no longer keeps.
-func (r *Registry) changesOutside(c *materializer.Catalog, g *sight, p log.Position, since int64) ([]materializer.Change, error) {
+// changesToSight returns the changes that may have altered what the caller of g sees, and were made
+// both after a position and since a time. They are in the order of their times, and lack those that
+// the log no longer keeps.
+func (r *Registry) changesToSight(c *materializer.Catalog, g *sight, p log.Position, since int64) ([]materializer.Change, error) {
 	l := r.options.Log
 	var all []materializer.Change
 	add := func(t *materializer.Table, concerns func(materializer.Row) bool) error {
-		if p.Part(l.GroupOf(log.Partition{Table: t.ID})).Index != 0 {
-			return nil
-		}
 		kept, err := l.Earliest(t.ID, t.Partitions)
 		if err != nil {
 			return err
@@ -109,7 +112,7 @@ func (r *Registry) changesOutside(c *materializer.Catalog, g *sight, p log.Posit
 		if err != nil {
 			return err
 		}
-		return r.eachChange(t, start.Max(kept), func(c materializer.Change) bool {
+		return r.eachChange(t, start.Max(kept).Max(p), func(c materializer.Change) bool {
 			if touches(t, c, concerns) {
 				all = append(all, c)
 			}
@@ -126,6 +129,8 @@ func (r *Registry) changesOutside(c *materializer.Catalog, g *sight, p log.Posit
 			return nil, err
 		}
 	}
-	slices.SortStableFunc(all, func(a, b materializer.Change) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
+	slices.SortStableFunc(all, func(a, b materializer.Change) int {
+		return cmp.Or(cmp.Compare(a.Timestamp, b.Timestamp), cmp.Compare(a.Index, b.Index))
+	})
 	return all, nil
 }

@@ -22,7 +22,7 @@ func (f *follower) CallerChanged(ended *problem.Error) {
 		return
 	}
 	c := s.registry.options.Materializer.Catalog()
-	t := c.TableByID(s.table)
+	t := c.TableByID(s.currentTable())
 	if t == nil {
 		return // followCatalog ends it
 	}

@@ -34,7 +34,11 @@ func (s *Subscription) lookAgain(ctx context.Context) error {
 	if !s.stale.Swap(false) {
 		return nil
 	}
-	t := s.registry.options.Materializer.Catalog().TableByID(s.table)
+	c := s.registry.options.Materializer.Catalog()
+	if s.isReplaced(c, s.table) {
+		return s.followName(ctx, c)
+	}
+	t := c.TableByID(s.table)
 	if t == nil {
 		return nil // followCatalog ends it
 	}

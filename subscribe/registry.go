@@ -239,11 +239,15 @@ func (r *Registry) followCatalog(c *materializer.Catalog) {
 	}
 }
 
-// followCatalog ends s if its table was dropped, and makes it look again if the table was altered.
+// followCatalog ends s if its table was dropped, and makes it look again if the table was altered
+// or replaced.
 func (s *Subscription) followCatalog(c *materializer.Catalog) {
-	if c.TableByID(s.table) == nil {
+	switch table, g := s.currentTable(), s.sight.Load(); {
+	case s.isReplaced(c, table):
+		s.alarm()
+	case c.TableByID(table) == nil:
 		s.endDropped()
-	} else if g := s.sight.Load(); g != nil && g.isAltered(c) {
+	case g != nil && g.isAltered(c):
 		s.alarm()
 	}
 }

@@ -60,7 +60,7 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 // at the requested position, and reports whether that was possible.
 func (s *Subscription) resumeByChangeover(ctx context.Context, row *storedQuery) bool {
 	r, now, from := s.registry, s.query, *s.request.From
-	if row == nil || s.request.Name == "" || s.request.Replace || s.result != nil || s.resetReason != "" {
+	if row == nil || s.request.Name == "" || s.request.Replace || s.result != nil || s.resetReason != "" || from.Tag() == voidTag {
 		return false
 	}
 	// without a tag, only the stored position shows that the subscriber has rows of this query

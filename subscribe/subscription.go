@@ -22,8 +22,9 @@ type Subscription struct {
 	request      Request
 	owner        string
 	caller       *callers.Caller
-	callerIsOwn  bool // nobody else shares caller
-	table        log.TableID
+	callerIsOwn  bool                // nobody else shares caller
+	table        log.TableID         // changed by Next while it holds mu
+	first        *materializer.Table // as the request has found it: the query follows its name
 	tableName    string
 	stopWatching func() bool // stops watching the context of Subscribe
 	resumed      bool        // it began after a given position
@@ -122,7 +123,7 @@ func (s *Subscription) startOverLater() {
 }
 
 func (s *Subscription) setQuery(q *liveQuery) {
-	s.query, s.table, s.tableName = q, q.table.ID, q.table.QualifiedName()
+	s.query, s.table, s.first, s.tableName = q, q.table.ID, q.table, q.table.QualifiedName()
 	s.request.SQL = q.sql // all subscribers of q share this copy
 }
 
@@ -337,6 +338,7 @@ func (s *Subscription) work(ctx context.Context) error {
 		return ended
 	}
 	err := s.advance(ctx)
+	s.storeReset(ctx)
 	if errors.Is(context.Cause(ctx), errStale) && isEndOf(ctx, err) {
 		return nil
 	}

@@ -61,8 +61,8 @@ func Own(v *materializer.View, c identity.Caller, name string) (*materializer.Ke
 	return nil, nil //nolint:nilnil // as documented
 }
 
-// Find is Own, except that an administrator also gets another user's live query: by its key, or by
-// its name if only one user has that name.
+// Find is Own, except that an administrator also gets another user's live query: as "owner/name", or
+// by its name if only one user has that name.
 func Find(v *materializer.View, c identity.Caller, name string) (*materializer.KeyedRow, error) {
 	row, err := Own(v, c, name)
 	if row != nil || err != nil || !c.Admin {
@@ -70,6 +70,9 @@ func Find(v *materializer.View, c identity.Caller, name string) (*materializer.K
 	}
 	if row, err = Row(v, name); row != nil || err != nil {
 		return row, err
+	}
+	if row, err = Row(v, Name(name)); err != nil || row != nil && row.Row.Column(columnOwner).Str()+"/"+Name(name) == name {
+		return row, err // its key lacks the owner
 	}
 	var found string
 	for row, err := range v.Scan(v.Catalog().TableByID(materializer.SystemLiveQueries), 0, storage.Range{}) {
