@@ -53,7 +53,7 @@ func TestNamedConsumerResumesAfterALateEvent(t *testing.T) {
 	root, ann := newRooms(t)
 	ann.post("/v1/subscriptions/a/ack", wire.Ack{Position: ann.poll("name", "a", "ack", "client", "sql", "SELECT id FROM app.t", "poll", "0").Position})
 	root.sql("INSERT INTO app.m VALUES (5, 'ann'); INSERT INTO app.t VALUES (11, 1); DELETE FROM app.m WHERE room = 5")
-	ann.post("/v1/subscriptions/a/ack", wire.Ack{Position: lastEventPosition(ann.poll("name", "a", "poll", "60"))})
+	ann.post("/v1/subscriptions/a/ack", wire.Ack{Position: ann.poll("name", "a", "poll", "60").Position})
 	root.sql("INSERT INTO app.m VALUES (7, 'ann'); INSERT INTO app.t VALUES (99, 1)")
 	if got := rowsOf(t, ann.poll("name", "a", "poll", "60")); got != "ready insert99" {
 		t.Errorf("got %s", got)
