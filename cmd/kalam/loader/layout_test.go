@@ -79,6 +79,10 @@ func TestFirstRows(t *testing.T) {
 	checkConversions(t, []conversion{
 		{name: "like a comment", text: "#1,a,5\n#2,b,6\nx3,c,7\n", query: "header=false", rows: `"#1" "a" 5 / "#2" "b" 6 / "x3" "c" 7`},
 		{name: "like a title", text: "Ann,,\nBob,1,2\nCy,3,4\n", query: "header=false", rows: `"Ann" null null / "Bob" 1 2 / "Cy" 3 4`},
+		{
+			name: "more tables", text: "who,what\nAnn,tea\n\nwho,where\nBob,Rome\n\nwho,why\n",
+			columns: "who TEXT, what TEXT", rows: `"Ann" "tea" / "who" "where" / "Bob" "Rome" / "who" "why"`,
+		},
 		{name: "units", text: "a,b\n,kg\n1,2\n3,4\n", rows: `null "kg" / 1 "2" / 3 "4"`, note: `may belong to the header: line 2, ",kg"`},
 	})
 }

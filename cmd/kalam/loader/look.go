@@ -145,7 +145,10 @@ func series(r *record) bool {
 // recurs reports whether cells of first recur in their columns, as names of columns do not.
 func recurs(first *record, below []*record) bool {
 	n := 0
-	for _, r := range below {
+	for i, r := range below {
+		if r.gap && i > 0 {
+			break // another table may follow, with some of the same names
+		}
 		same := 0
 		for i := range first.cells {
 			if len(first.cell(i)) > 0 && bytes.Equal(first.cell(i), r.cell(i)) {
