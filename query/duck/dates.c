@@ -22,6 +22,7 @@ extern void duckdb_logical_type_set_alias(void *type, const char *alias);
 extern void duckdb_destroy_logical_type(void **type);
 extern void *duckdb_vector_get_data(void *vector);
 extern uint64_t *duckdb_vector_get_validity(void *vector);
+extern void duckdb_unsafe_vector_assign_string_element_len(void *vector, uint64_t row, const char *bytes, uint64_t size);
 extern void duckdb_vector_ensure_validity_writable(void *vector);
 
 // These are the numbers of duckdb.h.
@@ -156,6 +157,24 @@ static bool read_dates(void *info, uint64_t count, void *input, void *output) {
 	return true;
 }
 
+// convert_bytes copies texts or blobs, which may exceed the memory limit, and lets Go cast the copies.
+static bool convert_bytes(void *info, uint64_t count, void *input, void *output) {
+	const text *texts = duckdb_vector_get_data(input);
+	const uint64_t *valid = duckdb_vector_get_validity(input);
+	if (valid != NULL) {
+		duckdb_vector_ensure_validity_writable(output);
+		memcpy(duckdb_vector_get_validity(output), valid, (count + 63) / 64 * sizeof *valid);
+	}
+	for (uint64_t i = 0; i < count; i++) {
+		if (valid == NULL || (valid[i / 64] >> (i % 64) & 1) != 0) {
+			const text *t = &texts[i];
+			const char *s = t->within.size <= sizeof t->within.bytes ? t->within.bytes : t->beyond.bytes;
+			duckdb_unsafe_vector_assign_string_element_len(output, i, s, t->within.size);
+		}
+	}
+	return kalam_convert_bytes(info, count, output);
+}
+
 // register_cast replaces the cast of one type to another, which it destroys. A cost of -1 means that
 // arguments of functions are not cast. extra is given to the function, and freed with it.
 static void register_cast(void *connection, int type, void *to, int64_t cost, bool (*function)(void *, uint64_t, void *, void *), void *extra) {
@@ -186,10 +205,10 @@ static void register_dates(void *connection, int type) {
 
 // register_conversions registers the casts of casts.go. Each DECIMAL(p,s) is a type of its own.
 static void register_conversions(void *connection) {
-	register_cast(connection, type_varchar, duckdb_create_logical_type(type_blob), -1, kalam_convert, NULL);
+	register_cast(connection, type_varchar, duckdb_create_logical_type(type_blob), -1, convert_bytes, NULL);
 	void *json = duckdb_create_logical_type(type_varchar);
 	duckdb_logical_type_set_alias(json, "JSON");
-	register_cast(connection, type_blob, json, 100, kalam_convert, NULL); // the cost of DuckDB's own
+	register_cast(connection, type_blob, json, 100, convert_bytes, NULL); // the cost of DuckDB's own
 	for (int precision = 1; precision <= 38; precision++) {
 		for (int scale = 0; scale <= precision; scale++) {
 			register_cast(connection, type_float, duckdb_create_decimal_type(precision, scale), -1, kalam_convert, NULL);
