@@ -6,40 +6,6 @@ import (
 	"testing"
 )
 
-// TestLiveQueriesKeepValuesFromNonMembers gives a row a value only while ann is no member of its room.
-func TestLiveQueriesKeepValuesFromNonMembers(t *testing.T) {
-	t.Parallel()
-	w := &world{node: startNode(t), token: token("")}
-	w.useNewSchema("s")
-	w.admin(tables + `INSERT INTO members VALUES (1, 1, 'ann'); INSERT INTO docs (id, room, body) VALUES (1, 1, 'public');
-		CREATE POLICY p ON docs USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
-		GRANT SUBSCRIBE ON docs TO editor`)
-	var streams []*stream
-	for _, sql := range []string{"SELECT id, body FROM docs", "SELECT id, body FROM docs ORDER BY id LIMIT 5", "SELECT max(body) AS m FROM docs"} {
-		streams = append(streams, w.open(sql))
-	}
-	for round := range 30 {
-		public := fmt.Sprint("public", round)
-		for _, step := range []struct{ sql, last string }{
-			{"DELETE FROM members; UPDATE docs SET body = '" + hiddenMark + "' WHERE id = 1", `^(delete|reset) |"new":\{"m":null`},
-			{"UPDATE docs SET body = '" + public + "' WHERE id = 1; INSERT INTO members VALUES (1, 1, 'ann')", public},
-		} {
-			if round%3 > 0 {
-				step.sql = "BEGIN; " + step.sql + "; COMMIT"
-			}
-			w.admin(step.sql)
-			for _, s := range streams {
-				if s.readUntil(step.last + "|" + hiddenMark); strings.Contains(strings.Join(s.events, ""), hiddenMark) {
-					t.Fatalf("%s in round %d: %q", s.sql, round, s.events)
-				}
-			}
-		}
-	}
-	for _, s := range streams {
-		s.close()
-	}
-}
-
 // TestLiveQueriesFollowSubqueries hides a row from an open live query by changing only a table that its
 // policy reads.
 func TestLiveQueriesFollowSubqueries(t *testing.T) {

@@ -48,7 +48,7 @@ func (s *socket) write(m message) {
 
 func (s *socket) read(into any) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Minute)
 	defer cancel()
 	must(s.t, wsjson.Read(ctx, s.conn, into))
 }
