@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -158,7 +159,7 @@ func (m *versionModel) step(number int) {
 		}
 	}
 	if m.random.IntN(3) == 0 {
-		mutations = append(mutations, m.put(m.members, "bob", fmt.Sprint(number)))
+		mutations = append(mutations, m.put(m.members, "bob", strconv.Itoa(number)))
 	}
 	m.write(mutations...)
 	for id, body := range m.bodies {
