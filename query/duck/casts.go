@@ -4,6 +4,7 @@ package duck
 import "C"
 
 import (
+	"math"
 	"unsafe"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
@@ -30,7 +31,8 @@ func kalam_convert(info unsafe.Pointer, count C.uint64_t, input, output unsafe.P
 	case capi.TypeDecimal:
 		target = expr.Type{Kind: expr.Decimal, Precision: capi.DecimalWidth(to), Scale: capi.DecimalScale(to)}
 	}
-	r, w := newReader(from), newWriter(target)
+	room := rowRoom(math.MaxInt64)
+	r, w := newReader(from, &room), newWriter(target)
 	r.load(in)
 	w.load(out)
 	all := true

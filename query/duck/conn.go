@@ -23,11 +23,14 @@ type Conn struct {
 	// cut is why interruptAll has ended the running statement, nil if it has not.
 	cut  atomic.Pointer[error]
 	once capi.PreparedStatement // onceText, prepared when it is first needed
+	// overdue is set when the running statement has ignored interrupts for interruptGrace.
+	overdue flag
 }
 
 func (c *Conn) disconnect() {
 	capi.DestroyPrepare(&c.once)
 	capi.Disconnect(&c.conn)
+	c.overdue.free()
 }
 
 // Begin starts a transaction, which sees the database as it is now.
@@ -69,7 +72,7 @@ func (c *Conn) setNow(ctx context.Context, us int64) error {
 func (c *Conn) Exec(ctx context.Context, sql string) error {
 	stop := c.interruptOn(ctx)
 	var result capi.Result
-	c.db.bindThread(false)
+	c.bindThread(false)
 	state := capi.Query(c.conn, sql, &result)
 	unbindThread()
 	stop()
@@ -125,8 +128,12 @@ func (c *Conn) interruptOn(ctx context.Context) (stop func()) {
 		defer close(done)
 		again := time.NewTicker(interruptAgain)
 		defer again.Stop()
-		for {
+		defer c.overdue.clear()
+		for waited := time.Duration(0); ; waited += interruptAgain {
 			capi.Interrupt(c.conn)
+			if waited >= interruptGrace {
+				c.overdue.set()
+			}
 			select {
 			case <-over:
 				return

@@ -91,6 +91,7 @@ type DB struct {
 	self     cgo.Handle // by which DuckDB's casts find this DB
 	cells    *cells     // nil if this DB is itself a cell
 	quota    Quota      // limits of this DB if it is a cell
+	account  account
 
 	batched func(ahead bool, changes int)
 	ensure  func(context.Context, []manifest.File) error
@@ -334,6 +335,7 @@ func (d *DB) take() (*Conn, error) {
 	if capi.Connect(d.mu.db, &c.conn) == capi.StateError {
 		return nil, errors.New("duck: connect")
 	}
+	c.overdue = newFlag()
 	d.mu.lent++
 	return c, nil
 }
@@ -407,6 +409,7 @@ func (d *DB) close() error {
 		defer d.dead.free()
 		defer d.batches.free()
 	}
+	d.account.close()
 	capi.Close(&d.mu.db)
 	d.self.Delete()
 	if failed := os.RemoveAll(d.tmp); failed != nil {

@@ -1,3 +1,5 @@
+#include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -12,46 +14,56 @@ typedef struct {
 	void *data; // a duckdb::PrivateAllocatorData, which the allocator deletes
 } allocator;
 
-// account is a subclass of duckdb::PrivateAllocatorData.
-typedef struct {
+// An account is a subclass of duckdb::PrivateAllocatorData.
+typedef struct kalam_account {
 	_Alignas(16) char base[128];
 	int64_t total, single;
 	_Atomic int64_t used;
+	int64_t borrowed; // sum of its loans; guarded by lending
 } account;
 
 extern allocator *_ZN6duckdb9Allocator16DefaultAllocatorEv(void);
 extern allocator *_ZN6duckdb9Allocator3GetERNS_13ClientContextE(void *context);
 extern void _ZN6duckdb20PrivateAllocatorDataC1Ev(void *self);
 
-// Smaller blocks are never refused: DuckDB needs them to report the error and to clean up.
+// Smaller blocks are not refused for their size: DuckDB needs them to report the error and to clean
+// up.
 enum { small = 4096 };
 
 static allocator original; // DuckDB's own functions
 
 static _Thread_local struct {
-	bool known;     // single is set
-	int64_t single; // bounds each block; 0: no limit
-	int64_t most;   // bounds kept; 0: no limit
+	enum { unknown, of_go, of_duckdb } origin;
+	account *account;
+	int64_t most; // bounds kept; 0: the thread is not planning
 	int64_t kept;
+	int *overdue;
+	int64_t streak; // allocations since the last deallocation
+	int64_t spared; // allocations to come that must_end_plan lets pass
 } thread;
 
-void kalam_bound_thread(int64_t single, int64_t kept) {
-	thread.known = true;
-	thread.single = single;
-	thread.most = kept;
-	thread.kept = 0;
+// classify_thread finds out who has started this thread. Go gives each of its threads a signal stack.
+// One of DuckDB gets it at its first call of Go, and it allocates before that.
+static void classify_thread(void) {
+	if (thread.origin == unknown) {
+		stack_t s;
+		thread.origin = sigaltstack(NULL, &s) == 0 && s.ss_flags & SS_DISABLE ? of_duckdb : of_go;
+	}
 }
 
-static bool too_large(uint64_t size) { return thread.single > 0 && size > (uint64_t)thread.single; }
+account *kalam_bind_thread(account *a) {
+	account *before = thread.account;
+	thread.account = a;
+	return before;
+}
 
-// take counts more bytes, or returns false if the account does not have them. Without an account it
-// is for the allocator that all databases share.
-static bool take(account *a, uint64_t size, int64_t more) {
-	if (a == NULL) {
-		return !too_large(size);
-	}
-	if (!thread.known) { // a thread of this database
-		kalam_bound_thread(a->single, 0);
+static bool too_large(uint64_t size) { return thread.account != NULL && size > (uint64_t)thread.account->single; }
+
+// take counts more bytes, or returns false if the account does not have them.
+static bool take(account *a, int64_t more) {
+	classify_thread();
+	if (thread.origin == of_duckdb) { // it ends before its database does
+		thread.account = a;
 	}
 	if (atomic_fetch_add_explicit(&a->used, more, memory_order_relaxed) + more <= a->total || more <= small) {
 		return true;
@@ -60,15 +72,11 @@ static bool take(account *a, uint64_t size, int64_t more) {
 	return false;
 }
 
-static void give(account *a, int64_t size) {
-	if (a != NULL) {
-		atomic_fetch_sub_explicit(&a->used, size, memory_order_relaxed);
-	}
-}
+static void give(account *a, int64_t size) { atomic_fetch_sub_explicit(&a->used, size, memory_order_relaxed); }
 
 // DuckDB turns NULL into its error Out of Memory.
 static void *allocate(void *data, uint64_t size) {
-	if (!take(data, size, size)) {
+	if (!take(data, size)) {
 		return NULL;
 	}
 	void *block = original.allocate(NULL, size);
@@ -84,7 +92,7 @@ static void release(void *data, void *block, uint64_t size) {
 }
 
 static void *reallocate(void *data, void *block, uint64_t before, uint64_t size) {
-	if (!take(data, size, size - before)) {
+	if (!take(data, size - before)) {
 		return NULL;
 	}
 	void *moved = original.reallocate(NULL, block, before, size);
@@ -94,42 +102,167 @@ static void *reallocate(void *data, void *block, uint64_t before, uint64_t size)
 	return moved;
 }
 
+// DuckDB copies the rows of a result into memory from the shared allocator. A loan records whose
+// such a block is, because any thread may release it. Only large blocks are recorded.
+typedef struct loan {
+	struct loan *next;
+	void *block;
+	account *account;
+	int64_t size;
+} loan;
+
+enum { least_loan = 64 << 10, buckets = 1021 };
+
+static pthread_mutex_t lending = PTHREAD_MUTEX_INITIALIZER;
+static loan *loans[buckets];
+
+static loan **bucket_of(void *block) { return &loans[(uintptr_t)block % buckets]; }
+
+// lend records a block for the account of this thread, and reports whether that is within its bound.
+static bool lend(void *block, uint64_t size) {
+	account *a = thread.account;
+	loan *l = a != NULL && size >= least_loan ? malloc(sizeof *l) : NULL;
+	if (l == NULL) {
+		return true;
+	}
+	pthread_mutex_lock(&lending);
+	*l = (loan){*bucket_of(block), block, a, size};
+	*bucket_of(block) = l;
+	bool within = (a->borrowed += size) <= a->total;
+	pthread_mutex_unlock(&lending);
+	return within;
+}
+
+// end_loans removes from a bucket the loan of a block, or all loans of an account.
+static void end_loans(loan **at, void *block, account *a) {
+	pthread_mutex_lock(&lending);
+	while (*at != NULL) {
+		loan *l = *at;
+		if (l->block != block && l->account != a) {
+			at = &l->next;
+			continue;
+		}
+		l->account->borrowed -= l->size;
+		*at = l->next;
+		free(l);
+	}
+	pthread_mutex_unlock(&lending);
+}
+
+void kalam_close_account(account *a) {
+	for (int i = 0; i < buckets; i++) {
+		end_loans(&loans[i], NULL, a);
+	}
+}
+
+static void release_shared(void *data, void *block, uint64_t size) {
+	if (size >= least_loan) {
+		end_loans(bucket_of(block), block, NULL);
+	}
+	original.release(NULL, block, size);
+}
+
+static void *allocate_shared(void *data, uint64_t size) {
+	void *block = too_large(size) ? NULL : original.allocate(NULL, size);
+	if (block != NULL && !lend(block, size)) {
+		release_shared(NULL, block, size);
+		return NULL;
+	}
+	return block;
+}
+
+static void *reallocate_shared(void *data, void *block, uint64_t before, uint64_t size) {
+	if (too_large(size)) {
+		return NULL;
+	}
+	if (before >= least_loan) {
+		end_loans(bucket_of(block), block, NULL);
+	}
+	void *moved = original.reallocate(NULL, block, before, size);
+	if (moved != NULL) {
+		lend(moved, size); // it is too late to refuse
+	}
+	return moved;
+}
+
 // The caller makes sure that no other call runs at the same time.
-bool kalam_bound_heap(void *connection, int64_t total, int64_t single) {
+account *kalam_bound_heap(void *connection, int64_t total, int64_t single) {
 	if (original.allocate == NULL) {
 		allocator *shared = _ZN6duckdb9Allocator16DefaultAllocatorEv();
 		original = *shared;
 		if (original.data == NULL) {
-			*shared = (allocator){allocate, release, reallocate, NULL};
+			*shared = (allocator){allocate_shared, release_shared, reallocate_shared, NULL};
 		}
 	}
 	// A duckdb::Connection begins with the pointer to its context.
 	allocator *own = _ZN6duckdb9Allocator3GetERNS_13ClientContextE(*(void **)connection);
 	if (own->allocate != original.allocate || own->release != original.release ||
 	    own->reallocate != original.reallocate || own->data != NULL) {
-		return false;
+		return NULL;
 	}
 	account *a = calloc(1, sizeof *a);
 	if (a == NULL) {
-		return false;
+		return NULL;
 	}
 	_ZN6duckdb20PrivateAllocatorDataC1Ev(a);
 	a->total = total;
 	a->single = single;
 	*own = (allocator){allocate, release, reallocate, a};
-	return true;
+	return a;
 }
+
+// respite is how many allocations must_end_plan lets pass at the start of planning, and after it has
+// refused one.
+enum { respite = 50000 };
+
+void kalam_bound_plan(int64_t kept, int *overdue) {
+	thread.most = kept;
+	thread.kept = 0;
+	thread.overdue = overdue;
+	thread.spared = respite;
+}
+
+void kalam_set_flag(int *flag, int value) { __atomic_store_n(flag, value, __ATOMIC_RELAXED); }
 
 #ifdef __GLIBC__
 #include <malloc.h>
 
 extern _Noreturn void _ZSt17__throw_bad_allocv(void);
 
+// exceptions is __cxa_eh_globals of the Itanium C++ ABI.
+typedef struct {
+	void *caught;
+	unsigned int uncaught;
+} exceptions;
+
+extern exceptions *__cxa_get_globals(void);
+
+// must_end_plan reports whether to refuse an allocation of a thread that is planning. DuckDB's binder
+// ignores interrupts, and a short query can expand to billions of small nodes. An exception must not
+// leave a destructor or DuckDB's last handler. So a small block is refused only within a streak of
+// allocations, which destructors do not have, and while no exception is in progress.
+static bool must_end_plan(size_t size) {
+	bool over = thread.kept + (int64_t)size > thread.most;
+	if (size > small && over) {
+		return true;
+	}
+	if (++thread.streak < 8 || --thread.spared > 0 || !(over || __atomic_load_n(thread.overdue, __ATOMIC_RELAXED))) {
+		return false;
+	}
+	exceptions *e = __cxa_get_globals();
+	if (e->caught != NULL || e->uncaught > 0) {
+		return false;
+	}
+	thread.spared = respite;
+	return true;
+}
+
 // These replace operator new and operator delete of C++, with which functions such as replace, lpad
 // and printf build their results, and in which a plan keeps its folded constants.
 
 __attribute__((weak)) void *_Znwm(size_t size) {
-	bool refused = too_large(size) || (thread.most > 0 && size > small && thread.kept + (int64_t)size > thread.most);
+	classify_thread();
+	bool refused = too_large(size) || (thread.most > 0 && must_end_plan(size));
 	void *block = refused ? NULL : malloc(size > 0 ? size : 1);
 	if (block == NULL) {
 		_ZSt17__throw_bad_allocv();
@@ -143,6 +276,7 @@ __attribute__((weak)) void *_Znwm(size_t size) {
 __attribute__((weak)) void _ZdlPv(void *block) {
 	if (thread.most > 0) {
 		thread.kept -= malloc_usable_size(block);
+		thread.streak = 0;
 	}
 	free(block);
 }

@@ -1,6 +1,7 @@
 package duck
 
 // #cgo CFLAGS: -fexceptions
+// #include <stdlib.h>
 // #include "heap.h"
 import "C"
 
@@ -8,6 +9,7 @@ import (
 	"errors"
 	"runtime"
 	"sync"
+	"unsafe"
 )
 
 // DuckDB's memory limit covers only what its buffer manager holds. The texts and lists that
@@ -26,29 +28,49 @@ var boundingHeap sync.Mutex
 func (d *DB) boundHeap(c *Conn) error {
 	boundingHeap.Lock()
 	defer boundingHeap.Unlock()
-	if !C.kalam_bound_heap(c.conn.Ptr, C.int64_t(d.memory+d.memory/2+heapSlack), d.largestBlock()) {
+	// A value that DuckDB builds without the allocator of the database is copied several times.
+	single := max(d.memory/4, heapSlack/2)
+	d.account.c = C.kalam_bound_heap(c.conn.Ptr, C.int64_t(d.memory+d.memory/2+heapSlack), C.int64_t(single))
+	if d.account.c == nil {
 		return errors.New("bound the memory: this version of DuckDB has other allocators")
 	}
 	return nil
 }
 
-// largestBlock bounds a value that DuckDB builds without the allocator of the database. It makes
-// several copies of such a value.
-func (d *DB) largestBlock() C.int64_t { return C.int64_t(max(d.memory/4, heapSlack/2)) }
+// account counts the memory of a database. The zero value has no bounds.
+type account struct{ c *C.kalam_account }
+
+// close must be called before the database is closed.
+func (a account) close() {
+	if a.c != nil {
+		C.kalam_close_account(a.c)
+	}
+}
 
 // bindThread gives the calling goroutine the bounds of the database's own threads until it calls
 // unbindThread. While it plans a query, which no other thread helps with, the memory that the plan
-// keeps is bounded too.
-func (d *DB) bindThread(planning bool) {
+// keeps is bounded too, and planning fails once c.overdue is set.
+func (c *Conn) bindThread(planning bool) {
 	runtime.LockOSThread()
-	var kept int64
+	C.kalam_bind_thread(c.db.account.c)
 	if planning {
-		kept = d.memory + heapSlack
+		C.kalam_bound_plan(C.int64_t(c.db.memory+heapSlack), c.overdue.c)
+	} else {
+		C.kalam_bound_plan(0, nil)
 	}
-	C.kalam_bound_thread(d.largestBlock(), C.int64_t(kept))
 }
 
 func unbindThread() {
-	C.kalam_bound_thread(0, 0)
+	C.kalam_bind_thread(nil)
+	C.kalam_bound_plan(0, nil)
 	runtime.UnlockOSThread()
 }
+
+// flag is a Boolean that one goroutine sets while C code on another thread reads it.
+type flag struct{ c *C.int }
+
+func newFlag() flag { return flag{(*C.int)(C.calloc(1, C.sizeof_int))} }
+
+func (f flag) set()   { C.kalam_set_flag(f.c, 1) }
+func (f flag) clear() { C.kalam_set_flag(f.c, 0) }
+func (f flag) free()  { C.free(unsafe.Pointer(f.c)) }

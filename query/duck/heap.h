@@ -1,11 +1,24 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-// kalam_bound_heap makes allocations for the database of a connection fail if they exceed total
-// bytes together, and those of its threads outside of the database if one exceeds single bytes. It
-// returns false if DuckDB's allocators are not as expected.
-bool kalam_bound_heap(void *connection, int64_t total, int64_t single);
+// kalam_account counts the memory of one database.
+typedef struct kalam_account kalam_account;
 
-// kalam_bound_thread bounds each allocation of this thread outside of a database by single bytes,
-// and what it keeps of them from now on by kept bytes. 0 is no limit.
-void kalam_bound_thread(int64_t single, int64_t kept);
+// kalam_bound_heap makes allocations for the database of a connection fail if they exceed total
+// bytes together. What its threads take from the allocator that all databases share has the same
+// bound, and each block that they allocate outside of the database is at most single bytes. It
+// returns NULL if DuckDB's allocators are not as expected. The database frees the account.
+kalam_account *kalam_bound_heap(void *connection, int64_t total, int64_t single);
+
+// kalam_close_account must be called before the database of the account is closed.
+void kalam_close_account(kalam_account *a);
+
+// kalam_bind_thread gives this thread the bounds of an account, or none if a is NULL. It returns the
+// previous account.
+kalam_account *kalam_bind_thread(kalam_account *a);
+
+// kalam_bound_plan makes allocations of this thread fail if it keeps more than kept bytes from now
+// on, or once kalam_set_flag has set *overdue. With 0 and NULL it removes these bounds.
+void kalam_bound_plan(int64_t kept, int *overdue);
+
+void kalam_set_flag(int *flag, int value);

@@ -27,7 +27,7 @@ func (r *Rows) startOnce(sql string) (started bool, err error) {
 		capi.DestroyPrepare(&c.once)
 		return false, err
 	}
-	c.db.bindThread(true)
+	c.bindThread(true)
 	defer unbindThread()
 	text := capi.CreateVarchar(sql)
 	defer capi.DestroyValue(&text)

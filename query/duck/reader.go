@@ -18,6 +18,25 @@ type reader struct {
 	validity unsafe.Pointer
 	decode   func(row int) expr.Value
 	attach   func(v capi.Vector)
+	room     *rowRoom
+}
+
+// rowRoom is how many bytes the texts and lists of a row may still take as values, which are much
+// larger than DuckDB's elements. Once it is negative, readers return empty ones.
+type rowRoom int64
+
+// take reports whether there is room for n more bytes.
+func (r *rowRoom) take(n int) bool {
+	*r -= rowRoom(n)
+	return *r >= 0
+}
+
+// bytes returns element row of a vector of strings or blobs, or nil if there is no room for it.
+func (r *reader) bytes(row int) []byte {
+	if b := bytesAt(r.data, row); r.room.take(len(b)) {
+		return b
+	}
+	return nil
 }
 
 // load points the reader at a vector.
@@ -51,8 +70,8 @@ func at[T any](p unsafe.Pointer, i int) *T {
 }
 
 // newReader returns a reader for columns of type t.
-func newReader(t capi.LogicalType) *reader {
-	r := &reader{}
+func newReader(t capi.LogicalType, room *rowRoom) *reader {
+	r := &reader{room: room}
 	switch id := capi.GetTypeId(t); id {
 	case capi.TypeDecimal:
 		r.decimal(t)
@@ -212,11 +231,11 @@ func (r *reader) decimal(t capi.LogicalType) {
 func (r *reader) text(isJSON bool) {
 	if isJSON {
 		r.name = "JSON"
-		r.decode = func(row int) expr.Value { return expr.JSONOf(string(bytesAt(r.data, row))) }
+		r.decode = func(row int) expr.Value { return expr.JSONOf(string(r.bytes(row))) }
 		return
 	}
 	r.name = "TEXT"
-	r.decode = func(row int) expr.Value { return expr.TextOf(string(bytesAt(r.data, row))) }
+	r.decode = func(row int) expr.Value { return expr.TextOf(string(r.bytes(row))) }
 }
 
 // bytesAt returns the bytes of element row of a vector of strings or blobs. They are valid as long

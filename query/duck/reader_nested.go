@@ -3,6 +3,7 @@ package duck
 import (
 	"strconv"
 	"strings"
+	"unsafe"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
@@ -10,14 +11,14 @@ import (
 )
 
 // child returns a reader for t, a part of a nested type. It destroys t.
-func child(t capi.LogicalType) *reader {
+func (r *reader) child(t capi.LogicalType) *reader {
 	defer capi.DestroyLogicalType(&t)
-	return newReader(t)
+	return newReader(t, r.room)
 }
 
 // list sets up the reader for LIST. An element is an offset into one child vector and a length.
 func (r *reader) list(t capi.LogicalType) {
-	elem := child(capi.ListTypeChildType(t))
+	elem := r.child(capi.ListTypeChildType(t))
 	r.name = elem.name + "[]"
 	r.attach = func(v capi.Vector) { elem.load(capi.ListVectorGetChild(v)) }
 	r.decode = func(row int) expr.Value {
@@ -29,13 +30,16 @@ func (r *reader) list(t capi.LogicalType) {
 // array sets up the reader for ARRAY. Each row has the same number of elements in one child vector.
 func (r *reader) array(t capi.LogicalType) {
 	n := int(capi.ArrayTypeArraySize(t))
-	elem := child(capi.ArrayTypeChildType(t))
+	elem := r.child(capi.ArrayTypeChildType(t))
 	r.name = elem.name + "[" + strconv.Itoa(n) + "]"
 	r.attach = func(v capi.Vector) { elem.load(capi.ArrayVectorGetChild(v)) }
 	r.decode = func(row int) expr.Value { return elements(elem, row*n, n) }
 }
 
 func elements(elem *reader, from, n int) expr.Value {
+	if !elem.room.take(n * int(unsafe.Sizeof(expr.Value{}))) {
+		n = 0
+	}
 	vs := make([]expr.Value, n)
 	for i := range vs {
 		vs[i] = elem.value(from + i)
@@ -51,7 +55,7 @@ func (r *reader) structure(t capi.LogicalType) {
 	parts := make([]string, n)
 	for i := range n {
 		names[i] = capi.StructTypeChildName(t, capi.IdxT(i))
-		fields[i] = child(capi.StructTypeChildType(t, capi.IdxT(i)))
+		fields[i] = r.child(capi.StructTypeChildType(t, capi.IdxT(i)))
 		parts[i] = Ident(names[i]) + " " + fields[i].name
 	}
 	r.attach = func(v capi.Vector) { loadFields(fields, v) }
@@ -77,6 +81,9 @@ func object(names []string, fields []*reader, row int) expr.Value {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
+		if !f.room.take(len(names[i])) {
+			break
+		}
 		dst = expr.AppendJSON(dst, expr.TextOf(names[i]))
 		dst = append(dst, ':')
 		dst = expr.AppendJSON(dst, f.value(row))
@@ -98,8 +105,8 @@ func tuple(fields []*reader, row int) expr.Value {
 // mapping sets up the reader for MAP, which is stored as a list of keys and values. The values are
 // JSON objects with the keys as text.
 func (r *reader) mapping(t capi.LogicalType) {
-	key := child(capi.MapTypeKeyType(t))
-	val := child(capi.MapTypeValueType(t))
+	key := r.child(capi.MapTypeKeyType(t))
+	val := r.child(capi.MapTypeValueType(t))
 	r.name = "MAP(" + key.name + ", " + val.name + ")"
 	r.attach = func(v capi.Vector) {
 		loadFields([]*reader{key, val}, capi.ListVectorGetChild(v))
@@ -107,7 +114,7 @@ func (r *reader) mapping(t capi.LogicalType) {
 	r.decode = func(row int) expr.Value {
 		entry := at[[2]uint64](r.data, row)
 		dst := []byte{'{'}
-		for i := range int(entry[1]) {
+		for i := 0; i < int(entry[1]) && r.room.take(int(unsafe.Sizeof(expr.Value{}))); i++ {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
@@ -127,7 +134,7 @@ func (r *reader) union(t capi.LogicalType) {
 	integers[uint8](tag, "UTINYINT", expr.SmallInt)
 	fields, parts := []*reader{tag}, make([]string, n)
 	for i := range n {
-		member := child(capi.UnionTypeMemberType(t, capi.IdxT(i)))
+		member := r.child(capi.UnionTypeMemberType(t, capi.IdxT(i)))
 		fields = append(fields, member)
 		parts[i] = Ident(capi.UnionTypeMemberName(t, capi.IdxT(i))) + " " + member.name
 	}

@@ -17,13 +17,18 @@ func (r *reader) rare(id capi.Type) {
 	switch id {
 	case capi.TypeBlob:
 		r.name = "BLOB"
-		r.decode = func(row int) expr.Value { return expr.BlobOf(bytesAt(r.data, row)) }
+		r.decode = func(row int) expr.Value { return expr.BlobOf(r.bytes(row)) }
 	case capi.TypeInterval:
 		r.name = "INTERVAL"
 		r.decode = func(row int) expr.Value { return expr.TextOf(intervalText(at[interval](r.data, row))) }
 	case capi.TypeBit:
 		r.name = "BIT"
-		r.decode = func(row int) expr.Value { return expr.TextOf(bitText(bytesAt(r.data, row))) }
+		r.decode = func(row int) expr.Value {
+			if bits := bytesAt(r.data, row); r.room.take(8 * len(bits)) {
+				return expr.TextOf(bitText(bits))
+			}
+			return expr.Value{}
+		}
 	case capi.TypeTimeTZ:
 		r.name = "TIMETZ"
 		r.decode = func(row int) expr.Value { return expr.TextOf(timeTZText(*at[uint64](r.data, row))) }

@@ -30,6 +30,7 @@ type Rows struct {
 	columns []Column
 	readers []*reader
 	values  []expr.Value
+	room    rowRoom
 	row     int  // index in chunk of the next row
 	size    int  // rows of chunk
 	ready   int  // rows of chunk if execute has fetched it and nextChunk has not returned it yet
@@ -43,7 +44,7 @@ func (r *Rows) start(sql string, params []expr.Value) error {
 			return err
 		}
 	}
-	r.conn.db.bindThread(true)
+	r.conn.bindThread(true)
 	defer unbindThread()
 	if capi.Prepare(r.conn.conn, sql, &r.stmt) == capi.StateError {
 		return r.conn.failed(r.ctx, capi.PrepareError(r.stmt))
@@ -61,7 +62,7 @@ func (r *Rows) start(sql string, params []expr.Value) error {
 // has computed any row. A query that fails at its first rows would then fail only after its caller
 // has begun to send the result.
 func (r *Rows) execute() error {
-	r.conn.db.bindThread(false)
+	r.conn.bindThread(false)
 	defer unbindThread()
 	if capi.ExecutePending(r.pending, &r.result) == capi.StateError {
 		return r.conn.failed(r.ctx, capi.ResultError(&r.result))
@@ -89,7 +90,7 @@ func (r *Rows) describe() {
 	r.columns, r.readers, r.values = make([]Column, n), make([]*reader, n), make([]expr.Value, n)
 	for i := range n {
 		t := capi.ColumnLogicalType(&r.result, capi.IdxT(i))
-		r.readers[i] = newReader(t)
+		r.readers[i] = newReader(t, &r.room)
 		r.columns[i] = Column{
 			Name: capi.ColumnName(&r.result, capi.IdxT(i)),
 			Type: r.readers[i].name,
@@ -110,8 +111,13 @@ func (r *Rows) Next() (bool, error) {
 			return false, err
 		}
 	}
+	db := r.conn.db
+	r.room = rowRoom(max(db.memory, heapSlack) / 2)
 	for i, rd := range r.readers {
 		r.values[i] = rd.value(r.row)
+	}
+	if r.room < 0 {
+		return false, &Error{Type: "Out of Memory", Message: "a row of the result is too large", Position: -1, Quota: db.quota}
 	}
 	r.row++
 	return true, nil
@@ -120,7 +126,7 @@ func (r *Rows) Next() (bool, error) {
 func (r *Rows) fetch() (bool, error) {
 	capi.DestroyDataChunk(&r.chunk)
 	r.row, r.size = 0, 0
-	r.conn.db.bindThread(false)
+	r.conn.bindThread(false)
 	r.chunk = capi.FetchChunk(r.result)
 	unbindThread()
 	if r.chunk.Ptr == nil {

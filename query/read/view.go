@@ -170,7 +170,7 @@ func (e *Engine) Columns(ctx context.Context, c *call.Call, p *Plan) ([]material
 		return nil, err
 	}
 	defer snap.Close()
-	rows, err := snap.Query(ctx, before+p.sql+") LIMIT 0", nil)
+	rows, err := snap.QueryInTime(ctx, before+p.sql+") LIMIT 0", nil)
 	if err != nil {
 		return nil, q.readProblem(err)
 	}

@@ -1,0 +1,42 @@
+package duck
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+func TestJSONHasOneLimitOfDepth(t *testing.T) {
+	c := smallConn(t)
+	for depth := 511; depth <= 514; depth++ {
+		for _, text := range []string{
+			strings.Repeat("[", depth) + " " + strings.Repeat("]", depth),
+			strings.Repeat("[", depth) + "1" + strings.Repeat("]", depth),
+			strings.Repeat(`{"a]\"]":`, depth) + "1" + strings.Repeat("}", depth),
+			`["\\", "\"` + strings.Repeat("[", depth) + `"]`,
+			"[" + strings.Repeat("[1],", depth) + "1]",
+		} {
+			got, err := c.Text(t.Context(), "SELECT json_valid($1::TEXT)", expr.TextOf(text))
+			if want := strconv.FormatBool(expr.ValidJSON(text)); got != want {
+				t.Errorf("%.30s at depth %d: got %s, %v; want %s", text, depth, got, err, want)
+			}
+		}
+	}
+}
+
+func TestDeepJSONIsRefused(t *testing.T) {
+	c := smallConn(t)
+	const deep = `(repeat('[', 200000) || '"INT"' || repeat(']', 200000))`
+	for _, call := range []string{
+		"json_contains(DEEP, '1')", "json_contains('1', DEEP)", "from_json('1', DEEP)", "json_structure(DEEP)",
+		"json_merge_patch(DEEP, DEEP)", "json_normalize(DEEP)", "json_extract(DEEP, '$.**')", "DEEP::JSON",
+		"json_contains(json_set('{}', '$' || repeat('.a', 200000), '1'), '1')",
+	} {
+		_, err := c.Text(t.Context(), "SELECT "+strings.ReplaceAll(call, "DEEP", deep))
+		if err == nil || !strings.Contains(err.Error(), "nested more than 512 levels") {
+			t.Errorf("%s: got %.200v", call, err)
+		}
+	}
+}
