@@ -91,3 +91,27 @@ func TestLegacyHavingFailsClosed(t *testing.T) {
 		t.Errorf("bob sees %v", ids(got))
 	}
 }
+
+func TestLegacyPatternsMatchTheWholeText(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ using, then, want string }{
+		{"name ~ current_user_id()", "SELECT 1", "1"},
+		{"name!~current_user_id()", "SELECT 1", "2 3"},
+		{"name ~ 'a.n' AND ~id < 0 AND name <> '~' AND name ~~ 'a%'", "SELECT 1", "1"},
+		{"id IN (SELECT id FROM people WHERE (name) ~ 'ann')", "SELECT 1", "1"},
+		{"name ~ current_user_id()", "ALTER POLICY p ON people WITH CHECK (true)", "1"},
+		{"name ~ current_user_id()", "ALTER POLICY p ON people RENAME TO q", "1"},
+		{"name ~ current_user_id()", "ALTER POLICY p ON people USING (name ~ current_user_id())", "1 2"},
+	} {
+		s := openStack(t)
+		s.exec("CREATE TABLE people (id INT PRIMARY KEY, name TEXT); INSERT INTO people VALUES (1, 'ann'), (2, 'joanna'), (3, 'bob')")
+		s.storeLegacyPolicy("people", "p", c.using)
+		s.exec(c.then)
+		for _, where := range []string{"id IN (1, 2, 3)", "length(name) > 0 ORDER BY name || ''"} {
+			got, err := s.runAs(identity.Caller{Name: "ann"}, "SELECT id FROM people WHERE "+where)
+			if err != nil || strings.Join(ids(got), " ") != c.want {
+				t.Errorf("%s; %s: ann sees %v, %v; want %s", c.using, c.then, ids(got), err, c.want)
+			}
+		}
+	}
+}

@@ -43,7 +43,7 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 		if err != nil {
 			return nil, err
 		}
-		p := *old
+		p := *policy.Restated(c, old)
 		if st.Rename != "" {
 			if policyOf(c, t, st.Rename) != nil {
 				return nil, problem.New(problem.DuplicatePolicy, "policy %q for table %q already exists", st.Rename, t.Name)

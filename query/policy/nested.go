@@ -2,7 +2,6 @@ package policy
 
 import (
 	"log/slog"
-	"regexp"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -11,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/parse"
 )
 
 // visibleIn returns the condition for the rows of t that a subquery of the current policy sees.
@@ -49,17 +49,24 @@ func readsWhole(c *materializer.Catalog, p *rights.Policy, t *materializer.Table
 	return legacy(p) && (t.PoliciesSince == 0 || slices.ContainsFunc(c.Rights().Policies(t.ID), legacy))
 }
 
-// regexpOperator finds ~ and !~, but not ~~, which is LIKE.
-var regexpOperator = regexp.MustCompile(`[^~]~[^~]`)
+// Restated returns p with conditions that mean today what they meant when p was stored. In a legacy
+// policy ~ matches the whole text: a match anywhere could show rows of other users.
+func Restated(c *materializer.Catalog, p *rights.Policy) *rights.Policy {
+	q := *p
+	if isLegacy(c, p) {
+		q.Using, q.Check = parse.WholeMatches(p.Using), parse.WholeMatches(p.Check)
+	}
+	return &q
+}
 
 // WarnOfLegacy logs a warning for each policy with a subquery that ignores the row security of its
-// table, and for each that may match more rows than it did when it was stored.
+// table, and for each whose text would match other rows if it were stated again.
 func WarnOfLegacy(c *materializer.Catalog, logger *slog.Logger) {
 	for _, t := range c.AllTables() {
 		for _, p := range c.Rights().Policies(t.ID) {
-			if isLegacy(c, p) && regexpOperator.MatchString(p.Using+" "+p.Check) {
-				logger.Warn("a policy from an earlier release uses ~, which now matches anywhere in a text instead of the whole text",
-					"policy", p.Name, "table", t.QualifiedName(), "hint", "anchor the pattern as '^(...)$' with ALTER POLICY")
+			if q := Restated(c, p); q.Using != p.Using || q.Check != p.Check {
+				logger.Warn("in a policy from an earlier release ~ matches the whole text; in new SQL it matches anywhere",
+					"policy", p.Name, "table", t.QualifiedName(), "hint", "state the condition again with SIMILAR TO")
 			}
 			for _, inner := range tablesIn(c, p, p.Using, p.Check) {
 				if (inner.Kind == materializer.User || c.HasRowSecurity(inner)) && readsWhole(c, p, inner) {

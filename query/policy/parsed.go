@@ -21,6 +21,7 @@ func read(c *materializer.Catalog, p *rights.Policy) (*parsed, error) {
 	}
 	out := new(parsed)
 	var err error
+	p = Restated(c, p)
 	if p.Using != "" {
 		if out.using, err = Condition(c, t, p.Schema, p.Using, true); err != nil {
 			return nil, err
