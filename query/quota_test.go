@@ -2,6 +2,8 @@ package query
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -77,4 +79,28 @@ func TestLimitsOfOneQuery(t *testing.T) {
 	s.reads.PerQuery = own
 	refused(Quota{})
 	refused(Quota{Memory: 400 << 20})
+}
+
+func TestStatementsThatAreTooDeep(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	common := "WITH c0 AS (SELECT 1 x)"
+	for i := range 1000 {
+		common += fmt.Sprintf(", c%d AS (FROM c%d)", i+1, i)
+	}
+	for sql, want := range map[string]problem.Code{
+		common + " FROM c0": problem.Unsupported,
+		"SELECT json_contains(repeat('[', 200000) || repeat(']', 200000), '1')": problem.InvalidValue,
+		"SELECT json_extract('{}', '$' || repeat('.**', 100000))":               problem.InvalidValue,
+		"SELECT json_set('{}', '$' || repeat('.a', 5000), '1')":                 problem.InvalidValue,
+	} {
+		if _, err := s.run(sql); !problem.Is(err, want) {
+			t.Errorf("%.80s: got %.200v, want %s", sql, err, want)
+		}
+	}
+	// The syntax tree of the deepest query is JSON too.
+	deepest := strings.Repeat("(SELECT ", 120) + "1" + strings.Repeat(")", 120)
+	if got := s.exec("SELECT " + deepest + " AS x").lines(); got != "1\n" {
+		t.Errorf("got %q", got)
+	}
 }

@@ -73,8 +73,8 @@ func (c *Conn) Exec(ctx context.Context, sql string) error {
 	stop := c.interruptOn(ctx)
 	var result capi.Result
 	c.bindThread(false)
+	defer unbindThread()
 	state := capi.Query(c.conn, sql, &result)
-	unbindThread()
 	stop()
 	defer capi.DestroyResult(&result)
 	if state == capi.StateError {

@@ -103,9 +103,9 @@ type DB struct {
 		sync.Mutex
 		db      capi.Database
 		idle    []*Conn
-		lent    int                // connections that are in use
-		readers map[*Conn]struct{} // those of them that Conn has returned
-		lends   uint64             // number of connections that Conn has returned so far
+		lent    int             // connections that are in use
+		readers map[*Conn]int64 // those of them that Conn has returned, with account.objects at that time
+		lends   uint64          // number of connections that Conn has returned so far
 		closed  bool
 	}
 	returned *sync.Cond // uses mu; signals that lent has decreased
@@ -160,7 +160,7 @@ func openIn(parent string, o Options, dead *deadSets, batches *batches) (*DB, er
 	}
 	d := &DB{dir: dir, tmp: tmp, memory: int64(memory), threads: o.Threads, tailRows: o.TailRows, slots: make(chan struct{}, o.MaxConnections), dead: dead, batches: batches, endGuard: func() {}, batched: o.Batched, ensure: o.Ensure, replace: o.Replace}
 	d.shares = share.NewGate(o.MaxConnections / userShare)
-	d.mu.readers = map[*Conn]struct{}{}
+	d.mu.readers = map[*Conn]int64{}
 	d.self = cgo.NewHandle(d)
 	d.returned = sync.NewCond(&d.mu)
 	if err := d.open(o); err != nil {
@@ -314,7 +314,8 @@ func (d *DB) Conn(ctx context.Context) (*Conn, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c.cut.Store(nil)
-	d.mu.readers[c] = struct{}{}
+	d.mu.readers[c] = c.db.account.objects()
+	d.boundObjects()
 	d.mu.lends++
 	return c, nil
 }
@@ -358,6 +359,7 @@ func (d *DB) put(c *Conn) {
 	}
 	d.mu.lent--
 	delete(d.mu.readers, c)
+	d.boundObjects()
 	d.returned.Broadcast()
 }
 
@@ -427,7 +429,7 @@ func (d *DB) adopt(c *Conn) error {
 		return ErrClosed
 	}
 	d.mu.lent++
-	d.mu.readers[c] = struct{}{}
+	d.mu.readers[c] = c.db.account.objects()
 	return nil
 }
 

@@ -1,3 +1,4 @@
+#define _GNU_SOURCE
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -19,6 +20,8 @@ typedef struct kalam_account {
 	_Alignas(16) char base[128];
 	int64_t total, single;
 	_Atomic int64_t used;
+	_Atomic int64_t objects; // from operator new; only its changes have a meaning
+	_Atomic int64_t ceiling; // bounds objects
 	int64_t borrowed; // sum of its loans; guarded by lending
 } account;
 
@@ -35,11 +38,12 @@ static allocator original; // DuckDB's own functions
 static _Thread_local struct {
 	enum { unknown, of_go, of_duckdb } origin;
 	account *account;
-	int64_t most; // bounds kept; 0: the thread is not planning
-	int64_t kept;
-	int *overdue;
-	int64_t streak; // allocations since the last deallocation
-	int64_t spared; // allocations to come that must_end_plan lets pass
+	int64_t objects;   // not yet added to those of the account
+	int *overdue;      // of the query that this thread is planning, or NULL
+	int streak;        // allocations since the last deallocation, up to least_streak
+	int spared;        // small blocks that must_end_query has let pass in a row
+	char *stack_floor; // the stack is nearly full below it
+	bool for_message;  // the next allocation is for the message of an exception
 } thread;
 
 // classify_thread finds out who has started this thread. Go gives each of its threads a signal stack.
@@ -207,20 +211,16 @@ account *kalam_bound_heap(void *connection, int64_t total, int64_t single) {
 	_ZN6duckdb20PrivateAllocatorDataC1Ev(a);
 	a->total = total;
 	a->single = single;
+	a->ceiling = INT64_MAX;
 	*own = (allocator){allocate, release, reallocate, a};
 	return a;
 }
 
-// respite is how many allocations must_end_plan lets pass at the start of planning, and after it has
-// refused one.
-enum { respite = 50000 };
+void kalam_bound_plan(int *overdue) { thread.overdue = overdue; }
 
-void kalam_bound_plan(int64_t kept, int *overdue) {
-	thread.most = kept;
-	thread.kept = 0;
-	thread.overdue = overdue;
-	thread.spared = respite;
-}
+void kalam_bound_objects(account *a, int64_t ceiling) { atomic_store_explicit(&a->ceiling, ceiling, memory_order_relaxed); }
+
+int64_t kalam_objects(account *a) { return atomic_load_explicit(&a->objects, memory_order_relaxed); }
 
 void kalam_set_flag(int *flag, int value) { __atomic_store_n(flag, value, __ATOMIC_RELAXED); }
 
@@ -228,6 +228,7 @@ void kalam_set_flag(int *flag, int value) { __atomic_store_n(flag, value, __ATOM
 #include <malloc.h>
 
 extern _Noreturn void _ZSt17__throw_bad_allocv(void);
+extern _Noreturn void _ZSt20__throw_length_errorPKc(const char *what);
 
 // exceptions is __cxa_eh_globals of the Itanium C++ ABI.
 typedef struct {
@@ -237,23 +238,61 @@ typedef struct {
 
 extern exceptions *__cxa_get_globals(void);
 
-// must_end_plan reports whether to refuse an allocation of a thread that is planning. DuckDB's binder
-// ignores interrupts, and a short query can expand to billions of small nodes. An exception must not
-// leave a destructor or DuckDB's last handler. So a small block is refused only within a streak of
-// allocations, which destructors do not have, and while no exception is in progress.
-static bool must_end_plan(size_t size) {
-	bool over = thread.kept + (int64_t)size > thread.most;
-	if (size > small && over) {
-		return true;
-	}
-	if (++thread.streak < 8 || --thread.spared > 0 || !(over || __atomic_load_n(thread.overdue, __ATOMIC_RELAXED))) {
-		return false;
-	}
+static bool in_exception(void) {
 	exceptions *e = __cxa_get_globals();
-	if (e->caught != NULL || e->uncaught > 0) {
+	return e->caught != NULL || e->uncaught > 0;
+}
+
+// stack_is_full reports whether this thread has used three quarters of its stack.
+static bool stack_is_full(void) {
+	if (thread.stack_floor == NULL) {
+		pthread_attr_t attributes;
+		void *end;
+		size_t size;
+		thread.stack_floor = (char *)1;
+		if (pthread_getattr_np(pthread_self(), &attributes) == 0) {
+			if (pthread_attr_getstack(&attributes, &end, &size) == 0) {
+				thread.stack_floor = (char *)end + size / 4;
+			}
+			pthread_attr_destroy(&attributes);
+		}
+	}
+	return (char *)__builtin_frame_address(0) < thread.stack_floor;
+}
+
+// count_object counts a block that a thread with an account has allocated or, if size is negative,
+// freed.
+static void count_object(int64_t size) {
+	thread.objects += size;
+	if (llabs(thread.objects) > 256 << 10) {
+		atomic_fetch_add_explicit(&thread.account->objects, thread.objects, memory_order_relaxed);
+		thread.objects = 0;
+	}
+}
+
+enum { least_streak = 8, respite = 50000 };
+
+// must_end_query reports whether to refuse an allocation because the objects of the account have
+// grown too much, or because a plan is overdue: DuckDB's binder ignores interrupts, and a short query
+// can expand to billions of nodes. An exception must not leave a destructor or DuckDB's last handler.
+// So a small block is refused only on a thread that goes on to allocate many, within a streak of
+// allocations, which destructors do not have, and while no exception is in progress.
+static bool must_end_query(size_t size) {
+	account *a = thread.account;
+	bool over = kalam_objects(a) + (int64_t)size > atomic_load_explicit(&a->ceiling, memory_order_relaxed);
+	if (!over && (thread.overdue == NULL || !__atomic_load_n(thread.overdue, __ATOMIC_RELAXED))) {
+		thread.spared = 0;
 		return false;
 	}
-	thread.spared = respite;
+	if (over && size > small) {
+		return !in_exception();
+	}
+	thread.streak += thread.streak < least_streak;
+	thread.spared += thread.spared < respite;
+	if (thread.streak < least_streak || thread.spared < respite || in_exception()) {
+		return false;
+	}
+	thread.spared = 0;
 	return true;
 }
 
@@ -262,20 +301,26 @@ static bool must_end_plan(size_t size) {
 
 __attribute__((weak)) void *_Znwm(size_t size) {
 	classify_thread();
-	bool refused = too_large(size) || (thread.most > 0 && must_end_plan(size));
+	if (thread.for_message) {
+		thread.for_message = false;
+	} else if (thread.account != NULL && stack_is_full() && !in_exception()) {
+		thread.for_message = true;
+		_ZSt20__throw_length_errorPKc("a value or a path is nested too deeply");
+	}
+	bool refused = too_large(size) || (thread.account != NULL && must_end_query(size));
 	void *block = refused ? NULL : malloc(size > 0 ? size : 1);
 	if (block == NULL) {
 		_ZSt17__throw_bad_allocv();
 	}
-	if (thread.most > 0) {
-		thread.kept += malloc_usable_size(block);
+	if (thread.account != NULL) {
+		count_object(malloc_usable_size(block));
 	}
 	return block;
 }
 
 __attribute__((weak)) void _ZdlPv(void *block) {
-	if (thread.most > 0) {
-		thread.kept -= malloc_usable_size(block);
+	if (thread.account != NULL) {
+		count_object(-(int64_t)malloc_usable_size(block));
 		thread.streak = 0;
 	}
 	free(block);

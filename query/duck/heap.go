@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"errors"
+	"math"
 	"runtime"
 	"sync"
 	"unsafe"
@@ -40,6 +41,29 @@ func (d *DB) boundHeap(c *Conn) error {
 // account counts the memory of a database. The zero value has no bounds.
 type account struct{ c *C.kalam_account }
 
+// objects returns a number that grows and falls with the C++ objects that queries keep, in bytes.
+func (a account) objects() int64 {
+	if a.c == nil {
+		return 0
+	}
+	return int64(C.kalam_objects(a.c))
+}
+
+// boundObjects limits how much the objects of the database may grow after the start of its oldest
+// query. Some aggregates keep their state in such objects. The caller holds d.mu.
+func (d *DB) boundObjects() {
+	if d.account.c == nil {
+		return
+	}
+	ceiling := int64(math.MaxInt64)
+	for c, before := range d.mu.readers {
+		if c.db == d {
+			ceiling = min(ceiling, before+d.memory+heapSlack)
+		}
+	}
+	C.kalam_bound_objects(d.account.c, C.int64_t(ceiling))
+}
+
 // close must be called before the database is closed.
 func (a account) close() {
 	if a.c != nil {
@@ -48,21 +72,20 @@ func (a account) close() {
 }
 
 // bindThread gives the calling goroutine the bounds of the database's own threads until it calls
-// unbindThread. While it plans a query, which no other thread helps with, the memory that the plan
-// keeps is bounded too, and planning fails once c.overdue is set.
+// unbindThread. While it plans a query, planning fails once c.overdue is set.
 func (c *Conn) bindThread(planning bool) {
 	runtime.LockOSThread()
 	C.kalam_bind_thread(c.db.account.c)
 	if planning {
-		C.kalam_bound_plan(C.int64_t(c.db.memory+heapSlack), c.overdue.c)
+		C.kalam_bound_plan(c.overdue.c)
 	} else {
-		C.kalam_bound_plan(0, nil)
+		C.kalam_bound_plan(nil)
 	}
 }
 
 func unbindThread() {
 	C.kalam_bind_thread(nil)
-	C.kalam_bound_plan(0, nil)
+	C.kalam_bound_plan(nil)
 	runtime.UnlockOSThread()
 }
 

@@ -17,8 +17,15 @@ void kalam_close_account(kalam_account *a);
 // previous account.
 kalam_account *kalam_bind_thread(kalam_account *a);
 
-// kalam_bound_plan makes allocations of this thread fail if it keeps more than kept bytes from now
-// on, or once kalam_set_flag has set *overdue. With 0 and NULL it removes these bounds.
-void kalam_bound_plan(int64_t kept, int *overdue);
+// kalam_bound_plan makes operator new fail on this thread once kalam_set_flag has set *overdue, or
+// ends that if overdue is NULL.
+void kalam_bound_plan(int *overdue);
 
 void kalam_set_flag(int *flag, int value);
+
+// kalam_objects returns a number that grows by the bytes that the threads of an account take with
+// operator new, and falls by those that they return.
+int64_t kalam_objects(kalam_account *a);
+
+// kalam_bound_objects makes operator new fail on these threads if that number would exceed ceiling.
+void kalam_bound_objects(kalam_account *a, int64_t ceiling);

@@ -78,6 +78,7 @@ func TestComputedValuesCountTowardsTheMemoryLimit(t *testing.T) {
 		"SELECT list_resize([true], 2000000 + i, true) FROM range(1) r(i)",
 		"SELECT bitstring('1', 100000000 + i::INT) FROM range(1) r(i)",
 		doubling()[2],
+		"SELECT max(k)::TEXT FROM (SELECT approx_top_k(i, 30000) k FROM range(200) r(i) GROUP BY i)",
 		"SELECT length(repeat('x', 300000000))",
 		"SELECT sum(length(repeat(repeat('x', 1000), 200 + i // 1000))) FROM range(2000) r(i)",
 		"SELECT len(range(40000000))",

@@ -27,15 +27,16 @@ func TestJSONHasOneLimitOfDepth(t *testing.T) {
 }
 
 func TestDeepJSONIsRefused(t *testing.T) {
-	c := smallConn(t)
+	c := connWith(t, "256MiB")
 	const deep = `(repeat('[', 200000) || '"INT"' || repeat(']', 200000))`
 	for _, call := range []string{
 		"json_contains(DEEP, '1')", "json_contains('1', DEEP)", "from_json('1', DEEP)", "json_structure(DEEP)",
 		"json_merge_patch(DEEP, DEEP)", "json_normalize(DEEP)", "json_extract(DEEP, '$.**')", "DEEP::JSON",
-		"json_contains(json_set('{}', '$' || repeat('.a', 200000), '1'), '1')",
+		"json_set('{}', '$' || repeat('.a', 200000), '1')::VARIANT::TEXT",
+		"json_extract('{}', '$' || repeat('.**', 100000))",
 	} {
 		_, err := c.Text(t.Context(), "SELECT "+strings.ReplaceAll(call, "DEEP", deep))
-		if err == nil || !strings.Contains(err.Error(), "nested more than 512 levels") {
+		if err == nil || !strings.Contains(err.Error(), " is nested ") {
 			t.Errorf("%s: got %.200v", call, err)
 		}
 	}

@@ -124,9 +124,9 @@ func (r *Rows) Next() (bool, error) {
 }
 
 func (r *Rows) fetch() (bool, error) {
-	capi.DestroyDataChunk(&r.chunk)
 	r.row, r.size = 0, 0
 	r.conn.bindThread(false)
+	capi.DestroyDataChunk(&r.chunk)
 	r.chunk = capi.FetchChunk(r.result)
 	unbindThread()
 	if r.chunk.Ptr == nil {
@@ -153,6 +153,8 @@ func (r *Rows) Close() {
 	}
 	r.closed = true
 	r.stop()
+	r.conn.bindThread(false) // so that what it frees is counted
+	defer unbindThread()
 	capi.DestroyDataChunk(&r.chunk)
 	capi.DestroyResult(&r.result)
 	capi.DestroyPending(&r.pending)

@@ -220,7 +220,11 @@ func nullTableOf(query map[string]any, columns []string, in nullScope) nullTable
 // withTables adds the tables of a WITH.
 func (s nullScope) withTables(ctes map[string]any) nullScope {
 	s.source = nullTable{}
-	for _, entry := range objects(ctes["map"]) {
+	entries := objects(ctes["map"])
+	if len(s.tables)+len(entries) > maxCommonTables { // the walker refuses the query
+		return s
+	}
+	for _, entry := range entries {
 		name, _ := entry["key"].(string)
 		value := member(entry, "value")
 		tables := map[string]nullTable{strings.ToLower(name): nullTableOf(member(value, "query_node"), texts(value["aliases"]), s)}

@@ -9,6 +9,10 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
+// maxCommonTables bounds the common table expressions that a part of a query sees. DuckDB nests
+// each in the one before it, and refuses a deeper query.
+const maxCommonTables = 1000
+
 // scope holds the names of the common table expressions that a part of a query sees.
 type scope struct {
 	names  map[string]bool
@@ -140,6 +144,10 @@ func (w *walker) selectNode(n map[string]any, in scope) {
 // is recursive.
 func (w *walker) commonTables(ctes map[string]any, in scope) scope {
 	entries, _ := ctes["map"].([]any)
+	if len(in.names)+len(entries) > maxCommonTables {
+		w.fail(problem.New(problem.Unsupported, "a query may have at most %d common table expressions", maxCommonTables))
+		return in
+	}
 	for _, e := range entries {
 		entry, _ := e.(map[string]any)
 		name, _ := entry["key"].(string)

@@ -45,7 +45,7 @@ func CodeOf(e *duck.Error) problem.Code {
 		return problem.Forbidden
 	case "Interrupt":
 		return problem.Cancelled
-	case "Invalid Input", "Parameter Not Resolved", "Parameter Not Allowed", "Expression", "Decimal", "Sequence":
+	case "Invalid", "Invalid Input", "Parameter Not Resolved", "Parameter Not Allowed", "Expression", "Decimal", "Sequence":
 		return problem.InvalidValue
 	}
 	return problem.Internal
