@@ -32,7 +32,7 @@ func (n *node) dial(token string, header ...string) *socket {
 	for i := 0; i < len(header); i += 2 {
 		options.HTTPHeader.Set(header[i], header[i+1])
 	}
-	conn, _, err := websocket.Dial(n.t.Context(), "ws://"+n.HTTPAddr().String()+"/v1/ws", options) //nolint:bodyclose // Dial closes it
+	conn, _, err := websocket.Dial(n.t.Context(), "ws://"+n.HTTPAddr().String()+"/v1/ws", options)
 	must(n.t, err)
 	conn.SetReadLimit(-1)
 	return &socket{n, conn}
