@@ -37,7 +37,7 @@ func checkYears(v Value, t Type) error {
 	for elem.Kind == List && elem.Elem != nil {
 		elem, texts = *elem.Elem, listType(texts)
 	}
-	if elem.Kind != Date && !isTimestamp(elem.Kind) || v.kind != List && v.kind != JSON && (v.kind != Text || t.Kind != List) {
+	if !holdsDates(t) || v.kind != List && v.kind != JSON && (v.kind != Text || t.Kind != List) {
 		return nil
 	}
 	if v.kind == JSON && t.Kind != List {
@@ -46,6 +46,14 @@ func checkYears(v Value, t Type) error {
 		v = written
 	}
 	return checkTexts(v, elem)
+}
+
+// holdsDates reports whether t is a date or timestamp, or a list of them.
+func holdsDates(t Type) bool {
+	for t.Kind == List && t.Elem != nil {
+		t = *t.Elem
+	}
+	return t.Kind == Date || isTimestamp(t.Kind)
 }
 
 // wholeTime reports whether all of a text is a date or time of type t, or a timestamp that contains

@@ -433,12 +433,19 @@ func (c *compiler) noteMisread(x operand, to Type) {
 	if x.literal && x.val.kind == Text && c.misread == nil {
 		c.misread = CheckCast(x.val.str, to)
 	}
+	if x.literal && x.val.kind == JSON && c.misread == nil && !c.plainCasts {
+		c.misread = problem.As(checkYears(x.val, to))
+	}
 }
 
 // refusal returns a function that refuses those values of x that only stored expressions cast to a
 // date or timestamp.
 func (c *compiler) refusal(x operand, to Type) func(Value) error {
 	from := x.typ
+	if from.Kind == JSON && holdsDates(to) && !c.plainCasts {
+		c.marks.casts = true
+		return func(v Value) error { return checkYears(v, to) }
+	}
 	for from.Kind == List && to.Kind == List && from.Elem != nil && to.Elem != nil {
 		from, to = *from.Elem, *to.Elem
 	}

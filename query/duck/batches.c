@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "_cgo_export.h"
-#include "heap.h"
 
 // These are declared in duckdb.h, which the Go bindings do not export.
 extern void *duckdb_create_table_function(void);
@@ -133,11 +132,7 @@ static void next(void *info, void *chunk) {
 			s->scan = s->shared->scan;
 			atomic_fetch_add(&s->shared->users, 1);
 		}
-		// Batches outlive the query and have a limit of their own.
-		kalam_account *account = kalam_bind_thread(NULL);
-		bool more = kalam_batches_next(info, s);
-		kalam_bind_thread(account);
-		if (!more) {
+		if (!kalam_batches_next(info, s)) {
 			duckdb_data_chunk_set_size(chunk, 0);
 			return;
 		}

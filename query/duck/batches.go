@@ -340,6 +340,7 @@ type scan struct {
 //
 //export kalam_batches_bind
 func kalam_batches_bind(info unsafe.Pointer, owner C.uintptr_t, number C.int64_t) {
+	defer exemptThread()()
 	bind := capi.BindInfo{Ptr: info}
 	d, _ := cgo.Handle(owner).Value().(*DB)
 	l := d.batches.list(int64(number))
@@ -384,6 +385,7 @@ func kalam_batches_end(handle C.uintptr_t) { cgo.Handle(handle).Delete() }
 //
 //export kalam_batches_next
 func kalam_batches_next(info unsafe.Pointer, to *C.kalam_scan) C.int {
+	defer exemptThread()() // batches also outlive the query, and have a limit of their own
 	s, _ := cgo.Handle(to.scan).Value().(*scan)
 	if to.batch >= 0 {
 		s.unpin(s.list.batches[to.batch])

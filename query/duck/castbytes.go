@@ -19,6 +19,7 @@ import (
 //
 //export kalam_convert_bytes
 func kalam_convert_bytes(info unsafe.Pointer, count C.uint64_t, output unsafe.Pointer) C.bool {
+	defer exemptThread()()
 	out := capi.Vector{Ptr: output}
 	logical := capi.VectorGetColumnType(out)
 	defer capi.DestroyLogicalType(&logical)

@@ -16,21 +16,16 @@ import (
 // Package expr has casts of its own: of TEXT to BLOB, of BLOB to JSON and of floats to DECIMAL.
 // They replace DuckDB's, so that a cast has one meaning. dates.c registers them.
 
-// kalam_convert casts the values of a vector with expr.Convert. DuckDB calls it on its own threads.
+// kalam_convert casts the floats of a vector to DECIMAL with expr.Convert. DuckDB calls it on its own threads.
 //
 //export kalam_convert
 func kalam_convert(info unsafe.Pointer, count C.uint64_t, input, output unsafe.Pointer) C.bool {
+	defer exemptThread()()
 	in, out := capi.Vector{Ptr: input}, capi.Vector{Ptr: output}
 	from, to := capi.VectorGetColumnType(in), capi.VectorGetColumnType(out)
 	defer capi.DestroyLogicalType(&from)
 	defer capi.DestroyLogicalType(&to)
-	target := expr.Type{Kind: expr.JSON}
-	switch capi.GetTypeId(to) {
-	case capi.TypeBlob:
-		target.Kind = expr.Blob
-	case capi.TypeDecimal:
-		target = expr.Type{Kind: expr.Decimal, Precision: capi.DecimalWidth(to), Scale: capi.DecimalScale(to)}
-	}
+	target := expr.Type{Kind: expr.Decimal, Precision: capi.DecimalWidth(to), Scale: capi.DecimalScale(to)}
 	room := rowRoom(math.MaxInt64)
 	r, w := newReader(from, &room), newWriter(target)
 	r.load(in)

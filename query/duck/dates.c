@@ -28,6 +28,9 @@ extern void duckdb_vector_ensure_validity_writable(void *vector);
 // These are the numbers of duckdb.h.
 enum { type_float = 10, type_double = 11, type_timestamp = 12, type_date = 13, type_varchar = 17, type_blob = 18, type_timestamptz = 31 };
 
+// json_cost is the cost of DuckDB's own casts to and from JSON.
+enum { json_cost = 100 };
+
 // owner is the handle of the DB whose database this thread is about to open.
 static _Thread_local uintptr_t owner;
 
@@ -35,6 +38,7 @@ static _Thread_local uintptr_t owner;
 typedef struct {
 	uintptr_t owner;
 	int type;
+	bool from_json;
 } target;
 
 // text is an element of a vector of texts: up to 12 bytes are in the element itself.
@@ -145,8 +149,8 @@ static bool read_dates(void *info, uint64_t count, void *input, void *output) {
 	}
 	for (uint64_t i = 0; i < count; i++) {
 		int64_t value = 0;
-		if ((valid == NULL || (valid[i / 64] >> (i % 64) & 1) != 0) && !plain(&texts[i], to->type, &value)) {
-			return kalam_read_dates(info, to->owner, to->type, i, count, input, output);
+		if ((valid == NULL || (valid[i / 64] >> (i % 64) & 1) != 0) && (to->from_json || !plain(&texts[i], to->type, &value))) {
+			return kalam_read_dates(info, to->owner, to->type, to->from_json, i, count, input, output);
 		}
 		if (to->type == type_date) {
 			((int32_t *)values)[i] = (int32_t)value;
@@ -175,11 +179,10 @@ static bool convert_bytes(void *info, uint64_t count, void *input, void *output)
 	return kalam_convert_bytes(info, count, output);
 }
 
-// register_cast replaces the cast of one type to another, which it destroys. A cost of -1 means that
+// register_cast replaces the cast of one type to another, and destroys both. A cost of -1 means that
 // arguments of functions are not cast. extra is given to the function, and freed with it.
-static void register_cast(void *connection, int type, void *to, int64_t cost, bool (*function)(void *, uint64_t, void *, void *), void *extra) {
+static void register_cast(void *connection, void *from, void *to, int64_t cost, bool (*function)(void *, uint64_t, void *, void *), void *extra) {
 	void *cast = duckdb_create_cast_function();
-	void *from = duckdb_create_logical_type(type);
 	duckdb_cast_function_set_source_type(cast, from);
 	duckdb_cast_function_set_target_type(cast, to);
 	duckdb_cast_function_set_implicit_cast_cost(cast, cost);
@@ -193,26 +196,34 @@ static void register_cast(void *connection, int type, void *to, int64_t cost, bo
 	duckdb_destroy_cast_function(&cast);
 }
 
-// register_dates replaces the cast of texts to a type.
-static void register_dates(void *connection, int type) {
-	target *extra = malloc(sizeof *extra);
-	if (extra == NULL) {
-		abort(); // as Go does when memory runs out
-	}
-	*extra = (target){owner, type};
-	register_cast(connection, type_varchar, duckdb_create_logical_type(type), -1, read_dates, extra);
-}
-
-// register_conversions registers the casts of casts.go. Each DECIMAL(p,s) is a type of its own.
-static void register_conversions(void *connection) {
-	register_cast(connection, type_varchar, duckdb_create_logical_type(type_blob), -1, convert_bytes, NULL);
+static void *create_json_type(void) {
 	void *json = duckdb_create_logical_type(type_varchar);
 	duckdb_logical_type_set_alias(json, "JSON");
-	register_cast(connection, type_blob, json, 100, convert_bytes, NULL); // the cost of DuckDB's own
+	return json;
+}
+
+// register_dates replaces the casts of texts and of JSON to a type.
+static void register_dates(void *connection, int type) {
+	for (int from_json = 0; from_json <= 1; from_json++) {
+		target *extra = malloc(sizeof *extra);
+		if (extra == NULL) {
+			abort(); // as Go does when memory runs out
+		}
+		*extra = (target){owner, type, from_json};
+		void *from = from_json ? create_json_type() : duckdb_create_logical_type(type_varchar);
+		register_cast(connection, from, duckdb_create_logical_type(type), from_json ? json_cost : -1, read_dates, extra);
+	}
+}
+
+// register_conversions registers the casts of casts.go and castbytes.go. Each DECIMAL(p,s) is a type
+// of its own.
+static void register_conversions(void *connection) {
+	register_cast(connection, duckdb_create_logical_type(type_varchar), duckdb_create_logical_type(type_blob), -1, convert_bytes, NULL);
+	register_cast(connection, duckdb_create_logical_type(type_blob), create_json_type(), json_cost, convert_bytes, NULL);
 	for (int precision = 1; precision <= 38; precision++) {
 		for (int scale = 0; scale <= precision; scale++) {
-			register_cast(connection, type_float, duckdb_create_decimal_type(precision, scale), -1, kalam_convert, NULL);
-			register_cast(connection, type_double, duckdb_create_decimal_type(precision, scale), -1, kalam_convert, NULL);
+			register_cast(connection, duckdb_create_logical_type(type_float), duckdb_create_decimal_type(precision, scale), -1, kalam_convert, NULL);
+			register_cast(connection, duckdb_create_logical_type(type_double), duckdb_create_decimal_type(precision, scale), -1, kalam_convert, NULL);
 		}
 	}
 }

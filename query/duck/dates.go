@@ -5,6 +5,7 @@ import "C"
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"runtime"
@@ -19,7 +20,7 @@ import (
 
 // DuckDB reads the text '1/2/24' as a day in the year 1, and it casts texts on its own in many
 // places: where = compares a text with a date, in USING, IN and UNION, in lists. So its casts of
-// texts to dates and timestamps are replaced by those of package expr, which refuse such texts.
+// texts and JSON to dates and timestamps are replaced by those of package expr, which refuse that.
 // The casts are written in C (dates.c), which leaves to Go what is not written like 2024-01-31.
 
 // openReadingDates opens a database whose casts are replaced.
@@ -37,10 +38,11 @@ func (d *DB) openReadingDates(config capi.Config) error {
 	return nil
 }
 
-// kalam_read_dates casts the texts of a vector from first on. DuckDB calls it on its own threads.
+// kalam_read_dates casts the texts or JSON values of a vector from first on. DuckDB calls it on its own threads.
 //
 //export kalam_read_dates
-func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, first, count C.uint64_t, input, output unsafe.Pointer) C.bool {
+func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, fromJSON C.bool, first, count C.uint64_t, input, output unsafe.Pointer) C.bool {
+	defer exemptThread()()
 	d := cgo.Handle(owner).Value().(*DB) //nolint:forcetypeassert // registerDates gives it
 	kind := parameterKind(capi.Type(to))
 	in, out := capi.Vector{Ptr: input}, capi.Vector{Ptr: output}
@@ -50,7 +52,16 @@ func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, first, c
 		if valid != nil && !capi.ValidityRowIsValid(valid, capi.IdxT(i)) {
 			continue
 		}
-		v, err := d.readDate(string(bytesAt(texts, i)), kind)
+		text := new(string(bytesAt(texts, i)))
+		if fromJSON {
+			text = textOfJSON(*text)
+		}
+		if text == nil {
+			capi.VectorEnsureValidityWritable(out)
+			capi.ValiditySetRowInvalid(capi.VectorGetValidity(out), capi.IdxT(i))
+			continue
+		}
+		v, err := d.readDate(*text, kind)
 		switch {
 		case err != nil:
 			if all = false; !failCast(info, output, i, err.Error()) {
@@ -63,6 +74,15 @@ func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, first, c
 		}
 	}
 	return C.bool(all)
+}
+
+// textOfJSON returns the content of a JSON string, nil for null, and any other JSON as it is.
+func textOfJSON(raw string) *string {
+	var text *string
+	if json.Unmarshal([]byte(raw), &text) != nil {
+		return &raw
+	}
+	return text
 }
 
 // readDate reads a text as a date or timestamp, in DuckDB's numbers.

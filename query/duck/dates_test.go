@@ -17,6 +17,7 @@ func TestDates(t *testing.T) {
 		"SELECT max(v)::VARCHAR FROM (VALUES ('2024-01-31'::TYPE)) t(v) WHERE v IS NOT DISTINCT FROM (SELECT TEXT)",
 		"SELECT max(v)::VARCHAR FROM (VALUES ('2024-01-31'::TYPE)) t(v) NATURAL JOIN (VALUES (TEXT)) s(v)",
 		"SELECT max(v)::VARCHAR FROM (VALUES ('2024-01-31'::TYPE)) t(v) WHERE v = (SELECT TEXT)",
+		"SELECT max(to_json(v)::TYPE)::VARCHAR FROM (VALUES (TEXT)) t(v)",
 		"SELECT (v::TYPE[])[1]::VARCHAR FROM (VALUES ([TEXT])) t(v)",
 	} {
 		for typ, want := range map[string]string{"DATE": "2024-01-31", "TIMESTAMP": "2024-01-31 00:00:00", "TIMESTAMPTZ": "2024-01-31 00:00:00+00"} {
@@ -33,6 +34,18 @@ func TestDates(t *testing.T) {
 				t.Errorf("%s, %s: a year of two digits gives %s, %v", sql, typ, got, err)
 			}
 		}
+	}
+}
+
+func TestJSONAsDates(t *testing.T) {
+	_, c := openTest(t)
+	const sql = `SELECT string_agg(coalesce(TRY_CAST(v::JSON AS TIMESTAMP)::VARCHAR, 'none'), ',')
+		FROM (VALUES ('null'), (NULL), (' "2024-01-31T10:00:00"'), ('20240131'), ('{}'), ('"1/2/24"')) t(v)`
+	if got, err := c.Text(t.Context(), sql); got != "none,none,2024-01-31 10:00:00,none,none,none" {
+		t.Errorf("got %s, %v", got, err)
+	}
+	if got, err := c.Text(t.Context(), `SELECT 'null'::JSON::DATE IS NULL`); got != "true" {
+		t.Errorf("null: got %s, %v", got, err)
 	}
 }
 

@@ -55,9 +55,10 @@ static void classify_thread(void) {
 	}
 }
 
-account *kalam_bind_thread(account *a) {
-	account *before = thread.account;
-	thread.account = a;
+kalam_bounds kalam_bind_thread(kalam_bounds bounds) {
+	kalam_bounds before = {thread.account, thread.overdue};
+	thread.account = bounds.account;
+	thread.overdue = bounds.overdue;
 	return before;
 }
 
@@ -215,8 +216,6 @@ account *kalam_bound_heap(void *connection, int64_t total, int64_t single) {
 	*own = (allocator){allocate, release, reallocate, a};
 	return a;
 }
-
-void kalam_bound_plan(int *overdue) { thread.overdue = overdue; }
 
 void kalam_bound_objects(account *a, int64_t ceiling) { atomic_store_explicit(&a->ceiling, ceiling, memory_order_relaxed); }
 

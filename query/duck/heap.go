@@ -75,18 +75,23 @@ func (a account) close() {
 // unbindThread. While it plans a query, planning fails once c.overdue is set.
 func (c *Conn) bindThread(planning bool) {
 	runtime.LockOSThread()
-	C.kalam_bind_thread(c.db.account.c)
+	bounds := C.kalam_bounds{account: c.db.account.c}
 	if planning {
-		C.kalam_bound_plan(c.overdue.c)
-	} else {
-		C.kalam_bound_plan(nil)
+		bounds.overdue = c.overdue.c
 	}
+	C.kalam_bind_thread(bounds)
 }
 
 func unbindThread() {
-	C.kalam_bind_thread(nil)
-	C.kalam_bound_plan(nil)
+	C.kalam_bind_thread(C.kalam_bounds{})
 	runtime.UnlockOSThread()
+}
+
+// exemptThread lifts the bounds of the calling thread until restore is called. Each function of Go
+// that DuckDB calls and that calls DuckDB needs it: an exception cannot pass through Go.
+func exemptThread() (restore func()) {
+	before := C.kalam_bind_thread(C.kalam_bounds{})
+	return func() { C.kalam_bind_thread(before) }
 }
 
 // flag is a Boolean that one goroutine sets while C code on another thread reads it.

@@ -13,13 +13,14 @@ kalam_account *kalam_bound_heap(void *connection, int64_t total, int64_t single)
 // kalam_close_account must be called before the database of the account is closed.
 void kalam_close_account(kalam_account *a);
 
-// kalam_bind_thread gives this thread the bounds of an account, or none if a is NULL. It returns the
-// previous account.
-kalam_account *kalam_bind_thread(kalam_account *a);
+// kalam_bounds is what bounds the allocations of a thread. The zero value has no bounds.
+typedef struct {
+	kalam_account *account;
+	int *overdue; // if not NULL, operator new fails once kalam_set_flag has set it
+} kalam_bounds;
 
-// kalam_bound_plan makes operator new fail on this thread once kalam_set_flag has set *overdue, or
-// ends that if overdue is NULL.
-void kalam_bound_plan(int *overdue);
+// kalam_bind_thread sets the bounds of this thread and returns the previous ones.
+kalam_bounds kalam_bind_thread(kalam_bounds bounds);
 
 void kalam_set_flag(int *flag, int value);
 

@@ -37,6 +37,8 @@ func doubling() []string {
 	return []string{
 		tables + " SELECT count(*) FROM c40",
 		aliases + " FROM range(3) r(i)",
+		// The time zone takes a query within the query.
+		"SELECT max(a40) FROM range(3) a(i), range('2024-01-01 00:00 CET'::TIMESTAMPTZ, '2024-01-02', INTERVAL 1 DAY), (" + aliases + " FROM range(3) r(i))",
 		"SELECT " + strings.Repeat("nullif(", 40) + "i" + strings.Repeat(", 1)", 40) + " FROM range(3) r(i)",
 	}
 }
@@ -77,7 +79,7 @@ func TestComputedValuesCountTowardsTheMemoryLimit(t *testing.T) {
 		"SELECT list_resize([repeat('x', 1000000)], 5000 + i, repeat('y', 1000000)) FROM range(1) r(i)",
 		"SELECT list_resize([true], 2000000 + i, true) FROM range(1) r(i)",
 		"SELECT bitstring('1', 100000000 + i::INT) FROM range(1) r(i)",
-		doubling()[2],
+		doubling()[3],
 		"SELECT max(k)::TEXT FROM (SELECT approx_top_k(i, 30000) k FROM range(200) r(i) GROUP BY i)",
 		"SELECT length(repeat('x', 300000000))",
 		"SELECT sum(length(repeat(repeat('x', 1000), 200 + i // 1000))) FROM range(2000) r(i)",

@@ -92,12 +92,17 @@ func (p *patcher) place(set parse.Set) (int, error) {
 	return place, nil
 }
 
-// readsDay reports whether a cast reads texts, also those in lists, as dates or timestamps.
+// readsDay reports whether a cast reads texts, also those in lists and in JSON, as dates or
+// timestamps.
 func readsDay(from, to expr.Type) bool {
-	if from.Kind == expr.List && to.Kind == expr.List {
+	switch {
+	case from.Kind == expr.List && to.Kind == expr.List:
 		return readsDay(*from.Elem, *to.Elem)
+	case from.Kind == expr.JSON && to.Kind == expr.List:
+		return readsDay(from, *to.Elem)
 	}
-	return from.Kind == expr.Text && (to.Kind == expr.Date || to.Kind == expr.Timestamp || to.Kind == expr.TimestampTZ)
+	written := from.Kind == expr.Text || from.Kind == expr.JSON
+	return written && (to.Kind == expr.Date || to.Kind == expr.Timestamp || to.Kind == expr.TimestampTZ)
 }
 
 // check compiles an assignment, and evaluates it if it is constant, so that errors are found before
