@@ -135,6 +135,7 @@ func complete(entry string) bool {
 // editor returns the line editor, which reads ~/.inputrc too.
 func (s *session) editor(h *history) *readline.Shell {
 	rl := readline.NewShell(inputrc.WithApp("kalam"))
+	acceptUnicode(rl)
 	for _, keymap := range []string{"emacs", "vi-insert"} {
 		for _, key := range []string{`\M-[A`, `\M-OA`} {
 			_ = rl.Config.Bind(keymap, inputrc.Unescape(key), "up-line-or-history", false) // it never fails

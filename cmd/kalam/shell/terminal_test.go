@@ -282,3 +282,37 @@ func TestKeysDoNotWaitForTheTerminal(t *testing.T) {
 		t.Error("the shell asked for the cursor position")
 	}
 }
+
+func TestCharactersArriveAsTyped(t *testing.T) {
+	t.Parallel()
+	s := serve(t, nil)
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env = append(os.Environ(), childURL+"="+s.url, childTerm+"=xterm")
+	term := typist.Start(t, cmd, t.TempDir())
+	const text = "caf\u00e9 Stra\u00dfe \u00a35 e\u0301 \u65e5\u672c \U0001F469\u200d\U0001F4BB"
+	sql, long := "select '"+text+"';", "select '"+strings.Repeat("\u65e5", 700)+"';"
+	var bytewise []string
+	for i := range len(sql) {
+		bytewise = append(bytewise, sql[i:i+1])
+	}
+	for _, c := range []struct {
+		writes []string
+		want   string
+	}{
+		{[]string{sql}, sql},
+		{bytewise, sql},
+		{[]string{"\x1b[200~" + sql + "\x1b[201~"}, sql},
+		{[]string{long}, long},
+		{[]string{"\x1b[200~" + long + "\x1b[201~"}, long},
+		{[]string{"select '';", "\x02\x02", text}, sql}, // in the middle of a line
+	} {
+		term.Sees("kalam=> ")
+		for _, keys := range append(c.writes, "\r") {
+			term.Types(keys)
+		}
+		term.Sees("1 row")
+		if got := (<-s.asked).SQL; got != c.want {
+			t.Errorf("typed %.60q, and the server got %.200q", strings.Join(c.writes, ""), got)
+		}
+	}
+}
