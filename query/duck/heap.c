@@ -55,6 +55,9 @@ static void classify_thread(void) {
 	}
 }
 
+// The main thread allocates in DuckDB's static constructors, before Go has given it a signal stack.
+__attribute__((constructor)) static void classify_main_thread(void) { thread.origin = of_go; }
+
 kalam_bounds kalam_bind_thread(kalam_bounds bounds) {
 	kalam_bounds before = {thread.account, thread.overdue};
 	thread.account = bounds.account;
