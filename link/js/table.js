@@ -36,7 +36,8 @@ export function tableOf(client, name) {
  * @param {WriteOptions} options
  */
 async function write(client, path, target, rows, { signal, atomic, idempotencyKey }) {
-  const body = stringify(rows) ?? '';
+  const body = stringify(rows);
+  if (body === undefined) throw new TypeError('rows are an object or an array of objects');
   const request = { path: atomic === undefined ? path : `${path}&atomic=${atomic}`, body, key: idempotencyKey ?? randomKey() };
   const reply = await client.session.writes.add(request, { type: 'rows', ...target, atomic }, signal);
   client.seen.add(reply.position);
