@@ -67,9 +67,10 @@ func (t *tally) read(ctx context.Context, c *kgo.Client) (wait func()) {
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			t.add(c.PollFetches(ctx).Records())
+			records := c.PollFetches(ctx).Records()
 			for ctx.Err() == nil && c.CommitUncommittedOffsets(ctx) != nil { // its coordinator is away
 			}
+			t.add(records) // after the commit, so that a test that has seen them may end the consumer
 			c.AllowRebalance()
 		}
 	}()
