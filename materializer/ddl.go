@@ -74,6 +74,12 @@ func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, erro
 			return nil, err
 		}
 		tables = append(tables, ms...)
+		if namespace != TopicNamespace { // otherwise the topic is dropped too
+			if ms, err = c.sealDeadLetters(t); err != nil {
+				return nil, err
+			}
+			tables = append(tables, ms...)
+		}
 	}
 	all, err := c.dropViews(views)
 	return append(all, tables...), err
@@ -188,8 +194,12 @@ func (c *Catalog) dropTable(t *Table, cascade bool) ([]Mutation, error) {
 	if err != nil {
 		return nil, err
 	}
+	seal, err := c.sealDeadLetters(t)
+	if err != nil {
+		return nil, err
+	}
 	ms, err := c.dropTableRows(t)
-	return append(all, ms...), err
+	return slices.Concat(all, seal, ms), err
 }
 
 // dropTableRows gives the mutations that drop t and the rights on it.
@@ -270,6 +280,10 @@ func (c *Catalog) RenameTable(t *Table, name string, now int64) ([]Mutation, err
 	if err := c.checkUnused(t.QualifiedName()); err != nil {
 		return nil, err
 	}
+	seal, err := c.sealDeadLetters(t)
+	if err != nil {
+		return nil, err
+	}
 	drop, err := c.dropTableRow(t) // the rights on it stay
-	return append(all, drop), err
+	return slices.Concat(all, []Mutation{drop}, seal), err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -152,6 +154,19 @@ func (c *Catalog) sourceOfDeadLetters(t *Table) *Table {
 	}
 	namespace, name, _ := strings.Cut(qualified, ".")
 	return c.tables.named(namespace, name)
+}
+
+// sealDeadLetters returns the mutations that keep the dead letters of t protected when t gives up its
+// name. If t hides rows or columns from anybody, their topic gets row security without a policy.
+func (c *Catalog) sealDeadLetters(t *Table) ([]Mutation, error) {
+	topic := c.tables.named(TopicNamespace, t.DeadLetterTopic())
+	onColumn := func(g *rights.Grant) bool { return g.Column != 0 }
+	if topic == nil || t.Kind != User && !c.HasRowSecurity(t) && !slices.ContainsFunc(c.rights.GrantsOn(t.Object()), onColumn) {
+		return nil, nil
+	}
+	sealed := topic.Alter()
+	sealed.SetRowSecurity(RowSecurityEnabled)
+	return c.ReplaceTable(sealed.Table(), 0) // it adds no schema version, which would need the time
 }
 
 // BatchPartition returns where the batches of a topic's partition lie.

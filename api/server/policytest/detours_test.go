@@ -46,11 +46,11 @@ func TestPastOfAViewRestoresNoMembership(t *testing.T) {
 func TestDeadLettersFollowTheirTable(t *testing.T) {
 	t.Parallel()
 	w := &world{node: startNode(t), token: token("")}
-	for i, c := range []struct{ options, setup string }{
-		{}, // nothing is hidden
-		{setup: "CREATE POLICY p ON docs USING (tenant = jwt('tenant'))"},
-		{options: ", type = 'user'"},
-		{setup: "GRANT SELECT (id) ON docs TO editor"},
+	for i, c := range []struct{ options, setup, end string }{
+		{end: "DROP TABLE docs"}, // nothing is hidden
+		{setup: "CREATE POLICY p ON docs USING (tenant = jwt('tenant'))", end: "ALTER TABLE docs RENAME TO other"},
+		{options: ", type = 'user'", end: "DROP SCHEMA s2 CASCADE; CREATE SCHEMA s2"},
+		{setup: "GRANT SELECT (id) ON docs TO editor", end: "DROP TABLE docs; CREATE TABLE docs (id INT PRIMARY KEY)"},
 	} {
 		w.useNewSchema(fmt.Sprint("s", i))
 		w.admin("CREATE TABLE docs " + columns + " WITH (dead_letters = true" + c.options + "); GRANT INSERT, UPDATE ON docs TO editor;" + c.setup)
@@ -63,6 +63,16 @@ func TestDeadLettersFollowTheirTable(t *testing.T) {
 		refused := fmt.Sprint(kerr.TopicAuthorizationFailed.Code, " ")
 		if hidden := i > 0; strings.HasPrefix(fetched, refused) != hidden || (selected != "ok") != hidden || strings.Contains(polled, "forbidden") != hidden {
 			t.Errorf("%+v:\n%s\n%s\n%s", c, fetched, selected, polled)
+		}
+		w.admin(c.end)
+		fetched, rows := w.fetch("docs.dead_letters"), fmt.Sprintf("%s", w.sql(w.token, sql).Results[0].Rows)
+		if hidden := i > 0; strings.HasPrefix(fetched, refused) != hidden || strings.Contains(rows, hiddenMark) == hidden ||
+			strings.Contains(w.poll(sql, 10), hiddenMark) && hidden {
+			t.Errorf("%+v, afterwards:\n%s\n%s", c, fetched, rows)
+		}
+		w.admin(`ALTER TABLE kafka."` + w.schema + `.docs.dead_letters" DISABLE ROW LEVEL SECURITY`)
+		if fetched := w.fetch("docs.dead_letters"); strings.HasPrefix(fetched, refused) {
+			t.Errorf("%+v, without row security: %s", c, fetched)
 		}
 	}
 }
