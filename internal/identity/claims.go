@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unique"
 )
 
 // Role returns the value of current_role(): of a user of this server its name, of others the first role
@@ -26,7 +27,8 @@ func (c Caller) Role() string {
 // anything else as JSON.
 func (l Login) Claim(path string) (string, bool) {
 	v := l.RawClaim(path)
-	return textOf(v), v != nil
+	// A statement may ask for a claim very many times; the results then share their memory.
+	return unique.Make(textOf(v)).Value(), v != nil
 }
 
 // RawClaim is like Claim, but returns JSON, or nil if there is no such claim.
@@ -56,6 +58,25 @@ func (l Login) StableClaims(paths []string) map[string]string {
 	})
 	return claims
 }
+
+// SessionClaims returns those of the claims at paths that StableClaims leaves out, except for times,
+// which differ in every renewed token.
+func (l Login) SessionClaims(paths []string) map[string]string {
+	claims := map[string]string{}
+	for _, path := range paths {
+		name, _, _ := strings.Cut(dotted(path), ".")
+		if !slices.Contains(sessionClaims, name) || slices.Contains(timeClaims, name) {
+			continue
+		}
+		if text, ok := l.Claim(path); ok {
+			claims[dotted(path)] = text
+		}
+	}
+	return claims
+}
+
+// timeClaims are the sessionClaims that depend on when a token was issued.
+var timeClaims = []string{"exp", "iat", "nbf", "fva"}
 
 // sessionClaims describe a token or a sign-in, in the standards and at common providers.
 var sessionClaims = strings.Fields(`exp iat nbf jti nonce auth_time at_hash c_hash s_hash rt_hash acr amr aal

@@ -4,8 +4,10 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -24,9 +26,18 @@ import (
 //   - the claims that the catalog or the request reads, because a provider may put anything into
 //     the others;
 //   - all claims that are not known to change, because the catalog may change between two attempts.
+//
+// Both have the claims about the session that policies and views read, since these decide which rows
+// a reply may show.
 func (e *Engine) KeyScope(c *identity.Caller, key, sql string) string {
-	if !c.Login.Foreign {
+	switch {
+	case c.Login.Foreign:
+	case c.Name == rights.Anonymous:
 		return visitorScope(c, key)
+	case c.Name == rights.Root || c.Login.Since == 0:
+		return ""
+	default: // a later user of the same name is somebody else
+		return materializer.KeyScope(strconv.FormatInt(c.Login.Since, 36))
 	}
 	catalog := e.state.Catalog()
 	var own claimPaths
@@ -62,7 +73,7 @@ var randomKey = regexp.MustCompile(`[[:xdigit:]]{32}|[[:xdigit:]]{8}(-[[:xdigit:
 // visitorScope separates callers who have not signed in by their networks. A random key needs no
 // scope, because only its owner knows it, so it stays valid when the owner's address changes.
 func visitorScope(c *identity.Caller, key string) string {
-	if c.Name != rights.Anonymous || randomKey.MatchString(key) {
+	if randomKey.MatchString(key) {
 		return ""
 	}
 	return materializer.KeyScope(digest(remote.Network(c.Login.Address)))
@@ -70,11 +81,14 @@ func visitorScope(c *identity.Caller, key string) string {
 
 func scopeOf(l *identity.Login, stored, own claimPaths) string {
 	roles := slices.Sorted(l.Roles())
-	all := digest(l.By.Name, roles, l.StableClaims(nil))
+	session, stable := l.SessionClaims(stored.guards), l.StableClaims(nil)
+	maps.Copy(stable, session)
+	all := digest(l.By.Name, roles, stable)
 	if stored.all || own.all {
 		return materializer.KeyScope(all)
 	}
 	read := l.StableClaims(slices.Concat([]string{"iss"}, stored.paths, own.paths))
+	maps.Copy(read, session)
 	return materializer.KeyScope(digest(l.By.Name, roles, read), all)
 }
 
@@ -87,8 +101,9 @@ func digest(values ...any) string {
 
 // claimPaths is the claims that SQL texts may read.
 type claimPaths struct {
-	paths []string
-	all   bool // some path is not a plain literal
+	paths  []string
+	all    bool     // some path is not a plain literal
+	guards []string // of a catalog: the paths that its policies and views may read
 }
 
 // claimCall matches what may be a call of jwt, and captures its argument if that is a literal. A
@@ -113,6 +128,7 @@ func (e *Engine) claimsOf(c *materializer.Catalog) claimPaths {
 		return *known
 	}
 	var read claimPaths
+	var defaults []string
 	for _, v := range c.StoredViews() {
 		read.addFrom(v.Query)
 	}
@@ -123,9 +139,13 @@ func (e *Engine) claimsOf(c *materializer.Catalog) claimPaths {
 		}
 		for _, column := range t.Schema().Columns {
 			if d := column.Default; d != nil && d.Func == expr.ClaimFunction {
-				read.paths = append(read.paths, d.Claim)
+				defaults = append(defaults, d.Claim)
 			}
 		}
+	}
+	read.guards, read.paths = read.paths, slices.Concat(read.paths, defaults)
+	if read.all {
+		read.guards = append(read.guards, "sid", "session_id", "session_state", "aal", "acr")
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()

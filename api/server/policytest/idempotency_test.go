@@ -33,6 +33,9 @@ func TestIdempotencyKeysBelongToOneCaller(t *testing.T) {
 		{name: "issuer", first: `,"iss":"x"`, second: `,"iss":"y"`, rows: 2},
 		{name: "renewed", setup: policy, first: a + `,"jti":"1","trace":1`, second: `,"jti":"2","trace":2` + a, rows: 1},
 		{name: "session claim", value: "jwt('sid')", first: a + `,"sid":"1"`, second: a + `,"sid":"2"`, rows: 1},
+		{name: "second factor", setup: "CREATE POLICY p ON t USING (jwt('aal') > '')", first: `,"aal":"2"`, second: `,"aal":"1"`, rows: 2},
+		{name: "session in a view", setup: "CREATE VIEW v AS SELECT jwt('$.sid') AS x", first: `,"sid":"1"`, second: `,"sid":"2"`, rows: 2},
+		{name: "time in a policy", setup: "CREATE POLICY p ON t USING (jwt('iat') > '')", first: `,"iat":1`, second: `,"iat":2`, rows: 1},
 		{name: "new policy", between: policy, first: a + `,"jti":"1"`, second: a + `,"jti":"2"`, rows: 1},
 		{name: "dropped policy", setup: policy, between: "DROP POLICY p ON t; CREATE POLICY q ON t USING (true)", first: a, second: a, rows: 1},
 		{name: "visitors", first: "192.0.2.1", second: "192.0.2.2", rows: 2},
@@ -71,5 +74,28 @@ func TestIdempotencyKeysBelongToOneCaller(t *testing.T) {
 		if fmt.Sprintf("%s", got) != want {
 			t.Errorf("%s: the interfaces, and the least and most rows of one, are %s, want %s", c.name, got, want)
 		}
+	}
+}
+
+func TestIdempotencyKeysEndWithTheirUser(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.admin("CREATE TABLE t (id UUID PRIMARY KEY DEFAULT gen_random_uuid(), v INT); GRANT INSERT ON t TO authenticated")
+	insert := func(bearer string) {
+		for range 2 {
+			n.request(bearer, http.MethodPost, "/v1/sql", n.body("INSERT INTO t (v) VALUES (1)", nil), "Idempotency-Key", "k")
+		}
+	}
+	for range 2 {
+		n.admin("CREATE USER ann")
+		first, _ := n.apiToken("FOR ann")
+		second, _ := n.apiToken("FOR ann")
+		insert(first)
+		insert(second)
+		n.admin("DROP USER ann")
+	}
+	insert(token(""))
+	if got := fmt.Sprintf("%s", n.admin("SELECT count(*) FROM t").Rows); got != "[[3]]" {
+		t.Errorf("three users of one name have inserted %s rows", got)
 	}
 }
