@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -55,8 +56,18 @@ func (e *Engine) liveQueryKey(caller identity.Caller, name string) (string, erro
 	}
 	defer v.Close()
 	row, err := livequery.Find(v, caller, name)
-	if row == nil || err != nil {
-		return livequery.Key(caller.Name, name), err
+	if err != nil {
+		return "", err
+	}
+	if row == nil { // if another node has it, its schema is not known here
+		if livequery.CheckScope(caller, "") != nil {
+			return "", problem.New(problem.UnknownLiveQuery, "live query %q does not exist", name)
+		}
+		return livequery.Key(caller.Name, name), nil
+	}
+	table, _ := define.LiveTable(row.Row.Column(1).Str(), row.Row.Column(2).Str())
+	if err := livequery.CheckScope(caller, table.Namespace); err != nil {
+		return "", err
 	}
 	return strings.Clone(row.Row.Column(0).Str()), nil
 }

@@ -1,6 +1,7 @@
 package subscribe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,9 @@ func (s *store) resolve(q *Request, caller identity.Caller) (*storedQuery, error
 	case row == nil, anonymous && row.options.Named, q.SQL == "" && q.Name != "" && !row.options.Named:
 		return nil, errNotStored(id)
 	}
+	if err := s.checkScope(caller, row); err != nil {
+		return nil, err
+	}
 	q.key = row.key
 	switch {
 	case q.Name != "" && !row.options.Named:
@@ -54,6 +58,18 @@ func (s *store) resolve(q *Request, caller identity.Caller) (*storedQuery, error
 		return row, q.pinStart()
 	}
 	return row, row.applyTo(q)
+}
+
+// checkScope returns an error if the caller's token is not for a stored query.
+func (s *store) checkScope(caller identity.Caller, row *storedQuery) error {
+	if caller.Login.Scope == nil {
+		return nil
+	}
+	statement, err := s.registry.queries.parse(row.sql)
+	if err != nil {
+		return livequery.CheckScope(caller, "")
+	}
+	return livequery.CheckScope(caller, cmp.Or(statement.Table.Namespace, row.options.Namespace, materializer.DefaultNamespace))
 }
 
 func errNotStored(id string) error {

@@ -33,6 +33,16 @@ func Name(key string) string { return key[strings.LastIndexByte(key, '/')+1:] }
 // name, so that name does not show which of them owns a live query.
 func IsAnonymous(c identity.Caller) bool { return c.Name == "" || c.Name == rights.Anonymous }
 
+// CheckScope returns an error if the caller's token is not for live queries in a schema. Such a token
+// does not change the stored queries of its user there.
+func CheckScope(c identity.Caller, schema string) error {
+	if s := c.Login.Scope; s == nil || s.Covers(schema) && (s.Access == 0 || s.Access&identity.Subscribe != 0) {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "the token is not for this live query").
+		WithHint("it needs SUBSCRIBE in the schema of the query's table")
+}
+
 // Row returns the row with a key, or nil.
 func Row(v *materializer.View, key string) (*materializer.KeyedRow, error) {
 	encoded, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(key)})

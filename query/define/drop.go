@@ -107,30 +107,31 @@ func readsTable(sql, options string, t *materializer.Table) bool {
 	if !strings.Contains(strings.ToLower(sql), strings.ToLower(t.Name)) {
 		return false
 	}
+	table, ok := LiveTable(sql, options)
+	return ok && table.Name == t.Name && table.Namespace == t.Namespace
+}
+
+// LiveTable returns the qualified name of the table that a stored live query, with its options,
+// reads.
+func LiveTable(sql, options string) (table parse.TableName, ok bool) {
 	batch, err := parse.Batch(sql)
 	if err != nil || len(batch) != 1 {
-		return false
+		return table, false
 	}
 	sel, ok := batch[0].Statement.(parse.Select)
 	if sub, subscribes := batch[0].Statement.(parse.Subscribe); subscribes {
 		sel, ok = sub.Select, true
 	}
 	if !ok {
-		return false
+		return table, false
 	}
-	table, live := sel.LiveTable()
-	if !live || table.Name != t.Name {
-		return false
+	if table, ok = sel.LiveTable(); !ok || table.Namespace != "" {
+		return table, ok
 	}
-	namespace := table.Namespace
-	if namespace == "" {
-		var stored struct {
-			Namespace string `json:"namespace"`
-		}
-		if json.Unmarshal([]byte(options), &stored) != nil {
-			return false
-		}
-		namespace = stored.Namespace
+	var stored struct {
+		Namespace string `json:"namespace"`
 	}
-	return namespace == t.Namespace
+	err = json.Unmarshal([]byte(options), &stored)
+	table.Namespace = stored.Namespace
+	return table, err == nil
 }

@@ -90,7 +90,8 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 // does not get to know or replace its password.
 func (s *statement) mayAlterRole(name string, o parse.RoleOptions) error {
 	login := s.Caller.Login
-	himself := name == s.Caller.Name && name != rights.Anonymous && !login.Foreign && login.Token == "" && login.Scope == nil && login.Expires == 0
+	himself := name == s.Caller.Name && name != rights.Anonymous && !login.Foreign && login.Token == "" && login.Scope == nil &&
+		login.Expires == 0 && login.Signed == 0
 	if himself && onlyPassword(o) {
 		return nil
 	}

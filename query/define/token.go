@@ -72,7 +72,7 @@ func (s *statement) mayMakeToken(c *materializer.Catalog, owner string) error {
 		return problem.New(problem.InvalidDefinition, "role %q cannot log in, so it has no use for a token", owner).WithHint("write ALTER ROLE ... LOGIN")
 	}
 	login := s.Caller.Login
-	unlimited := s.Caller.Name != rights.Anonymous && !login.Foreign && login.Scope == nil && login.Expires == 0
+	unlimited := s.Caller.Name != rights.Anonymous && !login.Foreign && login.Scope == nil && login.Expires == 0 && login.Signed == 0
 	if used := c.Rights().Token(login.Token); used != nil && used.Maker.Name != "" {
 		unlimited = false
 	}
@@ -116,7 +116,8 @@ func (s *statement) setToken(t *rights.Token, options []parse.Option) (err error
 	return nil
 }
 
-// DropToken runs DROP TOKEN. Users drop their own tokens; administrators drop any.
+// DropToken runs DROP TOKEN. Users drop their own tokens; administrators drop any. A token that is
+// limited to schemas or privileges drops only itself.
 func (e *Engine) DropToken(ctx context.Context, of call.Statement, once write.Once, st parse.DropToken) (result.Summary, error) {
 	s := &statement{e, of, once}
 	return s.drop(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
@@ -125,6 +126,8 @@ func (e *Engine) DropToken(ctx context.Context, of call.Statement, once write.On
 			t = nil // as if there were none
 		}
 		switch {
+		case t != nil && s.Caller.Login.Scope != nil && s.Caller.Login.Token != t.ID:
+			return nil, problem.New(problem.Forbidden, "a limited token revokes no other tokens").WithHint("sign in with the password")
 		case t != nil:
 			return c.DropToken(t.ID)
 		case st.IfExists:
