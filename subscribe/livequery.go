@@ -70,9 +70,13 @@ type boundQuery struct {
 // own.
 func expandItems(items []parse.SelectItem, schema *materializer.Schema) ([]parse.SelectItem, error) {
 	var all []parse.SelectItem
+	stars := 0
 	for _, item := range items {
 		if !item.Star {
 			all = append(all, item)
+			continue
+		}
+		if stars++; stars > 2 { // two are enough for the error below
 			continue
 		}
 		for _, c := range schema.Columns {
@@ -167,9 +171,12 @@ func (q *liveQuery) match(row expr.Row) (bool, error) {
 // appendRow appends the selected columns of row as a JSON object.
 func (q *liveQuery) appendRow(dst []byte, row expr.Row) ([]byte, error) {
 	dst, row = append(dst, '{'), q.bounded(row)
-	paid := len(dst)
+	start, paid := len(dst), len(dst)
 	for i := range q.outputs {
 		o := &q.outputs[i]
+		if len(dst)-start > result.MaxRowBytes {
+			return dst, result.ErrLargeRow
+		}
 		if q.expense.costly {
 			if err := charge(row, len(dst)-paid); err != nil {
 				return dst, err

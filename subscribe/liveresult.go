@@ -185,7 +185,7 @@ func identityOf(key []byte, p log.PartitionID) string {
 
 // changes returns how the result has changed since the last call.
 func (r *liveResult) changes() ([]result.Change, error) {
-	if err := r.output.Update(); err != nil {
+	if err := r.output.Update(r.registry.options.ResultBytes); err != nil {
 		return nil, err
 	}
 	if err := r.checkMemory(); err != nil {

@@ -96,6 +96,9 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 		if err != nil {
 			return nil, err
 		}
+		if err := checkExpansion(r, bound); err != nil {
+			return nil, err
+		}
 		q, err := newLiveQuery(r.SQL, bound, t, v.shared())
 		if err != nil {
 			return nil, err

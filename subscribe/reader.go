@@ -50,6 +50,10 @@ func (r reader) bind(s *parse.SimpleSelect) (bound *parse.SimpleSelect, results 
 		if !isCallerFunction(n) {
 			return n
 		}
+		if len(encoded) > maxExpansion {
+			err = errExpansion
+			return n
+		}
 		v, _, failed := session.Call(n.(expr.Call))
 		encoded, err = expr.AppendValue(encoded, v), cmp.Or(err, failed)
 		return expr.Literal{Value: v}

@@ -10,7 +10,7 @@ import (
 const maxResultRows = 10_000
 
 // compileResult sets q.plan and q.outputs.
-func (q *liveQuery) compileResult(s scope) error {
+func (q *liveQuery) compileResult(s scope) (err error) {
 	r := q.bound.result
 	if r.Limit.N < 0 || r.Offset.N < 0 || r.Limit.N > maxResultRows || r.Offset.N > maxResultRows-r.Limit.N {
 		return problem.New(problem.OutOfRange, "LIMIT and OFFSET of a live query are from 0 to %d together", maxResultRows)
@@ -21,6 +21,11 @@ func (q *liveQuery) compileResult(s scope) error {
 	}
 	q.plan = &result.Plan{Offset: int(r.Offset.N), Limit: int(r.Limit.N), Encode: q.appendRow}
 	names := &resultScope{scope: s, items: q.bound.items}
+	defer func() {
+		if names.expanded > maxExpansion {
+			err = errExpansion
+		}
+	}()
 	if r.Grouped {
 		if err := names.group(q.plan, r); err != nil {
 			return err

@@ -19,6 +19,8 @@ type resultScope struct {
 	items  []parse.SelectItem
 	keys   []string     // GROUP BY as SQL; nil: rows are not grouped
 	groups []expr.Field // keys, then aggregates
+
+	expanded int // bytes of the expressions that have replaced aliases and column numbers
 }
 
 // keyColumn returns the name of the i-th key of a group. No column can have this name.
@@ -96,7 +98,7 @@ func hasAggregate(n expr.Node) bool {
 func (s *resultScope) resolve(n expr.Node, aliasFirst bool) (expr.Node, error) {
 	if l, ok := n.(expr.Literal); ok && l.Value.Kind() == expr.Integer {
 		if i := l.Value.Int(); i >= 1 && i <= int64(len(s.items)) {
-			return s.items[i-1].Expr, nil
+			return s.expand(s.items[i-1].Expr), nil
 		}
 		return nil, problem.New(problem.OutOfRange, "there is no column %d in the select list", l.Value.Int())
 	}
@@ -123,7 +125,7 @@ func (s *resultScope) expandAliases(n expr.Node) expr.Node {
 func (s *resultScope) aliased(alias string) expr.Node {
 	for _, i := range s.items {
 		if strings.EqualFold(i.Alias, alias) {
-			return i.Expr
+			return s.expand(i.Expr)
 		}
 	}
 	return nil

@@ -18,12 +18,13 @@ import (
 	"kalamlog.dev/kalam/query/result"
 )
 
-// These are the most rows and bytes that a query reads from the state. If there are more, DuckDB
-// answers the query, because it is faster for many rows. The result from the state is held in
-// memory until it is complete, so it must be small.
+// These are the most rows, columns and bytes that a query reads from the state. If there are more,
+// DuckDB answers the query, because it is faster for many rows. The result from the state is held
+// in memory until it is complete, so it must be small.
 const (
-	maxStateRows  = 10_000
-	maxStateBytes = 16 << 20
+	maxStateRows    = 10_000
+	maxStateColumns = 10_000
+	maxStateBytes   = 16 << 20
 )
 
 // errLeave reports that DuckDB has to answer the query after all. Nothing was sent yet.
@@ -43,6 +44,7 @@ type stateRead struct {
 	budget  expr.Budget // of the select list and the condition, for all rows
 	looked  int         // number of rows read
 	bytes   int
+	room    int // bytes that the values of the result may still take
 	matched int64
 	kept    []stateRow
 	at      log.Position
@@ -92,7 +94,7 @@ func (e *Engine) newStateRead(ctx context.Context, c *call.Call, k *statePlan, c
 	if err != nil {
 		return nil, err
 	}
-	r := &stateRead{statePlan: k, columns: k.columns, most: -1, seen: &seen}
+	r := &stateRead{statePlan: k, columns: k.columns, most: -1, seen: &seen, room: c.RowLimit()}
 	r.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
 	where, err := c.Fix(k.where)
 	if err != nil {
@@ -269,7 +271,9 @@ func (r *stateRead) take(row *materializer.Row) error {
 	out := stateRow{values: make([]expr.Value, len(r.items))}
 	for i, place := range r.places {
 		if place >= 0 {
-			out.values[i] = row.Column(place)
+			if out.values[i] = row.Column(place); !r.fits(out.values[i]) {
+				return errLeave
+			}
 			continue
 		}
 		var err error
@@ -282,11 +286,21 @@ func (r *stateRead) take(row *materializer.Row) error {
 	}
 	if r.sorted() {
 		for _, o := range r.order {
-			out.by = append(out.by, row.Column(o.Place))
+			v := row.Column(o.Place)
+			if !r.fits(v) {
+				return errLeave
+			}
+			out.by = append(out.by, v)
 		}
 	}
 	r.kept = append(r.kept, out)
 	return nil
+}
+
+// fits reports whether the result has room for another value of a column.
+func (r *stateRead) fits(v expr.Value) bool {
+	r.room -= v.Size()
+	return r.room >= 0
 }
 
 // sorted reports whether the rows have to be sorted after they were read.

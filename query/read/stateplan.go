@@ -43,7 +43,7 @@ func (p *planner) statePlan(sel parse.Select) *statePlan {
 		return k.counting(q)
 	}
 	for _, item := range q.Items {
-		if !k.add(item) {
+		if !k.add(item) || len(k.items) > maxStateColumns {
 			return nil
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -14,6 +16,7 @@ type returning struct {
 	columns  []result.Column
 	programs []*expr.Program
 	budget   *expr.Budget // for compiling them, and then for each row
+	limit    int          // bytes of one row
 	fields   []expr.Field // columns that the clause may use
 	// others has, for each mutation of the batch, the values of other tables' columns. It is nil if
 	// the clause uses none.
@@ -31,7 +34,7 @@ func (s *statement) returningWith(t *materializer.Table, items []parse.SelectIte
 	if len(items) == 0 {
 		return nil, nil //nolint:nilnil // no clause is not an error
 	}
-	r := &returning{fields: append(changeFields(t.Schema()), others...), budget: expr.DefaultBudget()}
+	r := &returning{fields: append(changeFields(t.Schema()), others...), budget: expr.DefaultBudget(), limit: s.RowLimit()}
 	for _, item := range items {
 		if !item.Star {
 			if err := r.add(s, item.Expr, item.Alias); err != nil {
@@ -132,10 +135,14 @@ func (r *returning) values(t *materializer.Table, c materializer.Change, place i
 		changed.others = r.others[place]
 	}
 	r.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
-	over := r.budget.Over(&changed)
+	over, room := r.budget.Over(&changed), r.limit
 	for i, p := range r.programs {
 		if values[i], err = p.Eval(over); err != nil {
 			return nil, err
+		}
+		if room -= values[i].Size(); room < 0 {
+			return nil, problem.New(problem.TooExpensive, "a row of RETURNING takes more than %s", size.Bytes(r.limit)).
+				WithHint("this error does not undo the write; return fewer or shorter values")
 		}
 	}
 	return values, nil

@@ -50,13 +50,15 @@ func (g *groups) count(row expr.Row, n int) error {
 		return err
 	}
 	of.rows += int64(n)
-	calls := g.plan.Grouping.Aggregates
+	calls, before := g.plan.Grouping.Aggregates, g.bytes
 	for i := range calls {
 		grown, err := calls[i].accumulate(of.accumulators[i], row, n)
 		if err != nil {
 			return err
 		}
-		g.bytes += grown
+		if g.bytes += grown; g.bytes-before > MaxRowBytes {
+			return ErrLargeRow
+		}
 	}
 	g.markChanged(of)
 	return nil
@@ -66,10 +68,14 @@ func (g *groups) count(row expr.Row, n int) error {
 func (g *groups) groupOf(row expr.Row) (*group, error) {
 	keys := g.plan.Grouping.Keys
 	g.key, g.values = g.key[:0], g.values[:0]
+	room := MaxRowBytes
 	for _, p := range keys {
 		v, err := p.Eval(row)
 		if err != nil {
 			return nil, err
+		}
+		if room -= v.Size(); room < 0 {
+			return nil, ErrLargeRow
 		}
 		v = expr.Canonical(v)
 		g.key, g.values = expr.AppendValue(g.key, v), append(g.values, v)
@@ -103,11 +109,12 @@ func (g *groups) markChanged(n *group) {
 	}
 }
 
-// update brings the set up to date with the changed groups. It may fail with ErrRebuild.
-func (g *groups) update() error {
+// update brings the set up to date with the changed groups, until it takes more than most bytes.
+// It may fail with ErrRebuild.
+func (g *groups) update(most int) error {
 	for _, n := range g.changed {
 		n.changed = false
-		if err := g.updateGroup(n); err != nil {
+		if err := g.updateGroup(n); err != nil || g.memory() > most {
 			return err
 		}
 	}

@@ -1,6 +1,18 @@
 package result
 
-import "kalamlog.dev/kalam/internal/expr"
+import (
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/size"
+)
+
+// MaxRowBytes is the most that a live query makes of one row: as an event, as sort keys, as keys of
+// a group, or in aggregates. Each of them can repeat a large column many times.
+const MaxRowBytes = 128 << 20
+
+// ErrLargeRow reports that a row exceeds MaxRowBytes.
+var ErrLargeRow = problem.New(problem.TooExpensive, "the live query needs more than %s for one row", size.Bytes(MaxRowBytes)).
+	WithHint("use a large column only once")
 
 // Plan describes how matching rows are grouped, ordered and limited.
 type Plan struct {
@@ -45,11 +57,14 @@ func (k *OrderKey) compare(a, b expr.Value) int {
 
 // put adds a row to the set, or replaces the one with the id.
 func (p *Plan) put(to set, id string, in expr.Row) error {
-	r := &row{id: id}
+	r, room := &row{id: id}, MaxRowBytes
 	for i := range p.Order {
 		v, err := p.Order[i].Program.Eval(in)
 		if err != nil {
 			return err
+		}
+		if room -= v.Size(); room < 0 {
+			return ErrLargeRow
 		}
 		r.sort = append(r.sort, v)
 	}

@@ -28,8 +28,9 @@ func (r *Result) Add(id string, row expr.Row) error { return r.operator.add(id, 
 // Remove removes a row that was added, with the same values.
 func (r *Result) Remove(id string, row expr.Row) error { return r.operator.remove(id, row) }
 
-// Update computes the aggregates that have changed. It may fail with ErrRebuild.
-func (r *Result) Update() error { return r.operator.update() }
+// Update computes the aggregates that have changed. It may fail with ErrRebuild. It stops if
+// Memory exceeds most by far; the result must not be used then.
+func (r *Result) Update(most int) error { return r.operator.update(most + MaxRowBytes) }
 
 // Changes returns how the result has changed since the last call, also over a Reset; at first it
 // was empty. Call Update before. It may fail with ErrRebuild.
@@ -51,7 +52,7 @@ type operator interface {
 	add(id string, row expr.Row) error
 	remove(id string, row expr.Row) error
 	// update brings the set up to date. It may fail with ErrRebuild.
-	update() error
+	update(most int) error
 	// memory returns about how many bytes the operator and its set take.
 	memory() int
 }
@@ -69,6 +70,6 @@ func (u ungrouped) remove(id string, _ expr.Row) error {
 	return nil
 }
 
-func (u ungrouped) update() error { return nil }
+func (u ungrouped) update(int) error { return nil }
 
 func (u ungrouped) memory() int { return u.output.memory() }

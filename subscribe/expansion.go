@@ -1,0 +1,47 @@
+package subscribe
+
+import (
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// maxExpansion is by how many bytes a live query may grow when its parameters, claims or aliases are
+// written out. Fingerprints and GROUP BY need that text, before the budget for compiling applies.
+const maxExpansion = 32 << 20
+
+var errExpansion = problem.New(problem.TooExpensive, "the live query repeats more than %s of parameters, claims or aliases", size.Bytes(maxExpansion)).
+	WithHint("use a large value only once")
+
+// checkExpansion returns an error if the values in the bound query s are much larger than r.
+func checkExpansion(r *Request, s *parse.SimpleSelect) error {
+	room := maxExpansion + len(r.SQL)
+	for _, v := range r.Params {
+		room += v.Size()
+	}
+	mapParts(s, func(n expr.Node) expr.Node {
+		if l, ok := n.(expr.Literal); ok && room >= 0 {
+			room -= l.Value.Size() - expr.Value{}.Size()
+		}
+		return n
+	})
+	if room < 0 {
+		return errExpansion
+	}
+	return nil
+}
+
+// expand returns the expression of a selected column for one more use, and counts its size. Beyond
+// maxExpansion it returns NULL, and the query must be refused.
+func (s *resultScope) expand(item expr.Node) expr.Node {
+	if s.expanded > maxExpansion {
+		return expr.Literal{}
+	}
+	expr.Rewrite(item, func(n expr.Node) expr.Node {
+		l, _ := n.(expr.Literal) // other nodes count as much as a NULL
+		s.expanded += l.Value.Size()
+		return n
+	})
+	return item
+}
