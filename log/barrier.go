@@ -148,6 +148,7 @@ func askAgain[T any](ctx context.Context, g *group, ask func(context.Context) (T
 			return v, context.Cause(ctx)
 		case lost:
 			continue
+		case errors.Is(err, dragonboat.ErrInvalidDeadline): // it has passed, and ctx is about to end
 		case !dragonboat.IsTempError(err) && !errors.Is(err, dragonboat.ErrTimeoutTooSmall), errors.Is(err, dragonboat.ErrClosed),
 			errors.Is(err, dragonboat.ErrShardClosed), g.store.over() != nil:
 			return v, err

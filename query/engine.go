@@ -201,7 +201,7 @@ func (e *Engine) Write(ctx context.Context, b *materializer.Batch) (materializer
 	if !ok {
 		return materializer.WriteReceipt{}, problem.New(problem.Forbidden, "the request has no caller")
 	}
-	receipt, err := e.policies.Write(ctx, e.Writer, caller, b, policy.Kind{}, clock.Micros(e.Clock))
+	receipt, err := e.policies.Write(ctx, e.Writer, caller, b, policy.Kind{CatchUp: e.Log.NewCatchUp()}, clock.Micros(e.Clock))
 	return receipt, e.Materializer.Catalog().Redact(caller, b, err)
 }
 

@@ -40,6 +40,7 @@ func (e *Engine) Run(ctx context.Context, r Request, out Sink) error {
 	}
 	c := &call.Call{
 		Caller: caller, Params: r.Params, Now: clock.Micros(e.Clock), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
+		CatchUp: e.Log.NewCatchUp(),
 	}
 	pieces, err := parse.Split(r.SQL)
 	if err != nil {

@@ -24,6 +24,12 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		return problem.New(problem.Unsupported, "this statement cannot be part of a transaction").At(1).
 			WithHint("a transaction takes SELECT, INSERT, UPDATE and DELETE")
 	}
+	switch p.Statement.(type) {
+	case parse.Select, parse.Explain, parse.Show:
+		if err := terms.Transaction.CatchUp(ctx); err != nil {
+			return err
+		}
+	}
 	switch x := p.Statement.(type) {
 	case parse.Select:
 		return e.reads.Run(ctx, st, p.Query, terms.Changes(), out)

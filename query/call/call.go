@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/duck"
@@ -23,6 +24,7 @@ type Call struct {
 	Session   *cache.Session // of the client's connection; nil: there is none
 	Quota     duck.Quota     // of each query
 	IDs       *materializer.IDs
+	CatchUp   *log.CatchUp // a write waits for it before it reads any table
 }
 
 // Statement is one statement of a call. It is immutable, small and passed by value.

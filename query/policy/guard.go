@@ -3,7 +3,6 @@ package policy
 import (
 	"context"
 	"errors"
-	"math"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -34,6 +33,9 @@ func (g *Guarded) Lost(err error) bool {
 type Kind struct {
 	Reads bool // the statement reads the new rows, so the policies for SELECT must show them
 	Moves bool // rows that are removed and inserted are updated: they get other keys
+
+	// CatchUp is that of the request. Guard waits for it before it reads any table.
+	CatchUp *log.CatchUp
 }
 
 // Guard returns the mutations of a batch as the policies allow them. Rows that the caller does not
@@ -43,14 +45,31 @@ type Kind struct {
 // The error is a *problem.Error Forbidden if a new row violates the policies, or what the batch is
 // refused for anyway.
 func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *materializer.Batch, kind Kind, now int64) (*Guarded, error) {
-	catalog := e.state.Catalog()
-	limited, reads := limitedIn(catalog, caller, b.Mutations)
+	limited, reads := limitedIn(e.state.Catalog(), caller, b.Mutations)
 	if !limited {
 		return nil, nil //nolint:nilnil // nothing to guard is not an error
 	}
-	g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*materializer.Table]*bounds{}}
-	g.alone = reads && len(b.Mutations) == 1 && e.changes == nil
-	return g.run(catalog, b, reads, now)
+	if kind.CatchUp.Needed() && (reads || e.insertsRead(ctx, caller, b, kind)) {
+		if err := kind.CatchUp.Wait(ctx); err != nil {
+			return nil, err
+		}
+	}
+	var out *Guarded
+	var refused error
+	err := Repeat(ctx, func() bool {
+		g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*materializer.Table]*bounds{}}
+		g.alone = reads && len(b.Mutations) == 1 && e.changes == nil
+		out, refused = g.run(e.state.Catalog(), b, reads, now)
+		if e.changes != nil { // checked when the transaction ends
+			e.relyOn(g.sets)
+			return true
+		}
+		return e.Valid(ctx, g.sets)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, refused
 }
 
 // run is the work of Guard once it is known that policies apply.
@@ -102,6 +121,21 @@ func limitedIn(c *materializer.Catalog, caller identity.Caller, ms []materialize
 	return limited, reads
 }
 
+// insertsRead reports whether the policies for a batch of plain inserts have subqueries, or fail,
+// which a subquery may have caused.
+func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *materializer.Batch, kind Kind) bool {
+	g := &guard{Engine: e.In(nil), ctx: ctx, caller: caller, kind: kind, tables: map[*materializer.Table]*bounds{}}
+	catalog := e.state.Catalog()
+	for i := range b.Mutations {
+		if t := catalog.TableByID(b.Mutations[i].Partition.Table); t != nil {
+			if _, err := g.inserts(t); err != nil || len(g.sets) > 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // guard is the work of one Guard.
 type guard struct {
 	*Engine
@@ -110,6 +144,7 @@ type guard struct {
 	kind   Kind
 	tables map[*materializer.Table]*bounds
 	out    *Guarded
+	sets   []Set // of all bounds
 
 	// A batch that changes a single row need not be told who sees it: that is looked up before. To send
 	// the condition along takes long if it lists many values.
@@ -119,7 +154,7 @@ type guard struct {
 
 // bounds are what the policies of a table leave for each kind of change. Those that nothing has asked
 // for yet are nil.
-type bounds struct{ insert, update, remove *Bound }
+type bounds struct{ insert, update, remove, seen *Bound }
 
 func (b *bounds) limited() bool {
 	return slices.ContainsFunc([]*Bound{b.insert, b.update, b.remove}, func(b *Bound) bool { return b != nil && b.Limited })
@@ -165,7 +200,7 @@ func (g *guard) bound(known **Bound, t *materializer.Table, a identity.Access) (
 	if err != nil {
 		return nil, err
 	}
-	*known = &b
+	*known, g.sets = &b, append(g.sets, b.Sets...)
 	return *known, nil
 }
 
@@ -191,12 +226,12 @@ func (g *guard) propose(c *materializer.Catalog, m *materializer.Mutation) error
 			return violation(t)
 		}
 		if m.Op == materializer.Upsert && m.Version >= 0 { // a hidden row has no version to guess
-			seen, err := g.For(g.ctx, g.caller, t, identity.Select)
+			seen, err := g.bound(&g.boundsOf(t).seen, t, identity.Select)
 			if err != nil {
 				return err
 			}
 			if seen.Limited {
-				m.Where = g.visible(t, &seen, m)
+				m.Where = g.visible(t, seen, m)
 			}
 		}
 	case materializer.Patch:
@@ -378,68 +413,4 @@ func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *materializ
 		return err
 	}
 	return refusal.AsIfAbsent(t, m, problem.As(err))
-}
-
-// Write writes a batch as the policies allow it; see Guard.
-func (e *Engine) Write(ctx context.Context, w *materializer.Writer, caller identity.Caller, b *materializer.Batch, kind Kind, now int64) (materializer.WriteReceipt, error) {
-	var receipt materializer.WriteReceipt
-	attempt := func() (lost bool, err error) {
-		g, refused := e.Guard(ctx, caller, b, kind, now)
-		if refused != nil {
-			receipt, err = e.repeated(ctx, w, b, refused)
-			return false, err
-		}
-		if g == nil {
-			receipt, err = w.Write(ctx, b)
-			return false, err
-		}
-		guarded := *b
-		guarded.Mutations = g.Mutations
-		receipt, err = w.Write(ctx, &guarded)
-		if g.Lost(err) {
-			return true, err
-		}
-		return false, e.Hide(ctx, caller, b, err)
-	}
-	if _, reads := limitedIn(e.state.Catalog(), caller, b.Mutations); !reads {
-		_, err := attempt()
-		return receipt, err
-	}
-	err := e.turns.Repeat(ctx, b.Mutations[0].Partition.Table, attempt)
-	return receipt, err
-}
-
-// WriteAll writes batches of the same table, as materializer.Writer.WriteAll does, as the policies
-// allow them. Those of a caller who is subject to policies are written one after the other.
-func (e *Engine) WriteAll(ctx context.Context, w *materializer.Writer, caller identity.Caller, batches []*materializer.Batch, o log.ProposeOptions, now int64) []materializer.Written {
-	catalog := e.state.Catalog()
-	limited := func(b *materializer.Batch) bool {
-		limited, _ := limitedIn(catalog, caller, b.Mutations)
-		return limited
-	}
-	if !slices.ContainsFunc(batches, limited) {
-		return w.WriteAll(ctx, batches, o)
-	}
-	all := make([]materializer.Written, len(batches))
-	for i, b := range batches {
-		all[i].Receipt, all[i].Err = e.Write(ctx, w, caller, b, Kind{}, now)
-	}
-	return all
-}
-
-// repeated answers a batch that is refused now. If it has an idempotency key it may have been applied
-// before, which only the log knows: it is asked with a mutation that is refused if not.
-func (e *Engine) repeated(ctx context.Context, w *materializer.Writer, b *materializer.Batch, refused error) (materializer.WriteReceipt, error) {
-	if b.IdempotencyKey == "" {
-		return materializer.WriteReceipt{}, refused
-	}
-	asked := *b
-	m := b.Mutations[0]
-	asked.Mutations = []materializer.Mutation{{
-		Op: materializer.Remove, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64, Miss: materializer.Refuse,
-	}}
-	if receipt, err := w.Write(ctx, &asked); err == nil || problem.Is(err, problem.IdempotencyMismatch) {
-		return receipt, err
-	}
-	return materializer.WriteReceipt{}, refused
 }

@@ -39,10 +39,6 @@ type changer struct {
 
 func (c *changer) run(ctx context.Context) error {
 	c.batch = c.statement.batch()
-	var err error
-	if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select); err != nil {
-		return err
-	}
 	left := narrow.Filtered(c.table, c.filter, c.Restricted())
 	keys, fixed := left.Keys()
 	if err := c.expect.check(fixed && len(keys) <= 1); err != nil {
@@ -95,10 +91,13 @@ func searchAllowance() expr.Allowance {
 
 // bySearch finds the rows in a view of the state and proposes their mutations.
 func (c *changer) bySearch(ctx context.Context, left *narrow.Rows) error {
+	if err := c.CatchUp.Wait(ctx); err != nil {
+		return err
+	}
 	if err := c.Changes().Settle(); err != nil {
 		return err
 	}
-	v, err := c.Materializer.View()
+	v, err := c.view(ctx)
 	if err != nil {
 		return err
 	}
@@ -118,6 +117,23 @@ func (c *changer) bySearch(ctx context.Context, left *narrow.Rows) error {
 		return c.propose(ctx, c.table, c.batch, c.returning)
 	}
 	return c.finish(ctx, w)
+}
+
+// view returns a view of the state, and sets c.seen to the rows that the caller sees in it.
+func (c *changer) view(ctx context.Context) (v *materializer.View, err error) {
+	if changing := policy.Repeat(ctx, func() bool {
+		if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select); err != nil {
+			return true
+		}
+		if v, err = c.Materializer.View(); err != nil || c.Policies.Valid(ctx, c.seen.Sets) {
+			return true
+		}
+		v.Close()
+		return false
+	}); changing != nil {
+		return nil, changing
+	}
+	return v, err
 }
 
 func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row materializer.KeyedRow) error {

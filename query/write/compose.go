@@ -95,6 +95,9 @@ func (c *composed) located(err error) error {
 // query runs a composed query and sends its rows to out.
 func (s *statement) query(ctx context.Context, q *composed, out result.Sink) error {
 	plan, err := s.Reads.Plan(ctx, s.Call, s.Materializer.Catalog(), parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
+	if err == nil && len(plan.Tables) > 0 {
+		err = s.CatchUp.Wait(ctx)
+	}
 	if err == nil {
 		err = s.Reads.Run(ctx, s.Statement, plan, s.Changes(), out)
 	}

@@ -57,7 +57,7 @@ func tooLarge(err error, message string) error {
 }
 
 func (w *writing) write(ctx context.Context, b *proposal) error {
-	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves}
+	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves, CatchUp: w.CatchUp}
 	receipt, err := w.Policies.Write(ctx, w.Writer, w.Caller, &b.Batch, kind, w.Now)
 	if err != nil {
 		return w.Materializer.Catalog().Redact(w.Caller, &b.Batch, err)

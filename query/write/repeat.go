@@ -8,11 +8,15 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 )
 
 // repeat calls attempt until no other write changes the rows between its reading and its writing.
 func (s *statement) repeat(ctx context.Context, t *materializer.Table, attempt func() error) error {
+	if err := s.CatchUp.Wait(ctx); err != nil {
+		return err
+	}
 	if s.Transaction != nil {
 		return attempt() // Transact repeats the whole transaction
 	}
@@ -66,11 +70,14 @@ func (e *Engine) retry(ctx context.Context, s Script, x *Transaction) (*Transact
 
 // attempt runs a script once, and commits it with w unless it ends with ROLLBACK.
 func (e *Engine) attempt(ctx context.Context, s Script, w *materializer.Writer) (*Transaction, error) {
-	x := e.begin(s)
-	err := s.Run(x)
-	if err == nil && s.Rollback {
-		x.preview, err = x.changes.Preview()
-		err = x.Blame(ctx, err)
+	var x *Transaction
+	var err error
+	if changing := policy.Repeat(ctx, func() bool {
+		x = e.begin(s)
+		err = x.run(ctx, s)
+		return e.Policies.In(x.changes).TransactionValid(ctx)
+	}); changing != nil {
+		return e.begin(s), changing
 	}
 	if err == nil && !s.Rollback {
 		return e.commit(ctx, s, x, w)
@@ -83,6 +90,18 @@ func (e *Engine) attempt(ctx context.Context, s Script, w *materializer.Writer) 
 		return x, err
 	}
 	return e.recall(ctx, s, x, err)
+}
+
+// run runs the statements of a script. For ROLLBACK it also evaluates their changes.
+func (x *Transaction) run(ctx context.Context, s Script) (err error) {
+	if err := s.Run(x); err != nil || !s.Rollback {
+		return err
+	}
+	if err := x.CatchUp(ctx); err != nil {
+		return err
+	}
+	x.preview, err = x.changes.Preview()
+	return x.Blame(ctx, err)
 }
 
 // commit writes the changes as one batch.

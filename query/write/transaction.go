@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -23,6 +24,7 @@ type Transaction struct {
 	caller   identity.Caller
 	policies *policy.Engine
 	state    *materializer.Materializer
+	catchUp  *log.CatchUp
 	begin    int // number of BEGIN among the statements of the request
 	results  []heldResult
 	held     int // size of the rows in results, in bytes
@@ -37,8 +39,17 @@ func (e *Engine) begin(s Script) *Transaction {
 	b := s.Once.Batch(s.Call)
 	return &Transaction{
 		changes: access.NewPending(&b, e.Materializer, s.Call.Now), caller: s.Call.Caller, policies: e.Policies, state: e.Materializer,
-		begin: s.Number, results: []heldResult{{}},
+		catchUp: s.Call.CatchUp, begin: s.Number, results: []heldResult{{}},
 	}
+}
+
+// CatchUp precedes a read in the transaction, which may be nil. That read evaluates the earlier
+// changes, so the node must have applied what others have acknowledged.
+func (x *Transaction) CatchUp(ctx context.Context) error {
+	if x == nil || len(x.changes.Batch.Mutations) == 0 {
+		return nil
+	}
+	return x.catchUp.Wait(ctx)
 }
 
 // heldResult is the result of one statement. That of a query is complete. That of a write has what
@@ -121,8 +132,15 @@ func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, retu
 			x.changes.Pin(m)
 		}
 	}
-	guarded, err := s.policies().Guard(ctx, s.Caller, &b.Batch, policy.Kind{Reads: returning || b.probes, Moves: b.moves}, s.Now)
+	kind := policy.Kind{Reads: returning || b.probes, Moves: b.moves, CatchUp: s.CatchUp}
+	guarded, err := s.policies().Guard(ctx, s.Caller, &b.Batch, kind, s.Now)
+	if problem.Is(err, problem.Timeout) {
+		return err
+	}
 	if err != nil {
+		if late := x.CatchUp(ctx); late != nil {
+			return late
+		}
 		if earlier := x.changes.Settle(); earlier != nil {
 			return earlier
 		}

@@ -1,0 +1,79 @@
+package policy
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// Write writes a batch as the policies allow it; see Guard.
+func (e *Engine) Write(ctx context.Context, w *materializer.Writer, caller identity.Caller, b *materializer.Batch, kind Kind, now int64) (materializer.WriteReceipt, error) {
+	var receipt materializer.WriteReceipt
+	attempt := func() (lost bool, err error) {
+		g, refused := e.Guard(ctx, caller, b, kind, now)
+		if refused != nil {
+			receipt, err = e.repeated(ctx, w, b, refused)
+			return false, err
+		}
+		if g == nil {
+			receipt, err = w.Write(ctx, b)
+			return false, err
+		}
+		guarded := *b
+		guarded.Mutations = g.Mutations
+		receipt, err = w.Write(ctx, &guarded)
+		if g.Lost(err) {
+			return true, err
+		}
+		return false, e.Hide(ctx, caller, b, err)
+	}
+	if _, reads := limitedIn(e.state.Catalog(), caller, b.Mutations); !reads {
+		_, err := attempt()
+		return receipt, err
+	}
+	if err := kind.CatchUp.Wait(ctx); err != nil { // before the turn, which others wait for
+		return receipt, err
+	}
+	err := e.turns.Repeat(ctx, b.Mutations[0].Partition.Table, attempt)
+	return receipt, err
+}
+
+// WriteAll writes batches of the same table, as materializer.Writer.WriteAll does, as the policies
+// allow them. Those of a caller who is subject to policies are written one after the other.
+func (e *Engine) WriteAll(ctx context.Context, w *materializer.Writer, caller identity.Caller, batches []*materializer.Batch, o log.ProposeOptions, now int64) []materializer.Written {
+	catalog := e.state.Catalog()
+	limited := func(b *materializer.Batch) bool {
+		limited, _ := limitedIn(catalog, caller, b.Mutations)
+		return limited
+	}
+	if !slices.ContainsFunc(batches, limited) {
+		return w.WriteAll(ctx, batches, o)
+	}
+	all, kind := make([]materializer.Written, len(batches)), Kind{CatchUp: e.log.NewCatchUp()}
+	for i, b := range batches {
+		all[i].Receipt, all[i].Err = e.Write(ctx, w, caller, b, kind, now)
+	}
+	return all
+}
+
+// repeated answers a batch that is refused now. If it has an idempotency key it may have been applied
+// before, which only the log knows: it is asked with a mutation that is refused if not.
+func (e *Engine) repeated(ctx context.Context, w *materializer.Writer, b *materializer.Batch, refused error) (materializer.WriteReceipt, error) {
+	if b.IdempotencyKey == "" {
+		return materializer.WriteReceipt{}, refused
+	}
+	asked := *b
+	m := b.Mutations[0]
+	asked.Mutations = []materializer.Mutation{{
+		Op: materializer.Remove, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64, Miss: materializer.Refuse,
+	}}
+	if receipt, err := w.Write(ctx, &asked); err == nil || problem.Is(err, problem.IdempotencyMismatch) {
+		return receipt, err
+	}
+	return materializer.WriteReceipt{}, refused
+}
