@@ -81,7 +81,7 @@ func NewArrow(r io.Reader) (a *Arrow, err error) {
 func (a *Arrow) Columns() []Column {
 	var columns []Column
 	for _, f := range a.reader.Schema().Fields() {
-		columns = append(columns, Column{Name: f.Name, Type: ArrowFieldType(f), Note: arrowNote(f.Type)})
+		columns = append(columns, Column{Name: f.Name, Type: ArrowFieldType(f), Note: arrowNote(f.Type), wide: isWideDecimal(f.Type)})
 	}
 	return columns
 }

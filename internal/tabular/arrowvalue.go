@@ -199,6 +199,15 @@ func appendArrowTime(dst []byte, a arrow.Array, i int) []byte {
 	return nil
 }
 
+// isWideDecimal reports whether t is a decimal with more digits than a DECIMAL keeps.
+func isWideDecimal(t arrow.DataType) bool {
+	if encoded, ok := t.(*arrow.DictionaryType); ok {
+		t = encoded.ValueType
+	}
+	d, ok := t.(arrow.DecimalType)
+	return ok && decimalType(d.GetPrecision(), d.GetScale()).Kind == expr.Text
+}
+
 func appendArrowDecimal(dst []byte, n *big.Int, t arrow.DataType) []byte {
 	return appendDecimal(dst, n, int(t.(arrow.DecimalType).GetScale()))
 }

@@ -40,7 +40,7 @@ type fitting struct {
 func (f *fitting) fit(columns []Column, isText func(string) bool) {
 	f.converters = make([]func(dst, value []byte) []byte, len(columns))
 	for i, c := range columns {
-		if c.Type.Kind == expr.Decimal {
+		if c.Type.Kind == expr.Decimal || c.wide && !isText(c.Name) {
 			f.converters[i] = func(dst, value []byte) []byte { return append(dst, bytes.Trim(value, `"`)...) }
 		} else if Element(c.Type).Kind == expr.Blob && isText(c.Name) {
 			f.converters[i] = appendDecoded

@@ -21,6 +21,8 @@ type Column struct {
 	Name string
 	Type expr.Type
 	Note string // what a person should know about its conversion; empty: nothing
+
+	wide bool // it has decimals, although its Type is TEXT
 }
 
 // checkNames refuses columns with the same name, of which a row could keep only one.
@@ -102,7 +104,7 @@ func (p *Parquet) findDurations(schema string) {
 func (p *Parquet) Columns() []Column {
 	columns := make([]Column, len(p.fields))
 	for i, f := range p.fields {
-		columns[i] = Column{Name: f.name, Type: f.columnType(), Note: f.note()}
+		columns[i] = Column{Name: f.name, Type: f.columnType(), Note: f.note(), wide: f.wide && !f.repeated}
 	}
 	return columns
 }

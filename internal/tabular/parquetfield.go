@@ -23,6 +23,7 @@ type field struct {
 	fields   []*field
 	leaf     leaf
 	nanos    bool // a leaf of it has nanoseconds
+	wide     bool // a decimal with more digits than a DECIMAL keeps
 	variant  bool
 	unit     string // of a duration, such as ms; "" for other fields
 }
@@ -34,6 +35,8 @@ func newField(c *parquet.Column) *field {
 	}
 	if c.Leaf() {
 		f.leaves, f.leaf, f.nanos = 1, leafOf(c.Type()), hasNanoseconds(c.Type())
+		_, decimal := logicalType(c.Type()).(*format.DecimalType)
+		f.wide = decimal && f.leaf.typ.Kind == expr.Text
 		return f
 	}
 	for _, child := range c.Columns() {

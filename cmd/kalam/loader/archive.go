@@ -5,8 +5,10 @@ import (
 	"bufio"
 	"bytes"
 	"compress/bzip2"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math"
 	"path"
@@ -29,26 +31,44 @@ const (
 type compression struct {
 	name  string
 	magic func(head []byte) bool
-	open  func(io.Reader) (io.ReadCloser, error)
+	open  func(*io.SectionReader) (io.ReadCloser, error)
 	fast  bool // decompressing it for every pass costs less than a temporary file
 }
 
 var compressions = []compression{
-	{"gzip", begins("\x1F\x8B"), func(in io.Reader) (io.ReadCloser, error) { return gzip.NewReader(in) }, true},
-	{"zstd", begins("\x28\xB5\x2F\xFD"), func(in io.Reader) (io.ReadCloser, error) {
+	{"gzip", begins("\x1F\x8B"), func(in *io.SectionReader) (io.ReadCloser, error) { return gzip.NewReader(in) }, true},
+	{"zstd", begins("\x28\xB5\x2F\xFD"), func(in *io.SectionReader) (io.ReadCloser, error) {
 		d, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1))
 		if err != nil {
 			return nil, err
 		}
 		return d.IOReadCloser(), nil
 	}, true},
-	{"bzip2", regexp.MustCompile(`^BZh[1-9](1AY&SY|\x17rE8P)`).Match, func(in io.Reader) (io.ReadCloser, error) {
+	{"bzip2", regexp.MustCompile(`^BZh[1-9](1AY&SY|\x17rE8P)`).Match, func(in *io.SectionReader) (io.ReadCloser, error) {
 		return io.NopCloser(bzip2.NewReader(in)), nil
 	}, false},
-	{"xz", begins("\xFD7zXZ\x00"), func(in io.Reader) (io.ReadCloser, error) {
+	{"xz", begins("\xFD7zXZ\x00"), func(in *io.SectionReader) (io.ReadCloser, error) {
+		if !hasXZFooter(in) { // the library takes the end of a block for the end of the file
+			return nil, io.ErrUnexpectedEOF
+		}
 		plain, err := xz.NewReader(bufio.NewReader(in))
 		return io.NopCloser(plain), err
 	}, false},
+}
+
+// hasXZFooter reports whether a file ends with the footer of an xz stream, apart from padding.
+func hasXZFooter(in *io.SectionReader) bool {
+	block, end := make([]byte, 32<<10), in.Size()
+	for end > 0 {
+		from := max(end-int64(len(block)), 0)
+		n, _ := in.ReadAt(block[:end-from], from) // decompressing repeats the error
+		if end = from + int64(len(bytes.TrimRight(block[:n], "\x00"))); end > from {
+			break
+		}
+	}
+	var footer [12]byte
+	_, err := in.ReadAt(footer[:], end-int64(len(footer)))
+	return err == nil && string(footer[10:]) == "YZ" && binary.LittleEndian.Uint32(footer[:]) == crc32.ChecksumIEEE(footer[4:10])
 }
 
 func begins(magic string) func([]byte) bool {
@@ -83,9 +103,9 @@ func (f *file) unpack(notes *notes) ([]byte, error) {
 			return nil, err
 		}
 		at := slices.IndexFunc(compressions, func(c compression) bool { return c.magic(first) })
-		binary := at >= 0 || bytes.HasPrefix(first, []byte("PAR1")) || bytes.HasPrefix(first, []byte(zipMagic))
+		nested := at >= 0 || bytes.HasPrefix(first, []byte("PAR1")) || bytes.HasPrefix(first, []byte(zipMagic))
 		switch {
-		case f.packed != nil && binary:
+		case f.packed != nil && nested:
 			err = f.decompress(limit)
 		case f.packed != nil && !f.packed.fast:
 			err = f.decompress(unlimited)

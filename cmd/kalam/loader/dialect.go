@@ -12,40 +12,82 @@ import (
 // less likely to be part of a value.
 const separators = "\t;|,"
 
-// findDialect completes o by the separator and the quote that fit the beginning of the file.
-func findDialect(f *file, o tabular.CSVOptions, skip int64) (tabular.CSVOptions, error) {
-	s, err := f.text()
+// findDialect completes the options by the separator and the quote. The plain reading has double
+// quotes and the separator of the first line. Another one is chosen only if the plain one does not
+// give a table.
+func (s *source) findDialect(notes *notes) (tabular.CSVOptions, error) {
+	o := s.written.CSV(s.format)
+	in, err := s.text()
 	if err != nil {
 		return o, err
 	}
-	defer s.close()
-	text, err := io.ReadAll(io.LimitReader(s, sampleBytes))
+	defer in.close()
+	text, err := io.ReadAll(io.LimitReader(in, sampleBytes))
 	if err != nil {
 		return o, err
+	}
+	if len(text) == sampleBytes {
+		text = text[:bytes.LastIndexAny(text, "\r\n")+1]
 	}
 	if o.Separator == 0 {
-		o.Separator = findSeparator(text, o, skip)
+		o.Separator = s.findSeparator(text, o, notes)
 	}
-	if o.Quote == "" && singleQuoted(text, o, skip) {
-		o.Quote = tabular.SingleQuote
+	if o.Quote == "" && bytes.IndexByte(text, '"') < 0 && bytes.IndexByte(text, '\'') >= 0 {
+		o.Quote = s.findQuote(text, o, notes)
 	}
 	return o, nil
 }
 
-func findSeparator(text []byte, o tabular.CSVOptions, skip int64) byte {
+// sample returns the first records of a text in a dialect.
+func (s *source) sample(text []byte, o tabular.CSVOptions) []*record {
+	sample, _ := csvRecords(bytes.NewReader(text), o).sample(s.options.skip()) // the survey reports the error
+	return sample
+}
+
+func (s *source) findSeparator(text []byte, o tabular.CSVOptions, notes *notes) byte {
 	if end := bytes.IndexAny(text, "\r\n"); end > 0 {
 		if named, ok := tabular.NamedSeparator(text[:end]); ok {
 			return named
 		}
 	}
+	samples := make(map[byte][]*record)
 	best, most := byte(','), 0
 	for _, o.Separator = range []byte(separators) {
-		sample, _ := csvRecords(bytes.NewReader(text), o).sample(skip) // text is in memory
-		if score := regularity(sample); score > most {
+		samples[o.Separator] = s.sample(text, o)
+		if score := regularity(samples[o.Separator]); score > most {
 			best, most = o.Separator, score
 		}
 	}
-	return best
+	if most == 0 {
+		return best
+	}
+	first := tabular.Separator(samples[best][0].text)
+	switch plain := samples[first]; {
+	case first == best || len(plain) == 0:
+		return best
+	case s.table.headedBy(plain[0], samples[best]):
+		return first
+	case !rectangular(plain) || !s.prefersPlain(plain, samples[best]):
+		return best
+	}
+	notes.add("the cells are not split at %q, because of line %d; --separator or --skip changes that", best, samples[first][0].line)
+	return first
+}
+
+// prefersPlain reports whether a rectangular plain reading stands against the reading with another
+// separator.
+func (s *source) prefersPlain(plain, other []*record) bool {
+	if first := plain[0]; len(first.cells) > 1 { // but not 1,5;2,5 or name;price, net
+		return allLabels(first) && !bytes.Contains(first.text, []byte(", "))
+	}
+	below := other[titleCount(other):] // a single column, unless titles stand above an evident header
+	return len(below[0].cells) == 1 ||
+		!below[0].gap && !s.table.namedBy(below[0]) && (roleOf(below) != roleHeader || !allLabels(below[0]))
+}
+
+// rectangular reports whether all records can be read and have equally many cells.
+func rectangular(sample []*record) bool {
+	return !slices.ContainsFunc(sample, func(r *record) bool { return r.fault != nil || len(r.cells) != len(sample[0].cells) })
 }
 
 // regularity rates how much the records look like a table: each with several cells counts, and
@@ -86,14 +128,26 @@ func usualWidth(sample []*record) int {
 	return width
 }
 
-// singleQuoted reports whether a text has no double quotes, and a column in which every value is
-// enclosed in single quotes.
-func singleQuoted(text []byte, o tabular.CSVOptions, skip int64) bool {
-	if bytes.IndexByte(text, '"') >= 0 || bytes.IndexByte(text, '\'') < 0 {
-		return false
-	}
+// findQuote returns the single quote if it encloses every value of a column, and either encloses
+// a cell of the first line as well or hides separators. Otherwise apostrophes belong to the values.
+func (s *source) findQuote(text []byte, o tabular.CSVOptions, notes *notes) tabular.Quote {
+	plain := s.sample(text, o)
 	o.Quote = tabular.SingleQuote
-	sample, _ := csvRecords(bytes.NewReader(text), o).sample(skip) // text is in memory
+	single := s.sample(text, o)
+	if len(plain) == 0 || !hasQuotedColumn(single) {
+		return ""
+	}
+	first := !s.written.Headless && !s.table.headedBy(plain[0], nil) &&
+		slices.ContainsFunc(single[0].cells, func(c tabular.Cell) bool { return c.Quoted })
+	if first || !rectangular(plain) && rectangular(single) {
+		return tabular.SingleQuote
+	}
+	notes.add("apostrophes around values are kept; --quote single removes them")
+	return ""
+}
+
+// hasQuotedColumn reports whether all cells of a column below the first record are quoted.
+func hasQuotedColumn(sample []*record) bool {
 	if len(sample) < 3 || slices.ContainsFunc(sample[:len(sample)-1], func(r *record) bool { return r.fault != nil }) {
 		return false
 	}

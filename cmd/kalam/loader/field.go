@@ -103,7 +103,7 @@ func (f *field) append(dst []byte, v *value) ([]byte, error) {
 }
 
 func (f *field) appendNumber(dst, text []byte) ([]byte, error) {
-	n, ok := cmp.Or(f.decimal, tabular.Point).Scan(text)
+	n, ok := scanNumber(cmp.Or(f.decimal, tabular.Point), text)
 	if !ok || f.decimal == "" {
 		_, point := tabular.Point.Scan(text)
 		_, comma := tabular.Comma.Scan(text)

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
+
 	"kalamlog.dev/kalam/internal/charset"
 	"kalamlog.dev/kalam/internal/tabular"
 )
@@ -88,6 +90,13 @@ func (f *file) spool(in io.Reader, limit int64) error {
 	}
 	f.data, f.size, f.packed = temporary, size, nil
 	return nil
+}
+
+// checksum returns a hash of the stored bytes.
+func (f *file) checksum() (uint64, error) {
+	sum := xxhash.New()
+	_, err := io.Copy(sum, io.NewSectionReader(f.data, 0, f.size))
+	return sum.Sum64(), err
 }
 
 // stream is the decompressed content of a file.

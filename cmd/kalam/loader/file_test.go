@@ -6,11 +6,17 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"math/big"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/klauspost/compress/gzip"
+	"github.com/parquet-go/parquet-go"
 	"github.com/ulikunitz/xz"
 	"github.com/xuri/excelize/v2"
 )
@@ -168,6 +174,42 @@ func TestFormatsOfCellsKeepTheValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkConversions(t, []conversion{{
-		name: "formats", file: "a.xlsx", text: saved.String(), rows: `12.5 "36:00:29" "-6:00:00" -3.5 null 1`, note: "merged cells, such as F2:F3",
+		name: "formats", file: "a.xlsx", text: saved.String(), rows: `12.5 "36:00:29" "-6:00:00" -3.5 null 1`,
+		note: "as in D2, are loaded as the stored number of days\nof merged cells, such as F2:F3",
 	}})
+}
+
+func TestXZFileCutOffAnywhere(t *testing.T) {
+	t.Parallel()
+	whole := packed(t, "a,b\n1,2\n3,4\n", func(w io.Writer) (io.WriteCloser, error) {
+		return xz.WriterConfig{BlockSize: 8, DictCap: 4096}.NewWriter(w)
+	})
+	cases := []conversion{{name: "padded", file: "a.csv.xz", text: whole + strings.Repeat("\x00", 40_000), rows: "1 2 / 3 4"}}
+	for n := 6; n < len(whole); n++ {
+		cases = append(cases, conversion{name: "cut off", file: "a.csv.xz", text: whole[:n], refusal: "xz data is damaged or incomplete"})
+	}
+	checkConversions(t, cases)
+}
+
+func TestWideDecimalsIgnoreTheDecimalOption(t *testing.T) {
+	t.Parallel()
+	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: &arrow.Decimal256Type{Precision: 50, Scale: 3}}}, nil)
+	batch, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader(`[{"v":"1.250"}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer batch.Release()
+	var stream, file bytes.Buffer
+	a := ipc.NewWriter(&stream, ipc.WithSchema(schema))
+	p := parquet.NewWriter(&file, parquet.NewSchema("", parquet.Group{"v": parquet.Decimal(3, 50, parquet.FixedLenByteArrayType(21))}))
+	_, err = p.WriteRows([]parquet.Row{{parquet.FixedLenByteArrayValue(big.NewInt(1250).FillBytes(make([]byte, 21))).Level(0, 0, 0)}})
+	if err := errors.Join(err, p.Close(), a.Write(batch), a.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"a.arrows": stream.String(), "a.parquet": file.String()} {
+		checkConversions(t, []conversion{
+			{name: name, file: name, text: text, query: "decimal=comma", table: "v DOUBLE", rows: "1.250"},
+			{name: name, file: name, text: text, query: "decimal=comma", columns: "v TEXT", rows: `"1.250"`},
+		})
+	}
 }

@@ -31,6 +31,8 @@ type grid struct {
 	current row
 	hashed  []byte
 
+	multiline bool // a row spans several lines
+
 	empty, comments, repeated, footer, between, short, long, total, controls tally
 }
 
@@ -162,6 +164,7 @@ func (g *grid) row(r *record) *row {
 	if hasControl(r.text) {
 		g.controls.add(r)
 	}
+	g.multiline = g.multiline || bytes.IndexByte(r.text, '\n') >= 0 || bytes.IndexByte(r.text, '\r') >= 0
 	g.hashed = g.hashed[:0]
 	for i := range r.extent() {
 		g.hashed = append(append(g.hashed, r.cells[i].Text...), 0)

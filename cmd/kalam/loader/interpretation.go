@@ -52,6 +52,9 @@ func (j *job) spelling(f *field) spelling {
 	return spelling{Omitted: f.name == "", Decimal: f.decimal, Dates: f.dates}
 }
 
+const replaceRows = "to replace the rows, empty the table (drop it if a type must change) and run the command again; " +
+	"--mode upsert does so if the file has the key; --again writes all rows in addition"
+
 // checkInterpretation refuses a load that would leave out rows which it reads differently from the
 // run that wrote them.
 func (j *job) checkInterpretation() error {
@@ -84,8 +87,7 @@ func (j *job) checkInterpretation() error {
 			nulled := r.source != nil && text != "" && slices.Contains(before.Null, text) != slices.Contains(now.Null, text)
 			if f.name != "" && (nulled || earlier[v.column].differs(j.spelling(f), f.typ.Kind, &v)) {
 				return invalid("row %d: an earlier run wrote this row, and read %q in column %q differently or left it out", place+1, shortened(text), f.name).
-					WithHint("to replace the rows, empty the table (drop it if a type must change) and run the command again; " +
-						"--mode upsert does so if the file has the key; --again writes all rows in addition")
+					WithHint("%s", replaceRows)
 			}
 		}
 	}

@@ -38,6 +38,8 @@ type journalHeader struct {
 	Salt       string         `json:"salt"`       // of the idempotency keys
 	Generation int            `json:"generation"` // of the keys: it grows when written rows have been deleted
 	File       string         `json:"file"`       // absolute path and sheet or path to the rows; "" for standard input
+	Content    uint64         `json:"content"`    // hash of the file's bytes and its section
+	Dialect    string         `json:"dialect"`    // the encoding, separator and quote that the options give
 	Rows       int            `json:"rows"`       // in the file
 	Reading    interpretation `json:"reading"`    // of the written rows
 	Head       []uint64       `json:"head"`       // hashes of the first rows
@@ -125,7 +127,7 @@ func (j *journal) earlier(hashes []uint64) *journal {
 			continue
 		}
 		m := other.match(hashes)
-		if (other.Salt == j.Salt || m.sameFile(j.samePath(&other.journalHeader))) && m.count > most {
+		if (other.Salt == j.Salt || m.sameFile(j.samePath(&other.journalHeader)) || j.rereads(&other.journalHeader, m)) && m.count > most {
 			best, most = other, m.count
 		}
 	}
@@ -133,7 +135,8 @@ func (j *journal) earlier(hashes []uint64) *journal {
 }
 
 // previous returns the journal of the last load from j's path, or else that of the last load into
-// the table if it is unfinished. It returns nil if there is neither.
+// the table if it is unfinished or of a single row that j's file shares. It returns nil if
+// there is neither.
 func (j *journal) previous() *journal {
 	paths := j.stored()
 	for _, path := range paths {
@@ -142,7 +145,8 @@ func (j *journal) previous() *journal {
 		}
 	}
 	if len(paths) > 0 {
-		if last := readJournal(paths[0], func(*journalHeader) bool { return true }); last != nil && last.unfinished() {
+		if last := readJournal(paths[0], func(*journalHeader) bool { return true }); last != nil &&
+			(last.unfinished() || last.Rows == 1 && j.mayPrecede(&last.journalHeader)) {
 			return last
 		}
 	}
@@ -159,8 +163,14 @@ func (j *journal) unfinished() bool {
 
 func (j *journal) samePath(h *journalHeader) bool { return j.File != "" && h.File == j.File }
 
+// rereads reports whether the file is the one that h records, even if its cells are now read
+// differently: it has the same bytes, or the same path, some of the rows and other options.
+func (j *journal) rereads(h *journalHeader, m *match) bool {
+	return h.Content == j.Content || j.samePath(h) && h.Dialect != j.Dialect && m.count > 0
+}
+
 func (j *journal) mayPrecede(h *journalHeader) bool {
-	return h.Salt == j.Salt || j.samePath(h) || slices.ContainsFunc(h.Head, func(hash uint64) bool { return slices.Contains(j.Head, hash) })
+	return h.Salt == j.Salt || h.Content == j.Content || j.samePath(h) || slices.ContainsFunc(h.Head, func(hash uint64) bool { return slices.Contains(j.Head, hash) })
 }
 
 // readJournal returns the journal at path if it can be read and wanted accepts its header. A last

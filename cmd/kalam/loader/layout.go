@@ -171,7 +171,7 @@ func isComment(sample []*record, n, width int) bool {
 		return width == 1 && spaced
 	case roleUnsure:
 	}
-	return spaced
+	return spaced && (width == 1 || bytes.HasPrefix(sample[n].cells[1].Text, []byte(" "))) // a sentence with a comma
 }
 
 // isTitle reports whether the first record is a single text above a table of several columns.

@@ -1,6 +1,9 @@
 package loader
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestTableIsFound(t *testing.T) {
 	t.Parallel()
@@ -23,7 +26,8 @@ func TestTableIsFound(t *testing.T) {
 		"footer":               {body + "\nSource: a survey, 2024\n(2 rows)\n", "footer (--all-lines loads it): 2 lines"},
 		"total":                {body + "Total,,30\n", `footer (--all-lines loads it): line 4, "Total,,30"`},
 		"old line ends":        {"Report\rid,name,n\r1,Ann,10\r2,Bob,20\r", "line 1"},
-		"single quotes":        {"id,name,n\n1,'Ann',10\n2,'Bob',20\n", "single quotes"},
+		"single quotes":        {"'id','name','n'\n1,'Ann',10\n2,'Bob',20\n", "single quotes"},
+		"title without commas": {"Sales\nid;name;n\n1;Ann;10\n2;Bob;20\n", "line 1"},
 	} {
 		cases = append(cases, conversion{name: name, text: c.text, note: c.note, columns: "id BIGINT, name TEXT, n BIGINT", rows: `1 "Ann" 10 / 2 "Bob" 20`})
 	}
@@ -84,5 +88,33 @@ func TestFirstRows(t *testing.T) {
 			columns: "who TEXT, what TEXT", rows: `"Ann" "tea" / "who" "where" / "Bob" "Rome" / "who" "why"`,
 		},
 		{name: "units", text: "a,b\n,kg\n1,2\n3,4\n", rows: `null "kg" / 1 "2" / 3 "4"`, note: `may belong to the header: line 2, ",kg"`},
+	})
+}
+
+func TestValidFilesAreReadPlainly(t *testing.T) {
+	t.Parallel()
+	const joined, apart = "id,v\n1,'tis\n2,dogs'\n3,'a'\n", `1 "'tis" / 2 "dogs'" / 3 "'a'"`
+	checkConversions(t, []conversion{
+		{name: "apostrophes", text: joined, rows: apart},
+		{name: "apostrophes, a table", text: joined, table: "id BIGINT, v TEXT", rows: apart},
+		{name: "apostrophes in the header", text: strings.Replace(joined, "v", "'v'", 1), rows: apart},
+		{name: "enclosed", text: "id,v\n1,'007'\n2,'x'\n", rows: `1 "'007'" / 2 "'x'"`, note: "--quote single"},
+		{name: "enclosed, one column", text: "v\n'a'\n'b'\n", rows: `"'a'" / "'b'"`},
+		{name: "enclosed, no header", text: "1,'a'\n2,'b'\n3,'c'\n", rows: `1 "a" / 2 "b" / 3 "c"`, note: "single quotes"},
+		{name: "enclosed separator", text: "id,v\n1,'a,b'\n2,'x'\n", rows: `1 "a,b" / 2 "x"`, note: "single quotes"},
+		{name: "semicolons", text: "tags\na;b\nc;d\ne;f\n", columns: "tags TEXT", rows: `"a;b" / "c;d" / "e;f"`, note: "not split at ';'"},
+		{name: "bars", text: "path\nfoo|bar\nx|y\n", columns: "path TEXT", rows: `"foo|bar" / "x|y"`},
+		{name: "tabs", text: "v\n1\t2\n3\t4\n", columns: "v TEXT", rows: `"1\u00092" / "3\u00094"`},
+		{name: "some semicolons", text: "ua\nA (X11; Linux)\nB (NT; Win64)\ncurl\n", rows: `"A (X11; Linux)" / "B (NT; Win64)" / "curl"`},
+		{name: "the table's column", text: "title\nFoo|Bar\n1|2\n", table: "title TEXT", rows: `"Foo|Bar" / "1|2"`},
+		{name: "a title like a column", text: "a\na;b\nx;y\n", table: "a TEXT, b TEXT", rows: `"x" "y"`},
+		{name: "a bar in each line", text: "id,a|b\n1,x|y\n2,z|w\n", rows: `1 "x|y" / 2 "z|w"`},
+		{name: "a comma in each line", text: "name;price, net\nx;1,5\ny;2,5\n", rows: `"x" 1.5 / "y" 2.5`},
+		{name: "years above years", text: "land,1990,1991\nDE,1980,2001\nFR,1999,2010\n", rows: `"DE" 1980 2001 / "FR" 1999 2010`},
+		{name: "like a comment", text: "# tag,name\nx,Ann\ny,Bob\n", rows: `"x" "Ann" / "y" "Bob"`},
+		{name: "final point", text: "id,v\n1,.5\n2,5.\n", columns: "id BIGINT, v DOUBLE", rows: "1 0.5 / 2 5"},
+		{name: "ordinals", text: "id,v\n1,1.\n2,2.\n", rows: `1 "1." / 2 "2."`, note: "ordinal"},
+		{name: "short patch", text: "id,a,b\n1,x,y\n2,z\n", options: Options{Mode: "patch"}, table: "id BIGINT, a TEXT, b TEXT", refusal: "2 of 3 cells"},
+		{name: "short upsert", text: "id,a,b\n1,x,y\n2,z\n", options: Options{Mode: "upsert"}, table: "id BIGINT, a TEXT, b TEXT", refusal: "2 of 3 cells"},
 	})
 }

@@ -149,6 +149,7 @@ func (j *job) prepare(ctx context.Context, f *file) (err error) {
 // even if it is refused.
 func (j *job) study(ctx context.Context, f *file) (*survey, error) {
 	j.source = &source{file: f, options: &j.Options, written: &j.written, table: j.table}
+	j.source.strict = j.Rejects != "" || j.mode != rowjson.Insert // NULL would overwrite stored values
 	found, err := j.source.survey(ctx)
 	if err != nil {
 		return nil, err

@@ -113,7 +113,7 @@ func roleOf(sample []*record) role {
 	switch {
 	case labels > 0 && labels+others >= values:
 		return roleHeader
-	case labels > 0, others > values, len(sample) > 1 && series(first) && !series(below[0]):
+	case labels > 0, others > values, len(sample) > 1 && series(first):
 		return roleUnsure
 	case values > 0, len(sample) > 1 && recurs(first, below):
 		return roleRow

@@ -28,6 +28,7 @@ type numbers struct {
 	zeros        bool   // a value has leading zeros, as codes have
 	plus, minus  bool
 	coded        bool // a value such as 32E0134 may be a code
+	ordinals     bool // a value ends with a point
 	versions     versions
 }
 
@@ -89,6 +90,16 @@ func special(text []byte) bool {
 	return false
 }
 
+// scanNumber is Scan that also accepts digits that end with the decimal point, such as 5.
+func scanNumber(d tabular.Decimal, text []byte) (tabular.Number, bool) {
+	whole, cut := bytes.CutSuffix(text, []byte("."))
+	if !cut || d != tabular.Point {
+		return d.Scan(text)
+	}
+	n, ok := d.Scan(whole)
+	return n, ok && n.Group == 0 && len(n.Fraction)+len(n.Exponent) == 0
+}
+
 // add counts text and reports true if it is a number.
 func (s *numbers) add(text []byte) bool {
 	if special(text) {
@@ -99,7 +110,7 @@ func (s *numbers) add(text []byte) bool {
 		return false
 	}
 	dots, commas := bytes.IndexByte(text, '.') >= 0, bytes.IndexByte(text, ',') >= 0
-	n, point := tabular.Point.Scan(text)
+	n, point := scanNumber(tabular.Point, text)
 	other, comma := n, point
 	if dots || commas {
 		other, comma = tabular.Comma.Scan(text)
@@ -119,6 +130,7 @@ func (s *numbers) add(text []byte) bool {
 		s.example = shortened(string(text))
 	}
 	s.count++
+	s.ordinals = s.ordinals || text[len(text)-1] == '.'
 	s.dots, s.commas = s.dots || dots, s.commas || commas
 	s.zeros = s.zeros || n.Digits > 1 && n.Whole[0] == '0'
 	s.plus, s.minus = s.plus || n.Sign == '+', s.minus || n.Sign == '-'

@@ -41,6 +41,9 @@ func (f *field) spellNumbers(given bool, habits *numberHabits, remarks remarks) 
 		case s.codes():
 			remarks.add(f, "", "stays TEXT, because a leading zero, a plus sign or an E suggests a code; --type changes that")
 			return nil
+		case s.ordinals && !s.point.fractions && !given:
+			remarks.add(f, s.example, "stays TEXT, because a final point suggests an ordinal number; --type changes that")
+			return nil
 		case f.column.versioned() && !given:
 			remarks.add(f, "", "stays TEXT, because versions such as 1.1 and 1.10 would be the same number; --type changes that")
 			return nil

@@ -44,6 +44,11 @@ func (j *job) resume(ctx context.Context) error {
 	if !j.appends() {
 		return nil
 	}
+	checksum, err := j.source.checksum()
+	if err != nil {
+		return err
+	}
+	j.journal.Content, j.journal.Dialect = checksum^j.seed, fmt.Sprintf("%s/%d/%s", j.Encoding, j.written.Separator, j.written.Quote)
 	expireJournals(j.StateDir, j.Now().Add(-journalAge))
 	if !j.Again {
 		if err := j.follow(ctx); err != nil {
@@ -72,12 +77,18 @@ func (j *job) follow(ctx context.Context) error {
 		return j.checkPrevious(ctx)
 	}
 	unfinished, rowsBefore := earlier.unfinished(), earlier.Rows
+	reread := j.journal.rereads(&earlier.journalHeader, earlier.match(j.hashes))
+	earlier.Content, earlier.Dialect = j.journal.Content, j.journal.Dialect
 	earlier.File, earlier.Rows, earlier.Head = j.journal.File, j.journal.Rows, j.journal.Head
 	j.journal = earlier
 	unseen := j.recall(ctx)
 	m := j.journal.match(j.hashes)
 	if m.lost != nil {
 		return errInterrupted(m.lost)
+	}
+	if reread && m.count < m.recorded {
+		return invalid("an earlier run wrote %s of this file that these options read differently or leave out", rowsOf(int64(m.recorded-m.count))).
+			WithHint("%s", replaceRows)
 	}
 	if unfinished && m.count < m.recorded && len(j.hashes)-m.count > rowsBefore-m.recorded {
 		return invalid("of the rows that an unfinished load wrote, the file has changed %s, which would be stored twice", grouped(int64(m.recorded-m.count))).
@@ -137,6 +148,8 @@ func (j *job) checkPrevious(ctx context.Context) error {
 	case samePath && previous.unfinished():
 		return invalid("an unfinished load from this path wrote %s, but the file has changed too much to tell which they are", rowsOf(left)).
 			WithHint("%s", startOver)
+	case !samePath && previous.Rows == 1 && m.count == 1:
+		fmt.Fprintln(j.Out, "note: the file is loaded whole, as a new one, although the only row of an earlier file is among its rows")
 	case rewritten || m.sameFile(true):
 		return invalid("an earlier run wrote %s that this file seems to have in another form or order, or with other columns", rowsOf(left)).
 			WithHint("%s", startOver)

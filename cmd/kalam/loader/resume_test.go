@@ -261,3 +261,33 @@ func TestLoadAgainAsAnotherUser(t *testing.T) {
 	f.interrupt, f.user = nil, "bob"
 	f.load(t.Context(), "b.csv", text, Options{}, "an interrupted run of another user", len(f.rows))
 }
+
+func TestOtherReadingOfALoadedFile(t *testing.T) {
+	t.Parallel()
+	const refusal = "that these options read differently"
+	polish := Options{Encoding: "windows-1250"}
+	for _, c := range []struct {
+		text  string
+		other Options
+	}{
+		{"a,n\nGda\xf1sk,1\nWroc\xb3aw,2\nOpole,3\n", polish},
+		{"a,n\nGda\xf1sk,1\nRadom,2\nOpole,3\n", polish},
+		{"a,n\n'x',1\n'y',2\n'z',3\n", with("quote", "single")},
+		{"a,n\n\"x\",1\n\"y\",2\nz,3\n", with("quote", "none")},
+	} {
+		f := newFakeTable(t, "a TEXT", "n BIGINT")
+		f.load(t.Context(), "a.csv", c.text, Options{}, "", 3)
+		f.load(t.Context(), "a.csv", c.text, Options{Encoding: "windows-1252"}, "3 of them were there", 3)
+		f.load(t.Context(), "a.csv", c.text, c.other, refusal, 3)
+		f.load(t.Context(), "b.csv", c.text, c.other, refusal, 3)
+		if !strings.Contains(c.text, "'") { // without a row in common, a longer file counts as another one
+			f.load(t.Context(), "a.csv", c.text+"new,4\n", c.other, refusal, 3)
+		}
+		f.truncate()
+		f.load(t.Context(), "a.csv", c.text, c.other, "", 3)
+		f.load(t.Context(), "a.csv", c.text, c.other, "3 of them were there", 3)
+	}
+	f := newFakeTable(t, "a TEXT", "n BIGINT")
+	f.load(t.Context(), "a.csv", "a,n\nx,1\n", Options{}, "", 1)
+	f.load(t.Context(), "b.csv", "a,n\nx,1\ny,2\n", Options{}, "the only row of an earlier file", 3)
+}

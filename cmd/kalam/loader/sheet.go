@@ -27,6 +27,7 @@ type sheet struct {
 	formats  map[int]numberFormat // by style
 
 	uncomputed map[string]string // by sheet: a cell with a formula that has no stored result
+	undated    map[string]string // by sheet: a cell with a date that Excel cannot show
 }
 
 // numberFormat is what a style makes of a number.
@@ -57,7 +58,7 @@ func readSheet(f *file, name string, notes *notes) (lines []record, chosen strin
 		return nil, "", err
 	}
 	s := &sheet{book: book, from1904: properties.Date1904 != nil && *properties.Date1904, formats: make(map[int]numberFormat)}
-	s.uncomputed = make(map[string]string)
+	s.uncomputed, s.undated = make(map[string]string), make(map[string]string)
 	defer s.report(notes)
 	all := book.GetSheetList()
 	if name == "" {
@@ -80,6 +81,9 @@ func readSheet(f *file, name string, notes *notes) (lines []record, chosen strin
 func (s *sheet) report(notes *notes) {
 	if address := s.uncomputed[s.name]; address != "" {
 		notes.add("formulas without a stored result, as in %s, are loaded as text; a spreadsheet stores the results when it saves the file", address)
+	}
+	if address := s.undated[s.name]; address != "" {
+		notes.add("dates outside the years 1900 to 9999, as in %s, are loaded as the stored number of days", address)
 	}
 	if merged, _ := s.book.GetMergeCells(s.name, true); len(merged) > 0 {
 		notes.add("of merged cells, such as %s:%s, only the first has the value", merged[0].GetStartAxis(), merged[0].GetEndAxis())
@@ -177,6 +181,9 @@ func (s *sheet) number(address, stored string) (tabular.Cell, error) {
 	case dated, format == formatCode && n == math.Trunc(n) && n >= 0 && n < 1e15:
 		stored, err = s.book.GetCellValue(s.name, address)
 	default:
+		if format == formatDate {
+			s.undated[s.name] = address
+		}
 		if _, err := strconv.ParseInt(stored, 10, 64); err != nil {
 			stored = strconv.FormatFloat(n, 'f', -1, 64)
 		}

@@ -20,6 +20,7 @@ type source struct {
 	options *Options
 	written *tabular.Options // what the user says about the rows
 	table   *table           // nil if it does not exist yet
+	strict  bool             // rows with too few cells are refused
 
 	csv       tabular.CSVOptions
 	sheet     []record
@@ -42,6 +43,8 @@ type survey struct {
 	ragged  bool     // a row has too few cells
 	notes   notes
 	target  func(column string) expr.Type
+
+	multiline bool // a row spans several lines
 }
 
 // survey finds the table in the file and reads all of it.
@@ -66,36 +69,43 @@ func (s *source) survey(ctx context.Context) (*survey, error) {
 }
 
 func (s *source) surveyCSV(ctx context.Context) (*survey, error) {
-	dialect, err := findDialect(s.file, s.written.CSV(s.format), s.options.skip())
+	var decided notes
+	dialect, err := s.findDialect(&decided)
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.surveyDialect(ctx, dialect)
+	found, err := s.surveyDialect(ctx, dialect, decided)
 	fault := err
 	if err == nil {
 		fault = found.fault
 	}
-	if !errors.Is(fault, tabular.ErrQuote) || dialect.Separator != '\t' || s.written.Quote != "" {
+	switch {
+	case s.written.Quote != "":
+		return found, err
+	case dialect.Quote == tabular.SingleQuote && (fault != nil || found.multiline): // apostrophes may join rows
+		dialect.Quote = ""
+	case dialect.Separator == '\t' && errors.Is(fault, tabular.ErrQuote): // many programs write TSV without quoting
+		dialect.Quote = tabular.NoQuote
+		decided.add("quotes are read as ordinary characters, because they do not enclose cells; --quote double changes that")
+	default:
 		return found, err
 	}
-	literal := *s // many programs write TSV without any quoting
-	dialect.Quote = tabular.NoQuote
-	if other, err := literal.surveyDialect(ctx, dialect); err == nil && other.fault == nil && !other.ragged {
+	literal := *s
+	if other, err := literal.surveyDialect(ctx, dialect, decided); err == nil && other.fault == nil && !other.ragged {
 		*s = literal
-		other.notes.add("quotes are read as ordinary characters, because they do not enclose cells; --quote double changes that")
 		return other, nil
 	}
 	return found, err
 }
 
-func (s *source) surveyDialect(ctx context.Context, dialect tabular.CSVOptions) (*survey, error) {
+func (s *source) surveyDialect(ctx context.Context, dialect tabular.CSVOptions, decided notes) (*survey, error) {
 	s.csv = dialect
 	text, err := s.text()
 	if err != nil {
 		return nil, err
 	}
 	defer text.close()
-	var found notes
+	found := slices.Clone(decided)
 	if dialect.Quote == tabular.SingleQuote && s.written.Quote == "" {
 		found.add("cells are read as enclosed in single quotes; --quote double keeps these quotes in the values")
 	}
@@ -112,6 +122,9 @@ func (s *source) findLayout(next records, found *notes) error {
 	}
 	rule := headerRule{absent: s.written.Headless, exact: s.options.Skip != nil, tabs: s.csv.Separator == '\t', known: s.table.namedBy}
 	rule.present = s.options.Query.Has("header") && !rule.absent
+	if !rule.absent && len(sample) > 0 && s.table.headedBy(sample[0], sample) {
+		rule.present, rule.exact = true, true
+	}
 	s.layout, err = findLayout(sample, rule, found)
 	return err
 }
@@ -172,7 +185,7 @@ func (s *source) scan(ctx context.Context, before notes) (*survey, error) {
 		return nil, errNoRows
 	}
 	if g, ok := r.rows.(*grid); ok {
-		found.ragged = g.short.count > 0
+		found.ragged, found.multiline = g.short.count > 0, g.multiline
 	}
 	r.report(&found.notes)
 	return found, nil
@@ -256,7 +269,7 @@ func (s *source) open() (*reader, error) {
 		return nil, err
 	}
 	if s.layout != nil {
-		g := &grid{layout: s.layout, null: s.csv.Null, allLines: s.options.AllLines, strict: s.options.Rejects != ""}
+		g := &grid{layout: s.layout, null: s.csv.Null, allLines: s.options.AllLines, strict: s.strict}
 		if s.sheet != nil {
 			g.records, g.null, g.typed = replay(s.sheet), s.written.Null, true
 		} else {
@@ -270,7 +283,12 @@ func (s *source) open() (*reader, error) {
 		return nil, err
 	}
 	if typed, ok := rows.(tabular.Typed); ok {
-		typed.Fit(func(column string) bool { return tabular.Element(s.target(column)).Kind == expr.Text })
+		texts := make(map[string]bool)
+		for _, c := range typed.Columns() {
+			target := tabular.Element(s.target(c.Name)).Kind
+			texts[c.Name] = cmp.Or(target, c.Type.Kind) == expr.Text
+		}
+		typed.Fit(func(column string) bool { return texts[column] })
 	}
 	return &reader{newObjects(rows), in}, nil
 }

@@ -98,6 +98,17 @@ func (t *table) namedBy(r *record) bool {
 	return 2*named > r.filled()
 }
 
+// headedBy reports whether every cell of first names a column, and none of the other records is a
+// wider header.
+func (t *table) headedBy(first *record, others []*record) bool {
+	for i, name := range first.names() {
+		if t.column(validName(name, i)) == nil {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(others, func(r *record) bool { return r.filled() > len(first.cells) && t.namedBy(r) })
+}
+
 // names returns the names of the columns that keep selects.
 func (t *table) names(keep func(tableColumn) bool) []string {
 	var names []string
