@@ -102,7 +102,7 @@ export const tests = {
           if (seen.has(event.row.id)) throw new Error(`${event.row.id} came twice`);
           seen.add(event.row.id);
         }
-        if (calls > 3) return seen.size;
+        if (calls > 3 && seen.size >= 10) return seen.size;
       }
       return 0;
     };
