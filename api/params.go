@@ -14,24 +14,30 @@ import (
 // maxDigits is how many a DECIMAL holds.
 const maxDigits = 38
 
+// maxListDepth is how deep the lists of a type may nest.
+const maxListDepth = 16
+
 // sqlParams reads the JSON values of $1, $2, ... A whole number is a BIGINT, or an exact DECIMAL
 // beyond its range; a number with a point is an exact DECIMAL, one with an exponent or too many
 // digits a DOUBLE. Arrays of one type are lists; other arrays, and objects, are JSON.
 func sqlParams(raw []json.RawMessage) ([]expr.Value, error) {
 	params := make([]expr.Value, len(raw))
 	for i, r := range raw {
-		v, err := param(r)
+		v, err := param(r, 0)
 		if err != nil {
 			p := *problemOf(err)
 			p.Message = fmt.Sprintf("parameter $%d: %s", i+1, p.Message)
 			return nil, &p
 		}
-		params[i] = v
+		if params[i] = v; v.Kind() == expr.List {
+			params[i] = v.WithDocument(string(bytes.TrimSpace(r)))
+		}
 	}
 	return params, nil
 }
 
-func param(raw []byte) (expr.Value, error) {
+// param reads a value that is within depth arrays.
+func param(raw []byte, depth int) (expr.Value, error) {
 	raw = bytes.TrimSpace(raw)
 	if len(raw) == 0 {
 		return expr.Value{}, problem.New(problem.BadJSON, "a value is missing")
@@ -46,7 +52,7 @@ func param(raw []byte) (expr.Value, error) {
 	case '{':
 		return expr.FromJSON(raw, expr.Type{Kind: expr.JSON})
 	case '[':
-		return listParam(raw)
+		return listParam(raw, depth)
 	}
 	return expr.FromJSON(raw, numberType(string(raw)))
 }
@@ -69,24 +75,29 @@ func numberType(text string) expr.Type {
 	return expr.Type{Kind: expr.BigInt}
 }
 
-func listParam(raw []byte) (expr.Value, error) {
+func listParam(raw []byte, depth int) (expr.Value, error) {
+	if depth == maxListDepth {
+		return expr.FromJSON(raw, expr.Type{Kind: expr.JSON})
+	}
 	var items []json.RawMessage
 	if err := json.Unmarshal(raw, &items); err != nil {
 		return expr.Value{}, problem.New(problem.BadJSON, "the array is not valid JSON").Because(err)
 	}
 	values := make([]expr.Value, len(items))
 	for i, item := range items {
-		v, err := param(item)
+		v, err := param(item, depth+1)
 		if err != nil {
 			return expr.Value{}, err
 		}
 		values[i] = v
 	}
-	t, ok := typeOfAll(values)
-	if !ok {
-		return expr.FromJSON(raw, expr.Type{Kind: expr.JSON})
+	if t, ok := typeOfAll(values); ok {
+		// It fails if the numbers need more digits together than a DECIMAL has.
+		if list, err := listOf(values, t); err == nil {
+			return list, nil
+		}
 	}
-	return listOf(values, t)
+	return expr.FromJSON(raw, expr.Type{Kind: expr.JSON})
 }
 
 // typeOfAll returns the type of a list of values: that of all, of numbers the widest. There is none

@@ -26,6 +26,9 @@ func castValue(v Value, t Type, how casting) (Value, error) {
 		return castEach(*v.list, *t.Elem, how)
 	}
 	from := TypeOf(v)
+	if v.kind == List && how.own {
+		from = CommonType(v)
+	}
 	if err := castable(from, t); err != nil {
 		return Value{}, err
 	}
@@ -156,11 +159,11 @@ func castList(v Value, from, to Type, how casting) (Value, error) {
 	if from.Elem != nil && from.Elem.Equal(*to.Elem) {
 		return v, nil
 	}
-	src := *v.list
+	src, elem := *v.list, elementType(v, from)
 	out := make([]Value, len(src))
 	for i, e := range src {
 		var err error
-		if out[i], err = castElement(e, *from.Elem, *to.Elem, how); err != nil {
+		if out[i], err = castElement(e, elem, *to.Elem, how); err != nil {
 			return Value{}, err
 		}
 	}

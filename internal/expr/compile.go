@@ -92,6 +92,10 @@ func (p *Program) Match(row Row) (bool, error) {
 func Bind(n Node, params []Value) (Node, error) {
 	var failed error
 	bound := Rewrite(n, func(n Node) Node {
+		if cast, ok := n.(Cast); ok && cast.Type.Kind == JSON {
+			cast.X = asDocument(cast.X)
+			return cast
+		}
 		p, ok := n.(Param)
 		if !ok {
 			return n
@@ -100,6 +104,9 @@ func Bind(n Node, params []Value) (Node, error) {
 			failed = problem.New(problem.BadRequest, "parameter $%d is not given", p.Number).
 				WithHint("the request gives %d values in params", len(params))
 			return n
+		}
+		if p.document {
+			return asDocument(Literal{Value: params[p.Number-1]})
 		}
 		return Literal{Value: params[p.Number-1]}
 	})
@@ -328,6 +335,8 @@ func (c *compiler) bindLiteral(n Literal) (operand, error) {
 	case isInteger(v.kind):
 		v = integerLiteral(int128Of(int64(v.lo)))
 		t = typeOf(v.kind)
+	case v.kind == List:
+		t = c.listLiteralType(v)
 	case v.kind == Decimal && wholeLiteral(v):
 		v, t = hugeOf(v.int128()), typeOf(hugeInt)
 	case v.kind == Decimal && t.Precision == t.Scale && t.Precision < maxPrecision:
@@ -433,7 +442,7 @@ func (c *compiler) noteMisread(x operand, to Type) {
 	if x.literal && x.val.kind == Text && c.misread == nil {
 		c.misread = CheckCast(x.val.str, to)
 	}
-	if x.literal && x.val.kind == JSON && c.misread == nil && !c.plainCasts {
+	if x.literal && (x.val.kind == JSON || x.val.kind == List) && c.misread == nil && !c.plainCasts {
 		c.misread = problem.As(checkYears(x.val, to))
 	}
 }

@@ -48,12 +48,13 @@ func appendToJSON(dst []byte, v Value, from Type) ([]byte, error) {
 		return append(dst, v.str...), nil
 	case List:
 		var err error
+		elem := elementType(v, from)
 		dst = append(dst, '[')
 		for i, e := range *v.list {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			if dst, err = appendToJSON(dst, e, *from.Elem); err != nil {
+			if dst, err = appendToJSON(dst, e, elem); err != nil {
 				return nil, err
 			}
 		}

@@ -13,7 +13,10 @@ type Literal struct{ Value Value }
 type Column struct{ Name string }
 
 // Param is the parameter $Number, which counts from 1. Bind replaces parameters before Compile.
-type Param struct{ Number int }
+type Param struct {
+	Number   int
+	document bool // see asDocument
+}
 
 // Unary is an operator with one operand: "-", "+", "~", "NOT", "IS NULL", "IS NOT NULL", "IS TRUE",
 // "IS NOT TRUE", "IS FALSE", "IS NOT FALSE".

@@ -35,6 +35,12 @@ func HasOwnCast(from, to Type) bool {
 			from = *from.Elem
 		}
 	}
+	if from.Kind == List && (to.Kind == Text || to.Kind == JSON) { // see CommonType
+		for from.Kind == List && from.Elem != nil {
+			from = *from.Elem
+		}
+		return from.Kind == Decimal
+	}
 	return isOwnCast(from.Kind, to.Kind)
 }
 

@@ -31,6 +31,9 @@ func (c *compiler) quantified(op string, all bool, x, list operand) (operand, er
 		return operand{}, problem.New(problem.TypeMismatch, "ANY and ALL need a list, not %s", list.typ)
 	}
 	elem, ok := comparisonType(x.static(), staticType{Type: *list.typ.Elem}, m.equality())
+	if !ok && list.literal && list.typ.Elem.Kind == Text { // a parameter, whose texts adapt as literals do
+		elem, ok = x.typ, true
+	}
 	if list.typ.Elem.Kind == Null { // the list is empty or has only NULLs
 		elem, ok = x.typ, true
 	}

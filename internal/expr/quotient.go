@@ -21,6 +21,9 @@ func ForColumn(n Node, t Type) Node {
 			return Cast{X: n, Type: t}
 		}
 	}
+	if t.Kind == JSON {
+		return mapResults(n, asDocument)
+	}
 	if !IsExactColumn(t) {
 		return n
 	}

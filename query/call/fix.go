@@ -52,5 +52,5 @@ func (c *Call) ConstantWithin(b *expr.Budget, n expr.Node) (expr.Value, error) {
 	if err != nil {
 		return expr.Value{}, err
 	}
-	return b.Constant(fixed)
+	return b.Input(fixed)
 }

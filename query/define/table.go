@@ -121,7 +121,7 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*materializer.Default, err
 	if d := functionDefault(c); d != nil {
 		return d, nil
 	}
-	v, err := expr.Constant(expr.ForColumn(c.Default, c.Type))
+	v, err := expr.DefaultBudget().Input(expr.ForColumn(c.Default, c.Type))
 	err = parse.ExplainSelectOnly(expr.InDefault, s.Text, err)
 	if problem.Is(err, problem.UnknownColumn) {
 		hint := "a default cannot depend on its row: compute the value in each write, or in a view"

@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"fmt"
 	"errors"
 	"unsafe"
 
@@ -56,17 +57,24 @@ func newAppender(c *Conn, table string, types []expr.Type) (*appender, error) {
 }
 
 func newAppenderIn(c *Conn, catalog, schema, table string, types []expr.Type) (*appender, error) {
-	to, err := appendChunks(c, catalog, schema, table)
-	if err != nil {
-		return nil, err
-	}
-	a := &appender{chunks: to, size: int(capi.VectorSize())}
 	logical := make([]capi.LogicalType, len(types))
 	for i, t := range types {
 		logical[i] = logicalType(t)
+		if logical[i].Ptr == nil {
+			return nil, fmt.Errorf("append to %s: the type %s is not valid", table, t)
+		}
 		defer capi.DestroyLogicalType(&logical[i])
 	}
-	a.chunk = capi.CreateDataChunk(logical)
+	chunk := capi.CreateDataChunk(logical)
+	if chunk.Ptr == nil {
+		return nil, fmt.Errorf("append to %s: DuckDB cannot create a chunk", table)
+	}
+	to, err := appendChunks(c, catalog, schema, table)
+	if err != nil {
+		capi.DestroyDataChunk(&chunk)
+		return nil, err
+	}
+	a := &appender{chunks: to, chunk: chunk, size: int(capi.VectorSize())}
 	for i, t := range types {
 		a.writers = append(a.writers, newWriter(t))
 		a.writers[i].load(capi.DataChunkGetVector(a.chunk, capi.IdxT(i)))

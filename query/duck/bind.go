@@ -1,8 +1,9 @@
 package duck
 
 import (
+	"errors"
 	"fmt"
-	"strings"
+	"unicode/utf8"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
@@ -39,7 +40,10 @@ func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []
 	if err != nil {
 		v = params[n-1] // the statement casts it, and may turn the failure into NULL
 	}
-	cv := newValue(v)
+	cv, err := newValue(v, expr.CommonType(v))
+	if err != nil {
+		return problem.New(problem.InvalidValue, "parameter $%d cannot be used in a query: %v", n, err)
+	}
 	defer capi.DestroyValue(&cv)
 	if capi.BindValue(stmt, place, cv) == capi.StateError {
 		return fmt.Errorf("bind parameter %d", n)
@@ -69,8 +73,25 @@ func coerceText(v expr.Value, want capi.Type) (expr.Value, error) {
 	return expr.CastInput(v, expr.Type{Kind: k})
 }
 
-// newValue returns v as a DuckDB value, which the caller must destroy.
-func newValue(v expr.Value) capi.Value {
+// newValue returns v, which has the type t, as a DuckDB value that the caller must destroy. DuckDB
+// returns a nil handle for a value that it cannot create, and crashes if it is given one.
+func newValue(v expr.Value, t expr.Type) (capi.Value, error) {
+	var cv capi.Value
+	switch k := v.Kind(); {
+	case k != t.Kind && k != expr.Null:
+		return cv, fmt.Errorf("a list of %s has an element of type %s", t, k)
+	case k == expr.List:
+		return newList(v.List(), *t.Elem)
+	case (k == expr.Text || k == expr.JSON) && !utf8.ValidString(v.Str()):
+		return cv, errors.New("the text is not valid UTF-8")
+	}
+	if cv = newScalar(v); cv.Ptr == nil {
+		return cv, fmt.Errorf("the value is not a valid %s", t)
+	}
+	return cv, nil
+}
+
+func newScalar(v expr.Value) capi.Value {
 	switch v.Kind() {
 	case expr.Bool:
 		return capi.CreateBool(v.Bool())
@@ -86,13 +107,11 @@ func newValue(v expr.Value) capi.Value {
 		return capi.CreateDouble(v.Float())
 	case expr.Decimal:
 		hi, lo, scale := v.DecimalParts()
-		return capi.CreateDecimal(capi.NewDecimal(decimalWidth(v, scale), scale, capi.NewHugeInt(lo, int64(hi))))
+		return capi.CreateDecimal(capi.NewDecimal(expr.CommonType(v).Precision, scale, capi.NewHugeInt(lo, int64(hi))))
 	case expr.Text, expr.JSON:
 		return capi.CreateVarchar(v.Str())
 	case expr.Blob:
 		return newBlob(v)
-	case expr.List:
-		return newList(v.List())
 	case expr.Date:
 		return capi.CreateDate(capi.NewDate(int32(v.Int())))
 	case expr.Time:
@@ -104,7 +123,7 @@ func newValue(v expr.Value) capi.Value {
 	case expr.UUID:
 		hi, lo := uuidWords(v)
 		return capi.CreateUUID(capi.NewUHugeInt(lo, hi))
-	case expr.Null:
+	case expr.Null, expr.List:
 	}
 	return capi.CreateNullValue()
 }
@@ -118,44 +137,32 @@ func newBlob(v expr.Value) capi.Value {
 	return capi.CreateBlob(make([]byte, 0, 1))
 }
 
-func newList(vs []expr.Value) capi.Value {
+func newList(vs []expr.Value, elem expr.Type) (list capi.Value, err error) {
 	elems := make([]capi.Value, len(vs))
-	t := capi.CreateLogicalType(capi.TypeSQLNull)
-	for i, v := range vs {
-		elems[i] = newValue(v)
-		defer capi.DestroyValue(&elems[i])
-		if !v.IsNull() {
-			capi.DestroyLogicalType(&t)
-			t = logicalType(typeOf(v))
+	defer func() {
+		for i := range elems {
+			capi.DestroyValue(&elems[i])
 		}
+	}()
+	for i, v := range vs {
+		if elems[i], err = newValue(v, elem); err != nil {
+			return list, err
+		}
+	}
+	var t capi.LogicalType
+	if elem.Kind == expr.Null {
+		t = capi.CreateLogicalType(capi.TypeSQLNull)
+	} else {
+		t = logicalType(elem)
 	}
 	defer capi.DestroyLogicalType(&t)
-	return capi.CreateListValue(t, elems)
-}
-
-// typeOf returns a type that holds v.
-func typeOf(v expr.Value) expr.Type {
-	if v.Kind() == expr.Decimal {
-		_, _, scale := v.DecimalParts()
-		return expr.Type{Kind: expr.Decimal, Precision: decimalWidth(v, scale), Scale: scale}
+	if t.Ptr != nil {
+		list = capi.CreateListValue(t, elems)
 	}
-	if v.Kind() == expr.List {
-		t := expr.Type{Kind: expr.Text}
-		for _, e := range v.List() {
-			if !e.IsNull() {
-				t = typeOf(e)
-			}
-		}
-		return expr.Type{Kind: expr.List, Elem: &t}
+	if list.Ptr == nil {
+		return list, fmt.Errorf("the elements do not fit the type %s", elem)
 	}
-	return expr.Type{Kind: v.Kind()}
-}
-
-// decimalWidth returns the number of digits of a decimal, but at least scale+1, so that 0.5 has a
-// whole part.
-func decimalWidth(v expr.Value, scale uint8) uint8 {
-	digits := len(strings.TrimLeft(strings.NewReplacer("-", "", ".", "").Replace(v.String()), "0"))
-	return uint8(min(max(digits, int(scale)+1), 38))
+	return list, nil
 }
 
 func uuidWords(v expr.Value) (hi, lo uint64) {

@@ -5,6 +5,9 @@ import (
 	"strings"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
 )
 
 // onceText runs the query whose text is its parameter. DuckDB plans a statement that reads data
@@ -29,7 +32,10 @@ func (r *Rows) startOnce(sql string) (started bool, err error) {
 	}
 	c.bindThread(true)
 	defer unbindThread()
-	text := capi.CreateVarchar(sql)
+	text, err := newValue(expr.TextOf(sql), expr.Type{Kind: expr.Text})
+	if err != nil {
+		return false, problem.New(problem.InvalidValue, "the query cannot be run: %v", err)
+	}
 	defer capi.DestroyValue(&text)
 	if capi.BindValue(c.once, 1, text) == capi.StateError {
 		return false, errors.New("bind the text of a query")

@@ -27,13 +27,17 @@ var duckTypes = map[expr.Kind]capi.Type{
 	expr.List:        capi.TypeList,
 }
 
-// logicalType returns DuckDB's type for t, which the caller must destroy.
+// logicalType returns DuckDB's type for t, which the caller must destroy. The handle is nil if t is
+// not valid.
 func logicalType(t expr.Type) capi.LogicalType {
 	if t.Kind == expr.Decimal {
 		return capi.CreateDecimalType(t.Precision, t.Scale)
 	}
 	if t.Kind == expr.List {
 		elem := logicalType(*t.Elem)
+		if elem.Ptr == nil {
+			return elem
+		}
 		defer capi.DestroyLogicalType(&elem)
 		return capi.CreateListType(elem)
 	}

@@ -62,7 +62,7 @@ func (f *Formula) Operands() []Part {
 }
 
 // Formulas returns the expressions that can yield the value in a part of text, in order: the results
-// of CASE and the arguments of coalesce, or else the value itself.
+// of CASE and if, the arguments of coalesce, or else the value itself.
 func Formulas(text string, value Part) []*Formula {
 	return scan(value.Of(text)).moved(value.Start).formulas()
 }
@@ -74,6 +74,11 @@ func (ts tokens) formulas() (all []*Formula) {
 	switch rest := ts; {
 	case rest.accept("coalesce") && len(outer) == 2:
 		results = rest.group().list()
+	case ts.peek().Is("if") && len(outer) == 2 && ts[1].IsSymbol("("):
+		rest = ts[1:]
+		if results = rest.group().list(); len(results) > 0 {
+			results = results[1:]
+		}
 	case ts.peek().Is("case") && len(outer) == 1:
 		body, begin := ts[1:len(ts)-1], -1
 		for _, i := range append(body.outside(), len(body)) {

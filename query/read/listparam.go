@@ -9,49 +9,115 @@ import (
 	"kalamlog.dev/kalam/query/shape"
 )
 
-// listParameters notes the types of the columns that are compared as in id = ANY($1). DuckDB converts
-// a text to the type of such a column, but not a list of texts.
+// listParameters notes the types to which parameters are converted before DuckDB gets them. DuckDB
+// converts a text to the type of the column that it is compared with, but not the texts of a list,
+// as in id = ANY($1).
 func (p *planner) listParameters() {
 	numbers := map[int]int{} // of the parameters, by where they begin
 	for _, a := range parse.Parameters(p.Text) {
 		numbers[a.At] = a.Number
 	}
-	if len(numbers) == 0 || len(parse.Keywords(p.Text, "any", "some", "all")) == 0 {
+	if len(numbers) > 0 {
+		p.documentParameters()
+	}
+	if len(parse.Keywords(p.Text, "any", "some", "all")) == 0 || len(numbers) == 0 && !strings.Contains(p.Text, "[") {
 		return
 	}
-	p.plan.lists = map[int]expr.Type{}
+	seen := map[int]bool{}
 	for _, read := range p.Reads(p.columnNames) {
-		if read.At < 0 || read.Shadowed {
+		if read.At < 0 || read.Shadowed || seen[read.At] {
 			continue
 		}
+		seen[read.At] = true
 		_, _, end := parse.QualifiedName(p.Text, read.At)
-		n := numbers[quantifiedAt(p.Text, end)]
-		if n == 0 || strings.HasSuffix(strings.TrimSpace(p.Text[:read.At]), "||") {
-			continue
+		before := strings.TrimSpace(p.Text[:read.At])
+		op, x, ok := quantifiedAt(p.Text, end)
+		switch {
+		case !ok || strings.HasSuffix(before, "||"):
+		case numbers[x.Start] > 0 && parse.TokenAt(p.Text, x.End).IsSymbol(")"):
+			t := p.typeOfRead(read)
+			p.convertParameter(numbers[x.Start], expr.Type{Kind: expr.List, Elem: &t})
+		case (op == "=" || op == "<>" || op == "!=") && strings.TrimRight(before, "+-*/%^&|<=>~#@") == before:
+			p.convertElements(arrayElements(p.Text, x), numbers, p.typeOfRead(read))
 		}
-		t := p.typeOfRead(read)
-		if other, ok := p.plan.lists[n]; ok && !other.Equal(t) {
-			t = expr.Type{Kind: expr.Text}
-		}
-		p.plan.lists[n] = t
 	}
 }
 
-// quantifiedAt returns the byte at which x begins if text continues at from with a comparison and
-// ANY(x) or ALL(x), otherwise -1.
-func quantifiedAt(text string, from int) int {
-	t := parse.TokenAt(text, from)
-	for t.Kind == parse.TokenSymbol && strings.Contains("<=>!", t.Text) {
+// convertParameter notes the type of a parameter. One that has several types is not converted.
+func (p *planner) convertParameter(n int, t expr.Type) {
+	if other, ok := p.plan.lists[n]; ok && !other.Equal(t) {
+		t = expr.Type{Kind: expr.Text}
+	}
+	if p.plan.lists == nil {
+		p.plan.lists = map[int]expr.Type{}
+	}
+	p.plan.lists[n] = t
+}
+
+// documentParameters notes the parameters that are cast to JSON wherever they occur.
+func (p *planner) documentParameters() {
+	cast := map[int]bool{}
+	for _, a := range parse.Parameters(p.Text) {
+		t := parse.TokenAt(p.Text, a.End)
+		casts := t.Is("as") || t.IsSymbol(":")
+		for t = parse.TokenAt(p.Text, t.End); t.IsSymbol(":"); {
+			t = parse.TokenAt(p.Text, t.End)
+		}
+		next := parse.TokenAt(p.Text, t.End)
+		if parse.TokenAt(p.Text, a.End).Is("as") { // it may be an alias
+			casts = strings.HasSuffix(strings.ToLower(strings.TrimRight(p.Text[:a.At], "( \t\r\n")), "cast")
+		}
+		all, seen := cast[a.Number]
+		cast[a.Number] = (all || !seen) && casts && (t.Is("json") || t.Is("jsonb")) && !next.IsSymbol("[")
+	}
+	for n, all := range cast {
+		if all {
+			p.convertParameter(n, expr.Type{Kind: expr.JSON})
+		}
+	}
+}
+
+// convertElements converts the strings and parameters of an array to the type t.
+func (p *planner) convertElements(elements []parse.Token, numbers map[int]int, t expr.Type) {
+	if t.Kind == expr.Text || t.Kind == expr.JSON || t.Kind == expr.List {
+		return
+	}
+	for _, e := range elements {
+		if n := numbers[e.Start]; n > 0 {
+			p.convertParameter(n, t)
+		} else if e.Kind == parse.TokenString {
+			p.plan.edits = append(p.plan.edits, edit{at: e.End, end: e.End, with: "::" + t.String()})
+		}
+	}
+}
+
+// arrayElements returns the elements of the array that begins with t, if each is one token and a
+// closing parenthesis follows the array.
+func arrayElements(text string, t parse.Token) (elements []parse.Token) {
+	if t.Is("array") {
 		t = parse.TokenAt(text, t.End)
 	}
+	for separator := "["; t.IsSymbol(separator); separator = "," {
+		e := parse.TokenAt(text, t.End)
+		elements, t = append(elements, e), parse.TokenAt(text, e.End)
+	}
+	if !t.IsSymbol("]") || !parse.TokenAt(text, t.End).IsSymbol(")") {
+		return nil
+	}
+	return elements
+}
+
+// quantifiedAt reports whether text continues at from with a comparison and ANY(x) or ALL(x). It
+// returns the comparison and the first token of x.
+func quantifiedAt(text string, from int) (op string, x parse.Token, ok bool) {
+	t := parse.TokenAt(text, from)
+	for t.Kind == parse.TokenSymbol && strings.Contains("<=>!", t.Text) {
+		op, t = op+t.Text, parse.TokenAt(text, t.End)
+	}
 	if !t.Is("any") && !t.Is("some") && !t.Is("all") {
-		return -1
+		return "", x, false
 	}
-	x := parse.TokenAt(text, parse.TokenAt(text, t.End).End)
-	if !parse.TokenAt(text, x.End).IsSymbol(")") {
-		return -1
-	}
-	return x.Start
+	return op, parse.TokenAt(text, parse.TokenAt(text, t.End).End), true
 }
 
 // typeOfRead returns the type of a column of a table or view, or TEXT if package expr does not have it.
@@ -70,20 +136,31 @@ func (p *planner) typeOfRead(read shape.Read) expr.Type {
 	return expr.Type{Kind: expr.Text}
 }
 
-// typedLists returns the parameters with the lists of texts converted that listParameters has noted.
-// A list stays as it is if that fails, and DuckDB reports the mismatch.
+// typedLists returns the parameters with the conversions that listParameters has noted. A value
+// stays as it is if that fails, and DuckDB reports the mismatch.
 func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 	if len(p.lists) > 0 {
 		params = slices.Clone(params)
 	}
-	isText := func(v expr.Value) bool { return v.Kind() == expr.Text }
 	for n, t := range p.lists {
-		if t.Kind == expr.Text || n > len(params) || params[n-1].Kind() != expr.List || !slices.ContainsFunc(params[n-1].List(), isText) {
-			continue
-		}
-		if v, err := expr.CastInput(params[n-1], expr.Type{Kind: expr.List, Elem: &t}); err == nil {
-			params[n-1] = v
+		switch {
+		case n < 1 || n > len(params):
+		case t.Kind == expr.JSON:
+			params[n-1], _ = params[n-1].Document()
+		case holdsTexts(params[n-1], t):
+			if v, err := expr.CastInput(params[n-1], t); err == nil {
+				params[n-1] = v
+			}
 		}
 	}
 	return params
+}
+
+// holdsTexts reports whether v is a text, or a list of texts, where t has another type.
+func holdsTexts(v expr.Value, t expr.Type) bool {
+	if t.Kind != expr.List {
+		return t.Kind != expr.Text && v.Kind() == expr.Text
+	}
+	isText := func(v expr.Value) bool { return v.Kind() == expr.Text }
+	return t.Elem.Kind != expr.Text && v.Kind() == expr.List && slices.ContainsFunc(v.List(), isText)
 }

@@ -160,7 +160,12 @@ func (m *merger) text() *composed {
 			}
 			q.WriteString(", CASE WHEN " + dueColumn + " = " + strconv.Itoa(i+1) + " THEN ")
 			column := m.schema.Columns[m.places[i][j]]
-			m.quotients.note(2+len(m.schema.Key)+values, q.value(set.Value, column), column)
+			if m.isDocument(set.Value, column) {
+				q.copy(set.Value)
+				q.WriteString("::JSON")
+			} else {
+				m.quotients.note(2+len(m.schema.Key)+values, q.value(set.Value, column), column)
+			}
 			values++
 			q.WriteString(" END")
 		}
@@ -177,6 +182,18 @@ func (m *merger) text() *composed {
 		q.WriteString(") AS merge_action")
 	}
 	return q
+}
+
+// isDocument reports whether a value is a parameter that was sent as a JSON array, and is meant for a
+// JSON column.
+func (m *merger) isDocument(value parse.Part, column materializer.Column) bool {
+	number, isParam := strings.CutPrefix(value.Of(m.Text), "$")
+	n, err := strconv.Atoi(number)
+	if column.Type.Kind != expr.JSON || !isParam || err != nil || n < 1 || n > len(m.Params) {
+		return false
+	}
+	_, ok := m.Params[n-1].Document()
+	return ok
 }
 
 // due writes the expression of dueColumn.

@@ -13,7 +13,7 @@ import (
 
 // A quotient is a DOUBLE in DuckDB, and so is a CASE of which one result is a quotient. To store what
 // expr.ForColumn computes, the query returns such a value as a list of texts: the index of the formula
-// that applies, DuckDB's result, and the operands, of which those that are floats are NULL.
+// that applies, DuckDB's result, its type, and the operands, of which those that are floats are NULL.
 
 // quotient has the formulas of a value for a column. It is nil if the query returns the value itself.
 type quotient []*parse.Formula
@@ -44,6 +44,7 @@ func (fs quotient) write(q *composed, value parse.Part) {
 		q.copy(parse.Part{Start: at, End: f.Text.Start})
 		around(" CASE WHEN (", f.Text, ") IS NOT NULL THEN ['"+strconv.Itoa(i)+"'")
 		around(", (", f.Text, ")::DOUBLE::VARCHAR")
+		around(", typeof((", f.Text, "))")
 		operands := []parse.Part{f.Text}
 		if f.Divides() {
 			operands = f.Operands()
@@ -64,7 +65,7 @@ func (fs quotient) value(v expr.Value, t expr.Type) (expr.Value, error) {
 		return v, nil
 	}
 	i, _ := strconv.Atoi(v.List()[0].Str())
-	inexact, operands := v.List()[1], v.List()[2:]
+	inexact, single, operands := v.List()[1], v.List()[2].Str() == "FLOAT", v.List()[3:]
 	if !fs[i].Divides() && !operands[0].IsNull() {
 		return expr.Convert(operands[0], t.Plain())
 	}
@@ -72,6 +73,9 @@ func (fs quotient) value(v expr.Value, t expr.Type) (expr.Value, error) {
 		if r := fraction(fs[i], &operands); r != nil {
 			return expr.TextOf(r.FloatString(int(t.Scale))), nil // halves round away from zero
 		}
+	}
+	if single {
+		return expr.Convert(inexact, expr.Type{Kind: expr.Real})
 	}
 	return expr.Convert(inexact, expr.Type{Kind: expr.Double})
 }

@@ -1,0 +1,85 @@
+package expr
+
+// CommonType is TypeOf, but the element type of a list holds all elements, and a decimal has a digit
+// before the point.
+func CommonType(v Value) Type {
+	if v.kind != List {
+		t := TypeOf(v)
+		if t.Kind == Decimal && t.Precision == t.Scale && t.Precision < maxPrecision {
+			t.Precision++
+		}
+		return t
+	}
+	var elem Type
+	for _, e := range *v.list {
+		elem = widerType(elem, CommonType(e))
+	}
+	return listType(elem)
+}
+
+// widerType returns the type that holds two elements of a list.
+func widerType(a, b Type) Type {
+	switch {
+	case a.Kind == Null:
+		return b
+	case a.Kind == List && b.Kind == List:
+		return listType(widerType(*a.Elem, *b.Elem))
+	case a.Kind == Decimal && b.Kind == Decimal:
+		t, _ := maxOfSameKind(a, b, false)
+		return t
+	}
+	return a
+}
+
+// listLiteralType returns the type of a list that is a parameter. In expressions that earlier
+// releases have stored it is the type of the first element.
+func (c *compiler) listLiteralType(v Value) Type {
+	first, common := TypeOf(v), CommonType(v)
+	if c.plainCasts {
+		return first
+	}
+	c.marks.casts = c.marks.casts || !first.Equal(common)
+	return common
+}
+
+// elementType returns the element type of the list v, whose static type is t. That type lacks a
+// level if it comes from a first element that is empty.
+func elementType(v Value, t Type) Type {
+	if t.Elem == nil {
+		t = TypeOf(v)
+	}
+	return *t.Elem
+}
+
+// WithDocument returns the list v together with the JSON array that it was read from. The elements
+// of a list have one type, so the list alone would turn [1, 2.5] into [1.0, 2.5]. The document is not
+// part of the value: casts, comparisons and AppendValue ignore it.
+func (v Value) WithDocument(document string) Value {
+	if v.kind == List {
+		v.str = document
+	}
+	return v
+}
+
+// Document returns the JSON value that WithDocument has given to a list. Without one it returns v and
+// false.
+func (v Value) Document() (Value, bool) {
+	if v.kind != List || v.str == "" {
+		return v, false
+	}
+	return JSONOf(v.str), true
+}
+
+// asDocument returns the expression n for a place that takes JSON: a parameter that is a list stands
+// for its document there.
+func asDocument(n Node) Node {
+	switch x := n.(type) {
+	case Param:
+		x.document = true
+		return x
+	case Literal:
+		x.Value, _ = x.Value.Document()
+		return x
+	}
+	return n
+}
