@@ -1,8 +1,8 @@
 package duck
 
 import (
-	"fmt"
 	"errors"
+	"fmt"
 	"unsafe"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
