@@ -36,9 +36,14 @@ type applier struct {
 }
 
 // apply folds m over the row it addresses. The error reports damage; what the user did wrong is
-// refused in the effect.
-func (a *applier) apply(t *Table, cur rowState, m *rawMutation) (effect, error) {
-	e, err := a.change(t, cur, m)
+// refused in the effect. So is a panic, which would otherwise end every replica at every start.
+func (a *applier) apply(t *Table, cur rowState, m *rawMutation) (e effect, err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			e, err = refuse(expr.Panicked(value))
+		}
+	}()
+	e, err = a.change(t, cur, m)
 	if err == nil {
 		e, err = a.checked(t, e)
 	}

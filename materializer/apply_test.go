@@ -372,3 +372,12 @@ func TestCheck(t *testing.T) {
 		t.Errorf("%d changes", n)
 	}
 }
+
+func TestAPanicRefusesItsWrite(t *testing.T) {
+	var a applier
+	withoutSchema := &Table{Partitions: 1}
+	e, err := a.apply(withoutSchema, rowState{}, &rawMutation{op: Patch, key: []byte{1}})
+	if err != nil || e.refused == nil || e.refused.Code != problem.Internal {
+		t.Errorf("got %+v, %v", e, err)
+	}
+}

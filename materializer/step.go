@@ -222,6 +222,9 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *rawMutation) (*problem.E
 		return nil, err
 	}
 	e, err := s.applier.apply(t, cur, m)
+	if e.refused != nil && e.refused.Code == problem.Internal {
+		s.m.all.logger.Error("a write was refused because of a bug", "group", meta.Group, "index", meta.Index, "cause", e.refused.Unwrap())
+	}
 	if err != nil || e.refused != nil {
 		return e.refused, err
 	}

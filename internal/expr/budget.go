@@ -151,7 +151,8 @@ func (b *Budget) err() error {
 }
 
 // run evaluates p over the current row.
-func (b *Budget) run(p *Program) (Value, error) {
+func (b *Budget) run(p *Program) (_ Value, err error) {
+	defer catch(&err)
 	if !b.take(p.fixed) {
 		return Value{}, b.err()
 	}

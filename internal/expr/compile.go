@@ -163,9 +163,9 @@ func CompileFilter(n Node, fields []Field) (*Program, error) {
 	return DefaultBudget().CompileFilter(n, fields)
 }
 
-func (c *compiler) compile(n Node, filter bool) (*Program, error) {
+func (c *compiler) compile(n Node, filter bool) (_ *Program, err error) {
+	defer catch(&err)
 	var x operand
-	var err error
 	before := c.budget.Spent()
 	if filter {
 		x, err = c.bindFilter(n)
@@ -273,8 +273,11 @@ func (c *compiler) columnKind(x operand) (operand, error) {
 		return c.castTo(x, decimalType(maxPrecision, 0))
 	case k == interval:
 		return operand{}, problem.New(problem.Unsupported, "an interval has no use here").WithHint("add it to a date or time")
-	case k == List && x.typ.Elem != nil && (x.typ.Elem.Kind == tinyInt || x.typ.Elem.Kind == hugeInt):
-		return operand{}, problem.New(problem.Unsupported, "lists of %s are not supported", x.typ.Elem)
+	}
+	for elem := x.typ.Elem; elem != nil; elem = elem.Elem {
+		if elem.Kind == tinyInt || elem.Kind == hugeInt {
+			return operand{}, problem.New(problem.Unsupported, "lists of %s are not supported", elem)
+		}
 	}
 	return x, nil
 }
