@@ -87,7 +87,11 @@ func newUntyped(t *testing.T) (*untyped, []Field) {
 	}
 	var fields []Field
 	for i, v := range g.values {
-		fields = append(fields, Field{Name: "c" + strconv.Itoa(i), Type: TypeOf(v)})
+		p, err := Compile(Literal{Value: v}, nil) // finds the type that holds all elements of a list
+		if err != nil {
+			t.Fatal(err)
+		}
+		fields = append(fields, Field{Name: "c" + strconv.Itoa(i), Type: p.Type()})
 	}
 	return g, fields
 }
