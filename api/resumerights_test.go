@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -50,7 +51,7 @@ func TestNamedConsumerKeepsItsPlaceWhenRightsChange(t *testing.T) {
 				ann.post("/v1/subscriptions/mailer/ack", wire.Ack{Position: lastEventPosition(reply)})
 				root.sql(fmt.Sprintf("INSERT INTO messages VALUES (%d, 'lobby'); INSERT INTO members VALUES ('ann', 'empty %[1]d'); %s", 200+i, c.change))
 				reply = ann.poll("name", "mailer", "poll", "60")
-				got, want := strings.TrimSuffix(rowsOf(t, reply), " progress"), strings.ReplaceAll(c.want, "#", fmt.Sprint(200+i))
+				got, want := strings.TrimSuffix(rowsOf(t, reply), " progress"), strings.ReplaceAll(c.want, "#", strconv.Itoa(200+i))
 				if got != want && (want != "reset" || !strings.HasPrefix(got, "reset")) {
 					t.Fatalf("after %s: %s, want %s", c.change, got, want)
 				}

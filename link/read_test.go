@@ -143,7 +143,8 @@ func TestReadByKeysOfEveryType(t *testing.T) {
 		k TIMESTAMPTZ, PRIMARY KEY (a, b, c, d, e, f, g, h, i, j, k))`))
 	moment := time.Date(2026, 1, 31, 1, 2, 3, 4000, time.FixedZone("", 7200))
 	key := []any{
-		false, int64(-1 << 63), 1e21, "-1.50", "a/%2F ü", []byte{0xff, 0xfe},
+		false, int64(-1 << 63), 1e21, "-1.50", "a/%2F ü",
+		[]byte{0xff, 0xfe},
 		"0190163d-8694-739b-aea5-966c26f8ad91", time.Date(2026, 1, 31, 0, 0, 0, 0, time.UTC), "01:02:03.000004", moment.UTC(), moment,
 	}
 	row := make(map[string]any)

@@ -1,9 +1,9 @@
 package policytest
 
 import (
-	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -17,7 +17,7 @@ func TestRepeatedValuesAreRefused(t *testing.T) {
 	list := func(format string) string {
 		var items []string
 		for i := range 200 {
-			items = append(items, strings.ReplaceAll(format, "#", fmt.Sprint(i)))
+			items = append(items, strings.ReplaceAll(format, "#", strconv.Itoa(i)))
 		}
 		return strings.Join(items, ", ")
 	}

@@ -2,7 +2,6 @@ package policytest
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -13,7 +12,7 @@ import (
 // apiToken runs CREATE TOKEN with the clauses after its comment.
 func (n *node) apiToken(clauses string) (token, id string) {
 	row := n.admin("CREATE TOKEN 'test' " + clauses).Rows[0]
-	return strings.Trim(fmt.Sprintf("%s", row[0]), `"`), strings.Trim(fmt.Sprintf("%s", row[1]), `"`)
+	return strings.Trim(string(row[0]), `"`), strings.Trim(string(row[1]), `"`)
 }
 
 func TestLimitedTokensLeaveOtherTokensAndLiveQueries(t *testing.T) {
