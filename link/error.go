@@ -90,6 +90,8 @@ func mayPass(err error) bool {
 	switch refusal.Status {
 	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return true
+	case 499: // the request was cut on its way
+		return true
 	}
 	return refusal.Status >= 520 && refusal.Status <= 524 // Cloudflare's, in place of 502 and 504
 }

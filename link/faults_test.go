@@ -294,6 +294,18 @@ func TestLiveQueryOutlastsProxyFailure(t *testing.T) {
 	}
 }
 
+func TestRequestThatWasCutIsSentAgain(t *testing.T) {
+	attempts := 0
+	c := newClient(t, "http://proxy", quiet, HTTPClient(&http.Client{Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+		if attempts++; attempts == 1 {
+			return answer(499, strings.NewReader(`{"error":{"code":"cancelled"}}`)), nil
+		}
+		return answer(http.StatusOK, strings.NewReader(`{"results":[{"row_count":1}]}`)), nil
+	})}))
+	_, err := c.Exec(within(t), "DELETE FROM t")
+	must(t, err)
+}
+
 // TestLostPosition checks that a position which the server has lost makes only one read fail.
 func TestLostPosition(t *testing.T) {
 	c := shared(t, ReadOwnWrites())

@@ -38,8 +38,8 @@ export class Silence extends Error {
 
 const passing = new Set(['shutting_down', 'overloaded', 'rate_limited', 'timeout']);
 
-/** Cloudflare answers 520 to 524 in place of 502 and 504. */
-const passingStatus = new Set([408, 429, 502, 503, 504, 520, 521, 522, 523, 524]);
+/** 499 says that the request was cut on its way. Cloudflare answers 520 to 524 in place of 502 and 504. */
+const passingStatus = new Set([408, 429, 499, 502, 503, 504, 520, 521, 522, 523, 524]);
 
 /** @type {WeakSet<Error>} */
 const temporary = new WeakSet();

@@ -120,6 +120,12 @@ export const tests = {
     equal((await failure(reader(client.subscribe('SELECT * FROM t'))())).code, 'internal', 'the error');
   },
 
+  async 'a write whose request was cut is sent again'() {
+    const replies = [new Response('{"error":{"code":"cancelled"}}', { status: 499 }), new Response('{"row_count":1,"position":"1:2"}')];
+    const client = new Client('http://played', { ...eager, onRetry() {}, fetch: async () => replies.shift() ?? Response.error() });
+    equal((await client.table('t').insert({ id: 1 })).rowCount, 1, 'the rows');
+  },
+
   async 'a position that the server has lost makes only one read fail'({ shared }) {
     const client = new Client(shared, { ...eager, readOwnWrites: true });
     const name = await newTable(client, '(id INTEGER PRIMARY KEY)');

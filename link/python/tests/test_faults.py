@@ -11,10 +11,12 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
+from typing import Any
 
 import pytest
 
 from kalam_link import Client, Event, Initial, Insert, KalamError, Progress
+from kalam_link.error import may_pass
 
 MakeTable = Callable[[str], str]
 
@@ -211,6 +213,28 @@ def test_submitted_writes_keep_their_order_and_their_user(url: str, root: Client
 
     asyncio.run(main())
     assert root.table(name).read(1) == {"id": 1, "log": "".join(f"{n} " for n in range(30))}
+
+
+def test_submit_copies_its_rows(url: str, root: Client, table: MakeTable) -> None:
+    name = table("(id INTEGER PRIMARY KEY)")
+    client = Client(url, patience=180)
+
+    async def main() -> None:
+        row, changed = {}, threading.Event()
+        calls: list[asyncio.Future[Any]] = [client.submit(changed.wait)]
+        for n in range(5):
+            row["id"] = n
+            calls.append(client.submit(client.table(name).upsert, [row]))
+        changed.set()
+        await asyncio.gather(*calls)
+
+    asyncio.run(main())
+    assert all(root.table(name).read(n) for n in range(5))
+
+
+def test_a_request_that_was_cut_is_sent_again() -> None:
+    assert may_pass(KalamError({"code": "cancelled", "message": ""}, 499))
+    assert not may_pass(KalamError({"code": "cancelled", "message": "a live query was killed"}, 0))
 
 
 def test_a_position_that_the_server_has_lost_makes_only_one_read_fail(url: str, table: MakeTable) -> None:

@@ -125,12 +125,13 @@ class Client:
         """Run a call of this client, such as table.upsert, without blocking the asyncio loop.
 
         Submitted calls run one at a time in the order of their submission, awaited or not. They
-        are made as the present user, or fail with the code user_changed.
+        are made as the present user, or fail with the code user_changed. Dictionaries and lists
+        among the arguments are copied, so the caller may change them afterwards.
         """
         import asyncio
 
         session = self._transport.session
-        bound = functools.partial(call, *args, **kwargs)
+        bound = functools.partial(call, *_copied(args), **_copied(kwargs))
         return asyncio.get_running_loop().run_in_executor(session.worker, self._transport.run_in, session, bound)
 
     def close(self) -> None:
@@ -321,3 +322,12 @@ def _distinct(columns: list[Column]) -> list[Column]:
             name = f"{column.name}_{n}"
         distinct[name] = Column(name, column.type)
     return list(distinct.values())
+
+
+def _copied(value: Any) -> Any:
+    """Return a value with copies of the dictionaries, lists and tuples in it."""
+    if type(value) is dict:
+        return {name: _copied(member) for name, member in value.items()}
+    if type(value) in (list, tuple):
+        return type(value)(map(_copied, value))
+    return value

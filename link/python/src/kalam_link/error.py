@@ -74,8 +74,8 @@ class TokenError(Exception):
 
 
 _PASSING = {"shutting_down", "overloaded", "rate_limited", "timeout"}
-_PASSING_STATUS = {408, 429, 502, 503, 504, 520, 521, 522, 523, 524}
-"""Cloudflare answers 520 to 524 in place of 502 and 504."""
+_PASSING_STATUS = {408, 429, 499, 502, 503, 504, 520, 521, 522, 523, 524}
+"""499: the request was cut on its way. Cloudflare answers 520 to 524 in place of 502 and 504."""
 
 
 def may_pass(error: Exception) -> bool:
