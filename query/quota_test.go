@@ -104,3 +104,19 @@ func TestStatementsThatAreTooDeep(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestDefaultsOfAddedColumnsAreBounded(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	long := func(n int) string { return " DEFAULT '" + strings.Repeat("x", n) + "'" }
+	s.exec("CREATE TABLE d (id INT PRIMARY KEY, first TEXT" + long(20000) + "); INSERT INTO d (id) VALUES (1)")
+	s.exec("ALTER TABLE d ADD COLUMN a TEXT" + long(5000) + "; ALTER TABLE d ALTER COLUMN a DROP DEFAULT")
+	if _, err := s.run("ALTER TABLE d ADD COLUMN b TEXT" + long(5000)); !problem.Is(err, problem.TooExpensive) {
+		t.Errorf("got %v", err)
+	}
+	s.exec("ALTER TABLE d ADD COLUMN b TEXT; ALTER TABLE d ALTER COLUMN b SET" + long(20000))
+	s.exec("ALTER TABLE d DROP COLUMN a; ALTER TABLE d ADD COLUMN c TEXT" + long(5000))
+	if got := s.exec("SELECT length(b), length(c) FROM d").lines(); got != "NULL | 5000\n" {
+		t.Errorf("got %q", got)
+	}
+}

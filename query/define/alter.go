@@ -2,6 +2,7 @@ package define
 
 import (
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -151,12 +152,40 @@ func (a *alteration) addColumn(action parse.Alteration) error {
 	if err := a.AddColumn(materializer.Column{Name: c.Name, Type: c.Type, NotNull: c.NotNull, Default: def}); err != nil {
 		return err
 	}
+	if def != nil && addedBytes(a.Table(), a.Schema()) > maxAddedBytes {
+		return problem.New(problem.TooExpensive, "the defaults of added columns may have %d bytes together, because every older row gets them", maxAddedBytes).
+			WithHint("add the column without a default, then use ALTER COLUMN ... SET DEFAULT and UPDATE")
+	}
 	for _, check := range action.Checks {
 		if err := a.addCheck(check); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// maxAddedBytes bounds addedBytes. Older rows do not store these defaults, so no limit on writes has
+// counted them, but each reader expands them.
+const maxAddedBytes = 8 << 10
+
+// addedBytes returns the size of the defaults with which the columns of s were added to t.
+func addedBytes(t *materializer.Table, s *materializer.Schema) (sum int) {
+	for _, c := range s.Columns {
+		same := func(o materializer.Column) bool { return o.ID == c.ID }
+		if slices.ContainsFunc(t.Versions[0].Columns, same) {
+			continue
+		}
+		for _, v := range t.Versions {
+			if i := slices.IndexFunc(v.Columns, same); i >= 0 {
+				c = v.Columns[i]
+				break
+			}
+		}
+		if c.Default != nil {
+			sum += len(c.Default.Literal)
+		}
+	}
+	return sum
 }
 
 func (a *alteration) setDefault(action parse.Alteration) error {
