@@ -8,6 +8,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/query"
@@ -60,6 +61,15 @@ func (s *Server) sqlRequest(c echo.Context) (query.Request, error) {
 		return q, err
 	}
 	q.IdempotencyKey = c.Request().Header.Get("Idempotency-Key")
+	if q.IdempotencyKey != "" {
+		q.OnReplay = func() { c.Response().Header().Set("Idempotency-Replayed", "true") }
+	}
+	q.Renew = func(caller identity.Caller) (identity.Caller, error) {
+		if _, _, basic := c.Request().BasicAuth(); basic { // the password may have changed
+			return s.auth.FromRequest(c.Request())
+		}
+		return s.auth.Renew(caller)
+	}
 	return q, checkIdempotencyKey(q.IdempotencyKey)
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 
@@ -84,30 +83,25 @@ func replyKey(idempotencyKey []byte) []byte {
 	return append([]byte{metaReply}, idempotencyKey...)
 }
 
-// KeyScope returns a suffix for idempotency keys that separates callers who have the same name. A
-// reply is remembered under each of the scopes, and a batch that has one of them repeats it. No
-// scope is empty or contains NUL.
-func KeyScope(scopes ...string) string {
-	return scopeMark + strings.Join(slices.Compact(scopes), scopeMark)
+// KeyScope returns a suffix for idempotency keys that separates callers who have the same name.
+// Each owner has separate keys. A batch that repeats a key of its owner is never applied. It gets the
+// stored reply if it shares one of the claims with the first batch, and is refused otherwise. No
+// argument is empty or contains NUL.
+func KeyScope(owner string, claims ...string) string {
+	return scopeMark + strings.Join(append([]string{owner}, slices.Compact(claims)...), scopeMark)
 }
 
 const scopeMark = "\x00"
 
-// scopedKeys returns the keys under which the reply to an idempotency key is stored: one for each of
-// its scopes, or the key itself if it has none.
-func scopedKeys(key []byte) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		base, scopes, scoped := bytes.Cut(key, []byte(scopeMark))
-		if !scoped {
-			yield(key)
-			return
-		}
-		for scope := range bytes.SplitSeq(scopes, []byte(scopeMark)) {
-			if !yield(slices.Concat(base, []byte(scopeMark), scope)) {
-				return
-			}
-		}
+// splitKey returns the key under which the reply to an idempotency key is stored, and the claims of
+// its KeyScope.
+func splitKey(key []byte) (stored, claims []byte) {
+	_, scope, _ := bytes.Cut(key, []byte(scopeMark))
+	_, claims, found := bytes.Cut(scope, []byte(scopeMark))
+	if !found {
+		return key, nil
 	}
+	return key[:len(key)-len(claims)-len(scopeMark)], claims
 }
 
 func replyOrderKey(number uint64) []byte {
@@ -156,15 +150,38 @@ func (d *dedup) remembered() IdempotencyStats {
 // remembered looks up the reply to an idempotency key at time now. A reply that is stored without a
 // scope, as earlier releases did, belongs to every scope.
 func (s *step) remembered(key []byte, now int64, m IdempotencyLimits) (reply, bool, error) {
-	base, _, scoped := bytes.Cut(key, []byte(scopeMark))
-	if scoped {
-		for key := range scopedKeys(key) {
-			if r, ok, err := s.replyUnder(key, now, m); ok || err != nil {
-				return r, ok, err
+	stored, _ := splitKey(key)
+	r, ok, err := s.replyUnder(stored, now, m)
+	if base, _, scoped := bytes.Cut(key, []byte(scopeMark)); scoped && !ok && err == nil {
+		return s.replyUnder(base, now, m)
+	}
+	return r, ok, err
+}
+
+// sharesClaims reports whether a batch with key may be given the reply r. See KeyScope.
+func (s *step) sharesClaims(key []byte, r reply) (bool, error) {
+	_, claims := splitKey(key)
+	if claims == nil {
+		return true, nil
+	}
+	raw, err := s.read(s.meta, replyOrderKey(r.number))
+	if err != nil {
+		return false, err
+	}
+	d := decoder{src: raw}
+	d.varint()
+	_, first := splitKey(d.bytes())
+	if d.bad {
+		return false, fmt.Errorf("order of remembered replies: %w", ErrDamaged)
+	}
+	for a := range bytes.SplitSeq(first, []byte(scopeMark)) {
+		for b := range bytes.SplitSeq(claims, []byte(scopeMark)) {
+			if bytes.Equal(a, b) {
+				return true, nil
 			}
 		}
 	}
-	return s.replyUnder(base, now, m)
+	return first == nil, nil
 }
 
 // replyUnder reads a stored reply. One that is older than m counts as forgotten.
@@ -189,10 +206,9 @@ func (s *step) remember(key []byte, r reply, m IdempotencyLimits) error {
 	r.number = d.next
 	order := appendBytes(binary.AppendVarint(nil, r.timestamp), key)
 	s.write(s.meta, replyOrderKey(d.next), order)
-	for key := range scopedKeys(key) {
-		s.write(s.meta, replyKey(key), appendReply(nil, r))
-		d.filter.add(key, d.next)
-	}
+	stored, _ := splitKey(key)
+	s.write(s.meta, replyKey(stored), appendReply(nil, r))
+	d.filter.add(stored, d.next)
 	d.next++
 	if err := s.forget(r.timestamp, m); err != nil {
 		return err
@@ -250,14 +266,12 @@ func (s *step) oldest() ([]byte, error) {
 // forgetReply removes the oldest reply, which key once had. The key may have been used again since.
 func (s *step) forgetReply(key []byte) error {
 	d := s.m.dedup
-	for key := range scopedKeys(key) {
-		raw, err := s.read(s.meta, replyKey(key))
-		if err != nil {
-			return err
-		}
-		if raw == nil {
-			continue
-		}
+	key, _ = splitKey(key)
+	raw, err := s.read(s.meta, replyKey(key))
+	if err != nil {
+		return err
+	}
+	if raw != nil {
 		r, err := decodeReply(raw)
 		if err != nil {
 			return err

@@ -62,23 +62,25 @@ func TestScopesOfKeys(t *testing.T) {
 	l.idempotencyLimits.Keys = 4
 	users := l.createTable(usersTable(1))
 	for i, c := range []struct {
-		key      string
-		replayed bool
+		key               string
+		replayed, refused bool
 	}{
-		{"k" + KeyScope("a", "b"), false},
-		{"k" + KeyScope("a", "c"), true},
-		{"k" + KeyScope("c", "b"), true},
-		{"k" + KeyScope("c", "c"), false},
-		{"old", false}, // as an earlier release has stored it
-		{"old" + KeyScope("a", "b"), true},
-		{"k", false},
-		{strings.Repeat("k", MaxIdempotencyKey) + KeyScope("a"), false},
+		{key: "k" + KeyScope("o", "a", "b")},
+		{key: "k" + KeyScope("o", "a", "c"), replayed: true},
+		{key: "k" + KeyScope("o", "c", "b"), replayed: true},
+		{key: "k" + KeyScope("o", "c", "c"), refused: true},
+		{key: "k" + KeyScope("p", "a", "b")},
+		{key: "old"}, // as an earlier release has stored it
+		{key: "old" + KeyScope("o", "a", "b"), replayed: true},
+		{key: "k"},
+		{key: strings.Repeat("k", MaxIdempotencyKey) + KeyScope("o")},
 	} {
-		if r, err := l.writeOnce(c.key, 1, l.row(users, Insert, big(int64(i)), str("x"), big(1))); err != nil || r.Replayed != c.replayed {
+		r, err := l.writeOnce(c.key, 1, l.row(users, Insert, big(int64(i)), str("x"), big(1)))
+		if (err != nil) != c.refused || r.Replayed != c.replayed {
 			t.Errorf("%q: replayed %t, %v", c.key, r.Replayed, err)
 		}
 	}
-	if n := l.replies(); n != 4 { // the first is forgotten under both of its scopes
+	if n := l.replies(); n != 4 { // the first is forgotten
 		t.Errorf("%d replies are remembered", n)
 	}
 	l.verify()

@@ -123,10 +123,18 @@ func (s *step) replay(meta log.EntryMeta) ([]byte, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
-	if r.fingerprint != s.reader.fingerprint {
+	shares, err := s.sharesClaims(s.reader.idempotencyKey, r)
+	if err != nil {
+		return nil, err
+	}
+	if !shares || r.fingerprint != s.reader.fingerprint {
 		s.m.metrics.refused.Inc()
 		p := problem.New(problem.IdempotencyMismatch, "the idempotency key was used before with another request").
 			WithHint("use a new key for a new request")
+		if !shares {
+			p = problem.New(problem.IdempotencyMismatch, "the idempotency key was used before with other roles or claims").
+				WithHint("that request has taken effect, and this one has not; use a new key for a new request")
+		}
 		return appendRefused(nil, p, &Refusal{Version: problem.NoVersion}), nil
 	}
 	s.m.metrics.replayed.Inc()

@@ -20,7 +20,7 @@ func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.T
 	}
 	e.Audit.Count(audit.By(&st.Caller, audit.ActFor, x.User))
 	c := *st.Call
-	c.Caller, c.Session = caller, nil
+	c.Caller, c.Session, c.Renewed = caller, nil, e.renewalAs(st.Call, x.User)
 	pieces, err := parse.Split(x.Statements.Of(st.Text))
 	if err != nil {
 		return within(st, x, pieces, err)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/describe"
@@ -28,6 +29,10 @@ type Request struct {
 	Quota   Quota // of each query, within the engine's
 	// makes a repeated request's writes take effect once; scoped by caller
 	IdempotencyKey string
+	// is called before the result of each write that an earlier request has made; may be nil
+	OnReplay func()
+	// signs the caller in again after this node has caught up with its cluster; nil: the caller stays
+	Renew func(identity.Caller) (identity.Caller, error)
 }
 
 // What a statement answers with.

@@ -42,6 +42,7 @@ func (e *Engine) Run(ctx context.Context, r Request, out Sink) error {
 		Caller: caller, Params: r.Params, Now: clock.Micros(e.Clock), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
 		CatchUp: e.Log.NewCatchUp(),
 	}
+	c.Renewed = renewal(ctx, c, r.Renew)
 	pieces, err := parse.Split(r.SQL)
 	if err != nil {
 		return err
@@ -142,7 +143,7 @@ func (e *Engine) once(r *Request, caller *identity.Caller) write.Once {
 	}
 	return write.Once{
 		User: caller.Name, Key: r.IdempotencyKey, Scope: e.policies.KeyScope(caller, r.IdempotencyKey, r.SQL),
-		Fingerprint: r.fingerprint(caller.Name),
+		Fingerprint: r.fingerprint(caller.Name), OnReplay: r.OnReplay,
 	}
 }
 

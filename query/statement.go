@@ -62,6 +62,9 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 
 // answer runs a statement whose answer is at hand when it ends: rows, or a summary alone.
 func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.Statement, terms write.Terms) (t result.Table, sum Summary, err error) {
+	if st, err = renewed(st, statement); err != nil {
+		return t, sum, err
+	}
 	if err := mayKnow(e.Materializer.Catalog(), st, statement); err != nil {
 		return t, sum, err
 	}

@@ -37,7 +37,7 @@ func (s *Server) openKafka(context.Context) error {
 		Cluster:      s.cluster,
 		Auth:         s.auth,
 		SQL: func(ctx context.Context, sql string) error {
-			return s.engine.Run(ctx, query.Request{SQL: sql}, unseen{})
+			return s.engine.Run(ctx, query.Request{SQL: sql, Renew: s.auth.Renew}, unseen{})
 		},
 		Throttle: s.http.Quotas().Wait,
 		Connect:  s.http.Quotas().Connect,

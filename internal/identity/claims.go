@@ -59,25 +59,6 @@ func (l Login) StableClaims(paths []string) map[string]string {
 	return claims
 }
 
-// SessionClaims returns those of the claims at paths that StableClaims leaves out, except for times,
-// which differ in every renewed token.
-func (l Login) SessionClaims(paths []string) map[string]string {
-	claims := map[string]string{}
-	for _, path := range paths {
-		name, _, _ := strings.Cut(dotted(path), ".")
-		if !slices.Contains(sessionClaims, name) || slices.Contains(timeClaims, name) {
-			continue
-		}
-		if text, ok := l.Claim(path); ok {
-			claims[dotted(path)] = text
-		}
-	}
-	return claims
-}
-
-// timeClaims are the sessionClaims that depend on when a token was issued.
-var timeClaims = []string{"exp", "iat", "nbf", "fva"}
-
 // sessionClaims describe a token or a sign-in, in the standards and at common providers.
 var sessionClaims = strings.Fields(`exp iat nbf jti nonce auth_time at_hash c_hash s_hash rt_hash acr amr aal
 	sid session_id session_state origin_jti event_id uti rh aio fva`)

@@ -100,13 +100,16 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 		b := once.Batch(s.Call)
 		b.Propose = o
 		if b.Mutations, err = f(s.Materializer.Catalog()); err != nil {
-			return s.repeated(ctx, &b, err)
+			receipt, refused := s.repeated(ctx, &b, err)
+			once.Note(receipt)
+			return receipt, refused
 		}
 		if len(b.Mutations) == 0 && b.IdempotencyKey == "" {
 			return materializer.WriteReceipt{Position: s.Log.Position()}, nil
 		}
 		receipt, failed := s.Writer.Write(ctx, &b)
 		if failed == nil {
+			once.Note(receipt)
 			return receipt, nil
 		}
 		if err = failed; !problem.Is(failed, problem.VersionConflict) {

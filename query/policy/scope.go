@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,15 +19,15 @@ import (
 // KeyScope returns the suffix of an idempotency key of a caller, or "" if the caller's name is
 // enough. sql is the text of the request, if it has one.
 //
-// Users of tokens may have the same name in different tenants, so their keys are separated by
-// issuer, roles and claims. A renewed token has to find its replies again, and no single set of
-// claims ensures that. There are two scopes, and either is sufficient:
+// The keys of a token's user belong to the name, the issuer and the service that made the token, so
+// no renewal applies a request twice. Tenants may use the same name, though, and must not get each
+// other's replies. A reply therefore needs the same roles, and one of two sets of claims unchanged:
 //   - the claims that the catalog or the request reads, because a provider may put anything into
 //     the others;
 //   - all claims that are not known to change, because the catalog may change between two attempts.
 //
-// Both have the claims about the session that policies and views read, since these decide which rows
-// a reply may show.
+// Neither set has the claims about the session. The rows of a reply are checked against the policies
+// again, which covers these.
 func (e *Engine) KeyScope(c *identity.Caller, key, sql string) string {
 	switch {
 	case c.Login.Foreign:
@@ -81,15 +80,13 @@ func visitorScope(c *identity.Caller, key string) string {
 
 func scopeOf(l *identity.Login, stored, own claimPaths) string {
 	roles := slices.Sorted(l.Roles())
-	session, stable := l.SessionClaims(stored.guards), l.StableClaims(nil)
-	maps.Copy(stable, session)
-	all := digest(l.By.Name, roles, stable)
+	issuer, _ := l.Claim("iss")
+	owner, all := digest(l.By.Name, issuer), digest(roles, l.StableClaims(nil))
 	if stored.all || own.all {
-		return materializer.KeyScope(all)
+		return materializer.KeyScope(owner, all)
 	}
-	read := l.StableClaims(slices.Concat([]string{"iss"}, stored.paths, own.paths))
-	maps.Copy(read, session)
-	return materializer.KeyScope(digest(l.By.Name, roles, read), all)
+	read := l.StableClaims(slices.Concat([]string{"iss"}, stored.paths, own.paths)) // nil would mean all
+	return materializer.KeyScope(owner, digest(roles, read), all)
 }
 
 // digest hashes texts, and lists and maps of texts. The result is stored, so a change makes the
@@ -101,9 +98,8 @@ func digest(values ...any) string {
 
 // claimPaths is the claims that SQL texts may read.
 type claimPaths struct {
-	paths  []string
-	all    bool     // some path is not a plain literal
-	guards []string // of a catalog: the paths that its policies and views may read
+	paths []string
+	all   bool // some path is not a plain literal
 }
 
 // claimCall matches what may be a call of jwt, and captures its argument if that is a literal. A
@@ -128,7 +124,6 @@ func (e *Engine) claimsOf(c *materializer.Catalog) claimPaths {
 		return *known
 	}
 	var read claimPaths
-	var defaults []string
 	for _, v := range c.StoredViews() {
 		read.addFrom(v.Query)
 	}
@@ -139,13 +134,9 @@ func (e *Engine) claimsOf(c *materializer.Catalog) claimPaths {
 		}
 		for _, column := range t.Schema().Columns {
 			if d := column.Default; d != nil && d.Func == expr.ClaimFunction {
-				defaults = append(defaults, d.Claim)
+				read.paths = append(read.paths, d.Claim)
 			}
 		}
-	}
-	read.guards, read.paths = read.paths, slices.Concat(read.paths, defaults)
-	if read.all {
-		read.guards = append(read.guards, "sid", "session_id", "session_state", "aal", "acr")
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()

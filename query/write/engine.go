@@ -63,6 +63,14 @@ type Once struct {
 	Scope       string // of Key, as policy.Engine.KeyScope returns it
 	Place       string // of the statement in the request: "2", or "2.1" within an EXECUTE AS
 	Fingerprint uint64 // hash of what the client has sent
+	OnReplay    func() // is called if an earlier request has made the changes; may be nil
+}
+
+// Note calls OnReplay if a receipt is that of an earlier request.
+func (o Once) Note(r materializer.WriteReceipt) {
+	if r.Replayed && o.OnReplay != nil {
+		o.OnReplay()
+	}
 }
 
 // Statement returns the Once of a statement of the request or EXECUTE AS that o is for; n counts

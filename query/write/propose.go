@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -20,6 +21,8 @@ type writing struct {
 	begun     bool
 	sum       result.Summary
 	ahead     map[log.Partition][]log.Record // records that were read ahead
+	replayTo  *identity.Caller               // is set if an earlier request has made the changes
+	beside    []heldResult                   // all results of a transaction that is replayed
 }
 
 // propose writes the only batch of a statement and sends the result. In a transaction it adds the
@@ -63,6 +66,9 @@ func (w *writing) write(ctx context.Context, b *proposal) error {
 		return w.Materializer.Catalog().Redact(w.Caller, &b.Batch, err)
 	}
 	w.Statements.WithLabelValues("write").Inc()
+	if w.Once.Note(receipt); receipt.Replayed {
+		w.replayTo = &w.Caller
+	}
 	w.sum.Batches++
 	w.sum.Position = w.sum.Position.Max(receipt.Position)
 	if b.records > 0 {
@@ -95,8 +101,11 @@ func (w *writing) applied(ctx context.Context, applied []materializer.Applied) e
 		atOnce = readAhead
 	}
 	for i, a := range applied {
-		// The outcome of an earlier request may have other mutations at these places.
-		if !a.Done || a.Partition.Table != w.table.ID {
+		if !a.Done {
+			continue
+		}
+		if a.Partition.Table != w.table.ID {
+			w.changedElsewhere(a.Partition.Table)
 			continue
 		}
 		if w.returning == nil {
@@ -122,6 +131,9 @@ func (w *writing) changed(ctx context.Context, c materializer.Change, place int)
 		return nil
 	}
 	if err := ctx.Err(); err != nil { // the clause has a budget for each row, but none for all
+		return err
+	}
+	if withheld, err := w.withholds(ctx, c); withheld || err != nil {
 		return err
 	}
 	if err := w.begin(); err != nil {

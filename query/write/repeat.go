@@ -46,6 +46,7 @@ func (e *Engine) Transact(ctx context.Context, s Script, out result.Sink) error 
 	if err != nil {
 		return err
 	}
+	s.Once.Note(x.receipt)
 	return x.answer(ctx, e, out)
 }
 

@@ -1,10 +1,47 @@
 package write
 
 import (
+	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
+
+// withholds reports whether the row of a change that an earlier request has made is hidden from the
+// caller now. The result then gets a warning.
+func (w *writing) withholds(ctx context.Context, c materializer.Change) (bool, error) {
+	if w.replayTo == nil {
+		return false, nil
+	}
+	seen, err := w.Policies.For(ctx, *w.replayTo, w.table, identity.Select)
+	if err != nil || !seen.Limited {
+		return false, err
+	}
+	row, err := w.table.DecodeRow(returnedRow(c))
+	if err != nil || seen.Shows(&row) {
+		return false, err
+	}
+	w.warn("an earlier request has made these changes; rows that the policies hide now are not returned")
+	return true, nil
+}
+
+// changedElsewhere accounts for a change that an earlier request has made to another table. That
+// table had the name then, unless the change is that of another statement of the transaction.
+func (w *writing) changedElsewhere(table log.TableID) {
+	if slices.ContainsFunc(w.beside, func(r heldResult) bool { return r.write && r.table.ID == table }) {
+		return
+	}
+	w.sum.RowCount++
+	w.warn("an earlier request has made these changes to a table that had this name then; its rows are not returned")
+}
+
+func (w *writing) warn(text string) {
+	if !slices.Contains(w.sum.Warnings, text) {
+		w.sum.Warnings = append(w.sum.Warnings, text)
+	}
+}
 
 // realign assigns the outcome of an earlier request to the statements of its repetition. The log
 // remembers one result for each mutation, and a statement that looks for its rows may find another

@@ -119,13 +119,17 @@ func nameOf(n expr.Node) string {
 	return expr.SQL(n)
 }
 
-// values evaluates the clause for the row after a change. For a delete it uses the row before it.
-func (r *returning) values(t *materializer.Table, c materializer.Change, place int) ([]expr.Value, error) {
-	raw := c.New
+// returnedRow returns the row after a change, or for a delete the row before it.
+func returnedRow(c materializer.Change) []byte {
 	if c.Op == materializer.RowDeleted {
-		raw = c.Old
+		return c.Old
 	}
-	row, err := t.DecodeRow(raw)
+	return c.New
+}
+
+// values evaluates the clause for the returnedRow of a change.
+func (r *returning) values(t *materializer.Table, c materializer.Change, place int) ([]expr.Value, error) {
+	row, err := t.DecodeRow(returnedRow(c))
 	if err != nil {
 		return nil, err
 	}

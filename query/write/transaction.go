@@ -213,6 +213,9 @@ func (x *Transaction) answer(ctx context.Context, e *Engine, out result.Sink) er
 		if r.write {
 			s := &statement{Engine: e, Statement: call.Statement{PlanCache: r.summary.PlanCache}, out: out}
 			w := &writing{statement: s, table: r.table, returning: r.returning, sum: result.Summary{Batches: 1, Position: at}}
+			if x.receipt.Replayed {
+				w.replayTo, w.beside = &x.caller, x.results
+			}
 			if err := x.changed(ctx, r, w); err != nil {
 				return err
 			}

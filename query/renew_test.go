@@ -1,0 +1,54 @@
+package query
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// A caller who has signed in on a lagging node is checked again before an administrative statement.
+func TestRevokedCallersAdministerNothingOnALaggingNode(t *testing.T) {
+	t.Parallel()
+	first, lagging, fold := openPair(t)
+	first.exec("CREATE USER gone SUPERUSER; CREATE USER demoted SUPERUSER; CREATE USER stays SUPERUSER")
+	_, err := lagging.log.Barrier(t.Context())
+	lagging.must(err)
+	renew := func(c identity.Caller) (identity.Caller, error) {
+		return lagging.state.Catalog().Rights().Caller(c.Name, c.Login, 0)
+	}
+	callers := map[string]identity.Caller{}
+	for _, name := range []string{"gone", "demoted", "stays"} {
+		callers[name], err = renew(identity.Caller{Name: name})
+		lagging.must(err)
+	}
+	run := func(ctx context.Context, name, sql string) error {
+		return lagging.Run(identity.NewContext(ctx, callers[name]), Request{SQL: sql, Renew: renew}, &collect{})
+	}
+	func() {
+		fold.paused.Lock()
+		defer fold.paused.Unlock()
+		first.exec("DROP USER gone; ALTER USER demoted NOSUPERUSER")
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		if err := run(ctx, "gone", "CREATE USER back SUPERUSER"); !problem.Is(err, problem.Timeout) {
+			t.Errorf("while the node lags: %v", err)
+		}
+	}()
+	for _, sql := range []string{
+		"CREATE USER back SUPERUSER",
+		"CREATE TOKEN 'back' FOR stays",
+		"GRANT monitor TO demoted",
+		"CREATE SCHEMA back",
+		"EXECUTE AS USER 'stays' (CREATE SCHEMA other)",
+	} {
+		for name, code := range map[string]problem.Code{"gone": problem.Unauthorized, "demoted": problem.Forbidden} {
+			if err := run(t.Context(), name, sql); !problem.Is(err, code) {
+				t.Errorf("%s by %s: %v", sql, name, err)
+			}
+		}
+	}
+	lagging.must(run(t.Context(), "stays", "CREATE USER back SUPERUSER; DROP USER stays; CREATE SCHEMA back"))
+}
