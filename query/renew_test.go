@@ -50,5 +50,9 @@ func TestRevokedCallersAdministerNothingOnALaggingNode(t *testing.T) {
 			}
 		}
 	}
-	lagging.must(run(t.Context(), "stays", "CREATE USER back SUPERUSER; DROP USER stays; CREATE SCHEMA back"))
+	gone := identity.NewContext(t.Context(), callers["gone"])
+	if err := lagging.DropTopic(gone, "events"); !problem.Is(err, problem.Unauthorized) {
+		t.Errorf("a topic request: %v", err)
+	}
+	lagging.must(run(t.Context(), "stays", "CREATE USER back SUPERUSER; CREATE SCHEMA back"))
 }

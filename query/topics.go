@@ -12,21 +12,40 @@ import (
 // CreateTopic makes a topic for the caller of ctx, who owns it. The errors of this and the next
 // methods are *problem.Error.
 func (e *Engine) CreateTopic(ctx context.Context, t materializer.TopicChange) error {
-	return e.definitions.CreateTopic(ctx, e.topicStatement(ctx, "CREATE TOPIC "+t.Name), t)
+	st, err := e.topicStatement(ctx, "CREATE TOPIC "+t.Name)
+	if err != nil {
+		return err
+	}
+	return e.definitions.CreateTopic(ctx, st, t)
 }
 
 // AlterTopic changes a topic that the caller of ctx owns.
 func (e *Engine) AlterTopic(ctx context.Context, name string, dryRun bool, change func(*materializer.TopicChange) error) error {
-	return e.definitions.AlterTopic(ctx, e.topicStatement(ctx, "ALTER TOPIC "+name), name, dryRun, change)
+	st, err := e.topicStatement(ctx, "ALTER TOPIC "+name)
+	if err != nil {
+		return err
+	}
+	return e.definitions.AlterTopic(ctx, st, name, dryRun, change)
 }
 
 // DropTopic removes a topic that the caller of ctx owns.
 func (e *Engine) DropTopic(ctx context.Context, name string) error {
-	return e.definitions.DropTopic(ctx, e.topicStatement(ctx, "DROP TOPIC "+name), name)
+	st, err := e.topicStatement(ctx, "DROP TOPIC "+name)
+	if err != nil {
+		return err
+	}
+	return e.definitions.DropTopic(ctx, st, name)
 }
 
 // topicStatement is a statement that no SQL says; its text is for the audit log.
-func (e *Engine) topicStatement(ctx context.Context, text string) call.Statement {
+func (e *Engine) topicStatement(ctx context.Context, text string) (call.Statement, error) {
 	caller, _ := identity.FromContext(ctx)
-	return call.Statement{Call: &call.Call{Caller: caller, Now: clock.Micros(e.Clock), IDs: e.IDs}, Text: text}
+	c := &call.Call{Caller: caller, Now: clock.Micros(e.Clock), IDs: e.IDs}
+	if caller.Name != "" && caller.Login != (identity.Login{}) { // somebody has signed in
+		c.CatchUp = e.Log.NewCatchUp()
+		c.Renewed = renewal(ctx, c, func(old identity.Caller) (identity.Caller, error) {
+			return e.Materializer.Catalog().Rights().Caller(old.Name, old.Login, c.Now)
+		})
+	}
+	return renewed(call.Statement{Call: c, Text: text}, nil)
 }

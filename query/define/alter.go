@@ -19,7 +19,7 @@ import (
 // again if one of them breaks it.
 func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.Once, st parse.AlterTable) (result.Summary, error) {
 	s := &statement{e, of, once}
-	var unproven []string
+	var unproven, warnings []string
 	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, s.audited(func(c *materializer.Catalog) ([]materializer.Mutation, error) {
 		t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
 		if st.IfExists && isUnknownTable(err) {
@@ -35,6 +35,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 			if err := policy.CheckTable(c, t); err != nil {
 				return nil, err
 			}
+			warnings = renameWarnings(c, t)
 			return c.RenameTable(t, st.Actions[0].To, s.Now)
 		}
 		a := &alteration{statement: s, Alteration: t.Alter()}
@@ -55,7 +56,15 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 		}
 		position, err = s.prove(ctx, st.Table, name)
 	}
-	return result.Summary{Position: position}, err
+	return result.Summary{Position: position, Warnings: warnings}, err
+}
+
+// renameWarnings says what stays behind when t is renamed.
+func renameWarnings(c *materializer.Catalog, t *materializer.Table) []string {
+	if _, err := c.Table(materializer.TopicNamespace, t.DeadLetterTopic()); err == nil {
+		return []string{"the topic " + t.DeadLetterTopic() + " keeps its name and its records; later policies of the table do not protect it"}
+	}
+	return nil
 }
 
 // checkPolicies returns an error if a policy would not mean the same after an action.

@@ -15,11 +15,18 @@ func (w *writing) withholds(ctx context.Context, c materializer.Change) (bool, e
 	if w.replayTo == nil {
 		return false, nil
 	}
-	seen, err := w.Policies.For(ctx, *w.replayTo, w.table, identity.Select)
+	t, raw := w.Materializer.Catalog().TableByID(w.table.ID), c.New // policies need the newest schema
+	if t == nil {
+		return true, nil
+	}
+	if c.Op == materializer.RowDeleted {
+		raw = c.Old
+	}
+	seen, err := w.Policies.For(ctx, *w.replayTo, t, identity.Select)
 	if err != nil || !seen.Limited {
 		return false, err
 	}
-	row, err := w.table.DecodeRow(returnedRow(c))
+	row, err := t.DecodeRow(raw)
 	if err != nil || seen.Shows(&row) {
 		return false, err
 	}

@@ -119,17 +119,13 @@ func nameOf(n expr.Node) string {
 	return expr.SQL(n)
 }
 
-// returnedRow returns the row after a change, or for a delete the row before it.
-func returnedRow(c materializer.Change) []byte {
-	if c.Op == materializer.RowDeleted {
-		return c.Old
-	}
-	return c.New
-}
-
-// values evaluates the clause for the returnedRow of a change.
+// values evaluates the clause for the row after a change. For a delete it uses the row before it.
 func (r *returning) values(t *materializer.Table, c materializer.Change, place int) ([]expr.Value, error) {
-	row, err := t.DecodeRow(returnedRow(c))
+	raw := c.New
+	if c.Op == materializer.RowDeleted {
+		raw = c.Old
+	}
+	row, err := t.DecodeRow(raw)
 	if err != nil {
 		return nil, err
 	}

@@ -77,6 +77,26 @@ func TestDeadLettersFollowTheirTable(t *testing.T) {
 	}
 }
 
+func TestRenameWarnsOfDeadLetters(t *testing.T) {
+	t.Parallel()
+	w := &world{node: startNode(t), token: token("")}
+	w.useNewSchema("s")
+	w.admin("CREATE TABLE docs " + columns + " WITH (dead_letters = true); GRANT INSERT, UPDATE ON docs TO editor")
+	if err := w.produce("1", hiddenMark); err != "<nil>" {
+		t.Fatal(err)
+	}
+	if got := w.admin("ALTER TABLE docs RENAME TO other").Warnings; len(got) != 1 || !strings.Contains(got[0], "s.docs.dead_letters") {
+		t.Errorf("the warnings are %q", got)
+	}
+	if got := w.admin("ALTER TABLE other RENAME TO third").Warnings; got != nil {
+		t.Errorf("without dead letters the warnings are %q", got)
+	}
+	w.admin(`GRANT CONSUME ON SCHEMA kafka TO editor; ALTER TABLE kafka."s.docs.dead_letters" ENABLE ROW LEVEL SECURITY`)
+	if got := w.fetch("docs.dead_letters"); !strings.HasPrefix(got, fmt.Sprint(kerr.TopicAuthorizationFailed.Code, " ")) {
+		t.Errorf("with row security: %s", got)
+	}
+}
+
 func TestErrorsQuoteNoRowWithoutSelect(t *testing.T) {
 	t.Parallel()
 	w := &world{node: startNode(t), token: token("")}
