@@ -91,9 +91,12 @@ func rectangular(sample []*record) bool {
 }
 
 // regularity rates how much the records look like a table: each with several cells counts, and
-// counts double if it has the most frequent number of cells.
+// counts double if it has the most frequent number of cells. A rectangular table has the best rating.
 func regularity(sample []*record) int {
 	width, score := usualWidth(sample), 0
+	if len(sample) > 1 && width > 1 && rectangular(sample) {
+		return 2*sampleRecords + 1
+	}
 	for _, r := range sample {
 		if marked, spaced := r.commented(); len(r.cells) > 1 && width > 1 && (!marked || !spaced) {
 			if score++; len(r.cells) == width {

@@ -25,7 +25,7 @@ type grid struct {
 	allLines bool // only empty lines are skipped
 	strict   bool // short rows are refused
 
-	held    []*record // lines that are a footer unless a row follows
+	held    []*record // lines that may be a footer unless a row follows
 	ready   []*record // lines that turned out to be rows
 	gap     bool      // empty lines precede the next record
 	current row
@@ -34,6 +34,8 @@ type grid struct {
 	multiline bool // a row spans several lines
 
 	empty, comments, repeated, footer, between, short, long, total, controls tally
+
+	likeComment, likeHeader, likeFooter tally // rows that may be something else
 }
 
 func (g *grid) names() []string { return g.layout.names }
@@ -41,11 +43,9 @@ func (g *grid) names() []string { return g.layout.names }
 func (g *grid) next() (*row, error) {
 	for len(g.ready) == 0 {
 		r, err := g.records()
-		if errors.Is(err, io.EOF) {
-			for _, r := range g.held {
-				g.footer.add(r)
-			}
-			g.held = nil
+		if errors.Is(err, io.EOF) && len(g.held) > 0 {
+			g.endTable()
+			continue
 		}
 		if err != nil {
 			return nil, err
@@ -82,17 +82,25 @@ func (g *grid) skips(r *record) bool {
 		g.gap = true
 	case g.allLines:
 		return false
-	case marked && g.isComment(r, spaced):
-		g.comments.add(r)
-	case g.repeatsHeader(r):
+	case g.header != nil && r.repeats(g.header):
+		if !g.distinct {
+			g.likeHeader.add(r)
+			return false
+		}
 		g.repeated.add(r)
+	case marked && g.isComment(r, spaced):
+		if g.fits(r) {
+			g.likeComment.add(r)
+			return false
+		}
+		g.comments.add(r)
 	default:
 		return false
 	}
 	return true
 }
 
-// isComment reports whether a line that begins with # does not fit the table.
+// isComment reports whether a line that begins with # looks like a comment.
 func (g *grid) isComment(r *record, spaced bool) bool {
 	narrow := r.filled() == 1 && len(g.columns) > 1
 	misshapen := len(r.cells) != len(g.columns) && len(r.cells) != g.trailing
@@ -103,16 +111,24 @@ func (g *grid) isComment(r *record, spaced bool) bool {
 	return spaced && (narrow || misshapen || misplaced) || misplaced && misshapen
 }
 
-func (g *grid) repeatsHeader(r *record) bool {
-	if g.header == nil || len(g.columns) == 1 && g.columns[0] == looksLabel {
-		return false
-	}
-	for i := range max(len(r.cells), len(g.header.cells)) {
-		if !bytes.Equal(bytes.TrimPrefix(r.cell(i), []byte("\uFEFF")), g.header.cell(i)) {
-			return false
+// fits reports whether r has the table's number of cells. Such a line is a row, whatever it says.
+func (g *grid) fits(r *record) bool {
+	return r.fault == nil && (len(r.cells) == len(g.columns) || len(r.cells) == g.trailing && g.trailing > 1)
+}
+
+// endTable decides on the lines that are held at the end of the file. All lines of a sheet have
+// equally many cells, so there an empty row must set the footer apart.
+func (g *grid) endTable() {
+	for _, r := range g.held {
+		text := r.cell(r.firstFilled())
+		if !g.fits(r) || g.typed && g.held[0].gap && (isTotal(r) || r.filled() == 1 && (remark.Match(text) || sentence.Match(text))) {
+			g.footer.add(r)
+		} else {
+			g.likeFooter.add(r)
+			g.ready = append(g.ready, r)
 		}
 	}
-	return true
+	g.held = nil
 }
 
 var (
@@ -131,7 +147,7 @@ func isTotal(r *record) bool {
 	return (first == 't' || first == 's' || first == 'g') && bytes.ContainsAny(cell[1:3], "mMtTsSaAbB") && totalLabel.Match(cell)
 }
 
-// mayBeFooter reports whether r is not a row if nothing but such lines follow it.
+// mayBeFooter reports whether r looks like a footer if nothing but such lines follow it.
 func (g *grid) mayBeFooter(r *record) bool {
 	at, width := r.firstFilled(), len(g.columns)
 	if width == 1 || at >= width || r.fault != nil && !r.gap {
@@ -226,9 +242,14 @@ func (g *grid) report(notes *notes) {
 	notes.tally(&g.comments, "skipped as a comment (--all-lines loads it)")
 	notes.tally(&g.repeated, "skipped as a repeated header (--all-lines loads it)")
 	notes.tally(&g.footer, "skipped as a footer (--all-lines loads it)")
+	notes.tally(&g.likeComment, "loaded as a row, although it may be a comment")
+	notes.tally(&g.likeHeader, "loaded as a row, although it may be a repeated header")
+	notes.tally(&g.likeFooter, "loaded as a row, although it may be a footer")
 	notes.tally(&g.between, "loaded as a row, although it may be a remark or the title of another table")
 	notes.tally(&g.short, "too few cells, so the last columns are NULL")
 	notes.tally(&g.long, "empty cells after the last column are ignored")
 	notes.tally(&g.controls, "control characters are kept, although they may be dashes or quotes that were converted wrongly")
-	notes.tally(&g.total, "the last row looks like a total, and is loaded like the others")
+	if g.likeFooter.count == 0 {
+		notes.tally(&g.total, "the last row looks like a total, and is loaded like the others")
+	}
 }

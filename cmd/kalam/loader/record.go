@@ -127,6 +127,16 @@ func (r *record) commented() (marked, spaced bool) {
 	return true, len(rest) == 0 || rest[0] == ' ' || rest[0] == '#'
 }
 
+// repeats reports whether the record is a copy of header, as in files that were concatenated.
+func (r *record) repeats(header *record) bool {
+	for i := range max(len(r.cells), len(header.cells)) {
+		if !bytes.Equal(bytes.TrimPrefix(r.cell(i), []byte("\uFEFF")), header.cell(i)) {
+			return false
+		}
+	}
+	return true
+}
+
 // String implements fmt.Stringer.
 func (r *record) String() string {
 	if r.text != nil {
