@@ -127,6 +127,7 @@ func (f *loadFlags) run(cmd *cobra.Command, files []string) error {
 		}
 		f.Types[column] = typ
 	}
+	f.Lines = strings.EqualFold(f.format, "ndjson") || strings.EqualFold(f.format, "jsonl")
 	if f.Format, err = loader.ParseFormat(f.format); err != nil {
 		return err
 	}

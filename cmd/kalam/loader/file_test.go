@@ -86,7 +86,12 @@ func TestCompressedAndForeignFiles(t *testing.T) {
 func TestJSONDocuments(t *testing.T) {
 	t.Parallel()
 	large := `{"type":"FeatureCollection","bbox":[1,2],"features":[{"id":1},` + strings.Repeat(" ", maxRow) + `{"id":2}]}`
+	const event = `{"id":1,"items":[{"id":7},{"id":8}]}`
 	checkConversions(t, []conversion{
+		{name: "one line", file: "a.ndjson", text: event, rows: `1 [{"id":7},{"id":8}]`},
+		{name: "one line, said", file: "a.json", text: event, options: Options{Lines: true}, rows: `1 [{"id":7},{"id":8}]`},
+		{name: "one row of the table", file: "a.json", text: event, query: "ignore_unknown=true", table: "id BIGINT", rows: "1"},
+		{name: "one document", file: "a.json", text: event, rows: "7 / 8", note: "taken from items, without id"},
 		{name: "larger than a row", file: "a.geojson", text: large, rows: "1 / 2", note: "taken from features"},
 		{name: "a row with a list", file: "a.json", text: `{"id":1,"items":[{},{}]}`, table: "id BIGINT, items JSON", rows: "1 [{},{}]"},
 		{name: "named as CSV", text: `{"a":1}`, refusal: "--format json"},

@@ -119,9 +119,10 @@ func (g *grid) fits(r *record) bool {
 // endTable decides on the lines that are held at the end of the file. All lines of a sheet have
 // equally many cells, so there an empty row must set the footer apart.
 func (g *grid) endTable() {
+	apart := false
 	for _, r := range g.held {
 		text := r.cell(r.firstFilled())
-		if !g.fits(r) || g.typed && g.held[0].gap && (isTotal(r) || r.filled() == 1 && (remark.Match(text) || sentence.Match(text))) {
+		if apart = apart || r.gap; !g.fits(r) || g.typed && apart && (isTotal(r) || r.filled() == 1 && (remark.Match(text) || sentence.Match(text))) {
 			g.footer.add(r)
 		} else {
 			g.likeFooter.add(r)

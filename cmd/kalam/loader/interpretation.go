@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"slices"
-	"strings"
+	"strconv"
 
 	"kalamlog.dev/kalam/api/rowjson"
 	"kalamlog.dev/kalam/internal/expr"
@@ -27,22 +27,21 @@ type spelling struct {
 
 func (j *job) interpretation() interpretation {
 	in := interpretation{Upsert: j.mode == rowjson.Upsert, Null: j.written.Null, Columns: make(map[string]spelling)}
-	for i := range j.fields {
-		in.Columns[j.columnKey(i)] = j.spelling(&j.fields[i])
+	for i, key := range j.columnKeys() {
+		in.Columns[key] = j.spelling(&j.fields[i])
 	}
 	return in
 }
 
-// columnKey identifies a column of the file, also if its name is empty or repeated.
-func (j *job) columnKey(i int) string {
-	name := j.fields[i].column.name
-	repeats := 0
-	for k := range j.fields[:i] {
-		if j.fields[k].column.name == name {
-			repeats++
-		}
+// columnKeys identifies the columns of the file, also those whose name is empty or repeated.
+func (j *job) columnKeys() []string {
+	keys, seen := make([]string, len(j.fields)), make(map[string]int)
+	for i := range keys {
+		name := j.fields[i].column.name
+		keys[i] = name + choice(seen[name] > 0, "\n"+strconv.Itoa(seen[name]))
+		seen[name]++
 	}
-	return name + strings.Repeat("\n", repeats)
+	return keys
 }
 
 func (j *job) spelling(f *field) spelling {
@@ -69,8 +68,8 @@ func (j *job) checkInterpretation() error {
 		return nil
 	}
 	earlier := make([]spelling, len(j.fields))
-	for i := range earlier {
-		earlier[i] = before.Columns[j.columnKey(i)]
+	for i, key := range j.columnKeys() {
+		earlier[i] = before.Columns[key]
 	}
 	rows, err := j.source.open()
 	if err != nil {

@@ -19,6 +19,7 @@ type layout struct {
 type headerRule struct {
 	present, absent bool
 	exact           bool               // the first record is not a title or a comment
+	allLines        bool               // no line with the table's number of cells is a title
 	tabs            bool               // separate the cells
 	known           func(*record) bool // reports whether a record names columns of the table
 }

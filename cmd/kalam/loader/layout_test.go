@@ -72,7 +72,11 @@ func TestRowsAreNotLost(t *testing.T) {
 		{name: "long row", text: "a,b\n1,2\n3,4,5\n6,7\n", refusal: "line 3 has 3 cells"},
 		{name: "open quote", text: "a,b\n1,\"x\n2,y\n", refusal: "line 2: a cell begins with a double quote"},
 		{name: "ditto marks", text: "a,b\n1,\"\n2,x\n3,\"\n", refusal: "--quote none"},
-		{name: "lone quotes in TSV", file: "a.tsv", text: "a\tb\n1\t\"\n2\tx\n3\t5\"\n", rows: `1 "\"" / 2 "x" / 3 "5\""`, note: "ordinary characters"},
+		{name: "lone quotes in TSV", file: "a.tsv", text: "a\tb\n1\t\"\n2\tx\n3\t5\"\n", refusal: "--quote none reads them as rows"},
+		{name: "lone quotes, said", file: "a.tsv", text: "a\tb\n1\t\"\n2\t5\"\n", query: "quote=none", rows: `1 "\"" / 2 "5\""`},
+		{name: "one quote in TSV", file: "a.tsv", text: "a\tb\n1\t\"\n2\tx\n", rows: `1 "\"" / 2 "x"`, note: "ordinary characters"},
+		{name: "rows in a cell", file: "a.tsv", text: "a\tb\n1\t\"x\n7\ty\"\n", options: Options{Rejects: "bad"}, refusal: "--quote double as one row"},
+		{name: "rows in a cell, said", file: "a.tsv", text: "a\tb\n1\t\"x\n7\ty\"\n", query: "quote=double", rows: `1 "x\n7\u0009y"`},
 		{name: "quoted word in TSV", file: "a.tsv", text: "a\tb\n1\t\"Hi\" he said\n", rows: `1 "\"Hi\" he said"`},
 		{name: "line break in TSV", file: "a.tsv", text: "a\tb\n1\t\"x\ny\"\n", rows: `1 "x\ny"`},
 	})

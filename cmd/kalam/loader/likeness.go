@@ -17,9 +17,9 @@ const likenessRows = 64
 // may still differ, so a likeness is only a reason to refuse a load.
 func (j *job) likenesses(columns map[string]spelling, n int, visit func(place int, likeness uint64)) error {
 	keys := make([][]byte, len(j.fields))
-	for i := range keys {
-		if _, ok := columns[j.columnKey(i)]; ok {
-			keys[i] = []byte(j.columnKey(i) + "\x00")
+	for i, key := range j.columnKeys() {
+		if _, ok := columns[key]; ok {
+			keys[i] = []byte(key + "\x00")
 		}
 	}
 	rows, err := j.source.open()

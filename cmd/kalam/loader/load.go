@@ -18,10 +18,11 @@ import (
 type Options struct {
 	Table    string            // schema.table; "": named after the file
 	Format   tabular.Format    // "": detected
+	Lines    bool              // each JSON object is a row, even if it is the only one
 	Encoding string            // "": detected
 	Sheet    string            // of a workbook; "": the first
 	Skip     *int64            // lines above the header; nil: detected
-	AllLines bool              // comments, repeated headers, footers and lines of empty cells are rows
+	AllLines bool              // only empty lines, and titles with another number of cells, are skipped
 	Query    url.Values        // how the rows are written, by the names of tabular.List
 	Mode     string            // insert, upsert, patch or delete; "": insert
 	Key      []string          // columns of the primary key of a new table; none: detected

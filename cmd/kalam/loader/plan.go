@@ -191,6 +191,9 @@ func (j *job) matchPositions() {
 
 func (j *job) unknownColumn(name string) error {
 	p := invalid("%s has no column %q", j.table, name)
+	if j.table.column("column1") != nil && j.table.column("column2") != nil {
+		return p.WithHint("the table seems to come from a file without a header: drop it, name another one with --table, or add --header false")
+	}
 	if near := suggest.Closest(name, j.table.names(func(tableColumn) bool { return true })); near != "" {
 		return p.WithHint("did you mean %q?", near)
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xuri/excelize/v2"
+
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/internal/tabular"
 )
@@ -22,6 +24,11 @@ func TestLinesWithAllCellsAreRows(t *testing.T) {
 		{name: "comment", text: "id,n\n1,2\n# x,\n3,4\n", rows: `"1" 2 / "# x" null / "3" 4`, note: "may be a comment: line 3"},
 		{name: "like the header", text: "a,b\nx,y\na,b\n", rows: `"x" "y" / "a" "b"`, note: "may be a repeated header: line 3"},
 		{name: "one name", text: "name,\nAnn,\nBob,vip\nCid,\n", columns: "name TEXT, column2 TEXT", rows: `"Ann" null / "Bob" "vip" / "Cid" null`},
+		{name: "list", text: "name,\n" + strings.Repeat("Ann,\nBob,\n", 200), columns: "name TEXT", rows: strings.Repeat(` / "Ann" / "Bob"`, 200)[3:]},
+		{name: "all lines", text: "a,\nx,y\nz,1\n", options: Options{AllLines: true}, rows: `"x" "y" / "z" "1"`},
+		{name: "typing error", text: "day,n\n2024-01-01,2\n2024-01-0x,\n", table: "day DATE, n BIGINT", rows: `"2024-01-01" 2 / "2024-01-0x" null`},
+		{name: "no header", text: "Ann,,\nCid,4,x\nDan,5,y\n", table: "a TEXT, b BIGINT, c TEXT", refusal: "--header false"},
+		{name: "a header after all", text: "sku,10\nA,11\n", query: "header=true", table: "column1 TEXT, column2 BIGINT", refusal: "drop it"},
 		{name: "last name", text: ",,value\na,b,x\nc,d,1\n", rows: `"a" "b" "x" / "c" "d" "1"`},
 		{name: "empty columns", text: "email,,\nann@x.de,,\nbob@x.de,,\n", columns: "email TEXT", rows: `"ann@x.de" / "bob@x.de"`},
 		{name: "gap in the header", text: "name,,city\nAnn,x,Kiel\nBob,5,Rome\n", rows: `"Ann" "x" "Kiel" / "Bob" "5" "Rome"`},
@@ -160,5 +167,26 @@ func rowLines(t *testing.T, text string, existing *table) (*layout, []int64, err
 			return nil, nil, err
 		}
 		rows = append(rows, next.line)
+	}
+}
+
+func TestFooterOfASheetStandsApart(t *testing.T) {
+	t.Parallel()
+	book := excelize.NewFile()
+	defer book.Close()
+	book.SetSheetRow("Sheet1", "A1", &[]any{"sku", "n"})
+	book.SetSheetCol("Sheet1", "A2", &[]any{1001, 1002, "A-1", nil, "Source: a survey"})
+	book.NewSheet("Apart")
+	book.SetSheetRow("Apart", "A1", &[]any{"sku", "n"})
+	book.SetSheetCol("Apart", "A2", &[]any{1001, 1002, nil, "A-1", "Source: a survey"})
+	saved, err := book.WriteToBuffer()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, sheet := range book.GetSheetList() {
+		checkConversions(t, []conversion{{
+			name: sheet, file: "a.xlsx", text: saved.String(), options: Options{Sheet: sheet},
+			rows: `1001 null / 1002 null / "A-1" null`, note: "skipped as a footer (--all-lines loads it): line 6",
+		}})
 	}
 }

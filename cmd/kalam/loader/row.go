@@ -144,30 +144,33 @@ func (o *objects) place(name []byte) int {
 
 // rowsMember returns the member that holds the rows of a text that is a single JSON object: the
 // features of GeoJSON, or the only array of several objects. It returns "" if there is none.
-func rowsMember(text io.Reader) string {
+// others are the names of the remaining members.
+func rowsMember(text io.Reader) (found string, others []string) {
 	decoder := json.NewDecoder(text)
 	decoder.UseNumber()
 	if token, err := decoder.Token(); err != nil || token != json.Delim('{') {
-		return ""
+		return "", nil
 	}
-	found, candidates := "", 0
+	candidates := 0
 	for decoder.More() {
 		token, _ := decoder.Token() // countObjects repeats the error
 		name, _ := token.(string)
 		n, err := countObjects(decoder)
 		if err != nil {
-			return ""
+			return "", nil
 		}
 		if n > 1 || n == 1 && name == "features" {
 			found = name
 			candidates++
+		} else {
+			others = append(others, name)
 		}
 	}
 	_, _ = decoder.Token()
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) || candidates != 1 {
-		return ""
+		return "", nil
 	}
-	return found
+	return found, others
 }
 
 // countObjects skips a value, and returns the number of objects in it if it is an array.

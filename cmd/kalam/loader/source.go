@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -85,17 +86,30 @@ func (s *source) surveyCSV(ctx context.Context) (*survey, error) {
 	case dialect.Quote == tabular.SingleQuote && (fault != nil || found.multiline): // apostrophes may join rows
 		dialect.Quote = ""
 	case dialect.Separator == '\t' && errors.Is(fault, tabular.ErrQuote): // many programs write TSV without quoting
+		quoting := *s
+		if dialect.Quote = tabular.DoubleQuote; quoting.cleanSurvey(ctx, dialect, nil) != nil {
+			return nil, fault // both readings give a table
+		}
 		dialect.Quote = tabular.NoQuote
 		decided.add("quotes are read as ordinary characters, because they do not enclose cells; --quote double changes that")
 	default:
 		return found, err
 	}
 	literal := *s
-	if other, err := literal.surveyDialect(ctx, dialect, decided); err == nil && other.fault == nil && !other.ragged {
+	if other := literal.cleanSurvey(ctx, dialect, decided); other != nil {
 		*s = literal
 		return other, nil
 	}
 	return found, err
+}
+
+// cleanSurvey returns the survey in a dialect, or nil if a row cannot be read or has too few cells.
+func (s *source) cleanSurvey(ctx context.Context, dialect tabular.CSVOptions, decided notes) *survey {
+	found, err := s.surveyDialect(ctx, dialect, decided)
+	if err != nil || found.fault != nil || found.ragged {
+		return nil
+	}
+	return found
 }
 
 func (s *source) surveyDialect(ctx context.Context, dialect tabular.CSVOptions, decided notes) (*survey, error) {
@@ -121,7 +135,7 @@ func (s *source) findLayout(next records, found *notes) error {
 		return err
 	}
 	rule := headerRule{absent: s.written.Headless, exact: s.options.Skip != nil, tabs: s.csv.Separator == '\t', known: s.table.namedBy}
-	rule.present = s.options.Query.Has("header") && !rule.absent
+	rule.present, rule.allLines = s.options.Query.Has("header") && !rule.absent, s.options.AllLines
 	if !rule.absent && len(sample) > 0 && s.table.headedBy(sample[0], sample) {
 		rule.present, rule.exact = true, true
 	}
@@ -136,7 +150,7 @@ func (s *source) surveyJSON(ctx context.Context) (*survey, error) {
 		return nil, fmt.Errorf("there are no rows at --rows %s", s.within)
 	}
 	single := err == nil && (len(found.hashes) == 1 || problem.Is(found.fault, problem.BodyTooLarge))
-	if !single || s.within != "" || s.written.Shape.Into != "" {
+	if !single || s.within != "" || s.written.Shape.Into != "" || s.lineDelimited() {
 		return found, err
 	}
 	text, err := s.text()
@@ -144,15 +158,29 @@ func (s *source) surveyJSON(ctx context.Context) (*survey, error) {
 		return nil, err
 	}
 	defer text.close()
-	member := rowsMember(text)
-	if member == "" || strings.Contains(member, ".") || s.table.column(member) != nil {
+	member, others := rowsMember(text)
+	if member == "" || strings.Contains(member, ".") || s.isRow(member, others) {
 		if p := problem.As(found.fault); p != nil && p.Code == problem.BodyTooLarge {
 			found.fault = p.WithHint("if the file is one document, --rows PATH says where its rows are")
 		}
 		return found, nil
 	}
 	s.within = member
-	return s.scan(ctx, notes{fmt.Sprintf("the file is one document, and its rows are taken from %s; --into COLUMN takes the whole of it", member)})
+	var decided notes
+	decided.add("the file is one document, and its rows are taken from %s%s; --format ndjson reads it as one row",
+		member, choice(len(others) > 0, ", without "+shortened(listed(others))))
+	return s.scan(ctx, decided)
+}
+
+// lineDelimited reports whether the user or the name of the file says that each line is a row.
+func (s *source) lineDelimited() bool {
+	return s.options.Lines || slices.Contains([]string{".ndjson", ".jsonl"}, strings.ToLower(filepath.Ext(withoutCompression(s.name))))
+}
+
+// isRow reports whether the table takes a document as one row, although member holds several objects.
+func (s *source) isRow(member string, others []string) bool {
+	isColumn := func(name string) bool { return s.table.column(name) != nil }
+	return isColumn(member) || s.written.Lenient && member != "features" && slices.ContainsFunc(others, isColumn)
 }
 
 // scan reads all rows and looks at their values.

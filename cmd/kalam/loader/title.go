@@ -10,7 +10,7 @@ import (
 func skipTitles(sample []*record, rule headerRule, notes *notes) []*record {
 	width, guessed := usualWidth(sample), titleCount(sample)
 	n := slices.IndexFunc(sample[:guessed], func(r *record) bool { return len(r.cells) == width })
-	if n < 0 || !rule.absent && evidentTitles(sample[n:guessed], sample[guessed:], rule) {
+	if n < 0 || !rule.absent && !rule.allLines && evidentTitles(sample[n:guessed], sample[guessed:], rule) {
 		n = guessed
 	}
 	var skipped, kept tally
