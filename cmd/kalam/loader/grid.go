@@ -121,13 +121,24 @@ func (g *grid) fits(r *record) bool {
 func (g *grid) endTable() {
 	apart := false
 	for _, r := range g.held {
-		text := r.cell(r.firstFilled())
-		if apart = apart || r.gap; !g.fits(r) || g.typed && apart && (isTotal(r) || r.filled() == 1 && (remark.Match(text) || sentence.Match(text))) {
-			g.footer.add(r)
-		} else {
-			g.likeFooter.add(r)
-			g.ready = append(g.ready, r)
+		apart = apart || r.gap
+		text, values := r.cell(r.firstFilled()), r.filled()
+		worded := remark.Match(text) || sentence.Match(text)
+		footer := isTotal(r) || worded || values == 1 || apart && values == 2
+		if g.fits(r) {
+			footer = g.typed && apart && (isTotal(r) || worded && values == 1)
 		}
+		switch {
+		case footer:
+			g.footer.add(r)
+			continue
+		case apart && !g.fits(r):
+			r.fault = invalid("line %d follows an empty line and has %d of %d cells, so it may belong to another table", r.line, len(r.cells), len(g.columns)).
+				WithHint("--all-lines loads it as a row")
+		default:
+			g.likeFooter.add(r)
+		}
+		g.ready = append(g.ready, r)
 	}
 	g.held = nil
 }

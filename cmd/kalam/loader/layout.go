@@ -31,8 +31,9 @@ func findLayout(sample []*record, rule headerRule, notes *notes) (*layout, error
 	if len(sample) == 0 {
 		return nil, errNoRows
 	}
+	doubted := false
 	if !rule.exact {
-		sample = skipTitles(sample, rule, notes)
+		sample, doubted = skipTitles(sample, rule, notes)
 	}
 	first, role := sample[0], roleOf(sample)
 	if first.fault != nil {
@@ -50,7 +51,7 @@ func findLayout(sample []*record, rule headerRule, notes *notes) (*layout, error
 		}
 		l.header, l.names, l.first, sample = first, first.names(), first.line+1, sample[1:]
 		l.distinct = first.filled() > 1 && labelsValues(first, sample)
-		if len(sample) > 1 && allLabels(sample[0]) && roleOf(sample) == roleHeader && !sample[0].repeats(first) {
+		if len(sample) > 1 && !doubted && allLabels(sample[0]) && roleOf(sample) == roleHeader && !sample[0].repeats(first) {
 			notes.add("loaded as a row, although it may belong to the header: line %d, %q", sample[0].line, shortened(sample[0].String()))
 		}
 	}

@@ -48,7 +48,7 @@ func TestHeaders(t *testing.T) {
 		{name: "index without a name", text: ",v\n0,5\n1,6\n", columns: "column1 BIGINT, v BIGINT", rows: "0 5 / 1 6"},
 		{name: "commented", text: "# made by x\n# x,y\n1,2\n3,4\n", columns: "# x BIGINT, y BIGINT", rows: "1 2 / 3 4"},
 		{name: "names of rows", text: "\"a\",\"b\"\n\"x\",1,2\n\"y\",3,4\n", columns: "column1 TEXT, a BIGINT, b BIGINT", rows: `"x" 1 2 / "y" 3 4`, note: "as R writes"},
-		{name: "two lines", text: "a,,b,\nx,y,x,y\n1,2,3,4\n", rows: `"x" "y" "x" "y" / "1" "2" "3" "4"`, note: "may belong to the header"},
+		{name: "two lines", text: "a,,b,\nx,y,x,y\n1,2,3,4\n", rows: `"x" "y" "x" "y" / "1" "2" "3" "4"`, note: "may be a title or the header"},
 		{name: "separator line, said", text: "sep=;\na;b\n1;2\n", query: "separator=semicolon", columns: "a BIGINT, b BIGINT", rows: "1 2"},
 		{name: "skip", text: "a,b\nc,d\ne,f\n", options: Options{Skip: new(int64(1))}, columns: "c TEXT, d TEXT", rows: `"e" "f"`},
 	})
@@ -58,6 +58,10 @@ func TestRowsAreNotLost(t *testing.T) {
 	t.Parallel()
 	checkConversions(t, []conversion{
 		{name: "short rows", text: "name,n,m\nAnn,1\nBob\nEve,2,3\nJo Lee\n", rows: `"Ann" 1 null / "Bob" null null / "Eve" 2 3 / "Jo Lee" null null`, note: "too few cells"},
+		{name: "short last row", text: "id,n,m\n1,2,3\nA-1,5\n", rows: `"1" 2 3 / "A-1" 5 null`, note: "too few cells"},
+		{name: "narrower table", text: "a,b,c,d\n1,2,3,4\n5,6,7,8\n\nday,who,what\nMay,Ann,tea\n", refusal: "line 5 follows an empty line"},
+		{name: "keys and values below", text: "a,b,c\n1,2,3\n5,6,7\n\nRows,2\n", rows: "1 2 3 / 5 6 7", note: "skipped as a footer"},
+		{name: "title above two headers", text: "Trips,,,\n,,,\nday,by,,sum\n,,,\nx,a,b,c\ny,1,2,3\n", rows: `"x" "a" "b" "c" / "y" "1" "2" "3"`},
 		{name: "text amid rows", text: "id,n\n1,2\nsee below\n3,4\n", rows: `"1" 2 / "see below" null / "3" 4`},
 		{name: "two tables", text: "a,n\nx,1\n\nThe other table\ny,2\n", rows: `"x" 1 / "The other table" null / "y" 2`, note: "title of another table"},
 		{name: "sections", text: "a,b,n\nx,y,1\n,,\nGifts,,\nu,v,2\n", rows: `"x" "y" 1 / "Gifts" null null / "u" "v" 2`, note: "title of another table"},

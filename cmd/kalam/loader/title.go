@@ -7,11 +7,19 @@ import (
 
 // skipTitles returns the records from the first line of the table on. A line that has the table's
 // number of cells may be the header or a row, so it is skipped only on strong evidence.
-func skipTitles(sample []*record, rule headerRule, notes *notes) []*record {
+// doubted says that a note names rows which may be titles or the header.
+func skipTitles(sample []*record, rule headerRule, notes *notes) (table []*record, doubted bool) {
 	width, guessed := usualWidth(sample), titleCount(sample)
 	n := slices.IndexFunc(sample[:guessed], func(r *record) bool { return len(r.cells) == width })
-	if n < 0 || !rule.absent && !rule.allLines && evidentTitles(sample[n:guessed], sample[guessed:], rule) {
+	nearer := slices.IndexFunc(sample[:guessed], func(r *record) bool { return len(r.cells) == width && r.filled() > 1 })
+	switch {
+	case n < 0:
 		n = guessed
+	case rule.absent, rule.allLines:
+	case evidentTitles(sample[n:guessed], sample[guessed:], rule):
+		n = guessed
+	case nearer > n && evidentTitles(sample[n:nearer], sample[nearer:], rule):
+		n = nearer
 	}
 	var skipped, kept tally
 	for _, r := range sample[:n] {
@@ -24,7 +32,7 @@ func skipTitles(sample []*record, rule headerRule, notes *notes) []*record {
 		}
 		notes.tally(&kept, "loaded as a row, although it may be a title or the header (--skip says how many lines to skip)")
 	}
-	return sample[n:]
+	return sample[n:], kept.count > 0
 }
 
 // evidentTitles reports whether table begins with an evident header, and none of the lines above it
