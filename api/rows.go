@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // maxIdempotencyKey is the longest Idempotency-Key in bytes.
@@ -77,7 +78,7 @@ func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	drafter, err := s.rowDrafterOf(c, caller)
+	drafter, permit, err := s.rowDrafterOf(c, caller)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -117,7 +118,7 @@ func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) 
 		}
 	}
 	in = &ingest{
-		rows: rows, csv: format.csv, drafter: drafter, write: s.engine.Write, key: key, scope: scope, caller: caller.Name, atomic: atomic,
+		rows: rows, csv: format.csv, drafter: drafter, write: s.writeWith(permit), key: key, scope: scope, caller: caller.Name, atomic: atomic,
 		turn: turnOf(r.Context()), rejects: rejects,
 	}
 	return in, func() {
@@ -136,30 +137,42 @@ func queryOf(c echo.Context) url.Values {
 	return c.QueryParams()
 }
 
-func (s *Server) rowDrafterOf(c echo.Context, caller identity.Caller) (*rowjson.Drafter, error) {
+func (s *Server) rowDrafterOf(c echo.Context, caller identity.Caller) (*rowjson.Drafter, *policy.Permit, error) {
 	mode, err := rowjson.ParseMode(queryOf(c).Get("mode"))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	cond, err := rowjson.ParsePrecondition(c.Request().Header, mode)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	return s.newDrafter(c.Request().Context(), caller, c.Param("namespace"), c.Param("table"), mode, cond)
 }
 
 // newDrafter returns a Drafter for a table that the caller may write to.
-func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespace, table string, mode rowjson.Mode, cond rowjson.Precondition) (*rowjson.Drafter, error) {
-	t, may, err := s.engine.TableColumns(ctx, rowjson.AccessOf[mode], namespace, table)
+func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespace, table string, mode rowjson.Mode, cond rowjson.Precondition) (*rowjson.Drafter, *policy.Permit, error) {
+	t, may, permit, err := s.engine.Writable(ctx, caller, rowjson.AccessOf[mode], namespace, table)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if t.ID < materializer.FirstUserTable {
-		return nil, problem.New(problem.Forbidden, "%s is a system table: it is changed by statements alone", t.QualifiedName())
+		return nil, nil, problem.New(problem.Forbidden, "%s is a system table: it is changed by statements alone", t.QualifiedName())
 	}
 	d := rowjson.NewDrafter(t, caller, clock.Micros(s.clock), s.ids, mode, cond)
 	d.Columns = may
-	return d, nil
+	return d, permit, nil
+}
+
+// writeWith returns a function that writes batches for as long as the caller has the rights of permit.
+func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *materializer.Batch) (materializer.WriteReceipt, error) {
+	return func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+		end, err := permit.Admit(ctx)
+		if err != nil {
+			return materializer.WriteReceipt{}, err
+		}
+		defer end()
+		return s.engine.Write(ctx, b)
+	}
 }
 
 // rememberedSince says from when on a repeated key is sure to be recognized.

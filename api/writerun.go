@@ -136,7 +136,7 @@ func (s *Server) write(r *writeRun) error {
 	if err != nil {
 		return err
 	}
-	drafter, err := s.newDrafter(r.ctx, caller, cmp.Or(r.namespace, materializer.DefaultNamespace), r.table, mode, rowjson.AnyRow())
+	drafter, permit, err := s.newDrafter(r.ctx, caller, cmp.Or(r.namespace, materializer.DefaultNamespace), r.table, mode, rowjson.AnyRow())
 	if err != nil {
 		return err
 	}
@@ -153,6 +153,11 @@ func (s *Server) write(r *writeRun) error {
 	if len(batches) == 0 {
 		return nil
 	}
+	end, err := permit.Admit(r.ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
 	all, err := s.engine.WriteAll(r.ctx, batches, r.turn.proposal(true))
 	if err != nil {
 		return err

@@ -32,13 +32,19 @@ func (c *CatchUp) Wait(ctx context.Context) error {
 	if !c.Needed() {
 		return nil
 	}
+	err := catchUp(ctx, c.log.groups)
+	c.done.Store(err == nil)
+	return err
+}
+
+// catchUp is a barrier of some groups with the time limit and the error of Wait.
+func catchUp(ctx context.Context, groups []*group) error {
 	asking, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	_, err := c.log.Barrier(asking)
+	_, err := barrier(asking, groups)
 	if err != nil && errors.Is(asking.Err(), context.DeadlineExceeded) {
 		return problem.New(problem.Timeout, "this node could not catch up with the cluster in time").
 			WithHint("ask another node; writes need a majority of the nodes").Because(err)
 	}
-	c.done.Store(err == nil)
 	return err
 }

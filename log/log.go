@@ -139,6 +139,7 @@ type Log struct {
 	metrics     *metrics
 	maintenance *maintenance
 	space       *space
+	lease       lease
 
 	closing sync.Once
 	closed  error

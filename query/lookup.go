@@ -34,6 +34,24 @@ func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace,
 	if !ok {
 		return nil, nil, problem.New(problem.Forbidden, "the request has no caller")
 	}
+	_, t, may, err := e.tableFor(ctx, caller, a, namespace, table)
+	return t, may, err
+}
+
+// Writable is TableColumns for a write, which must check the permit before each batch.
+func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*materializer.Table, *materializer.ColumnRights, *policy.Permit, error) {
+	if err := e.refreshCatalog(ctx, &caller); err != nil {
+		return nil, nil, nil, err
+	}
+	c, t, may, err := e.tableFor(ctx, caller, a, namespace, table)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	return t, may, e.policies.Permit(c, caller, t, a), nil
+}
+
+// tableFor is TableColumns, and also returns the catalog that has decided.
+func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*materializer.Catalog, *materializer.Table, *materializer.ColumnRights, error) {
 	for caughtUp := false; ; caughtUp = true {
 		var may *materializer.ColumnRights
 		c := e.Materializer.Catalog()
@@ -44,7 +62,7 @@ func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace,
 			may, err = c.RequireSome(caller, a, t)
 		}
 		if err == nil || caughtUp || !e.Materializer.CatchUp(ctx, e.Log, err) {
-			return t, may, err
+			return c, t, may, err
 		}
 	}
 }

@@ -30,6 +30,11 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 			return err
 		}
 	}
+	if write.Needs(p.Statement) != 0 {
+		if err := e.refreshCatalog(ctx, &st.Caller); err != nil {
+			return err
+		}
+	}
 	switch x := p.Statement.(type) {
 	case parse.Select:
 		return e.reads.Run(ctx, st, p.Query, terms.Changes(), out)
@@ -54,6 +59,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		e.noteRefusal(st, p.Statement, err)
 		return err
 	}
+	e.awaitOutdatedWrites(ctx, p.Statement)
 	if sum.PlanCache = st.PlanCache; sum.Position.IsZero() {
 		sum.Position = e.Log.Position()
 	}

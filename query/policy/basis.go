@@ -27,7 +27,7 @@ func Repeat(ctx context.Context, attempt func() (valid bool)) error {
 			return err
 		}
 	}
-	return problem.New(problem.Serialization, "rows that the row policies had read were changed by others each of %d times", maxRebinds).
+	return problem.New(problem.Serialization, "the table, its rights or rows that its policies had read were changed by others each of %d times", maxRebinds).
 		WithHint("try again")
 }
 

@@ -23,9 +23,10 @@ type Engine struct {
 
 // shared is what an Engine has in common with those that In returns.
 type shared struct {
-	state *materializer.Materializer
-	log   *log.Log
-	turns *turn.Queues // of Write
+	state  *materializer.Materializer
+	log    *log.Log
+	turns  *turn.Queues // of Write
+	writes inFlight
 
 	mu      sync.RWMutex
 	version uint64 // of the catalog that what follows belongs to

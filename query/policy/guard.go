@@ -59,7 +59,11 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *materiali
 	err := Repeat(ctx, func() bool {
 		g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*materializer.Table]*bounds{}}
 		g.alone = reads && len(b.Mutations) == 1 && e.changes == nil
-		out, refused = g.run(e.state.Catalog(), b, reads, now)
+		catalog := e.state.Catalog()
+		out, refused = g.run(catalog, b, reads, now)
+		if errors.Is(refused, materializer.ErrDamaged) && catalog != e.state.Catalog() {
+			return false // a row may have a schema version that catalog lacks
+		}
 		if e.changes != nil { // checked when the transaction ends
 			e.relyOn(g.sets)
 			return true

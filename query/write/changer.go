@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -102,6 +103,9 @@ func (c *changer) bySearch(ctx context.Context, left *narrow.Rows) error {
 		return err
 	}
 	defer v.Close()
+	if c.permit.Outdated() || altered(v.Catalog(), c.table) {
+		return duck.ErrCatalogChanged
+	}
 	w := &writing{statement: c.statement, table: c.table, returning: c.returning}
 	c.search = expr.NewBudget(searchAllowance())
 	for row, err := range c.Changes().Rows(access.To(left, nil), v, false) {

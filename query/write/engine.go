@@ -96,12 +96,17 @@ func (o Once) Batch(c *call.Call) materializer.Batch {
 	return materializer.Batch{Caller: c.Caller.Name, IdempotencyKey: o.key(), Fingerprint: o.Fingerprint}
 }
 
-// statement is a running statement. It is immutable.
+// statement is a running statement. It is immutable once its table is resolved.
 type statement struct {
 	*Engine
 	call.Statement
 	Terms
-	out result.Sink
+	out    result.Sink
+	permit *policy.Permit // set by writable
+}
+
+func (e *Engine) start(st call.Statement, terms Terms, out result.Sink) *statement {
+	return &statement{Engine: e, Statement: st, Terms: terms, out: out}
 }
 
 // proposal is the batch of a statement. Its first mutations, silent in number, do not count as
@@ -125,9 +130,13 @@ func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.C
 // writable returns the table that a statement changes, or an error if the caller lacks one of the
 // rights that the statement needs on it or on its columns.
 func (s *statement) writable(name parse.TableName, st parse.Statement) (*materializer.Table, *materializer.ColumnRights, error) {
-	t, may, err := s.Writable(s.Materializer.Catalog(), name, Needs(st))
+	catalog, needs := s.Materializer.Catalog(), Needs(st)
+	t, may, err := s.Writable(catalog, name, needs)
 	if err != nil {
 		return nil, nil, err
+	}
+	if s.permit = s.Policies.Permit(catalog, s.Caller, t, needs); s.permit != nil && s.Transaction != nil {
+		s.Transaction.permits = append(s.Transaction.permits, s.permit)
 	}
 	return t, may, requireColumns(may, t.Schema(), st)
 }

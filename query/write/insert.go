@@ -51,7 +51,7 @@ func newInserter(s *statement, t *materializer.Table, st parse.Insert) (*inserte
 // Insert runs INSERT as one batch, so that it inserts all rows or none. If the terms allow steps,
 // the rows of a query take several batches.
 func (e *Engine) Insert(ctx context.Context, st call.Statement, terms Terms, insert parse.Insert, out result.Sink) error {
-	err := (&statement{e, st, terms, out}).insert(ctx, insert)
+	err := e.start(st, terms, out).insert(ctx, insert)
 	if problem.Is(err, problem.DuplicateKey) {
 		return problem.As(err).WithHint("INSERT ... ON CONFLICT DO UPDATE changes the row that is there")
 	}

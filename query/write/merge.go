@@ -42,7 +42,7 @@ type merger struct {
 
 // Merge runs MERGE as one batch, all or nothing.
 func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, merge parse.Merge, out result.Sink) error {
-	return (&statement{e, st, terms, out}).merge(ctx, merge)
+	return e.start(st, terms, out).merge(ctx, merge)
 }
 
 func (s *statement) merge(ctx context.Context, st parse.Merge) error {

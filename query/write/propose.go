@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -60,10 +59,9 @@ func tooLarge(err error, message string) error {
 }
 
 func (w *writing) write(ctx context.Context, b *proposal) error {
-	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves, CatchUp: w.CatchUp}
-	receipt, err := w.Policies.Write(ctx, w.Writer, w.Caller, &b.Batch, kind, w.Now)
+	receipt, err := w.send(ctx, b)
 	if err != nil {
-		return w.Materializer.Catalog().Redact(w.Caller, &b.Batch, err)
+		return err
 	}
 	w.Statements.WithLabelValues("write").Inc()
 	if w.Once.Note(receipt); receipt.Replayed {
@@ -139,7 +137,15 @@ func (w *writing) changed(ctx context.Context, c materializer.Change, place int)
 	if err := w.begin(); err != nil {
 		return err
 	}
-	values, err := w.returning.values(w.table, c, place)
+	raw := c.New
+	if c.Op == materializer.RowDeleted {
+		raw = c.Old
+	}
+	row, err := w.decodeChanged(raw)
+	if err != nil {
+		return err
+	}
+	values, err := w.returning.values(changedRow{Row: row, columns: len(w.table.Schema().Columns), change: c}, place)
 	if err != nil {
 		return err
 	}

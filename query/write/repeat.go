@@ -73,13 +73,14 @@ func (e *Engine) retry(ctx context.Context, s Script, x *Transaction) (*Transact
 func (e *Engine) attempt(ctx context.Context, s Script, w *materializer.Writer) (*Transaction, error) {
 	var x *Transaction
 	var err error
-	if changing := policy.Repeat(ctx, func() bool {
+	if changing := policy.Repeat(ctx, func() (valid bool) {
 		x = e.begin(s)
-		err = x.run(ctx, s)
-		return e.Policies.In(x.changes).TransactionValid(ctx)
+		valid, err = x.admit(ctx, x.run(ctx, s))
+		return valid
 	}); changing != nil {
 		return e.begin(s), changing
 	}
+	defer x.end()
 	if err == nil && !s.Rollback {
 		return e.commit(ctx, s, x, w)
 	}
@@ -112,7 +113,12 @@ func (e *Engine) commit(ctx context.Context, s Script, x *Transaction, w *materi
 		return x, nil
 	}
 	var err error
-	if x.receipt, err = w.Write(ctx, b); err != nil {
+	x.receipt, err = w.Write(ctx, b)
+	returning := slices.ContainsFunc(x.results, func(r heldResult) bool { return r.returning != nil })
+	if withheld := withhold(ctx, err, returning, x.permits...); withheld != nil {
+		return x, withheld
+	}
+	if err != nil {
 		return x, x.Blame(ctx, tooLarge(err, "the transaction is too large to be applied all or nothing; nothing was changed"))
 	}
 	e.Statements.WithLabelValues("write").Inc()

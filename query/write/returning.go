@@ -86,7 +86,7 @@ func changeFields(s *materializer.Schema) []expr.Field {
 // changedRow is a row with the columns that changeFields returns, followed by those of other
 // tables.
 type changedRow struct {
-	materializer.Row
+	expr.Row
 	columns int
 	change  materializer.Change
 	others  []expr.Value
@@ -120,17 +120,8 @@ func nameOf(n expr.Node) string {
 }
 
 // values evaluates the clause for the row after a change. For a delete it uses the row before it.
-func (r *returning) values(t *materializer.Table, c materializer.Change, place int) ([]expr.Value, error) {
-	raw := c.New
-	if c.Op == materializer.RowDeleted {
-		raw = c.Old
-	}
-	row, err := t.DecodeRow(raw)
-	if err != nil {
-		return nil, err
-	}
+func (r *returning) values(changed changedRow, place int) (_ []expr.Value, err error) {
 	values := make([]expr.Value, len(r.programs))
-	changed := changedRow{Row: row, columns: len(t.Schema().Columns), change: c}
 	if r.others != nil {
 		changed.others = r.others[place]
 	}

@@ -30,6 +30,9 @@ type Transaction struct {
 	held     int // size of the rows in results, in bytes
 	written  int // size of the rows and expressions in changes, in bytes
 
+	permits []*policy.Permit // of its statements
+	end     func()           // set by admit
+
 	lost    *materializer.Address     // a pinned row that another client has changed, or nil
 	receipt materializer.WriteReceipt // of COMMIT; if it is Replayed, the statements only read
 	preview *materializer.Preview     // of ROLLBACK

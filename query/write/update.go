@@ -28,7 +28,7 @@ const (
 // when the batch is applied: a row that no longer fulfils it is not changed. If the terms allow
 // steps, many rows take several batches.
 func (e *Engine) Update(ctx context.Context, st call.Statement, terms Terms, update parse.Update, out result.Sink) error {
-	return (&statement{e, st, terms, out}).update(ctx, update)
+	return e.start(st, terms, out).update(ctx, update)
 }
 
 func (s *statement) update(ctx context.Context, st parse.Update) error {
@@ -63,7 +63,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 
 // Delete runs DELETE. It finds and changes rows as Update does.
 func (e *Engine) Delete(ctx context.Context, st call.Statement, terms Terms, remove parse.Delete, out result.Sink) error {
-	return (&statement{e, st, terms, out}).delete(ctx, remove)
+	return e.start(st, terms, out).delete(ctx, remove)
 }
 
 func (s *statement) delete(ctx context.Context, st parse.Delete) error {
@@ -123,7 +123,7 @@ func (s *statement) isHeavy(t *materializer.Table, where expr.Node, e expectatio
 // consumers see. If the rows fit into one batch it is all or nothing. More rows take several steps,
 // except in a transaction or with an idempotency key.
 func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, truncate parse.Truncate, out result.Sink) error {
-	s := &statement{e, st, terms, out}
+	s := e.start(st, terms, out)
 	t, _, err := s.writable(truncate.Table, truncate)
 	if err != nil {
 		return err
@@ -137,8 +137,8 @@ func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, t
 		if terms.Transaction != nil || terms.Once.Key != "" {
 			return problem.As(err).WithHint("outside of a transaction and without an idempotency key, TRUNCATE deletes more than %d rows in several steps", maxAtomicRows)
 		}
-		terms.Steps = true
-		err = (&statement{e, st, terms, out}).removeAll(ctx, t)
+		s.Steps = true
+		err = s.removeAll(ctx, t)
 	}
 	if p := problem.As(err); p != nil && p.Kept != nil {
 		return p.WithHint("TRUNCATE took several steps and has deleted at least %d rows: run it again to delete the rest", *p.Kept)

@@ -1,0 +1,49 @@
+package query
+
+import (
+	"context"
+	"time"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// adminLeaseTimeout bounds how long the write of an administrator waits for the newest catalog.
+const adminLeaseTimeout = 2 * time.Second
+
+// refreshCatalog precedes the planning of a write. Afterwards the catalog has every change that
+// awaitOutdatedWrites has returned for, on any node. An administrator has no rights to lose, and goes
+// on if the cluster does not answer.
+func (e *Engine) refreshCatalog(ctx context.Context, caller *identity.Caller) error {
+	if !caller.Admin {
+		return e.Log.RenewLease(ctx)
+	}
+	if !e.Log.HasLease() {
+		ctx, cancel := context.WithTimeout(ctx, adminLeaseTimeout)
+		defer cancel()
+		_ = e.Log.RenewLease(ctx) // the proposal reports a cluster that does not answer
+	}
+	return nil
+}
+
+// awaitOutdatedWrites follows a statement that has succeeded. If that may have withdrawn rights, or
+// changed what a name or a default stands for, it waits until no write goes by the former catalog.
+func (e *Engine) awaitOutdatedWrites(ctx context.Context, statement parse.Statement) {
+	if outdatesWrites(statement) {
+		e.Log.AwaitLeases(ctx)
+		e.policies.AwaitWrites(ctx)
+	}
+}
+
+func outdatesWrites(statement parse.Statement) bool {
+	switch x := statement.(type) {
+	case parse.Grant:
+		return x.Revoke
+	case parse.GrantRole:
+		return x.Revoke
+	case parse.AlterTable, parse.DropTable, parse.DropSchema, parse.SetOwner, parse.AlterRole, parse.DropRole,
+		parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,181 @@
+package policy
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// Apply does not check rights. So a write compares the catalog that has authorized it with the newest
+// one just before it is proposed, and a statement that withdraws rights waits for the writes that are
+// past this check (AwaitWrites).
+
+// Permit records that a catalog has allowed a caller to write to a table. It is immutable. That of an
+// administrator is nil, which allows everything.
+type Permit struct {
+	engine  *Engine
+	catalog *materializer.Catalog
+	caller  identity.Caller
+	table   *materializer.Table
+	access  identity.Access
+}
+
+// Permit returns the permit of a caller who has the rights in a on t according to c.
+func (e *Engine) Permit(c *materializer.Catalog, caller identity.Caller, t *materializer.Table, a identity.Access) *Permit {
+	if caller.Admin {
+		return nil
+	}
+	return &Permit{engine: e, catalog: c, caller: caller, table: t, access: a}
+}
+
+// Outdated reports whether the write must be planned again, because the table's definition, grants or
+// policies, or the caller's rights on it, have changed. A grant that was revoked and restored counts.
+func (p *Permit) Outdated() bool {
+	if p == nil {
+		return false
+	}
+	c := p.engine.state.Catalog()
+	if c.Version() == p.catalog.Version() {
+		return false
+	}
+	t := c.TableByID(p.table.ID)
+	if t == nil || t.Revision != p.table.Revision {
+		return true
+	}
+	before, now := p.catalog.Rights(), c.Rights()
+	if before == now {
+		return false
+	}
+	return p.lost(c) || p.newlyLimited(c) || !slices.Equal(before.Policies(t.ID), now.Policies(t.ID)) || p.regranted(now)
+}
+
+// regranted reports whether a grant that the caller had on the table or its schema was replaced.
+func (p *Permit) regranted(now *rights.Rights) bool {
+	before := p.catalog.Rights()
+	for _, role := range before.RolesOf(&p.caller) {
+		for _, g := range before.Grants(role) {
+			on := g.On()
+			mine := on.Table == p.table.ID || on == rights.Object{Schema: p.table.Namespace}
+			if mine && !slices.Contains(now.Grants(role), g) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// lost reports whether c withholds a right that the write may need, on the table or on a column.
+func (p *Permit) lost(c *materializer.Catalog) bool {
+	t := c.TableByID(p.table.ID)
+	if t == nil || c.Version() == p.catalog.Version() {
+		return false
+	}
+	before, now := p.catalog.Rights(), c.Rights()
+	missing := p.access &^ now.On(&p.caller, t.Namespace, t.ID)
+	if before.On(&p.caller, p.table.Namespace, t.ID)&missing != 0 {
+		return true
+	}
+	had, _ := before.OnColumns(&p.caller, p.table.Namespace, t.ID)
+	has, _ := now.OnColumns(&p.caller, t.Namespace, t.ID)
+	return slices.ContainsFunc(t.Schema().Columns, func(column materializer.Column) bool {
+		return had[column.ID]&missing&^has[column.ID] != 0
+	})
+}
+
+// newlyLimited reports whether c subjects the caller to row policies that did not apply before.
+func (p *Permit) newlyLimited(c *materializer.Catalog) bool {
+	return c.HasPoliciesFor(p.caller, p.table) && !p.catalog.HasPoliciesFor(p.caller, p.table)
+}
+
+// Begin precedes the last check of a write, which is Outdated or Check. Call end when the write is
+// applied or given up. The error is that of log.Log.RenewLease.
+func (p *Permit) Begin(ctx context.Context) (end func(), err error) {
+	if p == nil {
+		return func() {}, nil
+	}
+	if err := p.engine.log.RenewLease(ctx); err != nil {
+		return nil, err
+	}
+	return p.engine.writes.begin(), nil
+}
+
+// Check is for a write that cannot be planned again. It returns a *problem.Error Forbidden if the
+// caller has lost a right. Guard applies the newest policies anyway.
+func (p *Permit) Check() error {
+	if p == nil || !p.lost(p.engine.state.Catalog()) {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "permission denied for table %s", p.table.QualifiedName()).
+		WithHint("a privilege was revoked while the request ran")
+}
+
+// Admit is Begin followed by Check.
+func (p *Permit) Admit(ctx context.Context) (end func(), err error) {
+	if end, err = p.Begin(ctx); err != nil {
+		return nil, err
+	}
+	if err := p.Check(); err != nil {
+		end()
+		return nil, err
+	}
+	return end, nil
+}
+
+// Overtaken reports whether a write that has reached the log may have met rows that the caller must
+// not see. That needs a cluster: a statement on another node does not wait for the writes of this one.
+// The error is that of log.Log.RenewLease.
+func (p *Permit) Overtaken(ctx context.Context) (bool, error) {
+	if p == nil || !p.engine.log.NewCatchUp().Needed() {
+		return false, nil
+	}
+	if err := p.engine.log.RenewLease(ctx); err != nil { // the table may be in another group than the rights
+		return false, err
+	}
+	c := p.engine.state.Catalog()
+	return p.lost(c) || p.newlyLimited(c), nil
+}
+
+// AwaitWrites returns when the writes that have called Permit.Begin so far have ended, or when ctx ends.
+func (e *Engine) AwaitWrites(ctx context.Context) {
+	for _, done := range e.writes.all() {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// inFlight has a channel for each write between its last check and its end.
+type inFlight struct {
+	mu   sync.Mutex
+	done map[chan struct{}]bool
+}
+
+func (f *inFlight) begin() (end func()) {
+	done := make(chan struct{})
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.done == nil {
+		f.done = map[chan struct{}]bool{}
+	}
+	f.done[done] = true
+	return func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.done, done)
+		close(done)
+	}
+}
+
+func (f *inFlight) all() []chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Collect(maps.Keys(f.done))
+}

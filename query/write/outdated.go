@@ -1,0 +1,126 @@
+package write
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// The catalog may change between the planning of a write and its place in the log.
+
+// send writes a batch if the caller is still allowed to. If the plan is outdated and the statement
+// has written nothing yet, the error is duck.ErrCatalogChanged.
+func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.WriteReceipt, err error) {
+	end, err := w.permit.Begin(ctx)
+	if err != nil {
+		return receipt, err
+	}
+	defer end()
+	if w.sum.Batches == 0 && w.permit.Outdated() {
+		return receipt, duck.ErrCatalogChanged
+	}
+	if err := w.permit.Check(); err != nil {
+		return receipt, err
+	}
+	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves, CatchUp: w.CatchUp}
+	receipt, err = w.Policies.Write(ctx, w.Writer, w.Caller, &b.Batch, kind, w.Now)
+	if withheld := withhold(ctx, err, w.returning != nil, w.permit); withheld != nil {
+		return receipt, withheld
+	}
+	return receipt, w.Materializer.Catalog().Redact(w.Caller, &b.Batch, err)
+}
+
+// withhold returns an error that replaces the outcome of a write if that may show rows which the
+// caller has lost the right to see, else nil. err is that of the write.
+func withhold(ctx context.Context, err error, returning bool, permits ...*policy.Permit) error {
+	_, refused := errors.AsType[*materializer.Refusal](err)
+	if !refused && (err != nil || !returning) {
+		return nil
+	}
+	for _, permit := range permits {
+		overtaken, err := permit.Overtaken(ctx)
+		if err != nil {
+			return err
+		}
+		if !overtaken {
+			continue
+		}
+		p := problem.New(problem.Forbidden, "privileges or row policies were changed while the write was in progress")
+		if refused {
+			return p
+		}
+		return p.WithHint("this error does not undo the write; its rows are not returned")
+	}
+	return nil
+}
+
+// altered reports whether c has another schema version of t than the one that was planned with.
+func altered(c *materializer.Catalog, t *materializer.Table) bool {
+	now := c.TableByID(t.ID)
+	return now != nil && now.Schema().Version != t.Schema().Version
+}
+
+// admit is the last check of a transaction whose statements have ended with failed. It reports whether
+// they need not run again. Then x.end must be called when the transaction is committed or given up.
+func (x *Transaction) admit(ctx context.Context, failed error) (valid bool, err error) {
+	x.end = func() {}
+	if len(x.permits) > 0 {
+		end, err := x.permits[0].Begin(ctx)
+		if err != nil {
+			return true, err
+		}
+		x.end = end
+	}
+	c, undecoded := x.state.Catalog(), errors.Is(failed, materializer.ErrDamaged)
+	misplanned := func(r heldResult) bool { return r.write && (undecoded || r.returning != nil) && altered(c, r.table) }
+	valid = !slices.ContainsFunc(x.permits, (*policy.Permit).Outdated) && !slices.ContainsFunc(x.results, misplanned) &&
+		x.policies.In(x.changes).TransactionValid(ctx)
+	if !valid {
+		x.end()
+	}
+	return valid, failed
+}
+
+// decodeChanged decodes a row that a write has changed, with the columns of t. Apply uses the newest
+// schema, so the row may be of a later version. Columns that were dropped since are then NULL.
+func (w *writing) decodeChanged(raw []byte) (expr.Row, error) {
+	t := w.table
+	row, err := t.DecodeRow(raw)
+	if err == nil {
+		return &row, nil
+	}
+	now := w.Materializer.Catalog().TableByID(t.ID)
+	if now == nil {
+		return nil, problem.New(problem.UnknownTable, "table %s was dropped after the write", t.QualifiedName())
+	}
+	if row, err = now.DecodeRow(raw); err != nil {
+		return nil, err
+	}
+	values := make(valueRow, len(t.Schema().Columns))
+	for i, c := range t.Schema().Columns {
+		place := slices.IndexFunc(now.Schema().Columns, func(n materializer.Column) bool { return n.ID == c.ID })
+		if place < 0 {
+			continue
+		}
+		if values[i] = row.Column(place); values[i].IsNull() || now.Schema().Columns[place].Type.Equal(c.Type) {
+			continue
+		}
+		if values[i], err = expr.CastValue(values[i], c.Type); err != nil {
+			return nil, problem.New(problem.OutOfRange, "a column of %s was widened during the write, and RETURNING has its former type", t.QualifiedName()).
+				WithHint("this error does not undo the write")
+		}
+	}
+	return values, nil
+}
+
+// valueRow is a decoded row.
+type valueRow []expr.Value
+
+// Column implements expr.Row.
+func (r valueRow) Column(i int) expr.Value { return r[i] }
