@@ -83,12 +83,20 @@ func etagOf(version log.Offset) string { return `"` + strconv.FormatUint(uint64(
 const latest = "latest"
 
 // position parses a token that a client gave and waits until it is readable here; empty is the zero
-// position.
+// position. What was applied during the wait may have revoked the caller's credentials.
 func (s *Server) position(ctx context.Context, token string) (log.Position, error) {
-	switch token {
-	case "":
+	if token == "" {
 		return log.Position{}, nil
-	case latest:
+	}
+	p, err := s.reach(ctx, token)
+	if caller, _ := identity.FromContext(ctx); err == nil && caller.Login != (identity.Login{}) {
+		_, err = s.auth.Renew(caller)
+	}
+	return p, err
+}
+
+func (s *Server) reach(ctx context.Context, token string) (log.Position, error) {
+	if token == latest {
 		return s.log.Barrier(ctx)
 	}
 	p, err := log.ParsePosition(token)

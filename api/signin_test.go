@@ -7,10 +7,28 @@ import (
 
 	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
 // TestSignIn sends requests to a server where everybody signs in.
+func TestWaitingForAPositionChecksTheCallerAgain(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql("CREATE USER ann")
+	ann, err := s.options.Auth.Renew(identity.Caller{Name: "ann"})
+	must(t, err)
+	ctx := identity.NewContext(t.Context(), ann)
+	before, err := s.server.position(ctx, latest)
+	must(t, err)
+	s.sql("DROP USER ann")
+	for _, token := range []string{latest, before.String()} {
+		if _, err := s.server.position(ctx, token); !problem.Is(err, problem.Unauthorized) {
+			t.Errorf("at_least=%s: %v", token, err)
+		}
+	}
+}
+
 func TestSignIn(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
