@@ -92,6 +92,8 @@ func TestStatementsThatAreTooDeep(t *testing.T) {
 		common + " FROM c0": problem.Unsupported,
 		"SELECT json_contains(repeat('[', 200000) || repeat(']', 200000), '1')": problem.InvalidValue,
 		"SELECT json_extract('{}', '$' || repeat('.**', 100000))":               problem.InvalidValue,
+		"SELECT variant_normalize(1::VARIANT) IS NULL":                          problem.Forbidden, // it recurses without a limit
+		"SELECT variant_contains(1::VARIANT, 1::VARIANT)":                       problem.Forbidden,
 		"SELECT json_set('{}', '$' || repeat('.a', 5000), '1')":                 problem.InvalidValue,
 	} {
 		if _, err := s.run(sql); !problem.Is(err, want) {
