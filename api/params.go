@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -29,11 +30,21 @@ func sqlParams(raw []json.RawMessage) ([]expr.Value, error) {
 			p.Message = fmt.Sprintf("parameter $%d: %s", i+1, p.Message)
 			return nil, &p
 		}
-		if params[i] = v; v.Kind() == expr.List {
-			params[i] = v.WithDocument(string(bytes.TrimSpace(r)))
+		var document bytes.Buffer
+		if params[i] = v; v.Kind() == expr.List && respellsNumbers(v) && json.Compact(&document, r) == nil {
+			params[i] = v.WithDocument(document.String())
 		}
 	}
 	return params, nil
+}
+
+// respellsNumbers reports whether a list may write its elements differently from the array that it
+// was read from. Other lists become the same JSON as in earlier releases, so they equal stored values.
+func respellsNumbers(v expr.Value) bool {
+	if v.Kind() == expr.List {
+		return slices.ContainsFunc(v.List(), respellsNumbers)
+	}
+	return v.Kind() == expr.Decimal || v.Kind() == expr.Double
 }
 
 // param reads a value that is within depth arrays.

@@ -27,6 +27,21 @@ func bindParams(s *parse.SimpleSelect, params []expr.Value) (*parse.SimpleSelect
 	return bound, failed
 }
 
+// widened applies expr.Widen to the expressions of s that are about one row. The groups of a result
+// stay as they are written, because its other expressions repeat them.
+func widened(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field) *parse.SimpleSelect {
+	widen := func(n expr.Node) expr.Node {
+		return expr.Widen(n, params, fields, func(n expr.Node) (expr.Node, error) { return expr.Bind(n, params) })
+	}
+	wide := mapExpressions(s, widen)
+	if r := s.Result; r != nil && len(r.GroupBy) > 0 {
+		kept := *r
+		kept.Aggregates = wide.Result.Aggregates
+		wide.Items, wide.Result = s.Items, &kept
+	}
+	return wide
+}
+
 // mapExpressions returns a copy of s in which each expression is replaced by what f returns for it.
 func mapExpressions(s *parse.SimpleSelect, f func(expr.Node) expr.Node) *parse.SimpleSelect {
 	replace := func(n *expr.Node) {

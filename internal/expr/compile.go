@@ -108,7 +108,7 @@ func Bind(n Node, params []Value) (Node, error) {
 		if p.document {
 			return asDocument(Literal{Value: params[p.Number-1]})
 		}
-		return Literal{Value: params[p.Number-1]}
+		return Literal{Value: occurrence(params[p.Number-1])}
 	})
 	if failed != nil {
 		return nil, failed
@@ -431,6 +431,10 @@ func (c *compiler) castTo(x operand, to Type) (operand, error) {
 	}
 	if err := c.budget.Spend(CastCost(x.val, to)); err != nil {
 		return operand{}, err
+	}
+	if document, ok := x.val.Document(); ok && to.Kind == JSON {
+		c.marks.documents = append(c.marks.documents, x.val.list)
+		return folded(document, to, x), nil
 	}
 	v, err := castMode(x.val, x.typ, to, c.casting(x.typ, to))
 	if err != nil {

@@ -122,6 +122,7 @@ func (c *compiler) bindFilter(n Node) (operand, error) {
 		if err != nil {
 			return operand{}, err
 		}
+		c.marks.truth = c.marks.truth || cond.typ.Kind != Bool && cond.typ.Kind != Null
 		return c.castTo(cond, typeOf(Bool))
 	}
 	if c.depth++; c.depth > maxDepth {

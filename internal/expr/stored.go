@@ -15,6 +15,9 @@ const (
 type marks struct {
 	dates bool // it casts texts of rows to dates or timestamps
 	casts bool // it has a cast of owncast.go, or sqrt
+	truth bool // it is a filter that takes a number or a text as a condition
+
+	documents []*[]Value // see withDocuments
 }
 
 // ToStore returns n, of which p was compiled, as it is to be stored: CompileStored makes a program
@@ -26,12 +29,16 @@ func (f Filter) ToStore(n Node) Node {
 	var all marks
 	for _, p := range f {
 		all.dates, all.casts = all.dates || p.marks.dates, all.casts || p.marks.casts
+		all.documents = append(all.documents, p.marks.documents...)
+	}
+	if len(f) == 1 && f[0].marks.truth { // CompileStored casts only the operands of AND and OR
+		n = Cast{X: n, Type: typeOf(Bool)}
 	}
 	return all.on(n)
 }
 
 func (m marks) on(n Node) Node {
-	switch {
+	switch n = withDocuments(n, m.documents); {
 	case n != nil && m.casts:
 		return Call{Name: withOwnCasts, Args: []Node{n}}
 	case n != nil && m.dates:

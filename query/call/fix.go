@@ -16,6 +16,11 @@ func (c *Call) Fix(n expr.Node) (expr.Node, error) {
 	return c.FixCalls(bound)
 }
 
+// Widen is expr.Widen with the parameters of the call. It comes before Fix.
+func (c *Call) Widen(n expr.Node, fields []expr.Field) expr.Node {
+	return expr.Widen(n, c.Params, fields, c.Fix)
+}
+
 // FixCalls is Fix for an expression whose parameters are bound.
 func (c *Call) FixCalls(n expr.Node) (expr.Node, error) {
 	var failed error
@@ -48,7 +53,7 @@ func (c *Call) Constant(n expr.Node) (expr.Value, error) {
 
 // ConstantWithin is Constant for expressions that share a budget.
 func (c *Call) ConstantWithin(b *expr.Budget, n expr.Node) (expr.Value, error) {
-	fixed, err := c.Fix(n)
+	fixed, err := c.Fix(c.Widen(n, nil))
 	if err != nil {
 		return expr.Value{}, err
 	}

@@ -3,6 +3,7 @@ package duck
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
@@ -40,6 +41,9 @@ func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []
 	if err != nil {
 		v = params[n-1] // the statement casts it, and may turn the failure into NULL
 	}
+	if document, ok := v.Document(); ok && takesJSON(stmt, place) && usedOnce(sql, n) {
+		v = document
+	}
 	cv, err := newValue(v, expr.CommonType(v))
 	if err != nil {
 		return problem.New(problem.InvalidValue, "parameter $%d cannot be used in a query: %v", n, err)
@@ -49,6 +53,21 @@ func bindOne(stmt capi.PreparedStatement, sql string, place capi.IdxT, params []
 		return fmt.Errorf("bind parameter %d", n)
 	}
 	return nil
+}
+
+// takesJSON reports whether the statement determines that a parameter is JSON.
+func takesJSON(stmt capi.PreparedStatement, place capi.IdxT) bool {
+	t := capi.ParamLogicalType(stmt, place)
+	if t.Ptr == nil {
+		return false
+	}
+	defer capi.DestroyLogicalType(&t)
+	return capi.LogicalTypeGetAlias(t) == "JSON"
+}
+
+// usedOnce reports whether a parameter has one place. DuckDB's type need not hold for the others.
+func usedOnce(sql string, number int) bool {
+	return len(slices.DeleteFunc(parse.Parameters(sql), func(p parse.Parameter) bool { return p.Number != number })) <= 1
 }
 
 func parameterNumber(name string) (int, error) {

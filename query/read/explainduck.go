@@ -52,6 +52,14 @@ func (p *duckProfile) plan() []duckOperator {
 // from statistics of all rows: it leaves out a condition that every row fulfils, and reads nothing if
 // none can.
 func (e *Engine) explainDuck(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, analyze bool, x *Explanation) error {
+	before := *x
+	return p.withIntegers(st, func(st call.Statement) error {
+		*x = before
+		return e.explainOnce(ctx, st, p, changes, analyze, x)
+	})
+}
+
+func (e *Engine) explainOnce(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, analyze bool, x *Explanation) error {
 	word := "EXPLAIN (FORMAT JSON) "
 	if analyze {
 		word = "EXPLAIN (ANALYZE, FORMAT JSON) "

@@ -32,12 +32,17 @@ func (p *planner) listParameters() {
 		_, _, end := parse.QualifiedName(p.Text, read.At)
 		before := strings.TrimSpace(p.Text[:read.At])
 		op, x, ok := quantifiedAt(p.Text, end)
+		equality := op == "=" || op == "<>" || op == "!="
 		switch {
 		case !ok || strings.HasSuffix(before, "||"):
 		case numbers[x.Start] > 0 && parse.TokenAt(p.Text, x.End).IsSymbol(")"):
 			t := p.typeOfRead(read)
-			p.convertParameter(numbers[x.Start], expr.Type{Kind: expr.List, Elem: &t})
-		case (op == "=" || op == "<>" || op == "!=") && strings.TrimRight(before, "+-*/%^&|<=>~#@") == before:
+			if t.Kind == expr.Null || t.Kind == expr.Text && !equality {
+				p.convertParameter(numbers[x.Start], expr.Type{Kind: expr.Text})
+			} else {
+				p.convertParameter(numbers[x.Start], expr.Type{Kind: expr.List, Elem: &t})
+			}
+		case equality && strings.TrimRight(before, "+-*/%^&|<=>~#@") == before:
 			p.convertElements(arrayElements(p.Text, x), numbers, p.typeOfRead(read))
 		}
 	}
@@ -54,32 +59,99 @@ func (p *planner) convertParameter(n int, t expr.Type) {
 	p.plan.lists[n] = t
 }
 
-// documentParameters notes the parameters that are cast to JSON wherever they occur.
+// documentParameters notes the parameters that are JSON wherever they occur: cast to it, or compared
+// with a JSON column. A test for NULL does not count.
 func (p *planner) documentParameters() {
-	cast := map[int]bool{}
+	compared := p.comparedWithJSON()
+	all := map[int]bool{}
 	for _, a := range parse.Parameters(p.Text) {
-		t := parse.TokenAt(p.Text, a.End)
-		casts := t.Is("as") || t.IsSymbol(":")
-		for t = parse.TokenAt(p.Text, t.End); t.IsSymbol(":"); {
-			t = parse.TokenAt(p.Text, t.End)
+		next := parse.TokenAt(p.Text, a.End)
+		if test := parse.TokenAt(p.Text, next.End); next.Is("is") &&
+			(test.Is("null") || test.Is("not") && parse.TokenAt(p.Text, test.End).Is("null")) {
+			continue
 		}
-		next := parse.TokenAt(p.Text, t.End)
-		if parse.TokenAt(p.Text, a.End).Is("as") { // it may be an alias
-			casts = strings.HasSuffix(strings.ToLower(strings.TrimRight(p.Text[:a.At], "( \t\r\n")), "cast")
-		}
-		all, seen := cast[a.Number]
-		cast[a.Number] = (all || !seen) && casts && (t.Is("json") || t.Is("jsonb")) && !next.IsSymbol("[")
+		others, seen := all[a.Number]
+		all[a.Number] = (others || !seen) && (compared[a.End] || castsToJSON(p.Text, a))
 	}
-	for n, all := range cast {
-		if all {
+	for n, is := range all {
+		if is {
 			p.convertParameter(n, expr.Type{Kind: expr.JSON})
 		}
 	}
 }
 
+// castsToJSON reports whether a parameter, which may be in parentheses, is cast to JSON.
+func castsToJSON(text string, a parse.Parameter) bool {
+	const blank = " \t\r\n"
+	before, t := strings.TrimRight(text[:a.At], blank), parse.TokenAt(text, a.End)
+	for t.IsSymbol(")") && strings.HasSuffix(before, "(") {
+		before, t = strings.TrimRight(before[:len(before)-1], blank), parse.TokenAt(text, t.End)
+		if endsWithFunction(before) {
+			return false
+		}
+	}
+	casts := t.IsSymbol(":")
+	if t.Is("as") { // it may be an alias
+		before = strings.TrimRight(before, "("+blank)
+		casts = strings.EqualFold(before[max(0, len(before)-4):], "cast")
+	}
+	for t = parse.TokenAt(text, t.End); t.IsSymbol(":"); {
+		t = parse.TokenAt(text, t.End)
+	}
+	return casts && (t.Is("json") || t.Is("jsonb")) && !parse.TokenAt(text, t.End).IsSymbol("[")
+}
+
+// endsWithFunction reports whether a parenthesis after text may begin the arguments of a call.
+func endsWithFunction(text string) bool {
+	word := strings.ToLower(text[strings.LastIndexAny(text, " \t\r\n(,=<>")+1:])
+	return !slices.Contains([]string{"", "select", "where", "and", "or", "when", "then", "else", "from"}, word)
+}
+
+// comparedWithJSON returns where the parameters end that are compared with a JSON column, as in
+// j = $1 and $1 = j.
+func (p *planner) comparedWithJSON() map[int]bool {
+	const blank = " \t\r\n"
+	ends := map[int]bool{}
+	isWhole := func(end int) bool {
+		t := parse.TokenAt(p.Text, end)
+		return t.Kind != parse.TokenSymbol || t.IsSymbol(")") || t.IsSymbol(",") || t.IsSymbol(";")
+	}
+	for _, read := range p.Reads(p.columnNames) {
+		if read.At < 0 || read.Shadowed {
+			continue
+		}
+		_, _, end := parse.QualifiedName(p.Text, read.At)
+		op, right := comparisonAt(p.Text, end)
+		before := strings.TrimRight(p.Text[:read.At], blank)
+		left := strings.TrimRight(before, "<=>!")
+		onRight := op != "" && right.Kind == parse.TokenParam && isWhole(right.End)
+		onLeft := left != before && isWhole(end)
+		if !onRight && !onLeft || p.typeOfRead(read).Kind != expr.JSON {
+			continue
+		}
+		if onRight {
+			ends[right.End] = true
+		}
+		if onLeft {
+			ends[len(strings.TrimRight(left, blank))] = true
+		}
+	}
+	return ends
+}
+
+// comparisonAt returns the comparison operator with which text continues at from, or "", and the
+// token after it.
+func comparisonAt(text string, from int) (op string, next parse.Token) {
+	t := parse.TokenAt(text, from)
+	for t.Kind == parse.TokenSymbol && strings.Contains("<=>!", t.Text) {
+		op, t = op+t.Text, parse.TokenAt(text, t.End)
+	}
+	return op, t
+}
+
 // convertElements converts the strings and parameters of an array to the type t.
 func (p *planner) convertElements(elements []parse.Token, numbers map[int]int, t expr.Type) {
-	if t.Kind == expr.Text || t.Kind == expr.JSON || t.Kind == expr.List {
+	if t.Kind == expr.Null || t.Kind == expr.Text || t.Kind == expr.JSON || t.Kind == expr.List {
 		return
 	}
 	for _, e := range elements {
@@ -110,30 +182,29 @@ func arrayElements(text string, t parse.Token) (elements []parse.Token) {
 // quantifiedAt reports whether text continues at from with a comparison and ANY(x) or ALL(x). It
 // returns the comparison and the first token of x.
 func quantifiedAt(text string, from int) (op string, x parse.Token, ok bool) {
-	t := parse.TokenAt(text, from)
-	for t.Kind == parse.TokenSymbol && strings.Contains("<=>!", t.Text) {
-		op, t = op+t.Text, parse.TokenAt(text, t.End)
-	}
+	op, t := comparisonAt(text, from)
 	if !t.Is("any") && !t.Is("some") && !t.Is("all") {
 		return "", x, false
 	}
 	return op, parse.TokenAt(text, parse.TokenAt(text, t.End).End), true
 }
 
-// typeOfRead returns the type of a column of a table or view, or TEXT if package expr does not have it.
+// typeOfRead returns the type of a column of a table or view, or none if package expr lacks it.
 func (p *planner) typeOfRead(read shape.Read) expr.Type {
 	names, _, _ := p.tableName(read.Table)
 	namespace, name := p.inNamespace(names)
 	if v := p.catalog.StoredView(namespace, name); v != nil {
-		if t, err := expr.ParseType(v.Columns[slices.Index(v.ColumnNames(), read.Column)].Type); err == nil {
-			return t
+		if i := slices.Index(v.ColumnNames(), read.Column); i >= 0 {
+			if t, err := expr.ParseType(v.Columns[i].Type); err == nil {
+				return t
+			}
 		}
 	} else if t, err := p.catalog.Table(namespace, name); err == nil {
 		if place, ok := t.Schema().Column(read.Column); ok {
 			return t.Schema().Columns[place].Type.Plain()
 		}
 	}
-	return expr.Type{Kind: expr.Text}
+	return expr.Type{}
 }
 
 // typedLists returns the parameters with the conversions that listParameters has noted. A value
@@ -147,7 +218,7 @@ func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 		case n < 1 || n > len(params):
 		case t.Kind == expr.JSON:
 			params[n-1], _ = params[n-1].Document()
-		case holdsTexts(params[n-1], t):
+		case adapts(params[n-1], t):
 			if v, err := expr.CastInput(params[n-1], t); err == nil {
 				params[n-1] = v
 			}
@@ -156,11 +227,16 @@ func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 	return params
 }
 
-// holdsTexts reports whether v is a text, or a list of texts, where t has another type.
-func holdsTexts(v expr.Value, t expr.Type) bool {
+// adapts reports whether v is a text, or a list of texts, where t has another type, or a list of
+// integers where t has texts.
+func adapts(v expr.Value, t expr.Type) bool {
 	if t.Kind != expr.List {
 		return t.Kind != expr.Text && v.Kind() == expr.Text
 	}
-	isText := func(v expr.Value) bool { return v.Kind() == expr.Text }
-	return t.Elem.Kind != expr.Text && v.Kind() == expr.List && slices.ContainsFunc(v.List(), isText)
+	return v.Kind() == expr.List && slices.ContainsFunc(v.List(), func(e expr.Value) bool {
+		if t.Elem.Kind == expr.Text {
+			return e.Kind().IsInteger()
+		}
+		return e.Kind() == expr.Text
+	})
 }

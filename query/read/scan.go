@@ -184,7 +184,7 @@ func (p *Plan) filter(c *call.Call, seen sight, s scan) narrow.Filter {
 func (p *Plan) condition(c *call.Call, s scan) expr.Node {
 	where, known := p.withLiterals(s.where)
 	hidden := p.hidesTime(where)
-	where, err := c.Fix(where)
+	where, err := c.Fix(c.Widen(where, s.table.Fields()))
 	if !known || hidden || err != nil {
 		return nil
 	}

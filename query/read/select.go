@@ -134,8 +134,10 @@ func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, cha
 	if err := p.misread(st.Call); err != nil {
 		return err
 	}
-	return e.retrying(ctx, p, out, func(out result.Sink, own duck.Quota) error {
-		return e.overSnapshot(ctx, st.Within(own), p, changes, out)
+	return p.withIntegers(st, func(st call.Statement) error {
+		return e.retrying(ctx, p, out, func(out result.Sink, own duck.Quota) error {
+			return e.overSnapshot(ctx, st.Within(own), p, changes, out)
+		})
 	})
 }
 

@@ -130,7 +130,7 @@ func (p *Plan) behind(ctx context.Context, c *call.Call, snap *snapshot, s scan,
 // evaluate these first, which lets it skip row groups.
 func (p *Plan) harmless(c *call.Call, s scan) []string {
 	where, known := p.withLiterals(s.where)
-	where, err := c.Fix(where)
+	where, err := c.Fix(c.Widen(where, s.table.Fields()))
 	if !known || err != nil {
 		return nil
 	}

@@ -96,7 +96,7 @@ func (e *Engine) newStateRead(ctx context.Context, c *call.Call, k *statePlan, c
 	}
 	r := &stateRead{statePlan: k, columns: k.columns, most: -1, seen: &seen, room: c.RowLimit()}
 	r.budget.Reset(expr.AllowanceOf(expr.DefaultSteps))
-	where, err := c.Fix(k.where)
+	where, err := c.Fix(c.Widen(k.where, k.table.Fields()))
 	if err != nil {
 		return nil, err
 	}

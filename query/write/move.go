@@ -48,8 +48,9 @@ func (m *mover) assign(computed []int, place int, set parse.Set) []int {
 			m.given[place] = nil
 			return computed
 		}
-		if _, err := m.Constant(set.Value); !needsQuery(err) {
-			m.given[place] = set.Value
+		value := expr.ForColumn(set.Value, m.schema.Columns[place].Type)
+		if _, err := m.Constant(value); !needsQuery(err) {
+			m.given[place] = value
 			return computed
 		}
 	}

@@ -54,7 +54,7 @@ func (p *patcher) add(set parse.Set, excluded bool) error {
 	if n == nil {
 		n = defaultNode(s.Columns[place])
 	}
-	bound, err := expr.Bind(n, p.Params)
+	bound, err := expr.Bind(p.Widen(n, fieldsOf(s, excluded)), p.Params)
 	if err != nil {
 		return err
 	}
@@ -166,11 +166,12 @@ func defaultNode(c materializer.Column) expr.Node {
 
 // condition binds the parameters of a WHERE clause and compiles it.
 func (s *statement) condition(t *materializer.Table, where expr.Node, excluded bool) (expr.Node, expr.Filter, error) {
-	fixed, err := s.Fix(where)
+	fields := fieldsOf(t.Schema(), excluded)
+	fixed, err := s.Fix(s.Widen(where, fields))
 	if err != nil {
 		return nil, nil, err
 	}
-	filter, err := expr.CompileWhere(fixed, fieldsOf(t.Schema(), excluded))
+	filter, err := expr.CompileWhere(fixed, fields)
 	if err == nil {
 		err = filter.Misread()
 	}

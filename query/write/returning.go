@@ -55,7 +55,7 @@ func (s *statement) returningWith(t *materializer.Table, items []parse.SelectIte
 }
 
 func (r *returning) add(s *statement, n expr.Node, alias string) error {
-	fixed, err := s.Fix(n)
+	fixed, err := s.Fix(s.Widen(n, r.fields))
 	if err != nil {
 		return err
 	}

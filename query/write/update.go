@@ -41,7 +41,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 	if st.Search.Beyond != nil || moves {
 		return s.search(ctx, t, search)
 	}
-	where, e, err := s.expected(st.Where)
+	where, e, err := s.expected(s.Widen(st.Where, changeFields(t.Schema())))
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 	if st.Search.Beyond != nil {
 		return s.search(ctx, t, search)
 	}
-	where, e, err := s.expected(st.Where)
+	where, e, err := s.expected(s.Widen(st.Where, changeFields(t.Schema())))
 	if err != nil {
 		return err
 	}

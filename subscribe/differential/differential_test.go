@@ -25,13 +25,14 @@ func TestOneMeaning(t *testing.T) {
 	run("topic", c.topic)
 	run("writes", c.exactWrites)
 	run("list parameters", c.listParameters)
+	run("parameters", c.parameters)
 	run("older view", c.olderView)
 	run("cases", func(t *testing.T) {
 		for _, column := range columns {
 			c.compare(expression{symbol: column.symbol, text: column.name}, false)
 		}
 		for _, e := range readCases(t) {
-			if !c.compare(e, true) {
+			if !c.compare(e.withAllParams(), true) {
 				t.Errorf("%s has no value", e.text)
 			}
 		}
@@ -50,8 +51,12 @@ func TestOneMeaning(t *testing.T) {
 			if rng.IntN(5) < 2 {
 				symbol = symbols[rng.IntN(len(symbols))]
 			}
+			e := g.draw(rng, symbol, 1+rng.IntN(4))
+			if n%3 != 0 {
+				e = e.withAllParams()
+			}
 			// Writes take most of the time.
-			if c.compare(g.draw(rng, symbol, 1+rng.IntN(4)), n%8 == 0) {
+			if c.compare(e, n%8 == 0) {
 				compared++
 			}
 		}

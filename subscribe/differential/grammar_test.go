@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -36,6 +37,8 @@ var (
 	// recursive matches the holes for expressions, as opposed to constants and words.
 	recursive  = regexp.MustCompile(`\{(bool|int|dec|quotient|float|text|blob|date|ts|tz|json|ints)[ }]`)
 	annotation = regexp.MustCompile(` -- ([a-z-]+)$`)
+	// castsToNumeric matches a cast whose scale comes from a literal, which a parameter is not.
+	castsToNumeric = regexp.MustCompile(`(?i)^(::| AS )(numeric|decimal)`)
 )
 
 // readLines returns the lines of a file in testdata, without comments and empty lines.
@@ -117,7 +120,7 @@ func (g *generator) expand(symbol string, precedence, depth int) (text, withPara
 		}
 		inner, innerParams := g.expand(r.text[m[4]:m[5]], least, depth-1-g.IntN(2))
 		if m[3] > m[2] && g.IntN(2) == 0 {
-			innerParams = g.parameter(inner)
+			innerParams = g.result.parameter(inner)
 		}
 		text += r.text[last:m[0]] + inner
 		withParams += r.text[last:m[0]] + innerParams
@@ -146,7 +149,7 @@ func (g *generator) pick(symbol string, depth int) rule {
 
 // parameter returns a parameter for a constant, with the type that it gets when it is sent as JSON.
 // It returns the text itself if that is more than a constant.
-func (g *generator) parameter(constant string) string {
+func (e *expression) parameter(constant string) string {
 	n, err := parse.Expr(constant)
 	literal, ok := n.(expr.Literal)
 	if err != nil || !ok {
@@ -156,6 +159,34 @@ func (g *generator) parameter(constant string) string {
 	if v.Kind().IsInteger() {
 		v = expr.IntOf(expr.BigInt, v.Int())
 	}
-	g.result.params = append(g.result.params, v)
-	return " $" + strconv.Itoa(len(g.result.params))
+	e.params = append(e.params, v)
+	return " $" + strconv.Itoa(len(e.params)) + " "
+}
+
+// typeWords are followed by constants that belong to the syntax, as in DATE '2024-05-01' and
+// NUMERIC(12, 2).
+var typeWords = strings.Fields("bytea date decimal escape float interval numeric time timestamp " +
+	"timestamptz uescape varchar zone")
+
+// withAllParams returns e with a parameter for every integer and every plain string that can be one.
+func (e expression) withAllParams() expression {
+	e.withParams, e.params = "", nil
+	var last parse.Token
+	end, inType := 0, false
+	for t := range parse.Tokens(e.text) {
+		afterType := slices.ContainsFunc(typeWords, last.Is)
+		inType = inType && !t.IsSymbol(")") || afterType && t.IsSymbol("(")
+		plain := t.Kind == parse.TokenNumber && strings.Trim(t.Text, "0123456789") == "" ||
+			t.Kind == parse.TokenString && t.Text[0] == '\'' && !castsToNumeric.MatchString(e.text[t.End:])
+		// A string may continue another, or have a prefix.
+		free := !inType && !afterType && !last.IsSymbol(")") && !last.IsSymbol("&") && last.Kind != parse.TokenString &&
+			(last.Kind != parse.TokenWord || last.End < t.Start) && parse.TokenAt(e.text, t.End).Kind != parse.TokenString
+		if plain && free {
+			e.withParams += e.text[end:t.Start] + e.parameter(t.Text)
+			end = t.End
+		}
+		last = t
+	}
+	e.withParams += e.text[end:]
+	return e
 }

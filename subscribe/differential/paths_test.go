@@ -184,7 +184,9 @@ func refused(err error) bool {
 func (t *trial) reads() {
 	t.expectBound("scan of files", "SELECT id, <e> AS v FROM flushed", t.want)
 	t.expectBound("key read", "SELECT id, <e> AS v FROM fresh WHERE id IN "+allIDs, t.want)
-	t.liveValues()
+	for _, text := range t.spellings() {
+		t.liveValues(text)
+	}
 	if t.symbol == "bool" {
 		matching := t.want.where("t")
 		t.expectBound("filter of a scan", "SELECT DISTINCT id FROM fresh WHERE <e>", matching)
@@ -195,11 +197,15 @@ func (t *trial) reads() {
 	}
 }
 
-func (t *trial) liveValues() {
-	text := t.text
-	if len(t.params) > 0 {
-		text = t.withParams
+// spellings returns the expression, and again with parameters if it has some.
+func (t *trial) spellings() []string {
+	if len(t.params) == 0 {
+		return []string{t.text}
 	}
+	return []string{t.text, t.withParams}
+}
+
+func (t *trial) liveValues(text string) {
 	sub, rows, err := t.subscribe("SELECT id, "+text+" AS v FROM fresh", t.params...)
 	if refused(err) {
 		return
@@ -227,8 +233,10 @@ func (t *trial) liveValues() {
 func (t *trial) writes() {
 	t.expectSQL("view", "CREATE VIEW v AS SELECT id, <e> AS v FROM flushed; SELECT * FROM v", t.want)
 	t.exec("DROP VIEW IF EXISTS v")
-	if out, err := t.run("UPDATE written SET g = g RETURNING id, " + t.text + " AS v"); !refused(err) {
-		t.expect("RETURNING", answerOf(t.symbol, out.rows), err, t.want)
+	for _, text := range t.spellings() {
+		if out, err := t.run("UPDATE written SET g = g RETURNING id, "+text+" AS v", t.params...); !refused(err) {
+			t.expect("RETURNING", answerOf(t.symbol, out.rows), err, t.want)
+		}
 	}
 	t.storedValues()
 	if t.symbol != "bool" {
@@ -238,7 +246,9 @@ func (t *trial) writes() {
 	t.expectBound("UPDATE", "UPDATE written SET g = g WHERE <e> RETURNING id", matching)
 	t.expectBound("UPDATE by key", "UPDATE written SET g = g WHERE id IN "+allIDs+" AND (<e>) RETURNING id", matching)
 	t.expectBound("UPDATE with a subquery", "UPDATE written SET g = g WHERE id IN (SELECT id FROM fresh) AND (<e>) RETURNING id", matching)
-	t.deleteUnderLiveQuery(matching)
+	for _, text := range t.spellings() {
+		t.deleteUnderLiveQuery(text, matching)
+	}
 	t.policy(matching)
 	t.check()
 }
@@ -266,8 +276,8 @@ func (t *trial) storedValues() {
 
 // deleteUnderLiveQuery updates all rows and deletes the matching ones, while a live query with the
 // same condition is open.
-func (t *trial) deleteUnderLiveQuery(matching answer) {
-	sub, rows, err := t.subscribe("SELECT id, g FROM written WHERE " + t.text)
+func (t *trial) deleteUnderLiveQuery(text string, matching answer) {
+	sub, rows, err := t.subscribe("SELECT id, g FROM written WHERE "+text, t.params...)
 	if err == nil {
 		defer sub.Close()
 	}
@@ -275,7 +285,8 @@ func (t *trial) deleteUnderLiveQuery(matching answer) {
 		t.expect("filter of initial rows", liveIDs(rows), err, matching)
 	}
 	t.exec("UPDATE written SET g = 1 - g")
-	t.expectSQL("DELETE", "DELETE FROM written WHERE <e> RETURNING id", matching)
+	out, failed := t.run("DELETE FROM written WHERE "+text+" RETURNING id", t.params...)
+	t.expect("DELETE", answerOf(t.symbol, out.rows), failed, matching)
 	if err == nil && len(matching) > 0 && !t.t.Failed() {
 		rows, err = t.rowsBefore(sub, subscribe.Deleted)
 		t.expect("filter of changes", liveIDs(rows), err, matching)

@@ -1,0 +1,97 @@
+package expr
+
+import "slices"
+
+// An integer parameter is a BIGINT, so that $1 * 1000 does not overflow at 32 bits. But some
+// operators and functions take only an INTEGER, as in day + $1 and round(x, $1). DuckDB gets a BIGINT
+// first and an INTEGER if it refuses that. Compile types a bound parameter as it types a literal, so
+// Widen adds the casts that give the same results.
+
+// WideOperators returns the operators whose integer parameters are BIGINT, in the order in which the
+// sets are tried. Dates take part only in + and -.
+func WideOperators() [2][]string { return [2][]string{{"+", "-", "*", "<<"}, {"*", "<<"}} }
+
+// Widen returns n with its integer parameters cast to BIGINT where they are operands of arithmetic,
+// as far as n still compiles then. bind replaces the parameters and what else Compile does not take.
+func Widen(n Node, params []Value, fields []Field, bind func(Node) (Node, error)) Node {
+	switch n.(type) {
+	case nil, Literal, Param:
+		return n
+	}
+	if !slices.ContainsFunc(params, func(v Value) bool { return v.kind == BigInt }) {
+		return n
+	}
+	for _, operators := range WideOperators() {
+		w := widener{params: params}
+		wide := Rewrite(n, func(n Node) Node {
+			if b, ok := n.(Binary); ok && slices.Contains(operators, b.Op) {
+				return mapChildren(b, w.operand)
+			}
+			return n
+		})
+		if !w.changed {
+			break
+		}
+		if bound, err := bind(wide); err == nil {
+			if _, err := Compile(bound, fields); err == nil {
+				return wide
+			}
+		}
+	}
+	return n
+}
+
+type widener struct {
+	params  []Value
+	changed bool
+}
+
+// operand casts the integer parameters that determine the type of n.
+func (w *widener) operand(n Node) Node {
+	switch x := n.(type) {
+	case Param:
+		if x.Number >= 1 && x.Number <= len(w.params) && w.params[x.Number-1].kind == BigInt {
+			w.changed = true
+			return Cast{X: x, Type: typeOf(BigInt)}
+		}
+	case Unary:
+		if x.Op == "-" || x.Op == "+" || x.Op == "~" {
+			return mapChildren(x, w.operand)
+		}
+	case Binary:
+		if slices.Contains([]string{"%", "//", "&", "|", ">>"}, x.Op) {
+			return mapChildren(x, w.operand)
+		}
+	case Call:
+		if slices.Contains([]string{"abs", "coalesce", "greatest", "ifnull", "least", "nullif"}, x.Name) {
+			return mapChildren(x, w.operand)
+		}
+	case Case:
+		return mapResults(x, w.operand)
+	}
+	return n
+}
+
+// occurrence returns the value of a parameter for one place where it is used. Each gets a list of its
+// own, so that withDocuments can tell them apart.
+func occurrence(v Value) Value {
+	if _, ok := v.Document(); ok {
+		elements := *v.list
+		v.list = &elements
+	}
+	return v
+}
+
+// withDocuments replaces the lists in n that compiling has converted to JSON by their documents,
+// which are not stored otherwise.
+func withDocuments(n Node, lists []*[]Value) Node {
+	if len(lists) == 0 {
+		return n
+	}
+	return Rewrite(n, func(n Node) Node {
+		if l, ok := n.(Literal); ok && slices.Contains(lists, l.Value.list) {
+			return asDocument(l)
+		}
+		return n
+	})
+}

@@ -1,0 +1,101 @@
+package differential
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+const boundRows = `INSERT OR REPLACE INTO bound VALUES (1, 5, 7, 19.99, '007', '2024-01-31', '[1,2.5]', '{"done":true}'),
+	(2, 2, 5000000000, 5, '7', '2024-02-01', '[1.0,2.5]', '{"done":false}')`
+
+func integers(values ...int64) (params []expr.Value) {
+	for _, i := range values {
+		params = append(params, expr.IntOf(expr.BigInt, i))
+	}
+	return params
+}
+
+// parameters checks values that no literal stands for: the meaning of these depends on their types.
+func (c *comparer) parameters(t *testing.T) {
+	c.exec(`CREATE TABLE bound (id INT PRIMARY KEY, i INT, b BIGINT, x NUMERIC(38,18), s TEXT, d DATE, j JSONB, o JSONB);` + boundRows)
+	one, _ := expr.ParseNumber("1.0")
+	other, _ := expr.ParseNumber("2.5")
+	array := []expr.Value{expr.ListOf([]expr.Value{one, other}).WithDocument("[1,2.5]")}
+	for _, test := range []struct {
+		id         string // of the one row that matches
+		params     []expr.Value
+		conditions []string
+	}{
+		{"1", array, []string{
+			"j = $1", "$1 = j", "NOT j <> $1", "j IN ($1)", "j IS NOT DISTINCT FROM $1", "j = ($1)::jsonb",
+			"($1 IS NULL OR j = $1)", "($1 IS NULL OR j = $1::jsonb)", "j = coalesce($1, j)",
+		}},
+		{"1", integers(1_000_000_000, 1), []string{
+			"i * $1 > 3e9", "try(i * $1) > 3e9", "TRY_CAST(i * $1 AS BIGINT) > 3e9", "b < $1 * 5", "b < $1 + $1 + $1",
+			"b <> try(5 * $1)", "b < coalesce($1, 0) * 5", "d + $2 = '2024-02-01' AND i * $1 > 0", "round(x, $2) = 20",
+			"lpad(s, $2, '0') = '0'", "d = DATE '2024-02-07' - $2 * 7",
+		}},
+		{"2", []expr.Value{expr.ListOf(integers(7))}, []string{"s = ANY($1)", "NOT s <> ALL($1)"}},
+		{"1", nil, []string{"i & 4", "i - 2", "o->>'done'", "length(s) - 1"}},
+	} {
+		for _, condition := range test.conditions {
+			c.matchesOne(t, condition, test.params, test.id)
+		}
+	}
+	for _, sql := range []string{"SELECT id FROM bound", "DELETE FROM bound"} {
+		if _, err := c.run(sql + " WHERE s = ANY([7])"); !problem.Is(err, problem.TypeMismatch) {
+			t.Errorf("%s compares a text with a list of numbers: %v", sql, err)
+		}
+	}
+	c.stores(t, "j", "$1", array, "[1,2.5]")
+	c.stores(t, "j", "coalesce($1, '[]'::jsonb)", array, "[1,2.5]")
+	c.stores(t, "j", "($1)::json", array, "[1,2.5]")
+	c.stores(t, "b", "try($1 * 1000)", integers(1_700_000_000), "1700000000000")
+	c.stores(t, "x", "$1 / 3", integers(1), "0.333333333333333333")
+}
+
+// matchesOne checks that a condition selects the same row of the table bound on all paths.
+func (c *comparer) matchesOne(t *testing.T, condition string, params []expr.Value, id string) {
+	want := answer{id: ""}
+	for _, sql := range []string{
+		"SELECT DISTINCT id FROM bound WHERE <e>",
+		"SELECT id FROM bound WHERE id IN (1, 2) AND <e>",
+		"UPDATE bound SET i = i WHERE <e> RETURNING id",
+		"INSERT INTO bound (id) VALUES (1), (2) ON CONFLICT (id) DO UPDATE SET i = bound.i WHERE <e> RETURNING id",
+		"DELETE FROM bound WHERE <e> RETURNING id; " + boundRows,
+		"DELETE FROM bound USING (SELECT 1) q WHERE <e> RETURNING id; " + boundRows,
+	} {
+		out, err := c.run(strings.ReplaceAll(sql, "<e>", condition), params...)
+		if got := answerOf("", out.rows); err != nil || !maps.Equal(got, want) {
+			t.Errorf("%s with %s gives %v, %v; want %v", sql, condition, got, err, want)
+		}
+	}
+	sub, rows, err := c.subscribe("SELECT id FROM bound WHERE "+condition, params...)
+	if err == nil {
+		sub.Close()
+	}
+	if err != nil || !maps.Equal(liveIDs(rows), want) {
+		t.Errorf("a live query with %s gives %s, %v; want %v", condition, rows, err, want)
+	}
+}
+
+// stores checks that all writes store the same value in a column of the table bound.
+func (c *comparer) stores(t *testing.T, column, value string, params []expr.Value, want string) {
+	for _, sql := range []string{
+		"INSERT INTO bound (id, <c>) VALUES (3, <e>)",
+		"INSERT INTO bound (id) VALUES (3); UPDATE bound SET <c> = <e> WHERE id = 3",
+		"INSERT INTO bound (id) VALUES (4); UPDATE bound SET id = 3, <c> = <e> WHERE id = 4",
+		"MERGE INTO bound USING (SELECT 3 AS k) q ON id = k WHEN NOT MATCHED THEN INSERT (id, <c>) VALUES (k, <e>)",
+	} {
+		sql = strings.NewReplacer("<c>", column, "<e>", value).Replace(sql)
+		_, err := c.run(sql, params...)
+		rows := c.exec("DELETE FROM bound WHERE id > 2 RETURNING " + column).rows
+		if err != nil || len(rows) != 1 || rows[0][0].String() != want {
+			t.Errorf("%s stores %v, %v; want %s", sql, rows, err, want)
+		}
+	}
+}
