@@ -179,3 +179,19 @@ func TestListParametersOnAllPaths(t *testing.T) {
 		s.checkError(s.try(sql, param), sql, problem.InvalidValue)
 	}
 }
+
+// TestArrayParametersEqualWhatTheyStored also checks that white space and escapes do not matter.
+func TestArrayParametersEqualWhatTheyStored(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE TABLE docs (id INT PRIMARY KEY, j JSONB)`)
+	for sent, stored := range map[string]string{`[1, 2.5]`: `[1,2.5]`, `[1, 2]`: `[1,2]`, `["\u00e4"]`: `["ä"]`} {
+		param := json.RawMessage(sent)
+		s.sql("INSERT INTO docs VALUES (1, $1)", param)
+		for _, sql := range []string{"SELECT j FROM docs WHERE j = $1", "DELETE FROM docs WHERE j = $1 RETURNING j"} {
+			if got := first(s.sql(sql, param)); got != stored {
+				t.Errorf("%s with %s gives %s, want %s", sql, sent, got, stored)
+			}
+		}
+	}
+}

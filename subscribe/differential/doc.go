@@ -1,7 +1,8 @@
 // Package differential has no code, only tests. They check that one SQL text has one meaning: an
 // expression, as a user types it, takes every path through Kalam (scans of unflushed and flushed
 // rows, key and index reads, INSERT, UPDATE, DELETE, MERGE, CHECK, policies, views and live
-// queries), and all results are compared with each other and with a real PostgreSQL.
+// queries), and all results are compared with each other and with a real PostgreSQL. The paths that
+// take parameters also get each expression with parameters in place of its constants.
 //
 // The files of testdata hold the input:
 //
