@@ -12,18 +12,30 @@ import (
 const adminLeaseTimeout = 2 * time.Second
 
 // refreshCatalog precedes the planning of a write. Afterwards the catalog has every change that
-// awaitOutdatedWrites has returned for, on any node. An administrator has no rights to lose, and goes
+// awaitOutdatedWrites has returned for, on any node. An administrator needs no grants, and goes
 // on if the cluster does not answer.
 func (e *Engine) refreshCatalog(ctx context.Context, caller *identity.Caller) error {
 	if !caller.Admin {
-		return e.Log.RenewLease(ctx)
-	}
-	if !e.Log.HasLease() {
+		if err := e.Log.RenewLease(ctx); err != nil {
+			return err
+		}
+	} else if !e.Log.HasLease() {
 		ctx, cancel := context.WithTimeout(ctx, adminLeaseTimeout)
 		defer cancel()
 		_ = e.Log.RenewLease(ctx) // the proposal reports a cluster that does not answer
 	}
-	return nil
+	return e.checkRevoked(caller)
+}
+
+// checkRevoked returns an error if the token or user by which a caller has signed in on a node of a
+// cluster is gone. The node may have applied that only after the request arrived.
+func (e *Engine) checkRevoked(caller *identity.Caller) error {
+	if l := &caller.Login; l.Open || l.Since == 0 && !l.Foreign || !e.Log.NewCatchUp().Needed() {
+		return nil
+	}
+	const never = 0 // credentials do not expire during a request
+	_, err := e.Materializer.Catalog().Rights().Caller(caller.Name, caller.Login, never)
+	return err
 }
 
 // awaitOutdatedWrites follows a statement that has succeeded. If that may have withdrawn rights, or
@@ -42,7 +54,7 @@ func outdatesWrites(statement parse.Statement) bool {
 	case parse.GrantRole:
 		return x.Revoke
 	case parse.AlterTable, parse.DropTable, parse.DropSchema, parse.SetOwner, parse.AlterRole, parse.DropRole,
-		parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy:
+		parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy, parse.DropToken, parse.RotateTokenKey:
 		return true
 	}
 	return false

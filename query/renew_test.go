@@ -9,7 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// A caller who has signed in on a lagging node is checked again before an administrative statement.
+// A caller who has signed in on a lagging node is checked again before an administrative statement
+// or a write.
 func TestRevokedCallersAdministerNothingOnALaggingNode(t *testing.T) {
 	t.Parallel()
 	first, lagging, fold := openPair(t)
@@ -49,6 +50,10 @@ func TestRevokedCallersAdministerNothingOnALaggingNode(t *testing.T) {
 				t.Errorf("%s by %s: %v", sql, name, err)
 			}
 		}
+	}
+	first.exec("CREATE TABLE t (id INT PRIMARY KEY)")
+	if err := run(t.Context(), "gone", "INSERT INTO t VALUES (1)"); !problem.Is(err, problem.Unauthorized) {
+		t.Errorf("a write: %v", err)
 	}
 	gone := identity.NewContext(t.Context(), callers["gone"])
 	if err := lagging.DropTopic(gone, "events"); !problem.Is(err, problem.Unauthorized) {
