@@ -171,7 +171,7 @@ func columnRules() grammar {
 			INSERT INTO people SELECT i, 'p' || i, NULL, i % 3 FROM range(1, 7) r(i);
 			GRANT SELECT (id, name, n), INSERT (id, name, n), UPDATE (name, n), DELETE, SUBSCRIBE, CONSUME ON people TO editor;{people_index}`},
 		"people_index": {"", "CREATE INDEX ON people (secret);", "CREATE INDEX ON people (n, secret);"},
-		"new_secrets":  {"UPDATE people SET secret = '" + hiddenMark + "{1-999}' || id * {1-99} % 7"},
+		"new_secrets":  {"UPDATE people SET secret = '" + hiddenMark + "{1-999}' || id * {1-99} % 7 WHERE n IS DISTINCT FROM 49"},
 		"column":       {"x.id", "x.name", "x.n", "x.n", "x.id", "x.name", "x.secret", "x.SECRET", "x", "to_json(x)", "x.secret::INT"},
 		"people_where": {"x.id = {1-9}", "x.n = {0-2}", "{column} IS NOT NULL", "{column}::TEXT > 'xyzz'", "x.id = {1-9} AND {column} IS NULL"},
 		"people_list":  {"x.id, {column}", "x.id, x.name", "*", "x.*", "* EXCLUDE (secret)", "COLUMNS('.*e.*')", "#3", "max({column})"},
