@@ -90,7 +90,10 @@ func (s *Server) position(ctx context.Context, token string) (log.Position, erro
 	}
 	p, err := s.reach(ctx, token)
 	if caller, _ := identity.FromContext(ctx); err == nil && caller.Login != (identity.Login{}) {
-		_, err = s.auth.Renew(caller)
+		var later identity.Caller
+		if later, err = s.auth.Renew(caller); err == nil && caller.Outranks(later) {
+			err = identity.ErrDemoted()
+		}
 	}
 	return p, err
 }

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 
 	"kalamlog.dev/kalam/internal/identity"
@@ -21,6 +22,7 @@ func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.T
 	e.Audit.Count(audit.By(&st.Caller, audit.ActFor, x.User))
 	c := *st.Call
 	c.Caller, c.Session, c.Renewed = caller, nil, e.renewalAs(st.Call, x.User)
+	c.Actor = cmp.Or(st.Actor, &st.Caller)
 	pieces, err := parse.Split(x.Statements.Of(st.Text))
 	if err != nil {
 		return within(st, x, pieces, err)

@@ -28,13 +28,16 @@ func (e *Engine) refreshCatalog(ctx context.Context, caller *identity.Caller) er
 }
 
 // checkRevoked returns an error if the token or user by which a caller has signed in on a node of a
-// cluster is gone. The node may have applied that only after the request arrived.
+// cluster is gone or demoted. The node may have applied that only after the request arrived.
 func (e *Engine) checkRevoked(caller *identity.Caller) error {
 	if l := &caller.Login; l.Open || l.Since == 0 && !l.Foreign || !e.Log.NewCatchUp().Needed() {
 		return nil
 	}
 	const never = 0 // credentials do not expire during a request
-	_, err := e.Materializer.Catalog().Rights().Caller(caller.Name, caller.Login, never)
+	later, err := e.Materializer.Catalog().Rights().Caller(caller.Name, caller.Login, never)
+	if err == nil && caller.Outranks(later) {
+		return identity.ErrDemoted()
+	}
 	return err
 }
 

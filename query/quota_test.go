@@ -116,6 +116,10 @@ func TestDefaultsOfAddedColumnsAreBounded(t *testing.T) {
 	if _, err := s.run("ALTER TABLE d ADD COLUMN b TEXT" + long(5000)); !problem.Is(err, problem.TooExpensive) {
 		t.Errorf("got %v", err)
 	}
+	nulls := "ALTER TABLE d ADD COLUMN l TEXT[] DEFAULT [" + strings.Repeat("NULL, ", 1000) + "'x']"
+	if _, err := s.run(nulls); !problem.Is(err, problem.TooExpensive) {
+		t.Errorf("a list: got %v", err)
+	}
 	s.exec("ALTER TABLE d ADD COLUMN b TEXT; ALTER TABLE d ALTER COLUMN b SET" + long(20000))
 	s.exec("ALTER TABLE d DROP COLUMN a; ALTER TABLE d ADD COLUMN c TEXT" + long(5000))
 	if got := s.exec("SELECT length(b), length(c) FROM d").lines(); got != "NULL | 5000\n" {

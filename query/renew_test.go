@@ -61,3 +61,25 @@ func TestRevokedCallersAdministerNothingOnALaggingNode(t *testing.T) {
 	}
 	lagging.must(run(t.Context(), "stays", "CREATE USER back SUPERUSER; CREATE SCHEMA back"))
 }
+
+func TestDemotedCallersWriteNothingOnALaggingNode(t *testing.T) {
+	t.Parallel()
+	first, lagging, _ := openPair(t)
+	first.exec(`CREATE TABLE t (id INT PRIMARY KEY); GRANT ALL ON t TO authenticated; CREATE USER kim;
+		CREATE USER adm SUPERUSER; CREATE USER byp BYPASSRLS; CREATE USER shop; GRANT impersonator TO shop`)
+	_, err := lagging.log.Barrier(t.Context())
+	lagging.must(err)
+	before := lagging.state.Catalog().Rights()
+	first.exec("ALTER USER adm NOSUPERUSER; ALTER USER byp NOBYPASSRLS; REVOKE impersonator FROM shop")
+	_, err = lagging.log.Barrier(t.Context())
+	lagging.must(err)
+	const write = "INSERT INTO t VALUES (1)"
+	for name, sql := range map[string]string{"adm": write, "byp": write, "shop": "EXECUTE AS USER 'kim' (" + write + ")", "kim": write} {
+		caller, err := before.Caller(name, identity.Login{}, 0)
+		lagging.must(err)
+		err = lagging.Run(identity.NewContext(t.Context(), caller), Request{SQL: sql}, &collect{})
+		if name == "kim" && err != nil || name != "kim" && !problem.Is(err, problem.Forbidden) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

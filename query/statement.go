@@ -34,6 +34,11 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		if err := e.refreshCatalog(ctx, &st.Caller); err != nil {
 			return err
 		}
+		if st.Actor != nil {
+			if err := e.checkRevoked(st.Actor); err != nil {
+				return err
+			}
+		}
 	}
 	switch x := p.Statement.(type) {
 	case parse.Select:

@@ -89,6 +89,19 @@ func ParseAccess(s string) (Access, error) {
 // May reports whether c has one of the rights in a.
 func (c Caller) May(a Access) bool { return c.Admin || (c.Access|Public)&a != 0 }
 
+// Outranks reports whether c has a privilege that no grant on a table is asked for, and that later,
+// the same caller under newer rights, has lost.
+func (c Caller) Outranks(later Caller) bool {
+	return c.Admin && !later.Admin || c.AllRows && !later.AllRows ||
+		c.May(Impersonate) && !later.May(Impersonate) || c.May(Monitor) && !later.May(Monitor)
+}
+
+// ErrDemoted returns the refusal of a request whose caller has lost such a privilege since signing in.
+func ErrDemoted() error {
+	return problem.New(problem.Forbidden, "a privilege was withdrawn after the request arrived").
+		WithHint("send it again to run it with the present privileges")
+}
+
 // Require returns nil if the caller of ctx has one of the rights in a, else the *problem.Error that
 // the client is told.
 func Require(ctx context.Context, a Access) error {

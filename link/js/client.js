@@ -59,7 +59,7 @@ export class Client {
    */
   async query(sql, options) {
     const results = await this.exec(sql, options);
-    if (results.length !== 1) throw new TypeError(`query runs one statement, not ${results.length}: use exec`);
+    if (results.length !== 1) throw new TypeError(`query runs one statement, not ${results.length}: use exec (they have run)`);
     return results[0];
   }
 

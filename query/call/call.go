@@ -25,6 +25,8 @@ type Call struct {
 	Quota     duck.Quota     // of each query
 	IDs       *materializer.IDs
 	CatchUp   *log.CatchUp // a write waits for it before it reads any table
+	// Actor is who runs the statement for Caller with EXECUTE AS, or nil.
+	Actor *identity.Caller
 	// Renewed waits for CatchUp and returns Caller as of then. It is nil if there is nothing to wait for.
 	Renewed func() (identity.Caller, error)
 }

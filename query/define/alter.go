@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -190,8 +191,22 @@ func addedBytes(t *materializer.Table, s *materializer.Schema) (sum int) {
 				break
 			}
 		}
-		if c.Default != nil {
-			sum += len(c.Default.Literal)
+		if c.Default == nil {
+			continue
+		}
+		sum += len(c.Default.Literal)
+		if v, _, err := expr.DecodeValue(c.Default.Literal); err == nil {
+			sum += elementBytes(v)
+		}
+	}
+	return sum
+}
+
+// elementBytes returns what the elements of a list take in DuckDB apart from their content.
+func elementBytes(v expr.Value) (sum int) {
+	if v.Kind() == expr.List {
+		for _, e := range v.List() {
+			sum += 16 + elementBytes(e)
 		}
 	}
 	return sum

@@ -153,7 +153,7 @@ class Client:
         """
         results = self.exec(sql, params, at_least=at_least, idempotency_key=idempotency_key)
         if len(results) != 1:
-            raise ValueError(f"query runs one statement, not {len(results)}: use exec")
+            raise ValueError(f"query runs one statement, not {len(results)}: use exec (they have run)")
         return results[0]
 
     def exec(
