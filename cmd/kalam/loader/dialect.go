@@ -67,14 +67,24 @@ func (s *source) findSeparator(text []byte, o tabular.CSVOptions, notes *notes) 
 		return best
 	case s.table.headedBy(plain[0], samples[best]):
 		return first
-	case !rectangular(plain) || !s.prefersPlain(plain, samples[best]):
+	case !rectangular(plain) && !beginsTable(plain, samples[best]) || !s.prefersPlain(plain, samples[best]):
 		return best
 	}
 	notes.add("the cells are not split at %q, because of line %d; --separator or --skip changes that", best, samples[first][0].line)
 	return first
 }
 
-// prefersPlain reports whether a rectangular plain reading stands against the reading with another
+// beginsTable reports whether the first two lines are a table only in the plain reading, and the
+// other reading has no header of its own. The lines with the other separator are then bad rows.
+func beginsTable(plain, other []*record) bool {
+	wide := slices.IndexFunc(other, func(r *record) bool { return len(r.cells) > 1 })
+	if marked, _ := plain[0].commented(); marked || wide < 2 || len(plain) < 2 {
+		return false
+	}
+	return len(plain[0].cells) > 1 && rectangular(plain[:2]) && !other[wide].gap && roleOf(other[wide:]) != roleHeader
+}
+
+// prefersPlain reports whether a regular plain reading stands against the reading with another
 // separator.
 func (s *source) prefersPlain(plain, other []*record) bool {
 	if first := plain[0]; len(first.cells) > 1 { // but not 1,5;2,5 or name;price, net

@@ -13,8 +13,8 @@ import (
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
-// maxFooter is the most lines that a footer has.
-const maxFooter = 100
+// maxHeld is the most lines that are held back because they may be a footer.
+const maxHeld = 100
 
 // grid reads the rows of a CSV or a sheet, without the lines that are not rows.
 type grid struct {
@@ -24,9 +24,11 @@ type grid struct {
 	typed    bool // a sheet: quoted cells are texts, and the others JSON literals
 	allLines bool // only empty lines are skipped
 	strict   bool // short rows are refused
+	rejects  bool // lines that would be skipped are set aside
 
 	held    []*record // lines that may be a footer unless a row follows
 	ready   []*record // lines that turned out to be rows
+	run     int       // how many consecutive lines may be a footer, held or not
 	gap     bool      // empty lines precede the next record
 	current row
 	hashed  []byte
@@ -54,7 +56,10 @@ func (g *grid) next() (*row, error) {
 			continue
 		}
 		r.gap, g.gap = r.gap || g.gap, false
-		footer := !g.allLines && len(g.held) < maxFooter && g.mayBeFooter(r)
+		if g.run++; g.allLines || !g.mayBeFooter(r) {
+			g.run = 0
+		}
+		footer := g.run > 0 && len(g.held) < maxHeld
 		if !footer && len(g.held) == 0 {
 			if r.gap && r.extent() == 1 && len(g.columns) > 2 {
 				g.between.add(r)
@@ -87,10 +92,18 @@ func (g *grid) skips(r *record) bool {
 			g.likeHeader.add(r)
 			return false
 		}
+		if g.rejects {
+			r.fault = doubtful(r, "a repeated header")
+			return false
+		}
 		g.repeated.add(r)
 	case marked && g.isComment(r, spaced):
 		if g.fits(r) {
 			g.likeComment.add(r)
+			return false
+		}
+		if g.rejects || !spaced && r.filled() > 1 {
+			r.fault = doubtful(r, "a comment")
 			return false
 		}
 		g.comments.add(r)
@@ -98,6 +111,12 @@ func (g *grid) skips(r *record) bool {
 		return false
 	}
 	return true
+}
+
+// doubtful is the fault of a line that is neither skipped nor loaded.
+func doubtful(r *record, kind string) error {
+	return invalid("line %d may be a row or %s: %q", r.line, kind, shortened(r.String())).
+		WithHint("--all-lines loads it as a row")
 }
 
 // isComment reports whether a line that begins with # looks like a comment.
@@ -128,10 +147,13 @@ func (g *grid) endTable() {
 		if g.fits(r) {
 			footer = g.typed && apart && (isTotal(r) || worded && values == 1)
 		}
+		evident := isTotal(r) || remark.Match(text) || apart && worded
 		switch {
-		case footer:
+		case footer && evident && !g.rejects && g.run <= maxRemarks && r.singleText(g.header):
 			g.footer.add(r)
 			continue
+		case footer:
+			r.fault = doubtful(r, "a footer")
 		case apart && !g.fits(r):
 			r.fault = invalid("line %d follows an empty line and has %d of %d cells, so it may belong to another table", r.line, len(r.cells), len(g.columns)).
 				WithHint("--all-lines loads it as a row")

@@ -19,7 +19,8 @@ type layout struct {
 type headerRule struct {
 	present, absent bool
 	exact           bool               // the first record is not a title or a comment
-	allLines        bool               // no line with the table's number of cells is a title
+	allLines        bool               // no line is skipped as a title
+	rejects         bool               // a title is refused, because it cannot be set aside
 	tabs            bool               // separate the cells
 	known           func(*record) bool // reports whether a record names columns of the table
 }
@@ -33,7 +34,10 @@ func findLayout(sample []*record, rule headerRule, notes *notes) (*layout, error
 	}
 	doubted := false
 	if !rule.exact {
-		sample, doubted = skipTitles(sample, rule, notes)
+		var err error
+		if sample, doubted, err = skipTitles(sample, rule, notes); err != nil {
+			return nil, err
+		}
 	}
 	first, role := sample[0], roleOf(sample)
 	if first.fault != nil {

@@ -1,8 +1,11 @@
 package loader
 
 import (
+	"errors"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/internal/tabular"
 )
 
 func TestTableIsFound(t *testing.T) {
@@ -15,7 +18,7 @@ func TestTableIsFound(t *testing.T) {
 		"titles from Excel":    {"Report 2024,,\n,,\n\"Made by Ann, May\",,\n" + body, "2 lines"},
 		"title with a comma":   {"Sales, May 2024\n" + body, "line 1"},
 		"title with quotes":    {"\"Sales\" in May\n" + body, "line 1"},
-		"keys and values":      {"Report,Sales\nMade,2024-01-31\n\n" + body, "2 lines"},
+		"two titles":           {"Report\nSales\n\n" + body, "2 lines"},
 		"comments":             {"# made by x, y, z\n#\n" + header + first + "# a remark\n" + second, "comment (--all-lines loads it): line 5"},
 		"separator line":       {"sep=;\nid;name;n\n1;Ann;10\n2;Bob;20\n", ""},
 		"title and semicolons": {"Sales, May, Kiel\nid;name;n\n1;Ann;10\n2;Bob;20\n", "line 1"},
@@ -24,7 +27,7 @@ func TestTableIsFound(t *testing.T) {
 		"margins":              {",id,name,n,\n,1,Ann,10,\n,2,Bob,20,\n", ""},
 		"repeated header":      {header + first + header + second, "repeated header"},
 		"footer":               {body + "\nSource: a survey, 2024\n(2 rows)\n", "footer (--all-lines loads it): 2 lines"},
-		"total":                {body + "Total,30\n", `footer (--all-lines loads it): line 4, "Total,30"`},
+		"total":                {body + "Total: 30\n", `footer (--all-lines loads it): line 4, "Total: 30"`},
 		"old line ends":        {"Report\rid,name,n\r1,Ann,10\r2,Bob,20\r", "line 1"},
 		"single quotes":        {"'id','name','n'\n1,'Ann',10\n2,'Bob',20\n", "single quotes"},
 		"title without commas": {"Sales\nid;name;n\n1;Ann;10\n2;Bob;20\n", "line 1"},
@@ -60,7 +63,7 @@ func TestRowsAreNotLost(t *testing.T) {
 		{name: "short rows", text: "name,n,m\nAnn,1\nBob\nEve,2,3\nJo Lee\n", rows: `"Ann" 1 null / "Bob" null null / "Eve" 2 3 / "Jo Lee" null null`, note: "too few cells"},
 		{name: "short last row", text: "id,n,m\n1,2,3\nA-1,5\n", rows: `"1" 2 3 / "A-1" 5 null`, note: "too few cells"},
 		{name: "narrower table", text: "a,b,c,d\n1,2,3,4\n5,6,7,8\n\nday,who,what\nMay,Ann,tea\n", refusal: "line 5 follows an empty line"},
-		{name: "keys and values below", text: "a,b,c\n1,2,3\n5,6,7\n\nRows,2\n", rows: "1 2 3 / 5 6 7", note: "skipped as a footer"},
+		{name: "keys and values below", text: "a,b,c\n1,2,3\n5,6,7\n\nRows,2\n", refusal: "line 5 may be a row or a footer"},
 		{name: "title above two headers", text: "Trips,,,\n,,,\nday,by,,sum\n,,,\nx,a,b,c\ny,1,2,3\n", rows: `"x" "a" "b" "c" / "y" "1" "2" "3"`},
 		{name: "text amid rows", text: "id,n\n1,2\nsee below\n3,4\n", rows: `"1" 2 / "see below" null / "3" 4`},
 		{name: "two tables", text: "a,n\nx,1\n\nThe other table\ny,2\n", rows: `"x" 1 / "The other table" null / "y" 2`, note: "title of another table"},
@@ -84,6 +87,68 @@ func TestRowsAreNotLost(t *testing.T) {
 		{name: "quoted word in TSV", file: "a.tsv", text: "a\tb\n1\t\"Hi\" he said\n", rows: `1 "\"Hi\" he said"`},
 		{name: "line break in TSV", file: "a.tsv", text: "a\tb\n1\t\"x\ny\"\n", rows: `1 "x\ny"`},
 	})
+}
+
+func TestDataIsNotSkipped(t *testing.T) {
+	t.Parallel()
+	const (
+		body   = "id,name,n\n1,a,1\n2,b,2\n"
+		wider  = "id,name\n1,Ann\n2,Bob\nid,name,age\n3,Cid,30\n4,Dan,40\n5,Eva,50\n6,Fay,60\n"
+		footer = "line 4 may be a row or a footer"
+	)
+	rejects, all := Options{Rejects: "bad"}, Options{AllLines: true}
+	checkConversions(t, []conversion{
+		{name: "other separator", text: body + "3;c;3\n", refusal: footer},
+		{name: "mostly another separator", text: body + strings.Repeat("3;c;3\n", 60), refusal: footer},
+		{name: "short rows", text: body + "A-1\nA-2\n", table: "id TEXT, name TEXT, n BIGINT", refusal: footer},
+		{name: "quoted rows", text: body + "\"3,c,3\"\n", refusal: footer},
+		{name: "line break", text: "id,msg\n1,hello\n2,see you\nlater\n", refusal: footer},
+		{name: "total", text: body + "Total,3\n", refusal: "--rejects"},
+		{name: "many remarks", text: body + strings.Repeat("Note: x\n", maxRemarks+1), refusal: footer},
+		{name: "more remarks than are held", text: body + strings.Repeat("Note: x\n", maxHeld+2), refusal: "or a footer"},
+		{name: "marked row", text: body + "#3,c\n4,d,4\n", refusal: "line 4 may be a row or a comment"},
+		{name: "wider table", text: wider, refusal: "--skip 3"},
+		{name: "wider existing table", text: wider, table: "id BIGINT, name TEXT, age BIGINT", refusal: "--skip 3"},
+		{name: "list", text: "name\nAnn\nBob\nCid,vip\nDan,1\nEva,2\n", refusal: "--skip 3"},
+		{name: "list with a remark", text: "name,\nAnn,\nBob,vip\nCid,3\nDan,4\n", refusal: "--skip 2"},
+		{name: "keys and values", text: "Report,Sales\nMade,2024-01-31\n\n" + body, refusal: "--skip 3"},
+		{name: "many titles", text: strings.Repeat("Ann\n", maxRemarks+1) + "\n" + body, refusal: "--skip 7"},
+		{name: "title, rejects", text: "Report\n" + body, options: rejects, refusal: "--skip 1"},
+		{name: "title, all lines", text: "Report\n" + body, options: all, refusal: "--skip 1"},
+		{name: "title, skipped", text: "Report\n" + body, options: Options{Rejects: "bad", Skip: new(int64(1))}, rows: `1 "a" 1 / 2 "b" 2`},
+	})
+}
+
+func TestRejectsGetEveryOtherLine(t *testing.T) {
+	t.Parallel()
+	for _, rest := range []string{strings.Repeat("3;c;3\n", 4), strings.Repeat("3;c;3\n", 250), "# x\nid,name,n\n(2 rows)\n"} {
+		j := &job{Loader: &Loader{Options: Options{Rejects: "bad"}}}
+		f, err := openFile("-", strings.NewReader("id,name,n\n1,a,1\n2,b,2\n"+rest))
+		if err = errors.Join(err, j.parseOptions()); err != nil {
+			t.Fatal(err)
+		}
+		defer f.close()
+		f.format = tabular.FormatCSV
+		if _, err := j.study(t.Context(), f); err != nil {
+			t.Fatal(err)
+		}
+		r, err := j.source.open()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.close()
+		good, bad := 0, 0
+		for next, err := r.next(); err == nil; next, err = r.next() {
+			if next.fault == nil {
+				good++
+			} else {
+				bad++
+			}
+		}
+		if want := strings.Count(rest, "\n"); good != 2 || bad != want {
+			t.Errorf("%.20q: %d rows and %d rejects, want 2 and %d", rest, good, bad, want)
+		}
+	}
 }
 
 func TestFirstRows(t *testing.T) {

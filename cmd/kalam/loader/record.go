@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -125,6 +126,23 @@ func (r *record) commented() (marked, spaced bool) {
 		return false, false
 	}
 	return true, len(rest) == 0 || rest[0] == ' ' || rest[0] == '#'
+}
+
+// joinedValues matches a separator that is not the punctuation of a sentence.
+var joinedValues = regexp.MustCompile(`[` + separators + `]\S`)
+
+// singleText reports whether the record is one text rather than several values. A sentence may have
+// commas, unless spaces follow the separators in header too. header may be nil.
+func (r *record) singleText(header *record) bool {
+	if r.filled() > 1 {
+		return r.spacedCells() && header != nil && !header.spacedCells()
+	}
+	return r.text == nil || len(r.cells) > 1 || !joinedValues.Match(r.cell(0))
+}
+
+// spacedCells reports whether each cell after the first is empty or begins with a space.
+func (r *record) spacedCells() bool {
+	return !slices.ContainsFunc(r.cells[1:], func(c tabular.Cell) bool { return len(c.Text) > 0 && c.Text[0] != ' ' })
 }
 
 // repeats reports whether the record is a copy of header, as in files that were concatenated.

@@ -124,6 +124,9 @@ func checkRectangle(t *testing.T, lines [][]string, existing *table) {
 		}
 	}
 	l, rows, err := rowLines(t, text.String(), existing)
+	if err != nil && strings.Contains(err.Error(), "may be a title or belong to the table") {
+		return // a refusal loses no line
+	}
 	if err != nil {
 		t.Fatalf("%q: %v", text.String(), err)
 	}

@@ -136,6 +136,7 @@ func (s *source) findLayout(next records, found *notes) error {
 	}
 	rule := headerRule{absent: s.written.Headless, exact: s.options.Skip != nil, tabs: s.csv.Separator == '\t', known: s.table.namedBy}
 	rule.present, rule.allLines = s.options.Query.Has("header") && !rule.absent, s.options.AllLines
+	rule.rejects = s.options.Rejects != ""
 	if !rule.absent && len(sample) > 0 && s.table.headedBy(sample[0], sample) {
 		rule.present, rule.exact = true, true
 	}
@@ -297,7 +298,7 @@ func (s *source) open() (*reader, error) {
 		return nil, err
 	}
 	if s.layout != nil {
-		g := &grid{layout: s.layout, null: s.csv.Null, allLines: s.options.AllLines, strict: s.strict}
+		g := &grid{layout: s.layout, null: s.csv.Null, allLines: s.options.AllLines, strict: s.strict, rejects: s.options.Rejects != ""}
 		if s.sheet != nil {
 			g.records, g.null, g.typed = replay(s.sheet), s.written.Null, true
 		} else {

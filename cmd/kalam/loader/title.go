@@ -8,7 +8,7 @@ import (
 // skipTitles returns the records from the first line of the table on. A line that has the table's
 // number of cells may be the header or a row, so it is skipped only on strong evidence.
 // doubted says that a note names rows which may be titles or the header.
-func skipTitles(sample []*record, rule headerRule, notes *notes) (table []*record, doubted bool) {
+func skipTitles(sample []*record, rule headerRule, notes *notes) (table []*record, doubted bool, err error) {
 	width, guessed := usualWidth(sample), titleCount(sample)
 	n := slices.IndexFunc(sample[:guessed], func(r *record) bool { return len(r.cells) == width })
 	nearer := slices.IndexFunc(sample[:guessed], func(r *record) bool { return len(r.cells) == width && r.filled() > 1 })
@@ -21,6 +21,10 @@ func skipTitles(sample []*record, rule headerRule, notes *notes) (table []*recor
 	case nearer > n && evidentTitles(sample[n:nearer], sample[nearer:], rule):
 		n = nearer
 	}
+	if r := doubtfulTitle(sample[:n], sample[n], rule); r != nil {
+		return nil, false, invalid("line %d may be a title or belong to the table: %q", r.line, shortened(r.String())).
+			WithHint("--skip %d begins the table at line %d, --skip 0 at the first line", sample[n].line-1, sample[n].line)
+	}
 	var skipped, kept tally
 	for _, r := range sample[:n] {
 		skipped.add(r)
@@ -32,7 +36,36 @@ func skipTitles(sample []*record, rule headerRule, notes *notes) (table []*recor
 		}
 		notes.tally(&kept, "loaded as a row, although it may be a title or the header (--skip says how many lines to skip)")
 	}
-	return sample[n:], kept.count > 0
+	return sample[n:], kept.count > 0, nil
+}
+
+// maxRemarks is the most lines that are skipped as titles, or as a footer.
+const maxRemarks = 5
+
+// doubtfulTitle returns the first of the lines above first that must not be skipped without --skip,
+// or nil. Several texts directly above first may be a header and rows of one value each.
+func doubtfulTitle(above []*record, first *record, rule headerRule) *record {
+	var titles []*record
+	adjacent := 0 // titles below the last empty line
+	for _, r := range above {
+		if rule.allLines || rule.rejects {
+			return r
+		}
+		if r.gap {
+			adjacent = 0
+		}
+		if marked, spaced := r.commented(); spaced || marked && r.filled() == 1 {
+			continue
+		}
+		if !r.singleText(first) {
+			return r
+		}
+		titles, adjacent = append(titles, r), adjacent+1
+	}
+	if len(titles) > maxRemarks || adjacent > 1 && !first.gap {
+		return titles[0]
+	}
+	return nil
 }
 
 // evidentTitles reports whether table begins with an evident header, and none of the lines above it
