@@ -63,8 +63,14 @@ func (w *widener) operand(n Node) Node {
 			return mapChildren(x, w.operand)
 		}
 	case Call:
-		if slices.Contains([]string{"abs", "coalesce", "greatest", "ifnull", "least", "nullif"}, x.Name) {
+		switch x.Name {
+		case "abs", "coalesce", "greatest", "ifnull", "least", "mod", "nullif":
 			return mapChildren(x, w.operand)
+		case "round", "trunc": // the number of digits is an INTEGER
+			if len(x.Args) > 0 {
+				x.Args = slices.Concat([]Node{w.operand(x.Args[0])}, x.Args[1:])
+				return x
+			}
 		}
 	case Case:
 		return mapResults(x, w.operand)

@@ -34,8 +34,10 @@ func (c *compiler) quantified(op string, all bool, x, list operand) (operand, er
 	if !ok && list.literal && list.typ.Elem.Kind == Text { // a parameter, whose texts adapt as literals do
 		elem, ok = x.typ, true
 	}
-	if ok && x.typ.Kind == Text && !x.literal && decidesText(elem.Kind) && !c.plainCasts {
-		elem = c.againstTexts(list, elem)
+	if ok && x.typ.Kind == Text && !x.literal && decidesText(elem.Kind) && !c.plainCasts && c.misread == nil {
+		// New statements are refused, as in DuckDB: it is unclear whether '007' equals 7.
+		c.misread = problem.New(problem.TypeMismatch, "TEXT and %s cannot be compared", elem).
+			WithHint("send the elements of the list as texts, or cast the text to %s", elem)
 	}
 	if list.typ.Elem.Kind == Null { // the list is empty or has only NULLs
 		elem, ok = x.typ, true
@@ -64,18 +66,4 @@ func (c *compiler) quantified(op string, all bool, x, list operand) (operand, er
 		}
 		return answer, nil
 	}), nil
-}
-
-// againstTexts returns the type in which a text is compared with the elements of a list of type elem.
-// The integers of a parameter become texts. Other lists are refused in new statements, as DuckDB
-// refuses them: '007' would equal 7.
-func (c *compiler) againstTexts(list operand, elem Type) Type {
-	if list.literal && isInteger(elem.Kind) {
-		c.marks.casts = true
-		return typeOf(Text)
-	}
-	if c.misread == nil {
-		c.misread = problem.New(problem.TypeMismatch, "TEXT and %s cannot be compared", elem).WithHint("add an explicit cast")
-	}
-	return elem
 }

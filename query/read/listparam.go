@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/shape"
 )
@@ -37,7 +38,7 @@ func (p *planner) listParameters() {
 		case !ok || strings.HasSuffix(before, "||"):
 		case numbers[x.Start] > 0 && parse.TokenAt(p.Text, x.End).IsSymbol(")"):
 			t := p.typeOfRead(read)
-			if t.Kind == expr.Null || t.Kind == expr.Text && !equality {
+			if t.Kind == expr.Null {
 				p.convertParameter(numbers[x.Start], expr.Type{Kind: expr.Text})
 			} else {
 				p.convertParameter(numbers[x.Start], expr.Type{Kind: expr.List, Elem: &t})
@@ -218,7 +219,7 @@ func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 		case n < 1 || n > len(params):
 		case t.Kind == expr.JSON:
 			params[n-1], _ = params[n-1].Document()
-		case adapts(params[n-1], t):
+		case holdsTexts(params[n-1], t):
 			if v, err := expr.CastInput(params[n-1], t); err == nil {
 				params[n-1] = v
 			}
@@ -227,16 +228,29 @@ func (p *Plan) typedLists(params []expr.Value) []expr.Value {
 	return params
 }
 
-// adapts reports whether v is a text, or a list of texts, where t has another type, or a list of
-// integers where t has texts.
-func adapts(v expr.Value, t expr.Type) bool {
+// holdsTexts reports whether v is a text, or a list of texts, where t has another type.
+func holdsTexts(v expr.Value, t expr.Type) bool {
 	if t.Kind != expr.List {
 		return t.Kind != expr.Text && v.Kind() == expr.Text
 	}
-	return v.Kind() == expr.List && slices.ContainsFunc(v.List(), func(e expr.Value) bool {
-		if t.Elem.Kind == expr.Text {
-			return e.Kind().IsInteger()
+	return t.Elem.Kind != expr.Text && v.Kind() == expr.List && slices.ContainsFunc(v.List(), isText)
+}
+
+func isText(v expr.Value) bool { return v.Kind() == expr.Text }
+
+// explainLists adds a hint to a type mismatch if a TEXT column is compared with a list parameter
+// whose elements are not texts.
+func (p *Plan) explainLists(err error, params []expr.Value) error {
+	if !problem.Is(err, problem.TypeMismatch) {
+		return err
+	}
+	isOther := func(v expr.Value) bool { return v.Kind() != expr.Null && !isText(v) }
+	for i, v := range params {
+		t := p.lists[i+1]
+		if t.Kind == expr.List && t.Elem.Kind == expr.Text && v.Kind() == expr.List &&
+			slices.ContainsFunc(v.List(), isOther) {
+			return problem.As(err).WithHint("send the elements of $%d as texts, or cast the column", i+1)
 		}
-		return e.Kind() == expr.Text
-	})
+	}
+	return err
 }

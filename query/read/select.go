@@ -134,11 +134,12 @@ func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, cha
 	if err := p.misread(st.Call); err != nil {
 		return err
 	}
-	return p.withIntegers(st, func(st call.Statement) error {
+	err := p.withIntegers(st, func(st call.Statement) error {
 		return e.retrying(ctx, p, out, func(out result.Sink, own duck.Quota) error {
 			return e.overSnapshot(ctx, st.Within(own), p, changes, out)
 		})
 	})
+	return p.explainLists(err, st.Params)
 }
 
 // overSnapshot opens a snapshot of the query's tables and runs the query on it.

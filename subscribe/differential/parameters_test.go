@@ -39,7 +39,15 @@ func (c *comparer) parameters(t *testing.T) {
 			"b <> try(5 * $1)", "b < coalesce($1, 0) * 5", "d + $2 = '2024-02-01' AND i * $1 > 0", "round(x, $2) = 20",
 			"lpad(s, $2, '0') = '0'", "d = DATE '2024-02-07' - $2 * 7",
 		}},
-		{"2", []expr.Value{expr.ListOf(integers(7))}, []string{"s = ANY($1)", "NOT s <> ALL($1)"}},
+		{"1", integers(1_000_000_000), []string{
+			"try(round($1, -3) * i) > 3e9", "try(round($1) * i) > 3e9", "try(trunc($1) * i) > 3e9",
+			"try(mod($1, 2000000000) * i) > 3e9", "try(mod(i, $1) * 1000000000) > 3e9",
+		}},
+		{"1", integers(1), []string{
+			"d + $1::INT = '2024-02-01' AND try($1 * 2000000000 * 2) > 0", "d + $1 = '2024-02-01' AND d - $1 < d",
+		}},
+		{"2", []expr.Value{expr.ListOf([]expr.Value{expr.TextOf("7")})}, []string{"s = ANY($1)", "NOT s <> ALL($1)"}},
+		{"1", []expr.Value{expr.ListOf(integers(7))}, []string{"s::BIGINT = ANY($1) AND i = 5"}},
 		{"1", nil, []string{"i & 4", "i - 2", "o->>'done'", "length(s) - 1"}},
 	} {
 		for _, condition := range test.conditions {
@@ -51,11 +59,54 @@ func (c *comparer) parameters(t *testing.T) {
 			t.Errorf("%s compares a text with a list of numbers: %v", sql, err)
 		}
 	}
+	c.ambiguousParameters(t)
+	c.stores(t, "b", "round($1, -3) * 1000", integers(1_700_000_000), "1700000000000")
 	c.stores(t, "j", "$1", array, "[1,2.5]")
 	c.stores(t, "j", "coalesce($1, '[]'::jsonb)", array, "[1,2.5]")
 	c.stores(t, "j", "($1)::json", array, "[1,2.5]")
 	c.stores(t, "b", "try($1 * 1000)", integers(1_700_000_000), "1700000000000")
 	c.stores(t, "x", "$1 / 3", integers(1), "0.333333333333333333")
+}
+
+// ambiguousParameters checks that a parameter is refused where a conversion could change the result.
+func (c *comparer) ambiguousParameters(t *testing.T) {
+	check := func(sql string, err error, code problem.Code, hint string) {
+		if !problem.Is(err, code) || !strings.Contains(problem.As(err).Hint, hint) {
+			t.Errorf("%s gives %v; want %v with the hint %q", sql, err, code, hint)
+		}
+	}
+	numbers := expr.ListOf(integers(7, 10))
+	for condition, hint := range map[string]string{
+		"s = ANY($1)": "as texts", "s <> ALL($1)": "as texts", "NOT (s = ANY($1))": "as texts", "trim(s) <> ALL($1)": "",
+	} {
+		for _, sql := range []string{
+			"SELECT DISTINCT id FROM bound WHERE <e>",
+			"SELECT id FROM bound WHERE id = 1 AND <e>",
+			"SELECT (SELECT max(v) FROM unnest($1) u(v)) FROM bound WHERE <e>",
+			"UPDATE bound SET i = list_max($1) WHERE <e>",
+			"UPDATE bound SET j = to_json($1) WHERE <e>",
+			"DELETE FROM bound WHERE <e>",
+			"DELETE FROM bound USING (SELECT 1) q WHERE <e>",
+		} {
+			sql = strings.ReplaceAll(sql, "<e>", condition)
+			_, err := c.run(sql, numbers)
+			check(sql, err, problem.TypeMismatch, hint)
+		}
+		sub, _, err := c.subscribe("SELECT id FROM bound WHERE "+condition, numbers)
+		if err == nil {
+			sub.Close()
+		}
+		check("a live query with "+condition, err, problem.TypeMismatch, "as texts")
+	}
+	for _, sql := range []string{
+		"SELECT d + $1, $1 * 86400000 FROM bound",
+		"SELECT round(x, $1), try($1 + 2147483647) FROM bound",
+		"SELECT DISTINCT id FROM bound WHERE d + $1 > '2020-01-01' AND try($1 * 86400000) > 0",
+		"INSERT INTO bound (id, d, b) SELECT 5, DATE '2024-01-01' + $1, try($1 * 86400000)",
+	} {
+		_, err := c.run(sql, integers(30)...)
+		check(sql, err, problem.UnknownFunction, "$1::INT")
+	}
 }
 
 // matchesOne checks that a condition selects the same row of the table bound on all paths.
