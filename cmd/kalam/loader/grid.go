@@ -208,7 +208,7 @@ func (g *grid) row(r *record) *row {
 	if r.fault == nil {
 		g.current.fault = g.checkWidth(r)
 	}
-	if g.total = (tally{}); isTotal(r) {
+	if g.total = (tally{}); g.current.fault == nil && isTotal(r) {
 		g.total.add(r)
 	}
 	if hasControl(r.text) {

@@ -121,7 +121,7 @@ func TestDataIsNotSkipped(t *testing.T) {
 
 func TestRejectsGetEveryOtherLine(t *testing.T) {
 	t.Parallel()
-	for _, rest := range []string{strings.Repeat("3;c;3\n", 4), strings.Repeat("3;c;3\n", 250), "# x\nid,name,n\n(2 rows)\n"} {
+	for _, rest := range []string{strings.Repeat("3;c;3\n", 4), strings.Repeat("3;c;3\n", 250), "# x\nid,name,n\n(2 rows)\nTotal,3\n"} {
 		j := &job{Loader: &Loader{Options: Options{Rejects: "bad"}}}
 		f, err := openFile("-", strings.NewReader("id,name,n\n1,a,1\n2,b,2\n"+rest))
 		if err = errors.Join(err, j.parseOptions()); err != nil {
@@ -131,6 +131,9 @@ func TestRejectsGetEveryOtherLine(t *testing.T) {
 		f.format = tabular.FormatCSV
 		if _, err := j.study(t.Context(), f); err != nil {
 			t.Fatal(err)
+		}
+		if notes := strings.Join(j.notes, "\n"); strings.Contains(notes, "loaded") {
+			t.Errorf("%.20q: a note says that a rejected line is loaded: %s", rest, notes)
 		}
 		r, err := j.source.open()
 		if err != nil {
