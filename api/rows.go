@@ -171,6 +171,10 @@ func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *materia
 			return materializer.WriteReceipt{}, err
 		}
 		defer end()
+		caller, _ := identity.FromContext(ctx)
+		if err := s.engine.CheckCaller(&caller); err != nil {
+			return materializer.WriteReceipt{}, err
+		}
 		return s.engine.Write(ctx, b)
 	}
 }

@@ -24,13 +24,13 @@ func (e *Engine) refreshCatalog(ctx context.Context, caller *identity.Caller) er
 		defer cancel()
 		_ = e.Log.RenewLease(ctx) // the proposal reports a cluster that does not answer
 	}
-	return e.checkRevoked(caller)
+	return e.CheckCaller(caller)
 }
 
-// checkRevoked returns an error if the token or user by which a caller has signed in on a node of a
-// cluster is gone or demoted. The node may have applied that only after the request arrived.
-func (e *Engine) checkRevoked(caller *identity.Caller) error {
-	if l := &caller.Login; l.Open || l.Since == 0 && !l.Foreign || !e.Log.NewCatchUp().Needed() {
+// CheckCaller returns an error if the token or user by which a caller has signed in is gone or
+// demoted. A request may be long, and a node may have applied that only after it arrived.
+func (e *Engine) CheckCaller(caller *identity.Caller) error {
+	if l := &caller.Login; l.Open || l.Since == 0 && !l.Foreign {
 		return nil
 	}
 	const never = 0 // credentials do not expire during a request

@@ -34,10 +34,12 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		if err := e.refreshCatalog(ctx, &st.Caller); err != nil {
 			return err
 		}
-		if st.Actor != nil {
-			if err := e.checkRevoked(st.Actor); err != nil {
-				return err
-			}
+	} else if err := e.CheckCaller(&st.Caller); err != nil {
+		return err
+	}
+	if st.Actor != nil {
+		if err := e.CheckCaller(st.Actor); err != nil {
+			return err
 		}
 	}
 	switch x := p.Statement.(type) {

@@ -2,7 +2,9 @@ package policytest
 
 import (
 	"encoding/json"
+	"io"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"testing"
 
@@ -63,5 +65,48 @@ func TestTicketsMakeNoCredentials(t *testing.T) {
 		if status, reply := n.request(visitor, http.MethodPost, "/v1/sql", n.body(sql, nil), "Authorization", basic); status != http.StatusOK {
 			t.Errorf("%s with the password: %s", sql, reply)
 		}
+	}
+}
+
+func TestRequestsEndWithTheirCredentials(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.admin("CREATE USER kim SUPERUSER; CREATE TABLE d (id INT PRIMARY KEY)")
+	for _, c := range []struct{ path, media, before, after string }{
+		{"/v1/tables/default/d/rows", "application/x-ndjson", "{\"id\":", "1}\n"},
+		{"/v1/sql", "application/json", "{", `"sql":"INSERT INTO d VALUES (2)"}`},
+		{"/v1/sql", "application/json", "{", `"sql":"SELECT * FROM d"}`},
+		{"/v1/sql", "application/json", "{", `"sql":"CREATE USER back SUPERUSER"}`},
+	} {
+		token, id := n.apiToken("FOR kim")
+		body, rest := io.Pipe()
+		asked := make(chan struct{}) // the handler reads the body, so the caller has signed in
+		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{Got100Continue: func() { close(asked) }})
+		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.HTTPAddr().String()+c.path, io.MultiReader(strings.NewReader(c.before), body))
+		must(t, err)
+		r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {c.media}, "Expect": {"100-continue"}}
+		r.Close = true
+		status := make(chan int, 1)
+		go func() {
+			defer close(status)
+			if response, err := n.client.Do(r); err == nil {
+				response.Body.Close()
+				status <- response.StatusCode
+			}
+		}()
+		select {
+		case <-asked:
+		case got := <-status:
+			t.Fatalf("%s: status %d before the body", c.path, got)
+		}
+		n.admin("DROP TOKEN '" + id + "'")
+		_, _ = io.WriteString(rest, c.after)
+		rest.Close()
+		if got := <-status; got != http.StatusUnauthorized {
+			t.Errorf("%s %s: status %d", c.path, c.after, got)
+		}
+	}
+	if rows := n.admin("SELECT * FROM d").Rows; len(rows) > 0 {
+		t.Errorf("written: %s", rows)
 	}
 }
