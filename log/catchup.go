@@ -32,13 +32,13 @@ func (c *CatchUp) Wait(ctx context.Context) error {
 	if !c.Needed() {
 		return nil
 	}
-	err := catchUp(ctx, c.log.groups)
+	err := barrierInTime(ctx, c.log.groups)
 	c.done.Store(err == nil)
 	return err
 }
 
-// catchUp is a barrier of some groups with the time limit and the error of Wait.
-func catchUp(ctx context.Context, groups []*group) error {
+// barrierInTime is a barrier of some groups with the time limit and the error of Wait.
+func barrierInTime(ctx context.Context, groups []*group) error {
 	asking, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	_, err := barrier(asking, groups)

@@ -43,7 +43,7 @@ func (l *Log) RenewLease(ctx context.Context) error {
 		}
 		defer l.lease.renewing.Store(false)
 	}
-	if err := catchUp(ctx, l.groups[:1]); err != nil {
+	if err := barrierInTime(ctx, l.groups[:1]); err != nil {
 		return err
 	}
 	for end := int64(now + leaseTime); ; {
