@@ -358,9 +358,9 @@ func TestMapsLocksAndSyncedDescriptors(t *testing.T) {
 	must(t, err)
 	m, err := unix.Mmap(int(f.Fd()), 0, pageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	must(t, err)
-	m[0] = 'M'
+	store(t, m[0:1], 'M')
 	must(t, unix.Msync(m, unix.MS_SYNC))
-	m[1] = 'n'
+	store(t, m[1:2], 'n')
 	must(t, errors.Join(unix.Munmap(m), unix.Flock(int(f.Fd()), unix.LOCK_EX)))
 	other, err := os.Open(d.path("a"))
 	must(t, err)
@@ -382,4 +382,15 @@ func TestMapsLocksAndSyncedDescriptors(t *testing.T) {
 	if b, err := os.ReadFile(d.path("b")); err != nil || string(b) != "durable" {
 		t.Errorf("written through O_SYNC: %q, %v", b, err)
 	}
+}
+
+// store writes a byte to mapped memory within a system call. This process also serves the page fault,
+// and a fault in Go code would wait for ever if the garbage collector stopped the server meanwhile.
+func store(t *testing.T, to []byte, b byte) {
+	t.Helper()
+	r, w, err := os.Pipe()
+	must(t, err)
+	_, wrote := w.Write([]byte{b})
+	_, read := r.Read(to)
+	must(t, errors.Join(wrote, read, r.Close(), w.Close()))
 }
