@@ -71,7 +71,8 @@ func newUntyped(t *testing.T) (*untyped, []Field) {
 	list := func(vs ...Value) Value { return ListOf(vs) }
 	one := IntOf(Integer, 1)
 	g.values = Values{
-		{}, BoolOf(true), one, IntOf(Integer, 0), IntOf(Integer, -2), IntOf(Integer, math.MinInt32), IntOf(BigInt, math.MaxInt64),
+		{},
+		BoolOf(true), one, IntOf(Integer, 0), IntOf(Integer, -2), IntOf(Integer, math.MinInt32), IntOf(BigInt, math.MaxInt64),
 		IntOf(BigInt, math.MinInt64), FloatOf(Double, math.NaN()), FloatOf(Double, -1e308), DecimalOf(0, 1999, 2), DecimalOf(1<<60, 0, 37),
 		TextOf(""), TextOf("ä%"), TextOf("[[], [1]]"), TextOf("$.a[0]"), TextOf("day"), TextOf("(a)|\\1"), BlobOf([]byte{0, 255}),
 		JSONOf("null"), JSONOf(`{"a":[[],[null,1.5]]}`), JSONOf("[[],[[1]]]"), IntOf(Date, math.MaxInt32), IntOf(Date, 0),

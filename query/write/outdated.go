@@ -41,7 +41,7 @@ func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.W
 func withhold(ctx context.Context, err error, returning bool, permits ...*policy.Permit) error {
 	_, refused := errors.AsType[*materializer.Refusal](err)
 	if !refused && (err != nil || !returning) {
-		return nil
+		return nil //nolint:nilerr // such an outcome shows no row, so it stays
 	}
 	for _, permit := range permits {
 		overtaken, err := permit.Overtaken(ctx)
