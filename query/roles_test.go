@@ -121,10 +121,14 @@ func TestTokensOfUsers(t *testing.T) {
 	for _, login := range []identity.Login{{Token: id}, {Token: id, Scope: &identity.Scope{}}, {Foreign: true}} {
 		c := ann
 		c.Login = login
-		if _, err := s.runAs(c, "CREATE TOKEN"); !problem.Is(err, problem.Forbidden) {
+		want := problem.Forbidden
+		if login.Foreign { // its token may not name a user of this server at all
+			want = problem.Unauthorized
+		}
+		if _, err := s.runAs(c, "CREATE TOKEN"); !problem.Is(err, want) {
 			t.Errorf("with %+v: %v", login, err)
 		}
-		if _, err := s.runAs(c, "ALTER USER ann PASSWORD 'x'"); !problem.Is(err, problem.Forbidden) {
+		if _, err := s.runAs(c, "ALTER USER ann PASSWORD 'x'"); !problem.Is(err, want) {
 			t.Errorf("with %+v: %v", login, err)
 		}
 	}
