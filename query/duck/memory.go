@@ -43,5 +43,6 @@ func (d *DB) SerialQuota(e *Error) (Quota, bool) {
 	if e.Quota == (Quota{}) {
 		threads, q.Memory = d.threads, size.Bytes(d.memory/4*3)
 	}
-	return q, threads > 1 && e.Type == "Out of Memory" && strings.Contains(e.Message, " block of size ")
+	atLimit := strings.Contains(e.Message, " block of size ") || strings.Contains(e.Message, " data of size ")
+	return q, threads > 1 && e.Type == "Out of Memory" && atLimit
 }
