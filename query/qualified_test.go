@@ -198,6 +198,12 @@ func TestHavingRepeatsAGroupedExpression(t *testing.T) {
 	}
 	for _, sql := range []string{
 		"SELECT sum(q.id) AS price FROM p, (SELECT id FROM p) q GROUP BY p.id HAVING sum(q.id) = price",
+		"SELECT sum(n) AS price FROM p x(k), (SELECT id n FROM p) q GROUP BY k HAVING sum(n) = price",
+		"SELECT sum(n) AS c FROM p x(k, c), (SELECT id n FROM p) q GROUP BY x.k HAVING sum(n) = c",
+		"SELECT sum(n) AS price FROM (p JOIN (SELECT id n FROM p) q ON n = id) j GROUP BY j.id HAVING sum(n) = price",
+		"SELECT sum(n) AS price FROM (p x(k) JOIN (SELECT id n FROM p) q ON n = k) j GROUP BY k HAVING sum(n) = price",
+		"SELECT sum(n) AS c FROM (p JOIN (SELECT id n FROM p) q ON n = id) j(k, c) GROUP BY k HAVING sum(n) = c",
+		"SELECT sum(n) AS price FROM ((p JOIN (SELECT 1 n) q ON true) i CROSS JOIN (SELECT 2 m) r) j GROUP BY id HAVING sum(n) = price",
 		"SELECT price * 100 AS price FROM (FROM p) GROUP BY 1 HAVING price * 100 > 1000",
 	} {
 		if _, err := s.run(sql); !problem.Is(err, problem.Ambiguous) {
@@ -210,6 +216,8 @@ func TestHavingRepeatsAGroupedExpression(t *testing.T) {
 	for _, sql := range []string{
 		"SELECT sum(price) AS price FROM p GROUP BY id HAVING sum(price) > 10",
 		"SELECT sum(price) AS price FROM p GROUP BY id % 2 HAVING price > 10",
+		"SELECT sum(price) AS price FROM (p JOIN (SELECT id n FROM p) q ON n = id) j GROUP BY n HAVING price > 10",
+		"SELECT sum(price) AS price FROM (SELECT * FROM p JOIN (SELECT 1 n) q ON true) j GROUP BY id HAVING price > 10",
 		"SELECT sum(price) AS price FROM p, (SELECT 1 AS id) q GROUP BY q.id, p.id % 2 HAVING price > 10",
 	} {
 		if got := s.exec(sql).lines(); got != "20\n" {

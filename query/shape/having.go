@@ -44,7 +44,7 @@ type having struct {
 // part examines a part of the clause, and reports whether its parts have to be examined too.
 func (h *having) part(n map[string]any) bool {
 	if name, s := h.shadowed(n); s != nil {
-		if s.table != nil && !h.isGrouped(s, name) && h.isKeyGrouped(s) {
+		if !h.isGrouped(s, name) && h.isKeyGrouped(s, s, name) {
 			h.found = append(h.found, GroupedColumn{At: place(n), Name: name})
 		}
 		return false
@@ -88,10 +88,39 @@ func (h *having) isGrouped(s *source, column string) bool {
 	})
 }
 
-// isKeyGrouped reports whether each group has one row of a table.
-func (h *having) isKeyGrouped(s *source) bool {
-	key := h.Key(s.table)
-	return len(key) > 0 && !slices.ContainsFunc(key, func(column string) bool { return !h.isGrouped(s, column) })
+// isKeyGrouped reports whether each group has one row of the table that has a column. The table is
+// s or a part of it; the query knows its columns as those of outermost.
+func (h *having) isKeyGrouped(outermost, s *source, column string) bool {
+	if parts := joinedSources(s); parts != nil {
+		return len(s.names) > 0 && s.names[0] != "" || // a column list may rename any of the keys
+			slices.ContainsFunc(parts, func(part *source) bool {
+				return h.of(part, column).presence >= possible && h.isKeyGrouped(outermost, part, column)
+			})
+	}
+	if s.table == nil {
+		return false
+	}
+	key, columns := h.Key(s.table), h.Columns(s.table)
+	return len(key) > 0 && !slices.ContainsFunc(key, func(name string) bool {
+		if place := slices.Index(columns, name); place >= 0 && place < len(s.names) {
+			name = s.names[place]
+		}
+		return !h.isGrouped(outermost, name)
+	})
+}
+
+// joinedSources returns the parts of a join that has an alias, and nil for any other source. DuckDB
+// parses such a join as a subquery whose star has no place in the text.
+func joinedSources(s *source) []*source {
+	if len(s.branches) != 1 || member(s.branches[0], "from_table")["type"] != "JOIN" {
+		return nil
+	}
+	in, _ := s.branches[0][levelMember].(*level)
+	items := objects(s.branches[0]["select_list"])
+	if in == nil || len(items) != 1 || items[0]["class"] != "STAR" || place(items[0]) >= 0 {
+		return nil
+	}
+	return in.sources
 }
 
 // groupingExpressions returns what a SELECT groups by.
