@@ -117,9 +117,13 @@ func (f *field) spellDates(given bool, remarks remarks) error {
 	return nil
 }
 
-// remarkOnText names the value that keeps a column of mostly numbers or dates from having their type.
+// remarkOnText says why a new column is TEXT, if it is empty or has mostly numbers or dates.
 func (f *field) remarkOnText(remarks remarks) {
-	if c := f.column; f.typ.Kind == expr.Text && c.other != "" && c.texts == 0 && 2*max(c.numbers.count, c.dates.count) > c.filled {
+	switch c := f.column; {
+	case f.typ.Kind != expr.Text:
+	case c.filled == 0 && (c.declared.Kind == expr.Null || c.values == 0):
+		remarks.add(f, "", "is TEXT, because the file has no values there; --type changes that")
+	case c.other != "" && c.texts == 0 && 2*max(c.numbers.count, c.dates.count) > c.filled:
 		hint := choice(lookOf([]byte(c.other)) == looksMissing, "; --null VALUE reads it as NULL")
 		remarks.add(f, strings.Join(strings.Fields(c.other), " "), "stays TEXT because of this value%s", hint)
 	}
