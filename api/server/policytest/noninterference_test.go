@@ -118,6 +118,7 @@ func (p *pair) columnStep() {
 		flush := p.pick("", "; FLUSH TABLE people") // ann sees all rows, so she may know where they are
 		for _, w := range p.worlds {
 			w.admin(p.expand("{new_secrets}") + flush)
+			w.awaitJobs()
 		}
 	case 1:
 		p.readRow("people", p.expand("{1-9}"))

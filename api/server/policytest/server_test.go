@@ -146,6 +146,14 @@ func (n *node) admin(sql string) wire.Result {
 	return reply.Results[len(reply.Results)-1]
 }
 
+// awaitJobs returns when no flush is waiting or running.
+func (n *node) awaitJobs() {
+	n.t.Helper()
+	for len(n.admin("SELECT 1 FROM system.jobs WHERE state IN ('created', 'running')").Rows) > 0 {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
 // useNewSchema drops the current schema and creates the next one.
 func (n *node) useNewSchema(name string) {
 	n.t.Helper()
