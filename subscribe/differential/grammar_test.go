@@ -20,6 +20,7 @@ type expression struct {
 	withParams string // text, with parameters in place of some constants
 	params     []expr.Value
 	difference string // the name of one that the text uses; "" if PostgreSQL gives the same result
+	nullList   bool   // it has ANY or ALL of a list that may be NULL
 }
 
 // rule is a line of testdata/grammar.txt, which explains the format.
@@ -142,6 +143,7 @@ func (g *generator) pick(symbol string, depth int) rule {
 		}
 		if r.difference != "" {
 			g.result.difference = r.difference
+			g.result.nullList = g.result.nullList || r.difference == "any-null"
 		}
 		return r
 	}

@@ -249,7 +249,9 @@ func (t *trial) writes() {
 	for _, text := range t.spellings() {
 		t.deleteUnderLiveQuery(text, matching)
 	}
-	t.policy(matching)
+	if !t.nullList { // policies follow PostgreSQL there, unlike the other paths
+		t.policy(matching)
+	}
 	t.check()
 }
 
