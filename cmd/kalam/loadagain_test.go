@@ -260,8 +260,11 @@ func TestLaterFileKeepsTypesThatItDoesNotContradict(t *testing.T) {
 	s.load(parquet("1 AS id, 'abcd'::BYTEA AS v"), parquet("2 AS id, 'YWJjZA==' AS v"), "--table", "blobs")
 	s.want(s.cell("SELECT typeof(v) FROM blobs WHERE id = 1"), "BLOB")
 	s.want(s.load(fileOf(t, "more.csv", []byte("id,v\n3,Anna\n")), "--table", "blobs"), "decoded from Base64")
+	if said := s.load(parquet("4 AS id, 'abcd'::BYTEA AS v"), "--table", "blobs"); strings.Contains(said, "Base64") {
+		t.Errorf("binary values are not decoded: %s", said)
+	}
 	for table, empty := range map[string]string{"typed": parquet("1 AS id, NULL::TEXT AS v"), "plain": fileOf(t, "a.csv", []byte("id,v\n1,\n"))} {
-		s.want(s.load(empty, parquet("2 AS id, 10 AS v"), "--table", table), "is TEXT, because the file has no values there")
+		s.want(s.load(empty, parquet("2 AS id, 10 AS v"), "--table", table), "stays TEXT, because the file has no values there")
 	}
 	s.sql("CREATE TABLE prices (id BIGINT PRIMARY KEY, v DECIMAL(6,2))")
 	s.load(fileOf(t, "a.csv", []byte("id,v\n1,2.25\n")), fileOf(t, "b.csv", []byte("id,v\n2,1.1\n3,1.10\n")), "--table", "prices")

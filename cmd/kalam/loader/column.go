@@ -17,6 +17,7 @@ import (
 type column struct {
 	name     string    // in the file
 	declared expr.Type // by a file that has types; Null: none
+	typed    bool      // the file has a schema
 
 	values int // that are not NULL
 	filled int // of them, those that are not blank cells

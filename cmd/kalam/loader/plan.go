@@ -277,8 +277,8 @@ func (j *job) spell() error {
 			remarks.add(f, "", "times are cut to microseconds")
 		case c.elements != nil:
 			f.noteRounding(c.elements, remarks)
-		case f.typ.Kind == expr.Blob && c.filled > 0:
-			remarks.add(f, "", "its texts are decoded from Base64, because the column is a BLOB")
+		case tabular.Element(f.typ).Kind == expr.Blob && c.filled > 0 && !c.typed:
+			remarks.add(f, "", "its texts are decoded from Base64, because the column is a %s", f.typ)
 		case f.typ.Kind == expr.JSON && c.null:
 			remarks.add(f, "", nullDocumentNote)
 		}

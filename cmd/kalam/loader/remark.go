@@ -122,7 +122,7 @@ func (f *field) remarkOnText(remarks remarks) {
 	switch c := f.column; {
 	case f.typ.Kind != expr.Text:
 	case c.filled == 0 && (c.declared.Kind == expr.Null || c.values == 0):
-		remarks.add(f, "", "is TEXT, because the file has no values there; --type changes that")
+		remarks.add(f, "", "stays TEXT, because the file has no values there; --type changes that")
 	case c.other != "" && c.texts == 0 && 2*max(c.numbers.count, c.dates.count) > c.filled:
 		hint := choice(lookOf([]byte(c.other)) == looksMissing, "; --null VALUE reads it as NULL")
 		remarks.add(f, strings.Join(strings.Fields(c.other), " "), "stays TEXT because of this value%s", hint)

@@ -247,6 +247,7 @@ func (s *source) target(name string) expr.Type {
 
 // declare takes over what a file with a schema says about a column.
 func (s *source) declare(c *column, declared tabular.Column, notes *notes) {
+	c.typed = true
 	target := s.target(c.name).Kind
 	if s.table == nil && target == expr.Null {
 		c.declared = declared.Type
