@@ -180,6 +180,10 @@ kafka-compat: build kcat $(JUDGES) ## print which clients, tools and frameworks 
 	cd cmd/kalam/kafkacompat/testdata/golang && $(GO) vet ./...
 	$(GO) run ./cmd/kalam/kafkacompat -binary $(BIN) -judges $(JUDGES) -only '$(ONLY)' $(BROKER)
 
+.PHONY: kafka-scripts
+kafka-scripts: $(JUDGES) ## run the scripts of raw Kafka requests against Kalam and against Apache Kafka
+	KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./api/kafka ./cmd/kalam/apachekafka -run '^TestScripts$$/$(ONLY)' -count 1 -v -timeout 15m
+
 $(JUDGES): $(addprefix cmd/kalam/kafkajudge/testdata/,pom.xml requirements.txt package.json)
 	$(call need,javac,default-jdk-headless)
 	$(call need,mvn,maven)

@@ -17,10 +17,12 @@ import (
 	"kalamlog.dev/kalam/internal/port"
 )
 
-// Broker is a running broker, which is its own controller. Its methods may be called from several
-// goroutines.
+// Broker is a running broker, which is its own controller. Its methods, except Restart, may be
+// called from several goroutines.
 type Broker struct {
 	Address string // host:port
+
+	jars, config string // paths
 
 	cmd     *exec.Cmd
 	exited  chan struct{}
@@ -51,7 +53,7 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 		return nil, err
 	}
 	b := &Broker{
-		Address: listener, exited: make(chan struct{}), output: &watcher{word: started, seen: make(chan struct{})},
+		Address: listener, jars: o.Jars, config: filepath.Join(o.Dir, "server.properties"),
 		release: func() { freeListener(); freeController() },
 	}
 	if err := b.start(ctx, o, controller); err != nil {
@@ -65,17 +67,34 @@ func (b *Broker) start(ctx context.Context, o Options, controller string) error 
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return err
 	}
-	properties := filepath.Join(o.Dir, "server.properties")
-	if err := os.WriteFile(properties, []byte(b.properties(o, controller)), 0o600); err != nil {
+	if err := os.WriteFile(b.config, []byte(b.properties(o, controller)), 0o600); err != nil {
 		return err
 	}
-	format := Java(ctx, o.Jars, "kafka.tools.StorageTool", "format", "-t", "a2FsYW1sb2cuZGV2LnRlcw", "-c", properties)
+	format := Java(ctx, o.Jars, "kafka.tools.StorageTool", "format", "-t", "a2FsYW1sb2cuZGV2LnRlcw", "-c", b.config)
 	if said, err := format.CombinedOutput(); err != nil {
 		return fmt.Errorf("format the storage of Apache Kafka: %w\n%s", err, said)
 	}
-	b.cmd = Java(context.WithoutCancel(ctx), o.Jars, "kafka.Kafka", properties)
+	return b.launch(ctx)
+}
+
+// Restart stops the broker cleanly and starts it again with the same data and address.
+func (b *Broker) Restart(ctx context.Context) error {
+	_ = b.cmd.Process.Signal(syscall.SIGTERM) // it may be gone already
+	select {
+	case <-b.exited:
+		return b.launch(ctx)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// launch starts the process and returns when it serves.
+func (b *Broker) launch(ctx context.Context) error {
+	b.exited, b.output = make(chan struct{}), &watcher{word: started, seen: make(chan struct{})}
+	b.cmd = Java(context.WithoutCancel(ctx), b.jars, "kafka.Kafka", b.config)
 	b.cmd.Stdout, b.cmd.Stderr = b.output, b.output
 	if err := b.cmd.Start(); err != nil {
+		close(b.exited)
 		return fmt.Errorf("start Apache Kafka: %w", err)
 	}
 	go func() {

@@ -1,0 +1,44 @@
+// Package script runs scripts of raw Kafka requests against a broker and checks the responses. The
+// same scripts, in api/kafka/testdata/scripts, run against Kalam ("make test") and against Apache
+// Kafka ("make kafka-scripts"). The package is not part of the server.
+//
+// A script has one step per line. An indented line continues the previous one, and a line that
+// starts with # is a comment.
+//
+//	topic $t 1 cleanup.policy=compact
+//	InitProducerID v4 -> ProducerID=?p ProducerEpoch=0
+//	Produce v9 Topic=$t Records={ProducerID=$p FirstSequence=0 Keys=[k l] Values=[a b]}
+//	    -> BaseOffset=0
+//	Produce v9 Topic=$t Records={ProducerID=$p FirstSequence=5 Keys=k Values=c}
+//	    -> Error=OUT_OF_ORDER_SEQUENCE_NUMBER
+//	Fetch v12 Topic=$t FetchOffset=0 -> Values=[a b] Offsets=[0 1] HighWatermark=2
+//
+// # Requests
+//
+// Requests and fields have their names in franz-go's kmsg. A field is searched at any depth, and
+// the lists on the way get one element. Nested values can also be written out, as in
+// Topics=[{Topic=a Partition=0} {Topic=b Partition=1}], and a path such as ForgottenTopics.Topic
+// selects one of several fields of the same name. A value is a word, a quoted Go string or null.
+// Timeouts, size limits and Acks have usable defaults. Records takes the fields of [Batch].
+//
+// # Expectations
+//
+// The fields after "->" are compared with all fields of that name in the response, in order. Error
+// lists the distinct error codes of the response; without it, the response must have none. For
+// Fetch, Keys, Values and Offsets are the records that a consumer of that isolation level gets.
+// Like a client, the runner repeats a request that gets an unexpected transient error.
+//
+// # Variables
+//
+// Field=?x stores a value of the response, $x or ${x} inserts it, and $x+1 adds to a number. A
+// variable that was never stored is a name that is unique to this run of the script.
+//
+// # Other steps
+//
+//	topic NAME PARTITIONS [SETTING=VALUE...]  create a topic and wait until it is served
+//	until REQUEST -> ...                      repeat the request until the response matches
+//	background STEP                           run the step concurrently
+//	wait                                      wait for the background steps
+//	restart                                   restart the broker
+//	kalam: STEP, apache: STEP                 run the step on one broker only; a comment says why
+package script
