@@ -130,6 +130,8 @@ func classOfState(code problem.Code) class {
 		return class{http.StatusServiceUnavailable, "53000"}
 	case problem.RateLimited:
 		return class{http.StatusTooManyRequests, "53300"}
+	case problem.NotReady:
+		return class{http.StatusServiceUnavailable, "57P03"}
 	case problem.ShuttingDown:
 		return class{http.StatusServiceUnavailable, "57P01"}
 	default:

@@ -43,6 +43,9 @@ func (s *Server) ready(c echo.Context) error {
 	if s.draining.Load() {
 		return problem.New(problem.ShuttingDown, "the server is shutting down")
 	}
+	if reason := s.notReady.String(); reason != "" {
+		return errNotReady("the node is not ready: " + reason)
+	}
 	ctx, cancel := context.WithTimeout(c.Request().Context(), readyTimeout)
 	defer cancel()
 	p, err := s.log.Barrier(ctx)

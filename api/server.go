@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/fastlane"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/remote"
 	"kalamlog.dev/kalam/internal/share"
 	"kalamlog.dev/kalam/log"
@@ -49,6 +50,7 @@ type Options struct {
 	Cluster      Cluster                    // what /v1/cluster shows and changes; nil: nothing
 	Backups      Backups                    // what /v1/backup gives; nil: nothing
 	Schemas      *schemaregistry.Registry   // required: the schemas of payloads
+	NotReady     *readiness.Reasons         // /ready fails while it has a reason; may be nil
 	// the listeners are loopback: while nobody signs in, requests by other names are refused
 	LoopbackOnly bool
 	// sites whose pages may use the server from a browser, as "https://app.example"
@@ -152,6 +154,7 @@ type Server struct {
 	hijacked  hijackedConns
 	workers   *workers // of the WebSockets
 	draining  atomic.Bool
+	notReady  *readiness.Reasons
 }
 
 // New returns a Server that answers once it is given listeners. The caller closes what is in o
@@ -168,7 +171,7 @@ func New(o Options) (*Server, error) {
 	s := &Server{
 		engine: o.Engine, registry: o.Registry, log: o.Log, materializer: o.Materializer, writer: o.Writer, ids: o.IDs,
 		auth: o.Auth, schemas: o.Schemas, audit: o.Audit, clock: o.Clock, logger: o.Logger, gatherer: o.Gatherer, cluster: o.Cluster, backups: o.Backups, limits: o.Limits,
-		guard: guard, proxies: o.Proxies,
+		guard: guard, proxies: o.Proxies, notReady: o.NotReady,
 		boot: bootID(), slots: make(chan struct{}, o.Limits.InFlight), workers: newWorkers(),
 		files: o.Files, shares: share.NewGate(o.Limits.InFlight / userShare),
 	}

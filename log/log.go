@@ -17,6 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/readiness"
 )
 
 // Options configures a Log. The zero value of a field means its default.
@@ -27,6 +28,7 @@ type Options struct {
 	Clock      clock.Clock           // default the machine's
 	Logger     *slog.Logger          // default slog.Default()
 	Registerer prometheus.Registerer // gets the metrics kalam_log_*; nil: none
+	NotReady   *readiness.Reasons    // receives what the log waits for; may be nil
 
 	// Fold is the state of the first group. It is required. Open opens it and Close closes it.
 	Fold Fold

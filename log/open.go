@@ -43,11 +43,14 @@ func (l *Log) open(ctx context.Context) error {
 		g.sender = g.newProposer()
 		g.sender.start(l.host.GetNoOPSession(uint64(g.id)))
 	}
+	defer l.options.NotReady.Clear("log")
+	l.options.NotReady.Set("log", "waiting for a leader: a majority of the nodes must be up")
 	for _, g := range l.groups {
 		if err := g.awaitLeader(ctx); err != nil {
 			return err
 		}
 	}
+	l.options.NotReady.Set("log", "catching up with the log: a majority of the nodes must be up")
 	if _, err := l.Barrier(ctx); err != nil {
 		return errors.Join(l.failure.err(), err)
 	}

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -63,6 +64,7 @@ type Options struct {
 	// FullPeers is kept true while no majority can be reached without a node whose disk is nearly
 	// full: log.Options.PeersFull. Required with Net.
 	FullPeers *atomic.Bool
+	NotReady  *readiness.Reasons // receives the reasons why /ready must fail; may be nil
 
 	Raft, HTTP, Kafka string // addresses that others reach this node at, "" for none
 }

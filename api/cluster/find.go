@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -28,6 +29,8 @@ type FindOptions struct {
 	Net    *peer.Net             // nil: the node is alone
 	Book   *peer.Book            // gets the addresses that a member tells; with Net
 	Logger *slog.Logger
+
+	NotReady *readiness.Reasons // receives what Find waits for; may be nil
 }
 
 // pollEvery is how often a node without a place asks again, tellEvery after how many tries it says
@@ -42,6 +45,7 @@ const (
 // from the members; if no cluster exists yet, a majority of the configured nodes form it together.
 // Find waits as long as neither is possible.
 func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
+	defer s.NotReady.Clear("find")
 	id, err := log.ReadIdentity(s.Dir)
 	switch {
 	case err == nil:
@@ -78,6 +82,7 @@ func (s FindOptions) take(ctx context.Context, id log.Identity) error {
 				return nil
 			}
 		}
+		s.NotReady.Set("find", "waiting for a member of the cluster to accept this node")
 		s.Logger.Warn("waiting for a member of the cluster to take this node in")
 		select {
 		case <-ctx.Done():
@@ -134,6 +139,7 @@ func (s FindOptions) search(ctx context.Context) (log.Identity, error) {
 		if err != nil || id.Replica != 0 {
 			return id, err
 		}
+		s.NotReady.Set("find", "this node is not in a cluster yet: %s", why)
 		if tries%tellEvery == 0 {
 			s.Logger.Warn("this node has no place in a cluster yet, waiting", "reason", why)
 		}

@@ -24,6 +24,7 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 		Net:       s.peers.net,
 		Book:      s.peers.book,
 		Store:     s.store,
+		NotReady:  &s.notReady,
 		FullPeers: &s.peers.full,
 		Logger:    s.logger.With("part", "cluster"),
 		Version:   s.version,

@@ -55,6 +55,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		Clock:        now,
 		Logger:       logger.With("part", "log"),
 		Registerer:   r,
+		NotReady:     p.notReady,
 		Identity:     p.identity,
 		SegmentBytes: int64(settings.Storage.SegmentBytes),
 		MinFreeBytes: uint64(settings.Limits.MinFree),

@@ -33,6 +33,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Cluster:      s.cluster,
 		Backups:      s.backups,
 		Schemas:      s.schemas,
+		NotReady:     &s.notReady,
 		LoopbackOnly: !s.config.Server.Insecure,
 		CORSOrigins:  s.config.Server.CORSOrigins,
 		Proxies:      proxies,

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/certificate"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -26,6 +27,8 @@ type peers struct {
 	// absent means that the node has peers although net is nil. The log is then opened offline,
 	// because there is no majority.
 	absent bool
+
+	notReady *readiness.Reasons // nil in the offline tools
 }
 
 func (s *Server) openPeers(ctx context.Context) (err error) {
@@ -33,7 +36,7 @@ func (s *Server) openPeers(ctx context.Context) (err error) {
 	if err := os.MkdirAll(s.config.Server.Data, 0o700); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
 	}
-	if s.peers, err = openPeers(ctx, s.config, s.listeners.raft, s.certified.peers, s.logger.With("part", "cluster")); err != nil {
+	if s.peers, err = openPeers(ctx, s.config, s.listeners.raft, s.certified.peers, &s.notReady, s.logger.With("part", "cluster")); err != nil {
 		return err
 	}
 	s.stores.add(s.peers.close)
@@ -43,10 +46,10 @@ func (s *Server) openPeers(ctx context.Context) (err error) {
 // openPeers begins to accept connections from peers, if l is not nil, and finds out the identity of
 // this node in the cluster. It takes ownership of l. Without certificates whoever reaches l is a
 // peer.
-func openPeers(ctx context.Context, c config.Config, l net.Listener, certificates *certificate.Store, logger *slog.Logger) (*peers, error) {
-	p := &peers{book: peer.NewBook()}
+func openPeers(ctx context.Context, c config.Config, l net.Listener, certificates *certificate.Store, notReady *readiness.Reasons, logger *slog.Logger) (*peers, error) {
+	p := &peers{book: peer.NewBook(), notReady: notReady}
 	node := log.NodeID(c.Cluster.NodeID)
-	find := cluster.FindOptions{Dir: c.Server.Data, Node: node, Peers: make(map[log.NodeID]string), Groups: c.Cluster.Groups, Book: p.book, Logger: logger}
+	find := cluster.FindOptions{Dir: c.Server.Data, Node: node, Peers: make(map[log.NodeID]string), Groups: c.Cluster.Groups, Book: p.book, Logger: logger, NotReady: notReady}
 	for id, address := range c.Cluster.Members() {
 		find.Peers[log.NodeID(id)] = address
 	}

@@ -26,6 +26,7 @@ import (
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
@@ -42,6 +43,7 @@ type Server struct {
 	version     string
 	fileCommand []string
 	metrics     *prometheus.Registry
+	notReady    readiness.Reasons
 	certified   certificates
 	peers       *peers
 	core        *core
@@ -121,7 +123,7 @@ func (s *Server) Wait() error {
 	return s.err
 }
 
-// open opens all parts in the order in which they need each other. The server answers no requests
+// open opens all parts in the order in which they need each other. The server refuses requests
 // until serve.
 func (s *Server) open(ctx context.Context) (err error) {
 	if s.config, err = withAbsoluteData(s.config); err != nil {
@@ -133,9 +135,18 @@ func (s *Server) open(ctx context.Context) (err error) {
 			"addresses", strings.Join(exposed, ", "))
 	}
 	s.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo(s.version))
-	steps := []func(context.Context) error{
-		s.openIssuers, s.listen, s.openCertificates, s.openProfiler, s.openPeers, s.openCore, s.openCluster, s.openEngine, s.openFlusher, s.openSubscriptions, s.openBackups, s.openAuth, s.openSchemas, s.openHTTP, s.openKafka,
+	if err := inOrder(ctx, s.openIssuers, s.listen, s.openCertificates, s.openProfiler); err != nil {
+		return err
 	}
+	defer s.answerWhileStarting()()
+	return inOrder(ctx,
+		s.openPeers, s.openCore, s.openCluster, s.openEngine, s.openFlusher, s.openSubscriptions,
+		s.openBackups, s.openAuth, s.openSchemas, s.openHTTP, s.openKafka,
+	)
+}
+
+// inOrder runs steps until one fails.
+func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err

@@ -113,7 +113,8 @@ type Conflict struct {
 
 // Health answers GET /health and GET /ready.
 type Health struct {
-	Status string `json:"status"` // ok, draining, or why not ready
+	Status string `json:"status"`           // ok, starting or draining
+	Reason string `json:"reason,omitempty"` // what a starting node waits for
 }
 
 // ClusterStatus answers GET /v1/cluster.

@@ -17,13 +17,13 @@ const healthTimeout = 5 * time.Second
 func healthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
-		Short: "Check that a server takes requests; the exit code is 1 if not",
+		Short: "Check that a server is alive; the exit code is 1 if not",
 		Long:  "Sends GET /health, or GET /ready with --ready. It is the health check of containers that have no shell.",
 		Args:  cobra.NoArgs,
 		RunE:  checkHealth,
 	}
 	addURLFlag(cmd)
-	cmd.Flags().Bool("ready", false, "check that reads are up to date as well")
+	cmd.Flags().Bool("ready", false, "check that it has started and that reads are up to date")
 	return cmd
 }
 

@@ -3,7 +3,7 @@ groups:
   - name: kalam
     rules:
       - alert: KalamDown
-        expr: up{job="kalam"} == 0
+        expr: up{job="kalam"} == 0 or kalam_node_starting == 1
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -75,6 +75,7 @@ const (
 	Cancelled    Code = "cancelled"     // the caller has cancelled or disconnected
 	Overloaded   Code = "overloaded"    // there are too many requests; try again later
 	RateLimited  Code = "rate_limited"  // this caller sends too many; try again after Retry
+	NotReady     Code = "not_ready"     // the node is starting; nothing was written
 	ShuttingDown Code = "shutting_down" // the server stops; try another one
 	Internal     Code = "internal"      // a fault of the server
 )
