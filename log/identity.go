@@ -102,7 +102,10 @@ func (id Identity) check() error {
 
 const (
 	identityFile    = "node"
-	identityHeading = "kalam node 1 " // then the CRC-32C of what follows the line, in hexadecimal
+	identityHeading = "kalam node 2 " // then the CRC-32C of what follows the line, in hexadecimal
+
+	// Releases without feature versions write this heading, and refuse a directory with any other.
+	unversionedHeading = "kalam node 1 "
 )
 
 // ReadIdentity returns whose data dir holds. The error is fs.ErrNotExist if it holds none.
@@ -134,7 +137,7 @@ func firstRelease(dir string) (Identity, error) {
 	return Identity{Node: 1, Replica: 1, Target: soloTarget, Voter: true, Members: map[ReplicaID]string{1: soloTarget}}, nil
 }
 
-// WriteIdentity makes id durable in dir.
+// WriteIdentity makes id durable in dir. From then on releases without feature versions refuse dir.
 func WriteIdentity(dir string, id Identity) error {
 	if err := refuseRestoring(dir); err != nil {
 		return err
@@ -168,6 +171,9 @@ func encodeIdentity(id Identity) ([]byte, error) {
 func decodeIdentity(data []byte) (Identity, error) {
 	heading, body, ok := strings.Cut(string(data), "\n")
 	sum, known := strings.CutPrefix(heading, identityHeading)
+	if !known {
+		sum, known = strings.CutPrefix(heading, unversionedHeading)
+	}
 	if !ok || !known {
 		return Identity{}, errors.New("identity of an unknown format")
 	}

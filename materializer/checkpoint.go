@@ -91,6 +91,9 @@ func (m *groupState) load() error {
 	if err != nil {
 		return err
 	}
+	if err := m.loadFeatureVersion(); err != nil {
+		return err
+	}
 	catalog, err := m.loadCatalog(cp.catalog)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -24,6 +25,7 @@ type Options struct {
 	Clock      clock.Clock           // default the machine's
 	Logger     *slog.Logger          // default discards
 	Registerer prometheus.Registerer // metrics kalam_materializer_*; nil: none
+	Features   *feature.State        // told the cluster's feature version; default one that stores nothing
 
 	// ExpressionSteps is the shared steps in the budget of new batches, default expr.DefaultSteps.
 	ExpressionSteps int64
@@ -38,6 +40,9 @@ func (o *Options) setDefaults() error {
 	}
 	if o.ExpressionSteps == 0 {
 		o.ExpressionSteps = expr.DefaultSteps
+	}
+	if o.Features == nil {
+		o.Features = feature.NewState(feature.Options{})
 	}
 	if o.Clock == nil {
 		o.Clock = clock.System{}
@@ -56,6 +61,7 @@ type Materializer struct {
 	groups []*groupState // by log.GroupID, from the first
 
 	logger     *slog.Logger
+	features   *feature.State
 	steps      int64 // Options.ExpressionSteps
 	budgetFrom map[log.GroupID]log.Index
 
@@ -86,7 +92,7 @@ func New(o Options) (*Materializer, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
-	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom}
+	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom}
 	metrics, err := newMetrics(o.Registerer, m, o.Clock)
 	if err != nil {
 		return nil, err

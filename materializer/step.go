@@ -246,6 +246,9 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *rawMutation) (*problem.E
 	if isCatalog(t.ID) || t.ID == SystemDefinitions || t.ID == SystemCredentials {
 		return s.foldCatalog(&s.drafts[len(s.drafts)-1].change)
 	}
+	if t.ID == SystemCluster {
+		return s.foldProperty(t, &s.drafts[len(s.drafts)-1].change)
+	}
 	if t.ID == SystemLogStarts && e.op != RowDeleted {
 		return s.checkStart(&s.drafts[len(s.drafts)-1].change)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
@@ -37,6 +38,7 @@ type Writer struct {
 	catalog           func() *Catalog // has the limits of roles; nil: there are none
 	reserved          *reservations
 	pacer             *pacer
+	features          *feature.State
 }
 
 // NewWriter returns a Writer over a log of one group, with the default IdempotencyLimits.
@@ -44,6 +46,7 @@ func NewWriter(p Proposer) *Writer {
 	w := &Writer{reserved: new(reservations), send: func(ctx context.Context, _ log.GroupID, batch []byte, _ log.ProposeOptions) (log.Receipt, error) {
 		return p.Propose(ctx, batch)
 	}}
+	w.features = feature.NewState(feature.Options{})
 	w.sendAll = func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer {
 		answers := make([]log.Answer, len(batches))
 		for i, batch := range batches {
@@ -56,7 +59,7 @@ func NewWriter(p Proposer) *Writer {
 
 // Writer returns a Writer over the log of all groups.
 func (m *Materializer) Writer(p GroupProposer) *Writer {
-	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, reserved: &m.reserved, pacer: &m.pacer}
+	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, reserved: &m.reserved, pacer: &m.pacer, features: m.features}
 	if len(m.groups) > 1 {
 		w.state = m
 	}

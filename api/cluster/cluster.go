@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -55,6 +56,7 @@ type Options struct {
 	Log      Log            // required
 	State    Tables         // required
 	Writer   Writer         // required
+	Features *feature.State // required
 	Net      *peer.Net      // nil: the node is alone
 	Book     *peer.Book     // required
 	Store    objstore.Store // required: this node's data files
@@ -122,6 +124,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 			c.owned.Go(func() { c.becomeVoter(life) })
 		}
 	}
+	c.startRaising(ctx, life)
 	return c, nil
 }
 
@@ -182,7 +185,7 @@ func (c *Cluster) name(ctx context.Context) (string, error) {
 		[]expr.Value{expr.TextOf(materializer.ClusterProperty), expr.TextOf(uuid.NewString())})
 	if err == nil {
 		m.Miss = materializer.Skip
-		err = c.write(ctx, m)
+		err = c.writeWithFirstVersion(ctx, m)
 	}
 	if err != nil {
 		return "", fmt.Errorf("name the cluster: %w", err)

@@ -100,11 +100,11 @@ func (c *Cluster) node(id log.NodeID) (Node, bool, error) {
 	return Node{}, false, err
 }
 
-// write proposes one mutation of a system table, again and again until its outcome is known: each
-// of ours may be applied twice.
-func (c *Cluster) write(ctx context.Context, m materializer.Mutation) error {
+// write proposes mutations of system tables until their outcome is known: each of ours may be
+// applied twice.
+func (c *Cluster) write(ctx context.Context, m ...materializer.Mutation) error {
 	for {
-		_, err := c.o.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: []materializer.Mutation{m}})
+		_, err := c.o.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: m})
 		if err == nil || ctx.Err() != nil || !problem.Is(err, problem.Timeout) && !problem.Is(err, problem.Overloaded) {
 			return err
 		}

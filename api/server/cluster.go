@@ -21,6 +21,7 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 		Log:       s.core.log,
 		State:     s.core.materializer,
 		Writer:    s.core.writer,
+		Features:  s.peers.features,
 		Net:       s.peers.net,
 		Book:      s.peers.book,
 		Store:     s.store,

@@ -43,7 +43,7 @@ func (s *Server) openCore(ctx context.Context) (err error) {
 // without its peers, only the writes up to its last checkpoint are.
 func openCore(ctx context.Context, settings config.Config, p *peers, now clock.Clock, logger *slog.Logger, r prometheus.Registerer) (*core, error) {
 	state := stateOptions(settings, p.identity.Replica, p.identity.GroupCount(), logger)
-	state.Clock, state.Registerer = now, r
+	state.Clock, state.Registerer, state.Features = now, r, p.features
 	m, err := materializer.New(state)
 	if err != nil {
 		return nil, err

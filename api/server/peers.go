@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/internal/certificate"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
@@ -21,6 +22,7 @@ import (
 // peers is the part of a node that knows and reaches the other nodes. It is opened before the log.
 type peers struct {
 	identity log.Identity
+	features *feature.State
 	book     *peer.Book
 	net      *peer.Net   // nil if the node is alone
 	full     atomic.Bool // a majority of the nodes is short of disk space
@@ -47,7 +49,11 @@ func (s *Server) openPeers(ctx context.Context) (err error) {
 // this node in the cluster. It takes ownership of l. Without certificates whoever reaches l is a
 // peer.
 func openPeers(ctx context.Context, c config.Config, l net.Listener, certificates *certificate.Store, notReady *readiness.Reasons, logger *slog.Logger) (*peers, error) {
-	p := &peers{book: peer.NewBook(), notReady: notReady}
+	features, err := openFeatures(c)
+	if err != nil {
+		return nil, err
+	}
+	p := &peers{book: peer.NewBook(), features: features, notReady: notReady}
 	node := log.NodeID(c.Cluster.NodeID)
 	find := cluster.FindOptions{Dir: c.Server.Data, Node: node, Peers: make(map[log.NodeID]string), Groups: c.Cluster.Groups, Book: p.book, Logger: logger, NotReady: notReady}
 	for id, address := range c.Cluster.Members() {
@@ -69,7 +75,6 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 		}
 		find.Net = p.net
 	}
-	var err error
 	if p.identity, err = cluster.Find(ctx, find); err != nil {
 		return nil, errors.Join(fmt.Errorf("find this node's place: %w", err), p.close())
 	}

@@ -55,6 +55,10 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 
 // openOffline opens the data directory of a node without connecting to its peers.
 func openOffline(ctx context.Context, c config.Config, logger *slog.Logger) (*core, error) {
+	features, err := openFeatures(c)
+	if err != nil {
+		return nil, err
+	}
 	// Without this check, openCore would create the data directory if it does not exist, and Verify
 	// would find no differences.
 	id, err := log.ReadIdentity(c.Server.Data)
@@ -68,7 +72,7 @@ func openOffline(ctx context.Context, c config.Config, logger *slog.Logger) (*co
 	if err != nil {
 		return nil, err
 	}
-	return openCore(ctx, c, &peers{identity: id, absent: others}, clock.System{}, logger, nil)
+	return openCore(ctx, c, &peers{identity: id, features: features, absent: others}, clock.System{}, logger, nil)
 }
 
 // hasOthers reports whether the node has peers. It reads the list of nodes in the state, as of the

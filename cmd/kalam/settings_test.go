@@ -538,6 +538,9 @@ func groupSettings(t *testing.T) []setting {
 			conn.Close()
 		}},
 		{"cluster.groups", "2", func(s *served) { s.want(s.body(http.MethodGet, "/v1/cluster", ""), `"group":2`) }},
+		{"cluster.max_feature_version", "1", func(s *served) {
+			s.want(s.cell(`SELECT value FROM system.cluster WHERE name = 'feature_version'`), "1")
+		}},
 	}
 }
 

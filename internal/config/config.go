@@ -69,6 +69,8 @@ type Cluster struct {
 	Peers  []string `koanf:"peers" doc:"All nodes of the cluster, this one included, as \"1=host:port\". A node that joins later lists those that exist."`
 	Join   bool     `koanf:"join" doc:"Whether a node that is not in the cluster yet adds itself. Otherwise it waits for \"kalam cluster add\"."`
 	Groups int      `koanf:"groups" doc:"Number of Raft groups. The tables are spread over them, and each has a leader of its own. Fixed when the cluster is made."`
+
+	MaxFeatureVersion int `koanf:"max_feature_version" doc:"The highest feature version that this node announces. The cluster's version stays at or below it, so that nodes can return to an earlier release. 0: the highest of this release."`
 }
 
 // Members returns the addresses of the nodes in Peers, by node number. It leaves out entries for

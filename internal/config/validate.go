@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"regexp"
@@ -125,6 +126,7 @@ func (c Config) ranges() []error {
 	faults := []error{
 		within("cluster.node_id", c.Cluster.NodeID, 1, maxNodeID),
 		within("cluster.groups", c.Cluster.Groups, 1, maxGroups),
+		within("cluster.max_feature_version", c.Cluster.MaxFeatureVersion, 0, math.MaxInt32),
 		within("session_cache.max_registrations_per_session", c.SessionCache.MaxRegistrationsPerSession, 1, 1e6),
 		within("session_cache.ttl_seconds", c.SessionCache.TTLSeconds, 1, 1e9),
 		within("query_cache.max_plans", c.QueryCache.MaxPlans, 1, 1e7),

@@ -1,0 +1,80 @@
+package materializer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// FeatureProperty is the row of system.cluster that holds the cluster's feature version. Without
+// it the version is feature.Base.
+const FeatureProperty = "feature_version"
+
+// Require returns nil if the cluster has feature version v, and otherwise a refusal that names the
+// nodes that lack it. Call it before proposing anything that was added with v. what is the subject
+// of the message, such as "CREATE QUEUE".
+func (w *Writer) Require(ctx context.Context, v feature.Version, what string) error {
+	return w.features.Require(ctx, v, what)
+}
+
+// foldProperty activates the feature version that a change of system.cluster sets. It refuses to
+// lower the version, and stops the node at one that it does not support.
+func (s *step) foldProperty(t *Table, c *Change) (*problem.Error, error) {
+	before, err := featureVersionOf(t, c.Old)
+	if err != nil {
+		return nil, err
+	}
+	after, err := featureVersionOf(t, c.New)
+	if err != nil {
+		return nil, err
+	}
+	if after < before {
+		return problem.New(problem.VersionConflict, "the cluster has feature version %d already", before), nil
+	}
+	return nil, s.m.all.features.Activate(after)
+}
+
+// loadFeatureVersion activates the version that the stored state has.
+func (m *groupState) loadFeatureVersion() error {
+	if m.id != 1 {
+		return nil
+	}
+	key, err := EncodeKey(nil, []expr.Value{expr.TextOf(FeatureProperty)})
+	if err != nil {
+		return err
+	}
+	raw, err := m.backend.Value(statePartition(SystemCluster, 0), key)
+	if errors.Is(err, storage.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read feature version: %w", err)
+	}
+	state, _, err := decodeState(raw)
+	if err != nil {
+		return fmt.Errorf("read feature version: %w", err)
+	}
+	v, err := featureVersionOf(m.Catalog().TableByID(SystemCluster), state.raw)
+	if err != nil {
+		return err
+	}
+	return m.all.features.Activate(v)
+}
+
+// featureVersionOf returns the version in a row of system.cluster, or feature.None if raw is nil or
+// another row.
+func featureVersionOf(t *Table, raw []byte) (feature.Version, error) {
+	if raw == nil {
+		return feature.None, nil
+	}
+	row, err := t.DecodeRow(raw)
+	if err != nil || row.Column(0).Str() != FeatureProperty {
+		return feature.None, err
+	}
+	return feature.Parse(row.Column(1).Str())
+}
