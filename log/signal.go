@@ -12,6 +12,27 @@ type signal struct {
 	waiting atomic.Int32
 	mu      sync.Mutex
 	ch      chan struct{} // closed by the next broadcast; nil if nobody asked since the last
+
+	calls map[*func()]struct{} // made by the next broadcast; each counts as waiting
+}
+
+// after arranges one call of f by the next broadcast, with mu held. stop cancels it.
+func (s *signal) after(f func()) (stop func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.calls == nil {
+		s.calls = map[*func()]struct{}{}
+	}
+	s.calls[&f] = struct{}{}
+	s.waiting.Add(1)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if _, ok := s.calls[&f]; ok {
+			delete(s.calls, &f)
+			s.waiting.Add(-1)
+		}
+	}
 }
 
 // wait returns when ready does true, which it looks at now and after each broadcast, or with ctx's
@@ -54,4 +75,9 @@ func (s *signal) broadcast() {
 		close(s.ch)
 		s.ch = nil
 	}
+	for f := range s.calls {
+		(*f)()
+	}
+	s.waiting.Add(-int32(len(s.calls)))
+	clear(s.calls)
 }

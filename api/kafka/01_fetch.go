@@ -21,18 +21,27 @@ func (s *Server) fetchKey() (apiKey, error) {
 const readCommitted = 1
 
 // serveFetch answers as soon as MinBytes are there, something is wrong, or MaxWait has passed.
-// Sessions are not kept: every response is complete and has session id 0, which clients take as the
-// order to send complete requests.
+// In a session it examines only the partitions that the request lists or that have changed.
 func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrFetchResponse()
-	if q.SessionID != 0 {
-		r.ErrorCode = errFetchSessionIDNotFound
+	caller, _ := identity.FromContext(ctx)
+	session, code := s.sessions.acquire(caller, q)
+	if code != errNone {
+		r.ErrorCode = code
 		return r, nil
 	}
-	f := newFetcher(ctx, s, q, p.turn)
+	defer s.sessions.release(session)
+	if session.id != 0 {
+		view := fetchView{s.o.Materializer.Catalog().Version(), s.epoch(), q.IsolationLevel}
+		session.refresh(view, s.o.Clock.Now())
+	}
+	f := newFetcher(ctx, s, q, session.fetchSet, p.turn)
+	if session.id != 0 {
+		defer f.suspend()
+	}
 	if f.ahead { // what the client has read at another node may not have come here yet
 		code := s.catchUp(ctx)
-		if f = newFetcher(ctx, s, q, p.turn); code != errNone {
+		if f.reopen(ctx); code != errNone {
 			f.giveUp(code)
 		}
 	}
@@ -47,7 +56,7 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 		// rights may have been revoked while it waited
 		f.recheck(s.topicsFor(identity.NewContext(ctx, s.callerOf(p)), identity.Consume))
 	}
-	r.Topics = f.response()
+	r.SessionID, r.Topics = session.id, f.response()
 	p.sent = func() { // not before: while the client reads, both it and the sender need a processor
 		q, scans := f.sequel()
 		f.release()

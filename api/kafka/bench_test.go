@@ -91,7 +91,9 @@ func (k *stack) fetchAll(b *testing.B, topic string, end log.Offset) (size int64
 		q := kmsg.NewPtrFetchRequest()
 		q.MaxBytes = 50 << 20
 		q.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{fetchPartitionRequest(0, int64(offset))}}}
-		f := newFetcher(ctx, k.server, q, 0)
+		set := newFetchSet()
+		set.update(q)
+		f := newFetcher(ctx, k.server, q, set, 0)
 		p := f.partitions[0]
 		p.scan = scan
 		if f.fill(); p.code != errNone {

@@ -53,6 +53,7 @@ const (
 	errNonEmptyGroup                errorCode = 68
 	errGroupIDNotFound              errorCode = 69
 	errFetchSessionIDNotFound       errorCode = 70
+	errInvalidFetchSessionEpoch     errorCode = 71
 	errFencedLeaderEpoch            errorCode = 74
 	errUnknownLeaderEpoch           errorCode = 75
 	errOperationNotAttempted        errorCode = 55

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,7 +16,8 @@ import (
 type fetcher struct {
 	s          *Server
 	q          *kmsg.FetchRequest
-	partitions []*fetchPartition // in the order of the request
+	set        *fetchSet
+	partitions []*fetchPartition // those of the set that were pending
 	// where filling begins, so that no partition starves behind a full one
 	turn     int
 	bytes    int // of records so far
@@ -29,8 +29,9 @@ type fetcher struct {
 
 // fetchPartition is one partition's share.
 type fetchPartition struct {
-	request *kmsg.FetchRequestTopicPartition
-	topic   *topic // nil if unknown
+	slot    *fetchSlot
+	request kmsg.FetchRequestTopicPartition // a copy, since the session's next request may change it
+	topic   *topic                          // nil if unknown
 	batch   gathered
 	scan    partitionScan // has come to the end of batch
 	start   log.Offset    // of the partition, when the request came
@@ -40,42 +41,42 @@ type fetchPartition struct {
 	full    bool // nothing more fits
 }
 
-func newFetcher(ctx context.Context, s *Server, q *kmsg.FetchRequest, turn int) *fetcher {
-	f := &fetcher{s: s, q: q, turn: turn, maxBytes: min(max(1, int(q.MaxBytes)), s.o.MaxFetchBytes), epoch: s.epoch()}
-	topics := s.topicsFor(ctx, identity.Consume)
-	for i := range q.Topics {
-		t, code := topics.find(q.Topics[i].Topic)
-		for j := range q.Topics[i].Partitions {
-			f.partitions = append(f.partitions, f.open(t, code, &q.Topics[i].Partitions[j]))
-		}
-	}
-	f.refuseRepeated()
+// newFetcher opens the pending partitions of a set. q gives the limits.
+func newFetcher(ctx context.Context, s *Server, q *kmsg.FetchRequest, set *fetchSet, turn int) *fetcher {
+	f := &fetcher{s: s, q: q, set: set, turn: turn, maxBytes: min(max(1, int(q.MaxBytes)), s.o.MaxFetchBytes), epoch: s.epoch()}
+	f.openPending(ctx)
 	return f
 }
 
-// refuseRepeated leaves each partition in one place: what a request can make the server do is
-// bounded by what there is.
-func (f *fetcher) refuseRepeated() {
-	type place struct {
-		topic     topicID
-		partition int32
+// openPending returns the pending partitions, after adding those that are new to this request.
+func (f *fetcher) openPending(ctx context.Context) []*fetchPartition {
+	slots := f.set.take()
+	topics := f.s.topicsFor(ctx, identity.Consume)
+	pending := make([]*fetchPartition, len(slots))
+	for i, slot := range slots {
+		if slot.open == nil {
+			slot.open = f.open(topics, slot)
+			f.partitions = append(f.partitions, slot.open)
+		}
+		pending[i] = slot.open
 	}
-	seen := make(map[place]bool, len(f.partitions))
+	return pending
+}
+
+// reopen checks the partitions again. Nothing must have been read yet.
+func (f *fetcher) reopen(ctx context.Context) {
+	f.epoch = f.s.epoch()
+	topics := f.s.topicsFor(ctx, identity.Consume)
 	for _, p := range f.partitions {
-		if p.topic == nil {
-			continue
-		}
-		at := place{p.topic.id, p.request.Partition}
-		if seen[at] {
-			p.code, p.batch = errInvalidRequest, nil
-		}
-		seen[at] = true
+		*p = *f.open(topics, p.slot)
 	}
 }
 
-// open checks a partition's part of the request. code says why there is no topic.
-func (f *fetcher) open(t *topic, code errorCode, r *kmsg.FetchRequestTopicPartition) *fetchPartition {
-	p := &fetchPartition{request: r, topic: t, code: code}
+// open checks what the client asks of a partition.
+func (f *fetcher) open(topics *ownTopics, slot *fetchSlot) *fetchPartition {
+	t, code := topics.find(slot.topic)
+	p := &fetchPartition{slot: slot, request: slot.request, topic: t, code: code}
+	r := &p.request
 	if code != errNone {
 		return p
 	}
@@ -115,14 +116,17 @@ func (f *fetcher) giveUp(code errorCode) {
 func (f *fetcher) fill() {
 	n := len(f.partitions)
 	for i := range n {
-		p := f.partitions[(i+f.turn)%n]
-		if p.batch != nil && !p.full && p.code == errNone {
-			f.fillPartition(p)
-		}
+		f.fillPartition(f.partitions[(i+f.turn)%n])
 	}
 }
 
+// wantsMore reports whether the partition can take more records in this response.
+func (p *fetchPartition) wantsMore() bool { return p.batch != nil && !p.full && p.code == errNone }
+
 func (f *fetcher) fillPartition(p *fetchPartition) {
+	if !p.wantsMore() {
+		return
+	}
 	p.seen = f.s.o.Log.End(p.topic.partition(p.request.Partition))
 	switch b := p.batch.(type) {
 	case *packedBatches:
@@ -167,14 +171,14 @@ func (f *fetcher) fail(p *fetchPartition, err error) {
 
 // complete reports whether there is nothing to wait for.
 func (f *fetcher) complete() bool {
-	waiting := false
+	waiting := len(f.set.slots) > len(f.partitions) // for the idle ones
 	for _, p := range f.partitions {
 		if p.code != errNone {
 			return true
 		}
 		waiting = waiting || !p.full
 	}
-	return f.bytes >= max(0, int(f.q.MinBytes)) || f.bytes >= f.maxBytes || !waiting && len(f.partitions) > 0
+	return f.bytes >= max(0, int(f.q.MinBytes)) || f.bytes >= f.maxBytes || !waiting
 }
 
 // await fills on until the request is complete, the wait is over or ctx ends.
@@ -184,41 +188,42 @@ func (f *fetcher) await(ctx context.Context, wait time.Duration) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for !f.complete() && f.waitAny(ctx) {
-		f.fill()
+	for read := f.partitions; !f.complete(); {
+		for _, p := range read {
+			if p.wantsMore() && !f.watch(p) {
+				return
+			}
+		}
+		select {
+		case <-f.set.ready:
+		case <-ctx.Done():
+			return
+		}
+		read = f.openPending(ctx)
+		for _, p := range read {
+			f.fillPartition(p)
+		}
 	}
 }
 
-// waitAny returns true when a partition has more than was read of it, false when ctx is done.
-func (f *fetcher) waitAny(ctx context.Context) bool {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	woken := make(chan struct{}, 1)
-	var waiters sync.WaitGroup
+// watch makes the partition pending when it has more than was read. It reports whether it could.
+func (f *fetcher) watch(p *fetchPartition) bool {
+	err := f.set.watch(f.s.o.Log, p.slot, p.topic.partition(p.request.Partition), p.seen)
+	if err != nil {
+		f.fail(p, err)
+	}
+	return err == nil
+}
+
+// suspend prepares the set for the session's next request. A partition stays pending until the
+// client has moved to its end, because a client may discard a response.
+func (f *fetcher) suspend() {
 	for _, p := range f.partitions {
-		if p.batch == nil || p.full {
-			continue
+		p.slot.open = nil
+		if !p.wantsMore() || log.Offset(p.request.FetchOffset) != p.seen || !f.watch(p) {
+			f.set.mark(p.slot)
 		}
-		at, seen := p.topic.partition(p.request.Partition), p.seen
-		waiters.Go(func() {
-			if f.s.o.Log.WaitEnd(ctx, at, seen) != nil {
-				return
-			}
-			select {
-			case woken <- struct{}{}:
-			default:
-			}
-		})
 	}
-	more := false
-	select {
-	case <-woken:
-		more = true
-	case <-ctx.Done():
-	}
-	cancel()
-	waiters.Wait()
-	return more
 }
 
 // recheck takes back what the caller may not consume any more.
@@ -230,17 +235,20 @@ func (f *fetcher) recheck(topics *ownTopics) {
 	}
 }
 
-// response lists the partitions as they were asked for.
+// response lists the partitions with records, an error, or bounds that the client does not know. For
+// a full request these are all partitions, in its order.
 func (f *fetcher) response() []kmsg.FetchResponseTopic {
-	topics := make([]kmsg.FetchResponseTopic, len(f.q.Topics))
-	next := 0
-	for i := range topics {
-		topics[i] = kmsg.NewFetchResponseTopic()
-		topics[i].Topic = f.q.Topics[i].Topic
-		for range f.q.Topics[i].Partitions {
-			topics[i].Partitions = append(topics[i].Partitions, f.partitionResponse(f.partitions[next]))
-			next++
+	var topics []kmsg.FetchResponseTopic
+	for _, p := range f.partitions {
+		r := f.partitionResponse(p)
+		if !p.slot.report(&r) {
+			continue
 		}
+		if len(topics) == 0 || topics[len(topics)-1].Topic != p.slot.topic {
+			topics = append(topics, kmsg.FetchResponseTopic{Topic: p.slot.topic})
+		}
+		last := &topics[len(topics)-1]
+		last.Partitions = append(last.Partitions, r)
 	}
 	return topics
 }

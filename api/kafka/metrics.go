@@ -14,6 +14,8 @@ type metrics struct {
 	refused     prometheus.Counter
 	malformed   prometheus.Counter
 	fetched     prometheus.Counter
+
+	sessions, sessionBytes prometheus.Gauge
 }
 
 // newMetrics registers with r, which may be nil.
@@ -21,22 +23,25 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	counter := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts{Namespace: "kalam", Subsystem: "kafka", Name: name, Help: help})
 	}
+	gauge := func(name, help string) prometheus.Gauge {
+		return prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "kalam", Subsystem: "kafka", Name: name, Help: help})
+	}
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "kalam", Subsystem: "kafka", Name: "requests_total", Help: "Kafka requests by API key.",
 		}, []string{"key"}),
-		connections: prometheus.NewGauge(prometheus.GaugeOpts{
-			Namespace: "kalam", Subsystem: "kafka", Name: "connections", Help: "Kafka connections open.",
-		}),
-		refused:   counter("connections_refused_total", "Kafka connections refused for being too many."),
-		malformed: counter("malformed_total", "Kafka connections closed because of a frame that breaks the protocol."),
-		fetched:   counter("fetch_bytes_total", "Bytes of record batches sent to Kafka consumers."),
+		connections:  gauge("connections", "Kafka connections open."),
+		sessions:     gauge("fetch_sessions", "Fetch sessions of Kafka consumers."),
+		sessionBytes: gauge("fetch_session_bytes", "Estimated memory of the fetch sessions."),
+		refused:      counter("connections_refused_total", "Kafka connections refused for being too many."),
+		malformed:    counter("malformed_total", "Kafka connections closed because of a frame that breaks the protocol."),
+		fetched:      counter("fetch_bytes_total", "Bytes of record batches sent to Kafka consumers."),
 	}
 	if r == nil {
 		return m, nil
 	}
 	var errs []error
-	for _, c := range []prometheus.Collector{m.requests, m.connections, m.refused, m.malformed, m.fetched} {
+	for _, c := range []prometheus.Collector{m.requests, m.connections, m.refused, m.malformed, m.fetched, m.sessions, m.sessionBytes} {
 		errs = append(errs, r.Register(c))
 	}
 	if err := errors.Join(errs...); err != nil {

@@ -41,7 +41,9 @@ func (p *peer) gatherAhead(ctx context.Context, s *Server, q *kmsg.FetchRequest,
 	turn := p.turn
 	s.wg.Go(func() {
 		defer close(a.done)
-		a.fetcher = newFetcher(ctx, s, q, turn)
+		set := newFetchSet()
+		set.update(q)
+		a.fetcher = newFetcher(ctx, s, q, set, turn)
 		for i, to := range a.fetcher.partitions {
 			to.scan = scans[i]
 		}
@@ -100,24 +102,17 @@ func (a *readAhead) drop() {
 // sequel returns the request that a client sends next if it reads on, and the scan of each of its
 // partitions: those of which there was more than fitted.
 func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
-	q, scans := *f.q, []partitionScan(nil)
-	q.Topics = nil
-	next, room := 0, 0
-	for i := range f.q.Topics {
-		t := f.q.Topics[i]
-		t.Partitions = nil
-		for j := range f.q.Topics[i].Partitions {
-			if p := f.partitions[next]; p.full && p.code == errNone && p.batch.size() > 0 {
-				part := f.q.Topics[i].Partitions[j]
-				part.FetchOffset = int64(p.batch.ahead())
-				t.Partitions = append(t.Partitions, part)
-				scans = append(scans, p.scan)
-				room += max(int(part.PartitionMaxBytes), p.batch.size())
-			}
-			next++
-		}
-		if t.Partitions != nil {
-			q.Topics = append(q.Topics, t)
+	q, scans := kmsg.FetchRequest{IsolationLevel: f.q.IsolationLevel}, []partitionScan(nil)
+	room := 0
+	for _, p := range f.partitions {
+		if p.full && p.code == errNone && p.batch.size() > 0 {
+			part := p.request
+			part.FetchOffset = int64(p.batch.ahead())
+			q.Topics = append(q.Topics, kmsg.FetchRequestTopic{
+				Topic: p.slot.topic, Partitions: []kmsg.FetchRequestTopicPartition{part},
+			})
+			scans = append(scans, p.scan)
+			room += max(int(part.PartitionMaxBytes), p.batch.size())
 		}
 	}
 	q.MaxBytes = int32(min(room, f.maxBytes))

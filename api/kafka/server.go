@@ -22,7 +22,7 @@ import (
 // Log is what the server needs of the log: *log.Log.
 type Log interface {
 	Read(p log.Partition, from log.Offset, maxBytes int) ([]log.Record, error)
-	WaitEnd(ctx context.Context, p log.Partition, end log.Offset) error
+	AfterEnd(p log.Partition, end log.Offset, f func()) (stop func(), err error)
 	Start(p log.Partition) log.Offset
 	End(p log.Partition) log.Offset
 	OffsetAtTime(p log.Partition, micros int64) (log.Offset, int64, error)
@@ -90,6 +90,7 @@ type Options struct {
 	MaxProduceBytes int // of a request with records, default 32 MiB
 	// of records in one response, default 8 MiB; a larger single record still comes whole
 	MaxFetchBytes  int
+	SessionBytes   int           // of all fetch sessions, default 32 MiB
 	MaxConnections int           // default 4096
 	IdleTimeout    time.Duration // without a request, default 10 minutes: clients close after 9
 	WriteTimeout   time.Duration // for each megabyte of a response, default 1 minute
@@ -106,6 +107,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.MaxFrameBytes, 1<<20)
 	setDefault(&o.MaxProduceBytes, 32<<20)
 	setDefault(&o.MaxFetchBytes, 8<<20)
+	setDefault(&o.SessionBytes, 32<<20)
 	setDefault(&o.MaxConnections, 4096)
 	setDefault(&o.IdleTimeout, 10*time.Minute)
 	setDefault(&o.WriteTimeout, time.Minute)
@@ -156,8 +158,9 @@ type Server struct {
 	drain context.CancelFunc
 	wg    sync.WaitGroup // connections, and what is gathered for them
 
-	ahead  atomic.Int64 // bytes that are gathered for requests to come
-	shared sharedBatches
+	ahead    atomic.Int64 // bytes that are gathered for requests to come
+	shared   sharedBatches
+	sessions *fetchSessions
 
 	// mu guards what follows. It is not held while anything blocks.
 	mu        sync.Mutex
@@ -184,6 +187,7 @@ func New(o Options) (*Server, error) {
 	if s.metrics, err = newMetrics(o.Registerer); err != nil {
 		return nil, err
 	}
+	s.sessions = newFetchSessions(o.Clock, o.SessionBytes, s.metrics)
 	s.ctx, s.drain = context.WithCancel(context.Background())
 	s.wg.Go(s.endOverdue)
 	return s, nil
@@ -273,6 +277,7 @@ func (s *Server) Close() error {
 	force := time.AfterFunc(s.o.DrainTimeout, s.closeConns)
 	defer force.Stop()
 	s.wg.Wait()
+	s.sessions.close()
 	return errs
 }
 

@@ -316,18 +316,18 @@ func TestFetchErrors(t *testing.T) {
 		}
 	}
 	q := fetchRequest(0, time.Second)
-	q.SessionID = 7
+	q.SessionID, q.SessionEpoch = 7, 1
 	if r := exchange[*kmsg.FetchResponse](w, q); r.ErrorCode != errFetchSessionIDNotFound {
 		t.Errorf("a session nobody gave: error %d", r.ErrorCode)
 	}
 }
 
-func TestRepeatedPartitionIsRefused(t *testing.T) {
+func TestRepeatedPartitionIsAnsweredOnce(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	k.put(k.sensors(1), 1)
 	got := exchange[*kmsg.FetchResponse](k.dial(), fetchRequest(0, time.Hour, 0, 0)).Topics[0].Partitions
-	if got[0].ErrorCode != errNone || len(got[0].RecordBatches) == 0 || got[1].ErrorCode != errInvalidRequest || got[1].RecordBatches == nil {
+	if len(got) != 1 || got[0].ErrorCode != errNone || len(got[0].RecordBatches) == 0 {
 		t.Errorf("%+v", got)
 	}
 }
