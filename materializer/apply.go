@@ -211,7 +211,8 @@ func (a *applier) put(t *Table, op ChangeOp, m *rawMutation) (effect, error) {
 	if err != nil {
 		return refuse(problem.New(problem.BadRequest, "a row that does not decode").Because(err))
 	}
-	if row.view.same {
+	// A release may add a column to a system table. Replaying an older entry must store the same bytes.
+	if row.view.same || t.ID < FirstUserTable {
 		return effect{op: op, row: m.row}, nil
 	}
 	a.load(t, row)

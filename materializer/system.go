@@ -3,6 +3,7 @@ package materializer
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
@@ -180,8 +181,8 @@ func systemDefinitions() []*Table {
 			col("contract", jsn), col("digest", blob), col("created", instant)),
 		systemTable(SystemSchemaVersions, "schema_versions", 2, col("subject", text), col("version", integer), col("schema_id", integer),
 			col("table_id", bigint), col("table_version", integer), col("deleted", boolean), col("created", instant)),
-		systemTable(SystemSchemaSettings, "schema_settings", 1, col("subject", text), col("compatibility", text), col("mode", text),
-			col("updated", instant)),
+		withColumn(systemTable(SystemSchemaSettings, "schema_settings", 1, col("subject", text), col("compatibility", text), col("mode", text),
+			col("updated", instant)), col("normalize", boolean)),
 		systemTable(SystemPendingOffsets, "pending_offsets", 4, col("group_id", text), col("producer_id", bigint), col("topic", text),
 			col("partition", integer), col("producer_epoch", integer), col("committed_offset", bigint), col("leader_epoch", integer),
 			col("metadata", text), col("updated", instant)),
@@ -210,6 +211,18 @@ func systemTable(id log.TableID, name string, key int, columns ...Column) *Table
 		}
 	}
 	t := &Table{ID: id, Namespace: SystemNamespace, Name: name, Kind: Shared, Partitions: 1, Versions: []*Schema{s}}
+	t.prepare()
+	return t
+}
+
+// withColumn adds a nullable column to a system table as a new version of its schema. The rows and
+// log entries of earlier releases keep the version that they were written with.
+func withColumn(t *Table, c Column) *Table {
+	s := *t.Schema()
+	s.Version++
+	c.ID = uint32(len(s.Columns) + 1)
+	s.Columns = append(slices.Clip(s.Columns), c)
+	t.Versions = append(t.Versions, &s)
 	t.prepare()
 	return t
 }

@@ -1,9 +1,8 @@
 package schemaregistry
 
 import (
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/problem"
@@ -20,7 +19,19 @@ type definition struct {
 	// of imports
 	ID      int32 `json:"id"`
 	Version int32 `json:"version"`
+
+	normalize bool // the request asks for normalization
 }
+
+// candidate is a parsed definition.
+type candidate struct {
+	schema    *schema.Schema
+	entry     *entry // as it would be stored; its id is the one to import, or 0
+	normalize bool
+}
+
+// takes reports whether the candidate may have an id.
+func (c *candidate) takes(id int32) bool { return c.entry.id == 0 || c.entry.id == id }
 
 // contract is what a schema has besides: the clients apply it, the registry keeps it.
 type contract struct {
@@ -31,28 +42,58 @@ type contract struct {
 // maxImports bounds how many schemas one can refer to, those that they refer to included.
 const maxImports = 1000
 
-// parse understands a definition, and returns it as it would be kept, without an id.
-func (p *picture) parse(d *definition) (*schema.Schema, *entry, error) {
+// parse compiles a definition that was sent for a subject.
+func (p *picture) parse(subject string, d *definition) (*candidate, error) {
 	kind, err := schema.ParseType(d.SchemaType)
 	if err != nil {
-		return nil, nil, refuse(codeInvalidSchema, "%s", problem.As(err).Message)
+		return nil, refuse(codeInvalidSchema, "%s", problem.As(err).Message)
 	}
-	imports, err := p.imports(d.References)
+	e := &entry{id: max(d.ID, 0), kind: kind, references: p.pinned(d.References)}
+	c := &candidate{entry: e, normalize: d.normalize || p.normalizes(subject)}
+	if c.normalize {
+		e.references = sortedReferences(e.references)
+	}
+	imports, err := p.imports(e.references)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	s, err := schema.Parse(kind, d.Schema, imports)
-	if err != nil {
-		return nil, nil, refuse(codeInvalidSchema, "Invalid schema: %s", problem.As(err).Message)
+	if c.schema, err = schema.Parse(kind, d.Schema, imports); err != nil {
+		return nil, invalidSchema(err)
 	}
-	e := &entry{kind: kind, text: s.Text, references: d.References}
-	if c := (contract{present(d.Metadata), present(d.RuleSet)}); c.Metadata != nil || c.RuleSet != nil {
-		if e.contract, err = json.Marshal(c); err != nil {
-			return nil, nil, refuse(codeInvalidSchema, "Invalid metadata or rules: %s", err)
+	if more := (contract{present(d.Metadata), present(d.RuleSet)}); more.Metadata != nil || more.RuleSet != nil {
+		if e.contract, err = json.Marshal(more); err != nil {
+			return nil, refuse(codeInvalidSchema, "Invalid metadata or rules: %s", err)
 		}
 	}
-	e.digest = digestOf(s, e)
-	return s, e, nil
+	e.setText(c.schema.Text, c.schema.Identity)
+	return c, nil
+}
+
+// setText completes a new entry.
+func (e *entry) setText(text, identity string) {
+	e.text, e.digest = text, digestOf(identity, e)
+	e.key = e.digest
+}
+
+// prepare validates a candidate that is about to become a new version, and replaces the text of a
+// Protobuf schema with its normal form if that is wanted.
+func (c *candidate) prepare() error {
+	if err := c.schema.Validate(); err != nil {
+		return invalidSchema(err)
+	}
+	if !c.normalize || c.entry.kind != schema.Protobuf {
+		return nil
+	}
+	sorted, err := c.schema.Sorted()
+	if err != nil {
+		return invalidSchema(err)
+	}
+	c.entry.setText(sorted.Text, sorted.Identity)
+	return nil
+}
+
+func invalidSchema(err error) *Error {
+	return refuse(codeInvalidSchema, "Invalid schema: %s", problem.As(err).Message)
 }
 
 // present returns nil for what is null.
@@ -63,10 +104,19 @@ func present(raw json.RawMessage) json.RawMessage {
 	return raw
 }
 
-// digestOf returns the same for what is the same: there is one id for it.
-func digestOf(s *schema.Schema, e *entry) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%v\x00%s", s.Type, s.Identity, e.references, e.contract))
-	return string(sum[:])
+// pinned returns references with "latest" replaced by the version that it stands for now, so that
+// later versions do not change the meaning of a schema.
+func (p *picture) pinned(references []Reference) []Reference {
+	references = slices.Clone(references)
+	for i, ref := range references {
+		if ref.Version != latest {
+			continue
+		}
+		if all := p.active(ref.Subject); len(all) > 0 {
+			references[i].Version = all[len(all)-1].number
+		}
+	}
+	return references
 }
 
 // imports returns what the references name, with what that refers to before it.
@@ -75,7 +125,7 @@ func (p *picture) imports(references []Reference) ([]schema.Import, error) {
 	seen := map[string]bool{}
 	var add func([]Reference) error
 	add = func(references []Reference) error {
-		for _, ref := range references {
+		for _, ref := range p.pinned(references) {
 			if seen[ref.Name] {
 				continue
 			}
@@ -99,15 +149,14 @@ func (p *picture) imports(references []Reference) ([]schema.Import, error) {
 
 func (p *picture) referred(ref Reference) (*entry, error) {
 	v := p.version(ref.Subject, ref.Version)
-	if ref.Version == latest {
-		if all := p.active(ref.Subject); len(all) > 0 {
-			v = all[len(all)-1]
-		}
-	}
 	if v == nil {
-		return nil, refuse(codeInvalidSchema, "No schema reference found for subject '%s' and version %d", ref.Subject, ref.Version)
+		return nil, noReference(ref)
 	}
 	return p.entries[v.schema], nil
+}
+
+func noReference(ref Reference) *Error {
+	return refuse(codeInvalidSchema, "No schema reference found for subject '%s' and version %d", ref.Subject, ref.Version)
 }
 
 // compiled returns the schema of an entry, ready for use.

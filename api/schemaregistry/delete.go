@@ -1,7 +1,9 @@
 package schemaregistry
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
@@ -24,12 +26,12 @@ func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool)
 			all = active
 		}
 		for _, v := range all {
-			if err := e.deleteVersion(s, v, permanent); err != nil {
+			if err := e.deleteVersion(s, v, permanent, all); err != nil {
 				return err
 			}
 			numbers = append(numbers, v.number)
 		}
-		if _, own := e.settings[s.name]; own {
+		if _, own := e.settings[s.name]; own && s.name != "" {
 			e.remove(materializer.SystemSchemaSettings, expr.TextOf(s.name))
 		}
 		return nil
@@ -40,7 +42,7 @@ func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool)
 // deleteOne deletes a version of a subject, for good if it was deleted before.
 func (r *Registry) deleteOne(ctx context.Context, s subject, number int32, permanent bool) (deleted int32, err error) {
 	err = r.change(ctx, func(e *edit) error {
-		v, err := e.wanted(s, number, permanent)
+		v, err := e.toDelete(s, number, permanent)
 		if err != nil {
 			return err
 		}
@@ -48,19 +50,30 @@ func (r *Registry) deleteOne(ctx context.Context, s subject, number int32, perma
 		if permanent && !v.deleted {
 			return refuse(codeVersionNotDeleted, "Subject '%s' Version %d was not deleted first before being permanently deleted", s.name, v.number)
 		}
-		return e.deleteVersion(s, v, permanent)
+		return e.deleteVersion(s, v, permanent, nil)
 	})
 	return deleted, err
 }
 
-func (e *edit) deleteVersion(s subject, v *version, permanent bool) error {
+// toDelete returns the version that a request to delete one names.
+func (p *picture) toDelete(s subject, number int32, permanent bool) (*version, error) {
+	v, err := p.wanted(s, number, permanent || number != latest || len(p.active(s.name)) == 0)
+	if err == nil && v.deleted && !permanent {
+		return nil, refuse(codeDeletedVersion, "Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", s.name, v.number)
+	}
+	return v, err
+}
+
+// deleteVersion deletes v unless a version refers to it that is not among those deleted with it. A
+// soft-deleted schema can still be read by its id, so its references prevent a permanent deletion.
+func (e *edit) deleteVersion(s subject, v *version, permanent bool, with []*version) error {
 	if err := e.mayWrite(s.name); err != nil {
 		return err
 	}
 	if s.table != nil && v.table == s.table.ID {
 		return refuse(codeNotPermitted, "Version %d of subject '%s' is the schema of the table %s", v.number, s.name, s.table.QualifiedName())
 	}
-	if ids := e.referencesTo(v); len(ids) > 0 {
+	if ids := e.referencesTo(v, permanent, with); len(ids) > 0 {
 		return refuse(codeReferenced, "One or more references exist to the schema {subject=%s,version=%d}: ids %v", s.name, v.number, ids)
 	}
 	if !permanent {
@@ -95,7 +108,7 @@ func (e *edit) forget(gone *version) {
 	e.write(materializer.SystemSchemas, materializer.Upsert, row)
 }
 
-// versionsOf returns the versions that have a schema.
+// versionsOf returns the versions that have a schema, ordered by subject and number.
 func (p *picture) versionsOf(id int32, deleted bool) (all []*version) {
 	for _, versions := range p.subjects {
 		for _, v := range versions {
@@ -104,18 +117,20 @@ func (p *picture) versionsOf(id int32, deleted bool) (all []*version) {
 			}
 		}
 	}
+	slices.SortStableFunc(all, func(a, b *version) int { return cmp.Compare(a.subject, b.subject) })
 	return all
 }
 
-// referencesTo returns the ids of the schemas in use that refer to a version.
-func (p *picture) referencesTo(v *version) (ids []int32) {
+// referencesTo returns, in order, the ids of the schemas that refer to v and have a version other
+// than the ignored ones.
+func (p *picture) referencesTo(v *version, deleted bool, ignored []*version) (ids []int32) {
+	refers := func(ref Reference) bool { return ref.Subject == v.subject && ref.Version == v.number }
+	counts := func(user *version) bool { return !slices.Contains(ignored, user) }
 	for id, e := range p.entries {
-		for _, ref := range e.references {
-			if ref.Subject == v.subject && ref.Version == v.number && len(p.versionsOf(id, false)) > 0 {
-				ids = append(ids, id)
-				break
-			}
+		if slices.ContainsFunc(p.pinned(e.references), refers) && slices.ContainsFunc(p.versionsOf(id, deleted), counts) {
+			ids = append(ids, id)
 		}
 	}
+	slices.Sort(ids)
 	return ids
 }

@@ -3,6 +3,8 @@ package schemaregistry
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
@@ -30,12 +32,16 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	p, err := r.picture()
-	for {
+	for current := false; ; current = true {
 		if err != nil {
 			return err
 		}
 		e := &edit{picture: p.clone(), r: r, now: clock.Micros(r.o.Clock)}
-		if err := edited(e); err != nil || len(e.mutations) == 0 && !e.changed {
+		if err = edited(e); err != nil && !current {
+			p, err = r.catchUp(ctx) // the refusal may be due to a change that this node has not applied
+			continue
+		}
+		if err != nil || len(e.mutations) == 0 && !e.changed {
 			return err
 		}
 		e.takeTurn()
@@ -81,19 +87,22 @@ func (e *edit) add(t *materializer.Table, m materializer.Mutation, err error) {
 	e.mutations = append(e.mutations, m)
 }
 
-// keep returns the entry that says the same as wanted, which becomes a new one if there is none. id
-// is the one that it shall have, 0 for the next.
-func (e *edit) keep(wanted *entry, id int32) (*entry, error) {
-	known := e.digests[wanted.digest]
-	if known != nil && (id == 0 || id == known.id) {
-		return known, nil
-	}
-	if known != nil || e.entries[id] != nil || e.retired[id] {
-		return nil, refuse(codeNotPermitted, "Overwrite new schema with id %d is not permitted.", id)
+// keep returns the entry that is equal to wanted, and creates it if there is none. If wanted has an
+// id, the entry has that id.
+func (e *edit) keep(wanted *entry) (*entry, error) {
+	for _, known := range e.equalTo(wanted) {
+		if wanted.id == 0 || wanted.id == known.id {
+			return known, nil
+		}
 	}
 	n := *wanted
-	n.id, n.created = id, e.now
-	if id == 0 {
+	n.created = e.now
+	switch {
+	case e.entries[n.id] != nil || e.retired[n.id]:
+		return nil, refuse(codeNotPermitted, "Overwrite new schema with id %d is not permitted.", n.id)
+	case n.id == 0 && e.last == math.MaxInt32:
+		return nil, refuse(codeNotPermitted, "No schema id is left: the highest one, %d, is in use", e.last)
+	case n.id == 0:
 		n.id = e.last + 1
 	}
 	row, err := n.row()
@@ -101,7 +110,8 @@ func (e *edit) keep(wanted *entry, id int32) (*entry, error) {
 		return nil, err
 	}
 	e.write(materializer.SystemSchemas, materializer.Insert, row)
-	e.entries[n.id], e.digests[n.digest], e.last = &n, &n, max(e.last, n.id)
+	e.entries[n.id], e.last = &n, max(e.last, n.id)
+	e.equal[n.key] = append(slices.Clip(e.equal[n.key]), &n)
 	return &n, nil
 }
 

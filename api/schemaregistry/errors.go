@@ -56,6 +56,7 @@ const (
 	codeInvalidMode       = 42204
 	codeNotPermitted      = 42205
 	codeReferenced        = 42206
+	codeInvalidSubject    = 42208
 )
 
 func refuse(code int, format string, args ...any) *Error {
@@ -63,4 +64,5 @@ func refuse(code int, format string, args ...any) *Error {
 }
 
 func noSubject(name string) *Error { return refuse(codeNoSubject, "Subject '%s' not found.", name) }
+func noVersion(n int32) *Error     { return refuse(codeNoVersion, "Version %d not found.", n) }
 func noSchema() *Error             { return refuse(codeNoSchema, "Schema not found") }

@@ -19,8 +19,16 @@ import (
 // Prefix begins the paths of the registry: the URL that its clients are given ends with it.
 const Prefix = "/schema-registry"
 
-// contentType is that of all replies.
-const contentType = "application/vnd.schemaregistry.v1+json"
+// contentTypeFor returns the most specific type of reply that the request accepts.
+func contentTypeFor(c echo.Context) string {
+	const v1 = "application/vnd.schemaregistry.v1+json"
+	for _, t := range []string{v1, "application/vnd.schemaregistry+json", echo.MIMEApplicationJSON} {
+		if strings.Contains(c.Request().Header.Get(echo.HeaderAccept), t) {
+			return t
+		}
+	}
+	return v1
+}
 
 // maxBody is the largest request in bytes.
 const maxBody = 4 << 20
@@ -31,7 +39,7 @@ func reply(c echo.Context, status int, v any) error {
 	if err != nil {
 		return fmt.Errorf("encode reply: %w", err)
 	}
-	return c.Blob(status, contentType, body)
+	return c.Blob(status, contentTypeFor(c), body)
 }
 
 // body reads a request's JSON object.
@@ -44,6 +52,20 @@ func body(c echo.Context, into any) error {
 		return refuse(http.StatusUnprocessableEntity, "The request is not the JSON object that it should be: %s", err)
 	}
 	return nil
+}
+
+// definition reads the schema in a request. It may refer only to subjects that the caller can see.
+func (r *Registry) definition(c echo.Context) (*definition, error) {
+	d := &definition{normalize: flag(c, "normalize")}
+	if err := body(c, d); err != nil {
+		return nil, err
+	}
+	for _, ref := range d.References {
+		if s := subjectOf(r.o.Materializer.Catalog(), ref.Subject); s.topic != nil && !r.sees(c, s) {
+			return nil, noReference(ref)
+		}
+	}
+	return d, nil
 }
 
 // flag reads a query parameter that is true or false, in any letter case: Python writes True.
@@ -73,6 +95,9 @@ func (r *Registry) named(c echo.Context) subject {
 func (r *Registry) allowed(c echo.Context, a identity.Access) (subject, error) {
 	s := r.named(c)
 	caller, _ := identity.FromContext(c.Request().Context())
+	if s.name == "" { // the key of the server's own settings
+		a = identity.Admin
+	}
 	if s.topic == nil {
 		return s, identity.Require(c.Request().Context(), a)
 	}
@@ -133,7 +158,7 @@ func (p *picture) wanted(s subject, number int32, deleted bool) (*version, error
 			return v, nil
 		}
 	}
-	return nil, refuse(codeNoVersion, "Version %d not found.", number)
+	return nil, noVersion(number)
 }
 
 // numberOf reads the version in the path.

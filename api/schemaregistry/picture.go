@@ -2,6 +2,7 @@ package schemaregistry
 
 import (
 	"cmp"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -28,7 +29,8 @@ type entry struct {
 	text       string // empty: it was deleted, and its id is not given out again
 	references []Reference
 	contract   json.RawMessage // metadata and rules, which the clients apply
-	digest     string          // of all of this
+	digest     string          // of all of this, as computed at registration; the source of the GUID
+	key        string          // the digest as this release computes it; not stored
 	created    int64
 }
 
@@ -48,13 +50,14 @@ type version struct {
 type settings struct {
 	compatibility schema.Compatibility
 	mode          Mode
+	normalize     sql.Null[bool]
 }
 
 // picture is everything that is registered, as of one moment. Immutable.
 type picture struct {
 	ends     [3]log.Offset // of the tables it was read from
 	entries  map[int32]*entry
-	digests  map[string]*entry
+	equal    map[string][]*entry   // by key
 	last     int32                 // the highest id that was ever given out
 	retired  map[int32]bool        // ids of entries that were deleted
 	subjects map[string][]*version // by their numbers
@@ -65,7 +68,7 @@ type picture struct {
 // clone returns a copy to which entries and versions may be added.
 func (p *picture) clone() *picture {
 	n := *p
-	n.entries, n.digests, n.subjects, n.settings = maps.Clone(p.entries), maps.Clone(p.digests), maps.Clone(p.subjects), maps.Clone(p.settings)
+	n.entries, n.equal, n.subjects, n.settings = maps.Clone(p.entries), maps.Clone(p.equal), maps.Clone(p.subjects), maps.Clone(p.settings)
 	for name, versions := range n.subjects {
 		n.subjects[name] = slices.Clip(versions)
 	}
@@ -108,7 +111,7 @@ func (r *Registry) readPicture() (*picture, error) {
 	}
 	defer func() { _ = view.Close() }()
 	p := &picture{
-		turn: -1, entries: map[int32]*entry{}, digests: map[string]*entry{}, retired: map[int32]bool{}, subjects: map[string][]*version{},
+		turn: -1, entries: map[int32]*entry{}, equal: map[string][]*entry{}, retired: map[int32]bool{}, subjects: map[string][]*version{},
 		settings: map[string]settings{},
 	}
 	for i, add := range []func(materializer.KeyedRow) error{p.addEntry, p.addVersion, p.addSettings} {
@@ -127,6 +130,7 @@ func (r *Registry) readPicture() (*picture, error) {
 	for _, versions := range p.subjects {
 		slices.SortFunc(versions, func(a, b *version) int { return cmp.Compare(a.number, b.number) })
 	}
+	p.index(r.newest.Load())
 	return p, nil
 }
 
@@ -153,7 +157,7 @@ func (p *picture) addEntry(row materializer.KeyedRow) error {
 		p.retired[e.id] = true
 		return nil
 	}
-	p.entries[e.id], p.digests[e.digest] = e, e
+	p.entries[e.id] = e
 	return nil
 }
 
@@ -185,6 +189,12 @@ func (p *picture) addVersion(row materializer.KeyedRow) error {
 	}
 	v.deleted = !row.Row.Column(5).IsNull() && row.Row.Column(5).Bool()
 	p.subjects[v.subject] = append(p.subjects[v.subject], v)
+	if p.entries[v.schema] == nil { // earlier releases accepted an empty Protobuf schema and stored no text
+		const empty = "syntax = \"proto2\";\n"
+		e := &entry{id: v.schema, kind: schema.Protobuf, created: v.created}
+		e.setText(empty, empty)
+		p.entries[e.id] = e
+	}
 	return nil
 }
 
@@ -203,7 +213,11 @@ func (v *version) row() []expr.Value {
 
 func (p *picture) addSettings(row materializer.KeyedRow) error {
 	subject := textOf(row, 0)
-	p.settings[subject] = settings{schema.Compatibility(textOf(row, 1)), Mode(textOf(row, 2))}
+	s := settings{compatibility: schema.Compatibility(textOf(row, 1)), mode: Mode(textOf(row, 2))}
+	if v := row.Row.Column(4); !v.IsNull() {
+		s.normalize = sql.Null[bool]{V: v.Bool(), Valid: true}
+	}
+	p.settings[subject] = s
 	if subject == "" {
 		p.turn = int64(row.Version)
 	}
@@ -211,12 +225,15 @@ func (p *picture) addSettings(row materializer.KeyedRow) error {
 }
 
 func (s settings) row(subject string, now int64) []expr.Value {
-	row := []expr.Value{expr.TextOf(subject), {}, {}, expr.IntOf(expr.TimestampTZ, now)}
+	row := []expr.Value{expr.TextOf(subject), {}, {}, expr.IntOf(expr.TimestampTZ, now), {}}
 	if s.compatibility != "" {
 		row[1] = expr.TextOf(string(s.compatibility))
 	}
 	if s.mode != "" {
 		row[2] = expr.TextOf(string(s.mode))
+	}
+	if s.normalize.Valid {
+		row[4] = expr.BoolOf(s.normalize.V)
 	}
 	return row
 }

@@ -1,6 +1,7 @@
 package schemaregistry
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,19 +16,27 @@ const latest = -1
 // register makes a schema a version of a subject, unless it is one, and returns that version.
 func (r *Registry) register(ctx context.Context, s subject, d *definition) (v *version, kept *entry, err error) {
 	err = r.change(ctx, func(e *edit) error {
-		next, wanted, err := e.parse(d)
+		c, err := e.parse(s.name, d)
 		if err != nil {
 			return err
 		}
-		if kept = e.digests[wanted.digest]; kept != nil {
-			if v = e.find(s.name, kept.id, false); v != nil {
-				return nil
-			}
-		}
-		if err := e.mayFollow(s, next, d); err != nil {
+		if v, err = e.match(s.name, c, false); err != nil {
 			return err
 		}
-		if kept, err = e.keep(wanted, d.ID); err != nil {
+		if imported := e.version(s.name, d.Version); v != nil && imported != nil && imported.schema == v.schema && !imported.deleted {
+			v = imported // the schema may have several versions
+		}
+		if v != nil && (d.Version <= 0 || d.Version == v.number || e.modeOf(s.name) != Import) {
+			kept = e.entries[v.schema]
+			return nil
+		}
+		if err := c.prepare(); err != nil {
+			return err
+		}
+		if err := e.mayFollow(s, c.schema, d); err != nil {
+			return err
+		}
+		if kept, err = e.keep(c.entry); err != nil {
 			return err
 		}
 		v = &version{subject: s.name, number: d.Version, schema: kept.id}
@@ -50,8 +59,11 @@ func (p *picture) mayFollow(s subject, next *schema.Schema, d *definition) error
 	if p.modeOf(s.name) == Import {
 		return nil
 	}
-	if d.ID > 0 || d.Version > 0 {
+	if d.ID > 0 {
 		return refuse(codeNotPermitted, "Subject %s is not in import mode", s.name)
+	}
+	if next := p.nextVersion(s.name); d.Version > 0 && d.Version != next {
+		return refuse(codeInvalidSchema, "The next version of subject %s is %d, not %d", s.name, next, d.Version)
 	}
 	return p.checkFollows(s, next)
 }
@@ -90,6 +102,11 @@ func (p *picture) levelOf(subject string) schema.Compatibility {
 		}
 	}
 	return schema.Backward
+}
+
+// normalizes reports whether the schemas of a subject are normalized by default.
+func (p *picture) normalizes(subject string) bool {
+	return cmp.Or(p.settings[subject].normalize, p.settings[""].normalize).V
 }
 
 // active returns the versions of a subject that are not deleted.

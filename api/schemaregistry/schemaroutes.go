@@ -112,7 +112,7 @@ func (r *Registry) TextByID(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.Blob(http.StatusOK, contentType, []byte(d.Schema))
+	return c.Blob(http.StatusOK, contentTypeFor(c), []byte(d.Schema))
 }
 
 // SubjectsOfID lists the subjects that have the schema with an id.

@@ -1,6 +1,8 @@
 package schemaregistry
 
 import (
+	"cmp"
+	"database/sql"
 	"net/http"
 	"strings"
 
@@ -27,11 +29,27 @@ func (r *Registry) shown(c echo.Context) (string, error) {
 	return s.name, nil
 }
 
-type levelReply struct {
-	Level schema.Compatibility `json:"compatibilityLevel"`
+// configBody is the configuration as PUT takes and returns it. What is absent stays unchanged.
+type configBody struct {
+	Compatibility schema.Compatibility `json:"compatibility,omitempty"`
+	Normalize     *bool                `json:"normalize,omitempty"`
 }
 
-// Config shows the compatibility.
+// configReply is the configuration as GET and DELETE return it.
+type configReply struct {
+	Level     schema.Compatibility `json:"compatibilityLevel"`
+	Normalize *bool                `json:"normalize,omitempty"`
+}
+
+func replyConfig(c echo.Context, level schema.Compatibility, normalize sql.Null[bool]) error {
+	answer := configReply{Level: level}
+	if normalize.Valid {
+		answer.Normalize = &normalize.V
+	}
+	return reply(c, http.StatusOK, answer)
+}
+
+// Config shows the compatibility, and whether schemas are normalized.
 func (r *Registry) Config(c echo.Context) error {
 	subject, err := r.shown(c)
 	if err != nil {
@@ -41,41 +59,45 @@ func (r *Registry) Config(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	if subject != "" && p.settings[subject].compatibility == "" && !flag(c, "defaultToGlobal") {
+	own := p.settings[subject]
+	if flag(c, "defaultToGlobal") {
+		own.normalize = cmp.Or(own.normalize, p.settings[""].normalize)
+	} else if subject != "" && own.compatibility == "" && !own.normalize.Valid {
 		return refuse(codeNoCompatibility, "Subject '%s' does not have subject-level compatibility configured", subject)
 	}
-	return reply(c, http.StatusOK, levelReply{p.levelOf(subject)})
+	return replyConfig(c, p.levelOf(subject), own.normalize)
 }
 
-// SetConfig sets the compatibility.
+// SetConfig sets the compatibility, whether schemas are normalized, or both.
 func (r *Registry) SetConfig(c echo.Context) error {
-	var wanted struct {
-		Compatibility schema.Compatibility `json:"compatibility"`
-	}
+	var wanted configBody
 	if err := body(c, &wanted); err != nil {
 		return err
 	}
-	level := schema.Compatibility(strings.ToUpper(string(wanted.Compatibility)))
-	if !level.IsValid() {
+	wanted.Compatibility = schema.Compatibility(strings.ToUpper(string(wanted.Compatibility)))
+	if !wanted.Compatibility.IsValid() && (wanted.Compatibility != "" || wanted.Normalize == nil) {
 		return refuse(codeInvalidLevel, "Invalid compatibility level. Valid values are none, backward, forward, full, backward_transitive, "+
 			"forward_transitive, and full_transitive")
 	}
-	if _, err := r.set(c, func(s *settings) { s.compatibility = level }); err != nil {
-		return err
-	}
-	return reply(c, http.StatusOK, map[string]any{"compatibility": level})
-}
-
-// DeleteConfig takes the compatibility back.
-func (r *Registry) DeleteConfig(c echo.Context) error {
-	before, err := r.set(c, func(s *settings) { s.compatibility = "" })
+	_, err := r.set(c, func(s *settings) {
+		s.compatibility = cmp.Or(wanted.Compatibility, s.compatibility)
+		if wanted.Normalize != nil {
+			s.normalize = sql.Null[bool]{V: *wanted.Normalize, Valid: true}
+		}
+	})
 	if err != nil {
 		return err
 	}
-	if before.compatibility == "" {
-		before.compatibility = schema.Backward
+	return reply(c, http.StatusOK, wanted)
+}
+
+// DeleteConfig resets what SetConfig sets, and shows what it was.
+func (r *Registry) DeleteConfig(c echo.Context) error {
+	before, err := r.set(c, func(s *settings) { *s = settings{mode: s.mode} })
+	if err != nil {
+		return err
 	}
-	return reply(c, http.StatusOK, levelReply{before.compatibility})
+	return replyConfig(c, cmp.Or(before.compatibility, schema.Backward), before.normalize)
 }
 
 // set changes settings and returns what they were.
@@ -87,6 +109,9 @@ func (r *Registry) set(c echo.Context, change func(*settings)) (before settings,
 			return before, err
 		}
 		subject = s.name
+	}
+	if _, err := r.catchUp(c.Request().Context()); err != nil { // an old value may look like the wanted one
+		return before, err
 	}
 	err = r.change(c.Request().Context(), func(e *edit) error {
 		before = e.settings[subject]

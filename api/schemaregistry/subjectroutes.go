@@ -2,6 +2,8 @@ package schemaregistry
 
 import (
 	"net/http"
+	"strings"
+	"unicode"
 
 	"github.com/labstack/echo/v4"
 
@@ -25,7 +27,7 @@ func (r *Registry) Versions(c echo.Context) error {
 	}
 	var numbers []int32
 	for _, v := range p.subjects[s.name] {
-		if !v.deleted || flag(c, "deleted") || flag(c, "deletedOnly") {
+		if only := flag(c, "deletedOnly"); v.deleted == only || v.deleted && flag(c, "deleted") {
 			numbers = append(numbers, v.number)
 		}
 	}
@@ -44,6 +46,11 @@ func (r *Registry) version(c echo.Context) (subject, *picture, *version, error) 
 	s, p, err := r.seen(c)
 	if err != nil {
 		return s, nil, nil, err
+	}
+	if number != latest && p.version(s.name, number) == nil { // it may have been registered through another node
+		if p, err = r.catchUp(c.Request().Context()); err != nil {
+			return s, nil, nil, err
+		}
 	}
 	v, err := p.wanted(s, number, flag(c, "deleted"))
 	return s, p, v, err
@@ -72,7 +79,7 @@ func (r *Registry) VersionText(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.Blob(http.StatusOK, contentType, []byte(d.Schema))
+	return c.Blob(http.StatusOK, contentTypeFor(c), []byte(d.Schema))
 }
 
 // ReferencedBy lists the ids of the schemas that refer to a version.
@@ -81,7 +88,7 @@ func (r *Registry) ReferencedBy(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	return reply(c, http.StatusOK, page(c, p.referencesTo(v)))
+	return reply(c, http.StatusOK, page(c, p.referencesTo(v, false, nil)))
 }
 
 // Register makes a schema a version of a subject.
@@ -90,14 +97,17 @@ func (r *Registry) Register(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	var d definition
-	if err := body(c, &d); err != nil {
+	if s.name == "" || strings.ContainsFunc(s.name, unicode.IsControl) {
+		return refuse(codeInvalidSubject, "The subject %q is not valid: it is empty or has a control character", s.name)
+	}
+	d, err := r.definition(c)
+	if err != nil {
 		return err
 	}
 	if err := r.makeVersions(c.Request().Context(), s); err != nil {
 		return err
 	}
-	v, e, err := r.register(c.Request().Context(), s, &d)
+	v, e, err := r.register(c.Request().Context(), s, d)
 	if err != nil {
 		return err
 	}
@@ -110,33 +120,22 @@ func (r *Registry) Register(c echo.Context) error {
 
 // Lookup finds the version of a subject that a schema is.
 func (r *Registry) Lookup(c echo.Context) error {
-	var d definition
-	if err := body(c, &d); err != nil {
+	d, err := r.definition(c)
+	if err != nil {
 		return err
 	}
 	s, p, err := r.seen(c)
 	if err != nil {
 		return err
 	}
-	if len(p.subjects[s.name]) == 0 {
-		return noSubject(s.name)
-	}
-	_, wanted, err := p.parse(&d)
-	if err != nil {
-		return err
-	}
-	known := p.digests[wanted.digest]
-	if known == nil || p.find(s.name, known.id, flag(c, "deleted")) == nil {
+	v, err := p.lookup(s, d, flag(c, "deleted"))
+	if err != nil { // it may have been registered through another node
 		if p, err = r.catchUp(c.Request().Context()); err != nil {
 			return err
 		}
-		if known = p.digests[wanted.digest]; known == nil {
-			return noSchema()
+		if v, err = p.lookup(s, d, flag(c, "deleted")); err != nil {
+			return err
 		}
-	}
-	v := p.find(s.name, known.id, flag(c, "deleted"))
-	if v == nil {
-		return noSchema()
 	}
 	found, err := p.describeVersion(c, c.Param("subject"), v)
 	if err != nil {

@@ -25,9 +25,10 @@ func (r *Registry) makeVersions(ctx context.Context, subjects ...subject) error 
 }
 
 func (e *edit) missingVersions(s subject) error {
-	newest, last := e.made(s.name, s.table.ID, s.table.Schema().Version), int32(0)
+	newest := e.made(s.name, s.table.ID, s.table.Schema().Version)
+	var last *entry
 	if newest != nil {
-		last = newest.schema
+		last = e.entries[newest.schema]
 	}
 	for _, columns := range s.table.Versions {
 		if newest != nil && columns.Version <= newest.columns {
@@ -37,19 +38,19 @@ func (e *edit) missingVersions(s subject) error {
 		if encoder == nil {
 			return noSubject(s.name)
 		}
-		_, wanted, err := e.parse(&definition{Schema: encoder.Text, SchemaType: string(encoder.Type)})
+		c, err := e.parse(s.name, &definition{Schema: encoder.Text, SchemaType: string(encoder.Type)})
 		if err != nil {
 			return err
 		}
-		kept, err := e.keep(wanted, 0)
+		kept, err := e.keep(c.entry)
 		if err != nil {
 			return err
 		}
-		if kept.id == last {
+		if last != nil && kept.key == last.key {
 			continue // the change of the table does not show here
 		}
 		e.addVersion(&version{subject: s.name, number: e.nextVersion(s.name), schema: kept.id, table: s.table.ID, columns: columns.Version})
-		last = kept.id
+		last = kept
 	}
 	return nil
 }

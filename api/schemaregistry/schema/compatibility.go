@@ -48,6 +48,7 @@ func reads(reader, writer *Schema, meaning string) []string {
 	switch {
 	case reader.Type != writer.Type:
 		faults = []string{"one is " + reader.Type.title() + ", the other " + writer.Type.title()}
+	case reader.Identity == writer.Identity && slices.Equal(reader.imports, writer.imports):
 	case reader.Type == Avro:
 		if err := avro.CheckCompatibility(writer.avro, reader.avro); err != nil {
 			faults = []string{err.Error()}

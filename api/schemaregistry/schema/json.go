@@ -19,6 +19,7 @@ func (s *Schema) parseJSON(imports []Import) error {
 	if err != nil {
 		return err
 	}
+	doc = canonicalNumbers(doc) // the values of enum and const are compared by their spelling
 	if strings.Count(s.Text, "{") > maxParts {
 		return fmt.Errorf("it has more than %d parts", maxParts)
 	}
@@ -33,7 +34,7 @@ func (s *Schema) parseJSON(imports []Import) error {
 		return err
 	}
 	s.Text = compact(s.Text)
-	s.Identity, err = sorted(s.Text, func(v any) any { return v })
+	s.Identity, err = sortedJSON(s.Text)
 	return err
 }
 

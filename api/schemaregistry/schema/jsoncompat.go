@@ -25,6 +25,9 @@ const maxSteps = 100_000
 func jsonReads(reader, writer *jsonschema.Schema) []string {
 	c := jsonComparer{open: map[[2]*jsonschema.Schema]bool{}}
 	c.compare(reader, writer, "#")
+	if c.steps > maxSteps {
+		return []string{"the schemas are too complex to compare"}
+	}
 	return c.faults
 }
 
@@ -64,14 +67,12 @@ func anything(s *jsonschema.Schema) bool {
 		len(s.Required)+len(s.Properties)+len(s.PatternProperties) == 0 && s.AdditionalProperties == nil && s.Items == nil && s.Items2020 == nil &&
 		len(s.PrefixItems) == 0 && s.Minimum == nil && s.Maximum == nil && s.ExclusiveMinimum == nil && s.ExclusiveMaximum == nil && s.MultipleOf == nil &&
 		s.MinLength == nil && s.MaxLength == nil && s.Pattern == nil && s.MinItems == nil && s.MaxItems == nil && !s.UniqueItems &&
-		s.MinProperties == nil && s.MaxProperties == nil && s.PropertyNames == nil && s.Contains == nil
+		s.MinProperties == nil && s.MaxProperties == nil && s.PropertyNames == nil && s.Contains == nil &&
+		len(s.Dependencies)+len(s.DependentRequired)+len(s.DependentSchemas) == 0
 }
 
 func (c *jsonComparer) compare(r, w *jsonschema.Schema, at string) {
 	if c.steps++; c.steps > maxSteps {
-		if c.steps == maxSteps+1 {
-			c.fault(at, "the schemas are too complex to compare")
-		}
 		return
 	}
 	r, w = behind(r), behind(w)
@@ -96,13 +97,15 @@ func (c *jsonComparer) compare(r, w *jsonschema.Schema, at string) {
 	c.bounds(r, w, at)
 	if mayBe(w, "object") {
 		c.object(r, w, at)
+		c.patterns(r, w, at)
+		c.dependencies(r, w, at)
+		c.compare(r.PropertyNames, w.PropertyNames, at+"/propertyNames")
 	}
 	if mayBe(w, "array") {
 		c.array(r, w, at)
+		c.contains(r, w, at)
 	}
-	if !sameCondition(r, w) {
-		c.fault(at, "the conditions differ")
-	}
+	c.conditions(r, w, at)
 }
 
 // mayBe reports whether a schema lets values of a type through.
@@ -248,20 +251,16 @@ func others(v any) *jsonschema.Schema {
 
 func (c *jsonComparer) object(r, w *jsonschema.Schema, at string) {
 	at += "/properties/"
-	rest, written := others(r.AdditionalProperties), others(w.AdditionalProperties)
 	for _, name := range slices.Sorted(maps.Keys(r.Properties)) {
 		if w.Properties[name] == nil {
-			c.added(r.Properties[name], written, at+name)
+			c.added(r.Properties[name], c.undeclared(w, name), at+name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.Properties)) {
-		switch property := r.Properties[name]; {
-		case property != nil:
+		if property := r.Properties[name]; property != nil {
 			c.compare(property, w.Properties[name], at+name)
-		case rest != nil && rest.Bool != nil && !*rest.Bool && len(r.PatternProperties) == 0:
-			c.fault(at+name, "the property was removed, and others are not allowed")
-		default:
-			c.compare(rest, w.Properties[name], at+name)
+		} else if !c.accepts(c.undeclared(r, name), w.Properties[name]) {
+			c.fault(at+name, "the property was removed, and additional properties do not allow its values")
 		}
 	}
 	for _, name := range r.Required {
@@ -269,9 +268,7 @@ func (c *jsonComparer) object(r, w *jsonschema.Schema, at string) {
 			c.fault(at+name, "the property is required now and has no default")
 		}
 	}
-	if !anything(rest) {
-		c.compare(rest, written, at+"*")
-	}
+	c.compare(others(r.AdditionalProperties), others(w.AdditionalProperties), at+"*")
 }
 
 // added compares a property that only the reader names with what a writer may have put there.
@@ -309,13 +306,4 @@ func itemAt(first []*jsonschema.Schema, rest *jsonschema.Schema, i int) *jsonsch
 		return first[i]
 	}
 	return rest
-}
-
-// sameCondition reports whether the reader asks for nothing that the comparison does not look into,
-// but what the writer asks for too.
-func sameCondition(r, w *jsonschema.Schema) bool {
-	same := func(a, b *jsonschema.Schema) bool { return a == nil || b != nil && reflect.DeepEqual(a, b) }
-	return same(r.Not, w.Not) && same(r.If, w.If) && same(r.Then, w.Then) && same(r.Else, w.Else) && same(r.Contains, w.Contains) &&
-		same(r.PropertyNames, w.PropertyNames) && (len(r.DependentRequired) == 0 || reflect.DeepEqual(r.DependentRequired, w.DependentRequired)) &&
-		(len(r.DependentSchemas) == 0 || len(w.DependentSchemas) > 0) && (len(r.Dependencies) == 0 || reflect.DeepEqual(r.Dependencies, w.Dependencies))
 }

@@ -3,6 +3,7 @@ package schema
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,12 +16,30 @@ import (
 // same text.
 type printer struct {
 	strings.Builder
-	depth int
+	depth  int
+	sorted bool // write imports by path, and fields and enum values by number
 }
 
 // printFile returns the text of a file.
-func printFile(f protoreflect.FileDescriptor) string {
-	p := new(printer)
+func printFile(f protoreflect.FileDescriptor) string { return new(printer).file(f) }
+
+// listed returns the elements of a list of descriptors, sorted by key if the printer sorts.
+func listed[T any, K cmp.Ordered](p *printer, n int, get func(int) T, key func(T) K) []T {
+	all := make([]T, n)
+	for i := range all {
+		all[i] = get(i)
+	}
+	if p.sorted {
+		slices.SortStableFunc(all, func(a, b T) int { return cmp.Compare(key(a), key(b)) })
+	}
+	return all
+}
+
+func (p *printer) fields(all protoreflect.FieldDescriptors) []protoreflect.FieldDescriptor {
+	return listed(p, all.Len(), all.Get, protoreflect.FieldDescriptor.Number)
+}
+
+func (p *printer) file(f protoreflect.FileDescriptor) string {
 	if f.Syntax() == protoreflect.Editions {
 		edition := protodesc.ToFileDescriptorProto(f).GetEdition()
 		p.line("edition = %q;", strings.TrimPrefix(edition.String(), "EDITION_"))
@@ -30,12 +49,12 @@ func printFile(f protoreflect.FileDescriptor) string {
 	if f.Package() != "" {
 		p.line("package %s;", f.Package())
 	}
-	for i := range f.Imports().Len() {
+	for _, i := range listed(p, f.Imports().Len(), f.Imports().Get, protoreflect.FileImport.Path) {
 		public := ""
-		if f.Imports().Get(i).IsPublic {
+		if i.IsPublic {
 			public = "public "
 		}
-		p.line("import %s%q;", public, f.Imports().Get(i).Path())
+		p.line("import %s%q;", public, i.Path())
 	}
 	p.options(f.Options())
 	p.enums(f.Enums())
@@ -111,17 +130,18 @@ func (p *printer) message(m protoreflect.MessageDescriptor) {
 	if ranges := rangesOf(m.ExtensionRanges()); len(ranges) > 0 {
 		p.line("extensions %s;", strings.Join(ranges, ", "))
 	}
-	for i := range m.Fields().Len() {
-		f := m.Fields().Get(i)
+	written := map[protoreflect.OneofDescriptor]bool{}
+	for _, f := range p.fields(m.Fields()) {
 		one := f.ContainingOneof()
 		switch {
 		case one == nil || one.IsSynthetic():
 			p.field(f)
-		case one.Fields().Get(0) == f:
+		case !written[one]:
+			written[one] = true
 			p.block("oneof "+string(one.Name()), func() {
 				p.options(one.Options())
-				for j := range one.Fields().Len() {
-					p.field(one.Fields().Get(j))
+				for _, member := range p.fields(one.Fields()) {
+					p.field(member)
 				}
 			})
 		}
@@ -209,8 +229,8 @@ func (p *printer) enums(all protoreflect.EnumDescriptors) {
 		p.block("enum "+string(e.Name()), func() {
 			p.options(e.Options())
 			p.reserved(e.ReservedNames(), enumRangesOf(e.ReservedRanges()))
-			for j := range e.Values().Len() {
-				v, options := e.Values().Get(j), ""
+			for _, v := range listed(p, e.Values().Len(), e.Values().Get, enumOrder) {
+				options := ""
 				if all := optionsOf(v.Options()); len(all) > 0 {
 					options = " [" + strings.Join(all, ", ") + "]"
 				}
@@ -218,6 +238,14 @@ func (p *printer) enums(all protoreflect.EnumDescriptors) {
 			}
 		})
 	}
+}
+
+// enumOrder sorts the values of an enum by number. The first one stays first: it is the default.
+func enumOrder(v protoreflect.EnumValueDescriptor) int64 {
+	if v.Index() == 0 {
+		return math.MinInt64
+	}
+	return int64(v.Number())
 }
 
 func (p *printer) reserved(names protoreflect.Names, ranges []string) {
@@ -279,112 +307,4 @@ func streams(yes bool) string {
 		return "stream "
 	}
 	return ""
-}
-
-// optionsOf returns what is set in an options message, as "name = value".
-func optionsOf(o protoreflect.ProtoMessage) []string {
-	var all []string
-	for _, set := range fieldsOf(o.ProtoReflect()) {
-		if !set.field.IsExtension() && (set.field.Name() == "map_entry" || set.field.Name() == "uninterpreted_option") {
-			continue
-		}
-		name := string(set.field.Name())
-		if set.field.IsExtension() {
-			name = "(" + string(set.field.FullName()) + ")"
-		}
-		if !set.field.IsList() {
-			all = append(all, name+" = "+literal(set.field, set.value))
-			continue
-		}
-		for i := range set.value.List().Len() { // an option is repeated by naming it again
-			all = append(all, name+" = "+literal(set.field, set.value.List().Get(i)))
-		}
-	}
-	return all
-}
-
-type setField struct {
-	field protoreflect.FieldDescriptor
-	value protoreflect.Value
-}
-
-// fieldsOf returns the fields of a message that are set, by their numbers.
-func fieldsOf(m protoreflect.Message) (all []setField) {
-	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		all = append(all, setField{f, v})
-		return true
-	})
-	slices.SortFunc(all, func(a, b setField) int { return cmp.Compare(a.field.Number(), b.field.Number()) })
-	return all
-}
-
-// literal is a value in a .proto file, of a list an element.
-func literal(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
-	switch f.Kind() {
-	case protoreflect.StringKind:
-		return quoted(v.String())
-	case protoreflect.BytesKind:
-		return quoted(string(v.Bytes()))
-	case protoreflect.EnumKind:
-		if known := f.Enum().Values().ByNumber(v.Enum()); known != nil {
-			return string(known.Name())
-		}
-		return strconv.Itoa(int(v.Enum()))
-	case protoreflect.MessageKind, protoreflect.GroupKind:
-		return aggregate(v.Message())
-	default:
-		return strings.ToLower(strings.ReplaceAll(v.String(), "+", ""))
-	}
-}
-
-// quoted escapes what is not printable by its bytes, as .proto files want it.
-func quoted(s string) string {
-	out := []byte{'"'}
-	for _, c := range []byte(s) {
-		switch {
-		case c == '"' || c == '\\':
-			out = append(out, '\\', c)
-		case c < ' ' || c >= 0x7f:
-			out = fmt.Appendf(out, `\%03o`, c)
-		default:
-			out = append(out, c)
-		}
-	}
-	return string(append(out, '"'))
-}
-
-// aggregate is a message as the value of an option.
-func aggregate(m protoreflect.Message) string {
-	var parts []string
-	add := func(f protoreflect.FieldDescriptor, v protoreflect.Value) {
-		name := string(f.Name())
-		if f.IsExtension() {
-			name = "[" + string(f.FullName()) + "]"
-		}
-		parts = append(parts, name+": "+literal(f, v))
-	}
-	for _, set := range fieldsOf(m) {
-		switch {
-		case set.field.IsMap():
-			parts = append(parts, entriesOf(set)...)
-		case set.field.IsList():
-			for i := range set.value.List().Len() {
-				add(set.field, set.value.List().Get(i))
-			}
-		default:
-			add(set.field, set.value)
-		}
-	}
-	return "{" + strings.Join(parts, ", ") + "}"
-}
-
-// entriesOf writes a map as the list of entries that it is, in the order of their texts.
-func entriesOf(set setField) (all []string) {
-	set.value.Map().Range(func(k protoreflect.MapKey, v protoreflect.Value) bool {
-		all = append(all, fmt.Sprintf("%s: {key: %s, value: %s}", set.field.Name(),
-			literal(set.field.MapKey(), k.Value()), literal(set.field.MapValue(), v)))
-		return true
-	})
-	slices.Sort(all)
-	return all
 }

@@ -15,6 +15,9 @@ type protobufComparer struct {
 
 func protobufReads(reader, writer protoreflect.FileDescriptor) []string {
 	c := protobufComparer{seen: map[[2]protoreflect.FullName]bool{}}
+	if reader.Package() != writer.Package() {
+		c.fault("the package changes from %q to %q", writer.Package(), reader.Package())
+	}
 	c.messages(reader.Messages(), writer.Messages())
 	return c.faults
 }
@@ -68,14 +71,19 @@ func (c *protobufComparer) required(r, w protoreflect.MessageDescriptor) {
 // oneofs looks for fields of which the writer sets several, and of which the reader sees one.
 func (c *protobufComparer) oneofs(r, w protoreflect.MessageDescriptor) {
 	for i := range r.Oneofs().Len() {
-		one, free := r.Oneofs().Get(i), 0
+		one := r.Oneofs().Get(i)
+		origins := map[protoreflect.Descriptor]bool{} // the writer's fields and oneofs
 		for j := range one.Fields().Len() {
-			if wf := w.Fields().ByNumber(one.Fields().Get(j).Number()); wf != nil && inOneof(wf) == nil {
-				free++
+			switch wf := w.Fields().ByNumber(one.Fields().Get(j).Number()); {
+			case wf == nil:
+			case inOneof(wf) != nil:
+				origins[inOneof(wf)] = true
+			default:
+				origins[wf] = true
 			}
 		}
-		if !one.IsSynthetic() && free > 1 {
-			c.fault("%d fields have moved into the oneof %s", free, one.FullName())
+		if len(origins) > 1 {
+			c.fault("fields that could be set together have moved into the oneof %s", one.FullName())
 		}
 	}
 }

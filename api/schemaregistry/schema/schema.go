@@ -2,6 +2,7 @@ package schema
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/twmb/avro"
@@ -45,12 +46,14 @@ type Schema struct {
 	Type Type
 	// Text is what the registry keeps and gives to clients.
 	Text string
-	// Identity is the same for schemas that differ in nothing but white space, order and spelling.
+	// Identity is the same for schemas that differ only in white space, key order and spelling.
 	Identity string
 
-	avro  *avro.Schema
-	json  *jsonschema.Schema
-	proto protoreflect.FileDescriptor
+	imports []Import
+	invalid error
+	avro    *avro.Schema
+	json    *jsonschema.Schema
+	proto   protoreflect.FileDescriptor
 }
 
 // maxText is the longest schema in bytes: what is compiled takes much more.
@@ -62,7 +65,10 @@ func Parse(t Type, text string, imports []Import) (*Schema, error) {
 	if len(text) > maxText {
 		return nil, problem.New(problem.InvalidDefinition, "the schema has %d bytes, and a schema has at most %d", len(text), maxText)
 	}
-	s := &Schema{Type: t, Text: text}
+	if strings.TrimSpace(text) == "" {
+		return nil, problem.New(problem.InvalidDefinition, "the schema is empty")
+	}
+	s := &Schema{Type: t, Text: text, imports: imports}
 	var err error
 	switch t {
 	case Avro:
@@ -75,9 +81,23 @@ func Parse(t Type, text string, imports []Import) (*Schema, error) {
 		err = fmt.Errorf("schemas of type %q are unknown", t)
 	}
 	if err != nil {
-		return nil, problem.New(problem.InvalidDefinition, "the schema is not valid %s: %s", t.title(), err).Because(err)
+		return nil, t.invalid(err)
 	}
 	return s, nil
+}
+
+// Validate returns a *problem.Error if the schema violates its specification in a way that Parse
+// tolerates. Stored schemas of this kind stay usable, but new ones are refused: most clients cannot
+// parse them.
+func (s *Schema) Validate() error {
+	if s.invalid != nil {
+		return s.Type.invalid(s.invalid)
+	}
+	return nil
+}
+
+func (t Type) invalid(err error) error {
+	return problem.New(problem.InvalidDefinition, "the schema is not valid %s: %s", t.title(), err).Because(err)
 }
 
 // title is the type's name in a sentence.

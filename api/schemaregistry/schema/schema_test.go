@@ -179,6 +179,20 @@ func TestCompatibility(t *testing.T) {
 		{"other items", JSON, `{"type":"array","items":{"type":"integer"}}`, `{"type":"array","items":{"type":"string"}}`, false, false},
 		{"behind a reference", JSON, `{"definitions":{"x":{"type":"integer"}},"$ref":"#/definitions/x"}`, `{"type":"string"}`, false, false},
 		{"itself", JSON, `{"properties":{"x":{"$ref":"#"}}}`, `{"properties":{"x":{"$ref":"#"}}}`, true, true},
+		{"a pattern's type", JSON, `{"patternProperties":{"^a":{"type":"integer"}}}`, `{"patternProperties":{"^a":{"type":"number"}}}`, true, false},
+		{"a new pattern", JSON, `{"type":"object"}`, `{"type":"object","patternProperties":{"^a":{"type":"string"}}}`, false, true},
+		{
+			"a property that a pattern covers", JSON, `{"additionalProperties":false,"patternProperties":{"^a":{"type":"string"}}}`,
+			`{"additionalProperties":false,"patternProperties":{"^a":{"type":"string"}},"properties":{"ab":{"type":"string"}}}`, true, true,
+		},
+		{"a new dependency", JSON, `{}`, `{"dependencies":{"a":["b"]}}`, false, true},
+		{"an unchanged negation", JSON, `{"not":{"const":"a"},"maxLength":5}`, `{"not":{"const":"a"},"maxLength":6}`, true, false},
+		{"a wider negation", JSON, `{"not":{"type":"integer"}}`, `{"not":{"type":"number"}}`, false, true},
+		{"a wider branch", JSON, `{"if":{"type":"string"},"then":{"maxLength":5}}`, `{"if":{"type":"string"},"then":{"maxLength":6}}`, true, false},
+		{"longer names", JSON, `{"propertyNames":{"maxLength":5}}`, `{"propertyNames":{"maxLength":6}}`, true, false},
+		{"a number's spelling", JSON, `{"enum":[1.0]}`, `{"enum":[1,2]}`, true, false},
+		{"another package", Protobuf, message(``) + `package a;`, message(``) + `package b;`, false, false},
+		{"a field into a used oneof", Protobuf, message(`int32 x = 2; oneof o { int32 y = 3; }`), message(`oneof o { int32 x = 2; int32 y = 3; }`), false, true},
 		{"a field", Protobuf, message(``), message(`string x = 2;`), true, true},
 		{"another type", Protobuf, message(`string x = 2;`), message(`int32 x = 2;`), false, false},
 		{"a type of the same coding", Protobuf, message(`int32 x = 2;`), message(`int64 x = 2;`), true, true},
@@ -204,7 +218,7 @@ func TestFaultySchemas(t *testing.T) {
 	for as, texts := range map[Type][]string{
 		Avro:     {``, `{`, `{"type":"record","name":"x"}`, `"nothing"`},
 		JSON:     {``, `{"type":"nothing"}`, `5`},
-		Protobuf: {`message`, `syntax="proto3"; message A { B b = 1; }`, strings.Repeat("x", maxText+1)},
+		Protobuf: {``, " \n", `message`, `syntax="proto3"; message A { B b = 1; }`, strings.Repeat("x", maxText+1)},
 	} {
 		for _, text := range texts {
 			if _, err := Parse(as, text, nil); err == nil {

@@ -1,0 +1,116 @@
+package schemaregistry
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/api/schemaregistry/schema"
+)
+
+// digestOf returns a digest that is equal for equal schemas, which share an id.
+func digestOf(identity string, e *entry) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%v\x00%s", e.kind, identity, e.references, e.contract))
+	return string(sum[:])
+}
+
+// index computes the keys of the entries, or takes them from an earlier picture, which may be nil.
+// The stored digest is the key only for Protobuf: earlier releases computed the others differently.
+func (p *picture) index(earlier *picture) {
+	for _, e := range p.entries {
+		if earlier != nil && earlier.entries[e.id] != nil {
+			e.key = earlier.entries[e.id].key
+		} else if identity, ok := schema.IdentityOf(e.kind, e.text); ok {
+			e.key = digestOf(identity, e)
+		} else {
+			e.key = e.digest
+		}
+		p.equal[e.key] = append(p.equal[e.key], e)
+	}
+}
+
+// equalTo returns the entries that are equal to wanted. There are several if they were imported, or
+// if an earlier release distinguished their spellings. Those with the same text come first, so that
+// each spelling keeps its id.
+func (p *picture) equalTo(wanted *entry) []*entry {
+	rank := func(e *entry) int {
+		if e.text == wanted.text {
+			return 0
+		}
+		return 1
+	}
+	return slices.SortedFunc(slices.Values(p.equal[wanted.key]), func(a, b *entry) int {
+		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.id, b.id))
+	})
+}
+
+// lookup returns the version of a subject that has a schema, or the error that says what is missing.
+func (p *picture) lookup(s subject, d *definition, deleted bool) (*version, error) {
+	if _, err := p.wanted(s, latest, deleted); err != nil {
+		return nil, err
+	}
+	c, err := p.parse(s.name, d)
+	if err != nil {
+		return nil, err
+	}
+	c.entry.id = 0 // only an import chooses its id
+	v, err := p.match(s.name, c, deleted)
+	if err == nil && v == nil {
+		err = noSchema()
+	}
+	return v, err
+}
+
+// match returns the version of a subject that has a schema, or nil.
+func (p *picture) match(subject string, c *candidate, deleted bool) (*version, error) {
+	for _, e := range p.equalTo(c.entry) {
+		if v := p.find(subject, e.id, deleted); v != nil && c.takes(e.id) {
+			return v, nil
+		}
+	}
+	var wanted string
+	for _, v := range slices.Backward(p.subjects[subject]) {
+		e := p.entries[v.schema]
+		if v.deleted && !deleted || !c.takes(e.id) || !p.mayBeEquivalent(c, e) {
+			continue
+		}
+		stored, err := p.compiled(e)
+		if err != nil {
+			continue // a schema that it refers to was permanently deleted
+		}
+		if wanted == "" {
+			if wanted, err = c.schema.Normalized(); err != nil {
+				return nil, err
+			}
+		}
+		if text, err := stored.Normalized(); err != nil {
+			return nil, err
+		} else if text == wanted {
+			return v, nil
+		}
+	}
+	return nil, nil
+}
+
+// mayBeEquivalent reports whether an entry with another key matches if the normalized texts are equal.
+func (p *picture) mayBeEquivalent(c *candidate, e *entry) bool {
+	if e.kind != c.entry.kind || !slices.Equal(e.contract, c.entry.contract) {
+		return false
+	}
+	if e.kind == schema.Avro && len(c.entry.references) == 0 {
+		return len(e.references) > 0 // the client may have inlined them
+	}
+	references := p.pinned(e.references)
+	if c.normalize {
+		return slices.Equal(sortedReferences(references), c.entry.references)
+	}
+	// Earlier releases stored the version "latest" unresolved.
+	return !slices.Equal(references, e.references) && slices.Equal(references, c.entry.references)
+}
+
+func sortedReferences(references []Reference) []Reference {
+	return slices.Compact(slices.SortedFunc(slices.Values(references), func(a, b Reference) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
+	}))
+}

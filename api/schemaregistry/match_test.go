@@ -1,0 +1,94 @@
+package schemaregistry
+
+import (
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/api/schemaregistry/payload"
+	"kalamlog.dev/kalam/api/schemaregistry/schema"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// store adds a version as an earlier release did: unchecked, and with a digest of its own.
+func (r *rig) store(name string, stored entry) {
+	r.t.Helper()
+	stored.digest = strings.Repeat("d", 32) + stored.text
+	r.must(r.change(r.t.Context(), func(e *edit) error {
+		kept, err := e.keep(&stored)
+		if err == nil {
+			e.addVersion(&version{subject: name, number: e.nextVersion(name), schema: kept.id})
+		}
+		return err
+	}))
+}
+
+func TestSchemasOfEarlierReleases(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	const short = `{"type":"record","name":"com.x.A","fields":[{"name":"next","type":["null","A"]}]}`
+	const flat = `{"type":"record","name":"r","fields":[{"name":"k","type":"array","items":"string"}]}`
+	const user = `{"type":"record","name":"U","fields":[{"name":"a","type":"com.x.A"}]}`
+	long := strings.Replace(short, `"A"`, `"com.x.A"`, 1)
+	floating := []Reference{{Name: "com.x.A", Subject: "s", Version: latest}}
+	r.store("s", entry{kind: schema.Avro, text: short})
+	r.store("s", entry{kind: schema.Avro, text: long})
+	r.store("flat", entry{kind: schema.Avro, text: flat})
+	r.store("user", entry{kind: schema.Avro, text: user, references: floating})
+	r.store("empty", entry{kind: schema.Protobuf})
+	r.restart()
+	for _, c := range []struct {
+		subject    string
+		d          definition
+		number, id int32
+	}{
+		{"s", definition{Schema: short}, 1, 1},
+		{"s", definition{Schema: long}, 2, 2},
+		{"s", definition{Schema: strings.Replace(short, `"A"`, `{"type":"A"}`, 1)}, 1, 1},
+		{"other", definition{Schema: long}, 1, 2},
+		{"flat", definition{Schema: flat}, 1, 3},
+		{"user", definition{Schema: user, References: floating}, 1, 4},
+		{"empty", definition{Schema: "message M {}", SchemaType: "PROTOBUF"}, 2, 6},
+	} {
+		if number, id := r.add(c.subject, &c.d); number != c.number || id != c.id {
+			t.Errorf("%+v: version %d, id %d", c, number, id)
+		}
+	}
+	row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, 3), 2, 2, 'a', 0))
+	if err != nil || string(row) != `{"k":["a"]}` {
+		t.Errorf("a payload of the invalid schema: %s, %v", row, err)
+	}
+	_, _, err = r.register(t.Context(), subject{name: "new"}, &definition{Schema: flat})
+	r.refuses(codeInvalidSchema, err)
+}
+
+// TestSettingsOfEarlierReleases applies a row of the first version of system.schema_settings.
+func TestSettingsOfEarlierReleases(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	table := *r.state.Catalog().TableByID(materializer.SystemSchemaSettings)
+	table.Versions = table.Versions[:1]
+	m, err := table.RowMutation(materializer.Insert, []expr.Value{expr.TextOf(""), expr.TextOf("FULL"), {}, {}})
+	r.must(err)
+	_, err = r.o.Writer.Write(t.Context(), &materializer.Batch{Mutations: []materializer.Mutation{m}})
+	r.must(err)
+	for version := range uint32(2) {
+		r.restart()
+		view, err := r.state.View()
+		r.must(err)
+		for row, err := range view.Scan(view.Catalog().TableByID(table.ID), 0, storage.Range{}) {
+			r.must(err)
+			if unchanged := row.Row.Size() == len(m.Row); unchanged != (version == 0) {
+				t.Errorf("version %d of the row has %d bytes", version+1, row.Row.Size())
+			}
+		}
+		r.must(view.Close())
+		p, err := r.picture()
+		r.must(err)
+		if got := p.settings[""]; got != (settings{compatibility: schema.Full}) {
+			t.Errorf("settings %+v", got)
+		}
+		r.add("s", record("a")) // rewrites the row
+	}
+}

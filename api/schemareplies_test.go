@@ -1,0 +1,130 @@
+package api
+
+import (
+	"encoding/json"
+	"net/http"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/internal/identity"
+)
+
+// registryStep is a request to the schema registry and a part of the reply that it must get.
+type registryStep struct{ request, body, want string }
+
+func (s *stack) askRegistry(t *testing.T, steps []registryStep) {
+	t.Helper()
+	for i, step := range steps {
+		method, path, _ := strings.Cut(step.request, " ")
+		a := s.do(method, schemaregistry.Prefix+path, strings.NewReader(step.body))
+		if got := "<" + string(a.body) + ">"; !strings.Contains(got, step.want) {
+			t.Errorf("step %d, %s: %s, want %s", i, step.request, got, step.want)
+		}
+	}
+}
+
+// schemaBody returns a request with a schema and further members.
+func schemaBody(text string, members ...string) string {
+	quoted, _ := json.Marshal(text)
+	return "{" + strings.Join(append(members, `"schema":`+string(quoted)), ",") + "}"
+}
+
+// TestSchemaRegistryReplies holds the replies that Confluent's registry gives.
+func TestSchemaRegistryReplies(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	const protobuf = `"schemaType":"PROTOBUF"`
+	const address = `{"type":"record","name":"com.x.A","fields":[]}`
+	user := func(of string) string {
+		return `{"type":"record","name":"com.x.U","fields":[{"name":"a","type":` + of + `}]}`
+	}
+	refers := func(version string) string {
+		return `"references":[{"name":"com.x.A","subject":"a","version":` + version + `}]`
+	}
+	ordered := schemaBody(`syntax="proto3"; message M { int32 x = 1; int32 y = 2; }`, protobuf)
+	swapped := schemaBody(`syntax="proto3"; message M { int32 y = 2; int32 x = 1; }`, protobuf)
+	flat := schemaBody(user(`"array","items":"string"`))
+	s.askRegistry(t, []registryStep{
+		// spellings and references
+		{"POST /subjects/a/versions", schemaBody(address), `{"id":1}`},
+		{"POST /subjects/u/versions", schemaBody(user(`"A"`), refers("-1")), `{"id":2}`},
+		{"GET /schemas/ids/2", "", refers("1")},
+		{"POST /subjects/u/versions", schemaBody(user(`"com.x.A"`), refers("1")), `{"id":2}`},
+		{"POST /subjects/u", schemaBody(user(address)), `"version":1,"id":2`},
+		// invalid requests
+		{"POST /subjects/bad/versions", flat, "42201"},
+		{"POST /subjects/bad/versions", schemaBody("", protobuf), "42201"},
+		{"POST /subjects/bad/versions", schemaBody(address, `"version":2`), "42201"},
+		{"POST /subjects/:.:/versions", schemaBody(address), "42208"},
+		{"POST /subjects/a%0Ab/versions", schemaBody(address), "42208"},
+		{"POST /compatibility/subjects/a/versions/latest", flat, "42201"},
+		{"POST /compatibility/subjects/a/versions/latest?verbose=true", flat, `"is_compatible":false`},
+		{"POST /compatibility/subjects/none/versions/latest", ordered, "40401"},
+		{"POST /compatibility/subjects/none/versions/1", ordered, "40402"},
+		// normalization
+		{"POST /subjects/p/versions?normalize=true", swapped, `{"id":3}`},
+		{"POST /subjects/q/versions", ordered, `{"id":3}`},
+		{"POST /subjects/p", swapped, "40403"},
+		{"POST /subjects/p?normalize=true", swapped, `"id":3`},
+		{"PUT /config", `{"compatibility":"FULL"}`, `<{"compatibility":"FULL"}>`},
+		{"PUT /config", `{"normalize":true}`, `<{"normalize":true}>`},
+		{"GET /config", "", `<{"compatibilityLevel":"FULL","normalize":true}>`},
+		{"POST /subjects/p/versions", swapped, `{"id":3}`},
+		{"PUT /config/p", `{"normalize":false}`, `<{"normalize":false}>`},
+		{"POST /subjects/p", swapped, "40403"},
+		{"DELETE /config/p", "", `"normalize":false`},
+		{"GET /config/p", "", "40408"},
+		{"GET /config/p?defaultToGlobal=true", "", `"normalize":true`},
+		{"PUT /config", `{"compatibility":"SOME","normalize":true}`, "42203"},
+		// deletion
+		{"DELETE /subjects/a/versions/1", "", "42206"},
+		{"DELETE /subjects/u/versions/1", "", "<1>"},
+		{"DELETE /subjects/u/versions/1", "", "40406"},
+		{"DELETE /subjects/u/versions/latest", "", "40406"},
+		{"DELETE /subjects/u/versions/2", "", "40402"},
+		{"DELETE /subjects/u", "", "40404"},
+		{"POST /subjects/u", schemaBody(user(address)), "40401"},
+		{"DELETE /subjects/a/versions/1", "", "<1>"},
+		{"DELETE /subjects/a/versions/1?permanent=true", "", "42206"},
+		{"POST /subjects/a/versions", schemaBody(`"int"`, `"version":2`), `{"id":4}`},
+		{"GET /subjects/a/versions", "", "<[2]>"},
+		{"GET /subjects/a/versions?deletedOnly=true", "", "<[1]>"},
+		{"GET /subjects/a/versions?deleted=true", "", "<[1,2]>"},
+		{"DELETE /subjects/u?permanent=true", "", "<[1]>"},
+		{"DELETE /subjects/a/versions/1?permanent=true", "", "<1>"},
+		// an import keeps its ids, even for equal schemas
+		{"PUT /mode/i", `{"mode":"IMPORT"}`, "IMPORT"},
+		{"POST /subjects/i/versions", schemaBody(`"int"`, `"id":20,"version":1`), `{"id":20}`},
+		{"POST /subjects/i/versions", schemaBody(`{"type":"int"}`, `"id":21,"version":2`), `{"id":21}`},
+		{"POST /subjects/i/versions", schemaBody(`"int"`, `"id":20,"version":1`), `{"id":20}`},
+		{"POST /subjects/i/versions", schemaBody(`"long"`, `"id":20,"version":3`), "42205"},
+		{"GET /subjects/i/versions", "", "<[1,2]>"},
+		{"GET /schemas/ids/3/versions", "", `[{"subject":"p","version":1},{"subject":"q","version":1}]`},
+	})
+	a := s.do(http.MethodGet, schemaregistry.Prefix+"/subjects", nil, "Accept", "application/json")
+	if got := a.header.Get("Content-Type"); got != "application/json" {
+		t.Errorf("the content type is %s", got)
+	}
+}
+
+// TestSchemaRegistryAsOwner checks that the owner of one table cannot reach beyond it.
+func TestSchemaRegistryAsOwner(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE TABLE secrets (id BIGINT PRIMARY KEY); CREATE ROLE ann LOGIN; CREATE SCHEMA ann;
+		CREATE TABLE ann.t (id INT PRIMARY KEY); ALTER TABLE ann.t OWNER TO ann`)
+	referring := schemaBody(`["null","secrets"]`, `"references":[{"name":"secrets","subject":"default.secrets-value","version":1}]`)
+	s.askRegistry(t, []registryStep{
+		{"GET /subjects/secrets-value/versions", "", "[1]"},
+		{"POST /subjects/root/versions", referring, `{"id":2}`},
+	})
+	caller, err := s.options.Materializer.Catalog().Rights().Caller("ann", identity.Login{}, 0)
+	must(t, err)
+	s.serveAs(t, caller).askRegistry(t, []registryStep{
+		{"PUT /config/mine", `{"compatibility":"NONE"}`, "NONE"},
+		{"PUT /config/:.:", `{"compatibility":"NONE"}`, `"error_code":403`},
+		{"PUT /mode/:.:", `{"mode":"READONLY"}`, `"error_code":403`},
+		{"POST /subjects/mine/versions", referring, "No schema reference found"},
+	})
+}
