@@ -68,3 +68,16 @@ func IsUnversioned(dir string) (bool, error) {
 	}
 	return strings.HasPrefix(string(data), unversionedHeading), nil
 }
+
+// markVersioned keeps releases without feature versions out of dir from now on.
+func markVersioned(dir string) error {
+	unversioned, err := IsUnversioned(dir)
+	if err != nil || !unversioned {
+		return err
+	}
+	id, err := ReadIdentity(dir)
+	if err != nil {
+		return err
+	}
+	return writeIdentity(dir, id)
+}

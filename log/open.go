@@ -124,6 +124,11 @@ func (l *Log) openStorage() (err error) {
 	if l.lock, err = lockDir(o.FS, o.Dir); err != nil {
 		return err
 	}
+	if !o.Offline { // an offline log applies nothing, so it writes nothing in a new format
+		if err := markVersioned(o.Dir); err != nil {
+			return err
+		}
+	}
 	if l.metrics, err = newMetrics(o.Registerer); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
 	}

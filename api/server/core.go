@@ -26,7 +26,11 @@ type core struct {
 }
 
 func (s *Server) openCore(ctx context.Context) (err error) {
-	if s.core, err = openCore(ctx, s.config, s.peers, s.clock, s.logger, s.metrics); err != nil {
+	err = s.peers.whileProbing(ctx, func(ctx context.Context) (err error) {
+		s.core, err = openCore(ctx, s.config, s.peers, s.clock, s.logger, s.metrics)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	s.stores.add(s.core.close)

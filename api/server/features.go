@@ -1,8 +1,21 @@
 package server
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"kalamlog.dev/kalam/api/cluster"
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -10,4 +23,131 @@ import (
 // be called before anything in the directory is changed.
 func openFeatures(c config.Config) (*feature.State, error) {
 	return log.OpenFeatures(c.Server.Data, feature.Version(c.Cluster.MaxFeatureVersion))
+}
+
+const (
+	probeEvery   = 250 * time.Millisecond
+	probeTimeout = 2 * time.Second
+)
+
+// probed is what the other nodes have answered in one round.
+type probed struct {
+	compatible bool               // at least one has a version in common with this node
+	refused    bool               // at least one has none
+	behind     *peer.VersionError // not nil if this node supports less than the cluster has
+}
+
+// versionsReason is the key of the reason of /ready that names the refused nodes.
+const versionsReason = "versions"
+
+// probe asks all nodes for their versions, and reports the refusals in /ready.
+func (p *peers) probe(ctx context.Context) (found probed) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	targets := slices.Sorted(maps.Keys(p.book.All()))
+	errs := make([]error, len(targets))
+	var wg sync.WaitGroup
+	for i, target := range targets {
+		wg.Go(func() { errs[i] = p.net.Probe(ctx, target) })
+	}
+	wg.Wait()
+	var refusals []string
+	for _, err := range errs {
+		found.compatible = found.compatible || err == nil
+		if refusal, ok := errors.AsType[*peer.VersionError](err); ok {
+			refusals = append(refusals, refusal.Error())
+			if refusal.Behind() {
+				found.behind = refusal
+			}
+		}
+	}
+	if found.refused = len(refusals) > 0; found.refused {
+		p.notReady.Set(versionsReason, "%s", strings.Join(refusals, "; "))
+	} else {
+		p.notReady.Clear(versionsReason)
+	}
+	return found
+}
+
+// whileProbing runs a step of the start that waits for other nodes. Meanwhile /ready names the
+// nodes that are refused. The step is cancelled if the cluster is too new for this node.
+func (p *peers) whileProbing(ctx context.Context, step func(context.Context) error) error {
+	if p.net == nil {
+		return step(ctx)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var behind *peer.VersionError
+	var probing sync.WaitGroup
+	probing.Go(func() {
+		defer cancel()
+		for behind == nil && pauseProbing(ctx) == nil {
+			behind = p.probe(ctx).behind
+		}
+	})
+	err := step(ctx)
+	cancel()
+	probing.Wait()
+	p.notReady.Clear(versionsReason)
+	if err != nil && behind != nil {
+		return behind
+	}
+	return err
+}
+
+func pauseProbing(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(probeEvery):
+		return nil
+	}
+}
+
+// awaitUpgradedPeer delays the start on a directory of a release without feature versions until
+// another node has been upgraded too. Alone the node could do nothing, and opening the log would
+// keep the older release out of the directory for good.
+func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *slog.Logger) error {
+	unversioned, err := log.IsUnversioned(c.Server.Data)
+	if err != nil || !unversioned || p.net == nil {
+		return err
+	}
+	defer p.notReady.Clear(versionsReason)
+	found := p.probe(ctx)
+	if !found.compatible && !found.refused {
+		if alone, err := p.wasAlone(ctx, c, logger); err != nil || alone {
+			return err
+		}
+	}
+	const reason = "waiting for a second node with this release; until then the previous release can still use the data directory"
+	if !found.compatible {
+		logger.Warn(reason)
+		p.notReady.Set("upgrade", reason)
+		defer p.notReady.Clear("upgrade")
+	}
+	for !found.compatible {
+		if err := pauseProbing(ctx); err != nil {
+			return err
+		}
+		found = p.probe(ctx)
+	}
+	return nil
+}
+
+// wasAlone reports whether the node had no peers at its last checkpoint. It adds the addresses of
+// its peers to the book, since the configuration need not have them.
+func (p *peers) wasAlone(ctx context.Context, c config.Config, logger *slog.Logger) (alone bool, err error) {
+	core, err := openCore(ctx, c, &peers{identity: p.identity, absent: true}, clock.System{}, logger, nil)
+	if err != nil {
+		return false, fmt.Errorf("read the list of nodes: %w", err)
+	}
+	defer func() { err = errors.Join(err, core.close()) }()
+	nodes, err := cluster.Nodes(core.materializer)
+	if err != nil {
+		return false, err
+	}
+	alone = len(nodes) > 0 || len(p.identity.Members) == 1
+	for _, n := range nodes {
+		alone = alone && (n.ID == p.identity.Node || n.Started == 0)
+	}
+	return alone, cluster.LoadAddresses(core.materializer, p.book)
 }

@@ -70,13 +70,20 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 		if err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
-		if p.net, err = peer.Open(peer.Options{Listener: l, Self: self, Book: p.book, Certificates: certificates, Logger: logger}); err != nil {
+		if p.net, err = peer.Open(peer.Options{Listener: l, Self: self, Book: p.book, Features: features, Certificates: certificates, Logger: logger}); err != nil {
 			return nil, err
 		}
 		find.Net = p.net
 	}
-	if p.identity, err = cluster.Find(ctx, find); err != nil {
+	err = p.whileProbing(ctx, func(ctx context.Context) (err error) {
+		p.identity, err = cluster.Find(ctx, find)
+		return err
+	})
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("find this node's place: %w", err), p.close())
+	}
+	if err := p.awaitUpgradedPeer(ctx, c, logger); err != nil {
+		return nil, errors.Join(err, p.close())
 	}
 	return p, nil
 }

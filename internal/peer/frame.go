@@ -13,10 +13,16 @@ import (
 // A connection that carries Raft starts with a handshake and goes on with frames. Integers are
 // little-endian.
 //
-//	handshake: | "kalam-raft/1\n" | cluster: length u8, bytes | from: length u8, bytes | to: length u8, bytes |
+//	handshake: | "kalam-raft/2\n" | cluster | from | to | feature versions, as "1-2" |   each: length u8, bytes
 //	answer:    | 0 accepted, else the length u8 of a reason, bytes |
 //	frame:     | kind u8: 1 messages, 2 snapshot chunk | length u32 | crc32c of kind and payload u32 | payload |
-const preface = "kalam-raft/1\n"
+//
+// The node that accepts compares the versions of both.
+const preface = "kalam-raft/2\n"
+
+// unversionedPreface begins the handshake of releases without feature versions, which lacks the
+// last field. They are refused, and they close a connection that begins with preface.
+const unversionedPreface = "kalam-raft/1\n"
 
 const (
 	kindMessages = 1
@@ -106,14 +112,15 @@ func readPayload(c net.Conn, r io.Reader, buf []byte, size int) ([]byte, error) 
 
 // handshake is what a node sends when it connects.
 type handshake struct {
-	cluster string // empty: not known yet
-	from    string
-	to      string
+	cluster  string // empty: not known yet
+	from     string
+	to       string
+	versions string // a feature.Range; empty from a release without them
 }
 
 func (h handshake) send(c net.Conn) error {
 	b := []byte(preface)
-	for _, s := range []string{h.cluster, h.from, h.to} {
+	for _, s := range []string{h.cluster, h.from, h.to, h.versions} {
 		if len(s) > 255 {
 			return fmt.Errorf("peer: the name %q is too long", s)
 		}
@@ -129,10 +136,13 @@ func receiveHandshake(r io.Reader) (h handshake, err error) {
 	if _, err := io.ReadFull(r, lead); err != nil {
 		return h, err
 	}
-	if string(lead) != preface {
+	fields := []*string{&h.cluster, &h.from, &h.to}
+	if string(lead) == preface {
+		fields = append(fields, &h.versions)
+	} else if string(lead) != unversionedPreface {
 		return h, fmt.Errorf("peer: unknown protocol %q", lead)
 	}
-	for _, field := range []*string{&h.cluster, &h.from, &h.to} {
+	for _, field := range fields {
 		if *field, err = readShort(r); err != nil {
 			return h, err
 		}

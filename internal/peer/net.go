@@ -16,15 +16,17 @@ import (
 	"github.com/soheilhy/cmux"
 
 	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
-// Options configures a Net. Logger discards by default, everything else is required.
+// Options configures a Net. Listener, Self and Book are required.
 type Options struct {
 	Listener net.Listener // Close closes it
 	Self     string       // target of this node
 	Book     *Book
 	Logger   *slog.Logger
+	Features *feature.State // default one that supports all versions and stores nothing
 
 	// by which nodes know each other; nil: there is no TLS, and whoever reaches Listener is a node
 	Certificates *certificate.Store
@@ -40,6 +42,7 @@ type Net struct {
 	cluster atomic.Pointer[string]   // id of the cluster, once it is known
 	owned   sync.WaitGroup
 	closing sync.Once
+	refused sync.Map // the VersionError that was logged last, by target
 
 	mu     sync.Mutex // guards closed and conns, the connections that carry Raft to this node
 	closed bool
@@ -55,6 +58,9 @@ func Open(o Options) (*Net, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	if o.Features == nil {
+		o.Features = feature.NewState(feature.Options{})
+	}
 	l := o.Listener
 	if o.Certificates != nil {
 		l = tls.NewListener(l, o.Certificates.MutualServer())
@@ -63,9 +69,9 @@ func Open(o Options) (*Net, error) {
 	n.mux.SetReadTimeout(handshakeTimeout)
 	// a connection that is neither; the next may be
 	n.mux.HandleError(func(error) bool { return true })
-	raft := n.mux.Match(cmux.PrefixMatcher(preface))
+	raft := n.mux.Match(cmux.PrefixMatcher(preface, unversionedPreface))
 	calls := n.mux.Match(cmux.HTTP1Fast())
-	n.server = &http.Server{Handler: http.HandlerFunc(n.serveHTTP), ConnContext: n.identify, ReadHeaderTimeout: 10 * time.Second}
+	n.server = &http.Server{Handler: n.versioned(http.HandlerFunc(n.serveHTTP)), ConnContext: n.identify, ReadHeaderTimeout: 10 * time.Second}
 	n.owned.Go(func() { n.acceptRaft(raft) })
 	n.owned.Go(func() { _ = n.server.Serve(calls) })
 	n.owned.Go(func() { _ = n.mux.Serve() })
@@ -125,9 +131,9 @@ func (n *Net) serveHTTP(w http.ResponseWriter, r *http.Request) {
 
 // Client returns an HTTP client that sends requests for http://TARGET/... to that node. Requests
 // have no timeout but their context. Close its idle connections when the client is no longer
-// needed.
+// needed. A request to a node of an incompatible version fails with a *VersionError.
 func (n *Net) Client() *http.Client {
-	return &http.Client{Transport: &http.Transport{
+	return &http.Client{Transport: versionedTransport{net: n, Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, target string) (net.Conn, error) {
 			host, _, err := net.SplitHostPort(target)
 			if err != nil {
@@ -137,7 +143,7 @@ func (n *Net) Client() *http.Client {
 		},
 		MaxIdleConnsPerHost: 4,
 		IdleConnTimeout:     time.Minute,
-	}}
+	}}}
 }
 
 // dialTimeout is how long connecting may take.

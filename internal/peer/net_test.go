@@ -271,7 +271,7 @@ func TestGarbage(t *testing.T) {
 	book := NewBook()
 	a, b := openEnd(t, book, "node-1").run(t), openEnd(t, book, "node-2").run(t)
 	huge := append([]byte(preface), 0, 0, 6)
-	huge = append(huge, "node-2"...)
+	huge = append(huge, "node-2\x031-1"...)
 	for _, garbage := range [][]byte{
 		[]byte("\x00\x01\x02 nonsense that is no protocol at all"), []byte(preface + "\xff"), []byte("GET"),
 		append(huge, 1, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0), // a frame of 4 GiB

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -122,7 +123,8 @@ func (n *Net) handshake(c net.Conn, target string, patience time.Duration) error
 	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
 		return err
 	}
-	if err := (handshake{cluster: n.clusterID(), from: n.o.Self, to: target}).send(c); err != nil {
+	h := handshake{cluster: n.clusterID(), from: n.o.Self, to: target, versions: n.o.Features.Range().String()}
+	if err := h.send(c); err != nil {
 		return fmt.Errorf("handshake with %s: %w", target, err)
 	}
 	refusal, err := readShort(c)
@@ -225,6 +227,7 @@ func (n *Net) receive(c net.Conn) error {
 		return err
 	}
 	to, refusal := n.admit(h)
+	refusal = refusal[:min(len(refusal), math.MaxUint8)]
 	if _, err := c.Write(append([]byte{byte(len(refusal))}, refusal...)); err != nil || refusal != "" {
 		return err
 	}
@@ -254,6 +257,9 @@ func (n *Net) admit(h handshake) (*receiver, string) {
 		return nil, fmt.Sprintf("this node belongs to cluster %s, %s to cluster %s", mine, h.from, h.cluster)
 	case to == nil:
 		return nil, "the node is starting or stopping"
+	}
+	if err := n.admitVersions(h); err != nil {
+		return nil, err.Error()
 	}
 	return to, ""
 }
