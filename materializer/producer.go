@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"time"
@@ -22,6 +23,9 @@ type producerState struct {
 	held  uint32      // batches in it
 	// of them, those that are readable already, since it commits
 	released uint32
+
+	transaction uint64             // the last Origin.Transaction of this epoch
+	outcome     transactionOutcome // of that transaction
 }
 
 // sentBatch is a batch that was appended.
@@ -53,17 +57,36 @@ func (s *step) readProducer(at *part, key []byte) (*producerState, error) {
 // IdleProducers is how long a topic or a table knows a producer that sends nothing.
 const IdleProducers = 24 * time.Hour
 
-// newProducer reports whether a producer that t does not know has never written to it: it is too young to be
-// forgotten, and t is older. Its ids are made by IDs.Snowflake.
+// cannotHaveForgotten reports whether t still knows a producer that has ever written to it, because
+// one of the two is younger than IdleProducers. Producer ids are made by IDs.Snowflake.
+func (t *Table) cannotHaveForgotten(id, now int64) bool {
+	return now-max(snowflakeTime(id), t.Created) < IdleProducers.Microseconds()
+}
+
+// newProducer is the rule of cannotHaveForgotten for entries without an Origin.
 func (t *Table) newProducer(id, now int64) bool {
 	made := snowflakeTime(id)
 	return made > t.Created && max(now-made, made-now) < IdleProducers.Microseconds()
 }
 
-// accept decides on a batch of the producer that would get the offset next, and notes it. It
-// returns the offset of the batch: an earlier one if it was appended before. One whose producer is
-// new must be its first: the one before may have been overtaken, or lost with a node.
-func (s *producerState) accept(h *recordbatch.Header, next log.Offset, isNew bool) (log.Offset, *problem.Error) {
+// admit checks a batch for t that would get the offset next at the time now, and records it. It
+// returns the offset of the batch, which is an earlier one if the batch was appended before.
+func (s *producerState) admit(t *Table, h *recordbatch.Header, o *Origin, next log.Offset, now int64) (log.Offset, *problem.Error) {
+	if o == nil {
+		return s.accept(h, next, t.newProducer(h.ProducerID, now))
+	}
+	outside := s.checkTransaction(h, o)
+	fromZero := !o.Resumes && (s.epoch >= 0 || next == 0 || t.cannotHaveForgotten(h.ProducerID, now))
+	first, refused := s.accept(h, next, fromZero)
+	if refused = cmp.Or(refused, outside); refused == nil && h.Transactional {
+		s.transaction, s.outcome = o.Transaction, undecided
+	}
+	return first, refused
+}
+
+// accept checks the epoch and the sequence numbers for admit. With fromZero the first batch of an
+// epoch must have the sequence number 0: its predecessor may be late, or lost with a node.
+func (s *producerState) accept(h *recordbatch.Header, next log.Offset, fromZero bool) (log.Offset, *problem.Error) {
 	if h.ProducerEpoch < s.epoch {
 		return 0, errFenced(h.ProducerEpoch, s.epoch)
 	}
@@ -81,7 +104,7 @@ func (s *producerState) accept(h *recordbatch.Header, next log.Offset, isNew boo
 		}
 	}
 	n := len(s.sent)
-	if n == 0 && isNew && h.BaseSequence != 0 {
+	if n == 0 && fromZero && h.BaseSequence != 0 {
 		return 0, errOutOfSequence(h.BaseSequence, 0)
 	}
 	// The producer may be known no longer: then its next batch is taken for the right one.
@@ -89,7 +112,8 @@ func (s *producerState) accept(h *recordbatch.Header, next log.Offset, isNew boo
 		switch due := sequenceAfter(s.sent[n-1].last, 1); {
 		case h.BaseSequence == due:
 		case h.BaseSequence < due && due-h.BaseSequence < math.MaxInt32/2:
-			return 0, problem.New(DuplicateSequence, "the batch with sequence number %d was written before", h.BaseSequence)
+			return 0, problem.New(DuplicateSequence, "a batch begins with sequence number %d, is none of the last %d, and %d is due",
+				h.BaseSequence, rememberedBatches, due)
 		default:
 			return 0, errOutOfSequence(h.BaseSequence, due)
 		}
@@ -107,7 +131,7 @@ func sequenceAfter(s, n int32) int32 { return int32((int64(s) + int64(n)) & math
 // fence begins a new epoch, if it is one.
 func (s *producerState) fence(epoch int16) {
 	if epoch > s.epoch {
-		s.epoch, s.sent = epoch, nil
+		s.epoch, s.sent, s.transaction, s.outcome = epoch, nil, 0, undecided
 	}
 }
 
@@ -149,6 +173,9 @@ func (s *producerState) append(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, uint64(b.last))
 		dst = binary.AppendUvarint(dst, uint64(b.offset))
 	}
+	if s.transaction != 0 || s.outcome != undecided {
+		dst = append(binary.AppendUvarint(dst, s.transaction), byte(s.outcome))
+	}
 	return dst
 }
 
@@ -157,6 +184,9 @@ func decodeProducer(raw []byte) (producerState, error) {
 	s := producerState{epoch: int16(d.varint()), used: d.varint(), open: d.byte() != 0, first: log.Offset(d.uvarint()), held: d.uint32(), released: d.uint32()}
 	for range d.count(3) {
 		s.sent = append(s.sent, sentBatch{first: int32(d.upTo(math.MaxInt32)), last: int32(d.upTo(math.MaxInt32)), offset: log.Offset(d.uvarint())})
+	}
+	if len(d.src) > 0 {
+		s.transaction, s.outcome = d.uvarint(), transactionOutcome(d.upTo(uint64(committed)))
 	}
 	if d.bad || len(d.src) > 0 {
 		return producerState{}, ErrDamaged
@@ -172,6 +202,7 @@ type Producer struct {
 	Used          int64 // microseconds
 	InTransaction bool
 	First         log.Offset // of the transaction
+	Transaction   uint64     // see Origin
 }
 
 // Producers calls f for the producers that a partition with batches knows.
@@ -182,6 +213,7 @@ func (m *Materializer) Producers(p log.Partition, f func(Producer)) error {
 			return false, err
 		}
 		of := Producer{ID: int64(binary.BigEndian.Uint64(e.Key[3:])), Epoch: s.epoch, LastSequence: -1, Used: s.used, InTransaction: s.open, First: s.first}
+		of.Transaction = s.transaction
 		if n := len(s.sent); n > 0 {
 			of.LastSequence = s.sent[n-1].last
 		}

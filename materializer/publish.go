@@ -13,18 +13,20 @@ import (
 
 // What a Publish mutation asks for: the first byte of its Row.
 const (
-	publishBatch  = 1 // + a record batch
-	publishMarker = 2 // + the control batch that ends a producer's transaction
-	publishForget = 3 // + time: varint, keys of the topic's state: bytes ...
-	publishDelete = 4 // + offset: uvarint
-	publishRows   = 5 // + header of the record batch whose rows follow, for a table of SQL
+	publishBatch   = 1 // + a record batch
+	publishMarker  = 2 // + the control batch that ends a producer's transaction
+	publishForget  = 3 // + time: varint, keys of the topic's state: bytes ...
+	publishDelete  = 4 // + offset: uvarint
+	publishRows    = 5 // + header of the record batch whose rows follow, for a table of SQL
+	publishOrigin  = 6 // + an Origin, then a batch, a marker, rows or an outcome
+	publishOutcome = 7 // + a marker, which decides a transaction in a table of SQL
 )
 
 // Why a batch of a producer is refused. Only Kafka clients learn of these.
 const (
 	ProducerFenced    problem.Code = "producer_fenced"    // another instance of the producer has taken over
 	OutOfSequence     problem.Code = "out_of_sequence"    // a batch before this one is missing
-	DuplicateSequence problem.Code = "duplicate_sequence" // it was written so long ago that its offset is forgotten
+	DuplicateSequence problem.Code = "duplicate_sequence" // it begins too early; it may not have been written
 )
 
 // PublishBatch returns the mutation that appends a record batch to a partition of t, a topic. The
@@ -67,9 +69,10 @@ func (*groupState) Packed(payload []byte) (all []log.Packed) {
 		if err != nil || m.op != Publish {
 			return nil
 		}
-		if len(m.row) > 1 && (m.row[0] == publishBatch || m.row[0] == publishMarker) {
+		_, row, _ := cutOrigin(m.row) // apply reports damage
+		if len(row) > 1 && (row[0] == publishBatch || row[0] == publishMarker) {
 			end := len(payload) - len(r.d.src) // nothing of the mutation follows its row
-			all = append(all, log.Packed{Partition: m.partition, From: end - len(m.row) + 1, To: end})
+			all = append(all, log.Packed{Partition: m.partition, From: end - len(row) + 1, To: end})
 		}
 	}
 	return all
@@ -78,7 +81,7 @@ func (*groupState) Packed(payload []byte) (all []log.Packed) {
 // publisher is the part of a step that writes to topics.
 type publisher struct {
 	planned []publication // of the batch at work
-	sent    *sentRows     // whose rows the batch at work has; nil: no producer's
+	sent    []sentRows    // what tables of SQL record about the producer of the batch at work
 	sentAt  log.Offset    // of a batch that was refused because it came twice
 	bounds  []bound       // that the step has written
 }
@@ -91,6 +94,7 @@ type publication struct {
 	before [2]log.Offset // where parts ended
 	batch  []byte        // nil: none
 	header recordbatch.Header
+	origin *Origin // nil: none
 	at     log.Offset
 	rows   []log.BatchAt // that become readable
 	writes []stateWrite
@@ -109,15 +113,18 @@ func (p *publication) set(key, value []byte) { p.writes = append(p.writes, state
 
 // publish plans the mutation at work.
 func (s *step) publish(meta log.EntryMeta, t *Table, m *rawMutation) (*problem.Error, error) {
+	origin, row, err := cutOrigin(m.row)
+	if err != nil {
+		return nil, err
+	}
 	if t.Topic == nil {
-		return s.takeRows(meta, t, m)
+		return s.takeRows(meta, t, m.partition, origin, row)
 	}
 	number := int(m.partition.ID) - int(log.FirstBatches)
 	if number < 0 || number >= t.Topic.Partitions {
 		return problem.New(problem.BadRequest, "%s has no partition %d for batches", t.QualifiedName(), number), nil
 	}
-	p := publication{table: t}
-	var err error
+	p := publication{table: t, origin: origin}
 	if p.state, err = s.topicPart(t, log.Partition{Table: t.ID, ID: topicStatePart}); err != nil {
 		return nil, err
 	}
@@ -128,23 +135,29 @@ func (s *step) publish(meta log.EntryMeta, t *Table, m *rawMutation) (*problem.E
 		return nil, err
 	}
 	p.before = [2]log.Offset{p.parts[batchesPart].next, p.parts[rowsPart].next}
-	if len(m.row) == 0 {
-		return nil, fmt.Errorf("publish: %w", ErrDamaged)
-	}
-	switch m.row[0] {
+	return s.planPublication(meta, &p, row[0], row[1:])
+}
+
+// planPublication plans a Publish mutation of a kind for a topic.
+func (s *step) planPublication(meta log.EntryMeta, p *publication, kind byte, body []byte) (*problem.Error, error) {
+	switch kind {
 	case publishForget:
-		return nil, s.forgetProducers(&p, m.row[1:])
+		return nil, s.forgetProducers(p, body)
 	case publishDelete:
-		return s.deleteRecords(&p, m.row[1:])
+		return s.deleteRecords(p, body)
+	case publishBatch, publishMarker:
+	default:
+		return nil, fmt.Errorf("publish of unknown kind %d: %w", kind, ErrDamaged)
 	}
-	p.batch = m.row[1:]
-	if p.header, err = recordbatch.ReadHeader(p.batch); err != nil || p.header.Records < 1 {
+	var err error
+	p.batch = body
+	if p.header, err = recordbatch.ReadHeader(body); err != nil || p.header.Records < 1 {
 		return nil, fmt.Errorf("publish: %w", errors.Join(err, ErrDamaged))
 	}
-	if m.row[0] == publishMarker {
-		return s.planMarker(meta, &p)
+	if kind == publishMarker {
+		return s.planMarker(meta, p)
 	}
-	return s.planBatch(meta, &p)
+	return s.planBatch(meta, p)
 }
 
 // topicStatePart is the number that a topic's state has among the step's parts.
@@ -184,7 +197,7 @@ func (s *step) planBatch(meta log.EntryMeta, p *publication) (*problem.Error, er
 		if err != nil {
 			return nil, err
 		}
-		first, refused := producer.accept(&p.header, at.next, p.table.newProducer(p.header.ProducerID, meta.Timestamp))
+		first, refused := producer.admit(p.table, &p.header, p.origin, at.next, meta.Timestamp)
 		if refused != nil {
 			return refused, nil
 		}
@@ -206,83 +219,6 @@ func (s *step) planBatch(meta log.EntryMeta, p *publication) (*problem.Error, er
 	p.at = done.Offset
 	s.plan(p, done)
 	return nil, nil
-}
-
-// releaseBytes is how much of a transaction becomes readable in one step: readers of rows get a
-// step as a whole.
-const releaseBytes = 8 << 20
-
-// planMarker ends a transaction. A marker that comes again finds none, and only fences.
-func (s *step) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, error) {
-	at, id := p.parts[batchesPart], p.header.ProducerID
-	producer, err := s.producer(p, id)
-	if err != nil {
-		return nil, err
-	}
-	if p.header.ProducerEpoch < producer.epoch {
-		return errFenced(p.header.ProducerEpoch, producer.epoch), nil
-	}
-	commit, ok := recordbatch.Commits(p.batch)
-	if !ok {
-		return nil, fmt.Errorf("publish: no marker: %w", ErrDamaged)
-	}
-	done := Applied{Done: true, Partition: at.id, Offset: at.next}
-	producer.fence(p.header.ProducerEpoch)
-	producer.used = meta.Timestamp
-	batch := p.batch
-	p.batch = nil
-	if producer.open {
-		if commit {
-			err = s.release(p, producer)
-		} else {
-			err = s.drop(p, producer)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if producer.released == producer.held {
-			p.batch, p.at = batch, at.next
-			at.next++
-			p.set(openKey(at.id.ID, producer.first), nil)
-			p.set(endedKey(at.id.ID, p.at, commit), appendEnded(nil, id, producer.first))
-			producer.open, producer.first, producer.held, producer.released = false, 0, 0, 0
-		} else {
-			done = Applied{}
-		}
-	}
-	p.set(producerKey(at.id.ID, id), producer.append(nil))
-	s.plan(p, done)
-	return nil, nil
-}
-
-// release makes the next batches that a transaction holds readable as rows.
-func (s *step) release(p *publication, producer *producerState) error {
-	at := p.parts[batchesPart]
-	for bytes := 0; producer.released < producer.held && bytes < releaseBytes; producer.released++ {
-		key := heldKey(at.id.ID, p.header.ProducerID, producer.released)
-		raw, err := s.read(p.state, key)
-		if err != nil {
-			return err
-		}
-		d := decoder{src: raw}
-		held := log.BatchAt{Partition: at.id.ID, Offset: log.Offset(d.uvarint()), Count: d.uint32()}
-		bytes += int(d.uvarint())
-		if d.bad {
-			return fmt.Errorf("batch of a transaction in table %d, partition %d: %w", at.id.Table, at.id.ID, ErrDamaged)
-		}
-		p.rows = append(p.rows, held)
-		p.parts[rowsPart].next += log.Offset(held.Count)
-		p.set(key, nil)
-	}
-	return nil
-}
-
-// drop forgets what a transaction holds.
-func (s *step) drop(p *publication, producer *producerState) error {
-	for ; producer.released < producer.held; producer.released++ {
-		p.set(heldKey(p.parts[batchesPart].id.ID, p.header.ProducerID, producer.released), nil)
-	}
-	return nil
 }
 
 // rollbackTopics gives back the offsets of a batch that is refused.

@@ -22,58 +22,88 @@ func (t *Table) RowsSent(partition int32, batch []byte) Mutation {
 	return t.publish(partition, append([]byte{publishRows}, batch[:recordbatch.HeaderSize]...))
 }
 
+// PublishOutcome returns the mutation that decides a transaction in t, a table of SQL, with a
+// recordbatch.Marker. It belongs in one batch with all rows of a transaction that commits. Only the
+// first outcome is applied: a later one refuses its batch with CommittedBefore or AbortedBefore.
+func (t *Table) PublishOutcome(marker []byte, transaction uint64) Mutation {
+	m := t.publish(0, append([]byte{publishOutcome}, marker...))
+	return m.WithOrigin(Origin{Transaction: transaction})
+}
+
 // sentRows is what is noted of a producer once the batch at work is accepted.
 type sentRows struct {
 	state    *part
 	key      []byte
 	producer *producerState
 	named    log.Partition // that the producer has named
-	place    int           // of the mutation
+	place    int           // of the mutation; -1 for an outcome
 }
 
 // noOffset stands for that of rows which do not lie one behind the other where their producer
 // believes them to be.
 const noOffset = ^log.Offset(0)
 
-// takeRows checks the producer's numbers of the rows that follow.
-func (s *step) takeRows(meta log.EntryMeta, t *Table, m *rawMutation) (*problem.Error, error) {
-	number := m.partition.ID - log.FirstBatches
-	if m.partition.ID < log.FirstBatches || int(number) >= t.Partitions {
+// takeRows plans a Publish mutation for a table of SQL.
+func (s *step) takeRows(meta log.EntryMeta, t *Table, at log.Partition, origin *Origin, row []byte) (*problem.Error, error) {
+	number := at.ID - log.FirstBatches
+	if at.ID < log.FirstBatches || int(number) >= t.Partitions {
 		return problem.New(problem.BadRequest, "%s has no partition %d", t.QualifiedName(), number), nil
 	}
 	state, err := s.producersPart(t)
 	if err != nil {
 		return nil, err
 	}
-	if len(m.row) > 0 && m.row[0] == publishForget {
-		return nil, s.forgetProducers(&publication{table: t, state: state}, m.row[1:])
+	if row[0] == publishForget {
+		return nil, s.forgetProducers(&publication{table: t, state: state}, row[1:])
 	}
-	if len(m.row) == 0 || m.row[0] != publishRows || s.publisher.sent != nil {
-		return nil, fmt.Errorf("numbers of a producer: %w", ErrDamaged)
-	}
-	header, err := recordbatch.ReadHeader(m.row[1:])
+	header, err := recordbatch.ReadHeader(row[1:])
 	if err != nil || header.Records < 1 || header.ProducerID < 0 {
 		return nil, fmt.Errorf("numbers of a producer: %w", ErrDamaged)
 	}
-	sent := &sentRows{
-		state: state, key: producerKey(m.partition.ID, header.ProducerID), named: log.Partition{Table: t.ID, ID: number}, place: len(s.applied),
-	}
+	sent := sentRows{state: state, key: producerKey(at.ID, header.ProducerID), place: -1}
 	if sent.producer, err = s.readProducer(sent.state, sent.key); err != nil {
 		return nil, err
 	}
-	const next = noOffset - 1
-	first, refused := sent.producer.accept(&header, next, t.newProducer(header.ProducerID, meta.Timestamp))
-	if refused == nil && first != next {
-		s.publisher.sentAt = first
-		refused = problem.New(SentBefore, "the rows were written before")
+	var refused *problem.Error
+	switch commit, isMarker := recordbatch.Commits(row[1:]); {
+	case row[0] == publishRows && len(s.publisher.sent) == 0:
+		sent.named, sent.place = log.Partition{Table: t.ID, ID: number}, len(s.applied)
+		refused = s.admitRows(meta, t, sent.producer, &header, origin)
+	case row[0] == publishOutcome && origin != nil && isMarker:
+		refused = sent.producer.decide(header.ProducerEpoch, origin.Transaction, commit)
+	default:
+		return nil, fmt.Errorf("publish of kind %d to a table: %w", row[0], ErrDamaged)
 	}
 	if refused != nil {
 		return refused, nil
 	}
 	sent.producer.used = meta.Timestamp
-	s.publisher.sent = sent
+	s.publisher.sent = append(s.publisher.sent, sent)
 	s.applied = append(s.applied, Applied{})
 	return nil, nil
+}
+
+// admitRows checks the sequence numbers of the rows that follow.
+func (s *step) admitRows(meta log.EntryMeta, t *Table, producer *producerState, h *recordbatch.Header, o *Origin) *problem.Error {
+	const next = noOffset - 1
+	first, refused := producer.admit(t, h, o, next, meta.Timestamp)
+	if refused == nil && first != next {
+		s.publisher.sentAt = first
+		return problem.New(SentBefore, "the rows were written before")
+	}
+	return refused
+}
+
+// decide records the outcome of a transaction, unless it has one.
+func (s *producerState) decide(epoch int16, transaction uint64, commit bool) *problem.Error {
+	switch {
+	case !s.hasEnded(epoch, transaction):
+		s.end(epoch, transaction, commit)
+		return nil
+	case !s.isPast(epoch, transaction) && s.outcome == committed:
+		return problem.New(CommittedBefore, "the transaction has committed")
+	}
+	return problem.New(AbortedBefore, "the transaction was aborted, or a later one has ended")
 }
 
 // producersPart returns the step's record of where a table keeps what it knows of producers. Most
@@ -94,16 +124,16 @@ func (s *step) producersPart(t *Table) (*part, error) {
 
 // writeSent notes what a producer has sent, with the offset that it is told.
 func (s *step) writeSent() {
-	sent := s.publisher.sent
-	if sent == nil {
-		return
+	for _, sent := range s.publisher.sent {
+		if sent.place >= 0 {
+			sent.producer.sent[len(sent.producer.sent)-1].offset = OffsetIn(sent.named, s.applied[sent.place+1:])
+		}
+		if sent.state.made {
+			s.batch.CreatePartition(sent.state.name)
+		}
+		s.write(sent.state, sent.key, sent.producer.append(nil))
 	}
 	s.publisher.sent = nil
-	sent.producer.sent[len(sent.producer.sent)-1].offset = OffsetIn(sent.named, s.applied[sent.place+1:])
-	if sent.state.made {
-		s.batch.CreatePartition(sent.state.name)
-	}
-	s.write(sent.state, sent.key, sent.producer.append(nil))
 }
 
 // OffsetIn returns the offset of the first of the changes that a batch made, if all of them lie one

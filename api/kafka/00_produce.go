@@ -13,7 +13,7 @@ import (
 // Versions below 3 are advertised for librdkafka's sake, which does not compress without them.
 func (s *Server) produceKey() (apiKey, error) {
 	return newKey(keySpec{
-		name: "Produce", min: 0, max: 9,
+		name: "Produce", min: 0, max: produceJoins,
 		layout: "v3:nstr i16 i32 (str (i32 nbytes))",
 	}, kmsg.NewPtrProduceRequest, s.serveProduce)
 }
@@ -48,7 +48,7 @@ func (s *Server) serveProduce(ctx context.Context, client *peer, q *kmsg.Produce
 			code = errTopicAuthorization
 		}
 		for j := range q.Topics[i].Partitions {
-			p := produced{server: s, topic: found, q: q, part: &q.Topics[i].Partitions[j], turn: turn}
+			p := produced{server: s, topic: found, q: q, part: &q.Topics[i].Partitions[j], turn: turn, memory: &client.produceOrder.memory}
 			t.Partitions[j] = kmsg.NewProduceResponseTopicPartition()
 			to := &t.Partitions[j]
 			to.Partition, to.BaseOffset, to.ErrorCode = p.part.Partition, -1, code

@@ -42,7 +42,10 @@ type feature struct {
 
 // features lists them. Clients before Kafka 3.9 take no level below 1.
 func features() []feature {
-	return []feature{{"group.version", 1}} // the newer group protocol
+	return []feature{
+		{"group.version", 1},       // the newer group protocol
+		{"transaction.version", 2}, // KIP-890: an epoch for each transaction
+	}
 }
 
 // unsupportedAPIVersions answers a version that is not spoken: in the form of version 0, with the

@@ -20,7 +20,7 @@ func (s *Server) addPartitionsToTxnKey() (apiKey, error) {
 func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrAddPartitionsToTxnResponse()
 	topics := s.topicsFor(ctx, identity.Produce)
-	var writes []writtenPartition
+	var joining []joiningPartition
 	refused := false
 	for i := range q.Topics {
 		t := kmsg.NewAddPartitionsToTxnResponseTopic()
@@ -29,19 +29,10 @@ func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.A
 		for _, number := range q.Topics[i].Partitions {
 			p := kmsg.NewAddPartitionsToTxnResponseTopicPartition()
 			p.Partition, p.ErrorCode = number, code
-			switch {
-			case code != errNone:
-			case !topics.mayProduce(found, 0):
-				p.ErrorCode = errTopicAuthorization
-			case !found.has(number):
-				p.ErrorCode = errUnknownTopicOrPartition
-			case !found.made():
-				if p.ErrorCode = s.stageRowsOf(ctx, topics, found); p.ErrorCode == errNone {
-					writes = append(writes, writtenPartition{found.table.ID, found.name, number})
-				}
-			default:
-				writes = append(writes, writtenPartition{found.table.ID, found.name, number})
+			if code == errNone {
+				p.ErrorCode = s.mayJoin(ctx, topics, found, number)
 			}
+			joining = append(joining, joiningPartition{found, number})
 			refused = refused || p.ErrorCode != errNone
 			t.Partitions = append(t.Partitions, p)
 		}
@@ -49,15 +40,7 @@ func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.A
 	}
 	rest := errOperationNotAttempted
 	if !refused {
-		rest = s.changeTransaction(ctx, q.TransactionalID, q.ProducerID, q.ProducerEpoch, func(t *transaction) error {
-			return s.addWrites(ctx, t, func(w *transactionWrites) {
-				for _, p := range writes {
-					if !t.has(p.Table, p.Partition) {
-						w.Partitions = append(w.Partitions, p)
-					}
-				}
-			})
-		})
+		rest = s.addPartitions(ctx, q, joining)
 	}
 	for i := range r.Topics {
 		for j := range r.Topics[i].Partitions {
@@ -67,4 +50,29 @@ func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.A
 		}
 	}
 	return r, nil
+}
+
+// joiningPartition is a partition that a request adds to a transaction.
+type joiningPartition struct {
+	topic  *topic
+	number int32
+}
+
+func (s *Server) addPartitions(ctx context.Context, q *kmsg.AddPartitionsToTxnRequest, all []joiningPartition) errorCode {
+	var reason error // the response has no place for it
+	producer, fenced := producerEpoch{q.ProducerID, q.ProducerEpoch}, fencedCode(q.Version, fencedSince)
+	code := s.changeTransaction(ctx, q.TransactionalID, producer, fenced, func(t *transaction) error {
+		return s.addWrites(ctx, t, func() error {
+			for _, p := range all {
+				if reason = t.addPartition(s.o.Materializer.Catalog(), p.topic, p.number); reason != nil {
+					return reason
+				}
+			}
+			return nil
+		})
+	})
+	if reason != nil {
+		s.o.Logger.Warn("kafka: a table cannot be added to a transaction", "transactional_id", q.TransactionalID, "reason", reason)
+	}
+	return code
 }

@@ -19,6 +19,7 @@ const (
 	errCoordinatorNotAvailable      errorCode = 15
 	errNotCoordinator               errorCode = 16
 	errInvalidTopic                 errorCode = 17
+	errRecordListTooLarge           errorCode = 18
 	errInvalidRequiredAcks          errorCode = 21
 	errIllegalGeneration            errorCode = 22
 	errInconsistentGroupProtocol    errorCode = 23
@@ -40,7 +41,6 @@ const (
 	errInvalidRequest               errorCode = 42
 	errPolicyViolation              errorCode = 44
 	errOutOfOrderSequence           errorCode = 45
-	errDuplicateSequence            errorCode = 46
 	errInvalidProducerEpoch         errorCode = 47
 	errInvalidTransactionState      errorCode = 48
 	errInvalidProducerMapping       errorCode = 49
@@ -73,5 +73,6 @@ const (
 	errTransactionalIDNotFound      errorCode = 105
 	errUnknownTopicID               errorCode = 100
 	errStaleMemberEpoch             errorCode = 113
+	errTransactionAbortable         errorCode = 120
 	errInvalidRegex                 errorCode = 128
 )

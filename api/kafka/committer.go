@@ -60,6 +60,9 @@ func (s *Server) beginCommit(ctx context.Context, by *committer, offered []offer
 		*o.code = code
 	}
 	end, code = s.groups.beginCommit(by, partitions)
+	if code == errIllegalGeneration && !s.groups.occupied(by.group) && s.hasOffsets(by.group) {
+		code = errUnknownMemberID // the group exists, and is empty
+	}
 	if code != errNone {
 		end()
 		return nil, nil, code

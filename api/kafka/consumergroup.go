@@ -200,7 +200,7 @@ func (g *consumerGroup) mayCommit(by *committer, partitions []consumergroup.Part
 		case by.instance != nil && *by.instance != m.Instance:
 			code = errFencedInstanceID
 		case by.generation != m.Epoch && slices.ContainsFunc(partitions, func(p consumergroup.Partition) bool { return !m.Holds(p, by.generation) }):
-			if code = errStaleMemberEpoch; m.Classic {
+			if code = errStaleMemberEpoch; m.Classic || by.inTransaction {
 				code = errIllegalGeneration
 			}
 		}

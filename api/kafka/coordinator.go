@@ -37,9 +37,6 @@ type coordinator struct {
 	groups map[string]*group
 	// those of the newer protocol; no id is in both
 	consumerGroups map[string]*consumerGroup
-	// took over from another coordinator, whose members do not know yet
-	tookOver bool
-	active   map[string]struct{} // groups that had members here since; kept if tookOver
 }
 
 func newCoordinator(logger *slog.Logger) *coordinator {
@@ -95,9 +92,8 @@ func (c *coordinator) list() []*group {
 	return groups
 }
 
-// takeOver begins to coordinate. tookOver says that another node did before, whose members are
-// still at work; classic and newer are the groups that it has left.
-func (c *coordinator) takeOver(tookOver bool, classic map[string]*storedGroup, newer map[string]*consumerGroup) {
+// takeOver begins to coordinate the groups that the previous coordinator has stored.
+func (c *coordinator) takeOver(classic map[string]*storedGroup, newer map[string]*consumerGroup) {
 	groups := make(map[string]*group, len(classic))
 	for id, stored := range classic {
 		groups[id] = newGroup(c, id)
@@ -105,26 +101,8 @@ func (c *coordinator) takeOver(tookOver bool, classic map[string]*storedGroup, n
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tookOver, c.active, c.consumerGroups = tookOver, make(map[string]struct{}), newer
+	c.consumerGroups = newer
 	maps.Copy(c.groups, groups)
-}
-
-// noteActive notes that a group has a member here from now on.
-func (c *coordinator) noteActive(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.tookOver = c.tookOver && len(c.active) < maxGroups; c.tookOver {
-		c.active[id] = struct{}{}
-	}
-}
-
-// unclaimed reports whether the members of a group that has none here may be those of the
-// coordinator before. Until one of them joins, nobody else has their partitions.
-func (c *coordinator) unclaimed(id string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_, active := c.active[id]
-	return c.tookOver && !active
 }
 
 // reset forgets every group. Members that wait are told to look for the coordinator.
@@ -162,9 +140,6 @@ func (c *coordinator) join(ctx context.Context, p *peer, q *kmsg.JoinGroupReques
 		return joinFailed(code, q.MemberID)
 	}
 	answer := make(chan *kmsg.JoinGroupResponse, 1)
-	if q.MemberID == "" {
-		c.noteActive(q.Group)
-	}
 	if !c.with(q.Group, q.MemberID == "", func(g *group) { g.join(p, q, answer) }) {
 		if g, _ := c.consumers(q.Group, false); g != nil {
 			return joinFailed(errInconsistentGroupProtocol, q.MemberID)
@@ -241,19 +216,14 @@ func (c *coordinator) leave(groupID, memberID string, instanceID *string) errorC
 
 // beginCommit checks that the sender of a commit may make it. Until done is called, which must
 // happen, the group does not start a new generation: a late commit of an old owner could otherwise
-// overtake one of the new. A member of the coordinator before may commit what it has read, or it
-// would read it again.
+// overtake one of the new.
 func (c *coordinator) beginCommit(by *committer, partitions []consumergroup.Partition) (done func(), code errorCode) {
 	done = func() {}
 	if g, _ := c.consumers(by.group, false); g != nil {
 		return done, g.mayCommit(by, partitions)
 	}
-	unclaimed := by.generation >= 0 && c.unclaimed(by.group)
-	exists := c.with(by.group, unclaimed, func(g *group) {
-		if !unclaimed || len(g.members) > 0 {
-			code = g.mayCommit(by)
-		}
-		if code == errNone {
+	exists := c.with(by.group, false, func(g *group) {
+		if code = g.mayCommit(by); code == errNone {
 			g.commits++
 			done = func() { g.do((*group).endCommit) }
 		}

@@ -17,8 +17,7 @@ import (
 // coordinatorTerm is the term in which this node coordinates the consumer groups. It begins with an
 // entry in system.cluster that names node and term; each commit of offsets is conditional on it. So
 // a coordinator that was deposed and does not know it yet cannot overwrite what its successor has
-// stored. Members whose group was not stored join again, and until then may commit what they have
-// read, so that they need not read it again.
+// stored.
 type coordinatorTerm struct {
 	mu   sync.Mutex // held while the entry is written
 	term uint64     // 0: this node does not coordinate
@@ -74,7 +73,7 @@ func (s *Server) takeOver(ctx context.Context, term uint64) error {
 	}
 	s.stored.replace(classic)
 	maps.DeleteFunc(classic, func(_ string, g *storedGroup) bool { return len(g.Members) == 0 }) // see offsetexpiry.go
-	s.groups.takeOver(tookOver, classic, newer)
+	s.groups.takeOver(classic, newer)
 	return nil
 }
 

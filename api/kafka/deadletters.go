@@ -2,7 +2,9 @@ package kafka
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"hash/fnv"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/identity"
@@ -37,7 +39,12 @@ func (w *rowWrite) bury(ctx context.Context) error {
 	}
 	b := &materializer.Batch{Mutations: []materializer.Mutation{to.table.PublishBatch(0, letters)}}
 	if h := &w.header; h.ProducerID >= 0 { // a batch that comes again finds its letters there
-		b.IdempotencyKey = fmt.Sprintf("kafka/%d/%d/%d/%d/%d/%d", w.topic.table.ID, w.part.Partition, h.ProducerID, h.ProducerEpoch, h.BaseSequence, w.buried)
+		places := fnv.New64a() // a retry may have other bad records than the first attempt
+		for _, bad := range w.bad[w.buried:] {
+			_, _ = places.Write(binary.AppendUvarint(nil, uint64(bad.place)))
+		}
+		b.IdempotencyKey = fmt.Sprintf("kafka/%d/%d/%d/%d/%d/%x",
+			w.topic.table.ID, w.part.Partition, h.ProducerID, h.ProducerEpoch, h.BaseSequence, places.Sum64())
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer cancel()

@@ -209,7 +209,7 @@ func (g *group) empty() {
 func (g *group) beginGeneration() {
 	g.generation++
 	g.protocol = g.selectProtocol()
-	g.state = groupCompleting
+	g.state, g.unsaved = groupCompleting, false // it is stored with its assignment
 	if l := g.members[g.leader]; l == nil || l.joining == nil {
 		g.leader = g.firstJoining().id
 	}

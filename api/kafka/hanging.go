@@ -7,7 +7,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -25,13 +24,16 @@ type hanging struct {
 	materializer.Producer
 }
 
-// endHanging aborts what is open in partitions although its transaction has ended. In a topic of
-// another Raft group than the transactions a batch that comes late can begin it. Nobody else would end
-// it, and consumers of committed records would wait for that.
+// endHanging aborts what is open in a partition although its transaction has ended. A late batch in
+// an older release, or the restore of several Raft groups, can leave that behind. Consumers of
+// committed records would wait for it forever.
 func (s *Server) endHanging(ctx context.Context) error {
 	open, err := s.openForLong()
 	if err != nil || len(open) == 0 {
 		return err
+	}
+	if s.catchUp(ctx) != errNone { // the transactions must not be older than the partitions
+		return errBehind
 	}
 	all, err := s.transactions()
 	if err != nil {
@@ -45,14 +47,14 @@ func (s *Server) endHanging(ctx context.Context) error {
 	for _, h := range open {
 		id, known := owners[h.ID]
 		if !known { // its transactional id has another producer by now, or is forgotten
-			failed = append(failed, s.abortHanging(ctx, nil, &h))
+			failed = append(failed, s.abortHanging(ctx, &h))
 			continue
 		}
 		code := s.withTransaction(ctx, id, func(t *transaction) error {
 			if t.holds(s.o.Materializer.Catalog(), &h) {
 				return nil
 			}
-			return s.abortHanging(ctx, t, &h)
+			return s.abortHanging(ctx, &h)
 		})
 		if code != errNone {
 			failed = append(failed, refuse(code, "the transaction cannot be looked at"))
@@ -95,21 +97,10 @@ func (t *transaction) holds(c *materializer.Catalog, h *hanging) bool {
 	return false
 }
 
-// abortHanging aborts what is open. The caller has locked t, the producer's transaction, if there is
-// one: no other begins meanwhile.
-func (s *Server) abortHanging(ctx context.Context, t *transaction, h *hanging) error {
-	epoch := h.Epoch
-	if t != nil && t.producer == h.ID {
-		epoch = max(epoch, t.epoch)
-	}
-	marker := recordbatch.Marker(h.ID, epoch, false, s.epoch(), clock.Micros(s.o.Clock)/1000)
-	b := &materializer.Batch{Mutations: []materializer.Mutation{h.topic.PublishMarker(h.partition, marker)}}
-	var err error
-	if t == nil {
-		_, err = s.publishBatch(ctx, b)
-	} else {
-		_, _, err = s.publishInTransaction(ctx, t, b)
-	}
+// abortHanging aborts h. It has no effect on a later transaction of the producer.
+func (s *Server) abortHanging(ctx context.Context, h *hanging) error {
+	marker := h.topic.PublishMarker(h.partition, s.marker(producerEpoch{h.ID, h.Epoch}, false))
+	_, err := s.publish(ctx, marker.WithOrigin(materializer.Origin{Transaction: h.Transaction}))
 	if err == nil {
 		s.o.Logger.Warn("kafka: a transaction was aborted that had ended everywhere else",
 			"topic", h.topic.QualifiedName(), "partition", h.partition, "producer", h.ID, "first_offset", h.First)

@@ -6,18 +6,19 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 )
 
-// A batch that comes after the end of its transaction begins another one in its partition. Consumers of
-// committed records wait only until the coordinator finds it. A transaction that goes on is left alone.
+// In an older release a batch that came after the end of its transaction began another one. Consumers
+// of committed records wait only until the coordinator finds it. A transaction that goes on is left alone.
 func TestHangingTransactionIsAborted(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, func(o *Options) { o.Clock = clock.Skewed{By: time.Minute} }) // all writes are old
-	c := k.client(kgo.TransactionalID("id"), kgo.DefaultProduceTopic("hangs"))
+	c := k.client(kgo.TransactionalID("id"), kgo.DefaultProduceTopic("hangs"), kgo.MaxVersions(kversion.V3_5_0()))
 	begin := func() {
 		if err := c.BeginTransaction(); err != nil {
 			t.Fatal(err)

@@ -7,42 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 )
-
-// A batch may come when its transaction has ended: it must not begin another, which nobody would end.
-func TestBatchThatIsTooLateForItsTransaction(t *testing.T) {
-	t.Parallel()
-	k := startStack(t, nil)
-	c := k.client(kgo.TransactionalID("id"), kgo.DefaultProduceTopic("late"))
-	if err := c.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	before := must(k.server.transaction("id"))(t)
-	topic := k.server.currentTopics().topic("late")
-	records := must(k.log.Read(topic.partition(0), 0, 1))(t)
-	batch := &materializer.Batch{Mutations: []materializer.Mutation{topic.table.PublishBatch(0, records[0].Data)}}
-	publish := func(t *transaction) (bool, error) {
-		_, changed, err := k.server.publishInTransaction(asRoot(k.t), t, batch)
-		return changed, err
-	}
-	if changed, err := publish(before); changed || err != nil {
-		t.Errorf("the same batch in time: changed %v, %v", changed, err)
-	}
-	if err := c.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	if changed, err := publish(before); !changed || err == nil {
-		t.Errorf("after the end: changed %v, %v", changed, err)
-	}
-}
 
 // A node that cannot know whether a transaction goes on says so, and the producer comes again.
 func TestBatchOfATransactionWhileNobodyLeads(t *testing.T) {
@@ -50,11 +20,14 @@ func TestBatchOfATransactionWhileNobodyLeads(t *testing.T) {
 	k := startStack(t, nil)
 	k.client(kgo.DefaultProduceTopic("topic")).ProduceSync(t.Context(), kgo.StringRecord("a"))
 	id := "not known here yet"
-	q := &produced{server: k.server, topic: k.server.currentTopics().topic("topic"), q: &kmsg.ProduceRequest{TransactionID: &id}, part: new(kmsg.ProduceRequestTopicPartition)}
+	q := &produced{
+		server: k.server, topic: k.server.currentTopics().topic("topic"), q: &kmsg.ProduceRequest{TransactionID: &id},
+		part: new(kmsg.ProduceRequestTopicPartition), header: recordbatch.Header{ProducerID: 1, Transactional: true},
+	}
 	noLeader, cancel := context.WithCancel(t.Context())
 	cancel()
-	for ctx, want := range map[context.Context]errorCode{noLeader: errNotLeaderOrFollower, t.Context(): errInvalidTransactionState} {
-		_, err := k.server.inTransaction(ctx, q, &recordbatch.Header{ProducerID: 1, Transactional: true})
+	for ctx, want := range map[context.Context]errorCode{noLeader: errNotLeaderOrFollower, t.Context(): errInvalidProducerMapping} {
+		_, err := q.transaction(ctx)
 		if code, _ := refusalOf(err); code != want {
 			t.Errorf("code %d, want %d", code, want)
 		}
@@ -66,7 +39,7 @@ func TestBatchOfATransactionWhileNobodyLeads(t *testing.T) {
 func TestCoordinatorThatHasSleptEndsNothing(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	c := k.client(kgo.TransactionalID("id"), kgo.DefaultProduceTopic("slept"))
+	c := k.client(kgo.TransactionalID("id"), kgo.DefaultProduceTopic("slept"), kgo.MaxVersions(kversion.V3_5_0()))
 	produce := func() {
 		if err := errors.Join(c.BeginTransaction(), c.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr()); err != nil {
 			t.Fatal(err)

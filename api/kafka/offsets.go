@@ -147,6 +147,14 @@ func (s *Server) groupOffsets(group string) (storedOffsets, error) {
 	return offsets, nil
 }
 
+// hasOffsets reports whether a group has committed an offset.
+func (s *Server) hasOffsets(group string) bool {
+	for _, err := range s.scanOffsets(group) {
+		return err == nil
+	}
+	return false
+}
+
 // groupIDs lists the groups that have committed, in order.
 func (s *Server) groupIDs() ([]string, error) {
 	var ids []string

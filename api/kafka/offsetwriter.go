@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 
 	"kalamlog.dev/kalam/internal/clock"
@@ -94,5 +95,34 @@ func (w *offsetWriter) store(bundle []*offsetWrite) error {
 	if len(places) == 0 {
 		return nil
 	}
+	pending, err := w.superseded(bundle)
+	if err != nil {
+		return err
+	}
+	mutations = append(mutations, pending...)
 	return w.s.write(identity.NewContext(context.Background(), identity.Root), mutations, log.ProposeOptions{})
+}
+
+// superseded returns the mutations that keep open transactions from overwriting the bundle.
+func (w *offsetWriter) superseded(bundle []*offsetWrite) (all []materializer.Mutation, _ error) {
+	if w.s.o.Log.End(log.Partition{Table: materializer.SystemPendingOffsets}) == 0 {
+		return nil, nil // no transaction has ever had offsets
+	}
+	groups := map[string]map[topicPartition]log.Offset{}
+	for _, c := range bundle {
+		if groups[c.group] == nil {
+			groups[c.group] = map[topicPartition]log.Offset{}
+		}
+		for i := range c.offsets {
+			groups[c.group][c.offsets[i].topicPartition] = math.MaxInt64
+		}
+	}
+	for group, commits := range groups {
+		ofGroup, err := w.s.supersede(group, commits)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, ofGroup...)
+	}
+	return all, nil
 }

@@ -97,7 +97,10 @@ func (s *Server) endTransaction(ctx context.Context, id string) {
 			return nil
 		}
 		s.o.Logger.Info("kafka: a transaction is ended that its producer has left", "transactional_id", id, "state", string(t.state))
-		return s.finishAll(ctx, t)
+		if t.state == ongoingTransaction {
+			t.history.TimedOut = true
+		}
+		return s.finishAll(ctx, t, new(t.current()))
 	})
 	if code != errNone {
 		s.o.Logger.Warn("kafka: a transaction that its producer has left is not ended yet", "transactional_id", id, "code", code)

@@ -38,7 +38,7 @@ const pendingKeyColumns = 4
 // servePending answers a TxnOffsetCommit of a producer whose transaction goes on and has the group,
 // which the caller has checked. The offsets and the member that sends them are checked as those of
 // an OffsetCommit are.
-func (s *Server) servePending(ctx context.Context, q *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
+func (s *Server) servePending(ctx context.Context, t *transaction, q *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
 	r := pendingResponse(q, errNone)
 	var offered []offeredOffset
 	for i := range q.Topics {
@@ -54,7 +54,14 @@ func (s *Server) servePending(ctx context.Context, q *kmsg.TxnOffsetCommitReques
 	offsets, end, code := s.beginCommit(ctx, by, offered)
 	if code == errNone {
 		defer end()
-		code = s.pendOffsets(ctx, q.Group, q.ProducerID, q.ProducerEpoch, offsets)
+		code = s.pendOffsets(ctx, q.Group, t, offsets)
+	}
+	if code == errNone {
+		// A member that was replaced during the write must abort: its successor may have read the
+		// group's offsets before these were pending.
+		if _, end, code = s.beginCommit(ctx, by, offered); code == errNone {
+			end()
+		}
 	}
 	if code != errNone {
 		return pendingResponse(q, code)
@@ -80,21 +87,21 @@ func pendingResponse(q *kmsg.TxnOffsetCommitRequest, code errorCode) *kmsg.TxnOf
 
 // pendOffsets makes offsets of a producer's transaction durable. They do not count for the group
 // before endOffsets. It may be repeated.
-func (s *Server) pendOffsets(ctx context.Context, group string, producer int64, epoch int16, offsets []groupOffset) errorCode {
+func (s *Server) pendOffsets(ctx context.Context, group string, t *transaction, offsets []groupOffset) errorCode {
 	if len(offsets) == 0 {
 		return errNone
 	}
 	if code := s.coordinate(ctx); code != errNone {
 		return code
 	}
-	mutations, err := s.fence()
+	mutations, err := s.fenceFor(t)
 	now := clock.Micros(s.o.Clock)
 	for i := range offsets {
 		o := &offsets[i]
 		values := make([]expr.Value, pendingColumns)
-		values[pendingGroup], values[pendingProducer] = expr.TextOf(group), expr.IntOf(expr.BigInt, producer)
+		values[pendingGroup], values[pendingProducer] = expr.TextOf(group), expr.IntOf(expr.BigInt, t.producer)
 		values[pendingTopic], values[pendingPartition] = expr.TextOf(o.topic), expr.IntOf(expr.Integer, int64(o.partition))
-		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, int64(epoch))
+		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, int64(t.epoch))
 		values[pendingOffset], values[pendingLeaderEpoch] = expr.IntOf(expr.BigInt, o.offset), expr.IntOf(expr.Integer, int64(o.epoch))
 		values[pendingMetadata], values[pendingUpdated] = expr.TextOf(o.metadata), expr.IntOf(expr.TimestampTZ, max(now, o.created))
 		m, failed := s.pendingTable().RowMutation(materializer.Upsert, values)
@@ -106,11 +113,16 @@ func (s *Server) pendOffsets(ctx context.Context, group string, producer int64, 
 	return s.outcome(group, err)
 }
 
-// endOffsets ends what a producer's transaction has committed for a group: with commit the offsets
-// become the group's, else they vanish. epoch is the one that they were committed with: offsets of
-// an earlier one belong to a transaction that was aborted, and those of a later one stay. Repeated,
-// it changes nothing.
-func (s *Server) endOffsets(ctx context.Context, group string, producer int64, epoch int16, commit bool) errorCode {
+// fenceFor returns the conditions of a write for t: this node coordinates, and t is unchanged.
+func (s *Server) fenceFor(t *transaction) ([]materializer.Mutation, error) {
+	fence, err := s.fence()
+	unchanged, failed := s.unchanged(t)
+	return append(fence, unchanged), errors.Join(err, failed)
+}
+
+// endOffsets ends the offsets that t has pending for a group. If t commits they become the group's;
+// otherwise they are dropped. It may be repeated.
+func (s *Server) endOffsets(ctx context.Context, group string, t *transaction) errorCode {
 	for {
 		if code := s.coordinate(ctx); code != errNone {
 			return code
@@ -118,54 +130,85 @@ func (s *Server) endOffsets(ctx context.Context, group string, producer int64, e
 		if s.catchUp(ctx) != errNone { // the coordinator before may have kept some
 			return errCoordinatorNotAvailable
 		}
-		mutations, err := s.fence()
+		fence, err := s.fenceFor(t)
 		if err != nil {
 			return s.outcome(group, err)
 		}
-		ends, err := s.endMutations(group, producer, epoch, commit)
+		ends, err := s.endMutations(group, t)
 		if err == nil && len(ends) == 0 {
 			return errNone
 		}
 		if err == nil {
-			err = s.write(ctx, append(mutations, ends...), log.ProposeOptions{FreesSpace: true})
+			err = s.write(ctx, append(fence, ends...), log.ProposeOptions{FreesSpace: true})
 		}
-		if !conflicting(err) || deposed(err) {
+		if r, ok := errors.AsType[*materializer.Refusal](err); !ok || !conflicting(err) || r.Mutation < len(fence) {
 			return s.outcome(group, err)
 		}
-		// another end of the same transaction was faster
+		// a pending offset was superseded or removed meanwhile
 	}
 }
 
 // endMutations returns the changes that endOffsets makes. They are refused if the pending offsets
 // have changed meanwhile.
-func (s *Server) endMutations(group string, producer int64, epoch int16, commit bool) ([]materializer.Mutation, error) {
-	prefix := []expr.Value{expr.TextOf(group), expr.IntOf(expr.BigInt, producer)}
+func (s *Server) endMutations(group string, t *transaction) ([]materializer.Mutation, error) {
+	epoch := t.epoch // of the offsets
+	if t.history.Previous != nil {
+		epoch = t.history.Previous.Epoch
+	}
 	var mutations []materializer.Mutation
-	for row, err := range s.scanSystem(materializer.SystemPendingOffsets, prefix...) {
+	commits := map[topicPartition]log.Offset{}
+	for row, err := range s.scanSystem(materializer.SystemPendingOffsets, expr.TextOf(group), expr.IntOf(expr.BigInt, t.producer)) {
 		if err != nil {
 			return nil, err
 		}
 		values := row.Row.Values()
-		at := int16(values[pendingProducerEpoch].Int())
-		if at > epoch {
-			continue
-		}
 		remove, err := s.pendingTable().KeyMutation(materializer.Remove, values[:pendingKeyColumns])
 		if err != nil {
 			return nil, fmt.Errorf("end pending offsets: %w", err)
 		}
 		remove.Version = int64(row.Version)
 		mutations = append(mutations, remove)
-		if !commit || at < epoch {
+		if t.state != committing || int16(values[pendingProducerEpoch].Int()) != epoch {
 			continue
 		}
 		put, err := s.groupsTable().RowMutation(materializer.Upsert, committedRow(values))
 		if err != nil {
 			return nil, fmt.Errorf("commit pending offsets: %w", err)
 		}
-		mutations = append(mutations, put)
+		mutations, commits[pendingAt(&row)] = append(mutations, put), row.Version
 	}
-	return mutations, nil
+	older, err := s.supersede(group, commits)
+	return append(mutations, older...), err
+}
+
+// supersededEpoch replaces the producer epoch of a pending offset after a later offset has been
+// committed for its partition. It is dropped when its transaction ends.
+const supersededEpoch = -1
+
+// supersede returns the mutations that keep pending offsets of a group from overwriting newer
+// commits. A commit supersedes the rows of its partition that have a version below the given one.
+func (s *Server) supersede(group string, commits map[topicPartition]log.Offset) (all []materializer.Mutation, _ error) {
+	for row, err := range s.scanSystem(materializer.SystemPendingOffsets, expr.TextOf(group)) {
+		if err != nil {
+			return nil, err
+		}
+		if row.Version >= commits[pendingAt(&row)] || row.Row.Column(pendingProducerEpoch).Int() == supersededEpoch {
+			continue
+		}
+		values := row.Row.Values()
+		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, supersededEpoch)
+		m, err := s.pendingTable().RowMutation(materializer.Upsert, values)
+		if err != nil {
+			return nil, fmt.Errorf("supersede a pending offset: %w", err)
+		}
+		m.Version, m.Miss = int64(row.Version), materializer.Skip
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+func pendingAt(row *materializer.KeyedRow) topicPartition {
+	return topicPartition{row.Row.Column(pendingTopic).Str(), int32(row.Row.Column(pendingPartition).Int())}
 }
 
 // committedRow is the row of system.consumer_groups that a pending offset becomes.
@@ -187,7 +230,7 @@ func (s *Server) unstable(group string) (map[topicPartition]struct{}, error) {
 		if err != nil {
 			return nil, err
 		}
-		found[topicPartition{row.Row.Column(pendingTopic).Str(), int32(row.Row.Column(pendingPartition).Int())}] = struct{}{}
+		found[pendingAt(&row)] = struct{}{}
 	}
 	return found, nil
 }

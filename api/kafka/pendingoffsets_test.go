@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -10,6 +11,18 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 )
+
+// transactionOf stores a transaction of a producer.
+func (k *stack) transactionOf(producer int64, epoch int16, state transactionState) *transaction {
+	k.t.Helper()
+	t := k.known(fmt.Sprint("of ", producer))
+	t.producer, t.epoch, t.state = producer, epoch, emptyTransaction // which the server leaves alone
+	if err := k.server.store(asRoot(k.t), t); err != nil {
+		k.t.Fatal(err)
+	}
+	t.state = state
+	return t
+}
 
 // pend commits an offset of iot.sensors in a producer's transaction.
 func (k *stack) pend(group string, producer int64, epoch int16, partition int32, offset int64, edit ...func(*kmsg.TxnOffsetCommitRequest)) errorCode {
@@ -23,12 +36,16 @@ func (k *stack) pend(group string, producer int64, epoch int16, partition int32,
 	for _, e := range edit {
 		e(q)
 	}
-	return k.server.servePending(asRoot(k.t), q).Topics[0].Partitions[0].ErrorCode
+	return k.server.servePending(asRoot(k.t), k.transactionOf(producer, epoch, ongoingTransaction), q).Topics[0].Partitions[0].ErrorCode
 }
 
 func (k *stack) end(group string, producer int64, epoch int16, commit bool) {
 	k.t.Helper()
-	if code := k.server.endOffsets(asRoot(k.t), group, producer, epoch, commit); code != errNone {
+	state := aborting
+	if commit {
+		state = committing
+	}
+	if code := k.server.endOffsets(asRoot(k.t), group, k.transactionOf(producer, epoch, state)); code != errNone {
 		k.t.Fatalf("end of a transaction's offsets: error %d", code)
 	}
 }
@@ -69,8 +86,12 @@ func TestOffsetsOfTransactions(t *testing.T) {
 		t.Errorf("stable offsets while some are pending: %v, errors %v", offsets, codes)
 	}
 	c.term++ // another coordinator goes on
-	k.end("g", 7, 1, true)
-	want("after the end of an epoch before", "iot.sensors/0=1 ")
+	overtaken := k.transactionOf(7, 2, committing)
+	k.transactionOf(7, 2, ongoingTransaction)
+	if code := k.server.endOffsets(asRoot(t), "g", overtaken); code == errNone {
+		t.Error("an earlier transaction has ended the offsets")
+	}
+	want("after the end of an earlier transaction", "iot.sensors/0=1 ")
 	for range 2 {
 		k.end("g", 7, 2, true)
 		want("committed", "iot.sensors/0=10 ", "iot.sensors/1=20 ")

@@ -20,6 +20,8 @@ type produced struct {
 	topic  *topic
 	q      *kmsg.ProduceRequest
 	part   *kmsg.ProduceRequestTopicPartition
+	header recordbatch.Header // once the batch is checked
+	memory *producerMemory
 	turn   *produceTurn
 	queued func() // to be called when the batch is on its way
 }
@@ -36,6 +38,9 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 			p.server.o.Logger.Error("kafka: produce failed", "topic", p.topic.name, "partition", p.part.Partition, "error", err)
 		}
 		return
+	}
+	if p.header.ProducerID >= 0 {
+		p.memory.acknowledge(p.at(), &p.header)
 	}
 	r.BaseOffset, r.LogStartOffset = offset, int64(p.server.startOf(p.topic, p.topic.partition(p.part.Partition)))
 	if p.topic.made() && p.topic.config(configTimestampType) == appendTime {
@@ -57,45 +62,62 @@ func (p *produced) append(ctx context.Context) (int64, error) {
 	case !p.topic.made():
 		return p.appendRows(ctx)
 	}
-	h, err := p.check()
-	if err != nil {
+	var err error
+	if p.header, err = p.check(); err != nil {
 		return 0, err
 	}
 	if p.topic.config(configTimestampType) == appendTime {
 		recordbatch.SetAppendTime(p.part.Records, clock.Micros(p.server.o.Clock)/1000)
 	}
-	b := &materializer.Batch{Mutations: []materializer.Mutation{p.topic.table.PublishBatch(p.part.Partition, p.part.Records)}}
-	receipt, err := p.ahead(&h, b, func() (materializer.WriteReceipt, error) { return p.publish(ctx, &h, b) })
+	receipt, err := p.publish(ctx, p.topic.table)
 	if err != nil {
 		return 0, err
 	}
 	return int64(receipt.Applied[0].Offset), nil
 }
 
-// publish writes b, which holds the batch.
-func (p *produced) publish(ctx context.Context, h *recordbatch.Header, b *materializer.Batch) (materializer.WriteReceipt, error) {
-	if !h.Transactional {
+func (p *produced) at() topicPartition { return topicPartition{p.topic.name, p.part.Partition} }
+
+// origin describes the batch to its partition. transaction is 0 outside a transaction.
+func (p *produced) origin(transaction uint64) materializer.Origin {
+	return materializer.Origin{Transaction: transaction, Resumes: p.memory.resumes(p.at(), &p.header)}
+}
+
+// publish appends the batch to a topic.
+func (p *produced) publish(ctx context.Context, to *materializer.Table) (materializer.WriteReceipt, error) {
+	m := to.PublishBatch(p.part.Partition, p.part.Records)
+	b := &materializer.Batch{Mutations: []materializer.Mutation{m}}
+	write := func() (materializer.WriteReceipt, error) {
+		switch {
+		case p.header.Transactional:
+			t, err := p.transaction(ctx)
+			if err != nil {
+				return materializer.WriteReceipt{}, err
+			}
+			b.Mutations[0] = m.WithOrigin(p.origin(t.history.Number))
+		case p.header.ProducerID >= 0:
+			b.Mutations[0] = m.WithOrigin(p.origin(0))
+		}
 		return p.server.publishBatch(ctx, b)
 	}
-	for {
-		t, err := p.server.inTransaction(ctx, p, h)
-		if err != nil {
-			return materializer.WriteReceipt{}, err
-		}
-		receipt, changed, err := p.server.publishInTransaction(ctx, t, b)
-		if !changed { // else it has named more partitions, or ended
-			return receipt, err
-		}
+	receipt, err := p.ahead(b, write)
+	if !p.header.Transactional || !problem.Is(err, materializer.OutsideTransaction) {
+		return receipt, err
 	}
+	if code := p.server.catchUp(ctx); code != errNone { // this node may have read an earlier transaction
+		return receipt, refuse(code, "")
+	}
+	return write()
 }
 
 // ahead writes b behind the batches that came before on the connection, while these and later ones may
 // be on their way too.
-func (p *produced) ahead(h *recordbatch.Header, b *materializer.Batch, write func() (materializer.WriteReceipt, error)) (materializer.WriteReceipt, error) {
+func (p *produced) ahead(b *materializer.Batch, write func() (materializer.WriteReceipt, error)) (materializer.WriteReceipt, error) {
 	p.turn.waitInLine()
 	queued := p.queued
-	if h.BaseSequence == 0 {
-		// A producer that is not known yet is taken at its word: the next batch must not come first.
+	if p.header.BaseSequence == 0 {
+		// A partition that may have forgotten the producer accepts any sequence number, so the next
+		// batch must not come first.
 		queued = nil
 	}
 	b.Propose = log.ProposeOptions{Queued: queued}
@@ -204,10 +226,10 @@ func codeOfProblem(p *problem.Error) errorCode {
 	switch p.Code {
 	case materializer.ProducerFenced:
 		return errInvalidProducerEpoch
-	case materializer.OutOfSequence:
-		return errOutOfOrderSequence
-	case materializer.DuplicateSequence:
-		return errDuplicateSequence
+	case materializer.OutOfSequence, materializer.DuplicateSequence:
+		return errOutOfOrderSequence // clients report DUPLICATE_SEQUENCE_NUMBER as success
+	case materializer.OutsideTransaction:
+		return errInvalidTransactionState
 	case problem.UnknownTable, problem.UnknownNamespace:
 		return errUnknownTopicOrPartition
 	case problem.DuplicateTable:

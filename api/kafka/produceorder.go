@@ -8,7 +8,10 @@ import (
 // produceOrder keeps the batches of a connection in order, although several requests with some are in
 // progress at a time: they are checked and compressed side by side, and queued one after the other.
 // Used by the goroutine that takes the requests.
-type produceOrder struct{ last *produceTurn }
+type produceOrder struct {
+	last   *produceTurn
+	memory producerMemory
+}
 
 // produceTurn is a request with batches.
 type produceTurn struct {

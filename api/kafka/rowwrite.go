@@ -27,12 +27,11 @@ type RowWriter interface {
 type rowWrite struct {
 	*produced
 
-	header  recordbatch.Header
 	batch   materializer.Batch
 	records []int // by mutation, the place of its record; the first may have none, which is -1
 	bad     badRecords
 	buried  int  // of the bad records, those that the topic of dead letters has
-	decided bool // the rows are of a transaction that has committed: nobody could be refused
+	decided bool // see resumeOlderCommit: bad records cannot be refused any more
 }
 
 // appendRows writes the batch to a table.
@@ -45,9 +44,13 @@ func (p *produced) appendRows(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	w := &rowWrite{produced: p, header: h}
+	p.header = h
+	w := &rowWrite{produced: p}
 	if h.Transactional {
 		return -1, w.stage(ctx)
+	}
+	if err := w.checkNoTransaction(); err != nil {
+		return 0, err
 	}
 	return w.write(ctx)
 }
@@ -74,7 +77,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	s, t := w.server, w.topic.table
 	w.batch.Caller = caller.Name
 	if w.header.ProducerID >= 0 && !w.header.Transactional {
-		w.add(-1, t.RowsSent(w.part.Partition, w.part.Records))
+		w.add(-1, materializer.Mutation{}) // commit puts the sequence numbers here
 	}
 	d := rowrecord.NewDrafter(ctx, t, w.part.Partition, caller, clock.Micros(s.o.Clock), s.o.IDs, s.o.Schemas)
 	may, err := s.o.Materializer.Catalog().RequireProduce(caller, identity.Insert, t)
@@ -125,12 +128,15 @@ func (w *rowWrite) commit(ctx context.Context) (int64, error) {
 	write := func() (materializer.WriteReceipt, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 		defer cancel()
+		if w.records[0] < 0 {
+			w.batch.Mutations[0] = w.topic.table.RowsSent(w.part.Partition, w.part.Records).WithOrigin(w.origin(0))
+		}
 		return w.server.o.Rows.Write(ctx, &w.batch)
 	}
 	var receipt materializer.WriteReceipt
 	var err error
 	if w.once(ctx) {
-		receipt, err = w.ahead(&w.header, &w.batch, write)
+		receipt, err = w.ahead(&w.batch, write)
 	} else {
 		receipt, err = write()
 	}

@@ -112,7 +112,7 @@ func apiVersions(version int16) *kmsg.ApiVersionsRequest {
 // The versions are part of the contract: clients decide by them what they ask for.
 func TestAdvertisedVersions(t *testing.T) {
 	want := [][3]int16{
-		{0, 0, 9},
+		{0, 0, 12},
 		{1, 4, 12},
 		{2, 1, 7},
 		{3, 0, 12},
@@ -130,12 +130,12 @@ func TestAdvertisedVersions(t *testing.T) {
 		{19, 0, 7},
 		{20, 0, 6},
 		{21, 0, 2},
-		{22, 0, 4},
+		{22, 0, 5},
 		{23, 2, 4},
 		{24, 0, 3},
-		{25, 0, 3},
-		{26, 0, 3},
-		{28, 0, 3},
+		{25, 0, 4},
+		{26, 0, 5},
+		{28, 0, 5},
 		{29, 0, 3},
 		{30, 0, 3},
 		{31, 0, 3},

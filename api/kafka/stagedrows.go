@@ -5,20 +5,46 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
-// The rows that a transaction writes to a table wait in a topic that nobody sees, in the batches of
-// the producer. When the transaction commits, the coordinator writes them to the table, each batch in
-// one step and with an idempotency key: if it is cut off, it or another node begins again. Then the
-// transaction is aborted in that topic, whose records are needed no more.
+// The rows that a transaction writes to a table wait in a hidden topic, in the producer's batches.
+// At the commit the coordinator writes all of them in one log entry (commitrows.go). It then aborts
+// the transaction in the hidden topic, whose records are no longer needed.
+
+// The most that one transaction can write to tables. A log entry has up to 16 MiB.
+const (
+	maxTransactionRows  = 100_000
+	maxTransactionBytes = 15 << 20
+)
+
+// rowsSize is how much of a log entry some rows take.
+type rowsSize struct{ rows, bytes int }
+
+func sizeOf(mutations []materializer.Mutation) rowsSize {
+	const framing = 8 // bytes of a mutation beside its key and row
+	size := rowsSize{rows: len(mutations)}
+	for i := range mutations {
+		size.bytes += framing + len(mutations[i].Key) + len(mutations[i].Row)
+	}
+	return size
+}
+
+func (a rowsSize) plus(b rowsSize) rowsSize { return rowsSize{a.rows + b.rows, a.bytes + b.bytes} }
+
+// check refuses more rows than a transaction can write.
+func (a rowsSize) check() error {
+	if a.rows <= maxTransactionRows && a.bytes <= maxTransactionBytes {
+		return nil
+	}
+	return refuse(errRecordListTooLarge, fmt.Sprintf(
+		"a transaction can write up to %d rows and %d MiB to tables; commit more often",
+		maxTransactionRows, maxTransactionBytes>>20))
+}
 
 // stageRowsOf makes sure that a table has such a topic. The rows are written later, without asking
 // row policies, so who is subject to some cannot write them in a transaction. The claims of the
@@ -42,36 +68,120 @@ func (s *Server) stageRowsOf(ctx context.Context, topics *ownTopics, t *topic) e
 	return errNone
 }
 
-// stage keeps the batch until its transaction ends. What is wrong with its records is told now.
+// stage keeps the batch until its transaction ends. It refuses what could not be committed now.
 func (w *rowWrite) stage(ctx context.Context) error {
-	s, t := w.server, w.topic.table
-	if _, err := s.inTransaction(ctx, w.produced, &w.header); err != nil {
+	s, table := w.server, w.topic.table
+	if code := s.stageRowsOf(ctx, s.topicsFor(ctx, identity.Produce), w.topic); code != errNone {
+		return refuse(codeOfProducer(code), "the transaction cannot write to "+w.topic.name)
+	}
+	t, err := w.transaction(ctx)
+	if err != nil {
 		return err
 	}
 	if err := w.draft(ctx); err != nil {
 		return err
 	}
+	if err := w.try(nil); err != nil {
+		return err
+	}
+	size := sizeOf(w.batch.Mutations)
+	if err := w.memory.stage(t, rowsSize{}).plus(size).check(); err != nil {
+		return err
+	}
+	staging := s.o.Materializer.Catalog().StagingOf(table)
+	if staging == nil && s.catchUp(ctx) == errNone { // it may have been made at another node
+		staging = s.o.Materializer.Catalog().StagingOf(table)
+	}
+	if staging == nil {
+		return refuse(errNotLeaderOrFollower, "")
+	}
+	if _, err := w.publish(ctx, staging); err != nil {
+		return err
+	}
+	w.memory.stage(t, size)
+	return w.confirmStaged(ctx, t, staging)
+}
+
+// codeOfProducer replaces the code that sends a client to another coordinator, which is an error
+// that a producer does not retry.
+func codeOfProducer(code errorCode) errorCode {
+	if code == errCoordinatorNotAvailable {
+		return errNotLeaderOrFollower
+	}
+	return code
+}
+
+// try previews the rows after those of earlier, which may be nil, and sets the bad ones aside. It
+// refuses the batch if there are any and the table has no dead letters.
+func (w *rowWrite) try(earlier *materializer.Preview) (err error) {
+	if earlier == nil {
+		if earlier, err = w.server.newPreview(); err != nil {
+			return err
+		}
+	}
 	for len(w.batch.Mutations) > 0 {
-		_, err := s.o.Materializer.Preview(&w.batch, clock.Micros(s.o.Clock))
-		if err == nil {
+		if err = earlier.Add(&w.batch); err == nil {
 			break
+		}
+		if r, ok := errors.AsType[*materializer.Refusal](err); ok {
+			r.Mutation -= len(earlier.Applied)
 		}
 		if !w.blames(err) {
 			return err
 		}
 	}
-	if len(w.bad) > 0 && !t.Options.DeadLetters {
+	if len(w.bad) > 0 && !w.topic.table.Options.DeadLetters {
 		return w.bad
 	}
-	staging := s.o.Materializer.Catalog().StagingOf(t)
-	if staging == nil && s.catchUp(ctx) == errNone { // it may have been made at another node
-		staging = s.o.Materializer.Catalog().StagingOf(t)
+	return nil
+}
+
+func (s *Server) newPreview() (*materializer.Preview, error) {
+	return s.o.Materializer.Preview(new(materializer.Batch), clock.Micros(s.o.Clock))
+}
+
+// confirmStaged checks that t was still ongoing when the batch was staged. A commit that began
+// earlier may have missed the batch, which must then not be acknowledged.
+func (w *rowWrite) confirmStaged(ctx context.Context, t *transaction, staging *materializer.Table) error {
+	s := w.server
+	if c := s.o.Materializer.Catalog(); groupOfTable(c, staging) != groupOfTable(c, s.transactionsTable()) {
+		if code := s.catchUp(ctx); code != errNone {
+			return refuse(code, "")
+		}
 	}
+	now, err := s.transaction(t.id)
+	if err != nil {
+		return err
+	}
+	if err := now.checkProducer(t.current(), errInvalidProducerEpoch); err != nil {
+		return err
+	}
+	if !w.isPartOf(now) {
+		return refuse(errInvalidTransactionState, "the transaction ended while the batch was written")
+	}
+	if now.history.Number != t.history.Number { // the retry finds out which transaction has the batch
+		return refuse(errRequestTimedOut, "")
+	}
+	return nil
+}
+
+// checkNoTransaction refuses a plain batch of a producer that has staged rows for the partition.
+func (w *rowWrite) checkNoTransaction() error {
+	state := w.server.o.Materializer
+	if w.header.ProducerID < 0 {
+		return nil
+	}
+	staging := state.Catalog().StagingOf(w.topic.table)
 	if staging == nil {
-		return refuse(errInvalidTransactionState, "the table is not part of the transaction")
+		return nil
 	}
-	b := &materializer.Batch{Mutations: []materializer.Mutation{staging.PublishBatch(w.part.Partition, w.part.Records)}}
-	_, err := w.ahead(&w.header, b, func() (materializer.WriteReceipt, error) { return w.publish(ctx, &w.header, b) })
+	open := false
+	err := state.OpenTransactions(staging.BatchPartition(w.part.Partition), func(p materializer.Producer) {
+		open = open || p.ID == w.header.ProducerID
+	})
+	if open {
+		return refuse(errInvalidTransactionState, "the batch is not part of its producer's open transaction")
+	}
 	return err
 }
 
@@ -83,65 +193,4 @@ func markedTopic(c *materializer.Catalog, id log.TableID) (topic *materializer.T
 		return t, false
 	}
 	return c.StagingOf(t), true
-}
-
-// commitRows writes the rows of a transaction that commits to their tables.
-func (s *Server) commitRows(ctx context.Context, t *transaction) error {
-	if t.state != committing {
-		return nil
-	}
-	caughtUp := false
-	for _, p := range t.writes.Partitions {
-		to, ok := s.currentTopics().tables.Get(p.Table)
-		if !ok || to.made() {
-			continue
-		}
-		if !caughtUp { // its batches may have come through other nodes
-			if code := s.catchUp(ctx); code != errNone {
-				return refuse(errCoordinatorNotAvailable, "")
-			}
-			caughtUp = true
-		}
-		if err := s.commitPartition(ctx, t, to, p.Partition); err != nil {
-			return fmt.Errorf("write the rows of a transaction to %s: %w", p.Topic, err)
-		}
-	}
-	return nil
-}
-
-func (s *Server) commitPartition(ctx context.Context, t *transaction, to *topic, partition int32) error {
-	staging := s.o.Materializer.Catalog().StagingOf(to.table)
-	if staging == nil {
-		return nil
-	}
-	var held []log.BatchAt
-	at := staging.BatchPartition(partition)
-	if err := s.o.Materializer.Held(at, t.producer, func(b log.BatchAt) { held = append(held, b) }); err != nil {
-		return err
-	}
-	// If another node has ended the transaction meanwhile, these may be of the next one.
-	if now, err := s.transaction(t.id); err != nil || now.version != t.version {
-		return errors.Join(err, problem.New(problem.VersionConflict, "the transaction has ended"))
-	}
-	ctx = identity.NewContext(ctx, identity.Caller{Name: t.user, Admin: true, AllRows: true})
-	for _, b := range held {
-		found, err := s.o.Log.Read(at, b.Offset, 1)
-		if err != nil {
-			return err
-		}
-		if len(found) == 0 || found[0].Offset != b.Offset {
-			return fmt.Errorf("the batch at offset %d of topic %s is missing", b.Offset, staging.Name)
-		}
-		part := kmsg.NewProduceRequestTopicPartition()
-		part.Partition, part.Records = partition, found[0].Data
-		w := &rowWrite{produced: &produced{server: s, topic: to, part: &part}, decided: true}
-		if w.header, err = recordbatch.ReadHeader(part.Records); err != nil {
-			return err
-		}
-		w.batch.IdempotencyKey = fmt.Sprintf("kafka/rows/%d/%d/%d", staging.ID, partition, b.Offset)
-		if _, err := w.write(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -61,35 +61,6 @@ func TestTransactionsOfRows(t *testing.T) {
 	}
 }
 
-// A coordinator that is cut off while it writes rows begins again, and nothing is written twice.
-func TestRowsOfTransactionsAreWrittenOnce(t *testing.T) {
-	t.Parallel()
-	k := startStack(t, nil)
-	events := k.createTable("iot", "events", 1, 0, column("n", expr.BigInt))
-	c := k.client(kgo.TransactionalID("loader"))
-	if err := c.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "iot.events", Value: []byte(`{"n":1}`)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	decided := *must(k.server.transaction("loader"))(t)
-	decided.state = committing
-	for range 2 {
-		if err := k.server.commitRows(t.Context(), &decided); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := c.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	if got := k.log.End(log.Partition{Table: events.ID}); got != 2 {
-		t.Errorf("%d rows", got)
-	}
-}
-
 // A bad record is refused when it comes, not when the transaction commits.
 func TestBadRecordsOfTransactions(t *testing.T) {
 	t.Parallel()

@@ -122,7 +122,7 @@ func onGroup(q kmsg.Request) kmsg.ACLOperation {
 }
 
 // transactionalIDOf returns the transactional id that a request goes on with, empty for none.
-// Produce is not among them: it needs the producer id that InitProducerId gives.
+// Produce is not among them: each batch of a transaction is checked by itself.
 func transactionalIDOf(q kmsg.Request) string {
 	switch q := q.(type) {
 	case *kmsg.InitProducerIDRequest:

@@ -125,8 +125,8 @@ func (s *groupStore) set(id string, has bool) {
 }
 
 // saveGroup stores a group of the classic protocol if its members or their assignment have changed,
-// and removes the row of one that has no members any more. A group that cannot be stored works none
-// the less: its members join again after a change of the coordinator.
+// and removes the row of one that has no members any more. No member may use an assignment that
+// is not stored: the next coordinator would accept commits from the previous owner of its partitions.
 func (s *Server) saveGroup(ctx context.Context, id string) errorCode {
 	lock := &s.stored.saving[maphash.String(s.stored.seed, id)%uint64(len(s.stored.saving))]
 	lock.Lock()
@@ -147,11 +147,11 @@ func (s *Server) saveGroup(ctx context.Context, id string) errorCode {
 	}
 	if err == nil {
 		s.stored.set(id, exists)
+	} else {
+		s.stored.set(id, true) // the write may have succeeded
+		s.groups.with(id, false, func(g *group) { g.unsaved = now != nil && g.generation == now.Generation })
 	}
-	if code := s.outcome(id, err); code == errNotCoordinator {
-		return code
-	}
-	return errNone
+	return s.outcome(id, err)
 }
 
 // groupMutation stores a group, or removes it if it is nil.

@@ -1,43 +1,80 @@
 package kafka
 
 import (
+	"context"
+	"slices"
+	"sync/atomic"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
 )
 
-// A consumer that has read on while its coordinator died commits that at the next one before it
-// joins again, or it would read it twice. Once somebody has joined, others may have its partitions,
-// and after a restore its offsets are no more.
-func TestMembersOfTheCoordinatorBeforeMayCommit(t *testing.T) {
+// faultyWriter calls before with each batch, and fails with its error.
+type faultyWriter struct {
+	Writer
+	before func(*materializer.Batch) error
+}
+
+func (w faultyWriter) Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+	if err := w.before(b); err != nil {
+		return materializer.WriteReceipt{}, err
+	}
+	return w.Writer.Write(ctx, b)
+}
+
+// A member gets its assignment only when the next coordinator would know it.
+func TestAssignmentIsStoredBeforeItIsUsed(t *testing.T) {
 	t.Parallel()
-	c := &setting{leader: 1, term: 5}
-	k := startStack(t, func(o *Options) { o.Cluster = c })
-	k.put(k.sensors(1), 1)
-	commit := func() errorCode {
-		q := kmsg.NewPtrOffsetCommitRequest()
-		q.Version, q.Group, q.Generation, q.MemberID = 7, "g", 4, "a member of before"
-		topic, p := kmsg.NewOffsetCommitRequestTopic(), kmsg.NewOffsetCommitRequestTopicPartition()
-		topic.Topic, p.Offset = "iot.sensors", 1
-		topic.Partitions = append(topic.Partitions, p)
-		q.Topics = append(q.Topics, topic)
-		return exchange[*kmsg.OffsetCommitResponse](k.dial(), q).Topics[0].Partitions[0].ErrorCode
-	}
-	if code := commit(); code != errIllegalGeneration {
-		t.Errorf("a member where nobody coordinated before: error %d", code)
-	}
-	c.term++
-	for range 2 {
-		if code := commit(); code != errNone {
-			t.Errorf("a member of the coordinator before: error %d", code)
-		}
-	}
-	poll(t, k.consumer(inGroup("g", "iot.sensors.changes")...), 1)
-	if code := commit(); code == errNone {
-		t.Error("a commit is taken although another member has joined")
-	}
-	c.term = TermAfterRestore(c.term)
-	if code := commit(); code != errIllegalGeneration {
-		t.Errorf("a member from before a restore: error %d", code)
+	var failed atomic.Bool
+	k := startStack(t, func(o *Options) {
+		o.Writer = faultyWriter{o.Writer, func(b *materializer.Batch) error {
+			stores := slices.ContainsFunc(b.Mutations, func(m materializer.Mutation) bool {
+				return m.Partition.Table == materializer.SystemGroupMembers
+			})
+			if stores && !failed.Swap(true) {
+				return problem.New(problem.Overloaded, "injected")
+			}
+			return nil
+		}}
+	})
+	k.mustRun(`
+topic $t 1
+JoinGroup v3 Group=g SessionTimeoutMillis=60000 RebalanceTimeoutMillis=60000 ProtocolType=workers
+    Protocols={Name=any} -> LeaderID=?m Generation=?n
+SyncGroup v3 Group=g MemberID=$m Generation=$n -> Error=COORDINATOR_NOT_AVAILABLE
+SyncGroup v3 Group=g MemberID=$m Generation=$n
+restart
+OffsetCommit v8 Group=g MemberID=$m Generation=$n Topic=$t Offset=1`)
+}
+
+// A member that loses its partitions while its offsets are written must not commit.
+func TestMemberIsReplacedWhileItsOffsetsAreWritten(t *testing.T) {
+	t.Parallel()
+	var server atomic.Pointer[Server]
+	k := startStack(t, func(o *Options) {
+		o.Writer = faultyWriter{o.Writer, func(b *materializer.Batch) error {
+			if last := b.Mutations[len(b.Mutations)-1]; last.Op == materializer.Upsert && last.Partition.Table == materializer.SystemPendingOffsets {
+				server.Load().leaveGroup(asRoot(t), "g", "m", nil)
+			}
+			return nil
+		}}
+	})
+	server.Store(k.server)
+	k.mustRun(`
+topic $t 1
+InitProducerID v5 TransactionalID=id -> ProducerID=?p
+ConsumerGroupHeartbeat v1 Group=g MemberID=other MemberEpoch=0 RebalanceTimeoutMillis=10000
+    SubscribedTopicNames=$t Topics=[]
+ConsumerGroupHeartbeat v1 Group=g MemberID=m MemberEpoch=0 RebalanceTimeoutMillis=10000
+    SubscribedTopicNames=$t Topics=[] -> MemberEpoch=?e
+TxnOffsetCommit v5 TransactionalID=id ProducerID=$p ProducerEpoch=0 Group=g MemberID=m
+    Generation=$e Topic=$t Offset=1 -> Error=UNKNOWN_MEMBER_ID`)
+}
+
+func (k *stack) mustRun(script string) {
+	k.t.Helper()
+	if err := k.runScript(script); err != nil {
+		k.t.Fatal(err)
 	}
 }

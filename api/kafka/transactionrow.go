@@ -40,8 +40,42 @@ type transaction struct {
 	timeout  int64 // milliseconds from its begin until it is aborted
 	begun    int64 // microseconds
 	writes   transactionWrites
+	history  transactionHistory
 	updated  int64
 	version  int64 // of the row, problem.NoVersion for a new one
+}
+
+// producerEpoch identifies one incarnation of a producer.
+type producerEpoch struct {
+	Producer int64 `json:"producer"`
+	Epoch    int16 `json:"epoch"`
+}
+
+func (t *transaction) current() producerEpoch { return producerEpoch{t.producer, t.epoch} }
+
+// transactionHistory is what the coordinator needs to recognize late and repeated requests.
+type transactionHistory struct {
+	// Number counts the transactions of the id; see materializer.Origin. It is 0 for a transaction
+	// that an older release began.
+	Number uint64 `json:"number,omitempty"`
+
+	// Previous is the epoch that the current producer had before it was raised, until its next
+	// transaction begins. It is nil after another producer has taken over.
+	Previous *producerEpoch `json:"previous,omitempty"`
+
+	TimedOut bool   `json:"timed_out,omitempty"` // the last transaction exceeded its timeout
+	Failure  string `json:"failure,omitempty"`   // why the last transaction could not commit
+}
+
+// wasPrevious reports whether p is the current producer, which has not learned its new epoch.
+func (t *transaction) wasPrevious(p producerEpoch) bool {
+	return t.history.Previous != nil && *t.history.Previous == p
+}
+
+// writtenColumn is the JSON in the column "written".
+type writtenColumn struct {
+	*transactionWrites
+	*transactionHistory
 }
 
 // transactionWrites is what a transaction has written to.
@@ -106,7 +140,7 @@ func readTransaction(row materializer.KeyedRow) (*transaction, error) {
 		state: transactionState(c(transactionStateName).Str()), user: c(transactionUser).Str(), timeout: c(transactionTimeout).Int(),
 		begun: c(transactionBegun).Int(), updated: c(transactionUpdated).Int(), version: int64(row.Version),
 	}
-	if err := json.Unmarshal([]byte(c(transactionWritten).Str()), &t.writes); err != nil {
+	if err := json.Unmarshal([]byte(c(transactionWritten).Str()), &writtenColumn{&t.writes, &t.history}); err != nil {
 		return nil, fmt.Errorf("read what transaction %q has written: %w", t.id, err)
 	}
 	return t, nil
@@ -135,7 +169,7 @@ func (s *Server) transactions() (all []*transaction, err error) {
 // store writes the transaction, unless somebody else has changed it since it was read.
 func (s *Server) store(ctx context.Context, t *transaction) error {
 	t.updated = clock.Micros(s.o.Clock)
-	written, err := json.Marshal(t.writes)
+	written, err := json.Marshal(writtenColumn{&t.writes, &t.history})
 	if err != nil {
 		return err
 	}
@@ -161,4 +195,11 @@ func (s *Server) store(ctx context.Context, t *transaction) error {
 		t.version = int64(receipt.Applied[0].Offset)
 	}
 	return err
+}
+
+// unchanged returns the condition that the stored transaction is still t.
+func (s *Server) unchanged(t *transaction) (materializer.Mutation, error) {
+	m, err := s.transactionsTable().KeyMutation(materializer.Check, []expr.Value{expr.TextOf(t.id)})
+	m.Version = t.version
+	return m, err
 }

@@ -3,16 +3,13 @@ package kafka
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -64,21 +61,51 @@ const (
 	lastEpoch             = 1<<15 - 2 // the one behind it is for the markers that fence it
 )
 
-// changeTransaction calls f with the transaction of a producer that is the newest of its
-// transactional id, and returns the code for the client.
-func (s *Server) changeTransaction(ctx context.Context, id string, producer int64, epoch int16, f func(*transaction) error) errorCode {
+// codeSince returns code to a client whose request version has it, and older to the others.
+func codeSince(version, since int16, code, older errorCode) errorCode {
+	if version >= since {
+		return code
+	}
+	return older
+}
+
+// fencedSince is the version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn that introduced
+// PRODUCER_FENCED.
+const fencedSince = 2
+
+func fencedCode(version, since int16) errorCode {
+	return codeSince(version, since, errProducerFenced, errInvalidProducerEpoch)
+}
+
+func abortableCode(version, since int16) errorCode {
+	return codeSince(version, since, errTransactionAbortable, errInvalidTransactionState)
+}
+
+// checkProducer refuses every producer but the current one. A producer whose transaction has timed
+// out gets INVALID_PRODUCER_EPOCH instead of the code fenced: it can ask for its new epoch.
+func (t *transaction) checkProducer(p producerEpoch, fenced errorCode) error {
+	switch {
+	case t.wasPrevious(p) && t.history.TimedOut:
+		return refuse(errInvalidProducerEpoch, "the transaction was aborted because it exceeded its timeout")
+	case t.version == problem.NoVersion || t.producer != p.Producer:
+		return refuse(errInvalidProducerMapping, "")
+	case t.epoch != p.Epoch || p.Epoch > lastEpoch:
+		return refuse(fenced, "")
+	}
+	return nil
+}
+
+// changeTransaction is withTransaction for the current producer of the id; see checkProducer.
+func (s *Server) changeTransaction(ctx context.Context, id string, p producerEpoch, fenced errorCode, f func(*transaction) error) errorCode {
 	return s.withTransaction(ctx, id, func(t *transaction) error {
-		switch {
-		case t.version == problem.NoVersion || t.producer != producer:
-			return refuse(errInvalidProducerMapping, "")
-		case t.epoch != epoch:
-			return refuse(errInvalidProducerEpoch, "")
+		if err := t.checkProducer(p, fenced); err != nil {
+			return err
 		}
 		return f(t)
 	})
 }
 
-// withTransaction calls f with what is known of a transactional id, which the caller may use.
+// withTransaction is updateTransaction on the coordinator. It returns the code for the client.
 func (s *Server) withTransaction(ctx context.Context, id string, f func(*transaction) error) errorCode {
 	if id == "" || len(id) > maxTransactionalID {
 		return errInvalidRequest
@@ -86,221 +113,148 @@ func (s *Server) withTransaction(ctx context.Context, id string, f func(*transac
 	if code := s.coordinate(ctx); code != errNone {
 		return code
 	}
-	unlock, err := s.transactionLocks.lock(ctx, id)
-	if err != nil {
-		return errConcurrentTransactions
-	}
-	defer unlock()
-	t, err := s.transaction(id)
-	if err == nil {
-		if t.version != problem.NoVersion && !mayUseTransactions(ctx, t.user) {
-			return errTransactionalIDAuthorization
-		}
-		err = f(t)
-	}
+	err := s.updateTransaction(ctx, id, f)
 	switch r, refused := errors.AsType[*refusal](err); {
 	case err == nil:
 		return errNone
 	case refused:
 		return r.code
-	case problem.Is(err, problem.VersionConflict), problem.Is(err, problem.DuplicateKey): // another node was faster
+	case overtaken(err):
 		return errNotCoordinator
-	case problem.Is(err, problem.Timeout), problem.Is(err, problem.Overloaded), problem.Is(err, problem.ShuttingDown), errors.Is(err, context.DeadlineExceeded):
-		return errCoordinatorNotAvailable
-	default:
+	case !transient(err):
 		s.o.Logger.Error("kafka: a transaction fails", "transactional_id", id, "error", err)
-		return errCoordinatorNotAvailable
 	}
+	return errCoordinatorNotAvailable
 }
 
-// initTransactions gives the producer of a transactional id the next epoch, by which those before it
-// are fenced, and aborts what they have left.
-func (s *Server) initTransactions(ctx context.Context, q *kmsg.InitProducerIDRequest, r *kmsg.InitProducerIDResponse) {
-	r.ErrorCode = s.withTransaction(ctx, *q.TransactionalID, func(t *transaction) error {
-		timeout := time.Duration(q.TransactionTimeoutMillis) * time.Millisecond
-		if timeout <= 0 || timeout > maxTransactionTimeout {
-			return refuse(errInvalidTransactionTimeout, "")
-		}
-		if q.ProducerID >= 0 && !t.mayGoOn(q.ProducerID, q.ProducerEpoch) {
-			return refuse(fencedCode(q.Version), "")
-		}
-		if err := s.finishAll(ctx, t); err != nil {
+// overtaken reports whether another node has changed a transaction first.
+func overtaken(err error) bool {
+	return problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateKey)
+}
+
+// transient reports whether a write may succeed when it is repeated.
+func transient(err error) bool {
+	return problem.Is(err, problem.Timeout) || problem.Is(err, problem.Overloaded) ||
+		problem.Is(err, problem.ShuttingDown) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// updateTransaction calls f with the locked transaction of an id that the caller may use. Other
+// nodes change transactions too, and most refusals are fatal to a producer. So if f refuses, the
+// node catches up and calls f a second time.
+func (s *Server) updateTransaction(ctx context.Context, id string, f func(*transaction) error) error {
+	unlock, err := s.transactionLocks.lock(ctx, id)
+	if err != nil {
+		return refuse(errConcurrentTransactions, "")
+	}
+	defer unlock()
+	for caughtUp := false; ; caughtUp = true {
+		t, err := s.transaction(id)
+		if err != nil {
 			return err
 		}
-		if t.producer < 0 || t.epoch >= lastEpoch {
-			t.producer, t.epoch = s.o.IDs.Snowflake(clock.Micros(s.o.Clock)), -1
+		if t.version != problem.NoVersion && !mayUseTransactions(ctx, t.user) {
+			return refuse(errTransactionalIDAuthorization, "")
 		}
-		caller, _ := identity.FromContext(ctx)
-		t.epoch++
-		t.user, t.timeout, t.state, t.begun = caller.Name, timeout.Milliseconds(), emptyTransaction, 0
-		if err := s.store(ctx, t); err != nil {
+		err = f(t)
+		if _, refused := errors.AsType[*refusal](err); caughtUp || !refused && !overtaken(err) {
 			return err
 		}
-		r.ProducerID, r.ProducerEpoch = t.producer, t.epoch
-		return nil
-	})
-}
-
-// mayGoOn reports whether a producer that wants a new epoch is the newest one. One whose transaction
-// has taken too long is, although its epoch was fenced when that was aborted.
-func (t *transaction) mayGoOn(producer int64, epoch int16) bool {
-	return producer == t.producer && (epoch == t.epoch || epoch == t.epoch-1 && t.state == abortedTransaction)
-}
-
-// fencedCode is how a client of a version hears that another one has taken over.
-func fencedCode(version int16) errorCode {
-	if version >= 4 {
-		return errProducerFenced
-	}
-	return errInvalidProducerEpoch
-}
-
-// finishAll ends what a transactional id has open: a transaction that goes on is aborted.
-func (s *Server) finishAll(ctx context.Context, t *transaction) error {
-	if t.state == ongoingTransaction {
-		if err := s.fenceAndAbort(ctx, t); err != nil {
-			return err
+		if s.catchUp(ctx) != errNone {
+			return errBehind
 		}
 	}
-	if t.ending() {
-		return s.finish(ctx, t)
-	}
-	return nil
 }
 
-// fenceAndAbort decides that a transaction is aborted. Its markers have the next epoch, so that its
-// producer writes no more.
-func (s *Server) fenceAndAbort(ctx context.Context, t *transaction) error {
-	t.epoch++
-	t.state = aborting
-	return s.store(ctx, t)
+// errBehind is the refusal of a node that cannot read the newest state of a transaction.
+var errBehind = refuse(errCoordinatorNotAvailable, "")
+
+// begin starts the next transaction.
+func (s *Server) begin(t *transaction) {
+	t.state, t.begun, t.writes = ongoingTransaction, clock.Micros(s.o.Clock), transactionWrites{}
+	t.history = transactionHistory{Number: t.history.Number + 1}
 }
 
-// addWrites notes what a transaction writes to, before it does.
-func (s *Server) addWrites(ctx context.Context, t *transaction, add func(*transactionWrites)) error {
+// addWrites records what a transaction is about to write to, and begins it if necessary.
+func (s *Server) addWrites(ctx context.Context, t *transaction, add func() error) error {
 	if t.ending() {
 		return refuse(errConcurrentTransactions, "")
 	}
 	if t.state != ongoingTransaction {
-		t.state, t.begun, t.writes = ongoingTransaction, clock.Micros(s.o.Clock), transactionWrites{}
+		s.begin(t)
 	}
 	before := len(t.writes.Partitions) + len(t.writes.Groups)
-	add(&t.writes)
+	if err := add(); err != nil {
+		return err
+	}
 	if before > 0 && before == len(t.writes.Partitions)+len(t.writes.Groups) {
 		return nil
 	}
 	return s.store(ctx, t)
 }
 
-// inTransaction returns the transaction that a batch is for. It refuses one for a partition that the
-// transaction has not named: nobody would end it there.
-func (s *Server) inTransaction(ctx context.Context, p *produced, h *recordbatch.Header) (*transaction, error) {
-	if p.q.TransactionID == nil {
-		return nil, refuse(errInvalidRecord, "a batch of a transaction in a request without a transactional id")
+// addGroup adds a consumer group to a transaction.
+func (s *Server) addGroup(ctx context.Context, t *transaction, group string) error {
+	if !validGroupID(group) {
+		return refuse(errInvalidGroupID, "")
 	}
-	for caughtUp := false; ; caughtUp = true {
-		t, err := s.transaction(*p.q.TransactionID)
-		switch {
-		case err != nil:
-			return nil, err
-		case t.producer == h.ProducerID && t.epoch == h.ProducerEpoch && t.state == ongoingTransaction && t.has(p.topic.table.ID, p.part.Partition):
-			return t, nil
-		case caughtUp && t.producer == h.ProducerID && t.epoch > h.ProducerEpoch:
-			return nil, refuse(errInvalidProducerEpoch, "")
-		case caughtUp:
-			return nil, refuse(errInvalidTransactionState, "the partition is not part of the transaction")
+	return s.addWrites(ctx, t, func() error {
+		if !slices.Contains(t.writes.Groups, group) {
+			t.writes.Groups = append(t.writes.Groups, group)
 		}
-		if code := s.catchUp(ctx); code != errNone { // what this node knows may be old
-			return nil, refuse(code, "")
-		}
-	}
+		return nil
+	})
 }
 
-// publishInTransaction writes batches or markers on the condition that their transaction is as it was
-// found. A batch that comes late would begin another in its partition, which nobody ends, and the
-// marker of a coordinator that has slept would end the next one. Topics in another Raft group than
-// the transactions do without; endHanging ends what is begun there.
-func (s *Server) publishInTransaction(ctx context.Context, t *transaction, b *materializer.Batch) (receipt materializer.WriteReceipt, changed bool, err error) {
-	table, catalog := s.transactionsTable(), s.o.Materializer.Catalog()
-	check, err := table.KeyMutation(materializer.Check, []expr.Value{expr.TextOf(t.id)})
-	if err != nil {
-		return receipt, false, err
+// addPartition adds a partition to t, which the caller stores. The rows of a transaction are one
+// log entry, so all its tables of SQL must be in one Raft group.
+func (t *transaction) addPartition(c *materializer.Catalog, to *topic, number int32) error {
+	if t.has(to.table.ID, number) {
+		return nil
 	}
-	if catalog.GroupOf(check.Partition) != catalog.GroupOf(b.Mutations[0].Partition) {
-		receipt, err = s.publishBatch(ctx, b)
-		return receipt, false, err
+	if !to.made() {
+		if err := checkOneGroup(c, append(t.tables(c), to.table)); err != nil {
+			return err
+		}
 	}
-	check.Version = t.version
-	conditional := *b
-	conditional.Mutations = append([]materializer.Mutation{check}, b.Mutations...)
-	if receipt, err = s.publishBatch(ctx, &conditional); err != nil {
-		return receipt, deposed(err), err
-	}
-	receipt.Applied = receipt.Applied[1:]
-	return receipt, false, nil
+	t.writes.Partitions = append(t.writes.Partitions, writtenPartition{to.table.ID, to.name, number})
+	return nil
 }
 
-// finish tells each partition and group how the transaction has ended.
-func (s *Server) finish(ctx context.Context, t *transaction) error {
-	commit := t.state == committing
-	if err := s.commitRows(ctx, t); err != nil {
-		return err
-	}
-	markers := map[log.GroupID][]materializer.Mutation{} // by Raft group: a batch is for one
-	catalog := s.o.Materializer.Catalog()
+// tables returns the tables of SQL that t writes to and that still exist.
+func (t *transaction) tables(c *materializer.Catalog) (all []*materializer.Table) {
 	for _, p := range t.writes.Partitions {
-		if table, rows := markedTopic(catalog, p.Table); table != nil {
-			group := catalog.GroupOf(log.Partition{Table: table.ID})
-			marker := recordbatch.Marker(t.producer, t.epoch, commit && !rows, s.epoch(), clock.Micros(s.o.Clock)/1000)
-			markers[group] = append(markers[group], table.PublishMarker(p.Partition, marker))
+		if table := c.TableByID(p.Table); table != nil && table.Topic == nil && !slices.Contains(all, table) {
+			all = append(all, table)
 		}
 	}
-	for _, all := range markers {
-		if err := s.publishMarkers(ctx, t, all); err != nil {
-			return err
-		}
-	}
-	for _, group := range t.writes.Groups {
-		if code := s.endOffsets(ctx, group, t.producer, t.epoch, commit); code != errNone {
-			return refuse(code, "")
-		}
-	}
-	t.state, t.writes = abortedTransaction, transactionWrites{}
-	if commit {
-		t.state = committedTransaction
-	}
-	return s.store(ctx, t)
+	return all
 }
 
-// publishMarkers writes markers until all are through: a large transaction takes several steps. The
-// topics that are dropped meanwhile need none.
-func (s *Server) publishMarkers(ctx context.Context, t *transaction, markers []materializer.Mutation) error {
-	for len(markers) > 0 {
-		receipt, _, err := s.publishInTransaction(ctx, t, &materializer.Batch{Mutations: markers})
-		if problem.Is(err, problem.UnknownTable) {
-			catalog := s.o.Materializer.Catalog()
-			var rest []materializer.Mutation
-			for _, m := range markers {
-				if catalog.TableByID(m.Partition.Table) != nil {
-					rest = append(rest, m)
-				}
-			}
-			if len(rest) == len(markers) {
-				return err // the drop has yet to come here
-			}
-			markers = rest
-			continue
+func groupOfTable(c *materializer.Catalog, t *materializer.Table) log.GroupID {
+	return c.GroupOf(log.Partition{Table: t.ID})
+}
+
+func checkOneGroup(c *materializer.Catalog, tables []*materializer.Table) error {
+	for _, t := range tables {
+		if groupOfTable(c, t) != groupOfTable(c, tables[0]) {
+			return refuse(errPolicyViolation, fmt.Sprintf(
+				"%s and %s are in different Raft groups, so one transaction cannot write to both",
+				tables[0].QualifiedName(), t.QualifiedName()))
 		}
-		if err != nil {
-			return err
-		}
-		var rest []materializer.Mutation
-		for i, a := range receipt.Applied {
-			if !a.Done {
-				rest = append(rest, markers[i])
-			}
-		}
-		markers = rest
 	}
 	return nil
+}
+
+// mayJoin checks that the caller may write to a partition in a transaction, and prepares a table
+// of SQL for that.
+func (s *Server) mayJoin(ctx context.Context, topics *ownTopics, t *topic, number int32) errorCode {
+	switch {
+	case !topics.mayProduce(t, 0):
+		return errTopicAuthorization
+	case !t.has(number):
+		return errUnknownTopicOrPartition
+	case !t.made():
+		return s.stageRowsOf(ctx, topics, t)
+	}
+	return errNone
 }

@@ -7,9 +7,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // eventually waits until something holds.
@@ -77,4 +81,62 @@ func TestLeftTransactions(t *testing.T) {
 		now.Move(time.Minute) // the server may begin to wait for the next look only now
 		return k.known("left").producer < 0
 	})
+}
+
+// The end of a transaction at the last epoch gives its producer a new id.
+func TestEpochsRunOut(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	for _, id := range []string{"ends", "initializes"} {
+		old := k.known(id)
+		old.producer, old.epoch, old.timeout = 7, lastEpoch, time.Hour.Milliseconds()
+		if err := k.server.store(asRoot(t), old); err != nil {
+			t.Fatal(err)
+		}
+	}
+	k.mustRun(`
+topic $t 1
+Produce v12 Topic=$t TransactionID=ends Records={ProducerID=7 ProducerEpoch=32766 Transactional=true Values=a}
+TxnOffsetCommit v5 TransactionalID=ends ProducerID=7 ProducerEpoch=32766 Group=g Topic=$t Offset=1
+EndTxn v5 TransactionalID=ends ProducerID=7 ProducerEpoch=32766 Commit=true -> ProducerID=?p ProducerEpoch=0
+restart
+EndTxn v5 TransactionalID=ends ProducerID=7 ProducerEpoch=32766 Commit=true -> ProducerID=$p ProducerEpoch=0
+OffsetFetch v7 Group=g Topics={Topic=$t Partitions=0} RequireStable=true -> Offset=1
+Produce v12 Topic=$t TransactionID=ends Records={ProducerID=$p Transactional=true Values=b}
+EndTxn v5 TransactionalID=ends ProducerID=$p ProducerEpoch=0 Commit=true -> ProducerID=$p ProducerEpoch=1
+Fetch v12 Topic=$t FetchOffset=0 IsolationLevel=1 -> Values=[a b]
+InitProducerID v5 TransactionalID=initializes ProducerID=7 ProducerEpoch=32766 -> ProducerID=?q ProducerEpoch=0
+InitProducerID v5 TransactionalID=initializes ProducerID=7 ProducerEpoch=32766 -> ProducerID=$q ProducerEpoch=0`)
+}
+
+// A user who knows the producer id of another user's transaction cannot write into it.
+func TestOnlyItsUserWritesToATransaction(t *testing.T) {
+	t.Parallel()
+	k := closedStack(t)
+	k.sensors(1)
+	for _, user := range []string{"ann", "bob"} {
+		k.write(must(k.state.Catalog().Grant(user, rights.Object{Schema: "iot"}, identity.Produce, rights.Root, 0))(t))
+	}
+	ann := k.as("ann", "ann", kgo.TransactionalID("id"))
+	producer, _, err := ann.ProducerID(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	batch := rowBatch(producer, 0, `{"id":1}`)
+	batch[batchAttributes+1] |= 1 << 4       // transactional
+	recordbatch.SetMaxTimestamp(batch, 1000) // and the checksum
+	for _, c := range []struct {
+		user string
+		want errorCode
+	}{{"bob", errTransactionalIDAuthorization}, {"ann", errNone}, {"bob", errTransactionalIDAuthorization}} {
+		w := k.dial()
+		exchange[*kmsg.SASLHandshakeResponse](w, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
+		exchange[*kmsg.SASLAuthenticateResponse](w, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00" + c.user + "\x00" + c.user)})
+		q := &kmsg.ProduceRequest{Version: produceJoins, Acks: -1, TransactionID: new("id"), Topics: []kmsg.ProduceRequestTopic{
+			{Topic: "iot.sensors", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}},
+		}}
+		if code := exchange[*kmsg.ProduceResponse](w, q).Topics[0].Partitions[0].ErrorCode; code != c.want {
+			t.Errorf("%s: error %d, want %d", c.user, code, c.want)
+		}
+	}
 }

@@ -1,0 +1,94 @@
+package materializer
+
+import (
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/log"
+)
+
+// releaseBytes is how much of a transaction becomes readable in one step: readers of rows get a
+// step as a whole.
+const releaseBytes = 8 << 20
+
+// planMarker ends a transaction. A repeated marker finds none and only fences. One with the Origin
+// of an earlier transaction has no effect.
+func (s *step) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, error) {
+	at, id := p.parts[batchesPart], p.header.ProducerID
+	producer, err := s.producer(p, id)
+	if err != nil {
+		return nil, err
+	}
+	done := Applied{Done: true, Partition: at.id, Offset: at.next}
+	if p.origin != nil && producer.isPast(p.header.ProducerEpoch, p.origin.Transaction) {
+		s.applied = append(s.applied, done)
+		return nil, nil
+	}
+	if p.header.ProducerEpoch < producer.epoch {
+		return errFenced(p.header.ProducerEpoch, producer.epoch), nil
+	}
+	commit, ok := recordbatch.Commits(p.batch)
+	if !ok {
+		return nil, fmt.Errorf("publish: no marker: %w", ErrDamaged)
+	}
+	producer.fence(p.header.ProducerEpoch)
+	if p.origin != nil {
+		producer.end(p.header.ProducerEpoch, p.origin.Transaction, commit)
+	}
+	producer.used = meta.Timestamp
+	batch := p.batch
+	p.batch = nil
+	if producer.open {
+		if commit {
+			err = s.release(p, producer)
+		} else {
+			err = s.drop(p, producer)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if producer.released == producer.held {
+			p.batch, p.at = batch, at.next
+			at.next++
+			p.set(openKey(at.id.ID, producer.first), nil)
+			p.set(endedKey(at.id.ID, p.at, commit), appendEnded(nil, id, producer.first))
+			producer.open, producer.first, producer.held, producer.released = false, 0, 0, 0
+		} else {
+			done = Applied{}
+		}
+	}
+	p.set(producerKey(at.id.ID, id), producer.append(nil))
+	s.plan(p, done)
+	return nil, nil
+}
+
+// release makes the next batches that a transaction holds readable as rows.
+func (s *step) release(p *publication, producer *producerState) error {
+	at := p.parts[batchesPart]
+	for bytes := 0; producer.released < producer.held && bytes < releaseBytes; producer.released++ {
+		key := heldKey(at.id.ID, p.header.ProducerID, producer.released)
+		raw, err := s.read(p.state, key)
+		if err != nil {
+			return err
+		}
+		d := decoder{src: raw}
+		held := log.BatchAt{Partition: at.id.ID, Offset: log.Offset(d.uvarint()), Count: d.uint32()}
+		bytes += int(d.uvarint())
+		if d.bad {
+			return fmt.Errorf("batch of a transaction in table %d, partition %d: %w", at.id.Table, at.id.ID, ErrDamaged)
+		}
+		p.rows = append(p.rows, held)
+		p.parts[rowsPart].next += log.Offset(held.Count)
+		p.set(key, nil)
+	}
+	return nil
+}
+
+// drop forgets what a transaction holds.
+func (s *step) drop(p *publication, producer *producerState) error {
+	for ; producer.released < producer.held; producer.released++ {
+		p.set(heldKey(p.parts[batchesPart].id.ID, p.header.ProducerID, producer.released), nil)
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package materializer
+
+import (
+	"bytes"
+	"encoding/hex"
+	"fmt"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/recordbatch"
+)
+
+// A partition that cannot have forgotten a producer accepts only its first batch, even if the
+// producer is older than the topic.
+func TestFirstBatchOfAProducer(t *testing.T) {
+	l := newTopicLedger(t)
+	l.now = time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC).UnixMicro()
+	old := NewIDs(1).Snowflake(l.now - 2*IdleProducers.Microseconds())
+	topic := l.createTable(NewTopicTable("later", Topic{Partitions: 3}))
+	second := func(partition int32, o Origin) Mutation {
+		return topic.PublishBatch(partition, batch(old, 0, 2, 1, false)).WithOrigin(o)
+	}
+	l.mustWrite(topic.PublishBatch(0, batch(-1, -1, -1, 1, false)))
+	l.refused(OutOfSequence, second(0, Origin{}))
+	l.mustWrite(second(1, Origin{Resumes: true}))
+	table := l.createTable(usersTable(1))
+	l.refused(OutOfSequence, table.RowsSent(0, batch(old, 0, 2, 1, false)).WithOrigin(Origin{}))
+
+	l.now += 2 * IdleProducers.Microseconds()
+	l.mustWrite(second(0, Origin{}))
+	l.refused(OutOfSequence, second(2, Origin{})) // the partition is empty
+}
+
+// A partition tells the transactions of one epoch apart by itself, without the coordinator's state.
+func TestLateBatchesAndMarkers(t *testing.T) {
+	l := newTopicLedger(t)
+	send := func(transaction uint64, sequence int32) Mutation {
+		return l.topic.PublishBatch(0, batch(1, 0, sequence, 1, true)).WithOrigin(Origin{Transaction: transaction})
+	}
+	end := func(transaction uint64, commit bool) {
+		t.Helper()
+		l.mustWrite(l.topic.PublishMarker(0, recordbatch.Marker(1, 0, commit, 0, 5)).WithOrigin(Origin{Transaction: transaction}))
+	}
+	end(1, false)
+	l.refused(OutsideTransaction, send(1, 0))
+	l.mustWrite(send(2, 0))
+	l.refused(OutsideTransaction, send(1, 1))
+	l.refused(OutsideTransaction, send(3, 1))
+	l.refused(OutsideTransaction, l.topic.PublishBatch(0, batch(1, 0, 1, 1, false)).WithOrigin(Origin{}))
+	end(2, true)
+	l.mustWrite(send(3, 1))
+	end(2, true)
+	end(3, false)
+	if got := fmt.Sprint(l.rows(0)); got != "[1/0]" {
+		t.Errorf("rows %s", got)
+	}
+}
+
+func TestFirstOutcomeCounts(t *testing.T) {
+	l := newLedger(t)
+	table := l.createTable(usersTable(1))
+	outcome := func(transaction uint64, commit bool) Mutation {
+		return table.PublishOutcome(recordbatch.Marker(1, 0, commit, 0, 5), transaction)
+	}
+	row := l.row(table, Upsert, big(1), str("x"), big(1))
+	l.mustWrite(outcome(1, true), row)
+	l.refused(CommittedBefore, outcome(1, true), row)
+	l.refused(CommittedBefore, outcome(1, false))
+	l.mustWrite(outcome(2, false))
+	l.refused(AbortedBefore, outcome(2, true), row)
+	l.refused(AbortedBefore, outcome(1, true), row)
+	l.verify()
+}
+
+func TestFormatOfOrigins(t *testing.T) {
+	l := newTopicLedger(t)
+	records := batch(1, 0, 0, 1, true)
+	m := l.topic.PublishBatch(0, records).WithOrigin(Origin{Transaction: 300, Resumes: true})
+	if got := hex.EncodeToString(m.Row); got != "0601ac0201" {
+		t.Errorf("a batch begins with %s", got)
+	}
+	payload := EncodeBatch(&Batch{Mutations: []Mutation{m}})
+	if got := l.m.Packed(payload); len(got) != 1 || !bytes.Equal(payload[got[0].From:got[0].To], records) {
+		t.Errorf("packed: %v", got)
+	}
+	for want, s := range map[string]producerState{"02000000000000": {epoch: 1}, "020000000000000702": {epoch: 1, transaction: 7, outcome: committed}} {
+		if got := hex.EncodeToString(s.append(nil)); got != want {
+			t.Errorf("%+v is %s, want %s", s, got, want)
+		}
+	}
+}
