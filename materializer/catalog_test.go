@@ -57,10 +57,8 @@ func TestEmptyCatalog(t *testing.T) {
 		if c.TableByID(table.ID) != table || table.ID >= FirstUserTable || table.Partitions != 1 {
 			t.Errorf("system table %+v", table)
 		}
-		for _, s := range table.Versions {
-			if err := (&Table{Namespace: "ns", Name: table.Name, Kind: Shared, Partitions: 1, Versions: []*Schema{s}}).Validate(); err != nil {
-				t.Errorf("%s: %v", table.QualifiedName(), err)
-			}
+		if err := (&Table{Namespace: "ns", Name: table.Name, Kind: Shared, Partitions: 1, Versions: table.Versions}).Validate(); err != nil {
+			t.Errorf("%s: %v", table.QualifiedName(), err)
 		}
 		for range l.view().Scan(table, 0, storage.Range{}) {
 			t.Errorf("%s is not empty", table.QualifiedName())
