@@ -66,12 +66,8 @@ func (g *group) makeDurable() error {
 }
 
 // compactRaftLog asks dragonboat for a snapshot. dragonboat then removes the Raft log before the
-// snapshot, except for entries that a follower may need which is a little behind. It makes none
-// while it sends a replica.
+// snapshot, except for entries that a follower may need which is a little behind.
 func (g *group) compactRaftLog() error {
-	if g.followers.wait() {
-		return nil
-	}
 	return g.noteSnapshot(g.compactTo(g.keepEntries()))
 }
 
@@ -178,6 +174,7 @@ func (m *maintenance) run(ctx context.Context) {
 		m.removeFiles()
 		for i, g := range m.log.groups {
 			m.handOverIfUnable(ctx, g)
+			g.incoming.sweep(g.progress.durable())
 			waited[i] = m.checkpointIfDue(ctx, g, waited[i]+maintenanceTick)
 		}
 	}

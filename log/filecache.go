@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/descriptors"
 )
 
 // openFile is a segment's file while it is open, with what was read of its index.
@@ -22,12 +24,24 @@ type openFile struct {
 	}
 }
 
+// fileLimits bounds how many segment files of a group are open.
+type fileLimits struct {
+	kept int // when none is in use or has unsynced writes
+	most int // the appender syncs before it opens more
+}
+
+// fileLimits divides the descriptors that segments may take among the groups.
+func (o *Options) fileLimits() fileLimits {
+	most := max(descriptors.OfProcess().Segments()/(len(o.Others)+1), 4)
+	return fileLimits{kept: min(o.OpenFiles, most/2), most: most}
+}
+
 // fileCache bounds how many segment files are open. Files in use and files with unsynced writes
-// stay open beyond the bound: an fsync on a reopened file may miss the error of a write-back that
+// stay open beyond kept: an fsync on a reopened file may miss the error of a write-back that
 // failed before.
 type fileCache struct {
-	fs  vfs.FS
-	max int
+	fs vfs.FS
+	fileLimits
 
 	mu     sync.Mutex
 	closed bool
@@ -35,8 +49,8 @@ type fileCache struct {
 	lru    list.List                  // front: used last
 }
 
-func newFileCache(fs vfs.FS, limit int) *fileCache {
-	return &fileCache{fs: fs, max: limit, open: make(map[*segment]*list.Element)}
+func newFileCache(fs vfs.FS, limits fileLimits) *fileCache {
+	return &fileCache{fs: fs, fileLimits: limits, open: make(map[*segment]*list.Element)}
 }
 
 // acquire opens s's file or returns it if it is open. The caller releases it.
@@ -60,6 +74,13 @@ func (c *fileCache) acquire(s *segment) (*openFile, error) {
 	c.open[s] = c.lru.PushFront(f)
 	c.evictLocked()
 	return f, nil
+}
+
+// crowded reports whether as many files are open as may be.
+func (c *fileCache) crowded() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.open) >= c.most
 }
 
 func (c *fileCache) openLocked(s *segment) (vfs.File, error) {
@@ -88,7 +109,7 @@ const evictLooks = 2
 // has looked at. Those that have to stay go to the front of the list, so that the next eviction
 // looks at others.
 func (c *fileCache) evictLocked() (looked int) {
-	for ; looked < evictLooks && len(c.open) > c.max; looked++ {
+	for ; looked < evictLooks && len(c.open) > c.kept; looked++ {
 		el := c.lru.Back()
 		if f := el.Value.(*openFile); f.refs == 0 && !f.seg.dirty.Load() {
 			c.removeLocked(el)

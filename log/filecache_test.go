@@ -11,7 +11,7 @@ import (
 func TestFilesWithUnsyncedWritesStayOpen(t *testing.T) {
 	t.Parallel()
 	const limit, written = 4, 1000
-	s := newStore(vfs.NewMem(), "segments", 1<<20, limit, noBounds{})
+	s := newStore(vfs.NewMem(), "segments", 1<<20, fileLimits{kept: limit, most: 2 * written}, noBounds{})
 	defer s.files.close()
 	for i := range written {
 		p, err := s.partition(Partition{Table: TableID(i), ID: 0})
@@ -40,5 +40,22 @@ func TestFilesWithUnsyncedWritesStayOpen(t *testing.T) {
 	}
 	if open := len(s.files.open); open > limit {
 		t.Errorf("%d files are open after a sync, want at most %d", open, limit)
+	}
+}
+
+// Writes to more partitions than files may be open sync the earlier ones.
+func TestWritesStayWithinTheLimitOfOpenFiles(t *testing.T) {
+	t.Parallel()
+	const most = 20
+	s := newStore(vfs.NewMem(), "segments", 1<<20, fileLimits{kept: most / 2, most: most}, noBounds{})
+	defer s.files.close()
+	for i := range 1024 {
+		p, err := s.partition(Partition{Table: 1, ID: PartitionID(i)})
+		if err == nil {
+			err = p.append([]byte("x"), []frame{{count: 1, size: 1}})
+		}
+		if open := len(s.files.open); err != nil || open > most {
+			t.Fatalf("%d files are open after partition %d: %v", open, i, err)
+		}
 	}
 }

@@ -47,9 +47,10 @@ type Fold interface {
 	Sync() error
 
 	// Prepare returns a consistent view for Save, taken between two updates; Save streams it,
-	// Restore replaces everything by it.
+	// the same bytes each time, until Release. Restore replaces everything by it.
 	Prepare() (any, error)
 	Save(view any, w io.Writer, stop <-chan struct{}) error
+	Release(view any) error
 	Restore(r io.Reader, stop <-chan struct{}) (Checkpoint, error)
 
 	// Close releases the Fold. It is called once, after the last Step.

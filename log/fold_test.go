@@ -184,6 +184,8 @@ func (f *mapFold) Save(view any, w io.Writer, stop <-chan struct{}) error {
 	return err
 }
 
+func (f *mapFold) Release(any) error { return nil }
+
 func (f *mapFold) Restore(r io.Reader, stop <-chan struct{}) (Checkpoint, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {

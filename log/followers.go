@@ -68,18 +68,14 @@ func (f *followers) sent() {
 	f.underWay--
 }
 
-// wait reports whether a follower waits for the rest of a replica.
-func (f *followers) wait() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.underWay > 0
-}
-
 // least returns the last entry that all followers have, or will have with the replica that is on its
 // way. Silent ones do not count.
 func (f *followers) least() Index {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.underWay > 0 { // even if its follower is silent: the transfer resumes
+		return f.last
+	}
 	least, now := Index(math.MaxUint64), f.clock.Now()
 	for _, one := range f.known {
 		if now.Sub(one.heard) < silence {
@@ -154,7 +150,7 @@ type listening struct {
 
 // Create implements config.TransportFactory.
 func (l listening) Create(c config.NodeHostConfig, handle raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
-	return l.TransportFactory.Create(c, func(b raftpb.MessageBatch) {
+	transport := l.TransportFactory.Create(c, func(b raftpb.MessageBatch) {
 		n := 0
 		for i := range b.Requests {
 			takes, before := l.hear(&b.Requests[i])
@@ -174,6 +170,7 @@ func (l listening) Create(c config.NodeHostConfig, handle raftio.MessageHandler,
 		b.Requests = b.Requests[:n]
 		handle(b)
 	}, chunks)
+	return replicaTransport{ITransport: transport, groups: l.groups}
 }
 
 // hear reports whether a message may go on to dragonboat, and returns another one if that is to come

@@ -52,6 +52,8 @@ type group struct {
 
 	followers followers // of this node, while it leads
 	intake    intake    // what it takes from another leader while it installs a replica
+	views     views     // that wait to be sent to followers
+	incoming  *incoming // receives replicas
 	summons   summons   // by another leader, to take its place
 
 	checkpointing chan struct{} // holds a token while a checkpoint is made
@@ -92,7 +94,8 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 	if g.progress, err = openProgress(o.FS, o.FS.PathJoin(g.dir, "floor")); err != nil {
 		return err
 	}
-	g.store = newStore(o.FS, segments, o.SegmentBytes, o.OpenFiles, fold)
+	g.store = newStore(o.FS, segments, o.SegmentBytes, o.fileLimits(), fold)
+	g.incoming = newIncoming(g)
 	if o.Offline {
 		if err := g.store.checkInstalled(); err != nil {
 			return err
@@ -108,6 +111,12 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 // close closes the files, after Raft.
 func (g *group) close() error {
 	var errs []error
+	if g.incoming != nil {
+		g.incoming.close()
+	}
+	for _, v := range g.views.waiting {
+		g.releaseView(v)
+	}
 	if g.replica != nil {
 		errs = append(errs, g.fold.Close())
 	}

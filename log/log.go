@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -46,7 +48,7 @@ type Options struct {
 	RTT time.Duration
 
 	SegmentBytes  int64 // size at which a segment is sealed, default 64 MiB
-	OpenFiles     int   // segment files kept open, default 256
+	OpenFiles     int   // segment files that each group keeps open when idle, default 256
 	MaxEntryBytes int   // how much one Raft entry takes of waiting batches, default 1 MiB
 	MaxBatchBytes int   // size above which a batch is refused, default 16 MiB
 	QueueBytes    int   // waiting batches above which Propose waits, default 64 MiB
@@ -70,6 +72,9 @@ type Options struct {
 	// refused as on a full disk of this node's own. It is asked before each write. Default: no
 	// peer's disk is full.
 	PeersFull func() bool
+	// StoredBytes returns how much disk space the state and the data files of a group take. A node
+	// that is sent a replica checks first that it has room for as much as the leader. Default 0.
+	StoredBytes func(GroupID) int64
 }
 
 func (o *Options) setDefaults() {
@@ -98,6 +103,9 @@ func (o *Options) setDefaults() {
 	setDefault(&o.CheckpointBytes, 128<<20)
 	setDefault(&o.CheckpointInterval, 5*time.Second)
 	setDefault(&o.MinFreeBytes, 256<<20)
+	if o.StoredBytes == nil {
+		o.StoredBytes = func(GroupID) int64 { return 0 }
+	}
 }
 
 func setDefault[T comparable](field *T, value T) {
@@ -128,6 +136,9 @@ func (o *Options) validate() error {
 // Network makes the transport between the hosts of a cluster: *peer.Net.
 type Network interface {
 	Transport(valid func(target string) bool) config.TransportFactory
+	// Client returns a client for requests to http://TARGET/, which the handlers of Route answer.
+	Client() *http.Client
+	Route(path string, h http.Handler)
 }
 
 // Log is one node's share of the Raft groups. Safe for concurrent use.
@@ -141,7 +152,9 @@ type Log struct {
 	metrics     *metrics
 	maintenance *maintenance
 	space       *space
+	transfers   *transfers
 	lease       lease
+	opened      atomic.Bool // Open has returned
 
 	closing sync.Once
 	closed  error

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"io"
 
 	"github.com/lni/dragonboat/v4/statemachine"
@@ -13,11 +12,9 @@ import (
 // dragonboat ends the process on almost any error of a state machine. None is returned for that:
 // the replica tells the owner of the Log, which ends in its own order. DESIGN.md has the table.
 type machine struct {
-	replica   *replica
-	opened    Index
-	followers *followers  // told when a replica is sent to one of them
-	intake    *intake     // told when one is installed
-	unsent    func(error) // told why one cannot be sent
+	replica *replica
+	group   *group
+	opened  Index
 }
 
 var _ statemachine.IOnDiskStateMachine = (*machine)(nil)
@@ -73,40 +70,34 @@ func (m *machine) PrepareSnapshot() (any, error) {
 	if err != nil {
 		return err, nil //nolint:nilerr // it is the view
 	}
-	m.followers.sending(Index(m.replica.store.applied.Load()))
+	m.group.followers.sending(v.index)
 	return v, nil
 }
 
-// SaveSnapshot implements statemachine.IOnDiskStateMachine. A replica that cannot be read as a
-// whole is not sent; what can be read is served all the same.
-func (m *machine) SaveSnapshot(view any, w io.Writer, stop <-chan struct{}) error {
-	err, failed := view.(error)
-	if v, ok := view.(*snapshotView); ok && !failed {
-		err = m.replica.saveSnapshot(v, w, stop)
-		m.followers.sent()
-	}
-	for _, known := range []error{statemachine.ErrSnapshotStopped, statemachine.ErrSnapshotStreaming} {
-		if errors.Is(err, known) {
-			return known
-		}
-	}
-	if err != nil {
-		m.unsent(err)
+// SaveSnapshot implements statemachine.IOnDiskStateMachine. It writes only a reference to the view,
+// which a replicaLink transfers before it passes the reference on.
+func (m *machine) SaveSnapshot(view any, w io.Writer, _ <-chan struct{}) error {
+	v, ok := view.(*snapshotView)
+	if !ok {
+		err, _ := view.(error)
+		m.group.cannotSend(err)
 		return statemachine.ErrSnapshotAborted
 	}
-	return nil
+	m.group.views.add(v)
+	return writeReference(w, v.index) // dragonboat buffers it
 }
 
 // RecoverFromSnapshot implements statemachine.IOnDiskStateMachine. After a failure it keeps
 // dragonboat waiting until the Log closes: the entries that follow the snapshot cannot be applied
 // without it.
 func (m *machine) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
-	m.intake.begin()
-	defer m.intake.end()
+	m.group.intake.begin()
+	defer m.group.intake.end()
 	if err := m.replica.restoreSnapshot(r, stop); err != nil {
 		<-stop
 		return statemachine.ErrSnapshotStopped
 	}
+	m.group.incoming.sweep(Index(m.replica.store.applied.Load()))
 	return nil
 }
 

@@ -27,6 +27,9 @@ type metrics struct {
 	full        prometheus.Gauge
 	received    prometheus.Counter
 	unsent      prometheus.Counter
+
+	receivedBytes prometheus.Counter
+	missingBytes  prometheus.Gauge
 }
 
 // newMetrics makes the metrics and registers them with r unless it is nil.
@@ -61,6 +64,9 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 		full:        gauge("disk_full", "1 while writes are refused because the disk is nearly full."),
 		received:    counter("replicas_received_total", "Whole replicas received from another node, because its log no longer had what was missing here."),
 		unsent:      counter("replicas_unsent_total", "Whole replicas that could not be sent to another node because of damage here."),
+
+		receivedBytes: counter("replica_received_bytes_total", "Bytes of whole replicas received from other nodes."),
+		missingBytes:  gauge("replica_missing_bytes", "Bytes that this node still lacks of the replicas that it is receiving."),
 	}
 	if r == nil {
 		return m, nil
@@ -70,7 +76,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	for _, c := range []prometheus.Collector{
 		m.proposals, m.refused, m.entries, m.batches, m.proposed, m.written, m.spooled, m.commit, m.apply, m.checkpoints, m.syncErrors,
 		m.deleted, m.freed,
-		m.refusedFull, m.postponed, m.free, m.full, m.received, m.unsent,
+		m.refusedFull, m.postponed, m.free, m.full, m.received, m.unsent, m.receivedBytes, m.missingBytes,
 	} {
 		errs = append(errs, r.Register(c))
 	}

@@ -66,6 +66,7 @@ func (l *Log) open(ctx context.Context) error {
 		g.replica.spooler.replayed(Index(g.store.applied.Load()))
 	}
 	l.maintenance = startMaintenance(l)
+	l.opened.Store(true)
 	return nil
 }
 
@@ -133,6 +134,7 @@ func (l *Log) openStorage() (err error) {
 		return fmt.Errorf("register metrics: %w", err)
 	}
 	l.space = newSpace(o, l.metrics)
+	l.transfers = &transfers{options: o, metrics: l.metrics, groups: map[GroupID]*transferState{}}
 	l.failure = newFailure(l.fail)
 	for i, fold := range append([]Fold{o.Fold}, o.Others...) {
 		if err := l.openGroup(firstGroup+GroupID(i), fold); err != nil {

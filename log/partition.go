@@ -190,6 +190,9 @@ func (p *partition) appendAt(at *place, f frame) (fits bool, err error) {
 // write writes buf at the end of s, which has the frames from then on. A spool may have had the rest of
 // their bytes before.
 func (p *partition) write(s *segment, buf []byte, frames []frame) error {
+	if err := p.store.relieve(); err != nil {
+		return err
+	}
 	f, err := p.store.files.acquire(s)
 	if err != nil {
 		return err

@@ -249,6 +249,9 @@ func (l *Log) startRaft() (err error) {
 		opened[i], spoolers[i] = g.replica.checkpoint.Index, g.replica.spooler
 		need[g.id] = max(g.progress.last(), opened[i])
 	}
+	if o.Network != nil {
+		l.routeReplicas()
+	}
 	l.raftLog = &logGuard{dir: dir, node: o.Identity.Node, fs: newRaftFS(), spoolers: spoolers, need: need, peers: o.Network != nil}
 	l.host, err = startRaft(raftOptions{
 		dir:      dir,
@@ -260,7 +263,7 @@ func (l *Log) startRaft() (err error) {
 		guard:    l.raftLog,
 		create: func(id, _ uint64) statemachine.IOnDiskStateMachine {
 			g := l.groups[id-1]
-			return &machine{replica: g.replica, opened: opened[id-1], followers: &g.followers, intake: &g.intake, unsent: g.cannotSend}
+			return &machine{replica: g.replica, group: g, opened: opened[id-1]}
 		},
 		events: groupEvents{log: l},
 		failed: l.failure.done,

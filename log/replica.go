@@ -23,6 +23,10 @@ type replica struct {
 	clock    clock.Clock
 	wrote    func(bytes int64) // told what goes to segments; nil: nobody
 
+	// changing is held while entries are applied, a replica is installed or segments are trimmed.
+	changing sync.Mutex
+	trimmed  trimmed
+
 	checkpoint Checkpoint    // of the last apply
 	applying   atomic.Uint64 // the last index handed to apply
 	appender   *appender
@@ -94,7 +98,7 @@ func openReplica(group GroupID, s *store, fold Fold, fl *progressFile, f *failur
 	r.spooler = &spooler{fs: s.fs, dir: spools, limits: spoolLimitsOf(s.segmentBytes), packed: fold.Packed, failure: f, metrics: m}
 	r.drops = newDropQueue(s)
 	r.prefixes = newPrefixQueue(s, r.drops, m)
-	if err := errors.Join(r.drops.load(), r.loadGaps(), r.spooler.open()); err != nil {
+	if err := errors.Join(r.drops.load(), r.loadGaps(), r.spooler.open(), r.loadTrimmed()); err != nil {
 		return nil, errors.Join(err, fold.Close())
 	}
 	return r, nil
@@ -159,6 +163,8 @@ func (r *replica) apply(entries []committed) ([][]byte, error) {
 	if err := r.failure.err(); err != nil {
 		return nil, err
 	}
+	r.changing.Lock()
+	defer r.changing.Unlock()
 	r.busy.Store(true)
 	defer func() {
 		r.rested.Store(clock.Micros(r.clock))

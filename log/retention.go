@@ -212,6 +212,13 @@ func (g *group) removeFiles(r *ration) {
 	}
 }
 
+// hasFilesToRemove reports whether segments wait to be deleted.
+func (r *replica) hasFilesToRemove() bool {
+	r.drops.mu.Lock()
+	defer r.drops.mu.Unlock()
+	return len(r.drops.pending) > 0 || len(r.prefixes.due(r.progress.durable())) > 0
+}
+
 // findLeftovers queues the segments that the last run was to delete and did not.
 func (g *group) findLeftovers() {
 	cut, err := g.replica.cutPartitions()

@@ -44,7 +44,7 @@ func openRig(fs vfs.FS) (*rig, error) {
 		return nil, err
 	}
 	r.fold = newMapFold(fs, fs.PathJoin(rigDir, "state.json"))
-	r.store = newStore(fs, fs.PathJoin(rigDir, "segments"), 700, 3, r.fold)
+	r.store = newStore(fs, fs.PathJoin(rigDir, "segments"), 700, fileLimits{kept: 3, most: 100}, r.fold)
 	r.replica, err = openReplica(firstGroup, r.store, r.fold, r.progress, newFailure(func(err error) { r.failed = err }), m, clock.System{})
 	if err != nil {
 		return nil, errors.Join(err, r.progress.close())

@@ -14,7 +14,8 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 )
 
-// A snapshot streams a whole replica to a node that needs entries which the others have compacted:
+// A snapshot stream has a whole replica. Backups are restored from one. Between nodes Raft carries
+// only a reference (offer.go), but an earlier release may have left a stream in the Raft log:
 //
 //	| version u8 = 2 |
 //	for each partition with kept changes: | 1 u8 | table u32 | partition u16 | frame ... | 0 u32 |
@@ -27,6 +28,7 @@ const snapshotVersion = 2
 
 // snapshotView is a replica between two updates.
 type snapshotView struct {
+	index  Index
 	fold   any
 	ranges []partitionRange
 }
@@ -37,7 +39,7 @@ type partitionRange struct {
 	start, end Offset
 }
 
-// prepareSnapshot takes a view. Until saveSnapshot is done no segment is removed.
+// prepareSnapshot takes a view. No segment is removed until releaseSnapshot.
 func (r *replica) prepareSnapshot() (*snapshotView, error) {
 	if err := r.failure.err(); err != nil {
 		return nil, err
@@ -59,7 +61,7 @@ func (r *replica) viewNow() (*snapshotView, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare snapshot: %w", err)
 	}
-	return &snapshotView{fold: fold, ranges: ranges}, nil
+	return &snapshotView{index: Index(r.store.applied.Load()), fold: fold, ranges: ranges}, nil
 }
 
 // listRanges returns every partition that has a folder and kept changes, in order.
@@ -100,39 +102,10 @@ func listNumbers(fs vfs.FS, dir string, bits int) ([]uint64, error) {
 	return numbers, nil
 }
 
-// saveSnapshot streams v.
-func (r *replica) saveSnapshot(v *snapshotView, w io.Writer, stop <-chan struct{}) error {
+// releaseSnapshot ends what prepareSnapshot began.
+func (r *replica) releaseSnapshot(v *snapshotView) error {
 	defer r.drops.release()
-	if err := r.store.saveSegments(w, v.ranges, stop); err != nil {
-		return errors.Join(err, r.dropView(v))
-	}
-	return r.fold.Save(v.fold, w, stop)
-}
-
-func (s *store) saveSegments(w io.Writer, ranges []partitionRange, stop <-chan struct{}) error {
-	out := bufio.NewWriterSize(w, scanChunk)
-	if err := out.WriteByte(snapshotVersion); err != nil {
-		return err
-	}
-	for _, pr := range ranges {
-		if err := s.savePartition(out, pr, stop); err != nil {
-			return err
-		}
-	}
-	if err := out.WriteByte(0); err != nil {
-		return err
-	}
-	return out.Flush()
-}
-
-// dropView lets the Fold release a view that is not wanted any more, which only its Save can.
-func (r *replica) dropView(v *snapshotView) error {
-	stopped := make(chan struct{})
-	close(stopped)
-	if err := r.fold.Save(v.fold, io.Discard, stopped); err != nil && !errors.Is(err, statemachine.ErrSnapshotStopped) {
-		return err
-	}
-	return nil
+	return r.fold.Release(v.fold)
 }
 
 func (s *store) savePartition(out *bufio.Writer, pr partitionRange, stop <-chan struct{}) error {
@@ -178,125 +151,16 @@ func (r *reader) nextOf(generation uint64, end Offset) (frame, bool, error) {
 	return r.next(end)
 }
 
-// restoreSnapshot replaces everything by what r streams. The segments are exchanged first: should
-// the node stop before the Fold is, its old state finds the same changes in the new segments, and
-// dragonboat restores again. From then until the new state is durable a mark says why the state may
-// be empty.
-func (r *replica) restoreSnapshot(in io.Reader, stop <-chan struct{}) error {
-	if err := r.failure.err(); err != nil {
-		return err
-	}
-	err := r.restoreAll(bufio.NewReaderSize(in, scanChunk), stop)
-	if err != nil && !errors.Is(err, statemachine.ErrSnapshotStopped) {
-		r.failure.fail(fmt.Errorf("restore snapshot: %w", err))
-	}
-	return err
-}
-
-func (r *replica) restoreAll(in *bufio.Reader, stop <-chan struct{}) error {
-	r.drops.hold() // what is deleted by its name must not be another file by then
-	defer r.drops.release()
-	fresh := r.store.dir + restoreSuffix
-	if err := r.store.receive(in, fresh, stop); err != nil {
-		return err
-	}
-	if err := r.store.shut(); err != nil {
-		return err
-	}
-	if err := r.store.beginInstall(); err != nil {
-		return err
-	}
-	if err := r.store.exchange(fresh); err != nil {
-		return err
-	}
-	c, err := r.fold.Restore(in, stop)
-	if err != nil {
-		return err
-	}
-	if least := r.progress.durable(); c.Index < least {
-		return fmt.Errorf("the snapshot is of index %d, the state had %d before", c.Index, least)
-	}
-	r.metrics.received.Inc() // before anybody reads what has come
-	if err := errors.Join(r.loadGaps(), r.store.endInstall()); err != nil {
-		return err
-	}
-	r.required.Store(0)
-	r.checkpoint = c
-	r.applying.Store(uint64(c.Index))
-	r.appender = newAppender(r.store)
-	if err := r.store.reopen(); err != nil {
-		return err
-	}
-	r.store.applied.Store(uint64(c.Index))
-	cut, err := r.cutPartitions()
-	if err != nil {
-		return err
-	}
-	r.prefixes.add(cut)
-	r.store.wakeAll()
-	r.restored.Add(1)
-	return r.progress.setApplied(c.Index)
-}
-
-// Folders beside segments/ while a snapshot takes its place.
-const (
-	restoreSuffix = ".restore"
-	oldSuffix     = ".old"
-	installSuffix = ".taking" // a file: the mark of a snapshot being installed
-)
-
-// installText is what the mark holds.
-const installText = "kalam taking 1\n"
-
-// beginInstall durably marks that a snapshot is about to replace the state.
-func (s *store) beginInstall() error {
-	if err := replaceFile(s.fs, s.dir+installSuffix, []byte(installText)); err != nil {
-		return fmt.Errorf("mark the snapshot being installed: %w", err)
-	}
-	return nil
-}
-
-// endInstall durably removes the mark. From then on a state that is older than the progress file
-// says is damage.
-func (s *store) endInstall() error {
-	err := s.fs.Remove(s.dir + installSuffix)
-	if oserror.IsNotExist(err) {
-		return nil
-	}
-	if err == nil {
-		err = syncDir(s.fs, s.fs.PathDir(s.dir))
-	}
-	if err != nil {
-		return fmt.Errorf("remove the mark of a snapshot: %w", err)
-	}
-	return nil
-}
-
-// installing reports whether the mark is there.
-func (s *store) installing() (bool, error) {
-	data, err := readFile(s.fs, s.dir+installSuffix)
-	if oserror.IsNotExist(err) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("read the mark of a snapshot: %w", err)
-	}
-	if string(data) != installText {
-		return false, &CorruptionError{Path: s.dir + installSuffix, Err: errors.New("mark of an unknown format")}
-	}
-	return true, nil
-}
-
 // receive writes the partitions of a snapshot to segments under dir, durably.
 func (s *store) receive(in *bufio.Reader, dir string, stop <-chan struct{}) error {
 	version, err := in.ReadByte()
 	if err != nil || version != snapshotVersion {
 		return fmt.Errorf("read snapshot: version %d is not known: %w", version, err)
 	}
-	if err := s.fs.RemoveAll(dir); err != nil && !oserror.IsNotExist(err) {
+	if err := removeAll(s.fs, dir); err != nil {
 		return err
 	}
-	target := newStore(s.fs, dir, s.segmentBytes, s.files.max, noBounds{})
+	target := s.sibling(dir)
 	defer target.files.close()
 	if err := s.fs.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -323,6 +187,11 @@ func (s *store) receive(in *bufio.Reader, dir string, stop <-chan struct{}) erro
 	}
 }
 
+// sibling returns a store like s for a folder that is being filled.
+func (s *store) sibling(dir string) *store {
+	return newStore(s.fs, dir, s.segmentBytes, fileLimits{kept: 1, most: min(s.files.most, 16)}, noBounds{})
+}
+
 // noBounds is the bounds of a store that has yet to be filled.
 type noBounds struct{}
 
@@ -334,12 +203,17 @@ func (noBounds) Unpack(Partition, []byte) ([][]byte, error) {
 	return nil, errors.New("a store that is being filled is not read")
 }
 
-func (s *store) receivePartition(in *bufio.Reader) error {
+func readPartitionID(in io.Reader) (Partition, error) {
 	var head [6]byte
-	if _, err := io.ReadFull(in, head[:]); err != nil {
+	_, err := io.ReadFull(in, head[:])
+	return Partition{Table: TableID(binary.LittleEndian.Uint32(head[:])), ID: PartitionID(binary.LittleEndian.Uint16(head[4:]))}, err
+}
+
+func (s *store) receivePartition(in *bufio.Reader) error {
+	id, err := readPartitionID(in)
+	if err != nil {
 		return err
 	}
-	id := Partition{Table: TableID(binary.LittleEndian.Uint32(head[:])), ID: PartitionID(binary.LittleEndian.Uint16(head[4:]))}
 	p, err := s.partition(id)
 	if err == nil {
 		err = p.load()
@@ -347,16 +221,23 @@ func (s *store) receivePartition(in *bufio.Reader) error {
 	if err != nil {
 		return err
 	}
-	for {
+	return p.receive(in, p.last() == nil)
+}
+
+var errOtherFrames = fmt.Errorf("%w: it does not follow the one before", errFrame)
+
+// receive appends the frames of a stream. If they are the first, they may begin at any offset.
+func (p *partition) receive(in *bufio.Reader, first bool) error {
+	for ; ; first = false {
 		f, ok, err := receiveFrame(in, p.seed)
 		if err != nil || !ok {
 			return err
 		}
-		if p.last() == nil {
+		if first {
 			p.next = f.base
 		}
 		if f.base != p.next {
-			return fmt.Errorf("%w: offset %d follows %d", errFrame, f.base, p.next)
+			return fmt.Errorf("%w: offset %d instead of %d", errOtherFrames, f.base, p.next)
 		}
 		if err := p.append(f.raw, []frame{f}); err != nil {
 			return err
@@ -383,91 +264,4 @@ func receiveFrame(in *bufio.Reader, seed uint32) (frame, bool, error) {
 	}
 	f, err := decodeFrame(buf, seed)
 	return f, err == nil, err
-}
-
-// shut keeps readers away from the files until reopen. It makes every partition that has files
-// known before, so that Start and End go on answering.
-func (s *store) shut() error {
-	ids, err := s.listPartitions()
-	if err != nil {
-		return err
-	}
-	for _, id := range ids {
-		// the state may be the rest of one that was being replaced before, and know nothing
-		_, _ = s.partition(id)
-	}
-	s.replacing.close()
-	return nil
-}
-
-// exchange replaces the segments by those in fresh.
-func (s *store) exchange(fresh string) error {
-	s.syncMu.Lock() // a checkpoint may be syncing what goes away
-	defer s.syncMu.Unlock()
-	old := s.dir + oldSuffix
-	if err := s.fs.RemoveAll(old); err != nil && !oserror.IsNotExist(err) {
-		return err
-	}
-	s.unsynced.Lock()
-	clear(s.unsynced.segments)
-	clear(s.unsynced.dirs)
-	s.unsynced.Unlock()
-	for _, move := range [][2]string{{s.dir, old}, {fresh, s.dir}} {
-		if err := s.fs.Rename(move[0], move[1]); err != nil {
-			return fmt.Errorf("exchange segments: %w", err)
-		}
-	}
-	if err := syncDir(s.fs, s.fs.PathDir(s.dir)); err != nil {
-		return fmt.Errorf("exchange segments: %w", err)
-	}
-	return s.fs.RemoveAll(old)
-}
-
-// prepareSegments makes the folder of segments, and puts right what an exchange left unfinished.
-func prepareSegments(fs vfs.FS, dir string) error {
-	if err := finishExchange(fs, dir); err != nil {
-		return fmt.Errorf("finish exchange of segments: %w", err)
-	}
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("make segment folder: %w", err)
-	}
-	if err := syncDir(fs, fs.PathDir(dir)); err != nil {
-		return fmt.Errorf("sync data directory: %w", err)
-	}
-	return nil
-}
-
-// finishExchange puts back what an exchange had moved away when the node stopped, and removes what
-// it left over.
-func finishExchange(fs vfs.FS, dir string) error {
-	_, err := fs.Stat(dir)
-	if oserror.IsNotExist(err) {
-		if _, err := fs.Stat(dir + oldSuffix); err == nil {
-			return fs.Rename(dir+oldSuffix, dir)
-		}
-		return nil // nothing was moved: the directory is new
-	}
-	if err != nil {
-		return err
-	}
-	for _, left := range []string{dir + oldSuffix, dir + restoreSuffix} {
-		if err := fs.RemoveAll(left); err != nil && !oserror.IsNotExist(err) {
-			return err
-		}
-	}
-	return nil
-}
-
-// reopen reads the bounds of the new segments and lets readers in.
-func (s *store) reopen() error { return s.replacing.openAfter(s.reopenAll) }
-
-func (s *store) reopenAll() error {
-	for _, p := range s.loadedPartitions() {
-		start, end, err := s.readBounds(p.id)
-		if err != nil {
-			return err
-		}
-		p.reopen(start, end)
-	}
-	return nil
 }

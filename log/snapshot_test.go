@@ -1,8 +1,10 @@
 package log
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
+	"io"
 	"math/rand/v2"
 	"testing"
 
@@ -12,6 +14,23 @@ import (
 
 	"kalamlog.dev/kalam/internal/seed"
 )
+
+// saveSnapshot writes v as the stream that earlier releases sent through Raft.
+func (r *replica) saveSnapshot(v *snapshotView, w io.Writer, stop <-chan struct{}) error {
+	defer r.releaseSnapshot(v)
+	var runs, fold bytes.Buffer
+	out := bufio.NewWriter(&runs)
+	for _, pr := range v.ranges {
+		if err := r.store.savePartition(out, pr, stop); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(out.Flush(), r.fold.Save(v.fold, &fold, stop)); err != nil {
+		return err
+	}
+	_, err := io.Copy(w, SnapshotStream(&runs, &fold))
+	return err
+}
 
 // snapshotOf returns the snapshot of a replica that has applied all of s.
 func snapshotOf(t *testing.T, s *script) []byte {

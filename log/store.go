@@ -31,7 +31,8 @@ type store struct {
 		segments map[*segment]struct{}
 		dirs     map[string]struct{}
 	}
-	syncMu sync.Mutex // one sync at a time: a second must not return before the first is done
+	syncMu  sync.Mutex // one sync at a time: a second must not return before the first is done
+	syncErr error      // guarded by syncMu: a sync after a failed one would prove nothing
 }
 
 // bounds is what the store asks the Fold: where partitions begin and end in its state, and what a
@@ -53,9 +54,9 @@ type table struct {
 	parts map[PartitionID]*partition
 }
 
-func newStore(fs vfs.FS, dir string, segmentBytes int64, openFiles int, b bounds) *store {
+func newStore(fs vfs.FS, dir string, segmentBytes int64, limits fileLimits, b bounds) *store {
 	s := &store{
-		fs: fs, dir: dir, segmentBytes: segmentBytes, files: newFileCache(fs, openFiles),
+		fs: fs, dir: dir, segmentBytes: segmentBytes, files: newFileCache(fs, limits),
 		bounds: b, tables: make(map[TableID]*table),
 	}
 	s.unsynced.segments = make(map[*segment]struct{})
@@ -65,6 +66,10 @@ func newStore(fs vfs.FS, dir string, segmentBytes int64, openFiles int, b bounds
 
 func (s *store) tableDir(t TableID) string {
 	return s.fs.PathJoin(s.dir, strconv.FormatUint(uint64(t), 10))
+}
+
+func (s *store) partitionDir(id Partition) string {
+	return s.fs.PathJoin(s.tableDir(id.Table), strconv.FormatUint(uint64(id.ID), 10))
 }
 
 func (s *store) table(id TableID) *table {
@@ -112,7 +117,7 @@ func (s *store) partition(id Partition) (*partition, error) {
 	}
 	p = &partition{
 		store: s, table: t, id: id, seed: partitionSeed(id),
-		dir: s.fs.PathJoin(s.tableDir(id.Table), strconv.FormatUint(uint64(id.ID), 10)),
+		dir: s.partitionDir(id),
 	}
 	p.start.Store(&start)
 	p.end.Store(uint64(end))
@@ -184,6 +189,21 @@ func (s *store) markDirty(seg *segment) {
 func (s *store) sync() error {
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
+	if s.syncErr == nil {
+		s.syncErr = s.syncLocked()
+	}
+	return s.syncErr
+}
+
+// relieve syncs the segments if too many are open. Only then can their files be closed.
+func (s *store) relieve() error {
+	if !s.files.crowded() {
+		return nil
+	}
+	return s.sync()
+}
+
+func (s *store) syncLocked() error {
 	files, dirs, err := s.takeUnsynced()
 	if err != nil {
 		return err

@@ -165,6 +165,7 @@ func TestSnapshotOverrun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer l.m.Release(view)
 	rows := l.view()
 	write()
 	if err := l.m.Save(view, io.Discard, nil); !errors.Is(err, statemachine.ErrSnapshotAborted) {

@@ -29,7 +29,7 @@ const (
 	maxBlockBytes = 1 << 30   // more is damage
 )
 
-// Prepare implements log.Fold. What it returns is a *groupView, which Save closes.
+// Prepare implements log.Fold. What it returns is a *groupView, which Release closes.
 func (m *groupState) Prepare() (any, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -44,9 +44,6 @@ func (m *groupState) Save(view any, w io.Writer, stop <-chan struct{}) error {
 		return fmt.Errorf("save snapshot: a view of type %T", view)
 	}
 	err := v.save(w, stop)
-	if closing := v.snapshot.Close(); err == nil {
-		err = closing
-	}
 	switch {
 	case err == nil || errors.Is(err, statemachine.ErrSnapshotStopped):
 		return err
@@ -55,6 +52,15 @@ func (m *groupState) Save(view any, w io.Writer, stop <-chan struct{}) error {
 		return fmt.Errorf("save snapshot: %w: %w", statemachine.ErrSnapshotAborted, err)
 	}
 	return fmt.Errorf("save snapshot: %w", err)
+}
+
+// Release implements log.Fold.
+func (m *groupState) Release(view any) error {
+	v, ok := view.(*groupView)
+	if !ok {
+		return fmt.Errorf("release snapshot: a view of type %T", view)
+	}
+	return v.snapshot.Close()
 }
 
 // Save streams the state of a group as Restore reads it. It may be repeated: the bytes are the

@@ -64,6 +64,7 @@ func (l *ledger) snapshot() []byte {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+	defer l.m.Release(view)
 	var out bytes.Buffer
 	if err := l.m.Save(view, &out, nil); err != nil {
 		l.t.Fatal(err)
@@ -158,6 +159,7 @@ func TestSnapshotStops(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer l.m.Release(view)
 	if err := l.m.Save(view, io.Discard, stop); !errors.Is(err, statemachine.ErrSnapshotStopped) {
 		t.Errorf("Save: %v", err)
 	}

@@ -63,6 +63,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		Identity:     p.identity,
 		SegmentBytes: int64(settings.Storage.SegmentBytes),
 		MinFreeBytes: uint64(settings.Limits.MinFree),
+		StoredBytes:  storedBytes(settings.Server.Data, m),
 	}
 	if p.net != nil {
 		o.Network, o.PeersFull = p.net, p.full.Load

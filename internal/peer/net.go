@@ -38,6 +38,7 @@ type Net struct {
 	mux     cmux.CMux
 	server  *http.Server
 	handler atomic.Pointer[http.Handler]
+	routes  sync.Map                 // http.Handler by path
 	raft    atomic.Pointer[receiver] // nil: Raft is not running
 	cluster atomic.Pointer[string]   // id of the cluster, once it is known
 	owned   sync.WaitGroup
@@ -121,7 +122,7 @@ func verifiedChains(c net.Conn) [][]*x509.Certificate {
 }
 
 func (n *Net) serveHTTP(w http.ResponseWriter, r *http.Request) {
-	h := n.handler.Load()
+	h := n.handlerOf(r.URL.Path)
 	if h == nil {
 		http.Error(w, "the node is starting", http.StatusServiceUnavailable)
 		return
