@@ -72,7 +72,7 @@ func (s *Server) ownRoutes() []route {
 
 		{http.MethodGet, "/v1/cluster", identity.Monitor | identity.Admin, s.clusterStatus, nil},
 		{http.MethodPost, "/v1/cluster/:change", identity.Admin, s.byNewestRights(identity.Admin, s.changeCluster), nil},
-		{http.MethodPost, "/v1/backup", identity.Admin, s.beginBackup, nil},
+		{http.MethodPost, "/v1/backup", identity.Admin, s.beginBackup, []string{"stale"}},
 		{http.MethodGet, "/v1/backup/:id", identity.Admin, s.describeBackup, nil},
 		{http.MethodDelete, "/v1/backup/:id", identity.Admin, s.endBackup, nil},
 		{http.MethodGet, "/v1/backup/:id/*", identity.Admin, s.backupPart, nil},

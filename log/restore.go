@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -19,6 +20,10 @@ const (
 	restoreText = "kalam restore 1\n"
 )
 
+// LostAndFound is the directory that a new ext4 file system has. A directory that contains nothing
+// else counts as empty.
+const LostAndFound = "lost+found"
+
 // PrepareRestore makes dir ready for a restore. dir may be missing, empty or left over from an
 // interrupted restore, whose files are removed. Any other directory is refused. Until FinishRestore
 // only BeginRestore opens dir.
@@ -30,6 +35,7 @@ func PrepareRestore(dir string) error {
 	if err != nil {
 		return fmt.Errorf("read data directory: %w", err)
 	}
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.Name() == LostAndFound })
 	restoring, err := isRestoring(dir)
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 )
 
 // TrailerSum is the HTTP trailer with the SHA-256 of a part, hexadecimal.
@@ -28,6 +29,7 @@ type Client struct {
 	HTTP     *http.Client // required
 	Out      io.Writer    // required: what happens, for humans
 	Progress *Progress    // nil: none
+	Stale    bool         // accept a backup of a node that has no majority
 }
 
 // Fetch makes a backup in dir. If dir has one that was cut off, Fetch goes on with it. If the
@@ -87,7 +89,7 @@ func (c *Client) prepare(dir string) (*journal, error) {
 		return nil, fmt.Errorf("read backup directory: %w", err)
 	}
 	for _, e := range entries {
-		if e.Name() != journalFile && e.Name() != journalFile+unfinished {
+		if e.Name() != log.LostAndFound && e.Name() != journalFile && e.Name() != journalFile+unfinished {
 			return nil, fmt.Errorf("%s is not empty, and what is in it is no backup", dir)
 		}
 	}
@@ -96,7 +98,10 @@ func (c *Client) prepare(dir string) (*journal, error) {
 
 // begin asks for the backup that had speaks of, or for a new one.
 func (c *Client) begin(ctx context.Context, had *journal) (wire.Backup, error) {
-	if had != nil {
+	if had != nil && had.about.Stale && !c.Stale {
+		fmt.Fprintln(c.Out, "the unfinished backup is stale; starting over")
+		c.release(ctx, had.about.ID)
+	} else if had != nil {
 		b, err := c.ask(ctx, http.MethodGet, "/v1/backup/"+had.about.ID)
 		if err == nil {
 			fmt.Fprintf(c.Out, "going on with the backup at position %s: %d of %d parts are here\n", b.Position, len(had.whole), len(b.Parts))
@@ -107,7 +112,11 @@ func (c *Client) begin(ctx context.Context, had *journal) (wire.Backup, error) {
 		}
 		fmt.Fprintf(c.Out, "the server does not keep the backup at position %s any more: %s; starting over\n", had.about.Position, problem.As(err).Message)
 	}
-	b, err := c.ask(ctx, http.MethodPost, "/v1/backup")
+	path := "/v1/backup"
+	if c.Stale {
+		path += "?stale=true"
+	}
+	b, err := c.ask(ctx, http.MethodPost, path)
 	if err == nil {
 		fmt.Fprintf(c.Out, "backup of cluster %s at position %s: %d parts\n", b.Cluster, b.Position, len(b.Parts))
 	}
@@ -134,6 +143,9 @@ func reusable(had *journal, about wire.Backup) map[string]wire.BackupPart {
 // clean removes the files that are no whole parts.
 func clean(dir string, whole map[string]wire.BackupPart) error {
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if path == filepath.Join(dir, log.LostAndFound) {
+			return fs.SkipDir
+		}
 		if err != nil || d.IsDir() {
 			return err
 		}

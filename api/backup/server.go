@@ -85,20 +85,41 @@ func (b *Server) Close() error {
 	return errors.Join(errs...)
 }
 
-// Begin starts a backup of what is applied now.
-func (b *Server) Begin(ctx context.Context) (wire.Backup, error) {
+// Begin starts a backup of everything that any node has acknowledged before the call. If no
+// majority answers, the error is Timeout, unless allowStale is set: then the backup has what this
+// node has applied, and is marked as stale.
+func (b *Server) Begin(ctx context.Context, allowStale bool) (wire.Backup, error) {
 	if err := b.room(); err != nil {
+		return wire.Backup{}, err
+	}
+	requested := clock.Micros(b.o.Clock)
+	stale, err := b.catchUp(ctx, allowStale)
+	if err != nil {
 		return wire.Backup{}, err
 	}
 	s, err := newSession(ctx, &b.o, uuid.NewString())
 	if err != nil {
 		return wire.Backup{}, err
 	}
+	s.about.Created, s.about.Stale = requested, stale
 	if err := b.keep(s); err != nil {
 		return wire.Backup{}, errors.Join(err, s.end())
 	}
-	b.o.Logger.Info("backup begun", "id", s.about.ID, "position", s.about.Position, "parts", len(s.about.Parts))
+	b.o.Logger.Info("backup begun", "id", s.about.ID, "position", s.about.Position, "parts", len(s.about.Parts), "stale", stale)
 	return s.about, nil
+}
+
+func (b *Server) catchUp(ctx context.Context, allowStale bool) (stale bool, err error) {
+	err = b.o.Log.NewCatchUp().Wait(ctx)
+	switch {
+	case !problem.Is(err, problem.Timeout):
+		return false, err
+	case allowStale:
+		return true, nil
+	}
+	return false, problem.New(problem.Timeout,
+		"this node cannot catch up with a majority, so its backup could lack acknowledged writes").
+		WithHint("ask another node, or accept that with --stale (stale=true)").Because(err)
 }
 
 // room refuses one backup too many.

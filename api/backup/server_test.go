@@ -67,7 +67,7 @@ func newServerOver(t *testing.T, dir string, c *clock.Manual, idle time.Duration
 
 func mustBegin(t *testing.T, k *Server) string {
 	t.Helper()
-	b, err := k.Begin(t.Context())
+	b, err := k.Begin(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func held(t *testing.T, store *objstore.Dir) bool {
 
 func TestPartsAreTheSameEachTime(t *testing.T) {
 	k, _ := newTestServer(t, clock.NewManual(time.Time{}), time.Hour)
-	b, err := k.Begin(t.Context())
+	b, err := k.Begin(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,13 +169,13 @@ func TestBackupsAreBounded(t *testing.T) {
 	for range maxOpen {
 		mustBegin(t, k)
 	}
-	if _, err := k.Begin(t.Context()); !problem.Is(err, problem.Overloaded) {
+	if _, err := k.Begin(t.Context(), false); !problem.Is(err, problem.Overloaded) {
 		t.Errorf("one too many: %v", err)
 	}
 	if err := k.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := k.Begin(t.Context()); !problem.Is(err, problem.ShuttingDown) {
+	if _, err := k.Begin(t.Context(), false); !problem.Is(err, problem.ShuttingDown) {
 		t.Errorf("after Close: %v", err)
 	}
 }

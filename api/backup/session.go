@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -63,7 +62,7 @@ func newSession(ctx context.Context, o *Options, id string) (*session, error) {
 	s := &session{
 		options: o, runs: map[string]log.Run{}, states: map[string]log.GroupID{}, files: map[string]manifest.File{}, used: o.Clock.Now(), ended: make(chan struct{}),
 		about: wire.Backup{
-			ID: id, Cluster: o.Cluster, Node: uint64(o.Node), Version: o.Version, Created: clock.Micros(o.Clock),
+			ID: id, Cluster: o.Cluster, Node: uint64(o.Node), Version: o.Version,
 		},
 	}
 	for _, l := range o.Log.Leaders() {

@@ -172,6 +172,8 @@ type Backup struct {
 	Term     uint64       `json:"term"`             // Raft's, the highest of the groups
 	Created  int64        `json:"created"`          // microseconds
 	Parts    []BackupPart `json:"parts"`
+	// Stale means that the node had no majority, so the backup may lack acknowledged writes.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // BackupPart is a file of a backup.

@@ -2,10 +2,12 @@ package main
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"kalamlog.dev/kalam/api/backup"
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/clock"
 )
 
@@ -16,11 +18,15 @@ func backupCommand() *cobra.Command {
 		Long: `Copies the log, the state and the Parquet files of a running server into DIR, all as they are at
 one position. Writes go on meanwhile. If the command is interrupted, run it again: it continues
 where it was. DIR is complete when it has a backup.json. "kalam restore" makes a data directory
-from it.`,
+from it.
+
+The backup has every write that was acknowledged before it was begun. A node that cannot reach a
+majority refuses, unless --stale is given.`,
 		Args: cobra.ExactArgs(1),
 		RunE: runBackup,
 	}
 	addServerFlags(cmd)
+	cmd.Flags().Bool("stale", false, "if the node has no majority, copy what it has, which may lack acknowledged writes")
 	cmd.AddCommand(&cobra.Command{
 		Use:   "verify DIR",
 		Short: "Check every file of a backup against its checksum",
@@ -42,12 +48,16 @@ func runBackup(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	client := &backup.Client{URL: server.URL, HTTP: server.HTTP, Out: cmd.ErrOrStderr(), Progress: progress(cmd)}
+	if client.Stale, err = cmd.Flags().GetBool("stale"); err != nil {
+		return err
+	}
 	b, err := client.Fetch(ctx, args[0])
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "The backup has the hashes of passwords and the keys that sign tokens: keep it as safe as the server.")
 	fmt.Fprintf(cmd.OutOrStdout(), "backup of cluster %s at position %s: %d parts in %s\n", b.Cluster, b.Position, len(b.Parts), args[0])
+	printAge(cmd, b)
 	return nil
 }
 
@@ -59,5 +69,16 @@ func runBackupVerify(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "the backup of cluster %s at position %s is whole: %d parts\n", b.Cluster, b.Position, len(b.Parts))
+	printAge(cmd, b)
 	return nil
+}
+
+// printAge says which writes a backup has.
+func printAge(cmd *cobra.Command, b wire.Backup) {
+	begun := time.UnixMicro(b.Created).UTC().Format(time.RFC3339)
+	if b.Stale {
+		fmt.Fprintf(cmd.OutOrStdout(), "STALE: node %d had no majority at %s, so acknowledged writes may be missing\n", b.Node, begun)
+		return
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "The backup was begun at %s.\n", begun)
 }

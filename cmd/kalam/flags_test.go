@@ -32,6 +32,7 @@ func TestFlags(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "backup")
 	cases := map[string]flagCase{
 		"kalam backup --url":          {[]string{"backup", backup, "--url", s.url}, "backup of cluster"},
+		"kalam backup --stale":        {[]string{"backup", backup + "3", "--url", s.url, "--stale"}, "backup of cluster"},
 		"kalam sql --url":             {sqlArgs(s, `SELECT 41 + 1`), "42"},
 		"kalam sql --user":            {[]string{"sql", "--url", s.as("ann:x"), "--user", "eve", "-c", "SELECT 1"}, "the password is wrong"},
 		"kalam backup --user":         {[]string{"backup", backup + "2", "--url", s.as("ann:x"), "--user", "eve"}, "the password is wrong"},
