@@ -41,7 +41,8 @@ type Options struct {
 	Logger *slog.Logger
 
 	// Now tells the time of what is written, of now() in defaults too, and when something is due.
-	// The default is time.Now.
+	// The default is time.Now. On a single node it may jump any distance, unless Settings has
+	// server.max_clock_jump. The nodes of a cluster use the time of their majority.
 	Now func() time.Time
 
 	// FileCommand is a command that turns a Parquet or Arrow file into NDJSON: it gets the file as
@@ -57,7 +58,7 @@ type Options struct {
 
 // parts returns what the server is made of. The error joins everything that is wrong.
 func (o *Options) parts() (server.Options, error) {
-	c, err := config.Load(config.Sources{File: o.ConfigFile, Flags: o.settings()})
+	c, err := config.Load(config.Sources{File: o.ConfigFile, Flags: o.settings(), Memory: config.AvailableMemory()})
 	strategies, refused := o.registry(c.Sharding)
 	if err := errors.Join(err, refused); err != nil {
 		return server.Options{}, fmt.Errorf("the configuration cannot be used:\n%w", err)
@@ -82,6 +83,9 @@ func (o *Options) parts() (server.Options, error) {
 // not be reachable from other machines either, unless a setting allows that.
 func (o *Options) settings() map[string]any {
 	values := make(map[string]any)
+	if o.Now != nil {
+		values["server.max_clock_jump"] = "0"
+	}
 	for name, value := range o.Settings {
 		values[name] = value
 	}

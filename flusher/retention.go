@@ -277,7 +277,8 @@ func (r *retention) byAge(logs []*partitionLog, age time.Duration) error {
 			}
 			continue
 		}
-		if first > oldest-age.Microseconds()/10 {
+		// A change from the future may be old: the log knows whether its time was reset.
+		if first > oldest-age.Microseconds()/10 && first <= r.now() {
 			continue
 		}
 		to, _, err := r.flusher.options.Log.OffsetAtTime(l.id, oldest)

@@ -19,6 +19,7 @@ import (
 // Fixed integers are little-endian. Raft storage checksums entries, so there is no checksum here.
 const (
 	entryVersion = 1
+	resetVersion = 3                             // the same layout; it may take the time back, see timereset.go
 	entryHead    = 1 + 8 + binary.MaxVarintLen64 // at most, before the batches
 )
 
@@ -27,6 +28,7 @@ var errEntry = errors.New("malformed entry")
 // entry is a decoded Raft entry. Its batches alias the input.
 type entry struct {
 	timestamp int64
+	reset     bool
 	batches   [][]byte
 }
 
@@ -62,7 +64,7 @@ func decodeEntry(data []byte, e *entry) error {
 	if len(data) < 9 {
 		return fmt.Errorf("%w: %d bytes", errEntry, len(data))
 	}
-	if data[0] != entryVersion {
+	if e.reset = data[0] == resetVersion; data[0] != entryVersion && !e.reset {
 		return fmt.Errorf("%w: version %d is not known, was it written by a newer release?", errEntry, data[0])
 	}
 	e.timestamp = int64(binary.LittleEndian.Uint64(data[1:]))

@@ -82,7 +82,8 @@ type EntryMeta struct {
 	Index Index
 	Batch int // the batch's place within the entry: with Index, a transaction id
 
-	// microseconds UTC, fixed by the proposer, never before that of an earlier entry
+	// microseconds UTC, fixed by the proposer, never before that of an earlier entry since the
+	// last Log.ResetTime
 	Timestamp int64
 }
 
@@ -117,4 +118,5 @@ type Start struct {
 type Checkpoint struct {
 	Index     Index
 	Timestamp int64 // of the last entry
+	Resets    TimeResets
 }

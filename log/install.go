@@ -94,7 +94,7 @@ func (r *replica) install(fresh string, state io.Reader, stop <-chan struct{}) e
 // adopt lets readers and the appender go on from a state that was installed.
 func (r *replica) adopt(c Checkpoint) error {
 	r.required.Store(0)
-	r.checkpoint = c
+	r.setCheckpoint(c)
 	r.applying.Store(uint64(c.Index))
 	r.appender = newAppender(r.store)
 	if err := r.store.reopen(); err != nil {

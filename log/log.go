@@ -283,7 +283,8 @@ func (l *Log) OffsetAtTime(p Partition, micros int64) (Offset, int64, error) {
 		return 0, 0, err
 	}
 	end := Offset(part.end.Load())
-	return part.first(end, func(_ Index, timestamp int64) bool { return timestamp < micros })
+	resets := l.resetsOf(p)
+	return part.first(end, func(i Index, at int64) bool { return resets.corrected(i, at) < micros })
 }
 
 // Drop removes the segments of a dropped table. The entry of the table's group that drops it must

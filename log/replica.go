@@ -27,8 +27,9 @@ type replica struct {
 	changing sync.Mutex
 	trimmed  trimmed
 
-	checkpoint Checkpoint    // of the last apply
-	applying   atomic.Uint64 // the last index handed to apply
+	checkpoint Checkpoint                 // of the last apply
+	latest     atomic.Pointer[Checkpoint] // checkpoint for other goroutines; never behind the state
+	applying   atomic.Uint64              // the last index handed to apply
 	appender   *appender
 	spooler    *spooler
 	entry      entry
@@ -89,7 +90,7 @@ func openReplica(group GroupID, s *store, fold Fold, fl *progressFile, f *failur
 	if err := r.compare(c); err != nil {
 		return nil, errors.Join(err, fold.Close())
 	}
-	r.checkpoint = c
+	r.setCheckpoint(c)
 	r.synced = uint64(c.Index)
 	r.applying.Store(uint64(c.Index))
 	s.applied.Store(uint64(c.Index))
@@ -199,23 +200,23 @@ func (r *replica) foldAll(entries []committed) ([][]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read index %d: %w", e.index, err)
 		}
-		result, timestamp, err := r.applyEntry(step, e.index, whole, c.Timestamp)
+		result, err := r.applyEntry(step, e.index, whole, &c)
 		if err != nil {
 			return nil, fmt.Errorf("apply index %d: %w", e.index, err)
 		}
-		c = Checkpoint{Index: e.index, Timestamp: timestamp}
 		results = append(results, result)
 		size += len(whole.entry)
 	}
 	return results, r.commit(step, c, len(entries), size)
 }
 
-// applyEntry folds the batches of e, whose timestamp is raised to least.
-func (r *replica) applyEntry(step Step, index Index, e spooled, least int64) ([]byte, int64, error) {
+// applyEntry folds the batches of e, and advances c past it.
+func (r *replica) applyEntry(step Step, index Index, e spooled, c *Checkpoint) ([]byte, error) {
 	if err := decodeEntry(e.entry, &r.entry); err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	timestamp := max(r.entry.timestamp, least)
+	*c = c.after(index, &r.entry)
+	timestamp := c.Timestamp
 	r.appender.begin(index, timestamp, e.places)
 	var results []byte
 	for i, batch := range r.entry.batches {
@@ -225,12 +226,12 @@ func (r *replica) applyEntry(step Step, index Index, e spooled, least int64) ([]
 			err = r.appender.err
 		}
 		if err != nil {
-			return nil, 0, fmt.Errorf("batch %d: %w", i, err)
+			return nil, fmt.Errorf("batch %d: %w", i, err)
 		}
 		results = appendBytes(results, result)
 	}
 	r.appender.finishEntry()
-	return results, timestamp, nil
+	return results, nil
 }
 
 // commit writes the segments, then the state, then lets everybody see.
@@ -240,10 +241,10 @@ func (r *replica) commit(step Step, c Checkpoint, entries, size int) error {
 	if err != nil {
 		return err
 	}
+	r.setCheckpoint(c)
 	if err := step.Commit(c, r.ends); err != nil {
 		return fmt.Errorf("commit state: %w", err)
 	}
-	r.checkpoint = c
 	r.backlog.add(entries, r.appender.changes, size)
 	r.logged.add(entries, r.appender.changes, size)
 	r.prefixes.add(r.appender.publish())
@@ -255,6 +256,11 @@ func (r *replica) commit(step Step, c Checkpoint, entries, size int) error {
 		r.wrote(int64(written))
 	}
 	return r.progress.setApplied(c.Index)
+}
+
+func (r *replica) setCheckpoint(c Checkpoint) {
+	r.checkpoint = c
+	r.latest.Store(&c)
 }
 
 // sync returns when everything applied is durable. It may run beside apply.

@@ -33,7 +33,7 @@ func (l *Log) PositionAtTime(id TableID, partitions int, micros int64) (Position
 		if err != nil {
 			return Position{}, err
 		}
-		found, err := p.indexAtTime(micros)
+		found, err := p.indexAtTime(micros, g.replica.latest.Load().Resets)
 		if err != nil {
 			return Position{}, p.readError(err)
 		}
@@ -46,11 +46,11 @@ func (l *Log) PositionAtTime(id TableID, partitions int, micros int64) (Position
 
 // indexAtTime returns the index of the first change with a timestamp of at least micros, 0 if there
 // is none. If that may have been removed, it is the index of the last change that was.
-func (p *partition) indexAtTime(micros int64) (Index, error) {
+func (p *partition) indexAtTime(micros int64, resets TimeResets) (Index, error) {
 	end := Offset(p.end.Load())
 	var found Index
 	offset, _, err := p.first(end, func(i Index, timestamp int64) bool {
-		if timestamp >= micros {
+		if timestamp = resets.corrected(i, timestamp); timestamp >= micros {
 			found = i // the last one that is asked about is the first one there is
 		}
 		return timestamp < micros

@@ -37,7 +37,7 @@ func appendCheckpoint(dst []byte, c checkpoint) []byte {
 	dst = binary.AppendUvarint(dst, uint64(c.group))
 	dst = binary.AppendUvarint(dst, uint64(c.Index))
 	dst = binary.AppendVarint(dst, c.Timestamp)
-	return binary.AppendUvarint(dst, c.catalog)
+	return append(binary.AppendUvarint(dst, c.catalog), c.Resets...)
 }
 
 func decodeCheckpoint(raw []byte) (checkpoint, error) {
@@ -50,7 +50,8 @@ func decodeCheckpoint(raw []byte) (checkpoint, error) {
 	c.Index = log.Index(d.uvarint())
 	c.Timestamp = d.varint()
 	c.catalog = d.uvarint()
-	if d.bad || len(d.src) > 0 {
+	c.Resets = log.TimeResets(d.src)
+	if d.bad || len(c.Resets)%log.TimeResetSize != 0 {
 		return checkpoint{}, fmt.Errorf("checkpoint: %w", ErrDamaged)
 	}
 	return c, nil

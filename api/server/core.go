@@ -31,9 +31,10 @@ func (s *Server) openCore(ctx context.Context) (err error) {
 		return err
 	})
 	if err != nil {
-		return err
+		return errors.Join(err, s.timekeeper.Close())
 	}
 	s.stores.add(s.core.close)
+	s.stores.add(s.timekeeper.Close)
 	s.audit = audit.New(audit.Options{
 		Materializer: s.core.materializer, Writer: s.core.writer, Clock: s.clock, Logger: s.logger.With("part", "audit"),
 		Node: uint64(s.config.Cluster.NodeID),
@@ -64,6 +65,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		SegmentBytes: int64(settings.Storage.SegmentBytes),
 		MinFreeBytes: uint64(settings.Limits.MinFree),
 		StoredBytes:  storedBytes(settings.Server.Data, m),
+		QueueBytes:   int(settings.Limits.Share(16, 64<<20)),
 	}
 	if p.net != nil {
 		o.Network, o.PeersFull = p.net, p.full.Load
@@ -81,6 +83,11 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 	}
 	if err := c.followDrops(logger); err != nil {
 		return nil, errors.Join(err, c.close())
+	}
+	if p.checkClock != nil {
+		if err := p.checkClock(ctx, l); err != nil {
+			return nil, errors.Join(err, c.close())
+		}
 	}
 	c.finishCopies(logger)
 	return c, nil

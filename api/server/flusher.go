@@ -25,6 +25,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Node:            uint64(s.config.Cluster.NodeID),
 		Rows:            s.config.Flush.Rows,
 		Bytes:           s.config.Flush.Bytes,
+		Memory:          int64(s.config.Limits.Share(16, 64<<20)),
 		Interval:        s.config.Flush.Interval,
 		Retention:       s.config.Retention,
 		AuditAge:        s.config.Audit.Age,

@@ -30,6 +30,9 @@ type peers struct {
 	// because there is no majority.
 	absent bool
 
+	// checkClock runs before the first proposal; nil in the offline tools
+	checkClock func(context.Context, *log.Log) error
+
 	notReady *readiness.Reasons // nil in the offline tools
 }
 

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/api/kafka"
 	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/api/timekeeper"
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/flusher/shard"
@@ -46,6 +47,7 @@ type Server struct {
 	notReady    readiness.Reasons
 	certified   certificates
 	peers       *peers
+	timekeeper  *timekeeper.Keeper
 	core        *core
 	audit       *audit.Log
 	store       *objstore.Dir // the data files
@@ -90,7 +92,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 		return nil, errors.Join(err, s.listeners.close(), s.stores.close())
 	}
 	s.serve()
-	s.logger.Info("started", "took", s.clock.Now().Sub(began))
+	s.logger.Info("started", "took", o.Clock.Now().Sub(began))
 	go s.run(ctx)
 	return s, nil
 }
@@ -140,7 +142,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 	}
 	defer s.answerWhileStarting()()
 	return inOrder(ctx,
-		s.openPeers, s.openCore, s.openCluster, s.openEngine, s.openFlusher, s.openSubscriptions,
+		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openEngine, s.openFlusher, s.openSubscriptions,
 		s.openBackups, s.openAuth, s.openSchemas, s.openHTTP, s.openKafka,
 	)
 }

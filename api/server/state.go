@@ -80,6 +80,7 @@ func openState(settings config.Config, replica log.ReplicaID, group log.GroupID,
 			return pebble.Open(pebble.Options{
 				Dir:           dir,
 				CacheBytes:    int64(settings.Storage.Cache),
+				MemtableBytes: int(settings.Limits.Share(64*settings.Cluster.Groups, 16<<20)),
 				MinFreeBytes:  int64(settings.Limits.MinFree),
 				BeforeDurable: beforeDurable,
 				Logger:        logger,

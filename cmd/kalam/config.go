@@ -30,7 +30,7 @@ func settingFlags() map[string]string {
 
 // loadConfig reads the configuration as the flags of cmd, the environment and the file say.
 func loadConfig(cmd *cobra.Command) (config.Config, error) {
-	s := config.Sources{Env: os.Environ(), Flags: make(map[string]any)}
+	s := config.Sources{Env: os.Environ(), Flags: make(map[string]any), Memory: config.AvailableMemory()}
 	s.File = os.Getenv(config.EnvConfig)
 	if f := cmd.Flags().Lookup("config"); f != nil && f.Changed {
 		s.File = f.Value.String()
@@ -44,6 +44,7 @@ func loadConfig(cmd *cobra.Command) (config.Config, error) {
 	if err != nil {
 		return c, fmt.Errorf("the configuration cannot be used:\n%w", err)
 	}
+	limitGoMemory(c)
 	return c, nil
 }
 

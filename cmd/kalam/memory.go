@@ -1,11 +1,22 @@
 package main
 
 import (
+	"os"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"kalamlog.dev/kalam/internal/config"
 )
+
+// limitGoMemory makes the garbage collector work harder before the process exceeds limits.memory.
+// GOMEMLIMIT takes precedence.
+func limitGoMemory(c config.Config) {
+	if limit := c.GoMemory(); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(int64(limit))
+	}
+}
 
 // lookEvery is the time between two looks at how much the server allocates.
 const lookEvery = 5 * time.Second

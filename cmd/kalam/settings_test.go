@@ -53,6 +53,11 @@ func TestSettings(t *testing.T) {
 			{"auth.root_password_file", strconv.Quote(secretFile(t)), openTable},
 			{"limits.address_connections", "1", func(s *served) { s.refusesStream("", "too many connections") }},
 		},
+		"small": {{"limits.memory", `"512MiB"`, func(s *served) {
+			s.want(s.statement(`SELECT length(string_agg(repeat('x', 1000), '')) FROM range(300000)`), "out_of_memory")
+		}}},
+		"late":      lateStartSettings(t, "server.max_clock_jump", "0"),
+		"confirmed": lateStartSettings(t, "server.confirm_date", strconv.Quote(time.Now().Format(time.DateOnly))),
 		"crowd": {
 			{"limits.address_total_connections", "1", func(s *served) {
 				s.sql(`CREATE TABLE t (id BIGINT PRIMARY KEY)`)

@@ -43,6 +43,8 @@ type Server struct {
 	ProxyHeaders    string        `koanf:"proxy_headers" doc:"The headers that these proxies set: \"x-forwarded\" or \"forwarded\". The other kind is ignored. Empty: either kind, and of a request with both only what they agree on."`
 	Pprof           string        `koanf:"pprof" doc:"Where Go's profiler listens: host:port, on loopback only. Empty: no profiler."`
 	ShutdownTimeout time.Duration `koanf:"shutdown_timeout" doc:"How long requests may take to end after SIGTERM."`
+	MaxClockJump    time.Duration `koanf:"max_clock_jump" doc:"How far the clock of a single node may jump ahead. The node ignores a larger jump, and refuses to start this long after its last run. 0: no limit. The nodes of a cluster compare their clocks instead."`
+	ConfirmDate     string        `koanf:"confirm_date" doc:"Today's date, as YYYY-MM-DD, to confirm that the clock is right. The node then starts despite max_clock_jump, and takes the log's time back if that is in the future. On other days it has no effect."`
 }
 
 // TLS names the files with a node's certificates and keys. They are PEM files, and are read again
@@ -137,6 +139,7 @@ type Limits struct {
 	TotalConnections   int           `koanf:"address_total_connections" doc:"WebSockets, event streams and Kafka connections at the same time from each address, likewise."`
 	Statement          time.Duration `koanf:"statement" doc:"How long the statements of one request may take. A request may ask for less. 0: no limit."`
 	ExpressionSteps    int           `koanf:"expression_steps" doc:"Steps, each about a nanosecond, that the expressions of one write may take beyond an allowance for each row. 32 times as many bound the whole write."`
+	Memory             size.Bytes    `koanf:"memory" doc:"Memory that the server should stay within. Below 4GiB it lowers the defaults of query_memory, subscribers, storage.cache and storage.undo_bytes. 0: the limit of the container, or the memory of the machine."`
 	QueryMemory        size.Bytes    `koanf:"query_memory" doc:"Memory of DuckDB for all queries together."`
 	QuerySpill         size.Bytes    `koanf:"query_spill" doc:"Disk space for what does not fit into query_memory. 0: no limit but min_free."`
 	QueryThreads       int           `koanf:"query_threads" doc:"Threads of DuckDB. 0: one per core."`
@@ -200,6 +203,7 @@ func Default() Config {
 	return Config{
 		Server: Server{
 			Data: "kalam-data", HTTP: "127.0.0.1:2900", Kafka: "127.0.0.1:9092", ShutdownTimeout: 30 * time.Second,
+			MaxClockJump: 30 * 24 * time.Hour,
 		},
 		Cluster:      Cluster{NodeID: 1, Groups: 1},
 		SessionCache: SessionCache{MaxRegistrationsPerSession: 100, TTLSeconds: 1800},

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/knadh/koanf/v2"
 	"github.com/pelletier/go-toml/v2"
 
+	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/internal/suggest"
 )
 
@@ -45,6 +47,8 @@ type Sources struct {
 	File  string         // path of a TOML file, empty for none
 	Env   []string       // "NAME=value", as os.Environ returns them
 	Flags map[string]any // flags that the user gave, by Key.Name: text or the key's Go type
+
+	Memory size.Bytes // the default of limits.memory: AvailableMemory, or 0 for no limit
 }
 
 // Load reads the configuration from s and validates it. The error joins all faults that were found.
@@ -58,10 +62,13 @@ func Load(s Sources) (Config, error) {
 			faults = append(faults, fmt.Errorf("merge configuration: %w", err))
 		}
 	}
-	layer(defaults())
 	layer(fromFile(s.File, keys))
 	layer(fromEnv(s.Env, keys))
 	layer(fromFlags(s.Flags, keys))
+	set := k
+	k = koanf.New(".")
+	layer(defaults())
+	layer(set.All(), nil)
 	var c Config
 	if err := k.Unmarshal("", &c); err != nil {
 		return Config{}, fmt.Errorf("read configuration: %w", err)
@@ -70,6 +77,8 @@ func Load(s Sources) (Config, error) {
 	if c.Issuers, err = issuersOf(k); err != nil {
 		return Config{}, err
 	}
+	c.Limits.Memory = cmp.Or(c.Limits.Memory, s.Memory)
+	c.fitMemory(set.Exists)
 	if err := c.Validate(); err != nil {
 		faults = append(faults, err)
 	}

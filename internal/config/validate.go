@@ -167,10 +167,19 @@ func (c Config) ranges() []error {
 		within("storage.undo_bytes", c.Storage.UndoBytes, 1<<20, large),
 		within("storage.segment_bytes", c.Storage.SegmentBytes, 1<<20, 4<<30),
 		within("storage.default_partitions", c.Storage.DefaultPartitions, 1, 1024),
+		within("server.max_clock_jump", c.Server.MaxClockJump, 0, most),
 		within("server.shutdown_timeout", c.Server.ShutdownTimeout, time.Millisecond, most),
 	}
 	if _, err := c.Storage.BudgetEntries(); err != nil {
 		faults = append(faults, err)
+	}
+	if date := c.Server.ConfirmDate; date != "" {
+		if _, err := time.Parse(time.DateOnly, date); err != nil {
+			faults = append(faults, fmt.Errorf("server.confirm_date: %q is not a date: want YYYY-MM-DD", date))
+		}
+	}
+	if c.Limits.Memory != 0 {
+		faults = append(faults, within("limits.memory", c.Limits.Memory, leastMemory, most))
 	}
 	if c.Limits.MemoryPerQuery != 0 {
 		faults = append(faults, within("limits.memory_per_query", c.Limits.MemoryPerQuery, 16<<20, c.Limits.QueryMemory))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -165,7 +164,11 @@ func (p *past) copyLog(ctx context.Context) error {
 // until returns the SQL condition that selects the changes up to the moment.
 func (p *past) until() string {
 	if p.ByTime {
-		return "_timestamp <= make_timestamptz(" + strconv.FormatInt(p.Time, 10) + ")"
+		until := fmt.Sprintf("_timestamp <= make_timestamptz(%d)", p.Time)
+		if present, reset := p.log.ResetBy(log.Partition{Table: p.Table.ID}, p.Time); reset {
+			return fmt.Sprintf("(%s OR _timestamp > make_timestamptz(%d))", until, present)
+		}
+		return until
 	}
 	terms := []string{"false"}
 	for i := range p.Table.Partitions {

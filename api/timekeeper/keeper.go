@@ -1,0 +1,235 @@
+package timekeeper
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/readiness"
+	"kalamlog.dev/kalam/log"
+)
+
+const (
+	checkEvery  = 5 * time.Second
+	retryEvery  = 100 * time.Millisecond // until the first check succeeds
+	recordEvery = time.Hour
+	unlimited   = time.Duration(math.MaxInt64)
+)
+
+// Options configures a Keeper.
+type Options struct {
+	System     clock.Clock // required: the clock that may be wrong
+	Dir        string      // required: the data directory
+	Node       log.NodeID
+	Net        *peer.Net     // nil: the node is alone
+	MaxJump    time.Duration // that a single node accepts from its clock; 0: no limit
+	Confirmed  string        // the date, YYYY-MM-DD, that the operator states; may be empty
+	NotReady   *readiness.Reasons
+	Logger     *slog.Logger          // required
+	Registerer prometheus.Registerer // required
+}
+
+// Keeper maintains the clock of a server.
+type Keeper struct {
+	o       Options
+	clock   *clock.Guarded
+	client  *http.Client // nil without Net
+	settled atomic.Bool
+	stop    context.CancelFunc
+	running sync.WaitGroup
+
+	// The rest belongs to Start, and then to the goroutine that it starts.
+	log      *log.Log
+	voters   []log.Member
+	latest   time.Time // the highest time that the node has used; zero if unknown
+	recorded time.Time
+	wrong    bool // the system clock was reported as wrong
+}
+
+// New returns a Keeper that answers its peers. Its clock is the system clock until Start.
+func New(o Options) *Keeper {
+	k := &Keeper{o: o, clock: clock.NewGuarded(o.System), stop: func() {}}
+	if o.Net != nil {
+		k.client = o.Net.Client()
+		o.Net.Route(pathClock, k)
+	}
+	o.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "kalam_clock_offset_seconds",
+		Help: "How far the system clock is ahead of the time that the node uses; 0 while it is trusted.",
+	}, func() float64 { return k.offset().Seconds() }))
+	return k
+}
+
+// Clock returns the clock that the server uses.
+func (k *Keeper) Clock() clock.Clock { return k.clock }
+
+// Start checks the clock, and keeps checking it until Close. Nothing may be proposed to l before
+// Start has returned nil.
+func (k *Keeper) Start(ctx context.Context, l *log.Log) error {
+	k.log, k.latest = l, readRecord(k.o.Dir)
+	if err := k.settle(ctx); err != nil {
+		return err
+	}
+	if err := k.checkLogTime(ctx); err != nil {
+		return err
+	}
+	k.report()
+	life, stop := context.WithCancel(context.Background())
+	k.stop = stop
+	k.running.Go(func() {
+		for pause(life, checkEvery) {
+			if k.alone(life) {
+				k.trustOwn(k.clock.Now())
+			} else {
+				k.compare(life)
+			}
+			k.report()
+		}
+	})
+	return nil
+}
+
+// Close ends the checks. It is idempotent.
+func (k *Keeper) Close() error {
+	k.stop()
+	k.running.Wait()
+	if k.client != nil {
+		k.client.CloseIdleConnections()
+	}
+	return nil
+}
+
+// pause waits for d, and returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+func (k *Keeper) settle(ctx context.Context) error {
+	defer k.o.NotReady.Clear("clock")
+	for !k.alone(ctx) {
+		if k.compare(ctx) {
+			return nil
+		}
+		k.o.NotReady.Set("clock", "waiting for a majority of the nodes to compare clocks")
+		if !pause(ctx, retryEvery) {
+			return context.Cause(ctx)
+		}
+	}
+	now := k.o.System.Now()
+	if k.confirmed(now) {
+		k.latest = now
+	}
+	if gap := now.Sub(k.latest); !k.latest.IsZero() && k.o.MaxJump > 0 && gap > k.o.MaxJump {
+		return fmt.Errorf("the clock shows %s, but this node last ran on %s, which is more than "+
+			"server.max_clock_jump ago: correct the clock, or if it is right, start once with "+
+			"KALAM_SERVER_CONFIRM_DATE=%[1]s", dateOf(now), dateOf(k.latest))
+	}
+	k.trustOwn(now)
+	return nil
+}
+
+// alone reports whether this node is the only voter.
+func (k *Keeper) alone(ctx context.Context) bool {
+	if k.o.Net == nil {
+		return true
+	}
+	k.refreshVoters(ctx)
+	return len(k.voters) == 1 && k.voters[0].Replica.Node() == k.o.Node
+}
+
+// trustOwn accepts every time of the system clock up to MaxJump after the latest one in use.
+func (k *Keeper) trustOwn(now time.Time) {
+	lead := max(0, clock.Between(now, k.latest))
+	ahead := unlimited
+	if k.o.MaxJump > 0 && lead < unlimited-k.o.MaxJump {
+		ahead = lead + k.o.MaxJump
+	}
+	if lead == 0 {
+		k.latest = now
+	}
+	k.clock.Set(now, unlimited, ahead)
+	k.settled.Store(true)
+}
+
+// compare sets the clock by a vote, and returns false if too few nodes answered.
+func (k *Keeper) compare(ctx context.Context) bool {
+	v, start := k.collect(ctx)
+	micros, ok := v.result()
+	if !ok {
+		return false
+	}
+	agreed := time.UnixMicro(micros).Add(time.Since(start))
+	// Keep the present time if it is close enough, so that errors of readings cause no steps.
+	now := k.clock.Now()
+	if d := clock.Between(now, agreed); d.Abs() > tolerance {
+		now = now.Add(d).Round(0) // Add has also shifted the monotonic reading
+	}
+	k.clock.Set(now, tolerance, tolerance)
+	k.latest = now
+	k.settled.Store(true)
+	return true
+}
+
+// confirmed reports whether the operator has stated the date of now, in some time zone.
+func (k *Keeper) confirmed(now time.Time) bool {
+	day, err := time.Parse(time.DateOnly, k.o.Confirmed)
+	return err == nil && now.Sub(day.Add(12*time.Hour)).Abs() <= 26*time.Hour
+}
+
+// checkLogTime reports a log whose time is in the future, or resets it if the date is confirmed.
+func (k *Keeper) checkLogTime(ctx context.Context) error {
+	now, logTime := k.clock.Now(), time.UnixMicro(k.log.Time()).UTC()
+	switch {
+	case logTime.Sub(now) <= log.MinTimeReset:
+		return nil
+	case k.confirmed(now):
+		k.o.Logger.Warn("taking the log's time back to the clock", "log_time", logTime)
+		return k.log.ResetTime(ctx)
+	}
+	k.o.Logger.Error("the log's time is ahead of the clock, so new changes get that time: correct the "+
+		"clock, or if it is right, restart one node with server.confirm_date", "log_time", logTime, "confirm_date", dateOf(now))
+	return nil
+}
+
+// offset returns how far the system clock is ahead of the time in use.
+func (k *Keeper) offset() time.Duration {
+	if d := clock.Between(k.clock.Now(), k.o.System.Now()); d.Abs() >= tolerance/2 {
+		return d.Round(time.Second)
+	}
+	return 0
+}
+
+// report logs when the system clock becomes wrong or right, and keeps the record up to date.
+func (k *Keeper) report() {
+	switch offset := k.offset(); {
+	case offset != 0 && !k.wrong:
+		k.o.Logger.Error("the system clock is not trusted, and the node does not use it: correct it", "ahead_by", offset)
+		k.wrong = true
+	case offset == 0 && k.wrong:
+		k.o.Logger.Info("the system clock is trusted again")
+		k.wrong = false
+	}
+	if clock.Between(k.recorded, k.latest).Abs() < recordEvery {
+		return
+	}
+	k.recorded = k.latest
+	if err := writeRecord(k.o.Dir, k.latest); err != nil {
+		k.o.Logger.Warn("record the time of this run", "error", err)
+	}
+}
+
+func dateOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }

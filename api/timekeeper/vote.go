@@ -1,0 +1,72 @@
+package timekeeper
+
+import (
+	"slices"
+	"time"
+)
+
+// tolerance is how far clocks may differ and still agree. It exceeds the error of a reading, which
+// is at most half of askTimeout.
+const tolerance = 5 * time.Second
+
+// reading is what a node says about the time, in microseconds UTC.
+type reading struct {
+	System  int64 `json:"system"`  // its system clock
+	Used    int64 `json:"used"`    // the time that it uses
+	Settled bool  `json:"settled"` // Used was checked at least once
+}
+
+// vote holds readings that refer to the same instant.
+type vote struct {
+	own      reading
+	voters   int       // of the cluster
+	readings []reading // of the voters that answered, own included if this node votes
+	logTime  int64     // no correct clock is before it, unless the log's time has leapt
+}
+
+// agreed returns the time on which the system clocks of a majority agree, if there is one.
+func (v vote) agreed() (int64, bool) {
+	systems, majority := v.systems(), v.voters/2+1
+	for i := 0; v.voters > 1 && i+majority <= len(systems); i++ {
+		if systems[i+majority-1]-systems[i] <= tolerance.Microseconds() {
+			return systems[i+majority/2], true
+		}
+	}
+	return 0, false
+}
+
+// systems returns the system clocks in ascending order.
+func (v vote) systems() (all []int64) {
+	for _, r := range v.readings {
+		all = append(all, r.System)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// result returns the time that this node should use, or false if too few nodes answered.
+func (v vote) result() (int64, bool) {
+	if micros, ok := v.agreed(); ok {
+		return micros, true
+	}
+	var settled []int64
+	for _, r := range v.readings {
+		if r.Settled {
+			settled = append(settled, r.Used)
+		}
+	}
+	systems := v.systems()
+	switch {
+	case v.voters == 1 && len(settled) == 1: // a sole voter checks its own clock
+		return settled[0], true
+	case v.own.Settled:
+		return v.own.Used, true
+	case len(settled) > 0:
+		return slices.Min(settled), true
+	case v.voters == 1 || 2*len(systems) <= v.voters:
+		return 0, false
+	}
+	// The nodes start together and disagree. A time that is too early can be corrected later.
+	i, _ := slices.BinarySearch(systems, v.logTime-tolerance.Microseconds())
+	return systems[min(i, len(systems)-1)], true
+}

@@ -1,0 +1,37 @@
+package timekeeper
+
+import "testing"
+
+func TestVote(t *testing.T) {
+	const now, year = int64(1_800_000_000e6), int64(365 * 86400e6)
+	fresh := func(system int64) reading { return reading{System: system, Used: system} }
+	running := func(system int64) reading { return reading{System: system, Used: now, Settled: true} }
+	for name, c := range map[string]struct {
+		voters   int
+		readings []reading // the first is the node's own
+		want     int64     // 0: no result
+	}{
+		"ahead of two":               {3, []reading{fresh(now + year), fresh(now), fresh(now)}, now},
+		"behind two":                 {3, []reading{fresh(now - year), fresh(now), fresh(now)}, now},
+		"all were off for a year":    {3, []reading{fresh(now + year), fresh(now + year)}, now + year},
+		"all were suspended":         {3, []reading{running(now + year), running(now + year)}, now + year},
+		"jumps, one node down":       {3, []reading{running(now + year), running(now)}, now},
+		"jumps, cut off":             {3, []reading{running(now + year)}, now},
+		"starts, one node down":      {3, []reading{fresh(now + year), running(now)}, now},
+		"two start, one ahead":       {2, []reading{fresh(now + year), fresh(now)}, now},
+		"two start, one behind":      {2, []reading{fresh(now - year), fresh(now)}, now},
+		"starts without a majority":  {3, []reading{fresh(now + year)}, 0},
+		"two of five are wrong":      {5, []reading{fresh(now + year), fresh(now + year), fresh(now)}, now},
+		"the members are not known":  {0, []reading{fresh(now + year)}, 0},
+		"the sole voter has jumped":  {1, []reading{running(now + year)}, now},
+		"the sole voter is starting": {1, []reading{fresh(now + year)}, 0},
+	} {
+		v := vote{own: c.readings[0], voters: c.voters, readings: c.readings, logTime: now - 60e6}
+		if c.voters == 0 {
+			v.readings = nil
+		}
+		if got, ok := v.result(); got != c.want || ok != (c.want != 0) {
+			t.Errorf("%s: got %d, %t, want %d", name, got, ok, c.want)
+		}
+	}
+}

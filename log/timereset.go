@@ -1,0 +1,97 @@
+package log
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"time"
+
+	"kalamlog.dev/kalam/internal/clock"
+)
+
+// The time of a group is the highest timestamp of its entries, so it stands still after an entry
+// from the future. A reset entry takes it back. The changes before the reset keep their stored
+// timestamps, but searches by time treat none of them as later than the reset, so that the order
+// by time is still the order by offset.
+
+// MinTimeReset is the smallest step by which ResetTime takes the time back. It is part of the
+// format: it makes a repeated reset entry harmless.
+const MinTimeReset = time.Minute
+
+// TimeResets lists the resets of a group. Each is | index u64 | timestamp i64 |, little-endian.
+// A Fold stores it unchanged with its checkpoint.
+type TimeResets string
+
+// TimeResetSize is the size of one reset in TimeResets, in bytes.
+const TimeResetSize = 16
+
+func (r TimeResets) with(index Index, timestamp int64) TimeResets {
+	b := binary.LittleEndian.AppendUint64([]byte(r), uint64(index))
+	return TimeResets(binary.LittleEndian.AppendUint64(b, uint64(timestamp)))
+}
+
+func (r TimeResets) all() iter.Seq2[Index, int64] {
+	return func(yield func(Index, int64) bool) {
+		for b := []byte(r); len(b) >= TimeResetSize; b = b[TimeResetSize:] {
+			if !yield(Index(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint64(b[8:]))) {
+				return
+			}
+		}
+	}
+}
+
+// corrected returns the time that counts for a change with the given index and timestamp.
+func (r TimeResets) corrected(index Index, timestamp int64) int64 {
+	for at, to := range r.all() {
+		if index < at {
+			timestamp = min(timestamp, to)
+		}
+	}
+	return timestamp
+}
+
+// after returns the checkpoint that follows c once e is applied at index.
+func (c Checkpoint) after(index Index, e *entry) Checkpoint {
+	c.Index = index
+	if e.reset && e.timestamp < c.Timestamp-MinTimeReset.Microseconds() {
+		c.Timestamp, c.Resets = e.timestamp, c.Resets.with(index, e.timestamp)
+	}
+	c.Timestamp = max(c.Timestamp, e.timestamp)
+	return c
+}
+
+// Time returns the latest time of any group, in microseconds UTC.
+func (l *Log) Time() (latest int64) {
+	for _, g := range l.groups {
+		latest = max(latest, g.replica.latest.Load().Timestamp)
+	}
+	return latest
+}
+
+// ResetTime takes the time of every group that is ahead of the clock back to the clock.
+func (l *Log) ResetTime(ctx context.Context) error {
+	for _, g := range l.groups {
+		_, err := askAgain(ctx, g, func(ctx context.Context) (any, error) {
+			e := appendEntry(nil, clock.Micros(l.options.Clock), nil)
+			e[0] = resetVersion
+			return l.host.SyncPropose(ctx, l.host.GetNoOPSession(uint64(g.id)), e)
+		})
+		if err != nil {
+			return fmt.Errorf("reset the time of group %d: %w", g.id, err)
+		}
+	}
+	return nil
+}
+
+// ResetBy reports whether the time of p's group was reset at or before micros. If so, all changes
+// with a timestamp above present were made before that reset.
+func (l *Log) ResetBy(p Partition, micros int64) (present int64, reset bool) {
+	c := l.groupOf(p).replica.latest.Load()
+	for _, to := range c.Resets.all() {
+		reset = reset || to <= micros
+	}
+	return c.Timestamp, reset
+}
+
+func (l *Log) resetsOf(p Partition) TimeResets { return l.groupOf(p).replica.latest.Load().Resets }
