@@ -1,7 +1,6 @@
 package server
 
 import (
-	"io/fs"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,16 +15,6 @@ func storedBytes(data string, m *materializer.Materializer) func(log.GroupID) in
 	return func(group log.GroupID) int64 {
 		return folderBytes(filepath.Join(log.GroupDir(vfs.Default, data, group), stateFolder)) + dataFileBytes(m, group)
 	}
-}
-
-func folderBytes(dir string) (sum int64) {
-	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, _ error) error {
-		if info != nil && !info.IsDir() {
-			sum += info.Size()
-		}
-		return nil
-	})
-	return sum
 }
 
 // dataFileBytes returns the size of the data files of the tables in a group.
