@@ -44,6 +44,10 @@ type Topic struct {
 	// a client has asked for the topic, and none has made it on purpose
 	Found bool `json:"found,omitempty"`
 
+	// the topic was empty when a table took its name. The table keeps the name even if a record was on
+	// its way to the topic at that time.
+	Yielded bool `json:"yielded,omitempty"`
+
 	// rows that transactions write to a table wait here until they commit. Clients do not see the topic,
 	// and its records are never rows.
 	Staging bool `json:"staging,omitempty"`
@@ -264,8 +268,10 @@ type TopicChange struct {
 
 // The settings of Kafka's topics that say what is kept.
 const (
-	CleanupPolicy   = "cleanup.policy"
-	deleteRetention = "delete.retention.ms"
+	CleanupPolicy    = "cleanup.policy"
+	deleteRetention  = "delete.retention.ms"
+	MinCompactionLag = "min.compaction.lag.ms"
+	MaxCompactionLag = "max.compaction.lag.ms"
 )
 
 // Those that say which records a topic takes.
@@ -273,6 +279,7 @@ const (
 	maxMessageBytes = "max.message.bytes"
 	timestampType   = "message.timestamp.type"
 	timestampAhead  = "message.timestamp.after.max.ms"
+	TimestampBehind = "message.timestamp.before.max.ms"
 
 	appendTime = "LogAppendTime" // of timestampType
 )
@@ -295,9 +302,31 @@ func (t *Topic) Deletes() bool {
 // KeepsTombstones is how long a record without value is kept, so that consumers learn that the key
 // is gone.
 func (t *Topic) KeepsTombstones() time.Duration {
-	millis, err := strconv.ParseInt(t.Config[deleteRetention], 10, 64)
-	if err != nil {
-		return 24 * time.Hour
+	return t.duration(deleteRetention, 24*time.Hour)
+}
+
+// CompactionLag returns how long a superseded record is kept at least, and how long a record may wait
+// for compaction at most. Without a limit, most is the longest duration.
+func (t *Topic) CompactionLag() (least, most time.Duration) {
+	return t.duration(MinCompactionLag, 0), t.duration(MaxCompactionLag, math.MaxInt64)
+}
+
+// EarliestTimestamp returns the earliest time that a record may have which is written at now. Both
+// are in milliseconds. A record without a time has -1, which is always allowed.
+func (t *Topic) EarliestTimestamp(now int64) int64 {
+	behind := t.number(TimestampBehind, -1)
+	if behind < 0 || behind == math.MaxInt64 || t.Config[timestampType] == appendTime {
+		return math.MinInt64
+	}
+	return now - behind
+}
+
+// duration returns a setting in milliseconds, or its default. Earlier releases accepted -1 for all of
+// them, which also means the default.
+func (t *Topic) duration(name string, otherwise time.Duration) time.Duration {
+	millis := t.number(name, -1)
+	if millis < 0 {
+		return otherwise
 	}
 	return time.Duration(min(millis, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }

@@ -73,6 +73,8 @@ func (d *RecordDrafter) add(r *recordbatch.Record) (int, error) {
 		return 0, problem.New(problem.NotNull, "the topic %s is compacted: its records need a key", d.topic.Name)
 	case topic.Config[timestampType] != appendTime && r.Timestamp-d.now/1000 > ahead:
 		return 0, problem.New(problem.OutOfRange, "the timestamp lies further ahead than %s of the topic allows", timestampAhead)
+	case r.Timestamp != -1 && r.Timestamp < topic.EarliestTimestamp(d.now/1000):
+		return 0, problem.New(problem.OutOfRange, "the timestamp is older than %s of the topic allows", TimestampBehind)
 	}
 	size, most := recordSize(r), int(min(topic.number(maxMessageBytes, 1_048_588), math.MaxInt32))
 	if size+recordbatch.HeaderSize > most {

@@ -87,11 +87,8 @@ func (s *Server) offsetAt(t *topic, at log.Partition, millis int64, committed bo
 		return int64(s.o.Log.End(at)), -1, nil
 	case millis == timeEarliest:
 		return int64(s.startOf(t, at)), -1, nil
-	case millis == timeMax && t.made():
-		found, err := s.packedNewest(t, at)
-		return found.offset, found.millis, err
-	case millis >= 0 && t.made():
-		found, err := s.packedAt(t, at, millis)
+	case (millis == timeMax || millis >= 0) && t.made():
+		found, err := s.packedOffsetAt(t, at, millis, committed)
 		return found.offset, found.millis, err
 	case millis == timeMax:
 		return s.newest(at)
@@ -103,6 +100,24 @@ func (s *Server) offsetAt(t *topic, at log.Partition, millis int64, committed bo
 		return -1, -1, err
 	}
 	return int64(found), floorMillis(micros), nil
+}
+
+// packedOffsetAt looks up a time, or timeMax, in a topic made by a client. A consumer of committed
+// records is not sent into or past an undecided transaction, which it would skip.
+func (s *Server) packedOffsetAt(t *topic, at log.Partition, millis int64, committed bool) (found foundTime, err error) {
+	if millis == timeMax {
+		found, err = s.packedNewest(t, at)
+	} else {
+		found, err = s.packedAt(t, at, millis)
+	}
+	if err != nil || !committed {
+		return found, err
+	}
+	stable, err := s.o.Materializer.StableEnd(at)
+	if found.offset >= int64(stable) {
+		return notFound, err
+	}
+	return found, err
 }
 
 // newest is the last record: timestamps never go back, so none is later.

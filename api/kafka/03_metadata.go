@@ -80,7 +80,10 @@ func (s *Server) createMissing(ctx context.Context, access identity.Access, q *k
 			impossible = append(impossible, i)
 			continue
 		}
-		t := materializer.TopicChange{Name: *name, Topic: materializer.Topic{Partitions: defaultTopicPartitions, Found: true}}
+		if s.o.NoAutoCreation {
+			continue
+		}
+		t := materializer.TopicChange{Name: *name, Topic: materializer.Topic{Partitions: s.o.DefaultPartitions, Found: true}}
 		if err := s.o.Definitions.CreateTopic(ctx, t); err != nil {
 			s.o.Logger.Debug("kafka: a topic that a client asked for is not made", "topic", *name, "error", err)
 		}

@@ -17,9 +17,6 @@ func (s *Server) createTopicsKey() (apiKey, error) {
 	}, kmsg.NewPtrCreateTopicsRequest, s.serveCreateTopics)
 }
 
-// defaultTopicPartitions is what a topic has whose maker names no number.
-const defaultTopicPartitions = 1
-
 func (s *Server) serveCreateTopics(ctx context.Context, p *peer, q *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrCreateTopicsResponse()
 	times := map[string]int{}
@@ -30,7 +27,7 @@ func (s *Server) serveCreateTopics(ctx context.Context, p *peer, q *kmsg.CreateT
 		asked := &q.Topics[i]
 		t := kmsg.NewCreateTopicsResponseTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = asked.Topic, -1, -1
-		change, err := topicOf(asked)
+		change, err := s.topicOf(asked)
 		change.DryRun = q.ValidateOnly
 		if times[asked.Topic] > 1 {
 			err = refuse(errInvalidRequest, "the request names the topic twice")
@@ -49,7 +46,7 @@ func (s *Server) serveCreateTopics(ctx context.Context, p *peer, q *kmsg.CreateT
 }
 
 // topicOf reads what a client wants. Every node has every record, so replicas are not up to it.
-func topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicChange, error) {
+func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicChange, error) {
 	t := materializer.TopicChange{Name: q.Topic}
 	t.Partitions = int(q.NumPartitions)
 	if len(q.ReplicaAssignment) > 0 {
@@ -59,7 +56,7 @@ func topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicChange, error)
 		t.Partitions = len(q.ReplicaAssignment)
 	}
 	if t.Partitions == -1 {
-		t.Partitions = defaultTopicPartitions
+		t.Partitions = s.o.DefaultPartitions
 	}
 	if t.Partitions < 1 || t.Partitions > materializer.MaxTopicPartitions {
 		return t, refuse(errInvalidPartitions, "the number of partitions is out of range")
@@ -76,7 +73,7 @@ func topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicChange, error)
 			return t, err
 		}
 	}
-	return t, nil
+	return t, checkSettings(&t)
 }
 
 // createTopic makes a topic, unless there is one of the name: a table has one too.

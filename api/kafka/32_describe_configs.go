@@ -71,7 +71,7 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 	replicas := strconv.Itoa(len(s.brokers(p)))
 	var all []kmsg.DescribeConfigsResponseResourceConfig
 	for _, one := range [][2]string{
-		{"auto.create.topics.enable", "true"},
+		{"auto.create.topics.enable", strconv.FormatBool(!s.o.NoAutoCreation)},
 		{"broker.id", strconv.Itoa(int(s.o.NodeID))},
 		{"default.replication.factor", replicas},
 		{"delete.topic.enable", "true"},
@@ -80,7 +80,7 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 		{"log.retention.ms", settingNamed(configRetention).value},
 		{"message.max.bytes", settingNamed(configMaxBytes).value},
 		{"min.insync.replicas", "1"},
-		{"num.partitions", strconv.Itoa(defaultTopicPartitions)},
+		{"num.partitions", strconv.Itoa(s.o.DefaultPartitions)},
 		{"offsets.retention.minutes", strconv.Itoa(int(offsetsRetention.Minutes()))},
 		{"offsets.topic.replication.factor", replicas},
 		{"transaction.state.log.replication.factor", replicas},

@@ -51,6 +51,9 @@ func alteredValue(t *materializer.TopicChange, c *kmsg.IncrementalAlterConfigsRe
 	if c.Op == kmsg.IncrementalAlterConfigOpSet {
 		return c.Value, nil
 	}
+	if c.Op != kmsg.IncrementalAlterConfigOpAppend && c.Op != kmsg.IncrementalAlterConfigOpSubtract {
+		return nil, refuse(errInvalidRequest, "unknown operation for configuration "+c.Name)
+	}
 	s := settingNamed(c.Name)
 	if s == nil || s.kind != choicesSetting {
 		return nil, refuse(errInvalidConfig, "configuration "+c.Name+" is no list")
@@ -60,7 +63,7 @@ func alteredValue(t *materializer.TopicChange, c *kmsg.IncrementalAlterConfigsRe
 		now = s.value
 	}
 	list := strings.FieldsFunc(now, func(r rune) bool { return r == ',' })
-	for one := range strings.SplitSeq(*c.Value, ",") {
+	for _, one := range splitList(*c.Value) {
 		list = without(list, one)
 		if c.Op == kmsg.IncrementalAlterConfigOpAppend {
 			list = append(list, one)
@@ -90,7 +93,13 @@ func (s *Server) alterConfig(
 	if code != errNone {
 		return orInvalid(code, name), nil
 	}
-	if err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, change); err != nil {
+	err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, func(t *materializer.TopicChange) error {
+		if err := change(t); err != nil {
+			return err
+		}
+		return checkSettings(t)
+	})
+	if err != nil {
 		return topicError(err)
 	}
 	return errNone, nil

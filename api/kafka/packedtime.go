@@ -23,62 +23,76 @@ type foundTime struct {
 	offset, millis int64
 }
 
-var errFound = errors.New("found")
+var (
+	notFound = foundTime{-1, -1}
+	errFound = errors.New("found")
+)
 
 // packedAt returns the first record of a topic made by a client that has a time, or a later one; -1
 // if none has.
 func (s *Server) packedAt(t *topic, at log.Partition, millis int64) (foundTime, error) {
-	found := foundTime{-1, -1}
 	from, err := s.searchFrom(t, at, millis)
 	if err != nil {
-		return found, err
+		return notFound, err
 	}
-	err = s.eachBatch(at, from, func(base log.Offset, h *recordbatch.Header, batch []byte) error {
-		if h.Control || h.MaxTimestamp < millis {
-			return nil
-		}
-		return recordbatch.Each(batch, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
-			if r.Timestamp >= millis {
-				found = foundTime{int64(base) + int64(r.Delta), r.Timestamp}
-				return errFound
-			}
-			return nil
-		})
+	found := notFound
+	err = s.eachLater(at, from, &millis, func(r foundTime) error {
+		found = r
+		return errFound
 	})
 	return found, err
 }
 
-// packedNewest returns the record with the latest time; -1 if there is none.
+// packedNewest returns the first record with the latest time; -1 if there is none.
 func (s *Server) packedNewest(t *topic, at log.Partition) (foundTime, error) {
-	newest := foundTime{-1, -1}
-	end := s.o.Log.End(at)
-	if end == s.startOf(t, at) {
-		return newest, nil
+	start, end := s.startOf(t, at), s.o.Log.End(at)
+	if end == start {
+		return notFound, nil
 	}
-	last := int64(math.MinInt64)
+	var last int64
 	err := s.eachBatch(at, end-1, func(_ log.Offset, h *recordbatch.Header, _ []byte) error {
 		last = h.MaxTimestamp
 		return errFound
 	})
 	if err != nil {
-		return newest, err
+		return notFound, err
 	}
 	from, err := s.searchFrom(t, at, last)
 	if err != nil {
-		return newest, err
+		return notFound, err
 	}
-	err = s.eachBatch(at, from, func(base log.Offset, h *recordbatch.Header, batch []byte) error {
-		if h.Control || h.MaxTimestamp <= newest.millis {
+	newest, err := s.newestFrom(at, from)
+	if err == nil && newest.millis < last && from > start { // the last batch is a marker, or has lost records
+		return s.newestFrom(at, start)
+	}
+	return newest, err
+}
+
+func (s *Server) newestFrom(at log.Partition, from log.Offset) (foundTime, error) {
+	newest, least := notFound, int64(0)
+	err := s.eachLater(at, from, &least, func(r foundTime) error {
+		if r.millis > newest.millis {
+			newest, least = r, r.millis
+		}
+		return nil
+	})
+	return newest, err
+}
+
+// eachLater calls f for the records from an offset on whose time is at least *least, which f may
+// raise. The offset may lie within a batch.
+func (s *Server) eachLater(at log.Partition, from log.Offset, least *int64, f func(foundTime) error) error {
+	return s.eachBatch(at, from, func(base log.Offset, h *recordbatch.Header, batch []byte) error {
+		if h.Control || h.MaxTimestamp < *least {
 			return nil
 		}
 		return recordbatch.Each(batch, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
-			if r.Timestamp > newest.millis {
-				newest = foundTime{int64(base) + int64(r.Delta), r.Timestamp}
+			if offset := base + log.Offset(r.Delta); offset >= from && r.Timestamp >= *least {
+				return f(foundTime{int64(offset), r.Timestamp})
 			}
 			return nil
 		})
 	})
-	return newest, err
 }
 
 // searchFrom returns an offset before which no record has the time or a later one.
@@ -98,7 +112,11 @@ func (s *Server) eachBatch(at log.Partition, from log.Offset, f func(base log.Of
 	for from < s.o.Log.End(at) {
 		records, err := s.o.Log.Read(at, from, readBytes)
 		if problem.Is(err, problem.Trimmed) { // meanwhile
-			from = max(from, s.o.Log.Start(at))
+			start := s.o.Log.Start(at)
+			if start <= from { // the topic was deleted
+				return nil
+			}
+			from = start
 			continue
 		}
 		if err != nil || len(records) == 0 {

@@ -95,12 +95,16 @@ type Options struct {
 	IdleTimeout    time.Duration // without a request, default 10 minutes: clients close after 9
 	WriteTimeout   time.Duration // for each megabyte of a response, default 1 minute
 	DrainTimeout   time.Duration // for requests in progress on Close, default 5 seconds
+
+	NoAutoCreation    bool // a Metadata request does not create the topics that it names
+	DefaultPartitions int  // of a topic whose creator names no number, default 1
 }
 
 func (o *Options) setDefaults() {
 	setDefault(&o.Clock, clock.Clock(clock.System{}))
 	setDefault(&o.Rows, RowWriter(o.Writer))
 	setDefault(&o.NodeID, 1)
+	setDefault(&o.DefaultPartitions, 1)
 	setDefault(&o.ClusterID, "kalam")
 	setDefault(&o.Origin, o.ClusterID)
 	setDefault(&o.IDs, materializer.NewIDs(uint64(o.NodeID)))

@@ -104,6 +104,7 @@ func (t *topics) follow(catalog *materializer.Catalog, origin string, empty func
 	}
 	for _, m := range catalog.Tables() {
 		if _, same := n.tables.Get(m.ID); !same && !isHidden(m) {
+			n.shadowed = n.shadowed || contested(catalog, m)
 			n.addRows(m, catalog, origin)
 			n.addChanges(m, origin)
 			n.addFormats(m, origin)
@@ -130,7 +131,7 @@ func newTopics(catalog *materializer.Catalog, origin string, empty func(*materia
 		if isHidden(m) {
 			return true
 		}
-		yields := m.Topic != nil && m.Topic.Found && tableOfName(catalog, m.Name) && empty(m)
+		yields := m.Topic != nil && m.Topic.Found && contested(catalog, m) && (m.Topic.Yielded || empty(m))
 		t.shadowed = t.shadowed || yields
 		return yields
 	})
@@ -147,18 +148,12 @@ func newTopics(catalog *materializer.Catalog, origin string, empty func(*materia
 	return t
 }
 
-// tableOfName reports whether a table of SQL has the name of a topic. One that was made only because
-// a consumer waited for that table yields to it.
-func tableOfName(c *materializer.Catalog, topic string) bool {
-	if c.HasTable(materializer.DefaultNamespace, topic) || c.HasTable(materializer.DefaultNamespace, withoutSuffix(topic)) {
-		return true
+// contested reports whether m is one of a SQL table and a client's topic that share a name.
+func contested(c *materializer.Catalog, m *materializer.Table) bool {
+	if m.Topic != nil {
+		return c.IsTopicOfTable(m.Name)
 	}
-	for i := range topic {
-		if topic[i] == '.' && c.HasTable(topic[:i], topic[i+1:]) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(m.TopicNames(), func(name string) bool { return c.TopicNamed(name) != nil })
 }
 
 func (t *topics) addRows(m *materializer.Table, catalog *materializer.Catalog, origin string) {
@@ -168,9 +163,6 @@ func (t *topics) addRows(m *materializer.Table, catalog *materializer.Catalog, o
 	}
 	t.tables.Set(m.ID, rows)
 	t.add(rows)
-	if other, taken := t.byName.Get(m.Name); taken && m.Topic == nil && m.Namespace == materializer.DefaultNamespace && other.made() {
-		t.shadowed = true // it may yield to the table
-	}
 }
 
 // topicName is the name under which the rows of a table are listed.

@@ -45,7 +45,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 			return nil, err
 		}
 		warnings = renameWarnings(c, t)
-		return c.RenameTable(t, st.Actions[0].To, s.Now)
+		return s.rename(ctx, c, t, st.Actions[0].To)
 	})
 	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, alter)
 	if errors.Is(err, errUnproven) {

@@ -25,7 +25,7 @@ func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.
 		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) {
 			return nil, nil
 		}
-		return s.create(c, def, st.Table)
+		return s.create(ctx, c, def, st.Table)
 	})
 	sum.Warnings = warningsOf(def)
 	return sum, err
@@ -40,7 +40,7 @@ func warningsOf(def *materializer.Table) []string {
 }
 
 // create makes the mutations that create a table, which belongs to the caller.
-func (s *statement) create(c *materializer.Catalog, def *materializer.Table, name parse.TableName) ([]materializer.Mutation, error) {
+func (s *statement) create(ctx context.Context, c *materializer.Catalog, def *materializer.Table, name parse.TableName) ([]materializer.Mutation, error) {
 	if err := s.mayCreateIn(c, def.Namespace); err != nil {
 		return nil, err
 	}
@@ -48,7 +48,11 @@ func (s *statement) create(c *materializer.Catalog, def *materializer.Table, nam
 	if err != nil {
 		return nil, call.At(err, name.Position)
 	}
-	return s.ownedByCaller(c, t.Object(), all)
+	claims, err := s.claimTopicNames(ctx, c, t)
+	if err != nil {
+		return nil, call.At(err, name.Position)
+	}
+	return s.ownedByCaller(c, t.Object(), append(all, claims...))
 }
 
 // definition makes a table's definition of a CREATE TABLE.

@@ -40,7 +40,7 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 	var sum result.Summary
 	if st.Empty {
 		sum, err = s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
-			return s.create(c, def, st.Table.Table)
+			return s.create(ctx, c, def, st.Table.Table)
 		})
 	} else {
 		sum, err = s.fill(ctx, def, st)
@@ -62,6 +62,9 @@ func (s *statement) fill(ctx context.Context, def *materializer.Table, st parse.
 		if t, all, err = c.CreateHidden(def, s.Log.Node(), name, s.Now); err != nil {
 			return nil, call.At(err, st.Table.Table.Position)
 		}
+		if _, err := s.claimTopicNames(ctx, c, def); err != nil { // refuse before the work is done
+			return nil, call.At(err, st.Table.Table.Position)
+		}
 		return s.ownedByCaller(c, t.Object(), all)
 	})
 	if err != nil {
@@ -74,7 +77,7 @@ func (s *statement) fill(ctx context.Context, def *materializer.Table, st parse.
 		if c.TableByID(t.ID) == nil {
 			return nil, problem.New(problem.UnknownNamespace, "schema %q was dropped meanwhile", def.Namespace)
 		}
-		ms, err := c.RenameTable(t, def.Name, s.Now)
+		ms, err := s.rename(ctx, c, t, def.Name)
 		return ms, call.At(err, st.Table.Table.Position)
 	}))
 	return sum, err

@@ -23,7 +23,7 @@ func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t materiali
 	def := materializer.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
 	return s.changeTopic(ctx, t.DryRun, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
-		return s.create(c, def, parse.TableName{})
+		return s.create(ctx, c, def, parse.TableName{})
 	})
 }
 

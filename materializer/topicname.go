@@ -1,0 +1,46 @@
+package materializer
+
+import "strings"
+
+// topicSuffixes follow the name of a table in the names of its topics: its rows, its changes, and
+// its rows in the formats of the schema registry.
+var topicSuffixes = []string{"", ".changes", ".avro", ".protobuf", ".jsonschema"}
+
+// TopicNames returns the names under which Kafka clients reach t.
+func (t *Table) TopicNames() []string {
+	if t.Topic != nil {
+		return []string{t.Name}
+	}
+	var names []string
+	for _, suffix := range topicSuffixes {
+		names = append(names, t.QualifiedName()+suffix)
+		if t.Namespace == DefaultNamespace {
+			names = append(names, t.Name+suffix)
+		}
+	}
+	return names
+}
+
+// IsTopicOfTable reports whether name is among the TopicNames of a SQL table.
+func (c *Catalog) IsTopicOfTable(name string) bool {
+	for _, suffix := range topicSuffixes {
+		qualified, ok := strings.CutSuffix(name, suffix)
+		namespace, table, dotted := strings.Cut(qualified, ".")
+		if !dotted {
+			namespace, table = DefaultNamespace, qualified
+		}
+		t := c.tables.named(namespace, table)
+		if ok && t != nil && t.isVisible() && t.Topic == nil && namespace != SystemNamespace {
+			return true
+		}
+	}
+	return false
+}
+
+// TopicNamed returns the topic of a name that a Kafka client has created, or nil.
+func (c *Catalog) TopicNamed(name string) *Table {
+	if t := c.tables.named(TopicNamespace, name); t != nil && t.Topic != nil {
+		return t
+	}
+	return nil
+}
