@@ -154,6 +154,7 @@ func (p *produced) check() (recordbatch.Header, error) {
 		return h, refuse(errInvalidRecord, "clients send no control batches")
 	}
 	keyed, latest := p.topic.table.Topic.Compacts(), p.latest()
+	earliest := p.topic.table.Topic.EarliestTimestamp(clock.Micros(p.server.o.Clock) / 1000)
 	newest := int64(math.MinInt64)
 	err = recordbatch.Each(p.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
 		if keyed && r.Key == nil {
@@ -161,6 +162,9 @@ func (p *produced) check() (recordbatch.Header, error) {
 		}
 		if r.Timestamp > latest {
 			return refuse(errInvalidTimestamp, "a record's timestamp lies further ahead than message.timestamp.after.max.ms of the topic")
+		}
+		if r.Timestamp < earliest && r.Timestamp != -1 {
+			return refuse(errInvalidTimestamp, "a record's timestamp is older than message.timestamp.before.max.ms of the topic allows")
 		}
 		newest = max(newest, r.Timestamp)
 		return nil

@@ -29,6 +29,12 @@ func TestScripts(t *testing.T) {
 	defer b.Kill()
 	restart := func() error { return b.Restart(t.Context()) }
 	broker := script.Broker{Name: "apache", Address: b.Address, Restart: restart}
+	// Apache Kafka creates the topics of its coordinators when a client first looks for them.
+	err = script.Run(t.Context(), broker, `FindCoordinator v3 CoordinatorKey=x CoordinatorType=0
+FindCoordinator v3 CoordinatorKey=x CoordinatorType=1`)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			text, err := os.ReadFile(file)
