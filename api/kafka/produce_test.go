@@ -87,3 +87,22 @@ func TestTimesOfProducers(t *testing.T) {
 		t.Errorf("a record of the future: %v", err)
 	}
 }
+
+// A producer continues its sequence in a topic that was deleted and created again, if its earlier
+// batches are known to be acknowledged.
+func TestProducerOutlivesItsTopic(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	k.mustRun("topic t 1")
+	w := k.dial()
+	if r := w.produce("t", 0, rowBatch(7, 0, "a", "b")); r.ErrorCode != errNone {
+		t.Fatalf("%+v", r)
+	}
+	k.mustRun("DeleteTopics v5 TopicNames=t\ntopic t 1")
+	if r := w.produce("t", 0, rowBatch(7, 3, "d")); r.ErrorCode != errOutOfOrderSequence {
+		t.Errorf("a batch after a gap: %+v", r)
+	}
+	if r := w.produce("t", 0, rowBatch(7, 2, "c")); r.ErrorCode != errNone || r.BaseOffset != 0 {
+		t.Errorf("the next batch: %+v", r)
+	}
+}
