@@ -1,0 +1,45 @@
+package main
+
+import (
+	"io"
+	"os"
+	"testing"
+	"time"
+)
+
+func TestVerdict(t *testing.T) {
+	for name, c := range map[string]struct {
+		at    func(minute int) sample
+		level bool
+	}{
+		"warm-up":         {func(m int) sample { return sample{float64(50 + 2*min(m, 40)), 30, 90, 60} }, true},
+		"cycles":          {func(m int) sample { return sample{float64(80 + m%40), 30, 90, 60} }, true},
+		"memory leak":     {func(m int) sample { return sample{80 + float64(m)/2, 30, 90, 60} }, false},
+		"goroutine leak":  {func(m int) sample { return sample{80, 30, float64(90 + m), 60} }, false},
+		"descriptor leak": {func(m int) sample { return sample{80, 30, 90, float64(60 + m/2)} }, false},
+	} {
+		var all []sample
+		for minute := range samples {
+			all = append(all, c.at(minute))
+		}
+		if err := verdict([][]sample{all}, io.Discard); (err == nil) != c.level {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestShortRun(t *testing.T) {
+	binary := os.Getenv("KALAM_BINARY")
+	if binary == "" {
+		t.Skip(`"make test" builds the server`)
+	}
+	series, err := run(t.Context(), options{binary: binary, nodes: 1, duration: 2 * time.Second, rate: 50}, io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, v := range series[0][0] {
+		if v <= 0 {
+			t.Errorf("%s is %v", measures[i].name, v)
+		}
+	}
+}
