@@ -95,7 +95,10 @@ export class Client {
 
   /** @param {RequestOptions} [options] */
   async health(options = {}) {
-    await this.session.ask({ path: '/health' }, options.signal);
+    const health = await this.session.ask({ path: '/health' }, options.signal);
+    if (health?.status === 'starting') {
+      throw new KalamError({ code: 'not_ready', message: `the node is starting: ${health.reason}` }, 503);
+    }
   }
 
   /**
