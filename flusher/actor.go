@@ -53,13 +53,14 @@ func (a *actor) loop(life context.Context) {
 type startJob struct {
 	table *materializer.Table
 	aside bool // nobody waits for it
+	slice bounds
 	reply chan<- *job
 }
 
 func (m startJob) handle(a *actor) {
 	j := a.active[m.table.ID]
 	if j == nil {
-		j = a.start(m.table)
+		j = a.start(m.table, m.slice)
 		j.aside.Store(m.aside)
 	} else if !m.aside {
 		j.aside.Store(false)
@@ -67,7 +68,7 @@ func (m startJob) handle(a *actor) {
 	m.reply <- j
 }
 
-func (a *actor) start(t *materializer.Table) *job {
+func (a *actor) start(t *materializer.Table, slice bounds) *job {
 	f := a.flusher
 	ctx, cancel := context.WithCancelCause(context.Background())
 	if f.life.Err() != nil {
@@ -75,7 +76,7 @@ func (a *actor) start(t *materializer.Table) *job {
 	}
 	id := newJobID(f.options.Clock)
 	j := &job{
-		id: id, table: t.ID, context: ctx, cancel: cancel, recorded: make(chan struct{}), done: make(chan struct{}),
+		id: id, table: t.ID, slice: slice, context: ctx, cancel: cancel, recorded: make(chan struct{}), done: make(chan struct{}),
 		status: Status{
 			ID: id, Kind: kindFlush, Namespace: t.Namespace, Table: t.Name, State: Created,
 			Created: clock.Micros(f.options.Clock), Node: f.options.Node,

@@ -92,7 +92,7 @@ func newFileSet(ctx context.Context, f *Flusher, p *plan) *fileSet {
 	most := p.groups.files(p.strategy.ShardCount())
 	pages := int64(most * (len(p.table.Schema().Columns) + 5))
 	options := datafile.WriterOptions{PageBytes: int(min(max(f.options.Memory/4/pages, minPage), maxPage))}
-	w := &fileSet{store: f.options.Store, plan: p, shards: map[string]*file{}}
+	w := &fileSet{store: p.store, plan: p, shards: map[string]*file{}}
 	n := min(runtime.GOMAXPROCS(0), 4, most)
 	w.free = make(chan *batch, (queued+2)*n)
 	w.group, w.ctx = errgroup.WithContext(ctx)

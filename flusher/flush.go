@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 
+	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -18,6 +19,7 @@ import (
 // plan is what a flush will write: the changes [From[p], To[p]) of each partition.
 type plan struct {
 	table    *materializer.Table
+	store    objstore.Store // that the files are written to
 	layout   *datafile.Layout
 	strategy shard.Strategy
 	sharding string // its name
@@ -38,7 +40,7 @@ type plan struct {
 // flush writes the table's unflushed changes and commits them. It returns nil with the state still
 // Running if there were none.
 func (r *runner) flush(ctx context.Context) error {
-	p, err := r.flusher.plan(r.job.table)
+	p, err := r.flusher.plan(r.job.table, r.job.slice)
 	if err != nil || p.total == 0 {
 		return err
 	}
@@ -75,7 +77,7 @@ func causeOf(ctx context.Context, err error) error {
 }
 
 // plan looks at a view what there is to flush.
-func (f *Flusher) plan(id log.TableID) (p *plan, err error) {
+func (f *Flusher) plan(id log.TableID, slice bounds) (p *plan, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -85,7 +87,7 @@ func (f *Flusher) plan(id log.TableID) (p *plan, err error) {
 	if t == nil {
 		return nil, problem.New(problem.UnknownTable, "the table was dropped")
 	}
-	p = &plan{table: t, ends: map[log.PartitionID]log.Offset{}}
+	p = &plan{table: t, store: f.storeFor(slice), ends: map[log.PartitionID]log.Offset{}}
 	if p.number, err = manifest.Version(v, t.ID); err != nil {
 		return nil, err
 	}
@@ -98,16 +100,29 @@ func (f *Flusher) plan(id log.TableID) (p *plan, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read end of partition %d: %w", part, err)
 		}
+		if slice != nil {
+			end = min(end, slice[part])
+		}
 		if end > p.flushed[part] {
 			p.ends[part] = end
 			p.total += int64(end - p.flushed[part])
 		}
 	}
-	if err := f.layOut(p); err != nil || p.total == 0 {
+	if err := f.layOut(p); err != nil || p.total == 0 || slice != nil {
 		return p, err
 	}
 	p.compacted, err = f.filesToCompact(v, p)
 	return p, err
+}
+
+// storeFor returns a store that stops a flush when it has used up its space.
+func (f *Flusher) storeFor(slice bounds) objstore.Store {
+	return objstore.Guarded(f.options.Store, func() error {
+		if slice != nil && f.options.Spare() > 0 {
+			return nil
+		}
+		return f.options.Room()
+	})
 }
 
 func (f *Flusher) layOut(p *plan) (err error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
@@ -26,6 +27,10 @@ type Flusher struct {
 	ended    chan struct{} // closed by the actor
 	owned    sync.WaitGroup
 	obsolete obsoleteFiles
+	lateEnds lateEnds
+
+	// a flush has run out of space, or retention has yet to free more: see relief.go
+	starved atomic.Bool
 }
 
 // New starts a Flusher. Once this node leads, it first cleans up in the background after an earlier
@@ -36,6 +41,7 @@ func New(o Options) (*Flusher, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
+	o.Writer = reserveWriter{o.Writer}
 	m, err := newMetrics(o.Registerer)
 	if err != nil {
 		return nil, err

@@ -91,6 +91,9 @@ func (r *historyReader) read(until log.Offset, yield func(materializer.Change) b
 		if row.Offset >= flushed {
 			break
 		}
+		if row.Offset < kept.Expired { // later records were discarded on a full disk
+			continue
+		}
 		c, err := r.flushed(&row, row.Offset >= start)
 		if err != nil {
 			return err

@@ -55,6 +55,7 @@ type Status struct {
 type job struct {
 	id    string
 	table log.TableID
+	slice bounds // nil: all unflushed changes
 
 	// of the job's work; kept because the job outlives the request that started it
 	context context.Context

@@ -15,6 +15,9 @@ type obsoleteFiles struct {
 	files []obsoleteFile // oldest first
 }
 
+// fullDiskGrace is the longest FileGrace on a full disk.
+const fullDiskGrace = 10 * time.Second
+
 type obsoleteFile struct {
 	path  string
 	since time.Time
@@ -39,8 +42,11 @@ func (f *Flusher) markObsolete(files []manifest.File) {
 func (f *Flusher) removeObsolete() error {
 	f.obsolete.mu.Lock()
 	defer f.obsolete.mu.Unlock()
-	now := f.options.Clock.Now()
-	for len(f.obsolete.files) > 0 && now.Sub(f.obsolete.files[0].since) >= f.options.FileGrace {
+	now, grace := f.options.Clock.Now(), f.options.FileGrace
+	if f.full() {
+		grace = min(grace, fullDiskGrace)
+	}
+	for len(f.obsolete.files) > 0 && now.Sub(f.obsolete.files[0].since) >= grace {
 		if err := f.options.Store.Delete(f.obsolete.files[0].path); err != nil {
 			return fmt.Errorf("remove data file without use: %w", err)
 		}

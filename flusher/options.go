@@ -67,6 +67,8 @@ type Options struct {
 	// Room returns why there is no disk space for a flush now, nil if there is. Default: there
 	// always is.
 	Room func() error
+	// Spare returns how many bytes a flush that frees space may write even without Room. Default 0.
+	Spare func() int64
 	// Leads reports whether this node is the one of its cluster that flushes. Default: it is. Two
 	// nodes that both believe it do no harm: of two commits of the same changes one is refused.
 	Leads func() bool
@@ -128,6 +130,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Room == nil {
 		o.Room = func() error { return nil }
+	}
+	if o.Spare == nil {
+		o.Spare = func() int64 { return 0 }
 	}
 	setDefault(&o.DefaultStrategy, shard.Default)
 	setDefault(&o.FileRows, 250_000)

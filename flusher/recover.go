@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -124,7 +124,6 @@ func (f *Flusher) forgetDropped(ctx context.Context) error {
 		return err
 	}
 	for _, b := range batches {
-		b.Propose.FreesSpace = true
 		if _, err := f.options.Writer.Write(ctx, b); err != nil {
 			return err
 		}
@@ -179,19 +178,12 @@ func (f *Flusher) redoJobs(ctx context.Context) error {
 		s.State, s.Finished, s.Error = Failed, clock.Micros(f.options.Clock), "interrupted by a restart or a change of leader"
 		if t, err := catalog.Table(s.Namespace, s.Table); err != nil {
 			s.Error += "; its table is gone"
-		} else {
-			id, err := f.Flush(ctx, t)
-			if err != nil {
-				return err
-			}
+		} else if id, err := f.Flush(ctx, t); err == nil {
 			s.Error += "; redone as job " + id
-		}
-		m, err := f.statusMutation(&s)
-		if err != nil {
+		} else if !problem.Is(err, problem.DiskFull) { // that must not keep retention from running
 			return err
 		}
-		b := &materializer.Batch{Caller: identity.Root.Name, Mutations: []materializer.Mutation{m}}
-		if _, err := f.options.Writer.Write(ctx, b); err != nil {
+		if err := f.record(ctx, &s); err != nil {
 			return err
 		}
 	}

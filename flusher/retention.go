@@ -178,15 +178,7 @@ func (r *retention) moveStarts(v *materializer.View, t *materializer.Table) (*ma
 	if err != nil {
 		return nil, nil, err
 	}
-	limits := r.limits(t)
-	if t.Topic != nil {
-		err = r.shortenTopic(t, logs, limits.Bytes)
-		limits.Bytes = limit.Unlimited
-	}
-	if err == nil {
-		err = r.shorten(logs, limits)
-	}
-	if err != nil {
+	if err := r.enforce(t, logs, r.limits(t)); err != nil {
 		return nil, nil, gone(err)
 	}
 	starts := map[log.PartitionID]log.Start{}
@@ -207,6 +199,17 @@ func (r *retention) moveStarts(v *materializer.View, t *materializer.Table) (*ma
 	}
 	b, err := manifest.MoveStarts(v, t, starts, r.now())
 	return b, nil, err
+}
+
+// enforce moves partitionLog.to past what limits remove, and what clients have deleted of a topic.
+func (r *retention) enforce(t *materializer.Table, logs []*partitionLog, limits limit.Retention) error {
+	if t.Topic != nil {
+		if err := r.shortenTopic(t, logs, limits.Bytes); err != nil {
+			return err
+		}
+		limits.Bytes = limit.Unlimited
+	}
+	return r.shorten(logs, limits)
 }
 
 func (r *retention) now() int64 { return r.flusher.options.Clock.Now().UnixMicro() }

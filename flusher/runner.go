@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -61,11 +63,7 @@ func (r *runner) now() int64 { return clock.Micros(r.flusher.options.Clock) }
 // record writes the status to system.jobs and tells it to the actor.
 func (r *runner) record(ctx context.Context) error {
 	r.tell()
-	b, err := r.statusBatch()
-	if err != nil {
-		return err
-	}
-	if _, err := r.flusher.options.Writer.Write(ctx, b); err != nil {
+	if err := r.flusher.record(ctx, &r.status); err != nil {
 		return fmt.Errorf("record job %s as %s: %w", r.status.ID, r.status.State, err)
 	}
 	return nil
@@ -73,12 +71,13 @@ func (r *runner) record(ctx context.Context) error {
 
 func (r *runner) tell() { r.flusher.actor.mailbox <- jobStatus{job: r.job, status: r.status} }
 
-func (r *runner) statusBatch() (*materializer.Batch, error) {
-	m, err := r.flusher.statusMutation(&r.status)
-	if err != nil {
-		return nil, err
+// record writes s to system.jobs.
+func (f *Flusher) record(ctx context.Context, s *Status) error {
+	m, err := f.statusMutation(s)
+	if err == nil {
+		_, err = f.options.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: []materializer.Mutation{m}})
 	}
-	return &materializer.Batch{Caller: identity.Root.Name, Mutations: []materializer.Mutation{m}}, nil
+	return err
 }
 
 // statusMutation puts s into system.jobs.
@@ -120,6 +119,9 @@ func (r *runner) finish(ctx context.Context, err error) {
 		r.status.State, r.status.Error = Cancelled, context.Cause(ctx).Error()
 	default:
 		r.status.State, r.status.Error = Failed, err.Error()
+		if problem.Is(err, problem.DiskFull) {
+			f.starved.Store(true)
+		}
 		log.Error("flush failed", "job", r.status.ID, "table", r.status.Namespace+"."+r.status.Table, "error", err)
 	}
 	f.metrics.jobs.WithLabelValues(string(r.status.State)).Inc()
@@ -132,13 +134,35 @@ func (r *runner) finish(ctx context.Context, err error) {
 func (r *runner) recordEnd(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	b, err := r.statusBatch()
-	if err == nil {
-		_, err = r.flusher.options.Writer.Write(ctx, b)
+	f := r.flusher
+	if err := f.record(ctx, &r.status); err != nil {
+		f.options.Logger.Error("end of flush job not recorded yet", "job", r.status.ID, "state", r.status.State, "error", err)
+		f.lateEnds.add(r.status)
 	}
-	if err != nil {
-		r.flusher.options.Logger.Error("end of flush job not recorded", "job", r.status.ID, "state", r.status.State, "error", err)
+}
+
+// lateEnds are final statuses that could not be written.
+type lateEnds struct {
+	mu       sync.Mutex
+	statuses []Status
+}
+
+func (l *lateEnds) add(s ...Status) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.statuses = append(l.statuses, s...)
+}
+
+// recordLateEnds tries again to write them, so that no job stays running in system.jobs.
+func (f *Flusher) recordLateEnds(ctx context.Context) {
+	f.lateEnds.mu.Lock()
+	late := f.lateEnds.statuses
+	f.lateEnds.statuses = nil
+	f.lateEnds.mu.Unlock()
+	for len(late) > 0 && f.record(ctx, &late[0]) == nil {
+		late = late[1:]
 	}
+	f.lateEnds.add(late...)
 }
 
 // closeView closes v and joins its error to *err.

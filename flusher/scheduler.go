@@ -47,8 +47,8 @@ func (s *scheduler) tick(life context.Context) {
 	}
 }
 
-// check starts the flushes that are due. While the disk is full, flushes could only fail: then it
-// only gives back the space of dropped tables.
+// check starts the flushes that are due. While the disk is full, they could only fail: then it
+// only frees space.
 func (s *scheduler) check(ctx context.Context) error {
 	due, catalog, err := s.due()
 	if err != nil {
@@ -60,8 +60,12 @@ func (s *scheduler) check(ctx context.Context) error {
 		}
 		s.catalog = catalog
 	}
-	if s.flusher.full() {
-		return nil
+	s.flusher.recordLateEnds(ctx)
+	if full := s.flusher.full(); full || s.flusher.starved.Load() {
+		more, err := s.retention.relieve(ctx)
+		if s.flusher.starved.Store(more); err != nil || full || more {
+			return err
+		}
 	}
 	for _, t := range due {
 		if _, err := s.flusher.start(ctx, t, true); err != nil {

@@ -58,3 +58,13 @@ func refused(err error) bool {
 		return true
 	}
 }
+
+// reserveWriter lets batches use the reserve of a full disk. Those of a Flusher are small, and
+// either free space or record a job.
+type reserveWriter struct{ Writer }
+
+// Write implements Writer.
+func (w reserveWriter) Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+	b.Propose.FreesSpace = true
+	return w.Writer.Write(ctx, b)
+}

@@ -14,9 +14,14 @@ func syncData(f *os.File) error {
 	return onFile(f, unix.Fdatasync)
 }
 
-// reserve has f's next bytes take space that is free now. Its length stays as it is.
+// reserve has f's next bytes take space that is free now. Its length stays as it is. It does
+// nothing on a file system without fallocate.
 func reserve(f *os.File, bytes int64) error {
-	return onFile(f, func(fd int) error { return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, bytes) })
+	err := onFile(f, func(fd int) error { return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, bytes) })
+	if errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return err
 }
 
 // startWriting has the disk write a part of a file, and does not wait for it. It promises nothing: Sync

@@ -225,14 +225,13 @@ func (l *Log) admit(size int, o ProposeOptions) error {
 // cannot refuse entries, so a leader has to refuse writes for them: see Options.PeersFull.
 func (l *Log) DiskFull() bool { return l.space.full() }
 
-// Room returns a *problem.Error DiskFull if the disk is too full for writes that can wait, such as
-// data files, else nil.
-func (l *Log) Room() error {
-	if !l.space.full() {
-		return nil
-	}
-	return errFull(l.options.Dir)
-}
+// Room returns a *problem.Error DiskFull if this disk, or those of too many peers, are too full for
+// writes that can wait, such as data files, else nil.
+func (l *Log) Room() error { return l.space.refuse(l.space.free.Load() - l.space.written.Load()) }
+
+// Spare returns how many bytes may be written in order to free more, even on a full disk. That
+// leaves room for batches with ProposeOptions.FreesSpace.
+func (l *Log) Spare() int64 { return l.space.spare() }
 
 // Failed returns a channel that is closed when storage has failed in a way after which nothing more
 // is acknowledged. The process should end then; Err says why.

@@ -2,6 +2,7 @@ package log
 
 import (
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -86,6 +87,18 @@ func (s *space) room() int64 { return s.free.Load() - s.written.Load() - s.need.
 // has reports whether so many bytes may still be written.
 func (s *space) has(bytes int64) bool { return s.free.Load() < 0 || s.room() >= bytes }
 
+// spare returns how many bytes may be written of the room and three eighths of the reserve.
+func (s *space) spare() int64 {
+	if s.free.Load() < 0 {
+		return math.MaxInt64
+	}
+	spare := s.free.Load() - s.written.Load() - s.reserve/8*5
+	if s.others != nil && s.others() { // data files are copied to them
+		return min(spare, s.reserve/8*3)
+	}
+	return spare
+}
+
 // full reports whether the disk lacks space for writes.
 func (s *space) full() bool { return s.lacking.Load() || s.free.Load() >= 0 && s.room() < 0 }
 
@@ -137,7 +150,7 @@ func (s *space) refuse(free int64) error {
 
 func errFull(dir string) error {
 	return problem.New(problem.DiskFull, "the disk of the data directory is full; nothing was written").
-		WithHint("free some space in %s, or drop a table; writes go on by themselves then", dir)
+		WithHint("free some space in %s, lower a retention or drop a table; writes go on by themselves then", dir)
 }
 
 // done ends what admit began.

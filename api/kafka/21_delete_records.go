@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 )
 
 func (s *Server) deleteRecordsKey() (apiKey, error) {
@@ -49,7 +50,9 @@ func (s *Server) deleteRecords(ctx context.Context, t *topic, partition int32, b
 	if before < 0 || before > int64(s.o.Log.End(at)) {
 		return -1, errOffsetOutOfRange
 	}
-	if _, err := s.publish(ctx, t.table.PublishDelete(partition, log.Offset(before))); err != nil {
+	b := &materializer.Batch{Mutations: []materializer.Mutation{t.table.PublishDelete(partition, log.Offset(before))}}
+	b.Propose.FreesSpace = true
+	if _, err := s.publishBatch(ctx, b); err != nil {
 		code, _ := topicError(err)
 		return -1, code
 	}

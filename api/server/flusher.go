@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/flusher"
-	"kalamlog.dev/kalam/flusher/objstore"
 )
 
 func (s *Server) openFlusher(context.Context) (err error) {
@@ -14,7 +13,8 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Log:             s.core.log,
 		State:           s.core.materializer,
 		Writer:          s.core.writer,
-		Store:           objstore.Guarded(s.store, s.core.log.Room),
+		Store:           s.store,
+		Spare:           s.core.log.Spare,
 		Room:            s.core.log.Room,
 		Leads:           s.core.log.Leads,
 		Replicate:       s.cluster.Files().Spread,

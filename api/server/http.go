@@ -1,12 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
-	"syscall"
 
 	"kalamlog.dev/kalam/api"
+	"kalamlog.dev/kalam/internal/descriptors"
 	"kalamlog.dev/kalam/internal/remote"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -45,7 +46,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 			Row:           int(s.config.Limits.Row),
 			InFlight:      s.config.Limits.InFlight,
 			ClientTimeout: s.config.Limits.ClientTimeout,
-			Connections:   connectionsOf(s.config.Limits.Connections),
+			Connections:   s.httpConnections(),
 			User: rights.Limits{
 				Requests: s.config.Limits.UserRequests, Connections: s.config.Limits.UserConnections, LiveQueries: s.config.Limits.UserLiveQueries,
 			},
@@ -59,14 +60,17 @@ func (s *Server) openHTTP(context.Context) (err error) {
 	return err
 }
 
-// connectionsOf returns the largest number of HTTP connections. By default this is the limit of
-// open files, less a tenth of it, or less 500 if that is more, which the server itself can use. It
-// reads the soft limit, which Go has raised to the hard limit.
-func connectionsOf(configured int) int {
-	var files syscall.Rlimit
-	if configured > 0 || syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
-		return configured
+// kafkaConnections returns the largest number of Kafka connections that the limit of open files
+// allows, 0 without a Kafka listener.
+func (s *Server) kafkaConnections() int {
+	if s.listeners.kafka == nil {
+		return 0
 	}
-	most := int(min(files.Cur, 1<<20))
-	return max(1, most-max(500, most/10))
+	return min(descriptors.OfProcess().Clients()/2, 4096)
+}
+
+// httpConnections returns the largest number of HTTP connections: by default, all that the limit of
+// open files leaves.
+func (s *Server) httpConnections() int {
+	return cmp.Or(s.config.Limits.Connections, descriptors.OfProcess().Clients()-s.kafkaConnections())
 }

@@ -43,6 +43,7 @@ func (s *Server) openKafka(context.Context) error {
 		Connect:  s.http.Quotas().Connect,
 
 		AdvertisedAddress: address,
+		MaxConnections:    s.kafkaConnections(),
 	})
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/descriptors"
 	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -37,14 +38,14 @@ const leastCache = 8 << 20
 // store of its own.
 func stateOptions(settings config.Config, replica log.ReplicaID, groups int, logger *slog.Logger) materializer.Options {
 	settings.Storage.Cache = max(settings.Storage.Cache/size.Bytes(groups), min(settings.Storage.Cache, leastCache))
-	o := materializer.Options{Backend: openState(settings, replica, 1, logger), Logger: logger.With("part", "materializer")}
+	o := materializer.Options{Backend: openState(settings, replica, 1, groups, logger), Logger: logger.With("part", "materializer")}
 	entries, _ := settings.Storage.BudgetEntries() // the settings are validated
 	o.ExpressionSteps, o.BudgetFrom = int64(settings.Limits.ExpressionSteps), map[log.GroupID]log.Index{}
 	for group, index := range entries {
 		o.BudgetFrom[log.GroupID(group)] = log.Index(index)
 	}
 	for group := 2; group <= groups; group++ {
-		o.Others = append(o.Others, openState(settings, replica, log.GroupID(group), logger))
+		o.Others = append(o.Others, openState(settings, replica, log.GroupID(group), groups, logger))
 	}
 	return o
 }
@@ -52,7 +53,7 @@ func stateOptions(settings config.Config, replica log.ReplicaID, groups int, log
 // openState returns a function that opens the backend of settings with the state of a replica of
 // one Raft group. In Redis the keys contain the number of the replica, so a node that is replaced
 // leaves its old keys there.
-func openState(settings config.Config, replica log.ReplicaID, group log.GroupID, logger *slog.Logger) materializer.Opener {
+func openState(settings config.Config, replica log.ReplicaID, group log.GroupID, groups int, logger *slog.Logger) materializer.Opener {
 	dir, logger := filepath.Join(log.GroupDir(vfs.Default, settings.Server.Data, group), stateFolder), logger.With("part", "state")
 	prefix := fmt.Sprintf("%s/%d", settings.Storage.RedisPrefix, replica)
 	if group > 1 {
@@ -82,6 +83,7 @@ func openState(settings config.Config, replica log.ReplicaID, group log.GroupID,
 				CacheBytes:    int64(settings.Storage.Cache),
 				MemtableBytes: int(settings.Limits.Share(64*settings.Cluster.Groups, 16<<20)),
 				MinFreeBytes:  int64(settings.Limits.MinFree),
+				OpenFiles:     descriptors.OfProcess().State() / groups,
 				BeforeDurable: beforeDurable,
 				Logger:        logger,
 			})

@@ -9,8 +9,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/descriptors"
 )
 
 // leftover is the suffix of objects not committed yet.
@@ -26,10 +29,15 @@ type Dir struct {
 	// removed: a folder must not go between the two.
 	folders sync.Mutex
 	holds   holds
+
+	open     atomic.Int64 // objects and readers that keep a descriptor
+	mostOpen int64
 }
 
 // NewDir returns the Store of a folder, which must exist.
-func NewDir(fs vfs.FS, root string) *Dir { return &Dir{fs: fs, root: root} }
+func NewDir(fs vfs.FS, root string) *Dir {
+	return &Dir{fs: fs, root: root, mostOpen: int64(descriptors.OfProcess().DataFiles())}
+}
 
 func (d *Dir) place(name string) string {
 	return d.fs.PathJoin(append([]string{d.root}, strings.Split(name, "/")...)...)
@@ -57,7 +65,8 @@ func (d *Dir) Create(name string) (Object, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create data file: %w", err)
 	}
-	return &dirObject{dir: d, name: name, file: f, buffer: bufio.NewWriterSize(f, 256<<10)}, nil
+	kept := d.keep(f, d.place(name+leftover))
+	return &dirObject{dir: d, name: name, file: kept, buffer: bufio.NewWriterSize(kept, 256<<10)}, nil
 }
 
 // makeFolder creates a folder and its parents, and makes their entries durable.
@@ -106,7 +115,7 @@ func (d *Dir) Open(name string) (Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open data file %s: %w", name, errors.Join(err, f.Close()))
 	}
-	return dirReader{File: f, size: info.Size()}, nil
+	return dirReader{file: d.keep(f, d.place(name)), size: info.Size()}, nil
 }
 
 // List returns the paths below prefix.
@@ -177,7 +186,7 @@ func (d *Dir) removeEmpty(folder string) bool {
 }
 
 type dirReader struct {
-	vfs.File
+	file
 	size int64
 }
 
@@ -186,7 +195,7 @@ func (r dirReader) Size() int64 { return r.size }
 type dirObject struct {
 	dir    *Dir
 	name   string
-	file   vfs.File
+	file   file
 	buffer *bufio.Writer
 	done   bool
 }

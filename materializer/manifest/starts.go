@@ -29,6 +29,32 @@ func MoveStarts(v *materializer.View, t *materializer.Table, starts map[log.Part
 	return newBatch(ms), nil
 }
 
+// Discard returns a batch that deletes what lies before the given starts from the log of a stream,
+// although it is not flushed. The changes count as flushed and expired. Older data files keep their
+// rows. The batch makes flushes fail that were planned before it.
+func Discard(v *materializer.View, t *materializer.Table, starts map[log.PartitionID]log.Start, now int64) (*materializer.Batch, error) {
+	last, err := Version(v, t.ID)
+	if err != nil {
+		return nil, err
+	}
+	c := &Commit{Table: t, Flush: last + 1, Flushed: map[log.PartitionID]log.Offset{}}
+	for p, s := range starts {
+		c.Flushed[p] = s.Offset
+	}
+	ms, err := c.flushed(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range slices.Sorted(maps.Keys(starts)) {
+		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *materializer.LogStart) { s.Start, s.Expired = starts[p], starts[p].Offset })
+		if err != nil {
+			return nil, err
+		}
+		ms = append(ms, m)
+	}
+	return newBatch(ms), nil
+}
+
 // putStart changes a row of system.log_starts.
 func putStart(v *materializer.View, p log.Partition, now int64, change func(*materializer.LogStart)) (materializer.Mutation, error) {
 	row, err := current(v, materializer.SystemLogStarts, bigint(int64(p.Table)), integer(int64(p.ID)))

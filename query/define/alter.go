@@ -47,7 +47,9 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 		warnings = renameWarnings(c, t)
 		return s.rename(ctx, c, t, st.Actions[0].To)
 	})
-	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, alter)
+	// A lower retention is how a full disk is freed.
+	onlyOptions := !slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool { return a.Kind != parse.SetOptions && a.Kind != parse.ResetOptions })
+	position, err := s.propose(ctx, s.once, log.ProposeOptions{FreesSpace: onlyOptions}, alter)
 	if errors.Is(err, errUnproven) {
 		p.id = s.sweeper.begin()
 		defer s.sweeper.end(p.id)

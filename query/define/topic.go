@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -22,7 +23,7 @@ func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t materiali
 	}
 	def := materializer.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
-	return s.changeTopic(ctx, t.DryRun, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.changeTopic(ctx, t.DryRun, s.alter, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
 		return s.create(ctx, c, def, parse.TableName{})
 	})
 }
@@ -31,7 +32,8 @@ func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t materiali
 // what it has.
 func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string, dryRun bool, change func(*materializer.TopicChange) error) error {
 	s := &statement{e, of, write.Once{}}
-	return s.changeTopic(ctx, dryRun, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	// A full disk takes it like a drop, because a lower retention frees space.
+	return s.changeTopic(ctx, dryRun, s.drop, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
 		t, err := s.ownTopic(c, name)
 		if err != nil {
 			return nil, err
@@ -73,11 +75,11 @@ func (s *statement) ownTopic(c *materializer.Catalog, name string) (*materialize
 	return t, c.RequireOwner(s.Caller, t.Object())
 }
 
-func (s *statement) changeTopic(ctx context.Context, dryRun bool, f change) error {
+func (s *statement) changeTopic(ctx context.Context, dryRun bool, propose func(context.Context, change) (result.Summary, error), f change) error {
 	if dryRun {
 		_, err := f(s.Materializer.Catalog())
 		return err
 	}
-	_, err := s.alter(ctx, f)
+	_, err := propose(ctx, f)
 	return err
 }

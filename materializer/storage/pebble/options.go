@@ -28,6 +28,10 @@ type Options struct {
 	// MemtableBytes is the size of a memtable, which holds writes in memory until they go to a
 	// file. The first memtables are smaller, from 256 KiB. The default is 16 MiB.
 	MemtableBytes int
+
+	// OpenFiles is how many table files stay open. Pebble keeps at least 64. The default and the
+	// maximum are 1,000.
+	OpenFiles int
 }
 
 func (o *Options) setDefaults() error {
@@ -69,6 +73,7 @@ func (b *Backend) storeOptions(o Options, compactions *scheduler) *pebbledb.Opti
 		FS:                 fs,
 		FormatMajorVersion: pebbledb.FormatNewest,
 		DisableWAL:         true,
+		MaxOpenFiles:       min(o.OpenFiles, 1000),
 		// Pebble takes the memory of the memtables from the cache.
 		CacheSize:                   o.CacheBytes + 2*int64(o.MemtableBytes),
 		MemTableSize:                uint64(o.MemtableBytes),
