@@ -131,7 +131,7 @@ func raftPanic(g *logGuard, r any) error {
 // files must not be removed.
 func faultOfDisk(r any) error {
 	text := firstLine(fmt.Sprint(r))
-	for _, e := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE} {
+	for _, e := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOTSUP, syscall.ENOSYS, syscall.EFBIG} {
 		if !strings.Contains(text, e.Error()) {
 			continue
 		}
