@@ -75,6 +75,8 @@ type Options struct {
 	// StoredBytes returns how much disk space the state and the data files of a group take. A node
 	// that is sent a replica checks first that it has room for as much as the leader. Default 0.
 	StoredBytes func(GroupID) int64
+	// Compacted reports whether Rewrite is used on a partition. Default: on none.
+	Compacted func(Partition) bool
 }
 
 func (o *Options) setDefaults() {
@@ -103,6 +105,9 @@ func (o *Options) setDefaults() {
 	setDefault(&o.CheckpointBytes, 128<<20)
 	setDefault(&o.CheckpointInterval, 5*time.Second)
 	setDefault(&o.MinFreeBytes, 256<<20)
+	if o.Compacted == nil {
+		o.Compacted = func(Partition) bool { return false }
+	}
 	if o.StoredBytes == nil {
 		o.StoredBytes = func(GroupID) int64 { return 0 }
 	}

@@ -33,7 +33,8 @@ type offeredRange struct {
 	Partition Partition     `json:"partition"`
 	Start     Offset        `json:"start"`
 	End       Offset        `json:"end"`
-	Segments  []SegmentInfo `json:"segments"` // of the leader, to estimate sizes
+	Segments  []SegmentInfo `json:"segments"`        // of the leader, to estimate sizes
+	Marks     []mark        `json:"marks,omitempty"` // only if Options.Compacted
 }
 
 // bytesFrom estimates the size of the changes from an offset on.

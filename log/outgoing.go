@@ -133,7 +133,13 @@ func (t *outgoing) describe(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t.offer.Ranges = append(t.offer.Ranges, offeredRange{Partition: r.id, Start: r.start, End: r.end, Segments: segments})
+		offered := offeredRange{Partition: r.id, Start: r.start, End: r.end, Segments: segments}
+		if t.group.log.options.Compacted(r.id) {
+			if offered.Marks, err = t.marks(ctx, r); err != nil {
+				return err
+			}
+		}
+		t.offer.Ranges = append(t.offer.Ranges, offered)
 		t.moved.Store(true)
 	}
 	return t.cutState(ctx, func(int) bool { return true }, func(compressed []byte) error {

@@ -26,10 +26,17 @@ func (s *staging) resume(ctx context.Context, target *store, r offeredRange, com
 			return 0, err
 		}
 	}
-	if s.ends[p.id], err = p.keepOnly(r.Start, end); err != nil {
-		delete(s.ends, p.id)
+	delete(s.ends, p.id)
+	if end, err = p.keepOnly(r.Start, end); err == nil && end > 0 && len(r.Marks) > 0 {
+		if end, err = p.lastMatch(ctx, r, end); err == nil || ctx.Err() == nil { // what is damaged is sent
+			end, err = p.keepOnly(r.Start, end)
+		}
 	}
-	return max(s.ends[p.id], r.Start), err
+	if err != nil {
+		return 0, err
+	}
+	s.ends[p.id] = end
+	return max(end, r.Start), nil
 }
 
 // find returns where the valid changes in the folder of p end. If it has none that r needs, find

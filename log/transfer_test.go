@@ -49,6 +49,8 @@ type laggard struct {
 	dirs    []string
 	logs    []*Log // of nodes 1 and 2
 	sent    atomic.Int64
+
+	compacted atomic.Bool // nodes may have different frames
 }
 
 // Each change of a laggard has changeBytes, and the replica replicaBytes.
@@ -85,6 +87,7 @@ func newLaggard(t *testing.T, received int, deleted Offset) *laggard {
 func (c *laggard) options(node NodeID) Options {
 	o := c.network.options(c.dirs[node-1], FirstIdentity(node, 1, 2, 3))
 	o.SegmentBytes = 64 << 10
+	o.Compacted = func(Partition) bool { return c.compacted.Load() }
 	return o
 }
 
@@ -208,6 +211,25 @@ func TestTransferResumesFromAnotherLeader(t *testing.T) {
 func TestStaleReplicaIsSentOnlyWhatItLacks(t *testing.T) {
 	c := newLaggard(t, 50, 20)
 	c.finish(c.third(untapped), replicaBytes/3)
+}
+
+// The follower has a valid frame that differs from the leader's, as after a compaction there.
+func TestCompactedPartitionKeepsOnlyWhatMatches(t *testing.T) {
+	c := newLaggard(t, 50, 0)
+	c.compacted.Store(true)
+	files, _ := filepath.Glob(filepath.Join(c.dirs[2], "segments", "1", "0", "*.log"))
+	path := files[len(files)-2]
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	size, _ := frameSize(data)
+	f, err := decodeFrame(data[:size], partitionSeed(bulk))
+	data[size-1] ^= 1
+	if err := errors.Join(err, sealFrame(data[:size], partitionSeed(bulk), f), os.WriteFile(path, data, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	c.finish(c.third(untapped), replicaBytes/2)
 }
 
 // segmentDisk has room for so many bytes of segments, besides a reserve of 1 KiB.

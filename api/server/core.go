@@ -65,6 +65,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		SegmentBytes: int64(settings.Storage.SegmentBytes),
 		MinFreeBytes: uint64(settings.Limits.MinFree),
 		StoredBytes:  storedBytes(settings.Server.Data, m),
+		Compacted:    compacted(m),
 		QueueBytes:   int(settings.Limits.Share(16, 64<<20)),
 	}
 	if p.net != nil {

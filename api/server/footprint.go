@@ -17,6 +17,14 @@ func storedBytes(data string, m *materializer.Materializer) func(log.GroupID) in
 	}
 }
 
+// compacted returns log.Options.Compacted.
+func compacted(m *materializer.Materializer) func(log.Partition) bool {
+	return func(p log.Partition) bool {
+		t := m.Catalog().TableByID(p.Table)
+		return t != nil && t.Topic != nil && t.Topic.Compacts() && p.ID >= log.FirstBatches
+	}
+}
+
 // dataFileBytes returns the size of the data files of the tables in a group.
 func dataFileBytes(m *materializer.Materializer, group log.GroupID) (sum int64) {
 	v, err := m.View()
