@@ -59,7 +59,7 @@ func TestFullDiskIsFreed(t *testing.T) {
 	r.produceNoise(client, "untouched", "1", 1)
 	r.produceNoise(client, "lowered", "-1", 10)
 	r.produceNoise(client, "deleted", "-1", 1)
-	r.sql(`FLUSH TABLE kafka.deleted`)
+	r.flush("kafka.deleted")
 	r.moreNoise(client, "deleted", 10)
 	fill(t, r.disk, 74<<20)
 	r.await("the disk is full", func() bool { return r.metric("kalam_log_disk_full") == "1" })
@@ -90,7 +90,7 @@ func TestFullDiskIsFreed(t *testing.T) {
 		}
 	}
 	r.moreNoise(client, "deleted", 1)
-	r.sql(`FLUSH TABLE kafka.deleted`)
+	r.flush("kafka.deleted")
 	r.stop()
 	r.verify()
 }
@@ -115,14 +115,26 @@ func TestFewDescriptors(t *testing.T) {
 	r.sql(`INSERT INTO app.wide VALUES ` + strings.Join(values, ","))
 	r.server.Kill()
 	r.start()
-	for _, statement := range []string{`SELECT 1`, `FLUSH TABLE app.wide`} {
-		r.sql(statement)
+	read := func() {
+		t.Helper()
 		if got, want := r.sql(`SELECT count(*), sum(id)::BIGINT FROM app.wide`), fmt.Sprintf("[%d %d];", rows, rows*(rows-1)/2); got != want {
-			t.Errorf("after %s: %s, want %s", statement, got, want)
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
+	read()
+	r.flush("app.wide")
 	if got := r.sql(`SELECT count(*) > 1000 FROM system.data_files`); got != "[true];" {
 		t.Errorf("the flush has not written a file for each shard\n%s", r.server.Output())
 	}
+	read()
 	r.stop()
+}
+
+// flush returns when a flush of a table has ended.
+func (r *diskRig) flush(table string) {
+	r.t.Helper()
+	r.sql(`FLUSH TABLE ` + table)
+	r.await("the flush ends", func() bool {
+		return r.sql(`SELECT count(*) FROM system.jobs WHERE state IN ('created', 'running')`) == "[0];"
+	})
 }
