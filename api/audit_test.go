@@ -19,9 +19,10 @@ import (
 type obedient struct{}
 
 func (obedient) Status(context.Context) (wire.ClusterStatus, error) { return wire.ClusterStatus{}, nil }
-func (obedient) Add(context.Context, log.NodeID, string) error      { return nil }
-func (obedient) Remove(context.Context, log.NodeID) error           { return nil }
-func (obedient) Replace(context.Context, log.NodeID) error          { return nil }
+func (obedient) Add(context.Context, wire.ClusterChange) error      { return nil }
+func (obedient) Remove(context.Context, wire.ClusterChange) error   { return nil }
+func (obedient) Replace(context.Context, wire.ClusterChange) error  { return nil }
+func (obedient) Promote(context.Context, log.NodeID) error          { return nil }
 func (obedient) Transfer(context.Context, log.NodeID) error         { return nil }
 
 // TestAuditLog changes the cluster, and sends many wrong tokens: all of these leave few entries.

@@ -16,9 +16,10 @@ import (
 // Cluster is what operators see and change of the cluster: *cluster.Cluster.
 type Cluster interface {
 	Status(ctx context.Context) (wire.ClusterStatus, error)
-	Add(ctx context.Context, node log.NodeID, address string) error
-	Remove(ctx context.Context, node log.NodeID) error
-	Replace(ctx context.Context, node log.NodeID) error
+	Add(ctx context.Context, q wire.ClusterChange) error
+	Remove(ctx context.Context, q wire.ClusterChange) error
+	Replace(ctx context.Context, q wire.ClusterChange) error
+	Promote(ctx context.Context, node log.NodeID) error
 	Transfer(ctx context.Context, node log.NodeID) error
 }
 
@@ -38,8 +39,8 @@ func (s *Server) clusterStatus(c echo.Context) error {
 // maxChange is the largest body of a change of the members, in bytes.
 const maxChange = 4 << 10
 
-// changeCluster answers POST /v1/cluster/add, remove, replace and transfer with the status after
-// the change.
+// changeCluster answers POST /v1/cluster/add, remove, replace, promote and transfer with the status
+// after the change.
 func (s *Server) changeCluster(c echo.Context) error {
 	if s.cluster == nil {
 		return errNoCluster()
@@ -51,7 +52,11 @@ func (s *Server) changeCluster(c echo.Context) error {
 	if err := s.change(c.Request().Context(), c.Param("change"), q); err != nil {
 		return err
 	}
-	s.auditChange(c.Request().Context(), "CLUSTER "+strings.ToUpper(c.Param("change")), "node "+strconv.FormatUint(q.Node, 10))
+	object := "node " + strconv.FormatUint(q.Node, 10)
+	if q.AcceptDataLoss {
+		object += ", accepting data loss"
+	}
+	s.auditChange(c.Request().Context(), "CLUSTER "+strings.ToUpper(c.Param("change")), object)
 	return s.clusterStatus(c)
 }
 
@@ -59,15 +64,17 @@ func (s *Server) change(ctx context.Context, change string, q wire.ClusterChange
 	node := log.NodeID(q.Node)
 	switch change {
 	case "add":
-		return s.cluster.Add(ctx, node, q.Address)
+		return s.cluster.Add(ctx, q)
 	case "remove":
-		return s.cluster.Remove(ctx, node)
+		return s.cluster.Remove(ctx, q)
 	case "replace":
-		return s.cluster.Replace(ctx, node)
+		return s.cluster.Replace(ctx, q)
+	case "promote":
+		return s.cluster.Promote(ctx, node)
 	case "transfer":
 		return s.cluster.Transfer(ctx, node)
 	}
-	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace and transfer")
+	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote and transfer")
 }
 
 func errNoCluster() error {

@@ -180,6 +180,9 @@ func (l listening) hear(m *raftpb.Message) (takes bool, before *raftpb.Message) 
 		return true, nil
 	}
 	g := l.groups[m.ShardID-1]
+	if !g.admits(m) {
+		return false, nil
+	}
 	g.followers.hear(m)
 	return g.intake.takes(m), g.summons.hear(m)
 }

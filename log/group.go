@@ -56,6 +56,9 @@ type group struct {
 	incoming  *incoming // receives replicas
 	summons   summons   // by another leader, to take its place
 
+	saved      savedLog    // what its Raft log has
+	rolledBack atomic.Bool // that is less than it has acknowledged
+
 	checkpointing chan struct{} // holds a token while a checkpoint is made
 
 	whyUnsent atomic.Pointer[error] // why a replica was not sent, until it is known to whom
@@ -82,6 +85,9 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 	g.leader.init()
 	g.followers.clock = o.Clock
 	g.intake.limit = o.inMemory() / 2
+	if !o.Identity.Voter {
+		g.saved.limit = o.inMemory() / 2
+	}
 	l.groups = append(l.groups, g)
 	if err := o.FS.MkdirAll(g.dir, 0o755); err != nil {
 		return fmt.Errorf("make folder of group %d: %w", id, err)

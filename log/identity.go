@@ -65,6 +65,9 @@ type Identity struct {
 
 	// Raft groups of the cluster, which never change; 0: 1
 	Groups int `json:"groups,omitempty"`
+
+	Former   string    `json:"former,omitempty"`   // id of the cluster that this one was recovered from
+	Recovery *Recovery `json:"recovery,omitempty"` // set while that recovery is unfinished
 }
 
 // FirstIdentity is that of a node of a new cluster of nodes, which includes itself.

@@ -27,8 +27,12 @@ type logGuard struct {
 
 	spoolers []*spooler // by group, from the first; nil: the log has no stubs
 
+	groups []*group // whose savedLog is kept up to date
+
 	// peers says that others may need the log: see guardedLog.SaveSnapshots.
 	peers bool
+
+	db raftio.ILogDB // tan, once it is open
 
 	refused error // what the check said; dragonboat turns it into a panic with its text
 
@@ -49,7 +53,7 @@ func (g *logGuard) Create(c config.NodeHostConfig, cb config.LogDBCallback, dirs
 	if err != nil {
 		return nil, err
 	}
-	g.read = make(map[GroupID]logRead)
+	g.db, g.read = db, make(map[GroupID]logRead)
 	guarded := newGuardedLog(db, g)
 	if g.spoolers != nil {
 		guarded.ILogDB = spooledLog{ILogDB: db, spoolers: g.spoolers, peers: g.peers}
@@ -169,6 +173,7 @@ func (l *guardedLog) SaveRaftState(updates []raftpb.Update, worker uint64) error
 		recent := l.recentOf(updates[i].ShardID)
 		recent.removeTo(updates[i].Snapshot.Index) // a replica has taken their place
 		recent.add(updates[i].EntriesToSave)
+		l.guard.savedOf(updates[i].ShardID).add(&updates[i])
 	}
 	return nil
 }
@@ -196,6 +201,7 @@ func (l *guardedLog) ReadRaftState(group, node, snapshot uint64) (raftio.RaftSta
 	l.mu.Lock()
 	l.saved[group] = state.State
 	l.mu.Unlock()
+	l.guard.savedOf(group).open(last)
 	l.guard.note(GroupID(group), logRead{length: state.EntryCount})
 	if delete(l.guard.need, GroupID(group)); len(l.guard.need) > 0 {
 		return state, err

@@ -51,6 +51,20 @@ func (m Members) Of(node NodeID) (Member, bool) {
 	return Member{}, false
 }
 
+// Voters returns the replicas that vote in each group. The groups differ only after a change was
+// cut off.
+func (m Members) Voters() [][]ReplicaID {
+	all := make([][]ReplicaID, len(m.groups))
+	for i, g := range m.groups {
+		for _, one := range m.List {
+			if g.voters[one.Replica] {
+				all[i] = append(all[i], one.Replica)
+			}
+		}
+	}
+	return all
+}
+
 // NextReplica returns the ReplicaID that node's next life has to have: one that was never used.
 func (m Members) NextReplica(node NodeID) ReplicaID {
 	next := ReplicaID(node)

@@ -81,7 +81,11 @@ func startRaft(o raftOptions) (host *dragonboat.NodeHost, err error) {
 
 // startReplica returns when the replica is ready, for which it may have to install a snapshot, or
 // has failed.
-func startReplica(host *dragonboat.NodeHost, members map[uint64]string, o raftOptions, id GroupID) error {
+func startReplica(host *dragonboat.NodeHost, members map[uint64]string, o raftOptions, id GroupID) (err error) {
+	c := groupConfig(o, id)
+	if c.IsNonVoting, err = startsNonVoting(o.guard.db, id, o.identity); err != nil {
+		return err
+	}
 	started := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -101,7 +105,7 @@ func startReplica(host *dragonboat.NodeHost, members map[uint64]string, o raftOp
 	})
 	defer watching.Wait()
 	defer close(started)
-	return host.StartOnDiskReplica(members, len(members) == 0, o.create, groupConfig(o, id))
+	return host.StartOnDiskReplica(members, len(members) == 0, o.create, c)
 }
 
 // closeHost closes host, which may have panicked before.
@@ -177,7 +181,6 @@ func groupConfig(o raftOptions, id GroupID) config.Config {
 	}
 	return config.Config{
 		ReplicaID:           uint64(o.identity.Replica),
-		IsNonVoting:         !o.identity.Voter,
 		ShardID:             uint64(id),
 		CheckQuorum:         true,
 		PreVote:             true,
@@ -252,7 +255,7 @@ func (l *Log) startRaft() (err error) {
 	if o.Network != nil {
 		l.routeReplicas()
 	}
-	l.raftLog = &logGuard{dir: dir, node: o.Identity.Node, fs: newRaftFS(), spoolers: spoolers, need: need, peers: o.Network != nil}
+	l.raftLog = &logGuard{dir: dir, node: o.Identity.Node, fs: newRaftFS(), spoolers: spoolers, groups: l.groups, need: need, peers: o.Network != nil}
 	l.host, err = startRaft(raftOptions{
 		dir:      dir,
 		identity: o.Identity,

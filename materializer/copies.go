@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // The catalog lives in the first Raft group. What another group applies must follow from its own
@@ -106,6 +107,33 @@ func (m *Materializer) missing(group log.GroupID) ([]Mutation, error) {
 		all = append(all, one)
 	}
 	return all, nil
+}
+
+// CheckCopies returns an error if a group has a copy that is newer than the catalog. That is normal
+// on a node that lags, but the catalog can never catch up if the node is made a cluster of its own.
+func (m *Materializer) CheckCopies() (err error) {
+	end, err := m.groups[0].End(log.Partition{Table: SystemTables})
+	if err != nil {
+		return err
+	}
+	v, err := m.View()
+	if err != nil {
+		return fmt.Errorf("open view: %w", err)
+	}
+	defer func() { err = errors.Join(err, v.Close()) }()
+	for _, g := range m.groups[1:] {
+		for row, err := range v.Scan(v.Catalog().TableByID(SystemDefinitions), log.PartitionID(g.id-1), storage.Range{}) {
+			if err != nil {
+				return err
+			}
+			// the copy of a dropped table carries the end of the catalog's log, any other an offset in it
+			defined := log.Offset(row.Row.Column(copyDefined).Int())
+			if defined > end || defined == end && !row.Row.Column(copyDefinition).IsNull() {
+				return fmt.Errorf("group %d has a change of a table's definition that the catalog lacks", g.id)
+			}
+		}
+	}
+	return nil
 }
 
 // groupOfBatch returns the group that all of b belongs to, or refuses b.

@@ -2,12 +2,13 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
@@ -59,6 +60,8 @@ func (c *Cluster) describe(ctx context.Context, n Node, members log.Members, lea
 			w.Role = "leader"
 		case m.Voter:
 			w.Role = "follower"
+		case n.ReadReplica:
+			w.Role = "read_replica"
 		default:
 			w.Role = "learner"
 		}
@@ -72,6 +75,18 @@ func (c *Cluster) describe(ctx context.Context, n Node, members log.Members, lea
 			w.Problem = err.Error()
 			return w
 		}
+	}
+	switch {
+	case st.Cluster != "" && st.Cluster != c.ID():
+		w.Problem = "a node of cluster " + st.Cluster + " answers at its address"
+		return w
+	case st.Node != n.ID:
+		w.Problem = fmt.Sprintf("node %d answers at its address", st.Node)
+		return w
+	case st.Replica == 0:
+		w.Problem = "it has no data"
+	case !st.Ready:
+		w.Problem = "it is starting"
 	}
 	w.Up, w.Position, w.DiskFull = st.Ready, st.Position, st.DiskFull
 	if st.Version != "" {
@@ -87,17 +102,12 @@ func (c *Cluster) ask(ctx context.Context, n Node, st *State) error {
 	return c.caller.call(ctx, n.Target, pathState, nil, st)
 }
 
-// Add makes node a member that is reached at address. It receives everything once it is started,
-// and votes when it has caught up.
-func (c *Cluster) Add(ctx context.Context, node log.NodeID, address string) error {
-	if node < 1 || node > log.MaxNodeID {
-		return problem.New(problem.BadRequest, "node ids are between 1 and %d", log.MaxNodeID)
-	}
-	if _, _, err := net.SplitHostPort(address); err != nil {
-		return problem.New(problem.BadRequest, "%q is no address", address).WithHint("give host:port of the node's cluster.raft")
-	}
-	if c.o.Net == nil {
-		return problem.New(problem.Unsupported, "this node has no listener for peers").WithHint("set cluster.raft, restart it, and add the node then")
+// Add makes q.Node a member that is reached at q.Address. It receives everything once it is started,
+// and then votes unless it is a read replica.
+func (c *Cluster) Add(ctx context.Context, q wire.ClusterChange) error {
+	node := log.NodeID(q.Node)
+	if err := c.checkNewcomer(ctx, q); err != nil {
+		return err
 	}
 	members, err := c.o.Log.Members(ctx)
 	if err != nil {
@@ -111,21 +121,49 @@ func (c *Cluster) Add(ctx context.Context, node log.NodeID, address string) erro
 		return problem.New(problem.BadRequest, "node %d is a member already, as replica %d", node, m.Replica).
 			WithHint("if it has lost its data, replace it")
 	}
-	return c.invite(ctx, members, node, address)
+	nodes, err := c.Nodes()
+	if err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if _, member := members.Of(n.ID); member && n.Raft == q.Address {
+			return problem.New(problem.BadRequest, "%s is the address of node %d", q.Address, n.ID).
+				WithHint("give the new node's address, or remove node %d first", n.ID)
+		}
+	}
+	return c.invite(ctx, members, Node{ID: node, Raft: q.Address, ReadReplica: q.ReadReplica})
 }
 
-// invite enters node under a new replica. Its address comes first, or nobody could reach it; a row
+func (c *Cluster) checkNewcomer(ctx context.Context, q wire.ClusterChange) error {
+	if q.Node < 1 || q.Node > log.MaxNodeID {
+		return problem.New(problem.BadRequest, "node ids are between 1 and %d", log.MaxNodeID)
+	}
+	if _, _, err := net.SplitHostPort(q.Address); err != nil {
+		return problem.New(problem.BadRequest, "%q is no address", q.Address).WithHint("give host:port of the node's cluster.raft")
+	}
+	if c.o.Net == nil {
+		return problem.New(problem.Unsupported, "this node has no listener for peers").WithHint("set cluster.raft, restart it, and add the node then")
+	}
+	if q.ReadReplica {
+		return leaderless(c.Require(ctx, feature.ReadReplicas, "a read replica"))
+	}
+	return nil
+}
+
+// invite enters n under a new replica. Its address comes first, or nobody could reach it; a row
 // whose replica is no member does no harm.
-func (c *Cluster) invite(ctx context.Context, members log.Members, node log.NodeID, address string) error {
-	r := members.NextReplica(node)
-	if err := c.put(ctx, Node{ID: node, Replica: r, State: invited, Target: log.TargetOf(node), Raft: address}); err != nil {
+func (c *Cluster) invite(ctx context.Context, members log.Members, n Node) error {
+	n.Replica, n.State, n.Target = members.NextReplica(n.ID), invited, log.TargetOf(n.ID)
+	if err := c.put(ctx, n); err != nil {
 		return leaderless(err)
 	}
-	return leaderless(c.o.Log.AddMember(ctx, members, r))
+	return leaderless(c.o.Log.AddMember(ctx, members, n.Replica))
 }
 
-// Remove takes node out of the cluster for good. Its process ends by itself when it hears of it.
-func (c *Cluster) Remove(ctx context.Context, node log.NodeID) error {
+// Remove takes q.Node out of the cluster for good. Its process ends by itself when it hears of it.
+// Remove refuses to lose the majority, and the only copy of a data file unless q accepts that.
+func (c *Cluster) Remove(ctx context.Context, q wire.ClusterChange) error {
+	node := log.NodeID(q.Node)
 	members, err := c.o.Log.Members(ctx)
 	if err != nil {
 		return leaderless(err)
@@ -135,14 +173,27 @@ func (c *Cluster) Remove(ctx context.Context, node log.NodeID) error {
 	} else if _, ok := members.Of(node); !ok && !known {
 		return unknownNode(node)
 	}
-	if err := c.removeReplicas(ctx, node); err != nil {
+	if node == c.o.Identity.Node { // it would end before it has changed all groups and removed its row
+		if other, ok := otherVoter(members, node, c.answering(ctx, members)); ok {
+			return leaderless(c.caller.callLong(ctx, other.Target, pathRemove, q, new(struct{})))
+		}
+	}
+	if err := c.removeReplicas(ctx, q, false); err != nil {
 		return err
 	}
 	return leaderless(c.drop(ctx, node))
 }
 
-// removeReplicas removes every replica of node, one change at a time.
-func (c *Cluster) removeReplicas(ctx context.Context, node log.NodeID) error {
+// serveRemove answers Remove of a node that was asked to remove itself.
+func (c *Cluster) serveRemove(ctx context.Context, q wire.ClusterChange) (struct{}, error) {
+	return struct{}{}, c.Remove(ctx, q)
+}
+
+// removeReplicas removes every replica of q.Node, one change at a time. Each change names the list
+// of members that was checked, so two commands cannot together lose the majority. lost means that
+// the node must not be running with its data.
+func (c *Cluster) removeReplicas(ctx context.Context, q wire.ClusterChange, lost bool) error {
+	node := log.NodeID(q.Node)
 	for {
 		members, err := c.o.Log.Members(ctx)
 		if err != nil {
@@ -152,7 +203,19 @@ func (c *Cluster) removeReplicas(ctx context.Context, node log.NodeID) error {
 		if !ok {
 			return nil
 		}
-		if err := c.relieve(ctx, members, node); err != nil {
+		states := c.answering(ctx, members)
+		if _, runs := states[node]; runs && lost {
+			return errRunning(node)
+		}
+		if err := checkMajority(members, node, states); err != nil {
+			return err
+		}
+		if !q.AcceptDataLoss {
+			if err := c.checkFiles(ctx, members, node, states); err != nil {
+				return err
+			}
+		}
+		if err := c.relieve(ctx, members, node, states); err != nil {
 			return err
 		}
 		if err := c.o.Log.RemoveMember(ctx, members, m.Replica); err != nil {
@@ -161,28 +224,38 @@ func (c *Cluster) removeReplicas(ctx context.Context, node log.NodeID) error {
 	}
 }
 
-// Replace gives node, whose data are lost or damaged, a new replica. The node takes it when it is
-// started with an empty data directory.
-func (c *Cluster) Replace(ctx context.Context, node log.NodeID) error {
-	row, known, err := c.node(node)
-	if err != nil {
-		return err
-	}
-	if !known {
-		return unknownNode(node)
-	}
+func errRunning(node log.NodeID) error {
+	return problem.New(problem.BadRequest, "node %d is running with its data: it needs no replacement", node).
+		WithHint("check the node's number; if its data are damaged, stop it first")
+}
+
+// Replace gives q.Node, whose data are lost or damaged, a new replica. The node takes it when it is
+// started with an empty data directory. Replace refuses a node that runs, and what Remove refuses.
+func (c *Cluster) Replace(ctx context.Context, q wire.ClusterChange) error {
+	node := log.NodeID(q.Node)
 	if node == c.o.Identity.Node {
-		return problem.New(problem.BadRequest, "node %d runs and answers this command: it needs no replacement", node).
-			WithHint("ask another node")
-	}
-	if err := c.removeReplicas(ctx, node); err != nil {
-		return err
+		return errRunning(node)
 	}
 	members, err := c.o.Log.Members(ctx)
 	if err != nil {
 		return leaderless(err)
 	}
-	return c.invite(ctx, members, node, row.Raft)
+	row, known, err := c.node(node)
+	if err != nil {
+		return err
+	}
+	if m, member := members.Of(node); !known && !member {
+		return unknownNode(node)
+	} else if !known { // a first member that has never registered
+		row.Raft = c.o.Book.All()[m.Target]
+	}
+	if err := c.removeReplicas(ctx, q, true); err != nil {
+		return err
+	}
+	if members, err = c.o.Log.Members(ctx); err != nil {
+		return leaderless(err)
+	}
+	return c.invite(ctx, members, Node{ID: node, Raft: row.Raft, ReadReplica: row.ReadReplica})
 }
 
 // Transfer makes node the leader of the first Raft group, which is the leader of the cluster. The
@@ -192,15 +265,20 @@ func (c *Cluster) Transfer(ctx context.Context, node log.NodeID) error {
 	if err != nil {
 		return leaderless(err)
 	}
-	i := slices.IndexFunc(members.List, func(m log.Member) bool { return m.Replica.Node() == node && m.Voter })
-	if i < 0 {
+	m, ok := members.Of(node)
+	switch {
+	case !ok:
 		return unknownNode(node)
+	case !m.Voter:
+		return problem.New(problem.NotFound, "there is no node %d that votes in the cluster", node).WithHint("only a voter can lead")
+	case !c.answering(ctx, members)[node].Ready: // writes would stall while the leader waits for it
+		return errDown(node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return leaderless(c.o.Log.TransferLeader(ctx, 1, members.List[i].Replica))
+	return leaderless(c.o.Log.TransferLeader(ctx, 1, m.Replica))
 }
 
 func unknownNode(node log.NodeID) error {
-	return problem.New(problem.NotFound, "there is no node %d that votes in the cluster", node).WithHint("\"kalam cluster status\" lists the nodes")
+	return problem.New(problem.NotFound, "there is no node %d in the cluster", node).WithHint("\"kalam cluster status\" lists the nodes")
 }

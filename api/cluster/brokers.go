@@ -17,7 +17,9 @@ func (c *Cluster) Brokers() ([]kafka.Broker, error) {
 		host, port, splitErr := net.SplitHostPort(n.Kafka)
 		number, numberErr := strconv.ParseUint(port, 10, 16)
 		if splitErr == nil && numberErr == nil {
-			brokers = append(brokers, kafka.Broker{Node: int32(n.ID), Host: host, Port: int32(number), Down: c.down(n.ID)})
+			brokers = append(brokers, kafka.Broker{
+				Node: int32(n.ID), Host: host, Port: int32(number), Down: c.down(n.ID), Rack: c.rack(n.ID), ReadReplica: n.ReadReplica,
+			})
 		}
 	}
 	return brokers, err
@@ -40,7 +42,7 @@ func (c *Cluster) Replicas(ctx context.Context) ([]kafka.Replica, error) {
 		if n.Role == "removed" {
 			continue
 		}
-		r := kafka.Replica{Node: int32(n.Node), Votes: n.Role != "learner", Applied: -1}
+		r := kafka.Replica{Node: int32(n.Node), Votes: n.Role != "learner" && n.Role != "read_replica", Applied: -1}
 		if at, err := log.ParsePosition(n.Position); err == nil && n.Position != "" {
 			r.Applied = int64(at.Part(1).Index)
 		}

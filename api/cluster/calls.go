@@ -16,14 +16,16 @@ import (
 
 // Paths of the calls between nodes, on the listener for peers.
 const (
-	pathState  = "/peer/v1/state"
-	pathPlace  = "/peer/v1/place"
-	pathTake   = "/peer/v1/take"
-	pathAdd    = "/peer/v1/add"
-	pathSpread = "/peer/v1/spread"
-	pathFiles  = "/peer/v1/files/" // + path of a data file
-	pathFlush  = "/peer/v1/flush"
-	pathKill   = "/peer/v1/kill"
+	pathState   = "/peer/v1/state"
+	pathPlace   = "/peer/v1/place"
+	pathTake    = "/peer/v1/take"
+	pathAdd     = "/peer/v1/add"
+	pathRemove  = "/peer/v1/remove"
+	pathSpread  = "/peer/v1/spread"
+	pathMissing = "/peer/v1/missing"
+	pathFiles   = "/peer/v1/files/" // + path of a data file
+	pathFlush   = "/peer/v1/flush"
+	pathKill    = "/peer/v1/kill"
 )
 
 // callTimeout bounds a call to another node.
@@ -32,8 +34,14 @@ const callTimeout = 5 * time.Second
 // maxMessage is the longest question or answer, in bytes.
 const maxMessage = 4 << 20
 
+// clusterHeader carries the id of the caller's cluster, if it has one.
+const clusterHeader = "Kalam-Cluster"
+
 // caller calls other nodes.
-type caller struct{ client *http.Client }
+type caller struct {
+	client  *http.Client
+	cluster string // sent as clusterHeader
+}
 
 func newCaller(n *peer.Net) caller { return caller{client: n.Client()} }
 
@@ -60,6 +68,7 @@ func (c caller) callLong(ctx context.Context, target, path string, question, ans
 	if err != nil {
 		return err
 	}
+	r.Header.Set(clusterHeader, c.cluster)
 	reply, err := c.client.Do(r)
 	if err != nil {
 		return fmt.Errorf("ask %s: %w", target, err)

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -58,11 +57,13 @@ type Options struct {
 	Writer   Writer         // required
 	Features *feature.State // required
 	Net      *peer.Net      // nil: the node is alone
+	Contacts *Contacts      // required with Net: that of Find
 	Book     *peer.Book     // required
 	Store    objstore.Store // required: this node's data files
 	Clock    clock.Clock    // default the machine's
 	Logger   *slog.Logger   // default discards
 	Version  string         // of the program
+	Rack     string         // cluster.rack
 	// FullPeers is kept true while no majority can be reached without a node whose disk is nearly
 	// full: log.Options.PeersFull. Required with Net.
 	FullPeers *atomic.Bool
@@ -87,8 +88,8 @@ type Cluster struct {
 	removed chan struct{}
 }
 
-// Open registers the node and starts to answer the others. A replica that joined and has caught up,
-// which it has once its log is open, is made a voter.
+// Open registers the node and starts to answer the others. A replica that does not vote first waits
+// until it has all data files; it is then made a voter, unless it is a read replica.
 func Open(ctx context.Context, o Options) (*Cluster, error) {
 	if o.Clock == nil {
 		o.Clock = clock.System{}
@@ -101,31 +102,43 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	if err := c.identify(ctx); err != nil {
 		return nil, err
 	}
-	err := c.register(ctx)
-	if err != nil && problem.As(err) == nil {
-		return nil, err
-	}
 	life, stop := context.WithCancel(context.Background())
 	c.stop = stop
+	if err := c.start(ctx, life); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// start registers the node, and starts what runs until life ends.
+func (c *Cluster) start(ctx, life context.Context) error {
+	if c.o.Net != nil {
+		c.caller = newCaller(c.o.Net)
+		c.caller.cluster = c.ID()
+		if err := c.files.open(ctx); err != nil {
+			return err
+		}
+	}
+	err := c.register(ctx)
+	if err != nil && problem.As(err) == nil {
+		return err
+	}
 	if err != nil { // a full disk, say: it takes no writes and serves all the same
 		c.o.Logger.Warn("this node is not registered yet, trying again", "error", err)
 		c.owned.Go(func() { c.registerLater(life) })
 	}
 	c.owned.Go(func() { c.follow(life) })
-	if o.Net != nil {
-		c.caller = newCaller(o.Net)
-		if err := c.files.sweep(); err != nil {
-			return nil, errors.Join(err, c.Close())
-		}
+	if c.o.Net != nil {
+		c.o.Contacts.started()
 		c.owned.Go(func() { c.files.tidy(life) })
 		c.owned.Go(func() { c.watch(life) })
-		o.Net.Handle(c.handler())
-		if !o.Identity.Voter {
+		c.o.Net.Handle(c.handler())
+		if !c.o.Identity.Voter {
 			c.owned.Go(func() { c.becomeVoter(life) })
 		}
 	}
 	c.startRaising(ctx, life)
-	return c, nil
+	return nil
 }
 
 // ID returns the id of the cluster, which is the same on every node and for ever.
@@ -148,7 +161,7 @@ func (c *Cluster) Files() *Files { return c.files }
 func (c *Cluster) Close() error {
 	c.stop()
 	c.owned.Wait()
-	if c.o.Net != nil {
+	if c.caller.client != nil {
 		c.caller.close()
 	}
 	return nil
@@ -176,6 +189,9 @@ func (c *Cluster) identify(ctx context.Context) error {
 		return nil
 	}
 	c.o.Identity.Cluster = id
+	if c.o.Net != nil {
+		c.o.Contacts.announce(stateOf(c.o.Identity)) // it is not founding any more
+	}
 	return log.WriteIdentity(c.o.Dir, c.o.Identity)
 }
 
@@ -212,46 +228,4 @@ func (c *Cluster) property(name string) (value string, err error) {
 		return "", fmt.Errorf("read system.cluster: %w", err)
 	}
 	return row.Row.Column(1).Str(), nil
-}
-
-// promoteEvery is how often a replica that is no voter yet tries to become one.
-const promoteEvery = time.Second
-
-// becomeVoter makes this replica a voter, then notes that it is.
-func (c *Cluster) becomeVoter(ctx context.Context) {
-	for {
-		err := c.promote(ctx)
-		if err == nil {
-			id := c.o.Identity
-			id.Voter = true
-			if err = log.WriteIdentity(c.o.Dir, id); err == nil {
-				c.o.Logger.Info("this node has caught up and votes from now on")
-				return
-			}
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		c.o.Logger.Warn("this node does not vote yet, trying again", "error", err)
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(promoteEvery):
-		}
-	}
-}
-
-func (c *Cluster) promote(ctx context.Context) error {
-	members, err := c.o.Log.Members(ctx)
-	if err != nil {
-		return err
-	}
-	me, ok := members.Of(c.o.Identity.Node)
-	if ok && me.Partly {
-		return fmt.Errorf("adding node %d was cut off: run \"kalam cluster add\" for it again", me.Replica.Node())
-	}
-	if ok && me.Voter {
-		return nil
-	}
-	return c.o.Log.Promote(ctx, members, c.o.Identity.Replica)
 }

@@ -18,7 +18,6 @@ import (
 	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -34,9 +33,16 @@ type Files struct {
 // newFiles returns the Files of a node whose own lie in store.
 func newFiles(c *Cluster, store objstore.Store) *Files { return &Files{cluster: c, store: store} }
 
-// fetchTime is how long a file may take: at the least 1 MB/s is expected of a network between
-// nodes.
-func fetchTime(size int64) time.Duration { return time.Minute + time.Duration(size)*time.Microsecond }
+// fetchStall is how long a fetch may receive nothing before it is given up.
+const fetchStall = 30 * time.Second
+
+// watchdog is a writer that restarts a timer.
+type watchdog struct{ timer *time.Timer }
+
+func (w watchdog) Write(p []byte) (int, error) {
+	w.timer.Reset(fetchStall)
+	return len(p), nil
+}
 
 // file is what one node tells another of a data file.
 type file struct {
@@ -136,19 +142,23 @@ func (f *Files) Ensure(ctx context.Context, named []manifest.File) error {
 	return nil
 }
 
-// others lists the targets of the other nodes.
+// others lists the targets of the other nodes that have run, those that answer first.
 func (f *Files) others() ([]string, error) {
 	nodes, err := f.cluster.Nodes()
 	if err != nil {
 		return nil, err
 	}
-	targets := []string{}
+	up, down := []string{}, []string{}
 	for _, n := range nodes {
-		if n.ID != f.cluster.o.Identity.Node {
-			targets = append(targets, n.Target)
+		switch {
+		case n.ID == f.cluster.o.Identity.Node || n.State != running:
+		case f.cluster.down(n.ID):
+			down = append(down, n.Target)
+		default:
+			up = append(up, n.Target)
 		}
 	}
-	return targets, nil
+	return append(up, down...), nil
 }
 
 // has reports whether the file is here. A path is used once, and only whole files get theirs, so
@@ -193,20 +203,25 @@ func (f *Files) Replace(ctx context.Context, damaged manifest.File) error {
 
 // copyFromAny copies a file from the first of the targets that gives it whole.
 func (f *Files) copyFromAny(ctx context.Context, one file, targets []string) error {
-	errs := []error{fmt.Errorf("no other node gives data file %s", one.Path)}
+	errs, lost := []error{fmt.Errorf("no other node gives data file %s", one.Path)}, true
 	for _, target := range targets {
 		err := f.copy(ctx, one, target)
 		if err == nil {
 			return nil
 		}
-		errs = append(errs, err)
+		errs, lost = append(errs, err), lost && errors.Is(err, errNoCopy)
+	}
+	if lost {
+		errs[0] = fmt.Errorf("%w %s", errLost, one.Path)
 	}
 	return errors.Join(errs...)
 }
 
 func (f *Files) copy(ctx context.Context, one file, target string) error {
-	ctx, cancel := context.WithTimeout(ctx, fetchTime(one.Bytes))
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	stalled := watchdog{time.AfterFunc(fetchStall, cancel)}
+	defer stalled.timer.Stop()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+target+pathFiles+one.Path, http.NoBody)
 	if err != nil {
 		return err
@@ -216,6 +231,9 @@ func (f *Files) copy(ctx context.Context, one file, target string) error {
 		return fmt.Errorf("fetch %s from %s: %w", one.Path, target, err)
 	}
 	defer reply.Body.Close()
+	if reply.StatusCode == http.StatusNotFound {
+		return fmt.Errorf("fetch %s from %s: %w", one.Path, target, errNoCopy)
+	}
 	if reply.StatusCode != http.StatusOK {
 		return fmt.Errorf("fetch %s from %s: %s", one.Path, target, reply.Status)
 	}
@@ -224,9 +242,9 @@ func (f *Files) copy(ctx context.Context, one file, target string) error {
 		return err
 	}
 	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(o, sum), io.LimitReader(reply.Body, one.Bytes+1))
+	n, err := io.Copy(io.MultiWriter(o, sum, stalled), io.LimitReader(reply.Body, one.Bytes+1))
 	if err == nil && (n != one.Bytes || !bytes.Equal(sum.Sum(nil), one.Checksum)) {
-		err = fmt.Errorf("%d bytes with another checksum than the manifest's came", n)
+		err = fmt.Errorf("%d bytes with another checksum than the manifest's came: %w", n, errNoCopy)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("fetch %s from %s: %w", one.Path, target, err), o.Abort())
@@ -252,119 +270,4 @@ func (f *Files) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	defer o.Close()
 	http.ServeContent(w, r, "", time.Time{}, io.NewSectionReader(o, 0, o.Size()))
-}
-
-// tidyPause is how long tidy waits after an error.
-const tidyPause = 5 * time.Second
-
-// sweep removes what fetches of an earlier run have left half done. Nothing is fetched beside it.
-func (f *Files) sweep() error {
-	paths, err := f.store.List(manifest.DataFolder)
-	for _, path := range paths {
-		if strings.HasSuffix(path, ".tmp") {
-			err = errors.Join(err, f.store.Delete(path))
-		}
-	}
-	return err
-}
-
-// tidy fetches what manifests name and this node lacks, and removes what none will name any more,
-// whenever they change.
-func (f *Files) tidy(ctx context.Context) {
-	for {
-		ends := f.commits()
-		if err := f.tidyOnce(ctx); err != nil && ctx.Err() == nil {
-			f.cluster.o.Logger.Warn("data files of other nodes are not here yet, trying again", "error", err)
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(tidyPause):
-				continue
-			}
-		}
-		if f.awaitCommit(ctx, ends) != nil {
-			return
-		}
-	}
-}
-
-// commits returns where the log of system.flushed ends, in which every commit of a flush writes:
-// for each of its partitions, one in each Raft group.
-func (f *Files) commits() map[log.Partition]log.Offset {
-	ends := map[log.Partition]log.Offset{}
-	for i := range f.cluster.table(materializer.SystemFlushed).Partitions {
-		p := log.Partition{Table: materializer.SystemFlushed, ID: log.PartitionID(i)}
-		ends[p] = f.cluster.o.Log.End(p)
-	}
-	return ends
-}
-
-// awaitCommit returns when one of ends has moved.
-func (f *Files) awaitCommit(ctx context.Context, ends map[log.Partition]log.Offset) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	first := make(chan error, len(ends))
-	for p, end := range ends {
-		go func() { first <- f.cluster.o.Log.WaitEnd(ctx, p, end) }()
-	}
-	err := <-first
-	cancel()
-	for range len(ends) - 1 {
-		<-first //nolint:errcheck // they were called off
-	}
-	return err
-}
-
-func (f *Files) tidyOnce(ctx context.Context) error {
-	named, stale, err := f.compare()
-	if err != nil {
-		return err
-	}
-	for _, path := range stale {
-		if err := f.store.Delete(path); err != nil {
-			return err
-		}
-	}
-	return f.Ensure(ctx, named)
-}
-
-// compare returns the files that manifests name, and those here that are neither named nor may be
-// by a commit to come: their tables are gone, or a flush of the same number was committed.
-func (f *Files) compare() (named []manifest.File, stale []string, err error) {
-	v, err := f.cluster.o.State.View()
-	if err != nil {
-		return nil, nil, fmt.Errorf("open view: %w", err)
-	}
-	defer func() { err = errors.Join(err, v.Close()) }()
-	paths, err := f.store.List(manifest.DataFolder)
-	if err != nil {
-		return nil, nil, err
-	}
-	tables, err := manifest.Tables(v)
-	if err != nil {
-		return nil, nil, err
-	}
-	known := map[string]bool{}
-	last := map[log.TableID]int64{}
-	for _, id := range tables {
-		files, err := manifest.Files(v, id)
-		if err != nil {
-			return nil, nil, err
-		}
-		if last[id], err = manifest.Version(v, id); err != nil {
-			return nil, nil, err
-		}
-		for _, one := range files {
-			known[one.Path] = true
-		}
-		named = append(named, files...)
-	}
-	for _, path := range paths {
-		id, flush := manifest.ParsePath(path)
-		gone := v.Catalog().TableByID(id) == nil && last[id] == 0
-		if !known[path] && !strings.HasSuffix(path, ".tmp") && (gone || flush <= last[id]) {
-			stale = append(stale, path)
-		}
-	}
-	return named, stale, nil
 }

@@ -2,19 +2,14 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
-	"net/http"
-	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 )
@@ -30,7 +25,10 @@ type FindOptions struct {
 	Book   *peer.Book            // gets the addresses that a member tells; with Net
 	Logger *slog.Logger
 
-	NotReady *readiness.Reasons // receives what Find waits for; may be nil
+	Contacts    *Contacts          // required with Net
+	AwaitInit   bool               // a cluster is founded only after Init
+	ReadReplica bool               // an empty node becomes a member only as a read replica
+	NotReady    *readiness.Reasons // receives what Find waits for; may be nil
 }
 
 // pollEvery is how often a node without a place asks again, tellEvery after how many tries it says
@@ -42,8 +40,8 @@ const (
 
 // Find returns the identity under which the node starts, and makes it durable. A directory that has
 // one keeps it, unless the members say that it was removed or replaced. An empty one gets its place
-// from the members; if no cluster exists yet, a majority of the configured nodes form it together.
-// Find waits as long as neither is possible.
+// from the members; if there is no sign of a cluster, the configured nodes found one together. Find
+// waits as long as neither is possible.
 func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
 	defer s.NotReady.Clear("find")
 	id, err := log.ReadIdentity(s.Dir)
@@ -52,19 +50,20 @@ func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
 		if err := s.confirm(ctx, id); err != nil {
 			return log.Identity{}, err
 		}
-		return id, nil
+		return id, s.discardInit()
 	case !errors.Is(err, fs.ErrNotExist):
 		return log.Identity{}, err
 	}
-	if s.Net == nil {
-		id = s.found(s.Node)
-	} else if id, err = s.search(ctx); err != nil {
+	if id, err = s.search(ctx); err != nil {
 		return log.Identity{}, err
 	}
 	if err := log.WriteIdentity(s.Dir, id); err != nil {
 		return log.Identity{}, err
 	}
-	return id, s.take(ctx, id)
+	if s.Net != nil {
+		s.Contacts.starting(id)
+	}
+	return id, errors.Join(s.discardInit(), s.take(ctx, id))
 }
 
 // take tells the members that a replica that joins is used from now on: should its data be lost it
@@ -74,47 +73,51 @@ func (s FindOptions) take(ctx context.Context, id log.Identity) error {
 	if len(id.Members) > 0 {
 		return nil
 	}
-	c := newCaller(s.Net)
-	defer c.close()
+	c := s.Contacts.caller
+	c.cluster = id.Cluster
 	for {
-		for _, node := range slices.Sorted(maps.Keys(s.Peers)) {
-			if node != s.Node && c.call(ctx, log.TargetOf(node), pathTake, State{Node: s.Node, Replica: id.Replica}, new(Place)) == nil {
+		for _, target := range s.Contacts.targets() {
+			if c.call(ctx, target, pathTake, State{Node: s.Node, Replica: id.Replica}, new(Place)) == nil {
 				return nil
 			}
 		}
 		s.NotReady.Set("find", "waiting for a member of the cluster to accept this node")
 		s.Logger.Warn("waiting for a member of the cluster to take this node in")
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, time.Second) {
 			return context.Cause(ctx)
-		case <-time.After(time.Second):
 		}
 	}
 }
 
+// checkData refuses a directory that does not fit the configuration.
+func (s FindOptions) checkData(id log.Identity) error {
+	switch {
+	case id.Recovery != nil:
+		return fmt.Errorf("the recovery of the data in %s was interrupted: run \"kalam cluster recover\" again", s.Dir)
+	case id.Node != s.Node:
+		return fmt.Errorf("the data in %s are those of node %d, cluster.node_id is %d", s.Dir, id.Node, s.Node)
+	case s.Net == nil && len(id.Members) != 1:
+		return fmt.Errorf("the data in %s are those of a node of a cluster: set cluster.raft and cluster.peers", s.Dir)
+	}
+	return s.checkGroups("the cluster of the data in "+s.Dir, id.Groups)
+}
+
 // confirm refuses an identity that is not, or no longer, this node's.
 func (s FindOptions) confirm(ctx context.Context, id log.Identity) error {
-	if id.Node != s.Node {
-		return fmt.Errorf("the data in %s are those of node %d, cluster.node_id is %d", s.Dir, id.Node, s.Node)
-	}
-	if err := s.checkGroups("the cluster of the data in "+s.Dir, id.Groups); err != nil {
+	if err := s.checkData(id); err != nil || s.Net == nil {
 		return err
 	}
-	if s.Net == nil {
-		if len(id.Members) != 1 {
-			return fmt.Errorf("the data in %s are those of a node of a cluster: set cluster.raft and cluster.peers", s.Dir)
-		}
-		return nil
-	}
-	c := newCaller(s.Net)
-	defer c.close()
-	place, err := s.ask(ctx, c)
-	if err != nil || place == nil {
+	s.Contacts.starting(id)
+	place := s.ask(ctx, id.Cluster)
+	if place == nil {
 		return nil // nobody can tell now: start, and hear it from the leader
 	}
-	switch {
-	case id.Cluster != "" && place.Cluster != "" && place.Cluster != id.Cluster:
-		return fmt.Errorf("the data in %s belong to cluster %s, the peers are cluster %s", s.Dir, id.Cluster, place.Cluster)
+	switch other := id.Cluster != "" && place.Cluster != "" && place.Cluster != id.Cluster; {
+	case other && place.Cluster == id.Former:
+		s.Logger.Warn("nodes of the cluster that this one was recovered from are running: stop them and empty their data directories")
+	case other:
+		return fmt.Errorf("the data in %s belong to cluster %s, the peers are cluster %s: to join them, empty the directory and run \"kalam cluster add\"",
+			s.Dir, id.Cluster, place.Cluster)
 	case !place.Known:
 		return fmt.Errorf("node %d was removed from the cluster: to add it again, empty %s and run \"kalam cluster add %d=HOST:PORT\" against a member", id.Node, s.Dir, id.Node)
 	case place.Replica != id.Replica:
@@ -127,85 +130,26 @@ func (s FindOptions) confirm(ctx context.Context, id log.Identity) error {
 
 // search finds a place for an empty directory.
 func (s FindOptions) search(ctx context.Context) (log.Identity, error) {
-	first := s.first()
-	s.announce(first)
-	if len(first) == 1 && len(s.Peers) <= 1 {
-		return s.found(s.Node), nil
+	try := s.tryAlone
+	if s.Net != nil {
+		s.Contacts.announce(State{Node: s.Node, Target: log.TargetOf(s.Node), First: s.first(), Groups: s.Groups})
+		listened, stop := closedAfter(listenTime)
+		defer stop()
+		try = func() (log.Identity, string, error) { return s.try(ctx, listened) }
 	}
-	c := newCaller(s.Net)
-	defer c.close()
 	for tries := 0; ; tries++ {
-		id, why, err := s.try(ctx, c, first)
+		id, why, err := try()
 		if err != nil || id.Replica != 0 {
 			return id, err
 		}
 		s.NotReady.Set("find", "this node is not in a cluster yet: %s", why)
-		if tries%tellEvery == 0 {
+		if tries%tellEvery == 0 && why != listening {
 			s.Logger.Warn("this node has no place in a cluster yet, waiting", "reason", why)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, pollEvery) {
 			return log.Identity{}, context.Cause(ctx)
-		case <-time.After(pollEvery):
 		}
 	}
-}
-
-// first returns the nodes that would form a new cluster: those configured, if this one is among
-// them.
-func (s FindOptions) first() []log.NodeID {
-	if len(s.Peers) == 0 {
-		return []log.NodeID{s.Node}
-	}
-	if _, ok := s.Peers[s.Node]; !ok {
-		return nil
-	}
-	return slices.Sorted(maps.Keys(s.Peers))
-}
-
-// announce lets the others know that this node has no place yet.
-func (s FindOptions) announce(first []log.NodeID) {
-	s.Net.Handle(peersOnly(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != pathState {
-			http.Error(w, "the node is starting", http.StatusServiceUnavailable)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(State{Node: s.Node, First: first, Groups: s.Groups})
-	})))
-}
-
-// try looks once. Without an identity and error, why says what is missing.
-func (s FindOptions) try(ctx context.Context, c caller, first []log.NodeID) (id log.Identity, why string, err error) {
-	states, unreachable := s.states(ctx, c)
-	formed := slices.ContainsFunc(states, func(st State) bool { return st.Replica != 0 })
-	if formed {
-		return s.join(ctx, c)
-	}
-	for _, st := range states {
-		if !slices.Equal(st.First, first) {
-			return id, "", fmt.Errorf("node %d and node %d are configured with different cluster.peers: %v and %v", s.Node, st.Node, first, st.First)
-		}
-		if err := s.checkGroups(fmt.Sprintf("the configuration of node %d", st.Node), st.Groups); err != nil {
-			return id, "", err
-		}
-	}
-	switch {
-	case len(first) == 0:
-		return id, "no member of a cluster answers: " + unreachable, nil
-	case 2*(len(states)+1) <= len(first):
-		return id, "a new cluster needs a majority of its nodes to be up: " + unreachable, nil
-	}
-	return s.found(first...), "", nil
-}
-
-// found is the identity of a member of a new cluster.
-func (s FindOptions) found(nodes ...log.NodeID) log.Identity {
-	id := log.FirstIdentity(s.Node, nodes...)
-	if s.Groups > 1 {
-		id.Groups = s.Groups
-	}
-	return id
 }
 
 // checkGroups refuses to be configured with another number of Raft groups than whose has.
@@ -218,18 +162,21 @@ func (s FindOptions) checkGroups(whose string, groups int) error {
 }
 
 // join takes the place that a member knows of.
-func (s FindOptions) join(ctx context.Context, c caller) (id log.Identity, why string, err error) {
-	place, err := s.ask(ctx, c)
+func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err error) {
+	place := s.ask(ctx, "")
 	switch {
-	case err != nil || place == nil:
-		return id, "the cluster does not answer yet", nil //nolint:nilerr // asked again
+	case place == nil:
+		return id, "a cluster exists, but no majority of its nodes answers", nil
 	case !place.Known && s.Join != "":
-		return id, s.addItself(ctx, c), nil
+		return id, s.addItself(ctx), nil
 	case !place.Known:
 		return id, fmt.Sprintf("run \"kalam cluster add %d=HOST:PORT\" against a member", s.Node), nil
 	case place.Used:
 		return id, "", fmt.Errorf("the cluster has had node %d before, and its data are not in %s: if they are lost, run \"kalam cluster replace %d\" "+
 			"against a member and start this node again", s.Node, s.Dir, s.Node)
+	case s.ReadReplica && !place.ReadReplica:
+		return id, "", fmt.Errorf("cluster.read_replica is set, but node %d was added as a voter: remove the setting, or remove the node and add it "+
+			"with --read-replica", s.Node)
 	}
 	if err := s.checkGroups("the cluster", place.Groups); err != nil {
 		return id, "", err
@@ -244,59 +191,30 @@ func (s FindOptions) join(ctx context.Context, c caller) (id log.Identity, why s
 
 // addItself has a member add this node, which then finds its place at the next try. It returns what
 // the node waits for.
-func (s FindOptions) addItself(ctx context.Context, c caller) (why string) {
-	for _, node := range slices.Sorted(maps.Keys(s.Peers)) {
-		if node == s.Node {
-			continue
-		}
-		err := c.call(ctx, log.TargetOf(node), pathAdd, Newcomer{Node: s.Node, Address: s.Join}, new(Place))
+func (s FindOptions) addItself(ctx context.Context) (why string) {
+	for _, target := range s.Contacts.targets() {
+		err := s.Contacts.caller.call(ctx, target, pathAdd, Newcomer{Node: s.Node, Address: s.Join, ReadReplica: s.ReadReplica}, new(Place))
 		if err == nil {
 			return "the cluster has just added this node"
 		}
-		why = "no member adds this node: " + err.Error()
+		if why = "no member adds this node: " + err.Error(); problem.As(err) != nil {
+			break // the others would refuse too
+		}
 	}
 	return why
 }
 
-// states asks every other configured node.
-func (s FindOptions) states(ctx context.Context, c caller) (states []State, unreachable string) {
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	var silent []string
-	for node := range s.Peers {
-		if node == s.Node {
+// ask returns what a member knows of this node's place, nil if none answers. A member of cluster is
+// preferred, unless that is "".
+func (s FindOptions) ask(ctx context.Context, cluster string) (place *Place) {
+	for _, target := range s.Contacts.targets() {
+		p := new(Place)
+		if s.Contacts.caller.call(ctx, target, pathPlace, State{Node: s.Node}, p) != nil {
 			continue
 		}
-		wg.Go(func() {
-			var st State
-			err := c.call(ctx, log.TargetOf(node), pathState, nil, &st)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				silent = append(silent, err.Error())
-				return
-			}
-			states = append(states, st)
-		})
+		if place = p; cluster == "" || p.Cluster == cluster {
+			break
+		}
 	}
-	wg.Wait()
-	slices.Sort(silent)
-	return states, strings.Join(silent, "; ")
-}
-
-// ask returns what the first member that answers knows of this node's place, nil if none does.
-func (s FindOptions) ask(ctx context.Context, c caller) (*Place, error) {
-	var errs []error
-	for _, node := range slices.Sorted(maps.Keys(s.Peers)) {
-		if node == s.Node {
-			continue
-		}
-		place := new(Place)
-		if err := c.call(ctx, log.TargetOf(node), pathPlace, State{Node: s.Node}, place); err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		return place, nil
-	}
-	return nil, errors.Join(errs...)
+	return place
 }

@@ -59,8 +59,8 @@ func openNet(t *testing.T, book *peer.Book, node log.NodeID) (*peer.Net, string)
 	return n, address
 }
 
-// optionsOf is node 3 of a cluster whose node 1 is m and whose node 2 is down.
-func optionsOf(t *testing.T, m *member) FindOptions {
+// optionsOf is node 3 of a cluster whose nodes 1 and 2 are members, or are down if there is none.
+func optionsOf(t *testing.T, members ...*member) FindOptions {
 	t.Helper()
 	book := peer.NewBook()
 	own, address := openNet(t, book, 3)
@@ -68,10 +68,14 @@ func optionsOf(t *testing.T, m *member) FindOptions {
 		Dir: t.TempDir(), Node: 3, Net: own, Book: book, Logger: slog.New(slog.DiscardHandler),
 		Peers: map[log.NodeID]string{1: "127.0.0.1:1", 2: "127.0.0.1:1", 3: address},
 	}
-	if m != nil {
-		other, at := openNet(t, book, 1)
-		other.Handle(m)
-		s.Peers[1] = at
+	s.Contacts = NewContacts(own, book, address, s.Logger)
+	t.Cleanup(s.Contacts.Close)
+	for i, m := range members {
+		if m != nil {
+			other, at := openNet(t, book, log.NodeID(i+1))
+			other.Handle(m)
+			s.Peers[log.NodeID(i+1)] = at
+		}
 	}
 	return s
 }
@@ -91,16 +95,32 @@ func find(t *testing.T, s FindOptions, waits bool) (log.Identity, error) {
 func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 	t.Parallel()
 	first := []log.NodeID{1, 2, 3}
+	empty := func(node log.NodeID) *member { return &member{state: State{Node: node, First: first}} }
 	for _, c := range []struct {
 		name    string
 		member  *member
+		second  *member
+		manual  bool          // cluster.auto_init is off
+		init    bool          // kalam cluster init was run
 		replica log.ReplicaID // 0: it waits or refuses
 		says    string
 		forms   bool
 		takes   bool
 	}{
 		{name: "nobody answers", says: "deadline"},
-		{name: "a majority without data", member: &member{state: State{Node: 1, First: first}}, replica: 3, forms: true},
+		{name: "only a majority answers as empty", member: empty(1), says: "deadline"},
+		{name: "all are empty", member: empty(1), second: empty(2), replica: 3, forms: true},
+		{name: "all are empty, without init", member: empty(1), second: empty(2), manual: true, says: "deadline"},
+		{name: "all are empty, after init", member: empty(1), second: empty(2), manual: true, init: true, replica: 3, forms: true},
+		{name: "init while one is silent", member: empty(1), manual: true, init: true, says: "deadline"},
+		{
+			name: "init on another node", manual: true, replica: 3, forms: true,
+			member: &member{state: State{Node: 1, Replica: 1, First: first}}, second: empty(2),
+		},
+		{
+			name: "init while one has data", manual: true, init: true, says: "deadline",
+			member: empty(1), second: &member{state: State{Node: 2, Replica: 2, Cluster: "c"}},
+		},
 		{name: "others configured", member: &member{state: State{Node: 1, First: first[:2]}}, says: "different cluster.peers"},
 		{
 			name: "added", member: &member{state: State{Node: 1, Replica: 1}, place: Place{Known: true, Replica: 1027, Cluster: "c"}},
@@ -118,7 +138,13 @@ func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			s := optionsOf(t, c.member)
+			s := optionsOf(t, c.member, c.second)
+			s.AwaitInit = c.manual
+			if c.init {
+				if err := Init(s.Dir); err != nil {
+					t.Fatal(err)
+				}
+			}
 			id, err := find(t, s, c.says == "deadline")
 			if c.replica == 0 {
 				if err == nil || !strings.Contains(err.Error(), c.says) {
@@ -159,7 +185,7 @@ func TestNodeThatAddsItself(t *testing.T) {
 func TestPlaceOfADirectoryWithData(t *testing.T) {
 	t.Parallel()
 	mine := log.FirstIdentity(3, 1, 2, 3)
-	mine.Cluster = "c"
+	mine.Cluster, mine.Former = "c", "former"
 	for _, c := range []struct {
 		name  string
 		place *Place // nil: nobody answers
@@ -170,6 +196,7 @@ func TestPlaceOfADirectoryWithData(t *testing.T) {
 		{"removed", &Place{Cluster: "c"}, "was removed"},
 		{"replaced", &Place{Known: true, Replica: 1027, Cluster: "c"}, "was replaced"},
 		{"another cluster", &Place{Known: true, Replica: 3, Cluster: "other"}, "cluster other"},
+		{"the cluster that it was recovered from", &Place{Known: true, Replica: 3, Cluster: "former"}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -200,8 +227,29 @@ func TestPlaceOfANodeAlone(t *testing.T) {
 			t.Errorf("have %+v, %v", id, err)
 		}
 	}
+	if err := Init(s.Dir); err == nil || !strings.Contains(err.Error(), "founded only once") {
+		t.Errorf("init of a directory with data: %v", err)
+	}
 	s.Node = 2
 	if _, err := find(t, s, false); err == nil || !strings.Contains(err.Error(), "those of node 1") {
 		t.Errorf("under another number: %v", err)
+	}
+}
+
+// A member of a release without feature versions cannot be asked, but shows that a cluster exists.
+func TestEmptyNodeThatAnOldMemberCalls(t *testing.T) {
+	t.Parallel()
+	s := optionsOf(t)
+	s.Peers = nil
+	reply, err := http.Get("http://" + s.Net.Address().String() + pathState)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reply.Body.Close()
+	http.DefaultClient.CloseIdleConnections()
+	listened := make(chan struct{})
+	close(listened)
+	if id, why, err := s.try(t.Context(), listened); err != nil || id.Replica != 0 || !strings.Contains(why, "a cluster exists") {
+		t.Errorf("have %+v, %q, %v", id, why, err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
@@ -27,6 +28,8 @@ type Node struct {
 	Kafka   string
 	Version string
 	Started int64 // microseconds, when it last started
+
+	ReadReplica bool // it does not vote until it is promoted
 }
 
 // The states of a Node.
@@ -35,7 +38,13 @@ const (
 	running = "running"
 )
 
+// readReplicaSuffix follows the state of a read replica in the column state.
+const readReplicaSuffix = " read replica"
+
 func (n Node) values() []expr.Value {
+	if n.ReadReplica {
+		n.State += readReplicaSuffix
+	}
 	text := func(s string) expr.Value { return expr.TextOf(s) }
 	return []expr.Value{
 		expr.IntOf(expr.BigInt, int64(n.ID)), expr.IntOf(expr.BigInt, int64(n.Replica)), text(n.State), text(n.Target), text(n.Raft),
@@ -44,8 +53,9 @@ func (n Node) values() []expr.Value {
 }
 
 func nodeOf(r materializer.Row) Node {
+	state, readReplica := strings.CutSuffix(r.Column(2).Str(), readReplicaSuffix)
 	return Node{
-		ID: log.NodeID(r.Column(0).Int()), Replica: log.ReplicaID(r.Column(1).Int()), State: r.Column(2).Str(), Target: r.Column(3).Str(),
+		ID: log.NodeID(r.Column(0).Int()), Replica: log.ReplicaID(r.Column(1).Int()), State: state, ReadReplica: readReplica, Target: r.Column(3).Str(),
 		Raft: r.Column(4).Str(), HTTP: r.Column(5).Str(), Kafka: r.Column(6).Str(), Version: r.Column(7).Str(), Started: r.Column(8).Int(),
 	}
 }
@@ -143,11 +153,21 @@ func (c *Cluster) drop(ctx context.Context, id log.NodeID) error {
 	return nil
 }
 
-// register notes that this node runs, and where.
+// register notes that this node runs, and where. A node that listens on all addresses of its machine
+// and knows no other keeps the address that it was added with.
 func (c *Cluster) register(ctx context.Context) error {
+	before, _, err := c.node(c.o.Identity.Node)
+	if err != nil {
+		return err
+	}
+	address := c.o.Raft
+	if address != "" && !dialable(address) && before.Raft != "" {
+		address = before.Raft
+	}
 	return c.put(ctx, Node{
 		ID: c.o.Identity.Node, Replica: c.o.Identity.Replica, State: running, Target: c.o.Identity.Target,
-		Raft: c.o.Raft, HTTP: c.o.HTTP, Kafka: c.o.Kafka, Version: c.o.Version, Started: clock.Micros(c.o.Clock),
+		Raft: address, HTTP: c.o.HTTP, Kafka: c.o.Kafka, Version: c.o.Version, Started: clock.Micros(c.o.Clock),
+		ReadReplica: before.ReadReplica,
 	})
 }
 

@@ -39,11 +39,9 @@ func (c *Cluster) wasRemoved(ctx context.Context, nodes []Node) bool {
 
 // relieve hands over what node leads before it is removed. If the leader of two nodes removed
 // itself, the other might not know that its vote is enough.
-func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.NodeID) error {
-	i := slices.IndexFunc(members.List, func(m log.Member) bool {
-		return m.Voter && m.Replica.Node() != node && !c.down(m.Replica.Node())
-	})
-	if i < 0 {
+func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+	successor, ok := otherVoter(members, node, states)
+	if !ok {
 		return nil // nobody can take over: removing the last voter is refused
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -52,9 +50,19 @@ func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.Nod
 		if l.Node() != node {
 			continue
 		}
-		if err := c.o.Log.TransferLeader(ctx, log.GroupID(group+1), members.List[i].Replica); err != nil {
+		if err := c.o.Log.TransferLeader(ctx, log.GroupID(group+1), successor.Replica); err != nil {
 			return leaderless(err)
 		}
 	}
 	return nil
+}
+
+// otherVoter returns a voter other than node that is ready.
+func otherVoter(members log.Members, node log.NodeID, states map[log.NodeID]State) (log.Member, bool) {
+	for _, m := range members.List {
+		if m.Voter && m.Replica.Node() != node && states[m.Replica.Node()].Ready {
+			return m, true
+		}
+	}
+	return log.Member{}, false
 }

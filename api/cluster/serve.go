@@ -14,7 +14,7 @@ import (
 // handler answers the other nodes. A new call begins here.
 func (c *Cluster) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+pathState, func(w http.ResponseWriter, _ *http.Request) { answer(w, c.state(), nil) })
+	c.o.Contacts.route(mux, c.state)
 	mux.HandleFunc("POST "+pathPlace, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.place) })
 	mux.HandleFunc("POST "+pathTake, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.taken) })
 	mux.HandleFunc("POST "+pathAdd, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.admit) })
@@ -22,8 +22,22 @@ func (c *Cluster) handler() http.Handler {
 	mux.HandleFunc("POST "+pathFlush, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveFlush) })
 	mux.HandleFunc("POST "+pathKill, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveKill) })
 	mux.HandleFunc("POST "+pathSpread, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.take) })
+	mux.HandleFunc("POST "+pathRemove, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveRemove) })
+	mux.HandleFunc("POST "+pathMissing, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.serveMissing) })
 	mux.HandleFunc("GET "+pathFiles+"{path...}", c.files.serve)
-	return peersOnly(mux)
+	return peersOnly(c.ownClusterOnly(mux))
+}
+
+// ownClusterOnly refuses the calls of another cluster's nodes, such as the former members of a
+// recovered cluster.
+func (c *Cluster) ownClusterOnly(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if other := r.Header.Get(clusterHeader); other != "" && other != c.ID() {
+			http.Error(w, "this node belongs to cluster "+c.ID(), http.StatusMisdirectedRequest)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // peersOnly lets calls through whose caller has the access of a node. The package peer knows who
@@ -73,6 +87,7 @@ func answer(w http.ResponseWriter, v any, err error) {
 func (c *Cluster) state() State {
 	return State{
 		Node: c.o.Identity.Node, Replica: c.o.Identity.Replica, Cluster: c.ID(), Ready: true,
+		Target: c.o.Identity.Target, Rack: c.o.Rack,
 		Position: c.o.Log.Position().String(), Version: c.o.Version,
 		DiskFull: c.o.Log.DiskFull(),
 	}
@@ -92,36 +107,39 @@ func (c *Cluster) place(ctx context.Context, asker State) (Place, error) {
 	p.Known, p.Replica, p.Voter = true, m.Replica, m.Voter
 	row, ok, err := c.node(asker.Node)
 	p.Used = ok && row.Replica == m.Replica && row.State == running
+	p.ReadReplica = ok && row.ReadReplica
 	return p, err
 }
 
 // admit adds a node that asks for it.
 func (c *Cluster) admit(ctx context.Context, n Newcomer) (Place, error) {
-	if err := c.Add(ctx, n.Node, n.Address); err != nil {
+	if err := c.Add(ctx, wire.ClusterChange{Node: uint64(n.Node), Address: n.Address, ReadReplica: n.ReadReplica}); err != nil {
 		return Place{}, err
 	}
 	c.o.Logger.Info("a node has added itself to the cluster", "node", n.Node, "address", n.Address)
 	return c.place(ctx, State{Node: n.Node})
 }
 
-// taken notes that a replica starts to run.
+// taken records that a replica starts to run.
 func (c *Cluster) taken(ctx context.Context, asker State) (Place, error) {
+	p, err := c.place(ctx, asker)
+	switch {
+	case err != nil || p.Used && p.Replica == asker.Replica:
+		return p, err
+	case p.Replica != asker.Replica:
+		return Place{}, problem.New(problem.NotFound, "replica %d of node %d is not a member", asker.Replica, asker.Node)
+	}
 	row, ok, err := c.node(asker.Node)
 	if err != nil {
 		return Place{}, err
-	}
-	if ok && row.Replica == asker.Replica && row.State == running {
-		return c.place(ctx, asker)
 	}
 	if !ok {
 		target := log.TargetOf(asker.Node)
 		row = Node{ID: asker.Node, Target: target, Raft: c.o.Book.All()[target]}
 	}
 	row.Replica, row.State = asker.Replica, running
-	if err := c.put(ctx, row); err != nil {
-		return Place{}, err
-	}
-	return c.place(ctx, asker)
+	p.Used = true
+	return p, c.put(ctx, row)
 }
 
 // leaderless explains why nothing can be changed now; nil stays nil.

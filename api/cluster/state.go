@@ -1,13 +1,21 @@
 package cluster
 
-import "kalamlog.dev/kalam/log"
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+)
 
 // State is what a node tells the others of itself.
 type State struct {
 	Node    log.NodeID    `json:"node"`
 	Replica log.ReplicaID `json:"replica,omitempty"` // 0: it has none yet
 	Cluster string        `json:"cluster,omitempty"`
-	// those that it would form a new cluster with, ascending
+	Target  string        `json:"target,omitempty"`
+	Address string        `json:"address,omitempty"` // of its listener for peers
+	Rack    string        `json:"rack,omitempty"`
+
+	// those that it would found a cluster with, or is founding one with, ascending
 	First  []log.NodeID `json:"first,omitempty"`
 	Groups int          `json:"groups,omitempty"` // and its Raft groups
 
@@ -17,10 +25,32 @@ type State struct {
 	DiskFull bool   `json:"disk_full,omitempty"` // it refuses writes
 }
 
+// stateOf returns the State of a node that has the identity id and is starting.
+func stateOf(id log.Identity) State {
+	st := State{Node: id.Node, Replica: id.Replica, Cluster: id.Cluster, Target: id.Target, Groups: id.Groups}
+	if id.Cluster == "" {
+		for r := range id.Members {
+			st.First = append(st.First, r.Node())
+		}
+		slices.Sort(st.First)
+	}
+	return st
+}
+
+// founds reports whether the node is founding a cluster of the nodes first, and has never served.
+func (st State) founds(first []log.NodeID) bool {
+	return st.Replica != 0 && st.Cluster == "" && len(first) > 0 && slices.Equal(st.First, first)
+}
+
+// is reports whether st comes from n, and not from a replica that n's has replaced.
+func (st State) is(n Node) bool { return st.Target == n.Target && st.Replica >= max(n.Replica, 1) }
+
 // Newcomer is a node that asks a member to add it to the cluster.
 type Newcomer struct {
 	Node    log.NodeID `json:"node"`
 	Address string     `json:"address"` // where the others reach it
+
+	ReadReplica bool `json:"read_replica,omitempty"`
 }
 
 // Place is a member's answer to a node that asks under which replica it belongs to the cluster.
@@ -32,4 +62,6 @@ type Place struct {
 	Cluster   string            `json:"cluster,omitempty"`   // id
 	Groups    int               `json:"groups,omitempty"`    // Raft groups, 0: 1
 	Addresses map[string]string `json:"addresses,omitempty"` // of all nodes, by target
+
+	ReadReplica bool `json:"read_replica,omitempty"`
 }

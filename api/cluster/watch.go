@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 	"maps"
-	"sync"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/log"
@@ -30,7 +30,11 @@ func (c *Cluster) watch(ctx context.Context) {
 		}
 		states := c.states(ctx, nodes)
 		c.answered.Store(new(maps.Clone(states)))
-		c.noteFull(nodes, states)
+		voters := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.ReadReplica || n.State != running })
+		maps.DeleteFunc(states, func(id log.NodeID, _ State) bool {
+			return !slices.ContainsFunc(voters, func(n Node) bool { return n.ID == id })
+		})
+		c.noteFull(voters, states)
 		if leaderless++; c.led() {
 			leaderless = 0
 		}
@@ -52,6 +56,17 @@ func (c *Cluster) down(node log.NodeID) bool {
 	return !up
 }
 
+// rack returns the cluster.rack of a node, "" if it did not answer at the last look.
+func (c *Cluster) rack(node log.NodeID) string {
+	if node == c.o.Identity.Node {
+		return c.o.Rack
+	}
+	if answered := c.answered.Load(); answered != nil {
+		return (*answered)[node].Rack
+	}
+	return ""
+}
+
 // noteFull keeps FullPeers up to date: a majority cannot be reached without a node whose disk is
 // nearly full. Raft itself knows no refusal: what is proposed would be stored there, into the space
 // that keeps the node alive.
@@ -68,27 +83,11 @@ func (c *Cluster) noteFull(nodes []Node, states map[log.NodeID]State) {
 	}
 }
 
-// states asks every node that runs. One that does not answer is left out: whether it stores
-// anything is Raft's to find out.
+// states returns the states of the nodes that are ready. The others are called too: an empty one
+// learns from that that the cluster exists.
 func (c *Cluster) states(ctx context.Context, nodes []Node) map[log.NodeID]State {
-	ctx, cancel := context.WithTimeout(ctx, watchEvery)
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	states := map[log.NodeID]State{c.o.Identity.Node: c.state()}
-	for _, n := range nodes {
-		if n.ID == c.o.Identity.Node || n.State != running {
-			continue
-		}
-		wg.Go(func() {
-			var st State
-			if c.caller.call(ctx, n.Target, pathState, nil, &st) == nil && st.Node == n.ID {
-				mu.Lock()
-				defer mu.Unlock()
-				states[n.ID] = st
-			}
-		})
-	}
-	wg.Wait()
+	states := c.o.Contacts.poll(ctx, c.state(), nodes)
+	maps.DeleteFunc(states, func(_ log.NodeID, st State) bool { return !st.Ready })
+	states[c.o.Identity.Node] = c.state()
 	return states
 }

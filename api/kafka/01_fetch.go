@@ -23,6 +23,9 @@ const readCommitted = 1
 // serveFetch answers as soon as MinBytes are there, something is wrong, or MaxWait has passed.
 // In a session it examines only the partitions that the request lists or that have changed.
 func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) (kmsg.Response, error) {
+	if r := s.redirect(q); r != nil {
+		return r, nil
+	}
 	r := kmsg.NewPtrFetchResponse()
 	caller, _ := identity.FromContext(ctx)
 	session, code := s.sessions.acquire(caller, q)

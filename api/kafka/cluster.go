@@ -30,7 +30,10 @@ type Broker struct {
 	Node int32
 	Host string
 	Port int32
-	Down bool // it did not answer when it was last asked
+	Down bool   // it did not answer when it was last asked
+	Rack string // consumers with this client.rack fetch from it; "": none
+
+	ReadReplica bool // it never coordinates
 }
 
 // leader returns the node that clients are sent to for every partition and that coordinates the
@@ -41,13 +44,13 @@ func (s *Server) leader(brokers []Broker) int32 {
 	if node == 0 {
 		return -1
 	}
-	deputy := s.o.NodeID
+	deputy := int32(-1)
 	for _, b := range brokers {
 		if b.Node == node {
 			return node
 		}
-		if !b.Down {
-			deputy = min(deputy, b.Node)
+		if !b.Down && !b.ReadReplica && (deputy < 0 || b.Node < deputy) {
+			deputy = b.Node
 		}
 	}
 	return deputy
@@ -69,6 +72,8 @@ func (s *Server) withOthers(self Broker) []Broker {
 	for _, b := range others {
 		if b.Node != self.Node {
 			all = append(all, b)
+		} else {
+			all[0].Rack, all[0].ReadReplica = b.Rack, b.ReadReplica
 		}
 	}
 	return all
@@ -78,7 +83,7 @@ func metadataBrokers(brokers []Broker) []kmsg.MetadataResponseBroker {
 	all := make([]kmsg.MetadataResponseBroker, len(brokers))
 	for i, b := range brokers {
 		all[i] = kmsg.NewMetadataResponseBroker()
-		all[i].NodeID, all[i].Host, all[i].Port = b.Node, b.Host, b.Port
+		all[i].NodeID, all[i].Host, all[i].Port, all[i].Rack = b.Node, b.Host, b.Port, b.rack()
 	}
 	return all
 }
@@ -87,7 +92,7 @@ func describedBrokers(brokers []Broker) []kmsg.DescribeClusterResponseBroker {
 	all := make([]kmsg.DescribeClusterResponseBroker, len(brokers))
 	for i, b := range brokers {
 		all[i] = kmsg.NewDescribeClusterResponseBroker()
-		all[i].NodeID, all[i].Host, all[i].Port = b.Node, b.Host, b.Port
+		all[i].NodeID, all[i].Host, all[i].Port, all[i].Rack = b.Node, b.Host, b.Port, b.rack()
 	}
 	return all
 }

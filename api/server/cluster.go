@@ -23,6 +23,8 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 		Writer:    s.core.writer,
 		Features:  s.peers.features,
 		Net:       s.peers.net,
+		Contacts:  s.peers.contacts,
+		Rack:      s.config.Cluster.Rack,
 		Book:      s.peers.book,
 		Store:     s.store,
 		NotReady:  &s.notReady,

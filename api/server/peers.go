@@ -24,8 +24,9 @@ type peers struct {
 	identity log.Identity
 	features *feature.State
 	book     *peer.Book
-	net      *peer.Net   // nil if the node is alone
-	full     atomic.Bool // a majority of the nodes is short of disk space
+	net      *peer.Net         // nil if the node is alone
+	contacts *cluster.Contacts // nil if net is
+	full     atomic.Bool       // a majority of the nodes is short of disk space
 	// absent means that the node has peers although net is nil. The log is then opened offline,
 	// because there is no majority.
 	absent bool
@@ -59,6 +60,7 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 	p := &peers{book: peer.NewBook(), features: features, notReady: notReady}
 	node := log.NodeID(c.Cluster.NodeID)
 	find := cluster.FindOptions{Dir: c.Server.Data, Node: node, Peers: make(map[log.NodeID]string), Groups: c.Cluster.Groups, Book: p.book, Logger: logger, NotReady: notReady}
+	find.AwaitInit, find.ReadReplica = !c.Cluster.AutoInit, c.Cluster.ReadReplica
 	for id, address := range c.Cluster.Members() {
 		find.Peers[log.NodeID(id)] = address
 	}
@@ -76,7 +78,8 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 		if p.net, err = peer.Open(peer.Options{Listener: l, Self: self, Book: p.book, Features: features, Certificates: certificates, Logger: logger}); err != nil {
 			return nil, err
 		}
-		find.Net = p.net
+		p.contacts = cluster.NewContacts(p.net, p.book, raftAddress(l, c), logger)
+		find.Net, find.Contacts = p.net, p.contacts
 	}
 	err = p.whileProbing(ctx, func(ctx context.Context) (err error) {
 		p.identity, err = cluster.Find(ctx, find)
@@ -105,5 +108,6 @@ func (p *peers) close() error {
 	if p.net == nil {
 		return nil
 	}
+	p.contacts.Close()
 	return p.net.Close()
 }

@@ -140,7 +140,7 @@ type RaftGroup struct {
 type ClusterNode struct {
 	Node    uint64 `json:"node"`
 	Replica uint64 `json:"replica"`
-	// leader, follower, learner (does not vote yet), removed, unknown
+	// leader, follower, learner (does not vote yet), read_replica (does not vote), removed, unknown
 	Role     string `json:"role"`
 	Leads    int    `json:"leads"`              // groups
 	Up       bool   `json:"up"`                 // it answers
@@ -153,10 +153,13 @@ type ClusterNode struct {
 	Problem  string `json:"problem,omitempty"`   // why it does not answer
 }
 
-// ClusterChange is the body of POST /v1/cluster/add, remove, replace and transfer.
+// ClusterChange is the body of POST /v1/cluster/add, remove, replace, promote and transfer.
 type ClusterChange struct {
 	Node    uint64 `json:"node"`
 	Address string `json:"address,omitempty"` // of add: where the node listens for peers
+
+	ReadReplica    bool `json:"read_replica,omitempty"`     // of add: the node does not vote until it is promoted
+	AcceptDataLoss bool `json:"accept_data_loss,omitempty"` // of remove and replace: give up data files that only this node has
 }
 
 // Backup answers POST /v1/backup and GET /v1/backup/{id}: what a backup at one position consists

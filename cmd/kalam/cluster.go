@@ -20,7 +20,7 @@ func clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
 		Short: "Show and change the nodes of a cluster",
-		Long:  "The commands go to the node at --url, which may be any that runs. After a change they print the status of the cluster.",
+		Long:  "init and recover work on the local data directory. The other commands go to the node at --url, which may be any that runs, and print the status of the cluster.",
 		Args:  cobra.NoArgs,
 	}
 	cmd.AddCommand(
@@ -28,7 +28,9 @@ func clusterCommand() *cobra.Command {
 		clusterVerb("add NODE=HOST:PORT", "Add a node at the address of its cluster.raft; it votes when it has caught up", 1, addedNode),
 		clusterVerb("remove NODE", "Remove a node for good; its process ends", 1, namedNode),
 		clusterVerb("replace NODE", "Let a node start again after its data were lost or damaged: empty its data directory, run this, start it", 1, namedNode),
+		clusterVerb("promote NODE", "Make a read replica a voter", 1, namedNode),
 		clusterVerb("transfer NODE", "Make a node the leader", 1, namedNode),
+		clusterInitCommand(), clusterRecoverCommand(),
 	)
 	return cmd
 }
@@ -37,6 +39,13 @@ func clusterCommand() *cobra.Command {
 func clusterVerb(use, short string, args int, change func(string) (wire.ClusterChange, error)) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(args)}
 	verb := cmd.Name()
+	var readReplica, acceptLoss bool
+	switch verb {
+	case "add":
+		cmd.Flags().BoolVar(&readReplica, "read-replica", false, "the node does not vote until it is promoted")
+	case "remove", "replace":
+		cmd.Flags().BoolVar(&acceptLoss, acceptLossFlag, false, "give up the data files that only this node has")
+	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if change == nil {
 			return askCluster(cmd, http.MethodGet, "", nil)
@@ -45,6 +54,7 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 		if err != nil {
 			return err
 		}
+		q.ReadReplica, q.AcceptDataLoss = readReplica, acceptLoss
 		body, err := json.Marshal(q)
 		if err != nil {
 			return fmt.Errorf("encode request: %w", err)

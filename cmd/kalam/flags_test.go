@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -67,6 +68,10 @@ func TestFlags(t *testing.T) {
 		checkFlag(t, name, offline[name])
 		cases[name] = offline[name]
 	}
+	for name, c := range localClusterFlags(t, backup) {
+		checkFlag(t, name, c)
+		cases[name] = c
+	}
 	for name := range serveFlags(t) {
 		cases[name] = flagCase{}
 	}
@@ -116,7 +121,8 @@ func clusterFlags(t *testing.T) map[string]flagCase {
 	t.Helper()
 	answer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, _, _ := r.BasicAuth()
-		_, _ = io.WriteString(w, `{"cluster":"mine","by":"`+name+`","asked":"`+r.Method+" "+r.URL.Path+`"}`)
+		body, _ := io.ReadAll(r.Body)
+		_, _ = io.WriteString(w, `{"cluster":"mine","by":"`+name+`","asked":"`+r.Method+" "+r.URL.Path+`","body":`+strconv.Quote(string(body))+"}")
 	})
 	s, encrypted := httptest.NewServer(answer), httptest.NewTLSServer(answer)
 	t.Cleanup(s.Close)
@@ -133,7 +139,7 @@ func clusterFlags(t *testing.T) map[string]flagCase {
 		"kalam health --url":   {[]string{"health", "--url", s.URL}, "GET /health"},
 		"kalam health --ready": {[]string{"health", "--url", s.URL, "--ready"}, "GET /ready"},
 	}
-	for verb, arg := range map[string]string{"status": "", "add": "4=127.0.0.1:1", "remove": "4", "replace": "4", "transfer": "4"} {
+	for verb, arg := range map[string]string{"status": "", "add": "4=127.0.0.1:1", "remove": "4", "replace": "4", "promote": "4", "transfer": "4"} {
 		args := []string{"cluster", verb}
 		if arg != "" {
 			args = append(args, arg)
@@ -143,6 +149,9 @@ func clusterFlags(t *testing.T) map[string]flagCase {
 		cases["kalam cluster "+verb+" --url"], cases["kalam cluster "+verb+" --json"] = asked, asked
 		by := strings.Replace(s.URL, "://", "://ann:x@", 1)
 		cases["kalam cluster "+verb+" --user"] = flagCase{append(args, "--url", by, "--user", "bob", "--json"), `"by":"bob"`}
+		if flag := map[string]string{"add": "read-replica", "remove": acceptLossFlag, "replace": acceptLossFlag}[verb]; flag != "" {
+			cases["kalam cluster "+verb+" --"+flag] = flagCase{append(args, "--url", s.URL, "--json", "--"+flag), strings.ReplaceAll(flag, "-", "_") + `\":true`}
+		}
 	}
 	return cases
 }

@@ -76,6 +76,7 @@ func TestSettings(t *testing.T) {
 				s.want(s.statement(`UPDATE t SET n = strlen(repeat(body, 100000)) WHERE id = 1`), `"code":"too_expensive"`)
 			}},
 		},
+		"init": initSettings(t), "read replica": readReplicaSettings(t),
 		"patience": append(patienceSettings(), diskSettings(t)...),
 	}
 	shown := map[string]bool{}
@@ -542,6 +543,8 @@ func groupSettings(t *testing.T) []setting {
 			}
 			conn.Close()
 		}},
+		{"server.kafka", `"127.0.0.1:0"`, nil},
+		{"cluster.rack", `"east"`, func(s *served) { s.want(racksOf(s.t, s.kafka), "1=east") }},
 		{"cluster.groups", "2", func(s *served) { s.want(s.body(http.MethodGet, "/v1/cluster", ""), `"group":2`) }},
 		{"cluster.max_feature_version", "1", func(s *served) {
 			s.want(s.cell(`SELECT value FROM system.cluster WHERE name = 'feature_version'`), "1")

@@ -72,6 +72,10 @@ type Cluster struct {
 	Join   bool     `koanf:"join" doc:"Whether a node that is not in the cluster yet adds itself. Otherwise it waits for \"kalam cluster add\"."`
 	Groups int      `koanf:"groups" doc:"Number of Raft groups. The tables are spread over them, and each has a leader of its own. Fixed when the cluster is made."`
 
+	AutoInit    bool   `koanf:"auto_init" doc:"Whether empty nodes found a cluster by themselves if they see no sign of an existing one. Otherwise they wait for \"kalam cluster init\"."`
+	ReadReplica bool   `koanf:"read_replica" doc:"Whether an empty node joins as a read replica, which does not vote."`
+	Rack        string `koanf:"rack" doc:"Kafka consumers whose client.rack is this name fetch from this node instead of the leader."`
+
 	MaxFeatureVersion int `koanf:"max_feature_version" doc:"The highest feature version that this node announces. The cluster's version stays at or below it, so that nodes can return to an earlier release. 0: the highest of this release."`
 }
 
@@ -205,7 +209,7 @@ func Default() Config {
 			Data: "kalam-data", HTTP: "127.0.0.1:2900", Kafka: "127.0.0.1:9092", ShutdownTimeout: 30 * time.Second,
 			MaxClockJump: 30 * 24 * time.Hour,
 		},
-		Cluster:      Cluster{NodeID: 1, Groups: 1},
+		Cluster:      Cluster{NodeID: 1, Groups: 1, AutoInit: true},
 		SessionCache: SessionCache{MaxRegistrationsPerSession: 100, TTLSeconds: 1800},
 		QueryCache:   QueryCache{MaxPlans: 1000},
 		Sharding:     Sharding{DefaultStrategy: "alphabetic", HashShards: 16},

@@ -46,6 +46,9 @@ func (c Cluster) faults() []error {
 	if len(c.Peers) > 0 && c.Listen() == "" {
 		faults = append(faults, errors.New("cluster.raft: a node with peers must listen for them; set it to host:port, or list the node itself in cluster.peers"))
 	}
+	if _, listed := c.Members()[c.NodeID]; c.ReadReplica && (len(c.Peers) == 0 || listed && len(c.Peers) == 1) {
+		faults = append(faults, errors.New("cluster.read_replica: a read replica needs another node in cluster.peers"))
+	}
 	return faults
 }
 

@@ -43,7 +43,9 @@ type Net struct {
 	cluster atomic.Pointer[string]   // id of the cluster, once it is known
 	owned   sync.WaitGroup
 	closing sync.Once
-	refused sync.Map // the VersionError that was logged last, by target
+
+	refusedCaller atomic.Bool // see RefusedCaller
+	refused       sync.Map    // the VersionError that was logged last, by target
 
 	mu     sync.Mutex // guards closed and conns, the connections that carry Raft to this node
 	closed bool

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
 )
@@ -61,10 +62,14 @@ func (n *Net) compare(target, announced string) (feature.Range, error) {
 func (n *Net) admitVersions(h handshake) error {
 	theirs, err := n.compare(h.from, h.versions)
 	if err != nil {
+		n.refusedCaller.Store(true)
 		return err
 	}
 	return n.o.Features.Prepare(theirs.Min)
 }
+
+// RefusedCaller reports whether a node has called this one and was refused because of its version.
+func (n *Net) RefusedCaller() bool { return n.refusedCaller.Load() }
 
 // versioned lets the calls of compatible nodes through, without callPrefix.
 func (n *Net) versioned(next http.Handler) http.Handler {
@@ -72,6 +77,9 @@ func (n *Net) versioned(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(versionsHeader, n.o.Features.Range().String())
 		if _, err := n.compare("the caller", r.Header.Get(versionsHeader)); err != nil {
+			if strings.Contains(r.URL.Path, "/peer/") { // not a load balancer's check
+				n.refusedCaller.Store(true)
+			}
 			http.Error(w, err.Error(), http.StatusUpgradeRequired)
 			return
 		}

@@ -1,0 +1,46 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/google/uuid"
+
+	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// Recover makes the node with the identity id and the data directory dir the only member of a new
+// cluster. It is a restore of the node's own data in place: the cluster gets another id, which
+// shuts out the former members, and positions that only they had are refused. state is the Fold of
+// l. Restored.Backup has the last position and the id of the former cluster.
+func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, state *materializer.Materializer) (done Restored, err error) {
+	if err := state.CheckCopies(); err != nil {
+		return done, fmt.Errorf("%w: recover from another node, or restore a backup", err)
+	}
+	ends := make([]log.Part, len(l.Gaps))
+	for i, gap := range l.Gaps {
+		ends[i] = log.Part{Group: log.GroupID(i + 1), Index: gap.After}
+	}
+	r := &restore{from: dir, state: state, identity: id.Recovered(uuid.NewString())}
+	r.backup = wire.Backup{ID: fmt.Sprintf("the data of node %d", id.Node), Cluster: id.Cluster, Position: log.PositionOf(ends...).String()}
+	batches, err := r.newCluster(l.Restoring, l.Gaps)
+	if err != nil {
+		return done, err
+	}
+	done = Restored{Backup: r.backup, Cluster: r.identity.Cluster}
+	w := state.Writer(l.Restoring)
+	for _, b := range batches {
+		receipt, err := w.Write(ctx, b)
+		if err != nil {
+			return done, fmt.Errorf("begin a new cluster: %w", err)
+		}
+		done.At = done.At.Max(receipt.Position)
+	}
+	if err := l.Finish(kafka.TermAfterRestore(l.Term)); err != nil {
+		return done, err
+	}
+	return done, log.WriteIdentity(dir, r.identity)
+}

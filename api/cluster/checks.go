@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/manifest"
+)
+
+// answering returns the states of the members that answer now with their data, including this
+// node's. Some may still be starting.
+func (c *Cluster) answering(ctx context.Context, members log.Members) map[log.NodeID]State {
+	states := map[log.NodeID]State{}
+	if c.o.Contacts != nil {
+		nodes := make([]Node, len(members.List))
+		for i, m := range members.List {
+			nodes[i] = Node{Target: m.Target, Replica: m.Replica}
+		}
+		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+		defer cancel()
+		states = c.o.Contacts.pollWithin(ctx, c.state(), nodes)
+	}
+	states[c.o.Identity.Node] = c.state()
+	return states
+}
+
+// checkMajority refuses to remove node if, in any Raft group, the voters that are ready would not
+// be a majority of those that remain.
+func checkMajority(members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+	for _, voters := range members.Voters() {
+		remaining := slices.DeleteFunc(slices.Clone(voters), func(r log.ReplicaID) bool { return r.Node() == node })
+		if len(remaining) == len(voters) {
+			continue
+		}
+		if len(remaining) == 0 {
+			return problem.New(problem.Unsupported, "node %d is the last one that votes: without it the cluster would be gone", node)
+		}
+		var down []string
+		for _, r := range remaining {
+			if !states[r.Node()].Ready {
+				down = append(down, fmt.Sprintf("node %d", r.Node()))
+			}
+		}
+		if up := len(remaining) - len(down); 2*up <= len(remaining) {
+			return problem.New(problem.BadRequest, "removing node %d would leave the cluster without a majority: %d of the %d other voters are up (down: %s)",
+				node, up, len(remaining), strings.Join(down, ", ")).
+				WithHint("check the node's number; start the nodes that are down, or replace or remove them first")
+		}
+	}
+	return nil
+}
+
+// checkFiles refuses to remove node if a data file is on none of the other voters that are ready.
+func (c *Cluster) checkFiles(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+	named, _, err := c.files.compare()
+	if err != nil {
+		return err
+	}
+	alone := filesOf(named)
+	for _, m := range members.List {
+		if m.Voter && m.Replica.Node() != node && states[m.Replica.Node()].Ready {
+			if missing, err := c.files.missingOn(ctx, m, alone); err == nil {
+				alone = missing
+			}
+		}
+	}
+	if m, ok := members.Of(node); ok && states[node].Ready {
+		if missing, err := c.files.missingOn(ctx, m, alone); err == nil { // lost already
+			alone = slices.DeleteFunc(alone, among(missing))
+		}
+	}
+	if len(alone) == 0 {
+		return nil
+	}
+	if named, _, err = c.files.compare(); err != nil { // files may have been merged meanwhile
+		return err
+	}
+	if alone = slices.DeleteFunc(alone, not(among(filesOf(named)))); len(alone) == 0 {
+		return nil
+	}
+	return problem.New(problem.BadRequest, "node %d may have the only copy of %s", node, describeFiles(c.o.State, alone)).
+		WithHint("keep it running until the others have fetched the files; if it is lost, --accept-data-loss gives up the rows in these files")
+}
+
+func among(files []file) func(file) bool {
+	paths := make(map[string]bool, len(files))
+	for _, f := range files {
+		paths[f.Path] = true
+	}
+	return func(f file) bool { return paths[f.Path] }
+}
+
+func not(f func(file) bool) func(file) bool { return func(one file) bool { return !f(one) } }
+
+// describeFiles returns a phrase such as "3 data files (app.orders, app.users)".
+func describeFiles(t Tables, files []file) string {
+	var tables []string
+	for _, f := range files {
+		id, _ := manifest.ParsePath(f.Path)
+		if table := t.Catalog().TableByID(id); table != nil {
+			tables = append(tables, table.QualifiedName())
+		}
+	}
+	slices.Sort(tables)
+	noun := "data files"
+	if len(files) == 1 {
+		noun = "data file"
+	}
+	return fmt.Sprintf("%d %s (%s)", len(files), noun, strings.Join(slices.Compact(tables), ", "))
+}

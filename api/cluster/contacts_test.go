@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"log/slog"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/log"
+)
+
+// contactsOf starts a node that announces self, and returns its address.
+func contactsOf(t *testing.T, self State) (*Contacts, string) {
+	t.Helper()
+	book := peer.NewBook()
+	n, address := openNet(t, book, self.Node)
+	c := NewContacts(n, book, address, slog.New(slog.DiscardHandler))
+	t.Cleanup(c.Close)
+	self.Target = log.TargetOf(self.Node)
+	c.announce(self)
+	return c, address
+}
+
+func TestAddressOfACaller(t *testing.T) {
+	t.Parallel()
+	current := State{Node: 2, Replica: 1026, Cluster: "c"}
+	for _, c := range []struct {
+		name   string
+		known  State // who answers at the known address
+		caller State
+		moves  bool
+	}{
+		{"another node has its old address", State{Node: 3, Replica: 3, Cluster: "c"}, current, true},
+		{"an empty node has its old address", State{Node: 2}, current, true},
+		{"a copy of its disk", current, current, false},
+		{"a replica that was replaced", State{Node: 2}, State{Node: 2, Replica: 2, Cluster: "c"}, false},
+		{"a node of another cluster", State{Node: 2}, State{Node: 2, Replica: 1026, Cluster: "other"}, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			first, at := contactsOf(t, State{Node: 1, Replica: 1, Cluster: "c"})
+			_, want := contactsOf(t, c.known)
+			first.book.Set("node-2", want)
+			caller, from := contactsOf(t, c.caller)
+			caller.book.Set("node-1", at)
+			caller.pollWithin(t.Context(), *caller.self.Load(), []Node{{Target: "node-1"}})
+			first.pollWithin(t.Context(), *first.self.Load(), []Node{{Target: "node-2", Replica: 1026}})
+			if c.moves {
+				want = from
+			}
+			if have, _ := first.book.Address("node-2"); have != want {
+				t.Errorf("node 2 is at %s, want %s", have, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+)
+
+// promoteEvery is how often a replica that is not a voter yet tries to become one.
+const promoteEvery = time.Second
+
+// becomeVoter makes this replica a voter, then records that it is. A read replica waits until it is
+// promoted.
+func (c *Cluster) becomeVoter(ctx context.Context) {
+	for c.awaitPromotion(ctx) {
+		err := c.promote(ctx)
+		if err == nil {
+			id := c.o.Identity
+			id.Voter = true
+			if err = log.WriteIdentity(c.o.Dir, id); err == nil {
+				c.o.Logger.Info("this node has caught up and votes from now on")
+				return
+			}
+		}
+		if ctx.Err() == nil {
+			c.o.Logger.Warn("this node does not vote yet, trying again", "error", err)
+		}
+		if !sleep(ctx, promoteEvery) {
+			return
+		}
+	}
+}
+
+// awaitPromotion returns true as soon as this node is not a read replica, and false if ctx or the
+// log ends before.
+func (c *Cluster) awaitPromotion(ctx context.Context) bool {
+	for {
+		end := c.o.Log.End(nodesPartition())
+		if row, ok, err := c.node(c.o.Identity.Node); err == nil && ok && !row.ReadReplica {
+			return true
+		}
+		if c.o.Log.WaitEnd(ctx, nodesPartition(), end) != nil {
+			return false
+		}
+	}
+}
+
+// promote makes this replica a voter once it has applied the log and has the data files.
+func (c *Cluster) promote(ctx context.Context) error {
+	members, err := c.o.Log.Members(ctx) // also a read barrier
+	if err != nil {
+		return err
+	}
+	me, ok := members.Of(c.o.Identity.Node)
+	switch {
+	case !ok || me.Replica != c.o.Identity.Replica:
+		return errors.New("this replica is not a member")
+	case me.Partly:
+		return fmt.Errorf("adding node %d was cut off: run \"kalam cluster add\" for it again", me.Replica.Node())
+	case me.Voter:
+		return nil
+	}
+	if err := c.files.complete(ctx, func([]file) {}); err != nil {
+		return err
+	}
+	return c.o.Log.Promote(ctx, members, c.o.Identity.Replica)
+}
+
+// promoteTimeout is how long Promote waits for the node to vote.
+const promoteTimeout = 30 * time.Second
+
+// Promote turns a read replica into a voter, and waits until it votes.
+func (c *Cluster) Promote(ctx context.Context, node log.NodeID) error {
+	members, err := c.o.Log.Members(ctx)
+	if err != nil {
+		return leaderless(err)
+	}
+	row, known, err := c.node(node)
+	if err != nil {
+		return err
+	}
+	if _, member := members.Of(node); !member || !known {
+		return unknownNode(node)
+	}
+	if row.ReadReplica {
+		if !c.answering(ctx, members)[node].Ready {
+			return errDown(node)
+		}
+		row.ReadReplica = false
+		if err := c.put(ctx, row); err != nil {
+			return leaderless(err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, promoteTimeout)
+	defer cancel()
+	for {
+		if m, _ := members.Of(node); m.Voter {
+			return nil
+		}
+		if !sleep(ctx, leaderPoll) {
+			return problem.New(problem.Timeout, "node %d does not vote yet", node).WithHint("it votes as soon as it has caught up; see \"kalam cluster status\"")
+		}
+		members, _ = c.o.Log.Members(ctx) // after an error it is asked again
+	}
+}
+
+func errDown(node log.NodeID) error {
+	return problem.New(problem.BadRequest, "node %d is down or still starting", node).WithHint("start it and wait until it is ready")
+}

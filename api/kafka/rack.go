@@ -1,0 +1,53 @@
+package kafka
+
+import (
+	"cmp"
+	"hash/crc32"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// rack returns the broker's rack as responses have it.
+func (b Broker) rack() *string {
+	if b.Rack == "" {
+		return nil
+	}
+	return &b.Rack
+}
+
+// redirect answers a fetch whose client.rack is that of other nodes with their ids as the preferred
+// read replicas (KIP-392), spread by topic and partition. It returns nil if this node is to serve
+// the fetch. As in Kafka only the leader redirects, and the response has no records. It opens no
+// fetch session and ends an existing one, whose requests do not list all partitions.
+func (s *Server) redirect(q *kmsg.FetchRequest) *kmsg.FetchResponse {
+	if q.Rack == "" {
+		return nil
+	}
+	brokers := s.withOthers(Broker{Node: s.o.NodeID})
+	if brokers[0].Rack == q.Rack || s.leader(brokers) != s.o.NodeID {
+		return nil
+	}
+	near := slices.DeleteFunc(brokers, func(b Broker) bool { return b.Down || b.Rack != q.Rack })
+	if len(near) == 0 {
+		return nil
+	}
+	slices.SortFunc(near, func(a, b Broker) int { return cmp.Compare(a.Node, b.Node) })
+	r := kmsg.NewPtrFetchResponse()
+	if q.SessionEpoch > 0 {
+		r.ErrorCode = errFetchSessionIDNotFound
+		return r
+	}
+	for _, asked := range q.Topics {
+		t := kmsg.NewFetchResponseTopic()
+		t.Topic, t.TopicID = asked.Topic, asked.TopicID
+		for _, one := range asked.Partitions {
+			p := kmsg.NewFetchResponseTopicPartition()
+			p.Partition, p.HighWatermark, p.RecordBatches = one.Partition, -1, []byte{}
+			p.PreferredReadReplica = near[(crc32.ChecksumIEEE([]byte(asked.Topic))+uint32(one.Partition))%uint32(len(near))].Node
+			t.Partitions = append(t.Partitions, p)
+		}
+		r.Topics = append(r.Topics, t)
+	}
+	return r
+}

@@ -1,0 +1,97 @@
+package log
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+// savedLog tracks what this node has saved in the Raft log of one group, so that two kinds of
+// message from the leader can be kept from dragonboat. Safe for concurrent use.
+type savedLog struct {
+	mu      sync.Mutex
+	opened  bool
+	highest Index       // that the log has had since it was opened
+	pending []savedPart // saved and not applied, oldest first; only while limit > 0
+	bytes   int64       // of pending
+	limit   int64       // of bytes; 0: none
+}
+
+type savedPart struct {
+	last  Index
+	bytes int64
+}
+
+// open records where the log ends at the start.
+func (s *savedLog) open(last Index) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.opened, s.highest = true, max(s.highest, last)
+}
+
+// add records an update that was saved.
+func (s *savedLog) add(u *raftpb.Update) {
+	part := savedPart{last: Index(u.Snapshot.Index)}
+	for i := range u.EntriesToSave {
+		e := &u.EntriesToSave[i]
+		part.last, part.bytes = Index(e.Index), part.bytes+int64(len(e.Cmd))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.highest = max(s.highest, part.last)
+	if s.limit > 0 && part.bytes > 0 {
+		s.pending, s.bytes = append(s.pending, part), s.bytes+part.bytes
+	}
+}
+
+// rolledBack returns an error if m shows that the log lacks entries that this replica has
+// acknowledged: a heartbeat commits only those. dragonboat would panic.
+func (s *savedLog) rolledBack(m *raftpb.Message) error {
+	if m.Type != raftpb.Heartbeat {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.opened || Index(m.Commit) <= s.highest {
+		return nil
+	}
+	return fmt.Errorf("the data directory is older than this node's last run, as after a disk snapshot was put back: the raft log of group %d ends at "+
+		"index %d, but the node has acknowledged index %d; empty the directory, run \"kalam cluster replace %d\" against another node, and start again",
+		m.ShardID, s.highest, m.Commit, ReplicaID(m.To).Node())
+}
+
+// hasRoom reports whether the entries of m may be taken, if all up to applied are applied. When a
+// replica has too many unapplied entries, dragonboat makes the leader refuse writes. A replica that
+// does not vote must not cause that, so it drops new entries, and the leader sends them again.
+func (s *savedLog) hasRoom(m *raftpb.Message, applied Index) bool {
+	if m.Type != raftpb.Replicate || len(m.Entries) == 0 {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.pending) > 0 && s.pending[0].last <= applied {
+		s.pending, s.bytes = s.pending[1:], s.bytes-s.pending[0].bytes
+	}
+	return s.bytes <= s.limit || Index(m.LogIndex) < s.highest // these may replace uncommitted ones
+}
+
+// admits reports whether a message may go on to dragonboat, as far as the saved log is concerned.
+func (g *group) admits(m *raftpb.Message) bool {
+	if ReplicaID(m.To) != g.log.options.Identity.Replica {
+		return true // dragonboat ignores it
+	}
+	if err := g.saved.rolledBack(m); err != nil {
+		g.rolledBack.Store(true)
+		g.log.failure.fail(err)
+	}
+	return !g.rolledBack.Load() && g.saved.hasRoom(m, Index(g.store.applied.Load()))
+}
+
+// savedOf returns the savedLog of a group, or one that nobody reads if no groups run.
+func (g *logGuard) savedOf(group uint64) *savedLog {
+	if group > uint64(len(g.groups)) {
+		return new(savedLog)
+	}
+	return &g.groups[group-1].saved
+}

@@ -1,0 +1,202 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/lni/dragonboat/v4/config"
+	"github.com/lni/dragonboat/v4/plugin/tan"
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+// Recovery marks the Identity of a node that is being made the only member of a new cluster. Such a
+// node must not start: it may have applied entries that its former cluster never committed.
+type Recovery struct {
+	Replayed bool   `json:"replayed,omitempty"` // the state has all that the Raft log had
+	Term     uint64 `json:"term,omitempty"`     // the highest of the former cluster, if Replayed
+}
+
+// Recovered returns the identity that the node has as the only member of a new cluster. The replica
+// keeps its number, which is part of its keys in Redis.
+func (id Identity) Recovered(cluster string) Identity {
+	id.Former, id.Cluster, id.Recovery = id.Cluster, cluster, nil
+	id.Members, id.Voter = map[ReplicaID]string{id.Replica: id.Target}, true
+	return id
+}
+
+// Replayed is the log of a Survivor that has applied all that it had.
+type Replayed struct {
+	*Restoring
+	Gaps []Gap  // behind which the groups go on, from the first
+	Term uint64 // the highest of the former cluster
+}
+
+// Survivor is the log of a stopped node whose cluster has lost its majority. Not safe for
+// concurrent use.
+type Survivor struct{ log *Log }
+
+// OpenSurvivor locks and opens a data directory at its last checkpoint. Until Replay the node can
+// still return to its cluster.
+func OpenSurvivor(o Options) (*Survivor, error) {
+	o.setDefaults()
+	o.Offline = true
+	if err := o.validate(); err != nil {
+		return nil, err
+	}
+	l := &Log{options: o}
+	if err := l.openStorage(); err != nil {
+		return nil, fmt.Errorf("open log in %s: %w", o.Dir, errors.Join(err, l.shut()))
+	}
+	return &Survivor{log: l}, nil
+}
+
+// Close closes what is open. It is idempotent.
+func (s *Survivor) Close() error { return s.log.Close() }
+
+// Replay applies every entry of the Raft logs, and then removes the logs. Entries that are not known
+// to be committed are included, because the lost leader may have acknowledged them. The caller
+// continues as after Restoring.Load of each group, and finally writes an Identity without Recovery.
+// An interrupted recovery is repeated from OpenSurvivor.
+func (s *Survivor) Replay() (r Replayed, err error) {
+	o := &s.log.options
+	dir := filepath.Join(o.Dir, "raft")
+	if o.Identity.Recovery == nil || !o.Identity.Recovery.Replayed {
+		if err := s.replay(dir); err != nil {
+			return r, fmt.Errorf("apply the raft log in %s: %w", dir, err)
+		}
+	}
+	if err := errors.Join(os.RemoveAll(dir), syncDir(vfs.Default, o.Dir)); err != nil {
+		return r, fmt.Errorf("remove the raft log: %w", err)
+	}
+	r = Replayed{Restoring: &Restoring{log: s.log}, Term: o.Identity.Recovery.Term}
+	for _, g := range s.log.groups {
+		gap := Gap{After: g.replica.checkpoint.Index}
+		if gap.To, err = afterRestore(gap.After); err != nil {
+			return r, err
+		}
+		r.groups, r.Gaps = append(r.groups, restored{gap: gap, next: gap.To}), append(r.Gaps, gap)
+	}
+	return r, nil
+}
+
+func (s *Survivor) mark(r Recovery) error {
+	o := &s.log.options
+	o.Identity.Recovery = &r
+	return WriteIdentity(o.Dir, o.Identity)
+}
+
+func (s *Survivor) replay(dir string) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("it cannot be read: %s", firstLine(fmt.Sprint(r)))
+		}
+	}()
+	db, err := s.openRaftLog(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	tails, term := make([]raftTail, len(s.log.groups)), uint64(0)
+	for i, g := range s.log.groups {
+		if tails[i], err = g.tailOf(db); err != nil {
+			return fmt.Errorf("group %d: %w", g.id, err)
+		}
+		term = max(term, tails[i].term)
+	}
+	if err := s.mark(Recovery{}); err != nil {
+		return err
+	}
+	for i, g := range s.log.groups {
+		if err := g.applyTail(db, tails[i]); err != nil {
+			return fmt.Errorf("group %d: %w", g.id, err)
+		}
+	}
+	return s.mark(Recovery{Replayed: true, Term: term})
+}
+
+func (s *Survivor) openRaftLog(dir string) (raftio.ILogDB, error) {
+	o := &s.log.options
+	bridgeRaftLog(o.Logger)
+	if err := adoptHost(dir, o.Identity.Target); err != nil {
+		return nil, err
+	}
+	if _, err := dropTornTails(dir); err != nil {
+		return nil, err
+	}
+	host, err := os.Hostname()
+	if err != nil {
+		return nil, fmt.Errorf("read host name: %w", err)
+	}
+	home := []string{filepath.Join(dir, host, deployment)}
+	c := hostConfig(raftOptions{dir: dir, identity: o.Identity, guard: &logGuard{dir: dir, fs: newRaftFS()}, events: noEvents{}})
+	return tan.Factory.Create(c, func(config.LogDBInfo) {}, home, home)
+}
+
+// raftTail is the part of a group's Raft log that its state lacks: the indexes from first to end-1.
+type raftTail struct {
+	first, end uint64
+	term       uint64 // the last that the node has seen
+}
+
+func (g *group) tailOf(db raftio.ILogDB) (raftTail, error) {
+	group, replica := uint64(g.id), uint64(g.log.options.Identity.Replica)
+	snapshot, err := db.GetSnapshot(group, replica)
+	if err != nil {
+		return raftTail{}, err
+	}
+	state, err := db.ReadRaftState(group, replica, snapshot.Index)
+	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
+		return raftTail{}, err
+	}
+	applied := uint64(g.replica.checkpoint.Index)
+	t := raftTail{first: max(applied, snapshot.Index) + 1, end: snapshot.Index + 1, term: state.State.Term}
+	if state.EntryCount > 0 {
+		t.end = state.FirstIndex + state.EntryCount
+	}
+	if need := g.progress.last(); Index(t.end) <= need {
+		return t, fmt.Errorf("it ends at index %d although index %d was committed: recover from another node, or restore a backup", t.end-1, need)
+	}
+	if snapshot.OnDiskIndex > applied { // the entries follow a snapshot that was never installed
+		t.end = t.first
+	}
+	return t, nil
+}
+
+func (g *group) applyTail(db raftio.ILogDB, t raftTail) error {
+	for next := t.first; next < t.end; {
+		entries, _, err := db.IterateEntries(nil, 0, uint64(g.id), uint64(g.log.options.Identity.Replica), next, min(t.end, next+entriesAtOnce), readAtOnce)
+		if err != nil {
+			return err
+		}
+		if len(entries) == 0 || entries[0].Index != next {
+			return fmt.Errorf("entry %d is missing", next)
+		}
+		batch, err := commandsOf(entries)
+		if err == nil && len(batch) > 0 {
+			_, err = g.replica.apply(batch)
+		}
+		if err != nil {
+			return err
+		}
+		next += uint64(len(entries))
+	}
+	return g.replica.sync()
+}
+
+// commandsOf returns the entries that dragonboat would pass to the state machine.
+func commandsOf(entries []raftpb.Entry) (batch []committed, err error) {
+	for _, e := range entries {
+		switch {
+		case e.Type == raftpb.ConfigChangeEntry || len(e.Cmd) == 0:
+		case e.Type == raftpb.EncodedEntry && e.Cmd[0] == plainCommand:
+			batch = append(batch, committed{index: Index(e.Index), data: e.Cmd[1:]})
+		default:
+			return nil, fmt.Errorf("entry %d has an unknown encoding", e.Index)
+		}
+	}
+	return batch, nil
+}
