@@ -25,6 +25,7 @@ const (
 	bitWhere    = 0x10
 	bitVersion  = 0x20
 	bitSameHome = 0x40 // table and schema are those of the mutation before
+	bitUnused   = 0x80
 )
 
 // EncodeBatch returns the bytes that DecodeBatch reads. FORMAT.md draws them.
@@ -208,7 +209,7 @@ func (r *batchReader) reset(raw []byte) error {
 	r.m = rawMutation{set: r.m.set[:0]}
 	format := r.d.byte()
 	if format < batchFormat1 || format > batchFormat {
-		return fmt.Errorf("batch: %w", ErrDamaged)
+		return fmt.Errorf("batch: %w", errBatch)
 	}
 	r.budget = r.d.budget(format)
 	r.idempotencyKey = r.d.bytes()
@@ -241,13 +242,13 @@ func (d *decoder) idempotencyLimits(format byte, keyed bool) IdempotencyLimits {
 func (r *batchReader) next() (*rawMutation, error) {
 	if r.left == 0 {
 		if len(r.d.src) > 0 {
-			return nil, fmt.Errorf("batch: %d bytes too many: %w", len(r.d.src), ErrDamaged)
+			return nil, fmt.Errorf("batch: %d bytes too many: %w", len(r.d.src), errBatch)
 		}
 		return nil, nil
 	}
 	r.left--
 	if r.read(); r.d.bad {
-		return nil, fmt.Errorf("mutation: %w", ErrDamaged)
+		return nil, fmt.Errorf("mutation: %w", errBatch)
 	}
 	return &r.m, nil
 }
@@ -255,6 +256,9 @@ func (r *batchReader) next() (*rawMutation, error) {
 func (r *batchReader) read() {
 	d, m := &r.d, &r.m
 	head := d.byte()
+	if head&bitUnused != 0 {
+		d.fail()
+	}
 	m.op = MutationOp(head & opBits)
 	m.miss = Refuse
 	if head&bitSkip != 0 {

@@ -25,6 +25,7 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 	if err != nil {
 		return fmt.Errorf("commit entry %d: %w", c.Index, err)
 	}
+	m.takeCaptures(s.markers)
 	if before != s.catalog {
 		m.all.notifyDropped(m, before, s.changed)
 		m.all.notifyCatalog()

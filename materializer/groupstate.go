@@ -25,6 +25,8 @@ type groupState struct {
 	step    *step
 	dedup   *dedup
 
+	captures captures
+
 	// of the first group: the catalog; of others: copies of the definitions of their tables
 	catalog atomic.Pointer[Catalog]
 

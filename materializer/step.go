@@ -23,6 +23,7 @@ type step struct {
 	parts   map[log.Partition]*part
 	meta    *part
 	overlay overlay
+	markers []string // keys of the captures to take when the step is committed
 
 	// Of the batch at work:
 	reader batchReader
@@ -76,7 +77,7 @@ func newStep(m *groupState) *step {
 // begin starts a new step.
 func (s *step) begin() {
 	s.batch = s.m.backend.NewBatch()
-	s.catalog, s.changed = s.m.Catalog(), nil
+	s.catalog, s.changed, s.markers = s.m.Catalog(), nil, nil
 	clear(s.parts)
 	s.publisher.bounds = s.publisher.bounds[:0]
 	s.overlay.reset() // a step that failed was not committed
@@ -85,7 +86,7 @@ func (s *step) begin() {
 // Apply implements log.Step.
 func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]byte, error) {
 	if err := s.reader.reset(payload); err != nil {
-		return nil, err
+		return nil, explainUnknown(err)
 	}
 	if len(s.reader.idempotencyKey) > 0 {
 		if done, err := s.replay(meta); done != nil || err != nil {
@@ -94,7 +95,7 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	}
 	refused, err := s.fold(meta)
 	if err != nil {
-		return nil, err
+		return nil, explainUnknown(err)
 	}
 	s.m.all.pacer.charge(s.reader.caller, s.applier.meter().Worked()-ordinarySteps*int64(len(s.applied)+ordinaryRows), meta.Timestamp)
 	if refused != nil {
@@ -160,6 +161,9 @@ func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
 			return nil, nil
 		}
 		refused, err := s.mutate(meta, i, m)
+		if err == nil && s == s.m.step { // a Preview has a step of its own, and only refuses
+			err = s.checkUnderstood(m, refused)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -209,7 +213,7 @@ func (s *step) rollback() {
 func (s *step) mutate(meta log.EntryMeta, place int, m *rawMutation) (*problem.Error, error) {
 	t := s.catalog.TableByID(m.partition.Table)
 	if t == nil {
-		return problem.New(problem.UnknownTable, "the table with id %d does not exist any more", m.partition.Table), nil
+		return errNoTable(m.partition.Table), nil
 	}
 	if !s.m.holds(m.partition) {
 		return problem.New(problem.BadRequest, "partition %d of %s does not live in Raft group %d", m.partition.ID, t.QualifiedName(), s.m.id), nil
@@ -223,6 +227,9 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *rawMutation) (*problem.E
 	}
 	if m.op == Check {
 		s.m.all.reserved.observe(m)
+		if t.ID == SystemCluster {
+			s.noteMarker(m.key)
+		}
 	}
 	at, cur, err := s.row(t, place, m)
 	if err != nil {
@@ -253,6 +260,10 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *rawMutation) (*problem.E
 		return s.checkStart(&s.drafts[len(s.drafts)-1].change)
 	}
 	return nil, nil
+}
+
+func errNoTable(id log.TableID) *problem.Error {
+	return problem.New(problem.UnknownTable, "the table with id %d does not exist any more", id)
 }
 
 // row returns the partition and the current row of the mutation at place; a partition that t does

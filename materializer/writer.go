@@ -98,6 +98,9 @@ func (w *Writer) Write(ctx context.Context, b *Batch) (WriteReceipt, error) {
 	if err := b.checkExpressions(); err != nil {
 		return WriteReceipt{}, err
 	}
+	if err := w.checkKnown(ctx, b); err != nil {
+		return WriteReceipt{}, err
+	}
 	group, err := w.admit(ctx, b)
 	if err != nil {
 		return WriteReceipt{}, err
@@ -135,7 +138,7 @@ type Written struct {
 // others from being applied. They are proposed as o says, not as they say.
 func (w *Writer) WriteAll(ctx context.Context, batches []*Batch, o log.ProposeOptions) []Written {
 	all := make([]Written, len(batches))
-	if slices.ContainsFunc(batches, hasLongKey) {
+	if slices.ContainsFunc(batches, func(b *Batch) bool { return hasLongKey(b) || w.checkKnown(ctx, b) != nil }) {
 		for i, b := range batches {
 			all[i].Receipt, all[i].Err = w.Write(ctx, b)
 		}

@@ -88,7 +88,14 @@ type decoder struct {
 	err error
 }
 
-func (d *decoder) fail() { d.err = ErrMalformed; d.pos = len(d.src) }
+func (d *decoder) fail() { d.failWith(ErrMalformed) }
+
+func (d *decoder) failWith(err error) {
+	if d.err == nil {
+		d.err = err
+	}
+	d.pos = len(d.src)
+}
 
 func (d *decoder) byte() byte {
 	if d.pos >= len(d.src) {
@@ -158,6 +165,10 @@ func (d *decoder) value(depth int) Value {
 		return Value{}
 	}
 	k := Kind(d.byte())
+	if !k.isKnown() {
+		d.failWith(ErrUnknown)
+		return Value{}
+	}
 	if k >= tinyInt {
 		d.fail()
 		return Value{}
@@ -261,6 +272,9 @@ func (d *decoder) typ() Type {
 		t = typeOf(k)
 		if k == Decimal {
 			t.Precision, t.Scale = d.byte(), d.byte()
+		}
+		if !t.IsKnown() {
+			d.failWith(ErrUnknown)
 		}
 		if !t.Valid() {
 			d.fail()

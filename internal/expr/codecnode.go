@@ -86,7 +86,8 @@ func appendCase(dst []byte, n Case) []byte {
 func Decode(src []byte) (Node, error) {
 	d := decoder{src: src}
 	if d.byte() != nodeVersion {
-		return nil, ErrMalformed
+		d.failWith(ErrUnknown)
+		return nil, d.err
 	}
 	n := d.node(0)
 	if d.err == nil && d.pos != len(src) {
@@ -159,7 +160,7 @@ func (d *decoder) optional(depth int) Node {
 	case tagArray:
 		return Array{Elems: d.nodes(depth)}
 	}
-	d.fail()
+	d.failWith(ErrUnknown)
 	return nil
 }
 

@@ -29,8 +29,8 @@ type Maker struct {
 	Token string `json:"token,omitempty"` // the id of the API token that the maker used
 }
 
-// tokenScope is the column scope of system.tokens: all that a token may not.
-type tokenScope struct {
+// TokenScope is the column scope of system.tokens: all that a token may not.
+type TokenScope struct {
 	identity.Scope
 	Limits Limits `json:"limits,omitzero"`
 	Maker  Maker  `json:"maker,omitzero"`
@@ -38,7 +38,7 @@ type tokenScope struct {
 
 // Row returns the row of system.tokens.
 func (t *Token) Row() ([]expr.Value, error) {
-	scope, err := json.Marshal(tokenScope{t.Scope, t.Limits, t.Maker})
+	scope, err := json.Marshal(TokenScope{t.Scope, t.Limits, t.Maker})
 	return []expr.Value{
 		expr.TextOf(t.ID), expr.TextOf(t.Owner), expr.TextOf(t.Comment), expr.JSONOf(string(scope)),
 		expr.IntOf(expr.TimestampTZ, t.Created), instantOf(t.Expires),
@@ -47,7 +47,7 @@ func (t *Token) Row() ([]expr.Value, error) {
 
 func tokenOf(row []expr.Value) (*Token, error) {
 	t := &Token{ID: row[0].Str(), Owner: row[1].Str(), Comment: row[2].Str(), Created: microsOf(row[4]), Expires: microsOf(row[5])}
-	var scope tokenScope
+	var scope TokenScope
 	err := decode(row[3], &scope)
 	t.Scope, t.Limits, t.Maker = scope.Scope, scope.Limits, scope.Maker
 	return t, err

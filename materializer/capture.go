@@ -1,0 +1,180 @@
+package materializer
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Capture is the state of one Raft group right after the entry that has a marker. All replicas
+// that expect the marker capture the same index, so their states can be compared.
+type Capture struct {
+	state *groupState
+	key   string
+	taken chan struct{}
+	view  *groupView // valid once taken is closed, unless err is set
+	err   error
+}
+
+// captures are those that a group expects, by the key of their marker.
+type captures struct {
+	mu       sync.Mutex // also guards view and err of each Capture
+	expected map[string]*Capture
+}
+
+// CaptureMarker returns the mutation at which the captures with an id are taken. It changes nothing.
+func (c *Catalog) CaptureMarker(group log.GroupID, id string) (Mutation, error) {
+	m, err := c.TableByID(SystemCluster).KeyMutation(Check, []expr.Value{expr.TextOf("capture/" + id)})
+	m.Partition.ID, m.Miss = log.PartitionID(group-1), Skip
+	return m, err
+}
+
+// ExpectCapture returns a Capture that is taken when its marker is applied. The caller closes it.
+func (m *Materializer) ExpectCapture(group log.GroupID, id string) (*Capture, error) {
+	if group < 1 || int(group) > len(m.groups) {
+		return nil, problem.New(problem.BadRequest, "there is no Raft group %d", group)
+	}
+	marker, err := m.Catalog().CaptureMarker(group, id)
+	if err != nil {
+		return nil, err
+	}
+	g := m.groups[group-1]
+	c := &Capture{state: g, key: string(marker.Key), taken: make(chan struct{})}
+	g.captures.mu.Lock()
+	defer g.captures.mu.Unlock()
+	if g.captures.expected == nil {
+		g.captures.expected = map[string]*Capture{}
+	}
+	g.captures.expected[c.key] = c
+	return c, nil
+}
+
+// noteMarker ends the step after this entry if a capture is expected at the marker with key.
+func (s *step) noteMarker(key []byte) {
+	s.m.captures.mu.Lock()
+	defer s.m.captures.mu.Unlock()
+	if s.m.captures.expected[string(key)] != nil {
+		s.markers = append(s.markers, string(key))
+	}
+}
+
+// EndsHere implements log.SplitStep.
+func (s *step) EndsHere() bool { return len(s.markers) > 0 }
+
+// takeCaptures takes the captures whose markers are in the step that was just committed.
+func (m *groupState) takeCaptures(markers []string) {
+	for _, key := range markers {
+		m.captures.mu.Lock()
+		if c := m.captures.expected[key]; c != nil {
+			delete(m.captures.expected, key)
+			m.mu.RLock()
+			c.view, c.err = m.viewLocked()
+			m.mu.RUnlock()
+			close(c.taken)
+		}
+		m.captures.mu.Unlock()
+	}
+}
+
+// Wait returns the index of the capture once it is taken.
+func (c *Capture) Wait(ctx context.Context) (log.Index, error) {
+	select {
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	case <-c.taken:
+	}
+	if c.err != nil {
+		return 0, c.err
+	}
+	return c.view.at.Index, nil
+}
+
+// Close releases the capture. It must be called once.
+func (c *Capture) Close() error {
+	c.state.captures.mu.Lock()
+	defer c.state.captures.mu.Unlock()
+	delete(c.state.captures.expected, c.key)
+	if c.view == nil {
+		return nil
+	}
+	return c.view.snapshot.Close()
+}
+
+// Digest stands for one entry of the state: a row, an index entry, an end offset and so on.
+type Digest struct {
+	Partition storage.PartitionName
+	Key       string
+	Sum       uint64 // a hash of the value; of an end offset, the offset itself
+}
+
+// IsOffset reports whether Sum is an end offset.
+func (d Digest) IsOffset() bool { return d.Partition == metaPartition && d.Key[0] == metaEnd }
+
+// Digests yields the entries in the order of Partition and Key, after Wait has succeeded. It leaves
+// out the checkpoint and the counters of idempotency keys, whose encodings depend on the release.
+func (c *Capture) Digests() iter.Seq2[Digest, error] {
+	return func(yield func(Digest, error) bool) {
+		for _, name := range slices.Sorted(slices.Values(c.view.partitions())) {
+			for e, err := range c.view.snapshot.Scan(name, storage.Range{}) {
+				if err != nil {
+					yield(Digest{}, fmt.Errorf("read %s: %w", name, err))
+					return
+				}
+				if name == metaPartition && (e.Key[0] == metaCheckpoint || e.Key[0] == metaReplies) {
+					continue
+				}
+				d := Digest{Partition: name, Key: string(e.Key), Sum: xxhash.Sum64(e.Value)}
+				if d.IsOffset() {
+					d.Sum, _ = binary.Uvarint(e.Value)
+				}
+				if !yield(d, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// DescribeDigest names the table that d belongs to, "" for none, and the entry within it.
+func (c *Catalog) DescribeDigest(d Digest) (table, entry string) {
+	var id log.TableID
+	var number, index uint32
+	scans := func(format string, into ...any) bool {
+		_, err := fmt.Sscanf(string(d.Partition), format, into...)
+		return err == nil
+	}
+	key := []byte(d.Key)
+	switch {
+	case scans("t/%d/%d", &id, &number):
+		entry = fmt.Sprintf("row (%x)", key)
+		if t := c.TableByID(id); t != nil {
+			entry = "row " + keyText(t.Schema(), key)
+		}
+	case scans("x/%d/%d/%d", &id, &index, &number):
+		entry = fmt.Sprintf("entry %.40x of index %d", key, index)
+	case scans("k/%d", &id):
+		entry = fmt.Sprintf("state of Kafka producers %.40x", key)
+	case d.IsOffset() && len(key) == len(endKey(log.Partition{})):
+		id = log.TableID(binary.BigEndian.Uint32(key[1:]))
+		entry = fmt.Sprintf("end offset of partition %d", binary.BigEndian.Uint16(key[5:]))
+	case d.Partition == metaPartition && key[0] == metaReply:
+		return "", fmt.Sprintf("reply to idempotency key %.80q", key[1:])
+	default:
+		return "", fmt.Sprintf("entry %.40x of %s", key, d.Partition)
+	}
+	if t := c.TableByID(id); t != nil {
+		return t.QualifiedName(), entry
+	}
+	return "table " + strconv.FormatUint(uint64(id), 10), entry
+}
