@@ -70,6 +70,7 @@ func (s *Server) ownRoutes() []route {
 		{http.MethodPost, "/v1/auth/ticket", identity.Connect, s.makeTicket, nil},
 		{http.MethodPost, setupPath, identity.Public, s.setUp, nil},
 
+		{http.MethodPost, "/v1/cluster/verify", identity.Admin, s.byNewestRights(identity.Admin, s.compareReplicas), nil},
 		{http.MethodGet, "/v1/cluster", identity.Monitor | identity.Admin, s.clusterStatus, nil},
 		{http.MethodPost, "/v1/cluster/:change", identity.Admin, s.byNewestRights(identity.Admin, s.changeCluster), nil},
 		{http.MethodPost, "/v1/backup", identity.Admin, s.beginBackup, []string{"stale"}},

@@ -47,6 +47,7 @@ type Options struct {
 	Logger       *slog.Logger               // default none
 	Registerer   prometheus.Registerer      // metrics kalam_http_*; nil: none
 	Gatherer     prometheus.Gatherer        // what /metrics shows; nil: nothing
+	Comparer     Comparer                   // answers /v1/cluster/verify; nil: nothing does
 	Cluster      Cluster                    // what /v1/cluster shows and changes; nil: nothing
 	Backups      Backups                    // what /v1/backup gives; nil: nothing
 	Schemas      *schemaregistry.Registry   // required: the schemas of payloads
@@ -133,6 +134,7 @@ type Server struct {
 	logger       *slog.Logger
 	gatherer     prometheus.Gatherer
 	cluster      Cluster
+	comparer     Comparer
 	backups      Backups
 	limits       RequestLimits
 	guard        *originGuard
@@ -170,7 +172,7 @@ func New(o Options) (*Server, error) {
 	}
 	s := &Server{
 		engine: o.Engine, registry: o.Registry, log: o.Log, materializer: o.Materializer, writer: o.Writer, ids: o.IDs,
-		auth: o.Auth, schemas: o.Schemas, audit: o.Audit, clock: o.Clock, logger: o.Logger, gatherer: o.Gatherer, cluster: o.Cluster, backups: o.Backups, limits: o.Limits,
+		auth: o.Auth, schemas: o.Schemas, audit: o.Audit, clock: o.Clock, logger: o.Logger, gatherer: o.Gatherer, cluster: o.Cluster, comparer: o.Comparer, backups: o.Backups, limits: o.Limits,
 		guard: guard, proxies: o.Proxies, notReady: o.NotReady,
 		boot: bootID(), slots: make(chan struct{}, o.Limits.InFlight), workers: newWorkers(),
 		files: o.Files, shares: share.NewGate(o.Limits.InFlight / userShare),

@@ -192,6 +192,9 @@ func (r *replica) foldAll(entries []committed) ([][]byte, error) {
 	results := make([][]byte, 0, len(entries))
 	c, size := r.checkpoint, 0
 	for _, e := range entries {
+		if len(results) > 0 && endsHere(step) {
+			break
+		}
 		if e.index <= c.Index {
 			return nil, fmt.Errorf("apply index %d: index %d was applied before", e.index, c.Index)
 		}
@@ -207,7 +210,11 @@ func (r *replica) foldAll(entries []committed) ([][]byte, error) {
 		results = append(results, result)
 		size += len(whole.entry)
 	}
-	return results, r.commit(step, c, len(entries), size)
+	if err := r.commit(step, c, len(results), size); err != nil || len(results) == len(entries) {
+		return results, err
+	}
+	rest, err := r.foldAll(entries[len(results):])
+	return append(results, rest...), err
 }
 
 // applyEntry folds the batches of e, and advances c past it.

@@ -22,6 +22,9 @@ func (w *Writer) Require(ctx context.Context, v feature.Version, what string) er
 	return w.features.Require(ctx, v, what)
 }
 
+// FeatureVersion returns a feature version that suffices to read everything in the view.
+func (v *View) FeatureVersion() feature.Version { return v.groups[0].state.all.features.Active() }
+
 // foldProperty activates the feature version that a change of system.cluster sets. It refuses to
 // lower the version, and stops the node at one that it does not support.
 func (s *step) foldProperty(t *Table, c *Change) (*problem.Error, error) {

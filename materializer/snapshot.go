@@ -15,7 +15,11 @@ import (
 )
 
 // snapshotMagic begins a snapshot stream. FORMAT.md draws the rest.
-const snapshotMagic = "kalamst1"
+const snapshotMagic = "kalamst2"
+
+// unversionedMagic begins the same stream of a release without feature versions. Such a release
+// refuses snapshotMagic, and thus a backup that its own client has fetched from a newer server.
+const unversionedMagic = "kalamst1"
 
 // The kinds of block of a snapshot stream.
 const (
@@ -211,7 +215,7 @@ type snapshotReader struct {
 
 func (s *snapshotReader) run() error {
 	magic := make([]byte, len(snapshotMagic))
-	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic {
+	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic && string(magic) != unversionedMagic {
 		return fmt.Errorf("no snapshot of a known format: %w", errors.Join(ErrDamaged, err))
 	}
 	for {

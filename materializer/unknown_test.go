@@ -85,7 +85,10 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	}
 
 	// An entry of an earlier release keeps its result, and this release does not propose such a one.
-	l.refused(problem.UnknownFunction, l.patch(users, 1, "n", future))
+	receipt, _ := l.Propose(t.Context(), EncodeBatch(&Batch{Mutations: []Mutation{l.patch(users, 1, "n", future)}}))
+	if _, err := decodeReceipt(receipt); !problem.Is(err, problem.UnknownFunction) {
+		t.Errorf("a batch without a budget: %v", err)
+	}
 	w, before := NewWriter(l), l.index
 	w.catalog = l.m.Catalog
 	_, err := w.Write(context.Background(), &Batch{Mutations: []Mutation{l.patch(users, 1, "n", op("+", column("n"), future))}})

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -21,7 +22,11 @@ const (
 	descriptionFile = "backup.json"
 	journalFile     = "backup.unfinished"
 	unfinished      = ".tmp" // suffix of a part being fetched
-	formatVersion   = 1
+	formatVersion   = 2
+
+	// unversionedFormat is kept for the backups of releases without feature versions, so that they
+	// can restore them. They refuse formatVersion.
+	unversionedFormat = 1
 )
 
 // envelope is what descriptionFile holds.
@@ -50,7 +55,11 @@ func writeDescription(dir string, b wire.Backup) error {
 		return fmt.Errorf("encode description: %w", err)
 	}
 	sum := sha256.Sum256(body)
-	raw, err := json.Marshal(envelope{Format: formatVersion, Sha256: hex.EncodeToString(sum[:]), Backup: body})
+	format := formatVersion
+	if b.FeatureVersion == 0 {
+		format = unversionedFormat
+	}
+	raw, err := json.Marshal(envelope{Format: format, Sha256: hex.EncodeToString(sum[:]), Backup: body})
 	if err != nil {
 		return fmt.Errorf("encode description: %w", err)
 	}
@@ -74,6 +83,9 @@ func Describe(dir string) (wire.Backup, error) {
 	if err != nil {
 		return wire.Backup{}, &DamagedError{Path: path, Err: err}
 	}
+	if v := feature.Version(b.FeatureVersion); v > feature.Latest {
+		return wire.Backup{}, &feature.TooNewError{What: "the backup in " + dir, Has: v, Supported: feature.Latest}
+	}
 	return b, nil
 }
 
@@ -85,7 +97,7 @@ func decodeDescription(raw []byte) (wire.Backup, error) {
 	if err := d.Decode(&e); err != nil {
 		return b, err
 	}
-	if e.Format != formatVersion {
+	if e.Format != formatVersion && e.Format != unversionedFormat {
 		return b, fmt.Errorf("format %d is not known, was it written by a newer release?", e.Format)
 	}
 	if sum := sha256.Sum256(e.Backup); hex.EncodeToString(sum[:]) != e.Sha256 {

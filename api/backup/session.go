@@ -85,6 +85,7 @@ func (s *session) pin(ctx context.Context) (err error) {
 	}
 	s.release = append(s.release, s.view.Close)
 	s.about.Position = s.view.Position().String()
+	s.about.FeatureVersion = uint32(s.view.FeatureVersion())
 	// a view may be ahead of what the log shows to readers, for a moment
 	if err := s.options.Log.Wait(ctx, s.view.Position()); err != nil {
 		return fmt.Errorf("wait for the view's position: %w", err)

@@ -19,6 +19,7 @@ const statusTimeout = 2 * time.Second
 // Status describes every member.
 func (c *Cluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
 	status := wire.ClusterStatus{Cluster: c.ID(), Node: uint64(c.o.Identity.Node)}
+	status.FeatureVersion = uint32(c.o.Features.Active())
 	leader := c.o.Log.Leader()
 	status.Leader, status.Term = uint64(leader.Node()), leader.Term
 	leaders := c.o.Log.Leaders()
@@ -72,7 +73,7 @@ func (c *Cluster) describe(ctx context.Context, n Node, members log.Members, lea
 	if n.ID != c.o.Identity.Node {
 		st = State{}
 		if err := c.ask(ctx, n, &st); err != nil {
-			w.Problem = err.Error()
+			w.Problem = withoutCall(err).Error()
 			return w
 		}
 	}
@@ -89,6 +90,7 @@ func (c *Cluster) describe(ctx context.Context, n Node, members log.Members, lea
 		w.Problem = "it is starting"
 	}
 	w.Up, w.Position, w.DiskFull = st.Ready, st.Position, st.DiskFull
+	w.MaxFeatureVersion = st.MaxFeatureVersion
 	if st.Version != "" {
 		w.Version = st.Version
 	}

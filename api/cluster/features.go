@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -110,7 +111,7 @@ func (c *Cluster) askFeatures(ctx context.Context, members log.Members, store, w
 		wg.Go(func() {
 			r, err := c.featuresOf(ctx, m, store)
 			if err != nil {
-				reasons[i] = fmt.Sprintf("node %d has not confirmed that it supports version %d (%v)", m.Replica.Node(), want, err)
+				reasons[i] = fmt.Sprintf("node %d has not confirmed that it supports version %d (%v)", m.Replica.Node(), want, withoutCall(err))
 			} else if supported[i] = r.Max; r.Max < want {
 				reasons[i] = fmt.Sprintf("node %d supports only version %d", m.Replica.Node(), r.Max)
 			}
@@ -129,6 +130,14 @@ func (c *Cluster) featuresOf(ctx context.Context, m log.Member, store feature.Ve
 	}
 	err = c.caller.call(ctx, m.Target, pathFeatures, store, &r)
 	return r, err
+}
+
+// withoutCall returns the refusal because of versions that err wraps, or else err.
+func withoutCall(err error) error {
+	if refusal, ok := errors.AsType[*peer.VersionError](err); ok {
+		return refusal
+	}
+	return err
 }
 
 // serveFeatures answers pathFeatures.

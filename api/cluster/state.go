@@ -23,6 +23,8 @@ type State struct {
 	Position string `json:"position,omitempty"` // what it has applied
 	Version  string `json:"version,omitempty"`
 	DiskFull bool   `json:"disk_full,omitempty"` // it refuses writes
+
+	MaxFeatureVersion uint32 `json:"max_feature_version,omitempty"`
 }
 
 // stateOf returns the State of a node that has the identity id and is starting.

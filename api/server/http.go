@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"kalamlog.dev/kalam/api"
+	"kalamlog.dev/kalam/api/compare"
 	"kalamlog.dev/kalam/internal/descriptors"
 	"kalamlog.dev/kalam/internal/remote"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -18,6 +19,10 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		return fmt.Errorf("server.trusted_proxies: %w", err)
 	}
 	proxies.Headers = remote.Headers(s.config.Server.ProxyHeaders)
+	comparer := compare.New(compare.Options{
+		Node: s.peers.identity.Node, Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Net: s.peers.net,
+	})
+	s.stores.add(comparer.Close)
 	s.http, err = api.New(api.Options{
 		Auth:         s.auth,
 		Audit:        s.audit,
@@ -32,6 +37,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Registerer:   s.metrics,
 		Gatherer:     s.metrics,
 		Cluster:      s.cluster,
+		Comparer:     comparer,
 		Backups:      s.backups,
 		Schemas:      s.schemas,
 		NotReady:     &s.notReady,

@@ -17,12 +17,18 @@ func Restore(ctx context.Context, dir string, c config.Config, logger *slog.Logg
 	if err != nil {
 		return backup.Restored{}, err
 	}
+	features, err := openFeatures(c)
+	if err != nil {
+		return backup.Restored{}, err
+	}
 	node := log.NodeID(c.Cluster.NodeID)
 	return backup.Restore(ctx, dir, backup.Target{
 		Dir:  c.Server.Data,
 		Node: node,
 		State: func(groups int) materializer.Options {
-			return stateOptions(c, log.ReplicaID(node), groups, logger)
+			o := stateOptions(c, log.ReplicaID(node), groups, logger)
+			o.Features = features
+			return o
 		},
 		SegmentBytes: int64(c.Storage.SegmentBytes),
 		Logger:       logger.With("part", "log"),

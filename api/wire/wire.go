@@ -126,6 +126,8 @@ type ClusterStatus struct {
 	Groups  []RaftGroup   `json:"groups"`            // from the first
 	Problem string        `json:"problem,omitempty"` // why the members cannot be told for sure
 	Nodes   []ClusterNode `json:"nodes"`
+
+	FeatureVersion uint32 `json:"feature_version,omitempty"` // the one that is in use
 }
 
 // RaftGroup tells who leads a group, as the node that answers knows it. The first group has the
@@ -151,6 +153,8 @@ type ClusterNode struct {
 	Version  string `json:"version,omitempty"`
 	DiskFull bool   `json:"disk_full,omitempty"` // it refuses writes
 	Problem  string `json:"problem,omitempty"`   // why it does not answer
+
+	MaxFeatureVersion uint32 `json:"max_feature_version,omitempty"` // the highest that it supports; 0: not known
 }
 
 // ClusterChange is the body of POST /v1/cluster/add, remove, replace, promote and transfer.
@@ -175,6 +179,9 @@ type Backup struct {
 	Term     uint64       `json:"term"`             // Raft's, the highest of the groups
 	Created  int64        `json:"created"`          // microseconds
 	Parts    []BackupPart `json:"parts"`
+
+	// FeatureVersion is what a release must support to restore it; 0 from a release without versions.
+	FeatureVersion uint32 `json:"feature_version,omitempty"`
 	// Stale means that the node had no majority, so the backup may lack acknowledged writes.
 	Stale bool `json:"stale,omitempty"`
 }

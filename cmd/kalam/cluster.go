@@ -129,6 +129,9 @@ func printCluster(w io.Writer, status int, raw []byte) error {
 		return fmt.Errorf("decode reply: %w", err)
 	}
 	fmt.Fprintf(w, "cluster %s, term %d, seen from node %d\n", s.Cluster, s.Term, s.Node)
+	if s.FeatureVersion > 0 {
+		fmt.Fprintf(w, "feature version %d\n", s.FeatureVersion)
+	}
 	if len(s.Groups) > 1 {
 		leaders := make([]string, len(s.Groups))
 		for i, g := range s.Groups {
@@ -143,13 +146,17 @@ func printCluster(w io.Writer, status int, raw []byte) error {
 	t.SetOutputMirror(w)
 	t.SetStyle(table.StyleLight)
 	t.Style().Format.Header = text.FormatLower
-	t.AppendHeader(table.Row{"node", "replica", "role", "leads", "up", "position", "raft", "http", "kafka", "version", "problem"})
+	t.AppendHeader(table.Row{"node", "replica", "role", "leads", "up", "position", "raft", "http", "kafka", "version", "supports", "problem"})
 	for _, n := range s.Nodes {
 		trouble := n.Problem
 		if n.DiskFull {
 			trouble = "disk full"
 		}
-		t.AppendRow(table.Row{n.Node, n.Replica, n.Role, n.Leads, n.Up, n.Position, n.Raft, n.HTTP, n.Kafka, n.Version, trouble})
+		supports := ""
+		if n.MaxFeatureVersion > 0 {
+			supports = strconv.FormatUint(uint64(n.MaxFeatureVersion), 10)
+		}
+		t.AppendRow(table.Row{n.Node, n.Replica, n.Role, n.Leads, n.Up, n.Position, n.Raft, n.HTTP, n.Kafka, n.Version, supports, trouble})
 	}
 	t.Render()
 	return nil

@@ -20,6 +20,7 @@ func shownBy() map[string]string {
 		"0002": "TestKill", "0003": "TestBitFlips", "0004": "TestKill", "0009": "TestRetention", "0010": "TestCluster", "0012": "TestCluster",
 		"0013": "TestKillBbolt", "0014": "TestRestoreOfARestore", "0015": "TestClusterOfSeveralGroups", "0020": "TestKillIndexes",
 		"0023": "TestNamedLiveQueryThroughKills", "0025": "TestJavaScript", "0029": "TestMatrix", "0030": "TestKillWithSpools",
+		"0031": "TestRollingUpgrade",
 	}
 }
 

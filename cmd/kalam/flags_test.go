@@ -34,6 +34,9 @@ func TestFlags(t *testing.T) {
 	cases := map[string]flagCase{
 		"kalam backup --url":          {[]string{"backup", backup, "--url", s.url}, "backup of cluster"},
 		"kalam backup --stale":        {[]string{"backup", backup + "3", "--url", s.url, "--stale"}, "backup of cluster"},
+		"kalam verify --url":          {[]string{"verify", "--url", s.url}, "of nodes [1] at position"},
+		"kalam verify --user":         {[]string{"verify", "--url", s.as("ann:x"), "--user", "eve"}, "the password is wrong"},
+		"kalam verify --ca":           {[]string{"verify", "--url", s.url, "--ca", "absent.pem"}, "absent.pem: no such file"},
 		"kalam sql --url":             {sqlArgs(s, `SELECT 41 + 1`), "42"},
 		"kalam sql --user":            {[]string{"sql", "--url", s.as("ann:x"), "--user", "eve", "-c", "SELECT 1"}, "the password is wrong"},
 		"kalam backup --user":         {[]string{"backup", backup + "2", "--url", s.as("ann:x"), "--user", "eve"}, "the password is wrong"},

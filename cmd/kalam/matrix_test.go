@@ -356,6 +356,7 @@ func routes() map[string]struct {
 		"get /v1/auth/me":                               {user, ""},
 		"post /v1/auth/ticket":                          {user, ""},
 		"post /v1/auth/token":                           {identity.Impersonate, `{"user": "u1"}`},
+		"post /v1/cluster/verify":                       {identity.Admin, ""},
 		"get /v1/cluster":                               {identity.Monitor, ""},
 		"post /v1/cluster/{change}":                     {identity.Admin, `{}`},
 		"post /v1/backup":                               {identity.Admin, `{}`},
