@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"time"
 
 	"kalamlog.dev/kalam/internal/limit"
@@ -22,7 +23,23 @@ const (
 	compactAfter = limit.Duration(time.Hour)
 	// keysAtOnce bounds the memory of one pass, about 100 bytes a key.
 	keysAtOnce = 1 << 20
+	// leastDelay keeps a tiny max.compaction.lag.ms from causing a flush and a pass for each record.
+	leastDelay = 5 * time.Second
+	noLimit    = time.Duration(math.MaxInt64)
 )
+
+// compactionDelay returns the age at which the records of t are flushed, sealed and released by
+// their rows, so that they are compacted within max.compaction.lag.ms. It is half of that setting,
+// because the newest record of a segment ages only after the segment is sealed.
+func compactionDelay(t *materializer.Table) time.Duration {
+	if t.Topic == nil || !t.Topic.Compacts() {
+		return noLimit
+	}
+	if _, most := t.Topic.CompactionLag(); most < noLimit-time.Millisecond {
+		return max(most/2, leastDelay)
+	}
+	return noLimit
+}
 
 // compaction is how far a partition's batches are compacted here. It is not kept over restarts.
 type compaction struct {
@@ -46,7 +63,7 @@ func (r *topicCompactor) run(life context.Context) {
 	if r.flusher.options.CheckInterval < 0 { // nothing runs by itself
 		return
 	}
-	ticker := time.NewTicker(r.flusher.options.RetentionInterval)
+	ticker := time.NewTicker(min(r.flusher.options.CheckInterval, r.flusher.options.RetentionInterval))
 	defer ticker.Stop()
 	for {
 		select {
@@ -67,14 +84,18 @@ func (r *topicCompactor) compactAll(ctx context.Context) (err error) {
 	}
 	tables := v.Catalog().AllTables()
 	closeView(v, &err)
-	known := map[log.TableID]bool{}
+	now, next := r.flusher.options.Clock.Now(), map[log.TableID]time.Time{}
 	for _, t := range tables {
-		if t.Topic != nil && t.Topic.Compacts() {
-			known[t.ID] = true
+		if t.Topic == nil || !t.Topic.Compacts() {
+			continue
+		}
+		if next[t.ID] = r.next[t.ID]; !now.Before(next[t.ID]) {
+			next[t.ID] = now.Add(r.interval(t))
 			err = errors.Join(err, r.compact(ctx, t))
 		}
 	}
-	maps.DeleteFunc(r.done, func(p log.Partition, _ compaction) bool { return !known[p.Table] })
+	r.next = next
+	maps.DeleteFunc(r.done, func(p log.Partition, _ compaction) bool { return next[p.Table].IsZero() })
 	return err
 }
 
@@ -82,11 +103,7 @@ func (r *topicCompactor) compactAll(ctx context.Context) (err error) {
 func (r *topicCompactor) compact(ctx context.Context, t *materializer.Table) error {
 	for number := range t.Topic.Partitions {
 		p := t.BatchPartition(int32(number))
-		end, err := r.unreferenced(t, p)
-		if err == nil {
-			err = r.compactPartition(ctx, t, p, end)
-		}
-		if gone(err) != nil {
+		if err := r.compactPartition(ctx, t, p); gone(err) != nil && !errors.Is(err, log.ErrPostponed) {
 			return fmt.Errorf("compact partition %d of topic %s: %w", number, t.Name, err)
 		}
 	}
@@ -110,25 +127,62 @@ func (r *retention) unreferenced(t *materializer.Table, p log.Partition) (log.Of
 	return r.flusher.options.State.Needed(p, end)
 }
 
-// compactPartition makes a pass if there is enough to look at: as many new bytes as are clean.
-func (r *topicCompactor) compactPartition(ctx context.Context, t *materializer.Table, p log.Partition, end log.Offset) error {
-	done := r.done[p]
-	segments, err := r.flusher.options.Log.Segments(p)
-	if err != nil {
-		return err
+// olderThan returns the offset before which the batches of p have at least an age.
+func (r *topicCompactor) olderThan(p log.Partition, age time.Duration) (log.Offset, error) {
+	if age == noLimit {
+		return 0, nil
 	}
+	offset, _, err := r.flusher.options.Log.OffsetAtTime(p, r.now()-age.Microseconds())
+	return offset, err
+}
+
+// compactable returns the offset before which batches may be rewritten.
+func (r *topicCompactor) compactable(t *materializer.Table, p log.Partition) (log.Offset, error) {
+	end, err := r.unreferenced(t, p)
+	least, _ := t.Topic.CompactionLag()
+	if err != nil || least == 0 {
+		return end, err
+	}
+	old, err := r.olderThan(p, least)
+	return min(end, old), err
+}
+
+// due returns the offset up to which a pass should compact p, or 0. A pass is due if there are as
+// many new bytes as are clean, or if a new record has waited too long.
+func (r *topicCompactor) due(t *materializer.Table, p log.Partition) (log.Offset, error) {
+	done, l := r.done[p], r.flusher.options.Log
+	overdue, err := r.olderThan(p, compactionDelay(t))
+	urgent := overdue > max(done.clean, l.Start(p))
+	if err == nil && urgent {
+		err = l.Seal(p, overdue)
+	}
+	if err != nil {
+		return 0, err
+	}
+	end, err := r.compactable(t, p)
+	if err != nil {
+		return 0, err
+	}
+	segments, err := l.Segments(p)
 	dirty, last := int64(0), log.Offset(0)
 	for _, s := range segments {
-		if s.Sealed && s.End <= end {
-			last = s.End
-			if s.End > done.clean {
-				dirty += s.Bytes
-			}
+		if s.Sealed && s.End <= end && s.End > done.clean {
+			dirty, last = dirty+s.Bytes, s.End
 		}
 	}
-	if dirty == 0 || dirty < done.bytes {
-		return nil
+	if dirty < done.bytes && !urgent {
+		return 0, err
 	}
+	return last, err
+}
+
+// compactPartition makes a pass if one is due.
+func (r *topicCompactor) compactPartition(ctx context.Context, t *materializer.Table, p log.Partition) error {
+	last, err := r.due(t, p)
+	if err != nil || last == 0 {
+		return err
+	}
+	done := r.done[p]
 	pass := compactor{retention: r.retention, table: t, partition: p, newest: map[keySum]log.Offset{}}
 	if pass.end, err = pass.learn(ctx, max(done.clean, r.flusher.options.Log.Start(p)), last); err != nil {
 		return err
@@ -138,7 +192,8 @@ func (r *topicCompactor) compactPartition(ctx context.Context, t *materializer.T
 		return err
 	}
 	done = compaction{clean: pass.end}
-	if segments, err = r.flusher.options.Log.Segments(p); err != nil {
+	segments, err := r.flusher.options.Log.Segments(p)
+	if err != nil {
 		return err
 	}
 	for _, s := range segments {

@@ -130,3 +130,81 @@ func TestCompactTopic(t *testing.T) {
 		t.Errorf("from offset 1: %q", from)
 	}
 }
+
+// compactedTopic is a compacted topic on its own node.
+type compactedTopic struct {
+	*node
+	table     *materializer.Table
+	compactor *topicCompactor
+	ahead     time.Duration
+}
+
+func newCompactedTopic(t *testing.T, config map[string]string, o func(*log.Options)) *compactedTopic {
+	n := openNode(t, t.TempDir(), o)
+	ms, err := n.m.Catalog().CreateNamespace(materializer.TopicNamespace, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.write(ms...)
+	config[materializer.CleanupPolicy] = "compact"
+	table, ms, err := n.m.Catalog().CreateTable(materializer.NewTopicTable("lagged", materializer.Topic{Partitions: 1, Config: config}), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.write(ms...)
+	return &compactedTopic{node: n, table: table, compactor: newTopicCompactor(n.flusher)}
+}
+
+// after appends records, compacts with the clock further ahead, and returns what consumers read.
+func (c *compactedTopic) after(d time.Duration, records ...string) string {
+	c.t.Helper()
+	for _, record := range records {
+		c.write(c.table.PublishBatch(0, keyed(-1, 0, record)))
+	}
+	ctx := c.t.Context()
+	if _, err := flushAndWait(c.t, c.flusher, c.table); err != nil {
+		c.t.Fatal(err)
+	}
+	c.ahead += d
+	c.flusher.options.Clock = clock.Skewed{By: c.ahead}
+	if err := errors.Join(c.log.Checkpoint(ctx), newRetention(c.flusher).table(ctx, c.table), c.compactor.compactAll(ctx)); err != nil {
+		c.t.Fatal(err)
+	}
+	return strings.Join(c.consume(c.table.BatchPartition(0), 0), ", ")
+}
+
+func TestMaxCompactionLag(t *testing.T) {
+	t.Parallel()
+	c := newCompactedTopic(t, map[string]string{materializer.MaxCompactionLag: "1200000"}, func(*log.Options) {})
+	if got := c.after(0, "a=1", "b=1", "a=2"); got != "0 a=1, 1 b=1, 2 a=2" {
+		t.Errorf("at once: %s", got)
+	}
+	if got := c.after(20 * time.Minute); got != "1 b=1, 2 a=2" {
+		t.Errorf("after the lag: %s", got)
+	}
+	release := c.log.Hold()
+	c.after(time.Minute, "b=2")
+	release()
+	if got := c.after(time.Minute); got != "2 a=2, 3 b=2" {
+		t.Errorf("after a backup has postponed the pass: %s", got)
+	}
+	for i := range 6 {
+		if got, want := c.after(time.Minute, "b=3"), fmt.Sprintf("2 a=2, %d b=3", 4+i); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	if segments, err := c.log.Segments(c.table.BatchPartition(0)); err != nil || len(segments) > 2 {
+		t.Errorf("the segments are not merged: %+v, %v", segments, err)
+	}
+}
+
+func TestMinCompactionLag(t *testing.T) {
+	t.Parallel()
+	c := newCompactedTopic(t, map[string]string{materializer.MinCompactionLag: "86400000"}, func(o *log.Options) { o.SegmentBytes = 1 })
+	if got := c.after(23*time.Hour, "a=1", "a=2", "b=1"); got != "0 a=1, 1 a=2, 2 b=1" {
+		t.Errorf("before the lag: %s", got)
+	}
+	if got := c.after(2 * time.Hour); got != "1 a=2, 2 b=1" {
+		t.Errorf("after the lag: %s", got)
+	}
+}

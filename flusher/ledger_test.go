@@ -202,6 +202,9 @@ func (l *ledger) End(p log.Partition) log.Offset {
 	return log.Offset(len(l.mu.records[p]))
 }
 
+// Seal implements Log. No table here is a topic.
+func (l *ledger) Seal(log.Partition, log.Offset) error { panic("no topics") }
+
 // Rewrite implements Log. No table here is a topic.
 func (l *ledger) Rewrite(log.Partition, log.Offset, func(log.Offset, []byte) ([]byte, error)) (int64, error) {
 	panic("no topics")

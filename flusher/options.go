@@ -20,6 +20,8 @@ import (
 // Log is what a Flusher reads.
 type Log interface {
 	End(p log.Partition) log.Offset
+	// Seal ends the segment of p that is appended to, if it has an offset below before.
+	Seal(p log.Partition, before log.Offset) error
 	// Rewrite replaces the batches of p in the sealed segments that end at or before an offset.
 	Rewrite(p log.Partition, before log.Offset, rewrite func(log.Offset, []byte) ([]byte, error)) (freed int64, err error)
 	// OffsetBehind returns the first kept offset of p that an entry behind index has made.

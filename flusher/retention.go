@@ -102,7 +102,7 @@ func (r *retention) limits(t *materializer.Table) limit.Retention {
 	l := own.Or(r.flusher.options.Retention)
 	l.Age = min(l.Age, ttl(t))
 	if t.Topic != nil && t.Topic.Compacts() {
-		l.Age = min(l.Age, compactAfter)
+		l.Age = min(l.Age, compactAfter, limit.Duration(compactionDelay(t)))
 	}
 	return l
 }

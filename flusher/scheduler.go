@@ -141,7 +141,7 @@ func (s *scheduler) isDue(v *materializer.View, t *materializer.Table, seen map[
 	}
 	seen[t.ID] = since
 	switch {
-	case u.rows >= int64(cmp.Or(t.Options.FlushRows, o.Rows)), now.Sub(since) >= time.Duration(o.Interval):
+	case u.rows >= int64(cmp.Or(t.Options.FlushRows, o.Rows)), now.Sub(since) >= min(time.Duration(o.Interval), compactionDelay(t)):
 		return true, nil
 	case o.Bytes == limit.Unlimited: // the log need not be read
 		return false, nil

@@ -3,11 +3,14 @@ package log
 import (
 	"fmt"
 	"slices"
+	"sync"
 )
 
 // appender collects the changes of one Raft update and turns them into frames, one buffer a
 // partition. It implements Appender and is reused from update to update.
 type appender struct {
+	writing sync.Mutex // held while segments are written or sealed; see Log.Seal
+
 	store     *store
 	open      map[Partition]*pending
 	dirty     []*pending // those with changes in this update, in the order of their first change
@@ -146,6 +149,8 @@ func (a *appender) flush(p *pending) {
 	if len(p.buf) == 0 || a.err != nil {
 		return
 	}
+	a.writing.Lock()
+	defer a.writing.Unlock()
 	if err := p.part.append(p.buf, p.frames); err != nil {
 		a.fail(fmt.Errorf("write partition %d of table %d: %w", p.part.id.ID, p.part.id.Table, err))
 	}
@@ -166,6 +171,8 @@ func (a *appender) write(ends map[Partition]Offset) (int, error) {
 // publish lets readers see what was written, and not what was deleted any more, and returns the
 // latter. It belongs to the caller until the next update.
 func (a *appender) publish() []prefix {
+	a.writing.Lock()
+	defer a.writing.Unlock()
 	for _, batches := range []bool{true, false} { // first those that rows refer to
 		for _, p := range a.dirty {
 			if p.part.id.ID >= FirstBatches == batches {

@@ -79,6 +79,8 @@ func (a *appender) appendPlaced(p *pending, batch []byte) bool {
 		return false
 	}
 	p.current.size = int64(frameHeaderSize + len(batch))
+	a.writing.Lock()
+	defer a.writing.Unlock()
 	fits, err := p.part.appendAt(at, p.current)
 	if err != nil {
 		a.fail(fmt.Errorf("write partition %d of table %d: %w", p.part.id.ID, p.part.id.Table, err))

@@ -147,12 +147,15 @@ func (r *rig) rewriteBatches() error {
 		if err != nil {
 			return err
 		}
-		for _, s := range p.sealed(Offset(p.end.Load())) {
-			freed, err := g.rewriteSegment(s, func(_ Offset, batch []byte) ([]byte, error) { return []byte(unpadded(batch)), nil })
-			if err != nil {
+		end := Offset(p.end.Load())
+		if end%2 == 1 { // about half of the passes include the last segment
+			if err := g.sealActive(p, end); err != nil {
 				return err
 			}
-			r.freed += freed
+		}
+		freed, err := g.rewrite(p, end, 1000, func(_ Offset, batch []byte) ([]byte, error) { return []byte(unpadded(batch)), nil })
+		if r.freed += freed; err != nil && !errors.Is(err, ErrPostponed) {
+			return err
 		}
 	}
 	return nil
