@@ -43,6 +43,8 @@ func (s *Server) openKafka(context.Context) error {
 		Connect:  s.http.Quotas().Connect,
 
 		AdvertisedAddress: address,
+		NoAutoCreation:    !s.config.Kafka.AutoCreateTopics,
+		DefaultPartitions: s.config.Kafka.DefaultPartitions,
 		MaxConnections:    s.kafkaConnections(),
 	})
 	return err

@@ -42,6 +42,7 @@ func TestSettings(t *testing.T) {
 	servers := map[string][]setting{
 		"doors": doorSettings(t), "tables": tableSettings(t), "limits": limitSettings(), "flush": flushSettings(), "retention": retentionSettings(),
 		"memory": memorySettings(), "queries": querySettings(), "bbolt": bboltSettings(), "redis": redisSettings(t), "groups": groupSettings(t), "join": joinSettings(t), "tls": tlsSettings(t),
+		"kafka": kafkaSettings(),
 		"password": {
 			{"auth.root_password", `"secret"`, openTable},
 			{"limits.address_live_queries", "1", func(s *served) { s.refusesStream("", "too many live queries") }},

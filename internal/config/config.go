@@ -23,6 +23,7 @@ type Config struct {
 	Sharding     Sharding        `koanf:"sharding"`
 	Flush        Flush           `koanf:"flush"`
 	Retention    limit.Retention `koanf:"retention"`
+	Kafka        Kafka           `koanf:"kafka"`
 	Audit        Audit           `koanf:"audit"`
 	Limits       Limits          `koanf:"limits"`
 	Storage      Storage         `koanf:"storage"`
@@ -95,6 +96,12 @@ func (c Cluster) Members() map[int]string {
 type SessionCache struct {
 	MaxRegistrationsPerSession int `koanf:"max_registrations_per_session" doc:"Number of tables that a session keeps ready for its queries."`
 	TTLSeconds                 int `koanf:"ttl_seconds" doc:"How many seconds a session keeps a table ready that it does not use."`
+}
+
+// Kafka says how Kafka clients create topics.
+type Kafka struct {
+	AutoCreateTopics  bool `koanf:"auto_create_topics" doc:"Create a topic when a Kafka client asks for one that does not exist, like auto.create.topics.enable."`
+	DefaultPartitions int  `koanf:"default_partitions" doc:"Partitions of a topic that is created automatically or without a number, like num.partitions."`
 }
 
 // QueryCache limits the cache of query plans.
@@ -215,6 +222,7 @@ func Default() Config {
 		Sharding:     Sharding{DefaultStrategy: "alphabetic", HashShards: 16},
 		Flush:        Flush{Rows: 1_000_000, Interval: limit.Duration(5 * time.Minute), Bytes: 256 << 20},
 		Retention:    limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited},
+		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1},
 		Audit:        Audit{Age: limit.Duration(90 * 24 * time.Hour), Rows: 100_000},
 		Limits: Limits{
 			Body: 64 << 20, Row: 4 << 20, InFlight: 512, ExpressionSteps: 1 << 26, ClientTimeout: time.Minute,

@@ -129,6 +129,7 @@ func (c Config) ranges() []error {
 		within("cluster.max_feature_version", c.Cluster.MaxFeatureVersion, 0, math.MaxInt32),
 		within("session_cache.max_registrations_per_session", c.SessionCache.MaxRegistrationsPerSession, 1, 1e6),
 		within("session_cache.ttl_seconds", c.SessionCache.TTLSeconds, 1, 1e9),
+		within("kafka.default_partitions", c.Kafka.DefaultPartitions, 1, 10_000),
 		within("query_cache.max_plans", c.QueryCache.MaxPlans, 1, 1e7),
 		within("sharding.hash_shards", c.Sharding.HashShards, 1, 1024),
 		within("flush.rows", limit.Setting(c.Flush.Rows), 0, large),
