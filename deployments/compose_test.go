@@ -67,6 +67,9 @@ func (p project) up(t *testing.T, n *network) []*process.Server {
 			t.Errorf("the data of %s are in no volume", name)
 		}
 		data := t.TempDir()
+		if i == 0 && p.Services[name].Environment["KALAM_CLUSTER_AUTO_INIT"] == "false" { // as the file's heading says
+			run(t, append(n.options(name, data, p.Services[name].Environment).Env, "KALAM_SERVER_DATA="+data), n.binary, "cluster", "init")
+		}
 		wg.Go(func() {
 			var err error
 			if nodes[i], err = n.start(ctx, name, data, p.Services[name].Environment); err != nil {

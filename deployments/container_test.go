@@ -79,6 +79,11 @@ func imageEnv(t *testing.T) map[string]string {
 // start runs the container self, whose volume with the data is at data. env overrides the variables
 // of the image.
 func (n *network) start(ctx context.Context, self, data string, env map[string]string) (*process.Server, error) {
+	return signedIn(process.Start(ctx, n.options(self, data, env)))
+}
+
+// options says how start runs a container.
+func (n *network) options(self, data string, env map[string]string) process.Options {
 	all := imageEnv(n.t)
 	maps.Copy(all, env)
 	o := process.Options{Binary: n.binary, Data: data, HTTP: n.value(self, all["KALAM_SERVER_HTTP"]), Kafka: n.value(self, all["KALAM_SERVER_KAFKA"])}
@@ -88,7 +93,11 @@ func (n *network) start(ctx context.Context, self, data string, env map[string]s
 		}
 	}
 	slices.Sort(o.Env)
-	s, err := process.Start(ctx, o)
+	return o
+}
+
+// signedIn makes the requests to a server that has started those of root.
+func signedIn(s *process.Server, err error) (*process.Server, error) {
 	if err == nil {
 		s.HTTP = &http.Client{Transport: root{}}
 	}

@@ -1,17 +1,17 @@
 package deployments
 
 import (
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
-	"errors"
-	"fmt"
+	"io"
 	"maps"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,7 +21,6 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/cmd/kalam/manual/page"
-	"kalamlog.dev/kalam/cmd/kalam/process"
 	"kalamlog.dev/kalam/internal/port"
 )
 
@@ -32,6 +31,8 @@ type controlPlane struct {
 	dir     string
 	config  string // of kubectl
 	kubectl []string
+	api     string // address
+	client  *http.Client
 	secrets map[string]map[string][]byte // by name, as they were read first
 }
 
@@ -39,6 +40,8 @@ func newControlPlane(t *testing.T) *controlPlane {
 	t.Helper()
 	c := &controlPlane{t: t, dir: t.TempDir(), secrets: make(map[string]map[string][]byte)}
 	etcd, peers, api := reserve(t), reserve(t), reserve(t)
+	c.api, c.client = api, &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	t.Cleanup(c.client.CloseIdleConnections)
 	c.file("tokens.csv", "token,admin,1,system:masters\n")
 	c.config = c.file("config", `{"apiVersion": "v1", "kind": "Config", "current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
 		"clusters": [{"name": "c", "cluster": {"server": "https://`+api+`", "insecure-skip-tls-verify": true}}], "users": [{"name": "u", "user": {"token": "token"}}]}`)
@@ -53,7 +56,7 @@ func newControlPlane(t *testing.T) *controlPlane {
 	ended := c.serve("kube-apiserver", "--etcd-servers", "http://"+etcd, "--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--secure-port", number,
 		"--cert-dir", filepath.Join(c.dir, "certs"), "--token-auth-file", filepath.Join(c.dir, "tokens.csv"), "--authorization-mode", "RBAC",
 		"--service-account-issuer", "https://kubernetes.default.svc", "--service-account-key-file", key,
-		"--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount",
+		"--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount,StorageObjectInUseProtection",
 		"--kubelet-preferred-address-types", "InternalIP", "--feature-gates", "TranslateStreamCloseWebsocketRequests=false") // as kubectl speaks to kubelet
 	eventually(t, "the API server is ready", func() bool {
 		select {
@@ -64,7 +67,7 @@ func newControlPlane(t *testing.T) *controlPlane {
 		out, err := exec.CommandContext(t.Context(), c.kubectl[0], append(c.kubectl[1:], "get", "--raw", "/readyz")...).Output()
 		return err == nil && string(out) == "ok"
 	})
-	c.serve("kube-controller-manager", "--kubeconfig", c.config, "--controllers", "statefulset-controller,disruption-controller", "--leader-elect=false", "--secure-port", "0")
+	c.serve("kube-controller-manager", "--kubeconfig", c.config, "--controllers", "statefulset-controller,job-controller,disruption-controller", "--leader-elect=false", "--secure-port", "0")
 	return c
 }
 
@@ -131,39 +134,55 @@ func (c *controlPlane) do(args ...string) string {
 	return run(c.t, nil, c.kubectl[0], append(slices.Clone(c.kubectl[1:]), args...)...)
 }
 
+// object is what the test needs of the metadata of any object.
+type object struct {
+	Name, Namespace, UID, DeletionTimestamp string
+	Labels                                  map[string]string
+}
+
 // pod is what the test needs of one.
 type pod struct {
-	Metadata struct {
-		Name, Namespace string
-		Labels          map[string]string
-	}
-	Spec struct {
-		NodeName   string
+	Metadata object
+	Spec     struct {
+		Volumes []struct {
+			Name                  string
+			PersistentVolumeClaim struct{ ClaimName string }
+		}
 		Containers []struct {
-			Env []struct {
+			Args []string
+			Env  []struct {
 				Name, Value string
 				ValueFrom   struct {
 					FieldRef     struct{ FieldPath string }
 					SecretKeyRef struct{ Name, Key string }
 				}
 			}
+			VolumeMounts                                []struct{ Name, MountPath string }
 			ReadinessProbe, LivenessProbe, StartupProbe struct{ HTTPGet struct{ Path string } }
 		}
 	}
 }
 
-// pods waits until there are as many as the StatefulSet wants.
-func (c *controlPlane) pods(want int) []pod {
+// call sends a request to the API server, which costs far less than kubectl. reply may be nil.
+func (c *controlPlane) call(method, path, body string, reply any) {
 	c.t.Helper()
-	var list struct{ Items []pod }
-	eventually(c.t, fmt.Sprintf("there are %d pods", want), func() bool {
-		list.Items = nil
-		if err := json.Unmarshal([]byte(c.do("get", "pods", "--output", "json")), &list); err != nil {
-			c.t.Fatal(err)
-		}
-		return len(list.Items) == want
-	})
-	return list.Items
+	r, err := http.NewRequestWithContext(c.t.Context(), method, "https://"+c.api+"/api/v1/"+path, strings.NewReader(body))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	r.Header.Set("Authorization", "Bearer token")
+	if r.Header.Set("Content-Type", "application/json"); method == http.MethodPatch {
+		r.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+	answer, err := c.client.Do(r)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	raw, _ := io.ReadAll(answer.Body)
+	if answer.StatusCode >= 300 && answer.StatusCode != http.StatusNotFound || reply != nil && json.Unmarshal(raw, reply) != nil {
+		c.t.Fatalf("%s %s: %s", method, path, raw)
+	}
 }
 
 func (c *controlPlane) secret(name, key string) string {
@@ -212,121 +231,42 @@ func (c *controlPlane) env(p pod) map[string]string {
 	return env
 }
 
-// kubelet runs pods that do not run yet, and tells when they are ready.
-func (c *controlPlane) kubelet(n *network, running map[string]*process.Server, pods []pod) []*process.Server {
-	c.t.Helper()
-	type started struct {
-		name string
-		node *process.Server
-		err  error
-	}
-	done, waiting := make(chan started), 0
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
-	defer cancel()
-	for _, p := range pods {
-		name := p.Metadata.Name
-		if running[name] != nil {
-			continue
-		}
-		waiting++
-		data, env := c.t.TempDir(), c.env(p)
-		go func() {
-			node, err := n.start(ctx, name+".kalam-nodes.default.svc", data, env)
-			done <- started{name, node, err}
-		}()
-	}
-	for range waiting {
-		s := <-done
-		if s.err != nil {
-			c.t.Errorf("%s: %v", s.name, s.err)
-			continue
-		}
-		running[s.name] = s.node
-		c.t.Cleanup(s.node.Kill)
-	}
-	if c.t.Failed() {
-		c.t.FailNow()
-	}
-	var nodes []*process.Server
-	for _, p := range pods {
-		node, probes := running[p.Metadata.Name], p.Spec.Containers[0]
-		c.machine(p, n.binary, "KALAM_PASSWORD="+c.env(p)["KALAM_PASSWORD"], "KALAM_URL="+node.URL)
-		nodes = append(nodes, node)
-		for _, path := range []string{probes.StartupProbe.HTTPGet.Path, probes.LivenessProbe.HTTPGet.Path, probes.ReadinessProbe.HTTPGet.Path} {
-			eventually(c.t, p.Metadata.Name+" answers "+path, func() bool { return strings.Contains(fetch(c.t, node.URL+path), `"ok"`) })
-		}
-		c.do("patch", "pod", p.Metadata.Name, "--subresource", "status", "--patch",
-			`{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}`)
-	}
-	return nodes
-}
-
-// TestKubernetes runs the commands of docs/deployment.md, scales one node to three, and makes three
-// at once.
+// TestKubernetes runs the commands of docs/deployment.md: it installs one node, grows it to three,
+// and follows the runbooks. Then it makes three nodes at once.
 func TestKubernetes(t *testing.T) {
 	t.Parallel()
 	c := newControlPlane(t)
-	n := newNetwork(t)
-	dir := t.TempDir()
-	n.files["/etc/kalam/certs"] = filepath.Join(dir, "certs")
+	k := newKubelet(c)
 	for _, size := range []string{"one", "three"} {
 		c.do("apply", "--server-side", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--kustomize", "kubernetes/"+size)
 	}
-
-	running := make(map[string]*process.Server)
-	for _, b := range page.RunBy(t, "..", "docs/deployment.md") {
-		before, after, ok := strings.Cut(b.Text, "kubectl exec")
-		if !ok {
-			t.Fatalf("%s:%d: nothing is run in a pod", b.Page, b.Line)
-		}
-		c.script(n, dir, before)
-		together(t, c.kubelet(n, running, c.pods(1)))
-		if out := c.script(n, dir, "kubectl exec"+after); !strings.Contains(out, "leader") {
-			t.Errorf("the status of the cluster is\n%s", out)
-		}
+	blocks := page.RunBy(t, "..", "docs/deployment.md")
+	if out := k.script(blocks[0].Text); !strings.Contains(out, "leader") {
+		t.Errorf("the status of the cluster is\n%s", out)
+	}
+	if _, err := k.ready(1)[0].SQL(t.Context(), "CREATE TABLE kept (id BIGINT PRIMARY KEY)"); err != nil {
+		t.Fatal(err)
 	}
 	c.do("scale", "statefulset", "kalam", "--replicas=3")
-	nodes := c.kubelet(n, running, c.pods(3))
-	together(t, nodes)
-	c.do("rollout", "status", "statefulset", "kalam", "--timeout=1m")
+	together(t, k.ready(3))
 	eventually(t, "one of three may be evicted", func() bool {
 		return c.do("get", "poddisruptionbudget", "kalam", "--output", "jsonpath={.status.disruptionsAllowed}") == "1"
 	})
-	c.do("exec", "kalam-1", "--", "kalam", "cluster", "remove", "3")
-	c.do("scale", "statefulset", "kalam", "--replicas=2")
-	together(t, nodes[:2])
+	for _, b := range blocks[1:] {
+		k.script(b.Text)
+		for i, node := range k.ready(3) {
+			if _, err := node.SQL(t.Context(), "SELECT id FROM kept"); err != nil {
+				t.Fatalf("node %d after %q: %v", i+1, b.Heading, err)
+			}
+		}
+	}
+	k.script("kubectl exec kalam-1 -- kalam cluster remove 3; kubectl scale statefulset kalam --replicas=2")
+	together(t, k.ready(2))
 
-	c.do("delete", "--kustomize", "kubernetes/one")
-	c.do("delete", "pods", "--all", "--force") // as the garbage collector and the kubelets do
-	c.pods(0)
-	for _, node := range nodes {
-		node.Kill()
-	}
-	c.do("apply", "--kustomize", "kubernetes/three")
-	together(t, c.kubelet(n, make(map[string]*process.Server), c.pods(3)))
-}
-
-// script runs commands of a page in a folder that has those files of the repository that they name.
-// The certificates are for the addresses that the pods have here, too.
-func (c *controlPlane) script(n *network, dir, commands string) string {
-	c.t.Helper()
-	here, err := filepath.Abs(".")
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	if err := os.Symlink(here, filepath.Join(dir, "deployments")); err != nil && !errors.Is(err, os.ErrExist) {
-		c.t.Fatal(err)
-	}
-	var hosts []string
-	for i := range 3 {
-		hosts = append(hosts, n.host(fmt.Sprintf("kalam-%d.kalam-nodes.default.svc", i+1)))
-	}
-	return run(c.t, []string{"KUBECONFIG=" + c.config}, "bash", "-c", fmt.Sprintf(`set -euo pipefail
-kubectl() { %s "$@"; }
-kalam() {
-	[ "$1 $2" != "cert node" ] || set -- "$@" %s
-	%s "$@"
-}
-cd %s
-%s`, c.kubectl[0], strings.Join(hosts, " "), n.binary, dir, commands))
+	k.script(`kubectl delete -k deployments/kubernetes/one
+kubectl delete pods,pvc --all # as the garbage collector and the operator do
+kubectl apply -k deployments/kubernetes/three
+until kubectl exec kalam-2 -- kalam version; do sleep 1; done
+kubectl exec kalam-2 -- kalam cluster init`)
+	together(t, k.ready(3))
 }

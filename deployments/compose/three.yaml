@@ -2,6 +2,7 @@
 #
 #   export KALAM_PASSWORD=...    # of the user root, and of admin in Grafana
 #   docker compose -f deployments/compose/three.yaml up --detach --wait
+#   docker compose -f deployments/compose/three.yaml exec kalam-1 kalam cluster init    # only the first time
 #
 # The nodes are at localhost:2900, 2910 and 2920, Grafana at localhost:3000.
 name: kalam-three
@@ -20,6 +21,7 @@ x-environment: &environment
   KALAM_PASSWORD: ${KALAM_PASSWORD}
   KALAM_SERVER_ADVERTISE: localhost
   KALAM_SERVER_INSECURE: "true" # no certificates between the nodes: this network is theirs alone
+  KALAM_CLUSTER_AUTO_INIT: "false"
   KALAM_CLUSTER_RAFT: ":2901"
   KALAM_CLUSTER_PEERS: 1=kalam-1:2901,2=kalam-2:2901,3=kalam-3:2901
 services:

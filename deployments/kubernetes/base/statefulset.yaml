@@ -7,7 +7,7 @@ spec:
   replicas: 1
   ordinals:
     start: 1 # the number of a pod is that of its node
-  podManagementPolicy: Parallel # a new cluster needs a majority of its nodes at once
+  podManagementPolicy: Parallel # a new cluster needs all of its nodes at once
   template:
     spec:
       automountServiceAccountToken: false
@@ -53,6 +53,9 @@ spec:
               value: 1=kalam-1.kalam-nodes.$(POD_NAMESPACE).svc:2901
             - name: KALAM_CLUSTER_JOIN
               value: "true"
+            # A pod with an empty volume never founds a cluster: "kalam cluster init" does that, once.
+            - name: KALAM_CLUSTER_AUTO_INIT
+              value: "false"
             - name: KALAM_TLS_PEER_CA
               value: /etc/kalam/certs/ca.pem
             - name: KALAM_TLS_PEER_CERT
