@@ -86,8 +86,12 @@ func (c *Cluster) describe(ctx context.Context, n Node, members log.Members, lea
 		return w
 	case st.Replica == 0:
 		w.Problem = "it has no data"
+	case !st.Ready && st.Waiting != "":
+		w.Problem = "it is starting: " + st.Waiting
 	case !st.Ready:
 		w.Problem = "it is starting"
+	default:
+		w.Problem = st.Waiting
 	}
 	w.Up, w.Position, w.DiskFull = st.Ready, st.Position, st.DiskFull
 	w.MaxFeatureVersion = st.MaxFeatureVersion

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -26,6 +27,7 @@ type Contacts struct {
 	logger  *slog.Logger
 	caller  caller
 	self    atomic.Pointer[State]
+	waiting atomic.Pointer[readiness.Reasons] // set by Find
 
 	stop  context.CancelFunc // ends the calls of a starting node
 	owned sync.WaitGroup
@@ -62,7 +64,11 @@ func (c *Contacts) announce(self State) {
 	self.Address = c.address
 	c.self.Store(&self)
 	mux := http.NewServeMux()
-	c.route(mux, func() State { return *c.self.Load() })
+	c.route(mux, func() State {
+		st := *c.self.Load()
+		st.Waiting = c.waiting.Load().String()
+		return st
+	})
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "the node is starting", http.StatusServiceUnavailable)
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -18,6 +19,20 @@ func contactsOf(t *testing.T, self State) (*Contacts, string) {
 	self.Target = log.TargetOf(self.Node)
 	c.announce(self)
 	return c, address
+}
+
+func TestStartingNodeReportsItsProgress(t *testing.T) {
+	t.Parallel()
+	first, _ := contactsOf(t, State{Node: 1})
+	second, address := contactsOf(t, State{Node: 2})
+	first.book.Set("node-2", address)
+	reasons := &readiness.Reasons{}
+	second.waiting.Store(reasons)
+	reasons.Set("transfer", "1 of 2 MiB")
+	var st State
+	if err := first.caller.call(t.Context(), "node-2", pathState, nil, &st); err != nil || st.Waiting != "1 of 2 MiB" {
+		t.Errorf("the state is %+v, %v", st, err)
+	}
 }
 
 func TestAddressOfACaller(t *testing.T) {

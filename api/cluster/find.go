@@ -44,6 +44,9 @@ const (
 // waits as long as neither is possible.
 func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
 	defer s.NotReady.Clear("find")
+	if s.Contacts != nil {
+		s.Contacts.waiting.Store(s.NotReady)
+	}
 	id, err := log.ReadIdentity(s.Dir)
 	switch {
 	case err == nil:
