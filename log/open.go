@@ -134,7 +134,7 @@ func (l *Log) openStorage() (err error) {
 		return fmt.Errorf("register metrics: %w", err)
 	}
 	l.space = newSpace(o, l.metrics)
-	l.transfers = &transfers{options: o, metrics: l.metrics, groups: map[GroupID]*transferState{}}
+	l.transfers = &transfers{options: o, metrics: l.metrics, groups: make(map[GroupID]*transferState)}
 	l.failure = newFailure(l.fail)
 	for i, fold := range append([]Fold{o.Fold}, o.Others...) {
 		if err := l.openGroup(firstGroup+GroupID(i), fold); err != nil {
