@@ -237,12 +237,22 @@ NODES  ?= 3
 GROUPS ?= 1
 SEED   ?= 0
 
+# The last release, which the faults of upgrades run. It is built from the history of this repository.
+PREVIOUS_RELEASE := fbd8ecfa
+PREVIOUS         := .cache/kalam-$(PREVIOUS_RELEASE)
+
+$(PREVIOUS):
+	@rm -rf $@.part && mkdir -p $@.part
+	git archive $(PREVIOUS_RELEASE) | tar -x -C $@.part
+	$(MAKE) -C $@.part build VERSION=$(PREVIOUS_RELEASE)
+	mv $@.part/bin/kalam $@ && rm -rf $@.part
+
 .PHONY: chaos
-chaos: build ## break servers, networks and disks under load, and judge what clients were told; needs root
+chaos: build $(if $(SHORT)$(LIST),,$(PREVIOUS)) ## break servers, networks and disks under load, and judge what clients were told; needs root
 	$(call need,ip,iproute2)
 	$(call need,nft,nftables)
 	$(GO) build -p $(JOBS) -o bin/kalam-chaos ./cmd/kalam-chaos
-	bin/kalam-chaos -binary $(BIN) -nodes $(NODES) -groups $(GROUPS) -seed $(SEED) $(if $(SHORT),-short) $(if $(LIST),-list) $(if $(ONLY),-only $(ONLY))
+	bin/kalam-chaos -binary $(BIN) -previous $(PREVIOUS) -nodes $(NODES) -groups $(GROUPS) -seed $(SEED) $(if $(SHORT),-short) $(if $(LIST),-list) $(if $(ONLY),-only $(ONLY))
 
 .PHONY: data
 data: $(DATA)

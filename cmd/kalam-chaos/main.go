@@ -32,6 +32,7 @@ func main() {
 func run() (code int, err error) {
 	o := chaos.Options{Out: os.Stdout}
 	flag.StringVar(&o.Binary, "binary", "bin/kalam", "the kalam binary to run")
+	flag.StringVar(&o.Previous, "previous", "", "the binary of the previous release")
 	flag.IntVar(&o.Nodes, "nodes", 3, "servers")
 	flag.IntVar(&o.Groups, "groups", 1, "Raft groups over which the tables are spread")
 	flag.Uint64Var(&o.Seed, "seed", 0, "of what is drawn at random; 0: a new one")

@@ -130,7 +130,7 @@ func TestReport(t *testing.T) {
 // A run outside a sandbox must not touch the machine's network.
 func TestRunNeedsSandbox(t *testing.T) {
 	t.Parallel()
-	if _, err := Run(context.Background(), Options{Nodes: 1, Dir: t.TempDir(), Out: &strings.Builder{}}); err == nil || !strings.Contains(err.Error(), "sandbox") {
+	if _, err := Run(context.Background(), Options{Nodes: 1, Short: true, Dir: t.TempDir(), Out: &strings.Builder{}}); err == nil || !strings.Contains(err.Error(), "sandbox") {
 		t.Errorf("outside a sandbox: %v", err)
 	}
 	if _, err := Run(context.Background(), Options{Nodes: 1, Only: []string{"x"}}); err == nil {

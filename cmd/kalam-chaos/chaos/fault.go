@@ -6,16 +6,19 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/cmd/kalam-chaos/cluster"
+	"kalamlog.dev/kalam/cmd/kalam-chaos/load"
 )
 
 // fault is one way to break a cluster.
 type fault struct {
 	name     string
-	nodes    int  // at least so many nodes are needed
-	majority bool // writes go on if there are three nodes, but for an election
-	single   bool // writes go on even with a single node
-	short    bool // part of the short form
-	teeth    bool // breaks promises, to test the checks; runs only if it is named
+	nodes    int           // at least so many nodes are needed
+	majority bool          // writes go on if there are three nodes, but for an election
+	single   bool          // writes go on even with a single node
+	short    bool          // part of the short form
+	previous bool          // runs the previous release
+	teeth    bool          // breaks promises, to test the checks; runs only if it is named
+	setup    cluster.Setup // what the nodes must have had since their first start
 	inject   func(context.Context, *scene) (heal func(context.Context) error, err error)
 }
 
@@ -25,7 +28,8 @@ func (f *fault) keepsMajority(nodes int) bool { return f.single || f.majority &&
 // scene is what a fault works with.
 type scene struct {
 	*cluster.Cluster
-	rnd *rand.Rand
+	load *load.Load
+	rnd  *rand.Rand
 	// how long the fault lasts
 	hold time.Duration
 	// call it when the fault begins; default: when it is injected
@@ -76,15 +80,15 @@ func (s *scene) start(ctx context.Context) error { return s.Start(ctx) }
 
 // faults returns every fault, in the order in which they are run.
 func faults() []*fault {
-	all := []*fault{{
+	all := append(upgradeFaults(), &fault{
 		name: "none", nodes: 1, majority: true, single: true, short: true,
 		inject: func(context.Context, *scene) (func(context.Context) error, error) { return nothing, nil },
-	}}
+	})
 	all = append(all, processFaults()...)
 	all = append(all, networkFaults()...)
 	all = append(all, diskFaults()...)
 	all = append(all, memberFaults()...)
-	return all
+	return append(all, operatorFaults()...)
 }
 
 func nothing(context.Context) error { return nil }

@@ -2,8 +2,6 @@ package chaos
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"time"
 
 	"kalamlog.dev/kalam/cmd/kalam-chaos/cluster"
@@ -20,7 +18,7 @@ func processFaults() []*fault {
 		{name: "pause-leader", nodes: 1, majority: true, short: true, inject: pauseLeader},
 		{name: "rolling-restart", nodes: 1, majority: true, inject: rollingRestart},
 		{name: "stop-in-turn", nodes: 3, short: true, inject: stopInTurn},
-		{name: "clock-skew", nodes: 1, majority: true, short: true, inject: skewClock},
+		{name: "clock-behind", nodes: 3, majority: true, inject: skewClock(-time.Hour)},
 	}
 }
 
@@ -65,10 +63,7 @@ func pauseLeader(ctx context.Context, s *scene) (func(context.Context) error, er
 // rollingRestart restarts the nodes one after the other, as an upgrade does.
 func rollingRestart(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	for _, n := range s.others(nil) {
-		if err := n.Stop(ctx); err != nil {
-			return nil, err
-		}
-		if err := n.Start(ctx); err != nil {
+		if err := restart(ctx, n); err != nil {
 			return nil, err
 		}
 		wait(ctx, s.hold/time.Duration(2*len(s.Nodes())))
@@ -102,59 +97,6 @@ func stopInTurn(ctx context.Context, s *scene) (func(context.Context) error, err
 		}
 		return nil
 	}, nil
-}
-
-// skewClock restarts a node with a clock that is an hour off.
-func skewClock(ctx context.Context, s *scene) (func(context.Context) error, error) {
-	n, err := s.leader(ctx)
-	if err != nil {
-		return nil, err
-	}
-	off := time.Hour
-	if s.rnd.IntN(2) == 0 {
-		off = -off
-	}
-	s.note("node %d by %v", n.ID, off)
-	restart := func(ctx context.Context) error {
-		if err := n.Stop(ctx); err != nil {
-			return err
-		}
-		return n.Start(ctx)
-	}
-	s.strike()
-	n.SetClock(off)
-	if err := restart(ctx); err != nil {
-		return nil, err
-	}
-	if err := clockIsOff(ctx, s, n, off); err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context) error {
-		n.SetClock(0)
-		return restart(ctx)
-	}, nil
-}
-
-// clockIsOff makes the node store its time, and checks it.
-func clockIsOff(ctx context.Context, s *scene, n *cluster.Node, off time.Duration) error {
-	schema := fmt.Sprintf("clock%d", s.rnd.Uint32())
-	results, err := n.Client.SQL(ctx, fmt.Sprintf(`CREATE SCHEMA %[1]s; CREATE TABLE %[1]s.t (id BIGINT PRIMARY KEY, written TIMESTAMPTZ DEFAULT now());
-		INSERT INTO %[1]s.t (id) VALUES (1); SELECT written FROM %[1]s.t`, schema))
-	if err != nil {
-		return fmt.Errorf("write down the time: %w", err)
-	}
-	var text string
-	if err := json.Unmarshal(results[3].Rows[0][0], &text); err != nil {
-		return err
-	}
-	at, err := time.Parse(time.RFC3339Nano, text)
-	if err != nil {
-		return err
-	}
-	if d := time.Until(at) - off; d.Abs() > time.Minute {
-		return fmt.Errorf("node %d wrote %s: its clock is not off by %v", n.ID, text, off)
-	}
-	return nil
 }
 
 // wait waits for d or until ctx is done.

@@ -18,16 +18,17 @@ import (
 
 // Options say what to run.
 type Options struct {
-	Binary string    // path of kalam
-	Dir    string    // an empty directory for everything; kept when something is violated
-	Nodes  int       // 1 or 3
-	Groups int       // Raft groups
-	Seed   uint64    // of what is drawn
-	Only   []string  // names of faults; empty: all that make sense
-	Short  bool      // fewer faults, for less time
-	Flush  bool      // move changes to Parquet every few seconds
-	Rate   int       // operations a second, of all clients together
-	Out    io.Writer // progress and report
+	Binary   string    // path of kalam
+	Previous string    // path of the previous release, for the faults that run it
+	Dir      string    // an empty directory for everything; kept when something is violated
+	Nodes    int       // 1 or 3
+	Groups   int       // Raft groups
+	Seed     uint64    // of what is drawn
+	Only     []string  // names of faults; empty: all that make sense
+	Short    bool      // fewer faults, for less time
+	Flush    bool      // move changes to Parquet every few seconds
+	Rate     int       // operations a second, of all clients together
+	Out      io.Writer // progress and report
 }
 
 // Names returns the names of all faults.
@@ -94,8 +95,13 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	if i := slices.IndexFunc(chosen, func(f *fault) bool { return f.previous }); i >= 0 {
+		if _, err := os.Stat(o.Previous); err != nil {
+			return nil, fmt.Errorf("%s needs the previous release, which -previous names: %w", chosen[i].name, err)
+		}
+	}
 	r := &run{Options: o, rnd: rand.New(rand.NewPCG(o.Seed, 0)), suspects: suspects{}, report: &Report{Seed: o.Seed, Nodes: o.Nodes}}
-	if r.cluster, err = cluster.New(cluster.Options{Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Groups: o.Groups, Flush: o.Flush}); err != nil {
+	if r.cluster, err = cluster.New(cluster.Options{Binary: o.Binary, Previous: o.Previous, Dir: o.Dir, Nodes: o.Nodes, Groups: o.Groups, Flush: o.Flush}); err != nil {
 		return nil, err
 	}
 	err = r.all(ctx, chosen)
@@ -114,6 +120,12 @@ type run struct {
 func (r *run) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
 
 func (r *run) all(ctx context.Context, chosen []*fault) error {
+	for _, f := range chosen {
+		for _, n := range r.cluster.Nodes() {
+			n.Setup.Previous = n.Setup.Previous || f.setup.Previous
+			n.Setup.FeatureVersion = max(n.Setup.FeatureVersion, f.setup.FeatureVersion)
+		}
+	}
 	if err := r.cluster.Start(ctx); err != nil {
 		return err
 	}

@@ -17,11 +17,12 @@ import (
 
 // Options say what to run.
 type Options struct {
-	Binary string // path of kalam
-	Dir    string // for data, configuration and logs; must exist
-	Nodes  int
-	Groups int  // Raft groups; 0: 1
-	Flush  bool // move changes to Parquet every few seconds
+	Binary   string // path of kalam
+	Previous string // path of the previous release
+	Dir      string // for data, configuration and logs; must exist
+	Nodes    int
+	Groups   int  // Raft groups; 0: 1
+	Flush    bool // move changes to Parquet every few seconds
 }
 
 // Cluster is the servers of a run with their network and disks.
@@ -145,14 +146,10 @@ func (c *Cluster) config(n *Node) (string, error) {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "[server]\ninsecure = true\n[cluster]\nnode_id = %d\ngroups = %d\n", n.ID, max(c.options.Groups, 1))
 	if c.options.Nodes > 1 {
-		fmt.Fprintf(&b, "raft = %q\npeers = [", n.raft())
-		for i, peer := range c.nodes {
-			if i > 0 {
-				b.WriteString(", ")
-			}
-			fmt.Fprintf(&b, "\"%d=%s\"", peer.ID, peer.raft())
-		}
-		b.WriteString("]\n")
+		fmt.Fprintf(&b, "raft = %q\npeers = %s\n", n.raft(), c.peers(n))
+	}
+	if n.Setup.FeatureVersion > 0 && !n.Setup.Previous {
+		fmt.Fprintf(&b, "max_feature_version = %d\n", n.Setup.FeatureVersion)
 	}
 	// Small segments, frequent flushes: their moments are where crashes hurt.
 	b.WriteString("[storage]\nsegment_bytes = \"1MiB\"\n[flush]\n")

@@ -36,6 +36,7 @@ type Node struct {
 	Client *process.Client
 	Kafka  string // address
 	Disk   *faultfs.FS
+	Setup  Setup // takes effect at the next start
 
 	cluster *Cluster
 	host    *network.Host
@@ -95,7 +96,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	server, err := process.Start(ctx, process.Options{
-		Binary: n.cluster.options.Binary, Data: n.data(), HTTP: n.address(httpPort), Kafka: n.Kafka,
+		Binary: n.binary(), Data: n.data(), HTTP: n.address(httpPort), Kafka: n.Kafka,
 		Args: []string{"--config", config}, Env: n.environment(), Log: &appender{path: n.LogPath()}, Start: n.host.Start,
 	})
 	if err != nil {

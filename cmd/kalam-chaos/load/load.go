@@ -126,7 +126,7 @@ func (l *Load) Prepare(ctx context.Context) error {
 			}
 		}
 	}
-	if err := l.makeTopics(ctx); err != nil {
+	if err := l.makeTopics(ctx, Topics()...); err != nil {
 		return err
 	}
 	w := l.newWriter("setup")

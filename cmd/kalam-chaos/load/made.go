@@ -24,14 +24,14 @@ func Topics() []string { return []string{history.Source, history.Sink} }
 func (l *Load) topic(name string) string { return l.options.Namespace + "-" + name }
 
 // makeTopics creates the topics as Kafka clients do.
-func (l *Load) makeTopics(ctx context.Context) error {
+func (l *Load) makeTopics(ctx context.Context, names ...string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(l.brokers(0)...), kgo.DialTimeout(time.Second))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	q := kmsg.NewPtrCreateTopicsRequest()
-	for _, name := range Topics() {
+	for _, name := range names {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = l.topic(name), partitions, -1
 		q.Topics = append(q.Topics, t)

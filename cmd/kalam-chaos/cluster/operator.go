@@ -1,0 +1,73 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Setup is how an operator has installed a node. The zero value is the current release with the
+// usual configuration.
+type Setup struct {
+	Previous       bool // run the previous release
+	FeatureVersion int  // cluster.max_feature_version; 0: no limit
+	Alone          bool // cluster.peers names only the node itself, as before the cluster grew
+}
+
+func (n *Node) binary() string {
+	if n.Setup.Previous {
+		return n.cluster.options.Previous
+	}
+	return n.cluster.options.Binary
+}
+
+// Run runs a command of kalam against the node, on its host, and returns the output.
+func (n *Node) Run(ctx context.Context, args ...string) (string, error) {
+	out, err := n.tool(ctx, append(args, "--url", n.Client.URL)...)
+	return string(out), err
+}
+
+// Checksum returns a checksum of the names, contents and modification times of the files in the data
+// directory of a stopped node.
+func (n *Node) Checksum() (string, error) {
+	sum := sha256.New()
+	err := filepath.WalkDir(n.data(), func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		info, err := e.Info()
+		if err != nil {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		fmt.Fprintf(sum, "%s %d %x\n", path, info.ModTime().UnixNano(), sha256.Sum256(content))
+		return err
+	})
+	return fmt.Sprintf("%x", sum.Sum(nil)), err
+}
+
+// TakeBackup runs kalam backup against the node. The function that it returns removes the backup.
+func (n *Node) TakeBackup(ctx context.Context) (remove func() error, err error) {
+	dir := filepath.Join(n.dir, "online-backup")
+	remove = func() error { return os.RemoveAll(dir) }
+	if _, err := n.Run(ctx, "backup", dir); err != nil {
+		return nil, errors.Join(err, remove())
+	}
+	return remove, nil
+}
+
+// peers returns the value of cluster.peers for a node.
+func (c *Cluster) peers(n *Node) string {
+	var peers []string
+	for _, peer := range c.nodes {
+		if peer == n || !n.Setup.Alone {
+			peers = append(peers, fmt.Sprintf(`"%d=%s"`, peer.ID, peer.raft()))
+		}
+	}
+	return "[" + strings.Join(peers, ", ") + "]"
+}
