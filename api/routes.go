@@ -93,7 +93,7 @@ func (s *Server) schemaRoutes() []route {
 		{http.MethodGet, at + "/subjects", read, r.Subjects, []string{"subjectPrefix", "deleted", "deletedOnly", "offset", "limit"}},
 		{http.MethodPost, at + subject, read, r.Lookup, []string{"normalize", "deleted", "format"}},
 		{http.MethodDelete, at + subject, own, r.DeleteSubject, []string{"permanent"}},
-		{http.MethodGet, at + subject + "/versions", read, r.Versions, deleted},
+		{http.MethodGet, at + subject + "/versions", read, r.Versions, []string{"deleted", "deletedOnly", "offset", "limit"}},
 		{http.MethodPost, at + subject + "/versions", write, r.Register, []string{"normalize"}},
 		{http.MethodGet, at + subject + "/versions/:version", read, r.Version, []string{"deleted", "format"}},
 		{http.MethodDelete, at + subject + "/versions/:version", own, r.DeleteVersion, []string{"permanent"}},
