@@ -254,6 +254,12 @@ chaos: build $(if $(SHORT)$(LIST),,$(PREVIOUS)) ## break servers, networks and d
 	$(GO) build -p $(JOBS) -o bin/kalam-chaos ./cmd/kalam-chaos
 	bin/kalam-chaos -binary $(BIN) -previous $(PREVIOUS) -nodes $(NODES) -groups $(GROUPS) -seed $(SEED) $(if $(SHORT),-short) $(if $(LIST),-list) $(if $(ONLY),-only $(ONLY))
 
+DURATION ?= 2h
+
+.PHONY: soak
+soak: build ## run a steady load on NODES servers for DURATION=2h, and check that their resources level off
+	$(GO) run ./cmd/kalam-soak -binary $(BIN) -nodes $(NODES) -duration $(DURATION)
+
 .PHONY: data
 data: $(DATA)
 
