@@ -87,7 +87,7 @@ func (c *Comparer) send(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	defer capture.Close()
+	defer func() { _ = capture.Close() }() // it was only read
 	control := http.NewResponseController(w)
 	defer context.AfterFunc(ctx, func() { _ = control.SetWriteDeadline(time.Unix(1, 0)) })()
 	_ = control.Flush() // if it fails, so does the first chunk

@@ -118,7 +118,7 @@ Fetch v12 Topic=iot.a.dead_letters FetchOffset=0 -> Values="{\"n\":-5}"` + offse
 func TestTablesDecideATransactionOnce(t *testing.T) {
 	t.Parallel()
 	for _, commit := range []bool{true, false} {
-		t.Run(fmt.Sprint(commit), func(t *testing.T) {
+		t.Run(fmt.Sprint("commit=", commit), func(t *testing.T) {
 			t.Parallel()
 			k := startStack(t, nil)
 			tables, producer := k.transfer()

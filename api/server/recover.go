@@ -131,7 +131,7 @@ func (s *survivor) runningPeers(ctx context.Context) (nodes []log.NodeID, err er
 		if err != nil {
 			return nil, fmt.Errorf("tls.peer_cert: %w", err)
 		}
-		defer o.Certificates.Close()
+		defer func() { _ = o.Certificates.Close() }()
 	}
 	if o.Listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil { // a Net needs one; nobody calls it
 		return nil, err
@@ -140,7 +140,7 @@ func (s *survivor) runningPeers(ctx context.Context) (nodes []log.NodeID, err er
 	if err != nil {
 		return nil, errors.Join(err, o.Listener.Close())
 	}
-	defer n.Close()
+	defer func() { _ = n.Close() }()
 	contacts := cluster.NewContacts(n, o.Book, "", s.logger)
 	defer contacts.Close()
 	return contacts.Running(ctx, s.id), nil

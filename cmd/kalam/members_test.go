@@ -146,7 +146,7 @@ func (c *clusterRig) flush(node int) (paths []string) {
 		return c.rows(node, "SELECT count(*) FROM system.jobs WHERE state = 'completed'") == "[[1]]"
 	})
 	for _, row := range c.sql(node, "SELECT path FROM system.data_files")[0].Rows {
-		paths = append(paths, strings.Trim(fmt.Sprintf("%s", row[0]), `"`))
+		paths = append(paths, strings.Trim(string(row[0]), `"`))
 	}
 	return paths
 }

@@ -71,7 +71,7 @@ func (c *clusterRig) writeOn() (stop func() int) {
 		for attempt := 0; c.ctx.Err() == nil; attempt++ {
 			client := process.Client{URL: "http://" + c.http[1+attempt%3]}
 			body := strings.NewReader(fmt.Sprintf(`{"sql": "INSERT INTO b VALUES (%d, 0)"}`, rows))
-			if client.Call(c.ctx, http.MethodPost, "/v1/sql", "application/json", body, http.Header{"Idempotency-Key": {fmt.Sprint(rows)}}, nil) != nil {
+			if client.Call(c.ctx, http.MethodPost, "/v1/sql", "application/json", body, http.Header{"Idempotency-Key": {fmt.Sprint("row-", rows)}}, nil) != nil {
 				time.Sleep(10 * time.Millisecond)
 				continue
 			}

@@ -41,7 +41,7 @@ func newRequest(terms []term) (kmsg.Request, error) {
 }
 
 func setDefaults(v reflect.Value) {
-	if d, ok := v.Addr().Interface().(interface{ Default() }); ok {
+	if d, ok := reflect.TypeAssert[interface{ Default() }](v.Addr()); ok {
 		d.Default()
 	}
 	for name, value := range defaults {

@@ -164,7 +164,7 @@ func (r *run) exchange(ctx context.Context, q kmsg.Request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID("script"))
 	if _, err := conn.Write(formatter.AppendRequest(nil, q, 1)); err != nil {

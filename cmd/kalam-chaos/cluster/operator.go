@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -48,7 +49,7 @@ func (n *Node) Checksum() (string, error) {
 		fmt.Fprintf(sum, "%s %d %x\n", path, info.ModTime().UnixNano(), sha256.Sum256(content))
 		return err
 	})
-	return fmt.Sprintf("%x", sum.Sum(nil)), err
+	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
 // TakeBackup runs kalam backup against the node. The function that it returns removes the backup.
