@@ -30,6 +30,7 @@ var fileKinds = []struct {
 	{"ballast", regexp.MustCompile(`^BALLAST$`), 0},
 	{"floor", regexp.MustCompile(`^floor$`), 6},
 	{"identity", regexp.MustCompile(`^node$`), 8},
+	{"feature version", regexp.MustCompile(`^features$`), 8},
 	{"last run", regexp.MustCompile(`^CLOCK$`), 2},
 	{"state backend", regexp.MustCompile(`^state/BACKEND$`), 3},
 	{"host note", regexp.MustCompile(`^raft/HOST$`), 3},

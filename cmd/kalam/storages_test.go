@@ -24,7 +24,8 @@ func TestServerTellsOfItself(t *testing.T) {
 	if got := rows(`SELECT count(*) FROM system.settings WHERE description <> ''`); got != strconv.Itoa(len(config.Keys())) {
 		t.Errorf("%s settings are described, not %d", got, len(config.Keys()))
 	}
-	if got := rows(`SELECT name, value, "default" FROM system.settings WHERE name LIKE 'limits.%' AND value <> "default"`); got != "limits.row,1MiB,4MiB" {
+	// limits.memory shows what the machine has.
+	if got := rows(`SELECT name, value, "default" FROM system.settings WHERE name LIKE 'limits.%' AND name <> 'limits.memory' AND value <> "default"`); got != "limits.row,1MiB,4MiB" {
 		t.Errorf("limits that were set: %s", got)
 	}
 	want := "data_files,parquet," + dir + ",false,true\nlog,segments," + dir + ",true,true\nstate,pebble," + dir + ",true,true"
