@@ -79,13 +79,18 @@ func TestAnswersWhileStarting(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(time.Minute))
-	if _, err := conn.Read(make([]byte, 1)); err != io.EOF { //nolint:errorlint // as Read returns it
-		t.Errorf("the Kafka connection was not closed: %v", err)
-	}
 
 	start("2")
 	await("POST", "/v1/sql", 200, "[[42]]")
 	await("GET", "/health", 200, `{"status":"ok"}`)
 	await("GET", "/metrics", 200, "kalam_node_starting 0")
+
+	// The Kafka connection has waited for the start, and its ApiVersions request is answered.
+	conn.SetDeadline(time.Now().Add(time.Minute))
+	if _, err := conn.Write([]byte{0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadFull(conn, make([]byte, 8)); err != nil {
+		t.Errorf("the Kafka connection was closed: %v", err)
+	}
 }

@@ -17,8 +17,9 @@ import (
 // shorter, so their clients see no refusal. It is below the 1 s timeout of a Kubernetes probe.
 const startGrace = 700 * time.Millisecond
 
-// answerWhileStarting serves the client ports until the returned function is called. HTTP requests
-// are refused with the reason. Kafka connections are closed, so that clients try another broker.
+// answerWhileStarting refuses HTTP requests with the reason until the returned function is called.
+// Kafka connections stay in the backlog: clients retry after a timeout, but franz-go fails its
+// records if a broker closes a new connection.
 func (s *Server) answerWhileStarting() (finish func()) {
 	starting := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "kalam_node_starting", Help: "1 until the node accepts requests.",
@@ -36,21 +37,15 @@ func (s *Server) answerWhileStarting() (finish func()) {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
-	lend := func(l *net.Listener, serve func(net.Listener)) {
-		shared := &sharedListener{Listener: *l}
-		*l = shared
-		serving.Go(func() {
-			select {
-			case <-time.After(startGrace):
-				serve(borrowedListener{shared, ctx.Done()})
-			case <-ctx.Done():
-			}
-		})
-	}
-	lend(&s.listeners.http, func(l net.Listener) { _ = server.Serve(l) }) // it ends with ctx
-	if s.listeners.kafka != nil {
-		lend(&s.listeners.kafka, closeConnections)
-	}
+	shared := &sharedListener{Listener: s.listeners.http}
+	s.listeners.http = shared
+	serving.Go(func() {
+		select {
+		case <-time.After(startGrace):
+			_ = server.Serve(borrowedListener{shared, ctx.Done()}) // it ends with ctx
+		case <-ctx.Done():
+		}
+	})
 	return func() {
 		starting.Set(0)
 		cancel()
@@ -60,17 +55,6 @@ func (s *Server) answerWhileStarting() (finish func()) {
 		if server.Shutdown(replying) != nil {
 			_ = server.Close() // the remaining clients have sent no request
 		}
-	}
-}
-
-// closeConnections closes every connection that l accepts.
-func closeConnections(l net.Listener) {
-	for {
-		conn, err := l.Accept()
-		if err != nil {
-			return
-		}
-		_ = conn.Close() // nothing was written
 	}
 }
 

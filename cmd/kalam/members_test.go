@@ -81,8 +81,9 @@ var runbookLine = regexp.MustCompile(`^(?:sudo (?:-u kalam )?)?(.+?) +# on (db-\
 // runbook runs the commands that docs/operation.md has for the test, each on the machines that its
 // comment names.
 func (c *clusterRig) runbook() {
-	c.t.Helper()
-	for _, b := range page.RunBy(c.t, "../..", "docs/operation.md") {
+	t := c.t
+	t.Helper()
+	for _, b := range page.RunBy(t, "../..", "docs/operation.md") {
 		for line := range strings.Lines(b.Text) {
 			m := runbookLine.FindStringSubmatch(line)
 			if m == nil {
