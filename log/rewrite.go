@@ -166,10 +166,10 @@ func (g *group) copyRewritten(s *segment, out io.Writer, rewrite batchRewriter) 
 }
 
 // whileUnread calls change while nobody reads segments, unless files have to stay as they are. It
-// reports whether the change was made.
+// reports whether the change was made. It takes its locks in the order of deletePrefix.
 func (g *group) whileUnread(change func() bool) (done bool) {
-	g.replica.drops.unlessHeld(func() {
-		g.store.replacing.alone(func() { done = change() })
+	g.store.replacing.alone(func() {
+		g.replica.drops.unlessHeld(func() { done = change() })
 	})
 	return done
 }
