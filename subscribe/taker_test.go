@@ -50,6 +50,8 @@ func TestTaker(t *testing.T) {
 		return s.lent
 	})
 	for id := range 3 {
+		// A feed that is behind would put several rows into one delivery.
+		r.eventually("each row is taken alone", func() bool { return len(taken) == id })
 		r.write(r.put(table, id, 0))
 	}
 	if got := <-returned; len(got) != 1 || !strings.Contains(got[0].Data, `{"id":2}`) {
