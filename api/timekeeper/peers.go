@@ -29,8 +29,11 @@ func (k *Keeper) reading() reading {
 
 // refreshVoters updates k.voters. Without a majority it keeps the last known ones.
 func (k *Keeper) refreshVoters(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
+	if len(k.voters) > 0 { // the first answer is needed, also on a node that is far behind
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+	}
 	members, err := k.log.Members(ctx)
 	if err != nil {
 		return
