@@ -16,7 +16,7 @@ import (
 func operatorFaults() []*fault {
 	return []*fault{
 		{name: "old-binary", nodes: 1, majority: true, previous: true, inject: oldBinary},
-		{name: "wrong-node-replaced", nodes: 3, majority: true, short: true, inject: replaceWrongNode},
+		{name: "wrong-node-replaced", nodes: 3, majority: true, inject: replaceWrongNode},
 		{name: "wiped-first-node", nodes: 3, majority: true, inject: wipeFirstNode},
 		{name: "clock-year-ahead", nodes: 3, majority: true, short: true, inject: skewClock(365 * 24 * time.Hour)},
 		{name: "cut-off-backup", nodes: 3, majority: true, inject: backUpCutOffNode},
