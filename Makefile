@@ -231,7 +231,7 @@ bench: build data $(JUDGES) ## measure the paths of docs/benchmarks.md; takes mi
 	$(GO) run ./bench -binary $(BIN) -dataset $(DATA)/package/data
 	$(GO) test -run '^$$' -bench 'Filters|FanOut|Recompile' ./subscribe
 
-# SHORT=1: fewer faults, under four minutes. ONLY=kill-leader,... runs those; SEED= repeats what was drawn; NODES=1 runs one server; GROUPS=3 spreads
+# SHORT=1: fewer faults, about five minutes. ONLY=kill-leader,... runs those; SEED= repeats what was drawn; NODES=1 runs one server; GROUPS=3 spreads
 # the tables over Raft groups. LIST=1 only prints which faults that are.
 NODES  ?= 3
 GROUPS ?= 1
