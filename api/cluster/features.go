@@ -48,10 +48,8 @@ func (c *Cluster) startRaising(ctx, life context.Context) {
 	}
 	c.owned.Go(func() {
 		for !attempt(life) {
-			select {
-			case <-life.Done():
+			if !sleep(life, raiseEvery) {
 				return
-			case <-time.After(raiseEvery):
 			}
 		}
 	})

@@ -53,12 +53,10 @@ func (f *Files) tidy(ctx context.Context) {
 		f.cluster.o.NotReady.Clear(filesReason)
 		if err != nil && ctx.Err() == nil {
 			f.cluster.o.Logger.Warn("data files of other nodes are not here yet, trying again", "error", err)
-			select {
-			case <-ctx.Done():
+			if !sleep(ctx, tidyPause) {
 				return
-			case <-time.After(tidyPause):
-				continue
 			}
+			continue
 		}
 		if f.awaitCommit(ctx, ends) != nil {
 			return
