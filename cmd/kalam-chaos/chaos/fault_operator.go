@@ -137,6 +137,13 @@ func skewClock(off time.Duration) func(context.Context, *scene) (func(context.Co
 		if err := restart(ctx, n); err != nil {
 			return nil, err
 		}
+		got, err := n.ClockOffset(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if (got - off).Abs() > time.Minute { // the fault would test nothing
+			return nil, fmt.Errorf("node %d reports a clock offset of %v instead of %v", n.ID, got, off)
+		}
 		return func(ctx context.Context) error {
 			n.SetClock(0)
 			return errors.Join(s.checkTime(ctx, n), restart(ctx, n), s.checkTime(ctx, n))

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // Setup is how an operator has installed a node. The zero value is the current release with the
@@ -60,6 +61,12 @@ func (n *Node) TakeBackup(ctx context.Context) (remove func() error, err error) 
 		return nil, errors.Join(err, remove())
 	}
 	return remove, nil
+}
+
+// ClockOffset returns how far the node finds its system clock ahead of the cluster's time.
+func (n *Node) ClockOffset(ctx context.Context) (time.Duration, error) {
+	metrics, err := n.metrics(ctx)
+	return time.Duration(metrics["kalam_clock_offset_seconds"] * float64(time.Second)), err
 }
 
 // peers returns the value of cluster.peers for a node.
