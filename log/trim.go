@@ -1,7 +1,9 @@
 package log
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -18,6 +20,29 @@ const trimmedSuffix = ".trimmed"
 type trimmed struct {
 	Index  Index          `json:"index"`
 	Starts []trimmedStart `json:"starts"`
+	CRC    uint32         `json:"crc"` // of the JSON with 0 here
+}
+
+// encode returns the content of the file, with the right CRC.
+func (t trimmed) encode() ([]byte, error) {
+	t.CRC = 0
+	data, err := json.Marshal(t)
+	if err != nil {
+		return nil, err
+	}
+	t.CRC = checksum(0, data)
+	return json.Marshal(t)
+}
+
+// decodeTrimmed refuses damaged content, since a wrong start would delete segments.
+func decodeTrimmed(data []byte) (t trimmed, _ error) {
+	if err := json.Unmarshal(data, &t); err != nil {
+		return trimmed{}, err
+	}
+	if again, err := t.encode(); err != nil || !bytes.Equal(again, data) {
+		return trimmed{}, errors.New("wrong checksum")
+	}
+	return t, nil
 }
 
 type trimmedStart struct {
@@ -34,7 +59,7 @@ func (r *replica) trim(o *offer) error {
 		for _, kept := range o.Ranges {
 			t.Starts = append(t.Starts, trimmedStart{kept.Partition, kept.Start})
 		}
-		data, err := json.Marshal(t)
+		data, err := t.encode()
 		if err == nil {
 			err = replaceFile(r.store.fs, r.store.dir+trimmedSuffix, data)
 		}
@@ -59,7 +84,7 @@ func (r *replica) loadTrimmed() error {
 	if err != nil {
 		return fmt.Errorf("read the starts of the leader: %w", err)
 	}
-	if err := json.Unmarshal(data, &r.trimmed); err != nil {
+	if r.trimmed, err = decodeTrimmed(data); err != nil {
 		return &CorruptionError{Path: path, Err: err}
 	}
 	return r.hideTrimmed()
