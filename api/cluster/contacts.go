@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
@@ -123,7 +124,7 @@ func (c *Contacts) starting(id log.Identity) {
 	ctx, stop := context.WithCancel(context.Background())
 	c.stop = stop
 	c.owned.Go(func() {
-		for pause := time.Duration(0); sleep(ctx, pause); pause = watchEvery {
+		for pause := time.Duration(0); clock.Sleep(ctx, pause); pause = watchEvery {
 			c.poll(ctx, self, c.known())
 		}
 	})
@@ -212,13 +213,4 @@ func (c *Contacts) Running(ctx context.Context, id log.Identity) []log.NodeID {
 	self := stateOf(id)
 	c.self.Store(&self)
 	return slices.Sorted(maps.Keys(c.pollWithin(ctx, self, c.known())))
-}
-
-// sleep waits for d, and reports whether ctx is still alive.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

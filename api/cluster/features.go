@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/peer"
@@ -48,7 +49,7 @@ func (c *Cluster) startRaising(ctx, life context.Context) {
 	}
 	c.owned.Go(func() {
 		for !attempt(life) {
-			if !sleep(life, raiseEvery) {
+			if !clock.Sleep(life, raiseEvery) {
 				return
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -86,7 +87,7 @@ func (s FindOptions) take(ctx context.Context, id log.Identity) error {
 		}
 		s.NotReady.Set("find", "waiting for a member of the cluster to accept this node")
 		s.Logger.Warn("waiting for a member of the cluster to take this node in")
-		if !sleep(ctx, time.Second) {
+		if !clock.Sleep(ctx, time.Second) {
 			return context.Cause(ctx)
 		}
 	}
@@ -149,7 +150,7 @@ func (s FindOptions) search(ctx context.Context) (log.Identity, error) {
 		if tries%tellEvery == 0 && why != listening {
 			s.Logger.Warn("this node has no place in a cluster yet, waiting", "reason", why)
 		}
-		if !sleep(ctx, pollEvery) {
+		if !clock.Sleep(ctx, pollEvery) {
 			return log.Identity{}, context.Cause(ctx)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/flusher/objstore"
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -129,7 +130,7 @@ func (f *Files) await(ctx context.Context) error {
 		}
 		o.NotReady.Set(filesReason, "data files cannot be fetched from other nodes: %v", err)
 		o.Logger.Warn("data files cannot be fetched from other nodes, trying again", "error", err)
-		if !sleep(ctx, time.Second) {
+		if !clock.Sleep(ctx, time.Second) {
 			return fmt.Errorf("fetch data files: %w", context.Cause(ctx))
 		}
 	}

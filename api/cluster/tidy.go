@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -53,7 +54,7 @@ func (f *Files) tidy(ctx context.Context) {
 		f.cluster.o.NotReady.Clear(filesReason)
 		if err != nil && ctx.Err() == nil {
 			f.cluster.o.Logger.Warn("data files of other nodes are not here yet, trying again", "error", err)
-			if !sleep(ctx, tidyPause) {
+			if !clock.Sleep(ctx, tidyPause) {
 				return
 			}
 			continue

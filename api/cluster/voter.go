@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
@@ -29,7 +30,7 @@ func (c *Cluster) becomeVoter(ctx context.Context) {
 		if ctx.Err() == nil {
 			c.o.Logger.Warn("this node does not vote yet, trying again", "error", err)
 		}
-		if !sleep(ctx, promoteEvery) {
+		if !clock.Sleep(ctx, promoteEvery) {
 			return
 		}
 	}
@@ -101,7 +102,7 @@ func (c *Cluster) Promote(ctx context.Context, node log.NodeID) error {
 		if m, _ := members.Of(node); m.Voter {
 			return nil
 		}
-		if !sleep(ctx, leaderPoll) {
+		if !clock.Sleep(ctx, leaderPoll) {
 			return problem.New(problem.Timeout, "node %d does not vote yet", node).WithHint("it votes as soon as it has caught up; see \"kalam cluster status\"")
 		}
 		members, _ = c.o.Log.Members(ctx) // after an error it is asked again

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
@@ -23,6 +25,20 @@ import (
 // be called before anything in the directory is changed.
 func openFeatures(c config.Config) (*feature.State, error) {
 	return log.OpenFeatures(c.Server.Data, feature.Version(c.Cluster.MaxFeatureVersion))
+}
+
+// registerFeatureMetrics lets monitoring see an upgrade that was not completed.
+func registerFeatureMetrics(r prometheus.Registerer, features *feature.State) {
+	r.MustRegister(
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "kalam_cluster_feature_version",
+			Help: "The feature version of the cluster, as far as this node has applied it.",
+		}, func() float64 { return float64(features.Active()) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "kalam_node_max_feature_version",
+			Help: "The highest feature version that this node supports.",
+		}, func() float64 { return float64(features.Range().Max) }),
+	)
 }
 
 const (
@@ -80,7 +96,7 @@ func (p *peers) whileProbing(ctx context.Context, step func(context.Context) err
 	var probing sync.WaitGroup
 	probing.Go(func() {
 		defer cancel()
-		for behind == nil && pauseProbing(ctx) == nil {
+		for behind == nil && clock.Sleep(ctx, probeEvery) {
 			behind = p.probe(ctx).behind
 		}
 	})
@@ -92,15 +108,6 @@ func (p *peers) whileProbing(ctx context.Context, step func(context.Context) err
 		return behind
 	}
 	return err
-}
-
-func pauseProbing(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(probeEvery):
-		return nil
-	}
 }
 
 // awaitUpgradedPeer delays the start on a directory of a release without feature versions until
@@ -125,8 +132,8 @@ func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *
 		defer p.notReady.Clear("upgrade")
 	}
 	for !found.compatible {
-		if err := pauseProbing(ctx); err != nil {
-			return err
+		if !clock.Sleep(ctx, probeEvery) {
+			return context.Cause(ctx)
 		}
 		found = p.probe(ctx)
 	}

@@ -46,6 +46,7 @@ func (s *Server) openPeers(ctx context.Context) (err error) {
 		return err
 	}
 	s.stores.add(s.peers.close)
+	registerFeatureMetrics(s.metrics, s.peers.features)
 	return nil
 }
 

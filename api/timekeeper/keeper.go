@@ -86,7 +86,7 @@ func (k *Keeper) Start(ctx context.Context, l *log.Log) error {
 	life, stop := context.WithCancel(context.Background())
 	k.stop = stop
 	k.running.Go(func() {
-		for pause(life, checkEvery) {
+		for clock.Sleep(life, checkEvery) {
 			if k.alone(life) {
 				k.trustOwn(k.clock.Now())
 			} else {
@@ -108,16 +108,6 @@ func (k *Keeper) Close() error {
 	return nil
 }
 
-// pause waits for d, and returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 func (k *Keeper) settle(ctx context.Context) error {
 	defer k.o.NotReady.Clear("clock")
 	for !k.alone(ctx) {
@@ -125,7 +115,7 @@ func (k *Keeper) settle(ctx context.Context) error {
 			return nil
 		}
 		k.o.NotReady.Set("clock", "waiting for a majority of the nodes to compare clocks")
-		if !pause(ctx, retryEvery) {
+		if !clock.Sleep(ctx, retryEvery) {
 			return context.Cause(ctx)
 		}
 	}

@@ -108,6 +108,10 @@ func TestRollingUpgrade(t *testing.T) {
 	stop := c.writeOn()
 	c.runStep(1, steps[0])
 	restart(1, feature.None)
+	metrics := &diskRig{t: t, server: c.servers[1]}
+	if got := metrics.metric("kalam_cluster_feature_version") + " of " + metrics.metric("kalam_node_max_feature_version"); got != "1 of "+feature.Latest.String() {
+		t.Errorf("the metrics show feature version %s", got)
+	}
 	restart(1, 1) // the way back is open
 	for node := 1; node <= 3; node++ {
 		if s := c.status(1); s.FeatureVersion != 1 {

@@ -3,6 +3,7 @@
 package clock
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -49,3 +50,12 @@ func (c *Manual) Move(by time.Duration) {
 
 // Micros returns c's time in microseconds since 1970 UTC, the unit of every stored timestamp.
 func Micros(c Clock) int64 { return c.Now().UnixMicro() }
+
+// Sleep waits for d or until ctx ends, and reports whether ctx is still alive.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}
