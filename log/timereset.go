@@ -84,14 +84,30 @@ func (l *Log) ResetTime(ctx context.Context) error {
 	return nil
 }
 
-// ResetBy reports whether the time of p's group was reset at or before micros. If so, all changes
-// with a timestamp above present were made before that reset.
-func (l *Log) ResetBy(p Partition, micros int64) (present int64, reset bool) {
-	c := l.groupOf(p).replica.latest.Load()
-	for _, to := range c.Resets.all() {
-		reset = reset || to <= micros
+// Reset locates a reset of the time in one partition.
+type Reset struct {
+	Behind  Offset // the first kept change after the reset, or the end
+	Trimmed bool   // changes after the reset have been removed from the log too
+	Present int64  // the group's time now; all changes with a higher timestamp precede some reset
+}
+
+// LastReset returns the last reset of the time of p's group to micros or earlier, or nil.
+func (l *Log) LastReset(p Partition, micros int64) (*Reset, error) {
+	c, index := l.groupOf(p).replica.latest.Load(), Index(0)
+	for at, to := range c.Resets.all() {
+		if to <= micros {
+			index = at
+		}
 	}
-	return c.Timestamp, reset
+	if index == 0 {
+		return nil, nil
+	}
+	part, err := l.partition(p)
+	if err != nil {
+		return nil, err
+	}
+	behind, err := l.OffsetBehind(p, index)
+	return &Reset{Behind: behind, Trimmed: part.start.Load().Index > index, Present: c.Timestamp}, err
 }
 
 func (l *Log) resetsOf(p Partition) TimeResets { return l.groupOf(p).replica.latest.Load().Resets }

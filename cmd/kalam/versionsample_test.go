@@ -17,3 +17,21 @@ func TestUpgradeFromFeatureVersions(t *testing.T) {
 	k.halt()
 	k.verify()
 }
+
+func TestUpgradeFromTimeReset(t *testing.T) {
+	t.Parallel()
+	k := newKillRig(t)
+	k.options.Data = unpack(t, "time-reset")
+	k.start()
+	if _, err := k.server.SQL(t.Context(), `INSERT INTO t VALUES (6)`); err != nil {
+		t.Fatal(err)
+	}
+	shows(t, k.server, map[string]string{
+		`SELECT id FROM t WHERE _timestamp > '2126-01-01' ORDER BY id`:   `[[2],[4]]`,
+		`SELECT sum(id) FROM t AS OF TIMESTAMP '2026-12-27T09:10:28Z'`:   `[[1]]`,
+		`SELECT sum(id) FROM t AS OF TIMESTAMP '2026-12-27T09:10:28.9Z'`: `[[6]]`,
+		`SELECT sum(id) FROM t`: `[[21]]`,
+	})
+	k.halt()
+	k.verify()
+}

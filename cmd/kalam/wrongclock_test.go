@@ -187,6 +187,40 @@ func TestTimeThatHasLeaptIsReset(t *testing.T) {
 	n.await(`SELECT count(*) FROM s`, "0")
 }
 
+// The past stays the same when the clock reaches the timestamps of a leap, and when the log is gone.
+func TestPastAfterAResetOfTheTime(t *testing.T) {
+	t.Parallel()
+	n := newClockedNode(t, map[string]string{"server.max_clock_jump": "0", "cluster.groups": "1"})
+	openAll(t, []*clockedNode{n}, 0)
+	moment := func() string { return n.cell(`SELECT now()`) }
+	n.sql(`CREATE TABLE t (id BIGINT PRIMARY KEY) WITH (partitions = 1); INSERT INTO t VALUES (1)`)
+	sums := map[string]string{moment(): "1"}
+	n.offset.Store(int64(time.Hour))
+	n.sql(`INSERT INTO t VALUES (2)`)
+	n.settings["server.confirm_date"] = time.Now().Format(time.DateOnly)
+	openAll(t, []*clockedNode{n}, 0)
+	afterReset := moment()
+	sums[afterReset] = "3"
+	n.sql(`INSERT INTO t VALUES (4)`)
+	sums[moment()] = "7"
+	n.offset.Store(int64(2 * time.Hour))
+	n.sql(`INSERT INTO t VALUES (8)`)
+	check := func() {
+		t.Helper()
+		for at, want := range sums {
+			if got := n.cell(`SELECT sum(id) FROM t AS OF TIMESTAMP '` + at + `'`); got != want {
+				t.Errorf("as of %s: got %s, want %s", at, got, want)
+			}
+		}
+	}
+	check()
+	n.sql(`FLUSH TABLE t`)
+	n.sql(`ALTER TABLE t SET (retention = '1 second')`)
+	n.await(`SELECT max(start_offset) FROM system.log_starts JOIN system.tables ON table_id = id WHERE name = 't'`, "4")
+	delete(sums, afterReset)
+	check()
+}
+
 // lateStartSettings gives TestSettings a data directory that last ran a year ago, and a setting
 // without which the server would not start.
 func lateStartSettings(t *testing.T, name, value string) []setting {

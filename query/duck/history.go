@@ -35,6 +35,7 @@ type past struct {
 	*step
 	number int
 	ends   map[log.PartitionID]log.Offset // offsets as of the moment; of the view if ByTime
+	until  string                         // the SQL clause that selects the changes up to the moment
 }
 
 // showPast creates the views that PastName names, and tables for them, in the read's transaction,
@@ -82,6 +83,11 @@ func (p *past) show(ctx context.Context) (err error) {
 		// file.
 		return ErrCatalogChanged
 	} else if err != nil {
+		return err
+	}
+	if !p.ByTime {
+		p.until = p.untilPosition()
+	} else if p.until, err = p.untilTime(); err != nil {
 		return err
 	}
 	return p.conn.Exec(ctx, p.definition())
@@ -161,22 +167,43 @@ func (p *past) copyLog(ctx context.Context) error {
 	return err
 }
 
-// until returns the SQL condition that selects the changes up to the moment.
-func (p *past) until() string {
-	if p.ByTime {
-		until := fmt.Sprintf("_timestamp <= make_timestamptz(%d)", p.Time)
-		if present, reset := p.log.ResetBy(log.Partition{Table: p.Table.ID}, p.Time); reset {
-			return fmt.Sprintf("(%s OR _timestamp > make_timestamptz(%d))", until, present)
+// untilTime returns the SQL clause that selects the changes up to a time. Changes before a reset of
+// the log's time count as made at that reset, whatever their timestamp.
+func (p *past) untilTime() (string, error) {
+	at := fmt.Sprintf("make_timestamptz(%d)", p.Time)
+	terms, trimmed := []string{"_timestamp <= " + at}, false
+	for id := range log.PartitionID(p.Table.Partitions) {
+		reset, err := p.log.LastReset(log.Partition{Table: p.Table.ID, ID: id}, p.Time)
+		if err != nil {
+			return "", err
 		}
-		return until
+		if reset == nil {
+			break
+		}
+		term := fmt.Sprintf("_partition = %d AND _offset < %d", id, reset.Behind)
+		if reset.Trimmed {
+			// Data files do not record the reset, so it is inferred from the order of timestamps.
+			trimmed = true
+			term += fmt.Sprintf(" AND (_timestamp > make_timestamptz(%d) OR "+
+				"min(_timestamp) OVER (PARTITION BY _partition ORDER BY _offset DESC) <= %s)", reset.Present, at)
+		}
+		terms = append(terms, term)
 	}
+	if trimmed {
+		return "QUALIFY " + strings.Join(terms, " OR "), nil
+	}
+	return "WHERE " + strings.Join(terms, " OR "), nil
+}
+
+// untilPosition returns the SQL clause that selects the changes up to a position.
+func (p *past) untilPosition() string {
 	terms := []string{"false"}
 	for i := range p.Table.Partitions {
 		if end := p.ends[log.PartitionID(i)]; end > 0 {
 			terms = append(terms, fmt.Sprintf("_partition = %d AND _offset < %d", i, end))
 		}
 	}
-	return "(" + strings.Join(terms, " OR ") + ")"
+	return "WHERE " + strings.Join(terms, " OR ")
 }
 
 // changes returns a query that selects the given columns of all changes up to the moment.
@@ -186,7 +213,7 @@ func (p *past) changes(columns []string) string {
 		parts = append(parts, p.filesPart(columns, &f))
 	}
 	parts = append(parts, fmt.Sprintf("SELECT %s FROM temp.main.changes_%d", IdentList(columns), p.number)+p.where(nil))
-	return "SELECT * FROM (" + strings.Join(parts, " UNION ALL ") + ") WHERE " + p.until()
+	return "SELECT * FROM (" + strings.Join(parts, " UNION ALL ") + ") " + p.until
 }
 
 // definition returns the statement that creates the view. It shows the inserts and updates up to

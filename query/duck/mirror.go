@@ -23,7 +23,7 @@ type Log interface {
 	Written() uint64
 	WrittenTo(t log.TableID) uint64
 	EndsAt(t log.TableID, partitions int, at log.Position) ([]log.Offset, error)
-	ResetBy(p log.Partition, micros int64) (present int64, reset bool)
+	LastReset(p log.Partition, micros int64) (*log.Reset, error)
 }
 
 // mirror shows one table in DuckDB, in a table and two views:
