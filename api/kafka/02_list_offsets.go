@@ -82,7 +82,7 @@ func (s *Server) offsetAt(t *topic, at log.Partition, millis int64, committed bo
 	switch {
 	case millis == timeLatest && committed && t.made():
 		end, err := s.o.Materializer.StableEnd(at)
-		return int64(end), -1, err
+		return int64(max(end, s.startOf(t, at))), -1, err
 	case millis == timeLatest:
 		return int64(s.o.Log.End(at)), -1, nil
 	case millis == timeEarliest:

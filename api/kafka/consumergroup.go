@@ -102,6 +102,7 @@ func (s *Server) beatOnce(ctx context.Context, group string, h *consumergroup.He
 		if err != nil {
 			return a, err
 		}
+		h.Floor = s.epochFloor.value.Load() // after g was found: its predecessor has raised the floor
 		if !g.do(func(state *consumergroup.Group) { a, err = state.Heartbeat(h, s.o.Clock.Now()) }) {
 			continue
 		}
@@ -189,7 +190,7 @@ func heartbeatRefusal(err error) (errorCode, *string) {
 // of its newest epoch yet may commit for partitions that it has had since its own.
 func (g *consumerGroup) mayCommit(by *committer, partitions []consumergroup.Partition) errorCode {
 	code := errNone
-	g.do(func(state *consumergroup.Group) {
+	exists := g.do(func(state *consumergroup.Group) {
 		if by.anonymous() && (by.inTransaction || state.Empty()) {
 			return
 		}
@@ -205,6 +206,9 @@ func (g *consumerGroup) mayCommit(by *committer, partitions []consumergroup.Part
 			}
 		}
 	})
+	if !exists && !by.anonymous() {
+		return errUnknownMemberID
+	}
 	return code
 }
 

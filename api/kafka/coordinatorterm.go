@@ -67,6 +67,9 @@ func (s *Server) takeOver(ctx context.Context, term uint64) error {
 	if err := s.claim(ctx, term, strangers); err != nil {
 		return err
 	}
+	if err := s.loadEpochFloor(); err != nil {
+		return err
+	}
 	classic, newer, err := s.restoreMembers()
 	if err != nil {
 		return err
@@ -108,34 +111,40 @@ func coordinatorName(node int32, term uint64) string {
 // lastCoordinatorTerm returns the term in which groups were coordinated last, as far as it is known
 // here; 0 if they never were.
 func (s *Server) lastCoordinatorTerm() (term uint64, err error) {
-	v, err := s.o.Materializer.View()
-	if err != nil {
-		return 0, fmt.Errorf("open view of system.cluster: %w", err)
-	}
-	defer func() { err = errors.Join(err, v.Close()) }()
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(propertyCoordinator)})
-	if err != nil {
-		return 0, fmt.Errorf("encode key of the coordinator: %w", err)
-	}
-	row, err := v.Row(v.Catalog().TableByID(materializer.SystemCluster), 0, key)
-	if problem.Is(err, problem.KeyNotFound) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read the coordinator: %w", err)
-	}
 	var node int32
-	if _, err := fmt.Sscanf(row.Row.Column(1).Str(), coordinatorFormat, &node, &term); err != nil {
-		return 0, fmt.Errorf("read the coordinator: %w", err)
+	err = s.scanProperty(propertyCoordinator, coordinatorFormat, &node, &term)
+	return term, err
+}
+
+// scanProperty parses a value of system.cluster. It leaves the targets alone if there is none.
+func (s *Server) scanProperty(name, format string, targets ...any) error {
+	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(name)})
+	if err != nil {
+		return fmt.Errorf("encode key %s: %w", name, err)
 	}
-	return term, nil
+	row, _, err := s.o.Materializer.Row(s.o.Materializer.Catalog().TableByID(materializer.SystemCluster), 0, key)
+	if problem.Is(err, problem.KeyNotFound) {
+		return nil
+	}
+	if err == nil {
+		_, err = fmt.Sscanf(row.Row.Column(1).Str(), format, targets...)
+	}
+	if err != nil {
+		return fmt.Errorf("read %s of system.cluster: %w", name, err)
+	}
+	return nil
+}
+
+// setProperty returns the mutation that stores a value in system.cluster.
+func (s *Server) setProperty(name, value string) (materializer.Mutation, error) {
+	t := s.o.Materializer.Catalog().TableByID(materializer.SystemCluster)
+	return t.RowMutation(materializer.Upsert, []expr.Value{expr.TextOf(name), expr.TextOf(value)})
 }
 
 // claim writes that this node coordinates in term, and makes other changes. On return everything
 // stored before is readable here.
 func (s *Server) claim(ctx context.Context, term uint64, others []materializer.Mutation) error {
-	t := s.o.Materializer.Catalog().TableByID(materializer.SystemCluster)
-	m, err := t.RowMutation(materializer.Upsert, []expr.Value{expr.TextOf(propertyCoordinator), expr.TextOf(coordinatorName(s.o.NodeID, term))})
+	m, err := s.setProperty(propertyCoordinator, coordinatorName(s.o.NodeID, term))
 	if err != nil {
 		return err
 	}

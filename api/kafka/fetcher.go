@@ -274,7 +274,7 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 	}
 	r.LogStartOffset = int64(p.start)
 	if p.topic.made() {
-		r.LastStableOffset = int64(p.stable)
+		r.LastStableOffset = int64(max(p.stable, p.start))
 	}
 	if f.q.IsolationLevel == readCommitted {
 		var err error

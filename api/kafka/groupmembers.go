@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/internal/clock"
@@ -36,12 +37,17 @@ func (s *Server) saveMembers(ctx context.Context, g *consumerGroup) errorCode {
 	term := s.currentTerm()
 	var changed map[string]*consumergroup.Member
 	var mutations []materializer.Mutation
+	var epoch int32
 	var err error
 	g.do(func(state *consumergroup.Group) {
 		if changed = state.Changed(); len(changed) > 0 {
 			mutations, err = s.memberMutations(g.id, changed)
+			epoch, _ = state.Epoch()
 		}
 	})
+	if err == nil && slices.ContainsFunc(mutations, func(m materializer.Mutation) bool { return m.Op == materializer.Remove }) {
+		err = s.raiseEpochFloor(ctx, term, epoch)
+	}
 	if err == nil && len(mutations) > 0 {
 		err = s.writeFenced(ctx, term, mutations)
 	}

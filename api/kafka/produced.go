@@ -141,17 +141,28 @@ func (s *Server) publishBatch(ctx context.Context, b *materializer.Batch) (mater
 	return s.o.Writer.Write(ctx, b)
 }
 
+// checkHeader refuses a batch that no topic or table takes.
+func (p *produced) checkHeader() (recordbatch.Header, error) {
+	h, err := recordbatch.Check(p.part.Records)
+	switch {
+	case err != nil:
+		return h, err
+	case h.Control:
+		return h, refuse(errInvalidRecord, "clients send no control batches")
+	case h.ProducerID >= 0 && h.BaseSequence < 0:
+		return h, refuse(errInvalidRecord, "a batch with a producer id has a negative sequence number")
+	}
+	return h, nil
+}
+
 // check refuses a batch that readers could not read, or that the topic does not take.
 func (p *produced) check() (recordbatch.Header, error) {
-	h, err := recordbatch.Check(p.part.Records)
+	h, err := p.checkHeader()
 	if err != nil {
 		return h, err
 	}
 	if most := p.topic.number(configMaxBytes); int64(len(p.part.Records)) > most {
 		return h, refuse(errMessageTooLarge, "the batch is larger than max.message.bytes of the topic")
-	}
-	if h.Control {
-		return h, refuse(errInvalidRecord, "clients send no control batches")
 	}
 	keyed, latest := p.topic.table.Topic.Compacts(), p.latest()
 	earliest := p.topic.table.Topic.EarliestTimestamp(clock.Micros(p.server.o.Clock) / 1000)

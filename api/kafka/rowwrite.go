@@ -37,10 +37,7 @@ type rowWrite struct {
 // appendRows writes the batch to a table.
 func (p *produced) appendRows(ctx context.Context) (int64, error) {
 	p.turn.waitInLine() // generated values ascend with the records
-	h, err := recordbatch.Check(p.part.Records)
-	if err == nil && h.Control {
-		err = refuse(errInvalidRecord, "clients send no control batches")
-	}
+	h, err := p.checkHeader()
 	if err != nil {
 		return 0, err
 	}
@@ -61,6 +58,9 @@ func (w *rowWrite) write(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 	for {
+		if err := w.checkRetry(ctx); err != nil {
+			return firstOffset(err)
+		}
 		if err := w.bury(ctx); err != nil {
 			return 0, err
 		}
@@ -69,6 +69,36 @@ func (w *rowWrite) write(ctx context.Context) (int64, error) {
 			return offset, err
 		}
 	}
+}
+
+// checkRetry returns SentBefore if a batch with bad records was already written. The table may have
+// changed since, and its rows must then be neither refused nor made dead letters.
+func (w *rowWrite) checkRetry(ctx context.Context) error {
+	if len(w.bad) == 0 || w.buried > 0 || w.header.ProducerID < 0 || w.header.Transactional {
+		return nil
+	}
+	if code := w.server.catchUp(ctx); code != errNone { // it may have been written through another node
+		return refuse(code, "")
+	}
+	b := &materializer.Batch{Mutations: []materializer.Mutation{w.sequences()}}
+	_, err := w.server.o.Materializer.Preview(b, clock.Micros(w.server.o.Clock))
+	if _, refused := errors.AsType[*materializer.Refusal](err); refused && !problem.Is(err, materializer.SentBefore) {
+		return nil // the batch may follow one that is still being written
+	}
+	return err
+}
+
+// sequences returns the mutation that checks and records the producer's sequence numbers.
+func (w *rowWrite) sequences() materializer.Mutation {
+	return w.topic.table.RowsSent(w.part.Partition, w.part.Records).WithOrigin(w.origin(0))
+}
+
+// firstOffset turns the refusal of a batch that was written before into the answer that it got then.
+func firstOffset(err error) (int64, error) {
+	if first, ok := errors.AsType[*materializer.Refusal](err); ok && problem.Is(err, materializer.SentBefore) {
+		return first.Version, nil
+	}
+	return -1, err
 }
 
 // draft turns the records into mutations, and notes those that are none.
@@ -129,7 +159,7 @@ func (w *rowWrite) commit(ctx context.Context) (int64, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 		defer cancel()
 		if w.records[0] < 0 {
-			w.batch.Mutations[0] = w.topic.table.RowsSent(w.part.Partition, w.part.Records).WithOrigin(w.origin(0))
+			w.batch.Mutations[0] = w.sequences()
 		}
 		return w.server.o.Rows.Write(ctx, &w.batch)
 	}
@@ -140,13 +170,8 @@ func (w *rowWrite) commit(ctx context.Context) (int64, error) {
 	} else {
 		receipt, err = write()
 	}
-	if problem.Is(err, materializer.SentBefore) {
-		if first, ok := errors.AsType[*materializer.Refusal](err); ok {
-			return first.Version, nil
-		}
-	}
 	if err != nil || len(w.bad) > 0 {
-		return -1, err
+		return firstOffset(err)
 	}
 	applied := receipt.Applied
 	if w.records[0] < 0 {

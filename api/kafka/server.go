@@ -151,6 +151,7 @@ type Server struct {
 	topics           topicCache
 	groups           *coordinator
 	coordinating     coordinatorTerm
+	epochFloor       epochFloor
 	offsets          offsetWriter
 	stored           *groupStore
 	transactionLocks transactionLocks

@@ -148,7 +148,7 @@ func (g *Group) Heartbeat(h *Heartbeat, now time.Time) (Answer, error) {
 	}
 	if _, member := g.members[m.ID]; !member {
 		g.members[m.ID] = m
-		subscribed = true
+		g.epoch, subscribed = max(g.epoch, h.Floor), true
 	}
 	assignor := m.Assignor
 	if m.update(h) || subscribed {
@@ -220,7 +220,7 @@ func (g *Group) findStatic(m *Member, h *Heartbeat) (*Member, error) {
 // checkEpoch fences a member that follows another assignment than it should. It may have missed the
 // answer that told it of the newest.
 func (m *Member) checkEpoch(h *Heartbeat) error {
-	missed := h.Epoch == m.PreviousEpoch && h.Owned != nil && h.Owned.within(m.Assigned)
+	missed := m.Epoch != leftForNow && h.Epoch == m.PreviousEpoch && h.Owned != nil && h.Owned.within(m.Assigned)
 	if h.Epoch == joining || h.Epoch == m.Epoch || missed {
 		return nil
 	}
@@ -243,6 +243,7 @@ func (g *Group) leave(h *Heartbeat, now time.Time) (Answer, error) {
 		return Answer{Epoch: leaving}, nil
 	}
 	g.release(m, m.Revoking)
+	m.PreviousEpoch = max(m.PreviousEpoch, m.Epoch) // Restore must not go back behind it
 	m.Epoch, m.Revoking, m.seen = leftForNow, nil, now
 	g.note(m)
 	return Answer{Epoch: leavingForNow}, nil

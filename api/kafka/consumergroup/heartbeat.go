@@ -28,6 +28,9 @@ type Heartbeat struct {
 	Classic bool
 	Session time.Duration
 
+	// Floor is the highest epoch that a former member may have had. A new member gets a higher one.
+	Floor int32
+
 	RebalanceTimeout time.Duration // 0: as before
 	Topics           []string      // nil: as before
 	Regex            *string       // nil: as before
