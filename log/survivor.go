@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -95,7 +96,7 @@ func (s *Survivor) replay(dir string) (err error) {
 			err = fmt.Errorf("it cannot be read: %s", firstLine(fmt.Sprint(r)))
 		}
 	}()
-	db, err := s.openRaftLog(dir)
+	db, err := openRaftLog(dir, s.log.options.Identity, s.log.options.Logger)
 	if err != nil {
 		return err
 	}
@@ -118,10 +119,10 @@ func (s *Survivor) replay(dir string) (err error) {
 	return s.mark(Recovery{Replayed: true, Term: term})
 }
 
-func (s *Survivor) openRaftLog(dir string) (raftio.ILogDB, error) {
-	o := &s.log.options
-	bridgeRaftLog(o.Logger)
-	if err := adoptHost(dir, o.Identity.Target); err != nil {
+// openRaftLog opens the Raft log in dir without starting Raft. Damage may cause a panic.
+func openRaftLog(dir string, id Identity, logger *slog.Logger) (raftio.ILogDB, error) {
+	bridgeRaftLog(logger)
+	if err := adoptHost(dir, id.Target); err != nil {
 		return nil, err
 	}
 	if _, err := dropTornTails(dir); err != nil {
@@ -132,7 +133,7 @@ func (s *Survivor) openRaftLog(dir string) (raftio.ILogDB, error) {
 		return nil, fmt.Errorf("read host name: %w", err)
 	}
 	home := []string{filepath.Join(dir, host, deployment)}
-	c := hostConfig(raftOptions{dir: dir, identity: o.Identity, guard: &logGuard{dir: dir, fs: newRaftFS()}, events: noEvents{}})
+	c := hostConfig(raftOptions{dir: dir, identity: id, guard: &logGuard{dir: dir, fs: newRaftFS()}, events: noEvents{}})
 	return tan.Factory.Create(c, func(config.LogDBInfo) {}, home, home)
 }
 

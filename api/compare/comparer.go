@@ -85,11 +85,28 @@ func (c *Comparer) Compare(ctx context.Context) (wire.Comparison, error) {
 	}
 	r := &report{members: slices.Clone(members.List), listed: map[string]int{}, catalog: c.o.State.Catalog}
 	for group := range c.o.Log.Groups() {
-		if err := c.compareGroup(ctx, log.GroupID(group+1), r); err != nil {
+		if err := repeatUnconfirmed(ctx, func() error { return c.compareGroup(ctx, log.GroupID(group+1), r) }); err != nil {
 			return wire.Comparison{}, err
 		}
 	}
 	return r.finish(), nil
+}
+
+// markAttempts is how often the marker of a group is written before the comparison fails.
+const markAttempts = 3
+
+// repeatUnconfirmed calls compare again if its marker was not confirmed, as when the leader changes.
+func repeatUnconfirmed(ctx context.Context, compare func() error) (err error) {
+	for range markAttempts {
+		if err = compare(); !problem.Is(err, problem.Timeout) {
+			return err
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return problem.New(problem.Timeout, "the replicas were not compared, because the cluster did not confirm a position in time").
+		WithHint(`check with "kalam cluster status" that a majority is up, and try again`).Because(err)
 }
 
 func (c *Comparer) compareGroup(ctx context.Context, group log.GroupID, r *report) error {

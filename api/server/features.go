@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -111,23 +110,26 @@ func (p *peers) whileProbing(ctx context.Context, step func(context.Context) err
 }
 
 // awaitUpgradedPeer delays the start on a directory of a release without feature versions until
-// another node has been upgraded too. Alone the node could do nothing, and opening the log would
-// keep the older release out of the directory for good.
+// another node has been upgraded too, unless this one is the only voter. Without a majority it could
+// do nothing, and starting Raft would keep the older release out of the directory for good.
 func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *slog.Logger) error {
 	unversioned, err := log.IsUnversioned(c.Server.Data)
 	if err != nil || !unversioned || p.net == nil {
 		return err
 	}
 	defer p.notReady.Clear(versionsReason)
+	if err := p.loadAddresses(ctx, c, logger); err != nil { // such as during an interrupted installation
+		logger.Warn("the list of nodes cannot be read, so only cluster.peers are asked for their release", "error", err)
+	}
 	found := p.probe(ctx)
 	if !found.compatible && !found.refused {
-		if alone, err := p.wasAlone(ctx, c, logger); err != nil || alone {
+		if alone, err := log.IsSoleVoter(c.Server.Data, p.identity, logger); err != nil || alone {
 			return err
 		}
 	}
 	const reason = "waiting for a second node with this release; until then the previous release can still use the data directory"
 	if !found.compatible {
-		logger.Warn(reason)
+		logger.Warn(reason, "addresses", p.book.All())
 		p.notReady.Set("upgrade", reason)
 		defer p.notReady.Clear("upgrade")
 	}
@@ -140,21 +142,12 @@ func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *
 	return nil
 }
 
-// wasAlone reports whether the node had no peers at its last checkpoint. It adds the addresses of
-// its peers to the book, since the configuration need not have them.
-func (p *peers) wasAlone(ctx context.Context, c config.Config, logger *slog.Logger) (alone bool, err error) {
+// loadAddresses adds the addresses of the members at the last checkpoint to the book, since the
+// configuration need not list them.
+func (p *peers) loadAddresses(ctx context.Context, c config.Config, logger *slog.Logger) error {
 	core, err := openCore(ctx, c, &peers{identity: p.identity, absent: true}, clock.System{}, logger, nil)
 	if err != nil {
-		return false, fmt.Errorf("read the list of nodes: %w", err)
+		return err
 	}
-	defer func() { err = errors.Join(err, core.close()) }()
-	nodes, err := cluster.Nodes(core.materializer)
-	if err != nil {
-		return false, err
-	}
-	alone = len(nodes) > 0 || len(p.identity.Members) == 1
-	for _, n := range nodes {
-		alone = alone && (n.ID == p.identity.Node || n.Started == 0)
-	}
-	return alone, cluster.LoadAddresses(core.materializer, p.book)
+	return errors.Join(cluster.LoadAddresses(core.materializer, p.book), core.close())
 }

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/api/backup"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -20,6 +21,13 @@ func Restore(ctx context.Context, dir string, c config.Config, logger *slog.Logg
 	features, err := openFeatures(c)
 	if err != nil {
 		return backup.Restored{}, err
+	}
+	about, err := backup.Describe(dir)
+	if err != nil {
+		return backup.Restored{}, err
+	}
+	if has, limit := feature.Version(about.FeatureVersion), features.Range().Max; has > limit {
+		return backup.Restored{}, &feature.TooNewError{What: "the backup in " + dir, Has: has, Supported: limit}
 	}
 	node := log.NodeID(c.Cluster.NodeID)
 	return backup.Restore(ctx, dir, backup.Target{

@@ -34,7 +34,7 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	if c, err = withAbsoluteData(c); err != nil {
 		return v, err
 	}
-	core, err := openOffline(ctx, c, logger)
+	core, err := openOffline(ctx, c, logger, progress)
 	if err != nil {
 		return v, err
 	}
@@ -53,8 +53,9 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	return v, err
 }
 
-// openOffline opens the data directory of a node without connecting to its peers.
-func openOffline(ctx context.Context, c config.Config, logger *slog.Logger) (*core, error) {
+// openOffline opens the data directory of a node without connecting to its peers. Raft runs only on
+// a node that has none, and only if that does not keep an earlier release out of the directory.
+func openOffline(ctx context.Context, c config.Config, logger *slog.Logger, progress io.Writer) (*core, error) {
 	features, err := openFeatures(c)
 	if err != nil {
 		return nil, err
@@ -68,11 +69,17 @@ func openOffline(ctx context.Context, c config.Config, logger *slog.Logger) (*co
 	if err != nil {
 		return nil, fmt.Errorf("read whose data these are: %w", err)
 	}
-	others, err := hasOthers(ctx, c, id, logger)
+	unversioned, err := log.IsUnversioned(c.Server.Data)
 	if err != nil {
 		return nil, err
 	}
-	return openCore(ctx, c, &peers{identity: id, features: features, absent: others}, clock.System{}, logger, nil)
+	p := &peers{identity: id, features: features, absent: true}
+	if unversioned {
+		fmt.Fprintln(progress, "the data directory is of an earlier release: it is verified as of its last checkpoint, and not upgraded")
+	} else if p.absent, err = hasOthers(ctx, c, id, logger); err != nil {
+		return nil, err
+	}
+	return openCore(ctx, c, p, clock.System{}, logger, nil)
 }
 
 // hasOthers reports whether the node has peers. It reads the list of nodes in the state, as of the

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -25,7 +26,8 @@ would return. It also looks for damage in everything else that the state store h
 code is 1 if anything is damaged or differs.
 
 A node of a cluster is verified as of its last checkpoint. Later changes are only in its Raft
-log, and other nodes have to confirm them.
+log, and other nodes have to confirm them. The same holds for a directory of a release without
+feature versions, which that release can still use afterwards.
 
 With --url, the node at that address compares all replicas of its running cluster at one position:
 definitions, rights, rows, indexes and offsets. Writes go on meanwhile. The exit code is 1 if
@@ -91,10 +93,28 @@ func compareReplicas(cmd *cobra.Command) error {
 	if err := json.NewDecoder(reply.Body).Decode(&answer); err != nil {
 		return fmt.Errorf("the server answers %s: %w", reply.Status, err)
 	}
+	if reply.StatusCode == http.StatusBadRequest && isUnversioned(cmd.Context(), node) {
+		return errors.New("the server runs an earlier release that cannot compare replicas: upgrade all nodes first")
+	}
 	if reply.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s", strings.TrimSuffix(answer.Error.Message+": "+answer.Error.Hint, ": "))
 	}
 	return printComparison(cmd.OutOrStdout(), answer.Comparison)
+}
+
+// isUnversioned reports whether node is known to run a release without feature versions.
+func isUnversioned(ctx context.Context, node *remote) bool {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, node.URL+"/v1/cluster", http.NoBody)
+	if err != nil {
+		return false
+	}
+	reply, err := node.HTTP.Do(request)
+	if err != nil {
+		return false
+	}
+	defer reply.Body.Close()
+	var status wire.ClusterStatus
+	return reply.StatusCode == http.StatusOK && json.NewDecoder(reply.Body).Decode(&status) == nil && status.FeatureVersion == 0
 }
 
 func printComparison(out io.Writer, c wire.Comparison) error {

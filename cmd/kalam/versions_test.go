@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -131,6 +130,8 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Errorf("%s rows, want %s", got, want)
 	}
 
+	c.refusesRestoreAboveTheLimit()
+
 	c.kill(3)
 	limits[3] = 1
 	before := stampsOf(t, c.data(3))
@@ -150,6 +151,16 @@ func TestRollingUpgrade(t *testing.T) {
 	c.start(3)
 	c.runStep(3, steps[1])
 	c.verifyFails(1, "DIFFERS default.a, row (2): one value on nodes 1, 2; missing on node 3", ": 1 differences")
+}
+
+// refusesRestoreAboveTheLimit expects the refusal before anything is written.
+func (c *clusterRig) refusesRestoreAboveTheLimit() {
+	c.t.Helper()
+	out := c.runStep(2, page.Block{Text: `kalam backup after-upgrade
+		KALAM_CLUSTER_MAX_FEATURE_VERSION=1 kalam restore after-upgrade --data limited || test ! -e limited`})
+	if !strings.Contains(out, "the backup in after-upgrade has feature version") {
+		c.t.Errorf("the restore prints %s", out)
+	}
 }
 
 func (c *clusterRig) verifyFails(node int, want ...string) {
@@ -193,12 +204,10 @@ func TestUpgradeBesideAReleaseWithoutVersions(t *testing.T) {
 		}
 		return l
 	}
-	old := &httptest.Server{Listener: listen(), Config: &http.Server{Handler: http.NotFoundHandler()}}
-	old.Start()
+	old := serveAsOldRelease(t, address)
 	defer old.Close()
 	c := testConfig(unpack(t, "compressed-records"))
 	c.Server.HTTP, c.Cluster.Peers = freeAddress(t), []string{"1=" + freeAddress(t), "2=" + address}
-	before := stampsOf(t, c.Server.Data)
 
 	s := &served{t: t, url: "http://" + c.Server.HTTP, output: new(output)}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -211,9 +220,7 @@ func TestUpgradeBesideAReleaseWithoutVersions(t *testing.T) {
 	s.until("/ready names the old node", func() bool {
 		return strings.Contains(s.body(http.MethodGet, "/ready", ""), "can still use the data directory; "+refusal)
 	})
-	if !maps.Equal(before, stampsOf(t, c.Server.Data)) {
-		t.Error("the directory has changed")
-	}
+	wantUnversioned(t, c.Server.Data)
 
 	old.Close()
 	upgraded, err := peer.Open(peer.Options{Listener: listen(), Self: log.TargetOf(2), Book: peer.NewBook()})
