@@ -128,3 +128,64 @@ func TestSchemaRegistryAsOwner(t *testing.T) {
 		{"POST /subjects/mine/versions", referring, "No schema reference found"},
 	})
 }
+
+func TestSchemaRegistryAfterRenameAndDrop(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE TABLE a (secret INT PRIMARY KEY); CREATE TABLE b (secret INT PRIMARY KEY);
+		CREATE TABLE c (secret INT, id INT PRIMARY KEY); CREATE TABLE d (id INT PRIMARY KEY);
+		CREATE ROLE ann LOGIN; ALTER TABLE d OWNER TO ann`)
+	record := func(field string) string {
+		return schemaBody(`{"type":"record","name":"R","fields":[{"name":"` + field + `","type":"int"}]}`)
+	}
+	s.askRegistry(t, []registryStep{
+		{"POST /subjects/a-value/versions", record("secret"), `{"id":2}`},
+		{"GET /subjects/b-value/versions/1", "", `"id":3`},
+		{"POST /subjects/c-value/versions", record("id"), `{"id":5}`},
+		{"GET /subjects/d-value/versions/1", "", `"id":6`},
+	})
+	s.sql(`ALTER TABLE a RENAME TO a2; DROP TABLE b; DROP TABLE c; ALTER TABLE d RENAME TO c`)
+	caller, err := s.options.Materializer.Catalog().Rights().Caller("ann", identity.Login{}, 0)
+	must(t, err)
+	steps := []registryStep{
+		{"GET /schemas/ids/6", "", `"schema"`},
+		{"GET /subjects/default.d-value/versions", "", "[1]"},
+		{"GET /subjects/c-value/versions", "", "<[3]>"},
+		{"GET /subjects?subjectPrefix=default.a", "", "<[]>"},
+		{"GET /schemas?subjectPrefix=default.c-value", "", `<[{"subject":"default.c-value","version":3`},
+	}
+	for _, id := range []string{"1", "2", "3", "4", "5"} {
+		steps = append(steps, registryStep{"GET /schemas/ids/" + id, "", "40403"})
+	}
+	for _, name := range []string{"default.a-value", "default.b-value", "default.c-value"} {
+		referring := schemaBody(`"int"`, `"references":[{"name":"x","subject":"`+name+`","version":1}]`)
+		steps = append(steps,
+			registryStep{"GET /subjects/" + name + "/versions/1", "", `"error_code":404`},
+			registryStep{"DELETE /subjects/" + name + "/versions/1", "", `"error_code":404`},
+			registryStep{"DELETE /subjects/" + name, "", `"error_code":404`},
+			registryStep{"POST /subjects/mine/versions", referring, "No schema reference found"})
+	}
+	s.serveAs(t, caller).askRegistry(t, append(steps, []registryStep{
+		{"POST /subjects/default.a-value/versions", record("x"), "40401"},
+		{"POST /compatibility/subjects/default.a-value/versions?verbose=true", record("x"), "40401"},
+		{"PUT /mode/default.b-value", `{"mode":"READONLY"}`, "40401"},
+		{"POST /subjects/c-value/versions", record("id"), `{"id":5}`},
+		{"GET /schemas/ids/5", "", `"schema"`},
+		{"DELETE /subjects/default.d-value", "", "[1]"},
+	}...))
+	s.askRegistry(t, []registryStep{{"DELETE /subjects/default.b-value", "", "[1]"}})
+}
+
+func TestSchemaRegistryAfterImportOfHighestID(t *testing.T) {
+	t.Parallel()
+	newStack(t, RequestLimits{}).askRegistry(t, []registryStep{
+		{"POST /subjects/a/versions", schemaBody(`"int"`), `{"id":1}`},
+		{"DELETE /subjects/a", "", "[1]"},
+		{"DELETE /subjects/a?permanent=true", "", "[1]"},
+		{"PUT /mode/b", `{"mode":"IMPORT"}`, "IMPORT"},
+		{"POST /subjects/b/versions", schemaBody(`"long"`, `"id":2147483647`, `"version":2147483647`), "42202"},
+		{"POST /subjects/b/versions", schemaBody(`"long"`, `"id":2147483647`, `"version":1`), `{"id":2147483647}`},
+		{"POST /subjects/c/versions", schemaBody(`"float"`), `{"id":2}`},
+		{"POST /subjects/d/versions", schemaBody(`"double"`), `{"id":3}`},
+	})
+}

@@ -39,7 +39,7 @@ func (r *Registry) Check(c echo.Context) error {
 }
 
 func (r *Registry) faults(c echo.Context, d *definition) ([]string, error) {
-	s, p, err := r.seen(c)
+	s, p, err := r.seen(c, latest)
 	if err != nil {
 		return nil, err
 	}

@@ -119,13 +119,39 @@ func (p *picture) pinned(references []Reference) []Reference {
 	return references
 }
 
+// pinStored resolves the references to "latest" that earlier releases stored. The next change stores
+// the result.
+func (p *picture) pinStored() {
+	for _, e := range p.entries {
+		for i, ref := range e.references {
+			if ref.Version != latest {
+				continue
+			}
+			if v := p.latestAt(ref.Subject, e.created); v != nil {
+				e.references[i].Version, e.floating = v.number, true
+			}
+		}
+	}
+}
+
+// latestAt returns the version that was the latest at a time. If that one is deleted, it returns the
+// nearest one that is not, and if there is none, the newest deleted one or nil.
+func (p *picture) latestAt(subject string, at int64) (found *version) {
+	for _, v := range p.subjects[subject] {
+		if found == nil || found.deleted || !v.deleted && v.created <= at {
+			found = v
+		}
+	}
+	return found
+}
+
 // imports returns what the references name, with what that refers to before it.
 func (p *picture) imports(references []Reference) ([]schema.Import, error) {
 	var all []schema.Import
 	seen := map[string]bool{}
 	var add func([]Reference) error
 	add = func(references []Reference) error {
-		for _, ref := range p.pinned(references) {
+		for _, ref := range references {
 			if seen[ref.Name] {
 				continue
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -70,6 +71,11 @@ func (e *edit) deleteVersion(s subject, v *version, permanent bool, with []*vers
 	if err := e.mayWrite(s.name); err != nil {
 		return err
 	}
+	if table := v.guardOf(s); table != 0 && (s.topic == nil || table != s.topic.ID) {
+		if err := (access{e.caller, e.r.o.Materializer.Catalog(), e.picture}).require(identity.Own, table, s); err != nil {
+			return err
+		}
+	}
 	if s.table != nil && v.table == s.table.ID {
 		return refuse(codeNotPermitted, "Version %d of subject '%s' is the schema of the table %s", v.number, s.name, s.table.QualifiedName())
 	}
@@ -100,6 +106,7 @@ func (e *edit) forget(gone *version) {
 		return
 	}
 	empty := entry{id: gone.schema, kind: e.entries[gone.schema].kind, created: e.entries[gone.schema].created}
+	delete(e.entries, gone.schema)
 	row, err := empty.row()
 	if err != nil {
 		e.err = err
@@ -127,7 +134,7 @@ func (p *picture) referencesTo(v *version, deleted bool, ignored []*version) (id
 	refers := func(ref Reference) bool { return ref.Subject == v.subject && ref.Version == v.number }
 	counts := func(user *version) bool { return !slices.Contains(ignored, user) }
 	for id, e := range p.entries {
-		if slices.ContainsFunc(p.pinned(e.references), refers) && slices.ContainsFunc(p.versionsOf(id, deleted), counts) {
+		if slices.ContainsFunc(e.references, refers) && slices.ContainsFunc(p.versionsOf(id, deleted), counts) {
 			ids = append(ids, id)
 		}
 	}

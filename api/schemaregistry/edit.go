@@ -18,6 +18,7 @@ import (
 type edit struct {
 	*picture
 	r         *Registry
+	caller    identity.Caller
 	now       int64
 	mutations []materializer.Mutation
 	changed   bool  // there are no mutations, but the server's own settings are others
@@ -36,7 +37,7 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 		if err != nil {
 			return err
 		}
-		e := &edit{picture: p.clone(), r: r, now: clock.Micros(r.o.Clock)}
+		e := &edit{picture: p.clone(), r: r, caller: caller, now: clock.Micros(r.o.Clock)}
 		if err = edited(e); err != nil && !current {
 			p, err = r.catchUp(ctx) // the refusal may be due to a change that this node has not applied
 			continue
@@ -44,6 +45,7 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 		if err != nil || len(e.mutations) == 0 && !e.changed {
 			return err
 		}
+		e.storePinned()
 		e.takeTurn()
 		if e.err != nil {
 			return e.err
@@ -53,6 +55,21 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 			return err
 		}
 		p, err = r.catchUp(ctx)
+	}
+}
+
+// storePinned stores the references that pinStored has resolved, so that they never change again.
+func (e *edit) storePinned() {
+	for _, known := range e.entries {
+		if !known.floating {
+			continue
+		}
+		row, err := known.row()
+		if err != nil {
+			e.err = err
+			return
+		}
+		e.write(materializer.SystemSchemas, materializer.Upsert, row)
 	}
 }
 
@@ -100,10 +117,8 @@ func (e *edit) keep(wanted *entry) (*entry, error) {
 	switch {
 	case e.entries[n.id] != nil || e.retired[n.id]:
 		return nil, refuse(codeNotPermitted, "Overwrite new schema with id %d is not permitted.", n.id)
-	case n.id == 0 && e.last == math.MaxInt32:
-		return nil, refuse(codeNotPermitted, "No schema id is left: the highest one, %d, is in use", e.last)
 	case n.id == 0:
-		n.id = e.last + 1
+		n.id = e.nextID()
 	}
 	row, err := n.row()
 	if err != nil {
@@ -113,6 +128,19 @@ func (e *edit) keep(wanted *entry) (*entry, error) {
 	e.entries[n.id], e.last = &n, max(e.last, n.id)
 	e.equal[n.key] = append(slices.Clip(e.equal[n.key]), &n)
 	return &n, nil
+}
+
+// nextID returns the id after the highest one. If an import has taken the highest possible id, it
+// returns the lowest one that was never used.
+func (p *picture) nextID() int32 {
+	if p.last < math.MaxInt32 {
+		return p.last + 1
+	}
+	id := int32(1)
+	for p.entries[id] != nil || p.retired[id] {
+		id++
+	}
+	return id
 }
 
 // addVersion makes v a version of its subject.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -60,12 +59,7 @@ func (r *Registry) definition(c echo.Context) (*definition, error) {
 	if err := body(c, d); err != nil {
 		return nil, err
 	}
-	for _, ref := range d.References {
-		if s := subjectOf(r.o.Materializer.Catalog(), ref.Subject); s.topic != nil && !r.sees(c, s) {
-			return nil, noReference(ref)
-		}
-	}
-	return d, nil
+	return d, r.checkReferences(c, d.References)
 }
 
 // flag reads a query parameter that is true or false, in any letter case: Python writes True.
@@ -90,50 +84,29 @@ func (r *Registry) named(c echo.Context) subject {
 	return subjectOf(r.o.Materializer.Catalog(), name)
 }
 
-// allowed returns the subject in the path if the caller has one of the rights in a on it. Of what
-// the caller may not know, it says the same as of what does not exist.
-func (r *Registry) allowed(c echo.Context, a identity.Access) (subject, error) {
+// seen returns the subject in the path, with the versions of its table registered, and a picture
+// with those of its versions that the caller may know of. It catches up if the subject has no versions
+// or lacks the given one: they may have been registered through another node.
+func (r *Registry) seen(c echo.Context, number int32) (subject, *picture, error) {
 	s := r.named(c)
-	caller, _ := identity.FromContext(c.Request().Context())
-	if s.name == "" { // the key of the server's own settings
-		a = identity.Admin
-	}
-	if s.topic == nil {
-		return s, identity.Require(c.Request().Context(), a)
-	}
-	catalog := r.o.Materializer.Catalog()
-	if !catalog.Sees(caller, s.topic) {
-		return s, noSubject(s.name)
-	}
-	return s, catalog.Require(caller, a, s.topic)
-}
-
-// readers are the rights with which schemas are read: any on a table.
-const readers = identity.OnTables
-
-// sees reports whether the caller may know of a subject.
-func (r *Registry) sees(c echo.Context, s subject) bool {
-	caller, _ := identity.FromContext(c.Request().Context())
-	if s.topic == nil {
-		return caller.May(readers)
-	}
-	return r.o.Materializer.Catalog().Sees(caller, s.topic)
-}
-
-// seen returns the subject in the path, with the versions of its table registered.
-func (r *Registry) seen(c echo.Context) (subject, *picture, error) {
-	s := r.named(c)
-	if !r.sees(c, s) {
+	if s.topic != nil && !r.access(c, nil).seesTable(s.topic.ID) {
 		return s, nil, noSubject(s.name)
 	}
 	if err := r.makeVersions(c.Request().Context(), s); err != nil {
 		return s, nil, err
 	}
 	p, err := r.picture()
-	if err == nil && len(p.subjects[s.name]) == 0 {
+	if err == nil && (len(p.subjects[s.name]) == 0 || number != latest && p.version(s.name, number) == nil) {
 		p, err = r.catchUp(c.Request().Context())
 	}
-	return s, p, err
+	if err != nil {
+		return s, nil, err
+	}
+	a := r.access(c, p)
+	if !a.sees(s) {
+		return s, nil, noSubject(s.name)
+	}
+	return s, a.restricted(s), nil
 }
 
 // wanted returns a version of a subject by its number.
@@ -176,18 +149,17 @@ func numberOf(c echo.Context) (int32, error) {
 
 // subjects returns the names that the caller may know, in order.
 func (r *Registry) subjects(c echo.Context, p *picture) []string {
-	catalog := r.o.Materializer.Catalog()
+	a := r.access(c, p)
 	deleted, only := flag(c, "deleted"), flag(c, "deletedOnly") || flag(c, "deleted_only")
 	names := map[string]bool{}
 	for name, versions := range p.subjects {
 		active := slices.ContainsFunc(versions, func(v *version) bool { return !v.deleted })
-		if (active && !only || !active && (deleted || only)) && r.sees(c, subjectOf(catalog, name)) {
+		if (active && !only || !active && (deleted || only)) && a.sees(subjectOf(a.catalog, name)) {
 			names[name] = true
 		}
 	}
-	caller, _ := identity.FromContext(c.Request().Context())
-	for _, t := range catalog.Tables() {
-		if t.ID < materializer.FirstUserTable || only || !catalog.Sees(caller, t) {
+	for _, t := range a.catalog.Tables() {
+		if t.ID < materializer.FirstUserTable || only || !a.seesTable(t.ID) {
 			continue
 		}
 		for _, s := range subjectsOfTable(t) {

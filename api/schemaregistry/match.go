@@ -19,7 +19,7 @@ func digestOf(identity string, e *entry) string {
 // The stored digest is the key only for Protobuf: earlier releases computed the others differently.
 func (p *picture) index(earlier *picture) {
 	for _, e := range p.entries {
-		if earlier != nil && earlier.entries[e.id] != nil {
+		if earlier != nil && earlier.entries[e.id] != nil && !e.floating {
 			e.key = earlier.entries[e.id].key
 		} else if identity, ok := schema.IdentityOf(e.kind, e.text); ok {
 			e.key = digestOf(identity, e)
@@ -56,10 +56,16 @@ func (p *picture) lookup(s subject, d *definition, deleted bool) (*version, erro
 	}
 	c.entry.id = 0 // only an import chooses its id
 	v, err := p.match(s.name, c, deleted)
-	if err == nil && v == nil {
-		err = noSchema()
+	if err != nil || v != nil {
+		return v, err
 	}
-	return v, err
+	for _, v := range slices.Backward(p.subjects[s.name]) {
+		e := p.entries[v.schema]
+		if (deleted || !v.deleted) && e.text == c.schema.TextWithoutOptions() && c.mayBeEquivalent(e) {
+			return v, nil
+		}
+	}
+	return nil, noSchema()
 }
 
 // match returns the version of a subject that has a schema, or nil.
@@ -72,7 +78,7 @@ func (p *picture) match(subject string, c *candidate, deleted bool) (*version, e
 	var wanted string
 	for _, v := range slices.Backward(p.subjects[subject]) {
 		e := p.entries[v.schema]
-		if v.deleted && !deleted || !c.takes(e.id) || !p.mayBeEquivalent(c, e) {
+		if v.deleted && !deleted || !c.takes(e.id) || !c.mayBeEquivalent(e) {
 			continue
 		}
 		stored, err := p.compiled(e)
@@ -80,11 +86,11 @@ func (p *picture) match(subject string, c *candidate, deleted bool) (*version, e
 			continue // a schema that it refers to was permanently deleted
 		}
 		if wanted == "" {
-			if wanted, err = c.schema.Normalized(); err != nil {
+			if wanted, err = c.formOf(c.schema); err != nil {
 				return nil, err
 			}
 		}
-		if text, err := stored.Normalized(); err != nil {
+		if text, err := c.formOf(stored); err != nil {
 			return nil, err
 		} else if text == wanted {
 			return v, nil
@@ -93,20 +99,27 @@ func (p *picture) match(subject string, c *candidate, deleted bool) (*version, e
 	return nil, nil
 }
 
-// mayBeEquivalent reports whether an entry with another key matches if the normalized texts are equal.
-func (p *picture) mayBeEquivalent(c *candidate, e *entry) bool {
+// formOf returns the text by which the candidate is compared with a schema.
+func (c *candidate) formOf(s *schema.Schema) (string, error) {
+	if s.Type == schema.Protobuf && !c.normalize {
+		return s.Identity, nil
+	}
+	return s.Normalized()
+}
+
+// mayBeEquivalent reports whether an entry with another key matches if their forms are equal.
+func (c *candidate) mayBeEquivalent(e *entry) bool {
 	if e.kind != c.entry.kind || !slices.Equal(e.contract, c.entry.contract) {
 		return false
 	}
 	if e.kind == schema.Avro && len(c.entry.references) == 0 {
 		return len(e.references) > 0 // the client may have inlined them
 	}
-	references := p.pinned(e.references)
 	if c.normalize {
-		return slices.Equal(sortedReferences(references), c.entry.references)
+		return slices.Equal(sortedReferences(e.references), c.entry.references)
 	}
-	// Earlier releases stored the version "latest" unresolved.
-	return !slices.Equal(references, e.references) && slices.Equal(references, c.entry.references)
+	// An earlier release may have computed the digest of a Protobuf schema differently.
+	return e.kind == schema.Protobuf && slices.Equal(e.references, c.entry.references)
 }
 
 func sortedReferences(references []Reference) []Reference {

@@ -92,3 +92,60 @@ func TestSettingsOfEarlierReleases(t *testing.T) {
 		r.add("s", record("a")) // rewrites the row
 	}
 }
+
+func TestStoredReferenceToLatest(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.add("c", record("a"))
+	r.store("u", entry{kind: schema.Avro, text: `"r"`, references: []Reference{{Name: "r", Subject: "c", Version: latest}}})
+	r.add("c", record("b"))
+	r.restart()
+	row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, 2), 2, 2))
+	if err != nil || string(row) != `{"a":1}` {
+		t.Errorf("decoded %s, %v", row, err)
+	}
+	_, err = r.deleteOne(t.Context(), subject{name: "c"}, 1, false)
+	r.refuses(codeReferenced, err)
+	p, err := r.picture()
+	r.must(err)
+	if e := p.entries[2]; e.floating || e.references[0].Version != 1 {
+		t.Errorf("stored: %+v", e)
+	}
+}
+
+// TestProtobufOfEarlierReleases finds schemas whose identity has changed.
+func TestProtobufOfEarlierReleases(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	const nested = `syntax = "proto3"; message A { map<string, string> m = 1; message X {} }`
+	r.store("nested", entry{kind: schema.Protobuf, text: nested})
+	if number, id := r.add("nested", &definition{Schema: nested, SchemaType: "PROTOBUF"}); number != 1 || id != 1 {
+		t.Errorf("version %d, id %d", number, id)
+	}
+	const plain = "syntax = \"proto3\";\nimport \"confluent/meta.proto\";\nmessage A {\n  int32 a = 1;\n}\n"
+	r.store("options", entry{kind: schema.Protobuf, text: plain})
+	s, err := schema.Parse(schema.Protobuf, strings.Replace(plain, "= 1", `= 1 [(confluent.field_meta).doc = "d"]`, 1), nil)
+	r.must(err)
+	serialized, err := s.Serialized()
+	r.must(err)
+	p, err := r.picture()
+	r.must(err)
+	_, err = p.lookup(subject{name: "options"}, &definition{Schema: serialized, SchemaType: "PROTOBUF"}, false)
+	r.must(err)
+}
+
+func TestLenientAvro(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	const text = `{"type":"record","name":"Maß","namespace":null,"fields":[
+		{"name":"größe","type":{"type":"bytes","logicalType":"decimal"}}]}`
+	r.add("s", &definition{Schema: text})
+	r.add("s", &definition{Schema: strings.Replace(text, `"type"`, `"doc":"d","type"`, 1)})
+	r.add("u", &definition{Schema: `"Maß"`, References: []Reference{{Name: "Maß", Subject: "s", Version: 1}}})
+	for id := range int32(3) {
+		row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, id+1), 2, 1))
+		if err != nil || string(row) != `{"größe":"AQ=="}` {
+			t.Errorf("id %d: %s, %v", id+1, row, err)
+		}
+	}
+}

@@ -32,6 +32,7 @@ type entry struct {
 	digest     string          // of all of this, as computed at registration; the source of the GUID
 	key        string          // the digest as this release computes it; not stored
 	created    int64
+	floating   bool // the stored references have the version "latest"; see pinStored
 }
 
 // version is a row of system.schema_versions.
@@ -41,6 +42,7 @@ type version struct {
 	schema  int32
 	table   log.TableID // that it was made of; 0 if a client registered it
 	columns uint32      // the version of the table's columns
+	owner   log.TableID // the table that had the subject at registration, or 0; not stored
 	deleted bool
 	created int64
 }
@@ -129,7 +131,9 @@ func (r *Registry) readPicture() (*picture, error) {
 	}
 	for _, versions := range p.subjects {
 		slices.SortFunc(versions, func(a, b *version) int { return cmp.Compare(a.number, b.number) })
+		assignOwners(versions)
 	}
+	p.pinStored()
 	p.index(r.newest.Load())
 	return p, nil
 }

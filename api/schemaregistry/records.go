@@ -29,14 +29,15 @@ type recordPart struct {
 type writerKey struct {
 	table    log.TableID
 	name     string // the schemas have it
-	revision uint32 // of the columns
+	columns  uint32 // their version
+	revision uint64 // of the table, whose versions can be deleted while it has another name
 	as       schema.Type
 }
 
 // Writer returns what writes the records of a table's newest columns. If their schemas have no ids
 // yet they get them, which is a write.
 func (r *Registry) Writer(ctx context.Context, t *materializer.Table, as schema.Type) (*RecordWriter, error) {
-	key := writerKey{t.ID, t.QualifiedName(), t.Schema().Version, as}
+	key := writerKey{t.ID, t.QualifiedName(), t.Schema().Version, t.Revision, as}
 	if w, ok := r.writers.Get(key); ok {
 		return w, nil
 	}

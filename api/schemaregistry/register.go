@@ -13,6 +13,9 @@ import (
 // latest stands for the newest version.
 const latest = -1
 
+// maxImportedVersion leaves numbers for the versions that follow an imported one.
+const maxImportedVersion = 1_000_000_000
+
 // register makes a schema a version of a subject, unless it is one, and returns that version.
 func (r *Registry) register(ctx context.Context, s subject, d *definition) (v *version, kept *entry, err error) {
 	err = r.change(ctx, func(e *edit) error {
@@ -20,7 +23,7 @@ func (r *Registry) register(ctx context.Context, s subject, d *definition) (v *v
 		if err != nil {
 			return err
 		}
-		if v, err = e.match(s.name, c, false); err != nil {
+		if v, err = e.sinceOwned(s).match(s.name, c, false); err != nil {
 			return err
 		}
 		if imported := e.version(s.name, d.Version); v != nil && imported != nil && imported.schema == v.schema && !imported.deleted {
@@ -51,12 +54,24 @@ func (r *Registry) register(ctx context.Context, s subject, d *definition) (v *v
 	return v, kept, err
 }
 
+// sinceOwned returns the picture without the versions that s has from earlier tables of the same
+// name. The users of the present table may not be able to read those, so they are registered again.
+func (p *picture) sinceOwned(s subject) *picture {
+	if s.table == nil || p.lastOwner(s.name) != s.table.ID {
+		return p
+	}
+	return p.without(s, func(v *version) bool { return v.guardOf(s) != s.table.ID })
+}
+
 // mayFollow returns the refusal of a new version, nil if it may be registered.
 func (p *picture) mayFollow(s subject, next *schema.Schema, d *definition) error {
 	if err := p.mayWrite(s.name); err != nil {
 		return err
 	}
 	if p.modeOf(s.name) == Import {
+		if d.Version > maxImportedVersion {
+			return refuse(codeInvalidVersion, "An imported version is at most %d, not %d", maxImportedVersion, d.Version)
+		}
 		return nil
 	}
 	if d.ID > 0 {

@@ -37,7 +37,9 @@ func (r *Registry) Schemas(c echo.Context) error {
 		return err
 	}
 	var list []described
+	a := r.access(c, p)
 	for _, s := range all {
+		p := a.restricted(s)
 		versions := p.active(s.name)
 		if flag(c, "deleted") {
 			versions = p.subjects[s.name]
@@ -82,8 +84,8 @@ func (r *Registry) entry(c echo.Context, find func(*picture) *entry) (*picture, 
 
 // subjectsWith returns the versions with a schema that the caller may know.
 func (r *Registry) subjectsWith(c echo.Context, p *picture, e *entry, deleted bool) []*version {
-	catalog := r.o.Materializer.Catalog()
-	return slices.DeleteFunc(p.versionsOf(e.id, deleted), func(v *version) bool { return !r.sees(c, subjectOf(catalog, v.subject)) })
+	a := r.access(c, p)
+	return slices.DeleteFunc(p.versionsOf(e.id, deleted), func(v *version) bool { return !a.seesVersion(v) })
 }
 
 // ByID shows the schema with an id.

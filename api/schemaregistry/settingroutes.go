@@ -23,7 +23,11 @@ func (r *Registry) shown(c echo.Context) (string, error) {
 		return "", nil
 	}
 	s := r.named(c)
-	if !r.sees(c, s) {
+	p, err := r.picture()
+	if err != nil {
+		return "", err
+	}
+	if !r.access(c, p).sees(s) {
 		return "", noSubject(s.name)
 	}
 	return s.name, nil

@@ -21,7 +21,7 @@ func (r *Registry) Subjects(c echo.Context) error {
 
 // Versions lists the numbers of a subject's versions.
 func (r *Registry) Versions(c echo.Context) error {
-	s, p, err := r.seen(c)
+	s, p, err := r.seen(c, latest)
 	if err != nil {
 		return err
 	}
@@ -43,14 +43,9 @@ func (r *Registry) version(c echo.Context) (subject, *picture, *version, error) 
 	if err != nil {
 		return subject{}, nil, nil, err
 	}
-	s, p, err := r.seen(c)
+	s, p, err := r.seen(c, number)
 	if err != nil {
 		return s, nil, nil, err
-	}
-	if number != latest && p.version(s.name, number) == nil { // it may have been registered through another node
-		if p, err = r.catchUp(c.Request().Context()); err != nil {
-			return s, nil, nil, err
-		}
 	}
 	v, err := p.wanted(s, number, flag(c, "deleted"))
 	return s, p, v, err
@@ -124,7 +119,7 @@ func (r *Registry) Lookup(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	s, p, err := r.seen(c)
+	s, p, err := r.seen(c, latest)
 	if err != nil {
 		return err
 	}

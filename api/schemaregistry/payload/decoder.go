@@ -21,7 +21,7 @@ func NewDecoder(s *schema.Schema) (*Decoder, error) {
 	case schema.Avro:
 		return newAvroDecoder(s.Avro())
 	case schema.Protobuf:
-		return newProtobufDecoder(s.Protobuf()), nil
+		return newProtobufDecoder(s), nil
 	case schema.JSON:
 		return &Decoder{title: "JSON", read: readJSON}, nil
 	}

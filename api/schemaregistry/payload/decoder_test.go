@@ -116,7 +116,7 @@ func TestProtobuf(t *testing.T) {
 	t.Parallel()
 	s, d := parse(t, schema.Protobuf, protobufSchema)
 	write := func(indexes []int, text string) []byte {
-		m := dynamicpb.NewMessage(schema.Message(s.Protobuf(), indexes))
+		m := dynamicpb.NewMessage(s.Message(indexes))
 		if err := prototext.Unmarshal([]byte(text), m); err != nil {
 			t.Fatal(err)
 		}
@@ -130,6 +130,8 @@ func TestProtobuf(t *testing.T) {
 	check(t, d, append([]byte{2, 2}, write([]int{1}, ``)...), `{`+zeros)
 	// the entries of maps are messages too, and Line comes after those of counts
 	check(t, d, append([]byte{4, 2, 2}, write([]int{1, 1}, `n: 7`)...), `{"n":7}`)
+	// a client that counts only declared messages
+	check(t, d, append([]byte{4, 2, 0}, write([]int{1, 0}, `n: 7`)...), `{"n":7}`)
 	check(t, d, []byte{0}, `{}`)
 	order := write([]int{1}, `id: -1 name: "\"x\"" numbers: [1, -2] tags: ["a", "b"] counts {key: "k" value: 3} at {seconds: 1 nanos: 5000} day {year: 2026 month: 2 day: 3}
 		paid: false number: 5 parent {text: "in"} state: PAID limit {value: 9} any {struct_value {fields {key: "a" value {bool_value: true}}}} raw: "\x01"

@@ -37,7 +37,8 @@ type messageField struct {
 // valueReader appends a message, of which it gets the bytes.
 type valueReader func(dst, message []byte) ([]byte, error)
 
-func newProtobufDecoder(file protoreflect.FileDescriptor) *Decoder {
+func newProtobufDecoder(s *schema.Schema) *Decoder {
+	file := s.Protobuf()
 	types := protobufCompiler{}
 	for i := range file.Messages().Len() {
 		types.compile(file.Messages().Get(i))
@@ -47,7 +48,7 @@ func newProtobufDecoder(file protoreflect.FileDescriptor) *Decoder {
 		if err != nil {
 			return dst, err
 		}
-		of := schema.Message(file, indexes)
+		of := s.Message(indexes)
 		if of == nil {
 			return dst, fmt.Errorf("the file has no message %v", indexes)
 		}

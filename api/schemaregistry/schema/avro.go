@@ -10,12 +10,12 @@ import (
 func (s *Schema) parseAvro(imports []Import) error {
 	var names avro.SchemaCache
 	for _, i := range imports {
-		if _, err := names.Parse(i.Text); err != nil {
+		if _, err := parseLeniently(&names, i.Text); err != nil {
 			return fmt.Errorf("%s, which it refers to: %w", i.Name, err)
 		}
 	}
 	var err error
-	if s.avro, err = names.Parse(s.Text); err != nil {
+	if s.avro, err = parseLeniently(&names, s.Text); err != nil {
 		return err
 	}
 	s.Text = compact(s.Text)

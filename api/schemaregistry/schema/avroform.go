@@ -133,11 +133,22 @@ func (f *avroForm) field(field any, namespace string) any {
 	}
 	out := maps.Clone(node)
 	out["type"] = f.of(node["type"], namespace)
+	if n, ok := out["default"].(json.Number); ok && isFloating(out["type"]) {
+		out["default"] = canonicalNumber(n)
+	}
 	annotate(out, node, "")
 	if out["order"] == "ascending" {
 		delete(out, "order")
 	}
 	return out
+}
+
+// isFloating reports whether a canonical type is a floating-point type, or a union that begins with one.
+func isFloating(form any) bool {
+	if branches, ok := form.([]any); ok && len(branches) > 0 {
+		form = branches[0]
+	}
+	return form == "float" || form == "double"
 }
 
 // annotate sets the documentation and the aliases, which are a set, unless they are null or absent.
@@ -169,6 +180,6 @@ func (f *avroForm) text(schema string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	out, err := json.Marshal(f.of(node, ""))
+	out, err := json.Marshal(f.of(replaceNumbers(node, canonicalAvroNumber), ""))
 	return string(out), err
 }

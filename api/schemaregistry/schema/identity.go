@@ -30,16 +30,23 @@ func (s *Schema) Normalized() (string, error) {
 	case Avro:
 		return s.inlinedAvro()
 	case Protobuf:
-		return (&printer{sorted: true}).file(s.proto), nil
+		return s.sortedText() + s.order.signature(s.proto), nil
 	case JSON:
 	}
 	return s.Identity, nil
 }
 
-// Sorted returns a Protobuf schema whose Text is the normalized one.
+// Sorted returns a Protobuf schema whose Text is the normalized one, or s if sorting its map fields
+// would change the indexes of messages.
 func (s *Schema) Sorted() (*Schema, error) {
-	return Parse(Protobuf, (&printer{sorted: true}).file(s.proto), s.imports)
+	sorted, err := Parse(Protobuf, s.sortedText(), s.imports)
+	if err == nil && sorted.order.signature(sorted.proto) != s.order.signature(s.proto) {
+		return s, nil
+	}
+	return sorted, err
 }
+
+func (s *Schema) sortedText() string { return (&printer{sorted: true, order: s.order}).file(s.proto) }
 
 // compact removes the white space of valid JSON.
 func compact(text string) string {
@@ -56,11 +63,11 @@ func sortedJSON(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	out, err := json.Marshal(v)
+	out, err := json.Marshal(canonicalNumbers(v))
 	return string(out), err
 }
 
-// decodeJSON decodes text into maps and slices, with canonical numbers.
+// decodeJSON decodes text into maps and slices. Numbers keep their spelling.
 func decodeJSON(text string) (any, error) {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
@@ -68,24 +75,36 @@ func decodeJSON(text string) (any, error) {
 	if err := d.Decode(&v); err != nil {
 		return nil, fmt.Errorf("decode schema: %w", err)
 	}
-	return canonicalNumbers(v), nil
+	return v, nil
 }
 
 // canonicalNumbers gives equal numbers such as 1, 1.0 and 1e0 one spelling, in place.
-func canonicalNumbers(v any) any {
+func canonicalNumbers(v any) any { return replaceNumbers(v, canonicalNumber) }
+
+func replaceNumbers(v any, replace func(json.Number) json.Number) any {
 	switch v := v.(type) {
 	case map[string]any:
 		for name, member := range v {
-			v[name] = canonicalNumbers(member)
+			v[name] = replaceNumbers(member, replace)
 		}
 	case []any:
 		for i, item := range v {
-			v[i] = canonicalNumbers(item)
+			v[i] = replaceNumbers(item, replace)
 		}
 	case json.Number:
-		return canonicalNumber(v)
+		return replace(v)
 	}
 	return v
+}
+
+// canonicalAvroNumber is canonicalNumber, but keeps 1.0 apart from 1: most Avro parsers refuse it
+// where they expect an integer.
+func canonicalAvroNumber(n json.Number) json.Number {
+	canonical := canonicalNumber(n)
+	if strings.ContainsAny(string(n), ".eE") && !strings.ContainsAny(string(canonical), ".eE") {
+		return canonical + ".0"
+	}
+	return canonical
 }
 
 // canonicalNumber leaves negative zero unchanged, and numbers whose decimal form would be long.

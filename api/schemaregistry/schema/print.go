@@ -13,15 +13,20 @@ import (
 )
 
 // printer writes the descriptor of a .proto file as its text. The same descriptor always has the
-// same text.
+// same text. Stored texts are recognized by this layout (see FORMAT.md), so it must not change.
 type printer struct {
 	strings.Builder
 	depth  int
 	sorted bool // write imports by path, and fields and enum values by number
+	order  messageOrder
+	bare   bool     // write reserved names without quotes
+	scopes []string // the parts of the package after the first, which hide top-level names
 }
 
 // printFile returns the text of a file.
-func printFile(f protoreflect.FileDescriptor) string { return new(printer).file(f) }
+func printFile(f protoreflect.FileDescriptor, order messageOrder) string {
+	return (&printer{order: order}).file(f)
+}
 
 // listed returns the elements of a list of descriptors, sorted by key if the printer sorts.
 func listed[T any, K cmp.Ordered](p *printer, n int, get func(int) T, key func(T) K) []T {
@@ -41,12 +46,14 @@ func (p *printer) fields(all protoreflect.FieldDescriptors) []protoreflect.Field
 
 func (p *printer) file(f protoreflect.FileDescriptor) string {
 	if f.Syntax() == protoreflect.Editions {
+		p.bare = true
 		edition := protodesc.ToFileDescriptorProto(f).GetEdition()
 		p.line("edition = %q;", strings.TrimPrefix(edition.String(), "EDITION_"))
 	} else {
 		p.line("syntax = %q;", f.Syntax())
 	}
 	if f.Package() != "" {
+		p.scopes = strings.Split(string(f.Package()), ".")[1:]
 		p.line("package %s;", f.Package())
 	}
 	for _, i := range listed(p, f.Imports().Len(), f.Imports().Get, protoreflect.FileImport.Path) {
@@ -58,7 +65,9 @@ func (p *printer) file(f protoreflect.FileDescriptor) string {
 	}
 	p.options(f.Options())
 	p.enums(f.Enums())
-	p.messages(f.Messages())
+	for i := range f.Messages().Len() {
+		p.messages(f.Messages().Get(i))
+	}
 	p.extensions(f.Extensions())
 	p.services(f.Services())
 	return p.String()
@@ -82,17 +91,28 @@ func (p *printer) block(head string, lines func()) {
 }
 
 func (p *printer) options(o protoreflect.ProtoMessage) {
-	for _, text := range optionsOf(o) {
+	for _, text := range p.optionsOf(o) {
 		p.line("option %s;", text)
 	}
 }
 
-func (p *printer) messages(all protoreflect.MessageDescriptors) {
-	for i := range all.Len() {
-		if m := all.Get(i); !m.IsMapEntry() && !isGroup(m) {
+func (p *printer) messages(all ...protoreflect.MessageDescriptor) {
+	for _, m := range all {
+		if !isGenerated(m) {
 			p.block("message "+string(m.Name()), func() { p.message(m) })
 		}
 	}
+}
+
+// messagesBefore writes those of the nested messages that precede the one that f declares, if it is
+// a map or a group, and returns the rest. This keeps the indexes of the messages.
+func (p *printer) messagesBefore(f protoreflect.FieldDescriptor, nested []protoreflect.MessageDescriptor) []protoreflect.MessageDescriptor {
+	if !f.IsMap() && f.Kind() != protoreflect.GroupKind || !isGenerated(f.Message()) {
+		return nested
+	}
+	n := max(0, slices.Index(nested, f.Message()))
+	p.messages(nested[:n]...)
+	return nested[n:]
 }
 
 // isGroup reports whether a message is declared with the field that has it.
@@ -131,13 +151,18 @@ func (p *printer) message(m protoreflect.MessageDescriptor) {
 		p.line("extensions %s;", strings.Join(ranges, ", "))
 	}
 	written := map[protoreflect.OneofDescriptor]bool{}
+	nested := p.order.in(m)
 	for _, f := range p.fields(m.Fields()) {
 		one := f.ContainingOneof()
 		switch {
 		case one == nil || one.IsSynthetic():
+			nested = p.messagesBefore(f, nested)
 			p.field(f)
 		case !written[one]:
 			written[one] = true
+			for _, member := range p.fields(one.Fields()) {
+				nested = p.messagesBefore(member, nested)
+			}
 			p.block("oneof "+string(one.Name()), func() {
 				p.options(one.Options())
 				for _, member := range p.fields(one.Fields()) {
@@ -147,13 +172,13 @@ func (p *printer) message(m protoreflect.MessageDescriptor) {
 		}
 	}
 	p.enums(m.Enums())
-	p.messages(m.Messages())
+	p.messages(nested...)
 	p.extensions(m.Extensions())
 }
 
 func (p *printer) field(f protoreflect.FieldDescriptor) {
 	options := ""
-	if all := fieldOptions(f); len(all) > 0 {
+	if all := p.fieldOptions(f); len(all) > 0 {
 		options = " [" + strings.Join(all, ", ") + "]"
 	}
 	if f.Kind() == protoreflect.GroupKind && f.ParentFile().Syntax() == protoreflect.Proto2 {
@@ -190,7 +215,7 @@ func typeOf(f protoreflect.FieldDescriptor) string {
 	return f.Kind().String()
 }
 
-func fieldOptions(f protoreflect.FieldDescriptor) []string {
+func (p *printer) fieldOptions(f protoreflect.FieldDescriptor) []string {
 	var all []string
 	if f.HasDefault() {
 		if f.Kind() == protoreflect.EnumKind {
@@ -202,7 +227,7 @@ func fieldOptions(f protoreflect.FieldDescriptor) []string {
 	if name := f.JSONName(); !f.IsExtension() && name != "" && name != jsonName(string(f.Name())) {
 		all = append(all, "json_name = "+strconv.Quote(name))
 	}
-	return append(all, optionsOf(f.Options())...)
+	return append(all, p.optionsOf(f.Options())...)
 }
 
 // jsonName is the name in JSON that a field has by itself.
@@ -231,7 +256,7 @@ func (p *printer) enums(all protoreflect.EnumDescriptors) {
 			p.reserved(e.ReservedNames(), enumRangesOf(e.ReservedRanges()))
 			for _, v := range listed(p, e.Values().Len(), e.Values().Get, enumOrder) {
 				options := ""
-				if all := optionsOf(v.Options()); len(all) > 0 {
+				if all := p.optionsOf(v.Options()); len(all) > 0 {
 					options = " [" + strings.Join(all, ", ") + "]"
 				}
 				p.line("%s = %d%s;", v.Name(), v.Number(), options)
@@ -253,7 +278,11 @@ func (p *printer) reserved(names protoreflect.Names, ranges []string) {
 		p.line("reserved %s;", strings.Join(ranges, ", "))
 	}
 	for i := range names.Len() {
-		p.line("reserved %q;", names.Get(i))
+		if p.bare {
+			p.line("reserved %s;", names.Get(i))
+		} else {
+			p.line("reserved %q;", names.Get(i))
+		}
 	}
 }
 

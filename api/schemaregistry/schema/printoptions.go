@@ -11,7 +11,7 @@ import (
 )
 
 // optionsOf returns what is set in an options message, as "name = value".
-func optionsOf(o protoreflect.ProtoMessage) []string {
+func (p *printer) optionsOf(o protoreflect.ProtoMessage) []string {
 	var all []string
 	for _, set := range fieldsOf(o.ProtoReflect()) {
 		if !set.field.IsExtension() && (set.field.Name() == "map_entry" || set.field.Name() == "uninterpreted_option") {
@@ -19,7 +19,11 @@ func optionsOf(o protoreflect.ProtoMessage) []string {
 		}
 		name := string(set.field.Name())
 		if set.field.IsExtension() {
-			name = "(" + string(set.field.FullName()) + ")"
+			name = string(set.field.FullName())
+			if first, _, _ := strings.Cut(name, "."); slices.Contains(p.scopes, first) {
+				name = "." + name
+			}
+			name = "(" + name + ")"
 		}
 		if !set.field.IsList() {
 			all = append(all, name+" = "+literal(set.field, set.value))

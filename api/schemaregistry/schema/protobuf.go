@@ -4,12 +4,14 @@ import (
 	"context"
 	"embed"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"path"
 	"strings"
 
 	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/linker"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -29,46 +31,88 @@ const rootFile = "schema.proto"
 // parseProtobuf takes the text of a .proto file, or its serialized descriptor in base64, as clients
 // send it who have no text.
 func (s *Schema) parseProtobuf(imports []Import) error {
-	if text, ok := unserialize(s.Text); ok {
-		s.Text = text
+	if described := unserialize(s.Text, new(protoregistry.Types)); described != nil {
+		return s.parseDescriptor(described, imports)
 	}
+	_, err := s.compile(imports)
+	return err
+}
+
+// parseDescriptor replaces the serialized descriptor in s.Text with its text.
+func (s *Schema) parseDescriptor(described protoreflect.FileDescriptor, imports []Import) error {
+	serialized := s.Text
+	s.Text = printFile(described, nil)
+	file, err := s.compile(imports)
+	if err != nil {
+		return err
+	}
+	// Custom options can be read only now that their declarations are known. They are left out if
+	// their text does not compile.
+	if described := unserialize(serialized, linker.ResolverFromFile(file)); described != nil {
+		if full := (Schema{Text: printFile(described, nil)}); full.Text != s.Text {
+			if _, err := full.compile(imports); err == nil {
+				s.plain, s.proto = s.Text, full.proto
+			}
+		}
+	}
+	s.Text, s.order = printFile(s.proto, nil), nil
+	s.Identity = s.Text + s.order.signature(s.proto)
+	if s.order.signature(s.proto) != s.order.signature(described) {
+		return errors.New("no .proto file has the order of the descriptor's nested messages: declare them before the fields")
+	}
+	return nil
+}
+
+// compile compiles s.Text.
+func (s *Schema) compile(imports []Import) (linker.File, error) {
+	text, explicit := foldMapEntries(s.Text)
 	c := protocompile.Compiler{MaxParallelism: 1, Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(
 		func(name string) (protocompile.SearchResult, error) {
 			if name == rootFile {
-				return protocompile.SearchResult{Source: strings.NewReader(s.Text)}, nil
+				return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
 			}
 			return findImport(name, imports)
 		}))}
 	files, err := c.Compile(context.Background(), rootFile)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s.proto = files[0]
-	s.Identity = printFile(s.proto)
-	return nil
+	s.proto, s.order = files[0], nil
+	printed := printFile(s.proto, nil)
+	if printed != s.Text { // otherwise the text was made from a descriptor, and has its order
+		s.order = declaredOrder(s.proto, explicit)
+		printed = printFile(s.proto, s.order)
+	}
+	s.Identity = printed + s.order.signature(s.proto)
+	return files[0], nil
 }
 
-// unserialize returns the text of a serialized descriptor. What it imports need not be known.
-func unserialize(serialized string) (text string, ok bool) {
+// unserialize reads a descriptor in base64, or returns nil. What it imports need not be known.
+func unserialize(serialized string, options protoregistry.ExtensionTypeResolver) protoreflect.FileDescriptor {
 	raw, err := base64.StdEncoding.DecodeString(strings.TrimSpace(serialized))
 	if err != nil || len(raw) == 0 {
-		return "", false
+		return nil
 	}
 	var file descriptorpb.FileDescriptorProto
-	if proto.Unmarshal(raw, &file) != nil {
-		return "", false
+	if (proto.UnmarshalOptions{Resolver: options}).Unmarshal(raw, &file) != nil {
+		return nil
 	}
 	described, err := protodesc.FileOptions{AllowUnresolvable: true}.New(&file, new(protoregistry.Files))
 	if err != nil {
-		return "", false
+		return nil
 	}
-	return printFile(described), true
+	return described
 }
+
+// TextWithoutOptions returns the text that earlier releases stored for a descriptor with custom
+// options, and "" for other schemas.
+func (s *Schema) TextWithoutOptions() string { return s.plain }
 
 func findImport(name string, imports []Import) (protocompile.SearchResult, error) {
 	for _, i := range imports {
 		if i.Name == name {
-			return protocompile.SearchResult{Source: strings.NewReader(i.Text)}, nil
+			text, _ := foldMapEntries(i.Text)
+			return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
 		}
 	}
 	f, err := known.Open(path.Join("known", path.Clean("/"+name)))
@@ -83,23 +127,13 @@ func findImport(name string, imports []Import) (protocompile.SearchResult, error
 // Serialized returns the descriptor of a Protobuf schema in base64, for clients that cannot read its
 // text.
 func (s *Schema) Serialized() (string, error) {
-	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(protodesc.ToFileDescriptorProto(s.proto))
+	file := protodesc.ToFileDescriptorProto(s.proto)
+	for i, m := range file.GetMessageType() {
+		s.order.arrange(s.proto.Messages().Get(i), m)
+	}
+	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(file)
 	if err != nil {
 		return "", fmt.Errorf("encode descriptor: %w", err)
 	}
 	return base64.StdEncoding.EncodeToString(raw), nil
-}
-
-// Message returns the message of a file that the indexes lead to, each of them below the one before.
-func Message(file protoreflect.FileDescriptor, indexes []int) protoreflect.MessageDescriptor {
-	var found protoreflect.MessageDescriptor
-	in := file.Messages()
-	for _, i := range indexes {
-		if i < 0 || i >= in.Len() {
-			return nil
-		}
-		found = in.Get(i)
-		in = found.Messages()
-	}
-	return found
 }

@@ -54,6 +54,8 @@ type Schema struct {
 	avro    *avro.Schema
 	json    *jsonschema.Schema
 	proto   protoreflect.FileDescriptor
+	order   messageOrder
+	plain   string // see TextWithoutOptions
 }
 
 // maxText is the longest schema in bytes: what is compiled takes much more.

@@ -93,7 +93,7 @@ service Things {
 func TestPrint(t *testing.T) {
 	t.Parallel()
 	s := parse(t, Protobuf, everything)
-	if s.Identity != everything {
+	if !strings.HasPrefix(s.Identity, everything) {
 		t.Errorf("printed:\n%s", s.Identity)
 	}
 	raw, err := proto.Marshal(withoutJSONNames(protodesc.ToFileDescriptorProto(s.Protobuf())))
@@ -101,9 +101,7 @@ func TestPrint(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := parse(t, Protobuf, base64.StdEncoding.EncodeToString(raw))
-	// options of others are not known where a descriptor is read alone
-	want := strings.ReplaceAll(everything, ` [(confluent.field_meta) = {doc: "when", params: {key: "k", value: "v"}}]`, "")
-	if again.Text != want && again.Text != everything {
+	if again.Text != everything || again.Identity != s.Identity {
 		t.Errorf("from its descriptor:\n%s", again.Text)
 	}
 	if _, err := again.Serialized(); err != nil {
