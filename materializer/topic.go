@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -41,12 +39,9 @@ type Topic struct {
 	Partitions int               `json:"partitions"`       // as Kafka clients see them; they can only become more
 	Config     map[string]string `json:"config,omitempty"` // settings by their names in Kafka
 
-	// a client has asked for the topic, and none has made it on purpose
+	// the topic was created automatically, and a table may still take its name. The first record clears
+	// the flag (see firstrecord.go); older releases left it set.
 	Found bool `json:"found,omitempty"`
-
-	// the topic was empty when a table took its name. The table keeps the name even if a record was on
-	// its way to the topic at that time.
-	Yielded bool `json:"yielded,omitempty"`
 
 	// rows that transactions write to a table wait here until they commit. Clients do not see the topic,
 	// and its records are never rows.
@@ -142,35 +137,6 @@ func (c *Catalog) StagingOf(t *Table) *Table {
 		return nil
 	}
 	return topic
-}
-
-// DeadLetterTopic returns the name of the topic that takes the bad records of t, if t wants them
-// aside.
-func (t *Table) DeadLetterTopic() string { return t.QualifiedName() + deadLetterSuffix }
-
-const deadLetterSuffix = ".dead_letters"
-
-// sourceOfDeadLetters returns the table whose bad records go to the topic t, or nil.
-func (c *Catalog) sourceOfDeadLetters(t *Table) *Table {
-	qualified, ok := strings.CutSuffix(t.Name, deadLetterSuffix)
-	if !ok || t.Namespace != TopicNamespace {
-		return nil
-	}
-	namespace, name, _ := strings.Cut(qualified, ".")
-	return c.tables.named(namespace, name)
-}
-
-// sealDeadLetters returns the mutations that keep the dead letters of t protected when t gives up its
-// name. If t hides rows or columns from anybody, their topic gets row security without a policy.
-func (c *Catalog) sealDeadLetters(t *Table) ([]Mutation, error) {
-	topic := c.tables.named(TopicNamespace, t.DeadLetterTopic())
-	onColumn := func(g *rights.Grant) bool { return g.Column != 0 }
-	if topic == nil || t.Kind != User && !c.HasRowSecurity(t) && !slices.ContainsFunc(c.rights.GrantsOn(t.Object()), onColumn) {
-		return nil, nil
-	}
-	sealed := topic.Alter()
-	sealed.SetRowSecurity(RowSecurityEnabled)
-	return c.ReplaceTable(sealed.Table(), 0) // it adds no schema version, which would need the time
 }
 
 // BatchPartition returns where the batches of a topic's partition lie.

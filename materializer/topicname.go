@@ -1,6 +1,10 @@
 package materializer
 
-import "strings"
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/log"
+)
 
 // topicSuffixes follow the name of a table in the names of its topics: its rows, its changes, and
 // its rows in the formats of the schema registry.
@@ -22,7 +26,10 @@ func (t *Table) TopicNames() []string {
 }
 
 // IsTopicOfTable reports whether name is among the TopicNames of a SQL table.
-func (c *Catalog) IsTopicOfTable(name string) bool {
+func (c *Catalog) IsTopicOfTable(name string) bool { return c.IsTopicOfOtherTable(name, 0) }
+
+// IsTopicOfOtherTable is IsTopicOfTable without the table whose id is except.
+func (c *Catalog) IsTopicOfOtherTable(name string, except log.TableID) bool {
 	for _, suffix := range topicSuffixes {
 		qualified, ok := strings.CutSuffix(name, suffix)
 		namespace, table, dotted := strings.Cut(qualified, ".")
@@ -30,7 +37,7 @@ func (c *Catalog) IsTopicOfTable(name string) bool {
 			namespace, table = DefaultNamespace, qualified
 		}
 		t := c.tables.named(namespace, table)
-		if ok && t != nil && t.isVisible() && t.Topic == nil && namespace != SystemNamespace {
+		if ok && t != nil && t.ID != except && t.isVisible() && t.Topic == nil && namespace != SystemNamespace {
 			return true
 		}
 	}

@@ -39,6 +39,8 @@ type Writer struct {
 	reserved          *reservations
 	pacer             *pacer
 	features          *feature.State
+	keeping           chan struct{}     // one token, held in keepTopic
+	isEmpty           func(*Table) bool // set with catalog
 }
 
 // NewWriter returns a Writer over a log of one group, with the default IdempotencyLimits.
@@ -60,6 +62,7 @@ func NewWriter(p Proposer) *Writer {
 // Writer returns a Writer over the log of all groups.
 func (m *Materializer) Writer(p GroupProposer) *Writer {
 	w := &Writer{send: p.ProposeTo, sendAll: p.ProposeAll, steps: m.steps, catalog: m.Catalog, reserved: &m.reserved, pacer: &m.pacer, features: m.features}
+	w.keeping, w.isEmpty = make(chan struct{}, 1), m.isEmpty
 	if len(m.groups) > 1 {
 		w.state = m
 	}
@@ -123,6 +126,9 @@ func (w *Writer) admit(ctx context.Context, b *Batch) (log.GroupID, error) {
 		if err := w.pacer.wait(ctx, b.Caller); err != nil {
 			return 0, err
 		}
+	}
+	if err := w.keepTopics(ctx, b); err != nil {
+		return 0, err
 	}
 	return w.prepare(ctx, b)
 }

@@ -28,6 +28,9 @@ func (s *Server) refuse(p *peer, q kmsg.Request) (kmsg.Response, error) {
 	if produce, ok := q.(*kmsg.ProduceRequest); ok && produce.Acks == 0 {
 		return nil, errSilentProducer
 	}
+	if fetch, ok := q.(*kmsg.FetchRequest); ok {
+		return fetchRefusal(fetch), nil
+	}
 	r := refusalWith(q, refusalCode(q))
 	switch r := r.(type) {
 	case *kmsg.MetadataResponse: // a client that knows no brokers does not go on
@@ -37,6 +40,25 @@ func (s *Server) refuse(p *peer, q kmsg.Request) (kmsg.Response, error) {
 		r.Dirs = []kmsg.DescribeLogDirsResponseDir{{ErrorCode: r.ErrorCode}}
 	}
 	return r, nil
+}
+
+// fetchRefusal refuses each partition of q. Clients treat an error at the top of the response as one of
+// their session, and retry at once. After an incremental request that lists no partition, the client is
+// told to send a full one.
+func fetchRefusal(q *kmsg.FetchRequest) *kmsg.FetchResponse {
+	if q.SessionEpoch > 0 && len(q.Topics) == 0 {
+		r := kmsg.NewPtrFetchResponse()
+		r.ErrorCode = errFetchSessionIDNotFound
+		return r
+	}
+	r, _ := refusalWith(q, errTopicAuthorization).(*kmsg.FetchResponse)
+	r.ErrorCode = errNone
+	for _, t := range r.Topics {
+		for i := range t.Partitions {
+			t.Partitions[i].HighWatermark, t.Partitions[i].RecordBatches = -1, []byte{}
+		}
+	}
+	return r
 }
 
 // refusalWith returns the response to q that has the code wherever it has a place for one.

@@ -84,24 +84,37 @@ func (w *rowWrite) letters(bad []badRecord) ([]byte, error) {
 // the table's owner.
 func (s *Server) deadLettersOf(ctx context.Context, t *materializer.Table) (*topic, error) {
 	name := t.DeadLetterTopic()
-	if found := s.currentTopics().topic(name); found != nil && found.made() {
-		return found, nil
+	found := s.currentTopics().topic(name)
+	if found == nil || !found.made() {
+		if err := s.createDeadLetters(ctx, t); err != nil {
+			return nil, err
+		}
+		found = s.currentTopics().topic(name)
 	}
+	if found == nil || !found.made() {
+		return nil, refuse(errInvalidRecord, "the topic "+name+" for bad records is none that takes them")
+	}
+	c := s.o.Materializer.Catalog()
+	if !c.MayOwnDeadLetters(c.OwnerOf(found.table.Object()), t, c.OwnerOf(t.Object())) {
+		return nil, refuse(errInvalidRecord, "the batch has invalid records, and the owner of the topic "+name+" does not own the table")
+	}
+	return found, nil
+}
+
+// createDeadLetters creates the dead-letter topic of t, unless another node has.
+func (s *Server) createDeadLetters(ctx context.Context, t *materializer.Table) error {
 	if s.o.Definitions == nil {
-		return nil, refuse(errPolicyViolation, "topics cannot be made here")
+		return refuse(errPolicyViolation, "topics cannot be made here")
 	}
+	name := t.DeadLetterTopic()
 	owner := identity.Caller{Name: s.o.Materializer.Catalog().OwnerOf(t.Object()), Admin: true, AllRows: true}
 	change := materializer.TopicChange{Name: name, Topic: materializer.Topic{Partitions: 1}}
 	err := s.o.Definitions.CreateTopic(identity.NewContext(context.WithoutCancel(ctx), owner), change)
 	if err != nil && !problem.Is(err, problem.DuplicateTable) {
-		return nil, fmt.Errorf("make topic %s: %w", name, err)
+		return fmt.Errorf("make topic %s: %w", name, err)
 	}
 	if code := s.catchUp(ctx); code != errNone {
-		return nil, refuse(code, "")
+		return refuse(code, "")
 	}
-	found := s.currentTopics().topic(name)
-	if found == nil || !found.made() {
-		return nil, refuse(errInvalidRecord, "the topic "+name+" for bad records is none that takes them")
-	}
-	return found, nil
+	return nil
 }

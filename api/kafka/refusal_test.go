@@ -64,6 +64,23 @@ func (k *stack) fetchCodes(version int16, group string) []errorCode {
 	return codes
 }
 
+// Java's consumer reports the error of a partition, but retries at once after one of the whole response.
+func TestFetchRefusesEachPartition(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, func(o *Options) { o.Auth = nobodyMay{} })
+	q := kmsg.NewPtrFetchRequest()
+	q.Version, q.SessionID, q.SessionEpoch = 12, 7, 3
+	if r := exchange[*kmsg.FetchResponse](k.dial(), q); r.ErrorCode != errFetchSessionIDNotFound {
+		t.Errorf("an incremental fetch: error %d", r.ErrorCode)
+	}
+	q.SessionEpoch = 0
+	q.Topics = []kmsg.FetchRequestTopic{{Topic: "things", Partitions: []kmsg.FetchRequestTopicPartition{{}}}}
+	r := exchange[*kmsg.FetchResponse](k.dial(), q)
+	if r.ErrorCode != errNone || r.SessionID != 0 || r.Topics[0].Partitions[0].ErrorCode != errTopicAuthorization {
+		t.Errorf("a full fetch: %+v", r)
+	}
+}
+
 // nobodyMay is an Auth that gives nobody any rights.
 type nobodyMay struct{ Auth }
 

@@ -124,14 +124,15 @@ func isHidden(m *materializer.Table) bool {
 func newTopics(catalog *materializer.Catalog, origin string, empty func(*materializer.Table) bool) *topics {
 	t := &topics{version: catalog.Version()}
 	tables := catalog.Tables()
-	// Names of tables may contain dots. Where two topics would share a name the older table has it,
-	// and rows go before changes.
+	// Older releases allowed names to collide. The older table has such a name, and rows go before
+	// changes.
 	slices.SortFunc(tables, func(a, b *materializer.Table) int { return cmp.Compare(a.ID, b.ID) })
 	tables = slices.DeleteFunc(tables, func(m *materializer.Table) bool {
 		if isHidden(m) {
 			return true
 		}
-		yields := m.Topic != nil && m.Topic.Found && contested(catalog, m) && (m.Topic.Yielded || empty(m))
+		// Older releases kept an unused topic when a table took its name.
+		yields := m.Topic != nil && m.Topic.Found && contested(catalog, m) && empty(m)
 		t.shadowed = t.shadowed || yields
 		return yields
 	})

@@ -51,13 +51,30 @@ func TestTopicDoesNotHideTable(t *testing.T) {
 	s.sql(`CREATE TABLE shop.awaited (id BIGINT PRIMARY KEY) WITH (partitions = 1)`)
 	s.sql(`CREATE TABLE long (id BIGINT PRIMARY KEY) WITH (partitions = 1); ALTER TABLE long RENAME TO short`)
 	s.sql(`CREATE TABLE shop.copy (PRIMARY KEY (id)) WITH (partitions = 1) AS SELECT id FROM source`)
-	// A record that reaches the former topic does not give it the name back.
-	s.sql(`INSERT INTO kafka."shop.awaited" (value) VALUES ('late'); CREATE SCHEMA later`)
+	s.want(s.statement(`INSERT INTO kafka."shop.awaited" (value) VALUES ('late')`), "does not exist")
 	for _, table := range []string{"shop.items", "shop.awaited", "short", "shop.copy"} {
 		s.script(`Produce v9 Topic=%s Records={Values="{\"id\":7}"}
 Fetch v12 Topic=%[1]s.changes Partition=0 -> Keys=7`, table)
 		s.want(s.cell("SELECT id FROM "+table), "7")
 	}
+}
+
+func TestTablesDoNotShareTopicNames(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	const columns = " (id BIGINT PRIMARY KEY) WITH (partitions = 1);"
+	s.sql("CREATE SCHEMA audit; CREATE SCHEMA log; CREATE TABLE audit" + columns + "CREATE TABLE log.avro" + columns +
+		"CREATE TABLE audit.other" + columns)
+	for _, statement := range []string{
+		"CREATE TABLE audit.changes" + columns, "CREATE TABLE log" + columns,
+		"ALTER TABLE audit.other RENAME TO protobuf", "ALTER TABLE audit RENAME TO log",
+	} {
+		s.want(s.statement(statement), "would share the Kafka topic")
+	}
+
+	s.script("Metadata v12 AllowAutoTopicCreation=true Topic=viewed")
+	s.sql("CREATE VIEW v AS SELECT value FROM kafka.viewed")
+	s.want(s.statement("CREATE TABLE viewed"+columns), "its records would not reach table")
 }
 
 func TestTopicNamesIncludeEveryFormat(t *testing.T) {

@@ -82,11 +82,18 @@ func (a *alteration) applyAll(ctx context.Context, c *materializer.Catalog, t *m
 	if err := a.checkTableChange(ctx, c, t, a.Schema()); err != nil {
 		return nil, err
 	}
+	var claims []materializer.Mutation
+	if !t.Options.DeadLetters {
+		var err error
+		if claims, err = a.claimDeadLetters(ctx, c, a.Table(), c.OwnerOf(t.Object())); err != nil {
+			return nil, err
+		}
+	}
 	a.recheckRetyped(c, t)
 	if err := p.settle(t, a.Alteration, a.unproven); err != nil {
 		return nil, err
 	}
-	return c.ReplaceTable(a.Table(), a.Now)
+	return join(claims)(c.ReplaceTable(a.Table(), a.Now))
 }
 
 // recheckRetyped has the proven constraints of t checked again if a column that they name gets

@@ -19,6 +19,11 @@ import (
 // Grant runs GRANT and REVOKE of privileges. Owners and administrators may.
 func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, st parse.Grant) (result.Summary, error) {
 	s := &statement{e, of, once}
+	if !st.Revoke && slices.Contains(st.Schemas, materializer.TopicNamespace) { // there may be no topic yet
+		if err := s.createTopicSchema(ctx); err != nil {
+			return result.Summary{}, err
+		}
+	}
 	var objects []rights.Object
 	sum, err := s.alter(ctx, func(c *materializer.Catalog) (all []materializer.Mutation, err error) {
 		if objects, err = s.grantable(c, st); err != nil {

@@ -29,6 +29,9 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 			return nil, err
 		}
 		all, err := c.SetOwner(on, owner, s.Caller.Name, s.Now)
+		if t := c.TableByID(on.Table); err == nil && on.Table != 0 && t != nil {
+			return join(all)(s.moveDeadLetters(c, t, owner))
+		}
 		if v := c.StoredView(on.Schema, on.View); err == nil && v != nil {
 			if err := s.mayReadAs(c, owner); err != nil {
 				return nil, err

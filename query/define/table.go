@@ -48,7 +48,11 @@ func (s *statement) create(ctx context.Context, c *materializer.Catalog, def *ma
 	if err != nil {
 		return nil, call.At(err, name.Position)
 	}
-	claims, err := s.claimTopicNames(ctx, c, t)
+	owner, err := s.owner()
+	if err != nil {
+		return nil, err
+	}
+	claims, err := s.claimTopicNames(ctx, c, t, owner)
 	if err != nil {
 		return nil, call.At(err, name.Position)
 	}

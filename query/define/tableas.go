@@ -62,7 +62,11 @@ func (s *statement) fill(ctx context.Context, def *materializer.Table, st parse.
 		if t, all, err = c.CreateHidden(def, s.Log.Node(), name, s.Now); err != nil {
 			return nil, call.At(err, st.Table.Table.Position)
 		}
-		if _, err := s.claimTopicNames(ctx, c, def); err != nil { // refuse before the work is done
+		owner, err := s.owner()
+		if err != nil {
+			return nil, err
+		}
+		if _, err := s.claimTopicNames(ctx, c, def, owner); err != nil { // refuse before the work is done
 			return nil, call.At(err, st.Table.Table.Position)
 		}
 		return s.ownedByCaller(c, t.Object(), all)

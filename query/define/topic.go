@@ -15,17 +15,24 @@ import (
 // CreateTopic makes a topic, which belongs to the caller.
 func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t materializer.TopicChange) error {
 	s := &statement{e, of, write.Once{}}
-	if !s.Materializer.Catalog().HasNamespace(materializer.TopicNamespace) && s.Caller.Admin {
-		st := parse.CreateSchema{Name: materializer.TopicNamespace, IfNotExists: true}
-		if _, err := e.CreateSchema(ctx, of, write.Once{}, st); err != nil {
-			return err
-		}
+	if err := s.createTopicSchema(ctx); err != nil {
+		return err
 	}
 	def := materializer.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
 	return s.changeTopic(ctx, t.DryRun, s.alter, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
 		return s.create(ctx, c, def, parse.TableName{})
 	})
+}
+
+// createTopicSchema creates the schema of topics if it is missing and the caller is an administrator.
+func (s *statement) createTopicSchema(ctx context.Context) error {
+	if !s.Caller.Admin || s.Materializer.Catalog().HasNamespace(materializer.TopicNamespace) {
+		return nil
+	}
+	st := parse.CreateSchema{Name: materializer.TopicNamespace, IfNotExists: true}
+	_, err := s.CreateSchema(ctx, s.Statement, write.Once{}, st)
+	return err
 }
 
 // AlterTopic gives a topic of the caller other settings or more partitions: what change makes of

@@ -5,45 +5,85 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/policy"
 )
 
-// claimTopicNames checks that the records which Kafka clients send to the names of a new or renamed
-// table will reach it. It returns the mutations that take those names from topics that were created
-// automatically and never had a record, because consumers may be waiting for the table.
-func (s *statement) claimTopicNames(ctx context.Context, c *materializer.Catalog, t *materializer.Table) ([]materializer.Mutation, error) {
+// claimTopicNames checks that the names by which Kafka clients reach a new or renamed table of owner
+// are free. It returns the mutations that drop unused topics of those names, which consumers may have
+// created by waiting for the table.
+func (s *statement) claimTopicNames(ctx context.Context, c *materializer.Catalog, t *materializer.Table, owner string) ([]materializer.Mutation, error) {
 	if t.Topic != nil {
 		if c.IsTopicOfTable(t.Name) && !t.Topic.Staging {
 			return nil, problem.New(problem.DuplicateTable, "topic %q already exists: it is a topic of a table", t.Name)
 		}
-		return nil, nil
+		return nil, c.CheckDeadLetterName(t, owner)
 	}
-	var all []materializer.Mutation
+	all, err := s.claimDeadLetters(ctx, c, t, owner)
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range t.TopicNames() {
+		if c.IsTopicOfOtherTable(name, t.ID) {
+			return nil, problem.New(problem.DuplicateTable, "table %s would share the Kafka topic %q with another table", t.QualifiedName(), name).
+				WithHint("choose another name")
+		}
 		topic := c.TopicNamed(name)
 		if topic == nil {
 			continue
 		}
-		unused, err := s.isUnused(ctx, topic)
-		if err != nil {
+		inUse := problem.New(problem.DuplicateTable, "the Kafka topic %q already exists, and its records would not reach table %s", name, t.QualifiedName()).
+			WithHint(`choose another name, or delete the topic: DROP TABLE %s.%q`, materializer.TopicNamespace, name)
+		if all, err = join(all)(s.dropUnused(ctx, c, topic, inUse)); err != nil {
 			return nil, err
 		}
-		if !unused {
-			return nil, problem.New(problem.DuplicateTable, "the Kafka topic %q already exists, and its records would not reach table %s", name, t.QualifiedName()).
-				WithHint(`choose another name, or delete the topic: DROP TABLE %s.%q`, materializer.TopicNamespace, name)
-		}
-		next := topic.Alter().Table()
-		next.Topic = new(topic.Topic.Clone())
-		next.Topic.Yielded = true
-		yield, err := c.ReplaceTable(next, s.Now)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, yield...)
 	}
 	return all, nil
 }
 
-// isUnused reports whether a topic was created automatically and never had a record.
+// claimDeadLetters checks that the dead letters of t, a table of owner, will not go to another role's
+// topic. It returns the mutations that drop such a topic if it is unused.
+func (s *statement) claimDeadLetters(ctx context.Context, c *materializer.Catalog, t *materializer.Table, owner string) ([]materializer.Mutation, error) {
+	if !t.Options.DeadLetters {
+		return nil, nil
+	}
+	if foreign := c.CheckDeadLetters(t, owner); foreign != nil {
+		return s.dropUnused(ctx, c, c.TopicNamed(t.DeadLetterTopic()), foreign)
+	}
+	return nil, nil
+}
+
+// moveDeadLetters returns the mutations that give the dead-letter topic of t to the table's new owner,
+// if it belongs to the previous owner, who could not keep it.
+func (s *statement) moveDeadLetters(c *materializer.Catalog, t *materializer.Table, owner string) ([]materializer.Mutation, error) {
+	topic := c.TopicNamed(t.DeadLetterTopic())
+	if topic == nil || !t.Options.DeadLetters {
+		return nil, nil
+	}
+	holder := c.OwnerOf(topic.Object())
+	if holder != c.OwnerOf(t.Object()) || c.MayOwnDeadLetters(holder, t, owner) {
+		return nil, nil
+	}
+	return c.SetOwner(topic.Object(), owner, s.Caller.Name, s.Now)
+}
+
+// dropUnused returns the mutations that drop a topic, or inUse if the topic is in use.
+func (s *statement) dropUnused(ctx context.Context, c *materializer.Catalog, topic *materializer.Table, inUse error) ([]materializer.Mutation, error) {
+	unused, err := s.isUnused(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	if !unused || policy.CheckTable(c, topic) != nil {
+		return nil, inUse
+	}
+	all, err := c.DropUnusedTopic(topic)
+	if problem.Is(err, problem.DependentObjects) {
+		return nil, inUse
+	}
+	return all, err
+}
+
+// isUnused reports whether a topic was created automatically, never had a record, and is not read by a
+// stored live query.
 func (s *statement) isUnused(ctx context.Context, topic *materializer.Table) (bool, error) {
 	if !topic.Topic.Found {
 		return false, nil
@@ -56,7 +96,8 @@ func (s *statement) isUnused(ctx context.Context, topic *materializer.Table) (bo
 			return false, nil
 		}
 	}
-	return true, nil
+	readers, err := s.liveQueriesOf(topic)
+	return len(readers) == 0, err
 }
 
 // rename returns the mutations that give t another name.
@@ -67,6 +108,6 @@ func (s *statement) rename(ctx context.Context, c *materializer.Catalog, t *mate
 	}
 	renamed := t.Alter().Table()
 	renamed.Name = name
-	claims, err := s.claimTopicNames(ctx, c, renamed)
+	claims, err := s.claimTopicNames(ctx, c, renamed, c.OwnerOf(t.Object()))
 	return append(all, claims...), err
 }
