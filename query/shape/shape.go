@@ -3,6 +3,7 @@ package shape
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -78,6 +79,9 @@ func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
 		return nil, err
 	}
 	raw, err := db.SyntaxTree(ctx, named(text, pivots))
+	if e, ok := errors.AsType[*duck.Error](err); ok && isOutOfMemory(e.Type) {
+		return nil, errParserMemory().Because(err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("parse query: %w", err)
 	}
@@ -106,7 +110,17 @@ func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
 	return w.Shape, w.err
 }
 
+func isOutOfMemory(errorType string) bool { return strings.EqualFold(errorType, "out of memory") }
+
+func errParserMemory() *problem.Error {
+	return problem.New(problem.OutOfMemory, "there is not enough memory to parse the query").
+		WithHint("shorten the query, retry when other queries have ended, or raise limits.query_memory")
+}
+
 func (t *syntaxTree) problem(text string, pivots []parse.Pivot) error {
+	if isOutOfMemory(t.Type) {
+		return errParserMemory()
+	}
 	if t.Type != "parser" && t.Type != "syntax" {
 		p := problem.New(problem.Unsupported, "only queries that are one SELECT are supported here").At(1)
 		// which DuckDB takes in two steps, unless it names the values
