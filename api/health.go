@@ -6,13 +6,16 @@ import (
 	"crypto/sha256"
 	_ "embed" // for the files below
 	"encoding/base64"
+	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 )
 
 // readyTimeout bounds how long /ready looks for a leader.
@@ -46,13 +49,14 @@ func (s *Server) ready(c echo.Context) error {
 	if reason := s.notReady.String(); reason != "" {
 		return errNotReady("the node is not ready: " + reason)
 	}
+	if slices.ContainsFunc(s.log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 }) {
+		return errNotReady("the node is not ready: there is no leader; a majority of the nodes must be up")
+	}
 	ctx, cancel := context.WithTimeout(c.Request().Context(), readyTimeout)
 	defer cancel()
-	p, err := s.log.Barrier(ctx)
-	if err != nil {
-		return err
-	}
-	if err := s.log.Wait(ctx, p); err != nil {
+	if _, err := s.log.Barrier(ctx); errors.Is(err, context.DeadlineExceeded) {
+		return errNotReady("the node is not ready: it cannot reach a majority of the nodes, or is behind them")
+	} else if err != nil {
 		return err
 	}
 	s.reply(c, http.StatusOK, wire.Health{Status: "ok"})
