@@ -186,7 +186,9 @@ func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *materia
 
 // rememberedSince says from when on a repeated key is sure to be recognized.
 func (s *Server) rememberedSince() string {
-	since := s.materializer.IdempotencyStats().Since(clock.Micros(s.clock), s.writer.IdempotencyLimits().Age)
+	stats := s.materializer.IdempotencyStats()
+	stats.Dropped = s.log.Corrected(stats.Dropped)
+	since := stats.Since(clock.Micros(s.clock), s.writer.IdempotencyLimits().Age)
 	return time.UnixMicro(since).UTC().Format(time.RFC3339Nano)
 }
 

@@ -89,7 +89,7 @@ func (r *topicCompactor) compactAll(ctx context.Context) (err error) {
 		if t.Topic == nil || !t.Topic.Compacts() {
 			continue
 		}
-		if next[t.ID] = r.next[t.ID]; !now.Before(next[t.ID]) {
+		if next[t.ID] = r.next[t.ID]; r.isDue(t, now) {
 			next[t.ID] = now.Add(r.interval(t))
 			err = errors.Join(err, r.compact(ctx, t))
 		}

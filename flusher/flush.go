@@ -59,7 +59,8 @@ func (r *runner) flush(ctx context.Context) error {
 		return errors.Join(causeOf(ctx, err), r.flusher.discard(files))
 	}
 	c := &manifest.Commit{
-		Table: p.table, Flush: p.number, Files: files, Replaced: p.compacted, Flushed: p.ends, Superseded: superseded.bitmaps(), Now: r.now(),
+		Table: p.table, Flush: p.number, Files: files, Replaced: p.compacted, Flushed: p.ends, Superseded: superseded.bitmaps(),
+		Now: max(r.now(), r.flusher.options.Log.Time()), // a file is never older than its changes
 	}
 	if err := r.commit(ctx, p, c); err != nil {
 		return err

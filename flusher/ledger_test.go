@@ -214,6 +214,10 @@ func (l *ledger) Rewrite(log.Partition, log.Offset, func(log.Offset, []byte) ([]
 func (l *ledger) OffsetBehind(log.Partition, log.Index) (log.Offset, error) { panic("no topics") }
 
 // OffsetAtTime implements Log.
+func (l *ledger) Time() int64 { return 0 }
+
+func (l *ledger) Corrected(stored int64) int64 { return stored }
+
 func (l *ledger) OffsetAtTime(p log.Partition, micros int64) (log.Offset, int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

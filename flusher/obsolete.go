@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -46,7 +47,7 @@ func (f *Flusher) removeObsolete() error {
 	if f.full() {
 		grace = min(grace, fullDiskGrace)
 	}
-	for len(f.obsolete.files) > 0 && now.Sub(f.obsolete.files[0].since) >= grace {
+	for len(f.obsolete.files) > 0 && clock.Elapsed(f.obsolete.files[0].since, now, grace) {
 		if err := f.options.Store.Delete(f.obsolete.files[0].path); err != nil {
 			return fmt.Errorf("remove data file without use: %w", err)
 		}

@@ -32,6 +32,10 @@ type Log interface {
 	OffsetAtTime(p log.Partition, micros int64) (log.Offset, int64, error)
 	// Segments lists the segments of p that hold kept changes, in order.
 	Segments(p log.Partition) ([]log.SegmentInfo, error)
+	// Time returns the latest timestamp of the log.
+	Time() int64
+	// Corrected returns the time that counts for a stored one after a reset of the log's time.
+	Corrected(stored int64) int64
 }
 
 // State gives views of the tables.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -45,7 +46,7 @@ func (f *Flusher) isOldEntry() func(materializer.Row) bool {
 			kept = &refused
 		}
 		*kept++
-		return r.Column(at).Int() < oldest || *kept > int64(f.options.AuditRows)
+		return f.options.Log.Corrected(r.Column(at).Int()) < oldest || *kept > int64(f.options.AuditRows)
 	}
 }
 
@@ -71,7 +72,7 @@ func (f *Flusher) old(table log.TableID, isOld func(materializer.Row) bool) (ms 
 	}
 	defer closeView(v, &err)
 	t := v.Catalog().TableByID(table)
-	for r, err := range v.Scan(t, 0, storage.Range{Reverse: true}) {
+	for r, err := range f.newestFirst(v, t) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", t.QualifiedName(), err)
 		}
@@ -86,4 +87,24 @@ func (f *Flusher) old(table log.TableID, isOld func(materializer.Row) bool) (ms 
 		ms = append(ms, m)
 	}
 	return ms, nil
+}
+
+// newestFirst returns the rows of t in descending order of ids. Rows with a time in the future come
+// last: they precede a reset of the time, and must not displace the rows after it.
+func (f *Flusher) newestFirst(v *materializer.View, t *materializer.Table) iter.Seq2[materializer.KeyedRow, error] {
+	return func(yield func(materializer.KeyedRow, error) bool) {
+		for _, future := range []bool{false, true} {
+			skipped := false
+			for r, err := range v.Scan(t, 0, storage.Range{Reverse: true}) {
+				if err == nil && future == (f.options.Log.Corrected(r.Timestamp) == r.Timestamp) {
+					skipped = true
+				} else if !yield(r, err) {
+					return
+				}
+			}
+			if !skipped {
+				return
+			}
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -65,7 +66,7 @@ func (r *retention) tables() (due []*materializer.Table, err error) {
 			continue
 		}
 		seen[t.ID] = r.next[t.ID]
-		if now.Before(seen[t.ID]) {
+		if !r.isDue(t, now) {
 			continue
 		}
 		seen[t.ID] = now.Add(r.interval(t))
@@ -78,6 +79,12 @@ func (r *retention) tables() (due []*materializer.Table, err error) {
 		}
 	}
 	return due, nil
+}
+
+// isDue reports whether t's turn has come, or the clock was set back since its last turn.
+func (r *retention) isDue(t *materializer.Table, now time.Time) bool {
+	wait := r.next[t.ID].Sub(now)
+	return wait <= 0 || wait > r.flusher.options.RetentionInterval+clock.MaxSkew
 }
 
 // interval is how often t is looked at: often enough that its starts lag by a tenth of its age at
@@ -131,10 +138,10 @@ func (r *retention) table(ctx context.Context, t *materializer.Table) error {
 			return err
 		}
 	}
-	if ttl(t) < limit.Unlimited {
-		return r.write(ctx, t, r.expire)
+	if ttl(t) == limit.Unlimited {
+		return nil
 	}
-	return nil
+	return errors.Join(r.write(ctx, t, r.redate), r.write(ctx, t, r.expire))
 }
 
 // planner makes a batch, nil if there is nothing to do, and tells what to do once it is applied,
@@ -358,6 +365,12 @@ func (r *retention) byBytes(logs []*partitionLog, most int64) error {
 		total -= oldest.Bytes
 	}
 	return nil
+}
+
+// redate plans to correct the times of the data files that were written before a reset of the time.
+func (r *retention) redate(v *materializer.View, t *materializer.Table) (*materializer.Batch, func(), error) {
+	b, err := manifest.Redate(v, t, r.flusher.options.Log.Corrected)
+	return b, nil, err
 }
 
 // expire plans which data files of a stream go.

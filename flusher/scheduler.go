@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -78,7 +79,8 @@ func (s *scheduler) check(ctx context.Context) error {
 		return err
 	}
 	now := s.flusher.options.Clock.Now()
-	if s.started < pruneEvery && now.Sub(s.pruned) < min(time.Duration(s.flusher.options.AuditAge/10), longestKept) {
+	pause := min(time.Duration(s.flusher.options.AuditAge/10), longestKept)
+	if s.started < pruneEvery && !clock.Elapsed(s.pruned, now, pause) {
 		return nil
 	}
 	s.started, s.pruned = 0, now
@@ -141,7 +143,8 @@ func (s *scheduler) isDue(v *materializer.View, t *materializer.Table, seen map[
 	}
 	seen[t.ID] = since
 	switch {
-	case u.rows >= int64(cmp.Or(t.Options.FlushRows, o.Rows)), now.Sub(since) >= min(time.Duration(o.Interval), compactionDelay(t)):
+	case u.rows >= int64(cmp.Or(t.Options.FlushRows, o.Rows)),
+		clock.Elapsed(since, now, min(time.Duration(o.Interval), compactionDelay(t))):
 		return true, nil
 	case o.Bytes == limit.Unlimited: // the log need not be read
 		return false, nil

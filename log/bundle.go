@@ -102,9 +102,8 @@ func (p *proposer) takeAlone(w *proposal) bool {
 
 // startLocked gives b its time, its turn and its places.
 func (p *proposer) startLocked(b *bundle) {
-	p.mu.last = max(p.mu.last, clock.Micros(p.clock))
 	p.mu.taken++
-	b.timestamp, b.number = p.mu.last, p.mu.taken
+	b.timestamp, b.number = clock.Micros(p.clock), p.mu.taken // apply keeps timestamps in order
 	if p.spooler != nil {
 		b.spooled = p.spooler.place(b.batches)
 	}

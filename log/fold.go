@@ -85,6 +85,7 @@ type EntryMeta struct {
 	// microseconds UTC, fixed by the proposer, never before that of an earlier entry since the
 	// last Log.ResetTime
 	Timestamp int64
+	Resets    TimeResets // up to this entry
 }
 
 // Appender takes the changes of a Step.

@@ -45,7 +45,6 @@ type proposer struct {
 		room chan struct{}
 
 		closed bool
-		last   int64  // timestamp of the last entry
 		taken  uint64 // bundles so far
 		flying int    // bundles that have no answer yet
 

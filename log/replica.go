@@ -227,7 +227,7 @@ func (r *replica) applyEntry(step Step, index Index, e spooled, c *Checkpoint) (
 	r.appender.begin(index, timestamp, e.places)
 	var results []byte
 	for i, batch := range r.entry.batches {
-		meta := EntryMeta{Group: r.group, Index: index, Batch: i, Timestamp: timestamp}
+		meta := EntryMeta{Group: r.group, Index: index, Batch: i, Timestamp: timestamp, Resets: c.Resets}
 		result, err := step.Apply(meta, batch, r.appender)
 		if err == nil {
 			err = r.appender.err

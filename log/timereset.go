@@ -41,6 +41,14 @@ func (r TimeResets) all() iter.Seq2[Index, int64] {
 	}
 }
 
+// Last returns the time of the last reset, or 0 if there is none.
+func (r TimeResets) Last() (last int64) {
+	for _, to := range r.all() {
+		last = to
+	}
+	return last
+}
+
 // corrected returns the time that counts for a change with the given index and timestamp.
 func (r TimeResets) corrected(index Index, timestamp int64) int64 {
 	for at, to := range r.all() {
@@ -67,6 +75,23 @@ func (l *Log) Time() (latest int64) {
 		latest = max(latest, g.replica.latest.Load().Timestamp)
 	}
 	return latest
+}
+
+// ResetAt returns the time of the last reset of any group, or 0 if there is none.
+func (l *Log) ResetAt() (last int64) {
+	for _, g := range l.groups {
+		last = max(last, g.replica.latest.Load().Resets.Last())
+	}
+	return last
+}
+
+// Corrected returns the time that counts for a reading of the clock that is stored in the state.
+// A reading that is later than the log's time precedes a reset, and counts as the last reset.
+func (l *Log) Corrected(stored int64) int64 {
+	if reset := l.ResetAt(); reset != 0 && stored > l.Time()+MinTimeReset.Microseconds() {
+		return reset
+	}
+	return stored
 }
 
 // ResetTime takes the time of every group that is ahead of the clock back to the clock.

@@ -78,7 +78,8 @@ func (m *Materializer) RotateSigningKey(now int64, revoke bool) ([]Mutation, err
 	all := []Mutation{next, before}
 	if err == nil && revoke {
 		var since Mutation
-		since, err = c.putCredential(credential.Key, credential.SignedSince, strconv.FormatInt(now, 10))
+		at := max(now, c.rights.SignedSince()+1) // the clock may have been set back
+		since, err = c.putCredential(credential.Key, credential.SignedSince, strconv.FormatInt(at, 10))
 		all = append(all, since)
 	}
 	return all, err

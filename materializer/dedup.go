@@ -203,7 +203,16 @@ func (s *step) replyUnder(key []byte, now int64, m IdempotencyLimits) (reply, bo
 	if err != nil {
 		return reply{}, false, err
 	}
-	return r, now-r.timestamp <= m.Age.Microseconds(), nil
+	return r, now-s.replyTime(r.timestamp, now) <= m.Age.Microseconds(), nil
+}
+
+// replyTime returns the time that counts for a reply. One that is later than now precedes a reset of
+// the log's time, and counts as written at the last reset.
+func (s *step) replyTime(stored, now int64) int64 {
+	if stored > now && s.resets != "" {
+		return s.resets.Last()
+	}
+	return stored
 }
 
 // remember keeps the reply to an idempotency key and forgets what is beyond the bounds m.
@@ -231,15 +240,16 @@ const maxForgotten = 8
 // now.
 func (s *step) forget(now int64, m IdempotencyLimits) error {
 	d := s.m.dedup
+	young := func() bool { return now-s.replyTime(d.headTime, now) <= m.Age.Microseconds() }
 	for range maxForgotten {
-		if d.headKnown && now-d.headTime <= m.Age.Microseconds() && d.next-d.head <= uint64(m.Keys) {
+		if d.headKnown && young() && d.next-d.head <= uint64(m.Keys) {
 			return nil // the usual case, without a lookup
 		}
 		key, err := s.oldest()
 		if err != nil || key == nil {
 			return err
 		}
-		old := now-d.headTime > m.Age.Microseconds()
+		old := !young()
 		if !old && d.next-d.head <= uint64(m.Keys) {
 			return nil
 		}
@@ -248,6 +258,7 @@ func (s *step) forget(now int64, m IdempotencyLimits) error {
 		} else {
 			d.droppedByCount++
 		}
+		d.dropped = max(s.replyTime(d.dropped, now), s.replyTime(d.headTime, now))
 		if err := s.forgetReply(key); err != nil {
 			return err
 		}
@@ -287,7 +298,6 @@ func (s *step) forgetReply(key []byte) error {
 		}
 	}
 	s.remove(s.meta, replyOrderKey(d.head))
-	d.dropped = max(d.dropped, d.headTime)
 	d.head++
 	d.headKnown = false
 	return nil

@@ -26,6 +26,7 @@ type step struct {
 	markers []string // keys of the captures to take when the step is committed
 
 	// Of the batch at work:
+	resets log.TimeResets
 	reader batchReader
 
 	candidate *Catalog // catalog with the batch's changes
@@ -88,6 +89,7 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	if err := s.reader.reset(payload); err != nil {
 		return nil, explainUnknown(err)
 	}
+	s.resets = meta.Resets
 	if len(s.reader.idempotencyKey) > 0 {
 		if done, err := s.replay(meta); done != nil || err != nil {
 			return done, err

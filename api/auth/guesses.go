@@ -132,7 +132,7 @@ func (g *guesses) count(key uint64, pause time.Duration, now time.Time) count {
 }
 
 func (c count) asOf(now time.Time) count {
-	c.wrong = max(0, c.wrong-float64(now.Sub(c.at))/float64(c.pause))
+	c.wrong = max(0, c.wrong-float64(max(0, now.Sub(c.at)))/float64(c.pause))
 	c.at = now
 	return c
 }

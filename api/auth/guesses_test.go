@@ -3,7 +3,9 @@ package auth
 import (
 	"strconv"
 	"testing"
+	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -59,5 +61,17 @@ func TestManyNamesDoNotResetACount(t *testing.T) {
 	}
 	if g.admit("ann", "192.0.2.1") == 0 {
 		t.Error("the guesses at ann's password were forgotten")
+	}
+}
+
+func TestGuessesAfterTheClockWasSetBack(t *testing.T) {
+	t.Parallel()
+	now := clock.NewManual(time.Now())
+	g := newGuesses(now)
+	for range 2 {
+		if _, wait := g.begin("ann", "192.0.2.1"); wait != 0 {
+			t.Errorf("wait %v", wait)
+		}
+		now.Move(-time.Hour)
 	}
 }

@@ -121,7 +121,16 @@ func (s *Service) openSigned(token string) (*signed, error) {
 	if t.Until <= now {
 		return nil, problem.New(problem.Unauthorized, "the token has expired")
 	}
+	future := now + clock.MaxSkew.Microseconds()
+	if t.At > future { // it would outlive its age
+		return nil, problem.New(problem.Unauthorized, "the token was signed at a time that is in the future").
+			WithHint("get a new token")
+	}
 	t.At = max(1, min(t.At, now)) // earlier releases do not say it, and who has stolen the key could lie
+	// A revocation has removed all earlier keys, so this token follows one that is dated in the future.
+	if revoked := s.rights().SignedSince(); revoked > future {
+		t.At = revoked
+	}
 	return t, nil
 }
 

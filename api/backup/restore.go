@@ -8,11 +8,13 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
 	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/timekeeper"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/internal/clock"
@@ -67,6 +69,10 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	at, err := r.makeLog(ctx)
 	if err != nil {
 		return Restored{}, err
+	}
+	// The first start checks its clock against the backup, not against this machine's clock.
+	if err := timekeeper.Record(t.Dir, time.UnixMicro(b.Created)); err != nil {
+		return Restored{}, fmt.Errorf("record the time of the backup: %w", err)
 	}
 	if err := log.FinishRestore(t.Dir, r.identity); err != nil {
 		return Restored{}, err

@@ -72,7 +72,7 @@ func (s *Server) openForLong() (open []hanging, err error) {
 		}
 		for partition := range int32(t.Topic.Partitions) {
 			err := s.o.Materializer.OpenTransactions(t.BatchPartition(partition), func(p materializer.Producer) {
-				if p.Used < before {
+				if s.o.Log.Corrected(p.Used) < before {
 					open = append(open, hanging{t, partition, p})
 				}
 			})

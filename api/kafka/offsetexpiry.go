@@ -28,14 +28,18 @@ const (
 
 // offsetExpiry is how far the look at all groups is. One goroutine uses it.
 type offsetExpiry struct {
-	next  time.Time // when it goes on
+	ended time.Time // when the last look has ended
+	reset int64     // the last reset of the log's time that a look has handled
 	after string    // the last group that it has seen, empty at the begin
 }
 
 // step looks at some groups, if it is time.
 func (e *offsetExpiry) step(ctx context.Context, s *Server) {
 	now := s.o.Clock.Now()
-	if now.Before(e.next) {
+	if reset := s.o.Log.ResetAt(); reset != e.reset && now.Sub(time.UnixMicro(reset)) < expireEvery {
+		*e = offsetExpiry{reset: reset} // the offsets are redated at once
+	}
+	if !clock.Elapsed(e.ended, now, expireEvery) {
 		return
 	}
 	last, err := s.expireOffsets(ctx, e.after)
@@ -43,7 +47,7 @@ func (e *offsetExpiry) step(ctx context.Context, s *Server) {
 		s.o.Logger.Warn("kafka: offsets of groups that nobody uses stay", "error", err)
 	}
 	if e.after = last; last == "" {
-		e.next = now.Add(expireEvery)
+		e.ended = now
 	}
 }
 
@@ -67,7 +71,10 @@ func (s *Server) expireOffsets(ctx context.Context, after string) (last string, 
 	term := s.currentTerm()
 	var changes []materializer.Mutation
 	for i := range groups {
-		ofGroup, err := s.expireGroup(ctx, &groups[i])
+		ofGroup, err := s.redateOffsets(groups[i].rows)
+		if err == nil && len(ofGroup) == 0 {
+			ofGroup, err = s.expireGroup(ctx, &groups[i])
+		}
 		if err != nil {
 			return "", err
 		}
@@ -105,7 +112,7 @@ func (s *Server) commitsAfter(after string) (groups []groupCommits, more bool, e
 			groups = append(groups, groupCommits{id: id, newest: math.MinInt64})
 		}
 		g := &groups[len(groups)-1]
-		g.rows, g.newest = append(g.rows, row), max(g.newest, row.Row.Column(columnUpdated).Int())
+		g.rows, g.newest = append(g.rows, row), max(g.newest, s.committedAt(&row))
 		read++
 	}
 	return groups, false, nil
@@ -132,7 +139,7 @@ func (s *Server) expireGroup(ctx context.Context, g *groupCommits) ([]materializ
 		m.Op, m.Miss = materializer.Insert, materializer.Skip
 		s.stored.set(g.id, true) // so the first member removes it
 		return []materializer.Mutation{m}, err
-	case g.newest > oldest || unused.Row.Column(memberUpdated).Int() > oldest:
+	case g.newest > oldest || s.o.Log.Corrected(unused.Row.Column(memberUpdated).Int()) > oldest:
 		return nil, nil
 	}
 	if pending, err := s.unstable(g.id); err != nil || len(pending) > 0 {

@@ -134,7 +134,7 @@ func (s *Server) groupOffsets(group string) (storedOffsets, error) {
 		row := stored.Row
 		at := topicPartition{row.Column(columnTopic).Str(), int32(row.Column(columnPartition).Int())}
 		t := topics.topic(at.topic)
-		if t == nil || t.table.Created > row.Column(columnUpdated).Int() {
+		if !s.isOffsetOf(t, &stored) {
 			continue
 		}
 		offsets[at] = committed{

@@ -24,7 +24,7 @@ func (s *Server) endOverdue() {
 	defer ticker.Stop()
 	ctx := identity.NewContext(s.ctx, identity.Root)
 	looked := s.o.Clock.Now() // for hanging ones
-	expiry := offsetExpiry{next: s.o.Clock.Now().Add(expireEvery)}
+	expiry := offsetExpiry{ended: looked}
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -42,14 +42,14 @@ func (s *Server) endOverdue() {
 		}
 		for _, t := range all {
 			now := clock.Micros(s.o.Clock)
-			if t.overdue(now) {
+			if s.overdue(t, now) {
 				s.endTransaction(ctx, t.id)
 			}
-			if t.forgotten(now) {
+			if s.isUnused(t, now) {
 				s.forgetTransaction(ctx, t)
 			}
 		}
-		if now := s.o.Clock.Now(); now.Sub(looked) >= hangingEvery {
+		if now := s.o.Clock.Now(); clock.Elapsed(looked, now, hangingEvery) {
 			looked = now
 			if err := s.endHanging(ctx); err != nil {
 				s.o.Logger.Warn("kafka: hanging transactions are not ended yet", "error", err)
@@ -61,8 +61,9 @@ func (s *Server) endOverdue() {
 // unusedTransactional is how long the coordinator knows a transactional id that nobody uses.
 const unusedTransactional = 7 * 24 * time.Hour
 
-func (t *transaction) forgotten(now int64) bool {
-	return t.state != ongoingTransaction && !t.ending() && now-t.updated > unusedTransactional.Microseconds()
+func (s *Server) isUnused(t *transaction, now int64) bool {
+	idle := now - s.o.Log.Corrected(t.updated)
+	return t.state != ongoingTransaction && !t.ending() && idle > unusedTransactional.Microseconds()
 }
 
 // forgetTransaction removes a transactional id, unless it is used again meanwhile.
@@ -81,19 +82,19 @@ func (s *Server) forgetTransaction(ctx context.Context, t *transaction) {
 func (s *Server) leads() bool { return s.leader(s.withOthers(Broker{Node: s.o.NodeID})) == s.o.NodeID }
 
 // overdue reports whether a transaction has to be ended by somebody else than its producer.
-func (t *transaction) overdue(now int64) bool {
+func (s *Server) overdue(t *transaction, now int64) bool {
 	switch {
 	case t.state == ongoingTransaction:
-		return now-t.begun > t.timeout*1000
+		return now-s.o.Log.Corrected(t.begun) > t.timeout*1000
 	case t.ending():
-		return now-t.updated > abandoned.Microseconds()
+		return now-s.o.Log.Corrected(t.updated) > abandoned.Microseconds()
 	}
 	return false
 }
 
 func (s *Server) endTransaction(ctx context.Context, id string) {
 	code := s.withTransaction(ctx, id, func(t *transaction) error {
-		if !t.overdue(clock.Micros(s.o.Clock)) { // its producer was faster
+		if !s.overdue(t, clock.Micros(s.o.Clock)) { // its producer was faster
 			return nil
 		}
 		s.o.Logger.Info("kafka: a transaction is ended that its producer has left", "transactional_id", id, "state", string(t.state))

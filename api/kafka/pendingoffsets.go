@@ -171,7 +171,9 @@ func (s *Server) endMutations(group string, t *transaction) ([]materializer.Muta
 		if t.state != committing || int16(values[pendingProducerEpoch].Int()) != epoch {
 			continue
 		}
-		put, err := s.groupsTable().RowMutation(materializer.Upsert, committedRow(values))
+		offset := committedRow(values)
+		s.redate(offset)
+		put, err := s.groupsTable().RowMutation(materializer.Upsert, offset)
 		if err != nil {
 			return nil, fmt.Errorf("commit pending offsets: %w", err)
 		}

@@ -26,6 +26,8 @@ type Log interface {
 	Start(p log.Partition) log.Offset
 	End(p log.Partition) log.Offset
 	OffsetAtTime(p log.Partition, micros int64) (log.Offset, int64, error)
+	ResetAt() int64
+	Corrected(stored int64) int64
 	Barrier(ctx context.Context) (log.Position, error)
 	HasLease() bool
 	LeaseHolds() bool

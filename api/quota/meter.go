@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"kalamlog.dev/kalam/internal/clock"
 )
 
 // meter has what one caller takes.
@@ -11,15 +13,24 @@ type meter struct {
 	// next is when the requests so far would have ended if they had come evenly, in nanoseconds
 	// (the generic cell rate algorithm). It needs no lock, and follows a changed limit at once.
 	next atomic.Int64
+	last atomic.Int64 // the time of the last request
 
 	mu          sync.Mutex
 	connections int
 	live        int
 }
 
+// observe starts the meter anew if the clock was set back.
+func (m *meter) observe(now int64) {
+	if m.last.Swap(now)-now > int64(clock.MaxSkew) {
+		m.next.Store(now)
+	}
+}
+
 // request takes one of so many requests a second, all of which may come at once. It returns how long
 // to wait if there is none left.
 func (m *meter) request(now, most int64) time.Duration {
+	m.observe(now)
 	each := max(int64(time.Second)/most, 1)
 	for {
 		next := m.next.Load()
@@ -36,6 +47,7 @@ func (m *meter) request(now, most int64) time.Duration {
 // owe takes one of so many requests a second even if there is none left. It returns how long to wait
 // until there would have been.
 func (m *meter) owe(now, most int64) time.Duration {
+	m.observe(now)
 	each := max(int64(time.Second)/most, 1)
 	for {
 		next := m.next.Load()

@@ -216,3 +216,14 @@ func BenchmarkRequest(b *testing.B) {
 		})
 	}
 }
+
+func TestRequestsAfterTheClockWasSetBack(t *testing.T) {
+	t.Parallel()
+	q, now := newQuotas(t, &rights.Role{Name: "ann", Limits: rights.Limits{Requests: 10}})
+	for range 2 {
+		if err := q.Request(&identity.Caller{Name: "ann"}); err != nil {
+			t.Error(err)
+		}
+		now.Move(-time.Hour)
+	}
+}

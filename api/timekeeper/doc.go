@@ -8,5 +8,6 @@
 // the system clock therefore has no effect until a majority confirms it.
 //
 // A single node has nothing to compare with, so it bounds how far its clock may jump ahead. The
-// file CLOCK in the data directory extends that bound across restarts.
+// file CLOCK in the data directory extends that bound across restarts. A restore writes the
+// time of the backup there. Without the file, the log's time is used.
 package timekeeper

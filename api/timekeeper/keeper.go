@@ -22,6 +22,7 @@ const (
 	checkEvery  = 5 * time.Second
 	retryEvery  = 100 * time.Millisecond // until the first check succeeds
 	recordEvery = time.Hour
+	resetWindow = time.Minute // after the start, in which a confirmed date resets the log's time
 	unlimited   = time.Duration(math.MaxInt64)
 )
 
@@ -44,15 +45,18 @@ type Keeper struct {
 	clock   *clock.Guarded
 	client  *http.Client // nil without Net
 	settled atomic.Bool
+	log     atomic.Pointer[log.Log] // nil until Start
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
 	// The rest belongs to Start, and then to the goroutine that it starts.
-	log      *log.Log
 	voters   []log.Member
 	latest   time.Time // the highest time that the node has used; zero if unknown
 	recorded time.Time
-	wrong    bool // the system clock was reported as wrong
+	disputed bool // a majority has answered the last vote, but no majority agrees
+
+	// These conditions were reported last.
+	wrong, wasDisputed, frozen bool
 }
 
 // New returns a Keeper that answers its peers. Its clock is the system clock until Start.
@@ -66,6 +70,10 @@ func New(o Options) *Keeper {
 		Name: "kalam_clock_offset_seconds",
 		Help: "How far the system clock is ahead of the time that the node uses; 0 while it is trusted.",
 	}, func() float64 { return k.offset().Seconds() }))
+	o.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "kalam_clock_log_ahead_seconds",
+		Help: "How far the log's time is in the future, so that timestamps stand still; normally 0.",
+	}, func() float64 { return k.logAhead().Seconds() }))
 	return k
 }
 
@@ -75,27 +83,43 @@ func (k *Keeper) Clock() clock.Clock { return k.clock }
 // Start checks the clock, and keeps checking it until Close. Nothing may be proposed to l before
 // Start has returned nil.
 func (k *Keeper) Start(ctx context.Context, l *log.Log) error {
-	k.log, k.latest = l, readRecord(k.o.Dir)
+	k.log.Store(l)
+	if k.latest = readRecord(k.o.Dir); k.latest.IsZero() && l.Time() > 0 {
+		k.latest = time.UnixMicro(l.Time()) // earlier releases keep no record
+	}
 	if err := k.settle(ctx); err != nil {
 		return err
 	}
-	if err := k.checkLogTime(ctx); err != nil {
+	if err := k.resetLogTime(ctx); err != nil {
 		return err
 	}
 	k.report()
+	k.record()
 	life, stop := context.WithCancel(context.Background())
 	k.stop = stop
-	k.running.Go(func() {
-		for clock.Sleep(life, checkEvery) {
-			if k.alone(life) {
-				k.trustOwn(k.clock.Now())
-			} else {
-				k.compare(life)
-			}
-			k.report()
-		}
-	})
+	k.running.Go(func() { k.watch(life) })
 	return nil
+}
+
+// watch repeats the checks until life ends.
+func (k *Keeper) watch(life context.Context) {
+	// Another node may write once more with the old time before its next check, which undoes a reset.
+	window, cancel := context.WithTimeout(life, resetWindow)
+	defer cancel()
+	for clock.Sleep(life, checkEvery) {
+		if k.alone(life) {
+			k.trustOwn(k.clock.Now())
+		} else {
+			k.compare(life)
+		}
+		if window.Err() == nil {
+			if err := k.resetLogTime(window); err != nil && life.Err() == nil {
+				k.o.Logger.Warn("the log's time is not reset", "error", err)
+			}
+		}
+		k.report()
+		k.record()
+	}
 }
 
 // Close ends the checks. It is idempotent.
@@ -152,6 +176,7 @@ func (k *Keeper) trustOwn(now time.Time) {
 		k.latest = now
 	}
 	k.clock.Set(now, unlimited, ahead)
+	k.disputed = false
 	k.settled.Store(true)
 }
 
@@ -169,7 +194,7 @@ func (k *Keeper) compare(ctx context.Context) bool {
 		now = now.Add(d).Round(0) // Add has also shifted the monotonic reading
 	}
 	k.clock.Set(now, tolerance, tolerance)
-	k.latest = now
+	k.latest, k.disputed = now, v.disputed()
 	k.settled.Store(true)
 	return true
 }
@@ -180,44 +205,23 @@ func (k *Keeper) confirmed(now time.Time) bool {
 	return err == nil && now.Sub(day.Add(12*time.Hour)).Abs() <= 26*time.Hour
 }
 
-// checkLogTime reports a log whose time is in the future, or resets it if the date is confirmed.
-func (k *Keeper) checkLogTime(ctx context.Context) error {
-	now, logTime := k.clock.Now(), time.UnixMicro(k.log.Time()).UTC()
-	switch {
-	case logTime.Sub(now) <= log.MinTimeReset:
+// resetLogTime resets a log whose time is in the future, if the date is confirmed.
+func (k *Keeper) resetLogTime(ctx context.Context) error {
+	ahead := k.logAhead()
+	if ahead == 0 || !k.confirmed(k.clock.Now()) {
 		return nil
-	case k.confirmed(now):
-		k.o.Logger.Warn("taking the log's time back to the clock", "log_time", logTime)
-		return k.log.ResetTime(ctx)
 	}
-	k.o.Logger.Error("the log's time is ahead of the clock, so new changes get that time: correct the "+
-		"clock, or if it is right, restart one node with server.confirm_date", "log_time", logTime, "confirm_date", dateOf(now))
-	return nil
+	k.o.Logger.Warn("taking the log's time back to the clock", "ahead_by", ahead)
+	return k.log.Load().ResetTime(ctx)
 }
 
-// offset returns how far the system clock is ahead of the time in use.
-func (k *Keeper) offset() time.Duration {
-	if d := clock.Between(k.clock.Now(), k.o.System.Now()); d.Abs() >= tolerance/2 {
-		return d.Round(time.Second)
-	}
-	return 0
-}
-
-// report logs when the system clock becomes wrong or right, and keeps the record up to date.
-func (k *Keeper) report() {
-	switch offset := k.offset(); {
-	case offset != 0 && !k.wrong:
-		k.o.Logger.Error("the system clock is not trusted, and the node does not use it: correct it", "ahead_by", offset)
-		k.wrong = true
-	case offset == 0 && k.wrong:
-		k.o.Logger.Info("the system clock is trusted again")
-		k.wrong = false
-	}
+// record keeps the file with the time of the last run up to date.
+func (k *Keeper) record() {
 	if clock.Between(k.recorded, k.latest).Abs() < recordEvery {
 		return
 	}
 	k.recorded = k.latest
-	if err := writeRecord(k.o.Dir, k.latest); err != nil {
+	if err := Record(k.o.Dir, k.latest); err != nil {
 		k.o.Logger.Warn("record the time of this run", "error", err)
 	}
 }

@@ -34,7 +34,7 @@ func (k *Keeper) refreshVoters(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 	}
-	members, err := k.log.Members(ctx)
+	members, err := k.log.Load().Members(ctx)
 	if err != nil {
 		return
 	}
@@ -51,7 +51,7 @@ func (k *Keeper) collect(ctx context.Context) (vote, time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	start := clock.System{}.Now()
-	v := vote{own: k.reading(), voters: len(k.voters), logTime: k.log.Time()}
+	v := vote{own: k.reading(), voters: len(k.voters), logTime: k.log.Load().Time()}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, m := range k.voters {

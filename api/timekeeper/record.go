@@ -32,6 +32,7 @@ func readRecord(dir string) time.Time {
 	return time.Time{}
 }
 
-func writeRecord(dir string, t time.Time) error {
+// Record stores t as the time of the last run of the node in the data directory dir.
+func Record(dir string, t time.Time) error {
 	return synccount.WriteFile(vfs.Default, dir, recordFile, []byte(recordOf(t)))
 }

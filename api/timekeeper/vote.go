@@ -35,6 +35,12 @@ func (v vote) agreed() (int64, bool) {
 	return 0, false
 }
 
+// disputed reports whether a majority has answered, but no majority agrees.
+func (v vote) disputed() bool {
+	_, ok := v.agreed()
+	return !ok && v.voters > 1 && 2*len(v.readings) > v.voters
+}
+
 // systems returns the system clocks in ascending order.
 func (v vote) systems() (all []int64) {
 	for _, r := range v.readings {

@@ -35,3 +35,19 @@ func TestVote(t *testing.T) {
 		}
 	}
 }
+
+func TestDisputed(t *testing.T) {
+	const minute = int64(60e6)
+	for name, c := range map[string]struct {
+		readings []reading
+		want     bool
+	}{
+		"two disagree": {[]reading{{System: 0}, {System: minute}}, true},
+		"two agree":    {[]reading{{System: 0}, {System: minute}, {System: 1}}, false},
+		"one answers":  {[]reading{{System: 0}}, false},
+	} {
+		if got := (vote{voters: 3, readings: c.readings}).disputed(); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

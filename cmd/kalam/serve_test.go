@@ -140,3 +140,16 @@ func TestSmallCommands(t *testing.T) {
 		t.Errorf("a mistyped command: %d, %s", code, errs)
 	}
 }
+
+func TestSignalDuringTheStartIsNoFailure(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	c.Cluster.Peers = strings.Split(fmt.Sprintf("1=%s,2=%s", freeAddress(t), freeAddress(t)), ",")
+	signals, out, ended := make(chan os.Signal, 1), &output{}, make(chan error, 1)
+	go func() { ended <- serve(t.Context(), c, out, signals) }()
+	(&served{t: t}).until("the start begins", func() bool { return strings.Contains(out.String(), "starting") })
+	signals <- os.Interrupt
+	if err := <-ended; err != nil || !strings.Contains(out.String(), "stopped while starting") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

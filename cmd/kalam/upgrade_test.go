@@ -12,9 +12,20 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"kalamlog.dev/kalam/api/timekeeper"
 	"kalamlog.dev/kalam/cmd/kalam/process"
 )
+
+// ranToday keeps server.max_clock_jump from refusing a sample directory because of its age.
+func ranToday(t *testing.T, dir string) string {
+	t.Helper()
+	if err := timekeeper.Record(dir, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
 
 // unpack extracts a data directory of testdata and returns where it is.
 func unpack(t *testing.T, name string) string {
@@ -28,15 +39,16 @@ func unpack(t *testing.T, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	root := t.TempDir()
+	root, top := t.TempDir(), ""
 	for r := tar.NewReader(z); ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
-			return filepath.Join(root, name)
+			return ranToday(t, filepath.Join(root, top))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
+		top, _, _ = strings.Cut(h.Name, "/")
 		path := filepath.Join(root, filepath.FromSlash(h.Name))
 		if h.Typeflag == tar.TypeDir {
 			if err := os.MkdirAll(path, 0o700); err != nil {
@@ -256,7 +268,7 @@ func (k *killRig) halt() {
 func TestUpgradeFromFirstTopics(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)
-	k.options.Data = filepath.Join(filepath.Dir(unpack(t, "kafka-topics")), "topics")
+	k.options.Data = unpack(t, "kafka-topics")
 	k.verify()
 	k.start()
 	want := map[string]string{

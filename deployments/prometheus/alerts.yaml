@@ -77,3 +77,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use its new certificate files: its log says why"
+      - alert: KalamClockWrong
+        expr: kalam_clock_offset_seconds != 0 or kalam_clock_log_ahead_seconds > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the clock of {{ $labels.instance }} disagrees with other nodes or the log: its log says how"

@@ -131,3 +131,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kalam, instance: a}
             exp_annotations: {summary: "a cannot use its new certificate files: its log says why"}
+
+  - name: clocks
+    interval: 1m
+    input_series:
+      - {series: 'kalam_clock_offset_seconds{job="kalam", instance="behind"}', values: "-60x10"}
+      - {series: 'kalam_clock_offset_seconds{job="kalam", instance="frozen"}', values: "0x10"}
+      - {series: 'kalam_clock_log_ahead_seconds{job="kalam", instance="frozen"}', values: "3600x10"}
+    alert_rule_test:
+      - alertname: KalamClockWrong
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, instance: behind}
+            exp_annotations: {summary: "the clock of behind disagrees with other nodes or the log: its log says how"}
+          - exp_labels: {severity: warning, job: kalam, instance: frozen}
+            exp_annotations: {summary: "the clock of frozen disagrees with other nodes or the log: its log says how"}

@@ -51,6 +51,16 @@ func (c *Manual) Move(by time.Duration) {
 // Micros returns c's time in microseconds since 1970 UTC, the unit of every stored timestamp.
 func Micros(c Clock) int64 { return c.Now().UnixMicro() }
 
+// MaxSkew is how far a time may be ahead of the clock before it counts as being in the future.
+const MaxSkew = time.Minute
+
+// Elapsed reports whether d has passed between since and now, or the clock was set back past since.
+// A timer must not wait for the clock to return to a time that it has left.
+func Elapsed(since, now time.Time, d time.Duration) bool {
+	passed := now.Sub(since)
+	return passed >= d || passed < -MaxSkew
+}
+
 // Sleep waits for d or until ctx ends, and reports whether ctx is still alive.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	select {

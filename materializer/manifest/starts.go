@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -67,6 +68,32 @@ func putStart(v *materializer.View, p log.Partition, now int64, change func(*mat
 	}
 	change(&s)
 	return put(v, materializer.SystemLogStarts, row, materializer.LogStartRow(p, s, now)...)
+}
+
+// maxRedated limits the size of a batch of Redate.
+const maxRedated = 1000
+
+// Redate returns a batch that replaces File.Created of t's files by the corrected time, or nil if
+// no time changes. The batch skips files that were removed since v.
+func Redate(v *materializer.View, t *materializer.Table, corrected func(int64) int64) (*materializer.Batch, error) {
+	var ms []materializer.Mutation
+	err := scan(v, materializer.SystemDataFiles, t.ID, func(r materializer.KeyedRow) error {
+		stored := r.Row.Column(fileCreated).Int()
+		created := corrected(stored)
+		if created == stored || len(ms) == maxRedated {
+			return nil
+		}
+		values := r.Row.Values()
+		values[fileCreated] = expr.IntOf(expr.TimestampTZ, created)
+		m, err := put(v, materializer.SystemDataFiles, &r, values...)
+		m.Miss = materializer.Skip
+		ms = append(ms, m)
+		return err
+	})
+	if err != nil || len(ms) == 0 {
+		return nil, err
+	}
+	return newBatch(ms), nil
 }
 
 // Expire takes the oldest flushes of a stream out of its manifest: those committed before created

@@ -110,6 +110,9 @@ func (r *Rights) PutToken(id string, row []expr.Value) error {
 // PutRootPassword notes whether root has a password.
 func (r *Rights) PutRootPassword(has bool) { r.closed = has }
 
+// SignedSince returns the time before which signed tokens are revoked, in microseconds.
+func (r *Rights) SignedSince() int64 { return r.signedSince }
+
 // PutSignedSince revokes all tokens that the server has signed before, in microseconds.
 func (r *Rights) PutSignedSince(at int64) { r.signedSince = at }
 

@@ -1,0 +1,74 @@
+package kafka
+
+import (
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// A committed offset is dated no earlier than the creation of its topic, which distinguishes it from
+// the offsets of a dropped topic with the same name. After a reset of the log's time, a date in the
+// future would also pass for a topic that is created later. The coordinator therefore redates such
+// offsets. Only the offsets of a topic that was itself created in the future keep that date.
+
+func (s *Server) inFuture(stored int64) bool { return s.o.Log.Corrected(stored) != stored }
+
+// isOffsetOf reports whether a row of system.consumer_groups belongs to t, which may be nil.
+func (s *Server) isOffsetOf(t *topic, row *materializer.KeyedRow) bool {
+	if t == nil {
+		return false
+	}
+	updated := row.Row.Column(columnUpdated).Int()
+	if updated > row.Timestamp && s.inFuture(updated) { // it is the creation time of its topic
+		return t.table.Created == updated
+	}
+	return t.table.Created <= updated
+}
+
+// committedAt returns the time from which the retention of a committed offset counts.
+func (s *Server) committedAt(row *materializer.KeyedRow) int64 {
+	if updated := row.Row.Column(columnUpdated).Int(); !s.inFuture(updated) {
+		return updated
+	}
+	return s.o.Log.Corrected(row.Timestamp)
+}
+
+// redate corrects a date in the future in the values of a committed offset, and reports whether it
+// has changed them.
+func (s *Server) redate(values []expr.Value) bool {
+	updated := values[columnUpdated].Int()
+	if !s.inFuture(updated) {
+		return false
+	}
+	t := s.currentTopics().topic(values[columnTopic].Str())
+	if t == nil || t.table.Created >= updated {
+		return false
+	}
+	values[columnUpdated] = expr.IntOf(expr.TimestampTZ, max(clock.Micros(s.o.Clock), t.table.Created))
+	return true
+}
+
+// redateOffsets returns the mutations that redate offsets in the future, and that remove those of
+// dropped topics. They skip rows that have changed meanwhile.
+func (s *Server) redateOffsets(rows []materializer.KeyedRow) (all []materializer.Mutation, _ error) {
+	for i := range rows {
+		row := &rows[i]
+		if !s.inFuture(row.Row.Column(columnUpdated).Int()) {
+			continue
+		}
+		values := row.Row.Values()
+		if !s.isOffsetOf(s.currentTopics().topic(values[columnTopic].Str()), row) {
+			all = append(all, removal(s.groupsTable(), row))
+		} else if s.redate(values) || s.inFuture(row.Timestamp) {
+			m, err := s.groupsTable().RowMutation(materializer.Upsert, values)
+			if err != nil {
+				return nil, fmt.Errorf("redate a committed offset: %w", err)
+			}
+			m.Version, m.Miss = int64(row.Version), materializer.Skip
+			all = append(all, m)
+		}
+	}
+	return all, nil
+}
