@@ -10,8 +10,8 @@ import (
 
 const (
 	ballastFile = "BALLAST"
-	// ballastBytes is enough for a start on a disk that has nothing else left: tan begins a log
-	// file of 65 MiB then.
+	// ballastBytes is enough for a start on a disk that has nothing else left: tan may copy a log
+	// file of 64 MiB then.
 	ballastBytes = 80 << 20
 )
 

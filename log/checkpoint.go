@@ -174,6 +174,8 @@ func (m *maintenance) run(ctx context.Context) {
 		m.removeFiles()
 		for i, g := range m.log.groups {
 			m.handOverIfUnable(ctx, g)
+			m.yieldIfFull(ctx, g)
+			m.cutIfRequested(ctx, g)
 			g.incoming.sweep(g.progress.durable())
 			waited[i] = m.checkpointIfDue(ctx, g, waited[i]+maintenanceTick)
 		}

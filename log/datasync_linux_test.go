@@ -13,7 +13,7 @@ func TestRaftLogWithoutFallocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := newGrowingLog(f, func() {}); err != nil {
+	if _, err := newRaftFS().reserveLog(f); err != nil {
 		t.Error(err)
 	}
 }

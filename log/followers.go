@@ -24,6 +24,9 @@ type followers struct {
 	known    map[ReplicaID]follower
 	last     Index // up to where the replicas go that were sent last; 0: all followers have that
 	underWay int   // replicas that are being sent
+
+	givenUp   atomic.Uint64 // up to where the log is cut for a follower that wants a replica instead
+	requested atomic.Bool   // the log is to be cut now
 }
 
 type follower struct {
@@ -50,6 +53,20 @@ func (f *followers) hear(m *raftpb.Message) {
 	}
 	one.heard = f.clock.Now()
 	f.known[ReplicaID(m.From)] = one
+}
+
+// answers reports whether a follower was heard lately.
+func (f *followers) answers(r ReplicaID) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	one, known := f.known[r]
+	return known && f.clock.Now().Sub(one.heard) < silence
+}
+
+// giveUp asks for the log to be cut up to an index, whoever lacks that.
+func (f *followers) giveUp(index Index) {
+	f.givenUp.Store(uint64(index))
+	f.requested.Store(true)
 }
 
 // sending notes that a replica is being sent that ends at index, until sent is called.
@@ -97,9 +114,9 @@ func (g *group) compactTo(keep uint64) Index {
 	least := min(g.followers.least(), to)
 	free := g.log.space.free.Load()
 	if free >= 0 && int64((applied-uint64(least))*g.averageEntry()) > free/4 {
-		return to
+		least = to
 	}
-	return least
+	return max(least, Index(g.followers.givenUp.Load()))
 }
 
 // compaction tells dragonboat to compact the Raft log up to an index.

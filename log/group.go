@@ -52,6 +52,7 @@ type group struct {
 
 	followers followers // of this node, while it leads
 	intake    intake    // what it takes from another leader while it installs a replica
+	shortage  shortage  // what it takes from another node while its disk is full
 	views     views     // that wait to be sent to followers
 	incoming  *incoming // receives replicas
 	summons   summons   // by another leader, to take its place
@@ -65,6 +66,7 @@ type group struct {
 	unsent    chan unsent           // another node has to lead, and to send it
 	// time since the last attempt; used by the maintenance alone
 	sinceHandOver time.Duration
+	sinceYield    time.Duration
 	lastAsked     atomic.Uint64 // the ReplicaID that was asked to lead last
 }
 
@@ -83,7 +85,7 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 	o := &l.options
 	g := &group{id: id, log: l, dir: GroupDir(o.FS, o.Dir, id), fold: fold, checkpointing: make(chan struct{}, 1), unsent: make(chan unsent, 1), sinceHandOver: handOverPause}
 	g.leader.init()
-	g.followers.clock = o.Clock
+	g.followers.clock, g.shortage.space = o.Clock, l.space
 	g.intake.limit = o.inMemory() / 2
 	if !o.Identity.Voter {
 		g.saved.limit = o.inMemory() / 2

@@ -15,6 +15,7 @@ type growingLog struct {
 	written atomic.Int64 // bytes of tan's
 	syncs   atomic.Int32 // since zeros were written last
 	filled  int64        // where the zeros end
+	ahead   int64        // where the reserved space ends
 	closed  func()
 }
 
@@ -28,19 +29,21 @@ const (
 
 var zeros [zerosAhead]byte
 
-// newGrowingLog takes over file, which is empty.
-func newGrowingLog(file *os.File, closed func()) (*growingLog, error) {
-	if err := reserve(file, tanLogSize); err != nil {
-		return nil, err
-	}
-	l := &growingLog{File: file, closed: closed}
+// newGrowingLog takes over file, which is empty and has so many bytes reserved.
+func newGrowingLog(file *os.File, reserved int64, closed func()) *growingLog {
+	l := &growingLog{File: file, ahead: reserved, closed: closed}
 	l.syncs.Store(smallSyncs)
-	return l, nil
+	return l
 }
 
 // Write implements vfs.File.
 func (l *growingLog) Write(b []byte) (int, error) {
-	if end := l.written.Load() + int64(len(b)); end > l.filled {
+	end := l.written.Load() + int64(len(b))
+	if l.ahead < tanLogSize && end+tightLogStep/2 > l.ahead {
+		l.ahead = end + tightLogStep
+		_ = reserve(l.File, l.ahead) // if this does not fit, b still may
+	}
+	if end > l.filled {
 		l.filled = end
 		if l.syncs.Swap(0) >= smallSyncs {
 			n, _ := l.WriteAt(zeros[:], end) // without them syncs take longer, and that is all
@@ -62,11 +65,11 @@ func (l *growingLog) length() int64 { return l.written.Load() }
 
 func (l *growingLog) end() error {
 	written := l.written.Load()
-	if l.filled == written {
+	if l.filled == written && l.ahead <= written {
 		return nil
 	}
-	l.filled = written
-	return l.Truncate(written)
+	l.filled, l.ahead = written, written
+	return l.Truncate(written) // which also frees the reserved space
 }
 
 // Close implements vfs.File.

@@ -51,25 +51,36 @@ func newIncoming(g *group) *incoming {
 
 // routeReplicas begins to serve the requests of leaders.
 func (l *Log) routeReplicas() {
+	l.routeGroups(pathRequest, (*group).serveRequest)
 	for path, serve := range map[string]func(*incoming, context.Context, http.ResponseWriter, *http.Request) error{
 		pathOffer: (*incoming).serveOffer, pathData: (*incoming).serveData,
 	} {
-		l.options.Network.Route(path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if identity.Require(r.Context(), identity.Peer) != nil || r.Header.Get("Origin") != "" {
-				http.Error(w, "only nodes may call this", http.StatusForbidden)
-				return
-			}
-			id, err := strconv.Atoi(r.URL.Query().Get("group"))
-			if err != nil || id < 1 || id > len(l.groups) {
-				http.Error(w, "this node has no such Raft group", http.StatusNotFound)
-				return
-			}
-			in := l.groups[id-1].incoming
-			if err := in.exclusively(r.Context(), func(ctx context.Context) error { return serve(in, ctx, w, r) }); err != nil {
+		l.routeGroups(path, func(g *group, w http.ResponseWriter, r *http.Request) {
+			err := g.incoming.exclusively(r.Context(), func(ctx context.Context) error { return serve(g.incoming, ctx, w, r) })
+			switch {
+			case problem.Is(err, problem.DiskFull):
+				http.Error(w, err.Error(), http.StatusInsufficientStorage)
+			case err != nil:
 				http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			}
-		}))
+		})
 	}
+}
+
+// routeGroups passes the requests of other nodes to the group that they name.
+func (l *Log) routeGroups(path string, serve func(*group, http.ResponseWriter, *http.Request)) {
+	l.options.Network.Route(path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if identity.Require(r.Context(), identity.Peer) != nil || r.Header.Get("Origin") != "" {
+			http.Error(w, "only nodes may call this", http.StatusForbidden)
+			return
+		}
+		id, err := strconv.Atoi(r.URL.Query().Get("group"))
+		if err != nil || id < 1 || id > len(l.groups) {
+			http.Error(w, "this node has no such Raft group", http.StatusNotFound)
+			return
+		}
+		serve(l.groups[id-1], w, r)
+	}))
 }
 
 // exclusively interrupts the request in progress and calls f when that has ended.
@@ -152,7 +163,7 @@ func (in *incoming) accept(ctx context.Context, o *offer) (wanted, error) {
 		return want, err
 	}
 	missing := want.bytes(o)
-	g.log.transfers.begin(g.id, o, missing, max(o.Stored-g.log.options.StoredBytes(g.id), 0))
+	g.log.transfers.begin(g.id, o, missing, max(o.Stored-g.log.options.StoredBytes(g.id), 0)+g.missingFileBytes(o))
 	if err := in.makeRoom(o); err != nil {
 		g.log.transfers.refuse(g.id, err)
 		if !g.log.opened.Load() { // it would stay neither ready nor ended
@@ -171,10 +182,11 @@ func (in *incoming) makeRoom(o *offer) error {
 	if l.space.look(); l.space.has(need) {
 		return nil
 	}
-	if err := in.group.replica.trim(o); err != nil {
-		l.options.Logger.Warn("segments that the leader has deleted cannot be deleted here", "error", err)
+	if err := errors.Join(in.group.replica.trim(o), in.group.trimFiles(o)); err != nil {
+		l.options.Logger.Warn("files that the leader has deleted cannot be deleted here", "error", err)
 	}
-	if l.space.look(); l.space.has(need) {
+	// A small replica may use the reserve: it replaces this node's Raft log, which may be larger.
+	if l.space.look(); l.space.has(need) || need <= l.space.reserve/8 && l.space.keeps(l.space.reserve/8*5+need) {
 		return nil
 	}
 	return errNoRoom(l, need)
@@ -182,8 +194,8 @@ func (in *incoming) makeRoom(o *offer) error {
 
 func errNoRoom(l *Log, need int64) error {
 	lacking := mebibytes(need - l.space.room())
-	return problem.New(problem.DiskFull, "not enough disk space for the replica: it needs %d MiB in addition to limits.min_free; "+
-		"free at least %d MiB on the disk of the data directory", mebibytes(need), lacking).
+	return problem.New(problem.DiskFull, "not enough disk space for the replica: it needs %d MiB in addition to limits.min_free "+
+		"and the ballast; free at least %d MiB on the disk of the data directory", mebibytes(need), lacking).
 		WithHint("enlarge the disk, or lower the retention of the largest tables")
 }
 
@@ -195,7 +207,7 @@ func (in *incoming) serveData(ctx context.Context, w http.ResponseWriter, r *htt
 	in.offer = nil
 	body, done := interruptible(ctx, w, r, func(n int) error {
 		g.log.transfers.advance(g.id, int64(n))
-		if g.log.space.wrote(int64(n)); !g.log.space.has(-g.log.space.reserve / 2) {
+		if g.log.space.wrote(int64(n)); !g.log.space.keeps(g.log.space.reserve / 2) {
 			return errNoRoom(g.log, g.log.transfers.need())
 		}
 		return nil

@@ -72,9 +72,11 @@ type Options struct {
 	// refused as on a full disk of this node's own. It is asked before each write. Default: no
 	// peer's disk is full.
 	PeersFull func() bool
-	// StoredBytes returns how much disk space the state and the data files of a group take. A node
-	// that is sent a replica checks first that it has room for as much as the leader. Default 0.
+	// StoredBytes returns how much disk space the state of a group takes. A node that is sent a
+	// replica checks first that it has room for as much as the leader. Default 0.
 	StoredBytes func(GroupID) int64
+	// DataFiles count in that check too. Default: there are none.
+	DataFiles DataFiles
 	// Compacted reports whether Rewrite is used on a partition. Default: on none.
 	Compacted func(Partition) bool
 }
@@ -160,6 +162,8 @@ type Log struct {
 	transfers   *transfers
 	lease       lease
 	opened      atomic.Bool // Open has returned
+	reporting   sync.Mutex  // held while opened is set, or what Open waits for is reported
+	unwatch     func()      // ends watchFollowing; nil if it does not run
 
 	closing sync.Once
 	closed  error
@@ -226,8 +230,8 @@ func (l *Log) admit(size int, o ProposeOptions) error {
 	return l.space.admit(size, o.FreesSpace)
 }
 
-// DiskFull reports whether this node refuses writes because its disk is nearly full. Raft followers
-// cannot refuse entries, so a leader has to refuse writes for them: see Options.PeersFull.
+// DiskFull reports whether this node refuses writes because its disk is nearly full. The other nodes
+// go on, unless they need this one for a majority: see Options.PeersFull.
 func (l *Log) DiskFull() bool { return l.space.full() }
 
 // Room returns a *problem.Error DiskFull if this disk, or those of too many peers, are too full for

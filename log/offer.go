@@ -26,6 +26,8 @@ type offer struct {
 	Ranges []offeredRange `json:"ranges"`
 	Pieces []piece        `json:"pieces"` // of the Fold's stream, in order
 	Stored int64          `json:"stored"` // Options.StoredBytes of the leader
+
+	Files map[string]int64 `json:"files"` // the leader's DataFiles, at Index or later; nil: unknown
 }
 
 // offeredRange is the kept changes of a partition.

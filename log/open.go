@@ -1,9 +1,11 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -43,16 +45,19 @@ func (l *Log) open(ctx context.Context) error {
 		g.sender = g.newProposer()
 		g.sender.start(l.host.GetNoOPSession(uint64(g.id)))
 	}
-	defer l.options.NotReady.Clear("log")
-	l.options.NotReady.Set("log", "waiting for a leader: a majority of the nodes must be up")
+	defer l.endStart()
+	l.reportStart()
+	if l.options.Network != nil {
+		l.unwatch = l.watchFollowing()
+	}
 	for _, g := range l.groups {
 		if err := g.awaitLeader(ctx); err != nil {
 			return err
 		}
 	}
-	l.options.NotReady.Set("log", "catching up with the log: a majority of the nodes must be up")
+	l.reportStart()
 	if _, err := l.Barrier(ctx); err != nil {
-		return errors.Join(l.failure.err(), err)
+		return cmp.Or(l.failure.err(), err)
 	}
 	if err := errors.Join(l.failure.err(), l.checkComplete()); err != nil {
 		return err
@@ -66,7 +71,6 @@ func (l *Log) open(ctx context.Context) error {
 		g.replica.spooler.replayed(Index(g.store.applied.Load()))
 	}
 	l.maintenance = startMaintenance(l)
-	l.opened.Store(true)
 	return nil
 }
 
@@ -129,11 +133,15 @@ func (l *Log) openStorage() (err error) {
 		if err := markVersioned(o.Dir); err != nil {
 			return err
 		}
+		releaseRaftLogs(filepath.Join(o.Dir, "raft"))
 	}
 	if l.metrics, err = newMetrics(o.Registerer); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
 	}
 	l.space = newSpace(o, l.metrics)
+	if err := l.space.checkStart(); err != nil {
+		return err
+	}
 	l.transfers = &transfers{options: o, metrics: l.metrics, groups: make(map[GroupID]*transferState)}
 	l.failure = newFailure(l.fail)
 	for i, fold := range append([]Fold{o.Fold}, o.Others...) {
@@ -158,7 +166,9 @@ func lockDir(fs vfs.FS, dir string) (interface{ Close() error }, error) {
 
 // fail is told the first failure of storage.
 func (l *Log) fail(err error) {
-	l.options.Logger.Error("storage failed: nothing more is acknowledged, restart the process", "error", err)
+	if l.opened.Load() || !problem.Is(err, problem.DiskFull) { // Open returns that one
+		l.options.Logger.Error("storage failed: nothing more is acknowledged, restart the process", "error", err)
+	}
 	l.end(errFailed(err))
 }
 
@@ -181,6 +191,9 @@ func (l *Log) Close() error {
 // shut closes what open has opened, from the top down.
 func (l *Log) shut() error {
 	var errs []error
+	if l.unwatch != nil {
+		l.unwatch()
+	}
 	if l.maintenance != nil {
 		l.maintenance.stop()
 	}

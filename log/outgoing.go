@@ -29,8 +29,11 @@ const (
 var (
 	errStalled  = errors.New("the transfer makes no progress")
 	errNoLeader = errors.New("this node does not lead any more")
-	errCrowded  = errors.New("the disk is full, and the transfer keeps old segments from being deleted")
+	errCrowded  = errors.New("a disk is full, and the transfer keeps old segments from being deleted")
 )
+
+// errPeerFull marks the answer of a node that lacks disk space.
+var errPeerFull = errors.New("its disk is full")
 
 // unreadable is an error of the leader's own data. Another attempt would fail too.
 type unreadable struct{ error }
@@ -45,6 +48,7 @@ type outgoing struct {
 	client *http.Client
 	offer  offer
 	moved  atomic.Bool // there was progress since the last look
+	full   atomic.Bool // the follower has refused the last attempt for lack of space
 }
 
 // sendReplica returns when a follower durably has the files of the view at an index.
@@ -57,6 +61,7 @@ func (g *group) sendReplica(ctx context.Context, target string, to ReplicaID, in
 	o := &g.log.options
 	t := &outgoing{group: g, view: v, target: target, client: o.Network.Client(), offer: offer{
 		Cluster: o.Identity.Cluster, Group: g.id, From: g.leader.now(), To: to, Index: index, Stored: o.StoredBytes(g.id),
+		Files: g.namedFiles(),
 	}}
 	defer t.client.CloseIdleConnections()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -92,7 +97,8 @@ func (t *outgoing) watch(ctx context.Context) error {
 			return errNoLeader
 		case stalled >= stallLimit:
 			return errStalled
-		case g.log.space.full() && g.replica.hasFilesToRemove():
+		case (g.log.space.full() || t.full.Load() && stalled >= requestAfter) && g.replica.hasFilesToRemove():
+			// The next offer tells a full follower that it may delete those too.
 			return errCrowded
 		}
 		select {
@@ -112,6 +118,7 @@ func (t *outgoing) run(ctx context.Context) error {
 	logger.Info("sending a replica", "index", t.offer.Index, "bytes", t.offer.bytes())
 	for failures := 0; ; failures++ {
 		err := t.attempt(ctx)
+		t.full.Store(errors.Is(err, errPeerFull))
 		if _, damaged := errors.AsType[unreadable](err); err == nil || damaged || ctx.Err() != nil {
 			return err
 		}
@@ -210,21 +217,31 @@ func (t *outgoing) write(ctx context.Context, w io.Writer, want wanted) error {
 		func(compressed []byte) error { _, err := w.Write(compressed); return err })
 }
 
-// post sends a request to the follower, and decodes the reply into answer unless that is nil.
 func (t *outgoing) post(ctx context.Context, path string, body io.Reader, answer any) error {
-	url := fmt.Sprintf("http://%s%s?group=%d&index=%d", t.target, path, t.offer.Group, t.offer.Index)
+	return post(ctx, t.client, replicaURL(t.target, path, t.offer.Group, t.offer.Index), body, answer)
+}
+
+func replicaURL(target, path string, id GroupID, index Index) string {
+	return fmt.Sprintf("http://%s%s?group=%d&index=%d", target, path, id, index)
+}
+
+// post sends a request to another node, and decodes the reply into answer unless that is nil.
+func post(ctx context.Context, client *http.Client, url string, body io.Reader, answer any) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, body)
 	if err != nil {
 		return err
 	}
-	reply, err := t.client.Do(r)
+	reply, err := client.Do(r)
 	if err != nil {
 		return err
 	}
 	defer reply.Body.Close()
 	if reply.StatusCode != http.StatusOK {
 		why, _ := io.ReadAll(io.LimitReader(reply.Body, 1<<10))
-		return fmt.Errorf("%s answers %s: %s", t.target, reply.Status, bytes.TrimSpace(why))
+		if reply.StatusCode == http.StatusInsufficientStorage {
+			return fmt.Errorf("%s answers that %w: %s", r.Host, errPeerFull, bytes.TrimSpace(why))
+		}
+		return fmt.Errorf("%s answers %s: %s", r.Host, reply.Status, bytes.TrimSpace(why))
 	}
 	if answer == nil {
 		return nil

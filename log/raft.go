@@ -256,6 +256,7 @@ func (l *Log) startRaft() (err error) {
 		l.routeReplicas()
 	}
 	l.raftLog = &logGuard{dir: dir, node: o.Identity.Node, fs: newRaftFS(), spoolers: spoolers, groups: l.groups, need: need, peers: o.Network != nil}
+	l.raftLog.fs.space = l.space
 	l.host, err = startRaft(raftOptions{
 		dir:      dir,
 		identity: o.Identity,

@@ -28,6 +28,9 @@ type raftFS struct {
 
 	open   map[string]openLog
 	spares spareLogs
+
+	reserving sync.Mutex
+	space     *space // nil: there is always room
 }
 
 func newRaftFS() *raftFS { return &raftFS{FS: vfs.Default, open: make(map[string]openLog)} }
@@ -81,7 +84,11 @@ func (f *raftFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 // Create implements vfs.FS.
 func (f *raftFS) Create(name string) (vfs.File, error) {
 	if !strings.HasSuffix(name, raftLogSuffix) {
-		return f.FS.Create(name)
+		file, err := f.FS.Create(name)
+		if err != nil || !strings.HasSuffix(name, raftCopySuffix) {
+			return file, err
+		}
+		return logCopy{File: file, remove: func() error { return f.FS.Remove(name) }}, nil
 	}
 	if file, err := f.recycleLog(name); !errors.Is(err, fs.ErrNotExist) {
 		return file, err
@@ -91,11 +98,11 @@ func (f *raftFS) Create(name string) (vfs.File, error) {
 	if err != nil || !ok {
 		return file, err
 	}
-	log, err := newGrowingLog(plain, func() { f.closed(name) })
+	reserved, err := f.reserveLog(plain)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return f.begun(name, log), nil
+	return f.begun(name, newGrowingLog(plain, reserved, func() { f.closed(name) })), nil
 }
 
 // recycleLog makes a log of a spare one, if that exists. It is empty before it has its name.

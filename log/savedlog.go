@@ -30,6 +30,13 @@ func (s *savedLog) open(last Index) {
 	s.opened, s.highest = true, max(s.highest, last)
 }
 
+// last returns the highest index that the log has had.
+func (s *savedLog) last() Index {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.highest
+}
+
 // add records an update that was saved.
 func (s *savedLog) add(u *raftpb.Update) {
 	part := savedPart{last: Index(u.Snapshot.Index)}
@@ -76,7 +83,8 @@ func (s *savedLog) hasRoom(m *raftpb.Message, applied Index) bool {
 	return s.bytes <= s.limit || Index(m.LogIndex) < s.highest // these may replace uncommitted ones
 }
 
-// admits reports whether a message may go on to dragonboat, as far as the saved log is concerned.
+// admits reports whether a message may go on to dragonboat, as far as the saved log and the
+// disk are concerned.
 func (g *group) admits(m *raftpb.Message) bool {
 	if ReplicaID(m.To) != g.log.options.Identity.Replica {
 		return true // dragonboat ignores it
@@ -85,7 +93,8 @@ func (g *group) admits(m *raftpb.Message) bool {
 		g.rolledBack.Store(true)
 		g.log.failure.fail(err)
 	}
-	return !g.rolledBack.Load() && g.saved.hasRoom(m, Index(g.store.applied.Load()))
+	applied := Index(g.store.applied.Load())
+	return !g.rolledBack.Load() && g.saved.hasRoom(m, applied) && g.shortage.takes(m, applied)
 }
 
 // savedOf returns the savedLog of a group, or one that nobody reads if no groups run.

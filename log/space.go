@@ -30,9 +30,12 @@ type space struct {
 	// what must stay free of it: the reserve, and the ballast while it is gone
 	need atomic.Int64
 
-	written  atomic.Int64 // since then
-	underWay atomic.Int64 // bytes of batches admitted and not answered yet
-	lacking  atomic.Bool  // whether the last look found less than the reserve
+	held atomic.Int64 // by the ballast, at the last look
+
+	written   atomic.Int64 // since then
+	underWay  atomic.Int64 // bytes of batches admitted and not answered yet
+	unapplied atomic.Int64 // bytes of entries taken from leaders and not applied yet
+	lacking   atomic.Bool  // whether the last look found less than the reserve
 }
 
 // lookAfter is how many bytes are written before the free space is looked at again. The maintenance
@@ -71,6 +74,7 @@ func (s *space) look() {
 	free += s.ballast.owed() - before
 	s.free.Store(free)
 	s.need.Store(s.reserve + s.ballast.owed())
+	s.held.Store(s.ballast.bytes - s.ballast.owed())
 	s.written.Add(-counted)
 	s.metrics.free.Set(float64(free))
 	lacking := free < s.need.Load()
@@ -87,13 +91,38 @@ func (s *space) room() int64 { return s.free.Load() - s.written.Load() - s.need.
 // has reports whether so many bytes may still be written.
 func (s *space) has(bytes int64) bool { return s.free.Load() < 0 || s.room() >= bytes }
 
+// keeps reports whether so many bytes are free or held by the ballast.
+func (s *space) keeps(bytes int64) bool {
+	free := s.free.Load()
+	return free < 0 || free+s.held.Load()-s.written.Load() >= bytes
+}
+
+// stores reports whether entries of so many bytes from another node leave half of the reserve.
+func (s *space) stores(bytes int64) bool {
+	return s.keeps(s.reserve/2 + spread*bytes + (spread-1)*s.unapplied.Load())
+}
+
+// othersFull is Options.PeersFull.
+func (s *space) othersFull() bool { return s.others != nil && s.others() }
+
+// startRoom is enough to open the state and the Raft log. Pebble ends the process if it cannot.
+const startRoom = 4 << 20
+
+// checkStart returns an error if the disk is too full to open anything.
+func (s *space) checkStart() error {
+	if s.keeps(min(startRoom, s.reserve/8)) {
+		return nil
+	}
+	return problem.New(problem.DiskFull, "the disk of the data directory is too full to start: free about %d MiB", ballastBytes>>20)
+}
+
 // spare returns how many bytes may be written of the room and three eighths of the reserve.
 func (s *space) spare() int64 {
 	if s.free.Load() < 0 {
 		return math.MaxInt64
 	}
 	spare := s.free.Load() - s.written.Load() - s.reserve/8*5
-	if s.others != nil && s.others() { // data files are copied to them
+	if s.othersFull() { // data files are copied to them
 		return min(spare, s.reserve/8*3)
 	}
 	return spare
@@ -129,6 +158,10 @@ func (s *space) admit(n int, frees bool) error {
 		return nil
 	}
 	err := s.refuse(free)
+	if err != nil && frees {
+		err = problem.New(problem.DiskFull, "less than half of limits.min_free is left on the disk of the data directory; nothing was written").
+			WithHint("enlarge the disk, remove other files from it, or restart the node with a lower limits.min_free")
+	}
 	if err != nil {
 		s.underWay.Add(-int64(n))
 		s.metrics.refusedFull.Inc()
@@ -138,7 +171,7 @@ func (s *space) admit(n int, frees bool) error {
 
 // refuse says why a write is refused that leaves free bytes, or nil.
 func (s *space) refuse(free int64) error {
-	if s.others != nil && s.others() {
+	if s.othersFull() {
 		return problem.New(problem.DiskFull, "too few nodes have free space on their disks; nothing was written").
 			WithHint("free some space on them; writes go on by themselves then")
 	}

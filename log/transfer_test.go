@@ -246,7 +246,7 @@ func (d segmentDisk) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
 		}
 		return nil
 	})
-	return vfs.DiskUsage{AvailBytes: uint64(max(free, 0))}, nil
+	return vfs.DiskUsage{AvailBytes: uint64(max(free, 256))}, nil
 }
 
 func (c *laggard) thirdOnDisk(bytes int64) Options {

@@ -56,6 +56,13 @@ func (t *transfers) begin(id GroupID, o *offer, missing, stored int64) {
 	t.reported = time.Time{}
 }
 
+// active reports whether a replica is being received, or was refused.
+func (t *transfers) active() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.groups) > 0
+}
+
 // need returns how much disk space all transfers still take.
 func (t *transfers) need() (sum int64) {
 	t.mu.Lock()

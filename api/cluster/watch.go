@@ -68,8 +68,8 @@ func (c *Cluster) rack(node log.NodeID) string {
 }
 
 // noteFull keeps FullPeers up to date: a majority cannot be reached without a node whose disk is
-// nearly full. Raft itself knows no refusal: what is proposed would be stored there, into the space
-// that keeps the node alive.
+// nearly full. Such a node soon stores no more entries, and writes would time out. states are those
+// of the nodes that answer.
 func (c *Cluster) noteFull(nodes []Node, states map[log.NodeID]State) {
 	full := 0
 	for _, st := range states {
@@ -77,7 +77,7 @@ func (c *Cluster) noteFull(nodes []Node, states map[log.NodeID]State) {
 			full++
 		}
 	}
-	tight := len(nodes)-full < len(nodes)/2+1 && full > 0
+	tight := len(states)-full < len(nodes)/2+1 && full > 0
 	if tight != c.o.FullPeers.Swap(tight) {
 		c.o.Logger.Warn("nodes of the cluster are short of disk space", "writes_refused", tight, "full", full, "nodes", len(nodes))
 	}

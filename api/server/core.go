@@ -64,7 +64,8 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		Identity:     p.identity,
 		SegmentBytes: int64(settings.Storage.SegmentBytes),
 		MinFreeBytes: uint64(settings.Limits.MinFree),
-		StoredBytes:  storedBytes(settings.Server.Data, m),
+		StoredBytes:  storedBytes(settings.Server.Data),
+		DataFiles:    newDataFiles(settings.Server.Data, m),
 		Compacted:    compacted(m),
 		QueueBytes:   int(settings.Limits.Share(16, 64<<20)),
 	}

@@ -5,15 +5,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 // storedBytes returns log.Options.StoredBytes. It is an estimate: what cannot be read counts as 0.
-func storedBytes(data string, m *materializer.Materializer) func(log.GroupID) int64 {
+func storedBytes(data string) func(log.GroupID) int64 {
 	return func(group log.GroupID) int64 {
-		return folderBytes(filepath.Join(log.GroupDir(vfs.Default, data, group), stateFolder)) + dataFileBytes(m, group)
+		return folderBytes(filepath.Join(log.GroupDir(vfs.Default, data, group), stateFolder))
 	}
 }
 
@@ -25,22 +26,40 @@ func compacted(m *materializer.Materializer) func(log.Partition) bool {
 	}
 }
 
-// dataFileBytes returns the size of the data files of the tables in a group.
-func dataFileBytes(m *materializer.Materializer, group log.GroupID) (sum int64) {
-	v, err := m.View()
+// dataFiles implements log.DataFiles with the Parquet files.
+type dataFiles struct {
+	objstore.Store
+
+	state *materializer.Materializer
+}
+
+func newDataFiles(data string, m *materializer.Materializer) dataFiles {
+	return dataFiles{Store: objstore.NewDir(vfs.Default, data), state: m}
+}
+
+// Named implements log.DataFiles.
+func (d dataFiles) Named(group log.GroupID) (map[string]int64, error) {
+	v, err := d.state.View()
 	if err != nil {
-		return 0
+		return nil, err
 	}
 	defer v.Close()
-	tables, _ := manifest.Tables(v)
+	tables, err := manifest.Tables(v)
+	if err != nil {
+		return nil, err
+	}
+	named := map[string]int64{}
 	for _, t := range tables {
 		if v.Catalog().GroupOf(log.Partition{Table: t}) != group {
 			continue
 		}
-		files, _ := manifest.Files(v, t)
+		files, err := manifest.Files(v, t)
+		if err != nil {
+			return nil, err
+		}
 		for i := range files {
-			sum += files[i].Bytes
+			named[files[i].Path] = files[i].Bytes
 		}
 	}
-	return sum
+	return named, nil
 }

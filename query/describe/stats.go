@@ -94,15 +94,20 @@ func (e *Engine) statsOf(view *materializer.View, t *materializer.Table) (parts 
 		if err != nil {
 			return nil, all, err
 		}
+		one.start, one.flushed = start.Offset, flushed[at.ID]
+	}
+	for _, at := range t.LogPartitions() {
 		segments, err := e.Log.Segments(at)
 		if err != nil {
 			return nil, all, err
 		}
-		for _, segment := range segments {
-			one.logBytes += segment.Bytes
+		if at.ID >= log.FirstBatches {
+			at = t.RowsOf(at)
 		}
-		one.start, one.flushed = start.Offset, flushed[at.ID]
-		all.logBytes += one.logBytes
+		for _, segment := range segments {
+			parts[at.ID].logBytes += segment.Bytes
+			all.logBytes += segment.Bytes
+		}
 	}
 	for _, f := range files {
 		all.files, all.fileSize = all.files+1, all.fileSize+f.Bytes

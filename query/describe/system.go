@@ -31,7 +31,8 @@ func (s *System) Tables() []*duck.Computed {
 			"id", text, "table", text, "owner", text, "named", truth, "connected", truth, "position", text, "behind", number)},
 		&duck.Computed{Namespace: "system", Name: "users", Rows: users, Shows: aboutUser(0), Columns: fields("name", text, "admin", truth)},
 		&duck.Computed{Namespace: "system", Name: "segments", Live: true, Rows: s.segments, Columns: fields(
-			"namespace", text, "table", text, "partition", integers, "base_offset", number, "end_offset", number, "bytes", number, "sealed", truth)},
+			"namespace", text, "table", text, "partition", integers, "base_offset", number, "end_offset", number, "bytes", number, "sealed", truth,
+			"batches", truth)},
 		&duck.Computed{Namespace: "system", Name: "raft_groups", Live: true, Rows: s.raftGroups, Columns: fields(
 			"group_id", integers, "leader", number, "term", number, "applied_index", number)},
 		&duck.Computed{Namespace: "system", Name: "caches", Live: true, Rows: s.caches, Columns: cacheFields()},
@@ -83,18 +84,19 @@ func systemIndexes(c *materializer.Catalog) (rows [][]expr.Value) {
 }
 
 // segments lists the segments of the log on this node. A partition whose files cannot be read is
-// left out.
+// left out. The batches of a topic have segments of their own, by Kafka partition and offset.
 func (s *System) segments(c *materializer.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
-		for p := range t.Partitions {
-			infos, err := s.Log.Segments(log.Partition{Table: t.ID, ID: log.PartitionID(p)})
+		for _, at := range t.LogPartitions() {
+			p := int(at.ID % log.FirstBatches)
+			infos, err := s.Log.Segments(at)
 			if err != nil {
 				s.Logger.Warn("segments cannot be listed", "table", t.QualifiedName(), "partition", p, "error", err)
 			}
 			for _, segment := range infos {
 				rows = append(rows, []expr.Value{
 					expr.TextOf(t.Namespace), expr.TextOf(t.Name), integer(p), bigint(int64(segment.Base)), bigint(int64(segment.End)),
-					bigint(segment.Bytes), expr.BoolOf(segment.Sealed),
+					bigint(segment.Bytes), expr.BoolOf(segment.Sealed), expr.BoolOf(at.ID >= log.FirstBatches),
 				})
 			}
 		}
