@@ -61,6 +61,9 @@ func TestFullDiskIsFreed(t *testing.T) {
 	r.produceNoise(client, "deleted", "-1", 1)
 	r.flush("kafka.deleted")
 	r.moreNoise(client, "deleted", 10)
+	if got := r.sql(`SELECT sum(bytes) > 10 << 20 FROM system.segments WHERE "table" = 'lowered'`); got != "[true];" {
+		t.Errorf("system.segments lists the records of a topic: %s", got)
+	}
 	fill(t, r.disk, 74<<20)
 	r.await("the disk is full", func() bool { return r.metric("kalam_log_disk_full") == "1" })
 
