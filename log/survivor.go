@@ -65,7 +65,7 @@ func (s *Survivor) Close() error { return s.log.Close() }
 func (s *Survivor) Replay() (r Replayed, err error) {
 	o := &s.log.options
 	dir := filepath.Join(o.Dir, "raft")
-	if o.Identity.Recovery == nil || !o.Identity.Recovery.Replayed {
+	if !s.replayed() {
 		if err := s.replay(dir); err != nil {
 			return r, fmt.Errorf("apply the raft log in %s: %w", dir, err)
 		}
@@ -84,13 +84,34 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 	return r, nil
 }
 
+func (s *Survivor) replayed() bool {
+	r := s.log.options.Identity.Recovery
+	return r != nil && r.Replayed
+}
+
 func (s *Survivor) mark(r Recovery) error {
 	o := &s.log.options
 	o.Identity.Recovery = &r
 	return WriteIdentity(o.Dir, o.Identity)
 }
 
-func (s *Survivor) replay(dir string) (err error) {
+func (s *Survivor) replay(dir string) error {
+	term, err := s.readTails(dir, func() error { return s.mark(Recovery{}) }, func(g *group, entries []committed) error {
+		_, err := g.replica.apply(entries)
+		return err
+	})
+	if err == nil {
+		err = s.log.each(func(g *group) error { return g.replica.sync() })
+	}
+	if err != nil {
+		return err
+	}
+	return s.mark(Recovery{Replayed: true, Term: term})
+}
+
+// readTails calls begin once the Raft logs are known to be complete, and then apply with the entries
+// that each group's state lacks. It returns the highest term.
+func (s *Survivor) readTails(dir string, begin func() error, apply func(*group, []committed) error) (term uint64, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("it cannot be read: %s", firstLine(fmt.Sprint(r)))
@@ -98,25 +119,25 @@ func (s *Survivor) replay(dir string) (err error) {
 	}()
 	db, err := openRaftLog(dir, s.log.options.Identity, s.log.options.Logger)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	tails, term := make([]raftTail, len(s.log.groups)), uint64(0)
+	tails := make([]raftTail, len(s.log.groups))
 	for i, g := range s.log.groups {
 		if tails[i], err = g.tailOf(db); err != nil {
-			return fmt.Errorf("group %d: %w", g.id, err)
+			return 0, fmt.Errorf("group %d: %w", g.id, err)
 		}
 		term = max(term, tails[i].term)
 	}
-	if err := s.mark(Recovery{}); err != nil {
-		return err
+	if err := begin(); err != nil {
+		return 0, err
 	}
 	for i, g := range s.log.groups {
-		if err := g.applyTail(db, tails[i]); err != nil {
-			return fmt.Errorf("group %d: %w", g.id, err)
+		if err := g.applyTail(db, tails[i], apply); err != nil {
+			return 0, fmt.Errorf("group %d: %w", g.id, err)
 		}
 	}
-	return s.mark(Recovery{Replayed: true, Term: term})
+	return term, nil
 }
 
 // openRaftLog opens the Raft log in dir without starting Raft. Damage may cause a panic.
@@ -159,7 +180,7 @@ func (g *group) tailOf(db raftio.ILogDB) (raftTail, error) {
 		t.end = state.FirstIndex + state.EntryCount
 	}
 	if need := g.progress.last(); Index(t.end) <= need {
-		return t, fmt.Errorf("it ends at index %d although index %d was committed: recover from another node, or restore a backup", t.end-1, need)
+		return t, fmt.Errorf("it ends at index %d although index %d was committed", t.end-1, need)
 	}
 	if snapshot.OnDiskIndex > applied { // the entries follow a snapshot that was never installed
 		t.end = t.first
@@ -167,7 +188,7 @@ func (g *group) tailOf(db raftio.ILogDB) (raftTail, error) {
 	return t, nil
 }
 
-func (g *group) applyTail(db raftio.ILogDB, t raftTail) error {
+func (g *group) applyTail(db raftio.ILogDB, t raftTail, apply func(*group, []committed) error) error {
 	for next := t.first; next < t.end; {
 		entries, _, err := db.IterateEntries(nil, 0, uint64(g.id), uint64(g.log.options.Identity.Replica), next, min(t.end, next+entriesAtOnce), readAtOnce)
 		if err != nil {
@@ -178,14 +199,14 @@ func (g *group) applyTail(db raftio.ILogDB, t raftTail) error {
 		}
 		batch, err := commandsOf(entries)
 		if err == nil && len(batch) > 0 {
-			_, err = g.replica.apply(batch)
+			err = apply(g, batch)
 		}
 		if err != nil {
 			return err
 		}
 		next += uint64(len(entries))
 	}
-	return g.replica.sync()
+	return nil
 }
 
 // commandsOf returns the entries that dragonboat would pass to the state machine.

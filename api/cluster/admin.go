@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strconv"
 	"sync"
 	"time"
 
@@ -18,6 +19,9 @@ const statusTimeout = 2 * time.Second
 
 // Status describes every member.
 func (c *Cluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
+	if status := c.left.Load(); status != nil {
+		return *status, nil
+	}
 	status := wire.ClusterStatus{Cluster: c.ID(), Node: uint64(c.o.Identity.Node)}
 	status.FeatureVersion = uint32(c.o.Features.Active())
 	leader := c.o.Log.Leader()
@@ -144,7 +148,8 @@ func (c *Cluster) checkNewcomer(ctx context.Context, q wire.ClusterChange) error
 	if q.Node < 1 || q.Node > log.MaxNodeID {
 		return problem.New(problem.BadRequest, "node ids are between 1 and %d", log.MaxNodeID)
 	}
-	if _, _, err := net.SplitHostPort(q.Address); err != nil {
+	_, port, _ := net.SplitHostPort(q.Address)
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return problem.New(problem.BadRequest, "%q is no address", q.Address).WithHint("give host:port of the node's cluster.raft")
 	}
 	if c.o.Net == nil {
@@ -181,7 +186,12 @@ func (c *Cluster) Remove(ctx context.Context, q wire.ClusterChange) error {
 	}
 	if node == c.o.Identity.Node { // it would end before it has changed all groups and removed its row
 		if other, ok := otherVoter(members, node, c.answering(ctx, members)); ok {
-			return leaderless(c.caller.callLong(ctx, other.Target, pathRemove, q, new(struct{})))
+			status := new(wire.ClusterStatus)
+			if err := c.caller.callLong(ctx, other.Target, pathRemove, q, status); err != nil {
+				return leaderless(err)
+			}
+			c.left.Store(status)
+			return nil
 		}
 	}
 	if err := c.removeReplicas(ctx, q, false); err != nil {
@@ -191,8 +201,11 @@ func (c *Cluster) Remove(ctx context.Context, q wire.ClusterChange) error {
 }
 
 // serveRemove answers Remove of a node that was asked to remove itself.
-func (c *Cluster) serveRemove(ctx context.Context, q wire.ClusterChange) (struct{}, error) {
-	return struct{}{}, c.Remove(ctx, q)
+func (c *Cluster) serveRemove(ctx context.Context, q wire.ClusterChange) (wire.ClusterStatus, error) {
+	if err := c.Remove(ctx, q); err != nil {
+		return wire.ClusterStatus{}, err
+	}
+	return c.Status(ctx)
 }
 
 // removeReplicas removes every replica of q.Node, one change at a time. Each change names the list
@@ -209,17 +222,14 @@ func (c *Cluster) removeReplicas(ctx context.Context, q wire.ClusterChange, lost
 		if !ok {
 			return nil
 		}
-		states := c.answering(ctx, members)
-		if _, runs := states[node]; runs && lost {
-			return errRunning(node)
-		}
-		if err := checkMajority(members, node, states); err != nil {
-			return err
-		}
-		if !q.AcceptDataLoss {
-			if err := c.checkFiles(ctx, members, node, states); err != nil {
-				return err
+		states, err := c.checkNodes(ctx, members, node, lost)
+		if err == nil && !q.AcceptDataLoss {
+			if err = c.checkFiles(ctx, members, node, states); err == nil {
+				states, err = c.checkNodes(ctx, members, node, lost) // reading the files takes time
 			}
+		}
+		if err != nil {
+			return err
 		}
 		if err := c.relieve(ctx, members, node, states); err != nil {
 			return err

@@ -28,6 +28,16 @@ func (c *Cluster) answering(ctx context.Context, members log.Members) map[log.No
 	return states
 }
 
+// checkNodes refuses to remove node if the majority would be lost, or if node runs although it is
+// said to be lost. It returns the states of the members that answer.
+func (c *Cluster) checkNodes(ctx context.Context, members log.Members, node log.NodeID, lost bool) (map[log.NodeID]State, error) {
+	states := c.answering(ctx, members)
+	if _, runs := states[node]; runs && lost {
+		return nil, errRunning(node)
+	}
+	return states, checkMajority(members, node, states)
+}
+
 // checkMajority refuses to remove node if, in any Raft group, the voters that are ready would not
 // be a majority of those that remain.
 func checkMajority(members log.Members, node log.NodeID, states map[log.NodeID]State) error {
@@ -54,7 +64,8 @@ func checkMajority(members log.Members, node log.NodeID, states map[log.NodeID]S
 	return nil
 }
 
-// checkFiles refuses to remove node if a data file is on none of the other voters that are ready.
+// checkFiles refuses to remove node if none of the other voters that are ready has an intact copy
+// of a data file.
 func (c *Cluster) checkFiles(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
 	named, _, err := c.files.compare()
 	if err != nil {
@@ -83,7 +94,7 @@ func (c *Cluster) checkFiles(ctx context.Context, members log.Members, node log.
 		return nil
 	}
 	return problem.New(problem.BadRequest, "node %d may have the only copy of %s", node, describeFiles(c.o.State, alone)).
-		WithHint("keep it running until the others have fetched the files; if it is lost, --accept-data-loss gives up the rows in these files")
+		WithHint("keep it running while the others fetch the files, and try again; if it is lost, --accept-data-loss gives up the rows in these files")
 }
 
 func among(files []file) func(file) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
@@ -84,6 +85,7 @@ type Cluster struct {
 	owned  sync.WaitGroup
 
 	answered atomic.Pointer[map[log.NodeID]State] // who did at the last look, nil before the first
+	left     atomic.Pointer[wire.ClusterStatus]   // the others' status after this node has removed itself
 	// closed when the others say that this replica is no member any more
 	removed chan struct{}
 }
@@ -131,6 +133,7 @@ func (c *Cluster) start(ctx, life context.Context) error {
 	if c.o.Net != nil {
 		c.o.Contacts.started()
 		c.owned.Go(func() { c.files.tidy(life) })
+		c.owned.Go(func() { c.files.repair(life) })
 		c.owned.Go(func() { c.watch(life) })
 		c.o.Net.Handle(c.handler())
 		if !c.o.Identity.Voter {

@@ -29,13 +29,15 @@ type Contacts struct {
 	caller  caller
 	self    atomic.Pointer[State]
 	waiting atomic.Pointer[readiness.Reasons] // set by Find
+	files   atomic.Pointer[Files]             // set while a starting node fetches data files
 
 	stop  context.CancelFunc // ends the calls of a starting node
 	owned sync.WaitGroup
 
-	mu     sync.Mutex
-	claims map[log.NodeID]State // the last call of each member, until poll has considered it
-	found  string               // a cluster whose member has called while this node was empty
+	mu      sync.Mutex
+	claims  map[log.NodeID]State // the last call of each member, until poll has considered it
+	found   string               // a cluster whose member has called while this node was empty
+	reached map[string]string    // State.Reached; replaced, never changed
 }
 
 // NewContacts returns the Contacts of a node that the others reach at address.
@@ -67,13 +69,22 @@ func (c *Contacts) announce(self State) {
 	mux := http.NewServeMux()
 	c.route(mux, func() State {
 		st := *c.self.Load()
-		st.Waiting = c.waiting.Load().String()
+		st.Waiting, st.Called = c.waiting.Load().String(), c.cluster() != ""
 		return st
 	})
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "the node is starting", http.StatusServiceUnavailable)
+	mux.HandleFunc("GET "+pathFiles+"{path...}", func(w http.ResponseWriter, r *http.Request) {
+		if f := c.files.Load(); f != nil {
+			f.serve(w, r)
+			return
+		}
+		answerStarting(w, r)
 	})
+	mux.HandleFunc("/", answerStarting)
 	c.net.Handle(peersOnly(mux))
+}
+
+func answerStarting(w http.ResponseWriter, _ *http.Request) {
+	http.Error(w, "the node is starting", http.StatusServiceUnavailable)
 }
 
 // route answers calls for the State of this node. A POST carries that of the caller.
@@ -83,6 +94,9 @@ func (c *Contacts) route(mux *http.ServeMux, self func() State) {
 		question(w, r, func(_ context.Context, other State) (State, error) {
 			st := self()
 			c.hear(st, other)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			st.Reached = c.reached
 			return st, nil
 		})
 	})
@@ -103,8 +117,13 @@ func (c *Contacts) hear(self, other State) {
 		}
 	case other.Cluster == self.Cluster && other.Address != "":
 		c.claims[other.Node] = other
+	case self.Cluster == "" && !slices.Contains(self.First, other.Node):
+		c.waiting.Load().Set(foundingReason, "node %d of an existing cluster calls this node, which is founding a new one: restart this node", other.Node)
 	}
 }
+
+// foundingReason is the key under which a founding node reports that a cluster exists already.
+const foundingReason = "founding"
 
 // cluster returns the id of a cluster whose member has called this empty node, or "".
 func (c *Contacts) cluster() string {
@@ -134,6 +153,7 @@ func (c *Contacts) starting(id log.Identity) {
 func (c *Contacts) started() {
 	c.stop()
 	c.owned.Wait()
+	c.waiting.Load().Clear(foundingReason)
 }
 
 // targets returns the other nodes that have an address, in order.
@@ -190,7 +210,29 @@ func (c *Contacts) pollWithin(ctx context.Context, self State, nodes []Node) map
 		})
 	}
 	wg.Wait()
+	c.learn(self, nodes, states)
 	return states
+}
+
+// learn records where the nodes of states were reached, and takes from them the addresses of the
+// nodes that were not. A starting node also takes those of nodes that it does not know, because its
+// stored list may be old.
+func (c *Contacts) learn(self State, asked []Node, states map[log.NodeID]State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reached = map[string]string{}
+	for _, st := range states {
+		c.reached[st.Target], _ = c.book.Address(st.Target)
+	}
+	for _, st := range states {
+		for target, address := range st.Reached {
+			_, reached := c.reached[target]
+			wanted := !self.Ready || slices.ContainsFunc(asked, func(n Node) bool { return n.Target == target })
+			if wanted && !reached && target != self.Target && address != "" {
+				c.book.Set(target, address)
+			}
+		}
+	}
 }
 
 // settleLocked takes the address from n's last call, unless n was reached at the known one: a copy

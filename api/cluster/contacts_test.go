@@ -68,3 +68,34 @@ func TestAddressOfACaller(t *testing.T) {
 		})
 	}
 }
+
+// Node 1 reaches node 2, whose address node 3 lacks or has wrong.
+func TestAddressFromAnotherNode(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name          string
+		ready, asks   bool // node 3 has started; it knows that node 2 is a member
+		takesTheOther bool
+	}{
+		{"a starting node", false, false, true},
+		{"a node that has an old address", true, true, true},
+		{"a node that knows of the removal", true, false, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			first, at := contactsOf(t, State{Node: 1, Replica: 1, Cluster: "c"})
+			_, address := contactsOf(t, State{Node: 2, Replica: 2, Cluster: "c"})
+			third, _ := contactsOf(t, State{Node: 3, Replica: 3, Cluster: "c", Ready: c.ready})
+			first.book.Set("node-2", address)
+			first.pollWithin(t.Context(), *first.self.Load(), first.known())
+			third.book.Set("node-1", at)
+			if c.asks {
+				third.book.Set("node-2", at)
+			}
+			third.pollWithin(t.Context(), *third.self.Load(), third.known())
+			if have, _ := third.book.Address("node-2"); have == address != c.takesTheOther {
+				t.Errorf("node 3 has %q for node 2, which is at %s", have, address)
+			}
+		})
+	}
+}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -28,10 +29,13 @@ type Files struct {
 	cluster *Cluster
 	store   objstore.Store
 	fetches singleflight.Group // by path
+	repairs chan []file        // found missing or damaged by a check
 }
 
 // newFiles returns the Files of a node whose own lie in store.
-func newFiles(c *Cluster, store objstore.Store) *Files { return &Files{cluster: c, store: store} }
+func newFiles(c *Cluster, store objstore.Store) *Files {
+	return &Files{cluster: c, store: store, repairs: make(chan []file, 16)}
+}
 
 // fetchStall is how long a fetch may receive nothing before it is given up.
 const fetchStall = 30 * time.Second
@@ -136,10 +140,20 @@ func (f *Files) Ensure(ctx context.Context, named []manifest.File) error {
 			}
 		}
 		if err := f.fetch(ctx, one, from); err != nil {
-			return err
+			return cmp.Or(context.Cause(ctx), errUnavailable(one, err))
 		}
 	}
 	return nil
+}
+
+// errUnavailable explains to a user that a file could not be fetched.
+func errUnavailable(one file, cause error) error {
+	if errors.Is(cause, errLost) {
+		return problem.New(problem.Internal, "data file %s is lost: no node has an intact copy", one.Path).
+			WithHint("copy the file from a backup into the data directory of any node, or drop the table").Because(cause)
+	}
+	return problem.New(problem.Internal, "data file %s is not on this node and could not be fetched", one.Path).
+		WithHint("start the nodes that are down, or use another node").Because(cause)
 }
 
 // others lists the targets of the other nodes that have run, those that answer first.
@@ -162,7 +176,7 @@ func (f *Files) others() ([]string, error) {
 }
 
 // has reports whether the file is here. A path is used once, and only whole files get theirs, so
-// the size is as good as the checksum.
+// the size is enough. Only intact finds later damage.
 func (f *Files) has(one file) bool {
 	r, err := f.store.Open(one.Path)
 	if err != nil {
@@ -188,12 +202,16 @@ func (f *Files) Replace(ctx context.Context, damaged manifest.File) error {
 	if f.cluster.o.Net == nil {
 		return errors.New("there is no other node")
 	}
+	return f.replace(ctx, filesOf([]manifest.File{damaged})[0])
+}
+
+func (f *Files) replace(ctx context.Context, damaged file) error {
 	from, err := f.others()
 	if err != nil {
 		return err
 	}
 	_, err, _ = f.fetches.Do(damaged.Path, func() (any, error) {
-		return nil, f.copyFromAny(ctx, filesOf([]manifest.File{damaged})[0], from)
+		return nil, f.copyFromAny(ctx, damaged, from)
 	})
 	if err == nil {
 		f.cluster.o.Logger.Warn("a data file was damaged and is replaced by another node's copy", "file", damaged.Path)

@@ -116,6 +116,11 @@ func (s FindOptions) confirm(ctx context.Context, id log.Identity) error {
 	if place == nil {
 		return nil // nobody can tell now: start, and hear it from the leader
 	}
+	if id.Cluster == "" {
+		if err := s.confirmFounder(id, place); err != nil {
+			return err
+		}
+	}
 	switch other := id.Cluster != "" && place.Cluster != "" && place.Cluster != id.Cluster; {
 	case other && place.Cluster == id.Former:
 		s.Logger.Warn("nodes of the cluster that this one was recovered from are running: stop them and empty their data directories")
@@ -132,12 +137,26 @@ func (s FindOptions) confirm(ctx context.Context, id log.Identity) error {
 	return nil
 }
 
+// confirmFounder handles a node that stopped while it was founding a cluster, now that one exists.
+// The node makes no calls until it knows the cluster's id, so it takes the addresses here.
+func (s FindOptions) confirmFounder(id log.Identity, place *Place) error {
+	if place.Known && place.Replica == id.Replica && id.Voter && !place.Voter {
+		return fmt.Errorf("node %d began to found a new cluster, but was added to the existing cluster %s: empty %s and start again", id.Node, place.Cluster, s.Dir)
+	}
+	for target, address := range place.Addresses {
+		if _, err := s.Book.Address(target); err != nil {
+			s.Book.Set(target, address)
+		}
+	}
+	return nil
+}
+
 // search finds a place for an empty directory.
 func (s FindOptions) search(ctx context.Context) (log.Identity, error) {
 	try := s.tryAlone
 	if s.Net != nil {
 		s.Contacts.announce(State{Node: s.Node, Target: log.TargetOf(s.Node), First: s.first(), Groups: s.Groups})
-		listened, stop := closedAfter(listenTime)
+		listened, stop := closedAfter(s.listenTime())
 		defer stop()
 		try = func() (log.Identity, string, error) { return s.try(ctx, listened) }
 	}

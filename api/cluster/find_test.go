@@ -121,6 +121,10 @@ func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 			name: "init while one has data", manual: true, init: true, says: "deadline",
 			member: empty(1), second: &member{state: State{Node: 2, Replica: 2, Cluster: "c"}},
 		},
+		{
+			name: "a member has called one of the empty nodes", says: "deadline", manual: true,
+			member: &member{state: State{Node: 1, Replica: 1, First: first}}, second: &member{state: State{Node: 2, First: first, Called: true}},
+		},
 		{name: "others configured", member: &member{state: State{Node: 1, First: first[:2]}}, says: "different cluster.peers"},
 		{
 			name: "added", member: &member{state: State{Node: 1, Replica: 1}, place: Place{Known: true, Replica: 1027, Cluster: "c"}},
@@ -216,6 +220,27 @@ func TestPlaceOfADirectoryWithData(t *testing.T) {
 				t.Errorf("have %v, want %q", err, c.says)
 			}
 		})
+	}
+}
+
+// The only member of a recovered cluster need not be in the peers of the nodes that are added.
+func TestEmptyNodesListenBeforeTheyFound(t *testing.T) {
+	t.Parallel()
+	first := []log.NodeID{1, 2, 3}
+	s := optionsOf(t, &member{state: State{Node: 1, First: first}}, &member{state: State{Node: 2, First: first}})
+	if id, why, err := s.try(t.Context(), make(chan struct{})); err != nil || id.Replica != 0 || why != listening {
+		t.Errorf("have %+v, %q, %v", id, why, err)
+	}
+}
+
+func TestFounderThatAnotherClusterHasAdded(t *testing.T) {
+	t.Parallel()
+	s := optionsOf(t, &member{place: Place{Known: true, Replica: 3, Cluster: "c"}})
+	if err := log.WriteIdentity(s.Dir, log.FirstIdentity(3, 1, 2, 3)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := find(t, s, false); err == nil || !strings.Contains(err.Error(), "began to found a new cluster") {
+		t.Error(err)
 	}
 }
 

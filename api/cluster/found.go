@@ -20,9 +20,15 @@ import (
 // the data, as a setting would.
 const initFile = "INIT"
 
-// listenTime is how long an empty node that lists no other node waits for a call from a member
-// before it founds a cluster. Members call every watchEvery.
-const listenTime = 3 * watchEvery
+// listenTime returns how long an empty node waits for a call from a member before it founds a
+// cluster. Members call every watchEvery. A node that lists no other one has only this sign of a
+// cluster, and waits longer.
+func (s FindOptions) listenTime() time.Duration {
+	if len(s.first()) > 1 {
+		return 3 * watchEvery / 2
+	}
+	return 3 * watchEvery
+}
 
 // Init asks the node that uses the empty data directory dir to found a cluster. The node may be
 // running or be started later. It discards the request if it finds an existing cluster.
@@ -86,7 +92,7 @@ func (s FindOptions) tryAlone() (id log.Identity, why string, err error) {
 func (s FindOptions) try(ctx context.Context, listened <-chan struct{}) (id log.Identity, why string, err error) {
 	first := s.first()
 	states, silent := s.states(ctx)
-	exists := slices.ContainsFunc(states, func(st State) bool { return st.Replica != 0 && !st.founds(first) })
+	exists := slices.ContainsFunc(states, func(st State) bool { return st.Called || st.Replica != 0 && !st.founds(first) })
 	if exists || s.Contacts.cluster() != "" {
 		if err := s.discardInit(); err != nil {
 			return id, "", err
@@ -99,14 +105,15 @@ func (s FindOptions) try(ctx context.Context, listened <-chan struct{}) (id log.
 	if err := s.checkFounders(states, first); err != nil {
 		return id, "", err
 	}
+	begun := slices.ContainsFunc(states, func(st State) bool { return st.founds(first) })
 	switch {
 	case len(first) == 1 && s.Net.RefusedCaller():
 		return id, "a node of another release calls this one, so a cluster exists: upgrade its nodes", s.discardInit()
-	case !s.mayFound() && !slices.ContainsFunc(states, func(st State) bool { return st.founds(first) }):
+	case !s.mayFound() && !begun:
 		return id, "no cluster was found; " + awaitingInit, nil
 	case silent != "":
 		return id, "a cluster is founded only when all nodes in cluster.peers answer that they are empty: " + silent, nil
-	case len(first) == 1 && !isClosed(listened):
+	case !begun && !isClosed(listened):
 		return id, listening, nil
 	}
 	return s.found(first...), "", nil

@@ -21,10 +21,15 @@ var errNoCopy = errors.New("it has no intact copy")
 // errLost marks the error of a fetch to which every other node answered errNoCopy.
 var errLost = errors.New("no other node has the data file")
 
-// MissingFiles describes the data files that the manifests in t name and store lacks. It returns ""
-// if there are none.
-func MissingFiles(t Tables, store objstore.Store) (string, error) {
-	missing, err := newFiles(&Cluster{o: Options{State: t}}, store).missing()
+// MissingFiles describes the data files that the manifests in t name and of which store has no
+// intact copy. It reads all files, and returns "" if there are none.
+func MissingFiles(ctx context.Context, t Tables, store objstore.Store) (string, error) {
+	f := newFiles(&Cluster{o: Options{State: t}}, store)
+	named, _, err := f.compare()
+	if err != nil {
+		return "", err
+	}
+	missing, err := f.notIntact(ctx, filesOf(named))
 	if err != nil || len(missing) == 0 {
 		return "", err
 	}
@@ -37,22 +42,19 @@ func (f *Files) missing() ([]file, error) {
 	return slices.DeleteFunc(filesOf(named), f.has), err
 }
 
-// serveMissing answers missingOn.
-func (f *Files) serveMissing(_ context.Context, files []file) ([]file, error) {
-	return slices.DeleteFunc(slices.Clone(files), f.has), nil
-}
-
 // filesPerCall keeps a list of files below maxMessage.
 const filesPerCall = 2000
 
-// missingOn returns those of files that a member lacks.
+// missingOn returns those of files that are missing or damaged on a member.
 func (f *Files) missingOn(ctx context.Context, m log.Member, files []file) (missing []file, err error) {
 	if m.Replica == f.cluster.o.Identity.Replica {
 		return f.serveMissing(ctx, files)
 	}
 	for some := range slices.Chunk(files, filesPerCall) {
 		var answer []file
-		if err := f.cluster.caller.call(ctx, m.Target, pathMissing, some, &answer); err != nil {
+		ctx, cancel := context.WithTimeout(ctx, readTimeout(some))
+		err := f.cluster.caller.callLong(ctx, m.Target, pathMissing, some, &answer)
+		if cancel(); err != nil {
 			return nil, err
 		}
 		missing = append(missing, answer...)

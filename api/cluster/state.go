@@ -15,6 +15,10 @@ type State struct {
 	Address string        `json:"address,omitempty"` // of its listener for peers
 	Rack    string        `json:"rack,omitempty"`
 
+	// by target, the addresses at which it has just reached other nodes
+	Reached map[string]string `json:"reached,omitempty"`
+	Called  bool              `json:"called,omitempty"` // it is empty, and a member of a cluster has called it
+
 	// those that it would found a cluster with, or is founding one with, ascending
 	First  []log.NodeID `json:"first,omitempty"`
 	Groups int          `json:"groups,omitempty"` // and its Raft groups

@@ -24,6 +24,7 @@ func (f *Files) open(ctx context.Context) error {
 		return err
 	}
 	if !f.cluster.o.Identity.Voter {
+		f.cluster.o.Contacts.files.Store(f) // new nodes that wait for a lost file ask each other
 		return f.await(ctx)
 	}
 	missing, err := f.missing()

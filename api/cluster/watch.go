@@ -86,6 +86,12 @@ func (c *Cluster) noteFull(nodes []Node, states map[log.NodeID]State) {
 // states returns the states of the nodes that are ready. The others are called too: an empty one
 // learns from that that the cluster exists.
 func (c *Cluster) states(ctx context.Context, nodes []Node) map[log.NodeID]State {
+	nodes = slices.Clone(nodes)
+	for _, l := range c.o.Log.Leaders() { // it may have been added while this node was cut off
+		if l.Replica != 0 && !slices.ContainsFunc(nodes, func(n Node) bool { return n.ID == l.Node() }) {
+			nodes = append(nodes, Node{ID: l.Node(), Replica: l.Replica, Target: log.TargetOf(l.Node())})
+		}
+	}
 	states := c.o.Contacts.poll(ctx, c.state(), nodes)
 	maps.DeleteFunc(states, func(_ log.NodeID, st State) bool { return !st.Ready })
 	states[c.o.Identity.Node] = c.state()

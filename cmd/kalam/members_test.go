@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -260,6 +261,7 @@ func TestReplaceANode(t *testing.T) {
 	c.refused(1, "kalam cluster remove 1", "without a majority")
 	c.refused(1, "kalam cluster transfer 3", "node 3 is down")
 	c.refused(1, "kalam cluster add 4=db-2:2901", "is the address of node 2")
+	c.refused(1, "kalam cluster add 4=127.0.0.1:99999", "is no address")
 	c.runbook()
 	c.wantRows(3, "[[10 45]]")
 	c.awaitRoles(1, "1=voter 2=voter 3=voter")
@@ -304,9 +306,19 @@ func TestNewNodeWaitsForDataFiles(t *testing.T) {
 	wait(false)
 	c.awaitRoles(1, "1=voter 2=voter")
 
-	must(t, os.Remove(filepath.Join(c.data(2), path)))
-	c.refused(2, "kalam cluster remove 1", "node 1 may have the only copy of 1 data file (app.m)")
-	c.mustCommand(1, "remove", "1", "--accept-data-loss")
+	const onlyCopy = "node 1 may have the only copy of 1 data file (app.m)"
+	copied := filepath.Join(c.data(2), path)
+	intact := damageFile(t, copied)
+	c.refused(1, "kalam cluster remove 1", onlyCopy)
+	c.eventually("the damaged file is replaced", func() bool {
+		now, _ := os.ReadFile(copied)
+		return bytes.Equal(now, intact)
+	})
+	must(t, os.Remove(copied))
+	c.refused(2, "kalam cluster remove 1", onlyCopy)
+	if out, err := c.shell(1, "kalam cluster remove 1 --accept-data-loss"); err != nil || !strings.Contains(out, "seen from node 2") {
+		t.Fatalf("%v: %s", err, out)
+	}
 	if nodes := c.status(2).Nodes; len(nodes) != 1 {
 		t.Errorf("the nodes are %+v", nodes)
 	}
