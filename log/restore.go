@@ -92,6 +92,9 @@ func refuseRestoring(dir string) error {
 type Restoring struct {
 	log    *Log
 	groups []restored // from the first group on
+
+	// inPlace is set for a Survivor. Its segments may be ahead of its state, as after any crash.
+	inPlace bool
 }
 
 // restored is where a group has got to.
@@ -154,7 +157,7 @@ func (r *Restoring) Check(id Partition) error {
 	if err != nil {
 		return err
 	}
-	if p.end.Load() > 0 {
+	if p.end.Load() > 0 || r.inPlace {
 		return p.load()
 	}
 	if bases, err := p.listSegments(); err != nil || len(bases) > 0 {

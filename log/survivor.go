@@ -73,7 +73,7 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 	if err := errors.Join(os.RemoveAll(dir), syncDir(vfs.Default, o.Dir)); err != nil {
 		return r, fmt.Errorf("remove the raft log: %w", err)
 	}
-	r = Replayed{Restoring: &Restoring{log: s.log}, Term: o.Identity.Recovery.Term}
+	r = Replayed{Restoring: &Restoring{log: s.log, inPlace: true}, Term: o.Identity.Recovery.Term}
 	for _, g := range s.log.groups {
 		gap := Gap{After: g.replica.checkpoint.Index}
 		if gap.To, err = afterRestore(gap.After); err != nil {
