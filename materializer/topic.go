@@ -43,6 +43,9 @@ type Topic struct {
 	// the flag (see firstrecord.go); older releases left it set.
 	Found bool `json:"found,omitempty"`
 
+	// Yielded has no effect. It is declared because apply stops at unknown fields.
+	Yielded bool `json:"yielded,omitempty"`
+
 	// rows that transactions write to a table wait here until they commit. Clients do not see the topic,
 	// and its records are never rows.
 	Staging bool `json:"staging,omitempty"`
