@@ -16,9 +16,6 @@ type obsoleteFiles struct {
 	files []obsoleteFile // oldest first
 }
 
-// fullDiskGrace is the longest FileGrace on a full disk.
-const fullDiskGrace = 10 * time.Second
-
 type obsoleteFile struct {
 	path  string
 	since time.Time
@@ -45,7 +42,7 @@ func (f *Flusher) removeObsolete() error {
 	defer f.obsolete.mu.Unlock()
 	now, grace := f.options.Clock.Now(), f.options.FileGrace
 	if f.full() {
-		grace = min(grace, fullDiskGrace)
+		grace = min(grace, manifest.FullDiskGrace)
 	}
 	for len(f.obsolete.files) > 0 && clock.Elapsed(f.obsolete.files[0].since, now, grace) {
 		if err := f.options.Store.Delete(f.obsolete.files[0].path); err != nil {

@@ -154,7 +154,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.CheckInterval, 5*time.Second)
 	o.Retention = o.Retention.Or(limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited})
 	setDefault(&o.RetentionInterval, time.Minute)
-	setDefault(&o.FileGrace, 10*time.Minute)
+	setDefault(&o.FileGrace, manifest.Grace)
 	setDefault(&o.AuditAge, limit.Duration(90*24*time.Hour))
 	setDefault(&o.AuditRows, 100_000)
 }

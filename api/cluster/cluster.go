@@ -133,6 +133,7 @@ func (c *Cluster) start(ctx, life context.Context) error {
 	if c.o.Net != nil {
 		c.o.Contacts.started()
 		c.owned.Go(func() { c.files.tidy(life) })
+		c.owned.Go(func() { c.files.removeUnused(life) })
 		c.owned.Go(func() { c.files.repair(life) })
 		c.owned.Go(func() { c.watch(life) })
 		c.o.Net.Handle(c.handler())

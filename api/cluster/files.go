@@ -30,6 +30,7 @@ type Files struct {
 	store   objstore.Store
 	fetches singleflight.Group // by path
 	repairs chan []file        // found missing or damaged by a check
+	unused  unusedFiles
 }
 
 // newFiles returns the Files of a node whose own lie in store.

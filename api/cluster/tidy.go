@@ -49,9 +49,9 @@ func (f *Files) sweep() error {
 // whenever they change. After the first attempt the node is ready even if it failed: a file that no
 // running node has must not take all of them out of service.
 func (f *Files) tidy(ctx context.Context) {
-	for {
+	for first := true; ; first = false {
 		ends := f.commits()
-		err := f.tidyOnce(ctx)
+		err := f.tidyOnce(ctx, first)
 		f.cluster.o.NotReady.Clear(filesReason)
 		if err != nil && ctx.Err() == nil {
 			f.cluster.o.Logger.Warn("data files of other nodes are not here yet, trying again", "error", err)
@@ -93,13 +93,16 @@ func (f *Files) awaitCommit(ctx context.Context, ends map[log.Partition]log.Offs
 	return err
 }
 
-func (f *Files) tidyOnce(ctx context.Context) error {
+func (f *Files) tidyOnce(ctx context.Context, first bool) error {
 	named, stale, err := f.compare()
 	if err != nil {
 		return err
 	}
 	for _, path := range stale {
-		if err := f.store.Delete(path); err != nil {
+		// A file needs no grace period at the start, or if its table is gone.
+		if id, _ := manifest.ParsePath(path); !first && f.cluster.table(id) != nil {
+			f.unused.add(path, f.cluster.o.Clock.Now())
+		} else if err := f.store.Delete(path); err != nil {
 			return err
 		}
 	}

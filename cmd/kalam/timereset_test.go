@@ -38,7 +38,7 @@ func TestResetHoldsOnNodesThatKeepRunning(t *testing.T) {
 	t.Parallel()
 	nodes := newClockedCluster(t)
 	openAll(t, nodes, clockYear, clockYear, clockYear)
-	nodes[0].sql(clockTables + `; CREATE TABLE s (v BIGINT) WITH (type = 'stream', ttl = '1 second')`)
+	nodes[0].sql(clockTables + `; CREATE TABLE s (v BIGINT) WITH (type = 'stream')`)
 	nodes[0].writesAt(1, clockYear)
 	nodes[1].writesAt(2, clockYear)
 	for _, n := range nodes {
@@ -53,7 +53,21 @@ func TestResetHoldsOnNodesThatKeepRunning(t *testing.T) {
 		n.awaitMetric("kalam_clock_log_ahead_seconds 0")
 	}
 	nodes[0].sql(`INSERT INTO s VALUES (1); FLUSH TABLE s`)
+	expired := nodes[0].cell(`SELECT path FROM system.data_files`)
+	nodes[0].sql(`ALTER TABLE s SET (ttl = '1 second')`)
 	nodes[0].await(`SELECT count(*) FROM system.data_files`, "0")
+
+	// The expired file stays on the nodes that have it, because their queries may be reading it.
+	nodes[0].sql(`FLUSH TABLE b`)
+	copies := 0
+	for _, n := range nodes {
+		if _, err := os.Stat(filepath.Join(n.settings["server.data"], expired)); err == nil {
+			copies++
+		}
+	}
+	if copies < 2 {
+		t.Errorf("%d copies of %s are left", copies, expired)
+	}
 
 	nodes[1].close()
 	nodes[2].close()

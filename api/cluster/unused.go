@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/materializer/manifest"
+)
+
+// unusedEvery is how often unused files are checked for the end of their grace period.
+const unusedEvery = 5 * time.Second
+
+// unusedFiles are data files that no manifest names any more, but that a running query may read.
+type unusedFiles struct {
+	mu    sync.Mutex
+	since map[string]time.Time // by path
+}
+
+// add records a file. One that is recorded already keeps its time.
+func (u *unusedFiles) add(path string, now time.Time) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.since == nil {
+		u.since = map[string]time.Time{}
+	}
+	if _, ok := u.since[path]; !ok {
+		u.since[path] = now
+	}
+}
+
+// removeOlder deletes the files that have been unused for grace.
+func (u *unusedFiles) removeOlder(now time.Time, grace time.Duration, remove func(string) error) (err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for path, since := range u.since {
+		if !clock.Elapsed(since, now, grace) {
+			continue
+		}
+		if failed := remove(path); failed != nil {
+			err = errors.Join(err, failed)
+			continue
+		}
+		delete(u.since, path)
+	}
+	return err
+}
+
+// removeUnused deletes unused files after their grace period, until ctx ends.
+func (f *Files) removeUnused(ctx context.Context) {
+	o := &f.cluster.o
+	for clock.Sleep(ctx, unusedEvery) {
+		grace := manifest.Grace
+		if o.Log.DiskFull() {
+			grace = manifest.FullDiskGrace
+		}
+		if err := f.unused.removeOlder(o.Clock.Now(), grace, f.store.Delete); err != nil {
+			o.Logger.Warn("unused data files were not removed", "error", err)
+		}
+	}
+}
