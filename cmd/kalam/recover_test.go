@@ -29,7 +29,17 @@ func (c *clusterRig) copyTree(from, to string) {
 	must(c.t, exec.CommandContext(c.ctx, "cp", "-a", from, to).Run())
 }
 
-// TestRecoverWithADamagedFile also interrupts the recovery at its first and at its last step.
+// leaveUnsyncedSegment adds to node 1 the first segment of system.cluster in the third group, as a
+// recovery leaves it that is killed before it has synced the state.
+func (c *clusterRig) leaveUnsyncedSegment() {
+	c.t.Helper()
+	other, segment := filepath.Join(c.dir, "other"), filepath.FromSlash("groups/3/segments/12")
+	c.copyTree(c.data(1), other)
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss --data "+other)
+	c.copyTree(filepath.Join(other, segment), filepath.Join(c.data(1), segment))
+}
+
+// TestRecoverWithADamagedFile also interrupts the recovery at several steps.
 func TestRecoverWithADamagedFile(t *testing.T) {
 	t.Parallel()
 	c, _ := newGrowingRig(t)
@@ -46,6 +56,7 @@ func TestRecoverWithADamagedFile(t *testing.T) {
 
 	id, err := log.ReadIdentity(c.data(1))
 	must(t, err)
+	c.leaveUnsyncedSegment()
 	for _, reached := range []log.Recovery{{}, {Replayed: true, Term: 100}} {
 		id.Recovery = &reached
 		must(t, log.WriteIdentity(c.data(1), id))
