@@ -90,7 +90,7 @@ func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, erro
 // DefaultPartitions where def has no Kind or Partitions. It does not change def.
 func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error) {
 	t := *def
-	t.ID, t.Created, t.prepared = c.lastID+1, now, nil
+	t.ID, t.Created, t.FormerNames, t.prepared = c.lastID+1, now, nil, nil
 	if t.Kind == "" {
 		t.Kind = Shared
 	}
@@ -274,6 +274,7 @@ func (c *Catalog) RenameTable(t *Table, name string, now int64) ([]Mutation, err
 	}
 	next := t.Alter().Table()
 	next.Name, next.Revision, next.FilledBy = name, t.Revision+1, 0
+	next.FormerNames = t.namesUntil(now)
 	if err := next.Validate(); err != nil {
 		return nil, err
 	}

@@ -19,7 +19,16 @@ type Origin struct {
 	// Resumes reports that the preceding batch was acknowledged. A partition that does not know the
 	// producer then accepts any sequence number: the topic was created again under the same name.
 	Resumes bool
+
+	// Name is set for a batch whose records are rows of a table of SQL.
+	Name SentName
 }
+
+// The flags of an encoded Origin.
+const (
+	originResumes = 1 << iota
+	originNamed
+)
 
 // Reasons for refusing a Publish mutation that has an Origin.
 const (
@@ -33,11 +42,16 @@ const (
 
 // WithOrigin returns m, a Publish mutation of a producer, with its Origin.
 func (m Mutation) WithOrigin(o Origin) Mutation {
-	row := append(make([]byte, 0, 12+len(m.Row)), publishOrigin, 0)
+	row := append(make([]byte, 0, 37+len(m.Row)), publishOrigin, 0)
 	if o.Resumes {
-		row[1] = 1
+		row[1] |= originResumes
 	}
-	m.Row = append(binary.AppendUvarint(row, o.Transaction), m.Row...)
+	row = binary.AppendUvarint(row, o.Transaction)
+	if o.Name.Hash != 0 {
+		row[1] |= originNamed
+		row = o.Name.append(row)
+	}
+	m.Row = append(row, m.Row...)
 	return m
 }
 
@@ -47,7 +61,11 @@ func cutOrigin(row []byte) (*Origin, []byte, error) {
 	var o *Origin
 	if len(row) > 0 && row[0] == publishOrigin {
 		d := decoder{src: row[1:]}
-		o = &Origin{Resumes: d.upTo(1) == 1, Transaction: d.uvarint()}
+		flags := d.upTo(originResumes | originNamed)
+		o = &Origin{Resumes: flags&originResumes != 0, Transaction: d.uvarint()}
+		if flags&originNamed != 0 {
+			o.Name = decodeSentName(&d)
+		}
 		if row = d.src; d.bad {
 			row = nil
 		}

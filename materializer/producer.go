@@ -16,16 +16,18 @@ import (
 // batch that comes again from a new one, and one that comes too early.
 type producerState struct {
 	epoch int16
-	used  int64       // timestamp of the last batch or marker, microseconds
-	sent  []sentBatch // the last ones of this epoch, oldest first
-	open  bool        // a transaction is under way here
-	first log.Offset  // of it
-	held  uint32      // batches in it
+	used  int64      // timestamp of the last batch or marker, microseconds
+	open  bool       // a transaction is under way here
+	first log.Offset // of it
+	held  uint32     // batches in it
 	// of them, those that are readable already, since it commits
 	released uint32
 
 	transaction uint64             // the last Origin.Transaction of this epoch
 	outcome     transactionOutcome // of that transaction
+
+	namedBatches                // the last ones of this epoch
+	others       []namedBatches // those of other topic names, least recently used first
 }
 
 // sentBatch is a batch that was appended.
@@ -76,6 +78,9 @@ func (s *producerState) admit(t *Table, h *recordbatch.Header, o *Origin, next l
 		return s.accept(h, next, t.newProducer(h.ProducerID, now))
 	}
 	outside := s.checkTransaction(h, o)
+	if o.Name.Hash != 0 {
+		s.useName(h, o)
+	}
 	fromZero := !o.Resumes && (s.epoch >= 0 || next == 0 || t.cannotHaveForgotten(h.ProducerID, now))
 	first, refused := s.accept(h, next, fromZero)
 	if refused = cmp.Or(refused, outside); refused == nil && h.Transactional {
@@ -131,7 +136,7 @@ func sequenceAfter(s, n int32) int32 { return int32((int64(s) + int64(n)) & math
 // fence begins a new epoch, if it is one.
 func (s *producerState) fence(epoch int16) {
 	if epoch > s.epoch {
-		s.epoch, s.sent, s.transaction, s.outcome = epoch, nil, 0, undecided
+		s.epoch, s.sent, s.others, s.transaction, s.outcome = epoch, nil, nil, 0, undecided
 	}
 }
 
@@ -167,26 +172,44 @@ func (s *producerState) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, open), uint64(s.first))
 	dst = binary.AppendUvarint(dst, uint64(s.held))
 	dst = binary.AppendUvarint(dst, uint64(s.released))
-	dst = binary.AppendUvarint(dst, uint64(len(s.sent)))
-	for _, b := range s.sent {
+	dst = appendSent(dst, s.sent)
+	named := s.name.Hash != 0
+	if named || s.transaction != 0 || s.outcome != undecided {
+		dst = append(binary.AppendUvarint(dst, s.transaction), byte(s.outcome))
+	}
+	if named {
+		dst = s.appendNames(dst)
+	}
+	return dst
+}
+
+func appendSent(dst []byte, sent []sentBatch) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(sent)))
+	for _, b := range sent {
 		dst = binary.AppendUvarint(dst, uint64(b.first))
 		dst = binary.AppendUvarint(dst, uint64(b.last))
 		dst = binary.AppendUvarint(dst, uint64(b.offset))
 	}
-	if s.transaction != 0 || s.outcome != undecided {
-		dst = append(binary.AppendUvarint(dst, s.transaction), byte(s.outcome))
-	}
 	return dst
+}
+
+func decodeSent(d *decoder) (sent []sentBatch) {
+	for range d.count(3) {
+		first, last := int32(d.upTo(math.MaxInt32)), int32(d.upTo(math.MaxInt32))
+		sent = append(sent, sentBatch{first, last, log.Offset(d.uvarint())})
+	}
+	return sent
 }
 
 func decodeProducer(raw []byte) (producerState, error) {
 	d := decoder{src: raw}
 	s := producerState{epoch: int16(d.varint()), used: d.varint(), open: d.byte() != 0, first: log.Offset(d.uvarint()), held: d.uint32(), released: d.uint32()}
-	for range d.count(3) {
-		s.sent = append(s.sent, sentBatch{first: int32(d.upTo(math.MaxInt32)), last: int32(d.upTo(math.MaxInt32)), offset: log.Offset(d.uvarint())})
-	}
+	s.sent = decodeSent(&d)
 	if len(d.src) > 0 {
 		s.transaction, s.outcome = d.uvarint(), transactionOutcome(d.upTo(uint64(committed)))
+	}
+	if len(d.src) > 0 {
+		s.decodeNames(&d)
 	}
 	if d.bad || len(d.src) > 0 {
 		return producerState{}, ErrDamaged

@@ -53,6 +53,8 @@ type Table struct {
 	// counts the replacements of the definition, so that none goes unnoticed by another
 	Revision uint64 `json:"revision,omitempty"`
 
+	FormerNames []FormerName `json:"former_names,omitempty"` // oldest first
+
 	Topic *Topic `json:"topic,omitempty"` // nil: the table is none that a Kafka client has made
 
 	// the node that fills the table before anybody sees it; 0: it is there for all

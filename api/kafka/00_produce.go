@@ -48,7 +48,10 @@ func (s *Server) serveProduce(ctx context.Context, client *peer, q *kmsg.Produce
 			code = errTopicAuthorization
 		}
 		for j := range q.Topics[i].Partitions {
-			p := produced{server: s, topic: found, q: q, part: &q.Topics[i].Partitions[j], turn: turn, memory: &client.produceOrder.memory}
+			p := produced{
+				server: s, topic: found, sentTo: t.Topic, q: q, part: &q.Topics[i].Partitions[j],
+				turn: turn, memory: &client.produceOrder.memory,
+			}
 			t.Partitions[j] = kmsg.NewProduceResponseTopicPartition()
 			to := &t.Partitions[j]
 			to.Partition, to.BaseOffset, to.ErrorCode = p.part.Partition, -1, code

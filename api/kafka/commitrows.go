@@ -132,7 +132,6 @@ func (s *Server) draftStaged(ctx context.Context, t *transaction) (all []*rowWri
 type stagedBatch struct {
 	*rowWrite
 	staging log.TableID
-	offset  log.Offset
 }
 
 // staged yields the batches that t has staged, those of each partition in their order.
@@ -150,7 +149,7 @@ func (s *Server) staged(t *transaction) iter.Seq2[stagedBatch, error] {
 			}
 			for _, offset := range held {
 				w, err := s.readStaged(to, p.Partition, at, offset)
-				if !yield(stagedBatch{w, at.Table, offset}, err) || err != nil {
+				if !yield(stagedBatch{w, at.Table}, err) || err != nil {
 					return
 				}
 			}
@@ -185,7 +184,8 @@ func (s *Server) readStaged(to *topic, number int32, at log.Partition, offset lo
 	}
 	part := &kmsg.ProduceRequestTopicPartition{Partition: number, Records: found[0].Data}
 	header, err := recordbatch.ReadHeader(part.Records)
-	return &rowWrite{produced: &produced{server: s, topic: to, part: part, header: header}}, err
+	p := &produced{server: s, topic: to, part: part, header: header}
+	return &rowWrite{produced: p, stagedAt: offset}, err
 }
 
 // resumeOlderCommit completes a commit that an older release was stopped in. That release wrote
@@ -196,7 +196,7 @@ func (s *Server) resumeOlderCommit(ctx context.Context, t *transaction) error {
 			return err
 		}
 		w.decided = true
-		w.batch.IdempotencyKey = fmt.Sprintf("kafka/rows/%d/%d/%d", w.staging, w.part.Partition, w.offset)
+		w.batch.IdempotencyKey = fmt.Sprintf("kafka/rows/%d/%d/%d", w.staging, w.part.Partition, w.stagedAt)
 		if _, err := w.write(ctx); err != nil {
 			return fmt.Errorf("write the rows of a transaction to %s: %w", w.topic.name, err)
 		}

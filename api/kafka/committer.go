@@ -83,7 +83,7 @@ func (s *Server) check(t *topic, offered *offeredOffset) (groupOffset, errorCode
 	}
 	o := groupOffset{
 		topicPartition: topicPartition{t.name, offered.partition},
-		committed:      committed{offset: offered.offset, epoch: offered.epoch}, created: t.table.Created,
+		committed:      committed{offset: offered.offset, epoch: offered.epoch}, created: t.table.NamedAt(),
 	}
 	if offered.metadata != nil {
 		o.metadata = *offered.metadata

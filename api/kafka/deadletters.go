@@ -39,12 +39,17 @@ func (w *rowWrite) bury(ctx context.Context) error {
 	}
 	b := &materializer.Batch{Mutations: []materializer.Mutation{to.table.PublishBatch(0, letters)}}
 	if h := &w.header; h.ProducerID >= 0 { // a batch that comes again finds its letters there
-		places := fnv.New64a() // a retry may have other bad records than the first attempt
+		digest := fnv.New64a() // a retry may have other bad records than the first attempt
+		if h.Transactional {   // batches for different names can have equal sequence numbers
+			_, _ = fmt.Fprintf(digest, "%d/", w.stagedAt)
+		} else {
+			_, _ = fmt.Fprintf(digest, "%q%d/", w.sentTo, w.topic.table.NamedAt())
+		}
 		for _, bad := range w.bad[w.buried:] {
-			_, _ = places.Write(binary.AppendUvarint(nil, uint64(bad.place)))
+			_, _ = digest.Write(binary.AppendUvarint(nil, uint64(bad.place)))
 		}
 		b.IdempotencyKey = fmt.Sprintf("kafka/%d/%d/%d/%d/%d/%x",
-			w.topic.table.ID, w.part.Partition, h.ProducerID, h.ProducerEpoch, h.BaseSequence, places.Sum64())
+			w.topic.table.ID, w.part.Partition, h.ProducerID, h.ProducerEpoch, h.BaseSequence, digest.Sum64())
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer cancel()

@@ -27,7 +27,7 @@ func (t *topics) addFormats(m *materializer.Table, origin string) {
 	rows, _ := t.tables.Get(m.ID)
 	for _, as := range schema.Types() {
 		suffix := schemaregistry.TopicSuffix(as)
-		t.add(&topic{name: m.QualifiedName() + suffix, id: newTopicID(origin, m.ID, suffix), table: m, rows: rows.rows, as: as})
+		t.add(&topic{name: m.QualifiedName() + suffix, id: newTopicID(origin, m, suffix), table: m, rows: rows.rows, as: as})
 	}
 }
 

@@ -19,6 +19,6 @@ func (t *topics) addInternal(origin string) {
 	for i, name := range internalTopics {
 		table := materializer.NewTopicTable(name, materializer.Topic{Partitions: 1, Config: map[string]string{configCleanup: "compact"}})
 		table.ID = materializer.FirstUserTable - log.TableID(i) - 1
-		t.add(&topic{name: name, id: newTopicID(origin, table.ID, ""), table: table})
+		t.add(&topic{name: name, id: newTopicID(origin, table, ""), table: table})
 	}
 }

@@ -34,7 +34,7 @@ type committed struct {
 type groupOffset struct {
 	topicPartition
 	committed
-	created int64 // when the table was made, by the clock of the node that made it
+	created int64 // when the table got its name, by the clock of the node that named it
 }
 
 // storedOffsets are the offsets of one group.
@@ -122,8 +122,8 @@ func (s *Server) write(ctx context.Context, mutations []materializer.Mutation, o
 	return err
 }
 
-// groupOffsets reads what a group has committed. Offsets in topics that do not exist, or that were
-// made after the commit (under the name of one dropped), are left out.
+// groupOffsets reads what a group has committed. Offsets in topics that do not exist, or whose
+// name belonged to another table at the time of the commit, are left out.
 func (s *Server) groupOffsets(group string) (storedOffsets, error) {
 	topics, now := s.currentTopics(), s.epoch()
 	offsets := make(storedOffsets)

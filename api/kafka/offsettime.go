@@ -21,10 +21,10 @@ func (s *Server) isOffsetOf(t *topic, row *materializer.KeyedRow) bool {
 		return false
 	}
 	updated := row.Row.Column(columnUpdated).Int()
-	if updated > row.Timestamp && s.inFuture(updated) { // it is the creation time of its topic
-		return t.table.Created == updated
+	if updated > row.Timestamp && s.inFuture(updated) { // it is when its topic got its name
+		return t.table.NamedAt() == updated
 	}
-	return t.table.Created <= updated
+	return t.table.HadNameAt(updated)
 }
 
 // committedAt returns the time from which the retention of a committed offset counts.
@@ -43,10 +43,10 @@ func (s *Server) redate(values []expr.Value) bool {
 		return false
 	}
 	t := s.currentTopics().topic(values[columnTopic].Str())
-	if t == nil || t.table.Created >= updated {
+	if t == nil || t.table.NamedAt() >= updated {
 		return false
 	}
-	values[columnUpdated] = expr.IntOf(expr.TimestampTZ, max(clock.Micros(s.o.Clock), t.table.Created))
+	values[columnUpdated] = expr.IntOf(expr.TimestampTZ, max(clock.Micros(s.o.Clock), t.table.NamedAt()))
 	return true
 }
 

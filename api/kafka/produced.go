@@ -2,6 +2,8 @@ package kafka
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"math"
 
@@ -18,6 +20,7 @@ import (
 type produced struct {
 	server *Server
 	topic  *topic
+	sentTo string // the topic's name in the request, for which the client counts sequence numbers
 	q      *kmsg.ProduceRequest
 	part   *kmsg.ProduceRequestTopicPartition
 	header recordbatch.Header // once the batch is checked
@@ -76,11 +79,20 @@ func (p *produced) append(ctx context.Context) (int64, error) {
 	return int64(receipt.Applied[0].Offset), nil
 }
 
-func (p *produced) at() topicPartition { return topicPartition{p.topic.name, p.part.Partition} }
+func (p *produced) at() topicPartition { return topicPartition{p.sentTo, p.part.Partition} }
 
 // origin describes the batch to its partition. transaction is 0 outside a transaction.
 func (p *produced) origin(transaction uint64) materializer.Origin {
-	return materializer.Origin{Transaction: transaction, Resumes: p.memory.resumes(p.at(), &p.header)}
+	o := materializer.Origin{Transaction: transaction, Resumes: p.memory.resumes(p.at(), &p.header)}
+	if !p.topic.made() {
+		name := sha256.Sum256([]byte(p.sentTo))
+		o.Name = materializer.SentName{
+			Hash:     binary.BigEndian.Uint64(name[:]) | 1,
+			Since:    p.topic.table.NamedAt(),
+			Checksum: binary.BigEndian.Uint32(p.part.Records[batchCRC:]),
+		}
+	}
+	return o
 }
 
 // publish appends the batch to a topic.

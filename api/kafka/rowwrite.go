@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -32,6 +33,8 @@ type rowWrite struct {
 	bad     badRecords
 	buried  int  // of the bad records, those that the topic of dead letters has
 	decided bool // see resumeOlderCommit: bad records cannot be refused any more
+
+	stagedAt log.Offset // in the hidden topic, if the batch was read from there
 }
 
 // appendRows writes the batch to a table.

@@ -158,7 +158,7 @@ func contested(c *materializer.Catalog, m *materializer.Table) bool {
 }
 
 func (t *topics) addRows(m *materializer.Table, catalog *materializer.Catalog, origin string) {
-	rows := &topic{name: topicName(m), id: newTopicID(origin, m.ID, ""), table: m}
+	rows := &topic{name: topicName(m), id: newTopicID(origin, m, ""), table: m}
 	if !rows.made() {
 		rows.rows = newRowShape(m, catalog.GroupOf(log.Partition{Table: m.ID}))
 	}
@@ -180,7 +180,7 @@ func (t *topics) addChanges(m *materializer.Table, origin string) {
 		return
 	}
 	rows, _ := t.tables.Get(m.ID)
-	t.add(&topic{name: m.QualifiedName() + changesSuffix, id: newTopicID(origin, m.ID, changesSuffix), table: m, changes: true, rows: rows.rows})
+	t.add(&topic{name: m.QualifiedName() + changesSuffix, id: newTopicID(origin, m, changesSuffix), table: m, changes: true, rows: rows.rows})
 }
 
 func (t *topics) add(n *topic) {
@@ -233,9 +233,13 @@ func (t *topics) canonical(name string) string {
 
 // newTopicID derives a UUID (version 8) that is the same at every node and start, also after a
 // restore, and differs between clusters. Table ids are never reused, so a topic made anew under an
-// old name has a new one. suffix tells the topics of a table apart.
-func newTopicID(origin string, table log.TableID, suffix string) topicID {
-	seed := binary.BigEndian.AppendUint32([]byte("kalam topic\x00"+origin+"\x00"), uint32(table))
+// old name has a new one. So has a renamed table: the Java client fails if two names have one id.
+// suffix tells the topics of a table apart.
+func newTopicID(origin string, table *materializer.Table, suffix string) topicID {
+	seed := binary.BigEndian.AppendUint32([]byte("kalam topic\x00"+origin+"\x00"), uint32(table.ID))
+	if !table.HasFirstName() {
+		suffix += "\x00" + table.Name
+	}
 	sum := sha256.Sum256(append(seed, suffix...))
 	id := topicID(sum[:16])
 	id[6] = id[6]&0x0f | 0x80
