@@ -127,6 +127,33 @@ func (r *retention) unreferenced(t *materializer.Table, p log.Partition) (log.Of
 	return r.flusher.options.State.Needed(p, end)
 }
 
+// released is unreferenced, but includes batches that follow the last row and will never be rows:
+// those of aborted transactions, and markers.
+func (r *topicCompactor) released(t *materializer.Table, p log.Partition) (_ log.Offset, err error) {
+	o, rows := &r.flusher.options, t.RowsOf(p)
+	before, err := r.unreferenced(t, p)
+	if err != nil {
+		return 0, err
+	}
+	stable, err := o.State.Needed(p, o.Log.End(p))
+	if err != nil || stable <= before {
+		return before, err
+	}
+	v, err := o.State.View() // after Needed, so that it has the rows of all batches before stable
+	if err != nil {
+		return 0, fmt.Errorf("open view: %w", err)
+	}
+	defer closeView(v, &err)
+	start, err := v.Start(rows)
+	if err != nil {
+		return 0, err
+	}
+	if end, err := v.End(rows); err != nil || start.Offset < end {
+		return before, err
+	}
+	return stable, nil
+}
+
 // olderThan returns the offset before which the batches of p have at least an age.
 func (r *topicCompactor) olderThan(p log.Partition, age time.Duration) (log.Offset, error) {
 	if age == noLimit {
@@ -138,7 +165,7 @@ func (r *topicCompactor) olderThan(p log.Partition, age time.Duration) (log.Offs
 
 // compactable returns the offset before which batches may be rewritten.
 func (r *topicCompactor) compactable(t *materializer.Table, p log.Partition) (log.Offset, error) {
-	end, err := r.unreferenced(t, p)
+	end, err := r.released(t, p)
 	least, _ := t.Topic.CompactionLag()
 	if err != nil || least == 0 {
 		return end, err

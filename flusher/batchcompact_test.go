@@ -198,6 +198,22 @@ func TestMaxCompactionLag(t *testing.T) {
 	}
 }
 
+func TestCompactionAfterAbortedTransaction(t *testing.T) {
+	t.Parallel()
+	for want, records := range map[string][]string{"": nil, "1 a=2": {"a=1", "a=2"}} {
+		c := newCompactedTopic(t, map[string]string{materializer.MaxCompactionLag: "1200000"}, func(*log.Options) {})
+		c.after(0, records...)
+		c.write(c.table.PublishBatch(0, keyed(5, 0, "a=aborted")))
+		if got := c.after(20 * time.Minute); !strings.HasSuffix(got, "a=aborted") {
+			t.Errorf("while the transaction is open: %s", got)
+		}
+		c.write(c.table.PublishMarker(0, recordbatch.Marker(5, 0, false, 0, 0)))
+		if got := c.after(20 * time.Minute); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestMinCompactionLag(t *testing.T) {
 	t.Parallel()
 	c := newCompactedTopic(t, map[string]string{materializer.MinCompactionLag: "86400000"}, func(o *log.Options) { o.SegmentBytes = 1 })

@@ -25,12 +25,33 @@ func (c *Catalog) sourceOfDeadLetters(t *Table) *Table {
 	return c.tables.named(namespace, name)
 }
 
+// readsBySchemaOnly reports whether a grant on the schema of topics is the caller's only right to read
+// the dead letters of source. That is not enough: the caller must also be able to read source.
+func (c *Catalog) readsBySchemaOnly(caller identity.Caller, topic, source *Table) bool {
+	caller.Login.Scope = nil // a token for topics alone shows what its user may read
+	onSchema := c.rights.On(&caller, TopicNamespace, 0)
+	if onSchema&reading == 0 || onSchema&identity.Own != 0 || c.rights.On(&caller, source.Namespace, source.ID)&reading != 0 {
+		return false
+	}
+	return !slices.ContainsFunc(c.rights.RolesOf(&caller), func(role string) bool {
+		g := c.rights.GrantOf(role, topic.Object())
+		return g != nil && g.Access&(reading|identity.Own) != 0
+	})
+}
+
+// hidesDeadLetters reports whether t keeps any role from reading topic, which has its dead letters.
+func (c *Catalog) hidesDeadLetters(t, topic *Table) bool {
+	onColumn := func(g *rights.Grant) bool { return g.Column != 0 }
+	withheld := func(g *rights.Grant) bool { return c.readsBySchemaOnly(identity.Caller{Name: g.Role}, topic, t) }
+	return t.Kind == User || c.HasRowSecurity(t) || slices.ContainsFunc(c.rights.GrantsOn(t.Object()), onColumn) ||
+		slices.ContainsFunc(c.rights.GrantsOn(rights.Object{Schema: TopicNamespace}), withheld)
+}
+
 // sealDeadLetters returns the mutations that keep the dead letters of t protected when t gives up its
-// name. If t hides rows or columns from anybody, their topic gets row security without a policy.
+// name. If t hides them from anybody, their topic gets row security without a policy.
 func (c *Catalog) sealDeadLetters(t *Table) ([]Mutation, error) {
 	topic := c.tables.named(TopicNamespace, t.DeadLetterTopic())
-	onColumn := func(g *rights.Grant) bool { return g.Column != 0 }
-	if topic == nil || t.Kind != User && !c.HasRowSecurity(t) && !slices.ContainsFunc(c.rights.GrantsOn(t.Object()), onColumn) {
+	if topic == nil || !c.hidesDeadLetters(t, topic) {
 		return nil, nil
 	}
 	sealed := topic.Alter()

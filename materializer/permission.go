@@ -45,7 +45,8 @@ const reading = identity.Select | identity.Subscribe | identity.Consume
 // from the caller.
 func (c *Catalog) withholdsDeadLetters(caller identity.Caller, t *Table) bool {
 	source := c.sourceOfDeadLetters(t)
-	return source != nil && (!c.ShowsAllRows(caller, source) || c.StreamedColumns(caller, source) != nil)
+	return source != nil &&
+		(!c.ShowsAllRows(caller, source) || c.StreamedColumns(caller, source) != nil || c.readsBySchemaOnly(caller, t, source))
 }
 
 // RequireEach is Require for a caller who needs all of the rights in a.

@@ -143,8 +143,11 @@ func mayUseTransactions(ctx context.Context, user string) bool {
 }
 
 // sees reports whether the caller may know that there is no topic of a name: because of a right on
-// its schema. Names of schemas may contain dots.
+// its schema, or the right to create it. Names of schemas may contain dots.
 func (o *ownTopics) sees(name string) bool {
+	if o.catalog.RequireOnSchema(o.caller, identity.Create, materializer.TopicNamespace) == nil && !inSchema(o.catalog, name) {
+		return true
+	}
 	if !strings.Contains(name, ".") {
 		return o.catalog.SeesSchema(o.caller, materializer.DefaultNamespace)
 	}

@@ -196,6 +196,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.sessions = newFetchSessions(o.Clock, o.SessionBytes, s.metrics)
 	s.ctx, s.drain = context.WithCancel(context.Background())
+	s.warnOfSharedNames()
 	s.wg.Go(s.endOverdue)
 	return s, nil
 }

@@ -2,9 +2,12 @@ package define
 
 import (
 	"context"
+	"slices"
 
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -66,8 +69,12 @@ func (s *statement) moveDeadLetters(c *materializer.Catalog, t *materializer.Tab
 	return c.SetOwner(topic.Object(), owner, s.Caller.Name, s.Now)
 }
 
-// dropUnused returns the mutations that drop a topic, or inUse if the topic is in use.
+// dropUnused returns the mutations that drop a topic, or inUse if the topic is in use or the caller
+// may not drop it.
 func (s *statement) dropUnused(ctx context.Context, c *materializer.Catalog, topic *materializer.Table, inUse error) ([]materializer.Mutation, error) {
+	if c.RequireOwner(s.Caller, topic.Object()) != nil || isConfigured(c, topic) {
+		return nil, inUse
+	}
 	unused, err := s.isUnused(ctx, topic)
 	if err != nil {
 		return nil, err
@@ -80,6 +87,13 @@ func (s *statement) dropUnused(ctx context.Context, c *materializer.Catalog, top
 		return nil, inUse
 	}
 	return all, err
+}
+
+// isConfigured reports whether a topic was altered or renamed, or has grants or policies.
+func isConfigured(c *materializer.Catalog, topic *materializer.Table) bool {
+	granted := func(g *rights.Grant) bool { return g.Access&identity.Own == 0 }
+	return topic.Revision > 0 || len(c.Rights().Policies(topic.ID)) > 0 ||
+		slices.ContainsFunc(c.Rights().GrantsOn(topic.Object()), granted)
 }
 
 // isUnused reports whether a topic was created automatically, never had a record, and is not read by a

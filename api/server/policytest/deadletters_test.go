@@ -58,3 +58,17 @@ func TestDeadLettersBelongToTheTableOwner(t *testing.T) {
 		}
 	}
 }
+
+func TestGrantOnTheTopicOpensDeadLetters(t *testing.T) {
+	t.Parallel()
+	w := &world{node: startNode(t), token: token("")}
+	w.useNewSchema("s")
+	w.admin("CREATE TABLE docs (id INT PRIMARY KEY) WITH (dead_letters = true); GRANT INSERT, UPDATE ON docs TO editor")
+	w.produce("1", hiddenMark)
+	for i, on := range []string{"SCHEMA kafka", `kafka."s.docs.dead_letters"`} {
+		w.admin("GRANT CONSUME ON " + on + " TO editor")
+		if got := w.fetch("docs.dead_letters"); strings.Contains(got, hiddenMark) != (i == 1) {
+			t.Errorf("with CONSUME on %s: %s", on, got)
+		}
+	}
+}

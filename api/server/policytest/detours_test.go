@@ -47,10 +47,11 @@ func TestDeadLettersFollowTheirTable(t *testing.T) {
 	t.Parallel()
 	w := &world{node: startNode(t), token: token("")}
 	for i, c := range []struct{ options, setup, end string }{
-		{end: "DROP TABLE docs"}, // nothing is hidden
-		{setup: "CREATE POLICY p ON docs USING (tenant = jwt('tenant'))", end: "ALTER TABLE docs RENAME TO other"},
-		{options: ", type = 'user'", end: "DROP SCHEMA s2 CASCADE; CREATE SCHEMA s2"},
-		{setup: "GRANT SELECT (id) ON docs TO editor", end: "DROP TABLE docs; CREATE TABLE docs (id INT PRIMARY KEY)"},
+		{setup: "GRANT SELECT ON docs TO editor", end: "DROP TABLE docs"}, // nothing is hidden
+		{setup: "GRANT SELECT ON docs TO editor; CREATE POLICY p ON docs USING (tenant = jwt('tenant'))", end: "ALTER TABLE docs RENAME TO other"},
+		{options: ", type = 'user'", setup: "GRANT SELECT ON docs TO editor", end: "DROP SCHEMA s2 CASCADE; CREATE SCHEMA s2"},
+		{setup: "GRANT SELECT (id) ON docs TO editor", end: "DROP TABLE docs; CREATE TABLE docs (id INT PRIMARY KEY); GRANT SELECT ON docs TO editor"},
+		{end: "DROP TABLE docs"}, // the editor may only write
 	} {
 		w.useNewSchema(fmt.Sprint("s", i))
 		w.admin("CREATE TABLE docs " + columns + " WITH (dead_letters = true" + c.options + "); GRANT INSERT, UPDATE ON docs TO editor;" + c.setup)
