@@ -189,3 +189,49 @@ func TestSchemaRegistryAfterImportOfHighestID(t *testing.T) {
 		{"POST /subjects/d/versions", schemaBody(`"double"`), `{"id":3}`},
 	})
 }
+
+func TestSchemaRegistryBeforeTable(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE SCHEMA hr; CREATE SCHEMA ann; CREATE ROLE ann LOGIN; GRANT CREATE ON SCHEMA ann TO ann;
+		CREATE TABLE ann.t (id INT PRIMARY KEY); ALTER TABLE ann.t OWNER TO ann;
+		CREATE TABLE cust (id INT PRIMARY KEY)`)
+	record := func(name string) string {
+		return schemaBody(`{"type":"record","name":"` + name + `","fields":[{"name":"id","type":"int"}]}`)
+	}
+	const readOnly = `{"mode":"READONLY"}`
+	s.askRegistry(t, []registryStep{
+		{"POST /subjects/a-value/versions", record("A"), `{"id":1}`},
+		{"POST /subjects/hr.b-value/versions", record("B"), `{"id":2}`},
+		{"POST /subjects/c-value/versions", record("C"), `{"id":3}`},
+		{"PUT /mode/a-value", readOnly, "READONLY"},
+	})
+	s.sql(`CREATE TABLE a (id INT PRIMARY KEY, x TEXT); CREATE TABLE hr.b (id INT PRIMARY KEY);
+		CREATE TABLE c (id INT PRIMARY KEY)`)
+	s.askRegistry(t, []registryStep{
+		{"GET /subjects/a-value/versions/1", "", `"version":1,"id":1`},
+		{"GET /subjects/a-value/versions/latest", "", `"version":2,"id":4`},
+		{"POST /subjects/a-value", record("A"), `"version":1,"id":1`},
+		{"POST /subjects/a-value/versions", record("A2"), `{"id":5}`},
+		{"POST /subjects/default.a-value/versions", record("A3"), `{"id":6}`},
+		{"POST /subjects/a-value", record("A3"), `"subject":"default.a-value","version":2,"id":6`},
+		{"DELETE /subjects/a-value/versions/3", "", "<3>"},
+		{"PUT /mode/a-value", readOnly, "READONLY"},
+		{"POST /subjects/a-value/versions", record("A4"), "42205"},
+		{"POST /subjects/u/versions", schemaBody(`"cust"`, `"references":[{"name":"cust","subject":"cust-value","version":1}]`), `{"id":8}`},
+		{"GET /schemas/ids/8", "", `"subject":"default.cust-value"`},
+	})
+	s.sql(`ALTER TABLE a RENAME TO a2; ALTER TABLE hr.b RENAME TO b2; DROP TABLE c`)
+	caller, err := s.options.Materializer.Catalog().Rights().Caller("ann", identity.Login{}, 0)
+	must(t, err)
+	s.serveAs(t, caller).askRegistry(t, []registryStep{
+		{"GET /schemas/ids/1", "", "40403"},
+		{"GET /schemas/ids/2", "", "40403"},
+		{"DELETE /subjects/a-value", "", "40401"},
+		{"DELETE /subjects/hr.b-value", "", "40401"},
+		{"DELETE /subjects/c-value", "", `"error_code":403`},
+		{"PUT /mode/hr.future-value", readOnly, "40401"},
+		{"PUT /mode/ann.future-value", readOnly, "READONLY"},
+	})
+	s.askRegistry(t, []registryStep{{"GET /subjects/a-value/versions/1", "", `"version":1,"id":1`}})
+}

@@ -14,8 +14,8 @@ import (
 // readers are the rights with which schemas are read: any on a table.
 const readers = identity.OnTables
 
-// access decides what a caller may do with subjects and versions. A version belongs to the table
-// that had the subject when it was registered, also after that table is renamed or dropped.
+// access decides what a caller may do with subjects and versions. A version keeps the rights of
+// its table (see assignOwners) after that table is renamed or dropped.
 type access struct {
 	caller  identity.Caller
 	catalog *materializer.Catalog
@@ -28,9 +28,12 @@ func (r *Registry) access(c echo.Context, p *picture) access {
 }
 
 // assignOwners sets the owners of a subject's versions, which are in order. A table's own version
-// precedes all that clients register for the table.
+// precedes all that clients register for the table, and the first table adopts the earlier ones.
 func assignOwners(versions []*version) {
 	var owner log.TableID
+	if i := slices.IndexFunc(versions, func(v *version) bool { return v.table != 0 }); i >= 0 {
+		owner = versions[i].table
+	}
 	for _, v := range versions {
 		if v.table != 0 {
 			owner = v.table
@@ -66,19 +69,36 @@ func (v *version) guardOf(s subject) log.TableID {
 }
 
 func (a access) seesTable(id log.TableID) bool {
-	if id == 0 {
-		return a.caller.May(readers)
-	}
 	t := a.catalog.TableByID(id)
 	return a.caller.Admin || t != nil && a.catalog.Sees(a.caller, t)
 }
 
+// seesUnder reports whether the caller may know of what a table guards in s, or no table if that is 0.
+func (a access) seesUnder(table log.TableID, s subject) bool {
+	if table != 0 {
+		return a.seesTable(table)
+	}
+	return a.caller.May(readers) && !a.hidesName(s)
+}
+
+// hidesName reports whether a subject of no table is named after a schema that the caller cannot see.
+func (a access) hidesName(s subject) bool {
+	namespace, qualified := home(a.catalog, s.name)
+	return qualified && !a.catalog.SeesSchema(a.caller, namespace) && !a.createsTopics()
+}
+
+// createsTopics reports whether the caller may create a Kafka topic, which can have any name.
+func (a access) createsTopics() bool {
+	return a.catalog.RequireOnSchema(a.caller, identity.Create, materializer.TopicNamespace) == nil
+}
+
 // sees reports whether the caller may know of a subject.
-func (a access) sees(s subject) bool { return a.seesTable(a.p.guardOf(s)) }
+func (a access) sees(s subject) bool { return a.seesUnder(a.p.guardOf(s), s) }
 
 // seesVersion reports whether the caller may know of a version.
 func (a access) seesVersion(v *version) bool {
-	return a.seesTable(v.guardOf(subjectOf(a.catalog, v.subject)))
+	s := a.p.subject(v.subject)
+	return a.seesUnder(v.guardOf(s), s)
 }
 
 // require returns nil if the caller has one of the rights on a table that guards s. A caller who may
@@ -95,7 +115,22 @@ func (a access) require(rights identity.Access, table log.TableID, s subject) er
 
 // restricted returns the picture without the versions of s that the caller may not know of.
 func (a access) restricted(s subject) *picture {
-	return a.p.without(s, func(v *version) bool { return !a.seesTable(v.guardOf(s)) })
+	return a.p.without(s, func(v *version) bool { return !a.seesUnder(v.guardOf(s), s) })
+}
+
+// lookup is picture.lookup among the versions that the caller may know of. After an adopted subject
+// it searches the one with the table's full name, where earlier releases stored its new versions.
+func (a access) lookup(s subject, d *definition, deleted bool) (*version, error) {
+	v, err := a.restricted(s).lookup(s, d, deleted)
+	if err == nil || s.table == nil {
+		return v, err
+	}
+	if full := subjectOfTable(s.table, s.keys, s.as); full.name != s.name {
+		if v, err := a.restricted(full).lookup(full, d, deleted); err == nil {
+			return v, nil
+		}
+	}
+	return nil, err
 }
 
 // without returns the picture without some versions of s.
@@ -111,22 +146,29 @@ func (p *picture) without(s subject, hidden func(*version) bool) *picture {
 
 // allowed returns the subject in the path if the caller has one of the rights on it.
 func (r *Registry) allowed(c echo.Context, rights identity.Access) (subject, error) {
-	s, ctx := r.named(c), c.Request().Context()
-	if s.name == "" { // the key of the server's own settings
-		return s, identity.Require(ctx, identity.Admin)
-	}
-	p, err := r.picture()
+	s, p, err := r.named(c)
 	if err != nil {
 		return s, err
 	}
-	if table := p.guardOf(s); table != 0 {
-		return s, r.access(c, p).require(rights, table, s)
+	a, ctx := r.access(c, p), c.Request().Context()
+	switch table := p.guardOf(s); {
+	case s.name == "": // the key of the server's own settings
+		return s, identity.Require(ctx, identity.Admin)
+	case table != 0:
+		return s, a.require(rights, table, s)
+	case a.hidesName(s):
+		return s, noSubject(s.name)
+	}
+	// A subject that a table or a topic could have is managed by those who may create one.
+	if namespace, _ := home(a.catalog, s.name); rights == identity.Own && namespace != "" && !a.createsTopics() {
+		return s, a.catalog.RequireOnSchema(a.caller, identity.Create, namespace)
 	}
 	return s, identity.Require(ctx, rights)
 }
 
-// checkReferences refuses references to the versions of tables that the caller may not know of.
-func (r *Registry) checkReferences(c echo.Context, references []Reference) error {
+// resolveReferences replaces abbreviated subjects with their full names, which stay valid after a
+// rename. It refuses references to versions that the caller may not know of.
+func (r *Registry) resolveReferences(c echo.Context, references []Reference) error {
 	p, err := r.picture()
 	if err == nil && slices.ContainsFunc(references, func(ref Reference) bool { return p.version(ref.Subject, ref.Version) == nil }) {
 		p, err = r.catchUp(c.Request().Context())
@@ -135,14 +177,20 @@ func (r *Registry) checkReferences(c echo.Context, references []Reference) error
 		return err
 	}
 	a := r.access(c, p)
-	for i, ref := range p.pinned(references) {
-		s := subjectOf(a.catalog, ref.Subject)
+	for i, ref := range references {
+		s := p.subject(ref.Subject)
+		references[i].Subject = s.name
 		table := p.guardOf(s)
-		if v := p.version(ref.Subject, ref.Version); v != nil {
+		if v := p.version(s.name, p.pinned(references[i : i+1])[0].Version); v != nil {
 			table = v.guardOf(s)
 		}
-		if table != 0 && !a.seesTable(table) {
-			return noReference(references[i])
+		if table != 0 && !a.seesTable(table) || table == 0 && a.hidesName(s) {
+			return noReference(ref)
+		}
+		if s.table != nil && table == s.table.ID {
+			if err := r.makeVersions(c.Request().Context(), s); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

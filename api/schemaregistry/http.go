@@ -59,7 +59,7 @@ func (r *Registry) definition(c echo.Context) (*definition, error) {
 	if err := body(c, d); err != nil {
 		return nil, err
 	}
-	return d, r.checkReferences(c, d.References)
+	return d, r.resolveReferences(c, d.References)
 }
 
 // flag reads a query parameter that is true or false, in any letter case: Python writes True.
@@ -79,23 +79,29 @@ func page[T any](c echo.Context, all []T) []T {
 }
 
 // named returns the subject in the path.
-func (r *Registry) named(c echo.Context) subject {
-	name := strings.TrimPrefix(c.Param("subject"), ":.:") // of the only context
-	return subjectOf(r.o.Materializer.Catalog(), name)
+func (r *Registry) named(c echo.Context) (subject, *picture, error) {
+	p, err := r.picture()
+	if err != nil {
+		return subject{}, nil, err
+	}
+	return p.subject(strings.TrimPrefix(c.Param("subject"), ":.:")), p, nil // of the only context
 }
 
 // seen returns the subject in the path, with the versions of its table registered, and a picture
 // with those of its versions that the caller may know of. It catches up if the subject has no versions
 // or lacks the given one: they may have been registered through another node.
 func (r *Registry) seen(c echo.Context, number int32) (subject, *picture, error) {
-	s := r.named(c)
-	if s.topic != nil && !r.access(c, nil).seesTable(s.topic.ID) {
+	s, p, err := r.named(c)
+	if err != nil {
+		return s, nil, err
+	}
+	if s.topic != nil && !r.access(c, p).seesTable(s.topic.ID) {
 		return s, nil, noSubject(s.name)
 	}
 	if err := r.makeVersions(c.Request().Context(), s); err != nil {
 		return s, nil, err
 	}
-	p, err := r.picture()
+	p, err = r.picture()
 	if err == nil && (len(p.subjects[s.name]) == 0 || number != latest && p.version(s.name, number) == nil) {
 		p, err = r.catchUp(c.Request().Context())
 	}
@@ -154,7 +160,7 @@ func (r *Registry) subjects(c echo.Context, p *picture) []string {
 	names := map[string]bool{}
 	for name, versions := range p.subjects {
 		active := slices.ContainsFunc(versions, func(v *version) bool { return !v.deleted })
-		if (active && !only || !active && (deleted || only)) && a.sees(subjectOf(a.catalog, name)) {
+		if (active && !only || !active && (deleted || only)) && a.sees(p.subject(name)) {
 			names[name] = true
 		}
 	}

@@ -45,7 +45,7 @@ func TestSchemasOfEarlierReleases(t *testing.T) {
 	}{
 		{"s", definition{Schema: short}, 1, 1},
 		{"s", definition{Schema: long}, 2, 2},
-		{"s", definition{Schema: strings.Replace(short, `"A"`, `{"type":"A"}`, 1)}, 1, 1},
+		{"s", definition{Schema: strings.Replace(short, `"null"`, `{"type":"null"}`, 1)}, 1, 1},
 		{"other", definition{Schema: long}, 1, 2},
 		{"flat", definition{Schema: flat}, 1, 3},
 		{"user", definition{Schema: user, References: floating}, 1, 4},

@@ -42,7 +42,7 @@ type version struct {
 	schema  int32
 	table   log.TableID // that it was made of; 0 if a client registered it
 	columns uint32      // the version of the table's columns
-	owner   log.TableID // the table that had the subject at registration, or 0; not stored
+	owner   log.TableID // the table that it belongs to (see assignOwners), or 0; not stored
 	deleted bool
 	created int64
 }
@@ -64,7 +64,9 @@ type picture struct {
 	retired  map[int32]bool        // ids of entries that were deleted
 	subjects map[string][]*version // by their numbers
 	settings map[string]settings
-	turn     int64 // the version of the row of system.schema_settings that each change writes; -1: there is none
+	updated  map[string]int64      // when the settings of a subject were written
+	catalog  *materializer.Catalog // the newest one when the picture was requested
+	turn     int64                 // the version of the row of system.schema_settings that each change writes; -1: there is none
 }
 
 // clone returns a copy to which entries and versions may be added.
@@ -87,14 +89,16 @@ func (r *Registry) picture() (*picture, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p := r.newest.Load(); p != nil && p.ends == ends {
-		return p, nil
-	}
-	p, err := r.readPicture()
-	if err == nil {
+	p := r.newest.Load()
+	if p == nil || p.ends != ends {
+		if p, err = r.readPicture(); err != nil {
+			return nil, err
+		}
 		r.newest.Store(p)
 	}
-	return p, err
+	n := *p
+	n.catalog = r.o.Materializer.Catalog()
+	return &n, nil
 }
 
 func (r *Registry) ends() (ends [3]log.Offset, err error) {
@@ -114,7 +118,7 @@ func (r *Registry) readPicture() (*picture, error) {
 	defer func() { _ = view.Close() }()
 	p := &picture{
 		turn: -1, entries: map[int32]*entry{}, equal: map[string][]*entry{}, retired: map[int32]bool{}, subjects: map[string][]*version{},
-		settings: map[string]settings{},
+		settings: map[string]settings{}, updated: map[string]int64{},
 	}
 	for i, add := range []func(materializer.KeyedRow) error{p.addEntry, p.addVersion, p.addSettings} {
 		if p.ends[i], err = view.End(log.Partition{Table: registryTables[i]}); err != nil {
@@ -221,11 +225,30 @@ func (p *picture) addSettings(row materializer.KeyedRow) error {
 	if v := row.Row.Column(4); !v.IsNull() {
 		s.normalize = sql.Null[bool]{V: v.Bool(), Valid: true}
 	}
+	if v := row.Row.Column(3); !v.IsNull() {
+		p.updated[subject] = v.Int()
+	}
 	p.settings[subject] = s
 	if subject == "" {
 		p.turn = int64(row.Version)
 	}
 	return nil
+}
+
+// settingsOf returns a subject's own settings. Those that are older than its table do not apply.
+func (p *picture) settingsOf(subject string) settings {
+	if p.updated[subject] < p.tableCreated(subject) {
+		return settings{}
+	}
+	return p.settings[subject]
+}
+
+// tableCreated returns when the table that a subject describes was created, or 0.
+func (p *picture) tableCreated(subject string) int64 {
+	if t := p.subject(subject).table; t != nil {
+		return t.Created
+	}
+	return 0
 }
 
 func (s settings) row(subject string, now int64) []expr.Value {

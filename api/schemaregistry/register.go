@@ -111,7 +111,7 @@ func (p *picture) checkFollows(s subject, next *schema.Schema) error {
 
 // levelOf returns the compatibility that applies to a subject.
 func (p *picture) levelOf(subject string) schema.Compatibility {
-	for _, c := range []schema.Compatibility{p.settings[subject].compatibility, p.settings[""].compatibility} {
+	for _, c := range []schema.Compatibility{p.settingsOf(subject).compatibility, p.settings[""].compatibility} {
 		if c != "" {
 			return c
 		}
@@ -121,7 +121,7 @@ func (p *picture) levelOf(subject string) schema.Compatibility {
 
 // normalizes reports whether the schemas of a subject are normalized by default.
 func (p *picture) normalizes(subject string) bool {
-	return cmp.Or(p.settings[subject].normalize, p.settings[""].normalize).V
+	return cmp.Or(p.settingsOf(subject).normalize, p.settings[""].normalize).V
 }
 
 // active returns the versions of a subject that are not deleted.

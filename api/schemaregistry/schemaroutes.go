@@ -21,14 +21,13 @@ func (r *Registry) Contexts(c echo.Context) error { return reply(c, http.StatusO
 
 // Schemas lists the versions of all subjects.
 func (r *Registry) Schemas(c echo.Context) error {
-	catalog := r.o.Materializer.Catalog()
 	p, err := r.picture()
 	if err != nil {
 		return err
 	}
 	var all []subject
 	for _, name := range r.subjects(c, p) {
-		all = append(all, subjectOf(catalog, name))
+		all = append(all, p.subject(name))
 	}
 	if err := r.makeVersions(c.Request().Context(), all...); err != nil {
 		return err

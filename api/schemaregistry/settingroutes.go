@@ -22,8 +22,7 @@ func (r *Registry) shown(c echo.Context) (string, error) {
 	if c.Param("subject") == "" {
 		return "", nil
 	}
-	s := r.named(c)
-	p, err := r.picture()
+	s, p, err := r.named(c)
 	if err != nil {
 		return "", err
 	}
@@ -63,7 +62,7 @@ func (r *Registry) Config(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	own := p.settings[subject]
+	own := p.settingsOf(subject)
 	if flag(c, "defaultToGlobal") {
 		own.normalize = cmp.Or(own.normalize, p.settings[""].normalize)
 	} else if subject != "" && own.compatibility == "" && !own.normalize.Valid {
@@ -118,7 +117,7 @@ func (r *Registry) set(c echo.Context, change func(*settings)) (before settings,
 		return before, err
 	}
 	err = r.change(c.Request().Context(), func(e *edit) error {
-		before = e.settings[subject]
+		before = e.settingsOf(subject)
 		after := before
 		change(&after)
 		if after == before {
@@ -131,7 +130,8 @@ func (r *Registry) set(c echo.Context, change func(*settings)) (before settings,
 		case after == settings{}:
 			e.remove(materializer.SystemSchemaSettings, expr.TextOf(subject))
 		default:
-			e.write(materializer.SystemSchemaSettings, materializer.Upsert, after.row(subject, e.now))
+			now := max(e.now, e.tableCreated(subject)) // the clocks of nodes differ
+			e.write(materializer.SystemSchemaSettings, materializer.Upsert, after.row(subject, now))
 		}
 		return nil
 	})
@@ -152,7 +152,7 @@ func (r *Registry) Mode(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	if subject != "" && p.settings[subject].mode == "" && !flag(c, "defaultToGlobal") {
+	if subject != "" && p.settingsOf(subject).mode == "" && !flag(c, "defaultToGlobal") {
 		return refuse(codeNoMode, "Subject '%s' does not have subject-level mode configured", subject)
 	}
 	return reply(c, http.StatusOK, modeBody{p.modeOf(subject)})

@@ -128,11 +128,15 @@ func (r *Registry) Lookup(c echo.Context) error {
 		if p, err = r.catchUp(c.Request().Context()); err != nil {
 			return err
 		}
-		if v, err = p.lookup(s, d, flag(c, "deleted")); err != nil {
+		if v, err = r.access(c, p).lookup(s, d, flag(c, "deleted")); err != nil {
 			return err
 		}
 	}
-	found, err := p.describeVersion(c, c.Param("subject"), v)
+	name := c.Param("subject")
+	if v.subject != s.name {
+		name = v.subject
+	}
+	found, err := p.describeVersion(c, name, v)
 	if err != nil {
 		return err
 	}

@@ -116,7 +116,11 @@ func TestProtobuf(t *testing.T) {
 	t.Parallel()
 	s, d := parse(t, schema.Protobuf, protobufSchema)
 	write := func(indexes []int, text string) []byte {
-		m := dynamicpb.NewMessage(s.Message(indexes))
+		of, err := s.Message(indexes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := dynamicpb.NewMessage(of)
 		if err := prototext.Unmarshal([]byte(text), m); err != nil {
 			t.Fatal(err)
 		}

@@ -2,7 +2,6 @@ package payload
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -48,9 +47,9 @@ func newProtobufDecoder(s *schema.Schema) *Decoder {
 		if err != nil {
 			return dst, err
 		}
-		of := s.Message(indexes)
-		if of == nil {
-			return dst, fmt.Errorf("the file has no message %v", indexes)
+		of, err := s.Message(indexes)
+		if err != nil {
+			return dst, err
 		}
 		t := types[of.FullName()]
 		in := messageInput{found: make([]occurrence, 0, len(t.fields)), ends: make([]chain, 0, 2*len(t.fields))}

@@ -15,6 +15,7 @@ type avroForm struct {
 	imported map[string]avroDefinition // by full name; each is inlined where it is first used
 	defined  map[string]avroDefinition // the named types that were visited
 	invalid  error                     // the first violation of the specification that the parser tolerates
+	odd      bool                      // a spelling was seen that the specification does not define
 }
 
 // avroDefinition is a named type and the namespace that encloses it.
@@ -56,7 +57,7 @@ func (f *avroForm) reference(name, namespace string) any {
 	if slices.Contains(avroPrimitives, name) {
 		return name
 	}
-	full := fullName(name, namespace)
+	full := f.fullName(name, namespace)
 	for _, candidate := range []string{full, name} { // Java also searches the null namespace
 		if _, ok := f.defined[candidate]; ok {
 			break
@@ -68,7 +69,8 @@ func (f *avroForm) reference(name, namespace string) any {
 	return full
 }
 
-func fullName(name, namespace string) string {
+func (f *avroForm) fullName(name, namespace string) string {
+	f.odd = f.odd || strings.HasPrefix(name, ".")
 	if strings.Contains(name, ".") || namespace == "" {
 		return strings.TrimPrefix(name, ".")
 	}
@@ -82,8 +84,10 @@ func (f *avroForm) object(node map[string]any, namespace string) any {
 		delete(out, key)
 	}
 	kind, _ := node["type"].(string)
+	f.odd = f.odd || hasOddAttribute(node, avroContent[kind])
 	switch content := avroContent[kind]; content {
 	case "":
+		f.odd = f.odd || !slices.Contains(avroPrimitives, kind)
 		if out["type"] = f.of(node["type"], namespace); len(out) == 1 {
 			return out["type"]
 		}
@@ -96,6 +100,32 @@ func (f *avroForm) object(node map[string]any, namespace string) any {
 	return out
 }
 
+// hasOddAttribute reports whether a type or a field has an attribute of the wrong JSON type, or the
+// content of another kind of type.
+func hasOddAttribute(node map[string]any, content string) bool {
+	for key, value := range node {
+		valid := true
+		switch key {
+		case "name", "namespace", "doc":
+			valid = isString(value)
+		case "aliases":
+			aliases, ok := value.([]any)
+			valid = ok && !slices.ContainsFunc(aliases, func(alias any) bool { return !isString(alias) })
+		case "fields", "symbols", "size", "items", "values":
+			valid = key == content
+		}
+		if !valid {
+			return true
+		}
+	}
+	return false
+}
+
+func isString(v any) bool {
+	_, ok := v.(string)
+	return ok
+}
+
 // named completes the form of a record, enum or fixed type.
 func (f *avroForm) named(out, node map[string]any, enclosing string) {
 	name, _ := node["name"].(string)
@@ -103,11 +133,11 @@ func (f *avroForm) named(out, node map[string]any, enclosing string) {
 	if !explicit {
 		namespace = enclosing
 	}
-	name = fullName(name, namespace)
+	name = f.fullName(name, namespace)
 	namespace = name[:max(0, strings.LastIndexByte(name, '.'))]
 	f.defined[name] = avroDefinition{node, enclosing}
 	out["name"] = name
-	annotate(out, node, namespace)
+	f.annotate(out, node, namespace)
 	if size, ok := out["size"].(string); ok {
 		f.reject("the size of %s is the string %q and must be a number", name, size)
 	}
@@ -131,12 +161,13 @@ func (f *avroForm) field(field any, namespace string) any {
 			node["name"], kind, content)
 		return node
 	}
+	f.odd = f.odd || hasOddAttribute(node, "")
 	out := maps.Clone(node)
 	out["type"] = f.of(node["type"], namespace)
 	if n, ok := out["default"].(json.Number); ok && isFloating(out["type"]) {
 		out["default"] = canonicalNumber(n)
 	}
-	annotate(out, node, "")
+	f.annotate(out, node, "")
 	if out["order"] == "ascending" {
 		delete(out, "order")
 	}
@@ -152,7 +183,7 @@ func isFloating(form any) bool {
 }
 
 // annotate sets the documentation and the aliases, which are a set, unless they are null or absent.
-func annotate(out, node map[string]any, namespace string) {
+func (f *avroForm) annotate(out, node map[string]any, namespace string) {
 	delete(out, "doc")
 	delete(out, "aliases")
 	if node["doc"] != nil {
@@ -161,7 +192,7 @@ func annotate(out, node map[string]any, namespace string) {
 	aliases, _ := node["aliases"].([]any)
 	var names []string
 	for _, alias := range aliases {
-		names = append(names, fullName(fmt.Sprint(alias), namespace))
+		names = append(names, f.fullName(fmt.Sprint(alias), namespace))
 	}
 	if slices.Sort(names); len(names) > 0 {
 		out["aliases"] = slices.Compact(names)
@@ -174,12 +205,18 @@ func (f *avroForm) reject(format string, args ...any) {
 	}
 }
 
-// text returns the canonical form of a schema as JSON, with the keys of objects in order.
+// text returns the canonical form of a schema as JSON, with the keys of objects in order. A schema
+// with an odd spelling is not rewritten: some clients cannot parse it, so it must not get the id of a
+// valid schema.
 func (f *avroForm) text(schema string) (string, error) {
 	node, err := decodeJSON(schema)
 	if err != nil {
 		return "", err
 	}
-	out, err := json.Marshal(f.of(replaceNumbers(node, canonicalAvroNumber), ""))
+	node = replaceNumbers(node, canonicalAvroNumber)
+	if form := f.of(node, ""); !f.odd {
+		node = form
+	}
+	out, err := json.Marshal(node)
 	return string(out), err
 }

@@ -30,23 +30,16 @@ func (s *Schema) Normalized() (string, error) {
 	case Avro:
 		return s.inlinedAvro()
 	case Protobuf:
-		return s.sortedText() + s.order.signature(s.proto), nil
+		return s.sortedText(), nil
 	case JSON:
 	}
 	return s.Identity, nil
 }
 
-// Sorted returns a Protobuf schema whose Text is the normalized one, or s if sorting its map fields
-// would change the indexes of messages.
-func (s *Schema) Sorted() (*Schema, error) {
-	sorted, err := Parse(Protobuf, s.sortedText(), s.imports)
-	if err == nil && sorted.order.signature(sorted.proto) != s.order.signature(s.proto) {
-		return s, nil
-	}
-	return sorted, err
-}
+// Sorted returns a Protobuf schema whose Text is the normalized one.
+func (s *Schema) Sorted() (*Schema, error) { return Parse(Protobuf, s.sortedText(), s.imports) }
 
-func (s *Schema) sortedText() string { return (&printer{sorted: true, order: s.order}).file(s.proto) }
+func (s *Schema) sortedText() string { return (&printer{sorted: true}).file(s.proto) }
 
 // compact removes the white space of valid JSON.
 func compact(text string) string {

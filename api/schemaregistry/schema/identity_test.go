@@ -21,7 +21,10 @@ func TestSpellings(t *testing.T) {
 		same bool
 	}{
 		{Avro, used(`"A"`), used(`"com.x.A"`), true},
-		{Avro, used(`"A"`), used(`{"type":"com.x.A"}`), true},
+		{Avro, used(`"A"`), used(`{"type":"com.x.A"}`), false},
+		{Avro, used(`"A"`), used(`{"type":"A"}`), false},
+		{Avro, field(`"int"`), field(`{"type":"int"}`), true},
+		{Avro, field(`"int"`), field(`"int","doc":null`), false},
 		{Avro, used(`["null",{"type":"array","items":"A"}]`), used(`["null",{"type":"array","items":"com.x.A"}]`), true},
 		{Avro, used(`{"type":"map","values":"Outer"}`), used(`{"type":"map","values":"com.x.Outer"}`), true},
 		{Avro, fixed(`"name":"A"`), fixed(`"name":"A","namespace":"com.x"`), true},
@@ -41,7 +44,7 @@ func TestSpellings(t *testing.T) {
 		{Avro, field(`["float","null"],"default":1e0`), field(`["float","null"],"default":1`), true},
 		{Avro, field(`"int","default":1.0`), field(`"int","default":1`), false},
 		{Avro, field(`{"type":"array","items":"long"},"default":[1e0]`), field(`{"type":"array","items":"long"},"default":[1]`), false},
-		{Avro, fixed(`"name":"A"`), fixed(`"name":"A","namespace":null`), true},
+		{Avro, fixed(`"name":"A"`), fixed(`"name":"A","namespace":null`), false},
 		{Avro, field(`"long","default":9007199254740993`), field(`"long","default":9007199254740992`), false},
 		{Avro, field(holder + `,"default":{"type":"x"}`), field(holder + `,"default":"x"`), false},
 		{Avro, field(`"int","note":{"type":"x"}`), field(`"int","note":"x"`), false},

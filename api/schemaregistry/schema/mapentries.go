@@ -14,9 +14,8 @@ import (
 // entryFolder rewrites a repeated field of a message with the option map_entry as a map field. Java
 // serializers write maps in that form, and the compiler refuses it.
 type entryFolder struct {
-	file     *ast.FileNode
-	edits    []textEdit
-	explicit map[protoreflect.FullName][]string // see declaredOrder
+	file  *ast.FileNode
+	edits []textEdit
 }
 
 // textEdit replaces a range of bytes.
@@ -25,24 +24,20 @@ type textEdit struct {
 	text     string
 }
 
-// foldMapEntries returns text with map fields in place of explicit entry types, and the original
-// order of the nested messages. It leaves errors to the compiler.
-func foldMapEntries(text string) (string, map[protoreflect.FullName][]string) {
+// foldMapEntries returns text with map fields in place of explicit entry types. It leaves errors
+// to the compiler.
+func foldMapEntries(text string) string {
 	if !strings.Contains(text, "map_entry") {
-		return text, nil
+		return text
 	}
 	text = strings.TrimPrefix(text, "\ufeff") // the parser's offsets do not count it
 	file, err := parser.Parse(rootFile, strings.NewReader(text), reporter.NewHandler(nil))
 	if err != nil {
-		return text, nil
+		return text
 	}
-	f := entryFolder{file: file, explicit: map[protoreflect.FullName][]string{}}
-	var scope protoreflect.FullName
-	for _, p := range nodesOf[*ast.PackageNode](file.Decls) {
-		scope = protoreflect.FullName(p.Name.AsIdentifier())
-	}
+	f := entryFolder{file: file}
 	for _, m := range nodesOf[*ast.MessageNode](file.Decls) {
-		f.message(scope, m)
+		f.message(m)
 	}
 	slices.SortFunc(f.edits, func(a, b textEdit) int { return a.from - b.from })
 	var out strings.Builder
@@ -52,7 +47,7 @@ func foldMapEntries(text string) (string, map[protoreflect.FullName][]string) {
 		out.WriteString(e.text)
 		at = e.to
 	}
-	return out.String() + text[at:], f.explicit
+	return out.String() + text[at:]
 }
 
 // nodesOf returns the declarations of one type.
@@ -65,8 +60,7 @@ func nodesOf[T, D any](declarations []D) (all []T) {
 	return all
 }
 
-func (f *entryFolder) message(scope protoreflect.FullName, m *ast.MessageNode) {
-	name := scope.Append(protoreflect.Name(m.Name.Val))
+func (f *entryFolder) message(m *ast.MessageNode) {
 	users := map[string]*ast.FieldNode{} // by the name of the entry type
 	for _, field := range nodesOf[*ast.FieldNode](m.Decls) {
 		of := string(protoreflect.FullName(field.FldType.AsIdentifier()).Name())
@@ -74,22 +68,15 @@ func (f *entryFolder) message(scope protoreflect.FullName, m *ast.MessageNode) {
 			users[of] = field
 		}
 	}
-	var declared []string
-	folded := false
 	for _, nested := range nodesOf[*ast.MessageNode](m.Decls) {
-		declared = append(declared, nested.Name.Val)
 		field, as := users[nested.Name.Val], mapTypeOf(nested)
 		if field == nil || as == "" {
-			f.message(name, nested)
+			f.message(nested)
 			continue
 		}
 		delete(users, nested.Name.Val)
 		f.replace(field.Label.KeywordNode, field.FldType, as)
 		f.replace(nested, nested, strings.Repeat("\n", strings.Count(f.file.NodeInfo(nested).RawText(), "\n")))
-		folded = true
-	}
-	if folded {
-		f.explicit[name] = declared
 	}
 }
 

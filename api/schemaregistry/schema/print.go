@@ -13,20 +13,17 @@ import (
 )
 
 // printer writes the descriptor of a .proto file as its text. The same descriptor always has the
-// same text. Stored texts are recognized by this layout (see FORMAT.md), so it must not change.
+// same text. The stored digests are computed from it, so the layout must not change.
 type printer struct {
 	strings.Builder
 	depth  int
-	sorted bool // write imports by path, and fields and enum values by number
-	order  messageOrder
+	sorted bool     // write imports by path, and fields and enum values by number
 	bare   bool     // write reserved names without quotes
 	scopes []string // the parts of the package after the first, which hide top-level names
 }
 
 // printFile returns the text of a file.
-func printFile(f protoreflect.FileDescriptor, order messageOrder) string {
-	return (&printer{order: order}).file(f)
-}
+func printFile(f protoreflect.FileDescriptor) string { return new(printer).file(f) }
 
 // listed returns the elements of a list of descriptors, sorted by key if the printer sorts.
 func listed[T any, K cmp.Ordered](p *printer, n int, get func(int) T, key func(T) K) []T {
@@ -65,9 +62,7 @@ func (p *printer) file(f protoreflect.FileDescriptor) string {
 	}
 	p.options(f.Options())
 	p.enums(f.Enums())
-	for i := range f.Messages().Len() {
-		p.messages(f.Messages().Get(i))
-	}
+	p.messages(f.Messages())
 	p.extensions(f.Extensions())
 	p.services(f.Services())
 	return p.String()
@@ -96,23 +91,12 @@ func (p *printer) options(o protoreflect.ProtoMessage) {
 	}
 }
 
-func (p *printer) messages(all ...protoreflect.MessageDescriptor) {
-	for _, m := range all {
-		if !isGenerated(m) {
+func (p *printer) messages(all protoreflect.MessageDescriptors) {
+	for i := range all.Len() {
+		if m := all.Get(i); !isGenerated(m) {
 			p.block("message "+string(m.Name()), func() { p.message(m) })
 		}
 	}
-}
-
-// messagesBefore writes those of the nested messages that precede the one that f declares, if it is
-// a map or a group, and returns the rest. This keeps the indexes of the messages.
-func (p *printer) messagesBefore(f protoreflect.FieldDescriptor, nested []protoreflect.MessageDescriptor) []protoreflect.MessageDescriptor {
-	if !f.IsMap() && f.Kind() != protoreflect.GroupKind || !isGenerated(f.Message()) {
-		return nested
-	}
-	n := max(0, slices.Index(nested, f.Message()))
-	p.messages(nested[:n]...)
-	return nested[n:]
 }
 
 // isGroup reports whether a message is declared with the field that has it.
@@ -151,18 +135,13 @@ func (p *printer) message(m protoreflect.MessageDescriptor) {
 		p.line("extensions %s;", strings.Join(ranges, ", "))
 	}
 	written := map[protoreflect.OneofDescriptor]bool{}
-	nested := p.order.in(m)
 	for _, f := range p.fields(m.Fields()) {
 		one := f.ContainingOneof()
 		switch {
 		case one == nil || one.IsSynthetic():
-			nested = p.messagesBefore(f, nested)
 			p.field(f)
 		case !written[one]:
 			written[one] = true
-			for _, member := range p.fields(one.Fields()) {
-				nested = p.messagesBefore(member, nested)
-			}
 			p.block("oneof "+string(one.Name()), func() {
 				p.options(one.Options())
 				for _, member := range p.fields(one.Fields()) {
@@ -172,7 +151,7 @@ func (p *printer) message(m protoreflect.MessageDescriptor) {
 		}
 	}
 	p.enums(m.Enums())
-	p.messages(nested...)
+	p.messages(m.Messages())
 	p.extensions(m.Extensions())
 }
 

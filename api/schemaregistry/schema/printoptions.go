@@ -66,6 +66,9 @@ func literal(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
 		return aggregate(v.Message())
 	default:
+		if v.String() == "-0" { // as an integer it would lose its sign
+			return "-0.0"
+		}
 		return strings.ToLower(strings.ReplaceAll(v.String(), "+", ""))
 	}
 }

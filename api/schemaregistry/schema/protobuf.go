@@ -4,7 +4,6 @@ import (
 	"context"
 	"embed"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -41,7 +40,7 @@ func (s *Schema) parseProtobuf(imports []Import) error {
 // parseDescriptor replaces the serialized descriptor in s.Text with its text.
 func (s *Schema) parseDescriptor(described protoreflect.FileDescriptor, imports []Import) error {
 	serialized := s.Text
-	s.Text = printFile(described, nil)
+	s.Text = printFile(described)
 	file, err := s.compile(imports)
 	if err != nil {
 		return err
@@ -49,23 +48,20 @@ func (s *Schema) parseDescriptor(described protoreflect.FileDescriptor, imports 
 	// Custom options can be read only now that their declarations are known. They are left out if
 	// their text does not compile.
 	if described := unserialize(serialized, linker.ResolverFromFile(file)); described != nil {
-		if full := (Schema{Text: printFile(described, nil)}); full.Text != s.Text {
+		if full := (Schema{Text: printFile(described)}); full.Text != s.Text {
 			if _, err := full.compile(imports); err == nil {
 				s.plain, s.proto = s.Text, full.proto
 			}
 		}
 	}
-	s.Text, s.order = printFile(s.proto, nil), nil
-	s.Identity = s.Text + s.order.signature(s.proto)
-	if s.order.signature(s.proto) != s.order.signature(described) {
-		return errors.New("no .proto file has the order of the descriptor's nested messages: declare them before the fields")
-	}
+	s.Text = printFile(s.proto)
+	s.Identity = s.Text
 	return nil
 }
 
 // compile compiles s.Text.
 func (s *Schema) compile(imports []Import) (linker.File, error) {
-	text, explicit := foldMapEntries(s.Text)
+	text := foldMapEntries(s.Text)
 	c := protocompile.Compiler{MaxParallelism: 1, Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(
 		func(name string) (protocompile.SearchResult, error) {
 			if name == rootFile {
@@ -77,13 +73,7 @@ func (s *Schema) compile(imports []Import) (linker.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.proto, s.order = files[0], nil
-	printed := printFile(s.proto, nil)
-	if printed != s.Text { // otherwise the text was made from a descriptor, and has its order
-		s.order = declaredOrder(s.proto, explicit)
-		printed = printFile(s.proto, s.order)
-	}
-	s.Identity = printed + s.order.signature(s.proto)
+	s.proto, s.Identity = files[0], printFile(files[0])
 	return files[0], nil
 }
 
@@ -111,7 +101,7 @@ func (s *Schema) TextWithoutOptions() string { return s.plain }
 func findImport(name string, imports []Import) (protocompile.SearchResult, error) {
 	for _, i := range imports {
 		if i.Name == name {
-			text, _ := foldMapEntries(i.Text)
+			text := foldMapEntries(i.Text)
 			return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
 		}
 	}
@@ -127,11 +117,7 @@ func findImport(name string, imports []Import) (protocompile.SearchResult, error
 // Serialized returns the descriptor of a Protobuf schema in base64, for clients that cannot read its
 // text.
 func (s *Schema) Serialized() (string, error) {
-	file := protodesc.ToFileDescriptorProto(s.proto)
-	for i, m := range file.GetMessageType() {
-		s.order.arrange(s.proto.Messages().Get(i), m)
-	}
-	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(file)
+	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(protodesc.ToFileDescriptorProto(s.proto))
 	if err != nil {
 		return "", fmt.Errorf("encode descriptor: %w", err)
 	}

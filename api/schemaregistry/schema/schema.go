@@ -54,7 +54,6 @@ type Schema struct {
 	avro    *avro.Schema
 	json    *jsonschema.Schema
 	proto   protoreflect.FileDescriptor
-	order   messageOrder
 	plain   string // see TextWithoutOptions
 }
 

@@ -93,7 +93,7 @@ service Things {
 func TestPrint(t *testing.T) {
 	t.Parallel()
 	s := parse(t, Protobuf, everything)
-	if !strings.HasPrefix(s.Identity, everything) {
+	if s.Identity != everything {
 		t.Errorf("printed:\n%s", s.Identity)
 	}
 	raw, err := proto.Marshal(withoutJSONNames(protodesc.ToFileDescriptorProto(s.Protobuf())))

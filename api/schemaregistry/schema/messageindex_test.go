@@ -20,12 +20,15 @@ func descriptorOf(t *testing.T, text string) string {
 }
 
 // nestedNames returns the names of the messages with the indexes [0 0] to [0 3], with "-" for none
-// and for a message that also has a lower index.
+// and "?" for an ambiguous index.
 func nestedNames(s *Schema) (names string) {
 	for i := range 4 {
-		if m := s.Message([]int{0, i}); m != nil && !strings.Contains(names, string(m.Name())) {
+		switch m, err := s.Message([]int{0, i}); {
+		case err == nil:
 			names += string(m.Name())
-		} else {
+		case strings.Contains(err.Error(), "produce a top-level message"):
+			names += "?"
+		default:
 			names += "-"
 		}
 	}
@@ -39,45 +42,43 @@ func TestMessageIndexes(t *testing.T) {
 		"M", "map<string, X> m = 2;", "N", "map<string, int32> n = 1;", "G", "optional group G = 3 {}",
 		"O", "oneof o { group G = 3 {} }", "R", "repeated .p.A.MEntry m = 2;",
 		"E", "message MEntry {\n option map_entry = true; optional string key = 1; optional X value = 2; }")
-	meanings := map[string]string{} // by identity
-	for _, c := range []struct{ body, asText, asDescriptor string }{
-		{"XY", "XY--", "XY--"},
-		{"XYM", "XY--", "XY--"},
-		{"MXY", "XY--", "-XY-"},
-		{"XMY", "XY--", "X-Y-"},
-		{"MXNY", "XY--", "-X-Y"},
-		{"XGY", "XGY-", "XGY-"},
-		{"XOY", "XGY-", "XGY-"},
-		{"RXYE", "XY--", "-XY-"},
-		{"REXY", "-XY-", "-XY-"},
-		{"NRXEY", "X-Y-", "--XY"},
+	for want, bodies := range map[string][]string{
+		"XY--": {"XY"},
+		"XX--": {"XM", "MX"},
+		"X?Y-": {"XYM", "MXY", "XMY", "RXYE", "REXY"},
+		"X??Y": {"MXNY", "XYMN", "NRXEY"},
+		"???-": {"XGY", "GXY", "XOY"},
+		"GG--": {"GN", "NG"},
 	} {
-		text := `syntax = "proto2"; package p; message A {` + parts.Replace(c.body) + "}"
-		for sent, want := range map[string]string{text: c.asText, descriptorOf(t, text): c.asDescriptor} {
-			s := parse(t, Protobuf, sent)
+		for _, body := range bodies {
+			text := `syntax = "proto2"; package p; message A {` + parts.Replace(body) + "} message B {}"
+			s := parse(t, Protobuf, text)
 			sorted, err := s.Sorted()
 			if err != nil {
-				t.Fatal(c.body, err)
+				t.Fatal(body, err)
 			}
-			serialized, err := s.Serialized()
-			if err != nil {
-				t.Fatal(c.body, err)
-			}
-			forms := []string{sent, s.Text, sorted.Text}
-			if c.body != "NRXEY" { // its entry types are not in the order of their fields
-				forms = append(forms, serialized)
-			}
-			for i, form := range forms {
+			for i, form := range []string{text, descriptorOf(t, text), s.Identity, s.Identity + " ", sorted.Text} {
 				again := parse(t, Protobuf, form)
 				if got := nestedNames(again); got != want {
-					t.Errorf("%s, form %d: %s, want %s\n%s", c.body, i, got, want, again.Text)
+					t.Errorf("%s, form %d: %s, want %s", body, i, got, want)
 				}
-				if other, ok := meanings[again.Identity]; ok && other != want {
-					t.Errorf("%s, form %d: the same identity for %s and %s", c.body, i, other, want)
+				if form != sorted.Text && again.Identity != s.Identity {
+					t.Errorf("%s, form %d has another identity:\n%s", body, i, again.Identity)
 				}
-				meanings[again.Identity] = want
+				if m, err := again.Message([]int{1}); err != nil || m.Name() != "B" {
+					t.Errorf("%s, form %d: the top-level message is %v, %v", body, i, m, err)
+				}
 			}
 		}
+	}
+}
+
+func TestLaterIndexResolvesAmbiguity(t *testing.T) {
+	t.Parallel()
+	s := parse(t, Protobuf, `syntax = "proto3";
+		message A { map<int32, int32> m = 1; message X {} message Y { message Z {} } }`)
+	if m, err := s.Message([]int{0, 1, 0}); err != nil || m.FullName() != "A.Y.Z" {
+		t.Errorf("the message is %v, %v", m, err)
 	}
 }
 
@@ -86,7 +87,7 @@ func TestExplicitMapEntryInImport(t *testing.T) {
 	const imported = `syntax = "proto3"; message B { repeated MyMapEntry my_map = 1 [deprecated = true];
 		message MyMapEntry { option map_entry = true; string key = 1; int32 value = 2; } }`
 	s := parse(t, Protobuf, `syntax = "proto3"; import "b.proto"; message A { B b = 1; }`, Import{Name: "b.proto", Text: imported})
-	if f := s.Message([]int{0}).Fields().Get(0).Message().Fields().Get(0); typeOf(f) != "map<string, int32>" {
+	if f := s.Protobuf().Messages().Get(0).Fields().Get(0).Message().Fields().Get(0); typeOf(f) != "map<string, int32>" {
 		t.Errorf("the field has the type %s", typeOf(f))
 	}
 }
@@ -99,13 +100,15 @@ func TestDescriptorsKeepTheirText(t *testing.T) {
 		`edition = "2023"; message A { reserved foo; int32 a = 1; } enum E { reserved BAR; Z = 0; }`,
 		`syntax = "proto3"; package q; import "google/protobuf/descriptor.proto";
 		extend google.protobuf.FieldOptions { string unit = 5000; } message A { int32 a = 1 [(unit) = "cm"]; }`,
+		`syntax = "proto3"; import "google/protobuf/descriptor.proto";
+		extend google.protobuf.FileOptions { double d = 5000; } option (d) = -0.0;`,
 	} {
 		s := parse(t, Protobuf, text)
 		if again := parse(t, Protobuf, descriptorOf(t, text)); again.Identity != s.Identity {
 			t.Errorf("%s became\n%s", text, again.Text)
 		}
-		if _, err := s.Sorted(); err != nil {
-			t.Error(err)
+		if sorted, err := s.Sorted(); err != nil || sorted.Identity != s.Identity {
+			t.Errorf("%s sorted: %+v, %v", text, sorted, err)
 		}
 	}
 }
