@@ -138,7 +138,16 @@ func (k *Keeper) settle(ctx context.Context) error {
 		if k.compare(ctx) {
 			return nil
 		}
-		k.o.NotReady.Set("clock", "waiting for a majority of the nodes to compare clocks")
+		reason := "waiting for a majority of the nodes to compare clocks"
+		if k.disputed {
+			reason = "the clocks of the nodes differ by more than an hour: correct the wrong one, " +
+				"start the other nodes, or restart the right one with server.confirm_date"
+			if !k.wasDisputed {
+				k.o.Logger.Error(reason, "system_time", k.o.System.Now().UTC())
+			}
+		}
+		k.wasDisputed = k.disputed
+		k.o.NotReady.Set("clock", "%s", reason)
 		if !clock.Sleep(ctx, retryEvery) {
 			return context.Cause(ctx)
 		}
@@ -180,9 +189,10 @@ func (k *Keeper) trustOwn(now time.Time) {
 	k.settled.Store(true)
 }
 
-// compare sets the clock by a vote, and returns false if too few nodes answered.
+// compare sets the clock by a vote, and returns false if that has no result.
 func (k *Keeper) compare(ctx context.Context) bool {
 	v, start := k.collect(ctx)
+	k.disputed = v.disputed()
 	micros, ok := v.result()
 	if !ok {
 		return false
@@ -194,7 +204,7 @@ func (k *Keeper) compare(ctx context.Context) bool {
 		now = now.Add(d).Round(0) // Add has also shifted the monotonic reading
 	}
 	k.clock.Set(now, tolerance, tolerance)
-	k.latest, k.disputed = now, v.disputed()
+	k.latest = now
 	k.settled.Store(true)
 	return true
 }

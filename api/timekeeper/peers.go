@@ -52,6 +52,7 @@ func (k *Keeper) collect(ctx context.Context) (vote, time.Time) {
 	defer cancel()
 	start := clock.System{}.Now()
 	v := vote{own: k.reading(), voters: len(k.voters), logTime: k.log.Load().Time()}
+	v.confirmed = k.confirmed(k.o.System.Now())
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, m := range k.voters {

@@ -11,20 +11,24 @@ func TestVote(t *testing.T) {
 		readings []reading // the first is the node's own
 		want     int64     // 0: no result
 	}{
-		"ahead of two":               {3, []reading{fresh(now + year), fresh(now), fresh(now)}, now},
-		"behind two":                 {3, []reading{fresh(now - year), fresh(now), fresh(now)}, now},
-		"all were off for a year":    {3, []reading{fresh(now + year), fresh(now + year)}, now + year},
-		"all were suspended":         {3, []reading{running(now + year), running(now + year)}, now + year},
-		"jumps, one node down":       {3, []reading{running(now + year), running(now)}, now},
-		"jumps, cut off":             {3, []reading{running(now + year)}, now},
-		"starts, one node down":      {3, []reading{fresh(now + year), running(now)}, now},
-		"two start, one ahead":       {2, []reading{fresh(now + year), fresh(now)}, now},
-		"two start, one behind":      {2, []reading{fresh(now - year), fresh(now)}, now},
-		"starts without a majority":  {3, []reading{fresh(now + year)}, 0},
-		"two of five are wrong":      {5, []reading{fresh(now + year), fresh(now + year), fresh(now)}, now},
-		"the members are not known":  {0, []reading{fresh(now + year)}, 0},
-		"the sole voter has jumped":  {1, []reading{running(now + year)}, now},
-		"the sole voter is starting": {1, []reading{fresh(now + year)}, 0},
+		"ahead of two":                       {3, []reading{fresh(now + year), fresh(now), fresh(now)}, now},
+		"behind two":                         {3, []reading{fresh(now - year), fresh(now), fresh(now)}, now},
+		"all were off for a year":            {3, []reading{fresh(now + year), fresh(now + year)}, now + year},
+		"all were suspended":                 {3, []reading{running(now + year), running(now + year)}, now + year},
+		"jumps, one node down":               {3, []reading{running(now + year), running(now)}, now},
+		"jumps, cut off":                     {3, []reading{running(now + year)}, now},
+		"starts, one node down":              {3, []reading{fresh(now + year), running(now)}, now},
+		"two start, one ahead":               {2, []reading{fresh(now + year), fresh(now)}, 0},
+		"two start, one behind":              {2, []reading{fresh(now - year), fresh(now)}, 0},
+		"two start, one a little ahead":      {3, []reading{fresh(now + 600e6), fresh(now)}, now},
+		"two start, one a little behind":     {3, []reading{fresh(now - 600e6), fresh(now)}, now},
+		"one far ahead, one a little behind": {3, []reading{fresh(now + year), fresh(now - 120e6)}, 0},
+		"the third one joins them":           {3, []reading{fresh(now + year), fresh(now - 120e6), fresh(now)}, now},
+		"starts without a majority":          {3, []reading{fresh(now + year)}, 0},
+		"two of five are wrong":              {5, []reading{fresh(now + year), fresh(now + year), fresh(now)}, 0},
+		"the members are not known":          {0, []reading{fresh(now + year)}, 0},
+		"the sole voter has jumped":          {1, []reading{running(now + year)}, now},
+		"the sole voter is starting":         {1, []reading{fresh(now + year)}, 0},
 	} {
 		v := vote{own: c.readings[0], voters: c.voters, readings: c.readings, logTime: now - 60e6}
 		if c.voters == 0 {
@@ -33,6 +37,18 @@ func TestVote(t *testing.T) {
 		if got, ok := v.result(); got != c.want || ok != (c.want != 0) {
 			t.Errorf("%s: got %d, %t, want %d", name, got, ok, c.want)
 		}
+	}
+}
+
+func TestConfirmedClockDecidesADispute(t *testing.T) {
+	own := reading{System: 365 * 86400e6}
+	v := vote{own: own, voters: 3, readings: []reading{own, {System: 1}}, confirmed: true}
+	if got, ok := v.result(); !ok || got != own.System {
+		t.Errorf("got %d, %t", got, ok)
+	}
+	v.readings = append(v.readings, reading{System: 1})
+	if got, _ := v.result(); got != 1 {
+		t.Errorf("against a majority: got %d", got)
 	}
 }
 
