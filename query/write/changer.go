@@ -173,7 +173,7 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 func (c *changer) tooMany() *problem.Error {
 	if c.Steps {
 		return problem.New(problem.NotAtomic, "the statement concerns too many rows for an idempotency key, which is for one step").
-			WithHint("narrow it to at most %d rows, or leave the key out", maxAtomicRows)
+			WithHint("narrow it to at most %d rows and %d MiB, or leave the key out", maxAtomicRows, maxAtomicBytes>>20)
 	}
 	return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
 		WithHint("%s", c.narrowHint())

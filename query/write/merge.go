@@ -254,7 +254,7 @@ func (m *merger) take(values []expr.Value) error {
 	m.batch.Mutations = append(m.batch.Mutations, mutation)
 	if m.bytes += len(mutation.Key) + len(mutation.Row) + 64; len(m.batch.Mutations) > maxAtomicRows || m.bytes > maxAtomicBytes {
 		return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
-			WithHint("narrow it to at most %d rows", maxAtomicRows)
+			WithHint("narrow it to at most %d rows and %d MiB", maxAtomicRows, maxAtomicBytes>>20)
 	}
 	return nil
 }

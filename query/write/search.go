@@ -386,7 +386,7 @@ func (s *searcher) found(values []expr.Value) error {
 	s.rows = append(s.rows, row)
 	if s.bytes += len(m.Key) + len(m.Row) + 64; len(s.rows) > maxAtomicRows || s.bytes > maxAtomicBytes {
 		return problem.New(problem.NotAtomic, "the statement concerns too many rows to be applied all or nothing; nothing was changed").
-			WithHint("narrow it to at most %d rows", maxAtomicRows)
+			WithHint("narrow it to at most %d rows and %d MiB", maxAtomicRows, maxAtomicBytes>>20)
 	}
 	return nil
 }

@@ -158,7 +158,7 @@ func (s *statement) removeAll(ctx context.Context, t *materializer.Table) error 
 
 // narrowHint returns the hint for a statement that has too many rows and could take steps.
 func (s *statement) narrowHint() string {
-	hint := "narrow it to at most " + strconv.Itoa(maxAtomicRows) + " rows"
+	hint := "narrow it to at most " + strconv.Itoa(maxAtomicRows) + " rows and " + strconv.Itoa(maxAtomicBytes>>20) + " MiB"
 	if s.Transaction != nil || s.Once.Key != "" {
 		return hint
 	}
