@@ -61,7 +61,7 @@ func (s *space) look() {
 	defer s.looking.Unlock()
 	counted := s.written.Load()
 	usage, err := s.fs.GetDiskUsage(s.dir)
-	if err != nil {
+	if err != nil || usage == (vfs.DiskUsage{}) { // ramfs and some FUSE file systems have no size
 		s.free.Store(-1)
 		s.lacking.Store(false)
 		return
@@ -72,6 +72,9 @@ func (s *space) look() {
 		s.logger.Debug("the ballast file cannot be kept", "error", err)
 	}
 	free += s.ballast.owed() - before
+	if left, total := inodes(s.dir); total > 0 {
+		free = limitByInodes(free, s.reserve, left, total)
+	}
 	s.free.Store(free)
 	s.need.Store(s.reserve + s.ballast.owed())
 	s.held.Store(s.ballast.bytes - s.ballast.owed())
@@ -82,6 +85,20 @@ func (s *space) look() {
 		s.logger.Warn("free disk space crossed the limit", "writes_refused", lacking, "free_bytes", free, "limit_bytes", s.need.Load())
 		s.metrics.full.Set(map[bool]float64{true: 1}[lacking])
 	}
+}
+
+// reservedInodes are to inodes what limits.min_free is to bytes. One write to a table of 1,024
+// partitions may create a directory and a file for each.
+const reservedInodes = 4096
+
+// limitByInodes returns the free bytes that count. If inodes are short, that is at most the same
+// share of the reserve as is left of the reserved inodes.
+func limitByInodes(free, reserve int64, left, total uint64) int64 {
+	reserved := min(reservedInodes, total/2)
+	if left >= reserved {
+		return free
+	}
+	return min(free, reserve/int64(reserved)*int64(left))
 }
 
 // room returns how many bytes may still be written, from what is known without asking the file
@@ -113,7 +130,7 @@ func (s *space) checkStart() error {
 	if s.keeps(min(startRoom, s.reserve/8)) {
 		return nil
 	}
-	return problem.New(problem.DiskFull, "the disk of the data directory is too full to start: free about %d MiB", ballastBytes>>20)
+	return problem.New(problem.DiskFull, "the disk of the data directory is too full to start: free about %d MiB, and inodes if it lacks them", ballastBytes>>20)
 }
 
 // spare returns how many bytes may be written of the room and three eighths of the reserve.
@@ -183,7 +200,7 @@ func (s *space) refuse(free int64) error {
 
 func errFull(dir string) error {
 	return problem.New(problem.DiskFull, "the disk of the data directory is full; nothing was written").
-		WithHint("free some space in %s, lower a retention or drop a table; writes go on by themselves then", dir)
+		WithHint("free some space or inodes in %s, lower a retention or drop a table; writes go on by themselves then", dir)
 }
 
 // done ends what admit began.

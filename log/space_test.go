@@ -19,7 +19,7 @@ type smallDisk struct {
 }
 
 func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	return vfs.DiskUsage{AvailBytes: uint64(d.free.Load())}, nil
+	return vfs.DiskUsage{AvailBytes: uint64(d.free.Load()), TotalBytes: 1 << 40}, nil
 }
 
 const testReserve = 64 << 20
@@ -166,5 +166,20 @@ func TestFullDiskRecovers(t *testing.T) {
 	}
 	if l.DiskFull() {
 		t.Error("this node's own disk is not full")
+	}
+}
+
+func TestFewInodesCountAsAFullDisk(t *testing.T) {
+	t.Parallel()
+	const free, reserve = 100 << 30, 512 << 20
+	for _, c := range []struct {
+		left, total uint64
+		want        int64
+	}{
+		{4096, 1 << 20, free}, {2048, 1 << 20, reserve / 2}, {0, 1 << 20, 0}, {600, 1024, free}, {256, 1024, reserve / 2},
+	} {
+		if got := limitByInodes(free, reserve, c.left, c.total); got != c.want {
+			t.Errorf("%d of %d inodes: %d bytes count, want %d", c.left, c.total, got, c.want)
+		}
 	}
 }
