@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 )
 
 // statusClientClosedRequest is nginx's code for a client that went away; nobody reads the reply.
@@ -147,7 +148,11 @@ func problemOf(err error) *problem.Error {
 	}
 	var tooLarge *http.MaxBytesError
 	var fromEcho *echo.HTTPError
+	var damaged *log.CorruptionError
 	switch {
+	case errors.As(err, &damaged):
+		return problem.New(problem.Internal, "a file of this node's log is damaged").Because(err).
+			WithHint("the server's log names it; use another node and replace this one, or restore a backup")
 	case errors.As(err, &tooLarge):
 		return problem.New(problem.BodyTooLarge, "the body is larger than %d bytes", tooLarge.Limit)
 	case errors.As(err, &fromEcho):

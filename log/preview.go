@@ -2,6 +2,7 @@ package log
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path/filepath"
 )
@@ -20,14 +21,17 @@ func (s *Survivor) Preview() error {
 	return nil
 }
 
-// Check returns an error if the segments lack changes of a partition that the last checkpoint has.
-// It must be called before Preview.
-func (s *Survivor) Check(id Partition) error {
+// Check returns an error if changes of a partition that the last checkpoint has are missing or
+// damaged. It must be called before Preview.
+func (s *Survivor) Check(ctx context.Context, id Partition) error {
 	p, err := s.log.partition(id)
 	if err != nil || p.end.Load() == 0 {
 		return err
 	}
-	return p.load()
+	if err := p.load(); err != nil {
+		return err
+	}
+	return s.log.Check(ctx, id)
 }
 
 // preview applies entries to the Fold alone.

@@ -64,7 +64,7 @@ func (s *savedLog) rolledBack(m *raftpb.Message) error {
 		return nil
 	}
 	return fmt.Errorf("the data directory is older than this node's last run, as after a disk snapshot was put back: the raft log of group %d ends at "+
-		"index %d, but the node has acknowledged index %d; empty the directory, run \"kalam cluster replace %d\" against another node, and start again",
+		"index %d, but the node has acknowledged index %d; run \"kalam cluster replace %d\" against another node, empty the directory, and start again",
 		m.ShardID, s.highest, m.Commit, ReplicaID(m.To).Node())
 }
 

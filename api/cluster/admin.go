@@ -172,7 +172,7 @@ func (c *Cluster) invite(ctx context.Context, members log.Members, n Node) error
 }
 
 // Remove takes q.Node out of the cluster for good. Its process ends by itself when it hears of it.
-// Remove refuses to lose the majority, and the only copy of a data file unless q accepts that.
+// Remove refuses to lose the majority, and the only intact copy of any data unless q accepts that.
 func (c *Cluster) Remove(ctx context.Context, q wire.ClusterChange) error {
 	node := log.NodeID(q.Node)
 	members, err := c.o.Log.Members(ctx)
@@ -224,7 +224,7 @@ func (c *Cluster) removeReplicas(ctx context.Context, q wire.ClusterChange, lost
 		}
 		states, err := c.checkNodes(ctx, members, node, lost)
 		if err == nil && !q.AcceptDataLoss {
-			if err = c.checkFiles(ctx, members, node, states); err == nil {
+			if err = c.checkCopies(ctx, members, m, states); err == nil {
 				states, err = c.checkNodes(ctx, members, node, lost) // reading the files takes time
 			}
 		}

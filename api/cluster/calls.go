@@ -23,6 +23,7 @@ const (
 	pathRemove  = "/peer/v1/remove"
 	pathSpread  = "/peer/v1/spread"
 	pathMissing = "/peer/v1/missing"
+	pathCheck   = "/peer/v1/check"
 	pathFiles   = "/peer/v1/files/" // + path of a data file
 	pathFlush   = "/peer/v1/flush"
 	pathKill    = "/peer/v1/kill"

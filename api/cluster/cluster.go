@@ -29,6 +29,9 @@ type Log interface {
 	Promote(ctx context.Context, of log.Members, r log.ReplicaID) error
 	RemoveMember(ctx context.Context, of log.Members, r log.ReplicaID) error
 	TransferLeader(ctx context.Context, group log.GroupID, r log.ReplicaID) error
+	Barrier(ctx context.Context) (log.Position, error)
+	Check(ctx context.Context, p log.Partition) error
+	CheckRaftLog(ctx context.Context) error
 	Leader() log.Leader
 	Leaders() []log.Leader
 	Leads() bool
@@ -42,6 +45,7 @@ type Log interface {
 type Tables interface {
 	Catalog() *materializer.Catalog
 	View() (*materializer.View, error)
+	CheckStore(ctx context.Context) error
 }
 
 // Writer applies batches: *materializer.Writer.

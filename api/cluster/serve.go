@@ -24,6 +24,7 @@ func (c *Cluster) handler() http.Handler {
 	mux.HandleFunc("POST "+pathSpread, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.take) })
 	mux.HandleFunc("POST "+pathRemove, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveRemove) })
 	mux.HandleFunc("POST "+pathMissing, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.serveMissing) })
+	mux.HandleFunc("POST "+pathCheck, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveCheck) })
 	mux.HandleFunc("GET "+pathFiles+"{path...}", c.files.serve)
 	return peersOnly(c.ownClusterOnly(mux))
 }

@@ -59,6 +59,12 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 		// rights may have been revoked while it waited
 		f.recheck(s.topicsFor(identity.NewContext(ctx, s.callerOf(p)), identity.Consume))
 	}
+	if f.bytes == 0 {
+		if back := s.sendBack(ctx, q); back != nil {
+			f.release()
+			return back, nil
+		}
+	}
 	r.SessionID, r.Topics = session.id, f.response()
 	p.sent = func() { // not before: while the client reads, both it and the sender need a processor
 		q, scans := f.sequel()

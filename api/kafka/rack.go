@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"cmp"
+	"context"
 	"hash/crc32"
 	"slices"
 
@@ -33,6 +34,31 @@ func (s *Server) redirect(q *kmsg.FetchRequest) *kmsg.FetchResponse {
 		return nil
 	}
 	slices.SortFunc(near, func(a, b Broker) int { return cmp.Compare(a.Node, b.Node) })
+	return emptyFetch(q, func(topic string, p *kmsg.FetchResponseTopicPartition) {
+		p.PreferredReadReplica = near[(crc32.ChecksumIEEE([]byte(topic))+uint32(p.Partition))%uint32(len(near))].Node
+	})
+}
+
+// sendBack answers a fetch with a client.rack that has found no records, if this node is a follower
+// that cannot reach the leader. The error makes the consumer return to the leader. It returns nil if
+// the empty result stands.
+func (s *Server) sendBack(ctx context.Context, q *kmsg.FetchRequest) *kmsg.FetchResponse {
+	if q.Rack == "" {
+		return nil
+	}
+	if leader, _ := s.o.Cluster.Leader(); leader == s.o.NodeID {
+		return nil
+	}
+	code := s.catchUp(ctx)
+	if code == errNone {
+		return nil
+	}
+	return emptyFetch(q, func(_ string, p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = code })
+}
+
+// emptyFetch returns a response without records, whose partitions fill completes. A client with a
+// session is told to ask again without one.
+func emptyFetch(q *kmsg.FetchRequest, fill func(topic string, p *kmsg.FetchResponseTopicPartition)) *kmsg.FetchResponse {
 	r := kmsg.NewPtrFetchResponse()
 	if q.SessionEpoch > 0 {
 		r.ErrorCode = errFetchSessionIDNotFound
@@ -44,7 +70,7 @@ func (s *Server) redirect(q *kmsg.FetchRequest) *kmsg.FetchResponse {
 		for _, one := range asked.Partitions {
 			p := kmsg.NewFetchResponseTopicPartition()
 			p.Partition, p.HighWatermark, p.RecordBatches = one.Partition, -1, []byte{}
-			p.PreferredReadReplica = near[(crc32.ChecksumIEEE([]byte(asked.Topic))+uint32(one.Partition))%uint32(len(near))].Node
+			fill(asked.Topic, &p)
 			t.Partitions = append(t.Partitions, p)
 		}
 		r.Topics = append(r.Topics, t)

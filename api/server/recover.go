@@ -70,7 +70,10 @@ func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (i
 		return id, "", err
 	}
 	defer func() { err = errors.Join(err, s.log.Close()) }()
-	if err := s.preview(); err != nil {
+	if err := s.preview(ctx); err != nil {
+		if ctx.Err() != nil {
+			return id, "", err
+		}
 		return id, "", fmt.Errorf("%w; nothing was changed: recover from another node, or restore a backup", err)
 	}
 	if err := s.checkAlone(ctx); err != nil { // with the addresses in the raft log
@@ -164,14 +167,11 @@ func overlaid(open materializer.Opener) materializer.Opener {
 	}
 }
 
-// preview applies the Raft logs to a state in memory, and refuses data that cannot form a cluster.
-func (s *survivor) preview() error {
-	for _, t := range s.state.Catalog().AllTables() {
-		for _, p := range t.LogPartitions() {
-			if err := s.log.Check(p); err != nil {
-				return fmt.Errorf("check %s: %w", t.QualifiedName(), err)
-			}
-		}
+// preview applies the Raft logs to a state in memory, and refuses data that are damaged or cannot
+// form a cluster.
+func (s *survivor) preview(ctx context.Context) error {
+	if err := cluster.CheckStored(ctx, s.state, s.log.Check, s.logger); err != nil {
+		return err
 	}
 	if err := s.log.Preview(); err != nil {
 		return err

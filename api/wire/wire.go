@@ -163,7 +163,7 @@ type ClusterChange struct {
 	Address string `json:"address,omitempty"` // of add: where the node listens for peers
 
 	ReadReplica    bool `json:"read_replica,omitempty"`     // of add: the node does not vote until it is promoted
-	AcceptDataLoss bool `json:"accept_data_loss,omitempty"` // of remove and replace: give up data files that only this node has
+	AcceptDataLoss bool `json:"accept_data_loss,omitempty"` // of remove and replace: give up data that only this node has
 }
 
 // Backup answers POST /v1/backup and GET /v1/backup/{id}: what a backup at one position consists

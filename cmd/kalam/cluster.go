@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
@@ -27,7 +29,7 @@ func clusterCommand() *cobra.Command {
 		clusterVerb("status", "List the nodes, with their roles, addresses and positions", 0, nil),
 		clusterVerb("add NODE=HOST:PORT", "Add a node at the address of its cluster.raft; it votes when it has caught up", 1, addedNode),
 		clusterVerb("remove NODE", "Remove a node for good; its process ends", 1, namedNode),
-		clusterVerb("replace NODE", "Let a node start again after its data were lost or damaged: empty its data directory, run this, start it", 1, namedNode),
+		clusterVerb("replace NODE", "Let a node start again after its data were lost or damaged: stop it, run this, empty its data directory, start it", 1, namedNode),
 		clusterVerb("promote NODE", "Make a read replica a voter", 1, namedNode),
 		clusterVerb("transfer NODE", "Make a node the leader", 1, namedNode),
 		clusterInitCommand(), clusterRecoverCommand(),
@@ -44,7 +46,7 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 	case "add":
 		cmd.Flags().BoolVar(&readReplica, "read-replica", false, "the node does not vote until it is promoted")
 	case "remove", "replace":
-		cmd.Flags().BoolVar(&acceptLoss, acceptLossFlag, false, "give up the data files that only this node has")
+		cmd.Flags().BoolVar(&acceptLoss, acceptLossFlag, false, "skip the check of the other copies, and give up the data that only this node has")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if change == nil {
@@ -59,11 +61,21 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 		if err != nil {
 			return fmt.Errorf("encode request: %w", err)
 		}
+		if (verb == "remove" || verb == "replace") && !acceptLoss {
+			defer announceCheck(cmd, "the other nodes are checking their data")()
+		}
 		return askCluster(cmd, http.MethodPost, "/"+verb, body)
 	}
 	addServerFlags(cmd)
 	cmd.Flags().Bool("json", false, "print the server's reply as JSON")
 	return cmd
+}
+
+// announceCheck explains the wait if stop is not called within a few seconds.
+func announceCheck(cmd *cobra.Command, what string) (stop func() bool) {
+	return time.AfterFunc(5*time.Second, func() {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s, which takes about as long as reading a data directory; Ctrl-C cancels the check\n", what)
+	}).Stop
 }
 
 func namedNode(arg string) (wire.ClusterChange, error) {
@@ -121,6 +133,9 @@ func printCluster(w io.Writer, status int, raw []byte) error {
 		var refused wire.ErrorReply
 		if err := json.Unmarshal(raw, &refused); err != nil || refused.Error.Message == "" {
 			return fmt.Errorf("the server answers %d: %s", status, bytes.TrimSpace(raw))
+		}
+		if refused.Error.Hint == "" {
+			return errors.New(refused.Error.Message)
 		}
 		return fmt.Errorf("%s: %s", refused.Error.Message, refused.Error.Hint)
 	}

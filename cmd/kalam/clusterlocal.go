@@ -65,6 +65,7 @@ func runRecover(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
+	defer announceCheck(cmd, "this node is checking its data")()
 	done, err := server.Recover(ctx, c, c.Log.Logger(cmd.ErrOrStderr()), accept)
 	if err != nil {
 		return err

@@ -77,6 +77,53 @@ func TestRecoverWithADamagedFile(t *testing.T) {
 	c.wantRows(2, "[[10 45]]")
 }
 
+// Neither a removal nor a recovery leaves a damaged replica as the only one.
+func TestDamagedReplicaIsNoCopy(t *testing.T) {
+	t.Parallel()
+	c, _ := newGrowingRig(t)
+	c.start(1)
+	c.start(2)
+	c.awaitRoles(1, "1=voter 2=voter")
+	c.sql(1, createM)
+	c.insert(1, 0, 10)
+	c.wantRows(2, "[[10 45]]")
+	must(t, c.servers[2].Stop(c.ctx)) // writes the state to its files
+	c.start(2)
+	c.insert(1, 10, 20)
+	c.wantRows(2, "[[20 190]]")
+	// damage changes a byte near the start of the first matching file, in place. A second call undoes it.
+	damage := func(pattern string) string {
+		paths, err := filepath.Glob(filepath.Join(c.data(2), pattern))
+		if err != nil || len(paths) == 0 {
+			t.Fatalf("%s: %v, %v", pattern, paths, err)
+		}
+		f, err := os.OpenFile(paths[0], os.O_RDWR, 0)
+		must(t, err)
+		defer f.Close()
+		b := make([]byte, 1)
+		_, err = f.ReadAt(b, 40)
+		must(t, err)
+		_, err = f.WriteAt([]byte{^b[0]}, 40)
+		must(t, err)
+		return filepath.Base(paths[0])
+	}
+	const segment, state = "segments/1000/*/*.log", "state/*.sst"
+	for i, pattern := range []string{segment, state, "raft/*/*/tandb/*/*.log"} {
+		c.refused(1+i%2, "kalam cluster remove 1", damage(pattern))
+		damage(pattern)
+	}
+
+	c.runbookStep(1, "kalam cluster add 3="+freeAddress(t))
+	damage(segment)
+	c.runbookStep(1, "kalam cluster remove 3")
+	c.kill(1)
+	c.kill(2)
+	c.refused(2, "kalam cluster recover --accept-data-loss", "check app.m")
+	damage(segment)
+	c.refused(2, "kalam cluster recover", "recovering from node 2 gives up")
+	c.refused(2, "kalam cluster recover --accept-data-loss", damage(state))
+}
+
 // The Raft logs of the other groups have a table that the catalog's has not received.
 func TestRecoverChecksTheCatalogFirst(t *testing.T) {
 	t.Parallel()

@@ -2,6 +2,7 @@ package overlay
 
 import (
 	"bytes"
+	"context"
 	"iter"
 	"maps"
 	"slices"
@@ -86,6 +87,14 @@ func (b *Backend) PartitionExists(p storage.PartitionName) (bool, error) {
 // Partitions implements storage.Backend.
 func (b *Backend) Partitions() ([]storage.PartitionName, error) {
 	return slices.Sorted(maps.Keys(b.current.Load().partitions)), nil
+}
+
+// Check implements storage.Checker: it checks the base.
+func (b *Backend) Check(ctx context.Context) error {
+	if c, ok := b.base.(storage.Checker); ok {
+		return c.Check(ctx)
+	}
+	return nil
 }
 
 // Sync does nothing.
