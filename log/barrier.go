@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,7 +123,7 @@ func barrier(ctx context.Context, groups []*group) (Position, error) {
 }
 
 func (g *group) barrier(ctx context.Context) (Position, error) {
-	v, err := askAgain(ctx, g, func(ctx context.Context) (any, error) {
+	v, err := readAgain(ctx, g, func(ctx context.Context) (any, error) {
 		return g.log.host.SyncRead(ctx, uint64(g.id), nil)
 	})
 	if err != nil {
@@ -139,8 +140,25 @@ func (g *group) barrier(ctx context.Context) (Position, error) {
 // request to a leader that is gone is never answered, so it is sent again once there can be another
 // leader.
 func askAgain[T any](ctx context.Context, g *group, ask func(context.Context) (T, error)) (T, error) {
+	return repeat(ctx, g, g.answerTime(), ask)
+}
+
+// readAgain is askAgain for a read, which is answered only when this node has applied what was
+// committed before. It is not repeated while it waits for that: a node that lags under a steady load
+// would never reach the newer commit in time either.
+func readAgain[T any](ctx context.Context, g *group, ask func(context.Context) (T, error)) (T, error) {
+	return repeat(ctx, g, longestRead, ask)
+}
+
+// longestRead is how long Raft keeps a read that has no answer.
+const longestRead = time.Minute
+
+// answerTime is the time after which a request may have been lost with its leader.
+func (g *group) answerTime() time.Duration { return 2 * electionTicks * g.log.options.RTT }
+
+func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(context.Context) (T, error)) (T, error) {
 	for {
-		v, lost, err := askOnce(ctx, g, ask)
+		v, lost, err := askOnce(ctx, g, limit, ask)
 		switch {
 		case err == nil:
 			return v, nil
@@ -161,21 +179,37 @@ func askAgain[T any](ctx context.Context, g *group, ask func(context.Context) (T
 	}
 }
 
-// askOnce sends a request and gives up when another leader is elected, or could have been. lost
+// askOnce sends a request and gives up when it must have been lost, at the latest after limit. lost
 // reports that it gave up.
-func askOnce[T any](ctx context.Context, g *group, ask func(context.Context) (T, error)) (v T, lost bool, err error) {
+func askOnce[T any](ctx context.Context, g *group, limit time.Duration, ask func(context.Context) (T, error)) (v T, lost bool, err error) {
 	elected := g.leader.another()
-	ctx, cancel := context.WithTimeout(ctx, 2*electionTicks*g.log.options.RTT)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	done := make(chan struct{})
-	defer close(done)
 	go func() {
-		select {
-		case <-elected:
-			cancel()
-		case <-done:
-		}
+		g.awaitLoss(ctx, elected)
+		cancel()
 	}()
 	v, err = ask(ctx)
 	return v, ctx.Err() != nil, err
+}
+
+// awaitLoss returns when ctx ends, another leader is elected, or an answer is overdue and this node
+// is not busy applying what was committed when it became due.
+func (g *group) awaitLoss(ctx context.Context, elected <-chan struct{}) {
+	tick := time.NewTicker(g.answerTime())
+	defer tick.Stop()
+	for committed := uint64(0); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-elected:
+			return
+		case <-tick.C:
+		}
+		committed = cmp.Or(committed, g.shortage.committed.Load())
+		// Raft's own entries are never applied here, so an idle node may stay below committed.
+		if g.store.applied.Load() >= committed || !g.replica.applies(g.answerTime()/2) {
+			return
+		}
+	}
 }

@@ -64,7 +64,7 @@ func (g *group) handOver(ctx context.Context, u unsent, last ReplicaID) ReplicaI
 func (g *group) nextVoter(ctx context.Context, lacking, last ReplicaID) (ReplicaID, error) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	s, err := askAgain(ctx, g, func(ctx context.Context) (*dragonboat.Membership, error) {
+	s, err := readAgain(ctx, g, func(ctx context.Context) (*dragonboat.Membership, error) {
 		return g.log.host.SyncGetShardMembership(ctx, uint64(g.id))
 	})
 	if err != nil {

@@ -94,7 +94,7 @@ func (l *Log) Members(ctx context.Context) (Members, error) {
 	var m Members
 	members := make(map[ReplicaID]*Member)
 	for _, g := range l.groups {
-		s, err := askAgain(ctx, g, func(ctx context.Context) (*dragonboat.Membership, error) {
+		s, err := readAgain(ctx, g, func(ctx context.Context) (*dragonboat.Membership, error) {
 			return l.host.SyncGetShardMembership(ctx, uint64(g.id))
 		})
 		if err != nil {

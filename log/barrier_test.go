@@ -1,0 +1,48 @@
+package log
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// laggingFold takes delay to begin each step.
+type laggingFold struct {
+	Fold
+	delay atomic.Int64
+}
+
+func (f *laggingFold) Begin() Step {
+	time.Sleep(time.Duration(f.delay.Load()))
+	return f.Fold.Begin()
+}
+
+func TestBarrierOnANodeThatKeepsLagging(t *testing.T) {
+	t.Parallel()
+	c := &laggard{T: t, network: newNetwork(t, 3), dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}}
+	o := c.options(3)
+	fold := &laggingFold{Fold: o.Fold}
+	o.Fold = fold
+	logs := openNodes(t, c.options(1), c.options(2), o)
+	if err := logs[0].TransferLeader(testContext(t), firstGroup, 1); err != nil {
+		t.Fatal(err)
+	}
+	fold.delay.Store(int64(logs[2].groups[0].answerTime() * 5 / 4))
+	ctx, stop := context.WithCancel(testContext(t))
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+			_, _ = logs[0].Propose(ctx, batchOf(write{bulk, "x"})) // only the load matters
+		}
+	})
+	waitFor(t, func() bool { return logs[0].End(bulk) > 0 })
+	written := logs[0].End(bulk)
+	if _, err := logs[2].Barrier(ctx); err != nil || logs[2].End(bulk) < written {
+		t.Errorf("the barrier ends at %d of %d changes: %v", logs[2].End(bulk), written, err)
+	}
+	fold.delay.Store(0)
+	stop()
+	writer.Wait()
+}
