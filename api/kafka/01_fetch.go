@@ -38,6 +38,7 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 		view := fetchView{s.o.Materializer.Catalog().Version(), s.epoch(), q.IsolationLevel}
 		session.refresh(view, s.o.Clock.Now())
 	}
+	s.shares.join(p)
 	f := newFetcher(ctx, s, q, session.fetchSet, p.turn)
 	if session.id != 0 {
 		defer f.suspend()

@@ -37,6 +37,7 @@ type peer struct {
 	software string                    // the client library's name, "" from those that do not tell
 	turn     int                       // fetches so far: each begins with another partition
 	next     atomic.Pointer[readAhead] // what the client will likely fetch
+	fetches  bool                      // it is counted in Server.shares
 
 	produceOrder produceOrder
 
@@ -100,6 +101,7 @@ func (c *conn) serve() {
 	if a := c.peer.next.Swap(nil); a != nil {
 		a.drop()
 	}
+	c.s.shares.leave(&c.peer)
 	_ = c.net.Close()
 	close(stop)
 	for range requests { // until the reader has ended

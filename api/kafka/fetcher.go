@@ -43,7 +43,7 @@ type fetchPartition struct {
 
 // newFetcher opens the pending partitions of a set. q gives the limits.
 func newFetcher(ctx context.Context, s *Server, q *kmsg.FetchRequest, set *fetchSet, turn int) *fetcher {
-	f := &fetcher{s: s, q: q, set: set, turn: turn, maxBytes: min(max(1, int(q.MaxBytes)), s.o.MaxFetchBytes), epoch: s.epoch()}
+	f := &fetcher{s: s, q: q, set: set, turn: turn, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o)), epoch: s.epoch()}
 	f.openPending(ctx)
 	return f
 }

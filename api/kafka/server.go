@@ -92,6 +92,7 @@ type Options struct {
 	MaxProduceBytes int // of a request with records, default 32 MiB
 	// of records in one response, default 8 MiB; a larger single record still comes whole
 	MaxFetchBytes  int
+	FetchMemory    int           // of records in the responses to all consumers, default 1 GiB
 	SessionBytes   int           // of all fetch sessions, default 32 MiB
 	MaxConnections int           // default 4096
 	IdleTimeout    time.Duration // without a request, default 10 minutes: clients close after 9
@@ -113,6 +114,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.MaxFrameBytes, 1<<20)
 	setDefault(&o.MaxProduceBytes, 32<<20)
 	setDefault(&o.MaxFetchBytes, 8<<20)
+	setDefault(&o.FetchMemory, 1<<30)
 	setDefault(&o.SessionBytes, 32<<20)
 	setDefault(&o.MaxConnections, 4096)
 	setDefault(&o.IdleTimeout, 10*time.Minute)
@@ -166,6 +168,7 @@ type Server struct {
 	wg    sync.WaitGroup // connections, and what is gathered for them
 
 	ahead    atomic.Int64 // bytes that are gathered for requests to come
+	shares   fetchShares
 	shared   sharedBatches
 	sessions *fetchSessions
 
