@@ -20,14 +20,19 @@ type Origin struct {
 	// producer then accepts any sequence number: the topic was created again under the same name.
 	Resumes bool
 
-	// Name is set for a batch whose records are rows of a table of SQL.
+	// Name is set for a batch, but not for a marker.
 	Name SentName
+
+	// Digest identifies the records of a batch, and requires a Name. With a Digest of 0, equal
+	// sequence numbers are enough to make the batch a retry.
+	Digest uint32
 }
 
 // The flags of an encoded Origin.
 const (
 	originResumes = 1 << iota
 	originNamed
+	originDigest
 )
 
 // Reasons for refusing a Publish mutation that has an Origin.
@@ -35,6 +40,9 @@ const (
 	// OutsideTransaction means that the batch is not part of the transaction that is open in its
 	// partition, or that its transaction has ended there.
 	OutsideTransaction problem.Code = "outside_transaction"
+	// UnverifiedRetry means that the batch has the sequence numbers of one that was recorded without
+	// a digest. The Refusal has the offset of that batch as its Version.
+	UnverifiedRetry problem.Code = "unverified_retry"
 	// CommittedBefore and AbortedBefore refuse a second PublishOutcome of one transaction.
 	CommittedBefore problem.Code = "committed_before"
 	AbortedBefore   problem.Code = "aborted_before"
@@ -42,7 +50,7 @@ const (
 
 // WithOrigin returns m, a Publish mutation of a producer, with its Origin.
 func (m Mutation) WithOrigin(o Origin) Mutation {
-	row := append(make([]byte, 0, 37+len(m.Row)), publishOrigin, 0)
+	row := append(make([]byte, 0, 42+len(m.Row)), publishOrigin, 0)
 	if o.Resumes {
 		row[1] |= originResumes
 	}
@@ -50,6 +58,10 @@ func (m Mutation) WithOrigin(o Origin) Mutation {
 	if o.Name.Hash != 0 {
 		row[1] |= originNamed
 		row = o.Name.append(row)
+	}
+	if o.Digest != 0 {
+		row[1] |= originDigest
+		row = binary.AppendUvarint(row, uint64(o.Digest))
 	}
 	m.Row = append(row, m.Row...)
 	return m
@@ -61,10 +73,13 @@ func cutOrigin(row []byte) (*Origin, []byte, error) {
 	var o *Origin
 	if len(row) > 0 && row[0] == publishOrigin {
 		d := decoder{src: row[1:]}
-		flags := d.upTo(originResumes | originNamed)
+		flags := d.upTo(originResumes | originNamed | originDigest)
 		o = &Origin{Resumes: flags&originResumes != 0, Transaction: d.uvarint()}
 		if flags&originNamed != 0 {
 			o.Name = decodeSentName(&d)
+		}
+		if flags&originDigest != 0 {
+			o.Digest = d.uint32()
 		}
 		if row = d.src; d.bad {
 			row = nil

@@ -34,6 +34,20 @@ type producerState struct {
 type sentBatch struct {
 	first, last int32 // sequence numbers of its records
 	offset      log.Offset
+	digest      uint32 // Origin.Digest
+}
+
+// checkRetry refuses a batch with the sequence numbers of b, unless its digest shows that it is b.
+func (b sentBatch) checkRetry(digest uint32) *problem.Error {
+	switch {
+	case digest == 0 || digest == b.digest:
+		return nil
+	case b.digest == 0:
+		return problem.New(UnverifiedRetry, "it is unknown whether the batch was written: "+
+			"an older release recorded a batch with the same sequence numbers")
+	}
+	return problem.New(DuplicateSequence,
+		"a batch with other records has used the sequence numbers %d to %d", b.first, b.last)
 }
 
 // rememberedBatches is how many batches Kafka's producers have on their way at most.
@@ -75,14 +89,14 @@ func (t *Table) newProducer(id, now int64) bool {
 // returns the offset of the batch, which is an earlier one if the batch was appended before.
 func (s *producerState) admit(t *Table, h *recordbatch.Header, o *Origin, next log.Offset, now int64) (log.Offset, *problem.Error) {
 	if o == nil {
-		return s.accept(h, next, t.newProducer(h.ProducerID, now))
+		return s.accept(h, 0, next, t.newProducer(h.ProducerID, now))
 	}
 	outside := s.checkTransaction(h, o)
 	if o.Name.Hash != 0 {
 		s.useName(h, o)
 	}
 	fromZero := !o.Resumes && (s.epoch >= 0 || next == 0 || t.cannotHaveForgotten(h.ProducerID, now))
-	first, refused := s.accept(h, next, fromZero)
+	first, refused := s.accept(h, o.Digest, next, fromZero)
 	if refused = cmp.Or(refused, outside); refused == nil && h.Transactional {
 		s.transaction, s.outcome = o.Transaction, undecided
 	}
@@ -91,7 +105,7 @@ func (s *producerState) admit(t *Table, h *recordbatch.Header, o *Origin, next l
 
 // accept checks the epoch and the sequence numbers for admit. With fromZero the first batch of an
 // epoch must have the sequence number 0: its predecessor may be late, or lost with a node.
-func (s *producerState) accept(h *recordbatch.Header, next log.Offset, fromZero bool) (log.Offset, *problem.Error) {
+func (s *producerState) accept(h *recordbatch.Header, digest uint32, next log.Offset, fromZero bool) (log.Offset, *problem.Error) {
 	if h.ProducerEpoch < s.epoch {
 		return 0, errFenced(h.ProducerEpoch, s.epoch)
 	}
@@ -105,7 +119,7 @@ func (s *producerState) accept(h *recordbatch.Header, next log.Offset, fromZero 
 	}
 	for _, b := range s.sent {
 		if b.first == h.BaseSequence && b.last == last {
-			return b.offset, nil
+			return b.offset, b.checkRetry(digest)
 		}
 	}
 	n := len(s.sent)
@@ -126,7 +140,7 @@ func (s *producerState) accept(h *recordbatch.Header, next log.Offset, fromZero 
 	if len(s.sent) == rememberedBatches {
 		s.sent = s.sent[1:]
 	}
-	s.sent = append(s.sent, sentBatch{first: h.BaseSequence, last: last, offset: next})
+	s.sent = append(s.sent, sentBatch{first: h.BaseSequence, last: last, offset: next, digest: digest})
 	return next, nil
 }
 
@@ -178,7 +192,7 @@ func (s *producerState) append(dst []byte) []byte {
 		dst = append(binary.AppendUvarint(dst, s.transaction), byte(s.outcome))
 	}
 	if named {
-		dst = s.appendNames(dst)
+		dst = s.appendDigests(s.appendNames(dst))
 	}
 	return dst
 }
@@ -196,7 +210,7 @@ func appendSent(dst []byte, sent []sentBatch) []byte {
 func decodeSent(d *decoder) (sent []sentBatch) {
 	for range d.count(3) {
 		first, last := int32(d.upTo(math.MaxInt32)), int32(d.upTo(math.MaxInt32))
-		sent = append(sent, sentBatch{first, last, log.Offset(d.uvarint())})
+		sent = append(sent, sentBatch{first: first, last: last, offset: log.Offset(d.uvarint())})
 	}
 	return sent
 }
@@ -210,6 +224,9 @@ func decodeProducer(raw []byte) (producerState, error) {
 	}
 	if len(d.src) > 0 {
 		s.decodeNames(&d)
+	}
+	if len(d.src) > 0 {
+		s.eachBatch(func(b *sentBatch) { b.digest = d.uint32() })
 	}
 	if d.bad || len(d.src) > 0 {
 		return producerState{}, ErrDamaged

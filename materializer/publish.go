@@ -199,6 +199,9 @@ func (s *step) planBatch(meta log.EntryMeta, p *publication) (*problem.Error, er
 		}
 		first, refused := producer.admit(p.table, &p.header, p.origin, at.next, meta.Timestamp)
 		if refused != nil {
+			if refused.Code == UnverifiedRetry {
+				s.publisher.sentAt = first
+			}
 			return refused, nil
 		}
 		if first != at.next { // sent twice

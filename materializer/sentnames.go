@@ -7,11 +7,11 @@ import (
 	"kalamlog.dev/kalam/internal/recordbatch"
 )
 
-// A producer counts sequence numbers for each topic name, and a table of SQL has several: one for
-// each format, those without the default schema, and those from before a rename. So the table keeps
-// the last batches of a producer for each name.
+// A producer counts sequence numbers for each topic name. A topic gets another name by a rename, and
+// a table of SQL also has one for each format and those without the default schema. So a partition
+// keeps the last batches of a producer for each name.
 
-// SentName describes the topic name to which a batch for a table of SQL was sent.
+// SentName describes the topic name to which a batch was sent.
 type SentName struct {
 	Hash     uint64 // of the name as the producer wrote it; 0 if there is no name
 	Since    int64  // Table.NamedAt
@@ -97,4 +97,28 @@ func (s *producerState) decodeNames(d *decoder) {
 	for range d.count(4) {
 		s.others = append(s.others, namedBatches{decodeSentName(d), decodeSent(d)})
 	}
+}
+
+// eachBatch calls f for the batches of all names, in the order of their encoding.
+func (s *producerState) eachBatch(f func(*sentBatch)) {
+	for i := range s.sent {
+		f(&s.sent[i])
+	}
+	for _, other := range s.others {
+		for i := range other.sent {
+			f(&other.sent[i])
+		}
+	}
+}
+
+// appendDigests encodes the digests of all batches, unless all of them are 0.
+func (s *producerState) appendDigests(dst []byte) []byte {
+	before, known := len(dst), false
+	s.eachBatch(func(b *sentBatch) {
+		dst, known = binary.AppendUvarint(dst, uint64(b.digest)), known || b.digest != 0
+	})
+	if !known {
+		return dst[:before]
+	}
+	return dst
 }

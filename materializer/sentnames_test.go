@@ -17,7 +17,7 @@ func TestFormatOfTopicNames(t *testing.T) {
 	}
 	s := producerState{
 		namedBatches: namedBatches{name: name},
-		others:       []namedBatches{{SentName{Hash: 7}, []sentBatch{{0, 1, 9}}}},
+		others:       []namedBatches{{SentName{Hash: 7}, []sentBatch{{0, 1, 9, 0}}}},
 	}
 	raw := s.append(nil)
 	if got := hex.EncodeToString(raw); got != "00000000000000"+"0000"+"030805"+"01"+"070000"+"01000109" {
@@ -26,11 +26,23 @@ func TestFormatOfTopicNames(t *testing.T) {
 	if got, err := decodeProducer(raw); err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("decoded %+v: %v", got, err)
 	}
+
+	m = Mutation{Row: []byte{publishRows}}.WithOrigin(Origin{Name: name, Digest: 8})
+	if got := hex.EncodeToString(m.Row); got != "0606000308050805" {
+		t.Errorf("the origin with a digest is %s", got)
+	}
+	s.others[0].sent[0].digest = 8
+	if got := hex.EncodeToString(s.append(nil)); got != hex.EncodeToString(raw)+"08" {
+		t.Errorf("the state with a digest is %s", got)
+	}
+	if got, err := decodeProducer(s.append(nil)); err != nil || !reflect.DeepEqual(got, s) {
+		t.Errorf("decoded %+v: %v", got, err)
+	}
 }
 
 func TestBatchesWithoutANameCountForTheFirstName(t *testing.T) {
 	t.Parallel()
-	s := producerState{namedBatches: namedBatches{sent: []sentBatch{{0, 0, 9}}}}
+	s := producerState{namedBatches: namedBatches{sent: []sentBatch{{0, 0, 9, 0}}}}
 	h := &recordbatch.Header{ProducerID: 1, Records: 1}
 	for hash := range uint64(2 * rememberedNames) {
 		o := &Origin{Name: SentName{Hash: hash + 1, Since: 1, Checksum: 2}}

@@ -4,16 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/recordbatch"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -126,66 +121,6 @@ func (s *Server) draftStaged(ctx context.Context, t *transaction) (all []*rowWri
 		all = append(all, w.rowWrite)
 	}
 	return all, nil
-}
-
-// stagedBatch is a batch that waits in a hidden topic.
-type stagedBatch struct {
-	*rowWrite
-	staging log.TableID
-}
-
-// staged yields the batches that t has staged, those of each partition in their order.
-func (s *Server) staged(t *transaction) iter.Seq2[stagedBatch, error] {
-	return func(yield func(stagedBatch, error) bool) {
-		for _, p := range t.writes.Partitions {
-			to, ok := s.currentTopics().tables.Get(p.Table)
-			if !ok || to.made() {
-				continue
-			}
-			at, held, err := s.held(t, to.table, p.Partition)
-			if err != nil {
-				yield(stagedBatch{}, err)
-				return
-			}
-			for _, offset := range held {
-				w, err := s.readStaged(to, p.Partition, at, offset)
-				if !yield(stagedBatch{w, at.Table}, err) || err != nil {
-					return
-				}
-			}
-		}
-	}
-}
-
-// held returns where the batches are that t has staged for a partition of a table.
-func (s *Server) held(t *transaction, table *materializer.Table, number int32) (at log.Partition, held []log.Offset, err error) {
-	staging := s.o.Materializer.Catalog().StagingOf(table)
-	if staging == nil {
-		return at, nil, nil
-	}
-	at = staging.BatchPartition(number)
-	if err := s.o.Materializer.Held(at, t.producer, func(b log.BatchAt) { held = append(held, b.Offset) }); err != nil {
-		return at, nil, err
-	}
-	// If another node has ended the transaction meanwhile, the batches may belong to the next one.
-	if now, err := s.transaction(t.id); err != nil || now.version != t.version {
-		return at, nil, errors.Join(err, problem.New(problem.VersionConflict, "the transaction has ended"))
-	}
-	return at, held, nil
-}
-
-func (s *Server) readStaged(to *topic, number int32, at log.Partition, offset log.Offset) (*rowWrite, error) {
-	found, err := s.o.Log.Read(at, offset, 1)
-	if err != nil {
-		return nil, err
-	}
-	if len(found) == 0 || found[0].Offset != offset {
-		return nil, fmt.Errorf("the staged batch at offset %d for %s is missing", offset, to.name)
-	}
-	part := &kmsg.ProduceRequestTopicPartition{Partition: number, Records: found[0].Data}
-	header, err := recordbatch.ReadHeader(part.Records)
-	p := &produced{server: s, topic: to, part: part, header: header}
-	return &rowWrite{produced: p, stagedAt: offset}, err
 }
 
 // resumeOlderCommit completes a commit that an older release was stopped in. That release wrote

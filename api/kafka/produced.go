@@ -2,8 +2,6 @@ package kafka
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"math"
 
@@ -24,6 +22,7 @@ type produced struct {
 	q      *kmsg.ProduceRequest
 	part   *kmsg.ProduceRequestTopicPartition
 	header recordbatch.Header // once the batch is checked
+	digest recordsDigest      // once the records are checked
 	memory *producerMemory
 	turn   *produceTurn
 	queued func() // to be called when the batch is on its way
@@ -72,31 +71,22 @@ func (p *produced) append(ctx context.Context) (int64, error) {
 	if p.topic.config(configTimestampType) == appendTime {
 		recordbatch.SetAppendTime(p.part.Records, clock.Micros(p.server.o.Clock)/1000)
 	}
-	receipt, err := p.publish(ctx, p.topic.table)
-	if err != nil {
-		return 0, err
-	}
-	return int64(receipt.Applied[0].Offset), nil
+	return p.publish(ctx, p.topic.table)
 }
 
 func (p *produced) at() topicPartition { return topicPartition{p.sentTo, p.part.Partition} }
 
-// origin describes the batch to its partition. transaction is 0 outside a transaction.
-func (p *produced) origin(transaction uint64) materializer.Origin {
-	o := materializer.Origin{Transaction: transaction, Resumes: p.memory.resumes(p.at(), &p.header)}
-	if !p.topic.made() {
-		name := sha256.Sum256([]byte(p.sentTo))
-		o.Name = materializer.SentName{
-			Hash:     binary.BigEndian.Uint64(name[:]) | 1,
-			Since:    p.topic.table.NamedAt(),
-			Checksum: binary.BigEndian.Uint32(p.part.Records[batchCRC:]),
-		}
+// publish appends the batch to a topic and returns its offset.
+func (p *produced) publish(ctx context.Context, to *materializer.Table) (int64, error) {
+	receipt, err := p.propose(ctx, to)
+	if err != nil {
+		return p.verifyRetry(ctx, to, err)
 	}
-	return o
+	return int64(receipt.Applied[0].Offset), nil
 }
 
-// publish appends the batch to a topic.
-func (p *produced) publish(ctx context.Context, to *materializer.Table) (materializer.WriteReceipt, error) {
+// propose writes the batch to the log, behind those that came before it on the connection.
+func (p *produced) propose(ctx context.Context, to *materializer.Table) (materializer.WriteReceipt, error) {
 	m := to.PublishBatch(p.part.Partition, p.part.Records)
 	b := &materializer.Batch{Mutations: []materializer.Mutation{m}}
 	write := func() (materializer.WriteReceipt, error) {
@@ -190,6 +180,9 @@ func (p *produced) check() (recordbatch.Header, error) {
 			return refuse(errInvalidTimestamp, "a record's timestamp is older than message.timestamp.before.max.ms of the topic allows")
 		}
 		newest = max(newest, r.Timestamp)
+		if h.ProducerID >= 0 {
+			p.digest.add(r)
+		}
 		return nil
 	})
 	if err == nil && newest != h.MaxTimestamp { // by which times are looked up
@@ -255,6 +248,8 @@ func codeOfProblem(p *problem.Error) errorCode {
 		return errInvalidProducerEpoch
 	case materializer.OutOfSequence, materializer.DuplicateSequence:
 		return errOutOfOrderSequence // clients report DUPLICATE_SEQUENCE_NUMBER as success
+	case materializer.UnverifiedRetry:
+		return errUnknownServer // after OUT_OF_ORDER_SEQUENCE_NUMBER a client may write the batch again
 	case materializer.OutsideTransaction:
 		return errInvalidTransactionState
 	case problem.UnknownTable, problem.UnknownNamespace:

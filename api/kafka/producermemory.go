@@ -3,13 +3,16 @@ package kafka
 import (
 	"math"
 	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/recordbatch"
 )
 
-// producerMemory is what a connection has acknowledged to its producer. No guarantee depends on
-// it: it lets the server answer some requests earlier or more leniently. Safe for concurrent use.
+// producerMemory is what a connection has acknowledged to its producer, which lets the server answer
+// some requests earlier or more leniently. Safe for concurrent use.
 type producerMemory struct {
+	arrivals atomic.Int64 // counts the staged batches; see stagedPlace
+
 	mu   sync.Mutex
 	next map[topicPartition]nextBatch
 

@@ -85,7 +85,8 @@ func (w *rowWrite) checkRetry(ctx context.Context) error {
 	}
 	b := &materializer.Batch{Mutations: []materializer.Mutation{w.sequences()}}
 	_, err := w.server.o.Materializer.Preview(b, clock.Micros(w.server.o.Clock))
-	if _, refused := errors.AsType[*materializer.Refusal](err); refused && !problem.Is(err, materializer.SentBefore) {
+	repeats := problem.Is(err, materializer.SentBefore) || problem.Is(err, materializer.UnverifiedRetry)
+	if _, refused := errors.AsType[*materializer.Refusal](err); refused && !repeats {
 		return nil // the batch may follow one that is still being written
 	}
 	return err
@@ -121,6 +122,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	place := -1
 	err = recordbatch.Each(w.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++
+		w.digest.add(r)
 		m, err := d.Draft(r)
 		if may != nil && problem.Is(err, problem.Forbidden) {
 			return refuse(errTopicAuthorization, problem.As(err).Message)

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -95,6 +96,7 @@ func (w *rowWrite) stage(ctx context.Context) error {
 	if staging == nil {
 		return refuse(errNotLeaderOrFollower, "")
 	}
+	recordbatch.Place(w.part.Records, w.memory.arrivals.Add(1), 0)
 	if _, err := w.publish(ctx, staging); err != nil {
 		return err
 	}

@@ -1,0 +1,87 @@
+package kafka
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"math/bits"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// A batch is the retry of a written one only if it has the same topic name, sequence numbers and
+// records.
+
+// recordsDigest is a hash of the keys, values and headers of a batch. The batch's checksum cannot
+// serve, because some clients set new timestamps when they retry. Digests are stored, so the function
+// must not change.
+type recordsDigest uint64
+
+func (d *recordsDigest) add(r *recordbatch.Record) {
+	d.addBytes(r.Key)
+	d.addBytes(r.Value)
+	d.mix(uint64(len(r.Headers)))
+	for _, h := range r.Headers {
+		d.mix(xxhash.Sum64String(h.Key))
+		d.addBytes(h.Value)
+	}
+}
+
+func (d *recordsDigest) addBytes(b []byte) {
+	if b == nil {
+		d.mix(1)
+		return
+	}
+	d.mix(xxhash.Sum64(b))
+}
+
+func (d *recordsDigest) mix(n uint64) {
+	const golden = 0x9e3779b97f4a7c15
+	*d = recordsDigest((bits.RotateLeft64(uint64(*d), 31) ^ n) * golden)
+}
+
+// sum is never 0.
+func (d *recordsDigest) sum() uint32 { return max(uint32(*d>>32), 1) }
+
+// origin describes the batch to its partition. transaction is 0 outside a transaction.
+func (p *produced) origin(transaction uint64) materializer.Origin {
+	name := sha256.Sum256([]byte(p.sentTo))
+	return materializer.Origin{
+		Transaction: transaction,
+		Resumes:     p.memory.resumes(p.at(), &p.header),
+		Digest:      p.digest.sum(),
+		Name: materializer.SentName{
+			Hash:     binary.BigEndian.Uint64(name[:]) | 1,
+			Since:    p.topic.table.NamedAt(),
+			Checksum: binary.BigEndian.Uint32(p.part.Records[batchCRC:]),
+		},
+	}
+}
+
+// verifyRetry resolves an UnverifiedRetry: it returns the offset of the batch that an older release
+// wrote to the topic, if that has the same checksum. In every other case it returns failure.
+func (p *produced) verifyRetry(ctx context.Context, to *materializer.Table, failure error) (int64, error) {
+	r, ok := errors.AsType[*materializer.Refusal](failure)
+	if !ok || !problem.Is(failure, materializer.UnverifiedRetry) {
+		return 0, failure
+	}
+	if code := p.server.catchUp(ctx); code != errNone {
+		return 0, refuse(code, "")
+	}
+	at := log.Offset(r.Version)
+	found, err := p.server.o.Log.Read(to.BatchPartition(p.part.Partition), at, 1)
+	if err != nil || len(found) == 0 || found[0].Offset != at || len(found[0].Data) < batchHeader {
+		return 0, failure // retention or compaction has removed it
+	}
+	if !bytes.Equal(found[0].Data[batchCRC:batchAttributes], p.part.Records[batchCRC:batchAttributes]) {
+		return 0, failure
+	}
+	return r.Version, nil
+}

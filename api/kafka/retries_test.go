@@ -1,0 +1,81 @@
+package kafka
+
+import (
+	"testing"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/materializer"
+)
+
+func (w *wire) expectOffset(topic string, batch []byte, code errorCode, offset int64) {
+	w.t.Helper()
+	if r := w.produce(topic, 0, batch); r.ErrorCode != code || r.BaseOffset != offset {
+		w.t.Errorf("%s: code %d, offset %d, want %d, %d", topic, r.ErrorCode, r.BaseOffset, code, offset)
+	}
+}
+
+func TestProducerFollowsRenamedTopics(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	k.mustRun("topic a 1\ntopic n 1")
+	a, n := k.server.currentTopics().topic("a").table, k.server.currentTopics().topic("n").table
+	w := k.dial()
+	w.expectOffset("a", rowBatch(7, 0, "x"), errNone, 0)
+	w.expectOffset("n", rowBatch(7, 0, "x"), errNone, 0)
+	w.expectOffset("n", rowBatch(7, 1, "x"), errNone, 1)
+	k.rename(a, "b")
+	k.rename(n, "a")
+	for range 2 { // the second time they are retries
+		w.expectOffset("b", rowBatch(7, 0, "x"), errNone, 1)
+		w.expectOffset("a", rowBatch(7, 1, "x"), errNone, 2)
+	}
+}
+
+func TestRetryHasTheSameRecords(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
+	k.mustRun("topic plain 1")
+	for _, topic := range []string{"a.t", "plain"} {
+		k.dial().expectOffset(topic, rowBatch(7, 0, `{"n":1}`, `{"n":2}`), errNone, 0)
+	}
+	k.restart()
+	for _, topic := range []string{"a.t", "plain"} {
+		w := k.dial()
+		w.expectOffset(topic, rowBatch(7, 0, `{"n":1}`, `{"n":3}`), errOutOfOrderSequence, -1)
+		w.expectOffset(topic, rowBatch(7, 0, `{"n":2}`, `{"n":1}`), errOutOfOrderSequence, -1)
+		later := rowBatch(7, 0, `{"n":1}`, `{"n":2}`)
+		recordbatch.SetAppendTime(later, 2000)
+		w.expectOffset(topic, later, errNone, 0)
+	}
+}
+
+func TestRetryOfABatchOfAnOlderRelease(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	table := k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
+	k.mustRun("topic plain 1")
+	topic := k.server.currentTopics().topic("plain").table
+	for sequence := range int32(2) {
+		k.write([]materializer.Mutation{topic.PublishBatch(0, rowBatch(7, sequence, "x"))})
+		k.write([]materializer.Mutation{table.RowsSent(0, rowBatch(7, sequence, `{"n":1}`))})
+	}
+	w := k.dial()
+	w.expectOffset("plain", rowBatch(7, 1, "x"), errNone, 1)
+	w.expectOffset("plain", rowBatch(7, 1, "y"), errUnknownServer, -1)
+	w.expectOffset("plain", rowBatch(7, 2, "y"), errNone, 2)
+	w.expectOffset("a.t.avro", rowBatch(7, 0, `{"n":2}`), errUnknownServer, -1)
+	w.expectOffset("a.t", rowBatch(7, 2, `{"n":2}`), errNone, 0)
+	w.expectOffset("a.t", rowBatch(7, 1, `{"n":2}`), errUnknownServer, -1)
+}
+
+// Digests are stored.
+func TestDigestIsStable(t *testing.T) {
+	t.Parallel()
+	var d recordsDigest
+	d.add(&recordbatch.Record{Value: []byte("v"), Headers: []recordbatch.RecordHeader{{Key: "h", Value: []byte{}}}})
+	if got := d.sum(); got != 0xb357cc84 {
+		t.Errorf("the digest is %#x", got)
+	}
+}
