@@ -51,7 +51,8 @@ func TestSchemaRegistryReplies(t *testing.T) {
 		{"POST /subjects/u/versions", schemaBody(user(`"A"`), refers("-1")), `{"id":2}`},
 		{"GET /schemas/ids/2", "", refers("1")},
 		{"POST /subjects/u/versions", schemaBody(user(`"com.x.A"`), refers("1")), `{"id":2}`},
-		{"POST /subjects/u", schemaBody(user(address)), `"version":1,"id":2`},
+		{"POST /subjects/u", schemaBody(user(address)), "40403"},
+		{"POST /subjects/u?normalize=true", schemaBody(user(address)), `"version":1,"id":2`},
 		// invalid requests
 		{"POST /subjects/bad/versions", flat, "42201"},
 		{"POST /subjects/bad/versions", schemaBody("", protobuf), "42201"},
@@ -117,7 +118,6 @@ func TestSchemaRegistryAsOwner(t *testing.T) {
 	referring := schemaBody(`["null","secrets"]`, `"references":[{"name":"secrets","subject":"default.secrets-value","version":1}]`)
 	s.askRegistry(t, []registryStep{
 		{"GET /subjects/secrets-value/versions", "", "[1]"},
-		{"POST /subjects/root/versions", referring, `{"id":2}`},
 	})
 	caller, err := s.options.Materializer.Catalog().Rights().Caller("ann", identity.Login{}, 0)
 	must(t, err)
@@ -150,14 +150,14 @@ func TestSchemaRegistryAfterRenameAndDrop(t *testing.T) {
 	steps := []registryStep{
 		{"GET /schemas/ids/6", "", `"schema"`},
 		{"GET /subjects/default.d-value/versions", "", "[1]"},
-		{"GET /subjects/c-value/versions", "", "<[3]>"},
+		{"GET /subjects/c-value/versions", "", "<[1,2,3]>"},
 		{"GET /subjects?subjectPrefix=default.a", "", "<[]>"},
-		{"GET /schemas?subjectPrefix=default.c-value", "", `<[{"subject":"default.c-value","version":3`},
+		{"GET /schemas?subjectPrefix=default.c-value", "", `<[{"subject":"default.c-value","version":1`},
 	}
-	for _, id := range []string{"1", "2", "3", "4", "5"} {
+	for _, id := range []string{"1", "2", "3"} {
 		steps = append(steps, registryStep{"GET /schemas/ids/" + id, "", "40403"})
 	}
-	for _, name := range []string{"default.a-value", "default.b-value", "default.c-value"} {
+	for _, name := range []string{"default.a-value", "default.b-value"} {
 		referring := schemaBody(`"int"`, `"references":[{"name":"x","subject":"`+name+`","version":1}]`)
 		steps = append(steps,
 			registryStep{"GET /subjects/" + name + "/versions/1", "", `"error_code":404`},
@@ -166,14 +166,19 @@ func TestSchemaRegistryAfterRenameAndDrop(t *testing.T) {
 			registryStep{"POST /subjects/mine/versions", referring, "No schema reference found"})
 	}
 	s.serveAs(t, caller).askRegistry(t, append(steps, []registryStep{
-		{"POST /subjects/default.a-value/versions", record("x"), "40401"},
-		{"POST /compatibility/subjects/default.a-value/versions?verbose=true", record("x"), "40401"},
-		{"PUT /mode/default.b-value", `{"mode":"READONLY"}`, "40401"},
+		{"POST /compatibility/subjects/default.a-value/versions", record("x"), `"is_compatible":true`},
+		{"POST /subjects/default.a-value", record("secret"), "40401"},
+		{"POST /subjects/default.a-value/versions", record("x"), `{"id":8}`},
+		{"GET /subjects/default.a-value/versions", "", "<[3]>"},
+		{"DELETE /subjects/default.a-value", "", "<[3]>"},
 		{"POST /subjects/c-value/versions", record("id"), `{"id":5}`},
 		{"GET /schemas/ids/5", "", `"schema"`},
 		{"DELETE /subjects/default.d-value", "", "[1]"},
 	}...))
-	s.askRegistry(t, []registryStep{{"DELETE /subjects/default.b-value", "", "[1]"}})
+	s.askRegistry(t, []registryStep{
+		{"GET /subjects/default.a-value/versions", "", "<[1,2]>"},
+		{"DELETE /subjects/default.b-value", "", "[1]"},
+	})
 }
 
 func TestSchemaRegistryAfterImportOfHighestID(t *testing.T) {
@@ -193,45 +198,48 @@ func TestSchemaRegistryAfterImportOfHighestID(t *testing.T) {
 func TestSchemaRegistryBeforeTable(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
-	s.sql(`CREATE SCHEMA hr; CREATE SCHEMA ann; CREATE ROLE ann LOGIN; GRANT CREATE ON SCHEMA ann TO ann;
-		CREATE TABLE ann.t (id INT PRIMARY KEY); ALTER TABLE ann.t OWNER TO ann;
-		CREATE TABLE cust (id INT PRIMARY KEY)`)
-	record := func(name string) string {
-		return schemaBody(`{"type":"record","name":"` + name + `","fields":[{"name":"id","type":"int"}]}`)
+	s.sql(`CREATE SCHEMA hr; CREATE ROLE ann LOGIN; CREATE TABLE t (id INT PRIMARY KEY);
+		ALTER TABLE t OWNER TO ann`)
+	record := func(name string, members ...string) string {
+		return schemaBody(`{"type":"record","name":"`+name+`","fields":[{"name":"id","type":"int"}]}`, members...)
 	}
-	const readOnly = `{"mode":"READONLY"}`
+	refers := func(subject string) string {
+		return `"references":[{"name":"` + subject + `","subject":"` + subject + `","version":1}]`
+	}
 	s.askRegistry(t, []registryStep{
 		{"POST /subjects/a-value/versions", record("A"), `{"id":1}`},
-		{"POST /subjects/hr.b-value/versions", record("B"), `{"id":2}`},
+		{"POST /subjects/hr.b-value/versions", record("B", refers("a-value")), `{"id":2}`},
 		{"POST /subjects/c-value/versions", record("C"), `{"id":3}`},
-		{"PUT /mode/a-value", readOnly, "READONLY"},
+		{"POST /subjects/u/versions", record("U", refers("hr.b-value")), `{"id":4}`},
+		{"PUT /mode/hr.b-value", `{"mode":"READONLY"}`, "READONLY"},
 	})
-	s.sql(`CREATE TABLE a (id INT PRIMARY KEY, x TEXT); CREATE TABLE hr.b (id INT PRIMARY KEY);
+	s.sql(`CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE hr.b (id INT PRIMARY KEY);
 		CREATE TABLE c (id INT PRIMARY KEY)`)
-	s.askRegistry(t, []registryStep{
+	references := []registryStep{
 		{"GET /subjects/a-value/versions/1", "", `"version":1,"id":1`},
-		{"GET /subjects/a-value/versions/latest", "", `"version":2,"id":4`},
-		{"POST /subjects/a-value", record("A"), `"version":1,"id":1`},
-		{"POST /subjects/a-value/versions", record("A2"), `{"id":5}`},
-		{"POST /subjects/default.a-value/versions", record("A3"), `{"id":6}`},
-		{"POST /subjects/a-value", record("A3"), `"subject":"default.a-value","version":2,"id":6`},
-		{"DELETE /subjects/a-value/versions/3", "", "<3>"},
-		{"PUT /mode/a-value", readOnly, "READONLY"},
-		{"POST /subjects/a-value/versions", record("A4"), "42205"},
-		{"POST /subjects/u/versions", schemaBody(`"cust"`, `"references":[{"name":"cust","subject":"cust-value","version":1}]`), `{"id":8}`},
-		{"GET /schemas/ids/8", "", `"subject":"default.cust-value"`},
-	})
-	s.sql(`ALTER TABLE a RENAME TO a2; ALTER TABLE hr.b RENAME TO b2; DROP TABLE c`)
+		{"GET /subjects/hr.b-value/versions/1", "", `"version":1,"id":2`},
+		{"POST /subjects/u/versions", record("U", refers("hr.b-value")), `{"id":4}`},
+	}
+	s.askRegistry(t, append(references, []registryStep{
+		{"GET /subjects/a-value/versions/latest", "", `"version":1,"id":6`},
+		{"GET /subjects/hr.b-value/versions/latest", "", `"version":2,"id":5`},
+		{"GET /subjects/c-value/versions/1", "", `"version":1,"id":7`},
+		{"POST /subjects/hr.b-value/versions", record("B2"), "42205"},
+		{"GET /subjects/t-value/versions/1", "", `"id":8`},
+		{"POST /subjects/v/versions", record("V", refers("t-value")), `{"id":9}`},
+		{"GET /schemas/ids/9", "", `"subject":"default.t-value"`},
+	}...))
 	caller, err := s.options.Materializer.Catalog().Rights().Caller("ann", identity.Login{}, 0)
 	must(t, err)
-	s.serveAs(t, caller).askRegistry(t, []registryStep{
-		{"GET /schemas/ids/1", "", "40403"},
-		{"GET /schemas/ids/2", "", "40403"},
-		{"DELETE /subjects/a-value", "", "40401"},
-		{"DELETE /subjects/hr.b-value", "", "40401"},
-		{"DELETE /subjects/c-value", "", `"error_code":403`},
-		{"PUT /mode/hr.future-value", readOnly, "40401"},
-		{"PUT /mode/ann.future-value", readOnly, "READONLY"},
-	})
-	s.askRegistry(t, []registryStep{{"GET /subjects/a-value/versions/1", "", `"version":1,"id":1`}})
+	ann := s.serveAs(t, caller)
+	ann.askRegistry(t, append(references, []registryStep{
+		{"GET /subjects/hr.b-value/versions/2", "", "40401"},
+		{"GET /subjects/c-value/versions/1", "", "40401"},
+	}...))
+	s.sql(`DROP TABLE a; ALTER TABLE hr.b RENAME TO b2; DROP TABLE c`)
+	ann.askRegistry(t, append(references, []registryStep{
+		{"GET /subjects/hr.b-value/versions", "", "<[1]>"},
+		{"GET /subjects/hr.b-value/versions/2", "", "40402"},
+		{"GET /subjects/c-value/versions/1", "", `"id":3`},
+	}...))
 }

@@ -39,7 +39,7 @@ func (r *Registry) Check(c echo.Context) error {
 }
 
 func (r *Registry) faults(c echo.Context, d *definition) ([]string, error) {
-	s, p, err := r.seen(c, latest)
+	s, p, err := r.seen(c)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -15,8 +14,9 @@ import (
 func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool) (numbers []int32, err error) {
 	err = r.change(ctx, func(e *edit) error {
 		numbers = nil
-		all := e.subjects[s.name]
-		switch active := e.active(s.name); {
+		p := e.access.restricted(e.picture, s)
+		all := p.subjects[s.name]
+		switch active := p.active(s.name); {
 		case len(all) == 0:
 			return noSubject(s.name)
 		case permanent && len(active) > 0:
@@ -43,7 +43,7 @@ func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool)
 // deleteOne deletes a version of a subject, for good if it was deleted before.
 func (r *Registry) deleteOne(ctx context.Context, s subject, number int32, permanent bool) (deleted int32, err error) {
 	err = r.change(ctx, func(e *edit) error {
-		v, err := e.toDelete(s, number, permanent)
+		v, err := e.access.restricted(e.picture, s).toDelete(s, number, permanent)
 		if err != nil {
 			return err
 		}
@@ -71,10 +71,8 @@ func (e *edit) deleteVersion(s subject, v *version, permanent bool, with []*vers
 	if err := e.mayWrite(s.name); err != nil {
 		return err
 	}
-	if table := v.guardOf(s); table != 0 && (s.topic == nil || table != s.topic.ID) {
-		if err := (access{e.caller, e.r.o.Materializer.Catalog(), e.picture}).require(identity.Own, table, s); err != nil {
-			return err
-		}
+	if err := e.access.mayDelete(s, v); err != nil {
+		return err
 	}
 	if s.table != nil && v.table == s.table.ID {
 		return refuse(codeNotPermitted, "Version %d of subject '%s' is the schema of the table %s", v.number, s.name, s.table.QualifiedName())

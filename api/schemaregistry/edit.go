@@ -18,7 +18,7 @@ import (
 type edit struct {
 	*picture
 	r         *Registry
-	caller    identity.Caller
+	access    access
 	now       int64
 	mutations []materializer.Mutation
 	changed   bool  // there are no mutations, but the server's own settings are others
@@ -37,7 +37,7 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 		if err != nil {
 			return err
 		}
-		e := &edit{picture: p.clone(), r: r, caller: caller, now: clock.Micros(r.o.Clock)}
+		e := &edit{picture: p.clone(), r: r, access: access{caller, r.o.Materializer.Catalog()}, now: clock.Micros(r.o.Clock)}
 		if err = edited(e); err != nil && !current {
 			p, err = r.catchUp(ctx) // the refusal may be due to a change that this node has not applied
 			continue
@@ -143,8 +143,11 @@ func (p *picture) nextID() int32 {
 	return id
 }
 
-// addVersion makes v a version of its subject.
-func (e *edit) addVersion(v *version) {
+// addVersion makes v a version of s.
+func (e *edit) addVersion(s subject, v *version) {
+	if s.table != nil {
+		v.owner = s.table.ID
+	}
 	v.created = e.now
 	e.write(materializer.SystemSchemaVersions, materializer.Insert, v.row())
 	e.subjects[v.subject] = append(e.subjects[v.subject], v)

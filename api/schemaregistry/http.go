@@ -78,41 +78,32 @@ func page[T any](c echo.Context, all []T) []T {
 	return all
 }
 
+// subjectName returns the subject in the path as it is written, without the name of the only context.
+func subjectName(c echo.Context) string { return strings.TrimPrefix(c.Param("subject"), ":.:") }
+
 // named returns the subject in the path.
-func (r *Registry) named(c echo.Context) (subject, *picture, error) {
-	p, err := r.picture()
-	if err != nil {
-		return subject{}, nil, err
-	}
-	return p.subject(strings.TrimPrefix(c.Param("subject"), ":.:")), p, nil // of the only context
+func (r *Registry) named(c echo.Context) subject {
+	return subjectOf(r.o.Materializer.Catalog(), subjectName(c))
 }
 
 // seen returns the subject in the path, with the versions of its table registered, and a picture
-// with those of its versions that the caller may know of. It catches up if the subject has no versions
-// or lacks the given one: they may have been registered through another node.
-func (r *Registry) seen(c echo.Context, number int32) (subject, *picture, error) {
-	s, p, err := r.named(c)
-	if err != nil {
-		return s, nil, err
-	}
-	if s.topic != nil && !r.access(c, p).seesTable(s.topic.ID) {
+// without its hidden versions.
+func (r *Registry) seen(c echo.Context) (subject, *picture, error) {
+	s := r.named(c)
+	if !r.access(c).sees(s) {
 		return s, nil, noSubject(s.name)
 	}
 	if err := r.makeVersions(c.Request().Context(), s); err != nil {
 		return s, nil, err
 	}
-	p, err = r.picture()
-	if err == nil && (len(p.subjects[s.name]) == 0 || number != latest && p.version(s.name, number) == nil) {
+	p, err := r.picture()
+	if err == nil && len(p.subjects[s.name]) == 0 {
 		p, err = r.catchUp(c.Request().Context())
 	}
 	if err != nil {
 		return s, nil, err
 	}
-	a := r.access(c, p)
-	if !a.sees(s) {
-		return s, nil, noSubject(s.name)
-	}
-	return s, a.restricted(s), nil
+	return s, r.access(c).restricted(p, s), nil
 }
 
 // wanted returns a version of a subject by its number.
@@ -155,17 +146,18 @@ func numberOf(c echo.Context) (int32, error) {
 
 // subjects returns the names that the caller may know, in order.
 func (r *Registry) subjects(c echo.Context, p *picture) []string {
-	a := r.access(c, p)
+	a := r.access(c)
 	deleted, only := flag(c, "deleted"), flag(c, "deletedOnly") || flag(c, "deleted_only")
 	names := map[string]bool{}
 	for name, versions := range p.subjects {
+		versions = slices.DeleteFunc(slices.Clone(versions), func(v *version) bool { return !a.seesVersion(v) })
 		active := slices.ContainsFunc(versions, func(v *version) bool { return !v.deleted })
-		if (active && !only || !active && (deleted || only)) && a.sees(p.subject(name)) {
+		if (active && !only || !active && (deleted || only)) && len(versions) > 0 {
 			names[name] = true
 		}
 	}
 	for _, t := range a.catalog.Tables() {
-		if t.ID < materializer.FirstUserTable || only || !a.seesTable(t.ID) {
+		if t.ID < materializer.FirstUserTable || only || !a.catalog.Sees(a.caller, t) {
 			continue
 		}
 		for _, s := range subjectsOfTable(t) {

@@ -112,7 +112,7 @@ func (c *candidate) mayBeEquivalent(e *entry) bool {
 	if e.kind != c.entry.kind || !slices.Equal(e.contract, c.entry.contract) {
 		return false
 	}
-	if e.kind == schema.Avro && len(c.entry.references) == 0 {
+	if c.normalize && e.kind == schema.Avro && len(c.entry.references) == 0 {
 		return len(e.references) > 0 // the client may have inlined them
 	}
 	if c.normalize {

@@ -18,7 +18,7 @@ func (r *rig) store(name string, stored entry) {
 	r.must(r.change(r.t.Context(), func(e *edit) error {
 		kept, err := e.keep(&stored)
 		if err == nil {
-			e.addVersion(&version{subject: name, number: e.nextVersion(name), schema: kept.id})
+			e.addVersion(subject{name: name}, &version{subject: name, number: e.nextVersion(name), schema: kept.id})
 		}
 		return err
 	}))

@@ -23,7 +23,7 @@ func (p *picture) modeOf(subject string) Mode {
 	if general == ReadOnlyOverride {
 		return general
 	}
-	for _, m := range []Mode{p.settingsOf(subject).mode, general} {
+	for _, m := range []Mode{p.settings[subject].mode, general} {
 		if m != "" {
 			return m
 		}

@@ -42,7 +42,7 @@ type version struct {
 	schema  int32
 	table   log.TableID // that it was made of; 0 if a client registered it
 	columns uint32      // the version of the table's columns
-	owner   log.TableID // the table that it belongs to (see assignOwners), or 0; not stored
+	owner   log.TableID // the table that it was made of or registered for, or 0
 	deleted bool
 	created int64
 }
@@ -64,9 +64,7 @@ type picture struct {
 	retired  map[int32]bool        // ids of entries that were deleted
 	subjects map[string][]*version // by their numbers
 	settings map[string]settings
-	updated  map[string]int64      // when the settings of a subject were written
-	catalog  *materializer.Catalog // the newest one when the picture was requested
-	turn     int64                 // the version of the row of system.schema_settings that each change writes; -1: there is none
+	turn     int64 // the version of the row of system.schema_settings that each change writes; -1: there is none
 }
 
 // clone returns a copy to which entries and versions may be added.
@@ -89,16 +87,14 @@ func (r *Registry) picture() (*picture, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := r.newest.Load()
-	if p == nil || p.ends != ends {
-		if p, err = r.readPicture(); err != nil {
-			return nil, err
-		}
+	if p := r.newest.Load(); p != nil && p.ends == ends {
+		return p, nil
+	}
+	p, err := r.readPicture()
+	if err == nil {
 		r.newest.Store(p)
 	}
-	n := *p
-	n.catalog = r.o.Materializer.Catalog()
-	return &n, nil
+	return p, err
 }
 
 func (r *Registry) ends() (ends [3]log.Offset, err error) {
@@ -118,7 +114,7 @@ func (r *Registry) readPicture() (*picture, error) {
 	defer func() { _ = view.Close() }()
 	p := &picture{
 		turn: -1, entries: map[int32]*entry{}, equal: map[string][]*entry{}, retired: map[int32]bool{}, subjects: map[string][]*version{},
-		settings: map[string]settings{}, updated: map[string]int64{},
+		settings: map[string]settings{},
 	}
 	for i, add := range []func(materializer.KeyedRow) error{p.addEntry, p.addVersion, p.addSettings} {
 		if p.ends[i], err = view.End(log.Partition{Table: registryTables[i]}); err != nil {
@@ -135,7 +131,6 @@ func (r *Registry) readPicture() (*picture, error) {
 	}
 	for _, versions := range p.subjects {
 		slices.SortFunc(versions, func(a, b *version) int { return cmp.Compare(a.number, b.number) })
-		assignOwners(versions)
 	}
 	p.pinStored()
 	p.index(r.newest.Load())
@@ -193,7 +188,10 @@ func (p *picture) addVersion(row materializer.KeyedRow) error {
 		subject: row.Row.Column(0).Str(), number: int32(row.Row.Column(1).Int()), schema: int32(row.Row.Column(2).Int()), created: row.Row.Column(6).Int(),
 	}
 	if !row.Row.Column(3).IsNull() {
-		v.table, v.columns = log.TableID(row.Row.Column(3).Int()), uint32(row.Row.Column(4).Int())
+		v.owner = log.TableID(row.Row.Column(3).Int())
+	}
+	if !row.Row.Column(4).IsNull() {
+		v.table, v.columns = v.owner, uint32(row.Row.Column(4).Int())
 	}
 	v.deleted = !row.Row.Column(5).IsNull() && row.Row.Column(5).Bool()
 	p.subjects[v.subject] = append(p.subjects[v.subject], v)
@@ -213,8 +211,11 @@ func (v *version) row() []expr.Value {
 		{},
 		expr.BoolOf(v.deleted), expr.IntOf(expr.TimestampTZ, v.created),
 	}
+	if v.owner != 0 {
+		row[3] = expr.IntOf(expr.BigInt, int64(v.owner))
+	}
 	if v.table != 0 {
-		row[3], row[4] = expr.IntOf(expr.BigInt, int64(v.table)), expr.IntOf(expr.Integer, int64(v.columns))
+		row[4] = expr.IntOf(expr.Integer, int64(v.columns))
 	}
 	return row
 }
@@ -225,30 +226,11 @@ func (p *picture) addSettings(row materializer.KeyedRow) error {
 	if v := row.Row.Column(4); !v.IsNull() {
 		s.normalize = sql.Null[bool]{V: v.Bool(), Valid: true}
 	}
-	if v := row.Row.Column(3); !v.IsNull() {
-		p.updated[subject] = v.Int()
-	}
 	p.settings[subject] = s
 	if subject == "" {
 		p.turn = int64(row.Version)
 	}
 	return nil
-}
-
-// settingsOf returns a subject's own settings. Those that are older than its table do not apply.
-func (p *picture) settingsOf(subject string) settings {
-	if p.updated[subject] < p.tableCreated(subject) {
-		return settings{}
-	}
-	return p.settings[subject]
-}
-
-// tableCreated returns when the table that a subject describes was created, or 0.
-func (p *picture) tableCreated(subject string) int64 {
-	if t := p.subject(subject).table; t != nil {
-		return t.Created
-	}
-	return 0
 }
 
 func (s settings) row(subject string, now int64) []expr.Value {

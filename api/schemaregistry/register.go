@@ -23,7 +23,7 @@ func (r *Registry) register(ctx context.Context, s subject, d *definition) (v *v
 		if err != nil {
 			return err
 		}
-		if v, err = e.sinceOwned(s).match(s.name, c, false); err != nil {
+		if v, err = e.access.restricted(e.picture, s).match(s.name, c, false); err != nil {
 			return err
 		}
 		if imported := e.version(s.name, d.Version); v != nil && imported != nil && imported.schema == v.schema && !imported.deleted {
@@ -48,27 +48,18 @@ func (r *Registry) register(ctx context.Context, s subject, d *definition) (v *v
 		} else if e.version(s.name, v.number) != nil {
 			return refuse(codeNotPermitted, "Version %d of subject %s exists already", v.number, s.name)
 		}
-		e.addVersion(v)
+		e.addVersion(s, v)
 		return nil
 	})
 	return v, kept, err
 }
 
-// sinceOwned returns the picture without the versions that s has from earlier tables of the same
-// name. The users of the present table may not be able to read those, so they are registered again.
-func (p *picture) sinceOwned(s subject) *picture {
-	if s.table == nil || p.lastOwner(s.name) != s.table.ID {
-		return p
-	}
-	return p.without(s, func(v *version) bool { return v.guardOf(s) != s.table.ID })
-}
-
 // mayFollow returns the refusal of a new version, nil if it may be registered.
-func (p *picture) mayFollow(s subject, next *schema.Schema, d *definition) error {
-	if err := p.mayWrite(s.name); err != nil {
+func (e *edit) mayFollow(s subject, next *schema.Schema, d *definition) error {
+	if err := e.mayWrite(s.name); err != nil {
 		return err
 	}
-	if p.modeOf(s.name) == Import {
+	if e.modeOf(s.name) == Import {
 		if d.Version > maxImportedVersion {
 			return refuse(codeInvalidVersion, "An imported version is at most %d, not %d", maxImportedVersion, d.Version)
 		}
@@ -77,10 +68,10 @@ func (p *picture) mayFollow(s subject, next *schema.Schema, d *definition) error
 	if d.ID > 0 {
 		return refuse(codeNotPermitted, "Subject %s is not in import mode", s.name)
 	}
-	if next := p.nextVersion(s.name); d.Version > 0 && d.Version != next {
+	if next := e.nextVersion(s.name); d.Version > 0 && d.Version != next {
 		return refuse(codeInvalidSchema, "The next version of subject %s is %d, not %d", s.name, next, d.Version)
 	}
-	return p.checkFollows(s, next)
+	return e.access.restricted(e.picture, s).checkFollows(s, next)
 }
 
 // nextVersion returns the number after those that the subject has or had.
@@ -111,7 +102,7 @@ func (p *picture) checkFollows(s subject, next *schema.Schema) error {
 
 // levelOf returns the compatibility that applies to a subject.
 func (p *picture) levelOf(subject string) schema.Compatibility {
-	for _, c := range []schema.Compatibility{p.settingsOf(subject).compatibility, p.settings[""].compatibility} {
+	for _, c := range []schema.Compatibility{p.settings[subject].compatibility, p.settings[""].compatibility} {
 		if c != "" {
 			return c
 		}
@@ -121,7 +112,7 @@ func (p *picture) levelOf(subject string) schema.Compatibility {
 
 // normalizes reports whether the schemas of a subject are normalized by default.
 func (p *picture) normalizes(subject string) bool {
-	return cmp.Or(p.settingsOf(subject).normalize, p.settings[""].normalize).V
+	return cmp.Or(p.settings[subject].normalize, p.settings[""].normalize).V
 }
 
 // active returns the versions of a subject that are not deleted.

@@ -21,13 +21,14 @@ func (r *Registry) Contexts(c echo.Context) error { return reply(c, http.StatusO
 
 // Schemas lists the versions of all subjects.
 func (r *Registry) Schemas(c echo.Context) error {
+	catalog := r.o.Materializer.Catalog()
 	p, err := r.picture()
 	if err != nil {
 		return err
 	}
 	var all []subject
 	for _, name := range r.subjects(c, p) {
-		all = append(all, p.subject(name))
+		all = append(all, subjectOf(catalog, name))
 	}
 	if err := r.makeVersions(c.Request().Context(), all...); err != nil {
 		return err
@@ -36,9 +37,8 @@ func (r *Registry) Schemas(c echo.Context) error {
 		return err
 	}
 	var list []described
-	a := r.access(c, p)
 	for _, s := range all {
-		p := a.restricted(s)
+		p := r.access(c).restricted(p, s)
 		versions := p.active(s.name)
 		if flag(c, "deleted") {
 			versions = p.subjects[s.name]
@@ -83,7 +83,7 @@ func (r *Registry) entry(c echo.Context, find func(*picture) *entry) (*picture, 
 
 // subjectsWith returns the versions with a schema that the caller may know.
 func (r *Registry) subjectsWith(c echo.Context, p *picture, e *entry, deleted bool) []*version {
-	a := r.access(c, p)
+	a := r.access(c)
 	return slices.DeleteFunc(p.versionsOf(e.id, deleted), func(v *version) bool { return !a.seesVersion(v) })
 }
 

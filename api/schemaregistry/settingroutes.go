@@ -22,11 +22,8 @@ func (r *Registry) shown(c echo.Context) (string, error) {
 	if c.Param("subject") == "" {
 		return "", nil
 	}
-	s, p, err := r.named(c)
-	if err != nil {
-		return "", err
-	}
-	if !r.access(c, p).sees(s) {
+	s := r.named(c)
+	if !r.access(c).sees(s) {
 		return "", noSubject(s.name)
 	}
 	return s.name, nil
@@ -62,7 +59,7 @@ func (r *Registry) Config(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	own := p.settingsOf(subject)
+	own := p.settings[subject]
 	if flag(c, "defaultToGlobal") {
 		own.normalize = cmp.Or(own.normalize, p.settings[""].normalize)
 	} else if subject != "" && own.compatibility == "" && !own.normalize.Valid {
@@ -117,7 +114,7 @@ func (r *Registry) set(c echo.Context, change func(*settings)) (before settings,
 		return before, err
 	}
 	err = r.change(c.Request().Context(), func(e *edit) error {
-		before = e.settingsOf(subject)
+		before = e.settings[subject]
 		after := before
 		change(&after)
 		if after == before {
@@ -130,8 +127,7 @@ func (r *Registry) set(c echo.Context, change func(*settings)) (before settings,
 		case after == settings{}:
 			e.remove(materializer.SystemSchemaSettings, expr.TextOf(subject))
 		default:
-			now := max(e.now, e.tableCreated(subject)) // the clocks of nodes differ
-			e.write(materializer.SystemSchemaSettings, materializer.Upsert, after.row(subject, now))
+			e.write(materializer.SystemSchemaSettings, materializer.Upsert, after.row(subject, e.now))
 		}
 		return nil
 	})
@@ -152,7 +148,7 @@ func (r *Registry) Mode(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	if subject != "" && p.settingsOf(subject).mode == "" && !flag(c, "defaultToGlobal") {
+	if subject != "" && p.settings[subject].mode == "" && !flag(c, "defaultToGlobal") {
 		return refuse(codeNoMode, "Subject '%s' does not have subject-level mode configured", subject)
 	}
 	return reply(c, http.StatusOK, modeBody{p.modeOf(subject)})

@@ -31,30 +31,6 @@ var formatSuffixes = map[schema.Type]string{schema.Avro: ".avro", schema.Protobu
 // in a format.
 func TopicSuffix(as schema.Type) string { return formatSuffixes[as] }
 
-// subject returns what a name stands for. The short name of a table's subject is an abbreviation only
-// if it has no versions of its own. Otherwise the table adopts them, so that they keep their numbers.
-func (p *picture) subject(name string) subject {
-	s := subjectOf(p.catalog, name)
-	if len(p.subjects[name]) > 0 {
-		s.name = name
-	}
-	return s
-}
-
-// home returns the schema of the table that would have a subject, and whether the subject's name
-// includes it. It returns "" if no table can have the subject.
-func home(c *materializer.Catalog, name string) (namespace string, qualified bool) {
-	if !strings.HasSuffix(name, valueSuffix) && !strings.HasSuffix(name, keySuffix) {
-		return "", false
-	}
-	for i, letter := range name {
-		if letter == '.' && c.HasNamespace(name[:i]) {
-			return name[:i], true
-		}
-	}
-	return materializer.DefaultNamespace, false
-}
-
 // subjectOf finds out what a name stands for. A topic's schema that is Avro, the oldest format, has
 // the topic's plain name, and that of its format too.
 func subjectOf(c *materializer.Catalog, name string) subject {

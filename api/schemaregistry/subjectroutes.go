@@ -21,7 +21,7 @@ func (r *Registry) Subjects(c echo.Context) error {
 
 // Versions lists the numbers of a subject's versions.
 func (r *Registry) Versions(c echo.Context) error {
-	s, p, err := r.seen(c, latest)
+	s, p, err := r.seen(c)
 	if err != nil {
 		return err
 	}
@@ -43,12 +43,37 @@ func (r *Registry) version(c echo.Context) (subject, *picture, *version, error) 
 	if err != nil {
 		return subject{}, nil, nil, err
 	}
-	s, p, err := r.seen(c, number)
+	if p, v := r.referenced(c, number); v != nil {
+		return r.named(c), p, v, nil
+	}
+	s, p, err := r.seen(c)
 	if err != nil {
 		return s, nil, nil, err
 	}
-	v, err := p.wanted(s, number, flag(c, "deleted"))
+	if number != latest && p.version(s.name, number) == nil { // it may have been registered through another node
+		if p, err = r.catchUp(c.Request().Context()); err != nil {
+			return s, nil, nil, err
+		}
+	}
+	v, err := r.access(c).restricted(p, s).wanted(s, number, flag(c, "deleted"))
 	return s, p, v, err
+}
+
+// referenced returns the version in the path if the caller can reach it only through a reference: its
+// name now abbreviates a table's subject, or the caller lacks the rights. Otherwise it returns nil.
+func (r *Registry) referenced(c echo.Context, number int32) (*picture, *version) {
+	p, err := r.picture()
+	if err != nil {
+		return nil, nil // seen reports the error
+	}
+	a, v := r.access(c), p.version(subjectName(c), number)
+	if v == nil || v.deleted && !flag(c, "deleted") {
+		return nil, nil
+	}
+	if v.subject == r.named(c).name && a.seesVersion(v) || !a.seesReferrer(p, v) {
+		return nil, nil
+	}
+	return p, v
 }
 
 // Version shows a version of a subject.
@@ -119,7 +144,7 @@ func (r *Registry) Lookup(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	s, p, err := r.seen(c, latest)
+	s, p, err := r.seen(c)
 	if err != nil {
 		return err
 	}
@@ -128,15 +153,11 @@ func (r *Registry) Lookup(c echo.Context) error {
 		if p, err = r.catchUp(c.Request().Context()); err != nil {
 			return err
 		}
-		if v, err = r.access(c, p).lookup(s, d, flag(c, "deleted")); err != nil {
+		if v, err = r.access(c).restricted(p, s).lookup(s, d, flag(c, "deleted")); err != nil {
 			return err
 		}
 	}
-	name := c.Param("subject")
-	if v.subject != s.name {
-		name = v.subject
-	}
-	found, err := p.describeVersion(c, name, v)
+	found, err := p.describeVersion(c, c.Param("subject"), v)
 	if err != nil {
 		return err
 	}

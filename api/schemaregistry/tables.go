@@ -49,7 +49,7 @@ func (e *edit) missingVersions(s subject) error {
 		if last != nil && kept.key == last.key {
 			continue // the change of the table does not show here
 		}
-		e.addVersion(&version{subject: s.name, number: e.nextVersion(s.name), schema: kept.id, table: s.table.ID, columns: columns.Version})
+		e.addVersion(s, &version{subject: s.name, number: e.nextVersion(s.name), schema: kept.id, table: s.table.ID, columns: columns.Version})
 		last = kept
 	}
 	return nil

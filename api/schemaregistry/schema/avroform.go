@@ -8,14 +8,13 @@ import (
 	"strings"
 )
 
-// avroForm rewrites a decoded Avro schema in one canonical spelling. Unlike Avro's Parsing Canonical
-// Form it keeps documentation, defaults, aliases, logical types and custom properties. It does not
-// change its input.
+// avroForm rewrites a decoded Avro schema with full names and with "int" for {"type": "int"}. It keeps
+// every other spelling, because some clients cannot parse one that others accept, and all get the text
+// that was registered first. It does not change its input.
 type avroForm struct {
 	imported map[string]avroDefinition // by full name; each is inlined where it is first used
 	defined  map[string]avroDefinition // the named types that were visited
 	invalid  error                     // the first violation of the specification that the parser tolerates
-	odd      bool                      // a spelling was seen that the specification does not define
 }
 
 // avroDefinition is a named type and the namespace that encloses it.
@@ -70,74 +69,42 @@ func (f *avroForm) reference(name, namespace string) any {
 }
 
 func (f *avroForm) fullName(name, namespace string) string {
-	f.odd = f.odd || strings.HasPrefix(name, ".")
 	if strings.Contains(name, ".") || namespace == "" {
-		return strings.TrimPrefix(name, ".")
+		return name
 	}
 	return namespace + "." + name
 }
 
 func (f *avroForm) object(node map[string]any, namespace string) any {
 	out := maps.Clone(node)
-	// These attributes are never custom properties: they are ignored where they do not apply.
-	for _, key := range []string{"name", "namespace", "aliases", "doc", "fields", "symbols", "size", "items", "values"} {
-		delete(out, key)
-	}
 	kind, _ := node["type"].(string)
-	f.odd = f.odd || hasOddAttribute(node, avroContent[kind])
 	switch content := avroContent[kind]; content {
 	case "":
-		f.odd = f.odd || !slices.Contains(avroPrimitives, kind)
-		if out["type"] = f.of(node["type"], namespace); len(out) == 1 {
-			return out["type"]
+		if len(node) == 1 && slices.Contains(avroPrimitives, kind) {
+			return kind
 		}
+		out["type"] = f.of(node["type"], namespace)
 	case "items", "values":
 		out[content] = f.of(node[content], namespace)
 	default:
-		out[content] = node[content]
 		f.named(out, node, namespace)
 	}
 	return out
-}
-
-// hasOddAttribute reports whether a type or a field has an attribute of the wrong JSON type, or the
-// content of another kind of type.
-func hasOddAttribute(node map[string]any, content string) bool {
-	for key, value := range node {
-		valid := true
-		switch key {
-		case "name", "namespace", "doc":
-			valid = isString(value)
-		case "aliases":
-			aliases, ok := value.([]any)
-			valid = ok && !slices.ContainsFunc(aliases, func(alias any) bool { return !isString(alias) })
-		case "fields", "symbols", "size", "items", "values":
-			valid = key == content
-		}
-		if !valid {
-			return true
-		}
-	}
-	return false
-}
-
-func isString(v any) bool {
-	_, ok := v.(string)
-	return ok
 }
 
 // named completes the form of a record, enum or fixed type.
 func (f *avroForm) named(out, node map[string]any, enclosing string) {
 	name, _ := node["name"].(string)
 	namespace, explicit := node["namespace"].(string)
-	if !explicit {
+	if explicit {
+		delete(out, "namespace")
+	} else {
 		namespace = enclosing
 	}
 	name = f.fullName(name, namespace)
 	namespace = name[:max(0, strings.LastIndexByte(name, '.'))]
 	f.defined[name] = avroDefinition{node, enclosing}
 	out["name"] = name
-	f.annotate(out, node, namespace)
 	if size, ok := out["size"].(string); ok {
 		f.reject("the size of %s is the string %q and must be a number", name, size)
 	}
@@ -161,42 +128,9 @@ func (f *avroForm) field(field any, namespace string) any {
 			node["name"], kind, content)
 		return node
 	}
-	f.odd = f.odd || hasOddAttribute(node, "")
 	out := maps.Clone(node)
 	out["type"] = f.of(node["type"], namespace)
-	if n, ok := out["default"].(json.Number); ok && isFloating(out["type"]) {
-		out["default"] = canonicalNumber(n)
-	}
-	f.annotate(out, node, "")
-	if out["order"] == "ascending" {
-		delete(out, "order")
-	}
 	return out
-}
-
-// isFloating reports whether a canonical type is a floating-point type, or a union that begins with one.
-func isFloating(form any) bool {
-	if branches, ok := form.([]any); ok && len(branches) > 0 {
-		form = branches[0]
-	}
-	return form == "float" || form == "double"
-}
-
-// annotate sets the documentation and the aliases, which are a set, unless they are null or absent.
-func (f *avroForm) annotate(out, node map[string]any, namespace string) {
-	delete(out, "doc")
-	delete(out, "aliases")
-	if node["doc"] != nil {
-		out["doc"] = node["doc"]
-	}
-	aliases, _ := node["aliases"].([]any)
-	var names []string
-	for _, alias := range aliases {
-		names = append(names, f.fullName(fmt.Sprint(alias), namespace))
-	}
-	if slices.Sort(names); len(names) > 0 {
-		out["aliases"] = slices.Compact(names)
-	}
 }
 
 func (f *avroForm) reject(format string, args ...any) {
@@ -205,18 +139,12 @@ func (f *avroForm) reject(format string, args ...any) {
 	}
 }
 
-// text returns the canonical form of a schema as JSON, with the keys of objects in order. A schema
-// with an odd spelling is not rewritten: some clients cannot parse it, so it must not get the id of a
-// valid schema.
+// text returns the canonical form of a schema as JSON, with the keys of objects in order.
 func (f *avroForm) text(schema string) (string, error) {
 	node, err := decodeJSON(schema)
 	if err != nil {
 		return "", err
 	}
-	node = replaceNumbers(node, canonicalAvroNumber)
-	if form := f.of(node, ""); !f.odd {
-		node = form
-	}
-	out, err := json.Marshal(node)
+	out, err := json.Marshal(f.of(node, ""))
 	return string(out), err
 }

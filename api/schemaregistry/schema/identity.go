@@ -50,13 +50,13 @@ func compact(text string) string {
 	return out.String()
 }
 
-// sortedJSON returns JSON text with the keys of objects in order and with canonical numbers.
+// sortedJSON returns JSON text with the keys of objects in order.
 func sortedJSON(text string) (string, error) {
 	v, err := decodeJSON(text)
 	if err != nil {
 		return "", err
 	}
-	out, err := json.Marshal(canonicalNumbers(v))
+	out, err := json.Marshal(v)
 	return string(out), err
 }
 
@@ -72,32 +72,20 @@ func decodeJSON(text string) (any, error) {
 }
 
 // canonicalNumbers gives equal numbers such as 1, 1.0 and 1e0 one spelling, in place.
-func canonicalNumbers(v any) any { return replaceNumbers(v, canonicalNumber) }
-
-func replaceNumbers(v any, replace func(json.Number) json.Number) any {
+func canonicalNumbers(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
 		for name, member := range v {
-			v[name] = replaceNumbers(member, replace)
+			v[name] = canonicalNumbers(member)
 		}
 	case []any:
 		for i, item := range v {
-			v[i] = replaceNumbers(item, replace)
+			v[i] = canonicalNumbers(item)
 		}
 	case json.Number:
-		return replace(v)
+		return canonicalNumber(v)
 	}
 	return v
-}
-
-// canonicalAvroNumber is canonicalNumber, but keeps 1.0 apart from 1: most Avro parsers refuse it
-// where they expect an integer.
-func canonicalAvroNumber(n json.Number) json.Number {
-	canonical := canonicalNumber(n)
-	if strings.ContainsAny(string(n), ".eE") && !strings.ContainsAny(string(canonical), ".eE") {
-		return canonical + ".0"
-	}
-	return canonical
 }
 
 // canonicalNumber leaves negative zero unchanged, and numbers whose decimal form would be long.

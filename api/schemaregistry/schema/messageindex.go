@@ -10,14 +10,14 @@ import (
 // message that is nested in the previous one. It returns an error unless they have exactly one
 // possible meaning.
 func (s *Schema) Message(indexes []int) (protoreflect.MessageDescriptor, error) {
-	if len(indexes) == 0 || indexes[0] < 0 || indexes[0] >= s.proto.Messages().Len() {
+	if len(indexes) == 0 {
 		return nil, noMessage(indexes)
 	}
-	found := []protoreflect.MessageDescriptor{s.proto.Messages().Get(indexes[0])}
+	found := appendNested(nil, s.proto.Messages(), indexes[0])
 	for _, index := range indexes[1:] {
 		var nested []protoreflect.MessageDescriptor
 		for _, parent := range found {
-			nested = appendNested(nested, parent, index)
+			nested = appendNested(nested, parent.Messages(), index)
 		}
 		found = nested
 	}
@@ -28,19 +28,18 @@ func (s *Schema) Message(indexes []int) (protoreflect.MessageDescriptor, error) 
 		return found[0], nil
 	}
 	return nil, fmt.Errorf("the message index %v can mean %s or %s, because clients count map fields and groups "+
-		"differently: produce a top-level message, or move the map or the nested type to another message",
+		"differently: move the map or the group to another message or file",
 		indexes, found[0].FullName(), found[1].FullName())
 }
 
 func noMessage(indexes []int) error { return fmt.Errorf("the file has no message %v", indexes) }
 
-// appendNested appends the messages in parent that can have an index.
+// appendNested appends those messages of a file or a message that can have an index.
 //
 // A map field or a group generates a nested type. Some clients count these types and others do not,
 // and files that declare them at different positions share an id. Only the order of the other
 // messages is certain, and any number of the generated types can precede each of them.
-func appendNested(to []protoreflect.MessageDescriptor, parent protoreflect.MessageDescriptor, index int) []protoreflect.MessageDescriptor {
-	all := parent.Messages()
+func appendNested(to []protoreflect.MessageDescriptor, all protoreflect.MessageDescriptors, index int) []protoreflect.MessageDescriptor {
 	if index < 0 || index >= all.Len() {
 		return to
 	}

@@ -26,7 +26,7 @@ func nestedNames(s *Schema) (names string) {
 		switch m, err := s.Message([]int{0, i}); {
 		case err == nil:
 			names += string(m.Name())
-		case strings.Contains(err.Error(), "produce a top-level message"):
+		case strings.Contains(err.Error(), "can mean"):
 			names += "?"
 		default:
 			names += "-"
@@ -69,6 +69,17 @@ func TestMessageIndexes(t *testing.T) {
 					t.Errorf("%s, form %d: the top-level message is %v, %v", body, i, m, err)
 				}
 			}
+		}
+	}
+}
+
+func TestGroupInTopLevelExtend(t *testing.T) {
+	t.Parallel()
+	const text = `syntax = "proto2"; message E { extensions 1 to 9; } extend E { optional group G = 7 {} }
+		message X {} message Y {}`
+	for _, form := range []string{text, descriptorOf(t, text)} {
+		if m, err := parse(t, Protobuf, form).Message([]int{2}); err == nil {
+			t.Errorf("the ambiguous index means %s", m.Name())
 		}
 	}
 }
