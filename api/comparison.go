@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// Comparer compares the replicas of the cluster: *compare.Comparer.
+// Comparer compares the replicas of the cluster and checks their files.
 type Comparer interface {
 	Compare(ctx context.Context) (wire.Comparison, error)
 }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -33,6 +35,30 @@ func (f *Files) notIntact(ctx context.Context, files []file) (bad []file, err er
 	return bad, nil
 }
 
+// checkAll returns an error if this node lacks an intact copy of a data file. It first fetches the
+// files that are absent, because a flush waits only for a majority.
+func (f *Files) checkAll(ctx context.Context) error {
+	named, _, err := f.compare()
+	if err != nil {
+		return err
+	}
+	if f.cluster.o.Net != nil {
+		// The files that cannot be fetched are reported below.
+		_, _ = f.fetchAll(ctx, slices.DeleteFunc(filesOf(named), f.has), func([]file) {})
+	}
+	bad, err := f.serveMissing(ctx, filesOf(named))
+	if err != nil || len(bad) == 0 {
+		return err
+	}
+	if named, _, err = f.compare(); err != nil { // files may have been merged meanwhile
+		return err
+	}
+	if bad = slices.DeleteFunc(bad, not(among(filesOf(named)))); len(bad) == 0 {
+		return nil
+	}
+	return fmt.Errorf("it has no intact copy of %s, such as %s", describeFiles(f.cluster.o.State, bad), bad[0].Path)
+}
+
 // slowestRead is the speed of a disk, in bytes per second, below which a check of files times out.
 const slowestRead = 5 << 20
 
@@ -46,7 +72,7 @@ func (f *Files) serveMissing(ctx context.Context, files []file) ([]file, error) 
 	bad, err := f.notIntact(ctx, files)
 	if len(bad) > 0 {
 		select {
-		case f.repairs <- bad:
+		case f.repairs <- slices.Clone(bad):
 		default: // the next check finds them again
 		}
 	}

@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -35,8 +38,13 @@ func CheckStored(ctx context.Context, t Tables, check func(context.Context, log.
 	return nil
 }
 
+// checkRequest is the question of serveCheck.
+type checkRequest struct {
+	DataFiles bool `json:"data_files,omitempty"` // check them too
+}
+
 // serveCheck returns why this node's replica is not known to be complete and intact, or "".
-func (c *Cluster) serveCheck(ctx context.Context, _ struct{}) (string, error) {
+func (c *Cluster) serveCheck(ctx context.Context, q checkRequest) (string, error) {
 	within, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	if _, err := c.o.Log.Barrier(within); err != nil {
@@ -46,11 +54,14 @@ func (c *Cluster) serveCheck(ctx context.Context, _ struct{}) (string, error) {
 	if err == nil {
 		err = CheckStored(ctx, c.o.State, c.o.Log.Check, c.o.Logger)
 	}
+	if q.DataFiles && ctx.Err() == nil {
+		err = errors.Join(err, c.files.checkAll(ctx))
+	}
 	if err == nil || ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
 	c.o.Logger.Error("the check of this node's data has failed", "error", err)
-	return err.Error(), nil
+	return strings.ReplaceAll(err.Error(), "\n", "; "), nil
 }
 
 // checkReplicas refuses to remove node unless one of the other voters has an intact replica. Parts
@@ -61,7 +72,7 @@ func (c *Cluster) checkReplicas(ctx context.Context, members log.Members, node l
 		if !m.Voter || m.Replica.Node() == node || !states[m.Replica.Node()].Ready {
 			continue
 		}
-		fault, err := c.faultOf(ctx, m)
+		fault, err := c.faultOf(ctx, m, checkRequest{})
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -76,12 +87,38 @@ func (c *Cluster) checkReplicas(ctx context.Context, members log.Members, node l
 		WithHint("keep node %d running, and replace or remove the damaged nodes first; if it is lost, --accept-data-loss gives up what is damaged", node)
 }
 
-// faultOf returns the answer of a member to serveCheck.
-func (c *Cluster) faultOf(ctx context.Context, m log.Member) (fault string, err error) {
-	if m.Replica == c.o.Identity.Replica {
-		return c.serveCheck(ctx, struct{}{})
+// CheckData has nodes check their Raft logs, state, segments and data files, all at the same time.
+// It returns a line for each node that is damaged or could not be checked.
+func (c *Cluster) CheckData(ctx context.Context, nodes []uint64) ([]string, error) {
+	members, err := c.o.Log.Members(ctx)
+	if err != nil {
+		return nil, err
 	}
-	err = c.caller.callLong(ctx, m.Target, pathCheck, struct{}{}, &fault)
+	faults := make([]string, len(nodes))
+	var checks sync.WaitGroup
+	for i, node := range nodes {
+		m, ok := members.Of(log.NodeID(node))
+		if !ok {
+			continue // removed meanwhile
+		}
+		checks.Go(func() {
+			if fault, err := c.faultOf(ctx, m, checkRequest{DataFiles: true}); err != nil {
+				faults[i] = fmt.Sprintf("the files of node %d were not checked: %v", node, withoutCall(err))
+			} else if fault != "" {
+				faults[i] = fmt.Sprintf("node %d: %s", node, fault)
+			}
+		})
+	}
+	checks.Wait()
+	return slices.DeleteFunc(faults, func(fault string) bool { return fault == "" }), context.Cause(ctx)
+}
+
+// faultOf returns the answer of a member to serveCheck.
+func (c *Cluster) faultOf(ctx context.Context, m log.Member, q checkRequest) (fault string, err error) {
+	if m.Replica == c.o.Identity.Replica {
+		return c.serveCheck(ctx, q)
+	}
+	err = c.caller.callLong(ctx, m.Target, pathCheck, q, &fault)
 	return fault, err
 }
 

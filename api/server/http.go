@@ -37,7 +37,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Registerer:   s.metrics,
 		Gatherer:     s.metrics,
 		Cluster:      s.cluster,
-		Comparer:     comparer,
+		Comparer:     clusterVerifier{comparer, s.cluster},
 		Backups:      s.backups,
 		Schemas:      s.schemas,
 		NotReady:     &s.notReady,

@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/api/cluster"
+	"kalamlog.dev/kalam/api/compare"
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/internal/clock"
@@ -95,4 +97,21 @@ func hasOthers(ctx context.Context, c config.Config, id log.Identity, logger *sl
 		others = others || n.ID != id.Node
 	}
 	return others, err
+}
+
+// clusterVerifier verifies a running cluster.
+type clusterVerifier struct {
+	replicas *compare.Comparer
+	cluster  *cluster.Cluster
+}
+
+// Compare compares the replicas, and then has the nodes that took part check their files.
+func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
+	result, err := v.replicas.Compare(ctx)
+	if err != nil {
+		return result, err
+	}
+	faults, err := v.cluster.CheckData(ctx, result.Nodes)
+	result.Problems = append(result.Problems, faults...)
+	return result, err
 }

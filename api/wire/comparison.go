@@ -8,7 +8,7 @@ type Comparison struct {
 	// DifferenceCount counts all entries that differ. Differences has the first ones of each table.
 	DifferenceCount int64        `json:"difference_count"`
 	Differences     []Difference `json:"differences,omitempty"`
-	Problems        []string     `json:"problems,omitempty"` // why other members were not compared
+	Problems        []string     `json:"problems,omitempty"` // members that were not compared, or have damaged files
 }
 
 // Difference is an entry that is not the same on all replicas.

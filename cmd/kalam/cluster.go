@@ -18,6 +18,13 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
+// keepDirectory is printed after a removal.
+const keepDirectory = `Keep the data directory of node %d, if it has one: it is a complete copy of what the node received.
+No check of a running node proves that it will start again, so delete the directory only after the
+remaining nodes have restarted or a new backup has passed "kalam backup verify".
+If none of them starts, run "kalam cluster recover" on that directory.
+`
+
 func clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
@@ -64,7 +71,11 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 		if (verb == "remove" || verb == "replace") && !acceptLoss {
 			defer announceCheck(cmd, "the other nodes are checking their data")()
 		}
-		return askCluster(cmd, http.MethodPost, "/"+verb, body)
+		err = askCluster(cmd, http.MethodPost, "/"+verb, body)
+		if err == nil && verb == "remove" {
+			fmt.Fprintf(cmd.ErrOrStderr(), keepDirectory, q.Node)
+		}
+		return err
 	}
 	addServerFlags(cmd)
 	cmd.Flags().Bool("json", false, "print the server's reply as JSON")

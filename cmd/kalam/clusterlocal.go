@@ -20,7 +20,7 @@ started later. It founds the cluster as soon as all nodes in cluster.peers answe
 empty, and discards the request if it finds an existing cluster.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := loadConfig(cmd)
+			c, err := loadOfflineConfig(cmd)
 			if err != nil {
 				return err
 			}
@@ -57,7 +57,7 @@ and reports.`,
 func runRecover(cmd *cobra.Command, _ []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
-	c, err := loadConfig(cmd)
+	c, err := loadOfflineConfig(cmd)
 	if err != nil {
 		return err
 	}

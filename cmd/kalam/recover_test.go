@@ -73,8 +73,13 @@ func TestRecoverWithADamagedFile(t *testing.T) {
 		t.Errorf("app.a has %s", got)
 	}
 	c.refused(2, `kalam sql -c "SELECT * FROM app.m"`, "is lost: no node has an intact copy")
+	const lacks = ": it has no intact copy of 1 data file (app.m)"
+	c.verifyFails(2, "PROBLEM node 1"+lacks, "PROBLEM node 2"+lacks, "PROBLEM node 3"+lacks)
 	must(t, os.WriteFile(filepath.Join(c.data(1), path), intact, 0o600))
 	c.wantRows(2, "[[10 45]]")
+	c.runbookStep(1, `kalam verify --url "$KALAM_URL"`)
+	damageFile(t, filepath.Join(c.data(3), path))
+	c.verifyFails(1, "PROBLEM node 3"+lacks)
 }
 
 // Neither a removal nor a recovery leaves a damaged replica as the only one.
@@ -116,12 +121,32 @@ func TestDamagedReplicaIsNoCopy(t *testing.T) {
 	c.runbookStep(1, "kalam cluster add 3="+freeAddress(t))
 	damage(segment)
 	c.runbookStep(1, "kalam cluster remove 3")
+	c.verifyFails(1, "PROBLEM node 2: check app.m")
 	c.kill(1)
 	c.kill(2)
 	c.refused(2, "kalam cluster recover --accept-data-loss", "check app.m")
 	damage(segment)
 	c.refused(2, "kalam cluster recover", "recovering from node 2 gives up")
 	c.refused(2, "kalam cluster recover --accept-data-loss", damage(state))
+}
+
+func TestRecoverFromARemovedNode(t *testing.T) {
+	t.Parallel()
+	c, _ := newGrowingRig(t)
+	c.start(1)
+	c.start(2)
+	c.awaitRoles(1, "1=voter 2=voter")
+	c.sql(1, createM)
+	c.insert(1, 0, 10)
+	c.eventually("the removal advises to keep the directory", func() bool {
+		out, _ := c.shell(2, "kalam cluster remove 1")
+		return strings.Contains(out, "Keep the data directory of node 1")
+	})
+	c.kill(1)
+	c.kill(2)
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
+	c.start(1)
+	c.wantRows(1, "[[10 45]]")
 }
 
 // The Raft logs of the other groups have a table that the catalog's has not received.

@@ -31,7 +31,7 @@ refuses positions from that time.`,
 func runRestore(cmd *cobra.Command, args []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
-	c, err := loadConfig(cmd)
+	c, err := loadOfflineConfig(cmd)
 	if err != nil {
 		return err
 	}

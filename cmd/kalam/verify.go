@@ -30,8 +30,9 @@ log, and other nodes have to confirm them. The same holds for a directory of a r
 feature versions, which that release can still use afterwards.
 
 With --url, the node at that address compares all replicas of its running cluster at one position:
-definitions, rights, rows, indexes and offsets. Writes go on meanwhile. The exit code is 1 if
-anything differs or a member could not be compared.`,
+definitions, rights, rows, indexes and offsets. Each node then compares the checksums of its data
+files, segments, state and Raft log. Writes go on meanwhile. The exit code is 1 if anything differs
+or is damaged, or a member could not be compared.`,
 		Args: cobra.NoArgs,
 		RunE: runVerify,
 	}
@@ -49,7 +50,7 @@ func runVerify(cmd *cobra.Command, _ []string) error {
 	if cmd.Flags().Changed("url") {
 		return compareReplicas(cmd)
 	}
-	c, err := loadConfig(cmd)
+	c, err := loadOfflineConfig(cmd)
 	if err != nil {
 		return err
 	}
@@ -81,6 +82,7 @@ func compareReplicas(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("make request: %w", err)
 	}
+	defer announceCheck(cmd, "the nodes are checking their data")()
 	reply, err := node.HTTP.Do(request)
 	if err != nil {
 		return fmt.Errorf("send request: %w", err)
@@ -125,6 +127,9 @@ func printComparison(out io.Writer, c wire.Comparison) error {
 		fmt.Fprintf(out, "PROBLEM %s\n", p)
 	}
 	fmt.Fprintf(out, "compared %d entries of nodes %v at position %s: %d differences\n", c.Entries, c.Nodes, c.Position, c.DifferenceCount)
+	if len(c.Problems) > 0 {
+		fmt.Fprintln(out, "the cluster is not verified: see the lines with PROBLEM")
+	}
 	if c.DifferenceCount > 0 || len(c.Problems) > 0 {
 		return errSilent
 	}
