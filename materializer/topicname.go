@@ -10,6 +10,9 @@ import (
 // its rows in the formats of the schema registry.
 var topicSuffixes = []string{"", ".changes", ".avro", ".protobuf", ".jsonschema"}
 
+// InternalTopics are the names of the topics in which Kafka's brokers keep their own state.
+var InternalTopics = []string{"__consumer_offsets", "__transaction_state"}
+
 // TopicNames returns the names under which Kafka clients reach t.
 func (t *Table) TopicNames() []string {
 	if t.Topic != nil {

@@ -97,8 +97,8 @@ func (s *Server) describeCreated(ctx context.Context, p *peer, r *kmsg.CreateTop
 	r.TopicID, r.NumPartitions = t.id, int32(t.partitions())
 	for i := range topicSettings {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
-		_, own := t.table.Topic.Config[topicSettings[i].name]
-		c.Name, c.Value, c.Source = topicSettings[i].name, new(t.config(topicSettings[i].name)), int8(sourceOf(own))
+		value, own := s.settingInForce(t.table, &topicSettings[i])
+		c.Name, c.Value, c.Source = topicSettings[i].name, &value, int8(sourceOf(own))
 		r.Configs = append(r.Configs, c)
 	}
 }

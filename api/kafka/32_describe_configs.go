@@ -4,10 +4,12 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -29,7 +31,7 @@ func (s *Server) serveDescribeConfigs(ctx context.Context, p *peer, q *kmsg.Desc
 		case kmsg.ConfigResourceTypeTopic:
 			t, code := topics.find(asked.ResourceName)
 			if d.ErrorCode = orInvalid(code, asked.ResourceName); code == errNone {
-				d.Configs = describeSettings(t)
+				d.Configs = s.describeSettings(t)
 			}
 		case kmsg.ConfigResourceTypeBroker:
 			d.Configs = s.describeBroker(p)
@@ -46,24 +48,48 @@ func (s *Server) serveDescribeConfigs(ctx context.Context, p *peer, q *kmsg.Desc
 	return r, nil
 }
 
-// describeSettings lists the settings of a topic. That of a table has the defaults: it is a table's
-// options that say how long its changes are kept.
-func describeSettings(t *topic) []kmsg.DescribeConfigsResponseResourceConfig {
+// describeSettings lists the settings of a topic. Those of a table's topic are read-only.
+func (s *Server) describeSettings(t *topic) []kmsg.DescribeConfigsResponseResourceConfig {
 	all := make([]kmsg.DescribeConfigsResponseResourceConfig, 0, len(topicSettings))
 	for i := range topicSettings {
-		s := &topicSettings[i]
+		value, own := s.settingInForce(t.table, &topicSettings[i])
 		c := kmsg.NewDescribeConfigsResponseResourceConfig()
-		c.Name, c.Value, c.Source, c.IsDefault = s.name, new(s.value), kmsg.ConfigSourceDefaultConfig, true
-		if t.made() {
-			if own, set := t.table.Topic.Config[s.name]; set {
-				c.Value, c.Source, c.IsDefault = new(own), kmsg.ConfigSourceDynamicTopicConfig, false
-			}
-		} else {
-			c.ReadOnly = true
-		}
+		c.Name, c.Value, c.Source, c.IsDefault, c.ReadOnly = topicSettings[i].name, &value, sourceOf(own), !own, !t.made()
 		all = append(all, c)
 	}
 	return all
+}
+
+// settingInForce returns the value of a setting, and whether it is the topic's own. Retention comes
+// from the options of the table, which both Kafka clients and SQL set, or else from the server.
+func (s *Server) settingInForce(t *materializer.Table, setting *topicSetting) (value string, own bool) {
+	var config map[string]string
+	if t.Topic != nil {
+		config = t.Topic.Config
+	}
+	kept := t.Options.Retention
+	inForce := kept.Or(s.o.Retention)
+	if ttl := t.Options.TTL; ttl > 0 && ttl < inForce.Age && (t.Topic == nil || !t.Topic.Compacts()) {
+		kept.Age, inForce.Age = ttl, ttl
+	}
+	value, own = config[setting.name]
+	switch stored := retentionOf(config); {
+	case setting.name == configRetention && (!own || stored.Age != kept.Age):
+		return formatLimit(inForce.Age, limit.Duration(time.Millisecond)), kept.Age != 0
+	case setting.name == configRetentionSize && (!own || stored.Bytes != kept.Bytes):
+		return formatLimit(inForce.Bytes, 1), kept.Bytes != 0
+	case !own:
+		return setting.value, false
+	}
+	return value, true
+}
+
+// formatLimit returns a limit as a number of units, or -1 if it is unlimited.
+func formatLimit[L ~int64](l, unit L) string {
+	if l == limit.Unlimited {
+		return "-1"
+	}
+	return strconv.FormatInt(int64(l/unit), 10)
 }
 
 // describeBroker lists what tools ask a broker for before they make topics.
@@ -77,7 +103,7 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 		{"delete.topic.enable", "true"},
 		{"log.cleanup.policy", settingNamed(configCleanup).value},
 		{"log.message.timestamp.type", settingNamed(configTimestampType).value},
-		{"log.retention.ms", settingNamed(configRetention).value},
+		{"log.retention.ms", formatLimit(s.o.Retention.Age, limit.Duration(time.Millisecond))},
 		{"message.max.bytes", settingNamed(configMaxBytes).value},
 		{"min.insync.replicas", "1"},
 		{"num.partitions", strconv.Itoa(s.o.DefaultPartitions)},

@@ -97,7 +97,7 @@ func (s *Server) topicsFor(ctx context.Context, a identity.Access) *ownTopics {
 func (o *ownTopics) find(name string) (*topic, errorCode) {
 	t := o.topic(name)
 	switch {
-	case t == nil && o.sees(name):
+	case (t == nil || o.conceals(t)) && o.sees(name):
 		return nil, errUnknownTopicOrPartition
 	case t == nil || !o.may(t):
 		return nil, errTopicAuthorization
@@ -143,20 +143,31 @@ func mayUseTransactions(ctx context.Context, user string) bool {
 }
 
 // sees reports whether the caller may know that there is no topic of a name: because of a right on
-// its schema, or the right to create it. Names of schemas may contain dots.
+// all tables of its schema, or the right to create it. Names of schemas may contain dots.
 func (o *ownTopics) sees(name string) bool {
 	if o.catalog.RequireOnSchema(o.caller, identity.Create, materializer.TopicNamespace) == nil && !inSchema(o.catalog, name) {
 		return true
 	}
 	if !strings.Contains(name, ".") {
-		return o.catalog.SeesSchema(o.caller, materializer.DefaultNamespace)
+		return o.seesTablesOf(materializer.DefaultNamespace)
 	}
 	for i, c := range name {
-		if c == '.' && name[:i] != materializer.SystemNamespace && o.catalog.SeesSchema(o.caller, name[:i]) {
+		if c == '.' && name[:i] != materializer.SystemNamespace && o.seesTablesOf(name[:i]) {
 			return true
 		}
 	}
 	return o.caller.Admin
+}
+
+func (o *ownTopics) seesTablesOf(schema string) bool {
+	return o.catalog.RequireOnSchema(o.caller, identity.OnTables, schema) == nil
+}
+
+// conceals reports whether t must look like a missing table of the default schema: it is a client's
+// topic whose name could be that of such a table, and the caller has no right on it or its schema.
+func (o *ownTopics) conceals(t *topic) bool {
+	return t.made() && !o.catalog.SeesSchema(o.caller, materializer.TopicNamespace) &&
+		!strings.Contains(t.name, ".") && o.catalog.Rights().On(&o.caller, t.table.Namespace, t.table.ID) == 0 && !o.may(t)
 }
 
 // groupsOf returns the consumer groups that a request is about.

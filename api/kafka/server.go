@@ -15,6 +15,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -101,6 +102,8 @@ type Options struct {
 
 	NoAutoCreation    bool // a Metadata request does not create the topics that it names
 	DefaultPartitions int  // of a topic whose creator names no number, default 1
+
+	Retention limit.Retention // of tables that set none, for DescribeConfigs; default 7 days and any size
 }
 
 func (o *Options) setDefaults() {
@@ -108,6 +111,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.Rows, RowWriter(o.Writer))
 	setDefault(&o.NodeID, 1)
 	setDefault(&o.DefaultPartitions, 1)
+	o.Retention = o.Retention.Or(limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited})
 	setDefault(&o.ClusterID, "kalam")
 	setDefault(&o.Origin, o.ClusterID)
 	setDefault(&o.IDs, materializer.NewIDs(uint64(o.NodeID)))

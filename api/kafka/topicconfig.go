@@ -198,7 +198,12 @@ func setTopic(t *materializer.TopicChange, name string, value *string) error {
 		}
 		t.Config[name] = parsed
 	}
-	t.Options.Retention = retentionOf(t.Config)
+	switch name { // SQL sets these options too, so other settings must not reset them
+	case configRetention:
+		t.Options.Retention.Age = retentionOf(t.Config).Age
+	case configRetentionSize:
+		t.Options.Retention.Bytes = retentionOf(t.Config).Bytes
+	}
 	return nil
 }
 

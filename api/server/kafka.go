@@ -45,6 +45,7 @@ func (s *Server) openKafka(context.Context) error {
 		AdvertisedAddress: address,
 		NoAutoCreation:    !s.config.Kafka.AutoCreateTopics,
 		DefaultPartitions: s.config.Kafka.DefaultPartitions,
+		Retention:         s.config.Retention,
 		FetchMemory:       int(s.config.Limits.Share(32, 1<<30)),
 		MaxConnections:    s.kafkaConnections(),
 	})

@@ -1,6 +1,11 @@
 package main
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/limit"
+)
 
 func kafkaSettings() []setting {
 	return []setting{
@@ -15,6 +20,30 @@ DescribeConfigs v4 ResourceType=4 ConfigNames=auto.create.topics.enable -> Value
 DescribeConfigs v4 ResourceType=4 ConfigNames=num.partitions -> Value=3`)
 		}},
 	}
+}
+
+func TestKafkaShowsRetentionInForce(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	c.Retention.Age = limit.Duration(time.Hour)
+	s := start(t, c)
+	const (
+		show  = "DescribeConfigs v4 ResourceType=2 ResourceName=%s ConfigNames=retention.%s -> Value=%d"
+		alter = "IncrementalAlterConfigs v1 ResourceType=2 ResourceName=t Name=%s Value=%d"
+	)
+	s.script(`CreateTopics v7 Topic=t NumPartitions=1 ReplicationFactor=1
+DescribeConfigs v4 ResourceType=4 ConfigNames=log.retention.ms -> Value=3600000`)
+	s.script(show, "t", "ms", 3600000)
+	s.script(alter, "retention.ms", 1000)
+	s.sql(`ALTER TABLE kafka.t SET (retention = 'unlimited', retention_bytes = '1MiB')`)
+	s.script(alter, "max.message.bytes", 5000) // keeps the retention
+	s.script(show, "t", "ms", -1)
+	s.script(show, "t", "bytes", 1<<20)
+	s.script(alter, "retention.ms", 120000)
+	s.script(show, "t", "ms", 120000)
+	s.sql(`ALTER TABLE kafka.t SET (ttl = '1 minute'); CREATE TABLE u (id INT PRIMARY KEY) WITH (retention = '2 hours')`)
+	s.script(show, "t", "ms", 60000)
+	s.script(show, "u", "ms", 7200000)
 }
 
 func TestAutomaticTopicHasDefaultPartitions(t *testing.T) {

@@ -15,6 +15,12 @@ import (
 // are free. It returns the mutations that drop unused topics of those names, which consumers may have
 // created by waiting for the table.
 func (s *statement) claimTopicNames(ctx context.Context, c *materializer.Catalog, t *materializer.Table, owner string) ([]materializer.Mutation, error) {
+	for _, name := range t.TopicNames() {
+		if slices.Contains(materializer.InternalTopics, name) {
+			return nil, problem.New(problem.DuplicateTable, "topic %q already exists: it is an internal topic of Kafka", name).
+				WithHint("choose another name")
+		}
+	}
 	if t.Topic != nil {
 		if c.IsTopicOfTable(t.Name) && !t.Topic.Staging {
 			return nil, problem.New(problem.DuplicateTable, "topic %q already exists: it is a topic of a table", t.Name)
@@ -94,6 +100,14 @@ func isConfigured(c *materializer.Catalog, topic *materializer.Table) bool {
 	granted := func(g *rights.Grant) bool { return g.Access&identity.Own == 0 }
 	return topic.Revision > 0 || len(c.Rights().Policies(topic.ID)) > 0 ||
 		slices.ContainsFunc(c.Rights().GrantsOn(topic.Object()), granted)
+}
+
+// markAltered returns the mutations that make isConfigured true for an automatically created topic.
+func (s *statement) markAltered(c *materializer.Catalog, t *materializer.Table) ([]materializer.Mutation, error) {
+	if t.Topic == nil || !t.Topic.Found || t.Revision > 0 {
+		return nil, nil
+	}
+	return c.ReplaceTable(t.Alter().Table(), s.Now)
 }
 
 // isUnused reports whether a topic was created automatically, never had a record, and is not read by a

@@ -49,5 +49,37 @@ func TestRightsOnAutomaticTopics(t *testing.T) {
 	if got := w.outcome("CREATE TABLE shop.own (id INT PRIMARY KEY)"); got != "ok" {
 		t.Errorf("replacing the editor's own topic: %s", got)
 	}
-	w.admin("CREATE TABLE shop.others (id INT PRIMARY KEY)")
+	if got := w.outcome(`ALTER TABLE kafka.plain RENAME TO __consumer_offsets`); !strings.Contains(got, "internal topic") {
+		t.Errorf("taking the name of an internal topic: %s", got)
+	}
+	w.admin("GRANT other TO editor")
+	if got := w.outcome("CREATE TABLE shop.others (id INT PRIMARY KEY)"); !strings.Contains(got, "would not reach table") {
+		t.Errorf("replacing a topic that was given away, as a member of its owner: %s", got)
+	}
+}
+
+func TestMetadataDoesNotRevealTopics(t *testing.T) {
+	t.Parallel()
+	w := &world{node: startNode(t), token: token("")}
+	w.useNewSchema("s")
+	w.admin(`GRANT CREATE ON SCHEMA kafka TO editor; CREATE TABLE "default".secret (id INT PRIMARY KEY)`)
+	if got := w.askFor("hidden"); got != 0 {
+		t.Fatalf("creating a topic: error %d", got)
+	}
+	w.admin("ALTER TABLE kafka.hidden OWNER TO other; REVOKE CREATE ON SCHEMA kafka FROM editor")
+	refused, unknown := kerr.TopicAuthorizationFailed.Code, kerr.UnknownTopicOrPartition.Code
+	for _, c := range []struct {
+		grant string
+		want  [3]int16
+	}{
+		{`CREATE ON SCHEMA "default"`, [3]int16{refused, refused, refused}},
+		{`CONSUME ON SCHEMA "default"`, [3]int16{unknown, 0, unknown}},
+		{`SELECT ON kafka.hidden`, [3]int16{refused, 0, unknown}},
+		{`CONSUME ON kafka.hidden`, [3]int16{0, 0, unknown}},
+	} {
+		w.admin("GRANT " + c.grant + " TO editor")
+		if got := [3]int16{w.askFor("hidden"), w.askFor("secret"), w.askFor("missing")}; got != c.want {
+			t.Errorf("with %s: errors %v, want %v", c.grant, got, c.want)
+		}
+	}
 }
