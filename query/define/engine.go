@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
@@ -112,11 +113,20 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 			once.Note(receipt)
 			return receipt, nil
 		}
-		if err = failed; !problem.Is(failed, problem.VersionConflict) {
+		if err = failed; !overtaken(failed) {
 			return none, failed
 		}
 	}
 	return none, err
+}
+
+// overtaken reports whether apply has refused a change because another node changed the catalog
+// first. Only the statement knows whether that is an error: it may have IF EXISTS or IF NOT EXISTS.
+func overtaken(err error) bool {
+	return slices.ContainsFunc([]problem.Code{
+		problem.VersionConflict, problem.DuplicateNamespace, problem.DuplicateTable,
+		problem.UnknownNamespace, problem.UnknownTable,
+	}, func(code problem.Code) bool { return problem.Is(err, code) })
 }
 
 // repeated answers a statement that is refused now. With an idempotency key it may have been done
