@@ -84,8 +84,11 @@ func (k *Keeper) Clock() clock.Clock { return k.clock }
 // Start has returned nil.
 func (k *Keeper) Start(ctx context.Context, l *log.Log) error {
 	k.log.Store(l)
-	if k.latest = readRecord(k.o.Dir); k.latest.IsZero() && l.Time() > 0 {
-		k.latest = time.UnixMicro(l.Time()) // earlier releases keep no record
+	// Earlier releases keep no record, and a clock that was behind leaves one that is too early.
+	k.latest = readRecord(k.o.Dir)
+	written := time.UnixMicro(l.Time())
+	if l.Time() > 0 && (k.latest.IsZero() || written.After(k.latest) && !written.After(k.o.System.Now())) {
+		k.latest = written
 	}
 	if err := k.settle(ctx); err != nil {
 		return err

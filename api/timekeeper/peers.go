@@ -24,7 +24,8 @@ func (k *Keeper) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 
 func (k *Keeper) reading() reading {
 	settled := k.settled.Load() // first: Used must not be from before
-	return reading{System: clock.Micros(k.o.System), Used: clock.Micros(k.clock), Settled: settled}
+	now := k.o.System.Now()
+	return reading{System: now.UnixMicro(), Used: clock.Micros(k.clock), Settled: settled, Confirmed: k.confirmed(now)}
 }
 
 // refreshVoters updates k.voters. Without a majority it keeps the last known ones.
@@ -52,7 +53,6 @@ func (k *Keeper) collect(ctx context.Context) (vote, time.Time) {
 	defer cancel()
 	start := clock.System{}.Now()
 	v := vote{own: k.reading(), voters: len(k.voters), logTime: k.log.Load().Time()}
-	v.confirmed = k.confirmed(k.o.System.Now())
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, m := range k.voters {

@@ -18,15 +18,16 @@ type reading struct {
 	System  int64 `json:"system"`  // its system clock
 	Used    int64 `json:"used"`    // the time that it uses
 	Settled bool  `json:"settled"` // Used was checked at least once
+	// Confirmed is true if the operator has stated the date of System.
+	Confirmed bool `json:"confirmed"`
 }
 
 // vote holds readings that refer to the same instant.
 type vote struct {
-	own       reading
-	voters    int       // of the cluster
-	readings  []reading // of the voters that answered, own included if this node votes
-	logTime   int64     // no correct clock is before it, unless the log's time has leapt
-	confirmed bool      // the operator has confirmed the date of this node's system clock
+	own      reading
+	voters   int       // of the cluster
+	readings []reading // of the voters that answered, own included if this node votes
+	logTime  int64     // no correct clock is before it, unless the log's time has leapt
 }
 
 // agreed returns the time on which the system clocks of a majority agree, if there is one.
@@ -85,8 +86,11 @@ func (v vote) result() (int64, bool) {
 		return slices.Min(settled), true
 	case v.voters == 1 || 2*len(v.readings) <= v.voters:
 		return 0, false
-	case v.confirmed:
-		return v.own.System, true
+	}
+	for _, r := range v.readings {
+		if r.Confirmed {
+			return r.System, true
+		}
 	}
 	// The nodes start together and disagree. A time that is too early can be corrected later.
 	near := v.majorityWithin(maxDispute)

@@ -6,6 +6,7 @@ func TestVote(t *testing.T) {
 	const now, year = int64(1_800_000_000e6), int64(365 * 86400e6)
 	fresh := func(system int64) reading { return reading{System: system, Used: system} }
 	running := func(system int64) reading { return reading{System: system, Used: now, Settled: true} }
+	confirmed := reading{System: now, Used: now, Confirmed: true}
 	for name, c := range map[string]struct {
 		voters   int
 		readings []reading // the first is the node's own
@@ -24,6 +25,9 @@ func TestVote(t *testing.T) {
 		"two start, one a little behind":     {3, []reading{fresh(now - 600e6), fresh(now)}, now},
 		"one far ahead, one a little behind": {3, []reading{fresh(now + year), fresh(now - 120e6)}, 0},
 		"the third one joins them":           {3, []reading{fresh(now + year), fresh(now - 120e6), fresh(now)}, now},
+		"another one is confirmed":           {3, []reading{fresh(now + year), confirmed}, now},
+		"confirmed, two roughly agree":       {3, []reading{fresh(now + year), fresh(now + year + 600e6), confirmed}, now},
+		"confirmed against a majority":       {3, []reading{confirmed, fresh(now + year), fresh(now + year)}, now + year},
 		"starts without a majority":          {3, []reading{fresh(now + year)}, 0},
 		"two of five are wrong":              {5, []reading{fresh(now + year), fresh(now + year), fresh(now)}, 0},
 		"the members are not known":          {0, []reading{fresh(now + year)}, 0},
@@ -37,18 +41,6 @@ func TestVote(t *testing.T) {
 		if got, ok := v.result(); got != c.want || ok != (c.want != 0) {
 			t.Errorf("%s: got %d, %t, want %d", name, got, ok, c.want)
 		}
-	}
-}
-
-func TestConfirmedClockDecidesADispute(t *testing.T) {
-	own := reading{System: 365 * 86400e6}
-	v := vote{own: own, voters: 3, readings: []reading{own, {System: 1}}, confirmed: true}
-	if got, ok := v.result(); !ok || got != own.System {
-		t.Errorf("got %d, %t", got, ok)
-	}
-	v.readings = append(v.readings, reading{System: 1})
-	if got, _ := v.result(); got != 1 {
-		t.Errorf("against a majority: got %d", got)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam"
+	"kalamlog.dev/kalam/api/timekeeper"
 )
 
 const clockYear = 365 * 24 * time.Hour
@@ -145,6 +146,17 @@ func TestWrongClockOfASingleNode(t *testing.T) {
 	if err := n.open(2 * clockYear); err == nil {
 		t.Error("the confirmation of an earlier date still counts")
 	}
+}
+
+func TestRunWithAClockThatIsBehindIsNotTheLastRun(t *testing.T) {
+	t.Parallel()
+	n := newClockedNode(t, map[string]string{"cluster.groups": "1"})
+	openAll(t, []*clockedNode{n}, 0)
+	n.sql(clockTables)
+	n.close()
+	must(t, timekeeper.Record(n.settings["server.data"], time.Now().Add(-clockYear)))
+	openAll(t, []*clockedNode{n}, 0)
+	n.writesAt(1, 0)
 }
 
 func TestTimeThatHasLeaptIsReset(t *testing.T) {
