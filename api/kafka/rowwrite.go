@@ -62,7 +62,7 @@ func (w *rowWrite) write(ctx context.Context) (int64, error) {
 	}
 	for {
 		if err := w.checkRetry(ctx); err != nil {
-			return firstOffset(err)
+			return w.firstOffset(err)
 		}
 		if err := w.bury(ctx); err != nil {
 			return 0, err
@@ -98,11 +98,16 @@ func (w *rowWrite) sequences() materializer.Mutation {
 }
 
 // firstOffset turns the refusal of a batch that was written before into the answer that it got then.
-func firstOffset(err error) (int64, error) {
-	if first, ok := errors.AsType[*materializer.Refusal](err); ok && problem.Is(err, materializer.SentBefore) {
-		return first.Version, nil
+// A batch with dead letters has no offset, because its rows are not at the places of its records.
+func (w *rowWrite) firstOffset(err error) (int64, error) {
+	first, ok := errors.AsType[*materializer.Refusal](err)
+	switch {
+	case !ok || !problem.Is(err, materializer.SentBefore):
+		return -1, err
+	case len(w.bad) > 0 && w.topic.table.Options.DeadLetters:
+		return -1, nil
 	}
-	return -1, err
+	return first.Version, nil
 }
 
 // draft turns the records into mutations, and notes those that are none.
@@ -176,7 +181,7 @@ func (w *rowWrite) commit(ctx context.Context) (int64, error) {
 		receipt, err = write()
 	}
 	if err != nil || len(w.bad) > 0 {
-		return firstOffset(err)
+		return w.firstOffset(err)
 	}
 	applied := receipt.Applied
 	if w.records[0] < 0 {

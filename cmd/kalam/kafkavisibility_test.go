@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/link"
 )
 
-// A retry gets the answer of the first attempt, even if the table no longer accepts its rows.
+// A retry succeeds and is not written again, even if the table no longer accepts its rows.
 func TestKafkaRetryAfterAlterTable(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
@@ -27,7 +27,8 @@ func TestKafkaRetryAfterAlterTable(t *testing.T) {
 	for table, change := range map[string]string{"strict": "RENAME COLUMN v TO w", "lenient": "DROP COLUMN v"} {
 		s.script(produce, table, 0, "BaseOffset=0")
 		s.sql(`ALTER TABLE app.` + table + ` ` + change)
-		s.script(produce, table, 0, "BaseOffset=0")
+		// With dead letters the offsets of a batch with invalid records are not known.
+		s.script(produce, table, 0, map[string]string{"strict": "BaseOffset=0", "lenient": "BaseOffset=-1"}[table])
 		s.want(s.statement(`SELECT count(*) FROM app.`+table), "[[1]]")
 	}
 	s.script(produce, "strict", 1, "Error=INVALID_RECORD")
