@@ -38,7 +38,7 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 		view := fetchView{s.o.Materializer.Catalog().Version(), s.epoch(), q.IsolationLevel}
 		session.refresh(view, s.o.Clock.Now())
 	}
-	s.shares.join(p)
+	s.shares.count(p, p.takesShare || p.turn == 0)
 	f := newFetcher(ctx, s, q, session.fetchSet, p.turn)
 	if session.id != 0 {
 		defer f.suspend()
@@ -60,6 +60,7 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 		// rights may have been revoked while it waited
 		f.recheck(s.topicsFor(identity.NewContext(ctx, s.callerOf(p)), identity.Consume))
 	}
+	s.shares.count(p, f.bytes >= leastFetchShare/2)
 	if f.bytes == 0 {
 		if back := s.sendBack(ctx, q); back != nil {
 			f.release()

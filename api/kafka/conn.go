@@ -31,13 +31,13 @@ type conn struct {
 
 // peer is what handlers know of the client.
 type peer struct {
-	local    string                    // the address it connected to
-	remote   string                    // its host
-	clientID string                    // as the request at hand gives it
-	software string                    // the client library's name, "" from those that do not tell
-	turn     int                       // fetches so far: each begins with another partition
-	next     atomic.Pointer[readAhead] // what the client will likely fetch
-	fetches  bool                      // it is counted in Server.shares
+	local      string                    // the address it connected to
+	remote     string                    // its host
+	clientID   string                    // as the request at hand gives it
+	software   string                    // the client library's name, "" from those that do not tell
+	turn       int                       // fetches so far: each begins with another partition
+	next       atomic.Pointer[readAhead] // what the client will likely fetch
+	takesShare bool                      // it is counted in Server.shares
 
 	produceOrder produceOrder
 
@@ -101,7 +101,7 @@ func (c *conn) serve() {
 	if a := c.peer.next.Swap(nil); a != nil {
 		a.drop()
 	}
-	c.s.shares.leave(&c.peer)
+	c.s.shares.count(&c.peer, false)
 	_ = c.net.Close()
 	close(stop)
 	for range requests { // until the reader has ended

@@ -5,25 +5,22 @@ import "sync/atomic"
 // leastFetchShare is the size below which responses are not reduced.
 const leastFetchShare = 128 << 10
 
-// fetchShares divides Options.FetchMemory among the connections that fetch, so that consumers that
-// catch up at the same time, as after a restart, do not exhaust the memory.
+// fetchShares divides Options.FetchMemory among the consumers that are catching up, so that they do
+// not exhaust the memory together, as after a restart. A connection counts from its first fetch, and
+// then for as long as its latest response was large.
 type fetchShares struct {
 	consumers atomic.Int64
 }
 
-// join counts p, unless it is counted already.
-func (f *fetchShares) join(p *peer) {
-	if !p.fetches {
-		p.fetches = true
+// count sets whether p takes a share.
+func (f *fetchShares) count(p *peer, takes bool) {
+	switch {
+	case takes && !p.takesShare:
 		f.consumers.Add(1)
-	}
-}
-
-// leave is called once, when the connection of p has ended.
-func (f *fetchShares) leave(p *peer) {
-	if p.fetches {
+	case !takes && p.takesShare:
 		f.consumers.Add(-1)
 	}
+	p.takesShare = takes
 }
 
 // limit returns how many bytes of records one response may have.

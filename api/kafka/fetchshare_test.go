@@ -26,8 +26,9 @@ func TestConsumersShareTheMemoryOfFetches(t *testing.T) {
 	if shared := size(first); alone < memory*3/4 || shared < memory/8 || shared > memory/4 {
 		t.Errorf("%d bytes alone, %d beside three other consumers", alone, shared)
 	}
-	for _, c := range others {
-		c.Close()
+	others[0].Close()
+	for _, c := range others[1:] {
+		exchange[*kmsg.FetchResponse](c, fetchRequest(40, 0)) // they have caught up
 	}
 	k.eventually("the share grows again", func() bool { return size(first) == alone })
 }
