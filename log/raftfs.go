@@ -88,7 +88,7 @@ func (f *raftFS) Create(name string) (vfs.File, error) {
 		if err != nil || !strings.HasSuffix(name, raftCopySuffix) {
 			return file, err
 		}
-		return logCopy{File: file, remove: func() error { return f.FS.Remove(name) }}, nil
+		return logCopy{File: file, remove: func() error { return f.Remove(name) }}, nil
 	}
 	if file, err := f.recycleLog(name); !errors.Is(err, fs.ErrNotExist) {
 		return file, err

@@ -23,12 +23,14 @@ func CheckStored(ctx context.Context, t Tables, check func(context.Context, log.
 	if err := t.CheckStore(ctx); err != nil {
 		return err
 	}
-	tables, logged := t.Catalog().AllTables(), time.Now()
+	tables, progress := t.Catalog().AllTables(), time.NewTicker(progressEvery)
+	defer progress.Stop()
 	for i, table := range tables {
 		for _, p := range table.LogPartitions() {
-			if time.Since(logged) >= progressEvery {
+			select {
+			case <-progress.C:
 				logger.Info("checking the segments", "table", table.QualifiedName(), "tables_done", i, "tables", len(tables))
-				logged = time.Now()
+			default:
 			}
 			if err := check(ctx, p); err != nil {
 				return fmt.Errorf("check %s: %w", table.QualifiedName(), err)

@@ -200,9 +200,9 @@ func setTopic(t *materializer.TopicChange, name string, value *string) error {
 	}
 	switch name { // SQL sets these options too, so other settings must not reset them
 	case configRetention:
-		t.Options.Retention.Age = retentionOf(t.Config).Age
+		t.Options.Age = retentionOf(t.Config).Age
 	case configRetentionSize:
-		t.Options.Retention.Bytes = retentionOf(t.Config).Bytes
+		t.Options.Bytes = retentionOf(t.Config).Bytes
 	}
 	return nil
 }

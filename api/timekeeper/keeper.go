@@ -135,6 +135,9 @@ func (k *Keeper) Close() error {
 	return nil
 }
 
+const undecided = "the clocks of the nodes differ by more than an hour: correct the wrong one, " +
+	"start the other nodes, or restart the right one with server.confirm_date"
+
 func (k *Keeper) settle(ctx context.Context) error {
 	defer k.o.NotReady.Clear("clock")
 	for !k.alone(ctx) {
@@ -143,10 +146,9 @@ func (k *Keeper) settle(ctx context.Context) error {
 		}
 		reason := "waiting for a majority of the nodes to compare clocks"
 		if k.disputed {
-			reason = "the clocks of the nodes differ by more than an hour: correct the wrong one, " +
-				"start the other nodes, or restart the right one with server.confirm_date"
+			reason = undecided
 			if !k.wasDisputed {
-				k.o.Logger.Error(reason, "system_time", k.o.System.Now().UTC())
+				k.o.Logger.Error(undecided, "system_time", k.o.System.Now().UTC())
 			}
 		}
 		k.wasDisputed = k.disputed

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -31,7 +32,7 @@ func openPebble(t *testing.T) storage.Backend {
 func write(b storage.Backend, seed uint64) error {
 	r, w := rand.New(rand.NewPCG(seed, 0)), b.NewBatch()
 	for range 4 {
-		p, key := storage.PartitionName(fmt.Sprint(r.IntN(2))), []byte{byte(r.IntN(12))}
+		p, key := storage.PartitionName(strconv.Itoa(r.IntN(2))), []byte{byte(r.IntN(12))}
 		switch n := r.IntN(60); {
 		case n == 0:
 			w.DropPartition(p)
@@ -57,7 +58,7 @@ func contents(r storage.Reader) (all string) {
 		}
 		for key := range byte(12) {
 			value, err := r.Value(p, []byte{key})
-			all += fmt.Sprint(value, errors.Is(err, storage.ErrNotFound), errors.Is(err, storage.ErrNoPartition))
+			all += fmt.Sprint(string(value), errors.Is(err, storage.ErrNotFound), errors.Is(err, storage.ErrNoPartition))
 		}
 	}
 	return all
