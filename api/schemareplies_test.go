@@ -3,11 +3,13 @@ package api
 import (
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
 )
 
 // registryStep is a request to the schema registry and a part of the reply that it must get.
@@ -88,6 +90,7 @@ func TestSchemaRegistryReplies(t *testing.T) {
 		{"POST /subjects/u", schemaBody(user(address)), "40401"},
 		{"DELETE /subjects/a/versions/1", "", "<1>"},
 		{"DELETE /subjects/a/versions/1?permanent=true", "", "42206"},
+		{"POST /subjects/w/versions", schemaBody(user(`"A"`), refers("1")), "No schema reference found"},
 		{"POST /subjects/a/versions", schemaBody(`"int"`, `"version":2`), `{"id":4}`},
 		{"GET /subjects/a/versions", "", "<[2]>"},
 		{"GET /subjects/a/versions?deletedOnly=true", "", "<[1]>"},
@@ -102,6 +105,12 @@ func TestSchemaRegistryReplies(t *testing.T) {
 		{"POST /subjects/i/versions", schemaBody(`"long"`, `"id":20,"version":3`), "42205"},
 		{"GET /subjects/i/versions", "", "<[1,2]>"},
 		{"GET /schemas/ids/3/versions", "", `[{"subject":"p","version":1},{"subject":"q","version":1}]`},
+		// settings last until the permanent deletion
+		{"PUT /config/q", `{"compatibility":"NONE"}`, "NONE"},
+		{"DELETE /subjects/q", "", "<[1]>"},
+		{"GET /config/q", "", "NONE"},
+		{"DELETE /subjects/q?permanent=true", "", "<[1]>"},
+		{"GET /config/q", "", "40408"},
 	})
 	a := s.do(http.MethodGet, schemaregistry.Prefix+"/subjects", nil, "Accept", "application/json")
 	if got := a.header.Get("Content-Type"); got != "application/json" {
@@ -207,8 +216,8 @@ func TestSchemaRegistryBeforeTable(t *testing.T) {
 		return `"references":[{"name":"` + subject + `","subject":"` + subject + `","version":1}]`
 	}
 	s.askRegistry(t, []registryStep{
-		{"POST /subjects/a-value/versions", record("A"), `{"id":1}`},
-		{"POST /subjects/hr.b-value/versions", record("B", refers("a-value")), `{"id":2}`},
+		{"POST /subjects/default.a-value/versions", record("A"), `{"id":1}`},
+		{"POST /subjects/hr.b-value/versions", record("B", refers("default.a-value")), `{"id":2}`},
 		{"POST /subjects/c-value/versions", record("C"), `{"id":3}`},
 		{"POST /subjects/u/versions", record("U", refers("hr.b-value")), `{"id":4}`},
 		{"PUT /mode/hr.b-value", `{"mode":"READONLY"}`, "READONLY"},
@@ -216,13 +225,13 @@ func TestSchemaRegistryBeforeTable(t *testing.T) {
 	s.sql(`CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE hr.b (id INT PRIMARY KEY);
 		CREATE TABLE c (id INT PRIMARY KEY)`)
 	references := []registryStep{
-		{"GET /subjects/a-value/versions/1", "", `"version":1,"id":1`},
+		{"GET /subjects/default.a-value/versions/1", "", `"version":1,"id":1`},
 		{"GET /subjects/hr.b-value/versions/1", "", `"version":1,"id":2`},
 		{"POST /subjects/u/versions", record("U", refers("hr.b-value")), `{"id":4}`},
 	}
 	s.askRegistry(t, append(references, []registryStep{
-		{"GET /subjects/a-value/versions/latest", "", `"version":1,"id":6`},
-		{"GET /subjects/hr.b-value/versions/latest", "", `"version":2,"id":5`},
+		{"GET /subjects/a-value/versions/latest", "", `"version":2,"id":5`},
+		{"GET /subjects/hr.b-value/versions/latest", "", `"version":2,"id":6`},
 		{"GET /subjects/c-value/versions/1", "", `"version":1,"id":7`},
 		{"POST /subjects/hr.b-value/versions", record("B2"), "42205"},
 		{"GET /subjects/t-value/versions/1", "", `"id":8`},
@@ -242,4 +251,43 @@ func TestSchemaRegistryBeforeTable(t *testing.T) {
 		{"GET /subjects/hr.b-value/versions/2", "", "40402"},
 		{"GET /subjects/c-value/versions/1", "", `"id":3`},
 	}...))
+}
+
+func TestSchemaRegistryNameMeansOneSubject(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	referring := func(subject, version string) string {
+		return schemaBody(`"long"`, `"references":[{"name":"x","subject":"`+subject+`","version":`+version+`}]`)
+	}
+	s.askRegistry(t, []registryStep{{"POST /subjects/a-value/versions", schemaBody(`"int"`), `{"id":1}`}})
+	s.sql(`CREATE SCHEMA hr; CREATE TABLE a (id INT PRIMARY KEY)`)
+	s.askRegistry(t, []registryStep{
+		{"POST /subjects/u/versions", referring("a-value", "1"), `{"id":3}`},
+		{"GET /schemas/ids/3", "", `"subject":"default.a-value","version":1`},
+		{"GET /subjects/a-value/versions/1", "", `"version":1,"id":2`},
+		{"POST /subjects/a-value/versions", schemaBody(`{"type":"record","name":"R","fields":[{"name":"id","type":"int"}]}`), `{"id":4}`},
+		{"POST /subjects/u", referring("a-value", "-1"), `"version":1,"id":3`},
+	})
+	for i, c := range []struct{ subject, statement string }{
+		{"b-value", "CREATE TABLE b (id INT PRIMARY KEY)"},
+		{"c.protobuf-key", "CREATE TABLE c (PRIMARY KEY (id)) AS SELECT 1 AS id"},
+		{"hr.d.avro-value", "CREATE TABLE hr.d (id INT PRIMARY KEY)"},
+		{"e-value", "ALTER TABLE a RENAME TO e"},
+	} {
+		id := strconv.Itoa(5 + i)
+		s.askRegistry(t, []registryStep{
+			{"POST /subjects/" + c.subject + "/versions", schemaBody(`"int"`), `{"id":1}`},
+			{"POST /subjects/w/versions", referring(c.subject, "1"), `{"id":` + id + `}`},
+			{"DELETE /subjects/w", "", "<[1]>"}, // records can still have its id
+		})
+		e := s.checkError(s.try(c.statement), c.statement, problem.DependentObjects)
+		if !strings.Contains(e.Message, c.subject) || !strings.Contains(e.Message, "id "+id) {
+			t.Errorf("%s: %s", c.statement, e.Message)
+		}
+		s.askRegistry(t, []registryStep{
+			{"GET /schemas/ids/" + id + "/versions?deleted=true", "", `"subject":"w"`},
+			{"DELETE /subjects/w?permanent=true", "", "<[1]>"},
+		})
+		s.sql(c.statement)
+	}
 }

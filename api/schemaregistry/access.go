@@ -103,30 +103,45 @@ func (r *Registry) allowed(c echo.Context, rights identity.Access) (subject, err
 	return s, a.catalog.Require(a.caller, rights, s.topic)
 }
 
-// resolveReferences refuses references to versions that the caller may not read. It replaces the
-// abbreviated subject of a table with the full name, which stays valid after a rename.
+// resolveReferences binds each reference to the version that a read of its subject and version
+// returns. A table's subject gets its full name, which stays valid after a rename.
 func (r *Registry) resolveReferences(c echo.Context, references []Reference) error {
-	a := r.access(c)
 	p, err := r.picture()
 	missing := func(ref Reference) bool { return p.version(ref.Subject, ref.Version) == nil }
 	if err == nil && slices.ContainsFunc(references, missing) {
-		p, err = r.catchUp(c.Request().Context())
+		_, err = r.catchUp(c.Request().Context())
 	}
+	for i := 0; err == nil && i < len(references); i++ {
+		references[i], err = r.resolve(c, references[i])
+	}
+	return err
+}
+
+// resolve binds one reference. It refuses a version that the caller may not read.
+func (r *Registry) resolve(c echo.Context, ref Reference) (Reference, error) {
+	a := r.access(c)
+	s := subjectOf(a.catalog, ref.Subject)
+	if a.sees(s) {
+		if err := r.makeVersions(c.Request().Context(), s); err != nil {
+			return ref, err
+		}
+	}
+	p, err := r.picture()
 	if err != nil {
-		return err
+		return ref, err
 	}
-	for i, ref := range references {
-		s := subjectOf(a.catalog, ref.Subject)
-		if missing(p.pinned([]Reference{ref})[0]) {
-			references[i].Subject = s.name
-		}
-		visible := a.restricted(p, s)
-		references[i] = visible.pinned(references[i : i+1])[0]
-		v := p.version(references[i].Subject, references[i].Version)
-		guarded := s.topic != nil && !a.sees(s) || visible != p
-		if guarded && (v == nil || !a.seesVersion(v) && !a.seesReferrer(p, v)) {
-			return noReference(ref)
-		}
+	visible := a.restricted(p, s)
+	v := p.version(s.name, ref.Version)
+	if ref.Version == latest {
+		v, _ = visible.wanted(s, latest, false) // nil if there is none
 	}
-	return nil
+	guarded := s.topic != nil && !a.sees(s) || visible != p
+	if guarded && (v == nil || !a.seesVersion(v) && !a.seesReferrer(p, v)) {
+		return ref, noReference(ref)
+	}
+	ref.Subject = s.name
+	if v != nil {
+		ref.Version = v.number
+	}
+	return ref, nil
 }

@@ -32,7 +32,7 @@ func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool)
 			}
 			numbers = append(numbers, v.number)
 		}
-		if _, own := e.settings[s.name]; own && s.name != "" {
+		if _, own := e.settings[s.name]; own && permanent && s.name != "" {
 			e.remove(materializer.SystemSchemaSettings, expr.TextOf(s.name))
 		}
 		return nil

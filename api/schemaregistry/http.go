@@ -78,12 +78,9 @@ func page[T any](c echo.Context, all []T) []T {
 	return all
 }
 
-// subjectName returns the subject in the path as it is written, without the name of the only context.
-func subjectName(c echo.Context) string { return strings.TrimPrefix(c.Param("subject"), ":.:") }
-
-// named returns the subject in the path.
+// named returns the subject in the path, which may begin with the name of the only context.
 func (r *Registry) named(c echo.Context) subject {
-	return subjectOf(r.o.Materializer.Catalog(), subjectName(c))
+	return subjectOf(r.o.Materializer.Catalog(), strings.TrimPrefix(c.Param("subject"), ":.:"))
 }
 
 // seen returns the subject in the path, with the versions of its table registered, and a picture

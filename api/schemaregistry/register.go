@@ -65,6 +65,11 @@ func (e *edit) mayFollow(s subject, next *schema.Schema, d *definition) error {
 		}
 		return nil
 	}
+	for _, ref := range d.References {
+		if v := e.version(ref.Subject, ref.Version); v != nil && v.deleted {
+			return noReference(ref)
+		}
+	}
 	if d.ID > 0 {
 		return refuse(codeNotPermitted, "Subject %s is not in import mode", s.name)
 	}

@@ -59,18 +59,15 @@ func (r *Registry) version(c echo.Context) (subject, *picture, *version, error) 
 	return s, p, v, err
 }
 
-// referenced returns the version in the path if the caller can reach it only through a reference: its
-// name now abbreviates a table's subject, or the caller lacks the rights. Otherwise it returns nil.
+// referenced returns the version in the path if the caller lacks the rights on it but may read a
+// schema that refers to it. Otherwise it returns nil.
 func (r *Registry) referenced(c echo.Context, number int32) (*picture, *version) {
 	p, err := r.picture()
 	if err != nil {
 		return nil, nil // seen reports the error
 	}
-	a, v := r.access(c), p.version(subjectName(c), number)
-	if v == nil || v.deleted && !flag(c, "deleted") {
-		return nil, nil
-	}
-	if v.subject == r.named(c).name && a.seesVersion(v) || !a.seesReferrer(p, v) {
+	a, v := r.access(c), p.version(r.named(c).name, number)
+	if v == nil || v.deleted && !flag(c, "deleted") || a.seesVersion(v) || !a.seesReferrer(p, v) {
 		return nil, nil
 	}
 	return p, v

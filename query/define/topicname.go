@@ -27,6 +27,9 @@ func (s *statement) claimTopicNames(ctx context.Context, c *materializer.Catalog
 		}
 		return nil, c.CheckDeadLetterName(t, owner)
 	}
+	if err := s.checkSubjects(ctx, t); err != nil {
+		return nil, err
+	}
 	all, err := s.claimDeadLetters(ctx, c, t, owner)
 	if err != nil {
 		return nil, err
