@@ -57,7 +57,11 @@ func (s *Server) changeCluster(c echo.Context) error {
 		object += ", accepting data loss"
 	}
 	s.auditChange(c.Request().Context(), "CLUSTER "+strings.ToUpper(c.Param("change")), object)
-	return s.clusterStatus(c)
+	if err := s.clusterStatus(c); err != nil {
+		return problem.New(problem.Internal, "the change is complete, but the status of the cluster cannot be read").
+			WithHint("ask another node for the status").Because(err)
+	}
+	return nil
 }
 
 func (s *Server) change(ctx context.Context, change string, q wire.ClusterChange) error {

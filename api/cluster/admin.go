@@ -125,7 +125,7 @@ func (c *Cluster) Add(ctx context.Context, q wire.ClusterChange) error {
 	}
 	m, ok := members.Of(node)
 	if ok && m.Partly { // adding it was cut off
-		return leaderless(c.o.Log.AddMember(ctx, members, m.Replica))
+		return unfinished(c.o.Log.AddMember(ctx, members, m.Replica), "node %d has been added in part", node)
 	}
 	if ok {
 		return problem.New(problem.BadRequest, "node %d is a member already, as replica %d", node, m.Replica).
@@ -141,7 +141,13 @@ func (c *Cluster) Add(ctx context.Context, q wire.ClusterChange) error {
 				WithHint("give the new node's address, or remove node %d first", n.ID)
 		}
 	}
-	return c.invite(ctx, members, Node{ID: node, Raft: q.Address, ReadReplica: q.ReadReplica})
+	ctx, cancel := finishing(ctx)
+	defer cancel()
+	replica, err := c.invite(ctx, members, Node{ID: node, Raft: q.Address, ReadReplica: q.ReadReplica})
+	if err != nil {
+		return leaderless(err)
+	}
+	return unfinished(c.o.Log.AddMember(ctx, members, replica), "node %d may have been added", node)
 }
 
 func (c *Cluster) checkNewcomer(ctx context.Context, q wire.ClusterChange) error {
@@ -161,14 +167,11 @@ func (c *Cluster) checkNewcomer(ctx context.Context, q wire.ClusterChange) error
 	return nil
 }
 
-// invite enters n under a new replica. Its address comes first, or nobody could reach it; a row
-// whose replica is no member does no harm.
-func (c *Cluster) invite(ctx context.Context, members log.Members, n Node) error {
+// invite records n under a new replica, which the caller then adds. Its address comes first, or
+// nobody could reach it; a row whose replica is no member does no harm.
+func (c *Cluster) invite(ctx context.Context, members log.Members, n Node) (log.ReplicaID, error) {
 	n.Replica, n.State, n.Target = members.NextReplica(n.ID), invited, log.TargetOf(n.ID)
-	if err := c.put(ctx, n); err != nil {
-		return leaderless(err)
-	}
-	return leaderless(c.o.Log.AddMember(ctx, members, n.Replica))
+	return n.Replica, c.put(ctx, n, useReserve)
 }
 
 // Remove takes q.Node out of the cluster for good. Its process ends by itself when it hears of it.
@@ -186,18 +189,25 @@ func (c *Cluster) Remove(ctx context.Context, q wire.ClusterChange) error {
 	}
 	if node == c.o.Identity.Node { // it would end before it has changed all groups and removed its row
 		if other, ok := otherVoter(members, node, c.answering(ctx, members)); ok {
-			status := new(wire.ClusterStatus)
-			if err := c.caller.callLong(ctx, other.Target, pathRemove, q, status); err != nil {
-				return leaderless(err)
-			}
-			c.left.Store(status)
-			return nil
+			return c.leave(ctx, q, other)
 		}
 	}
-	if err := c.removeReplicas(ctx, q, false); err != nil {
-		return err
+	return c.removeReplica(ctx, q, false, func(ctx context.Context, _ log.Members) error {
+		return unfinishedRemoval(c.drop(ctx, node), "node %d has been removed, but may still be listed", node)
+	})
+}
+
+// leave has another voter remove this node.
+func (c *Cluster) leave(ctx context.Context, q wire.ClusterChange, other log.Member) error {
+	status := new(wire.ClusterStatus)
+	err := c.caller.callLong(ctx, other.Target, pathRemove, q, status)
+	if err == nil {
+		c.left.Store(status)
+	} else if problem.As(err) == nil {
+		err = problem.New(problem.Timeout, "node %d, which was asked to remove it, has not answered", other.Replica.Node()).Because(err)
+		return unfinishedRemoval(err, "node %d may have been removed", c.o.Identity.Node)
 	}
-	return leaderless(c.drop(ctx, node))
+	return err
 }
 
 // serveRemove answers Remove of a node that was asked to remove itself.
@@ -208,36 +218,55 @@ func (c *Cluster) serveRemove(ctx context.Context, q wire.ClusterChange) (wire.C
 	return c.Status(ctx)
 }
 
-// removeReplicas removes every replica of q.Node, one change at a time. Each change names the list
-// of members that was checked, so two commands cannot together lose the majority. lost means that
-// the node must not be running with its data.
-func (c *Cluster) removeReplicas(ctx context.Context, q wire.ClusterChange, lost bool) error {
+// removeReplica removes the replica of q.Node, if it has one, and calls finish with the members that
+// remain. The change names the list of members that was checked, so two commands cannot together
+// lose the majority. lost means that the node must not be running with its data.
+func (c *Cluster) removeReplica(ctx context.Context, q wire.ClusterChange, lost bool, finish func(context.Context, log.Members) error) error {
 	node := log.NodeID(q.Node)
-	for {
-		members, err := c.o.Log.Members(ctx)
-		if err != nil {
-			return leaderless(err)
-		}
-		m, ok := members.Of(node)
-		if !ok {
-			return nil
-		}
-		states, err := c.checkNodes(ctx, members, node, lost)
-		if err == nil && !q.AcceptDataLoss {
-			if err = c.checkCopies(ctx, members, m, states); err == nil {
-				states, err = c.checkNodes(ctx, members, node, lost) // reading the files takes time
-			}
-		}
-		if err != nil {
+	members, err := c.o.Log.Members(ctx)
+	if err != nil {
+		return leaderless(err)
+	}
+	m, member := members.Of(node)
+	if member {
+		if err := c.prepareRemoval(ctx, members, m, lost, q.AcceptDataLoss); err != nil {
 			return err
-		}
-		if err := c.relieve(ctx, members, node, states); err != nil {
-			return err
-		}
-		if err := c.o.Log.RemoveMember(ctx, members, m.Replica); err != nil {
-			return leaderless(err)
 		}
 	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	ctx, cancel := finishing(ctx)
+	defer cancel()
+	if !member {
+		return finish(ctx, members)
+	}
+	if err := c.o.Log.RemoveMember(ctx, members, m.Replica); err != nil {
+		return unfinishedRemoval(err, "node %d may have been removed", node)
+	}
+	members, err = c.o.Log.Members(ctx)
+	if _, again := members.Of(node); again {
+		err = problem.New(problem.VersionConflict, "it has another replica now")
+	}
+	if err != nil {
+		return unfinishedRemoval(err, "node %d has been removed, but the command has not finished", node)
+	}
+	return finish(ctx, members)
+}
+
+// prepareRemoval runs the checks for the removal of m, and moves its leaders to another voter.
+func (c *Cluster) prepareRemoval(ctx context.Context, members log.Members, m log.Member, lost, acceptLoss bool) error {
+	node := m.Replica.Node()
+	states, err := c.checkNodes(ctx, members, node, lost)
+	if err == nil && !acceptLoss {
+		if err = c.checkCopies(ctx, members, m, states); err == nil {
+			states, err = c.checkNodes(ctx, members, node, lost) // reading the files takes time
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return c.relieve(ctx, members, node, states)
 }
 
 func errRunning(node log.NodeID) error {
@@ -263,15 +292,22 @@ func (c *Cluster) Replace(ctx context.Context, q wire.ClusterChange) error {
 	if m, member := members.Of(node); !known && !member {
 		return unknownNode(node)
 	} else if !known { // a first member that has never registered
-		row.Raft = c.o.Book.All()[m.Target]
+		row = Node{ID: node, Replica: m.Replica, State: invited, Target: m.Target, Raft: c.o.Book.All()[m.Target]}
+		if _, err := c.checkNodes(ctx, members, node, true); err != nil {
+			return err
+		}
+		// Without a row, a repeated command would not know the node once its replica is removed.
+		if err := c.put(ctx, row, useReserve); err != nil {
+			return leaderless(err)
+		}
 	}
-	if err := c.removeReplicas(ctx, q, true); err != nil {
-		return err
-	}
-	if members, err = c.o.Log.Members(ctx); err != nil {
-		return leaderless(err)
-	}
-	return c.invite(ctx, members, Node{ID: node, Raft: row.Raft, ReadReplica: row.ReadReplica})
+	return c.removeReplica(ctx, q, true, func(ctx context.Context, members log.Members) error {
+		replica, err := c.invite(ctx, members, Node{ID: node, Raft: row.Raft, ReadReplica: row.ReadReplica})
+		if err == nil {
+			err = c.o.Log.AddMember(ctx, members, replica)
+		}
+		return unfinishedRemoval(err, "node %d has been removed, but may not have been added again", node)
+	})
 }
 
 // Transfer makes node the leader of the first Raft group, which is the leader of the cluster. The
@@ -282,13 +318,16 @@ func (c *Cluster) Transfer(ctx context.Context, node log.NodeID) error {
 		return leaderless(err)
 	}
 	m, ok := members.Of(node)
+	states := c.answering(ctx, members)
 	switch {
 	case !ok:
 		return unknownNode(node)
 	case !m.Voter:
 		return problem.New(problem.NotFound, "there is no node %d that votes in the cluster", node).WithHint("only a voter can lead")
-	case !c.answering(ctx, members)[node].Ready: // writes would stall while the leader waits for it
+	case !states[node].Ready: // writes would stall while the leader waits for it
 		return errDown(node)
+	case states[node].DiskFull && !states[c.o.Log.Leader().Node()].DiskFull:
+		return errFull(node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

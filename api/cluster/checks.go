@@ -28,18 +28,29 @@ func (c *Cluster) answering(ctx context.Context, members log.Members) map[log.No
 	return states
 }
 
-// checkNodes refuses to remove node if the majority would be lost, or if node runs although it is
-// said to be lost. It returns the states of the members that answer.
+// checkNodes refuses to remove node if the majority would be lost, if node runs although it is said
+// to be lost, or if this node may have no room to record the change. It returns the states of the
+// members that answer.
 func (c *Cluster) checkNodes(ctx context.Context, members log.Members, node log.NodeID, lost bool) (map[log.NodeID]State, error) {
 	states := c.answering(ctx, members)
 	if _, runs := states[node]; runs && lost {
 		return nil, errRunning(node)
 	}
-	return states, checkMajority(members, node, states)
+	if err := checkMajority(members, node, states); err != nil {
+		return nil, err
+	}
+	if c.o.Log.DiskFull() {
+		return nil, errFull(c.o.Identity.Node).WithHint("free space on it, or give the --url of another node")
+	}
+	return states, nil
 }
 
-// checkMajority refuses to remove node if, in any Raft group, the voters that are ready would not
-// be a majority of those that remain.
+func errFull(node log.NodeID) *problem.Error {
+	return problem.New(problem.DiskFull, "the disk of node %d is full; nothing was changed", node).WithHint("free space on it first")
+}
+
+// checkMajority refuses to remove node if, in any Raft group, the voters that are ready and have
+// disk space would not be a majority of those that remain.
 func checkMajority(members log.Members, node log.NodeID, states map[log.NodeID]State) error {
 	for _, voters := range members.Voters() {
 		remaining := slices.DeleteFunc(slices.Clone(voters), func(r log.ReplicaID) bool { return r.Node() == node })
@@ -49,16 +60,20 @@ func checkMajority(members log.Members, node log.NodeID, states map[log.NodeID]S
 		if len(remaining) == 0 {
 			return problem.New(problem.Unsupported, "node %d is the last one that votes: without it the cluster would be gone", node)
 		}
-		var down []string
+		var unable []string
+		hint := "start the nodes that are down, or replace or remove them first"
 		for _, r := range remaining {
-			if !states[r.Node()].Ready {
-				down = append(down, fmt.Sprintf("node %d", r.Node()))
+			switch st := states[r.Node()]; {
+			case !st.Ready:
+				unable = append(unable, fmt.Sprintf("node %d is down", r.Node()))
+			case st.DiskFull:
+				unable = append(unable, fmt.Sprintf("the disk of node %d is full", r.Node()))
+				hint = "free space on the full disks, or add a node first"
 			}
 		}
-		if up := len(remaining) - len(down); 2*up <= len(remaining) {
-			return problem.New(problem.BadRequest, "removing node %d would leave the cluster without a majority: %d of the %d other voters are up (down: %s)",
-				node, up, len(remaining), strings.Join(down, ", ")).
-				WithHint("check the node's number; start the nodes that are down, or replace or remove them first")
+		if able := len(remaining) - len(unable); 2*able <= len(remaining) {
+			return problem.New(problem.BadRequest, "removing node %d would leave the cluster without a majority: %d of the %d other voters can take writes (%s)",
+				node, able, len(remaining), strings.Join(unable, ", ")).WithHint("check the node's number; %s", hint)
 		}
 	}
 	return nil

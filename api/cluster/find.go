@@ -106,6 +106,9 @@ func (s FindOptions) checkData(id log.Identity) error {
 	return s.checkGroups("the cluster of the data in "+s.Dir, id.Groups)
 }
 
+// keepCopy ends the messages that ask for a data directory to be emptied.
+const keepCopy = `copy the directory first, and keep the copy until the other nodes have restarted or a new backup has passed "kalam backup verify"`
+
 // confirm refuses an identity that is not, or no longer, this node's.
 func (s FindOptions) confirm(ctx context.Context, id log.Identity) error {
 	if err := s.checkData(id); err != nil || s.Net == nil {
@@ -123,14 +126,15 @@ func (s FindOptions) confirm(ctx context.Context, id log.Identity) error {
 	}
 	switch other := id.Cluster != "" && place.Cluster != "" && place.Cluster != id.Cluster; {
 	case other && place.Cluster == id.Former:
-		s.Logger.Warn("nodes of the cluster that this one was recovered from are running: stop them and empty their data directories")
+		s.Logger.Warn("nodes of the cluster that this one was recovered from are running: stop them, and copy their data directories before you empty them")
 	case other:
-		return fmt.Errorf("the data in %s belong to cluster %s, the peers are cluster %s: to join them, empty the directory and run \"kalam cluster add\"",
-			s.Dir, id.Cluster, place.Cluster)
+		return fmt.Errorf("the data in %s belong to cluster %s, the peers are cluster %s: to join them, empty the directory and run \"kalam cluster add\"; %s",
+			s.Dir, id.Cluster, place.Cluster, keepCopy)
 	case !place.Known:
-		return fmt.Errorf("node %d was removed from the cluster: to add it again, empty %s and run \"kalam cluster add %d=HOST:PORT\" against a member", id.Node, s.Dir, id.Node)
+		return fmt.Errorf("node %d was removed from the cluster: to add it again, empty %s and run \"kalam cluster add %d=HOST:PORT\" against a member; %s",
+			id.Node, s.Dir, id.Node, keepCopy)
 	case place.Replica != id.Replica:
-		return fmt.Errorf("node %d was replaced: the data in %s are of no use any more, empty it and start again", id.Node, s.Dir)
+		return fmt.Errorf("node %d was replaced: it must start from an empty %s; %s", id.Node, s.Dir, keepCopy)
 	case !place.Used:
 		return s.take(ctx, id)
 	}
@@ -220,7 +224,7 @@ func (s FindOptions) addItself(ctx context.Context) (why string) {
 		if err == nil {
 			return "the cluster has just added this node"
 		}
-		if why = "no member adds this node: " + err.Error(); problem.As(err) != nil {
+		if why = "no member adds this node: " + err.Error(); problem.As(err) != nil && !problem.Is(err, problem.DiskFull) {
 			break // the others would refuse too
 		}
 	}

@@ -199,6 +199,7 @@ func TestPlaceOfADirectoryWithData(t *testing.T) {
 		{"as before", &Place{Known: true, Replica: 3, Used: true, Cluster: "c"}, ""},
 		{"removed", &Place{Cluster: "c"}, "was removed"},
 		{"replaced", &Place{Known: true, Replica: 1027, Cluster: "c"}, "was replaced"},
+		{"replaced, with advice", &Place{Known: true, Replica: 1027, Cluster: "c"}, "keep the copy"},
 		{"another cluster", &Place{Known: true, Replica: 3, Cluster: "other"}, "cluster other"},
 		{"the cluster that it was recovered from", &Place{Known: true, Replica: 3, Cluster: "former"}, ""},
 	} {

@@ -110,11 +110,19 @@ func (c *Cluster) node(id log.NodeID) (Node, bool, error) {
 	return Node{}, false, err
 }
 
+// useReserve admits a write on a nearly full disk, and while other nodes are full. The rows that
+// record a change of the members are small, and the change may be what lets writes continue.
+var useReserve = log.ProposeOptions{FreesSpace: true}
+
 // write proposes mutations of system tables until their outcome is known: each of ours may be
 // applied twice.
 func (c *Cluster) write(ctx context.Context, m ...materializer.Mutation) error {
+	return c.writeWith(ctx, log.ProposeOptions{}, m...)
+}
+
+func (c *Cluster) writeWith(ctx context.Context, o log.ProposeOptions, m ...materializer.Mutation) error {
 	for {
-		_, err := c.o.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: m})
+		_, err := c.o.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: m, Propose: o})
 		if err == nil || ctx.Err() != nil || !problem.Is(err, problem.Timeout) && !problem.Is(err, problem.Overloaded) {
 			return err
 		}
@@ -129,10 +137,10 @@ func (c *Cluster) write(ctx context.Context, m ...materializer.Mutation) error {
 func (c *Cluster) table(id log.TableID) *materializer.Table { return c.o.State.Catalog().TableByID(id) }
 
 // put makes n a row of system.nodes.
-func (c *Cluster) put(ctx context.Context, n Node) error {
+func (c *Cluster) put(ctx context.Context, n Node, o log.ProposeOptions) error {
 	m, err := c.table(materializer.SystemNodes).RowMutation(materializer.Upsert, n.values())
 	if err == nil {
-		err = c.write(ctx, m)
+		err = c.writeWith(ctx, o, m)
 	}
 	if err != nil {
 		return fmt.Errorf("write system.nodes: %w", err)
@@ -145,7 +153,7 @@ func (c *Cluster) drop(ctx context.Context, id log.NodeID) error {
 	m, err := c.table(materializer.SystemNodes).KeyMutation(materializer.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(id))})
 	if err == nil {
 		m.Miss = materializer.Skip
-		err = c.write(ctx, m)
+		err = c.writeWith(ctx, useReserve, m)
 	}
 	if err != nil {
 		return fmt.Errorf("write system.nodes: %w", err)
@@ -168,7 +176,7 @@ func (c *Cluster) register(ctx context.Context) error {
 		ID: c.o.Identity.Node, Replica: c.o.Identity.Replica, State: running, Target: c.o.Identity.Target,
 		Raft: address, HTTP: c.o.HTTP, Kafka: c.o.Kafka, Version: c.o.Version, Started: clock.Micros(c.o.Clock),
 		ReadReplica: before.ReadReplica,
-	})
+	}, log.ProposeOptions{})
 }
 
 // registerPause is between two attempts of registerLater.

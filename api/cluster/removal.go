@@ -57,12 +57,15 @@ func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.Nod
 	return nil
 }
 
-// otherVoter returns a voter other than node that is ready.
-func otherVoter(members log.Members, node log.NodeID, states map[log.NodeID]State) (log.Member, bool) {
+// otherVoter returns a voter other than node that is ready, if possible one with disk space.
+func otherVoter(members log.Members, node log.NodeID, states map[log.NodeID]State) (other log.Member, ok bool) {
 	for _, m := range members.List {
-		if m.Voter && m.Replica.Node() != node && states[m.Replica.Node()].Ready {
-			return m, true
+		if st := states[m.Replica.Node()]; m.Voter && m.Replica.Node() != node && st.Ready {
+			if !st.DiskFull {
+				return m, true
+			}
+			other, ok = m, true
 		}
 	}
-	return log.Member{}, false
+	return other, ok
 }

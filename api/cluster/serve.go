@@ -140,7 +140,7 @@ func (c *Cluster) taken(ctx context.Context, asker State) (Place, error) {
 	}
 	row.Replica, row.State = asker.Replica, running
 	p.Used = true
-	return p, c.put(ctx, row)
+	return p, c.put(ctx, row, useReserve)
 }
 
 // leaderless explains why nothing can be changed now; nil stays nil.

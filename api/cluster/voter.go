@@ -64,6 +64,8 @@ func (c *Cluster) promote(ctx context.Context) error {
 		return fmt.Errorf("adding node %d was cut off: run \"kalam cluster add\" for it again", me.Replica.Node())
 	case me.Voter:
 		return nil
+	case c.o.Log.DiskFull(): // as a voter it could stop all writes
+		return errFull(c.o.Identity.Node)
 	}
 	if err := c.files.complete(ctx, func([]file) {}); err != nil {
 		return err
@@ -88,12 +90,8 @@ func (c *Cluster) Promote(ctx context.Context, node log.NodeID) error {
 		return unknownNode(node)
 	}
 	if row.ReadReplica {
-		if !c.answering(ctx, members)[node].Ready {
-			return errDown(node)
-		}
-		row.ReadReplica = false
-		if err := c.put(ctx, row); err != nil {
-			return leaderless(err)
+		if err := c.recordPromotion(ctx, members, row); err != nil {
+			return err
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, promoteTimeout)
@@ -103,10 +101,25 @@ func (c *Cluster) Promote(ctx context.Context, node log.NodeID) error {
 			return nil
 		}
 		if !clock.Sleep(ctx, leaderPoll) {
-			return problem.New(problem.Timeout, "node %d does not vote yet", node).WithHint("it votes as soon as it has caught up; see \"kalam cluster status\"")
+			return problem.New(problem.Timeout, "node %d has been promoted, but does not vote yet", node).
+				WithHint("it votes as soon as it has caught up and has disk space; repeat the command to wait for that")
 		}
 		members, _ = c.o.Log.Members(ctx) // after an error it is asked again
 	}
+}
+
+// recordPromotion tells the read replica of row to become a voter, if it is able to take writes.
+func (c *Cluster) recordPromotion(ctx context.Context, members log.Members, row Node) error {
+	switch st := c.answering(ctx, members)[row.ID]; {
+	case !st.Ready:
+		return errDown(row.ID)
+	case st.DiskFull:
+		return errFull(row.ID)
+	}
+	ctx, cancel := finishing(ctx)
+	defer cancel()
+	row.ReadReplica = false
+	return unfinished(c.put(ctx, row, useReserve), "node %d may have been promoted", row.ID)
 }
 
 func errDown(node log.NodeID) error {

@@ -188,13 +188,20 @@ func (s *Server) failure(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case <-s.core.log.Failed():
+		if errors.Is(s.core.log.Err(), log.ErrRemoved) {
+			return errRemoved
+		}
 		return fmt.Errorf("the log failed, nothing more can be stored: %w", s.core.log.Err())
 	case <-s.cluster.Removed():
-		return log.ErrRemoved
+		return errRemoved
 	case err := <-s.failed:
 		return fmt.Errorf("a listener failed: %w", err)
 	}
 }
+
+// errRemoved ends a node that is no longer a member.
+var errRemoved = fmt.Errorf("%w; keep its data directory until the other nodes have restarted or a new backup has passed \"kalam backup verify\"",
+	log.ErrRemoved)
 
 // shutdown refuses new requests, ends subscriptions, and waits for requests in progress for up to
 // Server.ShutdownTimeout. Then it makes a checkpoint and closes the parts that hold data.

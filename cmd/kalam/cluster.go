@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -18,10 +20,10 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// keepDirectory is printed after a removal.
-const keepDirectory = `Keep the data directory of node %d, if it has one: it is a complete copy of what the node received.
-No check of a running node proves that it will start again, so delete the directory only after the
-remaining nodes have restarted or a new backup has passed "kalam backup verify".
+// keepDirectory is printed after a removal or a replacement.
+const keepDirectory = `Keep the data directory of node %d, if it has one, or copy it before you empty it: it has everything
+that the node received. No check of a running node proves that it will start again, so keep it until
+the remaining nodes have restarted or a new backup has passed "kalam backup verify".
 If none of them starts, run "kalam cluster recover" on that directory.
 `
 
@@ -36,7 +38,7 @@ func clusterCommand() *cobra.Command {
 		clusterVerb("status", "List the nodes, with their roles, addresses and positions", 0, nil),
 		clusterVerb("add NODE=HOST:PORT", "Add a node at the address of its cluster.raft; it votes when it has caught up", 1, addedNode),
 		clusterVerb("remove NODE", "Remove a node for good; its process ends", 1, namedNode),
-		clusterVerb("replace NODE", "Let a node start again after its data were lost or damaged: stop it, run this, empty its data directory, start it", 1, namedNode),
+		clusterVerb("replace NODE", "Let a node start again after its data were lost or damaged: stop it, run this, copy and empty its data directory, start it", 1, namedNode),
 		clusterVerb("promote NODE", "Make a read replica a voter", 1, namedNode),
 		clusterVerb("transfer NODE", "Make a node the leader", 1, namedNode),
 		clusterInitCommand(), clusterRecoverCommand(),
@@ -68,11 +70,12 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 		if err != nil {
 			return fmt.Errorf("encode request: %w", err)
 		}
-		if (verb == "remove" || verb == "replace") && !acceptLoss {
+		removes := verb == "remove" || verb == "replace"
+		if removes && !acceptLoss {
 			defer announceCheck(cmd, "the other nodes are checking their data")()
 		}
 		err = askCluster(cmd, http.MethodPost, "/"+verb, body)
-		if err == nil && verb == "remove" {
+		if err == nil && removes {
 			fmt.Fprintf(cmd.ErrOrStderr(), keepDirectory, q.Node)
 		}
 		return err
@@ -113,19 +116,27 @@ func askCluster(cmd *cobra.Command, method, path string, body []byte) error {
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(cmd.Context(), method, server.URL+"/v1/cluster"+path, bytes.NewReader(body))
+	var changing atomic.Bool // the request for a change has been sent
+	ctx := httptrace.WithClientTrace(cmd.Context(), &httptrace.ClientTrace{WroteHeaders: func() { changing.Store(body != nil) }})
+	unanswered := func(err error) error {
+		if changing.Load() {
+			fmt.Fprintln(cmd.ErrOrStderr(), `the change may have been made: see "kalam cluster status", and repeat the command to complete it`)
+		}
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, method, server.URL+"/v1/cluster"+path, bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("make request: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	reply, err := server.HTTP.Do(req)
 	if err != nil {
-		return fmt.Errorf("send request: %w", err)
+		return unanswered(fmt.Errorf("send request: %w", err))
 	}
 	defer reply.Body.Close()
 	raw, err := io.ReadAll(reply.Body)
 	if err != nil {
-		return fmt.Errorf("read reply: %w", err)
+		return unanswered(fmt.Errorf("read reply: %w", err))
 	}
 	if plain, err := cmd.Flags().GetBool("json"); err != nil {
 		return err

@@ -265,6 +265,9 @@ func TestReplaceANode(t *testing.T) {
 	c.runbook()
 	c.wantRows(3, "[[10 45]]")
 	c.awaitRoles(1, "1=voter 2=voter 3=voter")
+	if kept, err := os.ReadDir(c.data(3) + ".old"); len(kept) == 0 {
+		t.Errorf("the runbook has kept no copy of the directory: %v", err)
+	}
 }
 
 func TestFollowerFromADiskSnapshot(t *testing.T) {
