@@ -81,10 +81,19 @@ func (s *Server) createTopic(ctx context.Context, t materializer.TopicChange) er
 	if s.o.Definitions == nil {
 		return refuse(errPolicyViolation, "topics cannot be made here")
 	}
-	if s.currentTopics().topic(t.Name) != nil {
+	if s.knowsTopic(ctx, t.Name) {
 		return refuse(errTopicAlreadyExists, "topic '"+t.Name+"' already exists")
 	}
 	return s.o.Definitions.CreateTopic(ctx, t)
+}
+
+// knowsTopic reports whether a topic exists and the caller may know that: because of a right on it,
+// or the right to create topics.
+func (s *Server) knowsTopic(ctx context.Context, name string) bool {
+	o := s.topicsFor(ctx, identity.Consume|identity.Produce|identity.Own)
+	t := o.topic(name)
+	return t != nil &&
+		(o.may(t) || o.catalog.RequireOnSchema(o.caller, identity.Create, materializer.TopicNamespace) == nil)
 }
 
 // describeCreated enters what a topic that was just made has.

@@ -61,7 +61,8 @@ func (s *Server) describeSettings(t *topic) []kmsg.DescribeConfigsResponseResour
 }
 
 // settingInForce returns the value of a setting, and whether it is the topic's own. Retention comes
-// from the options of the table, which both Kafka clients and SQL set, or else from the server.
+// from the options of the table, which both Kafka clients and SQL set, or else from the server. The
+// TTL is not shown: a client that writes the settings back would make it the retention.
 func (s *Server) settingInForce(t *materializer.Table, setting *topicSetting) (value string, own bool) {
 	var config map[string]string
 	if t.Topic != nil {
@@ -69,9 +70,6 @@ func (s *Server) settingInForce(t *materializer.Table, setting *topicSetting) (v
 	}
 	kept := t.Options.Retention
 	inForce := kept.Or(s.o.Retention)
-	if ttl := t.Options.TTL; ttl > 0 && ttl < inForce.Age && (t.Topic == nil || !t.Topic.Compacts()) {
-		kept.Age, inForce.Age = ttl, ttl
-	}
 	value, own = config[setting.name]
 	switch stored := retentionOf(config); {
 	case setting.name == configRetention && (!own || stored.Age != kept.Age):

@@ -42,7 +42,7 @@ DescribeConfigs v4 ResourceType=4 ConfigNames=log.retention.ms -> Value=3600000`
 	s.script(alter, "retention.ms", 120000)
 	s.script(show, "t", "ms", 120000)
 	s.sql(`ALTER TABLE kafka.t SET (ttl = '1 minute'); CREATE TABLE u (id INT PRIMARY KEY) WITH (retention = '2 hours')`)
-	s.script(show, "t", "ms", 60000)
+	s.script(show, "t", "ms", 120000) // not the ttl, which a client would write back as the retention
 	s.script(show, "u", "ms", 7200000)
 }
 

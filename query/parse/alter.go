@@ -173,7 +173,11 @@ func (t *translator) rename(s *pg.RenameStmt) (Statement, error) {
 	case pg.ObjectType_OBJECT_TABCONSTRAINT:
 		a.Kind = RenameConstraint
 	case pg.ObjectType_OBJECT_TABLE:
-		a.Kind = RenameTable
+		whole, err := t.wholeLastName(s.Newname)
+		if err != nil {
+			return nil, err
+		}
+		a.Kind, a.To = RenameTable, whole
 	default:
 		return nil, problem.New(problem.Unsupported, "this RENAME is not supported").At(1)
 	}

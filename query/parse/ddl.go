@@ -28,7 +28,11 @@ func (t *translator) drop(s *pg.DropStmt) (Statement, error) {
 		return DropSchema{Name: s.Objects[0].GetString_().GetSval(), IfExists: s.MissingOk, Cascade: cascade}, nil
 	case pg.ObjectType_OBJECT_TABLE, pg.ObjectType_OBJECT_VIEW:
 		path := names(s.Objects[0].GetList().GetItems())
-		name := TableName{Name: path[len(path)-1], Position: t.locate(path[len(path)-1])}
+		whole, err := t.wholeLastName(path[len(path)-1])
+		if err != nil {
+			return nil, err
+		}
+		name := TableName{Name: whole, Position: t.locate(whole)}
 		if len(path) == 2 {
 			name.Namespace = path[0]
 		} else if len(path) > 2 {

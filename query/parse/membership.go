@@ -98,6 +98,12 @@ func (s *scope) column(t *translator, c *pg.ColumnRef) (expr.Node, error) {
 	if c.Fields[len(c.Fields)-1].GetAStar() != nil {
 		return nil, t.unsupported(c.Location, "* is not an expression")
 	}
+	if n := len(path) - 2; n >= 0 {
+		var err error
+		if path[n], err = t.wholeName(path[n], t.pathIndex(c.Location, n)); err != nil {
+			return nil, err
+		}
+	}
 	for at := s; at != nil; at = at.outer {
 		qualified := len(path) > 1 && path[len(path)-2] == at.name && (len(path) == 2 || path[0] == at.namespace)
 		if !qualified && (len(path) > 1 || !at.has(last)) {
@@ -246,12 +252,16 @@ func (s *scope) table(t *translator, r *pg.RangeVar) (*scope, Membership, error)
 	if err != nil {
 		return nil, Membership{}, err
 	}
+	qualifier, err := t.wholeQualifier(r)
+	if err != nil {
+		return nil, Membership{}, err
+	}
 	has, err := s.columns(name)
 	if p := problem.As(err); p != nil {
 		return nil, Membership{}, p.At(name.Position)
 	}
 	*s.uses = append(*s.uses, Use{Table: name})
-	inner := &scope{name: plain.tables[0], namespace: name.Namespace, has: has, outer: s, columns: s.columns, reads: name, uses: s.uses}
+	inner := &scope{name: qualifier, namespace: name.Namespace, has: has, outer: s, columns: s.columns, reads: name, uses: s.uses}
 	return inner, Membership{Table: name}, err
 }
 

@@ -74,13 +74,12 @@ func (t *translator) oneTable(s *pg.SelectStmt) (*OneTable, error) {
 // respelled reports whether DuckDB may show an alias differently from items: PostgreSQL's grammar
 // folds names to lower case and cuts long ones, while DuckDB shows them as they are written.
 func respelled(query tokens, items []SelectItem) bool {
-	const longest = 63
 	aliases := map[string]bool{}
 	for _, item := range items {
 		if item.Alias != "" {
 			aliases[item.Alias] = true
 		}
-		if len(item.Alias) >= longest {
+		if len(item.Alias) >= maxIdentifier {
 			return true
 		}
 	}

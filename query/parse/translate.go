@@ -82,7 +82,11 @@ func (t *translator) tableName(r *pg.RangeVar) (TableName, error) {
 	if r.GetCatalogname() != "" {
 		return TableName{}, t.unsupported(r.Location, "a table name has at most two parts")
 	}
-	name := TableName{Namespace: r.GetSchemaname(), Name: r.GetRelname(), Position: t.at(r.GetLocation())}
+	whole, err := t.wholeName(r.GetRelname(), t.relationIndex(r))
+	if err != nil {
+		return TableName{}, err
+	}
+	name := TableName{Namespace: r.GetSchemaname(), Name: whole, Position: t.at(r.GetLocation())}
 	if alias := r.GetAlias(); alias != nil {
 		if len(alias.Colnames) > 0 {
 			return name, t.unsupported(r.Location, "column aliases of a table are not supported here")
@@ -90,7 +94,7 @@ func (t *translator) tableName(r *pg.RangeVar) (TableName, error) {
 		t.tables = append(t.tables, alias.Aliasname)
 		return name, nil
 	}
-	t.tables, t.schema = append(t.tables, name.Name), name.Namespace
+	t.tables, t.schema = append(t.tables, r.GetRelname()), name.Namespace
 	return name, nil
 }
 

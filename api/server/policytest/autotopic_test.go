@@ -81,5 +81,14 @@ func TestMetadataDoesNotRevealTopics(t *testing.T) {
 		if got := [3]int16{w.askFor("hidden"), w.askFor("secret"), w.askFor("missing")}; got != c.want {
 			t.Errorf("with %s: errors %v, want %v", c.grant, got, c.want)
 		}
+		for i, name := range []string{"hidden", "secret", "missing"} {
+			want := refused
+			if c.want[i] == 0 {
+				want = kerr.TopicAlreadyExists.Code
+			}
+			if got := w.createTopic(name); got != want {
+				t.Errorf("with %s: creating %s: error %d, want %d", c.grant, name, got, want)
+			}
+		}
 	}
 }
