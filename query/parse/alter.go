@@ -173,7 +173,7 @@ func (t *translator) rename(s *pg.RenameStmt) (Statement, error) {
 	case pg.ObjectType_OBJECT_TABCONSTRAINT:
 		a.Kind = RenameConstraint
 	case pg.ObjectType_OBJECT_TABLE:
-		whole, err := t.wholeLastName(s.Newname)
+		whole, err := t.lastTableIn(s.GetRelation().GetSchemaname(), s.Newname)
 		if err != nil {
 			return nil, err
 		}

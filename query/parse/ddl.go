@@ -28,7 +28,7 @@ func (t *translator) drop(s *pg.DropStmt) (Statement, error) {
 		return DropSchema{Name: s.Objects[0].GetString_().GetSval(), IfExists: s.MissingOk, Cascade: cascade}, nil
 	case pg.ObjectType_OBJECT_TABLE, pg.ObjectType_OBJECT_VIEW:
 		path := names(s.Objects[0].GetList().GetItems())
-		whole, err := t.wholeLastName(path[len(path)-1])
+		whole, err := t.lastTableIn(path[0], path[len(path)-1])
 		if err != nil {
 			return nil, err
 		}

@@ -12,10 +12,22 @@ import (
 )
 
 // PostgreSQL's grammar truncates identifiers, but the name of a topic has up to 249 bytes, and its
-// truncated name may be that of another topic. Long table names are therefore read from the tokens.
+// truncated name may be that of another topic. Names in the schema of topics are therefore read
+// from the tokens.
 
 // maxIdentifier is the number of bytes of an identifier that PostgreSQL's grammar keeps.
 const maxIdentifier = 63
+
+// topicSchema is the schema of Kafka topics.
+const topicSchema = "kafka"
+
+// tableIn returns the name of a table of schema, at the token index i. Only a topic's is kept whole.
+func (t *translator) tableIn(schema, name string, i int) (string, error) {
+	if schema != topicSchema {
+		return name, nil
+	}
+	return t.wholeName(name, i)
+}
 
 // wholeName returns the identifier at the token index i, which the grammar has read as name.
 func (t *translator) wholeName(name string, i int) (string, error) {
@@ -68,11 +80,11 @@ func (t *translator) wholeQualifier(r *pg.RangeVar) (string, error) {
 	return t.wholeName(r.Alias.Aliasname, i)
 }
 
-// wholeLastName is wholeName for the name that ends a statement, before CASCADE or RESTRICT.
-func (t *translator) wholeLastName(name string) (string, error) {
+// lastTableIn is tableIn for the name that ends a statement, before CASCADE or RESTRICT.
+func (t *translator) lastTableIn(schema, name string) (string, error) {
 	i := len(t.tokens) - 1
 	if t.tokens[i].Is("cascade") || t.tokens[i].Is("restrict") {
 		i--
 	}
-	return t.wholeName(name, i)
+	return t.tableIn(schema, name, i)
 }

@@ -82,7 +82,7 @@ func (t *translator) tableName(r *pg.RangeVar) (TableName, error) {
 	if r.GetCatalogname() != "" {
 		return TableName{}, t.unsupported(r.Location, "a table name has at most two parts")
 	}
-	whole, err := t.wholeName(r.GetRelname(), t.relationIndex(r))
+	whole, err := t.tableIn(r.GetSchemaname(), r.GetRelname(), t.relationIndex(r))
 	if err != nil {
 		return TableName{}, err
 	}
