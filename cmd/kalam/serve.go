@@ -71,12 +71,8 @@ func serve(ctx context.Context, c config.Config, stderr io.Writer, signals <-cha
 	server, err := kalam.Start(ctx, kalam.Options{
 		Settings: c.Values(), Logger: c.Log.Logger(stderr), Now: now, Version: version, FileCommand: []string{program, "read-file"},
 	})
-	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
+	if errors.Is(err, context.Canceled) && ctx.Err() != nil { // a requested stop is not a failure
 		fmt.Fprintln(stderr, "kalam: stopped while starting")
-		return nil
-	}
-	if ctx.Err() != nil && errors.Is(err, context.Canceled) { // a requested stop is not a failure
-		fmt.Fprintln(stderr, "kalam:", err)
 		return nil
 	}
 	if err != nil {
