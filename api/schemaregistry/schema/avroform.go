@@ -56,7 +56,7 @@ func (f *avroForm) reference(name, namespace string) any {
 	if slices.Contains(avroPrimitives, name) {
 		return name
 	}
-	full := f.fullName(name, namespace)
+	full := fullName(name, namespace)
 	for _, candidate := range []string{full, name} { // Java also searches the null namespace
 		if _, ok := f.defined[candidate]; ok {
 			break
@@ -68,7 +68,7 @@ func (f *avroForm) reference(name, namespace string) any {
 	return full
 }
 
-func (f *avroForm) fullName(name, namespace string) string {
+func fullName(name, namespace string) string {
 	if strings.Contains(name, ".") || namespace == "" {
 		return name
 	}
@@ -101,7 +101,7 @@ func (f *avroForm) named(out, node map[string]any, enclosing string) {
 	} else {
 		namespace = enclosing
 	}
-	name = f.fullName(name, namespace)
+	name = fullName(name, namespace)
 	namespace = name[:max(0, strings.LastIndexByte(name, '.'))]
 	f.defined[name] = avroDefinition{node, enclosing}
 	out["name"] = name
