@@ -88,6 +88,11 @@ type EntryMeta struct {
 	Resets    TimeResets // up to this entry
 }
 
+// meta describes a batch of the entry at which c stands.
+func (c Checkpoint) meta(group GroupID, batch int) EntryMeta {
+	return EntryMeta{Group: group, Index: c.Index, Batch: batch, Timestamp: c.Timestamp, Resets: c.Resets}
+}
+
 // Appender takes the changes of a Step.
 type Appender interface {
 	// Append returns the offset that the change will have.

@@ -84,6 +84,7 @@ type mapFold struct {
 	beforeDurable func() error
 	state         foldState
 	closed        bool
+	onApply       func(EntryMeta)
 	onCommit      func(Checkpoint) error
 	onRestore     func() error // called when the old state is gone
 	onSave        func()       // called before a view is sent
@@ -227,6 +228,9 @@ type mapStep struct {
 }
 
 func (s *mapStep) Apply(meta EntryMeta, payload []byte, out Appender) ([]byte, error) {
+	if s.fold.onApply != nil {
+		s.fold.onApply(meta)
+	}
 	writes, err := decodeBatch(payload)
 	if err != nil {
 		return nil, err

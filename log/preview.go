@@ -55,7 +55,7 @@ func (r *replica) previewEntry(e committed) error {
 	r.setCheckpoint(r.checkpoint.after(e.index, &r.entry))
 	step, out := r.fold.Begin(), &offsetCounter{fold: r.fold, ends: map[Partition]Offset{}}
 	for i, batch := range r.entry.batches {
-		_, err := step.Apply(EntryMeta{Group: r.group, Index: e.index, Batch: i, Timestamp: r.checkpoint.Timestamp}, batch, out)
+		_, err := step.Apply(r.checkpoint.meta(r.group, i), batch, out)
 		if err = cmp.Or(err, out.err); err != nil {
 			return fmt.Errorf("batch %d: %w", i, err)
 		}

@@ -223,12 +223,10 @@ func (r *replica) applyEntry(step Step, index Index, e spooled, c *Checkpoint) (
 		return nil, err
 	}
 	*c = c.after(index, &r.entry)
-	timestamp := c.Timestamp
-	r.appender.begin(index, timestamp, e.places)
+	r.appender.begin(index, c.Timestamp, e.places)
 	var results []byte
 	for i, batch := range r.entry.batches {
-		meta := EntryMeta{Group: r.group, Index: index, Batch: i, Timestamp: timestamp, Resets: c.Resets}
-		result, err := step.Apply(meta, batch, r.appender)
+		result, err := step.Apply(c.meta(r.group, i), batch, r.appender)
 		if err == nil {
 			err = r.appender.err
 		}
