@@ -166,7 +166,8 @@ func lockDir(fs vfs.FS, dir string) (interface{ Close() error }, error) {
 
 // fail is told the first failure of storage.
 func (l *Log) fail(err error) {
-	if l.opened.Load() || !problem.Is(err, problem.DiskFull) { // Open returns that one
+	returnedByOpen := !l.opened.Load() && problem.Is(err, problem.DiskFull)
+	if !returnedByOpen && !errors.Is(err, ErrRemoved) {
 		l.options.Logger.Error("storage failed: nothing more is acknowledged, restart the process", "error", err)
 	}
 	l.end(errFailed(err))

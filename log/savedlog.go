@@ -64,7 +64,8 @@ func (s *savedLog) rolledBack(m *raftpb.Message) error {
 		return nil
 	}
 	return fmt.Errorf("the data directory is older than this node's last run, as after a disk snapshot was put back: the raft log of group %d ends at "+
-		"index %d, but the node has acknowledged index %d; run \"kalam cluster replace %d\" against another node, empty the directory, and start again",
+		"index %d, but the node has acknowledged index %d; run \"kalam cluster replace %d\" against another node, "+
+		"move the directory aside, and start again with an empty one",
 		m.ShardID, s.highest, m.Commit, ReplicaID(m.To).Node())
 }
 
