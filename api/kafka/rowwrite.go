@@ -127,7 +127,9 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	place := -1
 	err = recordbatch.Each(w.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++
-		w.digest.add(r)
+		if w.header.ProducerID >= 0 {
+			w.digest.add(r)
+		}
 		m, err := d.Draft(r)
 		if may != nil && problem.Is(err, problem.Forbidden) {
 			return refuse(errTopicAuthorization, problem.As(err).Message)
