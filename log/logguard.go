@@ -109,7 +109,7 @@ func newGuardedLog(db raftio.ILogDB, g *logGuard) *guardedLog {
 // What dragonboat gets from one read. Its leader reads what a follower lacks in the loop that also
 // sends heartbeats, up to 64 MiB, and again with each answer to a heartbeat until the first of it
 // is acknowledged: 30 MiB on a slow disk took it two seconds, and the lead. Small entries are as
-// slow: for each one that was saved by itself tan opens the file and reads 32 KiB.
+// slow: for each one that was saved by itself tan decodes a block of 32 KiB.
 const (
 	readAtOnce    = 2 << 20 // bytes
 	entriesAtOnce = 512
@@ -126,6 +126,7 @@ func (l *guardedLog) IterateEntries(entries []raftpb.Entry, size, group, node, l
 	entries, size, known := l.recentOf(group).read(entries, size, low, end, limit)
 	var err error
 	if !known {
+		defer l.guard.fs.ahead.begin(group, node)()
 		entries, size, err = l.ILogDB.IterateEntries(entries, size, group, node, low, end, limit)
 	}
 	if err == nil {

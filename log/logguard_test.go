@@ -40,7 +40,7 @@ func TestRaftLogIsReadInParts(t *testing.T) {
 		{bytes: 100, high: 1 + entriesAtOnce, most: most, entries: entriesAtOnce},
 		{bytes: 100, high: 5000, most: math.MaxUint64, entries: 4999},
 	} {
-		entries, size, err := newGuardedLog(evenLog{bytes: c.bytes}, &logGuard{}).IterateEntries(nil, 0, 1, 1, 1, c.high, c.most)
+		entries, size, err := newGuardedLog(evenLog{bytes: c.bytes}, &logGuard{fs: newRaftFS()}).IterateEntries(nil, 0, 1, 1, 1, c.high, c.most)
 		if err != nil || len(entries) != c.entries || c.most > 0 && size > c.most != c.more {
 			t.Errorf("up to %d, at most %d bytes: %d entries, %d bytes, %v", c.high, c.most, len(entries), size, err)
 		}

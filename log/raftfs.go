@@ -28,6 +28,7 @@ type raftFS struct {
 
 	open   map[string]openLog
 	spares spareLogs
+	ahead  readAhead
 
 	reserving sync.Mutex
 	space     *space // nil: there is always room
@@ -66,14 +67,29 @@ func (f *raftFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	f.mu.Lock()
 	f.opened = name
 	f.mu.Unlock()
+	if !strings.HasSuffix(name, raftLogSuffix) {
+		return f.FS.Open(name, opts...)
+	}
+	if w, enabled := f.ahead.window(name); enabled {
+		return &cachedLog{fs: f, window: w}, nil
+	}
+	log, err := f.openLogFile(name, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return log, nil
+}
+
+// openLogFile opens a Raft log for reading.
+func (f *raftFS) openLogFile(name string, opts ...vfs.OpenOption) (tanLogReader, error) {
 	file, err := f.FS.Open(name, opts...)
-	if err != nil || !strings.HasSuffix(name, raftLogSuffix) {
-		return file, err
+	if err != nil {
+		return tanLogReader{}, err
 	}
 	open := f.openLog(name) // first: once it is not open, its file ends where it does
 	log, err := readTanLog(file)
 	if err != nil {
-		return nil, errors.Join(err, file.Close())
+		return tanLogReader{}, errors.Join(err, file.Close())
 	}
 	if open != nil {
 		log.size = open.length()
