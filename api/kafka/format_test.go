@@ -35,12 +35,12 @@ func TestRecordsInFormats(t *testing.T) {
 	for _, suffix := range []string{".avro", ".protobuf", ".jsonschema"} {
 		records := poll(t, k.consumer(kgo.ConsumeTopics("iot.sensors"+suffix)), 2)
 		for i, r := range records {
-			key := must(k.schemas.Decode(t.Context(), r.Key))(t)
+			key := must(k.schemas.Decode(t.Context(), r.Key, nil))(t)
 			if string(key) != `{"id":1}` || r.Offset != int64(i) || !r.Timestamp.Equal(plain[i].Timestamp) {
 				t.Errorf("%s: record %d has the offset %d and the key %s", suffix, i, r.Offset, key)
 			}
 		}
-		if value := must(k.schemas.Decode(t.Context(), records[0].Value))(t); suffix != ".protobuf" && string(value) != string(plain[0].Value) {
+		if value := must(k.schemas.Decode(t.Context(), records[0].Value, nil))(t); suffix != ".protobuf" && string(value) != string(plain[0].Value) {
 			t.Errorf("%s: %s, want %s", suffix, value, plain[0].Value)
 		}
 		if records[1].Value != nil || schemaregistry.IsPayload(plain[0].Value) {

@@ -6,10 +6,17 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
 )
 
 // decoder is what Decode keeps of a schema.
 type decoder = payload.Decoder
+
+// decoderKey identifies a decoder: it is compiled for one schema and one version of a table's columns.
+type decoderKey struct {
+	id      int32
+	columns *materializer.Schema
+}
 
 // IsPayload reports whether a record's value begins like the payloads of producers that use a schema
 // registry. No JSON text does.
@@ -21,28 +28,24 @@ func IsPayload(value []byte) bool {
 // Decode returns the JSON text of what a producer has written with a registered schema, as the rows
 // endpoint takes it: of a value the row, of a key its columns. payload.Decoder.Append says how
 // values are written. The error is a *problem.Error if the payload is at fault.
-func (r *Registry) Decode(ctx context.Context, value []byte) (row []byte, err error) {
-	return r.AppendDecoded(ctx, nil, value)
-}
-
-// AppendDecoded is Decode into a buffer.
-func (r *Registry) AppendDecoded(ctx context.Context, dst, value []byte) ([]byte, error) {
+func (r *Registry) Decode(ctx context.Context, value []byte, columns *materializer.Schema) ([]byte, error) {
 	id, body, ok := payload.Split(value)
 	if !ok {
-		return dst, problem.New(problem.InvalidValue, "the payload does not begin with a zero byte and the id of a schema")
+		return nil, problem.New(problem.InvalidValue, "the payload does not begin with a zero byte and the id of a schema")
 	}
-	d, known := r.decoders.Get(id)
+	key := decoderKey{id, columns}
+	d, known := r.decoders.Get(key)
 	if !known {
 		var err error
-		if d, err = r.newDecoder(ctx, id); err != nil {
-			return dst, err
+		if d, err = r.newDecoder(ctx, id, columns); err != nil {
+			return nil, err
 		}
-		r.decoders.Add(id, d)
+		r.decoders.Add(key, d)
 	}
-	return d.Append(dst, body)
+	return d.Append(nil, body)
 }
 
-func (r *Registry) newDecoder(ctx context.Context, id int32) (*decoder, error) {
+func (r *Registry) newDecoder(ctx context.Context, id int32, columns *materializer.Schema) (*decoder, error) {
 	p, err := r.picture()
 	if err == nil && p.entries[id] == nil { // it may have been registered through another node
 		p, err = r.catchUp(ctx)
@@ -59,5 +62,5 @@ func (r *Registry) newDecoder(ctx context.Context, id int32) (*decoder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("schema %d: %w", id, err)
 	}
-	return payload.NewDecoder(s)
+	return payload.NewDecoder(s, columns)
 }

@@ -55,7 +55,7 @@ func TestSchemasOfEarlierReleases(t *testing.T) {
 			t.Errorf("%+v: version %d, id %d", c, number, id)
 		}
 	}
-	row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, 3), 2, 2, 'a', 0))
+	row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, 3), 2, 2, 'a', 0), nil)
 	if err != nil || string(row) != `{"k":["a"]}` {
 		t.Errorf("a payload of the invalid schema: %s, %v", row, err)
 	}
@@ -100,7 +100,7 @@ func TestStoredReferenceToLatest(t *testing.T) {
 	r.store("u", entry{kind: schema.Avro, text: `"r"`, references: []Reference{{Name: "r", Subject: "c", Version: latest}}})
 	r.add("c", record("b"))
 	r.restart()
-	row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, 2), 2, 2))
+	row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, 2), 2, 2), nil)
 	if err != nil || string(row) != `{"a":1}` {
 		t.Errorf("decoded %s, %v", row, err)
 	}
@@ -143,7 +143,7 @@ func TestLenientAvro(t *testing.T) {
 	r.add("s", &definition{Schema: strings.Replace(text, `"type"`, `"doc":"d","type"`, 1)})
 	r.add("u", &definition{Schema: `"Maß"`, References: []Reference{{Name: "Maß", Subject: "s", Version: 1}}})
 	for id := range int32(3) {
-		row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, id+1), 2, 1))
+		row, err := r.Decode(t.Context(), append(payload.AppendHeader(nil, id+1), 2, 1), nil)
 		if err != nil || string(row) != `{"größe":"AQ=="}` {
 			t.Errorf("id %d: %s, %v", id+1, row, err)
 		}

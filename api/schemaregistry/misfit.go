@@ -16,16 +16,22 @@ func (s *subject) misfit(in *schema.Schema) string {
 		return "" // the row has the key too
 	}
 	fault := "its payloads are no objects"
-	for _, names := range payload.Names(in) {
-		if fault = s.misfitOf(names); fault == "" {
+	lists, open := payload.Names(in)
+	for _, names := range lists {
+		if fault = s.misfitOf(names, open); fault == "" {
 			return ""
 		}
 	}
 	return fault
 }
 
-func (s *subject) misfitOf(names []string) string {
-	columns := s.table.Schema().Columns
+func (s *subject) misfitOf(names []string, open bool) string {
+	table := s.table.Schema()
+	holdsRow := func(name string) bool { return payload.HoldsRow(table, name) }
+	if slices.Contains(names, "op") && slices.ContainsFunc(names, holdsRow) {
+		return "" // an envelope, whose rows are checked when they arrive
+	}
+	columns := table.Columns
 	for _, name := range names {
 		found := false
 		for i := range columns {
@@ -37,7 +43,8 @@ func (s *subject) misfitOf(names []string) string {
 	}
 	for i := range columns {
 		c := &columns[i]
-		needed := c.NotNull && c.Default == nil && !c.Hidden
+		// The record's key can supply the primary key.
+		needed := !open && c.NotNull && c.Default == nil && !c.Hidden && !slices.Contains(table.Key, i)
 		if needed && !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(c.Name, name) }) {
 			return "the column " + strconv.Quote(c.Name) + " needs a value"
 		}

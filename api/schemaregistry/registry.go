@@ -33,7 +33,7 @@ type Options struct {
 type Registry struct {
 	o        Options
 	newest   atomic.Pointer[picture]
-	decoders *lru.Cache[int32, *decoder]
+	decoders *lru.Cache[decoderKey, *decoder]
 	writers  *lru.Cache[writerKey, *RecordWriter]
 	made     sync.Map // by subject the *materializer.Table whose versions are registered
 }
@@ -49,7 +49,7 @@ func New(o Options) (*Registry, error) {
 	if o.Clock == nil {
 		o.Clock = clock.System{}
 	}
-	decoders, err := lru.New[int32, *decoder](cached)
+	decoders, err := lru.New[decoderKey, *decoder](cached)
 	if err != nil {
 		return nil, fmt.Errorf("make cache: %w", err)
 	}

@@ -247,7 +247,7 @@ func TestTableHasItsSchemas(t *testing.T) {
 	if number, _ := r.add("notes-value", &definition{Schema: `{"type":"record","name":"com.example.Note","fields":[{"name":"id","type":"long"}]}`}); number != 2 {
 		t.Errorf("a producer's schema is version %d", number)
 	}
-	for _, misfit := range []string{`"string"`, `{"type":"record","name":"r","fields":[{"name":"id","type":"long"},{"name":"x","type":"int"}]}`, record("body").Schema} {
+	for _, misfit := range []string{`"string"`, `{"type":"record","name":"r","fields":[{"name":"id","type":"long"},{"name":"x","type":"int"}]}`} {
 		_, _, err := r.register(t.Context(), subjectOf(r.state.Catalog(), "notes-value"), &definition{Schema: misfit})
 		r.refuses(codeIncompatible, err)
 	}
@@ -279,14 +279,14 @@ func TestRecords(t *testing.T) {
 		keyed, err := w.AppendKey(nil, key)
 		r.must(err)
 		for part, want := range map[string]string{string(value): `{"id":7,"body":"x"}`, string(keyed): `{"id":7}`} {
-			got, err := r.Decode(t.Context(), []byte(part))
+			got, err := r.Decode(t.Context(), []byte(part), nil)
 			r.must(err)
 			if string(got) != want || !IsPayload([]byte(part)) {
 				t.Errorf("%s: %s, want %s", as, got, want)
 			}
 		}
 	}
-	if _, err := r.Decode(t.Context(), payload.AppendHeader(nil, 999)); err == nil || !strings.Contains(err.Error(), "999") {
+	if _, err := r.Decode(t.Context(), payload.AppendHeader(nil, 999), nil); err == nil || !strings.Contains(err.Error(), "999") {
 		t.Errorf("a payload of an unknown schema: %v", err)
 	}
 }

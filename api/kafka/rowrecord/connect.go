@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"math"
 	"math/big"
 	"slices"
 	"strconv"
 
+	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
@@ -83,21 +83,6 @@ func (d *Drafter) plain(row []byte, c *connectSchema) ([]byte, error) {
 	return append(out, '}'), err
 }
 
-// counted is a date or time that a number stands for.
-type counted struct {
-	kind expr.Kind
-	// how many microseconds the number counts in, or the other way round if it is negative; a Date has
-	// days either way
-	micros int64
-}
-
-var countedTypes = map[string]counted{
-	"org.apache.kafka.connect.data.Date": {expr.Date, 1}, "io.debezium.time.Date": {expr.Date, 1},
-	"org.apache.kafka.connect.data.Time": {expr.Time, 1000}, "org.apache.kafka.connect.data.Timestamp": {expr.Timestamp, 1000},
-	"io.debezium.time.Time": {expr.Time, 1000}, "io.debezium.time.MicroTime": {expr.Time, 1}, "io.debezium.time.NanoTime": {expr.Time, -1000},
-	"io.debezium.time.Timestamp": {expr.Timestamp, 1000}, "io.debezium.time.MicroTimestamp": {expr.Timestamp, 1}, "io.debezium.time.NanoTimestamp": {expr.Timestamp, -1000},
-}
-
 // meaning returns what a value of a type of Kafka Connect or Debezium stands for in a column. Values
 // of other types are what they are.
 func (d *Drafter) meaning(f *connectSchema, column string, value []byte) ([]byte, error) {
@@ -122,49 +107,27 @@ func (d *Drafter) meaning(f *connectSchema, column string, value []byte) ([]byte
 		}
 		return decimalText(v.Value, v.Scale.String())
 	}
-	c, ok := countedTypes[f.Name]
+	c, ok := payload.ConnectTimeOf(f.Name)
 	if !ok {
 		return value, nil
 	}
-	if c.kind == expr.Timestamp && kind == expr.TimestampTZ {
-		c.kind = kind
+	if c.Kind == expr.Timestamp && kind == expr.TimestampTZ {
+		c.Kind = kind
 	}
-	return c.text(value)
+	return timeText(c, value)
 }
 
-// holds reports whether a date or time lies in the years 1 to 9999.
-func (c counted) holds(n int64) bool {
-	const first, last, microsPerDay = -719162, 2932896, 86400 * 1000000
-	switch {
-	case c.kind == expr.Date:
-		return n >= first && n <= last
-	case c.kind == expr.Time:
-		return n >= 0 && n <= microsPerDay
-	}
-	return n >= first*microsPerDay && n < (last+1)*microsPerDay
-}
-
-// text writes a number as the date or time that it stands for.
-func (c counted) text(value []byte) ([]byte, error) {
+// timeText writes a number as the date or time that it stands for.
+func timeText(t payload.ConnectTime, value []byte) ([]byte, error) {
 	n, err := strconv.ParseInt(string(value), 10, 64)
-	switch {
-	case err != nil:
-		return nil, problem.New(problem.InvalidValue, "%s is no number that stands for a %s", jsontext.Shortened(value), c.kind)
-	case c.micros < 0:
-		n /= -c.micros
-	case n > math.MaxInt64/c.micros || n < math.MinInt64/c.micros:
-		return nil, errTooFar(value, c.kind)
-	default:
-		n *= c.micros
+	if err != nil {
+		return nil, problem.New(problem.InvalidValue, "%s is no number that stands for a %s", jsontext.Shortened(value), t.Kind)
 	}
-	if !c.holds(n) {
-		return nil, errTooFar(value, c.kind)
+	v, ok := t.Value(n)
+	if !ok {
+		return nil, problem.New(problem.OutOfRange, "%s stands for no %s that can be stored", jsontext.Shortened(value), t.Kind)
 	}
-	return expr.AppendJSON(nil, expr.IntOf(c.kind, n)), nil
-}
-
-func errTooFar(value []byte, k expr.Kind) error {
-	return problem.New(problem.OutOfRange, "%s stands for no %s that can be stored", jsontext.Shortened(value), k)
+	return expr.AppendJSON(nil, v), nil
 }
 
 // decimalText writes the decimal that base64 of its unscaled digits stands for.

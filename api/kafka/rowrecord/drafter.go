@@ -13,9 +13,9 @@ import (
 
 // Payloads reads what producers write with a registered schema: *schemaregistry.Registry.
 type Payloads interface {
-	// Decode returns a payload as JSON, as rowjson takes it. The error is a *problem.Error if the
-	// payload is at fault.
-	Decode(ctx context.Context, payload []byte) ([]byte, error)
+	// Decode returns a payload as JSON, as rowjson takes it for the columns. The error is a
+	// *problem.Error if the payload is at fault.
+	Decode(ctx context.Context, payload []byte, columns *materializer.Schema) ([]byte, error)
 }
 
 // Drafter turns the records of one batch into mutations. It is used by one goroutine.
@@ -82,7 +82,7 @@ func (d *Drafter) text(raw []byte) ([]byte, error) {
 			return nil, problem.New(problem.Unsupported, "the record is written with a schema of a registry, and this server has none")
 		}
 		var err error
-		if raw, err = d.payloads.Decode(d.ctx, raw); err != nil {
+		if raw, err = d.payloads.Decode(d.ctx, raw, d.schema); err != nil {
 			return nil, err
 		}
 	}

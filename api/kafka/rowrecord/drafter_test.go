@@ -69,7 +69,9 @@ func described(t testing.TB, table *materializer.Table, m *materializer.Mutation
 // registry decodes a payload to the text behind its header.
 type registry struct{}
 
-func (registry) Decode(_ context.Context, payload []byte) ([]byte, error) { return payload[5:], nil }
+func (registry) Decode(_ context.Context, value []byte, _ *materializer.Schema) ([]byte, error) {
+	return value[5:], nil
+}
 
 func TestRecordsOfTables(t *testing.T) {
 	t.Parallel()

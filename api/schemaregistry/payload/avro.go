@@ -3,7 +3,6 @@ package payload
 import (
 	"encoding/base64"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/materializer"
 )
 
 // JSONProperty and JSONType mark a string that holds JSON text, in the way of Debezium and of Kafka
@@ -33,11 +33,19 @@ type binaryInput struct {
 // avroReader appends the JSON text of one value.
 type avroReader func(dst []byte, in *binaryInput) ([]byte, error)
 
-func newAvroDecoder(root *avro.SchemaNode) (*Decoder, error) {
-	c := avroCompiler{named: map[string]*avroReader{}}
+func newAvroDecoder(root *avro.SchemaNode, columns *materializer.Schema) (*Decoder, error) {
+	c := &avroCompiler{
+		named:       map[string]*avroNamed{},
+		readers:     map[*avro.SchemaNode]avroReader{},
+		definitions: map[*avro.SchemaNode]*avro.SchemaNode{},
+	}
 	read, err := c.compile(root, "")
 	if err != nil {
 		return nil, err
+	}
+	if columns != nil {
+		b := avroBinder{c, columns, map[*avro.SchemaNode]avroReader{}}
+		read = b.bind(root, topLevel, keyTarget(columns))
 	}
 	return &Decoder{title: "Avro", read: func(dst, body []byte) ([]byte, error) {
 		in := binaryInput{rest: body}
@@ -51,11 +59,24 @@ func newAvroDecoder(root *avro.SchemaNode) (*Decoder, error) {
 
 // avroCompiler makes readers. A type with a name has one reader, which its other uses call.
 type avroCompiler struct {
-	named map[string]*avroReader // by full name; set once the type is compiled
+	named       map[string]*avroNamed // by full name
+	readers     map[*avro.SchemaNode]avroReader
+	definitions map[*avro.SchemaNode]*avro.SchemaNode // of the nodes that refer to a named type
+}
+
+type avroNamed struct {
+	node *avro.SchemaNode
+	read avroReader // set once the type is compiled
 }
 
 // compile returns the reader of a node that is used in a namespace.
 func (c *avroCompiler) compile(n *avro.SchemaNode, namespace string) (avroReader, error) {
+	read, err := c.newReader(n, namespace)
+	c.readers[n] = read
+	return read, err
+}
+
+func (c *avroCompiler) newReader(n *avro.SchemaNode, namespace string) (avroReader, error) {
 	if n.OkLogicalType() {
 		if read := logicalReader(n); read != nil {
 			return c.define(n, namespace, read), nil
@@ -78,7 +99,7 @@ func (c *avroCompiler) compile(n *avro.SchemaNode, namespace string) (avroReader
 		}
 		return readString, nil
 	case "bytes":
-		return readBytes, nil
+		return ofBytes(appendBase64), nil
 	case "fixed":
 		return c.define(n, namespace, ofFixed(n.Size, appendBase64)), nil
 	case "enum":
@@ -94,7 +115,7 @@ func (c *avroCompiler) compile(n *avro.SchemaNode, namespace string) (avroReader
 			return c.union(n, namespace)
 		}
 	}
-	return c.reference(n.Type, namespace)
+	return c.reference(n, namespace)
 }
 
 // spaceOf returns the namespace of a type with a name, and its full name.
@@ -111,12 +132,13 @@ func spaceOf(n *avro.SchemaNode, namespace string) (space, full string) {
 func (c *avroCompiler) define(n *avro.SchemaNode, namespace string, read avroReader) avroReader {
 	if n.Name != "" {
 		_, full := spaceOf(n, namespace)
-		c.named[full] = &read
+		c.named[full] = &avroNamed{n, read}
 	}
 	return read
 }
 
-func (c *avroCompiler) reference(name, namespace string) (avroReader, error) {
+func (c *avroCompiler) reference(n *avro.SchemaNode, namespace string) (avroReader, error) {
+	name := n.Type
 	found := c.named[name]
 	if !strings.Contains(name, ".") && namespace != "" {
 		if near := c.named[namespace+"."+name]; near != nil {
@@ -126,6 +148,7 @@ func (c *avroCompiler) reference(name, namespace string) (avroReader, error) {
 	if found == nil {
 		return nil, fmt.Errorf("the schema has no type %q", name)
 	}
+	c.definitions[n] = found.node
 	return func(dst []byte, in *binaryInput) ([]byte, error) {
 		if in.depth++; in.depth > maxDepth {
 			return dst, errDeep
@@ -133,7 +156,7 @@ func (c *avroCompiler) reference(name, namespace string) (avroReader, error) {
 		if len(dst) > maxJSON {
 			return dst, errLarge
 		}
-		dst, err := (*found)(dst, in)
+		dst, err := found.read(dst, in)
 		in.depth--
 		return dst, err
 	}, nil
@@ -147,8 +170,8 @@ type member struct {
 
 func (c *avroCompiler) record(n *avro.SchemaNode, namespace string) (avroReader, error) {
 	space, full := spaceOf(n, namespace)
-	var read avroReader
-	c.named[full] = &read // its fields may be of the same type
+	named := &avroNamed{node: n}
+	c.named[full] = named // its fields may be of the same type
 	members := make([]member, len(n.Fields))
 	for i := range n.Fields {
 		f := &n.Fields[i]
@@ -158,7 +181,12 @@ func (c *avroCompiler) record(n *avro.SchemaNode, namespace string) (avroReader,
 		}
 		members[i] = member{prefix: memberPrefix(i, fieldName(f)), read: of}
 	}
-	read = func(dst []byte, in *binaryInput) ([]byte, error) {
+	named.read = recordReader(members)
+	return named.read, nil
+}
+
+func recordReader(members []member) avroReader {
+	return func(dst []byte, in *binaryInput) ([]byte, error) {
 		if len(members) == 0 {
 			return append(dst, "{}"...), nil
 		}
@@ -170,7 +198,6 @@ func (c *avroCompiler) record(n *avro.SchemaNode, namespace string) (avroReader,
 		}
 		return append(dst, '}'), nil
 	}
-	return read, nil
 }
 
 // fieldName returns the name of the column that a field is for.
@@ -197,6 +224,10 @@ func (c *avroCompiler) union(n *avro.SchemaNode, namespace string) (avroReader, 
 			return nil, err
 		}
 	}
+	return unionReader(branches), nil
+}
+
+func unionReader(branches []avroReader) avroReader {
 	return func(dst []byte, in *binaryInput) ([]byte, error) {
 		i, err := in.long()
 		if err != nil {
@@ -206,7 +237,7 @@ func (c *avroCompiler) union(n *avro.SchemaNode, namespace string) (avroReader, 
 			return dst, fmt.Errorf("a union has no branch %d", i)
 		}
 		return branches[i](dst, in)
-	}, nil
+	}
 }
 
 func (c *avroCompiler) array(n *avro.SchemaNode, namespace string) (avroReader, error) {
@@ -214,9 +245,13 @@ func (c *avroCompiler) array(n *avro.SchemaNode, namespace string) (avroReader, 
 	if err != nil {
 		return nil, err
 	}
+	return arrayReader(item), nil
+}
+
+func arrayReader(item avroReader) avroReader {
 	return func(dst []byte, in *binaryInput) ([]byte, error) {
 		return in.blocks(dst, '[', ']', item)
-	}, nil
+	}
 }
 
 func (c *avroCompiler) object(n *avro.SchemaNode, namespace string) (avroReader, error) {
@@ -338,19 +373,21 @@ func readJSONText(dst []byte, in *binaryInput) ([]byte, error) {
 	return readJSON(dst, b)
 }
 
-func readBytes(dst []byte, in *binaryInput) ([]byte, error) {
-	b, err := in.sized()
-	if err != nil {
-		return dst, err
-	}
-	return appendBase64(dst, b)
-}
-
 func appendBase64(dst, b []byte) ([]byte, error) {
 	return append(base64.StdEncoding.AppendEncode(append(dst, '"'), b), '"'), nil
 }
 
-func ofFixed(size int, write func(dst, b []byte) ([]byte, error)) avroReader {
+func ofBytes(write bytesWriter) avroReader {
+	return func(dst []byte, in *binaryInput) ([]byte, error) {
+		b, err := in.sized()
+		if err != nil {
+			return dst, err
+		}
+		return write(dst, b)
+	}
+}
+
+func ofFixed(size int, write bytesWriter) avroReader {
 	return func(dst []byte, in *binaryInput) ([]byte, error) {
 		b, err := in.take(int64(size))
 		if err != nil {
@@ -390,73 +427,4 @@ func ofLong(value func(int64) (expr.Value, error)) avroReader {
 		}
 		return expr.AppendJSON(dst, v), nil
 	}
-}
-
-var errInstant = errors.New("a date or time is out of range")
-
-// scaled returns the value of a kind that counts in microseconds, from a number of larger units.
-func scaled(k expr.Kind, micros int64) func(int64) (expr.Value, error) {
-	return func(i int64) (expr.Value, error) {
-		if i > math.MaxInt64/micros || i < -math.MaxInt64/micros {
-			return expr.Value{}, errInstant
-		}
-		return instant(k, i*micros)
-	}
-}
-
-// floored is scaled for nanoseconds, of which less than a microsecond is cut off.
-func floored(k expr.Kind) func(int64) (expr.Value, error) {
-	return func(i int64) (expr.Value, error) {
-		micros := i / 1000
-		if i%1000 < 0 {
-			micros--
-		}
-		return instant(k, micros)
-	}
-}
-
-// instant checks what the text of a time or date would not bear.
-func instant(k expr.Kind, i int64) (expr.Value, error) {
-	const day = 86_400_000_000
-	if k == expr.Time && (i < 0 || i > day) || k == expr.Date && i != int64(int32(i)) || i == math.MinInt64 {
-		return expr.Value{}, errInstant
-	}
-	return expr.IntOf(k, i), nil
-}
-
-// logicalReader returns the reader of a logical type, or nil if it is read as the type below.
-func logicalReader(n *avro.SchemaNode) avroReader {
-	switch n.LogicalType {
-	case "decimal":
-		if n.Type == "fixed" {
-			return ofFixed(n.Size, func(dst, b []byte) ([]byte, error) { return appendDecimal(dst, b, n.Scale), nil })
-		}
-		return func(dst []byte, in *binaryInput) ([]byte, error) {
-			b, err := in.sized()
-			return appendDecimal(dst, b, n.Scale), err
-		}
-	case "uuid":
-		if n.Type == "fixed" {
-			return ofFixed(n.Size, func(dst, b []byte) ([]byte, error) { return expr.AppendJSON(dst, expr.UUIDOf([16]byte(b))), nil })
-		}
-	case "date":
-		return ofLong(scaled(expr.Date, 1))
-	case "time-millis":
-		return ofLong(scaled(expr.Time, 1000))
-	case "time-micros":
-		return ofLong(scaled(expr.Time, 1))
-	case "timestamp-millis":
-		return ofLong(scaled(expr.TimestampTZ, 1000))
-	case "timestamp-micros":
-		return ofLong(scaled(expr.TimestampTZ, 1))
-	case "timestamp-nanos":
-		return ofLong(floored(expr.TimestampTZ))
-	case "local-timestamp-millis":
-		return ofLong(scaled(expr.Timestamp, 1000))
-	case "local-timestamp-micros":
-		return ofLong(scaled(expr.Timestamp, 1))
-	case "local-timestamp-nanos":
-		return ofLong(floored(expr.Timestamp))
-	}
-	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
 )
 
 // Decoder reads payloads that were written with one schema. It is immutable and safe for concurrent
@@ -15,13 +16,14 @@ type Decoder struct {
 	read  func(dst, body []byte) ([]byte, error)
 }
 
-// NewDecoder compiles a schema.
-func NewDecoder(s *schema.Schema) (*Decoder, error) {
+// NewDecoder compiles a schema for the columns that its payloads are stored in. With nil, no value is
+// adapted to a column.
+func NewDecoder(s *schema.Schema, columns *materializer.Schema) (*Decoder, error) {
 	switch s.Type {
 	case schema.Avro:
-		return newAvroDecoder(s.Avro())
+		return newAvroDecoder(s.Avro(), columns)
 	case schema.Protobuf:
-		return newProtobufDecoder(s), nil
+		return newProtobufDecoder(s, columns)
 	case schema.JSON:
 		return &Decoder{title: "JSON", read: readJSON}, nil
 	}
@@ -31,15 +33,19 @@ func NewDecoder(s *schema.Schema) (*Decoder, error) {
 // Append appends the JSON text of what follows the header of a payload:
 //
 //   - records and messages are objects, maps too
-//   - decimals are strings, bytes base64
+//   - decimals are strings, bytes base64, or UTF-8 text for a TEXT column
 //   - dates, times and timestamps have the form in which JSON has them in rows
 //   - what a union has is written as if it was alone, so that null is null
-//   - a field of a message that may be absent, and is, is left out: a column then has its default.
+//   - an unset field of a message is left out, unless it declares a default or its column is
+//     nullable and would get a default.
 //
 // The error is a *problem.Error.
 func (d *Decoder) Append(dst, body []byte) ([]byte, error) {
 	out, err := d.read(dst, body)
 	if err != nil {
+		if problem.As(err) != nil { // a column does not accept the value
+			return dst, err
+		}
 		return dst, problem.New(problem.InvalidValue, "the payload is not what its %s schema says: %s", d.title, err).Because(err)
 	}
 	return out, nil

@@ -21,7 +21,7 @@ func parse(t testing.TB, as schema.Type, text string) (*schema.Schema, *Decoder)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := NewDecoder(s)
+	d, err := NewDecoder(s, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -78,8 +78,11 @@ func readAsJSON(empty func() proto.Message) valueReader {
 }
 
 // wrapped reads a message with a single field, which tells 0 from nothing.
-func wrapped(k protoreflect.Kind) valueReader {
-	t := &messageType{fields: []messageField{{number: 1, kind: k}}, places: map[protowire.Number]int{1: 0}}
+func wrapped(k protoreflect.Kind) valueReader { return wrappedField(messageField{kind: k}) }
+
+func wrappedField(f messageField) valueReader {
+	f.number = 1
+	t := &messageType{fields: []messageField{f}, places: map[protowire.Number]int{1: 0}}
 	return func(dst, message []byte) ([]byte, error) {
 		in := messageInput{ends: make([]chain, 1)}
 		if err := in.find(t, message, 0); err != nil {
@@ -120,10 +123,15 @@ func readDate(dst, message []byte) ([]byte, error) {
 		return dst, err
 	}
 	year, month, day := n[1], n[2], n[3]
-	if year != int64(int32(year)) || month < 1 || month > 12 || day < 1 || day > 31 {
+	// The year 0 marks a date without a year.
+	if year == 0 || year != int64(int32(year)) || month < 1 || month > 12 || day < 1 || day > 31 {
 		return dst, errInstant
 	}
-	return appendInstant(dst, expr.Date, time.Date(int(year), time.Month(month), int(day), 0, 0, 0, 0, time.UTC).Unix()/86400)
+	date := time.Date(int(year), time.Month(month), int(day), 0, 0, 0, 0, time.UTC)
+	if date.Day() != int(day) { // the month is shorter
+		return dst, errInstant
+	}
+	return appendInstant(dst, expr.Date, date.Unix()/86400)
 }
 
 func readTimeOfDay(dst, message []byte) ([]byte, error) {
@@ -131,7 +139,7 @@ func readTimeOfDay(dst, message []byte) ([]byte, error) {
 	if err != nil {
 		return dst, err
 	}
-	for i, most := range []int64{0, 24, 59, 60, 999_999_999} {
+	for i, most := range []int64{0, 24, 59, 59, 999_999_999} {
 		if n[i] < 0 || n[i] > most {
 			return dst, errInstant
 		}
@@ -140,6 +148,9 @@ func readTimeOfDay(dst, message []byte) ([]byte, error) {
 }
 
 func readDecimalText(dst, message []byte) ([]byte, error) {
+	if _, err := integers(message); err != nil { // it is truncated
+		return dst, err
+	}
 	return jsontext.AppendString(dst, first(message)), nil
 }
 

@@ -44,11 +44,14 @@ func (in *messageInput) read(dst []byte, t *messageType, message []byte) ([]byte
 	}
 	found, ends := len(in.found), len(in.ends)
 	in.ends = append(in.ends, make([]chain, len(t.fields))...)
-	err := in.find(t, message, ends)
+	err := in.find(t, t.defaults, ends)
+	if err == nil {
+		err = in.find(t, message, ends)
+	}
 	before := byte('{')
 	for i := range t.fields {
 		f, at := &t.fields[i], in.ends[ends+i].first
-		if err != nil || at == 0 && f.optional {
+		if err != nil || at == 0 && f.optional && !f.null {
 			continue
 		}
 		dst = append(append(dst, before), f.name...)
@@ -148,10 +151,10 @@ func (in *messageInput) field(dst []byte, f *messageField, at int) ([]byte, erro
 		return in.object(dst, f, at)
 	case f.list:
 		return in.list(dst, f, at)
+	case at == 0 && f.null:
+		return append(dst, "null"...), nil
 	case at == 0:
 		return f.appendZero(dst), nil
-	case f.json:
-		return readJSON(dst, in.found[at-1].value)
 	}
 	return in.value(dst, f, in.found[at-1].value)
 }
@@ -249,6 +252,9 @@ func (f *messageField) appendSymbol(dst []byte, n protoreflect.EnumNumber) []byt
 	if name := f.symbols[n]; name != nil {
 		return append(dst, name...)
 	}
+	if f.text {
+		return append(strconv.AppendInt(append(dst, '"'), int64(n), 10), '"')
+	}
 	return strconv.AppendInt(dst, int64(n), 10)
 }
 
@@ -259,8 +265,14 @@ func (in *messageInput) value(dst []byte, f *messageField, raw []byte) ([]byte, 
 	}
 	switch f.kind {
 	case protoreflect.StringKind:
+		if f.json {
+			return readJSON(dst, raw)
+		}
 		return jsontext.AppendString(dst, raw), nil
 	case protoreflect.BytesKind:
+		if f.bytes != nil {
+			return f.bytes(dst, raw)
+		}
 		return appendBase64(dst, raw)
 	default:
 		return f.appendNumber(dst, numberIn(raw, f.kind)), nil

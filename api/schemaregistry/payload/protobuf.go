@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/materializer"
 )
 
 // messageType is a type of messages, ready to be read. Messages are read from the bytes right into
@@ -18,6 +19,9 @@ type messageType struct {
 	fields []messageField // in the order of the declaration
 	places map[protowire.Number]int
 	known  valueReader // of a type that stands for one value; nil for others
+
+	descriptor protoreflect.MessageDescriptor
+	defaults   []byte // an encoded message with the declared defaults, which a payload overrides
 }
 
 type messageField struct {
@@ -31,16 +35,26 @@ type messageField struct {
 	object   bool  // a map; message is the type of its entries
 	json     bool  // a string that holds JSON text
 	rivals   []int // the other fields of its oneof
+
+	null  bool        // null if it is absent, although it is optional
+	text  bool        // it is stored as TEXT
+	bytes bytesWriter // nil means base64
 }
 
 // valueReader appends a message, of which it gets the bytes.
 type valueReader func(dst, message []byte) ([]byte, error)
 
-func newProtobufDecoder(s *schema.Schema) *Decoder {
+func newProtobufDecoder(s *schema.Schema, columns *materializer.Schema) (*Decoder, error) {
 	file := s.Protobuf()
 	types := protobufCompiler{}
 	for i := range file.Messages().Len() {
 		types.compile(file.Messages().Get(i))
+	}
+	if columns != nil {
+		var err error
+		if types, err = types.bind(columns); err != nil {
+			return nil, err
+		}
 	}
 	return &Decoder{title: "Protobuf", read: func(dst, body []byte) ([]byte, error) {
 		indexes, body, err := messageIndexes(body)
@@ -54,7 +68,7 @@ func newProtobufDecoder(s *schema.Schema) *Decoder {
 		t := types[of.FullName()]
 		in := messageInput{found: make([]occurrence, 0, len(t.fields)), ends: make([]chain, 0, 2*len(t.fields))}
 		return in.read(dst, t, body)
-	}}
+	}}, nil
 }
 
 // messageIndexes reads which message of the file follows: their number, then the indexes. A lone 0
@@ -87,6 +101,7 @@ func (c protobufCompiler) compile(m protoreflect.MessageDescriptor) *messageType
 	}
 	t := &messageType{
 		name: m.FullName(), known: knownMessages[m.FullName()], fields: make([]messageField, m.Fields().Len()), places: map[protowire.Number]int{},
+		descriptor: m,
 	}
 	c[t.name] = t
 	for i := range t.fields {

@@ -35,7 +35,7 @@ type avroType struct {
 }
 
 func avroText(r record) string {
-	out := avroRecord{Type: "record", Name: identifier(r.name), Namespace: r.space(), Fields: make([]avroField, len(r.fields))}
+	out := avroRecord{Type: "record", Name: r.avroName(), Namespace: r.space(), Fields: make([]avroField, len(r.fields))}
 	for i := range r.fields {
 		f := &r.fields[i]
 		to := avroField{Name: f.name, Type: avroTypeOf(f.Type)}

@@ -37,7 +37,7 @@ func BenchmarkRow(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		d, err := payload.NewDecoder(parsed)
+		d, err := payload.NewDecoder(parsed, table.Schema())
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 // names are those of random columns: some are no names in Avro and Protobuf, or equal there.
-var names = []string{"id", "body", "größe", "a b", "a_b", "aB", "1st", "message", "_", "\"", "Id", "x\ny", "optional", "日本"}
+var names = []string{"id", "body", "größe", "a b", "a_b", "aB", "1st", "message", "_", "\"", "Id", "x\ny", "optional", "日本", "long", "bytes"}
 
 // random makes types and values of every kind that a column can have.
 type random struct{ *rand.Rand }
@@ -154,7 +154,7 @@ func checkRow(t *testing.T, e *Encoder, columns []materializer.Column, row expr.
 	if err != nil {
 		t.Fatalf("%s\n%v", e.Text, err)
 	}
-	d, err := payload.NewDecoder(parsed)
+	d, err := payload.NewDecoder(parsed, &materializer.Schema{Columns: columns})
 	if err != nil {
 		t.Fatalf("%s\n%v", e.Text, err)
 	}

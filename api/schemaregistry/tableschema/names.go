@@ -44,6 +44,19 @@ func named(fields []field) []field {
 	return fields
 }
 
+// avroName returns the name of a table's Avro record, whose full name cannot be that of a primitive
+// type.
+func (r *record) avroName() string {
+	name := identifier(r.name)
+	switch name {
+	case "null", "boolean", "int", "long", "float", "double", "bytes", "string":
+		if r.space() == "" {
+			return name + "_"
+		}
+	}
+	return name
+}
+
 // space returns the namespace of a table's schemas: none in the default namespace, whose name is a
 // reserved word in languages that classes are generated for.
 func (r *record) space() string {

@@ -1,0 +1,73 @@
+package payload
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// bind returns a copy of every message type that decodes it as a row of a table, or as an envelope
+// around one.
+func (c protobufCompiler) bind(columns *materializer.Schema) (protobufCompiler, error) {
+	rows := make(protobufCompiler, len(c))
+	for name, t := range c {
+		row := *t
+		row.fields = slices.Clone(t.fields)
+		rows[name] = &row
+	}
+	for _, row := range rows {
+		if err := row.bind(columns, rows); err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}
+
+func (t *messageType) bind(columns *materializer.Schema, rows protobufCompiler) (err error) {
+	defaults := dynamicpb.NewMessage(t.descriptor)
+	for i := range t.fields {
+		f, declared := &t.fields[i], t.descriptor.Fields().Get(i)
+		name := columnOf(declared)
+		if f.message != nil && !f.object && HoldsRow(columns, name) {
+			f.message = rows[f.message.name]
+			continue
+		}
+		to := targetOf(columns, name)
+		if to.column == nil {
+			continue
+		}
+		f.bind(declared, to)
+		// An unset key column is taken from the record's key.
+		isKey := slices.ContainsFunc(columns.Key, func(k int) bool { return &columns.Columns[k] == to.column })
+		if declared.HasDefault() && declared.ContainingOneof() == nil && !isKey {
+			defaults.Set(declared, declared.Default())
+		}
+	}
+	t.defaults, err = proto.MarshalOptions{AllowPartial: true}.Marshal(defaults)
+	return err
+}
+
+func (f *messageField) bind(declared protoreflect.FieldDescriptor, to target) {
+	// Without a default, an omitted column is NULL too, and needs no privilege.
+	f.null = f.optional && !to.column.NotNull && to.column.Default != nil
+	if f.list {
+		to = to.element()
+	}
+	f.bytes, f.text = to.bytes(), to.kind() == expr.Text
+	f.json = f.json && !f.text
+	if f.message == nil {
+		return
+	}
+	switch f.message.name {
+	case "google.protobuf.BytesValue":
+		f.message = &messageType{known: wrappedField(messageField{kind: protoreflect.BytesKind, bytes: f.bytes})}
+	case "google.protobuf.StringValue":
+		json := !f.text && parameterOf(declared, JSONProperty) == JSONType
+		f.message = &messageType{known: wrappedField(messageField{kind: protoreflect.StringKind, json: json})}
+	}
+}

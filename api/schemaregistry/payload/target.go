@@ -1,0 +1,89 @@
+package payload
+
+import (
+	"unicode/utf8"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// target is the column, or the element of a list column, that a value is decoded for. The JSON form
+// of some values depends on it. The zero target stands for no column.
+type target struct {
+	column *materializer.Column
+	typ    *expr.Type
+}
+
+// targetOf returns the target of a row's field.
+func targetOf(columns *materializer.Schema, field string) target {
+	i, ok := columns.Column(field)
+	if !ok {
+		return target{}
+	}
+	return target{&columns.Columns[i], &columns.Columns[i].Type}
+}
+
+// keyTarget returns the target of a payload that is a single value. Only a record's key can be one.
+func keyTarget(columns *materializer.Schema) target {
+	if len(columns.Key) == 0 {
+		return target{}
+	}
+	c := &columns.Columns[columns.Key[len(columns.Key)-1]] // a user table's key begins with the user
+	return target{c, &c.Type}
+}
+
+// HoldsRow reports whether a field contains the row before or after a change, as in Debezium's
+// envelope.
+func HoldsRow(columns *materializer.Schema, field string) bool {
+	if field != "before" && field != "after" {
+		return false
+	}
+	i, ok := columns.Column(field)
+	return !ok || columns.Columns[i].Name != field
+}
+
+func (t target) kind() expr.Kind {
+	if t.typ == nil {
+		return expr.Null
+	}
+	return t.typ.Kind
+}
+
+// element returns the target of an array's items.
+func (t target) element() target {
+	if t.kind() != expr.List {
+		return target{}
+	}
+	return target{t.column, t.typ.Elem}
+}
+
+// bytesWriter appends the JSON form of a binary value.
+type bytesWriter func(dst, b []byte) ([]byte, error)
+
+// bytes returns the writer of binary values. Only BLOB decodes base64: other types would take its
+// characters for the value.
+func (t target) bytes() bytesWriter {
+	switch t.kind() {
+	case expr.Null, expr.Blob, expr.JSON:
+		return appendBase64
+	case expr.Text:
+		return t.appendUTF8
+	default:
+		return t.refuseBytes
+	}
+}
+
+func (t target) appendUTF8(dst, b []byte) ([]byte, error) {
+	if !utf8.Valid(b) {
+		p := problem.New(problem.InvalidValue, "the binary value is not valid UTF-8")
+		return dst, expr.InColumn(t.column.Name, p.WithHint("store binary data in a BLOB column"))
+	}
+	return jsontext.AppendString(dst, b), nil
+}
+
+func (t target) refuseBytes(dst, _ []byte) ([]byte, error) {
+	p := problem.New(problem.InvalidValue, "the binary value cannot be stored as %s", *t.typ)
+	return dst, expr.InColumn(t.column.Name, p)
+}
