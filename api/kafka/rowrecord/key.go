@@ -1,9 +1,11 @@
 package rowrecord
 
 import (
+	"bytes"
 	"encoding/json"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
@@ -34,7 +36,7 @@ func (d *Drafter) rest() ([]byte, error) {
 // readKey adds what the record's key has. It may be written as the topics of tables write it: the
 // value of one column, an array of several. Debezium's keys are objects. What is no JSON is a text.
 func (d *Drafter) readKey(k keyValues) error {
-	raw, err := d.text(d.key)
+	raw, err := d.keyJSON()
 	if err != nil {
 		return err
 	}
@@ -82,6 +84,52 @@ func (d *Drafter) readKey(k keyValues) error {
 		return d.errKey(raw)
 	}
 	return nil
+}
+
+// keyJSON returns the record's key as readKey parses it. For a key of one TEXT column, that is a string
+// with exactly the record's bytes, unless these are one of the JSON forms of a key.
+func (d *Drafter) keyJSON() ([]byte, error) {
+	own := d.schema.Key
+	if d.table.Kind == materializer.User {
+		own = own[1:]
+	}
+	if len(own) != 1 || len(d.key) == 0 || d.key[0] == 0 { // 0 begins a payload of the registry
+		return d.text(d.key)
+	}
+	if c := &d.schema.Columns[own[0]]; c.Type.Kind != expr.Text || d.isJSONKey(c.Name) {
+		return d.text(d.key)
+	}
+	return jsontext.AppendString(nil, d.key), nil
+}
+
+// isJSONKey reports whether the record's key is a JSON form of a key of one TEXT column: a string, an
+// object that has the column, a payload with its schema, or for a user table the user and the value.
+func (d *Drafter) isJSONKey(column string) bool {
+	if !json.Valid(d.key) {
+		return false
+	}
+	switch raw := bytes.TrimSpace(d.key); raw[0] {
+	case '"':
+		return len(raw) == len(d.key)
+	case '[':
+		var values []json.RawMessage
+		return d.table.Kind == materializer.User && json.Unmarshal(raw, &values) == nil &&
+			len(values) == len(d.schema.Key) && values[0][0] == '"'
+	case '{':
+		members := membersOf(raw)
+		if payload, ok := d.payload(members); ok {
+			if _, described := members[schemaMember]; described {
+				return true
+			}
+			members = membersOf(payload)
+		}
+		for name := range members {
+			if strings.EqualFold(name, column) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (k keyValues) set(i int, v []byte) {

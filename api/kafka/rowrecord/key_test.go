@@ -1,0 +1,42 @@
+package rowrecord
+
+import (
+	"testing"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/recordbatch"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// A record and a tombstone with the same key are about the same row.
+func TestTextKeys(t *testing.T) {
+	t.Parallel()
+	rows := map[string]string{
+		`"a "`: "a ", `{"id":"a"}`: "a", ` {"id":"a","x":1} `: "a", `{"payload":{"id":"a"}}`: "a",
+		`{"schema":{},"payload":{"id":"a"}}`: "a", "\x00\x00\x00\x00\x07\"a\"": "a",
+	}
+	for _, key := range []string{
+		"a", "a ", "\ta\n", " ", "a\u00a0", "null", "true", "1.0", "1e3", " 1", `"a" `, `"a`, `a"b\`,
+		"[1]", `["a"]`, "[1,2]", "[a]", "{x}", "{}", `{"x":1}`, `{"id":"a"`, `{"_user":"bob"}`,
+	} {
+		rows[key] = key
+	}
+	check := func(table *materializer.Table, key, row string) {
+		d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, materializer.NewIDs(1), registry{})
+		for op, value := range map[string][]byte{"upsert": []byte("{}"), "remove": nil} {
+			m, err := d.Draft(&recordbatch.Record{Key: []byte(key), Value: value})
+			if err != nil {
+				t.Errorf("%s %q: %v", op, key, err)
+			} else if got, want := described(t, table, &m), op+" ["+row+"]"; got != want {
+				t.Errorf("key %q: %q, want %q", key, got, want)
+			}
+		}
+	}
+	shared, user := tableOf(t, materializer.Shared, 1, "id TEXT"), tableOf(t, materializer.User, 1, "id TEXT")
+	for key, row := range rows {
+		check(shared, key, row)
+		check(user, key, "ann "+row)
+	}
+	check(shared, `["ann","a"]`, `["ann","a"]`)
+	check(user, `["ann","a"]`, "ann a")
+}
