@@ -37,8 +37,8 @@ func (s *Server) serveCreateTopics(ctx context.Context, p *peer, q *kmsg.CreateT
 		}
 		if err != nil {
 			t.ErrorCode, t.ErrorMessage = refusalOf(err)
-		} else if s.describeCreated(ctx, p, &t); q.ValidateOnly {
-			t.NumPartitions = int32(change.Partitions)
+		} else {
+			s.describeCreated(ctx, p, &change, &t)
 		}
 		r.Topics = append(r.Topics, t)
 	}
@@ -96,17 +96,20 @@ func (s *Server) knowsTopic(ctx context.Context, name string) bool {
 		(o.may(t) || o.catalog.RequireOnSchema(o.caller, identity.Create, materializer.TopicNamespace) == nil)
 }
 
-// describeCreated enters what a topic that was just made has.
-func (s *Server) describeCreated(ctx context.Context, p *peer, r *kmsg.CreateTopicsResponseTopic) {
+// describeCreated enters what a topic that was just made has, or after a dry run would have. The Java
+// client fails on a successful response without settings.
+func (s *Server) describeCreated(ctx context.Context, p *peer, change *materializer.TopicChange, r *kmsg.CreateTopicsResponseTopic) {
 	r.ReplicationFactor = int16(min(len(s.brokers(p)), 1<<15-1))
+	table := materializer.NewTopicTable(change.Name, change.Topic)
+	table.Options = change.Options
 	t, code := s.topicsFor(ctx, identity.Consume|identity.Produce|identity.Own).find(r.Topic)
-	if code != errNone || !t.made() {
-		return
+	if code == errNone && t.made() && !change.DryRun {
+		r.TopicID, table = t.id, t.table
 	}
-	r.TopicID, r.NumPartitions = t.id, int32(t.partitions())
+	r.NumPartitions = int32(table.Topic.Partitions)
 	for i := range topicSettings {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
-		value, own := s.settingInForce(t.table, &topicSettings[i])
+		value, own := s.settingInForce(table, &topicSettings[i])
 		c.Name, c.Value, c.Source = topicSettings[i].name, &value, int8(sourceOf(own))
 		r.Configs = append(r.Configs, c)
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kalamlog.dev/kalam/internal/identity"
 )
 
 func (s *Server) describeACLsKey() (apiKey, error) {
@@ -27,17 +25,13 @@ func (s *Server) serveDescribeACLs(ctx context.Context, _ *peer, q *kmsg.Describ
 		r.ErrorCode, r.ErrorMessage = errInvalidRequest, new("the filter has an unknown value")
 		return r, nil
 	}
-	caller, _ := identity.FromContext(ctx)
 	type resource struct {
 		kind    kmsg.ACLResourceType
 		name    string
 		pattern kmsg.ACLResourcePatternType
 	}
 	at := map[resource]int{} // in the response
-	for _, a := range s.aclsOf(&caller) {
-		if !f.matches(a) {
-			continue
-		}
+	for _, a := range s.matchingACLs(ctx, &f) {
 		on := resource{a.resource, a.name, a.pattern}
 		i, ok := at[on]
 		if !ok {

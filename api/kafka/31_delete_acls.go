@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kalamlog.dev/kalam/internal/identity"
 )
 
 func (s *Server) deleteACLsKey() (apiKey, error) {
@@ -35,16 +33,12 @@ func (s *Server) deleteACLs(ctx context.Context, q *kmsg.DeleteACLsRequestFilter
 		r.ErrorCode, r.ErrorMessage = errInvalidRequest, new("the filter has an unknown value")
 		return r
 	}
-	caller, _ := identity.FromContext(ctx)
-	for _, a := range s.aclsOf(&caller) {
-		if !f.matches(a) {
-			continue
-		}
+	for listed, a := range s.matchingACLs(ctx, &f) {
 		one := kmsg.DeleteACLsResponseResultMatchingACL{
 			ResourceType: a.resource, ResourceName: a.name, ResourcePatternType: a.pattern, Principal: a.principal, Host: anything,
 			Operation: a.operation, PermissionType: kmsg.ACLPermissionTypeAllow,
 		}
-		one.ErrorCode, one.ErrorMessage = s.refusalOfStatement(s.revoke(ctx, a))
+		one.ErrorCode, one.ErrorMessage = s.refusalOfStatement(s.revoke(ctx, listed))
 		r.MatchingACLs = append(r.MatchingACLs, one)
 	}
 	return r

@@ -114,43 +114,6 @@ func roleOf(principal string) (string, error) {
 	return role, nil
 }
 
-// aclFilter says which entries a request is about.
-type aclFilter struct {
-	resource        kmsg.ACLResourceType
-	name            *string // nil: any, as in the others
-	pattern         kmsg.ACLResourcePatternType
-	principal, host *string
-	operation       kmsg.ACLOperation
-	permission      kmsg.ACLPermissionType
-}
-
-// valid reports whether the filter has no value that the protocol does not know.
-func (f *aclFilter) valid() bool {
-	return f.resource > 0 && f.pattern > 0 && f.pattern <= kmsg.ACLResourcePatternTypePrefixed && f.operation > 0 && f.permission > 0 &&
-		f.permission <= kmsg.ACLPermissionTypeAllow
-}
-
-func (f *aclFilter) matches(a acl) bool {
-	return (f.resource == kmsg.ACLResourceTypeAny || f.resource == a.resource) && f.matchesName(a) &&
-		(f.principal == nil || *f.principal == a.principal) && (f.host == nil || *f.host == anything) &&
-		(f.operation == kmsg.ACLOperationAny || f.operation == a.operation) && f.permission != kmsg.ACLPermissionTypeDeny
-}
-
-// matchesName compares names as Kafka does: to MATCH a name is to find all that holds for it.
-func (f *aclFilter) matchesName(a acl) bool {
-	switch {
-	case f.pattern == kmsg.ACLResourcePatternTypeLiteral || f.pattern == kmsg.ACLResourcePatternTypePrefixed:
-		if f.pattern != a.pattern {
-			return false
-		}
-	case f.pattern == kmsg.ACLResourcePatternTypeMatch && f.name != nil && a.pattern == kmsg.ACLResourcePatternTypePrefixed:
-		return strings.HasPrefix(*f.name, a.name)
-	case f.pattern == kmsg.ACLResourcePatternTypeMatch && a.name == anything:
-		return true
-	}
-	return f.name == nil || *f.name == a.name
-}
-
 // revoke takes back what an entry stands for.
 func (s *Server) revoke(ctx context.Context, a acl) error {
 	role, err := roleOf(a.principal)

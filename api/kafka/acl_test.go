@@ -194,6 +194,74 @@ func TestDeletedACLsAreRevoked(t *testing.T) {
 	}
 }
 
+func TestACLFiltersResolveNames(t *testing.T) {
+	t.Parallel()
+	k := aclStack(t)
+	notes := k.createTable(materializer.DefaultNamespace, "notes", 1, 1, column("id", expr.BigInt))
+	k.write(must(k.state.Catalog().CreateRole(&rights.Role{Name: "eve"}))(t))
+	grant := func(role string, on rights.Object, access identity.Access) {
+		k.write(must(k.state.Catalog().Grant(role, on, access, rights.Root, 0))(t))
+	}
+	grant("ann", rights.Object{Schema: "default"}, identity.Own)
+	grant("ann", rights.Object{Schema: "kafka"}, identity.Own)
+	grant("eve", notes.Object(), identity.Consume)
+	grant("eve", rights.Object{Schema: "default"}, identity.Consume)
+	grant("eve", rights.Object{Schema: "kafka"}, identity.Consume|identity.Create)
+	const (
+		literal, prefixed = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed
+		match, either     = kmsg.ACLResourcePatternTypeMatch, kmsg.ACLResourcePatternTypeAny
+		table, schema     = `CONSUME ON "default"."notes"`, `CONSUME ON SCHEMA "default"`
+		read, create      = `CONSUME ON SCHEMA "kafka"`, `CREATE ON SCHEMA "kafka"`
+	)
+	ann := k.as("ann", "ann")
+	for _, c := range []struct {
+		name    string
+		pattern kmsg.ACLResourcePatternType
+		revoked []string
+	}{
+		{"notes", literal, []string{table}},
+		{"notes.changes", either, []string{table}},
+		{"default.notes.avro", literal, []string{table}},
+		{"notes", prefixed, nil},
+		{"notes", match, []string{table, schema}},
+		{"kafka.made", match, []string{read, create}},
+		{"kafka.made", literal, nil},
+		{"kafka.", prefixed, []string{read, create}},
+		{"kafka.", either, []string{read, create}},
+		{"kafka.", literal, nil},
+		{"*", literal, []string{read, create}},
+		{clusterName, literal, []string{create}},
+	} {
+		q := anyACL()
+		q.ResourceType, q.Principal = kmsg.ACLResourceTypeTopic, new("User:eve")
+		q.ResourceName, q.ResourcePatternType = &c.name, c.pattern
+		if c.name == clusterName {
+			q.ResourceType = kmsg.ACLResourceTypeCluster
+		}
+		described := 0
+		for _, on := range must(q.RequestWith(t.Context(), ann))(t).Resources {
+			if c.pattern == match || on.ResourceName == c.name {
+				described += len(on.ACLs)
+			}
+		}
+		remove := kmsg.NewPtrDeleteACLsRequest()
+		remove.Filters = []kmsg.DeleteACLsRequestFilter{{
+			ResourceType: q.ResourceType, ResourceName: &c.name, ResourcePatternType: c.pattern,
+			Principal: q.Principal, Operation: q.Operation, PermissionType: q.PermissionType,
+		}}
+		must(remove.RequestWith(t.Context(), ann))(t)
+		var want []string
+		for _, what := range c.revoked {
+			want = append(want, "REVOKE "+what+` FROM "eve"`)
+		}
+		slices.Sort(want)
+		got := slices.Sorted(slices.Values(k.ran.take()))
+		if !slices.Equal(got, want) || described != len(want) {
+			t.Errorf("%s %s: %d described, ran %q, want %q", c.pattern, c.name, described, got, want)
+		}
+	}
+}
+
 // A server without users answers as a broker without authorizer.
 func TestACLsWithoutUsers(t *testing.T) {
 	t.Parallel()

@@ -32,7 +32,7 @@ type offeredOffset struct {
 	code             *errorCode // the partition's in the response
 }
 
-// maxOffsetMetadata is how many bytes a consumer may store beside an offset.
+// maxOffsetMetadata is how many characters a consumer may store beside an offset.
 const maxOffsetMetadata = 4096
 
 // beginCommit checks who commits what, enters the code of each partition, and returns the offsets
@@ -76,7 +76,7 @@ func (s *Server) check(t *topic, offered *offeredOffset) (groupOffset, errorCode
 	switch {
 	case !t.has(offered.partition):
 		return groupOffset{}, errUnknownTopicOrPartition
-	case offered.metadata != nil && len(*offered.metadata) > maxOffsetMetadata:
+	case offered.metadata != nil && utf8.RuneCountInString(*offered.metadata) > maxOffsetMetadata:
 		return groupOffset{}, errOffsetMetadataTooLarge
 	case offered.offset < timeEarliest, offered.metadata != nil && !utf8.ValidString(*offered.metadata):
 		return groupOffset{}, errInvalidRequest

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -50,6 +51,22 @@ func TestTopicsThatCannotBeMade(t *testing.T) {
 		if got := must(alter.RequestWith(t.Context(), c))(t).Resources[0].ErrorCode; got != want {
 			t.Errorf("the settings of %q are changed with code %d, want %d", name, got, want)
 		}
+	}
+}
+
+func TestDryRunDescribesTheTopic(t *testing.T) {
+	t.Parallel()
+	c := startStack(t, nil).client()
+	q, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "tried", 3, 1
+	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: new("5000")}}
+	q.Topics, q.ValidateOnly = append(q.Topics, topic), true
+	tried := must(q.RequestWith(t.Context(), c))(t).Topics[0]
+	q.ValidateOnly = false
+	made := must(q.RequestWith(t.Context(), c))(t).Topics[0]
+	tried.TopicID = made.TopicID
+	if made.ErrorCode != errNone || len(made.Configs) == 0 || !reflect.DeepEqual(tried, made) {
+		t.Errorf("a dry run gives %+v, and the creation %+v", tried, made)
 	}
 }
 

@@ -122,10 +122,9 @@ func (s *Server) write(ctx context.Context, mutations []materializer.Mutation, o
 	return err
 }
 
-// groupOffsets reads what a group has committed. Offsets in topics that do not exist, or whose
-// name belonged to another table at the time of the commit, are left out.
+// groupOffsets reads what a group has committed.
 func (s *Server) groupOffsets(group string) (storedOffsets, error) {
-	topics, now := s.currentTopics(), s.epoch()
+	now := s.epoch()
 	offsets := make(storedOffsets)
 	for stored, err := range s.scanOffsets(group) {
 		if err != nil {
@@ -133,10 +132,6 @@ func (s *Server) groupOffsets(group string) (storedOffsets, error) {
 		}
 		row := stored.Row
 		at := topicPartition{row.Column(columnTopic).Str(), int32(row.Column(columnPartition).Int())}
-		t := topics.topic(at.topic)
-		if !s.isOffsetOf(t, &stored) {
-			continue
-		}
 		offsets[at] = committed{
 			offset: row.Column(columnOffset).Int(),
 			// a client that hears of a later one takes no metadata any more
@@ -201,12 +196,20 @@ func (s *Server) removeOffsets(ctx context.Context, group string, which func(top
 }
 
 // scanOffsets gives the rows of a group, or of all groups for "", in the order of group, topic and
-// partition.
+// partition. Offsets in topics that do not exist, or whose name belonged to another table at the time
+// of the commit, are left out.
 func (s *Server) scanOffsets(group string) iter.Seq2[materializer.KeyedRow, error] {
-	if group == "" {
-		return s.scanSystem(materializer.SystemConsumerGroups)
+	var prefix []expr.Value
+	if group != "" {
+		prefix = append(prefix, expr.TextOf(group))
 	}
-	return s.scanSystem(materializer.SystemConsumerGroups, expr.TextOf(group))
+	return func(yield func(materializer.KeyedRow, error) bool) {
+		for row, err := range s.scanSystem(materializer.SystemConsumerGroups, prefix...) {
+			if (err != nil || s.isCurrentOffset(&row)) && !yield(row, err) {
+				return
+			}
+		}
+	}
 }
 
 // afterPrefix is the least key above all that begin with prefix, nil if there is none.

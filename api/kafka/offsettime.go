@@ -27,6 +27,12 @@ func (s *Server) isOffsetOf(t *topic, row *materializer.KeyedRow) bool {
 	return t.table.HadNameAt(updated)
 }
 
+// isCurrentOffset reports whether a row of system.consumer_groups belongs to the topic that has its
+// name now.
+func (s *Server) isCurrentOffset(row *materializer.KeyedRow) bool {
+	return s.isOffsetOf(s.currentTopics().topic(row.Row.Column(columnTopic).Str()), row)
+}
+
 // committedAt returns the time from which the retention of a committed offset counts.
 func (s *Server) committedAt(row *materializer.KeyedRow) int64 {
 	if updated := row.Row.Column(columnUpdated).Int(); !s.inFuture(updated) {
@@ -59,7 +65,7 @@ func (s *Server) redateOffsets(rows []materializer.KeyedRow) (all []materializer
 			continue
 		}
 		values := row.Row.Values()
-		if !s.isOffsetOf(s.currentTopics().topic(values[columnTopic].Str()), row) {
+		if !s.isCurrentOffset(row) {
 			all = append(all, removal(s.groupsTable(), row))
 		} else if s.redate(values) || s.inFuture(row.Timestamp) {
 			m, err := s.groupsTable().RowMutation(materializer.Upsert, values)

@@ -25,6 +25,7 @@ func (s *Server) endOverdue() {
 	ctx := identity.NewContext(s.ctx, identity.Root)
 	looked := s.o.Clock.Now() // for hanging ones
 	expiry := offsetExpiry{ended: looked}
+	var dropped droppedOffsets
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -35,6 +36,7 @@ func (s *Server) endOverdue() {
 			continue
 		}
 		expiry.step(ctx, s)
+		dropped.step(ctx, s)
 		all, err := s.transactions()
 		if err != nil {
 			s.o.Logger.Warn("kafka: transactions cannot be read", "error", err)

@@ -1,0 +1,59 @@
+package kafka
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
+)
+
+func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	create := func(name string) *materializer.Table {
+		return k.createTable("app", name, 1, 1, column("id", expr.BigInt))
+	}
+	create("kept")
+	dropped, renamed := create("dropped"), create("renamed")
+	commitIn := func(group string, topics ...string) {
+		q := kmsg.NewPtrOffsetCommitRequest()
+		q.Group, q.Generation = group, -1
+		for _, name := range topics {
+			q.Topics = append(q.Topics, kmsg.OffsetCommitRequestTopic{
+				Topic: name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{}},
+			})
+		}
+		must(q.RequestWith(t.Context(), k.consumer()))(t)
+	}
+	commitIn("one", "app.dropped")
+	commitIn("all", "app.kept", "app.dropped.changes", "app.renamed", "app.renamed.changes")
+	stranger := identity.NewContext(t.Context(), identity.Caller{Name: "eve"})
+	if k.server.mayUseGroup(stranger, "one", kmsg.ACLOperationRead) {
+		t.Error("the group is open to a user who may not read its topic")
+	}
+
+	k.rename(renamed, "other")
+	k.write(must(k.state.Catalog().DropTable(dropped))(t))
+	again := &materializer.Table{
+		Namespace: "app", Name: "dropped", Kind: dropped.Kind, Partitions: 1, Versions: dropped.Versions,
+	}
+	_, mutations, err := k.state.Catalog().CreateTable(again, k.server.o.Clock.Now().UnixMicro())
+	k.write(must(mutations, err)(t))
+	if !k.server.mayUseGroup(stranger, "one", kmsg.ACLOperationRead) {
+		t.Error("the offset of a dropped topic closes the group")
+	}
+	if got := must(k.server.groupIDs())(t); !slices.Equal(got, []string{"all"}) {
+		t.Errorf("the groups are %q", got)
+	}
+	eventually(t, "the rows of the dropped topic alone to be removed", func() bool {
+		var left []string
+		for row, err := range k.server.scanSystem(materializer.SystemConsumerGroups) {
+			left = append(left, must(row, err)(t).Row.Column(columnTopic).Str())
+		}
+		return slices.Equal(left, []string{"app.kept", "app.renamed", "app.renamed.changes"})
+	})
+}
