@@ -206,6 +206,29 @@ func TestConnectionsBeyondTheLimitAreRefused(t *testing.T) {
 	must(t, <-served)
 }
 
+func TestHealthChecksLeaveRoomForClients(t *testing.T) {
+	t.Parallel()
+	s := newItems(t, RequestLimits{}).beside(t, func(o *Options) { o.Limits.Connections = 4 })
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	must(t, err)
+	served := make(chan error, 1)
+	go func() { served <- s.server.Serve(l) }()
+	for i := range 6 {
+		leaking := &http.Transport{}
+		defer leaking.CloseIdleConnections()
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodHead, "http://"+l.Addr().String()+"/health", http.NoBody)
+		must(t, err)
+		reply, err := leaking.RoundTrip(r)
+		must(t, err)
+		reply.Body.Close()
+		if reply.Close != (i >= 2) {
+			t.Errorf("connection %d is closed: %t", i, reply.Close)
+		}
+	}
+	must(t, s.server.Close())
+	must(t, <-served)
+}
+
 // TestStreamThroughAProxy reads a live query as a site does that has a proxy before its server.
 func TestStreamThroughAProxy(t *testing.T) {
 	t.Parallel()

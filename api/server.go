@@ -193,7 +193,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.echo.Pre(s.withCaller) // behind the headers, without which a page could not read a refusal
 	server := &http.Server{
-		Handler:           s.echo,
+		Handler:           http.HandlerFunc(s.serveConnected),
 		ConnContext:       s.beginSession,
 		ConnState:         s.endSession,
 		ReadHeaderTimeout: 10 * time.Second,

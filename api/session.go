@@ -47,11 +47,28 @@ func (s *Server) isFull() bool {
 // excessKey marks the context of connections that came when there were too many.
 type excessKey struct{}
 
+// serveConnected answers a request of a connection, and closes the connection afterwards if it
+// would take room that others need: it is one too many, or half of all are in use and the request
+// is not for the API. A monitor that leaks its connections thus cannot lock out clients.
+func (s *Server) serveConnected(w http.ResponseWriter, r *http.Request) {
+	if limit := s.limits.Connections; limit > 0 && s.connections() > limit/2 {
+		if !strings.HasPrefix(r.URL.Path, "/v1/") || s.isExcess(r) {
+			w.Header().Set(echo.HeaderConnection, "close")
+		}
+	}
+	s.echo.ServeHTTP(w, r)
+}
+
+// isExcess reports whether r came on a connection too many, and there are still too many.
+func (s *Server) isExcess(r *http.Request) bool {
+	return s.isFull() && r.Context().Value(excessKey{}) != nil
+}
+
 // checkRoom refuses a request on a connection too many, as long as there are too many, and closes
 // that. Whoever watches the server is still answered.
 func (s *Server) checkRoom(c echo.Context) error {
 	r := c.Request()
-	if !s.isFull() || r.Context().Value(excessKey{}) == nil || !strings.HasPrefix(r.URL.Path, "/v1/") {
+	if !s.isExcess(r) || !strings.HasPrefix(r.URL.Path, "/v1/") {
 		return nil
 	}
 	c.Response().Header().Set(echo.HeaderConnection, "close")

@@ -1,14 +1,12 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
 
 	"kalamlog.dev/kalam/api"
 	"kalamlog.dev/kalam/api/compare"
-	"kalamlog.dev/kalam/internal/descriptors"
 	"kalamlog.dev/kalam/internal/remote"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -64,19 +62,4 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		},
 	})
 	return err
-}
-
-// kafkaConnections returns the largest number of Kafka connections that the limit of open files
-// allows, 0 without a Kafka listener.
-func (s *Server) kafkaConnections() int {
-	if s.listeners.kafka == nil {
-		return 0
-	}
-	return min(descriptors.OfProcess().Clients()/2, 4096)
-}
-
-// httpConnections returns the largest number of HTTP connections: by default, all that the limit of
-// open files leaves.
-func (s *Server) httpConnections() int {
-	return cmp.Or(s.config.Limits.Connections, descriptors.OfProcess().Clients()-s.kafkaConnections())
 }

@@ -47,7 +47,7 @@ func (s *Server) openKafka(context.Context) error {
 		DefaultPartitions: s.config.Kafka.DefaultPartitions,
 		Retention:         s.config.Retention,
 		FetchMemory:       int(s.config.Limits.Share(32, 1<<30)),
-		MaxConnections:    s.kafkaConnections(),
+		MaxConnections:    2 * s.listeners.limits().kafka, // never reached: the listener waits
 	})
 	return err
 }

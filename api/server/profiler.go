@@ -25,5 +25,6 @@ func (s *Server) openProfiler(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle(profiles, http.DefaultServeMux)
 	s.profiler = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+	s.profiler.SetKeepAlivesEnabled(false) // it has few connections
 	return nil
 }

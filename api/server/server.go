@@ -137,7 +137,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 			"addresses", strings.Join(exposed, ", "))
 	}
 	s.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo(s.version))
-	if err := inOrder(ctx, s.openIssuers, s.listen, s.openCertificates, s.openProfiler); err != nil {
+	if err := inOrder(ctx, s.openIssuers, s.listen, s.limitConnections, s.openCertificates, s.openProfiler); err != nil {
 		return err
 	}
 	defer s.answerWhileStarting()()

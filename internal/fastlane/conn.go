@@ -31,10 +31,19 @@ const (
 	lookEvery = 50 * time.Millisecond
 )
 
+// tcpConn is a *net.TCPConn, or a type that embeds one.
+type tcpConn interface {
+	net.Conn
+	syscall.Conn
+	io.ReaderFrom
+	CloseWrite() error
+	SetNoDelay(noDelay bool) error
+}
+
 // conn is a connection whose requests are answered one after the other, by one goroutine.
 type conn struct {
 	front  *Front
-	tcp    *net.TCPConn
+	tcp    tcpConn
 	raw    syscall.RawConn
 	in     *bufio.Reader // over conn.Read
 	remote string
@@ -52,7 +61,7 @@ type conn struct {
 	look   *time.Timer // runs while a request is answered
 }
 
-func newConn(f *Front, tcp *net.TCPConn) *conn {
+func newConn(f *Front, tcp tcpConn) *conn {
 	c := &conn{front: f, tcp: tcp, remote: tcp.RemoteAddr().String()}
 	c.reply = response{conn: c, header: make(http.Header)}
 	c.in = bufio.NewReaderSize(c, headBytes)
@@ -271,28 +280,23 @@ func (c *conn) handOver(rest *listener, head []byte) {
 		_ = c.tcp.Close()
 		return
 	}
-	rest.give(accepted{conn: &resumed{TCPConn: c.tcp, front: front}})
+	rest.give(accepted{conn: &resumed{tcpConn: c.tcp, front: front}})
 }
 
 // resumed is a connection of which something was read.
 type resumed struct {
-	*net.TCPConn
+	tcpConn
 	front []byte
 }
 
 // Read implements net.Conn.
 func (r *resumed) Read(p []byte) (int, error) {
 	if len(r.front) == 0 || len(p) == 0 {
-		return r.TCPConn.Read(p)
+		return r.tcpConn.Read(p)
 	}
 	n := copy(p, r.front)
 	if r.front = r.front[n:]; len(r.front) == 0 {
 		r.front = nil
 	}
 	return n, nil
-}
-
-// WriteTo implements io.WriterTo, for which TCPConn has one of its own that knows nothing of front.
-func (r *resumed) WriteTo(w io.Writer) (int64, error) {
-	return io.Copy(w, struct{ io.Reader }{r})
 }

@@ -81,7 +81,7 @@ func (f *Front) end(all bool) {
 }
 
 // start serves a connection unless the Front ends. What is not for it goes to rest.
-func (f *Front) start(tcp *net.TCPConn, rest *listener) {
+func (f *Front) start(tcp tcpConn, rest *listener) {
 	c := newConn(f, tcp)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -121,7 +121,7 @@ type accepted struct {
 func (l *listener) accept() {
 	for {
 		c, err := l.Listener.Accept()
-		if tcp, ok := c.(*net.TCPConn); ok {
+		if tcp, ok := c.(tcpConn); ok {
 			l.front.start(tcp, l)
 			continue
 		}

@@ -74,7 +74,11 @@ func Open(o Options) (*Net, error) {
 	n.mux.HandleError(func(error) bool { return true })
 	raft := n.mux.Match(cmux.PrefixMatcher(preface, unversionedPreface))
 	calls := n.mux.Match(cmux.HTTP1Fast())
-	n.server = &http.Server{Handler: n.versioned(http.HandlerFunc(n.serveHTTP)), ConnContext: n.identify, ReadHeaderTimeout: 10 * time.Second}
+	n.server = &http.Server{
+		Handler: n.versioned(http.HandlerFunc(n.serveHTTP)), ConnContext: n.identify,
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       2 * time.Minute, // longer than that of Client
+	}
 	n.owned.Go(func() { n.acceptRaft(raft) })
 	n.owned.Go(func() { _ = n.server.Serve(calls) })
 	n.owned.Go(func() { _ = n.mux.Serve() })

@@ -80,6 +80,7 @@ func (n *Net) versioned(next http.Handler) http.Handler {
 			if strings.Contains(r.URL.Path, "/peer/") { // not a load balancer's check
 				n.refusedCaller.Store(true)
 			}
+			w.Header().Set("Connection", "close") // it would take the room of a node
 			http.Error(w, err.Error(), http.StatusUpgradeRequired)
 			return
 		}

@@ -1,0 +1,56 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"net"
+
+	"kalamlog.dev/kalam/internal/descriptors"
+)
+
+// connectionLimits has the largest number of connections of each listener, 0 for one that is not
+// configured. Together they fit the limit of open files.
+type connectionLimits struct{ http, kafka, raft, pprof int }
+
+func (l *listeners) limits() (limits connectionLimits) {
+	left := descriptors.OfProcess().Clients()
+	take := func(from net.Listener, n int) int {
+		if from == nil {
+			return 0
+		}
+		left -= n
+		return max(n, 1)
+	}
+	limits.pprof = take(l.pprof, min(left/32, 64))
+	limits.raft = take(l.raft, min(left/4, 4096))
+	limits.kafka = take(l.kafka, min(left/2, 4096))
+	limits.http = take(l.http, left)
+	return limits
+}
+
+// limitConnections keeps connections from taking the file descriptors that storage needs.
+func (s *Server) limitConnections(context.Context) error {
+	limit := func(setting string, l *net.Listener, n int) {
+		if *l != nil {
+			*l = newLimitedListener(*l, n, s.logger.With("listener", setting))
+		}
+	}
+	limits := s.listeners.limits()
+	limit("server.http", &s.listeners.http, limits.http)
+	limit("server.kafka", &s.listeners.kafka, limits.kafka)
+	limit("cluster.raft", &s.listeners.raft, limits.raft)
+	limit("server.pprof", &s.listeners.pprof, limits.pprof)
+	if wanted, allowed := s.config.Limits.Connections, s.httpConnections(); wanted > allowed {
+		s.logger.Warn("limits.connections is more than the limit of open files (ulimit -n) allows",
+			"connections", allowed)
+	}
+	return nil
+}
+
+// httpConnections returns the number of HTTP connections beyond which API requests are refused. The
+// listener accepts some more, for those refusals and for health checks.
+func (s *Server) httpConnections() int {
+	accepted := s.listeners.limits().http
+	allowed := accepted - min(accepted/8, 1024)
+	return min(cmp.Or(s.config.Limits.Connections, allowed), allowed)
+}

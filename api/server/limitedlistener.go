@@ -1,0 +1,147 @@
+package server
+
+import (
+	"container/list"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kalamlog.dev/kalam/internal/clock"
+)
+
+const (
+	// silenceGrace is how long a new connection may be silent before another one can displace it.
+	silenceGrace = 200 * time.Millisecond
+	// fullWarningInterval is the least time between two warnings of one listener.
+	fullWarningInterval = time.Minute
+)
+
+// limitedListener bounds the number of open TCP connections. At the limit a new connection
+// displaces the oldest one that has sent nothing yet. If there is none, it waits until one is
+// closed, and later ones wait in the kernel's backlog, where they need no file descriptor.
+type limitedListener struct {
+	net.Listener
+	limit  int
+	logger *slog.Logger
+
+	freed   chan struct{} // receives when a connection was closed
+	closed  chan struct{}
+	closing sync.Once
+
+	mu     sync.Mutex
+	open   int
+	silent list.List // of *limitedConn, oldest first
+	warned time.Time
+}
+
+func newLimitedListener(l net.Listener, limit int, logger *slog.Logger) *limitedListener {
+	return &limitedListener{
+		Listener: l, limit: limit, logger: logger,
+		freed: make(chan struct{}, 1), closed: make(chan struct{}),
+	}
+}
+
+// Accept implements net.Listener. Calls must not be concurrent.
+func (l *limitedListener) Accept() (net.Conn, error) {
+	accepted, err := l.Listener.Accept()
+	tcp, ok := accepted.(*net.TCPConn)
+	if !ok { // an error, or a connection of an embedding program, whose type may matter
+		return accepted, err
+	}
+	c := &limitedConn{TCPConn: tcp, listener: l}
+	for !l.admit(c) {
+		if l.displace() {
+			continue
+		}
+		select {
+		case <-l.freed:
+		case <-time.After(silenceGrace / 4):
+		case <-l.closed:
+			_ = tcp.Close()
+			return nil, net.ErrClosed
+		}
+	}
+	return c, nil
+}
+
+// admit counts c and returns true, unless the limit is reached.
+func (l *limitedListener) admit(c *limitedConn) bool {
+	now := clock.System{}.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open < l.limit {
+		l.open++
+		c.admitted, c.element = now, l.silent.PushBack(c)
+		return true
+	}
+	if now.Sub(l.warned) >= fullWarningInterval {
+		l.warned = now
+		l.logger.Warn("too many connections: silent ones are closed and new ones wait; "+
+			"raise the limit of open files (ulimit -n)", "connections", l.open)
+	}
+	return false
+}
+
+// displace closes the oldest silent connection whose grace has ended, and reports whether there
+// was one.
+func (l *limitedListener) displace() bool {
+	var oldest *limitedConn
+	l.mu.Lock()
+	if first := l.silent.Front(); first != nil {
+		oldest, _ = first.Value.(*limitedConn)
+	}
+	l.mu.Unlock()
+	if oldest == nil || (clock.System{}).Now().Sub(oldest.admitted) < silenceGrace {
+		return false
+	}
+	_ = oldest.Close()
+	return true
+}
+
+// Close implements net.Listener.
+func (l *limitedListener) Close() error {
+	l.closing.Do(func() { close(l.closed) })
+	return l.Listener.Close()
+}
+
+// limitedConn is a connection of a limitedListener. It embeds the concrete type, so that vectored
+// writes and access to the socket keep working.
+type limitedConn struct {
+	*net.TCPConn
+	listener *limitedListener
+	admitted time.Time
+	element  *list.Element // in listener.silent, until it is removed
+	heard    atomic.Bool
+	closing  sync.Once
+}
+
+// Read implements net.Conn.
+func (c *limitedConn) Read(p []byte) (int, error) {
+	n, err := c.TCPConn.Read(p)
+	if n > 0 && !c.heard.Load() {
+		c.heard.Store(true)
+		c.listener.mu.Lock()
+		c.listener.silent.Remove(c.element)
+		c.listener.mu.Unlock()
+	}
+	return n, err
+}
+
+// Close implements net.Conn.
+func (c *limitedConn) Close() error {
+	err := c.TCPConn.Close()
+	c.closing.Do(func() {
+		l := c.listener
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.silent.Remove(c.element)
+		l.open--
+		select {
+		case l.freed <- struct{}{}:
+		default:
+		}
+	})
+	return err
+}
