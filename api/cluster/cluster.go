@@ -140,6 +140,7 @@ func (c *Cluster) start(ctx, life context.Context) error {
 		c.owned.Go(func() { c.files.removeUnused(life) })
 		c.owned.Go(func() { c.files.repair(life) })
 		c.owned.Go(func() { c.watch(life) })
+		c.owned.Go(func() { c.reportForeign(life) })
 		c.o.Net.Handle(c.handler())
 		if !c.o.Identity.Voter {
 			c.owned.Go(func() { c.becomeVoter(life) })

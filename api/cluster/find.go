@@ -117,6 +117,9 @@ func (s FindOptions) confirm(ctx context.Context, id log.Identity) error {
 	s.Contacts.starting(id)
 	place := s.ask(ctx, id.Cluster)
 	if place == nil {
+		place = s.Contacts.foreignPlace(ctx, id.Cluster)
+	}
+	if place == nil {
 		return nil // nobody can tell now: start, and hear it from the leader
 	}
 	if id.Cluster == "" {
