@@ -74,6 +74,9 @@ func (c *Client) Fetch(ctx context.Context, dir string) (b wire.Backup, err erro
 
 // prepare makes dir unless it is there, and returns the journal of what was begun in it.
 func (c *Client) prepare(dir string) (*journal, error) {
+	if err := checkBackupTarget(dir); err != nil {
+		return nil, err
+	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make backup directory: %w", err)
 	}
@@ -81,8 +84,11 @@ func (c *Client) prepare(dir string) (*journal, error) {
 		return nil, fmt.Errorf("%s has a finished backup: make another one in a directory of its own", dir)
 	}
 	had, err := readJournal(dir)
-	if err != nil || had != nil {
-		return had, err
+	if err != nil {
+		return nil, err
+	}
+	if had != nil {
+		return had, checkUnfinishedBackup(dir)
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {

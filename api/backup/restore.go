@@ -57,6 +57,9 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
+	if err := checkRestoreTarget(t.Dir); err != nil {
+		return Restored{}, err
+	}
 	if err := log.PrepareRestore(t.Dir); err != nil {
 		return Restored{}, err
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -247,6 +248,10 @@ func (p *Part) send(ctx context.Context, w io.Writer) error {
 
 func (s *session) sendFile(w io.Writer, path string) error {
 	r, err := s.options.Store.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return problem.New(problem.Internal, "data file %s is missing on the server", path).
+			WithHint("copy the file from a backup into the data directory, or drop the table").Because(err)
+	}
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,122 @@
+package backup
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/manifest"
+)
+
+// Names in a data directory; see log/FORMAT.md.
+const (
+	restoreMark  = "RESTORING"
+	identityFile = "node"
+)
+
+// isRestored reports whether a restore makes an entry of this name in a data directory before it
+// writes identityFile, which is its last file.
+func isRestored(name string) bool {
+	if name == identityFile+".new" {
+		return true
+	}
+	name = strings.TrimSuffix(strings.TrimSuffix(name, ".new"), unfinished)
+	return slices.Contains([]string{
+		restoreMark, "BALLAST", "CLOCK", "LOCK", manifest.DataFolder, "features", "floor", "groups",
+		"raft", "segments", "segments.old", "segments.restore", "segments.taking",
+		"segments.trimmed", "spools", "state",
+	}, name)
+}
+
+// isDataFile reports whether name is in a folder that a flush has named.
+func isDataFile(name string) bool {
+	table, _ := manifest.ParsePath(name)
+	return table != 0
+}
+
+// checkRestoreTarget refuses a directory with an interrupted restore if it has anything that the
+// restore did not make, because log.PrepareRestore would remove that too.
+func checkRestoreTarget(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, restoreMark)); err != nil {
+		return nil //nolint:nilerr // log.PrepareRestore requires an empty directory then
+	}
+	if _, err := os.Stat(filepath.Join(dir, identityFile)); err == nil {
+		return fmt.Errorf("%s has both an interrupted restore and the data of a node: restore the "+
+			"backup, or copy the original data directory, into an empty directory", dir)
+	}
+	return refuseForeign(dir, "restore", func(name string, e fs.DirEntry) bool {
+		top, _, _ := strings.Cut(name, "/")
+		if !isRestored(top) || e.Name() == descriptionFile || e.Name() == journalFile {
+			return false
+		}
+		return e.IsDir() || e.Type().IsRegular() && (top != manifest.DataFolder || isDataFile(name))
+	})
+}
+
+// checkUnfinishedBackup refuses a directory with an interrupted backup if it has a file that the
+// backup did not make, because clean would remove that too.
+func checkUnfinishedBackup(dir string) error {
+	return refuseForeign(dir, "backup", func(name string, e fs.DirEntry) bool {
+		name = strings.TrimSuffix(name, unfinished)
+		_, notRun := partitionOfRun(name)
+		return e.IsDir() || name == journalFile || name == descriptionFile || notRun == nil ||
+			isDataFile(name) || isState(name) && path.Dir(name) == "."
+	})
+}
+
+// refuseForeign returns an error that names the first entry below dir that own does not accept.
+func refuseForeign(dir, command string, own func(name string, e fs.DirEntry) bool) error {
+	return fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return fmt.Errorf("read %s: %w", dir, err)
+		case name == log.LostAndFound && e.IsDir():
+			return fs.SkipDir
+		case name == "." || own(name, e):
+			return nil
+		}
+		return fmt.Errorf("%s is not part of the interrupted %s in %s: move it away, or use an "+
+			"empty directory", partPath(dir, name), command, dir)
+	})
+}
+
+// checkBackupTarget refuses a directory in one of a node's own folders, where the node deletes the
+// files that it does not know.
+func checkBackupTarget(dir string) error {
+	given, err := filepath.Abs(dir)
+	if err != nil {
+		return fmt.Errorf("find backup directory: %w", err)
+	}
+	if err := checkOutsideNode(given); err != nil {
+		return err
+	}
+	return checkLinkedOutsideNode(given)
+}
+
+// checkLinkedOutsideNode is checkOutsideNode for where the symbolic links in dir lead.
+func checkLinkedOutsideNode(dir string) error {
+	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
+		if resolved, err := filepath.EvalSymlinks(at); err == nil && resolved != at {
+			return checkOutsideNode(filepath.Join(resolved, strings.TrimPrefix(dir, at)))
+		}
+	}
+	return nil
+}
+
+func checkOutsideNode(dir string) error {
+	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
+		if !isRestored(filepath.Base(at)) {
+			continue
+		}
+		if _, err := log.ReadIdentity(filepath.Dir(at)); err == nil {
+			return fmt.Errorf("%s belongs to a node, which deletes other files there: "+
+				"choose a directory outside %s", at, filepath.Dir(at))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,82 @@
+package backup
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/log"
+)
+
+func touch(t *testing.T, dir string, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if err := os.MkdirAll(filepath.Dir(partPath(dir, name)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(partPath(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestRepeatedRestoreKeepsForeignFiles(t *testing.T) {
+	t.Parallel()
+	backup := t.TempDir()
+	if _, err := newFake().run(t, backup); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{
+		"notes.txt", "node", "monday/backup.json", "state/monday/backup.json", "data/notes.txt",
+	} {
+		dir := t.TempDir()
+		if err := log.PrepareRestore(dir); err != nil {
+			t.Fatal(err)
+		}
+		touch(t, dir, "floor.new", "data/t-1000/1-j/z.parquet.tmp", "lost+found/#1")
+		if err := checkRestoreTarget(dir); err != nil {
+			t.Errorf("the files of a restore are refused: %v", err)
+		}
+		touch(t, dir, name)
+		if _, err := Restore(t.Context(), backup, Target{Dir: dir}); err == nil {
+			t.Errorf("%s is not refused", name)
+		}
+		if _, err := os.Stat(partPath(dir, name)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestResumedBackupKeepsForeignFiles(t *testing.T) {
+	t.Parallel()
+	f, dir := newFake(), t.TempDir()
+	f.spoil = func(_, body string) (string, string) { return body, "" }
+	if _, err := f.run(t, dir); err == nil {
+		t.Fatal("the backup was not interrupted")
+	}
+	f.spoil = nil
+	touch(t, dir, "old/notes.txt")
+	if _, err := f.run(t, dir); err == nil || !strings.Contains(err.Error(), "notes.txt") {
+		t.Errorf("the file is not refused: %v", err)
+	}
+}
+
+func TestBackupInTheFoldersOfANode(t *testing.T) {
+	t.Parallel()
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	if err := log.WriteIdentity(dir, log.FirstIdentity(1, 1)); err != nil {
+		t.Fatal(err)
+	}
+	touch(t, dir, "data/file")
+	if err := os.Symlink(filepath.Join(dir, "data"), link); err != nil {
+		t.Fatal(err)
+	}
+	for target, refused := range map[string]bool{
+		dir + "/data/monday": true, link + "/monday": true, dir + "/backups/monday": false,
+	} {
+		if _, err := newFake().run(t, target); (err != nil) != refused {
+			t.Errorf("%s: %v", target, err)
+		}
+	}
+}
