@@ -147,6 +147,31 @@ func TestMessagesAndChunksArriveWhole(t *testing.T) {
 	}
 }
 
+func TestMessagesContinueAfterAReset(t *testing.T) {
+	book := NewBook()
+	a, b := openEnd(t, book, "node-1").run(t), openEnd(t, book, "node-2").run(t)
+	c, err := a.transport.GetConnection(t.Context(), "node-2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	b.dropRaft()
+	sent := uint64(0)
+	for ; len(b.arrived) < 3; time.Sleep(time.Millisecond) { // the first ones are lost
+		sent++
+		if err := c.SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{{Hint: sent}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i, m := range b.messages[1:] {
+		if last := b.messages[i].Hint; m.Hint != last+1 {
+			t.Errorf("message %d follows message %d", m.Hint, last)
+		}
+	}
+}
+
 // deafOnce does not know of the first connection that its clients have.
 type deafOnce struct {
 	net.Listener

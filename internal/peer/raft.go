@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/lni/dragonboat/v4/config"
@@ -69,7 +70,12 @@ func (t *transport) Close() error {
 
 // GetConnection implements raftio.ITransport.
 func (t *transport) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
-	return t.net.connect(ctx, target)
+	l, err := t.net.connect(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	l.reconnect = func() (*link, error) { return t.net.connect(ctx, target) }
+	return l, nil
 }
 
 // GetSnapshotConnection implements raftio.ITransport.
@@ -79,8 +85,9 @@ func (t *transport) GetSnapshotConnection(ctx context.Context, target string) (r
 
 // link is a connection that carries Raft to another node. dragonboat uses it from one goroutine.
 type link struct {
-	conn net.Conn
-	buf  []byte
+	conn      net.Conn
+	buf       []byte
+	reconnect func() (*link, error) // set for messages, not for snapshots
 }
 
 // keepBuffer is the size of the largest buffer that a link keeps.
@@ -148,13 +155,25 @@ func (l *link) room(size int) []byte {
 	return buf
 }
 
-// SendMessageBatch implements raftio.IConnection.
+// SendMessageBatch implements raftio.IConnection. If the connection was reset, it sends the batch on
+// a new one: after an error dragonboat drops all messages for about half of an election timeout.
+// The batch cannot arrive twice, because a failed write has not sent the whole frame.
 func (l *link) SendMessageBatch(batch raftpb.MessageBatch) error {
 	buf := l.room(batch.SizeUpperLimit())
 	n, err := batch.MarshalTo(buf[frameHead:])
 	if err != nil {
 		return fmt.Errorf("encode raft messages: %w", err)
 	}
+	err = writeFrame(l.conn, kindMessages, buf[:frameHead+n])
+	if !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+		return err
+	}
+	l.Close()
+	next, err := l.reconnect()
+	if err != nil {
+		return err
+	}
+	l.conn = next.conn
 	return writeFrame(l.conn, kindMessages, buf[:frameHead+n])
 }
 
