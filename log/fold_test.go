@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // A test batch names partitions and the changes to append to them:
@@ -195,7 +197,7 @@ func (f *mapFold) Restore(r io.Reader, stop <-chan struct{}) (Checkpoint, error)
 	if err := f.fs.Remove(f.path); err != nil && !oserror.IsNotExist(err) {
 		return Checkpoint{}, err
 	}
-	if err := syncDir(f.fs, f.fs.PathDir(f.path)); err != nil {
+	if err := durable.SyncDir(f.fs, f.fs.PathDir(f.path)); err != nil {
 		return Checkpoint{}, err
 	}
 	if f.onRestore != nil {

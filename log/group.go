@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // firstGroup is the group that every cluster has.
@@ -36,6 +38,19 @@ func GroupDir(fs vfs.FS, dir string, id GroupID) string {
 		return dir
 	}
 	return fs.PathJoin(dir, "groups", strconv.FormatUint(uint64(id), 10))
+}
+
+// makeGroupDir creates the folder of a group. It syncs the names even if the folder exists, because
+// an earlier run may have ended before it did.
+func makeGroupDir(fs vfs.FS, dir string, id GroupID) error {
+	if id == firstGroup {
+		return nil
+	}
+	own := GroupDir(fs, dir, id)
+	if err := fs.MkdirAll(own, 0o755); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncDir(fs, fs.PathDir(own)), durable.SyncDir(fs, dir))
 }
 
 // group is a node's share of one Raft group: the replica, and what writes to it.
@@ -91,7 +106,7 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 		g.saved.limit = o.inMemory() / 2
 	}
 	l.groups = append(l.groups, g)
-	if err := o.FS.MkdirAll(g.dir, 0o755); err != nil {
+	if err := makeGroupDir(o.FS, o.Dir, id); err != nil {
 		return fmt.Errorf("make folder of group %d: %w", id, err)
 	}
 	segments := o.FS.PathJoin(g.dir, "segments")

@@ -1,13 +1,16 @@
 package log
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -106,6 +109,39 @@ func TestSeveralGroups(t *testing.T) {
 	}
 	if tables, err := l.Tables(); err != nil || slices.Contains(tables, 1001) || !slices.Contains(tables, 1004) {
 		t.Errorf("tables after a drop: %v, %v", tables, err)
+	}
+}
+
+func TestFoldersOfGroupsSurviveALossOfPower(t *testing.T) {
+	t.Parallel()
+	disk := vfs.NewCrashableMem()
+	if err := durable.MkdirAll(disk, "/data", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	// The state makes the folder first, and an earlier release did not sync its name.
+	if err := errors.Join(disk.MkdirAll("/data/groups/2/state", 0o700), makeGroupDir(disk, "/data", 2)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := disk.CrashClone(vfs.CrashCloneCfg{}).Stat("/data/groups/2"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestMissingFolderOfAGroupIsRefused(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	l := openTestLog(t, withGroups(testOptions(dir), 3))
+	writeTables(t, l, "a")
+	if err := errors.Join(l.Checkpoint(testContext(t)), l.Close()); err != nil {
+		t.Fatal(err)
+	}
+	folder := GroupDir(vfs.Default, dir, 3)
+	if err := errors.Join(os.RemoveAll(folder), os.Remove(filepath.Join(dir, "state3.json"))); err != nil {
+		t.Fatal(err)
+	}
+	_, err := Open(testContext(t), withGroups(testOptions(dir), 3))
+	if damage, ok := errors.AsType[*CorruptionError](err); !ok || damage.Path != folder {
+		t.Errorf("got %v, want an error that names %s", err, folder)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // dragonboat ties its directory to the machine's host name and to the Raft address: data lie in a
@@ -29,7 +31,7 @@ func adoptHost(dir, address string) error {
 	if err != nil {
 		return fmt.Errorf("read host name: %w", err)
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := durable.MkdirAll(vfs.Default, dir, 0o755); err != nil {
 		return err
 	}
 	now := host + "\n" + address + "\n"
@@ -60,5 +62,5 @@ func moveHost(dir, old, host string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return syncDir(vfs.Default, dir)
+	return durable.SyncDir(vfs.Default, dir)
 }

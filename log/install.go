@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
 	"github.com/lni/dragonboat/v4/statemachine"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // restoreSnapshot replaces everything by what r streams. The segments are exchanged first: should
@@ -140,7 +142,7 @@ func (s *store) endInstall() error {
 		return nil
 	}
 	if err == nil {
-		err = syncDir(s.fs, s.fs.PathDir(s.dir))
+		err = durable.SyncDir(s.fs, s.fs.PathDir(s.dir))
 	}
 	if err != nil {
 		return fmt.Errorf("remove the mark of a snapshot: %w", err)
@@ -199,7 +201,7 @@ func (s *store) exchange(fresh string) error {
 			return fmt.Errorf("exchange segments: %w", err)
 		}
 	}
-	if err := syncDir(s.fs, s.fs.PathDir(s.dir)); err != nil {
+	if err := durable.SyncDir(s.fs, s.fs.PathDir(s.dir)); err != nil {
 		return fmt.Errorf("exchange segments: %w", err)
 	}
 	return s.fs.RemoveAll(old)
@@ -213,7 +215,7 @@ func prepareSegments(fs vfs.FS, dir string) error {
 	if err := fs.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("make segment folder: %w", err)
 	}
-	if err := syncDir(fs, fs.PathDir(dir)); err != nil {
+	if err := durable.SyncDir(fs, fs.PathDir(dir)); err != nil {
 		return fmt.Errorf("sync data directory: %w", err)
 	}
 	return nil

@@ -199,6 +199,9 @@ func (l *guardedLog) ReadRaftState(group, node, snapshot uint64) (raftio.RaftSta
 		l.guard.refused = l.guard.refuse(last, need)
 		return state, l.guard.refused
 	}
+	if l.guard.refused = l.checkState(group, node); l.guard.refused != nil {
+		return state, l.guard.refused
+	}
 	l.mu.Lock()
 	l.saved[group] = state.State
 	l.mu.Unlock()
@@ -211,6 +214,22 @@ func (l *guardedLog) ReadRaftState(group, node, snapshot uint64) (raftio.RaftSta
 		return state, err
 	}
 	return state, err
+}
+
+// checkState refuses a state that lacks entries which the Raft log has discarded. The progress file
+// cannot show that if it was lost together with the state.
+func (l *guardedLog) checkState(group, node uint64) error {
+	if l.guard.groups == nil {
+		return nil
+	}
+	s, err := l.GetSnapshot(group, node)
+	g := l.guard.groups[group-1]
+	if at := g.replica.checkpoint.Index; err == nil && s.Dummy && Index(s.OnDiskIndex) > at {
+		return &CorruptionError{Path: g.dir, Err: fmt.Errorf("group %d is at index %d although index %d was durable: "+
+			"its files were lost; if this node has peers, replace it with \"kalam cluster replace %d\", else restore a backup",
+			group, at, s.OnDiskIndex, l.guard.node)}
+	}
+	return err
 }
 
 func (g *logGuard) refuse(last, need Index) error {

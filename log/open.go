@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -123,7 +124,7 @@ func (g *group) awaitLeader(ctx context.Context) error {
 // openStorage locks the directory and opens what does not need Raft.
 func (l *Log) openStorage() (err error) {
 	o := &l.options
-	if err := o.FS.MkdirAll(o.Dir, 0o755); err != nil {
+	if err := durable.MkdirAll(o.FS, o.Dir, 0o755); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
 	}
 	if l.lock, err = lockDir(o.FS, o.Dir); err != nil {

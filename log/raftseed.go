@@ -11,6 +11,8 @@ import (
 	"github.com/lni/dragonboat/v4/plugin/tan"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // deployment is the folder of dragonboat's only deployment.
@@ -41,7 +43,7 @@ func seedRaft(dir string, id Identity, indices []Index, term uint64) (err error)
 		return fmt.Errorf("make raft log in %s: %w", dir, err)
 	}
 	for _, d := range []string{home, filepath.Dir(home), dir, filepath.Dir(dir)} {
-		if err := syncDir(vfs.Default, d); err != nil {
+		if err := durable.SyncDir(vfs.Default, d); err != nil {
 			return fmt.Errorf("sync raft log: %w", err)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // restoreFile marks a data directory while a backup is being restored into it: without the mark,
@@ -28,7 +30,7 @@ const LostAndFound = "lost+found"
 // interrupted restore, whose files are removed. Any other directory is refused. Until FinishRestore
 // only BeginRestore opens dir.
 func PrepareRestore(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
 	}
 	entries, err := os.ReadDir(dir)
@@ -65,7 +67,7 @@ func FinishRestore(dir string, id Identity) error {
 	if err := os.Remove(filepath.Join(dir, restoreFile)); err != nil {
 		return fmt.Errorf("take off the mark of the restore: %w", err)
 	}
-	if err := syncDir(vfs.Default, dir); err != nil {
+	if err := durable.SyncDir(vfs.Default, dir); err != nil {
 		return fmt.Errorf("take off the mark of the restore: %w", err)
 	}
 	return nil

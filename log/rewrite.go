@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // rewriteSuffix ends the name of a segment that is being written anew. A crash leaves such a file
@@ -102,7 +104,7 @@ func (g *group) rewriteSegments(run []*segment, rewrite batchRewriter) (freed in
 	freed, err = g.writeRewritten(path, run, rewrite)
 	if err == nil && (freed > 0 || len(run) > 1) {
 		if g.whileUnread(func() bool { return first.part.exchange(first, path) }) {
-			if err := syncDir(fs, first.part.dir); err != nil || len(run) == 1 {
+			if err := durable.SyncDir(fs, first.part.dir); err != nil || len(run) == 1 {
 				return freed, err
 			}
 			return freed, g.dropMerged(first.base, run[1])
@@ -197,7 +199,7 @@ func (g *group) dropMerged(base Offset, s *segment) error {
 	if !removed {
 		return ErrPostponed
 	}
-	return syncDir(p.store.fs, p.dir)
+	return durable.SyncDir(p.store.fs, p.dir)
 }
 
 // exchange is called while nobody reads. Readers then find their place anew.

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -37,7 +38,7 @@ func openRig(fs vfs.FS) (*rig, error) {
 	if err := prepareSegments(fs, fs.PathJoin(rigDir, "segments")); err != nil {
 		return nil, err
 	}
-	if err := syncDir(fs, ""); err != nil {
+	if err := durable.SyncDir(fs, ""); err != nil {
 		return nil, err
 	}
 	if r.progress, err = openProgress(fs, fs.PathJoin(rigDir, "floor")); err != nil {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // spoolNumber names a spool among those of its group.
@@ -43,7 +45,7 @@ func newSpool(fs vfs.FS, dir string, n spoolNumber) *spool {
 		if err != nil {
 			return err
 		}
-		return errors.Join(f.Close(), syncDir(fs, dir))
+		return errors.Join(f.Close(), durable.SyncDir(fs, dir))
 	})
 	return s
 }

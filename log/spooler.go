@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // spooler has the spools of a group. The proposer of a node without peers has it place and write the
@@ -70,7 +72,7 @@ func (s *spooler) open() error {
 		old.last = math.MaxUint64
 		s.all, s.next = append(s.all, old), old.number+1
 	}
-	return errors.Join(err, syncDir(s.fs, s.fs.PathDir(s.dir)))
+	return errors.Join(err, durable.SyncDir(s.fs, s.fs.PathDir(s.dir)))
 }
 
 // replayed is told an index behind all entries of earlier runs.

@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // The folder of a replica that is being received is segments.incoming. When the replica is
@@ -239,7 +241,7 @@ func (s *staging) complete(target *store, o *offer) error {
 	}
 	clear(s.ends)
 	clear(s.pieces)
-	return syncDir(s.fs, s.fs.PathDir(s.dir))
+	return durable.SyncDir(s.fs, s.fs.PathDir(s.dir))
 }
 
 // discard removes the replica that is not complete.

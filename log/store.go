@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // store owns the segment files of all partitions. Nothing is opened before its first use.
@@ -218,7 +220,7 @@ func (s *store) syncLocked() error {
 		return err
 	}
 	for dir := range dirs {
-		if err := syncDir(s.fs, dir); err != nil {
+		if err := durable.SyncDir(s.fs, dir); err != nil {
 			return fmt.Errorf("sync folder %s: %w", dir, err)
 		}
 	}

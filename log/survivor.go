@@ -12,6 +12,8 @@ import (
 	"github.com/lni/dragonboat/v4/plugin/tan"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 // Recovery marks the Identity of a node that is being made the only member of a new cluster. Such a
@@ -70,7 +72,7 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 			return r, fmt.Errorf("apply the raft log in %s: %w", dir, err)
 		}
 	}
-	if err := errors.Join(os.RemoveAll(dir), syncDir(vfs.Default, o.Dir)); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), durable.SyncDir(vfs.Default, o.Dir)); err != nil {
 		return r, fmt.Errorf("remove the raft log: %w", err)
 	}
 	r = Replayed{Restoring: &Restoring{log: s.log, inPlace: true}, Term: o.Identity.Recovery.Term}

@@ -15,7 +15,10 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
@@ -77,7 +80,7 @@ func (c *Client) prepare(dir string) (*journal, error) {
 	if err := checkBackupTarget(dir); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make backup directory: %w", err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, descriptionFile)); err == nil {

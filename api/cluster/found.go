@@ -13,6 +13,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -40,7 +43,7 @@ func Init(dir string) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, initFile), nil, 0o600); err != nil {

@@ -7,12 +7,14 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
-	"os"
 	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/internal/certificate"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -39,7 +41,7 @@ type peers struct {
 
 func (s *Server) openPeers(ctx context.Context) (err error) {
 	// The directory has the rows of all users, so only the account of the server may read it.
-	if err := os.MkdirAll(s.config.Server.Data, 0o700); err != nil {
+	if err := durable.MkdirAll(vfs.Default, s.config.Server.Data, 0o700); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
 	}
 	if s.peers, err = openPeers(ctx, s.config, s.listeners.raft, s.certified.peers, &s.notReady, s.logger.With("part", "cluster")); err != nil {

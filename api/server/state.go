@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/descriptors"
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -96,7 +97,7 @@ func openState(settings config.Config, replica log.ReplicaID, group log.GroupID,
 // the state is in another backend: backend would be empty, and the rows whose changes are no longer
 // in the log would be missing.
 func adoptBackend(dir, backend string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
 		return fmt.Errorf("make state directory: %w", err)
 	}
 	is, err := backendOf(dir)

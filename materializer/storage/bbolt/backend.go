@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/writeback"
 )
@@ -49,11 +50,7 @@ func makeDir(dir string) error {
 
 // syncDir makes the names of the files in dir durable. bbolt syncs its file but not the directory.
 func syncDir(dir string) error {
-	d, err := vfs.Default.OpenDir(dir)
-	if err != nil {
-		return fmt.Errorf("sync state directory: %w", err)
-	}
-	if err := errors.Join(d.Sync(), d.Close()); err != nil {
+	if err := durable.SyncDir(vfs.Default, dir); err != nil {
 		return fmt.Errorf("sync state directory: %w", err)
 	}
 	return nil

@@ -9,6 +9,8 @@ import (
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
 )
 
 const (
@@ -59,11 +61,7 @@ func writeSynced(fs vfs.FS, path string, content []byte) error {
 }
 
 func syncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return fmt.Errorf("sync directory: %w", err)
-	}
-	if err := errors.Join(d.Sync(), d.Close()); err != nil {
+	if err := durable.SyncDir(fs, dir); err != nil {
 		return fmt.Errorf("sync directory: %w", err)
 	}
 	return nil
