@@ -129,7 +129,7 @@ func (c *Cluster) Add(ctx context.Context, q wire.ClusterChange) error {
 	}
 	if ok {
 		return problem.New(problem.BadRequest, "node %d is a member already, as replica %d", node, m.Replica).
-			WithHint("if it has lost its data, replace it")
+			WithHint("if it has lost its data, replace it; if it was added by mistake, remove it and add it again")
 	}
 	nodes, err := c.Nodes()
 	if err != nil {
