@@ -48,7 +48,7 @@ const initFencedSince = 4
 // producer's epoch has already been raised, it gets the current one, so a retry has the same answer.
 func (s *Server) initTransactions(ctx context.Context, t *transaction, q *kmsg.InitProducerIDRequest) error {
 	timeout := time.Duration(q.TransactionTimeoutMillis) * time.Millisecond
-	if timeout <= 0 || timeout > maxTransactionTimeout {
+	if timeout <= 0 || timeout > s.o.MaxTransactionTimeout {
 		return refuse(errInvalidTransactionTimeout, "")
 	}
 	var sender *producerEpoch // nil: a new producer

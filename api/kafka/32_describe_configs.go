@@ -107,6 +107,7 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 		{"num.partitions", strconv.Itoa(s.o.DefaultPartitions)},
 		{"offsets.retention.minutes", strconv.Itoa(int(offsetsRetention.Minutes()))},
 		{"offsets.topic.replication.factor", replicas},
+		{"transaction.max.timeout.ms", strconv.FormatInt(s.o.MaxTransactionTimeout.Milliseconds(), 10)},
 		{"transaction.state.log.replication.factor", replicas},
 	} {
 		c := kmsg.NewDescribeConfigsResponseResourceConfig()

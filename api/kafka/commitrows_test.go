@@ -168,7 +168,7 @@ func TestTransactionWithTooManyRows(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	table := k.createTable("iot", "texts", 1, 0, column("s", expr.Text))
-	c := k.client(kgo.TransactionalID("id"), kgo.TransactionTimeout(maxTransactionTimeout), kgo.DefaultProduceTopic("iot.texts"))
+	c := k.client(kgo.TransactionalID("id"), kgo.TransactionTimeout(k.server.o.MaxTransactionTimeout), kgo.DefaultProduceTopic("iot.texts"))
 	row := `{"s":"` + strings.Repeat("x", 900_000) + `"}`
 	const fit = maxTransactionBytes / 900_000
 	fill := func() {

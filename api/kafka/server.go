@@ -92,13 +92,16 @@ type Options struct {
 	MaxFrameBytes   int // of a request without records, default 1 MiB
 	MaxProduceBytes int // of a request with records, default 32 MiB
 	// of records in one response, default 8 MiB; a larger single record still comes whole
-	MaxFetchBytes  int
-	FetchMemory    int           // of records in the responses to all consumers, default 1 GiB
-	SessionBytes   int           // of all fetch sessions, default 32 MiB
-	MaxConnections int           // default 4096
-	IdleTimeout    time.Duration // without a request, default 10 minutes: clients close after 9
-	WriteTimeout   time.Duration // for each megabyte of a response, default 1 minute
-	DrainTimeout   time.Duration // for requests in progress on Close, default 5 seconds
+	MaxFetchBytes int
+	FetchMemory   int           // of records in the responses to all consumers, default 1 GiB
+	SessionBytes  int           // of all fetch sessions, default 32 MiB
+	IdleTimeout   time.Duration // without a request, default 10 minutes: clients close after 9
+	WriteTimeout  time.Duration // for each megabyte of a response, default 1 minute
+	DrainTimeout  time.Duration // for requests in progress on Close, default 5 seconds
+
+	// MaxTransactionTimeout limits what producers may ask for, default 15 minutes. It must be less than
+	// materializer.IdleProducers.
+	MaxTransactionTimeout time.Duration
 
 	NoAutoCreation    bool // a Metadata request does not create the topics that it names
 	DefaultPartitions int  // of a topic whose creator names no number, default 1
@@ -111,6 +114,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.Rows, RowWriter(o.Writer))
 	setDefault(&o.NodeID, 1)
 	setDefault(&o.DefaultPartitions, 1)
+	setDefault(&o.MaxTransactionTimeout, 15*time.Minute)
 	o.Retention = o.Retention.Or(limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited})
 	setDefault(&o.ClusterID, "kalam")
 	setDefault(&o.Origin, o.ClusterID)
@@ -120,7 +124,6 @@ func (o *Options) setDefaults() {
 	setDefault(&o.MaxFetchBytes, 8<<20)
 	setDefault(&o.FetchMemory, 1<<30)
 	setDefault(&o.SessionBytes, 32<<20)
-	setDefault(&o.MaxConnections, 4096)
 	setDefault(&o.IdleTimeout, 10*time.Minute)
 	setDefault(&o.WriteTimeout, time.Minute)
 	setDefault(&o.DrainTimeout, 5*time.Second)
@@ -265,7 +268,7 @@ func (s *Server) start(nc net.Conn) {
 	err := s.count(&c.peer, s.callerOf(&c.peer))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err != nil || s.draining || len(s.conns) >= s.o.MaxConnections {
+	if err != nil || s.draining {
 		s.metrics.refused.Inc()
 		c.peer.release()
 		_ = nc.Close()

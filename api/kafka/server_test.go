@@ -575,21 +575,6 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	w.closed()
 }
 
-func TestConnectionsAreLimited(t *testing.T) {
-	t.Parallel()
-	k := startStack(t, func(o *Options) { o.MaxConnections = 1 })
-	w := k.dial()
-	exchange[*kmsg.ApiVersionsResponse](w, apiVersions(0))
-	k.dial().closed()
-	w.Close()
-	eventually(t, "room for another", func() bool {
-		k.server.mu.Lock()
-		defer k.server.mu.Unlock()
-		return len(k.server.conns) == 0
-	})
-	exchange[*kmsg.ApiVersionsResponse](k.dial(), apiVersions(0))
-}
-
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	r := prometheus.NewRegistry()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
@@ -56,9 +55,8 @@ func (l *transactionLocks) lock(ctx context.Context, id string) (unlock func(), 
 
 // Limits of a transaction.
 const (
-	maxTransactionTimeout = 15 * time.Minute
-	maxTransactionalID    = 1 << 10
-	lastEpoch             = 1<<15 - 2 // the one behind it is for the markers that fence it
+	maxTransactionalID = 1 << 10
+	lastEpoch          = 1<<15 - 2 // the one behind it is for the markers that fence it
 )
 
 // codeSince returns code to a client whose request version has it, and older to the others.

@@ -47,7 +47,8 @@ func (s *Server) openKafka(context.Context) error {
 		DefaultPartitions: s.config.Kafka.DefaultPartitions,
 		Retention:         s.config.Retention,
 		FetchMemory:       int(s.config.Limits.Share(32, 1<<30)),
-		MaxConnections:    2 * s.listeners.limits().kafka, // never reached: the listener waits
+
+		MaxTransactionTimeout: s.config.Kafka.MaxTransactionTimeout,
 	})
 	return err
 }

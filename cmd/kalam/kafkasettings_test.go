@@ -19,6 +19,11 @@ DescribeConfigs v4 ResourceType=4 ConfigNames=auto.create.topics.enable -> Value
 			s.script(`CreateTopics v7 Topic=u NumPartitions=-1 ReplicationFactor=-1 -> NumPartitions=3
 DescribeConfigs v4 ResourceType=4 ConfigNames=num.partitions -> Value=3`)
 		}},
+		{"kafka.max_transaction_timeout", `"1h"`, func(s *served) {
+			s.script(`InitProducerID v4 TransactionalID=hour TransactionTimeoutMillis=3600000 -> ProducerEpoch=0
+InitProducerID v4 TransactionalID=longer TransactionTimeoutMillis=3600001 -> Error=INVALID_TRANSACTION_TIMEOUT
+DescribeConfigs v4 ResourceType=4 ConfigNames=transaction.max.timeout.ms -> Value=3600000`)
+		}},
 	}
 }
 

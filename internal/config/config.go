@@ -98,10 +98,12 @@ type SessionCache struct {
 	TTLSeconds                 int `koanf:"ttl_seconds" doc:"How many seconds a session keeps a table ready that it does not use."`
 }
 
-// Kafka says how Kafka clients create topics.
+// Kafka has the settings of the Kafka broker.
 type Kafka struct {
 	AutoCreateTopics  bool `koanf:"auto_create_topics" doc:"Create a topic when a Kafka client asks for one that does not exist, like auto.create.topics.enable."`
 	DefaultPartitions int  `koanf:"default_partitions" doc:"Partitions of a topic that is created automatically or without a number, like num.partitions."`
+
+	MaxTransactionTimeout time.Duration `koanf:"max_transaction_timeout" doc:"Longest transaction.timeout.ms that a producer may ask for, like transaction.max.timeout.ms. At most 12h."`
 }
 
 // QueryCache limits the cache of query plans.
@@ -222,7 +224,7 @@ func Default() Config {
 		Sharding:     Sharding{DefaultStrategy: "alphabetic", HashShards: 16},
 		Flush:        Flush{Rows: 1_000_000, Interval: limit.Duration(5 * time.Minute), Bytes: 256 << 20},
 		Retention:    limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited},
-		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1},
+		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1, MaxTransactionTimeout: 15 * time.Minute},
 		Audit:        Audit{Age: limit.Duration(90 * 24 * time.Hour), Rows: 100_000},
 		Limits: Limits{
 			Body: 64 << 20, Row: 4 << 20, InFlight: 512, ExpressionSteps: 1 << 26, ClientTimeout: time.Minute,

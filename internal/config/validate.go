@@ -130,6 +130,7 @@ func (c Config) ranges() []error {
 		within("session_cache.max_registrations_per_session", c.SessionCache.MaxRegistrationsPerSession, 1, 1e6),
 		within("session_cache.ttl_seconds", c.SessionCache.TTLSeconds, 1, 1e9),
 		within("kafka.default_partitions", c.Kafka.DefaultPartitions, 1, 10_000),
+		within("kafka.max_transaction_timeout", c.Kafka.MaxTransactionTimeout, time.Second, 12*time.Hour),
 		within("query_cache.max_plans", c.QueryCache.MaxPlans, 1, 1e7),
 		within("sharding.hash_shards", c.Sharding.HashShards, 1, 1024),
 		within("flush.rows", limit.Setting(c.Flush.Rows), 0, large),
