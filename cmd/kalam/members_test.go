@@ -265,7 +265,7 @@ func TestReplaceANode(t *testing.T) {
 	c.runbook()
 	c.wantRows(3, "[[10 45]]")
 	c.awaitRoles(1, "1=voter 2=voter 3=voter")
-	if kept, err := os.ReadDir(c.data(3) + ".old"); len(kept) == 0 {
+	if kept, err := filepath.Glob(c.data(3) + ".*/node"); len(kept) != 1 {
 		t.Errorf("the runbook has kept no copy of the directory: %v", err)
 	}
 }
