@@ -86,11 +86,12 @@ func TestPayloadValuesInColumns(t *testing.T) {
 		value  encoded
 		want   string // a part of the error if it begins with !
 	}{
-		{"TEXT DEFAULT", proto3(`optional string v = 1;`, ``), "NULL"},
-		{"TEXT DEFAULT", proto3(`google.protobuf.StringValue v = 1;`, ``), "NULL"},
+		{"TEXT DEFAULT", proto3(`optional string v = 1;`, ``), "new"},
+		{"TEXT", proto3(`optional string v = 1;`, ``), "NULL"},
+		{"TEXT DEFAULT", proto3(`google.protobuf.StringValue v = 1;`, ``), "new"},
 		{"TEXT DEFAULT", proto3(`optional int32 id = 1; optional int32 dropped = 2;`, ``), "new"},
 		{"TEXT DEFAULT NOT NULL", proto3(`optional string v = 1;`, ``), "new"},
-		{"TEXT DEFAULT", proto3(`message R { optional string v = 1; } R after = 1; string op = 2;`, `after {} op: "c"`), "NULL"},
+		{"TEXT DEFAULT", proto3(`message R { optional string v = 1; } R after = 1; string op = 2;`, `after {} op: "c"`), "new"},
 		{"INTEGER", proto2(`optional sint32 v = 1 [default = -5]; optional int32 id = 2 [default = 9];`, ``), "-5"},
 		{"INTEGER", proto2(`optional int32 v = 1 [default = 5];`, `v: 0`), "0"},
 		{"TEXT DEFAULT", proto2(`optional bytes v = 1 [default = "x"];`, ``), "x"},

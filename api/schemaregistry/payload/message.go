@@ -51,7 +51,7 @@ func (in *messageInput) read(dst []byte, t *messageType, message []byte) ([]byte
 	before := byte('{')
 	for i := range t.fields {
 		f, at := &t.fields[i], in.ends[ends+i].first
-		if err != nil || at == 0 && f.optional && !f.null {
+		if err != nil || at == 0 && f.optional {
 			continue
 		}
 		dst = append(append(dst, before), f.name...)
@@ -151,8 +151,6 @@ func (in *messageInput) field(dst []byte, f *messageField, at int) ([]byte, erro
 		return in.object(dst, f, at)
 	case f.list:
 		return in.list(dst, f, at)
-	case at == 0 && f.null:
-		return append(dst, "null"...), nil
 	case at == 0:
 		return f.appendZero(dst), nil
 	}

@@ -36,7 +36,6 @@ type messageField struct {
 	json     bool  // a string that holds JSON text
 	rivals   []int // the other fields of its oneof
 
-	null  bool        // null if it is absent, although it is optional
 	text  bool        // it is stored as TEXT
 	bytes bytesWriter // nil means base64
 }

@@ -53,8 +53,6 @@ func (t *messageType) bind(columns *materializer.Schema, rows protobufCompiler) 
 }
 
 func (f *messageField) bind(declared protoreflect.FieldDescriptor, to target) {
-	// Without a default, an omitted column is NULL too, and needs no privilege.
-	f.null = f.optional && !to.column.NotNull && to.column.Default != nil
 	if f.list {
 		to = to.element()
 	}
