@@ -43,22 +43,15 @@ func (d *Drafter) readKey(k keyValues) error {
 	if len(raw) == 0 {
 		return problem.New(problem.InvalidValue, "the record deletes the row that its key names, and it has no key")
 	}
+	if raw, err = d.unwrapKey(raw); err != nil {
+		return err
+	}
 	own := k // without the user that a row belongs to
 	if d.table.Kind == materializer.User {
 		own = k[1:]
 	}
 	switch raw[0] {
 	case '{':
-		members := membersOf(raw)
-		if payload, ok := d.payload(members); ok && len(payload) > 0 && payload[0] == '{' {
-			schema, err := d.keys.parse(members[schemaMember])
-			if err == nil {
-				raw, err = d.plain(payload, schema)
-			}
-			if err != nil {
-				return err
-			}
-		}
 		d.collect(k, raw)
 	case '[':
 		var values []json.RawMessage
@@ -87,7 +80,7 @@ func (d *Drafter) readKey(k keyValues) error {
 }
 
 // keyJSON returns the record's key as readKey parses it. For a key of one TEXT column, that is a string
-// with exactly the record's bytes, unless these are one of the JSON forms of a key.
+// with exactly the record's bytes, unless these are a JSON string, object or array.
 func (d *Drafter) keyJSON() ([]byte, error) {
 	own := d.schema.Key
 	if d.table.Kind == materializer.User {
@@ -96,40 +89,38 @@ func (d *Drafter) keyJSON() ([]byte, error) {
 	if len(own) != 1 || len(d.key) == 0 || d.key[0] == 0 { // 0 begins a payload of the registry
 		return d.text(d.key)
 	}
-	if c := &d.schema.Columns[own[0]]; c.Type.Kind != expr.Text || d.isJSONKey(c.Name) {
+	if d.schema.Columns[own[0]].Type.Kind != expr.Text || isJSONKey(d.key) {
 		return d.text(d.key)
 	}
 	return jsontext.AppendString(nil, d.key), nil
 }
 
-// isJSONKey reports whether the record's key is a JSON form of a key of one TEXT column: a string, an
-// object that has the column, a payload with its schema, or for a user table the user and the value.
-func (d *Drafter) isJSONKey(column string) bool {
-	if !json.Valid(d.key) {
-		return false
+// isJSONKey reports whether a record's key is a JSON string, object or array.
+func isJSONKey(key []byte) bool {
+	return json.Valid(key) && bytes.ContainsAny(bytes.TrimSpace(key)[:1], `"{[`)
+}
+
+// unwrapKey returns the payload of a key that Kafka Connect has put beside its schema, and any other
+// key unchanged.
+func (d *Drafter) unwrapKey(raw []byte) ([]byte, error) {
+	if raw[0] != '{' {
+		return raw, nil
 	}
-	switch raw := bytes.TrimSpace(d.key); raw[0] {
-	case '"':
-		return len(raw) == len(d.key)
-	case '[':
-		var values []json.RawMessage
-		return d.table.Kind == materializer.User && json.Unmarshal(raw, &values) == nil &&
-			len(values) == len(d.schema.Key) && values[0][0] == '"'
-	case '{':
-		members := membersOf(raw)
-		if payload, ok := d.payload(members); ok {
-			if _, described := members[schemaMember]; described {
-				return true
-			}
-			members = membersOf(payload)
-		}
-		for name := range members {
-			if strings.EqualFold(name, column) {
-				return true
-			}
-		}
+	members := membersOf(raw)
+	payload, ok := d.payload(members)
+	if !ok || len(payload) == 0 || string(payload) == "null" {
+		return raw, nil
 	}
-	return false
+	schema, err := d.keys.parse(members[schemaMember])
+	switch {
+	case err != nil:
+		return nil, err
+	case payload[0] == '{':
+		return d.plain(payload, schema)
+	case schema == nil:
+		return raw, nil
+	}
+	return d.meaning(schema, d.schema.Columns[d.schema.Key[len(d.schema.Key)-1]].Name, payload)
 }
 
 func (k keyValues) set(i int, v []byte) {

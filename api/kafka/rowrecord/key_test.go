@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -14,10 +15,11 @@ func TestTextKeys(t *testing.T) {
 	rows := map[string]string{
 		`"a "`: "a ", `{"id":"a"}`: "a", ` {"id":"a","x":1} `: "a", `{"payload":{"id":"a"}}`: "a",
 		`{"schema":{},"payload":{"id":"a"}}`: "a", "\x00\x00\x00\x00\x07\"a\"": "a",
+		"\"a\"\n": "a", `["a"]`: "a", `{"schema":{"type":"string"},"payload":"a"}`: "a",
 	}
 	for _, key := range []string{
-		"a", "a ", "\ta\n", " ", "a\u00a0", "null", "true", "1.0", "1e3", " 1", `"a" `, `"a`, `a"b\`,
-		"[1]", `["a"]`, "[1,2]", "[a]", "{x}", "{}", `{"x":1}`, `{"id":"a"`, `{"_user":"bob"}`,
+		"a", "a ", "\ta\n", " ", "a\u00a0", "null", "true", "1.0", "1e3", " 1", `"a`, `a"b\`,
+		"[a]", "{x}", `{"id":"a"`,
 	} {
 		rows[key] = key
 	}
@@ -37,6 +39,12 @@ func TestTextKeys(t *testing.T) {
 		check(shared, key, row)
 		check(user, key, "ann "+row)
 	}
-	check(shared, `["ann","a"]`, `["ann","a"]`)
 	check(user, `["ann","a"]`, "ann a")
+	check(tableOf(t, materializer.Shared, 1, "id BIGINT"), `{"schema":{"type":"int32"},"payload":7}`, "7")
+	for _, key := range []string{"{}", `{"x":1}`, `["ann","a"]`, `{"schema":{"type":"string"},"payload":null}`} {
+		d := NewDrafter(t.Context(), shared, 0, identity.Root, 0, materializer.NewIDs(1), registry{})
+		if _, err := d.Draft(&recordbatch.Record{Key: []byte(key)}); !problem.Is(err, problem.InvalidValue) {
+			t.Errorf("a tombstone for %s: %v, want a refusal", key, err)
+		}
+	}
 }
