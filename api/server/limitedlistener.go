@@ -13,7 +13,8 @@ import (
 
 const (
 	// silenceGrace is how long a new connection may be silent before another one can displace it.
-	silenceGrace = 200 * time.Millisecond
+	// A client that opens hundreds of connections at once may take a second to write to the first.
+	silenceGrace = 2 * time.Second
 	// fullWarningInterval is the least time between two warnings of one listener.
 	fullWarningInterval = time.Minute
 )
@@ -57,7 +58,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		}
 		select {
 		case <-l.freed:
-		case <-time.After(silenceGrace / 4):
+		case <-time.After(silenceGrace / 16):
 		case <-l.closed:
 			_ = tcp.Close()
 			return nil, net.ErrClosed

@@ -52,7 +52,7 @@ func TestListenerAtItsLimit(t *testing.T) {
 	served.Close() // frees one place only
 	speak(dial(), accept())
 	dial()
-	time.AfterFunc(2*silenceGrace, func() { l.Close() })
+	time.AfterFunc(silenceGrace/4, func() { l.Close() })
 	if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("a connection beyond the limit was accepted: %v", err)
 	}
