@@ -131,7 +131,9 @@ func (s FindOptions) confirm(ctx context.Context, id log.Identity) error {
 	case other && place.Cluster == id.Former:
 		s.Logger.Warn("nodes of the cluster that this one was recovered from are running: stop them, and copy their data directories before you empty them")
 	case other:
-		return fmt.Errorf("the data in %s belong to cluster %s, the peers are cluster %s: to join them, empty the directory and run \"kalam cluster add\"; %s",
+		return fmt.Errorf("the data in %s belong to cluster %s, but a peer belongs to cluster %s: if that peer is the wrong one, "+
+			"as after a restore by mistake, stop it and start this node again; to join its cluster and give up these data, "+
+			"empty the directory and run \"kalam cluster add\"; %s",
 			s.Dir, id.Cluster, place.Cluster, keepCopy)
 	case !place.Known:
 		return fmt.Errorf("node %d was removed from the cluster: to add it again, empty %s and run \"kalam cluster add %d=HOST:PORT\" against a member; %s",
