@@ -69,7 +69,7 @@ func (f *Flusher) removeOrphans(ctx context.Context) error {
 	return nil
 }
 
-// orphans lists the files in the store that no manifest names.
+// orphans lists the data files in the store that no manifest names.
 func (f *Flusher) orphans() (orphans []string, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
@@ -85,7 +85,7 @@ func (f *Flusher) orphans() (orphans []string, err error) {
 		return nil, err
 	}
 	for _, p := range paths {
-		if _, ok := named[p]; !ok {
+		if _, ok := named[p]; !ok && manifest.IsDataFile(p) {
 			orphans = append(orphans, p)
 		}
 	}

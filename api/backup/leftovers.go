@@ -33,12 +33,6 @@ func isRestored(name string) bool {
 	}, name)
 }
 
-// isDataFile reports whether name is in a folder that a flush has named.
-func isDataFile(name string) bool {
-	table, _ := manifest.ParsePath(name)
-	return table != 0
-}
-
 // checkRestoreTarget refuses a directory with an interrupted restore if it has anything that the
 // restore did not make, because log.PrepareRestore would remove that too.
 func checkRestoreTarget(dir string) error {
@@ -54,7 +48,7 @@ func checkRestoreTarget(dir string) error {
 		if !isRestored(top) || e.Name() == descriptionFile || e.Name() == journalFile {
 			return false
 		}
-		return e.IsDir() || e.Type().IsRegular() && (top != manifest.DataFolder || isDataFile(name))
+		return e.IsDir() || e.Type().IsRegular() && (top != manifest.DataFolder || manifest.IsDataFile(name))
 	})
 }
 
@@ -65,7 +59,7 @@ func checkUnfinishedBackup(dir string) error {
 		name = strings.TrimSuffix(name, unfinished)
 		_, notRun := partitionOfRun(name)
 		return e.IsDir() || name == journalFile || name == descriptionFile || notRun == nil ||
-			isDataFile(name) || isState(name) && path.Dir(name) == "."
+			manifest.IsDataFile(name) || isState(name) && path.Dir(name) == "."
 	})
 }
 
@@ -110,7 +104,7 @@ func checkLinkedOutsideNode(dir string) error {
 
 func checkOutsideNode(dir string) error {
 	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
-		if !isRestored(filepath.Base(at)) {
+		if name := filepath.Base(at); !isRestored(name) && name != "tmp" {
 			continue
 		}
 		if _, err := log.ReadIdentity(filepath.Dir(at)); err == nil {

@@ -73,7 +73,8 @@ func TestBackupInTheFoldersOfANode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for target, refused := range map[string]bool{
-		dir + "/data/monday": true, link + "/monday": true, dir + "/backups/monday": false,
+		dir + "/data/monday": true, link + "/monday": true, dir + "/tmp/duckdb/monday": true,
+		dir + "/backups/monday": false,
 	} {
 		if _, err := newFake().run(t, target); (err != nil) != refused {
 			t.Errorf("%s: %v", target, err)

@@ -38,7 +38,7 @@ func (f *Files) open(ctx context.Context) error {
 func (f *Files) sweep() error {
 	paths, err := f.store.List(manifest.DataFolder)
 	for _, path := range paths {
-		if strings.HasSuffix(path, ".tmp") {
+		if strings.HasSuffix(path, ".tmp") && manifest.IsDataFile(path) {
 			err = errors.Join(err, f.store.Delete(path))
 		}
 	}
@@ -147,7 +147,7 @@ func (f *Files) compare() (named []manifest.File, stale []string, err error) {
 	for _, path := range paths {
 		id, flush := manifest.ParsePath(path)
 		gone := v.Catalog().TableByID(id) == nil && last[id] == 0
-		if !known[path] && !strings.HasSuffix(path, ".tmp") && (gone || flush <= last[id]) {
+		if !known[path] && manifest.IsDataFile(path) && !strings.HasSuffix(path, ".tmp") && (gone || flush <= last[id]) {
 			stale = append(stale, path)
 		}
 	}

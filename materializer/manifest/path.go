@@ -28,6 +28,13 @@ func plainName(s string) string {
 	return plain[:min(len(plain), 48)]
 }
 
+// IsDataFile reports whether path is in a folder that Folder made. Other files below DataFolder are
+// the operator's, and must not be removed.
+func IsDataFile(path string) bool {
+	table, _ := ParsePath(path)
+	return table != 0
+}
+
 // ParsePath returns the table and the flush that Folder made the folder of a path for, zeros if it
 // did not. The first release had no job in it.
 func ParsePath(path string) (log.TableID, int64) {
