@@ -52,10 +52,10 @@ func (t ConnectTime) Value(n int64) (v expr.Value, ok bool) {
 
 func (t ConnectTime) holds(n int64) bool {
 	const first, last, microsPerDay = -719162, 2932896, 86400 * 1000000
-	switch t.Kind {
-	case expr.Date:
+	switch {
+	case t.Kind == expr.Date:
 		return n >= first && n <= last
-	case expr.Time:
+	case t.Kind == expr.Time:
 		return n >= 0 && n <= microsPerDay
 	default:
 		return n >= first*microsPerDay && n < (last+1)*microsPerDay

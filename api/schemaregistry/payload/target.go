@@ -70,9 +70,10 @@ func (t target) bytes() bytesWriter {
 		return appendBase64
 	case expr.Text:
 		return t.appendUTF8
-	default:
-		return t.refuseBytes
+	case expr.Bool, expr.SmallInt, expr.Integer, expr.BigInt, expr.Real, expr.Double, expr.Decimal,
+		expr.Date, expr.Time, expr.Timestamp, expr.TimestampTZ, expr.UUID, expr.List:
 	}
+	return t.refuseBytes
 }
 
 func (t target) appendUTF8(dst, b []byte) ([]byte, error) {
