@@ -34,7 +34,7 @@ func TestRepeatedRestoreKeepsForeignFiles(t *testing.T) {
 		if err := log.PrepareRestore(dir); err != nil {
 			t.Fatal(err)
 		}
-		touch(t, dir, "floor.new", "data/t-1000/1-j/z.parquet.tmp", "lost+found/#1")
+		touch(t, dir, "floor.new", "data/default.t-1000/1-j/z.parquet.tmp", "lost+found/#1")
 		if err := checkRestoreTarget(dir); err != nil {
 			t.Errorf("the files of a restore are refused: %v", err)
 		}

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -28,12 +29,11 @@ func plainName(s string) string {
 	return plain[:min(len(plain), 48)]
 }
 
-// IsDataFile reports whether path is in a folder that Folder made. Other files below DataFolder are
-// the operator's, and must not be removed.
-func IsDataFile(path string) bool {
-	table, _ := ParsePath(path)
-	return table != 0
-}
+var dataFile = regexp.MustCompile(`^` + DataFolder + `/\w*\.\w*-\d+/\d+(-[^/]+)?/[^/]+\.parquet(\.tmp)?$`)
+
+// IsDataFile reports whether path has the name of a file that a flush writes, complete or not. Other
+// files below DataFolder are the operator's, and must not be removed.
+func IsDataFile(path string) bool { return dataFile.MatchString(path) }
 
 // ParsePath returns the table and the flush that Folder made the folder of a path for, zeros if it
 // did not. The first release had no job in it.

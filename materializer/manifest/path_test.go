@@ -30,3 +30,22 @@ func TestPaths(t *testing.T) {
 		}
 	}
 }
+
+func TestIsDataFile(t *testing.T) {
+	t.Parallel()
+	folder := Folder(&materializer.Table{ID: 1007, Namespace: "my app", Name: "été-2"}, 12, "01a2-b3")
+	for path, want := range map[string]bool{
+		folder + "/a.parquet":                    true,
+		folder + "/a.parquet.tmp":                true,
+		"data/app.t-1000/3/a.parquet":            true,
+		folder + "/notes.txt":                    false,
+		folder + "/copy/a.parquet":               false,
+		"data/export-2026/12/a.parquet":          false,
+		"data/2026-12-27/01-full/a.parquet":      false,
+		"data/old/data/app.t-1000/3-j/a.parquet": false,
+	} {
+		if IsDataFile(path) != want {
+			t.Errorf("IsDataFile(%q) is %t", path, !want)
+		}
+	}
+}
