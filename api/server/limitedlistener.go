@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"kalamlog.dev/kalam/internal/clock"
 )
 
@@ -85,8 +87,8 @@ func (l *limitedListener) admit(c *limitedConn) bool {
 	return false
 }
 
-// displace closes the oldest silent connection whose grace has ended, and reports whether there
-// was one.
+// displace takes the oldest connection whose grace has ended off the silent list, closes it unless
+// it has unread input, and reports whether there was one.
 func (l *limitedListener) displace() bool {
 	var oldest *limitedConn
 	l.mu.Lock()
@@ -97,7 +99,11 @@ func (l *limitedListener) displace() bool {
 	if oldest == nil || (clock.System{}).Now().Sub(oldest.admitted) < silenceGrace {
 		return false
 	}
-	_ = oldest.Close()
+	if oldest.hasInput() { // the server is behind, not the client
+		oldest.markHeard()
+	} else {
+		_ = oldest.Close()
+	}
 	return true
 }
 
@@ -122,12 +128,27 @@ type limitedConn struct {
 func (c *limitedConn) Read(p []byte) (int, error) {
 	n, err := c.TCPConn.Read(p)
 	if n > 0 && !c.heard.Load() {
-		c.heard.Store(true)
-		c.listener.mu.Lock()
-		c.listener.silent.Remove(c.element)
-		c.listener.mu.Unlock()
+		c.markHeard()
 	}
 	return n, err
+}
+
+func (c *limitedConn) markHeard() {
+	c.heard.Store(true)
+	c.listener.mu.Lock()
+	defer c.listener.mu.Unlock()
+	c.listener.silent.Remove(c.element)
+}
+
+// hasInput reports whether the client has sent anything, without consuming it.
+func (c *limitedConn) hasInput() bool {
+	n := 0
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			n, _, _ = unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
+		})
+	}
+	return n > 0 || c.heard.Load()
 }
 
 // Close implements net.Conn.

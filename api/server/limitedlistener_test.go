@@ -40,7 +40,8 @@ func TestListenerAtItsLimit(t *testing.T) {
 		must(err)
 	}
 	oldest, served := dial(), accept()
-	speak(oldest, served)
+	_, err = oldest.Write([]byte{0}) // not silent, although the server has not read it
+	must(err)
 	silent, _ := dial(), accept()
 	speak(dial(), accept())
 	if _, err := silent.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
