@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/cmd/kalam-chaos/check"
 	"kalamlog.dev/kalam/cmd/kalam-chaos/cluster"
+	"kalamlog.dev/kalam/cmd/kalam-chaos/load"
 )
 
 // Options say what to run.
@@ -115,6 +116,7 @@ type run struct {
 	cluster  *cluster.Cluster
 	suspects suspects
 	report   *Report
+	loads    []*load.Load // of the finished rounds whose tables exist
 }
 
 func (r *run) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
@@ -139,6 +141,10 @@ func (r *run) all(ctx context.Context, chosen []*fault) error {
 		if failed == nil {
 			failed = round.play(ctx)
 		}
+		if failed == nil {
+			failed = r.dropOld(ctx)
+		}
+		r.loads = append(r.loads, round.load)
 		if failed != nil {
 			round.result.violate("the round comes to its end", "%v", failed)
 		}
@@ -156,6 +162,23 @@ func (r *run) all(ctx context.Context, chosen []*fault) error {
 		}
 	}
 	return r.finish(ctx, before)
+}
+
+// keptRounds is the number of finished rounds, besides the first, whose tables are kept. Each table
+// adds files that every replacement of a node must copy, check and sync on the slow test disks.
+const keptRounds = 2
+
+// dropOld drops the tables of earlier rounds. Those of the first round remain, because the previous
+// release has written them.
+func (r *run) dropOld(ctx context.Context) error {
+	for len(r.loads) > 1+keptRounds {
+		old := r.loads[1]
+		r.loads = slices.Delete(r.loads, 1, 2)
+		if err := old.Drop(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // mend repairs everything for the next round.

@@ -37,6 +37,9 @@ type Cluster struct {
 // log and waiting for a leader.
 const answerTime = 60 * time.Second
 
+// commandTime is how long a command of kalam may take. Some read all the data of several nodes.
+const commandTime = 5 * time.Minute
+
 // New creates the network and the disks, but starts no server. The process must be inside a
 // sandbox.
 func New(o Options) (*Cluster, error) {

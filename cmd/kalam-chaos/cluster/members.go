@@ -53,7 +53,7 @@ func (c *Cluster) Transfer(ctx context.Context, n *Node) error {
 // command runs a verb of kalam cluster against a running node other than `about`. It tries again
 // while there is no leader.
 func (c *Cluster) command(ctx context.Context, about *Node, args ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, commandTime)
 	defer cancel()
 	for {
 		err := errors.New("no other node runs")

@@ -217,7 +217,7 @@ func (n *Node) Verify(ctx context.Context) error {
 
 // tool runs a command of the binary on the node's host and returns its output.
 func (n *Node) tool(ctx context.Context, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, commandTime)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, n.cluster.options.Binary, args...)
 	var out buffer
