@@ -102,6 +102,9 @@ func (c *Cluster) serveFlush(ctx context.Context, q jobRequest) (string, error) 
 	if j == nil || !c.o.Log.Leads() {
 		return "", errNotLeader()
 	}
+	if _, err := c.o.Log.Barrier(ctx); err != nil { // the caller may have applied more than this node
+		return "", err
+	}
 	t := c.o.State.Catalog().TableByID(q.Table)
 	if t == nil {
 		return "", problem.New(problem.UnknownTable, "the table with id %d does not exist", q.Table)
