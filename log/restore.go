@@ -37,7 +37,9 @@ func PrepareRestore(dir string) error {
 	if err != nil {
 		return fmt.Errorf("read data directory: %w", err)
 	}
-	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.Name() == LostAndFound })
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
+		return e.Name() == LostAndFound || e.Name() == restoreFile+".new" // the mark was being written
+	})
 	restoring, err := isRestoring(dir)
 	if err != nil {
 		return err

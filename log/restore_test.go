@@ -433,3 +433,14 @@ func TestFollowerKilledWhileItInstallsASnapshot(t *testing.T) {
 	compareNodes(t, logs[1:])
 	closeNodes(t, logs[1:]...)
 }
+
+func TestRestoreInterruptedBeforeItsMarkIsRepeated(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, restoreFile+".new"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := PrepareRestore(dir); err != nil {
+		t.Error(err)
+	}
+}
