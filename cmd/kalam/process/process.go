@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // Options say what to run.
@@ -68,8 +69,16 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	case <-s.exited:
 		return nil, fmt.Errorf("kalam ended before it was ready: %w\n%s", errors.Join(s.err), s.Output())
 	case <-ctx.Done():
+		err := fmt.Errorf("kalam was not ready in time: %w\n%s", context.Cause(ctx), s.Output())
+		if o.Log != nil && errors.Is(err, context.DeadlineExceeded) {
+			s.Signal(syscall.SIGQUIT) // its stacks in the log tell a hang from a slow start
+			select {
+			case <-s.exited:
+			case <-time.After(5 * time.Second):
+			}
+		}
 		s.Kill()
-		return nil, fmt.Errorf("kalam was not ready in time: %w\n%s", context.Cause(ctx), s.Output())
+		return nil, err
 	}
 }
 
