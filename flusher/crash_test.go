@@ -173,7 +173,7 @@ func TestStartRemovesOnlyFilesOfFlushes(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), nil)
 	table := r.createTable(people(1))
 	foreign := []string{"data/monday/backup.json", "data/monday/data/default.t-9/1-a/a.parquet", "data/notes.txt"}
-	for _, path := range append([]string{"data/default.gone-9999/1-a/a.parquet"}, foreign...) {
+	for _, path := range append([]string{"data/default.gone-9999/1-019b6f3a-7c00-7abc-8def-0123456789ab/a.parquet"}, foreign...) {
 		o, err := r.store().Create(path)
 		if err == nil {
 			err = o.Commit()

@@ -39,7 +39,7 @@ func sumText(s string) string {
 
 func newFake() *fake {
 	f := &fake{parts: map[string]string{
-		"log/1/0/0-2": "frames", "log/1/0/2-3": "more frames", "state": "rows", "data/default.t-1000/1-j/z.parquet": "columns",
+		"log/1/0/0-2": "frames", "log/1/0/2-3": "more frames", "state": "rows", dataPart: "columns",
 	}}
 	f.begin("first", "1:10")
 	return f
@@ -176,7 +176,7 @@ func TestFetchGoesOn(t *testing.T) {
 			f, dir := newFake(), t.TempDir()
 			bad := "log/1/0/2-3"
 			if strings.Contains(what, "sum") {
-				bad = "data/default.t-1000/1-j/z.parquet" // whose checksum is known before
+				bad = dataPart // whose checksum is known before
 			}
 			f.spoil = func(name, body string) (string, string) {
 				if name == bad {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -52,14 +52,16 @@ func checkRestoreTarget(dir string) error {
 	})
 }
 
+// runOrState matches the results of runName and statePartOf.
+var runOrState = regexp.MustCompile(`^(` + logFolder + `/\d+/\d+/\d+-\d+|` + statePart + `(-\d+)?)$`)
+
 // checkUnfinishedBackup refuses a directory with an interrupted backup if it has a file that the
 // backup did not make, because clean would remove that too.
 func checkUnfinishedBackup(dir string) error {
 	return refuseForeign(dir, "backup", func(name string, e fs.DirEntry) bool {
 		name = strings.TrimSuffix(name, unfinished)
-		_, notRun := partitionOfRun(name)
-		return e.IsDir() || name == journalFile || name == descriptionFile || notRun == nil ||
-			manifest.IsDataFile(name) || isState(name) && path.Dir(name) == "."
+		return e.IsDir() || name == journalFile || name == descriptionFile ||
+			runOrState.MatchString(name) || manifest.IsDataFile(name)
 	})
 }
 

@@ -9,6 +9,8 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
+const dataPart = "data/default.t-1000/1-019b6f3a-7c00-7abc-8def-0123456789ab/z.parquet"
+
 func touch(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	for _, name := range names {
@@ -34,7 +36,7 @@ func TestRepeatedRestoreKeepsForeignFiles(t *testing.T) {
 		if err := log.PrepareRestore(dir); err != nil {
 			t.Fatal(err)
 		}
-		touch(t, dir, "floor.new", "data/default.t-1000/1-j/z.parquet.tmp", "lost+found/#1")
+		touch(t, dir, "floor.new", dataPart+".tmp", "lost+found/#1")
 		if err := checkRestoreTarget(dir); err != nil {
 			t.Errorf("the files of a restore are refused: %v", err)
 		}
@@ -50,15 +52,17 @@ func TestRepeatedRestoreKeepsForeignFiles(t *testing.T) {
 
 func TestResumedBackupKeepsForeignFiles(t *testing.T) {
 	t.Parallel()
-	f, dir := newFake(), t.TempDir()
-	f.spoil = func(_, body string) (string, string) { return body, "" }
-	if _, err := f.run(t, dir); err == nil {
-		t.Fatal("the backup was not interrupted")
-	}
-	f.spoil = nil
-	touch(t, dir, "old/notes.txt")
-	if _, err := f.run(t, dir); err == nil || !strings.Contains(err.Error(), "notes.txt") {
-		t.Errorf("the file is not refused: %v", err)
+	for _, name := range []string{"old/notes.txt", "state-notes.txt", "log/2026/12/notes.txt"} {
+		f, dir := newFake(), t.TempDir()
+		f.spoil = func(_, body string) (string, string) { return body, "" }
+		if _, err := f.run(t, dir); err == nil {
+			t.Fatal("the backup was not interrupted")
+		}
+		f.spoil = nil
+		touch(t, dir, name)
+		if _, err := f.run(t, dir); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s is not refused: %v", name, err)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -118,7 +119,8 @@ func (d *Dir) Open(name string) (Reader, error) {
 	return dirReader{file: d.keep(f, d.place(name)), size: info.Size()}, nil
 }
 
-// List returns the paths below prefix.
+// List returns the paths below prefix. It leaves out symbolic links and subfolders that the process
+// may not read, such as lost+found: neither belongs to the store.
 func (d *Dir) List(prefix string) ([]string, error) {
 	var paths []string
 	if err := d.list(path.Clean(prefix), &paths); err != nil {
@@ -138,6 +140,9 @@ func (d *Dir) list(folder string, paths *[]string) error {
 	}
 	for _, name := range names {
 		name = path.Join(folder, name)
+		if _, err := os.Readlink(d.place(name)); err == nil { // vfs has no Lstat
+			continue
+		}
 		info, err := d.fs.Stat(d.place(name))
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -149,7 +154,7 @@ func (d *Dir) list(folder string, paths *[]string) error {
 		default:
 			*paths = append(*paths, name)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrPermission) {
 			return err
 		}
 	}

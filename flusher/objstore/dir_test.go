@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -170,5 +172,31 @@ func TestHoldPutsDeletionsOff(t *testing.T) {
 	}
 	if paths, err := d.List("data"); err != nil || len(paths) != 1 || paths[0] != "data/t/1/b.parquet" {
 		t.Fatalf("released: %v, %v", paths, err)
+	}
+}
+
+// deniedFS refuses to list lost+found, as the file system does for a user other than root.
+type deniedFS struct{ vfs.FS }
+
+func (d deniedFS) List(dir string) ([]string, error) {
+	if filepath.Base(dir) == "lost+found" {
+		return nil, fs.ErrPermission
+	}
+	return d.FS.List(dir)
+}
+
+func TestListLeavesOutLinksAndUnreadableFolders(t *testing.T) {
+	root := t.TempDir()
+	d := objstore.NewDir(deniedFS{vfs.Default}, root)
+	for _, name := range []string{"data/t/a.parquet", "data/lost+found/1", "archive/b.parquet"} {
+		put(t, d, name, "")
+	}
+	for link, target := range map[string]string{"old": "../archive", "loop": "loop"} {
+		if err := os.Symlink(target, filepath.Join(root, "data", link)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := list(t, d, "data"); !slices.Equal(got, []string{"data/t/a.parquet"}) {
+		t.Errorf("got %v", got)
 	}
 }

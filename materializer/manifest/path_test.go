@@ -33,19 +33,18 @@ func TestPaths(t *testing.T) {
 
 func TestIsDataFile(t *testing.T) {
 	t.Parallel()
-	folder := Folder(&materializer.Table{ID: 1007, Namespace: "my app", Name: "été-2"}, 12, "01a2-b3")
-	for path, want := range map[string]bool{
-		folder + "/a.parquet":                    true,
-		folder + "/a.parquet.tmp":                true,
-		"data/app.t-1000/3/a.parquet":            true,
-		folder + "/notes.txt":                    false,
-		folder + "/copy/a.parquet":               false,
-		"data/export-2026/12/a.parquet":          false,
-		"data/2026-12-27/01-full/a.parquet":      false,
-		"data/old/data/app.t-1000/3-j/a.parquet": false,
+	folder := Folder(&materializer.Table{ID: 1007, Namespace: "my app", Name: "été-2"}, 12, "019b6f3a-7c00-7abc-8def-0123456789ab")
+	for _, path := range []string{folder + "/a.parquet", folder + "/a.parquet.tmp"} {
+		if !IsDataFile(path) {
+			t.Errorf("%s is not a data file", path)
+		}
+	}
+	for _, path := range []string{
+		folder + "/notes.txt", folder + "/copy/a.parquet", folder + ".bak/a.parquet", "data/old/" + folder + "/a.parquet",
+		"data/app.t-1000/2026-12-27/a.parquet", "data/app.t-1000/2026/a.parquet", "data/sales.eu-2026/12-27/a.parquet",
 	} {
-		if IsDataFile(path) != want {
-			t.Errorf("IsDataFile(%q) is %t", path, !want)
+		if IsDataFile(path) {
+			t.Errorf("%s is a data file", path)
 		}
 	}
 }
