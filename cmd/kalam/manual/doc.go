@@ -1,25 +1,26 @@
-// Package manual holds README.md and docs to their word: its tests run the examples of every page
-// against a server and compare what the pages show, follow the links, and look for the settings,
-// metrics and system tables that the text names.
+// Package manual tests README.md and docs. It runs the examples of every page against a server,
+// compares their output with the page, follows the links, and checks that the settings, metrics and
+// system tables named in the text exist.
 //
-// A page is read from its beginning, as a reader would do it, on a server without tables. What a
-// code block says it is decides what happens to it:
+// Each page runs from top to bottom on an empty server. The language of a code block determines how
+// it is tested:
 //
-//	sh         runs in bash; curl -N and kalam subscribe keep running beside the blocks that follow,
-//	           and kalam serve starts a server that the rest of the section talks to
-//	text, json what the block before has printed, or what the command that keeps running prints next;
-//	           a text that begins with "$ " is typed at a terminal, as far as it stands behind prompts
-//	sql        runs over HTTP; a comment "-- => 1, a" is a row of the result, or the error
-//	ws         is said on a WebSocket: > by the client, < by the server
+//	sh         runs in bash; curl -N and kalam subscribe keep running during the following blocks,
+//	           and kalam serve starts a server for the rest of the section
+//	text, json is the output of the previous block, or the next output of the running command;
+//	           a block that starts with "$ " is a terminal session, whose input follows the prompts
+//	sql        runs over HTTP; a comment "-- => 1, a" gives a result row or the error
+//	ws         is a WebSocket exchange: > from the client, < from the server
 //	toml       is loaded as a configuration
-//	properties signs a Kafka client in
+//	properties configures the authentication of a Kafka client
 //	js         runs in Node
-//	python     runs in Python: make python installs what it needs
-//	go         is a part of a test or an example, which Go compiles
+//	python     runs in Python; make python installs the requirements
+//	go         must be an excerpt of a compiled test or example
+//	mermaid    is a diagram and is not run
 //
-// "..." in what is printed stands for anything; positions, times and ids may be others.
+// In expected output, "..." matches any text, and positions, times and IDs may differ.
 //
-// A block that needs a world of its own has a comment above it. With <!-- run by TestX --> that test
-// takes it from the page, by the package page. <!-- not run: why. TestX ... --> names the test that
-// shows what it does. A block that no test runs or shows is a fault.
+// A block that needs its own environment has a comment above it. With <!-- run by TestX -->, that
+// test reads the block through package page. <!-- not run: why. TestX ... --> names the test that
+// covers the same behavior. A block that no test runs or covers is an error.
 package manual
