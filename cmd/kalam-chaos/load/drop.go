@@ -27,7 +27,7 @@ func (l *Load) Drop(ctx context.Context) error {
 	q := kmsg.NewPtrDeleteTopicsRequest()
 	for _, name := range Topics() {
 		q.TopicNames = append(q.TopicNames, l.topic(name))
-		q.Topics = append(q.Topics, kmsg.DeleteTopicsRequestTopic{Topic: kmsg.StringPtr(l.topic(name))})
+		q.Topics = append(q.Topics, kmsg.DeleteTopicsRequestTopic{Topic: new(l.topic(name))})
 	}
 	for {
 		err := deleted(q.RequestWith(ctx, client))
