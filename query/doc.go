@@ -1,4 +1,5 @@
-// Package query runs SQL. It splits a request into statements, and runs each in the package that
-// knows its kind: definitions change the catalog, writes go to the log, and queries are answered
-// from the state or by DuckDB over Parquet and the log's tail, each at one position.
+// Package query executes SQL. It splits a request into statements and dispatches each to the
+// package for its kind. Definitions change the catalog, and writes go to the log. Each query reads
+// at one position, either from the state or with DuckDB over the data files and the unflushed
+// changes.
 package query

@@ -1,3 +1,3 @@
-// Package archtest tests that imports point down: a package may import packages of its own top
-// folder and of the floors below it.
+// Package archtest tests the import layers: a package may import only packages in its own top-level
+// directory and in the layers below it.
 package archtest

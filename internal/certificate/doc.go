@@ -1,6 +1,7 @@
-// Package certificate keeps what PEM files say about who a node is and whom it trusts, and reads
-// them again when they change: new connections then use the new certificate, and those that are
-// open stay. Files that make no sense change nothing.
+// Package certificate loads a node's certificate and trusted authorities from PEM files, and
+// reloads them when the files change. New connections then use the new certificate, and open
+// connections are unaffected. If the changed files are invalid, the previous contents stay in use.
 //
-// An [Authority] makes certificates, for tests and for nodes that have no other authority.
+// An [Authority] issues certificates for tests and for nodes that have no other certificate
+// authority.
 package certificate

@@ -1,4 +1,4 @@
-// Package config reads a server's configuration: first the defaults, then a TOML file, then
-// environment variables, then command line flags. Each of these overrides the ones before it. A
-// setting that does not exist is an error, and so is a value that the server cannot use.
+// Package config loads the server configuration from the defaults, a TOML file, environment
+// variables and command-line flags, in that order. Each source overrides the earlier ones. An
+// unknown setting or an invalid value is an error.
 package config

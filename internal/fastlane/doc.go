@@ -1,16 +1,17 @@
-// Package fastlane answers short requests in front of an http.Server.
+// Package fastlane serves short requests in front of an http.Server.
 //
-// To notice clients that leave, net/http starts a goroutine for each request and stops it again.
-// Where a request takes microseconds that is a good part of it, and it wakes a second processor,
-// which a client on the same machine may need. Here the client is looked after only once a request
-// takes long. On 2 cores, in six pairs of runs with and without this package, a key read took 0.14
-// ms instead of 0.17 (median of the medians) and a durable write 0.48 ms instead of 0.60; 64
-// clients wrote 12,200 rows a second instead of 9,000. Without it the budget for writes is missed.
-// That is why there is a second reader of HTTP here.
+// To detect client disconnects, net/http starts and stops a goroutine for each request. For a
+// request that takes microseconds, this is a significant part of the cost, and it wakes a second
+// processor that a client on the same machine may need. This package starts to monitor the client
+// only when a request takes long. In six paired runs on 2 cores, it reduced a key read from 0.17 ms
+// to 0.14 ms (median of the medians) and a durable write from 0.60 ms to 0.48 ms, and it raised the
+// throughput of 64 clients from 9,000 to 12,200 rows per second. Without it, writes miss their
+// performance target. This is the reason for having a second HTTP reader.
 //
-// It has little to disagree about with the first one. It answers only requests that leave no room
-// for readings that differ (see plain), and net/http's own http.ReadRequest parses them, unless the
-// fields are those of the request before (see pattern). A connection on which anything else comes goes
-// to the http.Server, with all that was read of it, and stays there; so does one with TLS, which costs
-// more than is gained here. FuzzAnswersAsTheServerDoes compares the replies of both.
+// The two readers have little room to disagree. This package serves only requests that cannot be
+// interpreted in more than one way (see plain). It parses them with http.ReadRequest from net/http,
+// unless the header fields repeat those of the previous request (see pattern). When any other
+// request arrives, the connection is handed over permanently to the http.Server, together with the
+// bytes already read. TLS connections are also handed over, because TLS costs more than this
+// package saves. FuzzAnswersAsTheServerDoes compares the responses of both readers.
 package fastlane

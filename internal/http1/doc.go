@@ -1,8 +1,8 @@
-// Package http1 sends small HTTP requests on the goroutine that wants the answer.
+// Package http1 sends small HTTP requests on the calling goroutine.
 //
-// The transport of net/http has two goroutines for each connection, one that writes and one that
-// reads. A small request is handed over to both of them and back, which takes longer than sending
-// it. Transport writes it to a connection and reads the answer itself. What net/http promises beyond
-// that, such as HTTP/2, proxies and answers to bodies that are still being sent, Transport leaves to
-// net/http.
+// The net/http transport uses two goroutines per connection, one for writing and one for reading.
+// For a small request, the handoffs to and from these goroutines take longer than sending the
+// request. Transport instead writes the request and reads the response on the caller's goroutine.
+// It delegates everything else to net/http, including HTTP/2, proxies, and responses that arrive
+// while the request body is still being sent.
 package http1

@@ -1,3 +1,3 @@
-// Package jsontext walks over JSON that came from a client without decoding it, and says what is
-// wrong with it in the words of whoever wrote it.
+// Package jsontext scans JSON from clients without decoding it, and reports errors in terms that
+// the author of the JSON can understand.
 package jsontext

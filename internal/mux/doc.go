@@ -1,6 +1,7 @@
-// Package mux sends many small requests at once on one WebSocket.
+// Package mux multiplexes many small concurrent requests over one WebSocket.
 //
-// With a connection for each request that waits for its answer, every request costs both sides two
-// system calls and a wake-up. Here those that are under way together share them. Transport looks like
-// any other transport of HTTP, and leaves to another one what a WebSocket of Kalam does not carry.
+// With a separate connection for each outstanding request, every request costs both sides two
+// system calls and a wake-up. With this package, concurrent requests share that cost. Transport
+// behaves like any other HTTP transport, and delegates to another transport the requests that
+// Kalam's WebSocket protocol does not support.
 package mux

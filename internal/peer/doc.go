@@ -1,11 +1,11 @@
-// Package peer connects the nodes of a cluster. Each node has one listener for the others. It takes
-// the messages and snapshots of Raft, in frames with checksums, and the HTTP requests of other
+// Package peer connects the nodes of a cluster. Each node has one listener for its peers. The
+// listener accepts Raft messages and snapshots, in checksummed frames, and HTTP requests from other
 // nodes.
 //
-// Nodes know each other by targets, names such as "node-2" that never change. A [Book] has the
-// present address of each target. So a node can move to another address, and a single node can
-// become a member of a cluster, without a change to what Raft has stored.
+// Nodes identify each other by targets, which are permanent names such as "node-2". A [Book] maps
+// each target to its current address. A node can therefore change its address, and a single node
+// can become a cluster member, without any change to the data that Raft has stored.
 //
-// Nodes announce their feature versions in every Raft handshake and every call. Two nodes without a
-// version in common refuse each other, see [VersionError].
+// Nodes announce their feature versions in every Raft handshake and every call. Two nodes that have
+// no version in common reject each other; see [VersionError].
 package peer

@@ -1,4 +1,5 @@
-// Package readiness collects the reasons why a node is not ready. The HTTP server shows them in
-// its refusals while the node starts, and afterwards in GET /ready, which fails while there is one.
-// Anybody who reaches the port can read them, so they must contain no secrets or data.
+// Package readiness collects the reasons why a node is not ready. During startup, the HTTP server
+// includes them in its error responses. After startup, it reports them in GET /ready, which fails
+// as long as any reason remains. Anyone who can reach the port can read the reasons, so they must
+// not contain secrets or data.
 package readiness

@@ -1,3 +1,3 @@
-// Package recordbatch reads and makes record batches of Kafka's format 2, in which producers send
-// and consumers get many records at a time, compressed or not.
+// Package recordbatch encodes and decodes Kafka record batches in format version 2, with or without
+// compression. Producers and consumers use a batch to transfer many records at once.
 package recordbatch

@@ -1,7 +1,8 @@
-// Package remote says from where an HTTP request comes: by its connection or, if that is one of a
-// trusted proxy, by what the proxy tells in the headers Forwarded or X-Forwarded-*.
+// Package remote determines the client address of an HTTP request. It uses the address of the
+// connection or, if the connection comes from a trusted proxy, the Forwarded or X-Forwarded-*
+// headers.
 //
-// [Address] is the one function that gives a request's client address. [Network] is what limits by
-// address should count by. Both work everywhere below the server's first handler, which calls
-// [Proxies.Resolve].
+// [Address] is the only function that returns the client address of a request. Per-address limits
+// should use [Network] as their key. Both work in any code that runs after the server's first
+// handler, which calls [Proxies.Resolve].
 package remote

@@ -1,3 +1,3 @@
-// Package tabular reads rows in the formats that people keep them in. Whatever the format, a row
-// becomes the text of a JSON object, which is what the rest of Kalam takes.
+// Package tabular reads rows from common file formats. Regardless of the format, it returns each
+// row as the text of a JSON object, which is the form that the rest of Kalam accepts.
 package tabular

@@ -1,3 +1,3 @@
-// Package access finds the rows of a table in the state: by their keys, or by the ranges of the key
-// or of an index that a condition leaves.
+// Package access finds the rows of a table in the state, either by key or by scanning the ranges of
+// the primary key or an index that a condition selects.
 package access

@@ -1,2 +1,3 @@
-// Package define runs the statements that change the catalog: schemas, tables, views and indexes.
+// Package define executes the statements that change the catalog: those that define schemas,
+// tables, views and indexes.
 package define

@@ -1,3 +1,3 @@
-// Package describe tells what there is: it answers SHOW and DESCRIBE, and makes the tables of the
-// schemas system and information_schema.
+// Package describe exposes metadata. It implements SHOW and DESCRIBE, and computes the tables of
+// the system and information_schema schemas.
 package describe

@@ -1,4 +1,3 @@
-// Package narrow tells what a condition leaves of a table: the values that each column may still
-// have, and the keys that the rows may still have. Reads from the state, writes and the choice of
-// data files all ask it.
+// Package narrow derives from a condition the column values and keys that a matching row can have.
+// Reads from the state, writes and data file pruning all use it.
 package narrow

@@ -1,5 +1,5 @@
-// Package read answers queries. Each query sees the tables as of one position of the log. If the
-// state has the rows and finds them by key, range or index, it answers the query. Otherwise DuckDB
-// does, over the Parquet files and the changes that are not flushed yet. select.go has the steps
-// from the text of a query to its rows.
+// Package read executes queries. Each query sees the tables as of one log position. A query is
+// served from the state if the state has the rows and can find them by key, range or index.
+// Otherwise, DuckDB executes it over the Parquet files and the unflushed changes. The file
+// select.go contains the steps from query text to result rows.
 package read

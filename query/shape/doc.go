@@ -1,3 +1,3 @@
-// Package shape reads from DuckDB's syntax tree what a query names: tables, columns, stars and the
-// conditions on them. It refuses what no caller may use.
+// Package shape extracts from DuckDB's syntax tree what a query references: tables, columns, stars
+// and the conditions on them. It rejects constructs that no caller may use.
 package shape

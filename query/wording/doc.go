@@ -1,2 +1,2 @@
-// Package wording says in Kalam's words, and with its error codes, what DuckDB says in its own.
+// Package wording translates DuckDB's errors into Kalam's error messages and codes.
 package wording

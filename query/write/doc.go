@@ -1,3 +1,3 @@
-// Package write runs the statements that change rows. Each statement is one batch, which is applied
-// as a whole or not at all, unless the request allows several steps.
+// Package write executes the statements that change rows. Each statement is one batch that is
+// applied atomically, unless the request allows it to run in several steps.
 package write
