@@ -1,5 +1,5 @@
-// Package api serves HTTP: rows, SQL, live queries, health, metrics, and what operators ask of the
-// cluster and of backups. It decodes and encodes; what a request means is decided below it.
-// routes.go lists the routes with the access that each needs, errors.go has the one table from
-// problem codes to HTTP statuses and SQLSTATEs.
+// Package api serves the HTTP interface: rows, SQL, live queries, health checks, metrics, cluster
+// administration and backups. It decodes requests and encodes responses, and leaves their semantics
+// to the packages below it. routes.go lists the routes and the access that each requires. errors.go
+// has the single table that maps problem codes to HTTP statuses and SQLSTATEs.
 package api

@@ -1,5 +1,5 @@
-// Package deployments has no code of its own. Its tests read the files beside it with their own
-// tools, and run what they describe as processes on this machine: the services of the Compose files,
-// and the pods that a real Kubernetes control plane makes of the manifests. docs/deployment.md is for
-// those who use the files.
+// Package deployments contains only tests. They read each deployment file in this directory with
+// the tool that it is written for, and run what it describes as local processes: the services of
+// the Compose files, and the pods that a real Kubernetes control plane creates from the manifests.
+// docs/deployment.md explains how to use the files.
 package deployments

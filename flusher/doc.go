@@ -1,6 +1,7 @@
-// Package flusher moves changes from the log into sharded Parquet files. A flush is a job: it
-// writes the changes since the last flush to new files and then commits them to the table's
-// manifest by one batch through the log. So each change is in exactly one committed file, whatever
-// crashes when. One actor owns the jobs: it starts them, cancels them and knows their status. Each
-// state of a job is written to system.jobs. DESIGN.md tells more.
+// Package flusher moves changes from the log into sharded Parquet files. Each flush is a job that
+// writes the changes since the last flush to new files, and then commits the files to the table's
+// manifest with one batch through the log. Each flushed change is therefore in exactly one
+// committed file, even after a crash at any point. A single actor starts and cancels the jobs and
+// tracks their status. Every state of a job is written to system.jobs. DESIGN.md explains the
+// design.
 package flusher

@@ -1,7 +1,7 @@
-// Package auth finds out who sends a request: by a password, an API token, a token that the server
-// has signed itself, or one of an identity provider. What that caller may do is the business of the
-// package rights; a Service only asks it.
+// Package auth authenticates requests by a password, an API token, a token signed by the server, or
+// a token from an identity provider. Package rights decides what the caller may do, and a Service
+// only consults it.
 //
-// Passwords are expensive to check on purpose. A Service remembers those that it has found right,
-// so that the requests after the first one cost microseconds.
+// Password checks are deliberately expensive. A Service caches successful checks, so later requests
+// take microseconds.
 package auth

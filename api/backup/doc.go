@@ -1,5 +1,5 @@
-// Package backup copies a running node at one position, and makes new nodes of such copies. A
-// Server lets clients fetch the parts of a backup from a node; Fetch is such a client and writes a
-// backup directory; Verify checks one; Restore makes a data directory of one. DESIGN.md says why it
-// is so, FORMAT.md what is in a backup directory.
+// Package backup copies a running node at one position and restores such copies as new nodes. A
+// Server serves the parts of a backup to clients. Fetch is the client and writes a backup
+// directory, Verify checks a backup directory, and Restore creates a data directory from one.
+// DESIGN.md explains the design, and FORMAT.md describes the backup directory.
 package backup

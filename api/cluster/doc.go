@@ -1,13 +1,13 @@
-// Package cluster makes nodes one cluster: how a node finds its place in it ([Find]), the address
-// book that all nodes share, the calls between nodes, and what an operator does to the members.
+// Package cluster joins nodes into a cluster. It implements bootstrapping and joining ([Find]), the
+// shared address book, calls between nodes, and the membership changes that operators request.
 //
 // # Nodes and replicas
 //
-// A node keeps its number for ever. Raft knows it as a replica, whose number changes when the node
-// has lost its data and is replaced ([Cluster.Replace]): a replica that has forgotten what it
-// acknowledged could make a majority forget it too. For the same reason a node with an empty
-// directory never starts under a replica that has run before.
+// A node's number never changes. Raft knows the node as a replica, whose number changes when the
+// node loses its data and is replaced ([Cluster.Replace]). The reason is that a replica that has
+// lost acknowledged entries could cause a majority to lose them too. For the same reason, a node
+// with an empty directory never starts as a replica that has run before.
 //
-// The nodes' addresses are in system.nodes, the id of the cluster in system.cluster, both
-// replicated like everything else.
+// Node addresses are stored in system.nodes and the cluster ID in system.cluster. Both tables are
+// replicated like any other.
 package cluster

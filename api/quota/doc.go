@@ -1,7 +1,7 @@
-// Package quota limits what one caller may take of the server: requests a second, connections and
-// live queries. Users count by name, wherever they come from and with whichever of their tokens.
-// Callers who have not signed in count by address. A token with limits of its own, and an address if
-// there are limits for all who come from it, count besides.
+// Package quota limits each caller's requests per second, connections and live queries. Users are
+// counted by name, regardless of their address and of the token that they use. Anonymous callers
+// are counted by address. A token that has its own limits is also counted separately, and so is an
+// address if limits apply to all callers from it.
 //
-// A caller without limits costs the look at its role, and nothing is kept of it.
+// For a caller without limits, the package only looks up the role and stores nothing.
 package quota

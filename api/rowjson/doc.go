@@ -1,3 +1,3 @@
-// Package rowjson turns rows that are written as JSON objects into mutations of a table. All
-// protocols take rows through it, so the same text means the same row over HTTP and Kafka.
+// Package rowjson converts rows written as JSON objects into mutations of a table. All protocols
+// use it, so the same text produces the same row over HTTP and Kafka.
 package rowjson

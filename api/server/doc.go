@@ -1,7 +1,7 @@
-// Package server starts a server: it opens the parts in the order in which they need each other,
-// and closes them in the reverse order. It also opens the data directory of a server that is not
-// running, to verify it or to restore a backup into it.
+// Package server starts a server. It opens the components in dependency order and closes them in
+// reverse order. It also opens the data directory of a stopped server, to verify it or to restore a
+// backup into it.
 //
-// The package is for this repository only. Other programs start a server with the package
+// The package is internal to this repository. Other programs start a server with the package
 // kalamlog.dev/kalam.
 package server

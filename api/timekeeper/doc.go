@@ -1,13 +1,13 @@
-// Package timekeeper keeps one wrong clock from moving a server's time. Every part of the server
-// reads the Keeper's clock, because a wrong time does more than stamp entries: retention deletes
-// by it, and tokens and transactions expire by it.
+// Package timekeeper prevents a single faulty clock from changing a server's time. Every component
+// reads the Keeper's clock, because time determines not only the timestamps of entries but also
+// what retention deletes and when tokens and transactions expire.
 //
-// The nodes of a cluster compare their system clocks before they propose anything, and regularly
-// afterwards. A node uses its own clock while a majority of the voters agree with it, and otherwise
-// the time of the majority. If no majority agrees, it continues on the monotonic clock. A step of
-// the system clock therefore has no effect until a majority confirms it.
+// The nodes of a cluster compare their system clocks before their first proposal and periodically
+// afterward. A node uses its own clock while a majority of the voters agree with it, and otherwise
+// uses the time of the majority. If no majority agrees, it advances its time with the monotonic
+// clock. A jump of the system clock therefore has no effect until a majority confirms it.
 //
-// A single node has nothing to compare with, so it bounds how far its clock may jump ahead. The
-// file CLOCK in the data directory extends that bound across restarts. A restore writes the
-// time of the backup there. Without the file, the log's time is used.
+// A single node has no other clock to compare with, so it limits how far its clock may jump
+// forward. The file CLOCK in the data directory preserves that limit across restarts. A restore
+// writes the time of the backup to that file. If the file is absent, the log's time is used.
 package timekeeper

@@ -1,3 +1,3 @@
-// Package wire holds the JSON types of the public HTTP interface, shared by the server and its
-// clients. It imports nothing but the standard library.
+// Package wire defines the JSON types of the public HTTP interface, which the server and its
+// clients share. It imports only the standard library.
 package wire

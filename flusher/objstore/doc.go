@@ -1,3 +1,3 @@
-// Package objstore keeps data files as immutable objects named by slash-separated paths. Dir keeps
-// them in a folder.
+// Package objstore stores data files as immutable objects named by slash-separated paths. Dir
+// stores them in a directory.
 package objstore

@@ -1,6 +1,7 @@
-// Package audit keeps system.audit_log: who changed definitions, rights and the cluster, who took or
-// loaded backups, and who failed to sign in.
+// Package audit maintains system.audit_log. The table records who changed definitions, privileges
+// or the cluster, who took or loaded backups, and who failed to sign in.
 //
-// What changes something is written with the change, or right after it. What anybody can cause as
-// often as they like is counted, and written once in a while: whoever guesses passwords fills no disk.
+// A change is recorded together with the change itself or immediately after it. Events that any
+// client can trigger without limit are counted and written periodically, so password guessing
+// cannot fill the disk.
 package audit

@@ -1,4 +1,4 @@
-// Package callers keeps up to date what the callers of open connections and streams may do. A
-// request is short and asks once; whoever stays is looked at again when the rights of users change
-// and when a token expires.
+// Package callers keeps the privileges of open connections and streams up to date. A short request
+// is checked once. A long-lived caller is checked again when user privileges change and when its
+// token expires.
 package callers

@@ -1,13 +1,13 @@
 // Package datafile reads and writes the Parquet files that hold flushed changes. Each change is one
 // row.
 //
-// The columns of a file are those of the table, in the table's order and with the table's names.
-// The Parquet field id is the column's id. The system columns follow:
+// A file has the columns of the table, in the same order and with the same names. The Parquet field
+// ID is the column ID. The system columns follow:
 //
 //	_partition INTEGER, _offset BIGINT, _timestamp TIMESTAMPTZ, _op TEXT (insert, update, delete),
 //	_previous BIGINT (offset of the key's previous change, or NULL)
 //
-// Rows are sorted by (_partition, _offset). The row of a delete has the values of the key columns,
+// Rows are sorted by (_partition, _offset). The row for a delete has the values of the key columns,
 // and NULL in the table's other columns. SQL types are mapped to Parquet types so that any reader
 // sees the exact value:
 //

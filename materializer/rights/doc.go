@@ -1,7 +1,7 @@
-// Package rights says who may do what. Rights is an immutable picture of the roles, their members,
-// the grants, the policies and the API tokens, and of whether root has a password. The catalog folds
-// it from the system tables that hold them, and each node asks it whenever somebody signs in or
-// touches a table.
+// Package rights makes authorization decisions. Rights is an immutable representation of the roles,
+// their members, the grants, the policies, the API tokens, and whether root has a password. The
+// catalog builds it from the corresponding system tables, and each node consults it whenever a
+// caller signs in or accesses a table.
 //
-// Roles and users are the same thing, as in PostgreSQL: a user is a role that may log in.
+// As in PostgreSQL, roles and users are the same kind of object: a user is a role that may log in.
 package rights

@@ -1,8 +1,8 @@
-// Package jwt checks the tokens (RFC 7519) of identity providers, and of services that sign tokens
-// for their own users. A token is chosen a key by its issuer, its key id and its algorithm, and a
-// key serves the algorithms that it is for and no others: a public key is never the secret of an
-// HMAC, and a token without a signature fits no key.
+// Package jwt verifies JSON Web Tokens (RFC 7519) from identity providers and from services that
+// sign tokens for their own users. The verification key is selected by the token's issuer, key ID
+// and algorithm. A key is used only with the algorithms that it is intended for: a public key is
+// never used as an HMAC secret, and an unsigned token matches no key.
 //
-// The keys of a URL are read in the background. A server starts without them, and keeps the ones it
-// has while the URL does not answer.
+// Keys at a URL are fetched in the background. A server starts without them, and keeps its current
+// keys while the URL is unavailable.
 package jwt

@@ -1,5 +1,6 @@
-// Package chaos runs Kalam's servers, breaks things under them one at a time while clients of every
-// kind work, and judges what the clients were told. Beneath it: network and cluster make hosts,
-// disks and processes that fail; load is the clients; history is what they did and saw; check are
-// the judges, pure functions over it.
+// Package chaos runs Kalam servers, injects one fault at a time while clients of every kind are
+// active, and checks the responses that the clients received. Packages network and cluster provide
+// hosts, disks and processes that can fail. Package load implements the clients, package history
+// records their operations and observations, and package check contains the checkers, which are
+// pure functions of the history.
 package chaos

@@ -1,3 +1,3 @@
-// Package check judges the history of a run: pure functions from what clients did and saw to
-// violations of what Kalam promises.
+// Package check validates the history of a chaos run. Its checkers are pure functions that take the
+// clients' operations and observations and return the violations of Kalam's guarantees.
 package check

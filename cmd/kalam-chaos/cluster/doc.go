@@ -1,3 +1,3 @@
-// Package cluster runs the servers of a chaos run: real processes, each on a host of its own and on
-// a disk of its own that can fail.
+// Package cluster runs the servers of a chaos run. Each server is a real process with its own host
+// and its own disk, which can be made to fail.
 package cluster

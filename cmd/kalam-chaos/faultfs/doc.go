@@ -1,13 +1,14 @@
-// Package faultfs is a file system that fails on demand, for tests that run the real server on it.
-// It is a FUSE pass-through of a directory and can lose power (everything that was not synced is
-// dropped, wholly or in part), fail or delay a sync, and run out of space. Reads, writes, shared
-// memory maps, flock, rename and fallocate work as on a disk.
+// Package faultfs is a file system that injects faults on demand, for tests that run the real
+// server on it. It is a FUSE pass-through to a directory. It can simulate a power loss, which drops
+// some or all unsynced data, fail or delay a sync, and run out of space. Reads, writes, shared
+// memory maps, flock, rename and fallocate behave as on a disk.
 //
-// What it takes for durable is what POSIX promises and no more: the bytes of a file up to its last
-// fsync or fdatasync (or written through a descriptor opened with O_SYNC or O_DSYNC), and a name
-// once its directory was synced. Content is kept or lost by pages of 4 KiB, each on its own; of the
-// names of one directory a prefix of the operations is kept, as a journaling file system does.
+// Only the data that POSIX guarantees is treated as durable. The contents of a file are durable up
+// to its last fsync or fdatasync, or if they were written through a descriptor opened with O_SYNC
+// or O_DSYNC. A directory entry is durable once its directory is synced. Each 4 KiB page of content
+// is kept or lost independently. For the entries of a directory, a prefix of the operations is
+// kept, as in a journaling file system.
 //
-// It needs root and /dev/fuse. It does not survive a loss of power itself: a sync does not reach
-// the disk below.
+// The package requires root and /dev/fuse. It does not survive a real power loss, because it does
+// not pass syncs on to the underlying disk.
 package faultfs

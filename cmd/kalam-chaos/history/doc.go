@@ -1,4 +1,4 @@
-// Package history is what clients did and saw during a run: operations with the times between which
-// they took effect, and what readers were shown. It is written as it happens, one JSON object a
-// line, so that a run that breaks off can be judged too.
+// Package history records what clients did and observed during a chaos run: each operation with the
+// interval in which it took effect, and the data that readers received. The history is written
+// during the run, one JSON object per line, so an aborted run can also be checked.
 package history

@@ -1,4 +1,4 @@
-// Package load is the clients of a chaos run: writers and readers over HTTP, live queries over
-// server-sent events, Kafka consumers and a consumer group. They ask any node, go on to another
-// when one fails, and record what they did and saw.
+// Package load implements the clients of a chaos run: HTTP writers and readers, live queries over
+// server-sent events, Kafka consumers and a consumer group. The clients connect to any node, switch
+// to another when it fails, and record their operations and observations.
 package load

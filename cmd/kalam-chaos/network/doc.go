@@ -1,8 +1,8 @@
-// Package network gives each server of a test a host of its own: a network namespace with an
-// address, joined to the others by a bridge, with packet filter rules that cut, lose and reset.
-// Everything lives in a sandbox of namespaces that belongs to the process: network, mounts and
-// process ids. When the process ends, however it ends, the kernel removes all of it; nothing of it
-// is ever visible outside.
+// Package network gives each server in a test its own host. A host is a network namespace with an
+// address, connected to the others by a bridge. Packet filter rules cut links, drop packets and
+// reset connections. All hosts exist in a sandbox of network, mount and PID namespaces that the
+// process owns. Nothing in the sandbox is visible outside it, and the kernel removes it when the
+// process exits for any reason.
 //
-// It needs root, iproute2 and nftables.
+// The package requires root, iproute2 and nftables.
 package network

@@ -1,3 +1,3 @@
-// Package events follows live queries for kalam subscribe and the shell, and prints their events for
-// programs: one a line, as JSON or CSV.
+// Package events follows live queries for kalam subscribe and the shell. It prints their events in
+// machine-readable form, one per line, as JSON or CSV.
 package events

@@ -1,3 +1,4 @@
-// Package install makes what users install, by release.sh, and its tests install that: each as
-// docs/install.md says, from a git URL and from packed files, in a folder outside the checkout.
+// Package install builds the release artifacts with release.sh. Its tests install each artifact as
+// described in docs/install.md, from a git URL and from packaged files, in a directory outside the
+// checkout.
 package install

@@ -1,14 +1,14 @@
-// Package kafkajudge lets Kafka's clients judge whether consumer groups go on, while nodes of a
-// real cluster die, leave, and are restored from a backup. `make kafka` runs all clients, the
-// normal tests franz-go alone.
+// Package kafkajudge uses Kafka's clients to check that consumer groups keep working while the
+// nodes of a real cluster crash, leave, and are restored from a backup. `make kafka` runs all
+// clients. The regular tests run only franz-go.
 //
-// A judge is a program in testdata that consumes a topic in a group and prints what happens, a line
-// each:
+// Each checker is a program in testdata that consumes a topic in a group and prints one line per
+// event:
 //
 //	record PARTITION OFFSET KEY   it has read a record
-//	committing PARTITION OFFSET   it is about to commit: OFFSET is to be read next
+//	committing PARTITION OFFSET   it is about to commit; OFFSET is the next offset to read
 //	committed PARTITION OFFSET    the commit was acknowledged
 //
-// Every record has to come once, in order, but for those behind the last commit when a client has
-// to join its group again.
+// Every record must be delivered exactly once and in order. The exception is that records after the
+// last commit may be delivered again when a client has to rejoin its group.
 package kafkajudge

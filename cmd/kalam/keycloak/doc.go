@@ -1,5 +1,5 @@
-// Package keycloak signs users of a real identity provider in: `make identity` fetches Keycloak,
-// and the test starts it on loopback, lets a user sign in there as a browser does, and sends that
-// user's tokens to a real kalam, before and after Keycloak has new keys. The normal tests read
-// tokens and keys in the form of several providers instead (api/auth/jwt).
+// Package keycloak tests authentication with a real identity provider. `make identity` downloads
+// Keycloak. The test starts it on loopback, signs a user in as a browser would, and sends the
+// user's tokens to a real kalam process, before and after Keycloak rotates its keys. The regular
+// tests instead read tokens and keys in the formats of several providers (api/auth/jwt).
 package keycloak

@@ -1,6 +1,6 @@
-// Package livetable shows a live query on a terminal, as a table that changes in place: rows that
-// enter are green for a moment, those that change are yellow, those that leave are gone.
+// Package livetable displays a live query in a terminal as a table that updates in place. New rows
+// are briefly green, changed rows are yellow, and rows that leave the result disappear.
 //
-// The table is drawn on the terminal's alternate screen, where a window that changes its size
-// cannot break it. When it ends, what the terminal showed before is back, and the last rows follow.
+// The table is drawn on the terminal's alternate screen, so resizing the window cannot corrupt it.
+// On exit, the previous screen is restored and the final rows are printed after it.
 package livetable

@@ -1,6 +1,8 @@
-// Package loader writes files into tables of a server. It reads a file twice: first to find the
-// table in it and the types of its columns, then to send its rows in parts that may be repeated.
+// Package loader loads files into the tables of a server. It reads a file twice: first to locate
+// the table in it and infer the column types, and then to send the rows in parts that can be
+// retried.
 //
-// A value is stored as the file means it, stays text, or is refused with the cause. Every decision
-// that the file does not force is printed as a note. DESIGN.md has the rules and their reasons.
+// Each value is stored with the meaning that it has in the file, kept as text, or rejected with the
+// reason. Every choice that the file does not determine is printed as a note. DESIGN.md explains
+// the rules.
 package loader

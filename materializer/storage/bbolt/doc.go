@@ -1,3 +1,3 @@
-// Package bbolt stores state in one bbolt file, with a bucket for each partition. It is for nodes
-// that should have a single file and a simple store, and use little memory.
+// Package bbolt stores the state in one bbolt file, with one bucket per partition. It is intended
+// for nodes that need a single file, a simple store and low memory use.
 package bbolt

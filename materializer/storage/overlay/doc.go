@@ -1,3 +1,3 @@
-// Package overlay is a storage.Backend that reads another one and keeps its own writes in memory.
-// It shows what log entries would do to a state without changing that state.
+// Package overlay implements a storage.Backend that reads from another backend and keeps its own
+// writes in memory. It previews the effect of log entries on a state without modifying that state.
 package overlay

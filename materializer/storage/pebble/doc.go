@@ -1,6 +1,6 @@
-// Package pebble stores state in Pebble. It is the default backend. It has no write-ahead log:
-// after a crash, Raft replays the writes that were only in the memtable.
+// Package pebble stores the state in Pebble and is the default backend. It has no write-ahead log.
+// After a crash, Raft replays the writes that were only in the memtable.
 //
-// materializer/FORMAT.md describes the keys. materializer/DESIGN.md says why no write-ahead log is
-// needed.
+// materializer/FORMAT.md describes the keys. materializer/DESIGN.md explains why no write-ahead log
+// is needed.
 package pebble

@@ -1,3 +1,3 @@
-// Package storagetest has the conformance tests of storage.Backend. The tests of every backend run
-// them.
+// Package storagetest contains the conformance tests for storage.Backend. The tests of every
+// backend run them.
 package storagetest

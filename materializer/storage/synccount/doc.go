@@ -1,5 +1,4 @@
-// Package synccount detects a state store that has silently gone back to an older state, because it
-// is damaged or because somebody has restored it. It keeps a small file, FLOOR, beside the store,
-// with the number of times that the store was synced. When the store is opened, this number is
-// compared with the one in the store.
+// Package synccount detects a state store that has silently reverted to an older state, because it
+// is corrupt or was restored. A small file next to the store, FLOOR, records how many times the
+// store was synced. When the store is opened, this count is compared with the count in the store.
 package synccount
