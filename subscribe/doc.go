@@ -1,7 +1,7 @@
-// Package subscribe runs live queries: SELECTs that first return the rows that match now and then
-// every change that concerns them, each exactly once and in order.
+// Package subscribe runs live queries. A live query is a SELECT that returns the rows that
+// currently match and then every change that affects its result, exactly once and in order.
 //
-// A subscriber can resume at the position of any event, also after a restart of the server. It is
-// never waited for: a slow one reads the log at its own pace, within its memory budget, and gets
-// the same events. DESIGN.md shows how a change becomes an event.
+// A subscriber can resume from the position of any event, even after a server restart. The server
+// never waits for a subscriber: a slow subscriber reads the log at its own pace, within its memory
+// budget, and receives the same events. DESIGN.md describes how a change becomes an event.
 package subscribe

@@ -1,5 +1,6 @@
-// Package schemaregistry is a schema registry that clients of Confluent's take for one. It keeps
-// schemas, the versions of subjects and their settings in system tables, which are written through
-// the log, and makes those of tables by itself. It reads the payloads of producers and writes rows
-// for consumers in the registered formats. DESIGN.md has the reasons.
+// Package schemaregistry implements a schema registry that is compatible with Confluent's clients.
+// It stores schemas, subject versions and subject settings in system tables, which are written
+// through the log, and it generates the schemas of tables automatically. It also decodes the
+// payloads of producers and encodes rows for consumers in the registered formats. DESIGN.md
+// explains the design.
 package schemaregistry

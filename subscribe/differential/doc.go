@@ -1,17 +1,18 @@
-// Package differential has no code, only tests. They check that one SQL text has one meaning: an
-// expression, as a user types it, takes every path through Kalam (scans of unflushed and flushed
-// rows, key and index reads, INSERT, UPDATE, DELETE, MERGE, CHECK, policies, views and live
-// queries), and all results are compared with each other and with a real PostgreSQL. The paths that
-// take parameters also get each expression with parameters in place of its constants.
+// Package differential contains only tests. They check that a SQL expression has the same meaning
+// everywhere. Each expression, written as a user would type it, runs through every execution path
+// in Kalam: scans of unflushed and flushed rows, key and index reads, INSERT, UPDATE, DELETE,
+// MERGE, CHECK, policies, views and live queries. The results are compared with each other and with
+// a real PostgreSQL server. Paths that accept parameters also run each expression with parameters
+// in place of its constants.
 //
-// The files of testdata hold the input:
+// The input files are in testdata:
 //
 //   - grammar.txt generates the random expressions.
-//   - cases.txt has fixed expressions. A finding of the random test becomes one of them.
-//   - differences.txt names the intended differences from PostgreSQL. docs/sql.md shows those that
-//     change an answer.
+//   - cases.txt lists fixed expressions. Each failure that the random test finds is added here.
+//   - differences.txt lists the intended differences from PostgreSQL. docs/sql.md shows those that
+//     change a result.
 //
-// For a long run with new expressions and rows:
+// To run a long test with new expressions and rows:
 //
 //	KALAM_SEED=random KALAM_COUNT=1000 go test ./subscribe/differential
 package differential

@@ -1,6 +1,6 @@
-// Package filterindex finds, among many conditions, those that a row may match. It files each
-// condition under one of its simple conjuncts (column = constant, IN, <, <=, >, >=, BETWEEN, LIKE
-// 'prefix%', starts_with): the one that is expected to find the fewest others. A condition that is
-// found may still not match, so the caller must evaluate it. A condition that is not found cannot
-// match.
+// Package filterindex finds, among many conditions, those that a row might match. It indexes each
+// condition by one of its simple conjuncts (column = constant, IN, <, <=, >, >=, BETWEEN, LIKE
+// 'prefix%', starts_with), choosing the conjunct that is expected to be the most selective. A
+// lookup can return false positives, so the caller must evaluate each condition that it finds. A
+// condition that the lookup does not return cannot match.
 package filterindex

@@ -1,4 +1,4 @@
-// Package rowrecord turns the records that producers send for a table of SQL into mutations: rows as
-// JSON or in a format of the schema registry, tombstones, and the whole changes that Kalam's own
-// topics and Debezium's have.
+// Package rowrecord converts the records that producers send to a SQL table into mutations. It
+// accepts rows in JSON or in a schema registry format, tombstones, and the change envelopes of
+// Kalam's own topics and of Debezium.
 package rowrecord

@@ -15,23 +15,25 @@
 //
 // # Requests
 //
-// Requests and fields have their names in franz-go's kmsg. A field is searched at any depth, and
-// the lists on the way get one element. Nested values can also be written out, as in
-// Topics=[{Topic=a Partition=0} {Topic=b Partition=1}], and a path such as ForgottenTopics.Topic
-// selects one of several fields of the same name. A value is a word, a quoted Go string or null.
-// Timeouts, size limits and Acks have usable defaults. Records takes the fields of [Batch].
+// Requests and fields have the same names as in franz-go's kmsg. A field is looked up at any depth,
+// and each list on the path to it gets one element. Nested values can also be written explicitly,
+// as in Topics=[{Topic=a Partition=0} {Topic=b Partition=1}], and a path such as
+// ForgottenTopics.Topic selects one of several fields with the same name. A value is a word, a
+// quoted Go string or null. Timeouts, size limits and Acks have usable defaults. Records takes the
+// fields of [Batch].
 //
 // # Expectations
 //
-// The fields after "->" are compared with all fields of that name in the response, in order. Error
-// lists the distinct error codes of the response; without it, the response must have none. For
-// Fetch, Keys, Values and Offsets are the records that a consumer of that isolation level gets.
-// Like a client, the runner repeats a request that gets an unexpected transient error.
+// The fields after "->" are compared with all fields of the same name in the response, in order.
+// Error lists the distinct error codes of the response; if it is omitted, the response must contain
+// no errors. For Fetch, the fields Keys, Values and Offsets describe the records that a consumer
+// with that isolation level receives. Like a client, the runner retries a request that fails with
+// an unexpected transient error.
 //
 // # Variables
 //
-// Field=?x stores a value of the response, $x or ${x} inserts it, and $x+1 adds to a number. A
-// variable that was never stored is a name that is unique to this run of the script.
+// Field=?x stores a value from the response, $x or ${x} substitutes it, and $x+1 adds to a number.
+// A variable that was never stored expands to a name that is unique to this run of the script.
 //
 // # Other steps
 //

@@ -1,4 +1,4 @@
-// Package payload turns the payloads of Kafka's producers that use a schema registry into the JSON
-// text of rows, as the rows endpoint takes them. A Decoder is made once for a schema and then reads
-// any number of payloads.
+// Package payload converts the payloads of Kafka producers that use a schema registry into rows, as
+// the JSON text that the rows endpoint accepts. A Decoder is created once for a schema and can then
+// decode any number of payloads.
 package payload

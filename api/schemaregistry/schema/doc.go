@@ -1,4 +1,4 @@
-// Package schema knows the three kinds of schemas that the payloads of Kafka's records are written
-// with: Avro, JSON Schema and Protobuf. It parses them, tells which are the same, and which can read
-// what was written with another. It keeps nothing: the registry above does.
+// Package schema handles the three schema types of Kafka payloads: Avro, JSON Schema and Protobuf.
+// It parses schemas, compares them for equality, and checks whether one schema can read data that
+// was written with another. It stores nothing; package schemaregistry does that.
 package schema

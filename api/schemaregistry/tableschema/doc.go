@@ -1,3 +1,4 @@
-// Package tableschema makes the schemas of a table's rows and keys in Avro, Protobuf and JSON Schema,
-// and writes rows in them. The package payload reads what it writes back into the same rows.
+// Package tableschema generates Avro, Protobuf and JSON Schema definitions for the rows and keys of
+// a table, and encodes rows in those formats. Package payload decodes the output back into the same
+// rows.
 package tableschema
