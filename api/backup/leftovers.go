@@ -106,7 +106,8 @@ func checkLinkedOutsideNode(dir string) error {
 
 func checkOutsideNode(dir string) error {
 	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
-		if name := filepath.Base(at); !isRestored(name) && name != "tmp" {
+		name := filepath.Base(at)
+		if !isRestored(name) && name != "tmp" && !strings.HasPrefix(name, "segments.") {
 			continue
 		}
 		if _, err := log.ReadIdentity(filepath.Dir(at)); err == nil {

@@ -78,10 +78,34 @@ func TestBackupInTheFoldersOfANode(t *testing.T) {
 	}
 	for target, refused := range map[string]bool{
 		dir + "/data/monday": true, link + "/monday": true, dir + "/tmp/duckdb/monday": true,
-		dir + "/backups/monday": false,
+		dir + "/segments.incoming/monday": true, dir + "/backups/monday": false,
 	} {
 		if _, err := newFake().run(t, target); (err != nil) != refused {
 			t.Errorf("%s: %v", target, err)
 		}
+	}
+}
+
+func TestOverlappingRestoreIsRefused(t *testing.T) {
+	t.Parallel()
+	backup, dir := t.TempDir(), t.TempDir()
+	if _, err := newFake().run(t, backup); err != nil {
+		t.Fatal(err)
+	}
+	first, err := lockTarget(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+	if err := log.PrepareRestore(dir); err != nil {
+		t.Fatal(err)
+	}
+	touch(t, dir, dataPart)
+	_, err = Restore(t.Context(), backup, Target{Dir: dir})
+	if err == nil || !strings.Contains(err.Error(), "another restore") {
+		t.Errorf("the second restore returns %v", err)
+	}
+	if _, err := os.Stat(partPath(dir, dataPart)); err != nil {
+		t.Error(err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
@@ -57,6 +58,14 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
+	if err := durable.MkdirAll(vfs.Default, t.Dir, 0o700); err != nil {
+		return Restored{}, fmt.Errorf("make data directory: %w", err)
+	}
+	lock, err := lockTarget(t.Dir)
+	if err != nil {
+		return Restored{}, err
+	}
+	defer lock.Close()
 	if err := checkRestoreTarget(t.Dir); err != nil {
 		return Restored{}, err
 	}

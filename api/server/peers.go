@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/api/backup"
 	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/internal/certificate"
 	"kalamlog.dev/kalam/internal/config"
@@ -40,6 +41,9 @@ type peers struct {
 }
 
 func (s *Server) openPeers(ctx context.Context) (err error) {
+	if err := backup.CheckNewNode(s.config.Server.Data); err != nil {
+		return err
+	}
 	// The directory has the rows of all users, so only the account of the server may read it.
 	if err := durable.MkdirAll(vfs.Default, s.config.Server.Data, 0o700); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
