@@ -155,19 +155,21 @@ func pausePowerLoss(ctx context.Context, s *scene) (func(context.Context) error,
 	return s.start, errors.Join(errs...)
 }
 
-// syncError makes one sync fail. The node must end, and must not acknowledge anything after it.
+// syncError makes one sync of the log or the state fail. The node must end, and must not acknowledge
+// anything after it. Data files are exempt: after a failed sync they are written again.
 func syncError(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n, err := s.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
 	s.strike()
-	n.Disk.FailSync(1 + s.rnd.IntN(20))
+	n.Disk.FailSync(1+s.rnd.IntN(20), "raft", "segments", "spools", "state")
 	if err := n.AwaitExit(ctx, exitTime); err != nil {
-		if failed := n.Disk.FailedSyncs(); failed == 0 {
+		failed := n.Disk.FailedSync()
+		if failed == "" {
 			return nil, errors.Join(errors.New("no sync came to fail"), err)
 		}
-		s.violation("a failed sync ends the node", "node %d: %v", n.ID, err)
+		s.violation("a failed sync ends the node", "sync of %s: %v", failed, err)
 	}
 	return s.start, s.losePower(n) // what was not synced cannot be trusted: the pages are gone
 }

@@ -260,8 +260,17 @@ func TestSyncFailsOnce(t *testing.T) {
 		t.Errorf("the second sync: %v", err)
 	}
 	must(t, f.Sync())
-	if d.FailedSyncs() != 1 {
-		t.Errorf("%d syncs failed", d.FailedSyncs())
+	if filepath.Base(d.FailedSync()) != "a" {
+		t.Errorf("the sync of %q failed", d.FailedSync())
+	}
+	must(t, os.Mkdir(d.path("raft"), 0o700))
+	inside, err := os.Create(d.path("raft/b"))
+	must(t, err)
+	defer inside.Close()
+	d.FailSync(1, "raft")
+	must(t, f.Sync())
+	if err := inside.Sync(); !errors.Is(err, syscall.EIO) {
+		t.Errorf("sync in the selected folder: %v", err)
 	}
 	d.FailSync(1)
 	dir, err := os.Open(d.dir)

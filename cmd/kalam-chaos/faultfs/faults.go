@@ -1,6 +1,8 @@
 package faultfs
 
 import (
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -11,22 +13,24 @@ const unlimited = -1
 // faults are the present faults of the file system. FS.mu guards them.
 type faults struct {
 	off      bool          // the power is off
-	failSync int           // the so-maniest sync from now fails; 0: none
-	failed   int           // syncs that failed
+	failSync int           // number of the sync that fails, counted from now; 0: none
+	failIn   []string      // names of the folders whose syncs are counted; nil: all syncs
+	failed   string        // path of the last sync that failed
 	delay    time.Duration // of each sync
 	lies     bool          // syncs succeed and make nothing durable
 	room     int64         // bytes that files may still grow by, or unlimited
 }
 
-// FailSync makes the nth fsync or fdatasync from now fail with EIO, once; 1 is the next one.
-func (f *FS) FailSync(n int) {
+// FailSync makes the nth fsync or fdatasync from now fail with EIO, once; 1 is the next one. If
+// folder names are given, only syncs of or below folders with these names are counted.
+func (f *FS) FailSync(n int, folders ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.faults.failSync = n
+	f.faults.failSync, f.faults.failIn, f.faults.failed = n, folders, ""
 }
 
-// FailedSyncs returns how many syncs FailSync has made fail.
-func (f *FS) FailedSyncs() int {
+// FailedSync returns the path whose sync has failed since FailSync was called, or "".
+func (f *FS) FailedSync() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.faults.failed
@@ -80,8 +84,15 @@ func (f *FS) change(op func() syscall.Errno) syscall.Errno {
 	return op()
 }
 
-// sync makes something durable by op, or fails as it was told to.
-func (f *FS) sync(op func()) syscall.Errno {
+// counts reports whether FailSync counts a sync of path.
+func (f *faults) counts(path string) bool {
+	return f.failIn == nil || slices.ContainsFunc(f.failIn, func(folder string) bool {
+		return strings.Contains(path+"/", "/"+folder+"/")
+	})
+}
+
+// sync makes path durable by calling op, unless FailSync has selected this call.
+func (f *FS) sync(path string, op func()) syscall.Errno {
 	f.mu.Lock()
 	delay := f.faults.delay
 	f.mu.Unlock()
@@ -89,9 +100,9 @@ func (f *FS) sync(op func()) syscall.Errno {
 		<-time.After(delay)
 	}
 	return f.change(func() syscall.Errno {
-		if f.faults.failSync > 0 {
+		if f.faults.failSync > 0 && f.faults.counts(path) {
 			if f.faults.failSync--; f.faults.failSync == 0 {
-				f.faults.failed++
+				f.faults.failed = path
 				return syscall.EIO
 			}
 		}

@@ -91,7 +91,7 @@ func (h *handle) resize(size int64) syscall.Errno {
 
 func (h *handle) sync() syscall.Errno {
 	var err error
-	if errno := h.fs.sync(func() { err = h.fs.journal.syncFile(h.file) }); errno != 0 {
+	if errno := h.fs.sync(h.file.Name(), func() { err = h.fs.journal.syncFile(h.file) }); errno != 0 {
 		return errno
 	}
 	return fs.ToErrno(err)

@@ -118,7 +118,7 @@ func (n *node) Fsync(_ context.Context, h fs.FileHandle, _ uint32) syscall.Errno
 
 func (n *node) syncDir() (errno syscall.Errno) {
 	var err error
-	if errno := n.fs.sync(func() { err = n.fs.journal.syncDir(n.path()) }); errno != 0 {
+	if errno := n.fs.sync(n.path(), func() { err = n.fs.journal.syncDir(n.path()) }); errno != 0 {
 		return errno
 	}
 	return fs.ToErrno(err)
