@@ -60,7 +60,7 @@ func newWorld(t *testing.T) *world {
 	binary, dir := os.Getenv("KALAM_BINARY"), t.TempDir()
 	w := &world{dist: filepath.Join(dir, "dist")}
 	if binary == "" {
-		binary = filepath.Join(dir, "kalam")
+		binary = filepath.Join(dir, "kalam-server")
 		w.run(t, checkout, "go build -o "+binary+" ./cmd/kalam")
 	}
 	config := filepath.Join(dir, "gitconfig")
