@@ -216,6 +216,8 @@ func (l *ledger) OffsetBehind(log.Partition, log.Index) (log.Offset, error) { pa
 // OffsetAtTime implements Log.
 func (l *ledger) Time() int64 { return 0 }
 
+func (l *ledger) PrepareRemoval(context.Context) error { return nil }
+
 func (l *ledger) Corrected(stored int64) int64 { return stored }
 
 func (l *ledger) OffsetAtTime(p log.Partition, micros int64) (log.Offset, int64, error) {

@@ -36,6 +36,8 @@ type Log interface {
 	Time() int64
 	// Corrected returns the time that counts for a stored one after a reset of the log's time.
 	Corrected(stored int64) int64
+	// PrepareRemoval makes the state durable before files are removed that it no longer names.
+	PrepareRemoval(ctx context.Context) error
 }
 
 // State gives views of the tables.

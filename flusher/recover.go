@@ -60,11 +60,27 @@ func (f *Flusher) removeOrphans(ctx context.Context) error {
 	if orphans, err = f.orphans(); err != nil {
 		return err
 	}
+	if err := f.removeFiles(ctx, orphans); err != nil {
+		return err
+	}
 	for _, o := range orphans {
-		if err := f.options.Store.Delete(o); err != nil {
+		f.options.Logger.Info("orphaned data file removed", "path", o)
+	}
+	return nil
+}
+
+// removeFiles deletes data files that the state no longer names, once that state is durable.
+func (f *Flusher) removeFiles(ctx context.Context, paths []string) error {
+	if len(paths) == 0 {
+		return nil
+	}
+	if err := f.options.Log.PrepareRemoval(ctx); err != nil {
+		return err
+	}
+	for _, p := range paths {
+		if err := f.options.Store.Delete(p); err != nil {
 			return err
 		}
-		f.options.Logger.Info("orphaned data file removed", "path", o)
 	}
 	return nil
 }
@@ -128,12 +144,7 @@ func (f *Flusher) forgetDropped(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, p := range paths {
-		if err := f.options.Store.Delete(p); err != nil {
-			return err
-		}
-	}
-	return nil
+	return f.removeFiles(ctx, paths)
 }
 
 func (f *Flusher) dropped() (batches []*materializer.Batch, paths []string, err error) {

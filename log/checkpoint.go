@@ -23,6 +23,23 @@ func (l *Log) Checkpoint(ctx context.Context) error {
 	return l.each(func(g *group) error { return g.checkpoint(ctx) })
 }
 
+// PrepareRemoval makes everything applied durable, so that the caller can remove files that only
+// earlier states refer to. Otherwise a crash could leave a checkpoint that names missing files.
+//
+// It skips the checkpoint if the disk might lack the space for it, because the removal may be what
+// frees that space. A restart is safe either way: it applies the later entries again.
+func (l *Log) PrepareRemoval(ctx context.Context) error {
+	if err := l.groups[0].store.over(); err != nil || l.space.cramped() {
+		return err
+	}
+	return l.each(func(g *group) error {
+		if !g.store.replacing.isOpen() { // the replica that is being installed is durable
+			return nil
+		}
+		return g.exclusively(ctx, g.makeDurable)
+	})
+}
+
 // each goes over the groups, all of them whatever one fails with.
 func (l *Log) each(f func(*group) error) error {
 	var errs []error

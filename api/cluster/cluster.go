@@ -32,6 +32,7 @@ type Log interface {
 	Barrier(ctx context.Context) (log.Position, error)
 	Check(ctx context.Context, p log.Partition) error
 	CheckRaftLog(ctx context.Context) error
+	PrepareRemoval(ctx context.Context) error
 	Leader() log.Leader
 	Leaders() []log.Leader
 	Leads() bool

@@ -98,19 +98,39 @@ func (f *Files) tidyOnce(ctx context.Context, first bool) error {
 	if err != nil {
 		return err
 	}
+	var due []string
 	for _, path := range stale {
 		// A file needs no grace period at the start, or if its table is gone.
 		if id, _ := manifest.ParsePath(path); !first && f.cluster.table(id) != nil {
 			f.unused.add(path, f.cluster.o.Clock.Now())
-		} else if err := f.store.Delete(path); err != nil {
-			return err
+		} else {
+			due = append(due, path)
 		}
+	}
+	if err := f.remove(ctx, due); err != nil {
+		return err
 	}
 	lost, err := f.fetchAll(ctx, slices.DeleteFunc(filesOf(named), f.has), func([]file) {})
 	if err == nil && len(lost) > 0 {
 		err = fmt.Errorf("no other node has %s", describeFiles(f.cluster.o.State, lost))
 	}
 	return err
+}
+
+// remove deletes data files that the state no longer names, once that state is durable.
+func (f *Files) remove(ctx context.Context, paths []string) error {
+	if len(paths) == 0 {
+		return nil
+	}
+	if err := f.cluster.o.Log.PrepareRemoval(ctx); err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if err := f.store.Delete(path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // compare returns the files that manifests name, and those here that are neither named nor may be

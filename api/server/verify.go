@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -20,6 +21,9 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
+
+// missingFileHint applies, for example, to a follower that was killed just after a flush.
+const missingFileHint = "a member of a cluster fetches missing data files from the other nodes when it starts"
 
 // Verified is the result of Verify.
 type Verified struct {
@@ -52,6 +56,10 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	history := flusher.NewHistory(view, core.log, objstore.NewDir(vfs.Default, c.Server.Data))
 	v.Position = view.Position()
 	v.Rows, v.Differences, err = materializer.Verify(ctx, view, history, progress)
+	var missing *fs.PathError
+	if errors.As(err, &missing) && errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(missing.Path, ".parquet") {
+		err = fmt.Errorf("%w; %s", err, missingFileHint)
+	}
 	return v, err
 }
 

@@ -31,6 +31,35 @@ func TestDropRemovesFiles(t *testing.T) {
 	}
 }
 
+// TestVerifyAfterADrop kills the nodes as soon as they have removed the data file of a dropped table.
+// Their last checkpoints must not name the file.
+func TestVerifyAfterADrop(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.start(1, 2, 3)
+	c.sql(1, createM)
+	c.insert(1, 0, 10)
+	path := c.flush(1)[0]
+	has := func(node int) bool {
+		_, err := os.Stat(filepath.Join(c.data(node), path))
+		return err == nil
+	}
+	c.eventually("all nodes have the file", func() bool { return has(1) && has(2) && has(3) })
+	// Periodic checkpoints and the flusher's checks are 5 s apart. This pause lets a checkpoint cover
+	// the flush, and puts the next check before the checkpoint that would cover the drop.
+	<-time.After(7 * time.Second)
+	c.sql(1, "DROP TABLE app.m")
+	c.eventually("all nodes have removed the file", func() bool { return !has(1) && !has(2) && !has(3) })
+	for node := 1; node <= 3; node++ {
+		c.kill(node)
+	}
+	for node := 1; node <= 3; node++ {
+		if out, err := c.shell(node, "kalam verify"); err != nil {
+			t.Errorf("node %d: %v\n%s", node, err, out)
+		}
+	}
+}
+
 // segmentTables lists the folders of segments, one a table.
 func (k *killRig) segmentTables() []string {
 	k.t.Helper()
