@@ -144,7 +144,7 @@ func (c *Cluster) start(ctx, life context.Context) error {
 		c.owned.Go(func() { c.reportForeign(life) })
 		c.o.Net.Handle(c.handler())
 		if !c.o.Identity.Voter {
-			c.owned.Go(func() { c.becomeVoter(life) })
+			c.startPromotion(ctx, life)
 		}
 	}
 	c.startRaising(ctx, life)

@@ -14,6 +14,25 @@ import (
 // promoteEvery is how often a replica that is not a voter yet tries to become one.
 const promoteEvery = time.Second
 
+// startPromotion runs becomeVoter until life ends, and delays the start of the node until it votes:
+// an operator who sees a ready node may stop the next one. A read replica and a node with a full
+// disk do not wait, and no node waits for longer than promoteTimeout.
+func (c *Cluster) startPromotion(ctx, life context.Context) {
+	ctx, done := context.WithTimeout(ctx, promoteTimeout)
+	defer done()
+	c.owned.Go(func() {
+		defer done()
+		c.becomeVoter(life)
+	})
+	if row, _, err := c.node(c.o.Identity.Node); err != nil || row.ReadReplica || c.o.Log.DiskFull() {
+		return
+	}
+	const reason = "promotion"
+	c.o.NotReady.Set(reason, "waiting to become a voter")
+	defer c.o.NotReady.Clear(reason)
+	<-ctx.Done()
+}
+
 // becomeVoter makes this replica a voter, then records that it is. A read replica waits until it is
 // promoted.
 func (c *Cluster) becomeVoter(ctx context.Context) {
@@ -73,7 +92,7 @@ func (c *Cluster) promote(ctx context.Context) error {
 	return c.o.Log.Promote(ctx, members, c.o.Identity.Replica)
 }
 
-// promoteTimeout is how long Promote waits for the node to vote.
+// promoteTimeout is how long Promote and the start of a new node wait for it to vote.
 const promoteTimeout = 30 * time.Second
 
 // Promote turns a read replica into a voter, and waits until it votes.

@@ -22,6 +22,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/log"
 )
 
 // clusterRig is up to four real nodes, by number.
@@ -431,9 +432,11 @@ func (c *clusterRig) comeAndGo(at int) {
 		t.Fatal(err)
 	}
 	c.servers[4] = s
+	if id, err := log.ReadIdentity(c.data(4)); err != nil || !id.Voter {
+		c.t.Errorf("node 4 is ready but does not vote: %v", err)
+	}
 	c.insert(4, 1000, 1001)
 	c.sql(4, "DELETE FROM app.m WHERE id = 1000")
-	c.eventually("node 4 votes", func() bool { return !strings.Contains(c.mustCommand(at, "status"), "learner") })
 	c.leave(4, at)
 	if _, err := c.command(at, "remove", "4"); err == nil {
 		t.Error("removed twice")
