@@ -114,10 +114,13 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 	if err != nil {
 		return err
 	}
+	g.store = newStore(o.FS, segments, o.SegmentBytes, o.fileLimits(), fold)
+	if err := g.refuseBareSegments(); err != nil {
+		return err
+	}
 	if g.progress, err = openProgress(o.FS, o.FS.PathJoin(g.dir, "floor")); err != nil {
 		return err
 	}
-	g.store = newStore(o.FS, segments, o.SegmentBytes, o.fileLimits(), fold)
 	g.incoming = newIncoming(g)
 	if o.Offline {
 		if err := g.store.checkInstalled(); err != nil {

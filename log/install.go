@@ -119,9 +119,13 @@ func (r *replica) adopt(c Checkpoint) error {
 // Folders beside segments/ while a snapshot takes its place.
 const (
 	restoreSuffix = ".restore"
-	oldSuffix     = ".old"
+	oldSuffix     = ".replaced"
 	installSuffix = ".taking" // a file: the mark of a snapshot being installed
 )
+
+// formerOldSuffix is the oldSuffix of earlier releases. Operators give their own copies this name
+// too, so such a folder is never removed.
+const formerOldSuffix = ".old"
 
 // installText is what the mark holds.
 const installText = "kalam taking 1\n"
@@ -226,8 +230,10 @@ func prepareSegments(fs vfs.FS, dir string) error {
 func finishExchange(fs vfs.FS, dir string) error {
 	_, err := fs.Stat(dir)
 	if oserror.IsNotExist(err) {
-		if _, err := fs.Stat(dir + oldSuffix); err == nil {
-			return fs.Rename(dir+oldSuffix, dir)
+		for _, old := range []string{dir + oldSuffix, dir + formerOldSuffix} {
+			if _, err := fs.Stat(old); err == nil {
+				return fs.Rename(old, dir)
+			}
 		}
 		return nil // nothing was moved: the directory is new
 	}

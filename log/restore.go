@@ -30,8 +30,8 @@ const LostAndFound = "lost+found"
 // interrupted restore, whose files are removed. Any other directory is refused. Until FinishRestore
 // only BeginRestore opens dir.
 func PrepareRestore(dir string) error {
-	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
-		return fmt.Errorf("make data directory: %w", err)
+	if err := MakeDataDir(dir); err != nil {
+		return err
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -87,7 +87,7 @@ func isRestoring(dir string) (bool, error) {
 func refuseRestoring(dir string) error {
 	restoring, err := isRestoring(dir)
 	if restoring {
-		return fmt.Errorf("the restore of a backup into %s was cut off: run it again", dir)
+		return fmt.Errorf("the restore of a backup into %s is running or was cut off: wait for it, or run it again", dir)
 	}
 	return err
 }

@@ -39,6 +39,17 @@ type Client struct {
 // server no longer keeps that one, Fetch begins another and takes over the parts that are the same
 // in both. It is an error if dir has a finished backup.
 func (c *Client) Fetch(ctx context.Context, dir string) (b wire.Backup, err error) {
+	if err := checkBackupTarget(dir); err != nil {
+		return b, err
+	}
+	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
+		return b, fmt.Errorf("make backup directory: %w", err)
+	}
+	lock, err := lockTarget(dir)
+	if err != nil {
+		return b, err
+	}
+	defer lock.Close()
 	had, err := c.prepare(dir)
 	if err != nil {
 		return b, err
@@ -75,14 +86,8 @@ func (c *Client) Fetch(ctx context.Context, dir string) (b wire.Backup, err erro
 	return about, nil
 }
 
-// prepare makes dir unless it is there, and returns the journal of what was begun in it.
+// prepare checks the contents of dir, and returns the journal of a backup that was begun in it.
 func (c *Client) prepare(dir string) (*journal, error) {
-	if err := checkBackupTarget(dir); err != nil {
-		return nil, err
-	}
-	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make backup directory: %w", err)
-	}
 	if _, err := os.Stat(filepath.Join(dir, descriptionFile)); err == nil {
 		return nil, fmt.Errorf("%s has a finished backup: make another one in a directory of its own", dir)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
@@ -28,14 +29,15 @@ func isRestored(name string) bool {
 	name = strings.TrimSuffix(strings.TrimSuffix(name, ".new"), unfinished)
 	return slices.Contains([]string{
 		restoreMark, "BALLAST", "CLOCK", "LOCK", manifest.DataFolder, "features", "floor", "groups",
-		"raft", "segments", "segments.old", "segments.restore", "segments.taking",
+		"raft", "segments", "segments.replaced", "segments.restore", "segments.taking",
 		"segments.trimmed", "spools", "state",
 	}, name)
 }
 
 // checkRestoreTarget refuses a directory with an interrupted restore if it has anything that the
-// restore did not make, because log.PrepareRestore would remove that too.
-func checkRestoreTarget(dir string) error {
+// restore did not make, because log.PrepareRestore would remove that too. parts are those of the
+// backup: any other data file may be the only copy.
+func checkRestoreTarget(dir string, parts []wire.BackupPart) error {
 	if _, err := os.Stat(filepath.Join(dir, restoreMark)); err != nil {
 		return nil //nolint:nilerr // log.PrepareRestore requires an empty directory then
 	}
@@ -43,12 +45,16 @@ func checkRestoreTarget(dir string) error {
 		return fmt.Errorf("%s has both an interrupted restore and the data of a node: restore the "+
 			"backup, or copy the original data directory, into an empty directory", dir)
 	}
+	restored := make(map[string]bool, len(parts))
+	for _, p := range parts {
+		restored[p.Name] = true
+	}
 	return refuseForeign(dir, "restore", func(name string, e fs.DirEntry) bool {
 		top, _, _ := strings.Cut(name, "/")
 		if !isRestored(top) || e.Name() == descriptionFile || e.Name() == journalFile {
 			return false
 		}
-		return e.IsDir() || e.Type().IsRegular() && (top != manifest.DataFolder || manifest.IsDataFile(name))
+		return e.IsDir() || e.Type().IsRegular() && (top != manifest.DataFolder || restored[strings.TrimSuffix(name, ".tmp")])
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -31,13 +32,14 @@ func TestRepeatedRestoreKeepsForeignFiles(t *testing.T) {
 	}
 	for _, name := range []string{
 		"notes.txt", "node", "monday/backup.json", "state/monday/backup.json", "data/notes.txt",
+		strings.Replace(dataPart, "/1-", "/2-", 1), "segments.old/1/0/0.log",
 	} {
 		dir := t.TempDir()
 		if err := log.PrepareRestore(dir); err != nil {
 			t.Fatal(err)
 		}
 		touch(t, dir, "floor.new", dataPart+".tmp", "lost+found/#1")
-		if err := checkRestoreTarget(dir); err != nil {
+		if err := checkRestoreTarget(dir, []wire.BackupPart{{Name: dataPart}}); err != nil {
 			t.Errorf("the files of a restore are refused: %v", err)
 		}
 		touch(t, dir, name)
@@ -102,10 +104,27 @@ func TestOverlappingRestoreIsRefused(t *testing.T) {
 	}
 	touch(t, dir, dataPart)
 	_, err = Restore(t.Context(), backup, Target{Dir: dir})
-	if err == nil || !strings.Contains(err.Error(), "another restore") {
+	if err == nil || !strings.Contains(err.Error(), "is running") {
 		t.Errorf("the second restore returns %v", err)
 	}
 	if _, err := os.Stat(partPath(dir, dataPart)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestOverlappingBackupIsRefused(t *testing.T) {
+	t.Parallel()
+	first, dir := newFake(), t.TempDir()
+	first.spoil = func(_, body string) (string, string) {
+		if _, err := newFake().run(t, dir); err == nil || !strings.Contains(err.Error(), "is running") {
+			t.Errorf("the second backup returns %v", err)
+		}
+		return body, sumText(body)
+	}
+	if _, err := first.run(t, dir); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Verify(t.Context(), dir, nil); err != nil {
 		t.Error(err)
 	}
 }

@@ -10,17 +10,17 @@ import (
 	"syscall"
 )
 
-// lockTarget excludes other restores from dir until the result is closed. It locks the directory
-// itself, because a repeated restore removes every file in it. A file system that cannot lock
+// lockTarget excludes other backups and restores from dir until the result is closed. It locks the
+// directory itself, because a repeated command removes files in it. A file system that cannot lock
 // directories, such as NFS, is used without the lock.
 func lockTarget(dir string) (io.Closer, error) {
 	f, err := os.Open(dir)
 	if err != nil {
-		return nil, fmt.Errorf("open data directory: %w", err)
+		return nil, fmt.Errorf("open target directory: %w", err)
 	}
 	if errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		f.Close()
-		return nil, fmt.Errorf("another restore into %s is running: wait until it ends", dir)
+		return nil, fmt.Errorf("another backup or restore into %s is running: wait until it ends", dir)
 	}
 	return f, nil
 }

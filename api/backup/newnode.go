@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -15,9 +16,9 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// CheckNewNode refuses to create a node in a directory that contains a backup or the data files of
-// another node. The new node would not know these files, and would delete them as orphans. A
-// directory that already belongs to a node is accepted.
+// CheckNewNode refuses to create a node in a directory that contains a backup or files of another
+// node. The new node would not know these files, and would delete or overwrite them. A directory
+// that already belongs to a node is accepted.
 func CheckNewNode(dir string) error {
 	if _, err := log.ReadIdentity(dir); !errors.Is(err, fs.ErrNotExist) {
 		return nil // opening the node reports any other error
@@ -28,13 +29,26 @@ func CheckNewNode(dir string) error {
 				"directory with \"kalam restore\"", dir)
 		}
 	}
-	files, err := objstore.NewDir(vfs.Default, dir).List(manifest.DataFolder)
-	if err != nil {
-		return err
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read data directory: %w", err)
 	}
-	if slices.ContainsFunc(files, manifest.IsDataFile) {
-		return fmt.Errorf("%s has data files but no node, and a new node would delete them: move "+
-			"the files out of %s, or use an empty directory", dir, filepath.Join(dir, manifest.DataFolder))
+	for _, e := range entries {
+		if !isRestored(e.Name()) && !strings.HasPrefix(e.Name(), "segments.incoming") && e.Name() != "segments.old" {
+			continue
+		}
+		folder := filepath.Join(dir, e.Name())
+		if info, err := os.Stat(folder); err != nil || !info.IsDir() {
+			continue
+		}
+		files, err := objstore.NewDir(vfs.Default, dir).List(e.Name())
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(files, func(f string) bool { return e.Name() != manifest.DataFolder || manifest.IsDataFile(f) }) {
+			return fmt.Errorf("%s has data files but no node, and a new node would delete them: move "+
+				"the files out of %s, or use an empty directory", dir, folder)
+		}
 	}
 	return nil
 }

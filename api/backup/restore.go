@@ -18,7 +18,6 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/flusher/objstore"
 	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
@@ -58,15 +57,15 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
-	if err := durable.MkdirAll(vfs.Default, t.Dir, 0o700); err != nil {
-		return Restored{}, fmt.Errorf("make data directory: %w", err)
+	if err := log.MakeDataDir(t.Dir); err != nil {
+		return Restored{}, err
 	}
 	lock, err := lockTarget(t.Dir)
 	if err != nil {
 		return Restored{}, err
 	}
 	defer lock.Close()
-	if err := checkRestoreTarget(t.Dir); err != nil {
+	if err := checkRestoreTarget(t.Dir, b.Parts); err != nil {
 		return Restored{}, err
 	}
 	if err := log.PrepareRestore(t.Dir); err != nil {

@@ -13,9 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -43,8 +40,8 @@ func Init(dir string) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
-		return fmt.Errorf("make data directory: %w", err)
+	if err := log.MakeDataDir(dir); err != nil {
+		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, initFile), nil, 0o600); err != nil {
 		return fmt.Errorf("request a new cluster: %w", err)

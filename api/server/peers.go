@@ -7,15 +7,13 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"os"
 	"sync/atomic"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/api/backup"
 	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/internal/certificate"
 	"kalamlog.dev/kalam/internal/config"
-	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -44,9 +42,11 @@ func (s *Server) openPeers(ctx context.Context) (err error) {
 	if err := backup.CheckNewNode(s.config.Server.Data); err != nil {
 		return err
 	}
-	// The directory has the rows of all users, so only the account of the server may read it.
-	if err := durable.MkdirAll(vfs.Default, s.config.Server.Data, 0o700); err != nil {
-		return fmt.Errorf("make data directory: %w", err)
+	if err := log.MakeDataDir(s.config.Server.Data); err != nil {
+		return err
+	}
+	if info, err := os.Stat(s.config.Server.Data); err == nil && info.Mode()&0o001 != 0 {
+		s.logger.Warn("all users of this machine can read rows and password hashes in the data directory: restrict it with chmod 700", "path", s.config.Server.Data)
 	}
 	if s.peers, err = openPeers(ctx, s.config, s.listeners.raft, s.certified.peers, &s.notReady, s.logger.With("part", "cluster")); err != nil {
 		return err

@@ -1,0 +1,55 @@
+package log
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/cockroachdb/errors/oserror"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
+)
+
+// MakeDataDir creates a data directory that only its owner can access, because it will contain the
+// rows of all users and their password hashes. An existing empty directory is restricted in the same
+// way, unless it belongs to another user or has the sticky or set-group-ID bit, which mean that it
+// is shared on purpose.
+func MakeDataDir(dir string) error {
+	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
+		return fmt.Errorf("make data directory: %w", err)
+	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return fmt.Errorf("read data directory: %w", err)
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return fmt.Errorf("read data directory: %w", err)
+	}
+	used := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != LostAndFound })
+	if !used && info.Mode()&(fs.ModeSticky|fs.ModeSetgid) == 0 {
+		_ = os.Chmod(dir, 0o700) // the server warns about a directory that remains open
+	}
+	return nil
+}
+
+// refuseBareSegments refuses segments that have lost both their progress file and their Raft log.
+// The node would take itself for a new one, and would remove or overwrite them.
+func (g *group) refuseBareSegments() error {
+	o := &g.log.options
+	if _, err := o.FS.Stat(o.FS.PathJoin(g.dir, "floor")); !oserror.IsNotExist(err) {
+		return nil // openProgress reports any other error
+	}
+	if raft, _ := os.ReadDir(filepath.Join(o.Dir, "raft")); len(raft) > 0 {
+		return nil
+	}
+	partitions, err := g.store.listPartitions()
+	if err != nil || len(partitions) == 0 {
+		return err
+	}
+	return fmt.Errorf("%s has segments, but the file floor and the Raft log are missing: if this node "+
+		"has peers, replace it with \"kalam cluster replace\", else restore a backup", g.dir)
+}
