@@ -43,7 +43,8 @@ func Resumed(ops []history.Op, after int64, tables ...string) (took time.Duratio
 }
 
 // LongestPause returns the longest time between two moments in which one of the tables has
-// acknowledged no write, and the table.
+// acknowledged no write, and the table. A pause begins only when a write to the table is pending,
+// because the writers choose their tables at random.
 func LongestPause(ops []history.Op, from, to int64, tables ...string) (pause time.Duration, where string) {
 	for _, table := range tables {
 		moments := []int64{from, to}
@@ -55,12 +56,31 @@ func LongestPause(ops []history.Op, from, to int64, tables ...string) (pause tim
 		}
 		slices.Sort(moments)
 		for i := range moments[1:] {
-			if gap := time.Duration(moments[i+1] - moments[i]); gap > pause {
+			if time.Duration(moments[i+1]-moments[i]) <= pause {
+				continue
+			}
+			if gap := time.Duration(moments[i+1] - firstPending(ops, table, moments[i], moments[i+1])); gap > pause {
 				pause, where = gap, table
 			}
 		}
 	}
 	return pause, where
+}
+
+// firstPending returns the first moment between from and to at which a write to table was pending,
+// or from if there was none. It ignores writes that the server has answered with a version conflict.
+func firstPending(ops []history.Op, table string, from, to int64) int64 {
+	first := to
+	for i := range ops {
+		op := &ops[i]
+		if op.Table == table && op.Kind.Writes() && op.Return > from && op.Code != "version_conflict" {
+			first = min(first, op.Invoke)
+		}
+	}
+	if first == to {
+		return from
+	}
+	return max(first, from)
 }
 
 // Liveness checks the pauses of writes: during a fault that leaves a majority, and after the fault.

@@ -145,7 +145,11 @@ func TestLivenessAndResources(t *testing.T) {
 		t.Errorf("a pause of %v on %s", pause, where)
 	}
 	expectRule(t, "never", Liveness(ops, fault, limits, "a", "b", "c"), "writes go on")
-	ops[0] = op("a", 9*second, 9*second)
+	ops[0].Outcome, ops[0].Code = history.Fail, "version_conflict"
+	if got := Liveness(ops, fault, limits, "a", "b"); len(got) > 0 {
+		t.Errorf("no write was pending for most of the pause: %v", got)
+	}
+	ops[0].Code, ops[0].Invoke = "timeout", 10*second
 	expectRule(t, "too late", Liveness(ops, fault, limits, "a", "b"), "writes go on")
 	fault.Majority = false
 	if got := Liveness(ops, fault, limits, "a", "b"); len(got) > 0 {
