@@ -58,7 +58,7 @@ linters:
       ignore-constants: ['/internal/expr\.[a-z]'] # kinds that no column has
       ignore-types: # in switches over these a default stands for the members without a case
         - ^(github\.com/(apache|parquet-go|pganalyze|tidwall)/|google\.golang\.org/protobuf/|reflect\.)
-        - /(api/kafka\.groupState|cmd/kalam-chaos/history\.(Kind|Outcome)|internal/expr\.(FunctionKind|Place)|internal/problem\.Code|link\.use)$
+        - /(api/kafka\.groupState|test/chaos/history\.(Kind|Outcome)|internal/expr\.(FunctionKind|Place)|internal/problem\.Code|link\.use)$
         - /(materializer\.(MutationOp|mismatch)|query/parse\.(AlterationKind|TokenKind|hidden)|subscribe\.EventType)$
     forbidigo:
       analyze-types: true
@@ -121,13 +121,13 @@ linters:
     rules:
       - path: _test\.go
         linters: [exhaustive]
-      - path: _test\.go|^bench/|^cmd/|^internal/(clock|peer)/
+      - path: _test\.go|^(bench|cmd|test)/|^internal/(clock|peer)/
         linters: [forbidigo]
         text: time\.(Now|Sleep)
       - path: _test\.go # the speed of building a test's statement does not matter
         linters: [perfsprint]
         text: concat-loop
-      - path: ^cmd/
+      - path: ^(cmd|test)/
         linters: [forbidigo]
       - path: _test\.go
         linters: [noctx, errcheck, bodyclose, revive]

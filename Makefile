@@ -139,7 +139,7 @@ SBOM         := .tools/cyclonedx-gomod
 release: compiler python $(SBOM) ## make dist: servers for Linux, clients, checksums, lists of what is inside
 	$(call need,npm,npm)
 	$(call need,aarch64-linux-gnu-g++,g++-aarch64-linux-gnu)
-	cmd/kalam/install/release.sh $(VERSION) dist $(ARCHS)
+	deployments/release.sh $(VERSION) dist $(ARCHS)
 	@ls -lh dist
 
 $(SBOM):
@@ -162,29 +162,29 @@ random: compiler postgres ## run the random tests with new seeds, for MINUTES=5 
 
 .PHONY: browser
 browser: build node chromium ## run the tests of the clients in Chromium
-	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./cmd/kalam/linktest -run Browser -count 1 -v
+	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./test/linktest -run Browser -count 1 -v
 
 .PHONY: kafka
 kafka: build $(JUDGES) ## have the Kafka clients of Java, Python and C judge consumer groups through failures; takes minutes
-	cd cmd/kalam/kafkajudge/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
+	cd test/kafkajudge/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
 	  mypy --strict --cache-dir /dev/null judge_kafka_python.py judge_librdkafka.py
-	KALAM_BINARY=$(CURDIR)/$(BIN) KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./cmd/kalam/kafkajudge -count 1 -v -timeout 15m
+	KALAM_BINARY=$(CURDIR)/$(BIN) KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./test/kafkajudge -count 1 -v -timeout 15m
 
 # ONLY= limits it to cells such as ^sarama/. With BROKER=-apache an Apache Kafka is judged, with BROKER='-servers HOST:PORT' any other broker.
 .PHONY: kafka-compat
 kafka-compat: export RUNLEVEL = 1
 kafka-compat: build kcat $(JUDGES) ## print which clients, tools and frameworks of Kafka can do what; takes minutes
 	$(call need,pg_createcluster,postgresql)
-	cd cmd/kalam/kafkacompat/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
+	cd test/kafkacompat/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
 	  mypy --strict --cache-dir /dev/null client_*.py
-	cd cmd/kalam/kafkacompat/testdata/golang && $(GO) vet ./...
-	$(GO) run ./cmd/kalam/kafkacompat -binary $(BIN) -judges $(JUDGES) -only '$(ONLY)' $(BROKER)
+	cd test/kafkacompat/testdata/golang && $(GO) vet ./...
+	$(GO) run ./test/kafkacompat -binary $(BIN) -judges $(JUDGES) -only '$(ONLY)' $(BROKER)
 
 .PHONY: kafka-scripts
 kafka-scripts: $(JUDGES) ## run the scripts of raw Kafka requests against Kalam and against Apache Kafka
-	KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./api/kafka ./cmd/kalam/apachekafka -run '^TestScripts$$/$(ONLY)' -count 1 -v -timeout 15m
+	KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./api/kafka ./test/apachekafka -run '^TestScripts$$/$(ONLY)' -count 1 -v -timeout 15m
 
-$(JUDGES): $(addprefix cmd/kalam/kafkajudge/testdata/,pom.xml requirements.txt package.json)
+$(JUDGES): $(addprefix test/kafkajudge/testdata/,pom.xml requirements.txt package.json)
 	$(call need,javac,default-jdk-headless)
 	$(call need,mvn,maven)
 	$(call need,python3,python3-venv)
@@ -192,16 +192,16 @@ $(JUDGES): $(addprefix cmd/kalam/kafkajudge/testdata/,pom.xml requirements.txt p
 	$(call need,npm,npm)
 	@rm -rf $@.part
 	mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/$@.part/java
-	cp cmd/kalam/kafkajudge/testdata/package.json $@.part/ && npm install --prefix $@.part --ignore-scripts --no-audit --no-fund --silent
+	cp test/kafkajudge/testdata/package.json $@.part/ && npm install --prefix $@.part --ignore-scripts --no-audit --no-fund --silent
 	rm -rf $@ && mv $@.part $@
-	python3 -m venv $@/python && $@/python/bin/pip install -q -r cmd/kalam/kafkajudge/testdata/requirements.txt || { rm -rf $@; exit 1; }
+	python3 -m venv $@/python && $@/python/bin/pip install -q -r test/kafkajudge/testdata/requirements.txt || { rm -rf $@; exit 1; }
 
 KEYCLOAK_VERSION := 26.4.0
 KEYCLOAK         := .cache/keycloak-$(KEYCLOAK_VERSION)
 
 .PHONY: identity
 identity: build $(KEYCLOAK) ## sign in with tokens of a real Keycloak, which gets new keys; takes minutes
-	KALAM_BINARY=$(CURDIR)/$(BIN) KEYCLOAK=$(CURDIR)/$(KEYCLOAK) $(GO) test ./cmd/kalam/keycloak -count 1 -v -timeout 15m
+	KALAM_BINARY=$(CURDIR)/$(BIN) KEYCLOAK=$(CURDIR)/$(KEYCLOAK) $(GO) test ./test/keycloak -count 1 -v -timeout 15m
 
 # Java unpacks what Maven fetches, since unzip may be missing.
 $(KEYCLOAK):
@@ -251,14 +251,14 @@ $(PREVIOUS):
 chaos: build $(if $(SHORT)$(LIST),,$(PREVIOUS)) ## break servers, networks and disks under load, and judge what clients were told; needs root
 	$(call need,ip,iproute2)
 	$(call need,nft,nftables)
-	$(GO) build -p $(JOBS) -o bin/kalam-chaos ./cmd/kalam-chaos
+	$(GO) build -p $(JOBS) -o bin/kalam-chaos ./test/chaos
 	bin/kalam-chaos -binary $(BIN) -previous $(PREVIOUS) -nodes $(NODES) -groups $(GROUPS) -seed $(SEED) $(if $(SHORT),-short) $(if $(LIST),-list) $(if $(ONLY),-only $(ONLY))
 
 DURATION ?= 2h
 
 .PHONY: soak
 soak: build ## run a steady load on NODES servers for DURATION=2h, and check that their resources level off
-	$(GO) run ./cmd/kalam-soak -binary $(BIN) -nodes $(NODES) -duration $(DURATION)
+	$(GO) run ./test/soak -binary $(BIN) -nodes $(NODES) -duration $(DURATION)
 
 .PHONY: data
 data: $(DATA)

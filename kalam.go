@@ -15,7 +15,7 @@ import (
 	"context"
 	"net"
 
-	"kalamlog.dev/kalam/api/server"
+	"kalamlog.dev/kalam/server"
 )
 
 // Server is a running server. Its methods may be called from several goroutines.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"kalamlog.dev/kalam/api/server"
+	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
-	"kalamlog.dev/kalam/cmd/kalam/apachekafka"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/apachekafka"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // broker is one of those that are compared.

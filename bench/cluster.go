@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // cluster measures three nodes: one-row writes at the leader and at a follower, reads at a

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 )
 
 const (

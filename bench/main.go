@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/dataset"
 )
 

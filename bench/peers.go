@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 )
 
 const (

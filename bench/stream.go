@@ -12,7 +12,7 @@ import (
 
 	"github.com/tmaxmax/go-sse"
 
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"kalamlog.dev/kalam/cmd/kalam/manual/page"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/manual/page"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // project is a Compose file as "docker compose config" prints it.

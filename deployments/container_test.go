@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // password is that of root in all tests.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // container is what the script starts in: a root that nobody can write to, with the files of the

@@ -18,7 +18,7 @@ import (
 	"github.com/coder/websocket"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 )
 
 const pods = "namespaces/default/pods"

@@ -20,7 +20,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/cmd/kalam/manual/page"
+	"kalamlog.dev/kalam/test/manual/page"
 	"kalamlog.dev/kalam/internal/port"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/port"
 )
 

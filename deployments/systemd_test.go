@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/cmd/kalam/manual/page"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/manual/page"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // TestSystemdUnit has systemd read the unit, and judge what it may do.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"strings"
 
-	"kalamlog.dev/kalam/flusher/objstore"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"kalamlog.dev/kalam/cmd/kalam/linktest"
+	"kalamlog.dev/kalam/test/linktest"
 )
 
 // TestMain gives the tests servers. In Node and in a browser whoever runs them has done so.

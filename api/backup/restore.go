@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka"
 	"kalamlog.dev/kalam/api/timekeeper"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/flusher/objstore"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/flusher/objstore"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"kalamlog.dev/kalam/flusher/objstore"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/manifest"

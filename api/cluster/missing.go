@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"kalamlog.dev/kalam/flusher/objstore"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
 )

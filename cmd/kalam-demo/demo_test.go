@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/cmd/kalam/manual/page"
+	"kalamlog.dev/kalam/test/manual/page"
 )
 
 const root = "../.."

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/problem"
 )
 

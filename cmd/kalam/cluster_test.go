@@ -21,8 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/kalam/process"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // clusterRig is up to four real nodes, by number.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kalamlog.dev/kalam/api/cluster"
-	"kalamlog.dev/kalam/api/server"
+	"kalamlog.dev/kalam/server"
 )
 
 const acceptLossFlag = "accept-data-loss"

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/seed"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kalamlog.dev/kalam/cmd/kalam/manual/page"
+	"kalamlog.dev/kalam/test/manual/page"
 )
 
 // produceNoise creates a topic with so many MiB of records that cannot be compressed.

@@ -24,7 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
 )

@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/cluster"
-	"kalamlog.dev/kalam/cmd/kalam/manual/page"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/manual/page"
+	"kalamlog.dev/kalam/test/process"
 )
 
 const createM = "CREATE SCHEMA app; CREATE TABLE app.m (id BIGINT PRIMARY KEY, v TEXT)"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/api"
+	httpapi "kalamlog.dev/kalam/api/http"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 )
@@ -55,7 +55,7 @@ func readFile(in io.Reader, out io.Writer, f tabular.Format) error {
 		return err
 	}
 	defer done()
-	texts := strings.Split(os.Getenv(api.TextColumnsVariable), "\n")
+	texts := strings.Split(os.Getenv(httpapi.TextColumnsVariable), "\n")
 	rows.Fit(func(column string) bool {
 		return slices.ContainsFunc(texts, func(name string) bool { return strings.EqualFold(name, column) })
 	})

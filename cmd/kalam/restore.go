@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/api/server"
+	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/internal/config"
 )
 

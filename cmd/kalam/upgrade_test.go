@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/timekeeper"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // ranToday keeps server.max_clock_jump from refusing a sample directory because of its age.

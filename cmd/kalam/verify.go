@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/api/server"
+	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/config"
 )

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/cmd/kalam/manual/page"
-	"kalamlog.dev/kalam/cmd/kalam/process"
+	"kalamlog.dev/kalam/test/manual/page"
+	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/peer"

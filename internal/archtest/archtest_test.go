@@ -23,8 +23,10 @@ var floors = [][]string{
 	{"query", "flusher"},
 	{"subscribe"},
 	{"api"},
+	{"server"},
 	{"."},
 	{"cmd"},
+	{"test"},
 	{"bench"},
 }
 
@@ -35,7 +37,7 @@ var forOthers = map[string][]string{
 	"flusher/shard": {"internal/problem"},
 }
 
-// Commands and benchmarks are such programs themselves: they may use the client.
+// Commands, test programs and benchmarks are such programs themselves: they may use the client.
 const client = "link"
 
 func TestImportsPointDown(t *testing.T) {
@@ -100,7 +102,10 @@ func mayImport(pkg, target string) bool {
 		return slices.Contains(allowed, target)
 	}
 	from, to := folder(pkg), folder(target)
-	if (from == "cmd" || from == "bench") && target == client {
+	if floor(from) >= floor("cmd") && target == client {
+		return true
+	}
+	if pkg == "cmd/kalam-demo" && target == "test/process" { // the demo starts servers as tests do
 		return true
 	}
 	return from == to || floor(to) >= 0 && floor(to) < floor(from)
@@ -125,7 +130,9 @@ func TestMayImport(t *testing.T) {
 		{"materializer", "internal/expr", true},
 		{"materializer/storage/pebble", "materializer/storage", true},
 		{"log", "materializer", false},
-		{"query", "flusher/objstore", false},
+		{"query", "flusher", false},
+		{"api/http", "server", false},
+		{"cmd/kalam", "test/process", false},
 		{"flusher", "query", false},
 		{"internal/expr", "materializer", false},
 		{"internal/expr", "internal/problem", true},
@@ -136,8 +143,8 @@ func TestMayImport(t *testing.T) {
 		{"bench/peers", "link", true},
 		{"api", "link", false},
 		{"cmd/kalam", ".", true},
-		{".", "api/server", true},
-		{".", "cmd/kalam/process", false},
+		{".", "server", true},
+		{".", "test/process", false},
 		{"api", ".", false},
 		{"elsewhere", "log", false},
 	} {

@@ -173,7 +173,7 @@ const (
 	BackendRedis  = "redis"
 )
 
-// Backends returns the values of Storage.Backend. The package api/server opens each of them in
+// Backends returns the values of Storage.Backend. The package server opens each of them in
 // state.go.
 func Backends() []string { return []string{BackendPebble, BackendBbolt, BackendRedis} }
 

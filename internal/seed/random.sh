@@ -9,7 +9,7 @@ built=$(mktemp -d)
 trap 'rm -rf "$built"' EXIT
 
 # Random tests are in files that import this package.
-files=$(grep -rl --include='*_test.go' '"kalamlog.dev/kalam/internal/seed"' . | grep -v '^./cmd/')
+files=$(grep -rl --include='*_test.go' '"kalamlog.dev/kalam/internal/seed"' . | grep -vP '^./(cmd|test)/(?!differential|policy)')
 packages=$(xargs -n1 dirname <<<"$files" | sort -u)
 echo "building the tests of $(wc -l <<<"$packages") packages"
 for package in $packages; do

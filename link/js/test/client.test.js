@@ -1,7 +1,7 @@
 import test from 'node:test';
 
 const { LINKTEST_RIG: rig, KALAM_URL: shared } = process.env;
-if (!rig || !shared) throw new Error('LINKTEST_RIG and KALAM_URL say where the servers are: go test ./cmd/kalam/linktest -run JavaScript sets them');
+if (!rig || !shared) throw new Error('LINKTEST_RIG and KALAM_URL say where the servers are: go test ./test/linktest -run JavaScript sets them');
 
 Reflect.deleteProperty(globalThis, 'crypto'); // Node 18 has none, and the client must do without
 const tests = { ...(await import('./suite.js')).tests, ...(await import('./faults.js')).tests };

@@ -1,4 +1,4 @@
-// The tests of the client. They run in Node (client.test.js) and in browsers (cmd/kalam/linktest),
+// The tests of the client. They run in Node (client.test.js) and in browsers (test/linktest),
 // against real servers that the rig has.
 
 import { Feed } from '../feed.js';

@@ -1,4 +1,4 @@
-"""Real servers, which go test ./cmd/kalam/linktest -run Python starts."""
+"""Real servers, which go test ./test/linktest -run Python starts."""
 
 import itertools
 import os
@@ -12,7 +12,7 @@ from kalam_link import Client
 
 if "LINKTEST_RIG" not in os.environ:
     raise RuntimeError(
-        "LINKTEST_RIG and KALAM_URL say where the servers are: go test ./cmd/kalam/linktest -run Python sets them"
+        "LINKTEST_RIG and KALAM_URL say where the servers are: go test ./test/linktest -run Python sets them"
     )
 
 

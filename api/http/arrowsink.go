@@ -1,0 +1,232 @@
+package http
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/query"
+)
+
+// A record batch ends at so many rows or bytes of values: it is what the server holds of a result.
+const (
+	arrowRows  = 8192
+	arrowBytes = 1 << 20
+)
+
+// arrowSink writes an Arrow IPC stream, which has no place for an error: a reply that fails midway
+// is broken off, as a CSV is.
+type arrowSink struct {
+	out    *resultWriter
+	single single
+	rows   *array.RecordBuilder // nil before a statement that returns rows
+	writer *ipc.Writer
+	held   int // rows in rows
+	bytes  int
+}
+
+// Begin implements query.Sink.
+func (s *arrowSink) Begin(columns []query.Column) error {
+	if len(columns) == 0 {
+		return nil
+	}
+	if err := s.single.next(); err != nil {
+		return err
+	}
+	s.open(columns)
+	return nil
+}
+
+func (s *arrowSink) open(columns []query.Column) {
+	fields := make([]arrow.Field, len(columns))
+	for i, c := range columns {
+		fields[i] = arrowField(c.Name, c.Type)
+	}
+	schema := arrow.NewSchema(fields, nil)
+	s.rows = array.NewRecordBuilder(memory.DefaultAllocator, schema)
+	s.writer = ipc.NewWriter(replyBuffer{s.out}, ipc.WithSchema(schema))
+}
+
+// Row implements query.Sink.
+func (s *arrowSink) Row(values []expr.Value) error {
+	for i, v := range values {
+		if err := appendArrow(s.rows.Field(i), v); err != nil {
+			return err
+		}
+		s.bytes += v.Size()
+	}
+	if s.held++; s.held < arrowRows && s.bytes < arrowBytes {
+		return nil
+	}
+	return s.endBatch()
+}
+
+func (s *arrowSink) endBatch() error {
+	if s.held == 0 {
+		return nil
+	}
+	s.held, s.bytes = 0, 0
+	batch := s.rows.NewRecordBatch()
+	defer batch.Release()
+	return s.writer.Write(batch)
+}
+
+// End implements query.Sink.
+func (s *arrowSink) End(sum query.Summary) error {
+	s.out.position(sum.Position.String())
+	if s.rows == nil {
+		return nil
+	}
+	return s.endBatch()
+}
+
+func (s *arrowSink) finish() error {
+	if s.writer == nil {
+		s.open(nil) // a stream without columns is still one
+	}
+	defer s.rows.Release()
+	if err := s.writer.Close(); err != nil {
+		return fmt.Errorf("end Arrow stream: %w", err)
+	}
+	s.out.end(http.StatusOK)
+	return nil
+}
+
+func (s *arrowSink) fail(err error) error {
+	if s.rows != nil {
+		s.rows.Release()
+	}
+	return s.out.breakOff(err)
+}
+
+// arrowField gives the column of an SQL type. What Arrow has no type for is text, as in JSON.
+func arrowField(name, sqlType string) arrow.Field {
+	f := arrow.Field{Name: name, Nullable: true}
+	t := resultType(sqlType)
+	f.Type = arrowType(t)
+	if t.Kind == expr.UUID || t.Kind == expr.JSON { // Arrow has extension types for these
+		name := "arrow." + strings.ToLower(t.Kind.String())
+		f.Metadata = arrow.MetadataFrom(map[string]string{ipc.ExtensionTypeKeyName: name, ipc.ExtensionMetadataKeyName: ""})
+	}
+	if t.Elem != nil && (t.Elem.Kind == expr.UUID || t.Elem.Kind == expr.JSON) {
+		f.Metadata = arrow.MetadataFrom(map[string]string{tabular.ArrowElementKey: t.Elem.Kind.String()})
+	}
+	return f
+}
+
+func arrowType(t expr.Type) arrow.DataType {
+	switch t.Kind {
+	case expr.Bool:
+		return arrow.FixedWidthTypes.Boolean
+	case expr.SmallInt:
+		return arrow.PrimitiveTypes.Int16
+	case expr.Integer:
+		return arrow.PrimitiveTypes.Int32
+	case expr.BigInt:
+		return arrow.PrimitiveTypes.Int64
+	case expr.Real:
+		return arrow.PrimitiveTypes.Float32
+	case expr.Double:
+		return arrow.PrimitiveTypes.Float64
+	case expr.Decimal:
+		return &arrow.Decimal128Type{Precision: int32(t.Precision), Scale: int32(t.Scale)}
+	case expr.Blob:
+		return arrow.BinaryTypes.Binary
+	case expr.Date:
+		return arrow.FixedWidthTypes.Date32
+	case expr.Time:
+		return arrow.FixedWidthTypes.Time64us
+	case expr.Timestamp:
+		return &arrow.TimestampType{Unit: arrow.Microsecond}
+	case expr.TimestampTZ:
+		return arrow.FixedWidthTypes.Timestamp_us
+	case expr.UUID:
+		return &arrow.FixedSizeBinaryType{ByteWidth: 16}
+	case expr.List:
+		if t.Elem != nil {
+			return arrow.ListOf(arrowType(*t.Elem))
+		}
+		return arrow.ListOf(arrow.BinaryTypes.String)
+	case expr.Null, expr.Text, expr.JSON:
+	}
+	return arrow.BinaryTypes.String
+}
+
+// appendArrow adds a value to a column.
+func appendArrow(to array.Builder, v expr.Value) error {
+	if v.IsNull() {
+		to.AppendNull()
+		return nil
+	}
+	switch b := to.(type) {
+	case *array.BooleanBuilder:
+		b.Append(v.Bool())
+	case *array.Int16Builder:
+		b.Append(int16(v.Int()))
+	case *array.Int32Builder:
+		b.Append(int32(v.Int()))
+	case *array.Int64Builder:
+		b.Append(v.Int())
+	case *array.Float32Builder:
+		b.Append(float32(v.Float()))
+	case *array.Float64Builder:
+		b.Append(v.Float())
+	case *array.StringBuilder:
+		b.Append(csvText(v))
+	case *array.BinaryBuilder:
+		b.AppendString(v.Str())
+	default:
+		return appendArrowWide(to, v)
+	}
+	return nil
+}
+
+func appendArrowWide(to array.Builder, v expr.Value) error {
+	switch b := to.(type) {
+	case *array.Date32Builder:
+		b.Append(arrow.Date32(v.Int()))
+	case *array.Time64Builder:
+		b.Append(arrow.Time64(v.Int()))
+	case *array.TimestampBuilder:
+		b.Append(arrow.Timestamp(v.Int()))
+	case *array.FixedSizeBinaryBuilder:
+		u := v.UUIDBytes()
+		b.Append(u[:])
+	case *array.Decimal128Builder:
+		return appendArrowDecimal(b, v)
+	case *array.ListBuilder:
+		b.Append(true)
+		for _, e := range v.List() {
+			if err := appendArrow(b.ValueBuilder(), e); err != nil {
+				return err
+			}
+		}
+	default:
+		return fmt.Errorf("write %s as Arrow %s", v.Kind(), to.Type())
+	}
+	return nil
+}
+
+// appendArrowDecimal also takes the integers beyond 64 bits, which come in the smallest type that
+// holds them.
+func appendArrowDecimal(b *array.Decimal128Builder, v expr.Value) error {
+	switch k := v.Kind(); {
+	case k == expr.Decimal:
+		hi, lo, _ := v.DecimalParts()
+		b.Append(decimal128.New(int64(hi), lo))
+	case k == expr.BigInt:
+		b.Append(decimal128.FromI64(v.Int()))
+	default:
+		return problem.New(problem.OutOfRange, "%s has more digits than an Arrow decimal", v).WithHint("cast it to text or DOUBLE")
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package http
+
+import (
+	"net/http"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query"
+)
+
+// csvSink writes RFC 4180 with a header line; NULL is empty, an empty text is "". Readers skip empty
+// lines, so NULL in a result of one column is "" in CSV and \N in TSV. The format has no place for an
+// error: a reply that fails midway is broken off, which the client sees as a truncated body.
+type csvSink struct {
+	out       *resultWriter
+	single    single
+	separator byte
+	oneColumn bool // no separator shows a reader which one is meant
+	formulas  bool // texts that a spreadsheet would take for formulas stay as they are
+}
+
+// tsvNull is read as NULL in TSV unless it is in quotes.
+const tsvNull = `\N`
+
+// Begin implements query.Sink.
+func (s *csvSink) Begin(columns []query.Column) error {
+	if len(columns) == 0 {
+		return nil
+	}
+	s.oneColumn = len(columns) == 1
+	for i, c := range columns {
+		s.field(i, s.harmless(expr.Text, c.Name))
+	}
+	s.out.buf = append(s.out.buf, "\r\n"...)
+	return s.single.next()
+}
+
+// Row implements query.Sink.
+func (s *csvSink) Row(values []expr.Value) error {
+	for i, v := range values {
+		switch {
+		case !v.IsNull():
+			s.field(i, s.harmless(v.Kind(), csvText(v)))
+		case len(values) == 1 && s.separator == '\t':
+			s.out.buf = append(s.out.buf, tsvNull...)
+		case len(values) == 1:
+			s.field(i, "")
+		default:
+			s.separate(i)
+		}
+	}
+	s.out.buf = append(s.out.buf, "\r\n"...)
+	return s.out.spill()
+}
+
+// csvText is v's text: that of JSON for blobs, lists and times, so that both formats agree.
+func csvText(v expr.Value) string {
+	switch k := v.Kind(); {
+	case k == expr.Text || k == expr.JSON:
+		return v.Str()
+	case k == expr.List:
+		return string(expr.AppendJSON(nil, v))
+	}
+	return strings.Trim(string(expr.AppendJSON(nil, v)), `"`)
+}
+
+// harmless puts an apostrophe before a text that a spreadsheet would run as a formula, unless it may
+// have it.
+func (s *csvSink) harmless(k expr.Kind, text string) string {
+	if s.formulas || k != expr.Text && k != expr.JSON || text == "" || !strings.ContainsRune("=+-@\t\r", rune(text[0])) {
+		return text
+	}
+	return "'" + text
+}
+
+func (s *csvSink) separate(i int) {
+	if i > 0 {
+		s.out.buf = append(s.out.buf, s.separator)
+	}
+}
+
+func (s *csvSink) field(i int, text string) {
+	s.separate(i)
+	if !s.needsQuotes(i, text) {
+		s.out.buf = append(s.out.buf, text...)
+		return
+	}
+	s.out.buf = append(s.out.buf, '"')
+	s.out.buf = append(s.out.buf, strings.ReplaceAll(text, `"`, `""`)...)
+	s.out.buf = append(s.out.buf, '"')
+}
+
+// needsQuotes reports whether a reader would take the text of column i for something else: several
+// fields, NULL, a blank line or a comment.
+func (s *csvSink) needsQuotes(i int, text string) bool {
+	return strings.TrimSpace(text) == "" || text == tsvNull || i == 0 && text[0] == '#' ||
+		strings.ContainsAny(text, "\"\r\n") || strings.IndexByte(text, s.separator) >= 0 ||
+		s.oneColumn && strings.ContainsAny(text, ",;|\t")
+}
+
+// End implements query.Sink.
+func (s *csvSink) End(sum query.Summary) error {
+	s.out.position(sum.Position.String())
+	return nil
+}
+
+func (s *csvSink) finish() error {
+	s.out.end(http.StatusOK)
+	return nil
+}
+
+func (s *csvSink) fail(err error) error { return s.out.breakOff(err) }

@@ -1,0 +1,114 @@
+package http
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// problemCodes reads the codes from the source, so that a new one cannot be forgotten here.
+func problemCodes(t *testing.T) []problem.Code {
+	t.Helper()
+	file, err := parser.ParseFile(token.NewFileSet(), "../../internal/problem/problem.go", nil, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var codes []problem.Code
+	ast.Inspect(file, func(n ast.Node) bool {
+		spec, ok := n.(*ast.ValueSpec)
+		if !ok {
+			return true
+		}
+		if typ, ok := spec.Type.(*ast.Ident); ok && typ.Name == "Code" {
+			text, err := strconv.Unquote(spec.Values[0].(*ast.BasicLit).Value)
+			if err != nil {
+				t.Fatal(err)
+			}
+			codes = append(codes, problem.Code(text))
+		}
+		return true
+	})
+	return codes
+}
+
+func TestEveryCodeIsInTheErrorTable(t *testing.T) {
+	t.Parallel()
+	codes := problemCodes(t)
+	if len(codes) < 30 {
+		t.Fatalf("only %d codes found", len(codes))
+	}
+	state := regexp.MustCompile(`^[0-9A-Z]{5}$`)
+	for _, code := range codes {
+		c := classOf(code)
+		if (c.status == http.StatusInternalServerError) != (code == problem.Internal) {
+			t.Errorf("%s has status %d", code, c.status)
+		}
+		if c.status < 400 || c.status > 599 || !state.MatchString(c.sqlstate) {
+			t.Errorf("%s is %+v", code, c)
+		}
+	}
+}
+
+func TestProblemOfAnyError(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		err  error
+		code problem.Code
+	}{
+		{errors.New("open /secret/path: permission denied"), problem.Internal},
+		{fmt.Errorf("layer: %w", problem.New(problem.NotNull, "x")), problem.NotNull},
+		{errors.Join(nil, problem.New(problem.BadJSON, "x")), problem.BadJSON},
+		{fmt.Errorf("read: %w", &http.MaxBytesError{Limit: 5}), problem.BodyTooLarge},
+		{fmt.Errorf("run: %w", context.Canceled), problem.Cancelled},
+		{context.DeadlineExceeded, problem.Timeout},
+		{echo.ErrNotFound, problem.NotFound},
+		{echo.ErrMethodNotAllowed, problem.MethodNotAllowed},
+		{echo.ErrStatusRequestEntityTooLarge, problem.BodyTooLarge},
+		{echo.ErrUnsupportedMediaType, problem.BadRequest},
+		{echo.ErrInternalServerError, problem.Internal},
+	} {
+		p := problemOf(c.err)
+		if p.Code != c.code {
+			t.Errorf("%v is %s, want %s", c.err, p.Code, c.code)
+		}
+		if c.code == problem.Internal && p.Message != "the server failed" {
+			t.Errorf("a fault of the server leaks %q", p.Message)
+		}
+	}
+}
+
+// TestCauseIsLogged describes faults of the server, whose cause only its log has.
+func TestCauseIsLogged(t *testing.T) {
+	cause := errors.New("a vector is broken")
+	for _, c := range []struct {
+		err  error
+		want string
+	}{
+		{cause, `error="a vector is broken"`},
+		{problem.New(problem.Internal, "the query failed").Because(cause), `error="internal: the query failed" cause="a vector is broken"`},
+	} {
+		var out strings.Builder
+		s := &Server{logger: slog.New(slog.NewTextHandler(&out, nil))}
+		w, status := s.describe(httptest.NewRequest(http.MethodGet, "/v1/sql", nil), c.err)
+		if !strings.HasSuffix(out.String(), c.want+"\n") {
+			t.Errorf("%v is logged as %s", c.err, out.String())
+		}
+		if status != http.StatusInternalServerError || strings.Contains(w.Message+w.Hint, "vector") {
+			t.Errorf("%v is answered with %d and %+v", c.err, status, w)
+		}
+	}
+}

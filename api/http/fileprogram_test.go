@@ -1,0 +1,43 @@
+package http
+
+import (
+	"context"
+	"io"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/tabular"
+)
+
+// A program that has more to write does not keep its request, or its slot, after a row is refused.
+func TestFileProgramEndsAtARefusedRow(t *testing.T) {
+	t.Parallel()
+	s := &Server{files: FileProgram{Command: []string{"/bin/sh", "-c", `printf '{"a":"'; exec /bin/cat /dev/zero`}}, limits: RequestLimits{Row: 1 << 10}}
+	for range filePrograms + 1 {
+		rows, err := s.readFile(t.Context(), tabular.FormatParquet, strings.NewReader(""), nil, nil)
+		must(t, err)
+		if _, err := rows.Next(); err == nil || err == io.EOF { //nolint:errorlint // the reader returns it unwrapped
+			t.Fatalf("err = %v", err)
+		}
+	}
+}
+
+func TestOneUserLeavesAFileProgramToOthers(t *testing.T) {
+	t.Parallel()
+	var slots fileSlots
+	ended, end := context.WithCancel(t.Context())
+	end()
+	taken := 0
+	var free func()
+	for range filePrograms {
+		if f, err := slots.take(ended, "ann"); err == nil {
+			taken, free = taken+1, f
+		}
+	}
+	if _, err := slots.take(ended, "bob"); err != nil || taken != fileProgramsOfUser {
+		t.Fatalf("ann has %d programs, and bob gets %v", taken, err)
+	}
+	go free()
+	_, err := slots.take(t.Context(), "eve")
+	must(t, err)
+}

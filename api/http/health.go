@@ -1,0 +1,85 @@
+package http
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	_ "embed" // for the files below
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+)
+
+// readyTimeout bounds how long /ready looks for a leader.
+const readyTimeout = 5 * time.Second
+
+//go:embed openapi.json
+var openAPIDocument []byte
+
+//go:embed home.html
+var homePage []byte
+
+// health answers load balancers: 200 while the server takes requests, 503 while it drains.
+func (s *Server) health(c echo.Context) error {
+	if err := explainOrigin(c); err != nil {
+		return err
+	}
+	if s.draining.Load() {
+		s.reply(c, http.StatusServiceUnavailable, wire.Health{Status: "draining"})
+		return nil
+	}
+	s.reply(c, http.StatusOK, wire.Health{Status: "ok"})
+	return nil
+}
+
+// ready answers 200 if a read of everything acknowledged so far would be answered: the log has a
+// leader and has been applied up to it.
+func (s *Server) ready(c echo.Context) error {
+	if s.draining.Load() {
+		return problem.New(problem.ShuttingDown, "the server is shutting down")
+	}
+	if reason := s.notReady.String(); reason != "" {
+		return errNotReady("the node is not ready: " + reason)
+	}
+	if slices.ContainsFunc(s.log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 }) {
+		return errNotReady("the node is not ready: there is no leader; a majority of the nodes must be up")
+	}
+	ctx, cancel := context.WithTimeout(c.Request().Context(), readyTimeout)
+	defer cancel()
+	if _, err := s.log.Barrier(ctx); errors.Is(err, context.DeadlineExceeded) {
+		return errNotReady("the node is not ready: it cannot reach a majority of the nodes, or is behind them")
+	} else if err != nil {
+		return err
+	}
+	s.reply(c, http.StatusOK, wire.Health{Status: "ok"})
+	return nil
+}
+
+func (s *Server) openAPI(c echo.Context) error {
+	return c.Blob(http.StatusOK, echo.MIMEApplicationJSON, openAPIDocument)
+}
+
+// homePolicy lets the page do what its own script does, and nothing else. No other page may show it
+// in a frame.
+var homePolicy = func() string {
+	_, after, _ := bytes.Cut(homePage, []byte("<script>"))
+	script, _, _ := bytes.Cut(after, []byte("</script>"))
+	sum := sha256.Sum256(script)
+	return "default-src 'none'; style-src 'unsafe-inline'; connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'; " +
+		"script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+}()
+
+func (s *Server) home(c echo.Context) error {
+	h := c.Response().Header()
+	h.Set(echo.HeaderContentSecurityPolicy, homePolicy)
+	h.Set(echo.HeaderReferrerPolicy, "no-referrer")
+	return c.Blob(http.StatusOK, echo.MIMETextHTMLCharsetUTF8, homePage)
+}

@@ -1,0 +1,105 @@
+package http
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"strconv"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/subscribe"
+)
+
+// liveRequest is a subscription as a client asks for it: the query parameters of a GET, the JSON
+// body of a POST.
+type liveRequest struct{ wire.SubscribeRequest }
+
+// maxLiveBody bounds the body of a POST: a query and its parameters.
+const maxLiveBody = 2 << 20
+
+func (s *Server) liveRequest(c echo.Context) (*liveRequest, error) {
+	if c.Request().Method == http.MethodPost {
+		return s.liveBody(c)
+	}
+	r := new(liveRequest)
+	values := c.QueryParams()
+	r.ID, r.SQL, r.Namespace = values.Get("id"), values.Get("sql"), values.Get("namespace")
+	r.From, r.AtLeast, r.Coalesce = values.Get("from"), values.Get("at_least"), values.Get("coalesce")
+	r.Name, r.Ack = values.Get("name"), values.Get("ack")
+	if text := values.Get("params"); text != "" {
+		if err := json.Unmarshal([]byte(text), &r.Params); err != nil {
+			return nil, problem.New(problem.BadRequest, "params is not a JSON array").WithHint(`params=[1,"two"] gives $1 and $2`).Because(err)
+		}
+	}
+	if text := values.Get("snapshot"); text != "" {
+		on, err := boolParam(text, "snapshot", true)
+		if err != nil {
+			return nil, err
+		}
+		r.Snapshot = &on
+	}
+	var err error
+	if r.Replace, err = boolParam(values.Get("replace"), "replace", false); err != nil {
+		return nil, err
+	}
+	if text := values.Get("last_rows"); text != "" {
+		n, err := strconv.Atoi(text)
+		if err != nil {
+			return nil, problem.New(problem.BadRequest, "last_rows must be a whole number")
+		}
+		r.LastRows = n
+	}
+	if text := values.Get("poll"); text != "" {
+		seconds, err := strconv.ParseFloat(text, 64)
+		if err != nil {
+			return nil, problem.New(problem.BadRequest, "poll must be a number of seconds")
+		}
+		r.Poll = &seconds
+	}
+	return r, nil
+}
+
+// liveShape is how a live query looks in a body.
+const liveShape = `{"sql": "SELECT ... FROM ... WHERE ...", "params": [...]}`
+
+func (s *Server) liveBody(c echo.Context) (*liveRequest, error) {
+	r := new(liveRequest)
+	return r, s.readJSON(c, min(maxLiveBody, s.limits.Body), r, liveShape)
+}
+
+func parseLiveBody(raw []byte) (*liveRequest, error) {
+	r := new(liveRequest)
+	return r, parseJSON(raw, r, "body", liveShape)
+}
+
+// lastEvent returns the position behind which a client that reconnects goes on. Libraries that
+// cannot set the header have a parameter for it.
+func lastEvent(r *http.Request) string {
+	return cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get(lastEventParameter))
+}
+
+// parse checks the request. lastEventID, of a client that reconnects, goes before from, which stays
+// in its URL.
+func (r *liveRequest) parse(lastEventID string) (subscribe.Request, error) {
+	q := subscribe.Request{
+		ID: r.ID, SQL: r.SQL, Namespace: r.Namespace, LastRows: r.LastRows, Snapshot: r.Snapshot == nil || *r.Snapshot,
+		Coalesce: r.Coalesce == "key", Name: r.Name, Replace: r.Replace, Ack: subscribe.AckMode(r.Ack),
+	}
+	if r.SQL == "" && r.ID == "" && r.Name == "" {
+		return q, problem.New(problem.BadRequest, "sql is missing").WithHint("give the query as sql=SELECT ... FROM ... WHERE ...")
+	}
+	if r.Coalesce != "" && !q.Coalesce {
+		return q, problem.New(problem.BadRequest, "coalesce is %q, it can only be key", r.Coalesce)
+	}
+	var err error
+	if q.Params, err = sqlParams(r.Params); err != nil {
+		return q, err
+	}
+	if from := cmp.Or(lastEventID, r.From); from != "" {
+		err = q.StartAt(from)
+	}
+	return q, err
+}

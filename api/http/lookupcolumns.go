@@ -1,0 +1,44 @@
+package http
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/wire"
+)
+
+// getRowWithColumns is getRow, except that with columns=true the reply also has the types of the
+// row's columns. Clients need them to tell a DECIMAL or a DATE from a text.
+func (s *Server) getRowWithColumns(c echo.Context) error {
+	wanted, err := boolParam(queryOf(c).Get("columns"), "columns", false)
+	if err != nil {
+		return err
+	}
+	if !wanted {
+		return s.getRow(c)
+	}
+	namespace, table, key, err := splitRowPath(c.Request().URL)
+	if err != nil {
+		return err
+	}
+	row, err := s.findRowAsAsked(c, namespace, table, key)
+	if err != nil {
+		return err
+	}
+	t, err := s.materializer.Catalog().Table(namespace, table)
+	if err != nil {
+		return err
+	}
+	columns := []wire.Column{}
+	for _, column := range t.Schema().Columns {
+		if !column.Hidden && slices.Contains(row.Columns, column.Name) {
+			columns = append(columns, wire.Column{Name: column.Name, Type: column.Type.String()})
+		}
+	}
+	reply := appendRowReply(nil, &row)
+	reply = append(append(reply[:len(reply)-1], `,"columns":`...), encode(columns)...)
+	s.replyJSON(c, http.StatusOK, append(reply, "}\n"...))
+	return nil
+}

@@ -1,0 +1,108 @@
+package http
+
+import (
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+)
+
+// metrics are those of HTTP. Routes, not paths, are labels: their number is fixed.
+type metrics struct {
+	inFlight prometheus.Gauge
+	requests *prometheus.CounterVec
+	seconds  *prometheus.HistogramVec
+	rows     prometheus.Counter
+	cutOff   *prometheus.CounterVec
+
+	mu sync.RWMutex
+	// guarded by mu: to find counters by their labels costs more than to count
+	known map[requestLabels]*requestCounters
+}
+
+// requestLabels is what requests have in common that are counted together.
+type requestLabels struct {
+	method, route string
+	status        int
+}
+
+// requestCounters are the counters of a requestLabels.
+type requestCounters struct {
+	requests prometheus.Counter
+	seconds  prometheus.Observer
+}
+
+// Why the server ends a stream or a WebSocket.
+const (
+	cutOffSlow      = "slow"      // the client took nothing for limits.client_timeout
+	cutOffMalformed = "malformed" // it sent what is no request
+)
+
+// newMetrics registers the metrics, if r is not nil. connections tells how many there are.
+func newMetrics(r prometheus.Registerer, connections func() int) *metrics {
+	m := &metrics{
+		known: make(map[requestLabels]*requestCounters),
+		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "kalam_http_requests_in_flight", Help: "Requests being answered, open WebSockets included.",
+		}),
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "kalam_http_requests_total", Help: "Requests answered.",
+		}, []string{"method", "route", "status"}),
+		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "kalam_http_request_seconds", Help: "Time from a request's header to the end of its reply.",
+			Buckets: prometheus.ExponentialBuckets(0.0001, 2.5, 14),
+		}, []string{"method", "route"}),
+		rows: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "kalam_http_rows_written_total", Help: "Rows written through the rows endpoint.",
+		}),
+		cutOff: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "kalam_http_cut_off_total", Help: "Streams and WebSockets that the server has ended because of their client.",
+		}, []string{"reason"}),
+	}
+	if r != nil {
+		r.MustRegister(m.inFlight, m.requests, m.seconds, m.rows, m.cutOff, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "kalam_http_connections", Help: "Open connections, streams and WebSockets included.",
+		}, func() float64 { return float64(connections()) }))
+	}
+	return m
+}
+
+func (m *metrics) observe(method, route string, status int, took time.Duration) {
+	a := m.of(method, route, status)
+	a.requests.Inc()
+	a.seconds.Observe(took.Seconds())
+}
+
+func (m *metrics) of(method, route string, status int) *requestCounters {
+	switch method {
+	case "GET", "POST", "HEAD", "PUT", "DELETE", "PATCH", "OPTIONS":
+	default:
+		method = "other"
+	}
+	if route == "" {
+		route = "none"
+	}
+	key := requestLabels{method, route, status}
+	m.mu.RLock()
+	a := m.known[key]
+	m.mu.RUnlock()
+	if a == nil {
+		a = &requestCounters{
+			requests: m.requests.WithLabelValues(method, route, strconv.Itoa(status)), seconds: m.seconds.WithLabelValues(method, route),
+		}
+		m.mu.Lock()
+		m.known[key] = a
+		m.mu.Unlock()
+	}
+	return a
+}
+
+// showMetrics answers /metrics in the format that the scraper asks for.
+func (s *Server) showMetrics() echo.HandlerFunc {
+	return echo.WrapHandler(promhttp.HandlerFor(s.gatherer, promhttp.HandlerOpts{
+		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 8,
+	}))
+}

@@ -1,0 +1,173 @@
+package http
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/remote"
+)
+
+// requestContext is the context of a request. The middleware puts what it finds out into it, so that
+// the request is not copied for each of that.
+type requestContext struct {
+	context.Context //nolint:containedctx // it is one
+	id              string
+}
+
+type requestIDKey struct{}
+
+// Value implements context.Context.
+func (c *requestContext) Value(key any) any {
+	if _, ok := key.(requestIDKey); ok {
+		return c.id
+	}
+	return c.Context.Value(key)
+}
+
+// requestID returns the id that observe gave the request of ctx.
+func requestID(ctx context.Context) string {
+	id, _ := ctx.Value(requestIDKey{}).(string)
+	return id
+}
+
+// setCaller puts the caller into the context of r and returns r, or a copy if observe has not seen it.
+func setCaller(r *http.Request, caller identity.Caller) *http.Request {
+	if ctx, ok := r.Context().(*requestContext); ok {
+		ctx.Context = identity.NewContext(ctx.Context, caller)
+		return r
+	}
+	return r.WithContext(identity.NewContext(r.Context(), caller))
+}
+
+// bootID tells the request ids of this process from those of others.
+func bootID() string {
+	var b [4]byte
+	_, _ = rand.Read(b[:])
+	return hex.EncodeToString(b[:])
+}
+
+// observe surrounds every request: it gives it an id, turns a panic into an internal error, counts it
+// and logs it at debug.
+func (s *Server) observe(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) (err error) {
+		start := s.clock.Now()
+		r := c.Request()
+		id := s.takeRequestID(r)
+		r = r.WithContext(&requestContext{Context: s.proxies.Resolve(r.Context(), r), id: id})
+		c.SetRequest(r)
+		header := c.Response().Header()
+		header[echo.HeaderXRequestID] = []string{id}
+		header[echo.HeaderXContentTypeOptions] = nosniff
+		if isHostOfTLS(r) {
+			header.Set(echo.HeaderStrictTransportSecurity, "max-age=31536000") // a year
+		}
+		s.metrics.inFlight.Inc()
+		defer func() {
+			s.metrics.inFlight.Dec()
+			took := s.clock.Now().Sub(start)
+			s.metrics.observe(r.Method, c.Path(), c.Response().Status, took)
+			s.logAccess(c, id, took)
+		}()
+		defer s.recover(c)
+		if err = s.guard.check(r); err == nil {
+			err = s.checkRoom(c)
+		}
+		if err == nil {
+			err = next(c)
+		}
+		if err != nil {
+			c.Error(err)
+		}
+		return nil
+	}
+}
+
+// nosniff has a browser believe the type of a reply.
+var nosniff = []string{"nosniff"}
+
+// isHostOfTLS reports whether browsers shall ask the host of a request by TLS alone from now on. They
+// then do so for all of its ports, so a host that was asked for another port than that of HTTPS may
+// have servers beside this one that know no TLS, as localhost has.
+func isHostOfTLS(r *http.Request) bool {
+	if remote.Scheme(r) != "https" {
+		return false
+	}
+	host := remote.Host(r)
+	return host != "localhost" && !strings.Contains(host, ":")
+}
+
+// withCaller finds out who sends a request, and whether that caller sends too many. One that came
+// over a WebSocket, or from a program that embeds the server, has a caller already.
+func (s *Server) withCaller(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		r := c.Request()
+		if caller, ok := identity.FromContext(r.Context()); ok {
+			if err := s.quotas.Request(&caller); err != nil {
+				return err
+			}
+			return next(c)
+		}
+		caller, err := s.auth.FromRequest(r)
+		if err != nil {
+			return err
+		}
+		if err := s.quotas.Request(&caller); err != nil {
+			return err
+		}
+		c.SetRequest(setCaller(r, caller))
+		return next(c)
+	}
+}
+
+// takeRequestID accepts the client's id if it is harmless, else makes one.
+func (s *Server) takeRequestID(r *http.Request) string {
+	if id := r.Header.Get(echo.HeaderXRequestID); id != "" && len(id) <= 64 && printable(id) {
+		return id
+	}
+	var text [32]byte
+	return string(strconv.AppendUint(append(append(text[:0], s.boot...), '-'), s.requests.Add(1), 10))
+}
+
+func printable(s string) bool {
+	for i := range len(s) {
+		if s[i] <= ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
+}
+
+// recover answers a request whose handler panicked. http.ErrAbortHandler, which breaks the
+// connection off on purpose, goes on to net/http.
+func (s *Server) recover(c echo.Context) {
+	v := recover()
+	if v == nil {
+		return
+	}
+	if err, ok := v.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+		panic(v)
+	}
+	s.fail(c, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
+}
+
+func (s *Server) logAccess(c echo.Context, id string, took time.Duration) {
+	r := c.Request()
+	if !s.logger.Enabled(r.Context(), slog.LevelDebug) {
+		return
+	}
+	s.logger.LogAttrs(r.Context(), slog.LevelDebug, "request", slog.String("request_id", id), slog.String("method", r.Method),
+		slog.String("path", r.URL.Path), slog.Int("status", c.Response().Status), slog.Int64("bytes", c.Response().Size),
+		slog.Duration("took", took), slog.String("remote", remote.Address(r)))
+}

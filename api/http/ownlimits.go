@@ -1,0 +1,22 @@
+package http
+
+import (
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// ownLimits returns the limits of the caller of a request.
+func (s *Server) ownLimits(c echo.Context) rights.Limits {
+	caller, _ := identity.FromContext(c.Request().Context())
+	return s.quotas.Of(&caller)
+}
+
+// stricter returns the smaller one of two limits, of which 0 is none.
+func stricter[L ~int64](a, b L) L {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,68 @@
+package http
+
+import (
+	"net/http"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/query"
+)
+
+// parquetSink writes a Parquet file. It has no place for an error: a reply that fails midway is
+// broken off, as a CSV is.
+type parquetSink struct {
+	out    *resultWriter
+	single single
+	writer *datafile.ResultWriter // nil before a statement that returns rows
+	types  []expr.Type
+	values []expr.Value
+}
+
+// Begin implements query.Sink.
+func (s *parquetSink) Begin(columns []query.Column) error {
+	if len(columns) == 0 {
+		return nil
+	}
+	if err := s.single.next(); err != nil {
+		return err
+	}
+	described := make([]datafile.ResultColumn, len(columns))
+	for i, name := range distinctNames(columns) {
+		described[i] = datafile.ResultColumn{Name: name, Type: resultType(columns[i].Type)}
+		s.types = append(s.types, described[i].Type)
+	}
+	s.writer = datafile.NewResultWriter(described, replyBuffer{s.out})
+	return nil
+}
+
+// Row implements query.Sink.
+func (s *parquetSink) Row(values []expr.Value) error {
+	s.values = s.values[:0]
+	for i, v := range values {
+		v, err := resultValue(v, s.types[i])
+		if err != nil {
+			return err
+		}
+		s.values = append(s.values, v)
+	}
+	return s.writer.Write(s.values)
+}
+
+// End implements query.Sink.
+func (s *parquetSink) End(sum query.Summary) error {
+	s.out.position(sum.Position.String())
+	return nil
+}
+
+func (s *parquetSink) finish() error {
+	if s.writer == nil { // a file without columns is still one
+		s.writer = datafile.NewResultWriter(nil, replyBuffer{s.out})
+	}
+	if err := s.writer.Close(); err != nil {
+		return err
+	}
+	s.out.end(http.StatusOK)
+	return nil
+}
+
+func (s *parquetSink) fail(err error) error { return s.out.breakOff(err) }

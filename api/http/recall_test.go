@@ -1,0 +1,70 @@
+package http
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// The repetition finds no rows, or is refused, so nothing in it names the Raft group of its key.
+func TestRepetitionFindsItsKeyInEveryGroup(t *testing.T) {
+	t.Parallel()
+	s := newStackOfGroups(t, RequestLimits{}, 3)
+	for i := range 3 {
+		table := fmt.Sprint("t", i)
+		s.sql("CREATE TABLE " + table + " (id INT PRIMARY KEY, n INT); INSERT INTO " + table + " VALUES (1, 7), (2, 7)")
+		body := `{"sql": "DELETE FROM ` + table + ` WHERE n = 7"}`
+		for _, then := range []string{"SELECT 1", "ALTER TABLE " + table + " DROP COLUMN n", "SELECT 1"} {
+			a := s.do(http.MethodPost, "/v1/sql", strings.NewReader(body), "Idempotency-Key", table)
+			if !strings.Contains(string(a.body), `"row_count":2`) {
+				t.Errorf("%s, before %s: %s", table, then, a.body)
+			}
+			s.sql(then)
+		}
+	}
+}
+
+// The first request changes no row. The repetition finds one, in any Raft group, and must leave it.
+func TestWriteOfNoRowsIsNotAppliedWhenRepeated(t *testing.T) {
+	t.Parallel()
+	s := newStackOfGroups(t, RequestLimits{}, 3)
+	for i := range 3 {
+		s.sql(fmt.Sprintf("CREATE TABLE t%d (id INT PRIMARY KEY, n INT)", i))
+	}
+	for i := range 3 {
+		names := strings.NewReplacer("@other", fmt.Sprint("t", (i+1)%3), "@", fmt.Sprint("t", i))
+		for j, sql := range []string{
+			"DELETE FROM @ WHERE n > 100",
+			"DELETE FROM @ WHERE id = 5",
+			"DELETE FROM @ WHERE id IN (SELECT id FROM @) RETURNING id",
+			"UPDATE @ SET n = n + 1 WHERE n > 100",
+			"UPDATE @ SET id = id + 1",
+			"UPDATE @ SET n = 0 FROM @ AS o WHERE o.id = @.id",
+			"TRUNCATE @",
+			"INSERT INTO @ SELECT id + 1, n FROM @",
+			"INSERT INTO @ SELECT id, 0 FROM @ ON CONFLICT (id) DO UPDATE SET n = 0",
+			"MERGE INTO @ USING (SELECT 5 AS id) AS o ON @.id = o.id WHEN MATCHED THEN DELETE",
+			"EXECUTE AS USER 'root' (DELETE FROM @ WHERE n > 100)",
+			"BEGIN; DELETE FROM @ WHERE n > 100; COMMIT",
+			"BEGIN; DELETE FROM @ WHERE n > 100; DELETE FROM @other WHERE n > 100; COMMIT",
+			"BEGIN; DELETE FROM @other WHERE n > 100; DELETE FROM @ WHERE n > 100; COMMIT",
+			"BEGIN; DELETE FROM @ WHERE n > 100; DELETE FROM @other WHERE id = 5; COMMIT",
+		} {
+			sql = names.Replace(sql)
+			send := func() answer {
+				return s.do(http.MethodPost, "/v1/sql", strings.NewReader(`{"sql": "`+sql+`"}`), "Idempotency-Key", fmt.Sprint(i, "/", j))
+			}
+			first := send()
+			s.sql(names.Replace("INSERT INTO @ VALUES (5, 500)"))
+			second := send()
+			if first.status != http.StatusOK || second.status != http.StatusOK || second.header.Get("Idempotency-Replayed") == "" ||
+				strings.Contains(string(second.body), `"row_count":1`) {
+				t.Errorf("%s: %s, then %s", sql, first.body, second.body)
+			}
+			if left := s.sql(names.Replace("DELETE FROM @ RETURNING id, n")).Results[0].Rows; fmt.Sprintf("%s", left) != "[[5 500]]" {
+				t.Errorf("%s: the table has %s", sql, left)
+			}
+		}
+	}
+}

@@ -1,0 +1,181 @@
+package http
+
+import (
+	"net/http"
+	"net/url"
+	"reflect"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/auth"
+	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// route is one entry of the table of routes. Its literals name no fields, so that none can be left
+// out.
+type route struct {
+	method  string
+	path    string          // as echo writes it, and metrics
+	access  identity.Access // what the caller needs
+	handler echo.HandlerFunc
+	// the query parameters that the route takes; below /v1/ others are refused
+	parameters []string
+}
+
+// rowsPrefix begins the paths of the requests that are short and come in masses. Their replies are
+// sent as a whole.
+const rowsPrefix = "/v1/tables/"
+
+// The paths of writes of rows and of key reads. Metrics name those by WebSocket so too.
+const (
+	rowsRoute = rowsPrefix + ":namespace/:table/rows"
+	rowRoute  = rowsRoute + "/*"
+)
+
+// routes lists every route of the server. A new one begins here; openapi.json describes it, and a
+// test fails until it does.
+func (s *Server) routes() []route { return append(s.ownRoutes(), s.schemaRoutes()...) }
+
+func (s *Server) ownRoutes() []route {
+	live := append(membersOf(reflect.TypeFor[wire.SubscribeRequest]()), auth.TicketParameter)
+	running := &runningRequests{scope: func(c *identity.Caller, key, sql string) string {
+		return s.engine.Policies().KeyScope(c, key, sql)
+	}}
+	return []route{
+		{http.MethodGet, "/", identity.Public, s.home, nil},
+		{http.MethodGet, "/openapi.json", identity.Public, s.openAPI, nil},
+		{http.MethodGet, "/health", identity.Public, s.health, []string{"origin"}},
+		{http.MethodHead, "/health", identity.Public, s.health, nil}, // load balancers ask so
+		{http.MethodGet, "/ready", identity.Public, s.ready, nil},
+		{http.MethodHead, "/ready", identity.Public, s.ready, nil},
+		{http.MethodGet, "/metrics", identity.Monitor, s.showMetrics(), nil},
+
+		{http.MethodPost, "/v1/sql", identity.Connect, running.track(s.inSlot(s.sql)), nil},
+		{http.MethodGet, "/v1/sql/running", identity.Connect, running.answer, []string{"key"}},
+		{http.MethodPost, "/v1/writes", identity.Connect, running.track(s.postWrites), nil},
+		{http.MethodPost, rowsRoute, identity.Write, s.inSlot(s.postRows), rowParameters},
+		{http.MethodGet, rowRoute, identity.Select, s.getRowWithColumns, []string{"at_least", "base64", "columns"}},
+		{http.MethodGet, "/v1/subscribe", identity.Subscribe, s.subscribe, live},
+		{http.MethodPost, "/v1/subscribe", identity.Subscribe, s.subscribe, nil},
+		{http.MethodPost, "/v1/subscriptions/:name/ack", identity.Subscribe, s.acknowledge, nil},
+		{http.MethodPost, "/v1/subscriptions/:id/renew", identity.Subscribe, s.renewStream, nil},
+		{http.MethodGet, "/v1/ws", identity.Connect, s.webSocket, []string{auth.TicketParameter}},
+
+		{http.MethodGet, "/v1/auth/me", identity.Connect, s.me, nil},
+		{http.MethodPost, "/v1/auth/token", identity.Impersonate, s.mintToken, nil},
+		{http.MethodPost, "/v1/auth/ticket", identity.Connect, s.makeTicket, nil},
+		{http.MethodPost, setupPath, identity.Public, s.setUp, nil},
+
+		{http.MethodPost, "/v1/cluster/verify", identity.Admin, s.byNewestRights(identity.Admin, s.compareReplicas), nil},
+		{http.MethodGet, "/v1/cluster", identity.Monitor | identity.Admin, s.clusterStatus, nil},
+		{http.MethodPost, "/v1/cluster/:change", identity.Admin, s.byNewestRights(identity.Admin, s.changeCluster), nil},
+		{http.MethodPost, "/v1/backup", identity.Admin, s.beginBackup, []string{"stale"}},
+		{http.MethodGet, "/v1/backup/:id", identity.Admin, s.describeBackup, nil},
+		{http.MethodDelete, "/v1/backup/:id", identity.Admin, s.endBackup, nil},
+		{http.MethodGet, "/v1/backup/:id/*", identity.Admin, s.backupPart, nil},
+	}
+}
+
+// schemaRoutes lists those of the schema registry, whose paths and replies are Confluent's.
+func (s *Server) schemaRoutes() []route {
+	const at, subject, id = schemaregistry.Prefix, "/subjects/:subject", "/schemas/ids/:id"
+	const read, write, own = identity.Connect, identity.Produce | identity.Insert | identity.Create, identity.Own // on the table, if the subject is of one
+	part, deleted := []string{"offset", "limit"}, []string{"deleted", "offset", "limit"}
+	check := []string{"normalize", "verbose"}
+	r := s.schemas
+	routes := []route{
+		{http.MethodGet, at + "/", read, r.Root, nil},
+		{http.MethodGet, at + "/contexts", read, r.Contexts, nil},
+		{http.MethodGet, at + "/subjects", read, r.Subjects, []string{"subjectPrefix", "deleted", "deletedOnly", "offset", "limit"}},
+		{http.MethodPost, at + subject, read, r.Lookup, []string{"normalize", "deleted", "format"}},
+		{http.MethodDelete, at + subject, own, r.DeleteSubject, []string{"permanent"}},
+		{http.MethodGet, at + subject + "/versions", read, r.Versions, []string{"deleted", "deletedOnly", "offset", "limit"}},
+		{http.MethodPost, at + subject + "/versions", write, r.Register, []string{"normalize"}},
+		{http.MethodGet, at + subject + "/versions/:version", read, r.Version, []string{"deleted", "format"}},
+		{http.MethodDelete, at + subject + "/versions/:version", own, r.DeleteVersion, []string{"permanent"}},
+		{http.MethodGet, at + subject + "/versions/:version/schema", read, r.VersionText, []string{"deleted", "format"}},
+		{http.MethodGet, at + subject + "/versions/:version/referencedby", read, r.ReferencedBy, part},
+
+		{http.MethodGet, at + "/schemas", read, r.Schemas, []string{"subjectPrefix", "deleted", "latestOnly", "offset", "limit"}},
+		{http.MethodGet, at + "/schemas/types", read, r.Types, nil},
+		{http.MethodGet, at + id, read, r.ByID, []string{"format", "fetchMaxId"}},
+		{http.MethodGet, at + id + "/schema", read, r.TextByID, []string{"format"}},
+		{http.MethodGet, at + id + "/subjects", read, r.SubjectsOfID, deleted},
+		{http.MethodGet, at + id + "/versions", read, r.VersionsOfID, deleted},
+		{http.MethodGet, at + "/schemas/guids/:guid", read, r.ByGUID, []string{"format"}},
+
+		{http.MethodPost, at + "/compatibility" + subject + "/versions", read, r.Check, check},
+		{http.MethodPost, at + "/compatibility" + subject + "/versions/:version", read, r.Check, check},
+		{http.MethodGet, at + "/config", read, r.Config, nil},
+		{http.MethodPut, at + "/config", identity.Admin, r.SetConfig, nil},
+		{http.MethodDelete, at + "/config", identity.Admin, r.DeleteConfig, nil},
+		{http.MethodGet, at + "/config/:subject", read, r.Config, []string{"defaultToGlobal"}},
+		{http.MethodPut, at + "/config/:subject", own, r.SetConfig, nil},
+		{http.MethodDelete, at + "/config/:subject", own, r.DeleteConfig, nil},
+		{http.MethodGet, at + "/mode", read, r.Mode, nil},
+		{http.MethodPut, at + "/mode", identity.Admin, r.SetMode, nil},
+		{http.MethodDelete, at + "/mode", identity.Admin, r.DeleteMode, nil},
+		{http.MethodGet, at + "/mode/:subject", read, r.Mode, []string{"defaultToGlobal"}},
+		{http.MethodPut, at + "/mode/:subject", own, r.SetMode, nil},
+		{http.MethodDelete, at + "/mode/:subject", own, r.DeleteMode, nil},
+	}
+	for i, entry := range routes {
+		if entry.access != read {
+			routes[i].handler = s.byNewestRights(entry.access, entry.handler)
+		}
+	}
+	return routes
+}
+
+// router returns what answers the routes. Whatever a route's handler does, its caller has the
+// route's access.
+func (s *Server) router() *echo.Echo {
+	e := echo.New()
+	e.HideBanner, e.HidePort = true, true
+	e.HTTPErrorHandler = s.errorHandler
+	e.Pre(s.observe)
+	for _, r := range s.routes() {
+		handler := r.handler
+		if strings.HasPrefix(r.path, "/v1/") {
+			handler = takes(r.parameters, handler)
+		}
+		if handler = requires(r.access, handler); r.path == rowsRoute {
+			handler = s.recallingRows(handler)
+		}
+		e.Add(r.method, r.path, unescaped(handler))
+	}
+	return e
+}
+
+// requires lets requests through whose caller has the access.
+func requires(a identity.Access, next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if err := identity.Require(c.Request().Context(), a); err != nil {
+			return err
+		}
+		return next(c)
+	}
+}
+
+// unescaped decodes the parameters of a request's path. The router matches the escaped path if that
+// differs from Go's own escaping, and then leaves the parameters escaped.
+func unescaped(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if c.Request().URL.RawPath == "" {
+			return next(c)
+		}
+		values := c.ParamValues()
+		for i, escaped := range values {
+			var err error
+			if values[i], err = url.PathUnescape(escaped); err != nil {
+				return problem.New(problem.BadRequest, "the path has an invalid escape").Because(err)
+			}
+		}
+		c.SetParamValues(values...)
+		return next(c)
+	}
+}

@@ -1,0 +1,224 @@
+package http
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"mime"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/rowjson"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// headerOption begins the query parameters that give a column the value of a request's header.
+// Webhooks tell there what has happened.
+const headerOption = "http."
+
+// firstRowOption numbers the first row of a body that is a part of a file, as the table of rejects
+// shall have it.
+const firstRowOption = "first_row"
+
+// rowParameters are the query parameters of a request that writes rows.
+var rowParameters = func() []string {
+	names := []string{"mode", "atomic", "format", "rejects", firstRowOption, headerOption}
+	for _, o := range tabular.List {
+		names = append(names, o.Name)
+	}
+	return names
+}()
+
+// rowFormat is how the rows of a request are written, and which columns they fill.
+type rowFormat struct {
+	format  tabular.Format
+	options tabular.Options
+	csv     *tabular.CSV // reads the body; nil for other formats
+}
+
+func parseRowFormat(c echo.Context) (*rowFormat, error) {
+	f := &rowFormat{format: tabular.FormatJSON}
+	contentType := c.Request().Header.Get(echo.HeaderContentType)
+	if named, ok := tabular.FormatOfMedia(contentType); ok {
+		f.format, f.options.Headless = named, named != tabular.FormatJSON && headerAbsent(contentType)
+	} else if err := checkRowMedia(contentType); err != nil {
+		return nil, err
+	}
+	if query := queryOf(c); len(query) > 0 { // to sort none takes memory too
+		for _, name := range slices.Sorted(maps.Keys(query)) {
+			for _, value := range query[name] {
+				if err := f.set(name, value, c.Request().Header); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	f.options.Spelling.Cells = f.format == tabular.FormatCSV || f.format == tabular.FormatTSV
+	return f, nil
+}
+
+// headerAbsent reports whether a content type has the parameter header=absent of RFC 4180.
+func headerAbsent(contentType string) bool {
+	_, parameters, _ := mime.ParseMediaType(contentType) // a type that does not parse has none
+	return strings.EqualFold(parameters["header"], "absent")
+}
+
+// checkRowMedia refuses content types that say that the body has no rows. What is no known type is
+// taken for JSON: curl says form data unless told otherwise.
+func checkRowMedia(contentType string) error {
+	media, _, err := mime.ParseMediaType(contentType)
+	if err != nil {
+		media = strings.ToLower(strings.TrimSpace(contentType))
+	}
+	switch media {
+	case "multipart/form-data", "application/xml", "text/xml":
+		return problem.New(problem.Unsupported, "rows do not come as %s", media).WithHint("send JSON, NDJSON, CSV, Parquet or Arrow")
+	}
+	return nil
+}
+
+func (f *rowFormat) set(name, value string, header http.Header) error {
+	if column, ok := strings.CutPrefix(name, headerOption); ok {
+		if slices.Contains([]string{"Authorization", "Cookie", "Proxy-Authorization"}, http.CanonicalHeaderKey(value)) {
+			return problem.New(problem.BadRequest, "the header %s is a secret, and no value of a column", value)
+		}
+		if text := header.Get(value); text != "" {
+			f.options.Shape.Values = append(f.options.Shape.Values, tabular.Value{Column: column, Text: text})
+		}
+		return nil
+	}
+	switch name {
+	case "format":
+		f.format = tabular.Format(strings.ToLower(value))
+		if f.format == "ndjson" {
+			f.format = tabular.FormatJSON
+		}
+		if !slices.Contains(tabular.Formats, f.format) {
+			return problem.New(problem.BadRequest, "format is json, ndjson, csv, tsv, parquet or arrow")
+		}
+		return nil
+	case "mode", "atomic", "rejects", firstRowOption:
+		return nil
+	}
+	if strings.HasPrefix(name, "_") || name == lastEventParameter {
+		return nil
+	}
+	return f.options.Set(name, value)
+}
+
+// rowsOf gives the rows of a body for t, using buf's memory first. done ends the reading.
+func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf []byte, t *materializer.Table) (rows tabular.Reader, done func(), err error) {
+	o := &f.options
+	done = func() {}
+	switch f.format {
+	case tabular.FormatCSV, tabular.FormatTSV:
+		csv := o.CSV(f.format)
+		if o.Headless {
+			csv.Names = visibleColumns(t)
+		} else if o.Shape.Into == "" {
+			csv.CheckNames = func(names []string) error { return checkLoneHeader(names, o, t) }
+		}
+		if o.Spelling.Decimal == "" {
+			csv.KindOf = func(name string) expr.Kind { return kindOfCell(name, o, t) }
+		}
+		f.csv = tabular.NewCSV(body, buf, s.limits.Row, csv)
+		if o.Lenient && o.Shape.Into == "" && len(o.Shape.Paths) == 0 {
+			if err := checkHeader(f.csv, t); err != nil {
+				return nil, nil, err
+			}
+		}
+		rows = f.csv
+	case tabular.FormatParquet, tabular.FormatArrow:
+		file, err := s.readFile(ctx, f.format, body, buf, textColumns(o, t))
+		if err != nil {
+			return nil, nil, err
+		}
+		rows, done = file, file.stop
+	case tabular.FormatJSON:
+		if o.Within != "" {
+			rows = tabular.NewNested(body, buf, s.limits.Row, o.Within)
+		} else {
+			rows = tabular.NewJSON(body, buf, s.limits.Row)
+		}
+	}
+	return tabular.Shaped(rows, &o.Shape), done, nil
+}
+
+// kindOfCell returns the type of the column of t that takes the cells under a name, or Null.
+func kindOfCell(name string, o *tabular.Options, t *materializer.Table) expr.Kind {
+	if i := slices.IndexFunc(o.Shape.Paths, func(p tabular.Path) bool { return p.Path == name }); i >= 0 {
+		name = o.Shape.Paths[i].Column
+	}
+	kind := expr.Null
+	for _, c := range t.Schema().Columns {
+		if c.Name == name || kind == expr.Null && strings.EqualFold(c.Name, name) {
+			kind = c.Type.Kind
+		}
+	}
+	return kind
+}
+
+// textColumns returns the names under which a file may have values for the TEXT columns of t.
+func textColumns(o *tabular.Options, t *materializer.Table) []string {
+	var names []string
+	for _, c := range t.Schema().Columns {
+		if tabular.Element(c.Type).Kind != expr.Text {
+			continue
+		}
+		name := c.Name
+		if i := slices.IndexFunc(o.Shape.Paths, func(p tabular.Path) bool { return strings.EqualFold(p.Column, name) }); i >= 0 {
+			name = strings.ReplaceAll(o.Shape.Paths[i].Path, "\x00", "") // an environment cannot hold it
+		}
+		names = append(names, name)
+	}
+	return names
+}
+
+// checkHeader refuses a CSV whose first line names no column of t. It is a title or a row then, and
+// with ignore_unknown every row would be stored without its values.
+func checkHeader(csv *tabular.CSV, t *materializer.Table) error {
+	names, err := csv.Columns()
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, column := range visibleColumns(t) {
+		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, column) }) {
+			return nil
+		}
+	}
+	return problem.New(problem.UnknownColumn, "the first line names no column of %s", t.QualifiedName()).
+		WithHint("remove titles above the header, or send header=false if there is no header")
+}
+
+// checkLoneHeader refuses the only line of a CSV unless it names columns: it may be a row.
+func checkLoneHeader(names []string, o *tabular.Options, t *materializer.Table) error {
+	unknown := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return name == rowjson.VersionMember || kindOfCell(name, o, t) != expr.Null
+	})
+	if partial := o.Lenient || len(o.Shape.Paths) > 0; len(unknown) == 0 || partial && len(unknown) < len(names) {
+		return nil
+	}
+	return problem.New(problem.UnknownColumn, "the only line is the header, but %s has no column %q", t.QualifiedName(), jsontext.Shortened([]byte(unknown[0]))).
+		WithHint("send header=false if the line is a row")
+}
+
+func visibleColumns(t *materializer.Table) []string {
+	var names []string
+	for _, c := range t.Schema().Columns {
+		if !c.Hidden {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}

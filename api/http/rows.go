@@ -1,0 +1,211 @@
+package http
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/rowjson"
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// maxIdempotencyKey is the longest Idempotency-Key in bytes.
+const maxIdempotencyKey = 255
+
+// postRows writes the rows of a body of any length. A body of one chunk is stored whole or not at
+// all, as is any body with atomic=true; of a longer one that fails midway the first rows stay, and
+// the reply says how many.
+func (s *Server) postRows(c echo.Context) error {
+	in, done, err := s.newIngest(c)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if err = in.run(c.Request().Context()); err != nil {
+		err = s.recallRows(c.Request().Context(), s.refusedRequest(c, in), err)
+	}
+	s.metrics.rows.Add(float64(in.kept.rows))
+	if in.kept.replayed {
+		c.Response().Header().Set("Idempotency-Replayed", "true")
+	} else if in.key != "" {
+		c.Response().Header().Set("Idempotency-Since", s.rememberedSince())
+	}
+	if err == nil && in.rows.Rows() == 1 && in.drafter.Mode != rowjson.Delete {
+		if etag := in.kept.etag(); etag != "" {
+			c.Response().Header()["Etag"] = []string{etag}
+		}
+	}
+	var space [256]byte
+	reply, status := s.appendRowsReply(space[:0], c.Request(), in, err)
+	s.replyJSON(c, status, append(reply, '\n'))
+	return nil
+}
+
+// appendRowsReply appends the reply to r once in has written its rows, or failed with err.
+func (s *Server) appendRowsReply(dst []byte, r *http.Request, in *ingest, err error) (reply []byte, status int) {
+	if err == nil {
+		position := in.kept.position
+		if position.IsZero() {
+			position = s.log.Position()
+		}
+		return in.kept.append(dst, position), http.StatusOK
+	}
+	w, status := s.describe(r, err)
+	if !problem.Is(err, problem.AlreadyApplied) { // which counts the rows of the earlier request
+		w.RowsKept = &in.kept.rows
+		if hint := in.kept.hint(); hint != "" {
+			w.Hint = strings.TrimPrefix(w.Hint+"; "+hint, "; ")
+		}
+	}
+	failed := in.kept.reply()
+	failed.Error = &w
+	return append(dst, encode(failed)...), status
+}
+
+// newIngest checks everything about a request but its body. done gives back what it holds.
+func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) {
+	r := c.Request()
+	caller, ok := identity.FromContext(r.Context())
+	if !ok {
+		return nil, nil, problem.New(problem.Forbidden, "the request has no caller")
+	}
+	format, err := parseRowFormat(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	drafter, permit, err := s.rowDrafterOf(c, caller)
+	if err != nil {
+		return nil, nil, err
+	}
+	drafter.Read(&format.options)
+	drafter.Watch()
+	query := queryOf(c)
+	rejects, err := s.rejectsOf(r.Context(), caller, query.Get("rejects"), query.Get(firstRowOption), drafter.Table)
+	if err != nil {
+		return nil, nil, err
+	}
+	atomic, err := boolParam(query.Get("atomic"), "atomic", false)
+	if err != nil {
+		return nil, nil, err
+	}
+	if atomic && rejects != nil {
+		return nil, nil, problem.New(problem.BadRequest, "atomic writes all rows or none, and rejects leaves some out: say one of them")
+	}
+	key, scope, err := s.rowsKey(&caller, r.Header.Get("Idempotency-Key"))
+	if err != nil {
+		return nil, nil, err
+	}
+	body, closeBody, err := s.body(c, stricter(s.limits.RowsBody, int64(s.ownLimits(c).Body)))
+	if err != nil {
+		return nil, nil, err
+	}
+	buf := s.buffers.Get().(*[]byte)
+	rows, endRows, err := s.rowsOf(r.Context(), format, body, *buf, drafter.Table)
+	if err != nil {
+		closeBody()
+		return nil, nil, err
+	}
+	switch rows := rows.(type) {
+	case *tabular.JSON:
+		rows.End = drafter.End
+	case *tabular.CSV:
+		if key == "" && rejects == nil { // they need the rows as JSON
+			rows.Take = drafter.Cells
+		}
+	}
+	in = &ingest{
+		rows: rows, csv: format.csv, drafter: drafter, write: s.writeWith(permit), key: key, scope: scope, caller: caller.Name, atomic: atomic,
+		turn: turnOf(r.Context()), rejects: rejects,
+	}
+	return in, func() {
+		endRows()
+		s.buffers.Put(buf)
+		closeBody()
+	}, nil
+}
+
+// queryOf returns the query parameters of a request. Most that write rows have none, and need no map of
+// them.
+func queryOf(c echo.Context) url.Values {
+	if c.Request().URL.RawQuery == "" {
+		return nil
+	}
+	return c.QueryParams()
+}
+
+func (s *Server) rowDrafterOf(c echo.Context, caller identity.Caller) (*rowjson.Drafter, *policy.Permit, error) {
+	mode, err := rowjson.ParseMode(queryOf(c).Get("mode"))
+	if err != nil {
+		return nil, nil, err
+	}
+	cond, err := rowjson.ParsePrecondition(c.Request().Header, mode)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s.newDrafter(c.Request().Context(), caller, c.Param("namespace"), c.Param("table"), mode, cond)
+}
+
+// newDrafter returns a Drafter for a table that the caller may write to.
+func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespace, table string, mode rowjson.Mode, cond rowjson.Precondition) (*rowjson.Drafter, *policy.Permit, error) {
+	t, may, permit, err := s.engine.Writable(ctx, caller, rowjson.AccessOf[mode], namespace, table)
+	if err != nil {
+		return nil, nil, err
+	}
+	if t.ID < materializer.FirstUserTable {
+		return nil, nil, problem.New(problem.Forbidden, "%s is a system table: it is changed by statements alone", t.QualifiedName())
+	}
+	d := rowjson.NewDrafter(t, caller, clock.Micros(s.clock), s.ids, mode, cond)
+	d.Columns = may
+	return d, permit, nil
+}
+
+// writeWith returns a function that writes batches for as long as the caller has the rights of permit.
+func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *materializer.Batch) (materializer.WriteReceipt, error) {
+	return func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+		end, err := permit.Admit(ctx)
+		if err != nil {
+			return materializer.WriteReceipt{}, err
+		}
+		defer end()
+		caller, _ := identity.FromContext(ctx)
+		if err := s.engine.CheckCaller(&caller); err != nil {
+			return materializer.WriteReceipt{}, err
+		}
+		return s.engine.Write(ctx, b)
+	}
+}
+
+// rememberedSince says from when on a repeated key is sure to be recognized.
+func (s *Server) rememberedSince() string {
+	stats := s.materializer.IdempotencyStats()
+	stats.Dropped = s.log.Corrected(stats.Dropped)
+	since := stats.Since(clock.Micros(s.clock), s.writer.IdempotencyLimits().Age)
+	return time.UnixMicro(since).UTC().Format(time.RFC3339Nano)
+}
+
+// checkIdempotencyKey refuses what a client may not use as one. "" is none.
+func checkIdempotencyKey(key string) error {
+	if len(key) > maxIdempotencyKey || !printable(strings.ReplaceAll(key, " ", "_")) {
+		return problem.New(problem.BadRequest, "Idempotency-Key is 1 to %d printable ASCII characters", maxIdempotencyKey)
+	}
+	return nil
+}
+
+// rowsKey returns the key under which the rows of a caller's request are remembered, "" for none,
+// and its scope.
+func (s *Server) rowsKey(caller *identity.Caller, given string) (key, scope string, err error) {
+	if err := checkIdempotencyKey(given); err != nil || given == "" {
+		return "", "", err
+	}
+	key = "rows/" + url.PathEscape(caller.Name) + "/" + given // a name may have a slash too
+	return key, s.engine.Policies().KeyScope(caller, given, ""), nil
+}

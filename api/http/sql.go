@@ -1,0 +1,98 @@
+package http
+
+import (
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/query"
+)
+
+// sql runs one or more statements. Small results are sent whole with their length; larger ones are
+// streamed while the statement runs, so that the server holds bufferBytes of them at most.
+func (s *Server) sql(c echo.Context) error {
+	request, err := s.sqlRequest(c)
+	if err != nil {
+		return err
+	}
+	out := s.newResultWriter(c)
+	defer out.close()
+	sink, err := newSink(out, c.Request().Header.Get(echo.HeaderAccept), s.clock)
+	if err != nil {
+		return err
+	}
+	if err := s.engine.Run(c.Request().Context(), request, sink); err != nil {
+		noteExceeded(c, err)
+		return sink.fail(err)
+	}
+	return sink.finish()
+}
+
+func (s *Server) sqlRequest(c echo.Context) (query.Request, error) {
+	var w wire.SQLRequest
+	own := s.ownLimits(c)
+	err := s.readJSON(c, stricter(s.limits.Body, int64(own.Body)), &w, sqlShape)
+	if err != nil {
+		return query.Request{}, err
+	}
+	q := query.Request{Session: sessionOf(c.Request().Context()), SQL: w.SQL, Namespace: w.Namespace, NotAtomic: w.Atomic != nil && !*w.Atomic}
+	const longest = int64(time.Duration(1<<63-1) / time.Millisecond)
+	if w.TimeoutMS < 0 || w.TimeoutMS > longest {
+		return q, problem.New(problem.BadRequest, "timeout_ms is no time: %d", w.TimeoutMS)
+	}
+	q.Timeout = stricter(time.Duration(w.TimeoutMS)*time.Millisecond, own.Statement)
+	if q.Quota, err = queryQuota(w); err != nil {
+		return q, err
+	}
+	q.Quota = q.Quota.Within(query.Quota{Memory: own.QueryMemory})
+	if strings.TrimSpace(w.SQL) == "" {
+		return q, problem.New(problem.BadRequest, "sql is missing").WithHint(`send {"sql": "SELECT 1"}`)
+	}
+	if q.Params, err = sqlParams(w.Params); err != nil {
+		return q, err
+	}
+	if q.AtLeast, err = s.position(c.Request().Context(), w.AtLeast); err != nil {
+		return q, err
+	}
+	q.IdempotencyKey = c.Request().Header.Get("Idempotency-Key")
+	if q.IdempotencyKey != "" {
+		q.OnReplay = func() { c.Response().Header().Set("Idempotency-Replayed", "true") }
+	}
+	q.Renew = func(caller identity.Caller) (identity.Caller, error) {
+		if _, _, basic := c.Request().BasicAuth(); basic { // the password may have changed
+			return s.auth.FromRequest(c.Request())
+		}
+		return s.auth.Renew(caller)
+	}
+	return q, checkIdempotencyKey(q.IdempotencyKey)
+}
+
+// leastQueryMemory is what a query needs to run at all.
+const leastQueryMemory = 16 << 20
+
+// queryQuota returns what each query of a request may take.
+func queryQuota(w wire.SQLRequest) (own query.Quota, err error) {
+	if w.Threads < 0 {
+		return own, problem.New(problem.BadRequest, "threads is no number of threads: %d", w.Threads)
+	}
+	own.Threads = min(w.Threads, runtime.NumCPU()) // each one is a thread of the process
+	if w.MemoryLimit == "" {
+		return own, nil
+	}
+	if own.Memory, err = size.Parse(w.MemoryLimit); err != nil {
+		return own, problem.New(problem.BadRequest, "memory_limit: %s", err)
+	}
+	if own.Memory < leastQueryMemory {
+		return own, problem.New(problem.BadRequest, "memory_limit is too small: %s", w.MemoryLimit).WithHint("a query needs at least %s", size.Bytes(leastQueryMemory))
+	}
+	return own, nil
+}
+
+// sqlShape is how a request of statements looks.
+const sqlShape = `{"sql": "...", "params": [...], "at_least": "...", "namespace": "...", "timeout_ms": 1000, "memory_limit": "256MiB", "threads": 1, "atomic": true}`

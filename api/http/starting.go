@@ -1,0 +1,43 @@
+package http
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/readiness"
+)
+
+// StartingHandler answers requests until the Server exists: /health with 200, /metrics with the
+// public metrics, and everything else with 503 and the reasons. Callers cannot be authenticated
+// yet, because users and rights are part of the state that is being opened.
+func StartingHandler(reasons *readiness.Reasons, public prometheus.Gatherer) http.Handler {
+	reason := func() string { return cmp.Or(reasons.String(), "opening the data directory") }
+	e := echo.New()
+	e.Match([]string{http.MethodGet, http.MethodHead}, "/health", func(c echo.Context) error {
+		return c.JSON(http.StatusOK, wire.Health{Status: "starting", Reason: reason()})
+	})
+	e.GET("/metrics", echo.WrapHandler(promhttp.HandlerFor(public, promhttp.HandlerOpts{})))
+	e.HTTPErrorHandler = func(_ error, c echo.Context) {
+		p := errNotReady("the node is starting: " + reason())
+		c.Response().Header().Set(echo.HeaderRetryAfter, "1")
+		// An error of the reply means that the client is gone.
+		if strings.HasPrefix(c.Request().URL.Path, schemaregistry.Prefix+"/") {
+			_ = schemaregistry.NewError(http.StatusServiceUnavailable, p.Message, p.Hint).Reply(c)
+			return
+		}
+		_ = c.JSON(http.StatusServiceUnavailable, wire.ErrorReply{Error: wireError(p)})
+	}
+	return e
+}
+
+func errNotReady(reason string) *problem.Error {
+	return problem.New(problem.NotReady, "%s", reason).WithHint("retry later, or use another node")
+}

@@ -1,0 +1,246 @@
+package http
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/api/rowjson"
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// What a run takes.
+const (
+	maxRun     = 256      // writes
+	maxRunBody = 64 << 10 // bytes of the rows of one; more are a request like those over HTTP
+)
+
+// writeRun is short writes to one table that have arrived together on a WebSocket. Each is a batch of
+// its own and has an answer of its own, but one goroutine does them all: they are proposed together,
+// and most of their answers go out in one system call.
+type writeRun struct {
+	namespace, table, mode string
+	ctx                    context.Context //nolint:containedctx // of the connection, which began the run
+	turn                   turn
+	cost                   int64 // of socket.pending
+	writes                 []runWrite
+}
+
+// runWrite is one write of a run.
+type runWrite struct {
+	request *wire.SocketRequest
+	rows    *ingest // nil if the request was refused before its rows were read
+	err     error
+	answer  []byte
+}
+
+// takes reports whether a write may join the run.
+func (r *writeRun) takes(m *wire.SocketRequest) bool {
+	return len(r.writes) < maxRun && m.Table == r.table && m.Namespace == r.namespace && m.Mode == r.mode
+}
+
+// isShort reports whether the rows of a write are surely one chunk.
+func isShort(m *wire.SocketRequest) bool {
+	return len(m.Body) <= maxRunBody && bytes.Count(m.Body, []byte{'{'}) <= chunkRows
+}
+
+// join adds a write to the run that has not begun yet, or to a new one.
+func (k *socket) join(ctx context.Context, m *wire.SocketRequest, size int) error {
+	if k.joining != nil && !k.joining.takes(m) {
+		k.beginRun()
+	}
+	cost := costOf(size)
+	if !k.pending.TryAcquire(cost) {
+		if err := k.catchUp(); err != nil {
+			return err
+		}
+		if err := k.pending.Acquire(ctx, cost); err != nil {
+			return err
+		}
+	}
+	if k.joining == nil {
+		k.joining = &writeRun{namespace: m.Namespace, table: m.Table, mode: m.Mode, ctx: ctx, turn: k.order.of(strings.ToLower(tablePath(m)))}
+	}
+	k.joining.cost += cost
+	k.joining.writes = append(k.joining.writes, runWrite{request: m})
+	return nil
+}
+
+// beginRun has the writes done that have joined so far.
+func (k *socket) beginRun() {
+	r := k.joining
+	if r == nil {
+		return
+	}
+	k.joining = nil
+	if !k.begin() {
+		r.turn.done()
+		k.pending.Release(r.cost)
+		for i := range r.writes {
+			_ = k.refuse(r.writes[i].request.ID, errLeaving()) // the connection is broken off if it fails
+		}
+		return
+	}
+	k.run(func() {
+		defer k.pending.Release(r.cost)
+		k.do(r)
+	})
+}
+
+// do does the writes of a run and answers them.
+func (k *socket) do(r *writeRun) {
+	s := k.server
+	began := s.clock.Now()
+	s.metrics.inFlight.Add(float64(len(r.writes)))
+	if err := s.write(r); err != nil {
+		for i := range r.writes {
+			r.writes[i].err = err
+		}
+	}
+	catchUp := s.log.NewCatchUp()
+	for i := range r.writes {
+		w := &r.writes[i]
+		if w.err != nil {
+			w.err = s.recallRows(r.ctx, refusedMessage(w.request, w.rows, catchUp), k.explain(w.err))
+		}
+		k.answer(w, began)
+	}
+	s.metrics.inFlight.Sub(float64(len(r.writes)))
+	for i := range r.writes {
+		_ = k.sendBefore(r.writes[i].answer, i < len(r.writes)-1)
+	}
+}
+
+// write writes all rows of a run whose turn has come. An error is that of each write.
+func (s *Server) write(r *writeRun) error {
+	defer r.turn.done()
+	if err := r.turn.wait(r.ctx); err != nil {
+		return err
+	}
+	pass, err := s.acquireSlot(r.ctx, 1)
+	if err != nil {
+		return err
+	}
+	defer s.releaseSlot(pass)
+	caller, ok := identity.FromContext(r.ctx)
+	if !ok {
+		return problem.New(problem.Forbidden, "the request has no caller")
+	}
+	mode, err := rowjson.ParseMode(r.mode)
+	if err != nil {
+		return err
+	}
+	drafter, permit, err := s.newDrafter(r.ctx, caller, cmp.Or(r.namespace, materializer.DefaultNamespace), r.table, mode, rowjson.AnyRow())
+	if err != nil {
+		return err
+	}
+	buf := s.buffers.Get().(*[]byte)
+	defer s.buffers.Put(buf)
+	var batches []*materializer.Batch
+	var chunks []*runWrite
+	for i := range r.writes {
+		w := &r.writes[i]
+		if w.err = s.draft(w, caller, drafter, *buf); w.err == nil && w.rows.last.chunk != nil {
+			batches, chunks = append(batches, w.rows.last.chunk.batch), append(chunks, w)
+		}
+	}
+	if len(batches) == 0 {
+		return nil
+	}
+	end, err := permit.Admit(r.ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	all, err := s.engine.WriteAll(r.ctx, batches, r.turn.proposal(true))
+	if err != nil {
+		return err
+	}
+	for i, w := range chunks {
+		w.rows.last.receipt, w.rows.last.err = all[i].Receipt, all[i].Err
+		w.err = w.rows.finishChunk()
+	}
+	return nil
+}
+
+// draft makes a chunk of the rows of a write, if it has any.
+func (s *Server) draft(w *runWrite, caller identity.Caller, drafter *rowjson.Drafter, buf []byte) error {
+	if err := s.quotas.Request(&caller); err != nil {
+		return err
+	}
+	if most := stricter(s.limits.RowsBody, int64(s.quotas.Of(&caller).Body)); most > 0 && int64(len(w.request.Body)) > most {
+		return &http.MaxBytesError{Limit: most}
+	}
+	key, scope, err := s.rowsKey(&caller, w.request.IdempotencyKey)
+	if err != nil {
+		return err
+	}
+	rows := tabular.NewJSON(bytes.NewReader(w.request.Body), buf, s.limits.Row)
+	rows.End = drafter.End
+	w.rows = &ingest{rows: rows, drafter: drafter, key: key, scope: scope, caller: caller.Name, atomic: w.request.Atomic}
+	w.rows.last.chunk, err = w.rows.only()
+	return err
+}
+
+// only returns the chunk of a body that has one, nil if it has no rows.
+func (in *ingest) only() (*chunk, error) {
+	if in.key != "" {
+		in.seen = xxhash.New()
+	}
+	row, err := in.nextRow()
+	if err != nil {
+		if errors.Is(err, io.EOF) {
+			err = nil
+		}
+		return nil, err
+	}
+	c, _, err := in.cut(row)
+	switch {
+	case errors.Is(err, io.EOF):
+		return c, nil
+	case err == nil:
+		return nil, errors.New("a short body has several chunks")
+	default:
+		return nil, err
+	}
+}
+
+// answer makes the answer to a write that is done.
+func (k *socket) answer(w *runWrite, began time.Time) {
+	s := k.server
+	var status int
+	if w.rows == nil {
+		w.answer = k.refusal(w.request.ID, w.err)
+		status = classOf(problemOf(w.err).Code).status
+	} else {
+		s.metrics.rows.Add(float64(w.rows.kept.rows))
+		var space [256]byte
+		var reply []byte
+		reply, status = s.appendRowsReply(space[:0], k.opened, w.rows, w.err)
+		w.answer = append(append(appendAnswer(make([]byte, 0, 256), w.request.ID, status), reply...), '}')
+	}
+	s.metrics.observe(http.MethodPost, rowsRoute, status, s.clock.Now().Sub(began))
+}
+
+// underPolicy reports whether row policies apply to what a caller writes to a table: such writes may
+// have to be tried again, each for itself.
+func (k *socket) underPolicy(ctx context.Context, m *wire.SocketRequest) bool {
+	if k.joining != nil && k.joining.takes(m) {
+		return false
+	}
+	caller, _ := identity.FromContext(ctx)
+	catalog := k.server.materializer.Catalog()
+	t, err := catalog.Table(cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table)
+	return err == nil && catalog.HasPoliciesFor(caller, t)
+}

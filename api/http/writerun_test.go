@@ -1,0 +1,153 @@
+package http
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
+	"reflect"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
+)
+
+// dialCorked returns a client whose messages leave together while its connection expects more.
+func (s *stack) dialCorked(t *testing.T) (*socketClient, *corkedConn) {
+	t.Helper()
+	var tcp *corkedConn
+	transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		tcp = &corkedConn{Conn: conn, timeout: time.Minute}
+		return tcp, err
+	}}
+	return s.dialOver(t, &http.Client{Transport: transport}), tcp
+}
+
+// TestSocketWritesTogether has writes that arrive together answered as each would be over HTTP, and
+// committed at once.
+func TestSocketWritesTogether(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{Row: 1 << 10})
+	s.sql(`CREATE TABLE one (id BIGINT PRIMARY KEY, name TEXT); CREATE TABLE two (id BIGINT PRIMARY KEY, name TEXT)`)
+	writes := []struct{ mode, key, body string }{
+		{"", "", `[{"id":1,"name":"one"}]`},
+		{"", "", `{"id":2,"name":"two"}`},
+		{"", "", `[{"id":1,"name":"again"}]`},
+		{"", "k", `[{"id":3},{"id":4}]`},
+		{"", "k", `[{"id":3},{"id":4}]`},
+		{"", "k", `[{"id":5}]`},
+		{"", "", `[]`},
+		{"", "", `"text"`},
+		{"", "", `[{"id":"x"}]`},
+		{"", "", `[{"id":6,"nam":"typo"}]`},
+		{"", "", `[{"id":7,"name":"` + strings.Repeat("long ", 1000) + `"}]`},
+		{"upsert", "", `[{"id":1,"name":"changed"}]`},
+		{"patch", "", `[{"id":2,"name":"patched"},{"id":3,"name":"three"}]`},
+		{"patch", "", `[{"id":99,"name":"nobody"}]`},
+		{"delete", "", `[{"id":4}]`},
+		{"remove", "", `[{"id":4}]`},
+	}
+	c, tcp := s.dialCorked(t)
+	tcp.expect(true)
+	for i, w := range writes {
+		if i == len(writes)-1 {
+			tcp.expect(false)
+		}
+		c.send(`{"type":"rows","id":"%d","table":"one","mode":%q,"idempotency_key":%q,"body":%s}`, i, w.mode, w.key, w.body)
+	}
+	place := regexp.MustCompile(`"position":"1:\d+"|default\.\w+`)
+	positions := make(map[string]bool)
+	for i, w := range writes {
+		got := c.next(strconv.Itoa(i), "")
+		if w.key != "" {
+			w.key += " of two"
+		}
+		want := s.do(http.MethodPost, "/v1/tables/default/two/rows?mode="+w.mode, strings.NewReader(w.body), "Idempotency-Key", w.key)
+		if got.Status != want.status || place.ReplaceAllString(string(got.Body), "") != place.ReplaceAllString(strings.TrimSpace(string(want.body)), "") {
+			t.Errorf("%s %.100s: %d, %s; over HTTP %d, %s", w.mode, w.body, got.Status, got.Body, want.status, want.body)
+		}
+		if at := place.FindString(string(got.Body)); w.mode == "" && got.Status == http.StatusOK && w.body != "[]" {
+			positions[at] = true
+		}
+	}
+	if len(positions) != 1 {
+		t.Errorf("the inserts were committed at %v, not at once", positions)
+	}
+	for _, table := range []string{"one", "two"} {
+		if got := first(s.sql(`SELECT string_agg(id || name, ' ' ORDER BY id) FROM ` + table)); got != `"1changed 2patched 3three"` {
+			t.Errorf("%s has %s", table, got)
+		}
+	}
+	counted := regexp.MustCompile(`http_requests_total\{method="POST",route="/v1/tables/:namespace/:table/rows",status="200"\} \d+`)
+	if got := string(counted.Find(s.do(http.MethodGet, "/metrics", nil).body)); !strings.HasSuffix(got, " 16") {
+		t.Errorf("not 8 of each kind are counted: %s", got)
+	}
+}
+
+// TestSocketWriteBeforeHalfAMessage commits a write although only a part of the next message has come.
+func TestSocketWriteBeforeHalfAMessage(t *testing.T) {
+	t.Parallel()
+	s := newItems(t, RequestLimits{})
+	c, tcp := s.dialCorked(t)
+	tcp.expect(true)
+	c.send(`{"type":"rows","id":"a","namespace":"app","table":"items","body":[{"id":1,"name":"one"}]}`)
+	tcp.expect(false)
+	_, err := tcp.Write([]byte{0x81, 0x80 | 126, 1, 0, 0, 0, 0, 0, '{'}) // of 256 bytes
+	must(t, err)
+	if m := c.next("a", ""); m.Status != http.StatusOK {
+		t.Errorf("%d, %s", m.Status, m.Body)
+	}
+}
+
+// TestPlainRequests reads what is written in the usual way as encoding/json does, and leaves the rest to it.
+func TestPlainRequests(t *testing.T) {
+	t.Parallel()
+	for text, plain := range map[string]bool{
+		`{"type":"rows","id":"1","namespace":"a","table":"t","mode":"upsert","idempotency_key":"k","body":[{"a":"\u00e4","b":[1]}]}`: true,
+		` {"type":"row","id":"1","table":"t","key":"1"}`:  false,
+		`{ "type" : "row", "id" : "ä", "key" : "a%2Fb" }`: true,
+		`{"type":"row","id":"1","id":"2"}`:                true,
+		`{"type":"row","id":"1","at_least":"1:2"}`:        false,
+		`{"type":"row","id":"a\n","key":"1"}`:             false,
+		`{"Type":"row","id":"1"}`:                         false,
+		`{"type":"row","id":7}`:                           false,
+		`{"type":"row","id":null}`:                        false,
+		`{"type":"row","id":""}`:                          false,
+		`{"type":"sql","id":"1","body":{"sql":""}}`:       false,
+		`{"type":"rows","id":"1","body":[{"a":01}]}`:      false,
+		`{"type":"rows","id":"1","body":[]}{}`:            false,
+		"{\"type\":\"row\",\"id\":\"\xff\"}":              false,
+		``:                                                false,
+	} {
+		var got, want wire.SocketRequest
+		if plainRequest([]byte(text), &got) != plain {
+			t.Errorf("%s is not plain: %t", text, plain)
+		}
+		if err := json.Unmarshal([]byte(text), &want); plain && (err != nil || !reflect.DeepEqual(got, want)) {
+			t.Errorf("%s: %+v, not %+v, %v", text, got, want, err)
+		}
+	}
+}
+
+// TestSocketWritesUnderAPolicyKeepTheirOrder sends writes of one row without waiting. Each reads the
+// row for the policy, and would begin again behind later ones if it lost a race with the one before.
+func TestSocketWritesUnderAPolicyKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	const writes = 60
+	root := newStack(t, RequestLimits{})
+	root.sql(`CREATE USER ann; CREATE TABLE t (id INT PRIMARY KEY, n INT); GRANT ALL ON t TO ann; CREATE POLICY p ON t USING (n >= 0)`)
+	c := root.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect | identity.Write | identity.Select}).dial(t)
+	for n := range writes {
+		c.send(`{"type":"rows","id":"%d","table":"t","mode":"upsert","body":{"id":1,"n":%[1]d}}`, n)
+	}
+	for n := range writes {
+		if m := c.next(strconv.Itoa(n), ""); !strings.Contains(string(m.Body), `{"first":`+strconv.Itoa(n)+`,`) {
+			t.Fatalf("write %d: %s", n, m.Body)
+		}
+	}
+}

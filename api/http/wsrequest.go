@@ -1,0 +1,320 @@
+package http
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/charset"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/jsontext"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query"
+)
+
+// parseSocketRequest reads a message. One that cannot be answered under its id is a problem of the
+// connection.
+func parseSocketRequest(raw []byte) (*wire.SocketRequest, error) {
+	const shape = `{"type": "sql", "id": "1", "body": {"sql": "SELECT 1"}}`
+	m := new(wire.SocketRequest)
+	if plainRequest(raw, m) {
+		return m, nil
+	}
+	*m = wire.SocketRequest{}
+	if err := parseJSON(raw, m, "message", shape); err != nil {
+		p := *problem.As(err)
+		p.Code = problem.BadJSON // whatever is wrong with it
+		return nil, &p
+	}
+	if m.ID == "" || len(m.ID) > maxSocketID {
+		return nil, problem.New(problem.BadRequest, "the id of a request has 1 to %d bytes", maxSocketID).WithHint("send %s", shape)
+	}
+	return m, nil
+}
+
+// plainRequest reads a write of rows or a key read that is written in the usual way. encoding/json, which
+// judges all others, takes as long for it as the write itself. The result is whether m is complete.
+func plainRequest(raw []byte, m *wire.SocketRequest) bool {
+	if len(raw) == 0 || raw[0] != '{' || !gjson.ValidBytes(raw) || charset.CheckUTF8(raw) != nil {
+		return false
+	}
+	_, err := jsontext.Members(raw, func(name, value []byte) error {
+		var text *string
+		switch string(name) {
+		case "body":
+			m.Body = value
+			return nil
+		case "type":
+			text = &m.Type
+		case "id":
+			text = &m.ID
+		case "namespace":
+			text = &m.Namespace
+		case "table":
+			text = &m.Table
+		case "key":
+			text = &m.Key
+		case "mode":
+			text = &m.Mode
+		case "idempotency_key":
+			text = &m.IdempotencyKey
+		default:
+			return errUnusual
+		}
+		if value[0] != '"' || bytes.IndexByte(value, '\\') >= 0 {
+			return errUnusual
+		}
+		*text = string(value[1 : len(value)-1])
+		return nil
+	})
+	return err == nil && (m.Type == "rows" || m.Type == "row") && m.ID != "" && len(m.ID) <= maxSocketID
+}
+
+var errUnusual = errors.New("not written in the usual way")
+
+// socketKind is one kind of request on a WebSocket.
+type socketKind struct {
+	access identity.Access // what the caller needs
+	// take begins a request of size bytes. An error ends the connection.
+	take func(k *socket, ctx context.Context, m *wire.SocketRequest, size int) error
+}
+
+// socketKinds are the kinds of requests by their type. Those that stand for an HTTP request go
+// through its route as well.
+var socketKinds = map[string]socketKind{
+	"row":         {identity.Select, (*socket).readRow},
+	"sql":         {identity.Connect, (*socket).runSQL},
+	"rows":        {identity.Write, (*socket).writeRows},
+	"subscribe":   {identity.Subscribe, (*socket).subscribe},
+	"credit":      {identity.Subscribe, (*socket).grant},
+	"unsubscribe": {identity.Subscribe, (*socket).unsubscribe},
+	"ack":         {identity.Subscribe, (*socket).acknowledge},
+	"auth":        {identity.Connect, (*socket).renew},
+	"ping":        {identity.Public, (*socket).pong},
+}
+
+// take begins a request of size bytes. An error ends the connection.
+func (k *socket) take(ctx context.Context, m *wire.SocketRequest, size int) error {
+	if m.Type != "rows" && m.Type != "row" || m.AtLeast != "" {
+		if err := k.catchUp(); err != nil {
+			return err
+		}
+	}
+	kind, known := socketKinds[m.Type]
+	if !known {
+		return k.refuse(m.ID, problem.New(problem.BadRequest, "no such type of request: %q", jsontext.Shortened([]byte(m.Type))).
+			WithHint("there are subscribe, credit, ack, unsubscribe, sql, rows, row, auth and ping"))
+	}
+	if err := identity.Require(ctx, kind.access); err != nil {
+		switch m.Type {
+		case "subscribe":
+			return k.send(k.queryRefusal(m.ID, err))
+		case "rows":
+			err = k.server.recallRows(ctx, refusedMessage(m, nil, k.server.log.NewCatchUp()), k.explain(err))
+		}
+		return k.refuse(m.ID, err)
+	}
+	return kind.take(k, ctx, m, size)
+}
+
+func (k *socket) runSQL(ctx context.Context, m *wire.SocketRequest, size int) error {
+	t := k.order.ofNone()
+	if !readsOnly(m.Body) {
+		t = k.order.ofAll()
+	}
+	return k.startRelay(ctx, m, size, t, "/v1/sql")
+}
+
+func (k *socket) writeRows(ctx context.Context, m *wire.SocketRequest, size int) error {
+	guarded := k.underPolicy(ctx, m)
+	if isShort(m) && !guarded {
+		return k.join(ctx, m, size)
+	}
+	if err := k.catchUp(); err != nil {
+		return err
+	}
+	t := k.order.of(strings.ToLower(tablePath(m)))
+	t.repeats = guarded
+	return k.startRelay(ctx, m, size, t, rowsPath(m))
+}
+
+func (k *socket) acknowledge(ctx context.Context, m *wire.SocketRequest, size int) error {
+	return k.startRelay(ctx, m, size, k.order.ofNone(), "/v1/subscriptions/"+url.PathEscape(m.Name)+"/ack")
+}
+
+func (k *socket) pong(_ context.Context, m *wire.SocketRequest, _ int) error {
+	return k.send(encode(wire.SocketAnswer{ID: m.ID, Status: http.StatusOK, Body: json.RawMessage("{}")}))
+}
+
+// readsOnly reports whether the statements of a body change nothing. A body that is refused changes
+// nothing either.
+func readsOnly(body []byte) bool {
+	var w wire.SQLRequest
+	return json.Unmarshal(body, &w) != nil || query.ReadsOnly(w.SQL)
+}
+
+func tablePath(m *wire.SocketRequest) string {
+	return rowsPrefix + url.PathEscape(cmp.Or(m.Namespace, materializer.DefaultNamespace)) + "/" + url.PathEscape(m.Table) + "/rows"
+}
+
+// rowsPath returns the path and query of the HTTP request that writes the rows of m.
+func rowsPath(m *wire.SocketRequest) string {
+	return tablePath(m) + "?" + url.Values{"atomic": {strconv.FormatBool(m.Atomic)}, "mode": {m.Mode}}.Encode()
+}
+
+// startRelay answers a request beside the others with what the HTTP request to path gets, when its
+// turn has come.
+func (k *socket) startRelay(ctx context.Context, m *wire.SocketRequest, size int, t turn, path string) error {
+	began, err := k.start(ctx, m.ID, size, func() { k.relay(ctx, m, t, path) })
+	if !began {
+		t.done()
+	}
+	return err
+}
+
+// costOf returns what a request of size bytes counts for while it waits for its answer.
+func costOf(size int) int64 { return int64(min(size+socketRequestCost, maxSocketMessage)) }
+
+func errLeaving() error { return problem.New(problem.ShuttingDown, "the server is shutting down") }
+
+// start runs a request beside the others, or refuses it (began is false). While too much waits for
+// its answer nothing more is read.
+func (k *socket) start(ctx context.Context, id string, size int, run func()) (began bool, err error) {
+	cost := costOf(size)
+	if err := k.pending.Acquire(ctx, cost); err != nil {
+		return false, err
+	}
+	if !k.begin() {
+		k.pending.Release(cost)
+		return false, k.refuse(id, errLeaving())
+	}
+	k.run(func() {
+		defer k.pending.Release(cost)
+		run()
+	})
+	return true, nil
+}
+
+// refuse answers a request with an error.
+func (k *socket) refuse(id string, err error) error { return k.send(k.refusal(id, err)) }
+
+func (k *socket) refusal(id string, err error) []byte {
+	return k.server.refusal(k.opened, id, k.explain(err))
+}
+
+// explain replaces the error forbidden if its cause is that the caller is no longer signed in. Such a
+// caller has no privileges until the connection is closed.
+func (k *socket) explain(err error) error {
+	if ended := k.caller.Ended(); ended != nil && problem.Is(err, problem.Forbidden) {
+		return ended
+	}
+	return err
+}
+
+// relay answers a request with what the HTTP request gets, when its turn has come.
+func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t turn, path string) {
+	reply := &socketReply{ctx: ctx, id: m.ID, room: k.large, most: k.server.limits.Body}
+	defer reply.free()
+	answer, err := func() ([]byte, error) {
+		defer t.done()
+		if err := t.wait(ctx); err != nil {
+			return nil, err
+		}
+		if ended := k.caller.Ended(); ended != nil {
+			return nil, ended
+		}
+		return k.server.relay(t.newContext(ctx), k.opened, m, path, reply)
+	}()
+	if err != nil {
+		answer = k.refusal(m.ID, err)
+	}
+	_ = k.send(answer) // the connection is broken off if it fails
+}
+
+// socketReply collects the reply to an HTTP request as a wire.SocketAnswer, without its last brace.
+// One that outgrows a buffer waits until the connection has no other such, so that a connection
+// holds one large answer at most.
+type socketReply struct {
+	room   chan struct{}   // for the one large answer
+	most   int64           // bytes
+	ctx    context.Context // of the connection
+	id     string
+	header http.Header
+	buf    []byte
+	large  bool
+	failed error // why the reply is not whole
+}
+
+// collect lets h answer r. An error says that there is no whole reply.
+func (w *socketReply) collect(h http.Handler, r *http.Request) error {
+	defer func() {
+		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // net/http compares it too
+			panic(v)
+		} else if v != nil && w.failed == nil {
+			w.failed = errors.New("the reply was broken off")
+		}
+	}()
+	h.ServeHTTP(w, r)
+	return w.failed
+}
+
+// Header implements http.ResponseWriter.
+func (w *socketReply) Header() http.Header {
+	if w.header == nil {
+		w.header = make(http.Header)
+	}
+	return w.header
+}
+
+// WriteHeader implements http.ResponseWriter.
+func (w *socketReply) WriteHeader(status int) { w.buf = appendAnswer(w.buf, w.id, status) }
+
+// appendAnswer appends a wire.SocketAnswer up to its body.
+func appendAnswer(dst []byte, id string, status int) []byte {
+	dst = append(dst, `{"id":`...)
+	dst = appendString(dst, id)
+	dst = append(dst, `,"status":`...)
+	dst = strconv.AppendInt(dst, int64(status), 10)
+	return append(dst, `,"body":`...)
+}
+
+// Write implements http.ResponseWriter.
+func (w *socketReply) Write(p []byte) (int, error) {
+	if w.failed != nil {
+		return 0, w.failed
+	}
+	if !w.large && len(w.buf)+len(p) > bufferBytes {
+		select {
+		case w.room <- struct{}{}:
+			w.large = true
+		case <-w.ctx.Done():
+			w.failed = w.ctx.Err()
+			return 0, w.failed
+		}
+	}
+	if int64(len(w.buf)+len(p)) > w.most {
+		w.failed = problem.New(problem.BodyTooLarge, "the answer is larger than %d bytes", w.most).
+			WithHint("ask for fewer rows, or by POST /v1/sql, which streams them; statements that change something may have been done")
+		w.buf = nil
+		return 0, w.failed
+	}
+	w.buf = append(w.buf, p...)
+	return len(p), nil
+}
+
+// free lets the next large answer begin.
+func (w *socketReply) free() {
+	if w.large {
+		<-w.room
+	}
+}

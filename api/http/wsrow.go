@@ -1,0 +1,63 @@
+package http
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// readRow answers a key read. Most take no longer than to hand them to another goroutine, so it is
+// done here and now unless it may have to wait. The answer may be held back for a moment if more
+// requests have arrived.
+func (k *socket) readRow(ctx context.Context, m *wire.SocketRequest, size int) error {
+	if m.AtLeast != "" {
+		// the connection is broken off if it fails
+		_, err := k.start(ctx, m.ID, size, func() { _ = k.send(k.rowAnswer(ctx, m)) })
+		return err
+	}
+	return k.sendBefore(k.rowAnswer(ctx, m), k.arrived())
+}
+
+func (k *socket) rowAnswer(ctx context.Context, m *wire.SocketRequest) []byte {
+	began := k.server.clock.Now()
+	status := http.StatusOK
+	answer := appendAnswer(make([]byte, 0, 512), m.ID, status)
+	answer, err := k.appendRow(ctx, answer, m)
+	if err != nil {
+		answer, status = k.refusal(m.ID, err), classOf(problemOf(err).Code).status
+	} else {
+		answer = append(answer, '}')
+	}
+	k.server.metrics.observe(http.MethodGet, rowRoute, status, k.server.clock.Now().Sub(began))
+	return answer
+}
+
+func (k *socket) appendRow(ctx context.Context, dst []byte, m *wire.SocketRequest) ([]byte, error) {
+	if caller, ok := identity.FromContext(ctx); ok {
+		if err := k.server.quotas.Request(&caller); err != nil {
+			return dst, err
+		}
+	}
+	key := strings.Split(m.Key, "/")
+	for i := range key {
+		var err error
+		if key[i], err = url.PathUnescape(key[i]); err != nil {
+			return dst, problem.New(problem.BadRequest, "the key is not written as in a URL").WithHint("escape what is special there: %%2F").Because(err)
+		}
+	}
+	if _, err := k.server.position(ctx, m.AtLeast); err != nil {
+		return dst, err
+	}
+	row, err := k.server.findRow(ctx, cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table, key, false)
+	if err != nil {
+		return dst, err
+	}
+	return appendRowReply(dst, &row), nil
+}

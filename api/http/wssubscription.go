@@ -1,0 +1,218 @@
+package http
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"net/http"
+	"sync"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/subscribe"
+)
+
+// socketSubscription is a live query on a WebSocket. Its events take turns with all other messages,
+// and wait for the client's credit if it gives any: then the subscription waits as well, at its
+// place in the log.
+type socketSubscription struct {
+	id     string
+	cancel context.CancelCauseFunc
+	more   chan struct{} // has an element when credit was granted
+
+	mu     sync.Mutex
+	credit int64 // events that may be sent; negative: no limit
+}
+
+var errUnsubscribed = errors.New("api: unsubscribed")
+
+// subscribe begins a live query.
+func (k *socket) subscribe(ctx context.Context, m *wire.SocketRequest, _ int) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	f := &socketSubscription{id: m.ID, cancel: cancel, more: make(chan struct{}, 1), credit: -1}
+	if m.Credit != nil {
+		f.credit = max(0, *m.Credit)
+	}
+	if p := k.admit(f); p != nil {
+		cancel(p)
+		return k.refuse(m.ID, p)
+	}
+	k.run(func() {
+		defer cancel(nil)
+		last := k.follow(ctx, f, m.Body)
+		if k.dismiss(ctx, f) {
+			last = encode(wire.SocketAnswer{ID: f.id, Status: http.StatusOK, Body: json.RawMessage("{}")})
+		}
+		if last != nil {
+			_ = k.send(last) // the connection is broken off if it fails
+		}
+	})
+	return nil
+}
+
+// admit takes the id of f and counts it as work.
+func (k *socket) admit(f *socketSubscription) *problem.Error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case k.mu.left:
+		return problem.New(problem.ShuttingDown, "the server is shutting down")
+	case k.mu.subscriptions[f.id] != nil:
+		return problem.New(problem.BadRequest, "a live query with the id %q is open on this connection", f.id)
+	case len(k.mu.subscriptions) >= maxSocketSubscriptions:
+		return problem.New(problem.Overloaded, "a connection takes %d live queries", maxSocketSubscriptions).WithHint("open another one")
+	}
+	k.mu.subscriptions[f.id] = f
+	k.work.Add(1)
+	return nil
+}
+
+// dismiss frees the id of f, and reports whether the client has asked for its end.
+func (k *socket) dismiss(ctx context.Context, f *socketSubscription) (asked bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.mu.subscriptions, f.id)
+	return errors.Is(context.Cause(ctx), errUnsubscribed)
+}
+
+// follow sends the events of a live query until it ends, and returns the message that says why, nil
+// if there is nobody to tell.
+func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte) []byte {
+	if len(body) > maxLiveBody {
+		return k.refusal(f.id, &http.MaxBytesError{Limit: maxLiveBody})
+	}
+	if caller, ok := identity.FromContext(ctx); ok {
+		if err := k.server.quotas.Request(&caller); err != nil {
+			return k.refusal(f.id, err)
+		}
+	}
+	request, err := parseLiveBody(body)
+	if err != nil {
+		return k.refusal(f.id, err)
+	}
+	if request.Poll != nil {
+		return k.refusal(f.id, problem.New(problem.BadRequest, "poll is for plain HTTP: here events come as they are"))
+	}
+	sub, err := k.server.follow(ctx, ctx, request, "")
+	if err != nil {
+		return k.queryRefusal(f.id, err)
+	}
+	defer sub.Close()
+	var buf []byte
+	for {
+		d, err := sub.Next(ctx)
+		var events []subscribe.Event
+		if err == nil {
+			events = d.Events
+		}
+		for i := range events {
+			e := &events[i]
+			if e.Type == subscribe.Failed {
+				return appendMessage(nil, f.id, e)
+			}
+			if err = f.spend(ctx, k.leaving); err != nil {
+				break
+			}
+			buf = appendMessage(buf[:0], f.id, e)
+			if k.send(buf) != nil {
+				return nil
+			}
+		}
+		if err != nil {
+			return appendMessage(nil, f.id, &subscribe.Event{Type: subscribe.Failed, Problem: problemOf(err)})
+		}
+		if cap(buf) > bufferBytes {
+			buf = nil
+		}
+	}
+}
+
+// queryRefusal returns the message that refuses a live query. If the caller is no longer signed in,
+// it is the event that ends the open ones, after which clients sign in again.
+func (k *socket) queryRefusal(id string, err error) []byte {
+	if err = k.explain(err); problem.Is(err, problem.Unauthorized) {
+		return appendMessage(nil, id, &subscribe.Event{Type: subscribe.Failed, Problem: problemOf(err)})
+	}
+	return k.refusal(id, err)
+}
+
+// appendMessage appends an event as a wire.SocketEvent.
+func appendMessage(dst []byte, id string, e *subscribe.Event) []byte {
+	dst = append(dst, `{"id":`...)
+	dst = appendString(dst, id)
+	return appendLiveEvent(append(dst, ','), e)
+}
+
+// appendLiveEvent appends the members of a wire.LiveEvent and the brace that closes the object.
+func appendLiveEvent(dst []byte, e *subscribe.Event) []byte {
+	dst = append(dst, `"event":"`...)
+	dst = append(dst, e.Type...)
+	if e.MovesCursor() {
+		dst = append(dst, `","position":"`...)
+		dst = append(dst, e.Cursor.String()...)
+	}
+	dst = append(dst, `","data":`...)
+	dst = append(dst, eventData(e)...)
+	return append(dst, '}')
+}
+
+// spend takes credit for one event, and waits for it. Who shuts down does not wait.
+func (f *socketSubscription) spend(ctx context.Context, leaving <-chan struct{}) error {
+	for {
+		f.mu.Lock()
+		credit := f.credit
+		if credit > 0 {
+			f.credit--
+		}
+		f.mu.Unlock()
+		if credit != 0 {
+			return ctx.Err()
+		}
+		select {
+		case <-f.more:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-leaving:
+			return problem.New(problem.ShuttingDown, "the server is shutting down").WithHint("reconnect and resume after the last position")
+		}
+	}
+}
+
+// grant lets a live query send more events. It has no answer unless it is refused.
+func (k *socket) grant(_ context.Context, m *wire.SocketRequest, _ int) error {
+	if m.Credit == nil || *m.Credit < 1 {
+		return k.refuse(m.ID, problem.New(problem.BadRequest, "credit is a number of events, from 1"))
+	}
+	k.mu.Lock()
+	f := k.mu.subscriptions[m.ID]
+	k.mu.Unlock()
+	if f == nil {
+		return nil // it has ended while the grant was on its way
+	}
+	f.mu.Lock()
+	if f.credit >= 0 {
+		f.credit += min(*m.Credit, math.MaxInt64-f.credit)
+	}
+	f.mu.Unlock()
+	select {
+	case f.more <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// unsubscribe ends a live query. The answer comes behind its last event.
+func (k *socket) unsubscribe(_ context.Context, m *wire.SocketRequest, _ int) error {
+	k.mu.Lock()
+	f := k.mu.subscriptions[m.ID]
+	if f != nil {
+		f.cancel(errUnsubscribed)
+	}
+	k.mu.Unlock()
+	if f == nil {
+		return k.refuse(m.ID, problem.New(problem.UnknownLiveQuery, "no live query has the id %q on this connection", m.ID))
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/api/cluster"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/internal/config"
+)
+
+func (s *Server) openCluster(ctx context.Context) (err error) {
+	s.store = objstore.NewDir(vfs.Default, s.config.Server.Data)
+	s.cluster, err = cluster.Open(ctx, cluster.Options{
+		Dir:       s.config.Server.Data,
+		Identity:  s.peers.identity,
+		Log:       s.core.log,
+		State:     s.core.materializer,
+		Writer:    s.core.writer,
+		Features:  s.peers.features,
+		Net:       s.peers.net,
+		Contacts:  s.peers.contacts,
+		Rack:      s.config.Cluster.Rack,
+		Book:      s.peers.book,
+		Store:     s.store,
+		NotReady:  &s.notReady,
+		FullPeers: &s.peers.full,
+		Logger:    s.logger.With("part", "cluster"),
+		Version:   s.version,
+		Raft:      raftAddress(s.listeners.raft, s.config),
+		HTTP:      advertised(s.listeners.http, s.config),
+		Kafka:     advertised(s.listeners.kafka, s.config),
+	})
+	if err != nil {
+		return fmt.Errorf("enter the cluster: %w", err)
+	}
+	s.stores.add(s.cluster.Close)
+	return nil
+}
+
+// advertised returns the address at which clients and other nodes reach l. Its host is that of
+// server.advertise, or else, if l listens on all addresses of the machine, that of the node's own
+// entry in cluster.peers.
+func advertised(l net.Listener, c config.Config) string {
+	if l == nil {
+		return ""
+	}
+	host, port, err := net.SplitHostPort(l.Addr().String())
+	if err != nil {
+		return l.Addr().String()
+	}
+	if c.Server.Advertise != "" {
+		return net.JoinHostPort(c.Server.Advertise, port)
+	}
+	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() {
+		return l.Addr().String()
+	}
+	if own := c.Cluster.Members()[c.Cluster.NodeID]; own != "" {
+		if h, _, err := net.SplitHostPort(own); err == nil {
+			host = h
+		}
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// raftAddress returns the address at which the other nodes reach this one.
+func raftAddress(l net.Listener, c config.Config) string {
+	if own := c.Cluster.Members()[c.Cluster.NodeID]; own != "" && !strings.HasSuffix(own, ":0") {
+		return own
+	}
+	return advertised(l, c)
+}

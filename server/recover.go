@@ -1,0 +1,219 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/api/backup"
+	"kalamlog.dev/kalam/api/cluster"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/peer"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/storage/overlay"
+)
+
+// Recovered is the result of Recover.
+type Recovered struct {
+	backup.Restored
+	Node         log.NodeID
+	MissingFiles string // describes the data files that are missing or damaged, "" if none
+}
+
+// Recover makes the stopped node of c the only member of a new cluster. It refuses while another
+// node of its cluster runs, and if the node's data cannot form a cluster. Unless acceptLoss is set,
+// it returns an error that names what would be lost. After any of these errors the node can still
+// return to its cluster.
+func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLoss bool) (done Recovered, err error) {
+	if c, err = withAbsoluteData(c); err != nil {
+		return done, err
+	}
+	id, missing, err := checkSurvivor(ctx, c, logger)
+	if err != nil {
+		return done, err
+	}
+	if !acceptLoss {
+		return done, describeLoss(id, missing)
+	}
+	s, err := openSurvivor(c, logger, false)
+	if err != nil {
+		return done, err
+	}
+	defer func() { err = errors.Join(err, s.log.Close()) }()
+	if err := s.checkAlone(ctx); err != nil { // the check of the files may have taken long
+		return done, err
+	}
+	replayed, err := s.log.Replay()
+	if err != nil {
+		return done, err
+	}
+	done.Node, done.MissingFiles = id.Node, missing
+	done.Restored, err = backup.Recover(ctx, c.Server.Data, s.id, replayed, s.state)
+	return done, err
+}
+
+// checkSurvivor computes in memory the state that Recover would store, and checks it. missing
+// describes the data files that are missing or damaged.
+func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (id log.Identity, missing string, err error) {
+	s, err := openSurvivor(c, logger, true)
+	if err != nil {
+		return id, "", err
+	}
+	defer func() { err = errors.Join(err, s.log.Close()) }()
+	if err := s.preview(ctx); err != nil {
+		if ctx.Err() != nil {
+			return id, "", err
+		}
+		return id, "", fmt.Errorf("%w; nothing was changed: recover from another node, or restore a backup", err)
+	}
+	if err := s.checkAlone(ctx); err != nil { // with the addresses in the raft log
+		return id, "", err
+	}
+	missing, err = cluster.MissingFiles(ctx, s.state, objstore.NewDir(vfs.Default, c.Server.Data))
+	return s.id, missing, err
+}
+
+// describeLoss returns the error of a Recover that may not lose anything.
+func describeLoss(id log.Identity, missing string) error {
+	if missing != "" {
+		missing = ", and " + missing + " of which it has no intact copy"
+	}
+	advice := "start the other nodes if you can, or repeat the command with --accept-data-loss"
+	if id.Recovery != nil {
+		advice = "an earlier recovery was interrupted; repeat the command with --accept-data-loss to finish it"
+	}
+	return fmt.Errorf("recovering from node %d gives up the other nodes, the acknowledged writes that this node has not received%s: %s", id.Node, missing, advice)
+}
+
+// survivor is the open data directory of Recover.
+type survivor struct {
+	config   config.Config
+	logger   *slog.Logger
+	id       log.Identity
+	features *feature.State
+	state    *materializer.Materializer
+	log      *log.Survivor
+}
+
+// openSurvivor opens the data directory of c. With inMemory, changes of the state are not stored.
+func openSurvivor(c config.Config, logger *slog.Logger, inMemory bool) (s *survivor, err error) {
+	s = &survivor{config: c, logger: logger}
+	if s.features, err = openFeatures(c); err != nil {
+		return nil, err
+	}
+	if s.id, err = survivorIdentity(c); err != nil {
+		return nil, err
+	}
+	o := stateOptions(c, s.id.Replica, s.id.GroupCount(), logger)
+	o.Features = s.features
+	if inMemory {
+		o.Features, o.Backend = feature.NewState(feature.Options{Max: s.features.Range().Max}), overlaid(o.Backend)
+		for i, open := range o.Others {
+			o.Others[i] = overlaid(open)
+		}
+	}
+	if s.state, err = materializer.New(o); err != nil {
+		return nil, err
+	}
+	s.log, err = log.OpenSurvivor(log.Options{
+		Dir: c.Server.Data, Fold: s.state, Others: s.state.Others(), Identity: s.id, SegmentBytes: int64(c.Storage.SegmentBytes),
+		Logger: logger.With("part", "log"),
+	})
+	return s, err
+}
+
+// survivorIdentity reads the identity in the data directory of c, and refuses the settings of
+// another node. Defaults are accepted, so that the directory alone is enough.
+func survivorIdentity(c config.Config) (log.Identity, error) {
+	dir, defaults := c.Server.Data, config.Default().Cluster
+	id, err := log.ReadIdentity(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return id, fmt.Errorf("%s is not a data directory of Kalam", dir)
+	case err != nil:
+		return id, err
+	case id.Cluster == "":
+		return id, fmt.Errorf("the node in %s has never served in a cluster", dir)
+	case c.Cluster.NodeID != defaults.NodeID && log.NodeID(c.Cluster.NodeID) != id.Node:
+		return id, fmt.Errorf("the data in %s are those of node %d, cluster.node_id is %d", dir, id.Node, c.Cluster.NodeID)
+	case c.Cluster.Groups != defaults.Groups && c.Cluster.Groups != id.GroupCount():
+		return id, fmt.Errorf("the data in %s have %d Raft groups, cluster.groups is %d", dir, id.GroupCount(), c.Cluster.Groups)
+	}
+	return id, nil
+}
+
+// overlaid returns an Opener whose backend keeps all writes in memory.
+func overlaid(open materializer.Opener) materializer.Opener {
+	return func(beforeDurable func() error) (storage.Backend, error) {
+		base, err := open(beforeDurable)
+		if err != nil {
+			return nil, err
+		}
+		b, err := overlay.New(base)
+		if err != nil {
+			return nil, errors.Join(err, base.Close())
+		}
+		return b, nil
+	}
+}
+
+// preview applies the Raft logs to a state in memory, and refuses data that are damaged or cannot
+// form a cluster.
+func (s *survivor) preview(ctx context.Context) error {
+	if err := cluster.CheckStored(ctx, s.state, s.log.Check, s.logger); err != nil {
+		return err
+	}
+	if err := s.log.Preview(); err != nil {
+		return err
+	}
+	return s.state.CheckCopies()
+}
+
+// checkAlone refuses while other nodes of the cluster answer.
+func (s *survivor) checkAlone(ctx context.Context) error {
+	running, err := s.runningPeers(ctx)
+	if err != nil || len(running) == 0 {
+		return err
+	}
+	return fmt.Errorf("other nodes of the cluster are running: %v; if they are a majority with node %d, start it instead; otherwise stop them first",
+		running, s.id.Node)
+}
+
+// runningPeers returns the other nodes of the cluster that answer.
+func (s *survivor) runningPeers(ctx context.Context) (nodes []log.NodeID, err error) {
+	o := peer.Options{Self: s.id.Target, Book: peer.NewBook(), Features: s.features, Logger: s.logger}
+	for node, address := range s.config.Cluster.Members() {
+		o.Book.Set(log.TargetOf(log.NodeID(node)), address)
+	}
+	if err := cluster.LoadAddresses(s.state, o.Book); err != nil {
+		return nil, err
+	}
+	if t := s.config.TLS; t.PeerCert != "" {
+		o.Certificates, err = certificate.Open(certificate.Files{Name: "tls.peer_cert", Cert: t.PeerCert, Key: t.PeerKey, CA: t.PeerCA}, s.logger)
+		if err != nil {
+			return nil, fmt.Errorf("tls.peer_cert: %w", err)
+		}
+		defer func() { _ = o.Certificates.Close() }()
+	}
+	if o.Listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil { // a Net needs one; nobody calls it
+		return nil, err
+	}
+	n, err := peer.Open(o)
+	if err != nil {
+		return nil, errors.Join(err, o.Listener.Close())
+	}
+	defer func() { _ = n.Close() }()
+	contacts := cluster.NewContacts(n, o.Book, "", s.logger)
+	defer contacts.Close()
+	return contacts.Running(ctx, s.id), nil
+}

@@ -1,0 +1,235 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	httpapi "kalamlog.dev/kalam/api/http"
+	"kalamlog.dev/kalam/api/auth"
+	"kalamlog.dev/kalam/api/auth/jwt"
+	"kalamlog.dev/kalam/api/backup"
+	"kalamlog.dev/kalam/api/cluster"
+	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/api/timekeeper"
+	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/flusher/shard"
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/readiness"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/subscribe"
+)
+
+// Server is a running server. It is safe for concurrent use.
+type Server struct {
+	config      config.Config
+	clock       clock.Clock
+	logger      *slog.Logger
+	version     string
+	fileCommand []string
+	metrics     *prometheus.Registry
+	notReady    readiness.Reasons
+	certified   certificates
+	peers       *peers
+	timekeeper  *timekeeper.Keeper
+	core        *core
+	audit       *audit.Log
+	store       *objstore.Dir // the data files
+	backups     *backup.Server
+	cluster     *cluster.Cluster
+	ids         *materializer.IDs
+	engine      *query.Engine
+	strategies  *shard.Registry
+	flusher     *flusher.Flusher
+	registry    *subscribe.Registry
+	callers     atomic.Pointer[callers.Watcher] // of registry; issuers use it as soon as it is there
+	issuers     *jwt.Verifier
+	auth        *auth.Service
+	schemas     *schemaregistry.Registry
+	http        *httpapi.Server
+	kafka       *kafka.Server // nil without a listener
+	profiler    *http.Server  // nil without a listener
+	listeners   listeners
+	stores      closers // close the parts that hold data, in the order of opening
+
+	doors  sync.WaitGroup // goroutines that accept connections
+	failed chan error     // their errors
+	stop   context.CancelFunc
+	done   chan struct{}
+	err    error // valid once done is closed
+}
+
+// Start starts a server. On return the server accepts requests. It runs until ctx is done, Close is
+// called, or a fault stops it.
+func Start(ctx context.Context, o Options) (*Server, error) {
+	s := &Server{
+		config: o.Config, clock: o.Clock, logger: o.Logger, version: o.Version, fileCommand: o.FileCommand, strategies: o.Strategies, metrics: prometheus.NewRegistry(),
+		listeners: listeners{http: o.HTTP, kafka: o.Kafka}, failed: make(chan error, 3), done: make(chan struct{}),
+	}
+	began := s.clock.Now()
+	ctx, s.stop = context.WithCancel(ctx)
+	if err := s.open(ctx); err != nil {
+		if cause := ctx.Err(); cause != nil {
+			err = fmt.Errorf("stopped while starting: %w", cause)
+		}
+		s.stop()
+		return nil, errors.Join(err, s.listeners.close(), s.stores.close())
+	}
+	s.serve()
+	s.logger.Info("started", "took", o.Clock.Now().Sub(began))
+	go s.run(ctx)
+	return s, nil
+}
+
+// HTTPAddr returns the address of the HTTP listener.
+func (s *Server) HTTPAddr() net.Addr { return s.listeners.http.Addr() }
+
+// KafkaAddr returns the address of the Kafka listener, nil if there is none.
+func (s *Server) KafkaAddr() net.Addr {
+	if s.listeners.kafka == nil {
+		return nil
+	}
+	return s.listeners.kafka.Addr()
+}
+
+// SetupToken returns the token that gives root its first password, "" if nobody needs one. It is
+// not logged: whoever has it owns the server.
+func (s *Server) SetupToken() string { return s.auth.SetupToken() }
+
+// Close shuts the server down and returns the error that Wait returns.
+func (s *Server) Close() error {
+	s.stop()
+	return s.Wait()
+}
+
+// Wait blocks until the server has ended. It returns the fault that stopped the server and the
+// errors of the shutdown, or nil if there were none.
+func (s *Server) Wait() error {
+	<-s.done
+	return s.err
+}
+
+// open opens all parts in the order in which they need each other. The server refuses requests
+// until serve.
+func (s *Server) open(ctx context.Context) (err error) {
+	if s.config, err = withAbsoluteData(s.config); err != nil {
+		return err
+	}
+	s.logger.Info("starting", "version", s.version, "data", s.config.Server.Data)
+	if exposed := s.config.Exposed(); len(exposed) > 0 && s.config.Server.Insecure {
+		s.logger.Warn("INSECURE: everyone who reaches these addresses may read and change everything until root has a password",
+			"addresses", strings.Join(exposed, ", "))
+	}
+	s.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo(s.version))
+	if err := inOrder(ctx, s.openIssuers, s.listen, s.limitConnections, s.openCertificates, s.openProfiler); err != nil {
+		return err
+	}
+	defer s.answerWhileStarting()()
+	return inOrder(ctx,
+		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openEngine, s.openFlusher, s.openSubscriptions,
+		s.openBackups, s.openAuth, s.openSchemas, s.openHTTP, s.openKafka,
+	)
+}
+
+// inOrder runs steps until one fails.
+func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serve begins to accept connections.
+func (s *Server) serve() {
+	s.doors.Go(func() { s.failed <- s.http.Serve(s.listeners.http) })
+	if s.kafka != nil {
+		s.doors.Go(func() { s.failed <- s.kafka.Serve(s.listeners.kafka) })
+	}
+	if s.profiler != nil {
+		s.doors.Go(func() { s.failed <- s.profiler.Serve(s.listeners.pprof) })
+	}
+}
+
+// run waits until ctx is done or a fault stops the server, and shuts it down.
+func (s *Server) run(ctx context.Context) {
+	defer close(s.done)
+	defer s.stop()
+	failed := s.failure(ctx)
+	s.logger.Info("shutting down")
+	began := s.clock.Now()
+	s.err = errors.Join(failed, s.shutdown())
+	if s.err == nil {
+		s.logger.Info("stopped", "took", s.clock.Now().Sub(began))
+	}
+}
+
+// failure blocks until ctx is done, and then returns nil, or until a fault stops the server, and
+// returns that.
+func (s *Server) failure(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-s.core.log.Failed():
+		if errors.Is(s.core.log.Err(), log.ErrRemoved) {
+			return errRemoved
+		}
+		return fmt.Errorf("the log failed, nothing more can be stored: %w", s.core.log.Err())
+	case <-s.cluster.Removed():
+		return errRemoved
+	case err := <-s.failed:
+		return fmt.Errorf("a listener failed: %w", err)
+	}
+}
+
+// errRemoved ends a node that is no longer a member.
+var errRemoved = fmt.Errorf("%w; keep its data directory until the other nodes have restarted or a new backup has passed \"kalam backup verify\"",
+	log.ErrRemoved)
+
+// shutdown refuses new requests, ends subscriptions, and waits for requests in progress for up to
+// Server.ShutdownTimeout. Then it makes a checkpoint and closes the parts that hold data.
+func (s *Server) shutdown() error {
+	s.http.Drain()
+	ctx, cancel := context.WithTimeout(context.Background(), s.config.Server.ShutdownTimeout)
+	defer cancel()
+	var others sync.WaitGroup
+	others.Go(func() {
+		if err := s.registry.Close(); err != nil {
+			s.logger.Warn("end subscriptions", "error", err)
+		}
+		if err := s.backups.Close(); err != nil {
+			s.logger.Warn("end backups", "error", err)
+		}
+		if s.kafka != nil {
+			if err := s.kafka.Close(); err != nil {
+				s.logger.Warn("close kafka", "error", err)
+			}
+		}
+	})
+	if err := s.http.Shutdown(ctx); err != nil {
+		s.logger.Warn("requests were broken off", "error", err)
+	}
+	if s.profiler != nil {
+		_ = s.profiler.Close() // a profile that is cut off does no harm
+	}
+	others.Wait()
+	s.doors.Wait()
+	return s.stores.close()
+}

@@ -1,0 +1,125 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/api/cluster"
+	"kalamlog.dev/kalam/api/compare"
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// missingFileHint applies, for example, to a follower that was killed just after a flush.
+const missingFileHint = "a member of a cluster fetches missing data files from the other nodes when it starts"
+
+// Verified is the result of Verify.
+type Verified struct {
+	Rows        int64
+	Position    log.Position
+	Differences []materializer.Difference
+}
+
+// Verify opens the data directory of a server that is not running, computes the state from its log
+// again, and compares it with the stored state. It writes a line for each table to progress. The
+// error says why it could not compare them, or that the stored state is damaged. Differences are
+// not an error.
+func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress io.Writer) (v Verified, err error) {
+	if c, err = withAbsoluteData(c); err != nil {
+		return v, err
+	}
+	core, err := openOffline(ctx, c, logger, progress)
+	if err != nil {
+		return v, err
+	}
+	defer func() { err = errors.Join(err, core.close()) }()
+	if err := core.materializer.CheckStore(ctx); err != nil {
+		return v, err
+	}
+	view, err := core.materializer.View()
+	if err != nil {
+		return v, fmt.Errorf("open view: %w", err)
+	}
+	defer func() { err = errors.Join(err, view.Close()) }()
+	history := flusher.NewHistory(view, core.log, objstore.NewDir(vfs.Default, c.Server.Data))
+	v.Position = view.Position()
+	v.Rows, v.Differences, err = materializer.Verify(ctx, view, history, progress)
+	var missing *fs.PathError
+	if errors.As(err, &missing) && errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(missing.Path, ".parquet") {
+		err = fmt.Errorf("%w; %s", err, missingFileHint)
+	}
+	return v, err
+}
+
+// openOffline opens the data directory of a node without connecting to its peers. Raft runs only on
+// a node that has none, and only if that does not keep an earlier release out of the directory.
+func openOffline(ctx context.Context, c config.Config, logger *slog.Logger, progress io.Writer) (*core, error) {
+	features, err := openFeatures(c)
+	if err != nil {
+		return nil, err
+	}
+	// Without this check, openCore would create the data directory if it does not exist, and Verify
+	// would find no differences.
+	id, err := log.ReadIdentity(c.Server.Data)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s is not a data directory of Kalam", c.Server.Data)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read whose data these are: %w", err)
+	}
+	unversioned, err := log.IsUnversioned(c.Server.Data)
+	if err != nil {
+		return nil, err
+	}
+	p := &peers{identity: id, features: features, absent: true}
+	if unversioned {
+		fmt.Fprintln(progress, "the data directory is of an earlier release: it is verified as of its last checkpoint, and not upgraded")
+	} else if p.absent, err = hasOthers(ctx, c, id, logger); err != nil {
+		return nil, err
+	}
+	return openCore(ctx, c, p, clock.System{}, logger, nil)
+}
+
+// hasOthers reports whether the node has peers. It reads the list of nodes in the state, as of the
+// last checkpoint, because peers may have joined after the identity was written.
+func hasOthers(ctx context.Context, c config.Config, id log.Identity, logger *slog.Logger) (others bool, err error) {
+	core, err := openCore(ctx, c, &peers{identity: id, absent: true}, clock.System{}, logger, nil)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, core.close()) }()
+	nodes, err := cluster.Nodes(core.materializer)
+	for _, n := range nodes {
+		others = others || n.ID != id.Node
+	}
+	return others, err
+}
+
+// clusterVerifier verifies a running cluster.
+type clusterVerifier struct {
+	replicas *compare.Comparer
+	cluster  *cluster.Cluster
+}
+
+// Compare compares the replicas, and then has the nodes that took part check their files.
+func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
+	result, err := v.replicas.Compare(ctx)
+	if err != nil {
+		return result, err
+	}
+	faults, err := v.cluster.CheckData(ctx, result.Nodes)
+	result.Problems = append(result.Problems, faults...)
+	return result, err
+}

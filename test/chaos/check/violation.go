@@ -1,0 +1,57 @@
+package check
+
+import (
+	"fmt"
+
+	"kalamlog.dev/kalam/test/chaos/history"
+)
+
+// Violation is a promise that was broken.
+type Violation struct {
+	Check string `json:"check"` // name of the rule
+	What  string `json:"what"`
+}
+
+func (v Violation) String() string { return v.Check + ": " + v.What }
+
+// maxOfOne is how many violations of one rule are listed, because one fault of the server may break
+// a rule many times.
+const maxOfOne = 10
+
+// findings collects violations.
+type findings struct {
+	list  []Violation
+	count map[string]int
+}
+
+func (f *findings) add(rule, format string, args ...any) {
+	if f.count == nil {
+		f.count = map[string]int{}
+	}
+	if f.count[rule]++; f.count[rule] <= maxOfOne {
+		f.list = append(f.list, Violation{rule, fmt.Sprintf(format, args...)})
+	}
+}
+
+// done returns the violations, with a line for each rule that was broken more often than listed.
+func (f *findings) done() []Violation {
+	for rule, n := range f.count {
+		if n > maxOfOne {
+			f.list = append(f.list, Violation{rule, fmt.Sprintf("%d violations in all", n)})
+		}
+	}
+	return f.list
+}
+
+// name identifies an operation in the text of a violation.
+func name(op *history.Op) string {
+	return fmt.Sprintf("%s %d of %s by node %d (%s key %s value %s, %s after %d attempts%s)",
+		op.Kind, op.ID, op.Client, op.Node, op.Table, op.Key, op.Value, op.Outcome, op.Attempts, codeOf(op))
+}
+
+func codeOf(op *history.Op) string {
+	if op.Code == "" {
+		return ""
+	}
+	return ", " + op.Code
+}

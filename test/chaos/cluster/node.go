@@ -1,0 +1,333 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"kalamlog.dev/kalam/test/chaos/check"
+	"kalamlog.dev/kalam/test/chaos/faultfs"
+	"kalamlog.dev/kalam/test/chaos/network"
+	"kalamlog.dev/kalam/test/process"
+)
+
+// The ports of every node, on its own host.
+const (
+	httpPort  = "2900"
+	kafkaPort = "9092"
+	raftPort  = "7000"
+)
+
+// Node is a server with its host and disk. Only one goroutine at a time may start and end it.
+type Node struct {
+	ID     int // in the cluster; a replaced node has a new one
+	Place  int // from 1: its host and directory
+	Client *process.Client
+	Kafka  string // address
+	Disk   *faultfs.FS
+	Setup  Setup // takes effect at the next start
+
+	cluster *Cluster
+	host    *network.Host
+	dir     string
+	clock   time.Duration // how far its clock is off at the next start
+
+	mu     sync.Mutex
+	server *process.Server // nil before the first start
+}
+
+func newNode(c *Cluster, place int) (*Node, error) {
+	n := &Node{
+		ID: place, Place: place, cluster: c, host: c.Network.Host(place), dir: filepath.Join(c.options.Dir, "n"+strconv.Itoa(place)),
+	}
+	n.Client = &process.Client{URL: "http://" + n.address(httpPort), HTTP: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}}
+	n.Kafka = n.address(kafkaPort)
+	// The data directory itself is made here: its name is durable.
+	if err := os.MkdirAll(filepath.Join(n.dir, "below", "data"), 0o700); err != nil {
+		return nil, err
+	}
+	if err := os.Mkdir(n.mount(), 0o700); err != nil {
+		return nil, err
+	}
+	var err error
+	n.Disk, err = faultfs.Mount(n.mount(), filepath.Join(n.dir, "below"))
+	return n, err
+}
+
+func (n *Node) mount() string              { return filepath.Join(n.dir, "disk") }
+func (n *Node) data() string               { return filepath.Join(n.mount(), "data") }
+func (n *Node) address(port string) string { return net.JoinHostPort(n.host.Address, port) }
+func (n *Node) raft() string               { return n.address(raftPort) }
+
+// LogPath returns the path of the server's log, which has all starts.
+func (n *Node) LogPath() string { return filepath.Join(n.dir, "server.log") }
+
+// Start starts the server and returns when it is ready. It does nothing if the server runs.
+func (n *Node) Start(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	return n.start(ctx)
+}
+
+// join starts a node that has to get everything from the others.
+func (n *Node) join(ctx context.Context) error {
+	ctx, cancel := n.WhileItChanges(ctx)
+	defer cancel()
+	return n.start(ctx)
+}
+
+func (n *Node) start(ctx context.Context) error {
+	if n.Running() {
+		return nil
+	}
+	config, err := n.cluster.config(n)
+	if err != nil {
+		return err
+	}
+	server, err := process.Start(ctx, process.Options{
+		Binary: n.binary(), Data: n.data(), HTTP: n.address(httpPort), Kafka: n.Kafka,
+		Args: []string{"--config", config}, Env: n.environment(), Log: &appender{path: n.LogPath()}, Start: n.host.Start,
+	})
+	if err != nil {
+		return fmt.Errorf("start node %d: %w", n.ID, err)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.server = server
+	return nil
+}
+
+func (n *Node) environment() []string {
+	if n.clock == 0 {
+		return nil
+	}
+	return []string{"KALAM_CLOCK_OFFSET=" + n.clock.String()}
+}
+
+// appender appends to a file and opens it for each write.
+type appender struct{ path string }
+
+func (a *appender) Write(p []byte) (int, error) {
+	f, err := os.OpenFile(a.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return f.Write(p)
+}
+
+func (n *Node) current() *process.Server {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.server
+}
+
+// Running reports whether the process runs.
+func (n *Node) Running() bool {
+	s := n.current()
+	if s == nil {
+		return false
+	}
+	select {
+	case <-s.Exited():
+		return false
+	default:
+		return true
+	}
+}
+
+// Output returns the end of the server's output since its last start.
+func (n *Node) Output() string {
+	if s := n.current(); s != nil {
+		return s.Output()
+	}
+	return ""
+}
+
+// Kill sends SIGKILL and waits for the process to end.
+func (n *Node) Kill() {
+	if s := n.current(); s != nil {
+		s.Kill()
+	}
+}
+
+// Stop sends SIGTERM and expects a clean exit.
+func (n *Node) Stop(ctx context.Context) error {
+	if !n.Running() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	return n.current().Stop(ctx)
+}
+
+// AwaitExit waits until the server ends by itself.
+func (n *Node) AwaitExit(ctx context.Context, within time.Duration) error {
+	select {
+	case <-n.current().Exited():
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(within):
+		return fmt.Errorf("node %d still runs after %v", n.ID, within)
+	}
+}
+
+// Pause stops the process until Resume, without its knowledge.
+func (n *Node) Pause() { n.current().Signal(syscall.SIGSTOP) }
+
+// Resume continues a paused process.
+func (n *Node) Resume() { n.current().Signal(syscall.SIGCONT) }
+
+// LosePower ends the node like a loss of power. About keep percent of the unsynced data survive.
+func (n *Node) LosePower(keep int, rnd *rand.Rand) error {
+	n.Disk.PowerOff()
+	n.Kill()
+	return n.Disk.PowerOn(keep, rnd)
+}
+
+// SetClock sets by how much the node's clock is wrong from its next start on.
+func (n *Node) SetClock(off time.Duration) { n.clock = off }
+
+// Wipe removes all data of a stopped node.
+func (n *Node) Wipe() error {
+	return errors.Join(os.RemoveAll(n.data()), os.Mkdir(n.data(), 0o700))
+}
+
+// Verify runs kalam verify on a stopped node.
+func (n *Node) Verify(ctx context.Context) error {
+	config, err := n.cluster.config(n)
+	if err != nil {
+		return err
+	}
+	_, err = n.tool(ctx, "verify", "--config", config, "--data", n.data())
+	return err
+}
+
+// tool runs a command of the binary on the node's host and returns its output.
+func (n *Node) tool(ctx context.Context, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTime)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, n.cluster.options.Binary, args...)
+	var out buffer
+	cmd.Stdout, cmd.Stderr = &out, &out.errors
+	err := n.host.Start(cmd)
+	if err == nil {
+		err = cmd.Wait()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("kalam %s on node %d: %w: %s%s", args[0], n.ID, err, out.String(), out.errors.String())
+	}
+	return out.Bytes(), nil
+}
+
+// Copies returns how many whole replicas the node has received since it started.
+func (n *Node) Copies(ctx context.Context) (int, error) {
+	metrics, err := n.metrics(ctx)
+	return int(metrics["kalam_log_replicas_received_total"]), err
+}
+
+// AwaitCheckpoints waits until the node, which takes writes, has made n more checkpoints.
+func (n *Node) AwaitCheckpoints(ctx context.Context, more int) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	for first := -1.0; ; {
+		metrics, err := n.metrics(ctx)
+		if err != nil {
+			return err
+		}
+		made := metrics["kalam_log_checkpoints_total"]
+		if first < 0 {
+			first = made
+		}
+		if made >= first+float64(more) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("node %d makes no checkpoint: %w", n.ID, ctx.Err())
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+// Taking reports whether the node is receiving a replica: its old segments are gone, and the new
+// state is not complete.
+func (n *Node) Taking() bool {
+	marks, err := filepath.Glob(filepath.Join(n.data(), "segments.taking"))
+	more, errMore := filepath.Glob(filepath.Join(n.data(), "groups", "*", "segments.taking"))
+	return err == nil && errMore == nil && len(marks)+len(more) > 0
+}
+
+// Recycles reports whether the newest Raft log of some group is written over an older one.
+func (n *Node) Recycles() bool { return process.RecyclesRaftLog(n.data()) }
+
+// size returns the size of all files of the node.
+func (n *Node) size() (size int64) {
+	_ = filepath.WalkDir(n.data(), func(_ string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return nil //nolint:nilerr // files come and go while the node runs
+		}
+		if info, err := e.Info(); err == nil {
+			size += info.Size()
+		}
+		return nil
+	})
+	return size
+}
+
+const (
+	// stuckTime is how long a node that gets a replica may leave all its files as they are. How long it
+	// takes altogether depends on the machine, and on how much there is to get.
+	stuckTime = time.Minute
+	// catchUpTime is how long it may take in any case.
+	catchUpTime = 10 * time.Minute
+)
+
+// WhileItChanges returns a context that ends when nothing of the node has changed for stuckTime, or
+// after catchUpTime. The caller calls cancel in any case.
+func (n *Node) WhileItChanges(parent context.Context) (ctx context.Context, cancel func()) {
+	parent, release := context.WithTimeout(parent, catchUpTime)
+	ctx, end := context.WithCancelCause(parent)
+	go func() {
+		size, changed := int64(0), time.Now()
+		for ctx.Err() == nil {
+			if now := n.size(); now != size {
+				size, changed = now, time.Now()
+			}
+			if time.Since(changed) > stuckTime {
+				end(fmt.Errorf("nothing of node %d has changed for %v", n.ID, stuckTime))
+			}
+			select {
+			case <-ctx.Done():
+			case <-time.After(time.Second):
+			}
+		}
+	}()
+	return ctx, func() {
+		end(nil)
+		release()
+	}
+}
+
+// Usage returns the resources that the server holds.
+func (n *Node) Usage(ctx context.Context) (check.Usage, error) {
+	metrics, err := n.metrics(ctx)
+	if err != nil {
+		return check.Usage{}, err
+	}
+	return check.Usage{
+		Files: int(metrics["process_open_fds"]), Goroutines: int(metrics["go_goroutines"]), Resident: int64(metrics["process_resident_memory_bytes"]),
+	}, nil
+}

@@ -1,0 +1,94 @@
+package faults
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"kalamlog.dev/kalam/test/chaos/cluster"
+	"kalamlog.dev/kalam/test/chaos/load"
+)
+
+// fault is one way to break a cluster.
+type fault struct {
+	name     string
+	nodes    int           // at least so many nodes are needed
+	majority bool          // writes go on if there are three nodes, but for an election
+	single   bool          // writes go on even with a single node
+	short    bool          // part of the short form
+	previous bool          // runs the previous release
+	teeth    bool          // breaks promises, to test the checks; runs only if it is named
+	setup    cluster.Setup // what the nodes must have had since their first start
+	inject   func(context.Context, *scene) (heal func(context.Context) error, err error)
+}
+
+// keepsMajority reports whether writes must go on during the fault.
+func (f *fault) keepsMajority(nodes int) bool { return f.single || f.majority && nodes >= 3 }
+
+// scene is what a fault works with.
+type scene struct {
+	*cluster.Cluster
+	load *load.Load
+	rnd  *rand.Rand
+	// how long the fault lasts
+	hold time.Duration
+	// call it when the fault begins; default: when it is injected
+	strike func()
+	note   func(format string, args ...any)
+	// a node runs on damaged data that were not found yet
+	suspect func(n *cluster.Node, what string)
+	// a promise was broken during the fault
+	violation func(rule, format string, args ...any)
+}
+
+// leader returns the node that leads.
+func (s *scene) leader(ctx context.Context) (*cluster.Node, error) {
+	place, err := s.Leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.Node(place), nil
+}
+
+// others returns all nodes but one, in a random order.
+func (s *scene) others(n *cluster.Node) []*cluster.Node {
+	var others []*cluster.Node
+	for _, i := range s.rnd.Perm(len(s.Nodes())) {
+		if other := s.Nodes()[i]; other != n {
+			others = append(others, other)
+		}
+	}
+	return others
+}
+
+// follower returns a random follower, or the only node.
+func (s *scene) follower(ctx context.Context) (*cluster.Node, error) {
+	leader, err := s.leader(ctx)
+	if err != nil || len(s.Nodes()) == 1 {
+		return leader, err
+	}
+	return s.others(leader)[0], nil
+}
+
+// majority returns a random majority of the nodes.
+func (s *scene) majority() []*cluster.Node {
+	return s.others(nil)[:len(s.Nodes())/2+1]
+}
+
+// start starts all nodes that are not running.
+func (s *scene) start(ctx context.Context) error { return s.Start(ctx) }
+
+// faults returns every fault, in the order in which they are run.
+func faults() []*fault {
+	all := append(upgradeFaults(), &fault{
+		name: "none", nodes: 1, majority: true, single: true, short: true,
+		inject: func(context.Context, *scene) (func(context.Context) error, error) { return nothing, nil },
+	})
+	all = append(all, processFaults()...)
+	all = append(all, networkFaults()...)
+	all = append(all, diskFaults()...)
+	all = append(all, memberFaults()...)
+	return append(all, operatorFaults()...)
+}
+
+func nothing(context.Context) error { return nil }

@@ -1,0 +1,263 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"kalamlog.dev/kalam/test/chaos/cluster"
+)
+
+// exitTime is how long a node may take to end after its disk has failed.
+const exitTime = 30 * time.Second
+
+func diskFaults() []*fault {
+	return []*fault{
+		{name: "power-loss-one", nodes: 1, majority: true, short: true, inject: powerLossOne},
+		{name: "power-loss-all", nodes: 1, short: true, inject: powerLossAll},
+		{name: "power-loss-flood", nodes: 1, inject: powerLossInAFlood},
+		{name: "power-loss-batches", nodes: 1, inject: powerLossInBatches},
+		{name: "pause-power-loss", nodes: 3, inject: pausePowerLoss},
+		{name: "sync-error", nodes: 1, majority: true, short: true, inject: syncError},
+		{name: "slow-sync", nodes: 1, majority: true, single: true, inject: slowSync},
+		{name: "full-disk", nodes: 1, short: true, inject: fullDisk},
+		{name: "bit-flip-segment", nodes: 1, majority: true, short: true, inject: damage("segments", cluster.FlipBit)},
+		{name: "bit-flip-raft", nodes: 1, majority: true, inject: damage("raft", cluster.FlipBit)},
+		{name: "bit-flip-state", nodes: 1, majority: true, inject: damage("state", cluster.FlipBit)},
+		{name: "cut-segment", nodes: 1, majority: true, inject: damage("segments", cluster.CutOff)},
+		{name: "lying-disks", nodes: 1, teeth: true, inject: lyingDisks},
+	}
+}
+
+// lyingDisks makes all disks ignore syncs, then cuts their power.
+func lyingDisks(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	s.strike()
+	for _, n := range s.Nodes() {
+		n.Disk.Lie()
+	}
+	wait(ctx, s.hold/2)
+	for _, n := range s.Nodes() {
+		n.Disk.PowerOff()
+	}
+	var errs []error
+	for _, n := range s.Nodes() {
+		errs = append(errs, n.LosePower(0, s.rnd))
+	}
+	return s.start, errors.Join(errs...)
+}
+
+// keepSome draws how many percent of the unsynced data survive.
+func (s *scene) keepSome() int { return []int{0, 50, 100}[s.rnd.IntN(3)] }
+
+func powerLossOne(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	n, err := s.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.strike()
+	return s.start, s.losePower(n)
+}
+
+func (s *scene) losePower(n *cluster.Node) error {
+	keep := s.keepSome()
+	pages, names := n.Disk.Unsynced()
+	s.note("node %d: %d pages and %d names not synced, %d %% kept", n.ID, pages, names, keep)
+	return n.LosePower(keep, s.rnd)
+}
+
+// powerLossAll cuts the power of all disks at the same moment.
+func powerLossAll(_ context.Context, s *scene) (func(context.Context) error, error) {
+	for _, n := range s.Nodes() {
+		n.Disk.PowerOff()
+	}
+	var errs []error
+	for _, n := range s.Nodes() {
+		errs = append(errs, s.losePower(n))
+	}
+	return s.start, errors.Join(errs...)
+}
+
+// powerLossInAFlood cuts the power of all disks while large rows are written, and all Raft logs are
+// written over older ones.
+func powerLossInAFlood(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	leader, f, err := s.flood(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for slices.ContainsFunc(s.Nodes(), func(n *cluster.Node) bool { return !n.Recycles() }) {
+		if f.rows > 4*floodRows {
+			return nil, fmt.Errorf("some node recycles no Raft log after %d rows", f.rows)
+		}
+		if err := f.write(ctx, leader, 10); err != nil {
+			return nil, err
+		}
+	}
+	flooding, stop := context.WithCancel(ctx)
+	var writer sync.WaitGroup
+	writer.Go(func() { _ = f.write(flooding, leader, floodRows) }) // until the power is gone
+	wait(ctx, time.Duration(s.rnd.Int64N(int64(time.Second))))
+	s.strike()
+	start, err := powerLossAll(ctx, s)
+	stop()
+	writer.Wait()
+	s.note("%d large rows were acknowledged", f.rows)
+	return func(ctx context.Context) error {
+		if err := start(ctx); err != nil {
+			return err
+		}
+		return s.keptFlood(ctx, f)
+	}, err
+}
+
+// keptFlood looks whether all rows of f are there.
+func (s *scene) keptFlood(ctx context.Context, f *flood) error {
+	leader, err := s.leader(ctx)
+	if err != nil {
+		return err
+	}
+	if err := f.write(ctx, leader, 1); err != nil { // the one whose outcome is unknown, again
+		return err
+	}
+	if n, err := f.countWithin(ctx, leader, time.Minute); err != nil || n != f.rows { // none is in memory
+		s.violation("no acknowledged row is lost", "node %d has %d of %d large rows: %v", leader.ID, n, f.rows, err)
+	}
+	return nil
+}
+
+// pausePowerLoss pauses a majority while the rest loses power, then the other way round.
+func pausePowerLoss(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	n, err := s.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	others := s.others(n)
+	for _, other := range others {
+		other.Pause()
+	}
+	wait(ctx, s.hold/4)
+	errs := []error{s.losePower(n)}
+	for _, other := range others {
+		other.Resume()
+	}
+	errs = append(errs, n.Start(ctx))
+	wait(ctx, s.hold/4)
+	n.Pause()
+	for _, other := range others {
+		errs = append(errs, s.losePower(other))
+	}
+	n.Resume()
+	return s.start, errors.Join(errs...)
+}
+
+// syncError makes one sync of the log or the state fail. The node must end, and must not acknowledge
+// anything after it. Data files are exempt: after a failed sync they are written again.
+func syncError(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	n, err := s.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.strike()
+	n.Disk.FailSync(1+s.rnd.IntN(20), "raft", "segments", "spools", "state")
+	if err := n.AwaitExit(ctx, exitTime); err != nil {
+		failed := n.Disk.FailedSync()
+		if failed == "" {
+			return nil, errors.Join(errors.New("no sync came to fail"), err)
+		}
+		s.violation("a failed sync ends the node", "sync of %s: %v", failed, err)
+	}
+	return s.start, s.losePower(n) // what was not synced cannot be trusted: the pages are gone
+}
+
+func slowSync(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	n, err := s.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.strike()
+	n.Disk.DelaySync(200 * time.Millisecond)
+	return func(context.Context) error {
+		n.Disk.DelaySync(0)
+		return nil
+	}, nil
+}
+
+// fullDisk leaves the leader little space, which its writes use up. It must refuse writes, keep
+// running, and recover by itself.
+func fullDisk(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	n, err := s.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.strike()
+	n.Disk.LimitSpace(2 << 20)
+	return func(ctx context.Context) error {
+		running := n.Running()
+		n.Disk.FreeSpace()
+		if !running {
+			s.violation("a full disk ends no node", "node %d ended", n.ID)
+		}
+		return s.start(ctx)
+	}, nil
+}
+
+// damage changes a file of a stopped node. Either the node does not start or kalam verify finds the
+// damage, and the node is replaced, or the checks of the round and of the end must find identical
+// data.
+func damage(kind string, do func(*os.File, *rand.Rand) (string, error)) func(context.Context, *scene) (func(context.Context) error, error) {
+	return func(ctx context.Context, s *scene) (func(context.Context) error, error) {
+		n, err := s.follower(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s.strike()
+		n.Kill()
+		if err := n.Backup(); err != nil {
+			return nil, err
+		}
+		what, err := n.Damage(kind, s.rnd, do)
+		if err != nil {
+			return nil, err
+		}
+		s.note("node %d: %s", n.ID, what)
+		return func(ctx context.Context) error { return s.afterDamage(ctx, n, what) }, nil
+	}
+}
+
+func (s *scene) afterDamage(ctx context.Context, n *cluster.Node, what string) error {
+	verified := n.Verify(ctx)
+	// A follower can be killed before it has fetched a data file. That is not the injected damage.
+	if verified != nil && len(s.Nodes()) > 1 && strings.Contains(verified.Error(), ".parquet: no such file") {
+		s.note("verify ends early: %s", lastLine(verified))
+		verified = nil
+	}
+	started := n.Start(ctx)
+	if started != nil {
+		s.note("it does not start: %s", lastLine(started))
+	}
+	if verified != nil {
+		s.note("verify: %s", lastLine(verified))
+	}
+	if started == nil && verified == nil {
+		s.note("it starts, and verify finds nothing")
+		s.suspect(n, what)
+		return n.DropBackup()
+	}
+	return s.replace(ctx, n)
+}
+
+// lastLine returns the last line of an error, shortened.
+func lastLine(err error) string {
+	why := ""
+	for line := range strings.Lines(err.Error()) {
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, "kalam: ") || why == "" {
+			why = line
+		}
+	}
+	return why[:min(len(why), 300)]
+}

@@ -1,0 +1,108 @@
+package faults
+
+import (
+	"context"
+	"time"
+
+	"kalamlog.dev/kalam/test/chaos/cluster"
+)
+
+// pauseTime is longer than two election timeouts.
+const pauseTime = 5 * time.Second
+
+func processFaults() []*fault {
+	return []*fault{
+		{name: "kill-leader", nodes: 1, majority: true, short: true, inject: killLeader},
+		{name: "kill-majority", nodes: 3, inject: killMajority},
+		{name: "kill-all", nodes: 1, short: true, inject: killAll},
+		{name: "pause-leader", nodes: 1, majority: true, short: true, inject: pauseLeader},
+		{name: "rolling-restart", nodes: 1, majority: true, inject: rollingRestart},
+		{name: "stop-in-turn", nodes: 3, short: true, inject: stopInTurn},
+		{name: "clock-behind", nodes: 3, majority: true, inject: skewClock(-time.Hour)},
+	}
+}
+
+func killLeader(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	n, err := s.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.strike()
+	n.Kill()
+	return s.start, nil
+}
+
+func killMajority(_ context.Context, s *scene) (func(context.Context) error, error) {
+	for _, n := range s.majority() {
+		n.Kill()
+	}
+	return s.start, nil
+}
+
+func killAll(_ context.Context, s *scene) (func(context.Context) error, error) {
+	return s.start, cluster.Each(s.Nodes(), func(n *cluster.Node) error {
+		n.Kill()
+		return nil
+	})
+}
+
+// pauseLeader stops the leader until another one is elected, and lets it continue while it still
+// believes that it leads.
+func pauseLeader(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	n, err := s.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.strike()
+	n.Pause()
+	wait(ctx, min(s.hold, pauseTime))
+	n.Resume()
+	return nothing, nil
+}
+
+// rollingRestart restarts the nodes one after the other, as an upgrade does.
+func rollingRestart(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	for _, n := range s.others(nil) {
+		if err := restart(ctx, n); err != nil {
+			return nil, err
+		}
+		wait(ctx, s.hold/time.Duration(2*len(s.Nodes())))
+	}
+	return nothing, nil
+}
+
+// stopInTurn stops the nodes one after the other while the others take writes, and starts them
+// together. The first ones have missed a few writes, which the others still have in their logs.
+func stopInTurn(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	for i, n := range s.others(nil) {
+		if i > 0 {
+			wait(ctx, s.hold/10)
+		}
+		if err := n.Stop(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return func(ctx context.Context) error {
+		if err := s.start(ctx); err != nil {
+			return err
+		}
+		for _, n := range s.Nodes() {
+			copies, err := n.Copies(ctx)
+			if err != nil {
+				return err
+			}
+			if copies > 0 {
+				s.violation("a restart copies no replica", "node %d took up %d", n.ID, copies)
+			}
+		}
+		return nil
+	}, nil
+}
+
+// wait waits for d or until ctx is done.
+func wait(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

@@ -1,0 +1,108 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"kalamlog.dev/kalam/test/chaos/cluster"
+)
+
+// damageSource damages a segment of the leader that nobody reads, then adds an empty node. The
+// leader cannot send this segment and must keep running; another node must send it.
+func damageSource(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	leader, f, err := s.flood(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.forget(ctx, leader); err != nil {
+		return nil, err
+	}
+	what, err := leader.DamageSegment(s.rnd)
+	if err != nil {
+		return nil, err
+	}
+	s.note("node %d, which leads: %s", leader.ID, what)
+	s.strike()
+	joining := s.others(leader)[0]
+	if err := errors.Join(s.Remove(ctx, joining), s.Add(ctx, joining)); err != nil {
+		return nil, err
+	}
+	if !leader.Running() {
+		s.violation("a damaged segment ends no leader", "node %d ended: %s", leader.ID, leader.Output())
+	}
+	copies, err := joining.Copies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.note("node %d took up %d replicas", joining.ID, copies)
+	if n, err := f.count(ctx, joining); err != nil || n != f.rows {
+		s.violation("a node that joins gets everything", "node %d has %d of %d rows: %v", joining.ID, n, f.rows, err)
+	}
+	return func(ctx context.Context) error { return s.Replace(ctx, leader) }, nil
+}
+
+// connectDuringSnapshot lets clients start to read a table at a follower while a snapshot replaces
+// its data. The table was not used there since the node started.
+func connectDuringSnapshot(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	leader, f, err := s.flood(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.write(ctx, leader, 3); err != nil {
+		return nil, err
+	}
+	n := s.others(leader)[0]
+	s.strike()
+	if err := errors.Join(n.Stop(ctx), n.Start(ctx), s.Network.Isolate(n.Place)); err != nil {
+		return nil, err
+	}
+	if err := f.forget(ctx, leader); err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) error {
+		if err := s.heal(ctx); err != nil {
+			return err
+		}
+		if err := s.connectUntilWhole(ctx, n, f); err != nil {
+			return err
+		}
+		return f.write(ctx, leader, 1) // which n has to append to what it took up
+	}, nil
+}
+
+// connectUntilWhole lets clients connect again and again until n has all rows of f.
+func (s *scene) connectUntilWhole(ctx context.Context, n *cluster.Node, f *flood) error {
+	v, err := f.visitor(n)
+	if err != nil {
+		return err
+	}
+	defer v.kafka.Close()
+	ctx, cancel := n.WhileItChanges(ctx)
+	defer cancel()
+	during := 0
+	for ctx.Err() == nil {
+		if !n.Running() {
+			return fmt.Errorf("node %d ended: %s", n.ID, n.Output())
+		}
+		if n.Taking() {
+			v.come(ctx)
+			during++
+			continue
+		}
+		if rows, err := f.count(ctx, n); err == nil && rows == f.rows {
+			break
+		}
+		wait(ctx, 20*time.Millisecond)
+	}
+	if ctx.Err() != nil {
+		return fmt.Errorf("node %d does not catch up: %w", n.ID, context.Cause(ctx))
+	}
+	copies, err := n.Copies(ctx)
+	s.note("node %d took up %d replicas; %d clients came meanwhile", n.ID, copies, during)
+	if err == nil && copies == 0 {
+		err = fmt.Errorf("node %d needed no replica", n.ID)
+	}
+	return err
+}

@@ -1,0 +1,103 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/test/chaos/cluster"
+)
+
+// upgradeFaults need a cluster that has not been upgraded yet, so they come before all others.
+func upgradeFaults() []*fault {
+	return []*fault{
+		{name: "upgrade-from-previous", nodes: 1, previous: true, setup: cluster.Setup{Previous: true}, inject: upgradeFromPrevious},
+		{name: "rolling-upgrade", nodes: 3, majority: true, short: true, setup: cluster.Setup{FeatureVersion: 1}, inject: rollingUpgrade},
+	}
+}
+
+// upgradeFromPrevious replaces the previous release node by node. The releases refuse each other,
+// so the upgraded nodes become ready only when they are a majority.
+func upgradeFromPrevious(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	tables := s.createTables(ctx)
+	started := make(chan error, len(s.Nodes()))
+	var errs []error
+	waiting := 0
+	for i, n := range s.others(nil) {
+		errs = append(errs, n.Stop(ctx))
+		n.Setup.Previous = false
+		go func() { started <- n.Start(ctx) }()
+		for waiting++; waiting > 0 && i >= len(s.Nodes())/2; waiting-- {
+			errs = append(errs, <-started)
+		}
+		wait(ctx, s.hold/4)
+	}
+	return nothing, errors.Join(append(errs, tables.check(ctx))...)
+}
+
+// rollingUpgrade lifts the limit on the feature version node by node. What needs the new version must
+// be refused, with the name of a node that has the limit, until the last one is upgraded.
+func rollingUpgrade(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	tables := s.createTables(ctx)
+	nodes := s.others(nil)
+	const newcomer = "99"
+	addReadReplica := func() error {
+		_, err := nodes[0].Run(ctx, "cluster", "add", newcomer+"=127.0.0.1:1", "--read-replica")
+		return err
+	}
+	for i, n := range nodes {
+		if i == len(nodes)-1 {
+			if err := addReadReplica(); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("node %d supports only", n.ID)) {
+				s.violation("a feature waits for all nodes", "before node %d is upgraded, adding a read replica gives %v", n.ID, err)
+			}
+		}
+		n.Setup.FeatureVersion = 0
+		if err := restart(ctx, n); err != nil {
+			return nil, errors.Join(err, tables.check(ctx))
+		}
+		wait(ctx, s.hold/6)
+	}
+	if err := errors.Join(tables.check(ctx), addReadReplica()); err != nil {
+		return nil, err
+	}
+	_, err := nodes[0].Run(ctx, "cluster", "remove", newcomer)
+	return nothing, err
+}
+
+// oldBinary starts the previous release on the data of a follower.
+func oldBinary(ctx context.Context, s *scene) (func(context.Context) error, error) {
+	n, err := s.follower(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.strike()
+	if err := n.Stop(ctx); err != nil {
+		return nil, err
+	}
+	before, err := n.Checksum()
+	if err != nil {
+		return nil, err
+	}
+	n.Setup.Previous = true
+	began := time.Now()
+	refusal := n.Start(ctx)
+	n.Setup.Previous = false
+	if refusal == nil || !strings.Contains(refusal.Error(), "ended before it was ready") {
+		s.violation("an older release refuses newer data", "node %d after %v: %v", n.ID, time.Since(began), refusal)
+		n.Kill()
+	}
+	after, err := n.Checksum()
+	if err == nil && after != before {
+		s.violation("an older release refuses newer data", "it has changed the files of node %d", n.ID)
+	}
+	return s.start, err
+}
+
+func restart(ctx context.Context, n *cluster.Node) error {
+	if err := n.Stop(ctx); err != nil {
+		return err
+	}
+	return n.Start(ctx)
+}

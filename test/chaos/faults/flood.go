@@ -1,0 +1,138 @@
+package faults
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"kalamlog.dev/kalam/test/chaos/cluster"
+)
+
+// Rows that are written while a follower is away.
+const (
+	lateRows  = 120       // the Raft log still has all of them
+	floodRows = 720       // nearly twice what the Raft log keeps: a whole replica is needed
+	floodSize = 256 << 10 // bytes of a row
+)
+
+// flood is a table of large rows that no other client uses.
+type flood struct {
+	table string
+	rows  int
+}
+
+// flood makes a table of large rows at the leader, and returns both.
+func (s *scene) flood(ctx context.Context) (leader *cluster.Node, f *flood, err error) {
+	if leader, err = s.leader(ctx); err != nil {
+		return nil, nil, err
+	}
+	f, err = newFlood(ctx, leader, s.rnd)
+	return leader, f, err
+}
+
+// newFlood creates the table.
+func newFlood(ctx context.Context, at *cluster.Node, rnd *rand.Rand) (*flood, error) {
+	namespace := fmt.Sprintf("flood%d", rnd.Uint32())
+	f := &flood{table: namespace + ".rows"}
+	if _, err := at.Client.SQL(ctx, fmt.Sprintf("CREATE SCHEMA %s; CREATE TABLE %s (id BIGINT PRIMARY KEY, v TEXT)", namespace, f.table)); err != nil {
+		return nil, fmt.Errorf("make table to flood: %w", err)
+	}
+	return f, nil
+}
+
+// write inserts n rows.
+func (f *flood) write(ctx context.Context, at *cluster.Node, n int) error {
+	filler := strings.Repeat("x", floodSize)
+	for range n {
+		if err := f.put(ctx, at, fmt.Sprintf(`{"id":%d,"v":%q}`, f.rows, filler)); err != nil {
+			return fmt.Errorf("flood: %w", err)
+		}
+		f.rows++
+	}
+	return nil
+}
+
+// putTime is how long a row is sent again, because the table's group may have just lost its leader.
+const putTime = 30 * time.Second
+
+func (f *flood) put(ctx context.Context, at *cluster.Node, row string) error {
+	path := "/v1/tables/" + strings.Replace(f.table, ".", "/", 1) + "/rows?mode=upsert"
+	for deadline := time.Now().Add(putTime); ; wait(ctx, 100*time.Millisecond) {
+		err := at.Client.Call(ctx, http.MethodPost, path, "application/json", strings.NewReader(row), nil, nil)
+		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+// writing is a way to write to a flood at the leader.
+type writing func(f *flood, ctx context.Context, at *cluster.Node) error
+
+// keep writes as much as the Raft log keeps.
+func (f *flood) keep(ctx context.Context, at *cluster.Node) error { return f.write(ctx, at, lateRows) }
+
+// forget writes floodRows rows and waits until the Raft log of the leader no longer has the first
+// of them. A follower that has missed them needs a whole replica.
+func (f *flood) forget(ctx context.Context, at *cluster.Node) error {
+	if err := f.write(ctx, at, floodRows); err != nil {
+		return err
+	}
+	return at.AwaitCheckpoints(ctx, 2) // the first may be under way, and the log is cut behind it
+}
+
+// count returns the number of rows that a node has.
+func (f *flood) count(ctx context.Context, at *cluster.Node) (int, error) {
+	return f.countWithin(ctx, at, 5*time.Second)
+}
+
+func (f *flood) countWithin(ctx context.Context, at *cluster.Node, limit time.Duration) (n int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	results, err := at.Client.SQL(ctx, "SELECT count(*) FROM "+f.table)
+	if err != nil {
+		return 0, err
+	}
+	return n, json.Unmarshal(results[0].Rows[0][0], &n)
+}
+
+// visitor reads the table at one node in the way in which live queries and Kafka consumers start.
+type visitor struct {
+	flood *flood
+	at    *cluster.Node
+	kafka *kgo.Client
+}
+
+func (f *flood) visitor(at *cluster.Node) (*visitor, error) {
+	// later ones know topics by their ids
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(at.Kafka), kgo.MaxVersions(kversion.V2_8_0()))
+	return &visitor{f, at, kafka}, err
+}
+
+// come reads the log of the table from its beginning. The node may refuse this while it has no log.
+func (v *visitor) come(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+	defer cancel()
+	_ = v.fetch(ctx)
+	query := url.Values{"sql": {"SELECT id FROM " + v.flood.table}, "from": {"0"}, "snapshot": {"false"}}
+	_ = v.at.Client.Call(ctx, http.MethodGet, "/v1/subscribe?"+query.Encode(), "", nil, nil, nil)
+}
+
+func (v *visitor) fetch(ctx context.Context) error {
+	partition := kmsg.NewFetchRequestTopicPartition()
+	partition.PartitionMaxBytes = 1 << 20
+	topic := kmsg.NewFetchRequestTopic()
+	topic.Topic, topic.Partitions = v.flood.table, []kmsg.FetchRequestTopicPartition{partition}
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxBytes, req.Topics = 1<<20, []kmsg.FetchRequestTopic{topic}
+	_, err := v.kafka.SeedBrokers()[0].Request(ctx, req)
+	return err
+}

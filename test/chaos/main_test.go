@@ -1,0 +1,41 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/test/manual/page"
+)
+
+const root = "../.."
+
+// list is make where the server is built, and only lists faults. The first call builds the program
+// that does.
+const list = `make() {
+	command make -s -o build "GO=${GO:-go}" "$@" LIST=1
+	GO=true
+}
+`
+
+// TestCommands has the commands of docs/reliability.md tell which faults they cause. CI runs one of
+// them.
+func TestCommands(t *testing.T) {
+	t.Parallel()
+	ci, err := os.ReadFile(root + "/.ci/run")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range page.RunBy(t, root, "docs/reliability.md") {
+		cmd := exec.CommandContext(t.Context(), "bash", "-c", "set -euo pipefail\n"+list+b.Text)
+		cmd.Dir = root
+		out, err := cmd.CombinedOutput()
+		if commands := strings.Count(b.Text, "make chaos"); err != nil || strings.Count(string(out), "kill-leader\n") != commands {
+			t.Errorf("%d commands: %v\n%s", commands, err, out)
+		}
+		if short := "make chaos SHORT=1 "; !strings.Contains(b.Text, short) || !strings.Contains(string(ci), short) {
+			t.Errorf("CI runs no %q", short)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package differential
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/flusher/shard"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/storage/pebble"
+	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/subscribe"
+)
+
+// patience bounds the wait for something that must happen.
+const patience = 2 * time.Minute
+
+// server is Kalam without its network interfaces.
+type server struct {
+	t       *testing.T
+	ctx     context.Context // of the user root
+	writer  *materializer.Writer
+	engine  *query.Engine
+	flusher *flusher.Flusher
+	live    *subscribe.Registry
+}
+
+func startServer(t *testing.T) *server {
+	t.Helper()
+	s := &server{t: t, ctx: identity.NewContext(t.Context(), identity.Root)}
+	dir := t.TempDir()
+	state, err := materializer.New(materializer.Options{Backend: func(beforeDurable func() error) (storage.Backend, error) {
+		return pebble.Open(pebble.Options{Dir: filepath.Join(dir, "state"), BeforeDurable: beforeDurable})
+	}})
+	s.must(err)
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	l, err := log.Open(ctx, log.Options{Dir: dir, Fold: state, Logger: slog.New(slog.DiscardHandler)})
+	s.must(err)
+	s.writer = state.Writer(l)
+	strategies, err := shard.NewRegistry(1)
+	s.must(err)
+	s.flusher, err = flusher.New(flusher.Options{
+		Log: l, State: state, Writer: s.writer, Store: objstore.NewDir(vfs.Default, dir), Strategies: strategies, CheckInterval: -1,
+	})
+	s.must(err)
+	s.engine, err = query.New(query.Options{
+		Log: l, Materializer: state, Writer: s.writer, Jobs: s.flusher, DataDir: dir, Threads: 1, DefaultPartitions: 1,
+	})
+	s.must(err)
+	s.live = subscribe.New(subscribe.Options{Log: l, Materializer: state})
+	t.Cleanup(func() { s.must(errors.Join(s.live.Close(), s.flusher.Close(), s.engine.Close(), l.Close())) })
+	return s
+}
+
+func (s *server) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// table is a Sink that keeps the rows of all results.
+type table struct {
+	columns []query.Column // of the last result that has any
+	rows    [][]expr.Value
+}
+
+func (r *table) Begin(columns []query.Column) error {
+	if len(columns) > 0 {
+		r.columns = columns
+	}
+	return nil
+}
+
+func (r *table) Row(values []expr.Value) error {
+	row := make([]expr.Value, len(values))
+	for i, v := range values {
+		row[i] = v.Clone()
+	}
+	r.rows = append(r.rows, row)
+	return nil
+}
+
+func (*table) End(query.Summary) error { return nil }
+
+func (s *server) run(sql string, params ...expr.Value) (*table, error) {
+	out := &table{}
+	return out, s.engine.Run(s.ctx, query.Request{SQL: sql, Params: params}, out)
+}
+
+// exec runs statements that must succeed.
+func (s *server) exec(sql string) *table {
+	s.t.Helper()
+	out, err := s.run(sql)
+	if err != nil {
+		s.t.Fatalf("%s: %v", sql, err)
+	}
+	return out
+}
+
+func (s *server) flush(name string) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	status, err := s.flusher.Wait(ctx, s.exec("FLUSH TABLE " + name).rows[0][0].String())
+	if err != nil || status.State != "completed" {
+		s.t.Fatalf("flush %s: %+v, %v", name, status, err)
+	}
+}
+
+// liveRow is the row of an event, by column.
+type liveRow map[string]json.RawMessage
+
+// subscribe starts a live query and returns its initial rows.
+func (s *server) subscribe(sql string, params ...expr.Value) (*subscribe.Subscription, []liveRow, error) {
+	sub, err := s.live.Subscribe(s.ctx, subscribe.Request{SQL: sql, Params: params, Snapshot: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	rows, err := s.rowsBefore(sub, subscribe.Ready)
+	if err != nil {
+		sub.Close()
+	}
+	return sub, rows, err
+}
+
+// rowsBefore returns the new rows of the events before the first one of a type.
+func (s *server) rowsBefore(sub *subscribe.Subscription, last subscribe.EventType) ([]liveRow, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	var rows []liveRow
+	for {
+		d, err := sub.Next(ctx)
+		if err != nil {
+			return rows, err
+		}
+		for _, e := range d.Events {
+			var data struct{ Row, New liveRow }
+			s.must(json.Unmarshal(e.Data, &data))
+			switch {
+			case e.Type == last:
+				return rows, nil
+			case e.Type == subscribe.Failed:
+				return rows, e.Problem
+			case data.New != nil:
+				rows = append(rows, data.New)
+			case data.Row != nil:
+				rows = append(rows, data.Row)
+			}
+		}
+	}
+}

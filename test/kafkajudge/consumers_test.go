@@ -1,0 +1,266 @@
+package kafkajudge
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/test/process"
+	"kalamlog.dev/kalam/internal/port"
+)
+
+const topic = "app.m"
+
+// patience is how long judges may take to come to the end of what was written, with a session of
+// theirs that has to run out.
+const patience = 90 * time.Second
+
+// rig is three real nodes, and who reads from them.
+type rig struct {
+	t       *testing.T
+	ctx     context.Context
+	binary  string
+	dir     string
+	http    map[int]string
+	kafka   map[int]string
+	peers   []string
+	servers map[int]*process.Server
+	written []string // keys that consumers have to read
+	next    int      // row
+}
+
+func newRig(t *testing.T) *rig {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	t.Cleanup(cancel)
+	r := &rig{t: t, ctx: ctx, dir: t.TempDir(), http: map[int]string{}, kafka: map[int]string{}, servers: map[int]*process.Server{}}
+	r.binary = os.Getenv("KALAM_BINARY")
+	if r.binary == "" {
+		r.binary = filepath.Join(r.dir, "kalam")
+		r.run("go", "build", "-o", r.binary, "kalamlog.dev/kalam/cmd/kalam")
+	}
+	for n := 1; n <= 3; n++ {
+		r.http[n], r.kafka[n] = r.address(), r.address()
+		r.peers = append(r.peers, fmt.Sprintf("%d=%s", n, r.address()))
+	}
+	t.Cleanup(func() {
+		for _, s := range r.servers {
+			s.Kill()
+		}
+	})
+	return r
+}
+
+func (r *rig) address() string {
+	r.t.Helper()
+	address, release, err := port.Reserve()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(release)
+	return address
+}
+
+func (r *rig) run(name string, args ...string) {
+	r.t.Helper()
+	if out, err := exec.CommandContext(r.ctx, name, args...).CombinedOutput(); err != nil {
+		r.t.Fatalf("%s %v: %v\n%s", name, args, err, out)
+	}
+}
+
+// start starts nodes at the same time; without peers they are alone.
+func (r *rig) start(data string, peers []string, nodes ...int) {
+	r.t.Helper()
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	for _, n := range nodes {
+		wg.Go(func() {
+			s, err := process.Start(r.ctx, process.Options{
+				Binary: r.binary, Data: filepath.Join(r.dir, fmt.Sprint(data, n)), HTTP: r.http[n], Kafka: r.kafka[n],
+				Env: []string{fmt.Sprintf("KALAM_CLUSTER_NODE_ID=%d", n), "KALAM_CLUSTER_PEERS=" + strings.Join(peers, ",")},
+			})
+			if err != nil {
+				r.t.Errorf("node %d: %v", n, err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			r.servers[n] = s
+		})
+	}
+	wg.Wait()
+	if r.t.Failed() {
+		r.t.FailNow()
+	}
+}
+
+func (r *rig) kill(node int) {
+	r.servers[node].Kill()
+	delete(r.servers, node)
+}
+
+// call asks one node after the other until one answers. A write has an idempotency key.
+func (r *rig) call(method, path, body string, reply any) {
+	r.t.Helper()
+	r.next++
+	header := http.Header{"Idempotency-Key": {fmt.Sprint("request ", r.next)}}
+	var err error
+	for r.ctx.Err() == nil {
+		for _, s := range r.servers {
+			ctx, cancel := context.WithTimeout(r.ctx, 10*time.Second)
+			err = s.Call(ctx, method, path, "application/json", strings.NewReader(body), header, reply)
+			cancel()
+			if err == nil {
+				return
+			}
+		}
+	}
+	r.t.Fatalf("%s %s: %v", path, body, err)
+}
+
+func (r *rig) sql(sql string) [][]json.RawMessage {
+	r.t.Helper()
+	body, err := json.Marshal(wire.SQLRequest{SQL: sql})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	var reply struct {
+		Results []struct{ Rows [][]json.RawMessage }
+	}
+	r.call(http.MethodPost, "/v1/sql", string(body), &reply)
+	return reply.Results[len(reply.Results)-1].Rows
+}
+
+// insert writes n rows, each by itself.
+func (r *rig) insert(n int) {
+	r.t.Helper()
+	for range n {
+		key := strconv.Itoa(r.next)
+		r.call(http.MethodPost, "/v1/tables/app/m/rows?mode=insert", `[{"id": `+key+`, "v": "x"}]`, nil)
+		r.written = append(r.written, key)
+	}
+}
+
+func (r *rig) leader() int {
+	r.t.Helper()
+	for {
+		var s wire.ClusterStatus
+		if r.call(http.MethodGet, "/v1/cluster", "", &s); r.servers[int(s.Leader)] != nil {
+			return int(s.Leader)
+		}
+	}
+}
+
+// await returns when every judge has read and committed all that was written.
+func (r *rig) await(b *bench) {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(r.ctx, patience)
+	defer cancel()
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for _, v := range b.verdicts {
+		for !v.done(r.written) {
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				b.report(r.t)
+				r.t.Fatalf("%s has not read and committed all of the %d records: %s", v.judge, len(r.written), v)
+			}
+		}
+	}
+}
+
+// leave removes a node for good, whose process has to end.
+func (r *rig) leave(node int) {
+	r.t.Helper()
+	s := r.servers[node]
+	delete(r.servers, node)
+	r.call(http.MethodPost, "/v1/cluster/remove", fmt.Sprintf(`{"node": %d}`, node), nil)
+	select {
+	case <-s.Exited():
+	case <-r.ctx.Done():
+		r.t.Fatalf("node %d goes on after it was removed", node)
+	}
+}
+
+// restored tells the judges where the log and their groups begin again.
+func (r *rig) restored(b *bench) {
+	r.t.Helper()
+	for _, v := range b.verdicts {
+		for _, row := range r.sql(`SELECT partition, committed, ends FROM (SELECT _partition AS p, max(_offset) + 1 AS ends FROM app.m GROUP BY _partition)
+			JOIN (SELECT partition, committed_offset AS committed FROM system.consumer_groups WHERE group_id = '` + v.judge + `') ON p = partition`) {
+			var partition int
+			var committed, end int64
+			if _, err := fmt.Sscan(strings.ReplaceAll(fmt.Sprintf("%s %s %s", row[0], row[1], row[2]), `"`, ""), &partition, &committed, &end); err != nil {
+				r.t.Fatalf("%s: %v", row, err)
+			}
+			v.restore(partition, end, committed)
+		}
+	}
+}
+
+// Consumer groups lose nothing, and repeat nothing but what they had not committed, while the node
+// that leads dies under writes, twice, while the cluster becomes one node, which restarts alone,
+// and when a backup of the cluster is restored in its place.
+func TestConsumersGoOn(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.start("node", r.peers, 1, 2, 3)
+	r.sql("CREATE SCHEMA app; CREATE TABLE app.m (id BIGINT PRIMARY KEY, v TEXT) WITH (partitions = 3)")
+	b := convene(t, []string{r.kafka[1], r.kafka[2], r.kafka[3]}, topic)
+	r.insert(50)
+	r.await(b)
+
+	for range 2 {
+		leader := r.leader()
+		dead := make(chan struct{})
+		go func(s *process.Server) {
+			defer close(dead)
+			s.Kill()
+		}(r.servers[leader])
+		r.insert(100)
+		<-dead
+		delete(r.servers, leader)
+		r.insert(50)
+		r.start("node", r.peers, leader)
+	}
+	r.await(b)
+
+	backup := filepath.Join(r.dir, "backup")
+	r.run(r.binary, "backup", backup, "--url", r.servers[1].URL)
+
+	last := r.leader()%3 + 1 // the leader goes, too
+	for n := 1; n <= 3; n++ {
+		if n != last {
+			r.leave(n)
+			r.insert(20)
+		}
+	}
+	r.kill(last)
+	r.start("node", []string{r.peers[last-1]}, last)
+	r.insert(50)
+	r.await(b)
+	r.kill(last)
+	for _, v := range b.verdicts {
+		v.lose()
+	}
+
+	// At the address of the node before it: kafka-python forgets the others.
+	r.run(r.binary, "restore", backup, "--data", filepath.Join(r.dir, fmt.Sprint("restored", last)), "--node-id", strconv.Itoa(last))
+	r.start("restored", nil, last)
+	r.restored(b)
+	r.insert(100)
+	r.await(b)
+	b.close()
+	b.report(t)
+}

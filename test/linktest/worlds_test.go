@@ -1,0 +1,148 @@
+package linktest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		_ = os.RemoveAll(compiled.dir)
+		os.Exit(code)
+	}))
+}
+
+// worldPatience bounds how long the tests of one world take.
+const worldPatience = 4 * time.Minute
+
+const (
+	linkDir = "../../link"
+	jsDir   = "../../link/js"
+	pyDir   = "../../link/python"
+	// pyTools has what the Makefile installs for the client for Python.
+	pyTools = "../../.tools/python/bin"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newRig returns a Rig that ends with the test, and the variables by which tests elsewhere find it.
+func newRig(t *testing.T) (r *Rig, env []string) {
+	t.Helper()
+	r, err := New()
+	must(t, err)
+	t.Cleanup(func() { must(t, r.Close()) })
+	shared, err := r.Server("shared")
+	must(t, err)
+	env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "LINKTEST_RIG=" + r.URL, "KALAM_URL=" + shared.URL}
+	if seed := os.Getenv("KALAM_SEED"); seed != "" {
+		env = append(env, "KALAM_SEED="+seed)
+	}
+	return r, env
+}
+
+// command runs a program and fails with what it has printed.
+func command(t *testing.T, dir string, env []string, name string, args ...string) string {
+	t.Helper()
+	out, err := try(t, dir, env, name, args...)
+	must(t, err)
+	return out
+}
+
+// try runs a program. The error tells what it has printed.
+func try(t *testing.T, dir string, env []string, name string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), worldPatience)
+	defer cancel()
+	c := exec.CommandContext(ctx, name, args...)
+	c.Dir, c.Env = dir, env
+	out, err := c.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
+	}
+	return string(out), nil
+}
+
+// dependOn makes go test run again, rather than repeat its last answer, when a file in one of the
+// folders has changed.
+func dependOn(t *testing.T, dirs ...string) {
+	t.Helper()
+	for _, dir := range dirs {
+		_, err := os.ReadDir(dir)
+		must(t, err)
+	}
+}
+
+// compileWebAssembly returns the tests of package link as a WebAssembly module, and the folder of
+// what runs it.
+func compileWebAssembly(t *testing.T) (module, runner string) {
+	t.Helper()
+	dependOn(t, linkDir, "../../api/wire")
+	compiled.Do(func() {
+		dir, err := os.MkdirTemp("", "linktest") //nolint:usetesting // other tests use it too
+		must(t, err)
+		compiled.dir = dir
+		command(t, linkDir, append(os.Environ(), "GOOS=js", "GOARCH=wasm"), "go", "test", "-c", "-o", filepath.Join(dir, "link.wasm"), ".")
+		compiled.runner = filepath.Join(strings.TrimSpace(command(t, ".", os.Environ(), "go", "env", "GOROOT")), "lib", "wasm")
+	})
+	return filepath.Join(compiled.dir, "link.wasm"), compiled.runner
+}
+
+// compiled is what compileWebAssembly has made: one module for Node and the browser.
+var compiled struct {
+	sync.Once
+	dir, runner string
+}
+
+// The tests of package link pass in Node.
+func TestNode(t *testing.T) {
+	t.Parallel()
+	module, runner := compileWebAssembly(t)
+	_, env := newRig(t)
+	out := command(t, linkDir, env, filepath.Join(runner, "go_js_wasm_exec"), module, "-test.v")
+	t.Logf("%d tests and examples passed in Node", strings.Count(out, "--- PASS"))
+}
+
+// The tests of the JavaScript client pass in Node, and its types are those of its code. Where
+// TypeScript cannot be fetched the types are not checked, which make test says.
+func TestJavaScript(t *testing.T) {
+	t.Parallel()
+	dependOn(t, jsDir, filepath.Join(jsDir, "test"))
+	if _, err := try(t, jsDir, os.Environ(), "npm", "ci", "--prefer-offline", "--fetch-retries=0"); err == nil {
+		command(t, jsDir, os.Environ(), "npm", "run", "types")
+	} else if _, offline := try(t, jsDir, os.Environ(), "npm", "ping", "--fetch-retries=0"); offline == nil {
+		t.Error(err)
+	}
+	_, env := newRig(t)
+	out := command(t, jsDir, env, "npm", "test")
+	t.Log(out[max(0, len(out)-300):])
+}
+
+// The tests of the client for Python pass, and so do its linter and the strict form of mypy.
+func TestPython(t *testing.T) {
+	t.Parallel()
+	dependOn(t, pyDir, filepath.Join(pyDir, "src", "kalam_link"), filepath.Join(pyDir, "tests"))
+	tools, err := filepath.Abs(pyTools)
+	must(t, err)
+	if _, err := os.Stat(filepath.Join(tools, "pytest")); err != nil {
+		t.Fatalf("%v: make python installs it", err)
+	}
+	_, env := newRig(t)
+	env = append(env, "PYTHONPATH=src", "PYTHONDONTWRITEBYTECODE=1")
+	command(t, pyDir, env, filepath.Join(tools, "ruff"), "check", "-q", "--no-cache")
+	command(t, pyDir, env, filepath.Join(tools, "ruff"), "format", "-q", "--no-cache", "--check")
+	command(t, pyDir, env, filepath.Join(tools, "mypy"), "--cache-dir", os.DevNull)
+	t.Log(command(t, pyDir, env, filepath.Join(tools, "pytest")))
+}

@@ -1,0 +1,156 @@
+package manual
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/test/manual/page"
+	"kalamlog.dev/kalam/test/process"
+)
+
+// started returns somebody who reads a page beside a server of their own.
+func started(t *testing.T) *reader {
+	t.Helper()
+	binary := binary(t)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	server, err := process.Start(ctx, process.Options{Binary: binary, Data: filepath.Join(t.TempDir(), "data")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(server.Kill)
+	server.HTTP = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	return &reader{server: server, dir: t.TempDir()}
+}
+
+// event is one of a live query.
+type event struct {
+	Type string          `json:"type"`
+	Data json.RawMessage `json:"data"`
+}
+
+// events follows a live query. The function returns the next event.
+func (r *reader) events(t *testing.T, token, sql string) (next func() event) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.server.URL+"/v1/subscribe?sql="+url.QueryEscape(sql), http.NoBody)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	res, err := r.server.HTTP.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { res.Body.Close() })
+	lines := bufio.NewScanner(res.Body)
+	return func() (e event) {
+		t.Helper()
+		for lines.Scan() {
+			if name, ok := strings.CutPrefix(lines.Text(), "event: "); ok {
+				e.Type = name
+			}
+			if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
+				e.Data = json.RawMessage(data)
+				return e
+			}
+		}
+		t.Fatalf("the live query ends: %v", lines.Err())
+		return e
+	}
+}
+
+// token returns one of kim's that is good for a while.
+func (r *reader) token(t *testing.T, life time.Duration) string {
+	t.Helper()
+	results, err := r.server.SQL(t.Context(), fmt.Sprintf("CREATE TOKEN 'for %v' FOR kim WITH (expires = '%d seconds')", life, int(life.Seconds())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	token := regexp.MustCompile(`kalam_\w+`).FindString(rowsOf(results)[0])
+	if token == "" {
+		t.Fatalf("there is no token in %q", rowsOf(results))
+	}
+	return token
+}
+
+// TestRenewedStream runs the command that docs/livequeries.md has for a stream whose token expires.
+func TestRenewedStream(t *testing.T) {
+	t.Parallel()
+	r := started(t)
+	if _, err := r.server.SQL(t.Context(), "CREATE TABLE t (id BIGINT PRIMARY KEY); CREATE USER kim; GRANT SUBSCRIBE ON t TO kim"); err != nil {
+		t.Fatal(err)
+	}
+	const life = 15 * time.Second // the server looks every five
+	token := r.token(t, life)
+	ended := time.After(life + 1500*time.Millisecond) // within a second, if it is not renewed
+	next := r.events(t, token, "SELECT * FROM t")
+	var opened struct{ ID string }
+	if err := json.Unmarshal(next().Data, &opened); err != nil || opened.ID == "" {
+		t.Fatalf("the query has the id %q: %v", opened.ID, err)
+	}
+	for next().Type != "expiring" {
+	}
+	for _, b := range page.RunBy(t, root, "docs/livequeries.md") {
+		b.Text = "ID=" + opened.ID + "\nTOKEN=" + r.token(t, time.Hour) + "\n" + b.Text
+		r.shell(t, b)
+	}
+	<-ended
+	if _, err := r.server.SQL(t.Context(), "INSERT INTO t VALUES (1)"); err != nil {
+		t.Fatal(err)
+	}
+	for next().Type != "insert" {
+	}
+}
+
+// TestListInOrder keeps a list by the lines of docs/livequeries.md, and compares it with a SELECT.
+func TestListInOrder(t *testing.T) {
+	t.Parallel()
+	r := started(t)
+	const best = "SELECT id, score FROM games ORDER BY score DESC LIMIT 3"
+	if _, err := r.server.SQL(t.Context(), "CREATE TABLE games (id BIGINT PRIMARY KEY, score INTEGER); INSERT INTO games SELECT range, range FROM range(5)"); err != nil {
+		t.Fatal(err)
+	}
+	next := r.events(t, "", best)
+	var events []event
+	until := func(last string) {
+		for len(events) == 0 || events[len(events)-1].Type != last {
+			events = append(events, next())
+		}
+	}
+	until("ready")
+	for _, write := range []string{
+		"UPDATE games SET score = 10 WHERE id = 2", "DELETE FROM games WHERE id = 4", "INSERT INTO games VALUES (9, 7)", "UPDATE games SET score = 5 WHERE id = 2",
+	} {
+		if _, err := r.server.SQL(t.Context(), write); err != nil {
+			t.Fatal(err)
+		}
+		events = append(events, next())
+		until("progress")
+	}
+	raw, err := json.Marshal(events)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range page.RunBy(t, root, "docs/livequeries.md") {
+		b.Text = "const list = []\nfor (const { type, data } of " + string(raw) + ") {\nif (!data.row && !data.new) continue\n" + b.Text +
+			"}\nfor (const row of list) console.log(`${row.id}, ${row.score}`)"
+		r.script(t, b)
+	}
+	results, err := r.server.SQL(t.Context(), best)
+	if want := strings.Join(rowsOf(results), "\n") + "\n"; err != nil || r.printed != want {
+		t.Errorf("the list is\n%swant\n%s%v\n%s", r.printed, want, err, raw)
+	}
+}

@@ -1,0 +1,44 @@
+package manual
+
+import (
+	"context"
+	"os/exec"
+	"testing"
+
+	"kalamlog.dev/kalam/test/manual/page"
+	"kalamlog.dev/kalam/test/process"
+)
+
+// ownServer is one that a page has started. It ends with its section.
+type ownServer struct {
+	heading string
+	before  *process.Server // that the rest of the page talks to
+}
+
+// serve starts a server as a page says. The commands up to the next heading talk to it.
+func (r *reader) serve(t *testing.T, b page.Block, command string) {
+	t.Helper()
+	r.endServer()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	server, err := process.Start(ctx, process.Options{Binary: "bash", Start: func(cmd *exec.Cmd) error {
+		here := r.command(ctx, "bash")
+		cmd.Args, cmd.Dir = []string{"bash", "-c", "exec env " + command}, here.Dir
+		cmd.Env = append(here.Env, "KALAM_SERVER_HTTP=127.0.0.1:0", "KALAM_SERVER_KAFKA=127.0.0.1:0")
+		return cmd.Start()
+	}})
+	if err != nil {
+		t.Fatalf("%s:%d: %v", b.Page, b.Line, err)
+	}
+	server.HTTP = r.server.HTTP
+	r.own = &ownServer{heading: b.Heading, before: r.server}
+	r.server = server
+}
+
+// endServer ends the server that the page has started, if there is one.
+func (r *reader) endServer() {
+	if r.own != nil {
+		r.server.Kill()
+		r.server, r.own = r.own.before, nil
+	}
+}

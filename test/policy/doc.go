@@ -1,0 +1,4 @@
+// Package policy contains randomized tests of row security that run against complete servers.
+// TestNonInterference compares two servers that differ only in rows that are hidden from a user.
+// TestPoliciesAgreeWithPostgreSQL compares a server with PostgreSQL.
+package policy
