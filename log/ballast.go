@@ -18,7 +18,7 @@ const (
 // ballast is a file that only takes space. When the disk is so full that the node could not even
 // checkpoint, end in order or start again, it is removed; when there is room again it comes back.
 // Writes must leave room for it while it is gone, or they would eat it up. Used under
-// space.looking.
+// space.refreshing.
 type ballast struct {
 	fs    vfs.FS
 	path  string

@@ -206,7 +206,7 @@ func (g *group) awaitLoss(ctx context.Context, elected <-chan struct{}) {
 			return
 		case <-tick.C:
 		}
-		committed = cmp.Or(committed, g.shortage.committed.Load())
+		committed = cmp.Or(committed, g.diskAdmission.committed.Load())
 		// Raft's own entries are never applied here, so an idle node may stay below committed.
 		if g.store.applied.Load() >= committed || !g.replica.applies(g.answerTime()/2) {
 			return

@@ -35,25 +35,26 @@ func (b *bundle) add(w *proposal) {
 	b.size += len(w.batch)
 }
 
-// turns has the bundles proposed in the order in which they were taken: nothing overtakes what was
-// queued before it, unless an entry gets lost with a leader.
-type turns struct {
+// sequencer ensures that bundles are proposed in the order in which they left the queue. Batches
+// are therefore reordered only if an entry is lost together with a leader.
+type sequencer struct {
 	sync.Mutex
 
-	last  uint64 // the bundle proposed last
-	moved sync.Cond
+	last     uint64 // the bundle proposed last
+	advanced sync.Cond
 }
 
-// take calls propose once it is the turn of a bundle, which must come exactly once.
-func (t *turns) take(number uint64, propose func()) {
+// run calls propose after all bundles with lower numbers have been proposed. It must be called
+// exactly once for each number.
+func (t *sequencer) run(number uint64, propose func()) {
 	t.Lock()
 	defer t.Unlock()
 	for t.last+1 != number {
-		t.moved.Wait()
+		t.advanced.Wait()
 	}
 	propose()
 	t.last = number
-	t.moved.Broadcast()
+	t.advanced.Broadcast()
 }
 
 // take waits for proposals and moves as many to b, whose last ones have been answered, as fit an

@@ -29,7 +29,7 @@ func (l *Log) Checkpoint(ctx context.Context) error {
 // It skips the checkpoint if the disk might lack the space for it, because the removal may be what
 // frees that space. A restart is safe either way: it applies the later entries again.
 func (l *Log) PrepareRemoval(ctx context.Context) error {
-	if err := l.groups[0].store.over(); err != nil || l.space.cramped() {
+	if err := l.groups[0].store.over(); err != nil || l.space.lacksCheckpointRoom() {
 		return err
 	}
 	return l.each(func(g *group) error {
@@ -85,13 +85,13 @@ func (g *group) makeDurable() error {
 // compactRaftLog asks dragonboat for a snapshot. dragonboat then removes the Raft log before the
 // snapshot, except for entries that a follower may need which is a little behind.
 func (g *group) compactRaftLog() error {
-	return g.noteSnapshot(g.compactTo(g.keepEntries()))
+	return g.requestSnapshot(g.compactTo(g.keepEntries()))
 }
 
-// noteSnapshot asks dragonboat for a snapshot, after which it removes the Raft log up to an index.
-func (g *group) noteSnapshot(compactTo Index) error {
-	g.replica.noting.Store(true)
-	defer g.replica.noting.Store(false)
+// requestSnapshot asks dragonboat to take a snapshot and then compact the Raft log up to compactTo.
+func (g *group) requestSnapshot(compactTo Index) error {
+	g.replica.snapshotting.Store(true)
+	defer g.replica.snapshotting.Store(false)
 	// dragonboat takes no further request while one it was not waited for is under way.
 	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)
 	defer cancel()
@@ -184,30 +184,31 @@ func (m *maintenance) run(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		m.log.space.look()
-		if err := m.log.raftLog.fs.spares.tend(maintenanceTick, m.log.space.has(sparesRoom)); err != nil {
+		m.log.space.Refresh()
+		if err := m.log.raftLog.fs.spares.tend(maintenanceTick, m.log.space.HasRoom(sparesRoom)); err != nil {
 			m.log.options.Logger.Warn("a spare Raft log cannot be removed", "error", err)
 		}
 		m.removeFiles()
 		for i, g := range m.log.groups {
 			m.handOverIfUnable(ctx, g)
 			m.yieldIfFull(ctx, g)
-			m.cutIfRequested(ctx, g)
+			m.compactIfRequested(ctx, g)
 			g.incoming.sweep(g.progress.durable())
 			waited[i] = m.checkpointIfDue(ctx, g, waited[i]+maintenanceTick)
 		}
 	}
 }
 
-// removeFiles removes one ration of files for all groups. On a full disk no writer has to be spared.
+// removeFiles removes files of all groups within one shared budget. On a full disk, it uses the
+// whole tick, because there are no writers to delay.
 func (m *maintenance) removeFiles() {
-	lasts := rationTime
+	lasts := removalTime
 	if m.log.space.full() {
 		lasts = maintenanceTick
 	}
-	r := newRation(m.log.options.Clock, lasts)
+	budget := newRemovalBudget(m.log.options.Clock, lasts)
 	for _, g := range m.log.groups {
-		g.removeFiles(r)
+		g.removeFiles(budget)
 	}
 }
 
@@ -219,7 +220,7 @@ func (m *maintenance) checkpointIfDue(ctx context.Context, g *group, waited time
 		return 0
 	case !g.due(waited), !g.store.replacing.isOpen():
 		return waited
-	case m.log.space.cramped():
+	case m.log.space.lacksCheckpointRoom():
 		m.log.metrics.postponed.Inc()
 		return waited
 	}

@@ -106,7 +106,7 @@ func (p *proposer) commitOnce(caller context.Context, b *bundle, first bool) (_ 
 	var rs *dragonboat.RequestState
 	propose := func() { rs, err = p.host.Propose(p.session, b.command, proposalTimeout) }
 	if first {
-		p.turns.take(b.number, propose)
+		p.sequencer.run(b.number, propose)
 	} else {
 		propose()
 	}
@@ -141,16 +141,15 @@ var (
 	errLost    = errors.New("the entry got lost on its way to the leader")
 )
 
-// awaitEntry returns the result of rs, which was proposed with the patience given. The outcome is
-// unknown only if no node can tell it soon:
+// awaitEntry returns the result of rs, which was proposed with the given timeout. It reports an
+// unknown outcome only if no node can determine the outcome soon:
 //
-// An entry that was on its way to a leader which another has replaced is among what the new one
-// took over, or is soon forwarded to it, or is never answered. Waiting any longer would hold up the
-// entries behind it.
+// An entry that was sent to a leader that has since been replaced is either inherited by the new
+// leader, forwarded to it soon, or never answered. Waiting longer would delay later entries.
 //
-// When the patience is over and this node has applied nothing lately, the group has no majority.
-// Otherwise it is busy, maybe with this very entry: once it has applied all that was committed by
-// now, the entry was among that or got lost.
+// If the timeout has expired and this node has not applied anything recently, the group has no
+// majority. Otherwise the node is busy, possibly with this entry. Once it has applied all entries
+// committed so far, the entry was either among them or lost.
 func (p *proposer) awaitEntry(
 	caller context.Context, rs *dragonboat.RequestState, elected <-chan struct{}, patience time.Duration,
 ) (dragonboat.RequestResult, error) {

@@ -77,8 +77,8 @@ func (q *dropQueue) add(t TableID, index Index) error {
 	return nil
 }
 
-// run removes the tables whose drop the durable checkpoint covers, as far as the ration goes.
-func (q *dropQueue) run(checkpoint Index, r *ration) error {
+// run removes the tables whose drop the durable checkpoint covers, until the budget is exhausted.
+func (q *dropQueue) run(checkpoint Index, budget *removalBudget) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.held > 0 {
@@ -88,7 +88,7 @@ func (q *dropQueue) run(checkpoint Index, r *ration) error {
 		if index > checkpoint {
 			continue
 		}
-		gone, err := q.store.removeTable(t, r)
+		gone, err := q.store.removeTable(t, budget)
 		if err != nil {
 			return fmt.Errorf("remove segments of table %d: %w", t, err)
 		}
@@ -149,15 +149,15 @@ func (q *dropQueue) release() {
 	q.held--
 }
 
-// removeTable removes files of a table until the ration is spent, and reports whether none is left.
-// Readers that still use one read on from what they have open.
-func (s *store) removeTable(id TableID, r *ration) (gone bool, err error) {
+// removeTable removes a table's files until the budget is exhausted, and reports whether all are
+// gone. Readers that have a file open can continue to read it.
+func (s *store) removeTable(id TableID, budget *removalBudget) (gone bool, err error) {
 	s.syncMu.Lock() // a sync under way may need the folder
 	defer s.syncMu.Unlock()
 	t := s.table(id)
 	t.dropped.Store(true)
 	s.forgetTable(t)
-	if gone, err = removeTree(s.fs, s.tableDir(id), r); !gone {
+	if gone, err = removeTree(s.fs, s.tableDir(id), budget); !gone {
 		return false, err
 	}
 	s.mu.Lock()
@@ -166,9 +166,9 @@ func (s *store) removeTable(id TableID, r *ration) (gone bool, err error) {
 	return true, nil
 }
 
-// removeTree removes a file, or a folder and what it has, until the ration is spent. It reports whether
-// all is gone.
-func removeTree(fs vfs.FS, path string, r *ration) (gone bool, err error) {
+// removeTree removes a file, or a directory and its contents, until the budget is exhausted. It
+// reports whether everything is gone.
+func removeTree(fs vfs.FS, path string, budget *removalBudget) (gone bool, err error) {
 	info, err := fs.Stat(path)
 	if err != nil {
 		if oserror.IsNotExist(err) {
@@ -184,14 +184,14 @@ func removeTree(fs vfs.FS, path string, r *ration) (gone bool, err error) {
 	}
 	slices.Sort(names) // an index before its segment
 	for _, name := range names {
-		if r.spent() {
+		if budget.exhausted() {
 			return false, nil
 		}
-		if gone, err := removeTree(fs, fs.PathJoin(path, name), r); !gone {
+		if gone, err := removeTree(fs, fs.PathJoin(path, name), budget); !gone {
 			return false, err
 		}
 	}
-	r.use(info.Size())
+	budget.charge(info.Size())
 	err = fs.Remove(path)
 	return err == nil, err
 }

@@ -65,20 +65,20 @@ type group struct {
 	sender   *proposer
 	leader   leadership
 
-	followers followers // of this node, while it leads
-	intake    intake    // what it takes from another leader while it installs a replica
-	shortage  shortage  // what it takes from another node while its disk is full
-	views     views     // that wait to be sent to followers
-	incoming  *incoming // receives replicas
-	summons   summons   // by another leader, to take its place
+	followers      followers          // progress of the followers while this node is the leader
+	installLimiter installLimiter     // limits incoming entries while a replica is installed
+	diskAdmission  diskAdmission      // limits incoming entries while the disk is full
+	views          views              // waiting to be sent to followers
+	incoming       *incoming          // receives replicas
+	timeoutNow     timeoutNowRepeater // repeats the leader's request to take over
 
-	saved      savedLog    // what its Raft log has
-	rolledBack atomic.Bool // that is less than it has acknowledged
+	saved      savedLog    // tracks the contents of the Raft log
+	rolledBack atomic.Bool // the Raft log lacks acknowledged entries
 
 	checkpointing chan struct{} // holds a token while a checkpoint is made
 
-	whyUnsent atomic.Pointer[error] // why a replica was not sent, until it is known to whom
-	unsent    chan unsent           // another node has to lead, and to send it
+	sendError   atomic.Pointer[error] // why a replica was not sent, until the recipient is known
+	failedSends chan failedSend       // failures that require a leadership transfer
 	// time since the last attempt; used by the maintenance alone
 	sinceHandOver time.Duration
 	sinceYield    time.Duration
@@ -98,10 +98,10 @@ func (l *Log) partition(p Partition) (*partition, error) { return l.groupOf(p).s
 // openGroup opens what does not need Raft.
 func (l *Log) openGroup(id GroupID, fold Fold) error {
 	o := &l.options
-	g := &group{id: id, log: l, dir: GroupDir(o.FS, o.Dir, id), fold: fold, checkpointing: make(chan struct{}, 1), unsent: make(chan unsent, 1), sinceHandOver: handOverPause}
+	g := &group{id: id, log: l, dir: GroupDir(o.FS, o.Dir, id), fold: fold, checkpointing: make(chan struct{}, 1), failedSends: make(chan failedSend, 1), sinceHandOver: handOverPause}
 	g.leader.init()
-	g.followers.clock, g.shortage.space = o.Clock, l.space
-	g.intake.limit = o.inMemory() / 2
+	g.followers.clock, g.diskAdmission.space = o.Clock, l.space
+	g.installLimiter.limit = o.inMemory() / 2
 	if !o.Identity.Voter {
 		g.saved.limit = o.inMemory() / 2
 	}

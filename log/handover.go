@@ -8,39 +8,40 @@ import (
 	"github.com/lni/dragonboat/v4"
 )
 
-// unsent is a replica that this node, which leads, could not send to another one because it cannot
-// read all of its own. Only the leader of a group sends replicas, so another one has to lead.
-type unsent struct {
+// failedSend describes a replica that this node, as the leader, could not send because it cannot
+// read all of its own data. Only leaders send replicas, so another node must take over.
+type failedSend struct {
 	to  ReplicaID
-	why error
+	err error
 }
 
-// handOverPause is the least time between two attempts of a group to have another node lead. The
-// other nodes may have damage too.
+// handOverPause is the minimum interval between a group's attempts to transfer leadership, because
+// the other nodes may have corrupt data too.
 const handOverPause = 30 * time.Second
 
-// cannotSend notes why a replica was not sent. dragonboat tells soon after to whom.
+// cannotSend records why a replica was not sent. dragonboat reports the recipient shortly
+// afterward, through aborted.
 func (g *group) cannotSend(why error) {
 	g.log.metrics.unsent.Inc()
-	g.whyUnsent.Store(&why)
+	g.sendError.Store(&why)
 }
 
-// aborted is told that sending a replica has ended without success.
+// aborted is called when the transfer of a replica has failed.
 func (g *group) aborted(to ReplicaID) {
-	why := g.whyUnsent.Swap(nil)
+	why := g.sendError.Swap(nil)
 	if why == nil {
-		return // the other node or the network is to blame
+		return // the recipient or the network caused the failure
 	}
 	select {
-	case g.unsent <- unsent{to: to, why: *why}:
-	default: // one is waiting already
+	case g.failedSends <- failedSend{to: to, err: *why}:
+	default: // another failure is already queued
 	}
 }
 
-// handOver asks another node to lead g, because this one could not send a replica. last is the node
-// that was asked before; handOver returns the one it asked.
-func (g *group) handOver(ctx context.Context, u unsent, last ReplicaID) ReplicaID {
-	logger := g.log.options.Logger.With("group", g.id, "to", u.to.Node(), "error", u.why)
+// handOver asks another node to lead g, because this node could not send a replica. last is the
+// replica that was asked previously. It returns the replica that was asked most recently.
+func (g *group) handOver(ctx context.Context, u failedSend, last ReplicaID) ReplicaID {
+	logger := g.log.options.Logger.With("group", g.id, "to", u.to.Node(), "error", u.err)
 	next, err := g.nextVoter(ctx, u.to, last)
 	switch {
 	case err != nil:
@@ -59,8 +60,8 @@ func (g *group) handOver(ctx context.Context, u unsent, last ReplicaID) ReplicaI
 	return next
 }
 
-// nextVoter returns the voter that follows last, neither this one nor the one that lacks a replica;
-// 0 if there is none.
+// nextVoter returns the voter after last in round-robin order, skipping this replica and lacking.
+// It returns 0 if there is none.
 func (g *group) nextVoter(ctx context.Context, lacking, last ReplicaID) (ReplicaID, error) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
@@ -85,14 +86,14 @@ func (g *group) nextVoter(ctx context.Context, lacking, last ReplicaID) (Replica
 	return append(able, 0)[0], nil
 }
 
-// handOverIfUnable starts handOver in the background if a replica could not be sent and the last
-// attempt is long enough ago.
+// handOverIfUnable starts handOver in the background if a replica could not be sent and
+// handOverPause has passed since the last attempt.
 func (m *maintenance) handOverIfUnable(ctx context.Context, g *group) {
 	if g.sinceHandOver += maintenanceTick; g.sinceHandOver < handOverPause {
 		return
 	}
 	select {
-	case u := <-g.unsent:
+	case u := <-g.failedSends:
 		g.sinceHandOver = 0
 		m.done.Go(func() { g.lastAsked.Store(uint64(g.handOver(ctx, u, ReplicaID(g.lastAsked.Load())))) })
 	default:

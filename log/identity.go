@@ -18,22 +18,22 @@ type (
 	// NodeID is the number that the configuration gives a node, from 1. It stays when the node's
 	// disk is replaced.
 	NodeID uint64
-	// ReplicaID names one life of a node in its groups. A node that has lost its data comes back
-	// under a new one: what it acknowledged and voted in its former life is gone, and Raft must not
-	// take it for the same.
+	// ReplicaID identifies one incarnation of a node in its groups. A node that has lost its data
+	// rejoins with a new ReplicaID, because its earlier acknowledgments and votes are lost and Raft
+	// must not treat it as the same replica.
 	ReplicaID uint64
 )
 
 // MaxNodeID is the highest NodeID: a ReplicaID is the node's plus a multiple of MaxNodeID + 1.
-const MaxNodeID = lives - 1
+const MaxNodeID = incarnationStride - 1
 
-const lives = 1 << 10
+const incarnationStride = 1 << 10
 
-// Node returns the node that r is a life of.
-func (r ReplicaID) Node() NodeID { return NodeID(r % lives) }
+// Node returns the node of which r is an incarnation.
+func (r ReplicaID) Node() NodeID { return NodeID(r % incarnationStride) }
 
-// next returns the following life of the same node.
-func (r ReplicaID) next() ReplicaID { return r + lives }
+// next returns the next incarnation of the same node.
+func (r ReplicaID) next() ReplicaID { return r + incarnationStride }
 
 // TargetOf is the name by which Raft addresses a node.
 func TargetOf(n NodeID) string { return "node-" + strconv.FormatUint(uint64(n), 10) }

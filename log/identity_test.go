@@ -15,7 +15,7 @@ func TestIdentityRoundTrip(t *testing.T) {
 	if _, err := ReadIdentity(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("of an empty directory: %v", err)
 	}
-	joined := JoiningIdentity(3+2*lives, "some cluster")
+	joined := JoiningIdentity(3+2*incarnationStride, "some cluster")
 	for _, id := range []Identity{FirstIdentity(2, 1, 2, 3), joined} {
 		if err := WriteIdentity(dir, id); err != nil {
 			t.Fatal(err)

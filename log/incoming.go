@@ -34,7 +34,7 @@ type incoming struct {
 	turn    chan struct{}
 	staging *staging
 	offer   *offer // the last one, until its data request begins
-	wanted  wanted
+	wanted  offerReply
 
 	mu        sync.Mutex // guards interrupt and closed
 	interrupt context.CancelFunc
@@ -139,7 +139,7 @@ func (in *incoming) check(o *offer) error {
 		return fmt.Errorf("this is replica %d of cluster %q, not replica %d of cluster %q", self.Replica, self.Cluster, o.To, o.Cluster)
 	case o.From.Replica == 0 || o.From != g.leader.now():
 		return fmt.Errorf("this node does not know node %d as its leader yet", o.From.Node())
-	case g.intake.installing.Load():
+	case g.installLimiter.installing.Load():
 		return errInstalling()
 	}
 	for _, p := range o.Pieces {
@@ -151,11 +151,11 @@ func (in *incoming) check(o *offer) error {
 }
 
 // accept finds out what this node lacks of o, and whether that fits on its disk.
-func (in *incoming) accept(ctx context.Context, o *offer) (wanted, error) {
+func (in *incoming) accept(ctx context.Context, o *offer) (offerReply, error) {
 	g := in.group
 	in.offer = nil
 	if o.Index <= g.progress.durable() {
-		return wanted{Complete: true}, nil // Raft does not install it
+		return offerReply{Complete: true}, nil // Raft does not install it
 	}
 	in.untidy.Store(true)
 	want, err := in.staging.prepare(ctx, o)
@@ -179,14 +179,14 @@ func (in *incoming) accept(ctx context.Context, o *offer) (wanted, error) {
 func (in *incoming) makeRoom(o *offer) error {
 	l := in.group.log
 	need := l.transfers.need()
-	if l.space.look(); l.space.has(need) {
+	if l.space.Refresh(); l.space.HasRoom(need) {
 		return nil
 	}
 	if err := errors.Join(in.group.replica.trim(o), in.group.trimFiles(o)); err != nil {
 		l.options.Logger.Warn("files that the leader has deleted cannot be deleted here", "error", err)
 	}
 	// A small replica may use the reserve: it replaces this node's Raft log, which may be larger.
-	if l.space.look(); l.space.has(need) || need <= l.space.reserve/8 && l.space.keeps(l.space.reserve/8*5+need) {
+	if l.space.Refresh(); l.space.HasRoom(need) || need <= l.space.reserve/8 && l.space.hasFree(l.space.reserve/8*5+need) {
 		return nil
 	}
 	return errNoRoom(l, need)
@@ -207,7 +207,7 @@ func (in *incoming) serveData(ctx context.Context, w http.ResponseWriter, r *htt
 	in.offer = nil
 	body, done := interruptible(ctx, w, r, func(n int) error {
 		g.log.transfers.advance(g.id, int64(n))
-		if g.log.space.wrote(int64(n)); !g.log.space.keeps(g.log.space.reserve / 2) {
+		if g.log.space.wrote(int64(n)); !g.log.space.hasFree(g.log.space.reserve / 2) {
 			return errNoRoom(g.log, g.log.transfers.need())
 		}
 		return nil

@@ -50,7 +50,7 @@ func (r *replica) installTransferred(reference io.Reader, stop <-chan struct{}) 
 		return err
 	}
 	fs, dir := r.store.fs, r.store.completeDir(index)
-	state := &joiner{fs: fs, dir: fs.PathJoin(dir, stagedState)}
+	state := &pieceReader{fs: fs, dir: fs.PathJoin(dir, stagedState)}
 	list, err := readFile(fs, fs.PathJoin(dir, stagedList))
 	if err == nil {
 		err = json.Unmarshal(list, &state.pieces)

@@ -163,7 +163,7 @@ type Log struct {
 	lease       lease
 	opened      atomic.Bool // Open has returned
 	reporting   sync.Mutex  // held while opened is set, or what Open waits for is reported
-	unwatch     func()      // ends watchFollowing; nil if it does not run
+	unwatch     func()      // stops watchReadiness; nil if it does not run
 
 	closing sync.Once
 	closed  error

@@ -48,20 +48,20 @@ func (m *machine) Lookup(any) (any, error) { return Index(m.replica.store.applie
 // not claim more than is durable. It also calls it after a snapshot was installed and every few
 // minutes, when nothing depends on it.
 func (m *machine) Sync() error {
-	if err := m.replica.sync(); err != nil && m.replica.noting.Load() {
-		return errNotNoted{err}
+	if err := m.replica.sync(); err != nil && m.replica.snapshotting.Load() {
+		return errSnapshotSkipped{err}
 	}
 	return nil
 }
 
-// errNotNoted has dragonboat give a snapshot up as it does if a newer one has come meanwhile. That
-// is the one error after which it goes on.
-type errNotNoted struct{ why error }
+// errSnapshotSkipped makes dragonboat abandon a snapshot, as it does when a newer snapshot has
+// arrived. It is the only error after which dragonboat continues.
+type errSnapshotSkipped struct{ why error }
 
-func (e errNotNoted) Error() string { return "the state is not durable: " + e.why.Error() }
+func (e errSnapshotSkipped) Error() string { return "the state is not durable: " + e.why.Error() }
 
-// Is says that e is dragonboat's error for that, which it does not export.
-func (e errNotNoted) Is(target error) bool { return target.Error() == "snapshot out of date" }
+// Is matches dragonboat's unexported error for an outdated snapshot.
+func (e errSnapshotSkipped) Is(target error) bool { return target.Error() == "snapshot out of date" }
 
 // PrepareSnapshot implements statemachine.IOnDiskStateMachine. What fails is told by SaveSnapshot:
 // the follower would wait for ever for a snapshot that was not even prepared.
@@ -91,8 +91,8 @@ func (m *machine) SaveSnapshot(view any, w io.Writer, _ <-chan struct{}) error {
 // dragonboat waiting until the Log closes: the entries that follow the snapshot cannot be applied
 // without it.
 func (m *machine) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
-	m.group.intake.begin()
-	defer m.group.intake.end()
+	m.group.installLimiter.begin()
+	defer m.group.installLimiter.end()
 	if err := m.replica.restoreSnapshot(r, stop); err != nil {
 		<-stop
 		return statemachine.ErrSnapshotStopped

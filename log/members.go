@@ -65,7 +65,7 @@ func (m Members) Voters() [][]ReplicaID {
 	return all
 }
 
-// NextReplica returns the ReplicaID that node's next life has to have: one that was never used.
+// NextReplica returns an unused ReplicaID for the next incarnation of node.
 func (m Members) NextReplica(node NodeID) ReplicaID {
 	next := ReplicaID(node)
 	for _, used := range m.used() {
@@ -231,9 +231,9 @@ func (m membership) count() int {
 // TransferLeader asks the leader of a group to hand over to r. On return r leads, or ctx has ended.
 // Writes to the group stand still meanwhile.
 //
-// The leader takes no proposals until r leads or an election time has passed. r stands for election
-// once it has applied what is committed: see summons. Requests get lost, and those that come during a
-// hand-over are ignored, so asking goes on.
+// The leader rejects proposals until r is elected or an election timeout has passed. r starts an
+// election once it has applied all committed entries (see timeoutNowRepeater). The request is
+// repeated, because it can be lost, and because the leader ignores it during another transfer.
 func (l *Log) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error {
 	g := l.groups[id-1]
 	for {

@@ -32,11 +32,11 @@ type offer struct {
 
 // offeredRange is the kept changes of a partition.
 type offeredRange struct {
-	Partition Partition     `json:"partition"`
-	Start     Offset        `json:"start"`
-	End       Offset        `json:"end"`
-	Segments  []SegmentInfo `json:"segments"`        // of the leader, to estimate sizes
-	Marks     []mark        `json:"marks,omitempty"` // only if Options.Compacted
+	Partition Partition        `json:"partition"`
+	Start     Offset           `json:"start"`
+	End       Offset           `json:"end"`
+	Segments  []SegmentInfo    `json:"segments"`        // of the leader, to estimate sizes
+	Checksums []prefixChecksum `json:"marks,omitempty"` // only if Options.Compacted
 }
 
 // bytesFrom estimates the size of the changes from an offset on.
@@ -61,15 +61,15 @@ func (o *offer) bytes() (sum int64) {
 	return sum
 }
 
-// wanted is a follower's answer to an offer.
-type wanted struct {
+// offerReply is a follower's reply to an offer. It lists the data that the follower lacks.
+type offerReply struct {
 	Complete bool     `json:"complete"` // the follower needs no data request
 	From     []Offset `json:"from"`     // for each range, the first offset that it lacks
 	Pieces   []int    `json:"pieces"`   // the positions of the pieces that it lacks, ascending
 }
 
 // bytes estimates the size of the data request.
-func (w *wanted) bytes(o *offer) (sum int64) {
+func (w *offerReply) bytes(o *offer) (sum int64) {
 	for i, from := range w.From {
 		sum += o.Ranges[i].bytesFrom(from)
 	}

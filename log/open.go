@@ -49,7 +49,7 @@ func (l *Log) open(ctx context.Context) error {
 	defer l.endStart()
 	l.reportStart()
 	if l.options.Network != nil {
-		l.unwatch = l.watchFollowing()
+		l.unwatch = l.watchReadiness()
 	}
 	for _, g := range l.groups {
 		if err := g.awaitLeader(ctx); err != nil {
@@ -100,11 +100,11 @@ func (g *group) newProposer() *proposer {
 	return p
 }
 
-// patience is the interval at which awaitLeader logs that it is still waiting.
-const patience = 10 * time.Second
+// leaderWaitLogInterval is the interval at which awaitLeader logs that it is still waiting.
+const leaderWaitLogInterval = 10 * time.Second
 
 func (g *group) awaitLeader(ctx context.Context) error {
-	tell := time.NewTicker(patience)
+	tell := time.NewTicker(leaderWaitLogInterval)
 	defer tell.Stop()
 	for elected := g.leader.another(); g.leader.now().Replica == 0; {
 		select {

@@ -142,7 +142,7 @@ func (t *outgoing) describe(ctx context.Context) error {
 		}
 		offered := offeredRange{Partition: r.id, Start: r.start, End: r.end, Segments: segments}
 		if t.group.log.options.Compacted(r.id) {
-			if offered.Marks, err = t.marks(ctx, r); err != nil {
+			if offered.Checksums, err = t.prefixChecksums(ctx, r); err != nil {
 				return err
 			}
 		}
@@ -157,7 +157,7 @@ func (t *outgoing) describe(ctx context.Context) error {
 
 // cutState passes the pieces of the state to emit for whose positions wants holds.
 func (t *outgoing) cutState(ctx context.Context, wants func(int) bool, emit func([]byte) error) error {
-	c, err := newCutter(t.group.store.segmentBytes, func(i int) bool { t.moved.Store(true); return wants(i) }, emit)
+	c, err := newChunker(t.group.store.segmentBytes, func(i int) bool { t.moved.Store(true); return wants(i) }, emit)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (t *outgoing) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var want wanted
+	var want offerReply
 	if err := t.post(ctx, pathOffer, bytes.NewReader(encoded), &want); err != nil || want.Complete {
 		return err
 	}
@@ -199,7 +199,7 @@ func (t *outgoing) attempt(ctx context.Context) error {
 }
 
 // write writes the body of the data request.
-func (t *outgoing) write(ctx context.Context, w io.Writer, want wanted) error {
+func (t *outgoing) write(ctx context.Context, w io.Writer, want offerReply) error {
 	out := bufio.NewWriterSize(w, scanChunk)
 	for i, r := range t.view.ranges {
 		if r.start = max(r.start, want.From[i]); r.start >= r.end {

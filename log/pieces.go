@@ -23,7 +23,7 @@ func pieceOf(compressed []byte) piece {
 	return piece{Sum: hex.EncodeToString(sum[:]), Bytes: int64(len(compressed))}
 }
 
-// maxPieceBytes is more than any cutter produces.
+// maxPieceBytes exceeds the size of any piece that a chunker produces.
 const maxPieceBytes = 8 << 20
 
 func (p piece) valid() bool {
@@ -31,27 +31,27 @@ func (p piece) valid() bool {
 	return err == nil && len(sum) == sha256.Size && p.Bytes > 0 && p.Bytes <= maxPieceBytes
 }
 
-// cutter cuts a stream into pieces at positions that depend only on the last 64 bytes (a gear hash,
-// as in FastCDC). The streams of two leaders therefore have the same pieces where their states are
-// the same, even after a part that differs in length.
-type cutter struct {
-	least int // bytes of a piece; the average is twice that, and the maximum four times
-	gear  [256]uint64
-	hash  uint64
-	buf   []byte
-	count int // pieces so far
+// chunker splits a stream into pieces by content-defined chunking: a boundary depends only on the
+// preceding 64 bytes (a gear hash, as in FastCDC). The streams of two leaders therefore have the
+// same pieces where their states are equal, even after a part that differs in length.
+type chunker struct {
+	minSize int // in bytes; the average is twice this size, and the maximum four times
+	gear    [256]uint64
+	hash    uint64
+	buf     []byte
+	count   int // pieces so far
 
 	wants   func(position int) bool // other pieces are not compressed
 	emit    func(compressed []byte) error
 	encoder *zstd.Encoder
 }
 
-func newCutter(segmentBytes int64, wants func(int) bool, emit func([]byte) error) (*cutter, error) {
+func newChunker(segmentBytes int64, wants func(int) bool, emit func([]byte) error) (*chunker, error) {
 	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return nil, err
 	}
-	c := &cutter{least: int(min(max(segmentBytes/64, 128), 1<<20)), wants: wants, emit: emit, encoder: encoder}
+	c := &chunker{minSize: int(min(max(segmentBytes/64, 128), 1<<20)), wants: wants, emit: emit, encoder: encoder}
 	fixed := rand.NewPCG(1, 1)
 	for i := range c.gear {
 		c.gear[i] = fixed.Uint64()
@@ -60,11 +60,11 @@ func newCutter(segmentBytes int64, wants func(int) bool, emit func([]byte) error
 }
 
 // Write implements io.Writer.
-func (c *cutter) Write(data []byte) (int, error) {
-	threshold, from := math.MaxUint64/uint64(c.least), 0
+func (c *chunker) Write(data []byte) (int, error) {
+	threshold, from := math.MaxUint64/uint64(c.minSize), 0
 	for i, b := range data {
 		c.hash = c.hash<<1 + c.gear[b]
-		if n := len(c.buf) + i + 1 - from; n < c.least || c.hash >= threshold && n < 4*c.least {
+		if n := len(c.buf) + i + 1 - from; n < c.minSize || c.hash >= threshold && n < 4*c.minSize {
 			continue
 		}
 		c.buf, from = append(c.buf, data[from:i+1]...), i+1
@@ -76,8 +76,8 @@ func (c *cutter) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// cut ends the current piece, if it has any bytes.
-func (c *cutter) cut() (err error) {
+// cut ends the current piece, unless it is empty.
+func (c *chunker) cut() (err error) {
 	if len(c.buf) == 0 {
 		return nil
 	}
@@ -89,8 +89,8 @@ func (c *cutter) cut() (err error) {
 	return err
 }
 
-// joiner reads the stream that the pieces in a folder were cut from.
-type joiner struct {
+// pieceReader reassembles the stream from the pieces in a directory.
+type pieceReader struct {
 	fs      vfs.FS
 	dir     string
 	pieces  []piece // not read yet
@@ -99,7 +99,7 @@ type joiner struct {
 }
 
 // Read implements io.Reader.
-func (j *joiner) Read(into []byte) (int, error) {
+func (j *pieceReader) Read(into []byte) (int, error) {
 	for len(j.rest) == 0 {
 		if len(j.pieces) == 0 {
 			return 0, io.EOF

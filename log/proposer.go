@@ -51,8 +51,8 @@ type proposer struct {
 		// the last bundle had one batch and no company, and was applied
 		lonely bool
 	}
-	turns turns     // of the bundles to be proposed
-	work  sync.Cond // on mu: waiting is not empty, or closed
+	sequencer sequencer // orders the bundles
+	work      sync.Cond // on mu: waiting is not empty, or closed
 }
 
 type proposerLimits struct {
@@ -92,7 +92,7 @@ type Answer struct {
 
 // start starts the senders. The fields before mu are set.
 func (p *proposer) start(session *client.Session) {
-	p.session, p.work.L, p.turns.moved.L = session, &p.mu, &p.turns
+	p.session, p.work.L, p.sequencer.advanced.L = session, &p.mu, &p.sequencer
 	for range p.limits.senders {
 		p.done.Go(p.send)
 	}

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
-	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -169,7 +167,7 @@ func hostConfig(o raftOptions) config.NodeHostConfig {
 	}
 	c.Expert.TransportFactory = soloTransport{}
 	if o.network != nil {
-		c.Expert.TransportFactory = listening{TransportFactory: o.network.Transport(validTarget), groups: o.groups}
+		c.Expert.TransportFactory = filteringTransport{TransportFactory: o.network.Transport(validTarget), groups: o.groups}
 	}
 	return c
 }
@@ -193,38 +191,6 @@ func groupConfig(o raftOptions, id GroupID) config.Config {
 		SnapshotEntries: 0,
 		WaitReady:       true,
 	}
-}
-
-var errNoPeers = errors.New("this node has no peers")
-
-// soloTransport is the network of a node without peers: none.
-type soloTransport struct{}
-
-// Create implements config.TransportFactory.
-func (t soloTransport) Create(config.NodeHostConfig, raftio.MessageHandler, raftio.ChunkHandler) raftio.ITransport {
-	return t
-}
-
-// Validate implements config.TransportFactory.
-func (soloTransport) Validate(target string) bool { return validTarget(target) }
-
-// Name implements raftio.ITransport.
-func (soloTransport) Name() string { return "solo" }
-
-// Start implements raftio.ITransport.
-func (soloTransport) Start() error { return nil }
-
-// Close implements raftio.ITransport.
-func (soloTransport) Close() error { return nil }
-
-// GetConnection implements raftio.ITransport.
-func (soloTransport) GetConnection(context.Context, string) (raftio.IConnection, error) {
-	return nil, errNoPeers
-}
-
-// GetSnapshotConnection implements raftio.ITransport.
-func (soloTransport) GetSnapshotConnection(context.Context, string) (raftio.ISnapshotConnection, error) {
-	return nil, errNoPeers
 }
 
 // inMemory returns how many bytes of a group's entries may wait to be applied.

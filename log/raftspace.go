@@ -18,8 +18,8 @@ func (f *raftFS) reserveLog(file *os.File) (int64, error) {
 	f.reserving.Lock()
 	defer f.reserving.Unlock()
 	if f.space != nil {
-		defer f.space.look()
-		if f.space.look(); !f.space.has(tanLogSize) {
+		defer f.space.Refresh()
+		if f.space.Refresh(); !f.space.HasRoom(tanLogSize) {
 			_ = reserve(file, tightLogStep) // if this does not fit, what is written still may
 			return tightLogStep, nil
 		}

@@ -71,7 +71,7 @@ func useDuringRestore(t *testing.T, r *rig, id Partition) {
 		t.Errorf("save %v: %v", id, err)
 	}
 	r.replica.prefixes.add([]prefix{{part: p, start: Start{Offset: 1, Index: 1}, index: 1}})
-	if err := errors.Join(r.replica.prefixes.run(1, newRation(r.replica.clock, time.Hour)), r.store.saveIndexes(), r.store.sync()); err != nil {
+	if err := errors.Join(r.replica.prefixes.run(1, newRemovalBudget(r.replica.clock, time.Hour)), r.store.saveIndexes(), r.store.sync()); err != nil {
 		t.Errorf("retention and checkpoint: %v", err)
 	}
 }

@@ -47,27 +47,27 @@ type replica struct {
 	syncing sync.Mutex // guards synced; held across Fold.Sync
 	synced  uint64     // an index that the state has durably
 
-	backlog tally        // what a restart would have to apply again
-	logged  tally        // what the Raft log has behind its last snapshot
-	noting  atomic.Bool  // dragonboat was asked for a snapshot
-	busy    atomic.Bool  // entries are being applied
-	rested  atomic.Int64 // when that ended the last time, microseconds UTC
+	backlog      entryStats   // entries that a restart would apply again
+	logged       entryStats   // entries in the Raft log after its last snapshot
+	snapshotting atomic.Bool  // a snapshot request is in progress
+	busy         atomic.Bool  // entries are being applied
+	idleSince    atomic.Int64 // when the last apply ended, in Unix microseconds
 }
 
-// tally counts applied entries.
-type tally struct {
+// entryStats counts applied entries, their changes and their bytes.
+type entryStats struct {
 	entries atomic.Uint64
 	changes atomic.Uint64
 	bytes   atomic.Int64
 }
 
-func (t *tally) add(entries int, changes uint64, bytes int) {
+func (t *entryStats) add(entries int, changes uint64, bytes int) {
 	t.entries.Add(uint64(entries))
 	t.changes.Add(changes)
 	t.bytes.Add(int64(bytes))
 }
 
-func (t *tally) clear() {
+func (t *entryStats) clear() {
 	t.entries.Store(0)
 	t.changes.Store(0)
 	t.bytes.Store(0)
@@ -168,7 +168,7 @@ func (r *replica) apply(entries []committed) ([][]byte, error) {
 	defer r.changing.Unlock()
 	r.busy.Store(true)
 	defer func() {
-		r.rested.Store(clock.Micros(r.clock))
+		r.idleSince.Store(clock.Micros(r.clock))
 		r.busy.Store(false)
 	}()
 	results, err := r.foldAll(entries)
@@ -181,7 +181,7 @@ func (r *replica) apply(entries []committed) ([][]byte, error) {
 
 // applies reports whether entries are being applied, or were lately.
 func (r *replica) applies(lately time.Duration) bool {
-	return r.busy.Load() || clock.Micros(r.clock)-r.rested.Load() < lately.Microseconds()
+	return r.busy.Load() || clock.Micros(r.clock)-r.idleSince.Load() < lately.Microseconds()
 }
 
 func (r *replica) foldAll(entries []committed) ([][]byte, error) {
@@ -283,7 +283,7 @@ func (r *replica) sync() error {
 		r.failure.fail(err)
 		return err
 	}
-	return r.drops.run(c, newRation(r.clock, rationTime))
+	return r.drops.run(c, newRemovalBudget(r.clock, removalTime))
 }
 
 // syncState makes the state durable, and the segments before it, if anything was applied since it

@@ -27,7 +27,7 @@ func (s *staging) resume(ctx context.Context, target *store, r offeredRange, com
 		}
 	}
 	delete(s.ends, p.id)
-	if end, err = p.keepOnly(r.Start, end); err == nil && end > 0 && len(r.Marks) > 0 {
+	if end, err = p.keepOnly(r.Start, end); err == nil && end > 0 && len(r.Checksums) > 0 {
 		if end, err = p.lastMatch(ctx, r, end); err == nil || ctx.Err() == nil { // what is damaged is sent
 			end, err = p.keepOnly(r.Start, end)
 		}

@@ -125,19 +125,19 @@ func (q *prefixQueue) add(all []prefix) {
 	q.pending = append(q.pending, all...)
 }
 
-// run deletes what the durable checkpoint allows, as far as the ration goes. It may run beside
-// everything; what fails stays for the next time.
-func (q *prefixQueue) run(checkpoint Index, r *ration) error {
+// run deletes the segments that the durable checkpoint allows, until the budget is exhausted. It
+// may run concurrently with all other operations. A failed deletion is retried in the next run.
+func (q *prefixQueue) run(checkpoint Index, budget *removalBudget) error {
 	var errs []error
 	for _, d := range q.due(checkpoint) {
-		done, err := q.deletePrefix(d, r)
+		done, err := q.deletePrefix(d, budget)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("delete segments of partition %d of table %d: %w", d.part.id.ID, d.part.id.Table, err))
 		}
 		if done {
 			q.finish(d)
 		}
-		if r.spent() {
+		if budget.exhausted() {
 			break
 		}
 	}
@@ -167,9 +167,9 @@ func (q *prefixQueue) finish(done prefix) {
 	q.pending = slices.DeleteFunc(q.pending, func(d prefix) bool { return d.part.id == done.part.id && d.index <= done.index })
 }
 
-// deletePrefix deletes segments before d.start until the ration is spent. It reports whether none is
-// left.
-func (q *prefixQueue) deletePrefix(d prefix, r *ration) (done bool, err error) {
+// deletePrefix deletes segments before d.start until the budget is exhausted. It reports whether
+// all are gone.
+func (q *prefixQueue) deletePrefix(d prefix, budget *removalBudget) (done bool, err error) {
 	if d.part.table.dropped.Load() {
 		return true, nil
 	}
@@ -180,14 +180,14 @@ func (q *prefixQueue) deletePrefix(d prefix, r *ration) (done bool, err error) {
 	if err := d.part.load(); err != nil {
 		return false, err
 	}
-	for !r.spent() {
+	for !budget.exhausted() {
 		var deleted bool
 		var bytes int64
 		held := q.drops.unlessHeld(func() { deleted, bytes, err = d.part.deleteOldest(d.start.Offset) })
 		if held || err != nil || !deleted {
 			return !held && err == nil, err
 		}
-		r.use(bytes)
+		budget.charge(bytes)
 		q.metrics.deleted.Inc()
 		q.metrics.freed.Add(float64(bytes))
 	}
@@ -204,10 +204,10 @@ func (q *dropQueue) unlessHeld(f func()) (held bool) {
 	return q.held > 0
 }
 
-// removeFiles goes on with the removal of old segments, of dropped tables and of spools.
-func (g *group) removeFiles(r *ration) {
+// removeFiles continues the removal of old segments, dropped tables and spools.
+func (g *group) removeFiles(budget *removalBudget) {
 	checkpoint := g.progress.durable()
-	if err := errors.Join(g.replica.prefixes.run(checkpoint, r), g.replica.drops.run(checkpoint, r), g.replica.spooler.remove(r)); err != nil {
+	if err := errors.Join(g.replica.prefixes.run(checkpoint, budget), g.replica.drops.run(checkpoint, budget), g.replica.spooler.remove(budget)); err != nil {
 		g.log.options.Logger.Warn("old segments are not deleted yet, will be tried again", "error", err)
 	}
 }

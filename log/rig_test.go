@@ -277,7 +277,7 @@ func (s *script) finish(fs vfs.FS) error {
 
 // deletePrefixes does what the maintenance does after a checkpoint.
 func (r *rig) deletePrefixes() error {
-	return r.replica.prefixes.run(r.progress.durable(), newRation(r.replica.clock, time.Hour))
+	return r.replica.prefixes.run(r.progress.durable(), newRemovalBudget(r.replica.clock, time.Hour))
 }
 
 // findLeftovers does what the maintenance does after a start.

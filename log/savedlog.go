@@ -95,7 +95,7 @@ func (g *group) admits(m *raftpb.Message) bool {
 		g.log.failure.fail(err)
 	}
 	applied := Index(g.store.applied.Load())
-	return !g.rolledBack.Load() && g.saved.hasRoom(m, applied) && g.shortage.takes(m, applied)
+	return !g.rolledBack.Load() && g.saved.hasRoom(m, applied) && g.diskAdmission.admits(m, applied)
 }
 
 // savedOf returns the savedLog of a group, or one that nobody reads if no groups run.

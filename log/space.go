@@ -11,54 +11,54 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// space keeps writes from filling the disk: dragonboat ends the process when it cannot write, so
-// they are refused while there is still room for what goes on without them (Raft, checkpoints, a
-// shutdown in order). It counts what was written since it last asked the file system, and what is
-// under way, so a burst between two looks is seen too. Safe for concurrent use.
+// space prevents writes from filling the disk. dragonboat terminates the process when it cannot
+// write, so writes are rejected while there is still room for Raft, checkpoints and an orderly
+// shutdown. space counts the bytes in flight and those written since the last refresh, so it also
+// detects a burst between two refreshes. It is safe for concurrent use.
 type space struct {
-	fs      vfs.FS
-	dir     string
-	reserve int64       // bytes that writes leave free
-	others  func() bool // Options.PeersFull
-	ballast *ballast
-	logger  *slog.Logger
-	metrics *metrics
+	fs        vfs.FS
+	dir       string
+	reserve   int64       // bytes that writes leave free
+	peersFull func() bool // Options.PeersFull
+	ballast   *ballast
+	logger    *slog.Logger
+	metrics   *metrics
 
-	looking sync.Mutex
-	free    atomic.Int64 // at the last look; negative: the file system does not tell
+	refreshing sync.Mutex
+	free       atomic.Int64 // at the last refresh; negative if the file system does not report it
 
-	// what must stay free of it: the reserve, and the ballast while it is gone
+	// bytes that must stay free: the reserve, plus the ballast while that file is absent
 	need atomic.Int64
 
-	held atomic.Int64 // by the ballast, at the last look
+	held atomic.Int64 // bytes occupied by the ballast at the last refresh
 
-	written   atomic.Int64 // since then
-	underWay  atomic.Int64 // bytes of batches admitted and not answered yet
-	unapplied atomic.Int64 // bytes of entries taken from leaders and not applied yet
-	lacking   atomic.Bool  // whether the last look found less than the reserve
+	written   atomic.Int64 // bytes written since the last refresh
+	inFlight  atomic.Int64 // bytes of batches that are admitted but not answered
+	unapplied atomic.Int64 // bytes of entries from leaders that are not applied yet
+	lacking   atomic.Bool  // the last refresh found less than the reserve
 }
 
-// lookAfter is how many bytes are written before the free space is looked at again. The maintenance
-// looks at fixed intervals besides.
-const lookAfter = 4 << 20
+// refreshAfter is the number of written bytes that triggers a refresh. The maintenance goroutine
+// also refreshes at fixed intervals.
+const refreshAfter = 4 << 20
 
-// spread is how many bytes a batch of one byte may take on the disk while it is under way: in the
-// Raft log, in a segment (old and new row) and in the state.
-const spread = 4
+// writeAmplification is the disk space that one byte of an in-flight batch may need: in the Raft
+// log, in a segment (old and new row) and in the state.
+const writeAmplification = 4
 
-// newSpace looks for the first time, and gives up the ballast of a disk that is too full to open
-// anything on it.
+// newSpace performs the first refresh, which removes the ballast if the disk is too full to open
+// anything.
 func newSpace(o *Options, m *metrics) *space {
-	s := &space{fs: o.FS, dir: o.Dir, reserve: int64(min(o.MinFreeBytes, 1<<62)), others: o.PeersFull, logger: o.Logger, metrics: m}
+	s := &space{fs: o.FS, dir: o.Dir, reserve: int64(min(o.MinFreeBytes, 1<<62)), peersFull: o.PeersFull, logger: o.Logger, metrics: m}
 	s.ballast = newBallast(o.FS, o.Dir, min(ballastBytes, s.reserve))
-	s.look()
+	s.Refresh()
 	return s
 }
 
-// look asks the file system.
-func (s *space) look() {
-	s.looking.Lock()
-	defer s.looking.Unlock()
+// Refresh reads the free space from the file system.
+func (s *space) Refresh() {
+	s.refreshing.Lock()
+	defer s.refreshing.Unlock()
 	counted := s.written.Load()
 	usage, err := s.fs.GetDiskUsage(s.dir)
 	if err != nil || usage == (vfs.DiskUsage{}) { // ramfs and some FUSE file systems have no size
@@ -87,12 +87,12 @@ func (s *space) look() {
 	}
 }
 
-// reservedInodes are to inodes what limits.min_free is to bytes. One write to a table of 1,024
-// partitions may create a directory and a file for each.
+// reservedInodes is the equivalent of limits.min_free for inodes. One write to a table with 1,024
+// partitions may create a directory and a file for each partition.
 const reservedInodes = 4096
 
-// limitByInodes returns the free bytes that count. If inodes are short, that is at most the same
-// share of the reserve as is left of the reserved inodes.
+// limitByInodes returns the effective free space. If inodes are scarce, it is limited to the same
+// fraction of the reserve as the fraction of reserved inodes that is left.
 func limitByInodes(free, reserve int64, left, total uint64) int64 {
 	reserved := min(reservedInodes, total/2)
 	if left >= reserved {
@@ -101,45 +101,47 @@ func limitByInodes(free, reserve int64, left, total uint64) int64 {
 	return min(free, reserve/int64(reserved)*int64(left))
 }
 
-// room returns how many bytes may still be written, from what is known without asking the file
-// system.
+// room returns how many bytes may still be written, without querying the file system.
 func (s *space) room() int64 { return s.free.Load() - s.written.Load() - s.need.Load() }
 
-// has reports whether so many bytes may still be written.
-func (s *space) has(bytes int64) bool { return s.free.Load() < 0 || s.room() >= bytes }
+// HasRoom reports whether the given number of bytes may still be written.
+func (s *space) HasRoom(bytes int64) bool { return s.free.Load() < 0 || s.room() >= bytes }
 
-// keeps reports whether so many bytes are free or held by the ballast.
-func (s *space) keeps(bytes int64) bool {
+// hasFree reports whether the given number of bytes is free or occupied by the ballast.
+func (s *space) hasFree(bytes int64) bool {
 	free := s.free.Load()
 	return free < 0 || free+s.held.Load()-s.written.Load() >= bytes
 }
 
-// stores reports whether entries of so many bytes from another node leave half of the reserve.
-func (s *space) stores(bytes int64) bool {
-	return s.keeps(s.reserve/2 + spread*bytes + (spread-1)*s.unapplied.Load())
+// canStore reports whether entries of the given size from another node leave half of the reserve
+// free.
+func (s *space) canStore(bytes int64) bool {
+	return s.hasFree(s.reserve/2 + writeAmplification*bytes + (writeAmplification-1)*s.unapplied.Load())
 }
 
-// othersFull is Options.PeersFull.
-func (s *space) othersFull() bool { return s.others != nil && s.others() }
+// arePeersFull calls Options.PeersFull, if it is set.
+func (s *space) arePeersFull() bool { return s.peersFull != nil && s.peersFull() }
 
-// startRoom is enough to open the state and the Raft log. Pebble ends the process if it cannot.
+// startRoom is the space needed to open the state and the Raft log. Pebble terminates the process
+// if it runs out of space.
 const startRoom = 4 << 20
 
 // checkStart returns an error if the disk is too full to open anything.
 func (s *space) checkStart() error {
-	if s.keeps(min(startRoom, s.reserve/8)) {
+	if s.hasFree(min(startRoom, s.reserve/8)) {
 		return nil
 	}
 	return problem.New(problem.DiskFull, "the disk of the data directory is too full to start: free about %d MiB, and inodes if it lacks them", ballastBytes>>20)
 }
 
-// spare returns how many bytes may be written of the room and three eighths of the reserve.
+// spare returns how many bytes may be written to free space: the room plus three eighths of the
+// reserve.
 func (s *space) spare() int64 {
 	if s.free.Load() < 0 {
 		return math.MaxInt64
 	}
 	spare := s.free.Load() - s.written.Load() - s.reserve/8*5
-	if s.othersFull() { // data files are copied to them
+	if s.arePeersFull() { // data files are copied to them
 		return min(spare, s.reserve/8*3)
 	}
 	return spare
@@ -148,29 +150,29 @@ func (s *space) spare() int64 {
 // full reports whether the disk lacks space for writes.
 func (s *space) full() bool { return s.lacking.Load() || s.free.Load() >= 0 && s.room() < 0 }
 
-// checkpointRoom is enough for a checkpoint: the memtables of the state, indexes of segments, a
-// snapshot's note.
+// checkpointRoom is the space needed for a checkpoint: the state's memtables, segment indexes and a
+// snapshot record.
 const checkpointRoom = 48 << 20
 
-// cramped reports whether a checkpoint might not fit. One that fails ends the node; one that is put
-// off only makes the next start replay more.
-func (s *space) cramped() bool {
+// lacksCheckpointRoom reports whether a checkpoint might not fit. A failed checkpoint stops the
+// node, whereas a postponed one only lengthens the replay at the next start.
+func (s *space) lacksCheckpointRoom() bool {
 	free := s.free.Load()
 	return free >= 0 && free-s.written.Load() < min(checkpointRoom, s.reserve/2)
 }
 
-// wrote counts bytes that have gone to the disk.
+// wrote records that n bytes were written to the disk.
 func (s *space) wrote(n int64) {
-	if s.written.Add(n) >= lookAfter {
-		s.look()
+	if s.written.Add(n) >= refreshAfter {
+		s.Refresh()
 	}
 }
 
-// admit lets a batch of n bytes in, which done must follow, or refuses it because the disk is
-// nearly full. frees is ProposeOptions.FreesSpace.
+// admit admits a batch of n bytes, or rejects it because the disk is nearly full. After a nil
+// result, the caller must call done. frees is ProposeOptions.FreesSpace.
 func (s *space) admit(n int, frees bool) error {
-	under := s.underWay.Add(int64(n))
-	free := s.free.Load() - s.written.Load() - spread*under
+	under := s.inFlight.Add(int64(n))
+	free := s.free.Load() - s.written.Load() - writeAmplification*under
 	if frees && free >= s.reserve/2 {
 		return nil
 	}
@@ -180,15 +182,15 @@ func (s *space) admit(n int, frees bool) error {
 			WithHint("enlarge the disk, remove other files from it, or restart the node with a lower limits.min_free")
 	}
 	if err != nil {
-		s.underWay.Add(-int64(n))
+		s.inFlight.Add(-int64(n))
 		s.metrics.refusedFull.Inc()
 	}
 	return err
 }
 
-// refuse says why a write is refused that leaves free bytes, or nil.
+// refuse returns the error for a write that would leave free bytes, or nil if it is allowed.
 func (s *space) refuse(free int64) error {
-	if s.othersFull() {
+	if s.arePeersFull() {
 		return problem.New(problem.DiskFull, "too few nodes have free space on their disks; nothing was written").
 			WithHint("free some space on them; writes go on by themselves then")
 	}
@@ -203,8 +205,8 @@ func errFull(dir string) error {
 		WithHint("free some space or inodes in %s, lower a retention or drop a table; writes go on by themselves then", dir)
 }
 
-// done ends what admit began.
+// done records that an admitted batch of n bytes is no longer in flight.
 func (s *space) done(n int) {
-	s.underWay.Add(-int64(n))
+	s.inFlight.Add(-int64(n))
 	s.wrote(int64(n))
 }

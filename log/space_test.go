@@ -45,13 +45,13 @@ func TestBurstBetweenLooks(t *testing.T) {
 		under++
 	}
 	if under != 10 {
-		t.Errorf("%d MiB are under way with room for %d bytes each in 40 MiB", under, spread)
+		t.Errorf("%d MiB are under way with room for %d bytes each in 40 MiB", under, writeAmplification)
 	}
 	if s.full() {
 		t.Error("what is under way does not make a disk full")
 	}
 	for range under {
-		s.underWay.Add(-1 << 20)
+		s.inFlight.Add(-1 << 20)
 	}
 	s.written.Store(40<<20 + 1)
 	if err := s.admit(1, false); !problem.Is(err, problem.DiskFull) || !s.full() {
@@ -66,16 +66,16 @@ func TestWritingLooks(t *testing.T) {
 	s, d := newTestSpace(t, 10*testReserve)
 	d.free.Store(testReserve - 1)
 	for range 2 {
-		if err := s.admit(lookAfter/2, false); err != nil {
+		if err := s.admit(refreshAfter/2, false); err != nil {
 			t.Fatal(err)
 		}
-		s.done(lookAfter / 2)
+		s.done(refreshAfter / 2)
 	}
 	if err := s.admit(1, false); !problem.Is(err, problem.DiskFull) {
 		t.Errorf("the disk was filled by somebody else: %v", err)
 	}
 	d.free.Store(10 * testReserve)
-	s.look()
+	s.Refresh()
 	if err := s.admit(1, false); err != nil {
 		t.Errorf("there is room again: %v", err)
 	}
@@ -98,7 +98,7 @@ func TestBallastComesAndGoes(t *testing.T) {
 		{10 * testReserve, true}, {testReserve * 7 / 8, true}, {testReserve / 2, false}, {testReserve, false}, {2*testReserve - 1, false}, {2 * testReserve, true},
 	} {
 		d.free.Store(step.free)
-		s.look()
+		s.Refresh()
 		if there() != step.want {
 			t.Errorf("free %d MiB: there %v", step.free>>20, there())
 		}

@@ -214,17 +214,17 @@ func (s *spooler) compactedTo(index Index) {
 	clear(s.lately)
 }
 
-// remove removes the spools that Raft's log refers to no more, as far as the ration goes. One that
-// cannot be removed stays until the next start.
-func (s *spooler) remove(r *ration) error {
-	for !r.spent() {
+// remove removes the spools that the Raft log no longer refers to, until the budget is exhausted. A
+// spool that cannot be removed remains until the next start.
+func (s *spooler) remove(budget *removalBudget) error {
+	for !budget.exhausted() {
 		sp := s.takeUnneeded()
 		if sp == nil {
 			return nil
 		}
 		info, err := s.fs.Stat(sp.path)
 		if err == nil {
-			r.use(info.Size())
+			budget.charge(info.Size())
 			err = s.fs.Remove(sp.path)
 		}
 		if err != nil && !oserror.IsNotExist(err) {

@@ -75,7 +75,7 @@ func (r *rig) propose(c committed) ([]byte, error) {
 // removeSpools does what the maintenance does when Raft's log is compacted as far as it can be.
 func (r *rig) removeSpools() error {
 	r.replica.spooler.compactedTo(r.progress.durable())
-	return r.replica.spooler.remove(newRation(r.replica.clock, time.Hour))
+	return r.replica.spooler.remove(newRemovalBudget(r.replica.clock, time.Hour))
 }
 
 // The crash tests rest on it that their scripts fill spools, guess wrongly and remove spools.
@@ -182,7 +182,7 @@ func TestSpoolStaysWhileItIsNeeded(t *testing.T) {
 	}
 	left := func(when string, compacted Index, want int) {
 		s.compactedTo(compacted)
-		err := s.remove(newRation(r.replica.clock, time.Hour))
+		err := s.remove(newRemovalBudget(r.replica.clock, time.Hour))
 		if names, _ := r.fs.List(s.dir); len(names) != want || err != nil {
 			t.Errorf("%s: spools %v, %v", when, names, err)
 		}

@@ -68,10 +68,10 @@ func (s *staging) segments() *store { return s.live.sibling(s.fs.PathJoin(s.dir,
 
 // prepare keeps or links what this node has of o, removes all other staged files, and returns what
 // is missing.
-func (s *staging) prepare(ctx context.Context, o *offer) (w wanted, err error) {
+func (s *staging) prepare(ctx context.Context, o *offer) (w offerReply, err error) {
 	completed, err := s.completed()
 	if err != nil || slices.Contains(completed, o.Index) {
-		return wanted{Complete: true}, err
+		return offerReply{Complete: true}, err
 	}
 	s.offered = o.Index
 	target := s.segments()
@@ -150,7 +150,7 @@ func (s *staging) findPiece(dir string, p piece, completed []Index) bool {
 
 // receive reads what w asks for and makes the replica complete. After an error, what was read until
 // then is kept for the next offer.
-func (s *staging) receive(in *bufio.Reader, o *offer, w wanted) error {
+func (s *staging) receive(in *bufio.Reader, o *offer, w offerReply) error {
 	target := s.segments()
 	defer target.files.close()
 	var err error

@@ -283,7 +283,7 @@ func TestStaleSegmentsMakeRoomForTheReplica(t *testing.T) {
 // cutUp returns the pieces of a stream that is written in parts of some size.
 func cutUp(t *testing.T, stream []byte, size int) (pieces []piece, data map[piece][]byte) {
 	data = map[piece][]byte{}
-	c, err := newCutter(64<<10, func(int) bool { return true }, func(compressed []byte) error {
+	c, err := newChunker(64<<10, func(int) bool { return true }, func(compressed []byte) error {
 		pieces, data[pieceOf(compressed)] = append(pieces, pieceOf(compressed)), compressed
 		return nil
 	})

@@ -71,7 +71,7 @@ func (r *replica) trim(o *offer) error {
 	if err := r.hideTrimmed(); err != nil {
 		return err
 	}
-	return r.prefixes.run(r.progress.durable(), newRation(r.clock, time.Hour))
+	return r.prefixes.run(r.progress.durable(), newRemovalBudget(r.clock, time.Hour))
 }
 
 // loadTrimmed reads the file, if there is one.

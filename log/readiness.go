@@ -7,26 +7,26 @@ import (
 	"time"
 )
 
-// watchFollowing reports what keeps this node behind its leaders, also while Open waits for them.
-// It returns a function that ends it.
-func (l *Log) watchFollowing() (stop func()) {
+// watchReadiness periodically reports why this node lags behind its leaders, including while Open
+// waits for them. It returns a function that stops the reports.
+func (l *Log) watchReadiness() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	done.Go(func() {
 		tick := time.NewTicker(maintenanceTick)
 		defer tick.Stop()
-		groups := make([]starvation, len(l.groups))
+		groups := make([]stallMonitor, len(l.groups))
 		for i := range groups {
-			groups[i].quiet = time.Hour
+			groups[i].sinceDrop = time.Hour
 		}
-		for starved := false; ; {
+		for dropping := false; ; {
 			select {
 			case <-ctx.Done():
 				return
 			case <-tick.C:
 			}
 			l.reportStart()
-			starved = l.reportStarvation(ctx, groups, starved)
+			dropping = l.reportDropping(ctx, groups, dropping)
 		}
 	})
 	return func() {
@@ -36,30 +36,31 @@ func (l *Log) watchFollowing() (stop func()) {
 	}
 }
 
-// reportStarvation reports and returns whether a group drops entries for lack of space.
-func (l *Log) reportStarvation(ctx context.Context, groups []starvation, before bool) (starved bool) {
+// reportDropping returns whether any group is dropping entries because the disk is full, and
+// reports a change from the previous result.
+func (l *Log) reportDropping(ctx context.Context, groups []stallMonitor, before bool) (dropping bool) {
 	for i, g := range l.groups {
-		starved = groups[i].look(ctx, g) || starved
+		dropping = groups[i].check(ctx, g) || dropping
 	}
 	const reason = "the disk is full: this node stores no more writes and falls behind until space is freed"
 	switch {
-	case starved && !before:
+	case dropping && !before:
 		l.options.NotReady.Set("disk", reason)
 		l.options.Logger.Error(reason)
-	case before && !starved:
+	case before && !dropping:
 		l.options.NotReady.Clear("disk")
 	}
-	return starved
+	return dropping
 }
 
-// reportStart says what Open is waiting for, unless it has returned.
+// reportStart reports what Open is waiting for. It does nothing after Open has returned.
 func (l *Log) reportStart() {
 	l.reporting.Lock()
 	defer l.reporting.Unlock()
 	if l.opened.Load() {
 		return
 	}
-	l.space.look() // the maintenance does not run yet
+	l.space.Refresh() // the maintenance goroutine is not running yet
 	if reason := l.startReason(); reason != "" {
 		l.options.NotReady.Set("log", "%s", reason)
 	} else {
@@ -74,11 +75,11 @@ func (l *Log) startReason() string {
 			return "waiting for a leader: a majority of the nodes must be up"
 		}
 		at := g.store.applied.Load()
-		applied, committed = applied+at, committed+max(at, g.shortage.committed.Load())
+		applied, committed = applied+at, committed+max(at, g.diskAdmission.committed.Load())
 	}
 	switch {
 	case l.transfers.active():
-		return "" // they report their own progress
+		return "" // transfers report their own progress
 	case applied < committed:
 		return fmt.Sprintf("catching up with the log: %d of %d entries", applied, committed)
 	}

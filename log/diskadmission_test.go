@@ -21,31 +21,32 @@ import (
 func TestEntriesStopAtHalfOfTheReserve(t *testing.T) {
 	t.Parallel()
 	space, disk := newTestSpace(t, testReserve/2+10<<20)
-	s := shortage{space: space}
+	s := diskAdmission{space: space}
 	message := func(index uint64, size int) *raftpb.Message {
 		return &raftpb.Message{Type: raftpb.Replicate, LogIndex: index - 1, Entries: []raftpb.Entry{{Index: index, Cmd: make([]byte, size)}}}
 	}
 	taken := uint64(0)
-	for s.takes(message(taken+1, 1<<20), 0) {
+	for s.admits(message(taken+1, 1<<20), 0) {
 		taken++
 	}
-	if taken != 3 || !s.takes(message(4, 1<<20), 3) {
+	if taken != 3 || !s.admits(message(4, 1<<20), 3) {
 		t.Errorf("%d unapplied entries were taken, or none after they were applied", taken)
 	}
 	disk.free.Store(testReserve / 4)
-	space.look()
-	for taken = 0; s.takes(message(5+taken, smallMessage), 4); {
+	space.Refresh()
+	for taken = 0; s.admits(message(5+taken, maxSmallMessage), 4); {
 		taken++
 	}
-	if taken != smallMessages/smallMessage || !s.takes(message(100, 0), 4) {
+	if taken != smallMessageQuota/maxSmallMessage || !s.admits(message(100, 0), 4) {
 		t.Errorf("%d small entries were taken, or not the empty one of a new leader", taken)
 	}
-	if s.takes(&raftpb.Message{Type: raftpb.Propose, Entries: message(1, 1).Entries}, 4) {
+	if s.admits(&raftpb.Message{Type: raftpb.Propose, Entries: message(1, 1).Entries}, 4) {
 		t.Error("a full leader takes the writes of other nodes")
 	}
 }
 
-// A full leader hands over, then drops entries while the others go on, and asks for a replica.
+// A leader with a full disk transfers leadership, drops entries while the other nodes continue, and
+// requests a replica.
 func TestFullNodeFallsBehindAndCatchesUp(t *testing.T) {
 	t.Parallel()
 	c := &laggard{T: t, network: newNetwork(t, 3), dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}}

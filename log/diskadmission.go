@@ -12,39 +12,41 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// The other nodes go on writing when the disk of a minority is full. Such a node therefore hands
-// its groups over, then drops the entries that it is sent, and asks for a replica instead: the
-// entries that would free its disk come after those that it cannot store, but the offer of a
-// replica tells it at once what it may delete.
+// Writes continue when the disks of a minority of nodes are full. A node with a full disk first
+// transfers leadership of its groups, then drops incoming entries, and finally requests a replica.
+// The entries that would free its disk come after entries that it cannot store, whereas the offer
+// of a replica shows immediately which files it may delete.
 const (
 	pathRequest = "/peer/v1/replica/request"
 
-	// smallMessage is the most bytes of entries in a message that may pass on a full disk, and
-	// smallMessages how many of those bytes pass in all. They let a node that lacks nothing else
-	// apply a DROP, or start.
-	smallMessage  = 64 << 10
-	smallMessages = 1 << 20
+	// maxSmallMessage is the maximum size of the entries in a message that is admitted on a full
+	// disk, and smallMessageQuota is the total size of such messages, in bytes. They allow a node
+	// that is otherwise up to date to apply a DROP or to start.
+	maxSmallMessage   = 64 << 10
+	smallMessageQuota = 1 << 20
 
-	// requestAfter is how long a node applies nothing before it asks for a replica, and asks again.
+	// requestAfter is how long a node applies no entries before it requests a replica. It is also
+	// the interval between requests.
 	requestAfter = 5 * time.Second
-	// yieldPause is the least time between two attempts of a full node to hand a group over.
+	// yieldPause is the minimum interval between leadership transfers by a node with a full disk.
 	yieldPause = 2 * time.Second
 )
 
-// shortage decides which entries of a group fit on the disk. Safe for concurrent use.
-type shortage struct {
+// diskAdmission decides which incoming entries of a group fit on the disk. It is safe for
+// concurrent use.
+type diskAdmission struct {
 	space *space
 
-	dropped   atomic.Bool   // entries were dropped since it was last reset
-	committed atomic.Uint64 // the leader's commit index, as far as it is known
+	dropped   atomic.Bool   // entries were dropped since the last reset
+	committed atomic.Uint64 // the last known commit index of the leader
 
 	mu      sync.Mutex
-	pending []savedPart // taken and not applied, oldest first
-	small   int64       // bytes of small messages taken since the disk is full
+	pending []savedPart // admitted but not applied, oldest first
+	small   int64       // bytes of small messages admitted since the disk became full
 }
 
-// takes reports whether m may go on to dragonboat, if all entries up to applied are applied.
-func (s *shortage) takes(m *raftpb.Message, applied Index) bool {
+// admits reports whether m may be passed to dragonboat. applied is the group's applied index.
+func (s *diskAdmission) admits(m *raftpb.Message, applied Index) bool {
 	size := int64(0)
 	for i := range m.Entries {
 		if m.Entries[i].Type != raftpb.ConfigChangeEntry {
@@ -52,7 +54,7 @@ func (s *shortage) takes(m *raftpb.Message, applied Index) bool {
 		}
 	}
 	if m.Type == raftpb.Propose {
-		return s.space.stores(size) || s.space.othersFull() // the latter: only what frees space comes
+		return s.space.canStore(size) || s.space.arePeersFull() // if peers are full, only writes that free space arrive
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,20 +81,21 @@ func (s *shortage) takes(m *raftpb.Message, applied Index) bool {
 	return true
 }
 
-func (s *shortage) fitsLocked(size int64) bool {
-	if s.space.stores(size) {
+func (s *diskAdmission) fitsLocked(size int64) bool {
+	if s.space.canStore(size) {
 		s.small = 0
 		return true
 	}
-	if size > smallMessage || !s.space.keeps(s.space.reserve/8) {
+	if size > maxSmallMessage || !s.space.hasFree(s.space.reserve/8) {
 		return false
 	}
 	s.small += size
-	return s.small <= smallMessages || s.space.othersFull()
+	return s.small <= smallMessageQuota || s.space.arePeersFull()
 }
 
-// forget is told of entries that dragonboat has rejected or replaced, and that are never applied.
-func (s *shortage) forget() {
+// clearPending releases the space counted for pending entries, because entries that dragonboat has
+// rejected or replaced are never applied.
+func (s *diskAdmission) clearPending() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.pending {
@@ -101,25 +104,26 @@ func (s *shortage) forget() {
 	s.pending = nil
 }
 
-// starvation is what a follower's watch knows of one group.
-type starvation struct {
-	applied uint64
-	stalled time.Duration // since applied has changed, or a replica was requested
-	quiet   time.Duration // since entries were dropped
+// stallMonitor detects that a group makes no progress because it drops entries.
+type stallMonitor struct {
+	applied   uint64
+	stalled   time.Duration // time since applied changed or a replica was requested
+	sinceDrop time.Duration // time since entries were last dropped
 }
 
-// look reports whether g drops entries, and asks for a replica if that lasts.
-func (s *starvation) look(ctx context.Context, g *group) bool {
-	if s.quiet += maintenanceTick; g.shortage.dropped.Swap(false) {
-		s.quiet = 0
+// check reports whether g is dropping entries, and requests a replica if that persists. It is
+// called once per maintenanceTick.
+func (s *stallMonitor) check(ctx context.Context, g *group) bool {
+	if s.sinceDrop += maintenanceTick; g.diskAdmission.dropped.Swap(false) {
+		s.sinceDrop = 0
 	}
-	dropping, applied := s.quiet < 2*time.Second, g.store.applied.Load()
+	dropping, applied := s.sinceDrop < 2*time.Second, g.store.applied.Load()
 	if s.stalled += maintenanceTick; !dropping || applied != s.applied || g.replica.busy.Load() {
 		s.applied, s.stalled = applied, 0
 	}
 	if s.stalled >= requestAfter {
 		s.stalled = 0
-		g.shortage.forget()
+		g.diskAdmission.clearPending()
 		if err := g.requestReplica(ctx); err != nil && ctx.Err() == nil {
 			g.log.options.Logger.Warn("the leader cannot be asked for a replica", "group", g.id, "error", err)
 		}
@@ -146,8 +150,8 @@ func (g *group) requestReplica(ctx context.Context) error {
 	return post(ctx, client, replicaURL(target, pathRequest, g.id, g.saved.last()), nil, nil)
 }
 
-// serveRequest has the maintenance cut the Raft log after the end of a follower's, so that Raft
-// sends it a replica.
+// serveRequest schedules a compaction of the Raft log past the end of a follower's log, so that
+// Raft sends that follower a replica.
 func (g *group) serveRequest(w http.ResponseWriter, r *http.Request) {
 	last, err := strconv.ParseUint(r.URL.Query().Get("index"), 10, 63)
 	applied := g.store.applied.Load()
@@ -155,15 +159,15 @@ func (g *group) serveRequest(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		http.Error(w, "the index is invalid", http.StatusBadRequest)
 	case g.leads() && applied > 0:
-		g.followers.giveUp(Index(min(last+1, applied-1)))
+		g.followers.forceCompaction(Index(min(last+1, applied-1)))
 	}
 }
 
 func (g *group) leads() bool { return g.leader.now().Replica == g.log.options.Identity.Replica }
 
-// cutIfRequested compacts the Raft log if a follower has asked for a replica.
-func (m *maintenance) cutIfRequested(ctx context.Context, g *group) {
-	if !g.followers.requested.Swap(false) || m.log.space.cramped() || !g.store.replacing.isOpen() {
+// compactIfRequested compacts the Raft log if a follower has requested a replica.
+func (m *maintenance) compactIfRequested(ctx context.Context, g *group) {
+	if !g.followers.requested.Swap(false) || m.log.space.lacksCheckpointRoom() || !g.store.replacing.isOpen() {
 		return
 	}
 	if err := g.checkpoint(ctx); err != nil && ctx.Err() == nil {
@@ -171,11 +175,11 @@ func (m *maintenance) cutIfRequested(ctx context.Context, g *group) {
 	}
 }
 
-// yieldIfFull asks another node to lead g if this one is about to lack the space for the writes
-// that the others accept.
+// yieldIfFull transfers leadership of g if this node is about to run out of space for writes that
+// the other nodes accept.
 func (m *maintenance) yieldIfFull(ctx context.Context, g *group) {
 	s := m.log.space
-	if g.sinceYield += maintenanceTick; g.sinceYield < yieldPause || !g.hasPeers() || !g.leads() || s.keeps(s.reserve/4*3) || s.othersFull() {
+	if g.sinceYield += maintenanceTick; g.sinceYield < yieldPause || !g.hasPeers() || !g.leads() || s.hasFree(s.reserve/4*3) || s.arePeersFull() {
 		return
 	}
 	g.sinceYield = 0
@@ -187,7 +191,7 @@ func (m *maintenance) yieldIfFull(ctx context.Context, g *group) {
 			return
 		}
 		g.lastAsked.Store(uint64(next))
-		if !g.followers.answers(next) {
+		if !g.followers.isResponsive(next) {
 			return
 		}
 		m.log.options.Logger.Warn("the disk is full: another node is asked to lead", "group", g.id, "leader", next.Node())

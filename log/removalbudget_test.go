@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 )
 
-// withLargeSegments returns a log without maintenance, in which p has many segments of full size. Its
-// disk takes so long to remove one.
+// withLargeSegments returns a log without maintenance, in which p has many full segments. Removing
+// one of them advances the clock by removal.
 func withLargeSegments(t *testing.T, dir string, p Partition, removal time.Duration) *Log {
 	t.Helper()
 	o, now := smallSegments(dir), clock.NewManual(time.Unix(1_700_000_000, 0))
@@ -29,7 +29,7 @@ func withLargeSegments(t *testing.T, dir string, p Partition, removal time.Durat
 	l.maintenance.stop()
 	fill(t, l, p, 400)
 	for _, name := range segmentFiles(t, l, p) {
-		if err := os.Truncate(name, rationBytes); err != nil {
+		if err := os.Truncate(name, minRemovalBytes); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -48,7 +48,7 @@ func TestSegmentsAreRemovedInRations(t *testing.T) {
 			}
 		},
 	} {
-		for removal, want := range map[time.Duration]int{rationTime / 4: 4, time.Minute: 1} {
+		for removal, want := range map[time.Duration]int{removalTime / 4: 4, time.Minute: 1} {
 			t.Run(name+", "+removal.String(), func(t *testing.T) {
 				t.Parallel()
 				l := withLargeSegments(t, t.TempDir(), p, removal)
@@ -99,7 +99,7 @@ func TestCheckpointsSaveNoIndexOfATableThatIsBeingRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(segmentFiles(t, l, small)) > 0 || len(segmentFiles(t, l, large)) == 0 {
-		t.Fatal("the first ration does not end within the second partition")
+		t.Fatal("the first budget does not end within the second partition")
 	}
 	if err := l.groups[0].store.saveIndexes(); err != nil {
 		t.Error(err)

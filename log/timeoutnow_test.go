@@ -9,14 +9,14 @@ import (
 
 func TestSummonsIsRepeatedWhileItsLeaderWaits(t *testing.T) {
 	t.Parallel()
-	var s summons
+	var s timeoutNowRepeater
 	for i, step := range []struct {
 		m        raftpb.Message
 		repeated bool
 	}{
 		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, false},
 		{raftpb.Message{Type: raftpb.TimeoutNow, Term: 5}, false},
-		{raftpb.Message{Type: raftpb.Replicate, Term: 5}, false}, // tells what is committed
+		{raftpb.Message{Type: raftpb.Replicate, Term: 5}, false}, // carries only the commit index
 		{raftpb.Message{Type: raftpb.Heartbeat, Term: 4}, false},
 		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, true},
 		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, true},
@@ -26,14 +26,14 @@ func TestSummonsIsRepeatedWhileItsLeaderWaits(t *testing.T) {
 		{raftpb.Message{Type: raftpb.Heartbeat, Term: 6}, false},
 		{raftpb.Message{Type: raftpb.Heartbeat, Term: 5}, false},
 	} {
-		if got := s.hear(&step.m); (got != nil) != step.repeated || got != nil && got.Type != raftpb.TimeoutNow {
+		if got := s.observe(&step.m); (got != nil) != step.repeated || got != nil && got.Type != raftpb.TimeoutNow {
 			t.Errorf("message %d, %v of term %d: %+v is repeated", i, step.m.Type, step.m.Term, got)
 		}
 	}
 }
 
-// A node that is asked to lead while it applies an entry stands for election when it has done so.
-// Nobody has to ask again.
+// A node that receives TimeoutNow while it applies an entry starts an election afterward, without a
+// second request.
 func TestBusySuccessorStandsForElection(t *testing.T) {
 	t.Parallel()
 	logs := openThree(t, newNetwork(t, 3))
@@ -53,8 +53,8 @@ func TestBusySuccessorStandsForElection(t *testing.T) {
 
 	var term uint64
 	eventually(t, "the successor is asked", func() bool {
-		_ = leader.host.RequestLeaderTransfer(uint64(firstGroup), uint64(successor.options.Identity.Replica)) // it is asked again
-		s := &successor.groups[0].summons
+		_ = leader.host.RequestLeaderTransfer(uint64(firstGroup), uint64(successor.options.Identity.Replica)) // retried by the loop
+		s := &successor.groups[0].timeoutNow
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.pending != nil {
@@ -62,7 +62,7 @@ func TestBusySuccessorStandsForElection(t *testing.T) {
 		}
 		return s.pending != nil
 	})
-	if _, err := leader.Barrier(testContext(t)); err != nil { // meanwhile it ignores that
+	if _, err := leader.Barrier(testContext(t)); err != nil { // the successor ignores TimeoutNow meanwhile
 		t.Fatal(err)
 	}
 	release()
