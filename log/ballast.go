@@ -6,13 +6,15 @@ import (
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 const (
 	ballastFile = "BALLAST"
 	// ballastBytes is enough for a start on a disk that has nothing else left: tan may copy a log
 	// file of 64 MiB then.
-	ballastBytes = 80 << 20
+	ballastBytes = raftstore.StartupBytes
 )
 
 // ballast is a file that only takes space. When the disk is so full that the node could not even

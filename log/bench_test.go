@@ -14,6 +14,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/statemachine"
+
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // BenchmarkPropose compares a durable write through the log with a bare proposal to the same Raft
@@ -102,8 +104,9 @@ func openBareRaft(b *testing.B) func([]byte) error {
 	elected := leader.another()
 	o := raftOptions{
 		dir: dir, identity: FirstIdentity(1, 1), tick: 10 * time.Millisecond, inMemory: 256 << 20,
-		guard: &logGuard{dir: dir, fs: newRaftFS()}, events: electionEvents{leader: &leader},
+		events: electionEvents{leader: &leader},
 	}
+	o.store = raftstore.New(raftstore.Options{Dir: dir, Replica: o.identity.raftReplica()})
 	o.create = func(uint64, uint64) statemachine.IOnDiskStateMachine { return nothing{} }
 	host, err := startRaft(o)
 	if err != nil {

@@ -185,7 +185,7 @@ func (m *maintenance) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		m.log.space.Refresh()
-		if err := m.log.raftLog.fs.spares.tend(maintenanceTick, m.log.space.HasRoom(sparesRoom)); err != nil {
+		if err := m.log.raftStore.MaintainSpares(maintenanceTick); err != nil {
 			m.log.options.Logger.Warn("a spare Raft log cannot be removed", "error", err)
 		}
 		m.removeFiles()

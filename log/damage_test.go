@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // finished returns a file system with all of s, durable, and the names of its segment and index
@@ -44,7 +45,7 @@ func finished(t *testing.T, s *script) (*vfs.MemFS, []string) {
 func edit(t *testing.T, base *vfs.MemFS, path string, change func([]byte) []byte) *vfs.MemFS {
 	t.Helper()
 	image := base.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
-	data, err := readFile(image, path)
+	data, err := fileio.ReadFile(image, path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +145,7 @@ func TestStaleIndexIsMadeAnew(t *testing.T) {
 	base, files := finished(t, s)
 	foreign, _ := finished(t, other)
 	for _, path := range files {
-		data, err := readFile(foreign, path)
+		data, err := fileio.ReadFile(foreign, path)
 		if filepath.Ext(path) != indexSuffix || err != nil {
 			continue
 		}
@@ -227,13 +228,13 @@ func TestOpenRefusesDamagedProgress(t *testing.T) {
 	if err := fl.close(); err != nil {
 		t.Fatal(err)
 	}
-	data, err := readFile(mem, "floor")
+	data, err := fileio.ReadFile(mem, "floor")
 	if err != nil {
 		t.Fatal(err)
 	}
 	reopen := func(data []byte) (*progressFile, error) {
 		// A vfs.File may change what it is given to write, and does so in race builds.
-		if err := replaceFile(mem, "floor", bytes.Clone(data)); err != nil {
+		if err := fileio.ReplaceFile(mem, "floor", bytes.Clone(data)); err != nil {
 			t.Fatal(err)
 		}
 		return openProgress(mem, "floor")

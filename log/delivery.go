@@ -151,7 +151,7 @@ var (
 // majority. Otherwise the node is busy, possibly with this entry. Once it has applied all entries
 // committed so far, the entry was either among them or lost.
 func (p *proposer) awaitEntry(
-	caller context.Context, rs *dragonboat.RequestState, elected <-chan struct{}, patience time.Duration,
+	caller context.Context, rs *dragonboat.RequestState, elected <-chan struct{}, timeout time.Duration,
 ) (dragonboat.RequestResult, error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
 	var settling sync.WaitGroup
@@ -168,7 +168,7 @@ func (p *proposer) awaitEntry(
 			})
 		}
 	}
-	late := time.NewTimer(patience)
+	late := time.NewTimer(timeout)
 	defer late.Stop()
 	for {
 		select {
@@ -182,10 +182,10 @@ func (p *proposer) awaitEntry(
 			elected, why = nil, errDeposed
 			settle()
 		case <-late.C:
-			if !p.applies(patience) {
+			if !p.applies(timeout) {
 				return dragonboat.RequestResult{}, errUnknown(dragonboat.ErrTimeout)
 			}
-			late.Reset(patience)
+			late.Reset(timeout)
 			settle()
 		case <-settled:
 			select {

@@ -7,12 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/lni/dragonboat/v4/raftpb"
-	raftvfs "github.com/lni/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -118,47 +116,5 @@ func TestStartWithoutAnySpaceIsRefused(t *testing.T) {
 	o.FS = &smallDisk{FS: vfs.Default}
 	if _, err := Open(testContext(t), o); !problem.Is(err, problem.DiskFull) {
 		t.Errorf("open: %v", err)
-	}
-}
-
-func TestRaftLogIsNotReservedOnAFullDisk(t *testing.T) {
-	t.Parallel()
-	f := newRaftFS()
-	f.space, _ = newTestSpace(t, testReserve)
-	file, err := f.Create(filepath.Join(t.TempDir(), "1"+raftLogSuffix))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	if log, ok := file.(*growingLog); !ok || log.ahead != tightLogStep {
-		t.Errorf("the log is %+v", file)
-	}
-}
-
-// unwritableFS makes files that have no space.
-type unwritableFS struct{ raftvfs.FS }
-
-type unwritableFile struct{ raftvfs.File }
-
-func (f unwritableFS) Create(name string) (raftvfs.File, error) {
-	file, err := f.FS.Create(name)
-	return unwritableFile{file}, err
-}
-
-func (unwritableFile) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
-
-func TestIncompleteCopyDoesNotReplaceARaftLog(t *testing.T) {
-	t.Parallel()
-	f, name := newRaftFS(), filepath.Join(t.TempDir(), "1")
-	f.FS = unwritableFS{f.FS}
-	file, err := f.Create(name + raftCopySuffix)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := file.Write([]byte("entry")); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("write: %v", err)
-	}
-	if file.Close(); f.Rename(name+raftCopySuffix, name+raftLogSuffix) == nil {
-		t.Error("the copy became the log")
 	}
 }

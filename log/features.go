@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // featuresFile has the feature version of a data directory once that is above feature.Base.
@@ -35,7 +36,7 @@ func OpenFeatures(dir string, limit feature.Version) (*feature.State, error) {
 	if stored > limit {
 		return nil, &feature.TooNewError{What: "the data directory " + dir, Has: stored, Supported: limit}
 	}
-	store := func(v feature.Version) error { return replaceFile(vfs.Default, path, []byte(encodeFeatures(v))) }
+	store := func(v feature.Version) error { return fileio.ReplaceFile(vfs.Default, path, []byte(encodeFeatures(v))) }
 	return feature.NewState(feature.Options{Max: limit, Stored: stored, Store: store}), nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // A test batch names partitions and the changes to append to them:
@@ -105,7 +106,7 @@ func newMapFold(fs vfs.FS, path string) *mapFold { return &mapFold{fs: fs, path:
 func (f *mapFold) Open(beforeDurable func() error) (Checkpoint, error) {
 	f.beforeDurable = beforeDurable
 	f.state = foldState{Ends: map[string]Offset{}, Starts: map[string]Start{}, Sums: map[string]uint64{}}
-	data, err := readFile(f.fs, f.path)
+	data, err := fileio.ReadFile(f.fs, f.path)
 	if oserror.IsNotExist(err) {
 		return Checkpoint{}, nil
 	}
@@ -169,7 +170,7 @@ func (f *mapFold) Sync() error {
 	if err := f.beforeDurable(); err != nil {
 		return err
 	}
-	return replaceFile(f.fs, f.path, data)
+	return fileio.ReplaceFile(f.fs, f.path, data)
 }
 
 func (f *mapFold) Prepare() (any, error) {
@@ -210,7 +211,7 @@ func (f *mapFold) Restore(r io.Reader, stop <-chan struct{}) (Checkpoint, error)
 	if err := json.NewDecoder(bytes.NewReader(data)).Decode(&f.state); err != nil {
 		return Checkpoint{}, err
 	}
-	return f.state.Checkpoint, replaceFile(f.fs, f.path, data)
+	return f.state.Checkpoint, fileio.ReplaceFile(f.fs, f.path, data)
 }
 
 func (f *mapFold) Close() error {

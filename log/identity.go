@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // The named integers of a cluster.
@@ -156,7 +158,7 @@ func writeIdentity(dir string, id Identity) error {
 	if err != nil {
 		return err
 	}
-	if err := replaceFile(vfs.Default, filepath.Join(dir, identityFile), data); err != nil {
+	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, identityFile), data); err != nil {
 		return fmt.Errorf("write identity: %w", err)
 	}
 	return nil

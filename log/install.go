@@ -13,6 +13,7 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // restoreSnapshot replaces everything by what r streams. The segments are exchanged first: should
@@ -51,7 +52,7 @@ func (r *replica) installTransferred(reference io.Reader, stop <-chan struct{}) 
 	}
 	fs, dir := r.store.fs, r.store.completeDir(index)
 	state := &pieceReader{fs: fs, dir: fs.PathJoin(dir, stagedState)}
-	list, err := readFile(fs, fs.PathJoin(dir, stagedList))
+	list, err := fileio.ReadFile(fs, fs.PathJoin(dir, stagedList))
 	if err == nil {
 		err = json.Unmarshal(list, &state.pieces)
 	}
@@ -132,7 +133,7 @@ const installText = "kalam taking 1\n"
 
 // beginInstall durably marks that a snapshot is about to replace the state.
 func (s *store) beginInstall() error {
-	if err := replaceFile(s.fs, s.dir+installSuffix, []byte(installText)); err != nil {
+	if err := fileio.ReplaceFile(s.fs, s.dir+installSuffix, []byte(installText)); err != nil {
 		return fmt.Errorf("mark the snapshot being installed: %w", err)
 	}
 	return nil
@@ -156,7 +157,7 @@ func (s *store) endInstall() error {
 
 // installing reports whether the mark is there.
 func (s *store) installing() (bool, error) {
-	data, err := readFile(s.fs, s.dir+installSuffix)
+	data, err := fileio.ReadFile(s.fs, s.dir+installSuffix)
 	if oserror.IsNotExist(err) {
 		return false, nil
 	}

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // installLimiter limits the entries that a node accepts while it installs a replica. dragonboat
@@ -29,10 +31,7 @@ func (i *installLimiter) admits(m *raftpb.Message) bool {
 	}
 	size := int64(0)
 	for _, e := range m.Entries {
-		size += int64(len(e.Cmd)) + entryOverhead
+		size += int64(len(e.Cmd)) + raftstore.EntryOverhead
 	}
 	return i.admitted.Load() <= i.limit && i.admitted.Add(size) <= i.limit
 }
-
-// entryOverhead is the approximate memory that an entry uses in addition to its data, in bytes.
-const entryOverhead = 128

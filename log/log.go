@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // Options configures a Log. The zero value of a field means its default.
@@ -154,7 +155,7 @@ type Log struct {
 	lock        io.Closer
 	groups      []*group // by GroupID, from the first
 	host        *dragonboat.NodeHost
-	raftLog     *logGuard // of host
+	raftStore   *raftstore.Store // has the logs of host
 	failure     *failure
 	metrics     *metrics
 	maintenance *maintenance

@@ -183,7 +183,7 @@ func TestLogMovesToAnotherHost(t *testing.T) {
 	}
 	err = errors.Join(
 		os.Rename(filepath.Join(raft, host), filepath.Join(raft, "elsewhere")),
-		os.WriteFile(filepath.Join(raft, hostFile), []byte("elsewhere\n\n"), 0o644))
+		os.WriteFile(filepath.Join(raft, "HOST"), []byte("elsewhere\n\n"), 0o644))
 	if err != nil {
 		t.Fatal(err)
 	}

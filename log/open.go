@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // Open opens the log in o.Dir or makes it. It returns when the group has a leader and every entry
@@ -63,10 +64,10 @@ func (l *Log) open(ctx context.Context) error {
 	if err := errors.Join(l.failure.err(), l.checkComplete()); err != nil {
 		return err
 	}
-	for id, r := range l.raftLog.started() {
+	for id, size := range l.raftStore.FinishStartup() {
 		logged := &l.groups[id-1].replica.logged
 		logged.clear()
-		logged.add(int(r.length), 0, r.size())
+		logged.add(size.Entries, 0, size.Bytes)
 	}
 	for _, g := range l.groups {
 		g.replica.spooler.replayed(Index(g.store.applied.Load()))
@@ -134,7 +135,7 @@ func (l *Log) openStorage() (err error) {
 		if err := markVersioned(o.Dir); err != nil {
 			return err
 		}
-		releaseRaftLogs(filepath.Join(o.Dir, "raft"))
+		raftstore.ReleaseSpace(filepath.Join(o.Dir, "raft"))
 	}
 	if l.metrics, err = newMetrics(o.Registerer); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
@@ -205,7 +206,7 @@ func (l *Log) shut() error {
 		errs = append(errs, l.each((*group).closingCheckpoint))
 	}
 	if l.host != nil {
-		errs = append(errs, closeHost(l.host), l.raftLog.fs.spares.close())
+		errs = append(errs, closeHost(l.host), l.raftStore.RemoveSpares())
 	}
 	for _, g := range l.groups {
 		if g.sender != nil {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // piece is a part of the Fold's stream, compressed with Zstandard. Its checksum is its file name.
@@ -123,7 +125,7 @@ var errPiece = errors.New("a piece of the state has a wrong checksum")
 // readPiece reads and verifies the file of p.
 func readPiece(fs vfs.FS, dir string, p piece) ([]byte, error) {
 	path := fs.PathJoin(dir, p.Sum)
-	data, err := readFile(fs, path)
+	data, err := fileio.ReadFile(fs, path)
 	if err == nil && pieceOf(data) != p {
 		return nil, &CorruptionError{Path: path, Err: errPiece}
 	}

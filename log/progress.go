@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // progressFile is the file named floor. It records how far the node had come, apart from the state
@@ -41,7 +43,7 @@ const (
 
 // openProgress reads the floor file, or makes it if there is none.
 func openProgress(fs vfs.FS, path string) (*progressFile, error) {
-	data, err := readFile(fs, path)
+	data, err := fileio.ReadFile(fs, path)
 	if oserror.IsNotExist(err) {
 		return createProgress(fs, path)
 	}
@@ -69,7 +71,7 @@ func openProgress(fs vfs.FS, path string) (*progressFile, error) {
 func createProgress(fs vfs.FS, path string) (*progressFile, error) {
 	fresh := make([]byte, 2*progressSlotSize)
 	encodeProgress(fresh[:progressDataSize], 0, progress{})
-	if err := replaceFile(fs, path, fresh); err != nil {
+	if err := fileio.ReplaceFile(fs, path, fresh); err != nil {
 		return nil, fmt.Errorf("create floor file: %w", err)
 	}
 	file, err := fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)

@@ -4,16 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/statemachine"
 
-	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // Raft settings that no option changes.
@@ -22,11 +20,9 @@ const (
 	// waits up to twice as long.
 	electionTicks = 10
 
-	soloTicks       = 3        // the same for a node alone, which waits for itself at every start
-	retransferTicks = 1        // between two requests to hand over
-	takeoverTicks   = 2        // for an entry that a former leader forwards to the present one
-	engineWorkers   = 4        // can never be changed for an existing directory
-	entryBuffer     = 32 << 10 // see tanBuffers
+	soloTicks       = 3 // the same for a node alone, which waits for itself at every start
+	retransferTicks = 1 // between two requests to hand over
+	takeoverTicks   = 2 // for an entry that a former leader forwards to the present one
 
 	// Each answer to a heartbeat by a follower that lags has the leader read what it lacks and send
 	// it again, until the first of it is acknowledged. On a slow disk a heartbeat a tick kept the
@@ -42,7 +38,7 @@ type raftOptions struct {
 	groups   []*group // that listen to their followers
 	tick     time.Duration
 	inMemory uint64 // bytes of a group's entries not applied yet
-	guard    *logGuard
+	store    *raftstore.Store
 	create   statemachine.CreateOnDiskStateMachineFunc
 	events   raftEvents
 	failed   <-chan struct{} // closed when a replica has failed and will not be ready; nil: never
@@ -53,22 +49,18 @@ type raftOptions struct {
 func startRaft(o raftOptions) (host *dragonboat.NodeHost, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = raftPanic(o.guard, r)
+			err = o.store.PanicError(r)
 		}
 		if err != nil && host != nil {
 			err = errors.Join(err, closeHost(host))
 			host = nil
 		}
 	}()
-	smallEntrySlices()
-	host, err = dragonboat.NewNodeHost(hostConfig(o))
+	host, err = o.store.NewHost(hostConfig(o))
 	if err != nil {
 		return nil, fmt.Errorf("open raft log in %s: %w", o.dir, err)
 	}
-	members := make(map[uint64]string, len(o.identity.Members))
-	for r, target := range o.identity.Members {
-		members[uint64(r)] = target
-	}
+	members := o.identity.raftReplica().InitialMembers
 	for id := firstGroup; id <= GroupID(o.identity.GroupCount()); id++ {
 		if err := startReplica(host, members, o, id); err != nil {
 			return host, fmt.Errorf("start raft group %d in %s: %w", id, o.dir, err)
@@ -81,7 +73,7 @@ func startRaft(o raftOptions) (host *dragonboat.NodeHost, err error) {
 // has failed.
 func startReplica(host *dragonboat.NodeHost, members map[uint64]string, o raftOptions, id GroupID) (err error) {
 	c := groupConfig(o, id)
-	if c.IsNonVoting, err = startsNonVoting(o.guard.db, id, o.identity); err != nil {
+	if c.IsNonVoting, err = o.store.StartsNonVoting(uint64(id)); err != nil {
 		return err
 	}
 	started := make(chan struct{})
@@ -117,53 +109,12 @@ func closeHost(host *dragonboat.NodeHost) (err error) {
 	return nil
 }
 
-// raftPanic turns a panic of dragonboat into an error that says what to do.
-func raftPanic(g *logGuard, r any) error {
-	if g.refused != nil {
-		return g.refused
-	}
-	if e := faultOfDisk(r); e != nil {
-		return e
-	}
-	return &CorruptionError{Path: g.fs.lastOpened(g.dir), Err: fmt.Errorf("the raft log cannot be read: %s; if this node has peers, "+
-		"replace it with \"kalam cluster replace %d\", else restore a backup", firstLine(fmt.Sprint(r)), g.node)}
-}
-
-// faultOfDisk recognizes a panic that the disk or the system has caused, not damaged files: those
-// files must not be removed.
-func faultOfDisk(r any) error {
-	text := firstLine(fmt.Sprint(r))
-	for _, e := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOTSUP, syscall.ENOSYS, syscall.EFBIG} {
-		if !strings.Contains(text, e.Error()) {
-			continue
-		}
-		if e == syscall.ENOSPC || e == syscall.EDQUOT {
-			return problem.New(problem.DiskFull, "the disk is too full to open the raft log").
-				WithHint("free about %d MiB", ballastBytes>>20).Because(e)
-		}
-		return fmt.Errorf("open raft log: %s: %w", text, e)
-	}
-	return nil
-}
-
 func hostConfig(o raftOptions) config.NodeHostConfig {
-	logdb := config.GetTinyMemLogDBConfig()
-	logdb.KVWriteBufferSize = entryBuffer
 	c := config.NodeHostConfig{
-		NodeHostDir:         o.dir,
 		RaftAddress:         o.identity.Target,
 		RTTMillisecond:      uint64(max(o.tick.Milliseconds(), 1)),
 		RaftEventListener:   o.events,
 		SystemEventListener: o.events,
-		Expert: config.ExpertConfig{
-			FS:           o.guard.fs,
-			LogDBFactory: o.guard,
-			LogDB:        logdb,
-			Engine: config.EngineConfig{
-				ExecShards: engineWorkers, CommitShards: engineWorkers, ApplyShards: engineWorkers,
-				SnapshotShards: engineWorkers, CloseShards: engineWorkers,
-			},
-		},
 	}
 	c.Expert.TransportFactory = soloTransport{}
 	if o.network != nil {
@@ -201,28 +152,20 @@ func (o *Options) inMemory() int64 {
 // startRaft starts the groups on l's replicas.
 func (l *Log) startRaft() (err error) {
 	o := &l.options
-	bridgeRaftLog(o.Logger)
 	dir := filepath.Join(o.Dir, "raft")
-	if err := adoptHost(dir, o.Identity.Target); err != nil {
-		return fmt.Errorf("prepare raft log in %s: %w", dir, err)
-	}
-	torn, err := dropTornTails(dir)
-	if err != nil {
+	if err := raftstore.Prepare(dir, o.Identity.Target, o.Logger); err != nil {
 		return err
 	}
-	for _, t := range torn {
-		o.Logger.Warn("cut off a record that was being written when the machine stopped", "file", t.path, "bytes", t.bytes)
-	}
-	opened, spoolers, need := make([]Index, len(l.groups)), make([]*spooler, len(l.groups)), make(map[GroupID]Index)
+	opened, groups := make([]Index, len(l.groups)), make([]raftstore.Group, len(l.groups))
 	for i, g := range l.groups {
-		opened[i], spoolers[i] = g.replica.checkpoint.Index, g.replica.spooler
-		need[g.id] = max(g.progress.last(), opened[i])
+		opened[i], groups[i] = g.replica.checkpoint.Index, g.raftGroup()
 	}
 	if o.Network != nil {
 		l.routeReplicas()
 	}
-	l.raftLog = &logGuard{dir: dir, node: o.Identity.Node, fs: newRaftFS(), spoolers: spoolers, groups: l.groups, need: need, peers: o.Network != nil}
-	l.raftLog.fs.space = l.space
+	l.raftStore = raftstore.New(raftstore.Options{
+		Dir: dir, Replica: o.Identity.raftReplica(), Peers: o.Network != nil, Groups: groups, Space: l.space,
+	})
 	l.host, err = startRaft(raftOptions{
 		dir:      dir,
 		identity: o.Identity,
@@ -230,7 +173,7 @@ func (l *Log) startRaft() (err error) {
 		groups:   l.groups,
 		tick:     o.RTT,
 		inMemory: uint64(o.inMemory()),
-		guard:    l.raftLog,
+		store:    l.raftStore,
 		create: func(id, _ uint64) statemachine.IOnDiskStateMachine {
 			g := l.groups[id-1]
 			return &machine{replica: g.replica, group: g, opened: opened[id-1]}
@@ -239,4 +182,29 @@ func (l *Log) startRaft() (err error) {
 		failed: l.failure.done,
 	})
 	return errors.Join(l.failure.err(), err)
+}
+
+// raftGroup describes g to the Raft store. It must be called before Raft starts.
+func (g *group) raftGroup() raftstore.Group {
+	spooler := g.replica.spooler
+	return raftstore.Group{
+		Dir:       g.dir,
+		MinIndex:  uint64(max(g.progress.last(), g.replica.checkpoint.Index)),
+		Applied:   func() uint64 { return uint64(g.replica.checkpoint.Index) },
+		Opened:    func(last uint64) { g.saved.open(Index(last)) },
+		Saved:     g.saved.add,
+		Compacted: func(index uint64) { spooler.compactedTo(Index(index)) },
+		Expand:    spooler.expandCommand,
+	}
+}
+
+// raftReplica describes id to the Raft store.
+func (id Identity) raftReplica() raftstore.Replica {
+	members := make(map[uint64]string, len(id.Members))
+	for r, target := range id.Members {
+		members[uint64(r)] = target
+	}
+	return raftstore.Replica{
+		ID: uint64(id.Replica), Node: uint64(id.Node), Target: id.Target, Voter: id.Voter, InitialMembers: members,
+	}
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // restoreFile marks a data directory while a backup is being restored into it: without the mark,
@@ -47,7 +49,7 @@ func PrepareRestore(dir string) error {
 	if len(entries) > 0 && !restoring {
 		return fmt.Errorf("%s is not empty: a backup is restored into an empty directory", dir)
 	}
-	if err := replaceFile(vfs.Default, filepath.Join(dir, restoreFile), []byte(restoreText)); err != nil {
+	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, restoreFile), []byte(restoreText)); err != nil {
 		return fmt.Errorf("mark the restore: %w", err)
 	}
 	for _, e := range entries {
@@ -209,15 +211,16 @@ func (r *Restoring) ProposeAll(ctx context.Context, id GroupID, batches [][]byte
 // closes the log.
 func (r *Restoring) Finish(term uint64) error {
 	l := r.log
-	bridgeRaftLog(l.options.Logger)
-	ends := make([]Index, len(r.groups))
+	ends := make([]uint64, len(r.groups))
 	for i := range r.groups {
 		if err := r.finish(l.groups[i], r.groups[i].gap); err != nil {
 			return errors.Join(fmt.Errorf("finish group %d: %w", l.groups[i].id, err), r.Close())
 		}
-		ends[i] = l.groups[i].replica.checkpoint.Index
+		ends[i] = uint64(l.groups[i].replica.checkpoint.Index)
 	}
-	return errors.Join(seedRaft(filepath.Join(l.options.Dir, "raft"), l.options.Identity, ends, term+1), r.Close())
+	o := &l.options
+	err := raftstore.Seed(filepath.Join(o.Dir, "raft"), o.Identity.raftReplica(), ends, term+1, o.Logger)
+	return errors.Join(err, r.Close())
 }
 
 func (r *Restoring) finish(g *group, gap Gap) error {

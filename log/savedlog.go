@@ -97,11 +97,3 @@ func (g *group) admits(m *raftpb.Message) bool {
 	applied := Index(g.store.applied.Load())
 	return !g.rolledBack.Load() && g.saved.hasRoom(m, applied) && g.diskAdmission.admits(m, applied)
 }
-
-// savedOf returns the savedLog of a group, or one that nobody reads if no groups run.
-func (g *logGuard) savedOf(group uint64) *savedLog {
-	if group > uint64(len(g.groups)) {
-		return new(savedLog)
-	}
-	return &g.groups[group-1].saved
-}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 const (
@@ -77,7 +79,7 @@ const (
 func (s *segment) writeBehind(f vfs.File, timestamp int64) {
 	waiting := s.size - s.started
 	if waiting >= behindMost || waiting >= behindLeast && timestamp-s.startedAt >= behindPause.Microseconds() {
-		startWriting(f.Fd(), s.started, waiting)
+		fileio.StartWriteback(f.Fd(), s.started, waiting)
 		s.started, s.startedAt = s.size, timestamp
 	}
 }
@@ -132,7 +134,7 @@ func (s *segment) loadIndex(f vfs.File, end Offset) (*sparseIndex, int64, error)
 // readIndexFile returns the stored entries of frames before end, and whether more may be appended
 // to the file.
 func (s *segment) readIndexFile(end Offset) ([]indexEntry, bool) {
-	data, err := readFile(s.part.store.fs, s.indexPath())
+	data, err := fileio.ReadFile(s.part.store.fs, s.indexPath())
 	if err != nil {
 		return nil, false
 	}

@@ -204,6 +204,19 @@ func (s *spooler) expand(dst []byte, st stub) error {
 	})
 }
 
+// expandCommand implements raftstore.Group.Expand.
+func (s *spooler) expandCommand(command []byte, headroom int) ([]byte, error) {
+	if !isStub(command) {
+		return nil, nil
+	}
+	st, err := decodeStub(command)
+	if err != nil {
+		return nil, err
+	}
+	whole := make([]byte, headroom+st.size())
+	return whole, s.expand(whole[headroom:], st)
+}
+
 // compactedTo is told that Raft's log has durably given up the entries up to an index. A partition that
 // got no large batch since the last time loses its spool.
 func (s *spooler) compactedTo(index Index) {

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // withSpools has the batches of s written ahead, and adds some that are refused.
@@ -54,7 +55,7 @@ func (s *savedEntries) commit(r *rig, update []committed, later [][]committed) (
 // propose returns the stub that an earlier run has saved of c, or does what the proposer does.
 func (r *rig) propose(c committed) ([]byte, error) {
 	path := r.fs.PathJoin(rigDir, "stub"+strconv.Itoa(int(c.index)))
-	data, err := readFile(r.fs, path)
+	data, err := fileio.ReadFile(r.fs, path)
 	if !oserror.IsNotExist(err) {
 		return data, err
 	}
@@ -69,7 +70,7 @@ func (r *rig) propose(c committed) ([]byte, error) {
 	if data = r.replica.spooler.write(e); r.failed != nil {
 		return nil, r.failed
 	}
-	return data, replaceFile(r.fs, path, data)
+	return data, fileio.ReplaceFile(r.fs, path, data)
 }
 
 // removeSpools does what the maintenance does when Raft's log is compacted as far as it can be.

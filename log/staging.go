@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // The folder of a replica that is being received is segments.incoming. When the replica is
@@ -209,7 +210,7 @@ func (s *staging) receivePiece(in io.Reader, p piece) error {
 	if pieceOf(data) != p {
 		return errPiece
 	}
-	if err := replaceFile(s.fs, s.fs.PathJoin(s.dir, stagedState, p.Sum), data); err != nil {
+	if err := fileio.ReplaceFile(s.fs, s.fs.PathJoin(s.dir, stagedState, p.Sum), data); err != nil {
 		return err
 	}
 	s.pieces[p] = true
@@ -233,7 +234,7 @@ func (s *staging) complete(target *store, o *offer) error {
 	if err = errors.Join(err, target.sync()); err != nil {
 		return err
 	}
-	if err := replaceFile(s.fs, s.fs.PathJoin(s.dir, stagedList), list); err != nil {
+	if err := fileio.ReplaceFile(s.fs, s.fs.PathJoin(s.dir, stagedList), list); err != nil {
 		return err
 	}
 	if err := s.fs.Rename(s.dir, s.live.completeDir(o.Index)); err != nil {

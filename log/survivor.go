@@ -3,17 +3,13 @@ package log
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/lni/dragonboat/v4/config"
-	"github.com/lni/dragonboat/v4/plugin/tan"
-	"github.com/lni/dragonboat/v4/raftio"
-	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kalamlog.dev/kalam/internal/durable"
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // Recovery marks the Identity of a node that is being made the only member of a new cluster. Such a
@@ -116,111 +112,38 @@ func (s *Survivor) replay(dir string) error {
 func (s *Survivor) readTails(dir string, begin func() error, apply func(*group, []committed) error) (term uint64, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("it cannot be read: %s", firstLine(fmt.Sprint(r)))
+			err = fmt.Errorf("it cannot be read: %s", raftstore.PanicText(r))
 		}
 	}()
-	db, err := openRaftLog(dir, s.log.options.Identity, s.log.options.Logger)
+	logs, err := raftstore.OpenReader(dir, s.log.options.Identity.raftReplica(), s.log.options.Logger)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	tails := make([]raftTail, len(s.log.groups))
+	defer func() { err = errors.Join(err, logs.Close()) }()
+	tails := make([]raftstore.Tail, len(s.log.groups))
 	for i, g := range s.log.groups {
-		if tails[i], err = g.tailOf(db); err != nil {
+		tails[i], err = logs.Tail(uint64(g.id), uint64(g.replica.checkpoint.Index), uint64(g.progress.last()))
+		if err != nil {
 			return 0, fmt.Errorf("group %d: %w", g.id, err)
 		}
-		term = max(term, tails[i].term)
+		term = max(term, tails[i].Term)
 	}
 	if err := begin(); err != nil {
 		return 0, err
 	}
 	for i, g := range s.log.groups {
-		if err := g.applyTail(db, tails[i], apply); err != nil {
+		err := logs.ReadCommands(tails[i], func(c []raftstore.Command) error { return apply(g, committedOf(c)) })
+		if err != nil {
 			return 0, fmt.Errorf("group %d: %w", g.id, err)
 		}
 	}
 	return term, nil
 }
 
-// openRaftLog opens the Raft log in dir without starting Raft. Damage may cause a panic.
-func openRaftLog(dir string, id Identity, logger *slog.Logger) (raftio.ILogDB, error) {
-	bridgeRaftLog(logger)
-	if err := adoptHost(dir, id.Target); err != nil {
-		return nil, err
+func committedOf(commands []raftstore.Command) []committed {
+	entries := make([]committed, len(commands))
+	for i, c := range commands {
+		entries[i] = committed{index: Index(c.Index), data: c.Data}
 	}
-	if _, err := dropTornTails(dir); err != nil {
-		return nil, err
-	}
-	host, err := os.Hostname()
-	if err != nil {
-		return nil, fmt.Errorf("read host name: %w", err)
-	}
-	home := []string{filepath.Join(dir, host, deployment)}
-	c := hostConfig(raftOptions{dir: dir, identity: id, guard: &logGuard{dir: dir, fs: newRaftFS()}, events: noEvents{}})
-	return tan.Factory.Create(c, func(config.LogDBInfo) {}, home, home)
-}
-
-// raftTail is the part of a group's Raft log that its state lacks: the indexes from first to end-1.
-type raftTail struct {
-	first, end uint64
-	term       uint64 // the last that the node has seen
-}
-
-func (g *group) tailOf(db raftio.ILogDB) (raftTail, error) {
-	group, replica := uint64(g.id), uint64(g.log.options.Identity.Replica)
-	snapshot, err := db.GetSnapshot(group, replica)
-	if err != nil {
-		return raftTail{}, err
-	}
-	state, err := db.ReadRaftState(group, replica, snapshot.Index)
-	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
-		return raftTail{}, err
-	}
-	applied := uint64(g.replica.checkpoint.Index)
-	t := raftTail{first: max(applied, snapshot.Index) + 1, end: snapshot.Index + 1, term: state.State.Term}
-	if state.EntryCount > 0 {
-		t.end = state.FirstIndex + state.EntryCount
-	}
-	if need := g.progress.last(); Index(t.end) <= need {
-		return t, fmt.Errorf("it ends at index %d although index %d was committed", t.end-1, need)
-	}
-	if snapshot.OnDiskIndex > applied { // the entries follow a snapshot that was never installed
-		t.end = t.first
-	}
-	return t, nil
-}
-
-func (g *group) applyTail(db raftio.ILogDB, t raftTail, apply func(*group, []committed) error) error {
-	for next := t.first; next < t.end; {
-		entries, _, err := db.IterateEntries(nil, 0, uint64(g.id), uint64(g.log.options.Identity.Replica), next, min(t.end, next+entriesAtOnce), readAtOnce)
-		if err != nil {
-			return err
-		}
-		if len(entries) == 0 || entries[0].Index != next {
-			return fmt.Errorf("entry %d is missing", next)
-		}
-		batch, err := commandsOf(entries)
-		if err == nil && len(batch) > 0 {
-			err = apply(g, batch)
-		}
-		if err != nil {
-			return err
-		}
-		next += uint64(len(entries))
-	}
-	return nil
-}
-
-// commandsOf returns the entries that dragonboat would pass to the state machine.
-func commandsOf(entries []raftpb.Entry) (batch []committed, err error) {
-	for _, e := range entries {
-		switch {
-		case e.Type == raftpb.ConfigChangeEntry || len(e.Cmd) == 0:
-		case e.Type == raftpb.EncodedEntry && e.Cmd[0] == plainCommand:
-			batch = append(batch, committed{index: Index(e.Index), data: e.Cmd[1:]})
-		default:
-			return nil, fmt.Errorf("entry %d has an unknown encoding", e.Index)
-		}
-	}
-	return batch, nil
+	return entries
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/errors/oserror"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
 // A node that was away for longer than its retention has segments that the leader has deleted. If
@@ -61,7 +63,7 @@ func (r *replica) trim(o *offer) error {
 		}
 		data, err := t.encode()
 		if err == nil {
-			err = replaceFile(r.store.fs, r.store.dir+trimmedSuffix, data)
+			err = fileio.ReplaceFile(r.store.fs, r.store.dir+trimmedSuffix, data)
 		}
 		if err != nil {
 			return fmt.Errorf("record the starts of the leader: %w", err)
@@ -77,7 +79,7 @@ func (r *replica) trim(o *offer) error {
 // loadTrimmed reads the file, if there is one.
 func (r *replica) loadTrimmed() error {
 	path := r.store.dir + trimmedSuffix
-	data, err := readFile(r.store.fs, path)
+	data, err := fileio.ReadFile(r.store.fs, path)
 	if oserror.IsNotExist(err) {
 		return nil
 	}

@@ -1,0 +1,45 @@
+package fileio
+
+import (
+	"io"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/internal/durable"
+)
+
+// TempSuffix is appended to the name of a file while ReplaceFile writes its new contents.
+const TempSuffix = ".new"
+
+// ReadFile returns all of a file.
+func ReadFile(fs vfs.FS, path string) ([]byte, error) {
+	f, err := fs.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(f)
+}
+
+// ReplaceFile durably replaces path by data: after a crash it is either the old file or the new.
+func ReplaceFile(fs vfs.FS, path string, data []byte) error {
+	tmp := path + TempSuffix
+	f, err := fs.Create(tmp, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err == nil {
+		err = f.Sync()
+	}
+	if cerr := f.Close(); err == nil {
+		err = cerr
+	}
+	if err != nil {
+		return err
+	}
+	if err := fs.Rename(tmp, path); err != nil {
+		return err
+	}
+	return durable.SyncDir(fs, fs.PathDir(path))
+}

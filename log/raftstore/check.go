@@ -1,0 +1,93 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
+)
+
+// CheckRaftLog compares the checksums of the records in the Raft logs. It may run beside writes, so
+// it cannot judge the last record of a file.
+func Check(ctx context.Context, dir string) error {
+	root := os.DirFS(dir)
+	names, err := fs.Glob(root, "*/*/tandb/node-*/*.log")
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err := checkTanLog(filepath.Join(dir, name)); err != nil {
+			if _, gone := fs.Stat(root, name); !errors.Is(gone, fs.ErrNotExist) { // else it was compacted meanwhile
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+var errTanChunk = errors.New("a record of the raft log has a wrong checksum")
+
+func checkTanLog(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	l, err := readTanLog(f)
+	if err != nil {
+		return err
+	}
+	at, err := l.firstCorruption()
+	switch {
+	case errors.Is(err, io.EOF): // the file was closed meanwhile, and cut off behind its last record
+		return nil
+	case err != nil || at < 0:
+		return err
+	}
+	return &fileio.CorruptionError{Path: path, Position: l.fileSize(at), Err: errTanChunk}
+}
+
+// firstDamage returns the position of the first unsound chunk that a record follows, or -1.
+func (l tanLog) firstCorruption() (int64, error) {
+	block := make([]byte, tanBlock)
+	complete := int64(-1) // a chunk that is known not to be under way
+	for at := int64(0); at < l.size; {
+		b := block[:min(tanBlock, l.size-at)]
+		if _, err := l.ReadAt(b, at); err != nil {
+			return -1, err
+		}
+		position, unsound := firstInvalidChunk(b)
+		if !unsound {
+			at += tanBlock
+			continue
+		}
+		if at+int64(position) == complete {
+			return complete, nil
+		}
+		_, end, _ := tanChunk(b, position)
+		if follows, err := l.recordFollows(at, b[min(end, len(b)):]); err != nil || !follows {
+			return -1, err
+		}
+		complete = at + int64(position) // it may have been written since it was read: read it again
+	}
+	return -1, nil
+}
+
+// firstUnsound returns the position of the first chunk of a block that is not sound.
+func firstInvalidChunk(b []byte) (position int, found bool) {
+	for position+tanHeaderSize <= len(b) {
+		_, end, ok := tanChunk(b, position)
+		if !ok {
+			return position, true
+		}
+		position = end
+	}
+	return 0, false
+}

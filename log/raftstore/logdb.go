@@ -1,0 +1,191 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/lni/dragonboat/v4/config"
+	"github.com/lni/dragonboat/v4/plugin/tan"
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kalamlog.dev/kalam/log/internal/fileio"
+)
+
+// logDBFactory opens tan for dragonboat and wraps it in a logDB.
+type logDBFactory struct{ store *Store }
+
+// Create implements config.LogDBFactory.
+func (f logDBFactory) Create(c config.NodeHostConfig, cb config.LogDBCallback, dirs, wals []string) (raftio.ILogDB, error) {
+	db, err := tan.Factory.Create(c, cb, dirs, wals)
+	if err != nil {
+		return nil, err
+	}
+	s := f.store
+	s.db, s.read = db, make(map[uint64]readStats)
+	wrapped := newLogDB(db, s)
+	if s.options.Groups != nil {
+		wrapped.ILogDB = spooledLog{ILogDB: db, groups: s.options.Groups, peers: s.options.Peers}
+	}
+	return wrapped, nil
+}
+
+// Name implements config.LogDBFactory.
+func (logDBFactory) Name() string { return tan.Factory.Name() }
+
+// guardedLog is tan with the check, and with bounds for what is read at once.
+type logDB struct {
+	raftio.ILogDB
+	store   *Store
+	buffers tanBuffers
+
+	mu        sync.Mutex
+	postponed map[uint64]raftpb.Update  // by group: the last snapshot, which tan does not know yet
+	saved     map[uint64]raftpb.State   // by group: the last term, vote and commit index
+	recent    map[uint64]*recentEntries // by group, if there are peers
+}
+
+func newLogDB(db raftio.ILogDB, s *Store) *logDB {
+	return &logDB{
+		ILogDB: db, store: s, buffers: buffersOf(db),
+		postponed: make(map[uint64]raftpb.Update), saved: make(map[uint64]raftpb.State), recent: make(map[uint64]*recentEntries),
+	}
+}
+
+// What dragonboat gets from one read. Its leader reads what a follower lacks in the loop that also
+// sends heartbeats, up to 64 MiB, and again with each answer to a heartbeat until the first of it
+// is acknowledged: 30 MiB on a slow disk took it two seconds, and the lead. Small entries are as
+// slow: for each one that was saved by itself tan decodes a block of 32 KiB.
+const (
+	maxReadBytes   = 2 << 20 // bytes
+	maxReadEntries = 512
+)
+
+// IterateEntries implements raftio.ILogDB. A size above most tells dragonboat that there is more;
+// it comes back for it.
+func (l *logDB) IterateEntries(entries []raftpb.Entry, size, group, node, low, high, maxSize uint64) ([]raftpb.Entry, uint64, error) {
+	if maxSize == 0 || maxSize == math.MaxUint64 { // a single entry is looked at, or all are needed
+		return l.ILogDB.IterateEntries(entries, size, group, node, low, high, maxSize)
+	}
+	limit, end := min(maxSize, maxReadBytes), min(high, low+maxReadEntries)
+	had, before := len(entries), size
+	entries, size, known := l.recentOf(group).read(entries, size, low, end, limit)
+	var err error
+	if !known {
+		defer l.store.fs.ahead.begin(group, node)()
+		entries, size, err = l.ILogDB.IterateEntries(entries, size, group, node, low, end, limit)
+	}
+	if err == nil {
+		l.store.recordRead(group, readStats{entries: uint64(len(entries) - had), bytes: size - before})
+	}
+	if size > limit || end < high && len(entries) == maxReadEntries {
+		size = max(size, maxSize+1)
+	}
+	return entries, size, err
+}
+
+// recentOf returns the last entries of a group.
+func (l *logDB) recentOf(group uint64) *recentEntries {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.recent[group]
+	if r == nil {
+		r = &recentEntries{}
+		l.recent[group] = r
+	}
+	return r
+}
+
+// SaveRaftState implements raftio.ILogDB. An update that changes neither term, vote nor commit index
+// has none of them. tan would take that for a change, and the next one for another, which it syncs by
+// itself: each write would wait for the disk twice.
+func (l *logDB) SaveRaftState(updates []raftpb.Update, worker uint64) error {
+	l.mu.Lock()
+	for i := range updates {
+		if u := &updates[i]; raftpb.IsEmptyState(u.State) {
+			u.State = l.saved[u.ShardID]
+		} else {
+			l.saved[u.ShardID] = u.State
+		}
+	}
+	l.mu.Unlock()
+	defer l.buffers.lend(worker, updates)()
+	if err := l.ILogDB.SaveRaftState(updates, worker); err != nil {
+		return err
+	}
+	if !l.store.options.Peers {
+		return nil
+	}
+	for i := range updates {
+		recent := l.recentOf(updates[i].ShardID)
+		recent.removeTo(updates[i].Snapshot.Index) // a replica has taken their place
+		recent.add(updates[i].EntriesToSave)
+		if g := l.store.group(updates[i].ShardID); g != nil {
+			g.Saved(&updates[i])
+		}
+	}
+	return nil
+}
+
+// ReadRaftState implements raftio.ILogDB. dragonboat calls it once for each group, before the group
+// runs; snapshot is the index of the last snapshot.
+func (l *logDB) ReadRaftState(group, node, snapshot uint64) (raftio.RaftState, error) {
+	state, err := l.ILogDB.ReadRaftState(group, node, snapshot)
+	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
+		return state, err
+	}
+	if err == nil && raftpb.IsEmptyState(state.State) {
+		l.store.checkErr = &fileio.CorruptionError{Path: l.store.options.Dir, Err: fmt.Errorf("the raft log has entries but not the term and the vote of the node; "+
+			"if this node has peers, replace it with \"kalam cluster replace %d\", else restore a backup", l.store.options.Replica.Node)}
+		return state, l.store.checkErr
+	}
+	last := snapshot
+	if err == nil && state.EntryCount > 0 {
+		last = state.FirstIndex + state.EntryCount - 1
+	}
+	if need := l.store.unchecked[group]; last < need {
+		l.store.checkErr = l.store.truncatedError(last, need)
+		return state, l.store.checkErr
+	}
+	if l.store.checkErr = l.checkState(group, node); l.store.checkErr != nil {
+		return state, l.store.checkErr
+	}
+	l.mu.Lock()
+	l.saved[group] = state.State
+	l.mu.Unlock()
+	if g := l.store.group(group); g != nil {
+		g.Opened(last)
+	}
+	l.store.recordRead(group, readStats{length: state.EntryCount})
+	if delete(l.store.unchecked, group); len(l.store.unchecked) > 0 {
+		return state, err
+	}
+	if err := l.store.fs.allowRemovals(); err != nil {
+		return state, err
+	}
+	return state, err
+}
+
+// checkState refuses a state that lacks entries which the Raft log has discarded. The progress file
+// cannot show that if it was lost together with the state.
+func (l *logDB) checkState(group, node uint64) error {
+	if l.store.options.Groups == nil {
+		return nil
+	}
+	s, err := l.GetSnapshot(group, node)
+	g := l.store.options.Groups[group-1]
+	if at := g.Applied(); err == nil && s.Dummy && s.OnDiskIndex > at {
+		return &fileio.CorruptionError{Path: g.Dir, Err: fmt.Errorf("group %d is at index %d although index %d was durable: "+
+			"its files were lost; if this node has peers, replace it with \"kalam cluster replace %d\", else restore a backup",
+			group, at, s.OnDiskIndex, l.store.options.Replica.Node)}
+	}
+	return err
+}
+
+func (s *Store) truncatedError(last, need uint64) error {
+	return &fileio.CorruptionError{Path: s.options.Dir, Err: fmt.Errorf("the raft log ends at index %d although index %d was committed: "+
+		"entries were lost; if this node has peers, replace it with \"kalam cluster replace %d\", else restore a backup",
+		last, need, s.options.Replica.Node)}
+}

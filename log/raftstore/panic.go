@@ -1,0 +1,43 @@
+package raftstore
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log/internal/fileio"
+)
+
+// raftPanic turns a panic of dragonboat into an error that says what to do.
+func (s *Store) PanicError(r any) error {
+	if s.checkErr != nil {
+		return s.checkErr
+	}
+	if e := diskError(r); e != nil {
+		return e
+	}
+	return &fileio.CorruptionError{Path: s.fs.lastOpened(s.options.Dir), Err: fmt.Errorf("the raft log cannot be read: %s; if this node has peers, "+
+		"replace it with \"kalam cluster replace %d\", else restore a backup", PanicText(r), s.options.Replica.Node)}
+}
+
+// faultOfDisk recognizes a panic that the disk or the system has caused, not damaged files: those
+// files must not be removed.
+func diskError(r any) error {
+	text := PanicText(r)
+	for _, e := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOTSUP, syscall.ENOSYS, syscall.EFBIG} {
+		if !strings.Contains(text, e.Error()) {
+			continue
+		}
+		if e == syscall.ENOSPC || e == syscall.EDQUOT {
+			return problem.New(problem.DiskFull, "the disk is too full to open the raft log").
+				WithHint("free about %d MiB", StartupBytes>>20).Because(e)
+		}
+		return fmt.Errorf("open raft log: %s: %w", text, e)
+	}
+	return nil
+}
+
+// PanicText returns the message of a value recovered from a dragonboat panic, without the stack
+// trace.
+func PanicText(r any) string { return firstLine(fmt.Sprint(r)) }

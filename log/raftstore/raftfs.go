@@ -1,0 +1,211 @@
+package raftstore
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/lni/vfs"
+)
+
+const raftLogSuffix = ".log"
+
+// raftFS is the file system that dragonboat works on. tan takes a damaged manifest for a short one,
+// and then removes as obsolete the log files that the manifest does not name. So no log, index or
+// manifest is removed until the log was checked and is whole: a node that refuses to start keeps
+// every byte for a rescue.
+type raftFS struct {
+	vfs.FS
+
+	mu              sync.Mutex
+	removalsAllowed bool
+	deferred        []string // what would have been removed
+	opened          string   // the file opened last
+
+	open   map[string]openLog
+	spares spareLogs
+	ahead  readAhead
+
+	reserving sync.Mutex
+	space     Space // nil: there is always room
+}
+
+func newRaftFS() *raftFS { return &raftFS{FS: vfs.Default, open: make(map[string]openLog)} }
+
+// Rename implements vfs.FS. tan does not sync each record, and then gives a log an index that names
+// all of them: after a power loss it would look for a term and a vote in a record that is not
+// there. So the log is synced before its index gets its name.
+func (f *raftFS) Rename(from, to string) error {
+	if log, ok := strings.CutSuffix(to, ".index"); ok {
+		if err := f.syncFile(log + raftLogSuffix); err != nil {
+			return err
+		}
+	}
+	return f.FS.Rename(from, to)
+}
+
+func (f *raftFS) syncFile(name string) error {
+	if log := f.openLog(name); log != nil {
+		if err := log.finish(); err != nil {
+			return err
+		}
+	}
+	file, err := f.FS.Open(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Sync(), file.Close())
+}
+
+// Open implements vfs.FS. It notes name: what dragonboat panics of is in the file that it opened
+// last.
+func (f *raftFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	f.mu.Lock()
+	f.opened = name
+	f.mu.Unlock()
+	if !strings.HasSuffix(name, raftLogSuffix) {
+		return f.FS.Open(name, opts...)
+	}
+	if w, enabled := f.ahead.window(name); enabled {
+		return &cachedLog{fs: f, window: w}, nil
+	}
+	log, err := f.openLogFile(name, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return log, nil
+}
+
+// openLogFile opens a Raft log for reading.
+func (f *raftFS) openLogFile(name string, opts ...vfs.OpenOption) (tanLogReader, error) {
+	file, err := f.FS.Open(name, opts...)
+	if err != nil {
+		return tanLogReader{}, err
+	}
+	open := f.openLog(name) // first: once it is not open, its file ends where it does
+	log, err := readTanLog(file)
+	if err != nil {
+		return tanLogReader{}, errors.Join(err, file.Close())
+	}
+	if open != nil {
+		log.size = open.length()
+	}
+	return tanLogReader{File: file, bytes: io.NewSectionReader(log, 0, log.size)}, nil
+}
+
+// Create implements vfs.FS.
+func (f *raftFS) Create(name string) (vfs.File, error) {
+	if !strings.HasSuffix(name, raftLogSuffix) {
+		file, err := f.FS.Create(name)
+		if err != nil || !strings.HasSuffix(name, raftCopySuffix) {
+			return file, err
+		}
+		return logCopy{File: file, remove: func() error { return f.Remove(name) }}, nil
+	}
+	if file, err := f.recycleLog(name); !errors.Is(err, fs.ErrNotExist) {
+		return file, err
+	}
+	file, err := f.FS.Create(name)
+	plain, ok := file.(*os.File)
+	if err != nil || !ok {
+		return file, err
+	}
+	reserved, err := f.reserveLog(plain)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return f.register(name, newGrowingLog(plain, reserved, func() { f.closed(name) })), nil
+}
+
+// recycleLog makes a log of a spare one, if that exists. It is empty before it has its name.
+func (f *raftFS) recycleLog(name string) (vfs.File, error) {
+	spare, ok := f.spares.take()
+	if !ok {
+		return nil, fs.ErrNotExist
+	}
+	s, err := restamp(spare)
+	if err == nil {
+		err = f.FS.Rename(spare, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	log, err := openRecycledLog(name, s, func() { f.closed(name) })
+	if err != nil {
+		return nil, err
+	}
+	return f.register(name, log), nil
+}
+
+// begun notes a log that tan will append to.
+func (f *raftFS) register(name string, log openLog) openLog {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.open[name] = log
+	return log
+}
+
+// closed is told when tan has closed a log that it appended to.
+func (f *raftFS) closed(name string) {
+	f.mu.Lock()
+	log := f.open[name]
+	delete(f.open, name)
+	f.mu.Unlock()
+	if log != nil && log.length() >= tanLogFull {
+		f.spares.filled(name)
+	}
+}
+
+// openLog returns the log of that name if tan appends to it.
+func (f *raftFS) openLog(name string) openLog {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.open[name]
+}
+
+// lastOpened returns the file opened last, or or.
+func (f *raftFS) lastOpened(or string) string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.opened == "" {
+		return or
+	}
+	return f.opened
+}
+
+// RemoveAll implements vfs.FS.
+func (f *raftFS) RemoveAll(name string) error {
+	f.mu.Lock()
+	hold := !f.removalsAllowed && isRaftLogFile(name)
+	if hold {
+		f.deferred = append(f.deferred, name)
+	}
+	f.mu.Unlock()
+	if hold || f.spares.keep(name) {
+		return nil
+	}
+	return f.FS.RemoveAll(name)
+}
+
+// trust removes what was held back, and from now on everything at once.
+func (f *raftFS) allowRemovals() error {
+	f.mu.Lock()
+	f.removalsAllowed = true
+	held := f.deferred
+	f.deferred = nil
+	f.mu.Unlock()
+	var errs []error
+	for _, name := range held {
+		errs = append(errs, f.FS.RemoveAll(name))
+	}
+	return errors.Join(errs...)
+}
+
+func isRaftLogFile(name string) bool {
+	base := filepath.Base(name)
+	return strings.HasPrefix(base, "MANIFEST-") || strings.HasSuffix(base, raftLogSuffix) || strings.HasSuffix(base, ".index")
+}

@@ -1,0 +1,221 @@
+package raftstore
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+// What is written in pieces of any size is read from any place, and nothing that the file had before.
+func TestRecycledLogKeepsItsBytes(t *testing.T) {
+	t.Parallel()
+	r, path := rand.New(rand.NewPCG(1, 2)), filepath.Join(t.TempDir(), "000001.log")
+	writeTestFile(t, path, bytes.Repeat([]byte("old "), 100_000))
+	for _, total := range []int{300_000, 20 * stampedBytes, 0, 9 * tanBlock, 500_000} { // each over the one before
+		s, err := restamp(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, err := openRecycledLog(path, s, func() {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := make([]byte, total)
+		for i := range want {
+			want[i] = byte(1 + r.IntN(255))
+		}
+		for rest := want; len(rest) > 0; {
+			size := tanBlock - (total-len(rest))%tanBlock // as tan does within a record
+			if r.IntN(4) == 0 {
+				size = r.IntN(1 << r.IntN(16))
+			}
+			n, err := l.Write(rest[:min(len(rest), size)])
+			if err != nil {
+				t.Fatal(err)
+			}
+			rest = rest[n:]
+		}
+		if err := l.Sync(); err != nil {
+			t.Fatal(err)
+		}
+		if got := tansBytes(t, path); !bytes.HasPrefix(got, want) || !isZero(got[total:]) {
+			t.Errorf("the open log of %d bytes has others", total)
+		}
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if got := tansBytes(t, path); !bytes.Equal(got, want) {
+			t.Errorf("the log of %d bytes has %d, or others", total, len(got))
+		}
+	}
+}
+
+// tansBytes reads a log in pieces that have nothing to do with its sectors.
+func tansBytes(t *testing.T, path string) []byte {
+	t.Helper()
+	f, err := newRaftFS().Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var all []byte
+	for piece := make([]byte, 1021); ; {
+		n, err := f.Read(piece)
+		if all = append(all, piece[:n]...); errors.Is(err, io.EOF) {
+			return all
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func writeTestFile(t *testing.T, path string, data []byte) {
+	t.Helper()
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func readTestFile(t *testing.T, path string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+// recycledImage is what a disk has of a group whose log was written over an older one, which had records
+// of the same sizes: before its last entry was saved, and after.
+type recycledImage struct {
+	dir, log      string // log is relative to dir
+	before, after []byte
+}
+
+const (
+	recycledEntries = 4
+	recycledTerm    = 5
+)
+
+func recycledCommand(term uint64) []byte { return bytes.Repeat([]byte{byte(term)}, 70_000) }
+
+func saveRecycled(t *testing.T, db raftio.ILogDB, term, index uint64) {
+	t.Helper()
+	saveRaft(t, db, raftpb.Update{EntriesToSave: []raftpb.Entry{{Index: index, Term: term, Cmd: recycledCommand(term)}}, State: raftpb.State{Term: term}})
+}
+
+func newRecycledImage(t *testing.T) recycledImage {
+	t.Helper()
+	var spare []string
+	for term := uint64(recycledTerm - 2); ; term++ { // a new file, and twice over it
+		dir := filepath.Join(t.TempDir(), "host", "1")
+		db := openTanIn(t, dir, spare...)
+		for index := range uint64(recycledEntries - 1) {
+			saveRecycled(t, db, term, index+1)
+		}
+		logs, err := filepath.Glob(filepath.Join(dir, "tandb", "node-*", "*"+raftLogSuffix))
+		if err != nil || len(logs) != 1 {
+			t.Fatalf("logs: %v, %v", logs, err)
+		}
+		image := recycledImage{dir: filepath.Join(t.TempDir(), "host", "1"), log: logs[0][len(dir):], before: readTestFile(t, logs[0])}
+		saveRecycled(t, db, term, recycledEntries)
+		image.after = readTestFile(t, logs[0])
+		copyTree(t, dir, image.dir)
+		saveRecycled(t, db, term, recycledEntries+1)
+		if err := db.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if spare = logs; term == recycledTerm {
+			return image
+		}
+	}
+}
+
+// entriesWith starts tan on the image with other bytes in its log, and returns how many entries it has.
+// Each of them is as it was saved.
+func (image recycledImage) entriesWith(t *testing.T, log []byte) (uint64, error) {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "host", "1")
+	copyTree(t, image.dir, dir)
+	writeTestFile(t, dir+image.log, log)
+	db := openTanIn(t, dir)
+	defer db.Close()
+	state, err := db.ReadRaftState(1, 1, 0)
+	if err != nil {
+		return 0, err
+	}
+	entries, _, err := db.IterateEntries(nil, 0, 1, 1, 1, state.EntryCount+1, math.MaxUint64)
+	if err != nil || uint64(len(entries)) != state.EntryCount {
+		t.Fatalf("%d of %d entries are read, %v", len(entries), state.EntryCount, err)
+	}
+	for _, e := range entries {
+		if e.Term != recycledTerm || !bytes.Equal(e.Cmd, recycledCommand(recycledTerm)) {
+			t.Fatalf("entry %d, of term %d, is not what was saved", e.Index, e.Term)
+		}
+	}
+	return state.EntryCount, nil
+}
+
+// Whichever sectors of an entry a power loss leaves unwritten, it is gone as a whole, and the records of
+// the older log do not come back.
+func TestPowerLossInARecycledLog(t *testing.T) {
+	t.Parallel()
+	image := newRecycledImage(t)
+	if got, err := image.entriesWith(t, image.after); got != recycledEntries || err != nil {
+		t.Errorf("after a kill the log has %d entries, %v", got, err)
+	}
+	var changed []int // where the sectors of the last entry begin
+	end := int(stampedSize(int64(len(bytes.TrimRight(tansBytes(t, image.dir+image.log), "\x00")))))
+	for at := 0; at < end; at += diskSector {
+		if !bytes.Equal(image.before[at:][:diskSector], image.after[at:][:diskSector]) {
+			changed = append(changed, at)
+		}
+	}
+	last := len(changed) - 1
+	losses := [][]int{changed, changed[1:], changed[:last], changed[:1], changed[1:2], changed[last:], changed[40:110]}
+	for i := range changed { // around the ends of tan's blocks, which lie within sectors
+		if from := int(unstampedSize(int64(changed[i]))); (from+2*stampedBytes)%tanBlock < 3*stampedBytes {
+			losses = append(losses, changed[i:i+1], changed[i:min(last, i+50)], changed[i:])
+		}
+	}
+	for _, lost := range losses {
+		log := bytes.Clone(image.after)
+		for _, at := range lost {
+			copy(log[at:][:diskSector], image.before[at:])
+		}
+		if got, err := image.entriesWith(t, log); got != recycledEntries-1 || err != nil {
+			t.Errorf("without %d sectors from %d on the log has %d entries, %v", len(lost), lost[0], got, err)
+		}
+	}
+}
+
+// A flipped bit is not taken for a sector that was never written, in the last entry either.
+func TestFlippedBitsInARecycledLog(t *testing.T) {
+	t.Parallel()
+	image := newRecycledImage(t)
+	inLast := int(stampedSize(3*70_000+30_000)) / diskSector * diskSector
+	for name, c := range map[string]struct {
+		at      int
+		refused bool
+	}{
+		"the magic word":            {3, false},
+		"the stamp of the log":      {len(recycledMagic) + 2, false},
+		"a stamp in the last entry": {inLast + 1, false},
+		"the last entry":            {inLast + 100, true},
+		"the first entry":           {10*diskSector + 100, true},
+	} {
+		log := bytes.Clone(image.after)
+		log[c.at] ^= 16
+		if got, err := image.entriesWith(t, log); (err != nil) != c.refused || err == nil && got != recycledEntries {
+			t.Errorf("a bit of %s: %d entries, %v", name, got, err)
+		}
+	}
+}

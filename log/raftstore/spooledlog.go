@@ -1,0 +1,63 @@
+package raftstore
+
+import (
+	"fmt"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+// spooledLog is a Raft log that may have stubs.
+type spooledLog struct {
+	raftio.ILogDB
+
+	groups []Group // by group, from the first
+
+	// peers says that entries may be sent to other nodes, to which a stub from the time when this one was
+	// alone would be of no use.
+	peers bool
+}
+
+// plainCommand is the byte that dragonboat puts before what was proposed, if it compresses nothing.
+const plainCommand = 0
+
+// IterateEntries implements raftio.ILogDB. With peers it returns whole entries, and counts their sizes.
+func (l spooledLog) IterateEntries(entries []raftpb.Entry, size, group, node, low, high, maxSize uint64) ([]raftpb.Entry, uint64, error) {
+	had := len(entries)
+	entries, stored, err := l.ILogDB.IterateEntries(entries, size, group, node, low, high, maxSize)
+	if err != nil || !l.peers {
+		return entries, stored, err
+	}
+	for i := had; i < len(entries); i++ {
+		if err := l.expand(group, &entries[i]); err != nil {
+			return nil, 0, fmt.Errorf("read entry %d: %w", entries[i].Index, err)
+		}
+		if size += uint64(entries[i].SizeUpperLimit()); maxSize > 0 && size > maxSize {
+			return entries[:i+1], size, nil
+		}
+	}
+	return entries, size, nil
+}
+
+// expand makes e whole if it is a stub.
+func (l spooledLog) expand(group uint64, e *raftpb.Entry) error {
+	if e.Type != raftpb.EncodedEntry || len(e.Cmd) == 0 || e.Cmd[0] != plainCommand {
+		return nil
+	}
+	whole, err := l.groups[group-1].Expand(e.Cmd[1:], 1)
+	if err != nil || whole == nil {
+		return err
+	}
+	whole[0] = plainCommand
+	e.Cmd = whole
+	return nil
+}
+
+// RemoveEntriesTo implements raftio.ILogDB.
+func (l spooledLog) RemoveEntriesTo(group, node, index uint64) error {
+	err := l.ILogDB.RemoveEntriesTo(group, node, index)
+	if err == nil {
+		l.groups[group-1].Compacted(index)
+	}
+	return err
+}
