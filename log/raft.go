@@ -16,36 +16,36 @@ import (
 
 // Raft settings that no option changes.
 const (
-	// electionTicks is how long the leader may be silent before another is elected. dragonboat
-	// waits up to twice as long.
+	// electionTicks is how long a follower waits without hearing from the leader before it starts
+	// an election. dragonboat waits up to twice as long.
 	electionTicks = 10
 
-	soloTicks       = 3 // the same for a node alone, which waits for itself at every start
-	retransferTicks = 1 // between two requests to hand over
-	takeoverTicks   = 2 // for an entry that a former leader forwards to the present one
+	soloTicks       = 3 // electionTicks for a single node, which waits that long at startup
+	retransferTicks = 1 // interval between leadership transfer requests
+	takeoverTicks   = 2 // time for a former leader to forward an entry to the new one
 
-	// Each answer to a heartbeat by a follower that lags has the leader read what it lacks and send
-	// it again, until the first of it is acknowledged. On a slow disk a heartbeat a tick kept the
-	// leader busy until it was deposed.
+	// Each heartbeat response from a lagging follower makes the leader read and resend the missing
+	// entries, until the first is acknowledged. On a slow disk, one heartbeat per tick kept the
+	// leader so busy that it lost leadership.
 	heartbeatTicks = 2
 )
 
-// raftOptions is what the groups are started with.
+// raftOptions configures startRaft.
 type raftOptions struct {
 	dir      string
 	identity Identity
 	network  Network  // nil: there are no peers
-	groups   []*group // that listen to their followers
+	groups   []*group // observe and filter incoming messages
 	tick     time.Duration
-	inMemory uint64 // bytes of a group's entries not applied yet
+	inMemory uint64 // limit on a group's unapplied entries, in bytes
 	store    *raftstore.Store
 	create   statemachine.CreateOnDiskStateMachineFunc
 	events   raftEvents
 	failed   <-chan struct{} // closed when a replica has failed and will not be ready; nil: never
 }
 
-// startRaft starts dragonboat and the groups. Damage that dragonboat reports by a panic comes back
-// as an error.
+// startRaft starts dragonboat and the groups. dragonboat reports corruption by panicking, which
+// startRaft converts to an error.
 func startRaft(o raftOptions) (host *dragonboat.NodeHost, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -69,8 +69,8 @@ func startRaft(o raftOptions) (host *dragonboat.NodeHost, err error) {
 	return host, nil
 }
 
-// startReplica returns when the replica is ready, for which it may have to install a snapshot, or
-// has failed.
+// startReplica starts the replica of one group. It returns when the replica has failed or is ready,
+// which may require installing a snapshot.
 func startReplica(host *dragonboat.NodeHost, members map[uint64]string, o raftOptions, id GroupID) (err error) {
 	c := groupConfig(o, id)
 	if c.IsNonVoting, err = o.store.StartsNonVoting(uint64(id)); err != nil {
@@ -84,7 +84,7 @@ func startReplica(host *dragonboat.NodeHost, members map[uint64]string, o raftOp
 			return
 		case <-o.failed:
 		}
-		// it may not be known yet
+		// Retry, because dragonboat may not have registered the replica yet.
 		for host.StopReplica(uint64(id), uint64(o.identity.Replica)) != nil {
 			select {
 			case <-started:
@@ -137,8 +137,8 @@ func groupConfig(o raftOptions, id GroupID) config.Config {
 		HeartbeatRTT:        heartbeat,
 		OrderedConfigChange: true,
 		MaxInMemLogSize:     o.inMemory,
-		// Snapshots are requested by Log.Checkpoint alone: one mechanism, with the Fold synced
-		// outside the apply loop first.
+		// Only Log.Checkpoint requests snapshots, so the Fold is always synced first, outside the
+		// apply loop.
 		SnapshotEntries: 0,
 		WaitReady:       true,
 	}

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/log/internal/tantest"
 )
 
-// A node that is restarted again and again must come to note a snapshot: its log would grow with
-// each start.
+// A node that restarts repeatedly must eventually take a snapshot. Otherwise its log would grow
+// with each start.
 func TestLengthOfTheRaftLogIsKnownAfterARestart(t *testing.T) {
 	w := newNetwork(t, 1)
 	dir := t.TempDir()
@@ -31,8 +31,8 @@ func TestLengthOfTheRaftLogIsKnownAfterARestart(t *testing.T) {
 	closeNodes(t, l)
 }
 
-// TestLoneWriterAllocatesLittle fails if dragonboat's variables have other names than entryslices.go
-// thinks. It is not parallel: other tests allocate too.
+// TestLoneWriterAllocatesLittle fails if dragonboat renames the variables that
+// raftstore/entryslices.go links to. It is not parallel, because other tests allocate too.
 func TestLoneWriterAllocatesLittle(t *testing.T) {
 	l := openTestLog(t, testOptions(t.TempDir()))
 	batch := batchOf(write{Partition{7, 0}, strings.Repeat("x", 100)})
@@ -50,7 +50,7 @@ func TestLoneWriterAllocatesLittle(t *testing.T) {
 	}
 }
 
-// A power loss in the middle of writing a record must not keep a node from starting: nothing of it
+// A power loss during the write of a record must not prevent startup, because nothing in the record
 // was acknowledged.
 func TestOpenAfterPowerLossWithinARaftWrite(t *testing.T) {
 	t.Parallel()

@@ -11,8 +11,8 @@ import (
 )
 
 // IsSoleVoter reports whether the stopped node in dir is the only voter of all its Raft groups. It
-// reads the Raft log, so it also sees the changes after the last checkpoint. It applies no entry, and
-// a release without feature versions can still open dir afterwards.
+// reads the Raft log, so it also sees membership changes after the last checkpoint. It applies no
+// entries, and a release without feature versions can still open dir afterward.
 func IsSoleVoter(dir string, id Identity, logger *slog.Logger) (sole bool, err error) {
 	lock, err := lockDir(vfs.Default, dir)
 	if err != nil {

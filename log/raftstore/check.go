@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
-// CheckRaftLog compares the checksums of the records in the Raft logs. It may run beside writes, so
-// it cannot judge the last record of a file.
+// Check verifies the checksums of the records in the Raft logs in dir. It may run concurrently with
+// writes, so it cannot verify the last record of a file.
 func Check(ctx context.Context, dir string) error {
 	root := os.DirFS(dir)
 	names, err := fs.Glob(root, "*/*/tandb/node-*/*.log")
@@ -24,7 +24,7 @@ func Check(ctx context.Context, dir string) error {
 			return context.Cause(ctx)
 		}
 		if err := checkTanLog(filepath.Join(dir, name)); err != nil {
-			if _, gone := fs.Stat(root, name); !errors.Is(gone, fs.ErrNotExist) { // else it was compacted meanwhile
+			if _, gone := fs.Stat(root, name); !errors.Is(gone, fs.ErrNotExist) { // otherwise compaction removed it
 				return err
 			}
 		}
@@ -46,7 +46,7 @@ func checkTanLog(path string) error {
 	}
 	at, err := l.firstCorruption()
 	switch {
-	case errors.Is(err, io.EOF): // the file was closed meanwhile, and cut off behind its last record
+	case errors.Is(err, io.EOF): // the file was closed and truncated during the check
 		return nil
 	case err != nil || at < 0:
 		return err
@@ -54,10 +54,11 @@ func checkTanLog(path string) error {
 	return &fileio.CorruptionError{Path: path, Position: l.fileSize(at), Err: errTanChunk}
 }
 
-// firstDamage returns the position of the first unsound chunk that a record follows, or -1.
+// firstCorruption returns the position of the first invalid chunk that is followed by a record, or
+// -1.
 func (l tanLog) firstCorruption() (int64, error) {
 	block := make([]byte, tanBlock)
-	complete := int64(-1) // a chunk that is known not to be under way
+	complete := int64(-1) // position of a chunk that is known to be completely written
 	for at := int64(0); at < l.size; {
 		b := block[:min(tanBlock, l.size-at)]
 		if _, err := l.ReadAt(b, at); err != nil {
@@ -75,12 +76,12 @@ func (l tanLog) firstCorruption() (int64, error) {
 		if follows, err := l.recordFollows(at, b[min(end, len(b)):]); err != nil || !follows {
 			return -1, err
 		}
-		complete = at + int64(position) // it may have been written since it was read: read it again
+		complete = at + int64(position) // read it again: it may have been completed meanwhile
 	}
 	return -1, nil
 }
 
-// firstUnsound returns the position of the first chunk of a block that is not sound.
+// firstInvalidChunk returns the position of the first invalid chunk in a block.
 func firstInvalidChunk(b []byte) (position int, found bool) {
 	for position+tanHeaderSize <= len(b) {
 		_, end, ok := tanChunk(b, position)

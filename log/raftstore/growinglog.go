@@ -7,31 +7,31 @@ import (
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
-// growingLog is a new file that tan appends a group's entries to. The sync of a file that has become
-// longer writes the file system's journal too, and waits for it. So if writes are small, zeros are
-// written ahead of them: for most syncs the file is as long as before. tan takes zeros for the end of
-// a log, and readers of this one see nothing of them.
+// growingLog is a new file to which tan appends a group's entries. Syncing a file that has grown
+// also writes the file system's journal and waits for it. While writes are small, growingLog
+// therefore extends the file with zeros in advance, so that most syncs do not change its length.
+// tan treats zeros as the end of a log, and readers of the open log do not see them.
 type growingLog struct {
 	*os.File
 
-	written  atomic.Int64 // bytes of tan's
-	syncs    atomic.Int32 // since zeros were written last
-	filled   int64        // where the zeros end
-	reserved int64        // where the reserved space ends
+	written  atomic.Int64 // bytes written by tan
+	syncs    atomic.Int32 // syncs since zeros were last written
+	filled   int64        // end of the zeros
+	reserved int64        // end of the preallocated space
 	closed   func()
 }
 
 const (
-	// zerosAhead is how many zeros are written at once.
+	// zerosAhead is the number of zeros that are written at a time.
 	zerosAhead = 256 << 10
-	// smallSyncs is how many syncs that many bytes take if writes are small. Large ones would only
-	// write everything twice.
+	// smallSyncs is the minimum number of syncs per zerosAhead bytes for writes to count as small.
+	// With large writes, the zeros would only double the amount of data written.
 	smallSyncs = 16
 )
 
 var zeros [zerosAhead]byte
 
-// newGrowingLog takes over file, which is empty and has so many bytes reserved.
+// newGrowingLog takes ownership of file, which is empty and has reserved bytes preallocated.
 func newGrowingLog(file *os.File, reserved int64, closed func()) *growingLog {
 	l := &growingLog{File: file, reserved: reserved, closed: closed}
 	l.syncs.Store(smallSyncs)
@@ -43,12 +43,12 @@ func (l *growingLog) Write(b []byte) (int, error) {
 	end := l.written.Load() + int64(len(b))
 	if l.reserved < tanLogSize && end+preallocStep/2 > l.reserved {
 		l.reserved = end + preallocStep
-		_ = fileio.Preallocate(l.File, l.reserved) // if this does not fit, b still may
+		_ = fileio.Preallocate(l.File, l.reserved) // b may fit even if this fails
 	}
 	if end > l.filled {
 		l.filled = end
 		if l.syncs.Swap(0) >= smallSyncs {
-			n, _ := l.WriteAt(zeros[:], end) // without them syncs take longer, and that is all
+			n, _ := l.WriteAt(zeros[:], end) // a failure only makes syncs slower
 			l.filled += int64(n)
 		}
 	}
@@ -71,7 +71,7 @@ func (l *growingLog) finish() error {
 		return nil
 	}
 	l.filled, l.reserved = written, written
-	return l.Truncate(written) // which also frees the reserved space
+	return l.Truncate(written) // also frees the preallocated space
 }
 
 // Close implements vfs.File.

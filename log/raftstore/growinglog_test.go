@@ -11,7 +11,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// openTanIn opens tan as a node does. Its first logs are written over the spare ones.
+// openTanIn opens tan as a node does. Its first logs overwrite the given spare files.
 func openTanIn(t *testing.T, dir string, spare ...string) raftio.ILogDB {
 	t.Helper()
 	if _, err := dropTornTails(filepath.Dir(filepath.Dir(dir))); err != nil {
@@ -27,8 +27,8 @@ func openTanIn(t *testing.T, dir string, spare ...string) raftio.ILogDB {
 	return db
 }
 
-// Zeros written ahead of entries are neither read nor left behind, whatever the size of the entries
-// and however the server ends.
+// Zeros written in advance are neither read nor left behind, for any entry size and after both a
+// shutdown and a kill.
 func TestZerosAheadOfRaftLogs(t *testing.T) {
 	t.Parallel()
 	for name, size := range map[string]int{"small": 1500, "large": 100_000} {

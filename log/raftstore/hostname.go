@@ -15,18 +15,18 @@ import (
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
-// dragonboat ties its directory to the machine's host name and to the Raft address: data lie in a
-// folder named after the host, and a file named dragonboat.ds refuses others. Neither says whose
-// the data are, and both change when a container is made anew. So Kalam keeps its own note of both,
-// and when one has changed it renames the folder and removes dragonboat.ds, which dragonboat writes
-// again.
+// dragonboat ties its directory to the machine's host name and to the Raft address. It stores the
+// data in a subdirectory named after the host, and the file dragonboat.ds makes it reject any other
+// host or address. Neither value identifies the owner of the data, and both change when a container
+// is recreated. Kalam therefore records both in its own file. When one changes, it renames the
+// subdirectory and removes dragonboat.ds, which dragonboat then recreates.
 const (
 	hostFile = "HOST"
 	flagFile = "dragonboat.ds"
 )
 
-// adoptHost prepares dir for being opened on this host and at address. Each step may be repeated
-// after a crash.
+// adoptHost prepares dir to be opened on this host with the given address. Every step can be
+// repeated after a crash.
 func adoptHost(dir, address string) error {
 	host, err := os.Hostname()
 	if err != nil {

@@ -4,14 +4,16 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// After a restart dragonboat's log begins behind the last snapshot that tan knows, even if older
-// entries are still there. When nodes restart one after the other, the next leader would then lack
-// the few entries that a follower misses, and would have to send a whole replica. So tan is told of
-// a snapshot only when the next one is made: after a restart the log begins behind the last
-// snapshot but one. A snapshot that this node has made contains no more than an index, its term and
-// the members: the state machine has the rest, and Raft replays the changes of the members. One that
-// came from another node has a file as well, which dragonboat removes as soon as there is a newer
-// snapshot: tan is told of that at once, or a restart would look for the file.
+// After a restart, dragonboat's log begins after the last snapshot known to tan, even if older
+// entries still exist. In a rolling restart, the next leader would then lack the few entries that a
+// follower needs, and would have to send a whole replica. A snapshot is therefore reported to tan
+// only when the next one is taken, so that after a restart the log begins after the second most
+// recent snapshot.
+//
+// A snapshot taken by this node contains only an index, its term and the membership. The state
+// machine has the rest, and Raft replays the membership changes. A snapshot received from another
+// node also has a file, which dragonboat removes as soon as a newer snapshot exists. That newer
+// snapshot is reported to tan immediately, because a restart would otherwise look for the file.
 
 // SaveSnapshots implements raftio.ILogDB.
 func (l *logDB) SaveSnapshots(updates []raftpb.Update) error {
@@ -29,7 +31,8 @@ func (l *logDB) SaveSnapshots(updates []raftpb.Update) error {
 	return l.ILogDB.SaveSnapshots(due)
 }
 
-// postpone returns what tan, which knows the snapshot last, is to be told when there is a new one.
+// postpone records the new snapshot in u and returns the snapshots to report to tan now. last is
+// the most recent snapshot known to tan.
 func (l *logDB) postpone(u raftpb.Update, last raftpb.Snapshot) []raftpb.Update {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +59,8 @@ func (l *logDB) GetSnapshot(group, node uint64) (raftpb.Snapshot, error) {
 	return s, err
 }
 
-// RemoveEntriesTo implements raftio.ILogDB. The entries that a restart would begin with stay.
+// RemoveEntriesTo implements raftio.ILogDB. It keeps the entries with which the log would begin
+// after a restart.
 func (l *logDB) RemoveEntriesTo(group, node, index uint64) error {
 	if l.store.options.Peers {
 		s, err := l.ILogDB.GetSnapshot(group, node)

@@ -8,9 +8,10 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// startsNonVoting reports whether dragonboat has to start id's replica of a group as one that does
-// not vote. That is also so for a voter whose Raft log still has its promotion: dragonboat applies
-// the changes of the members again at each start, and panics if it adds a voter as a learner.
+// StartsNonVoting reports whether dragonboat must start the replica of a group as a non-voting
+// member. This includes a voter whose Raft log still contains its promotion: dragonboat replays the
+// membership changes at every start, and panics if it adds a voter as a learner. It must be called
+// after NewHost.
 func (s *Store) StartsNonVoting(group uint64) (bool, error) {
 	db, r := s.db, s.options.Replica
 	if !r.Voter || len(r.InitialMembers) > 0 {
@@ -28,8 +29,8 @@ func (s *Store) StartsNonVoting(group uint64) (bool, error) {
 	return len(first) > 0 && !first[r.ID], err
 }
 
-// firstMembers returns the replicas that a Raft log without a snapshot begins with, none if it is
-// empty.
+// firstMembers returns the initial members recorded in a Raft log that has no snapshot. An empty
+// log has none.
 func firstMembers(db raftio.ILogDB, group, replica uint64) (map[uint64]bool, error) {
 	first := map[uint64]bool{}
 	for index := uint64(1); ; index++ {

@@ -35,14 +35,15 @@ func (f logDBFactory) Create(c config.NodeHostConfig, cb config.LogDBCallback, d
 // Name implements config.LogDBFactory.
 func (logDBFactory) Name() string { return tan.Factory.Name() }
 
-// guardedLog is tan with the check, and with bounds for what is read at once.
+// logDB wraps tan. It adds the startup check, limits the size of reads, caches recent entries and
+// avoids redundant syncs.
 type logDB struct {
 	raftio.ILogDB
 	store   *Store
 	buffers tanBuffers
 
 	mu        sync.Mutex
-	postponed map[uint64]raftpb.Update  // by group: the last snapshot, which tan does not know yet
+	postponed map[uint64]raftpb.Update  // by group: the last snapshot, not yet reported to tan
 	saved     map[uint64]raftpb.State   // by group: the last term, vote and commit index
 	recent    map[uint64]*recentEntries // by group, if there are peers
 }
@@ -54,19 +55,20 @@ func newLogDB(db raftio.ILogDB, s *Store) *logDB {
 	}
 }
 
-// What dragonboat gets from one read. Its leader reads what a follower lacks in the loop that also
-// sends heartbeats, up to 64 MiB, and again with each answer to a heartbeat until the first of it
-// is acknowledged: 30 MiB on a slow disk took it two seconds, and the lead. Small entries are as
-// slow: for each one that was saved by itself tan decodes a block of 32 KiB.
+// Limits for one read. The leader reads up to 64 MiB for a lagging follower in the loop that also
+// sends heartbeats, and repeats the read with each heartbeat response until the first entry is
+// acknowledged. On a slow disk, reading 30 MiB took two seconds and cost the node its leadership.
+// Small entries are equally slow, because tan decodes a 32 KiB block for each entry that was saved
+// separately.
 const (
-	maxReadBytes   = 2 << 20 // bytes
+	maxReadBytes   = 2 << 20
 	maxReadEntries = 512
 )
 
-// IterateEntries implements raftio.ILogDB. A size above most tells dragonboat that there is more;
-// it comes back for it.
+// IterateEntries implements raftio.ILogDB. A returned size above maxSize tells dragonboat that more
+// entries exist, and it reads them with another call.
 func (l *logDB) IterateEntries(entries []raftpb.Entry, size, group, node, low, high, maxSize uint64) ([]raftpb.Entry, uint64, error) {
-	if maxSize == 0 || maxSize == math.MaxUint64 { // a single entry is looked at, or all are needed
+	if maxSize == 0 || maxSize == math.MaxUint64 { // dragonboat needs one entry, or all of them
 		return l.ILogDB.IterateEntries(entries, size, group, node, low, high, maxSize)
 	}
 	limit, end := min(maxSize, maxReadBytes), min(high, low+maxReadEntries)
@@ -86,7 +88,7 @@ func (l *logDB) IterateEntries(entries []raftpb.Entry, size, group, node, low, h
 	return entries, size, err
 }
 
-// recentOf returns the last entries of a group.
+// recentOf returns the cache of a group's recent entries.
 func (l *logDB) recentOf(group uint64) *recentEntries {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,9 +100,10 @@ func (l *logDB) recentOf(group uint64) *recentEntries {
 	return r
 }
 
-// SaveRaftState implements raftio.ILogDB. An update that changes neither term, vote nor commit index
-// has none of them. tan would take that for a change, and the next one for another, which it syncs by
-// itself: each write would wait for the disk twice.
+// SaveRaftState implements raftio.ILogDB. If an update changes neither the term, the vote nor the
+// commit index, dragonboat leaves them empty. tan would treat the empty values as a change, and the
+// next update as another change that needs its own sync, so each write would be synced twice. The
+// previous values are therefore filled in.
 func (l *logDB) SaveRaftState(updates []raftpb.Update, worker uint64) error {
 	l.mu.Lock()
 	for i := range updates {
@@ -120,7 +123,7 @@ func (l *logDB) SaveRaftState(updates []raftpb.Update, worker uint64) error {
 	}
 	for i := range updates {
 		recent := l.recentOf(updates[i].ShardID)
-		recent.removeTo(updates[i].Snapshot.Index) // a replica has taken their place
+		recent.removeTo(updates[i].Snapshot.Index) // the snapshot replaces these entries
 		recent.add(updates[i].EntriesToSave)
 		if g := l.store.group(updates[i].ShardID); g != nil {
 			g.Saved(&updates[i])
@@ -129,8 +132,8 @@ func (l *logDB) SaveRaftState(updates []raftpb.Update, worker uint64) error {
 	return nil
 }
 
-// ReadRaftState implements raftio.ILogDB. dragonboat calls it once for each group, before the group
-// runs; snapshot is the index of the last snapshot.
+// ReadRaftState implements raftio.ILogDB and performs the startup check. dragonboat calls it once
+// for each group, before the group runs. snapshot is the index of the last snapshot.
 func (l *logDB) ReadRaftState(group, node, snapshot uint64) (raftio.RaftState, error) {
 	state, err := l.ILogDB.ReadRaftState(group, node, snapshot)
 	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
@@ -168,8 +171,8 @@ func (l *logDB) ReadRaftState(group, node, snapshot uint64) (raftio.RaftState, e
 	return state, err
 }
 
-// checkState refuses a state that lacks entries which the Raft log has discarded. The progress file
-// cannot show that if it was lost together with the state.
+// checkState rejects a state that lacks entries that the Raft log has already discarded.
+// Group.MinIndex cannot reveal this if the progress file was lost together with the state.
 func (l *logDB) checkState(group, node uint64) error {
 	if l.store.options.Groups == nil {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// evenLog has entries of some bytes at every index. Like tan it stops after the entry that exceeds
-// the limit.
+// evenLog has an entry of the same size at every index. Like tan, it stops after the entry that
+// exceeds the limit.
 type evenLog struct {
 	raftio.ILogDB
 	bytes uint64
@@ -22,8 +22,8 @@ func (e evenLog) IterateEntries(entries []raftpb.Entry, size, _, _, low, high, m
 	return entries, size, nil
 }
 
-// However much a follower lacks, little is read at once; dragonboat is told that there is more
-// exactly if there is.
+// Reads are limited regardless of how far a follower lags. dragonboat is told that more entries
+// exist if and only if they do.
 func TestRaftLogIsReadInParts(t *testing.T) {
 	t.Parallel()
 	const maxSize = 64 << 20

@@ -10,19 +10,19 @@ import (
 	"github.com/lni/dragonboat/v4/logger"
 )
 
-// raftLog is where dragonboat's messages go. dragonboat has one logger factory a process and panics
-// if it is set twice, so this is a process-wide variable: the Log opened last gets the messages of
-// all.
+// logTarget receives dragonboat's messages. It is global because dragonboat has one logger factory
+// per process and panics if it is set twice. The most recently set logger receives the messages of
+// all hosts.
 var logTarget struct {
 	once   sync.Once
 	target atomic.Pointer[slog.Logger]
 }
 
-// bridgeRaftLog sends dragonboat's warnings and errors to l.
+// setLogger sends dragonboat's warnings and errors to l.
 func setLogger(l *slog.Logger) {
 	logTarget.target.Store(l)
 	logTarget.once.Do(func() {
-		// the program has set a factory of its own, which is as good
+		// A panic means that the embedding program has set its own factory, which is acceptable.
 		defer func() { _ = recover() }()
 		logger.SetLoggerFactory(func(name string) logger.ILogger { return raftLogger(name) })
 	})
@@ -40,7 +40,8 @@ func (raftLogger) Debugf(string, ...any) {}
 // Infof implements logger.ILogger.
 func (raftLogger) Infof(string, ...any) {}
 
-// Warningf implements logger.ILogger. Much of what dragonboat warns of is a part of every start.
+// Warningf implements logger.ILogger. It logs at debug level, because dragonboat issues many
+// warnings during every normal start.
 func (l raftLogger) Warningf(format string, args ...any) {
 	logTarget.target.Load().Debug("raft warning", "message", firstLine(fmt.Sprintf(format, args...)), "package", string(l))
 }
@@ -57,7 +58,7 @@ func (l raftLogger) Panicf(format string, args ...any) {
 	panic(message)
 }
 
-// firstLine cuts off the stack traces that dragonboat adds to errors.
+// firstLine removes the stack trace that dragonboat appends to errors.
 func firstLine(s string) string {
 	line, _, _ := strings.Cut(s, "\n")
 	return line

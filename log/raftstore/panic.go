@@ -9,7 +9,8 @@ import (
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
-// raftPanic turns a panic of dragonboat into an error that says what to do.
+// PanicError converts a value recovered from a dragonboat panic during startup into an error that
+// tells the operator what to do.
 func (s *Store) PanicError(r any) error {
 	if s.checkErr != nil {
 		return s.checkErr
@@ -21,8 +22,9 @@ func (s *Store) PanicError(r any) error {
 		"replace it with \"kalam cluster replace %d\", else restore a backup", PanicText(r), s.options.Replica.Node)}
 }
 
-// faultOfDisk recognizes a panic that the disk or the system has caused, not damaged files: those
-// files must not be removed.
+// diskError returns an error if the disk or the operating system caused the panic, and nil
+// otherwise. Such a failure must not be reported as corruption, because the files must not be
+// removed.
 func diskError(r any) error {
 	text := PanicText(r)
 	for _, e := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOTSUP, syscall.ENOSYS, syscall.EFBIG} {

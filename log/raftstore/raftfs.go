@@ -14,31 +14,31 @@ import (
 
 const raftLogSuffix = ".log"
 
-// raftFS is the file system that dragonboat works on. tan takes a damaged manifest for a short one,
-// and then removes as obsolete the log files that the manifest does not name. So no log, index or
-// manifest is removed until the log was checked and is whole: a node that refuses to start keeps
-// every byte for a rescue.
+// raftFS is the file system that dragonboat uses. tan mistakes a corrupt manifest for a shorter
+// one, and then removes the log files that the manifest omits. raftFS therefore removes no log,
+// index or manifest until the startup check has passed, so a node that refuses to start keeps all
+// of its data for recovery.
 type raftFS struct {
 	vfs.FS
 
 	mu              sync.Mutex
 	removalsAllowed bool
-	deferred        []string // what would have been removed
-	opened          string   // the file opened last
+	deferred        []string // removals that wait for allowRemovals
+	opened          string   // the most recently opened file
 
 	open   map[string]openLog
 	spares spareLogs
 	ahead  readAhead
 
 	reserving sync.Mutex
-	space     Space // nil: there is always room
+	space     Space // nil means unlimited
 }
 
 func newRaftFS() *raftFS { return &raftFS{FS: vfs.Default, open: make(map[string]openLog)} }
 
-// Rename implements vfs.FS. tan does not sync each record, and then gives a log an index that names
-// all of them: after a power loss it would look for a term and a vote in a record that is not
-// there. So the log is synced before its index gets its name.
+// Rename implements vfs.FS. tan does not sync every record, but it writes an index that refers to
+// all of them. After a power loss, it would look for the term and vote in a missing record. A log
+// is therefore synced before its index is renamed into place.
 func (f *raftFS) Rename(from, to string) error {
 	if log, ok := strings.CutSuffix(to, ".index"); ok {
 		if err := f.syncFile(log + raftLogSuffix); err != nil {
@@ -61,8 +61,8 @@ func (f *raftFS) syncFile(name string) error {
 	return errors.Join(file.Sync(), file.Close())
 }
 
-// Open implements vfs.FS. It notes name: what dragonboat panics of is in the file that it opened
-// last.
+// Open implements vfs.FS. It records name, because dragonboat panics about corruption in the file
+// that it opened last.
 func (f *raftFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	f.mu.Lock()
 	f.opened = name
@@ -86,7 +86,7 @@ func (f *raftFS) openLogFile(name string, opts ...vfs.OpenOption) (tanLogReader,
 	if err != nil {
 		return tanLogReader{}, err
 	}
-	open := f.openLog(name) // first: once it is not open, its file ends where it does
+	open := f.openLog(name) // before Stat: once a log is closed, its file has the right length
 	log, err := readTanLog(file)
 	if err != nil {
 		return tanLogReader{}, errors.Join(err, file.Close())
@@ -121,7 +121,8 @@ func (f *raftFS) Create(name string) (vfs.File, error) {
 	return f.register(name, newGrowingLog(plain, reserved, func() { f.closed(name) })), nil
 }
 
-// recycleLog makes a log of a spare one, if that exists. It is empty before it has its name.
+// recycleLog creates a log from a spare file, or returns fs.ErrNotExist if there is none. The file
+// is emptied before it is renamed.
 func (f *raftFS) recycleLog(name string) (vfs.File, error) {
 	spare, ok := f.spares.take()
 	if !ok {
@@ -141,7 +142,7 @@ func (f *raftFS) recycleLog(name string) (vfs.File, error) {
 	return f.register(name, log), nil
 }
 
-// begun notes a log that tan will append to.
+// register records a log that tan will append to.
 func (f *raftFS) register(name string, log openLog) openLog {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -149,7 +150,7 @@ func (f *raftFS) register(name string, log openLog) openLog {
 	return log
 }
 
-// closed is told when tan has closed a log that it appended to.
+// closed is called when tan has closed a log that it appended to.
 func (f *raftFS) closed(name string) {
 	f.mu.Lock()
 	log := f.open[name]
@@ -160,19 +161,19 @@ func (f *raftFS) closed(name string) {
 	}
 }
 
-// openLog returns the log of that name if tan appends to it.
+// openLog returns the named log if tan is appending to it, or nil.
 func (f *raftFS) openLog(name string) openLog {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.open[name]
 }
 
-// lastOpened returns the file opened last, or or.
-func (f *raftFS) lastOpened(or string) string {
+// lastOpened returns the name of the most recently opened file, or fallback if there is none.
+func (f *raftFS) lastOpened(fallback string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.opened == "" {
-		return or
+		return fallback
 	}
 	return f.opened
 }
@@ -191,7 +192,7 @@ func (f *raftFS) RemoveAll(name string) error {
 	return f.FS.RemoveAll(name)
 }
 
-// trust removes what was held back, and from now on everything at once.
+// allowRemovals performs the deferred removals, and makes later removals immediate.
 func (f *raftFS) allowRemovals() error {
 	f.mu.Lock()
 	f.removalsAllowed = true

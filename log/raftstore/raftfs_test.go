@@ -11,8 +11,8 @@ import (
 	"github.com/lni/vfs"
 )
 
-// A power loss after a stop in order takes neither Raft's term nor its vote, however many records
-// tan has not synced.
+// A power loss after an orderly shutdown loses neither the term nor the vote, regardless of how
+// many records tan has not synced.
 func TestPowerLossAfterAStopInOrder(t *testing.T) {
 	t.Parallel()
 	for unsynced := range uint64(4) {
@@ -34,7 +34,7 @@ func TestPowerLossAfterAStopInOrder(t *testing.T) {
 			want.Commit = i - 1
 			saveRaft(t, db, raftpb.Update{EntriesToSave: []raftpb.Entry{{Index: i, Term: 3, Cmd: []byte("x")}}, State: want})
 		}
-		for range unsynced { // a record of nothing but a commit
+		for range unsynced { // records that only advance the commit index
 			want.Commit++
 			saveRaft(t, db, raftpb.Update{State: want})
 		}
@@ -111,7 +111,7 @@ func (d *countingDisk) Create(name string) (vfs.File, error) {
 	return countedFile{f, d}, nil
 }
 
-// Each write is synced once: what comes after it says only how much is committed.
+// Each write is synced once. The update that follows it only advances the commit index.
 func TestOneSyncAWrite(t *testing.T) {
 	t.Parallel()
 	disk := &countingDisk{FS: vfs.NewMem()}

@@ -61,8 +61,8 @@ func (a *readAhead) keep(w logWindow) {
 	}
 }
 
-// cachedLog is a Raft log that is opened only if the window lacks what is read. tan calls only Seek,
-// Read and Close on it.
+// cachedLog is a Raft log whose file is opened only if a read falls outside the cached window. tan
+// calls only Seek, Read and Close on it.
 type cachedLog struct {
 	tanLogReader // zero until it is needed
 

@@ -6,13 +6,13 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// recentEntries are the last entries of a group's Raft log. A node that was away for a little while
-// gets them from here: reading them from tan costs the leader 50 µs each, in the loop that also sends
-// heartbeats, and again with each answer until the first of them is acknowledged. Leaders of several
-// groups lost their lead to that.
+// recentEntries caches the most recent entries of a group's Raft log, for followers that were
+// briefly disconnected. Reading from tan costs the leader 50 µs per entry, in the loop that also
+// sends heartbeats, and the read is repeated with each response until the first entry is
+// acknowledged. Without the cache, a node that led several groups lost its leadership.
 type recentEntries struct {
 	mu      sync.Mutex
-	entries []raftpb.Entry // without gaps
+	entries []raftpb.Entry // with consecutive indexes
 	bytes   int
 }
 
@@ -22,7 +22,7 @@ const recentBytes = 4 << 20
 // EntryOverhead is the approximate memory that an entry uses in addition to its data, in bytes.
 const EntryOverhead = 128
 
-// add notes entries that were saved. They replace those that have the same indices.
+// add caches saved entries. They replace any entries from the same index on.
 func (r *recentEntries) add(saved []raftpb.Entry) {
 	if len(saved) == 0 {
 		return
@@ -45,7 +45,7 @@ func (r *recentEntries) add(saved []raftpb.Entry) {
 	r.trimLocked(0)
 }
 
-// cutLocked forgets all but the first keep.
+// cutLocked removes all but the first keep entries.
 func (r *recentEntries) cutLocked(keep int) {
 	for _, e := range r.entries[keep:] {
 		r.bytes -= len(e.Cmd) + EntryOverhead
@@ -54,14 +54,15 @@ func (r *recentEntries) cutLocked(keep int) {
 	r.entries = r.entries[:keep]
 }
 
-// removeTo forgets the entries up to an index.
+// removeTo removes the entries up to and including index.
 func (r *recentEntries) removeTo(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.trimLocked(index)
 }
 
-// trimLocked forgets the entries up to an index, and the oldest ones if they are too many.
+// trimLocked removes the entries up to and including index, and then the oldest entries while the
+// cache exceeds its capacity.
 func (r *recentEntries) trimLocked(index uint64) {
 	old := 0
 	for ; old < len(r.entries) && (r.entries[old].Index <= index || r.bytes > recentBytes); old++ {
@@ -74,7 +75,7 @@ func (r *recentEntries) trimLocked(index uint64) {
 	}
 }
 
-// read does what tan's IterateEntries does. It returns false if it lacks some of the entries.
+// read behaves like tan's IterateEntries. It returns false if any requested entry is not cached.
 func (r *recentEntries) read(dst []raftpb.Entry, size, low, high, maxSize uint64) ([]raftpb.Entry, uint64, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

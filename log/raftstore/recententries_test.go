@@ -9,7 +9,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// What is read from memory is what tan has, whatever a new leader replaces and whatever is removed.
+// The cache returns the same entries as tan, including after a new leader replaces entries and
+// after compaction.
 func TestRecentEntriesAreThoseOfTheLog(t *testing.T) {
 	t.Parallel()
 	db := openTanIn(t, filepath.Join(t.TempDir(), "host", "1"))

@@ -11,28 +11,30 @@ import (
 )
 
 const (
-	// memoryPage is what the kernel would read from the disk before a part of it is written.
+	// memoryPage is the size of a page. The kernel reads a page from disk before a partial write,
+	// so only whole pages are written.
 	memoryPage = 4096
-	// writtenPiece is how much of a long record is written at once.
+	// writeChunk is the unit in which a long record is written.
 	writeChunk = 128 << 10
 )
 
-// recycledLog is a file that tan appends a group's entries to, over what it had. tan may sync it while
-// it writes.
+// recycledLog is an old log file that tan overwrites with a group's new entries. tan may call Sync
+// concurrently with Write.
 type recycledLog struct {
 	*os.File
 
 	stamp   stamp
-	written atomic.Int64 // bytes of tan's that the file has
+	written atomic.Int64 // tan's bytes that are in the file
 	closed  func()
 
 	mu       sync.Mutex
-	accepted int64  // bytes of tan's, with those that are only in rest
-	base     int64  // where rest belongs: the beginning of a page
-	tail     []byte // the end of the file, as it is to be
+	accepted int64  // tan's bytes, including those that are only in tail
+	base     int64  // file offset of tail, at a page boundary
+	tail     []byte // the intended contents of the file from base on
 }
 
-// restamp empties a log by giving it a new stamp. No power loss brings back what it had.
+// restamp empties a log by giving it a new stamp. The stamp is synced, so the old contents cannot
+// reappear after a power loss.
 func restamp(path string) (stamp, error) {
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -43,7 +45,7 @@ func restamp(path string) (stamp, error) {
 	return s, errors.Join(err, fileio.Preallocate(file, stampedSize(tanLogSize)), syncLog(file), file.Close())
 }
 
-// openRecycledLog opens a file that restamp has given s.
+// openRecycledLog opens a file for which restamp has returned s.
 func openRecycledLog(path string, s stamp, closed func()) (*recycledLog, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -52,8 +54,8 @@ func openRecycledLog(path string, s stamp, closed func()) (*recycledLog, error) 
 	return &recycledLog{File: file, stamp: s, closed: closed, tail: s.firstSector()}, nil
 }
 
-// Write implements vfs.File. tan hands a long record over block by block: the file gets that in larger
-// pieces, and the disk begins with each while tan works on the next.
+// Write implements vfs.File. tan writes a long record one block at a time. Write combines the
+// blocks into larger chunks, and starts the writeback of each chunk while tan prepares the next.
 func (l *recycledLog) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,9 +75,9 @@ func (l *recycledLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// flushLocked gives the file all that tan has written, and zeros up to the end of a page.
+// flushLocked writes all buffered bytes to the file, padded with zeros to a page boundary.
 func (l *recycledLog) flushLocked() error {
-	pages := append(l.tail, zeros[:-len(l.tail)&(memoryPage-1)]...) //nolint:gocritic // rest stays as long as it is
+	pages := append(l.tail, zeros[:-len(l.tail)&(memoryPage-1)]...) //nolint:gocritic // tail keeps its length
 	if err := l.writeLocked(pages, len(l.tail)/memoryPage*memoryPage); err != nil {
 		return err
 	}
@@ -83,8 +85,8 @@ func (l *recycledLog) flushLocked() error {
 	return nil
 }
 
-// writeLocked writes pages, which begin with the rest. The first done bytes are final, and leave
-// the rest; a page that is not full is written again.
+// writeLocked writes pages, which start with the contents of tail. The first done bytes are final
+// and are removed from tail. A partial page is written again later.
 func (l *recycledLog) writeLocked(pages []byte, done int) error {
 	if _, err := l.WriteAt(pages, l.base); err != nil {
 		return err
@@ -93,8 +95,8 @@ func (l *recycledLog) writeLocked(pages []byte, done int) error {
 	return nil
 }
 
-// flush writes what Write has kept back: it cannot tell a record that ends with a block from one that
-// goes on.
+// flush writes the bytes that Write has buffered. Write cannot distinguish a record that ends at a
+// block boundary from one that continues.
 func (l *recycledLog) flush() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

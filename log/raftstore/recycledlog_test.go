@@ -14,12 +14,13 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// What is written in pieces of any size is read from any place, and nothing that the file had before.
+// Data written in pieces of any size can be read at any offset, and the previous contents of the
+// file are never returned.
 func TestRecycledLogKeepsItsBytes(t *testing.T) {
 	t.Parallel()
 	r, path := rand.New(rand.NewPCG(1, 2)), filepath.Join(t.TempDir(), "000001.log")
 	writeTestFile(t, path, bytes.Repeat([]byte("old "), 100_000))
-	for _, total := range []int{300_000, 20 * stampedBytes, 0, 9 * tanBlock, 500_000} { // each over the one before
+	for _, total := range []int{300_000, 20 * stampedBytes, 0, 9 * tanBlock, 500_000} { // each overwrites the previous one
 		s, err := restamp(path)
 		if err != nil {
 			t.Fatal(err)
@@ -58,7 +59,7 @@ func TestRecycledLogKeepsItsBytes(t *testing.T) {
 	}
 }
 
-// tansBytes reads a log in pieces that have nothing to do with its sectors.
+// tansBytes reads a log in pieces that are not aligned with its sectors.
 func tansBytes(t *testing.T, path string) []byte {
 	t.Helper()
 	f, err := newRaftFS().Open(path)
@@ -93,8 +94,8 @@ func readTestFile(t *testing.T, path string) []byte {
 	return data
 }
 
-// recycledImage is what a disk has of a group whose log was written over an older one, which had records
-// of the same sizes: before its last entry was saved, and after.
+// recycledImage is a disk image of a group whose log overwrote an older log with records of the
+// same sizes. It has the log file before and after the last entry was saved.
 type recycledImage struct {
 	dir, log      string // log is relative to dir
 	before, after []byte
@@ -115,7 +116,7 @@ func saveRecycled(t *testing.T, db raftio.ILogDB, term, index uint64) {
 func newRecycledImage(t *testing.T) recycledImage {
 	t.Helper()
 	var spare []string
-	for term := uint64(recycledTerm - 2); ; term++ { // a new file, and twice over it
+	for term := uint64(recycledTerm - 2); ; term++ { // a new file, then recycled twice
 		dir := filepath.Join(t.TempDir(), "host", "1")
 		db := openTanIn(t, dir, spare...)
 		for index := range uint64(recycledEntries - 1) {
@@ -139,8 +140,8 @@ func newRecycledImage(t *testing.T) recycledImage {
 	}
 }
 
-// entriesWith starts tan on the image with other bytes in its log, and returns how many entries it has.
-// Each of them is as it was saved.
+// entriesWith opens tan on the image with the given log contents, verifies each entry, and returns
+// the number of entries.
 func (image recycledImage) entriesWith(t *testing.T, log []byte) (uint64, error) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "host", "1")
@@ -164,8 +165,8 @@ func (image recycledImage) entriesWith(t *testing.T, log []byte) (uint64, error)
 	return state.EntryCount, nil
 }
 
-// Whichever sectors of an entry a power loss leaves unwritten, it is gone as a whole, and the records of
-// the older log do not come back.
+// If a power loss leaves any sector of an entry unwritten, the whole entry is discarded, and the
+// records of the older log do not reappear.
 func TestPowerLossInARecycledLog(t *testing.T) {
 	t.Parallel()
 	image := newRecycledImage(t)
@@ -197,7 +198,7 @@ func TestPowerLossInARecycledLog(t *testing.T) {
 	}
 }
 
-// A flipped bit is not taken for a sector that was never written, in the last entry either.
+// A flipped bit is not mistaken for an unwritten sector, even in the last entry.
 func TestFlippedBitsInARecycledLog(t *testing.T) {
 	t.Parallel()
 	image := newRecycledImage(t)

@@ -14,13 +14,13 @@ import (
 	"kalamlog.dev/kalam/internal/durable"
 )
 
-// deployment is the folder of dragonboat's only deployment.
+// deploymentDir is the directory of dragonboat's only deployment.
 const deploymentDir = "00000000000000000001"
 
-// seedRaft makes the Raft logs of new groups whose only member is id's. Each begins behind one of
-// indices, in their order, as if everything up to there had been compacted away. A node that joins
-// such a group can only get a snapshot. Raft's own state has to begin there too, so that Raft and
-// the state agree on every index: see docs/decisions/0014.
+// Seed creates the Raft logs of new groups whose only member is r. The log of group i+1 begins
+// after indices[i], as if all entries up to that index had been compacted, so a node that joins the
+// group can only receive a snapshot. Raft's own state must begin at that index too, so that Raft
+// and the state machine agree on every index (docs/decisions/0014).
 func Seed(dir string, r Replica, indices []uint64, term uint64, logger *slog.Logger) (err error) {
 	setLogger(logger)
 	defer func() {
@@ -68,7 +68,7 @@ func writeSeed(db raftio.ILogDB, group uint64, r Replica, index, term uint64) er
 	members := map[uint64]string{r.ID: r.Target}
 	snapshot := raftpb.Snapshot{
 		ShardID: group, Index: index, Term: term, OnDiskIndex: index, Type: raftpb.OnDiskStateMachine,
-		Dummy:      true, // it has no file: the state machine has everything
+		Dummy:      true, // no file, because the state machine has all the data
 		Membership: raftpb.Membership{ConfigChangeId: index, Addresses: members},
 	}
 	if err := db.ImportSnapshot(snapshot, r.ID); err != nil {

@@ -14,27 +14,28 @@ import (
 // file of 64 MiB.
 const StartupBytes = 80 << 20
 
-// tightLogStep is how much space a Raft log reserves ahead of its end on a disk that has no room
-// for a whole one.
+// preallocStep is how much space a Raft log preallocates beyond its end if the disk has no room for
+// a whole log.
 const preallocStep = 2 << 20
 
-// reserveLog reserves the space of a new Raft log, unless writes would be refused because of that.
-// It returns how many bytes are reserved.
+// reserveLog preallocates a whole new Raft log, or only preallocStep if the whole log would cause
+// writes to be rejected. It returns the number of preallocated bytes.
 func (f *raftFS) reserveLog(file *os.File) (int64, error) {
 	f.reserving.Lock()
 	defer f.reserving.Unlock()
 	if f.space != nil {
 		defer f.space.Refresh()
 		if f.space.Refresh(); !f.space.HasRoom(tanLogSize) {
-			_ = fileio.Preallocate(file, preallocStep) // if this does not fit, what is written still may
+			_ = fileio.Preallocate(file, preallocStep) // the records may fit even if this fails
 			return preallocStep, nil
 		}
 	}
 	return tanLogSize, fileio.Preallocate(file, tanLogSize)
 }
 
-// ReleaseSpace frees the space that the Raft logs in dir have reserved beyond their ends, as
-// those of a killed process have. tan does not append to them again. Errors cost only that space.
+// ReleaseSpace frees the space that is preallocated beyond the ends of the Raft logs in dir, as it
+// is after a process was killed. tan never appends to those files again. It must not be called
+// while a host runs. Errors are ignored, because they only waste that space.
 func ReleaseSpace(dir string) {
 	logs, _ := filepath.Glob(filepath.Join(dir, "*", "*", "tandb", "node-*", "*"+raftLogSuffix))
 	for _, path := range logs {
@@ -44,11 +45,11 @@ func ReleaseSpace(dir string) {
 	}
 }
 
-// raftCopySuffix ends the name of the copy that tan makes of a log whose last record is cut short.
+// raftCopySuffix is the suffix of the copy that tan makes of a log whose last record is incomplete.
 const raftCopySuffix = ".logtmp"
 
-// logCopy is such a copy. tan renames it over the log even if writing it has failed, as on a full
-// disk, so it removes itself on an error.
+// logCopy is a file with raftCopySuffix. tan renames the copy over the log even if writing it has
+// failed, for example on a full disk, so logCopy removes the file after an error.
 type logCopy struct {
 	vfs.File
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The files of /proc have no fallocate, like those of some network file systems.
+// Files in /proc do not support fallocate, like those on some network file systems.
 func TestRaftLogWithoutFallocate(t *testing.T) {
 	t.Parallel()
 	f, err := os.OpenFile("/proc/self/comm", os.O_WRONLY, 0)

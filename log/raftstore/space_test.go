@@ -29,7 +29,7 @@ func TestRaftLogIsNotReservedOnAFullDisk(t *testing.T) {
 	}
 }
 
-// unwritableFS makes files that have no space.
+// unwritableFS creates files on which every write fails with ENOSPC.
 type unwritableFS struct{ vfs.FS }
 
 type unwritableFile struct{ vfs.File }

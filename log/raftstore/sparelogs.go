@@ -9,27 +9,28 @@ import (
 )
 
 const (
-	// sparesMost is how many logs are kept: those that a checkpoint frees under a heavy load.
+	// maxSpares is the number of spare logs to keep. A checkpoint frees this many under heavy load.
 	maxSpares = 4
-	// sparesFor is how long they are kept while no log is begun.
+	// spareTTL is how long spare logs are kept while no new log is created.
 	spareTTL = time.Minute
-	// sparesRoom is how much space writes must have left, or none is kept.
+	// spareMinRoom is the disk space that must be available to writes for spare logs to be kept.
 	spareMinRoom = 2 * maxSpares * tanLogSize
 )
 
-// spareLogs has full Raft logs that tan has given up, for its next ones to be written over them. They
-// keep their names meanwhile, so tan removes them when it starts. Safe for concurrent use.
+// spareLogs holds full log files that tan has released, so that its next logs can overwrite them.
+// The files keep their names in the meantime, so tan removes them at its next start. It is safe for
+// concurrent use.
 type spareLogs struct {
 	mu sync.Mutex
-	// The logs that this process has filled. After a power loss an older name may be a second one of a
-	// log that is needed.
+	// full has the logs that this process has filled. Only these are recycled, because after a
+	// power loss an older name may be a second link to a log that is still needed.
 	full    map[string]bool
 	names   []string
 	enabled bool
-	idle    time.Duration // since a log was kept or taken
+	idle    time.Duration // time since a log was kept or taken
 }
 
-// filled notes a log that tan has written to its end.
+// filled records that tan has filled a log.
 func (s *spareLogs) filled(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,7 +40,7 @@ func (s *spareLogs) filled(name string) {
 	s.full[name] = true
 }
 
-// keep reports whether a file that tan removes is to stay.
+// keep reports whether a file that tan wants to remove is kept as a spare instead.
 func (s *spareLogs) keep(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,7 +52,7 @@ func (s *spareLogs) keep(name string) bool {
 	return keep
 }
 
-// take returns a log that is the caller's from now on.
+// take transfers ownership of a spare log to the caller.
 func (s *spareLogs) take() (name string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,11 +63,11 @@ func (s *spareLogs) take() (name string, ok bool) {
 	return name, true
 }
 
-// tend is told that time has passed, and whether the disk has room for spare logs. It removes those
-// that are not wanted.
-func (s *spareLogs) maintain(passed time.Duration, room bool) error {
+// maintain records the elapsed time and whether the disk has room for spare logs. It removes the
+// spare logs if there is no room or they have expired.
+func (s *spareLogs) maintain(elapsed time.Duration, room bool) error {
 	s.mu.Lock()
-	s.enabled, s.idle = room, s.idle+passed
+	s.enabled, s.idle = room, s.idle+elapsed
 	var unwanted []string
 	if !room || s.idle >= spareTTL {
 		unwanted, s.names = s.names, nil
@@ -81,5 +82,5 @@ func (s *spareLogs) maintain(passed time.Duration, room bool) error {
 	return errors.Join(errs...)
 }
 
-// close removes all, and keeps none any more.
+// close removes all spare logs and disables recycling.
 func (s *spareLogs) close() error { return s.maintain(0, false) }

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Full logs of this process are kept while there is room and use for them, and no others.
+// Only logs that this process has filled are kept, and only while the disk has room and they have
+// not expired.
 func TestSpareLogs(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -7,21 +7,23 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// spooledLog is a Raft log that may have stubs.
+// spooledLog is a Raft log that may contain stubs: entries whose large batches are stored in spool
+// files.
 type spooledLog struct {
 	raftio.ILogDB
 
-	groups []Group // by group, from the first
+	groups []Group // starting with group 1
 
-	// peers says that entries may be sent to other nodes, to which a stub from the time when this one was
-	// alone would be of no use.
+	// peers reports whether entries may be sent to other nodes. Those nodes cannot use the stubs
+	// that this node wrote while it had no peers.
 	peers bool
 }
 
-// plainCommand is the byte that dragonboat puts before what was proposed, if it compresses nothing.
+// plainCommand is the byte that dragonboat prepends to an uncompressed proposal.
 const plainCommand = 0
 
-// IterateEntries implements raftio.ILogDB. With peers it returns whole entries, and counts their sizes.
+// IterateEntries implements raftio.ILogDB. If the node has peers, it expands stubs and counts their
+// expanded sizes.
 func (l spooledLog) IterateEntries(entries []raftpb.Entry, size, group, node, low, high, maxSize uint64) ([]raftpb.Entry, uint64, error) {
 	had := len(entries)
 	entries, stored, err := l.ILogDB.IterateEntries(entries, size, group, node, low, high, maxSize)
@@ -39,7 +41,7 @@ func (l spooledLog) IterateEntries(entries []raftpb.Entry, size, group, node, lo
 	return entries, size, nil
 }
 
-// expand makes e whole if it is a stub.
+// expand replaces the command of e with the complete command if it is a stub.
 func (l spooledLog) expand(group uint64, e *raftpb.Entry) error {
 	if e.Type != raftpb.EncodedEntry || len(e.Cmd) == 0 || e.Cmd[0] != plainCommand {
 		return nil

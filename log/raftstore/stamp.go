@@ -8,39 +8,40 @@ import (
 	"math/bits"
 )
 
-// A Raft log may be written over one that tan has given up, since a file that does not grow is
-// synced faster. What a power loss leaves unwritten would then be records of the old log, with good
-// checksums. So each sector has a stamp, which the first one names:
+// A Raft log may overwrite a file that tan has released, because a file that does not grow is
+// faster to sync. Sectors that a power loss leaves unwritten would then contain old records with
+// valid checksums. Each sector therefore starts with a stamp, which is defined in the first sector:
 //
 //	| "KalamRL1" | stamp u64 | zeros | stamp | 504 bytes of tan's | stamp | 504 bytes of tan's | ...
 //
-// A sector with another stamp reads as zeros, as one of a new file does.
+// A sector with a different stamp reads as zeros, like an unwritten sector of a new file.
 const (
 	recycledMagic = "KalamRL1"
 	stampSize     = 8
 	stampedBytes  = diskSector - stampSize
-	// diskSector is what a disk writes whole or not at all.
+	// diskSector is the unit that a disk writes atomically.
 	diskSector = 512
 )
 
-// stamp tells the sectors of a recycled log from what its file had before. It is random.
+// stamp is a random number that distinguishes the sectors of a recycled log from the previous
+// contents of its file.
 type stamp uint64
 
-// begins reports whether b begins with s. A few flipped bits do not make a sector an old one: what is
-// in it has tan's checksums.
+// isPrefixOf reports whether b starts with s. It tolerates a few flipped bits, so that corruption
+// does not make a sector look unwritten. tan's checksums protect the sector's contents.
 func (s stamp) isPrefixOf(b []byte) bool {
 	const flipped = 3
 	return bits.OnesCount64(uint64(s)^binary.LittleEndian.Uint64(b)) <= flipped
 }
 
-// firstSector returns the beginning of a log with the stamp.
+// firstSector returns the header sector of a log with stamp s.
 func (s stamp) firstSector() []byte {
 	sector := make([]byte, diskSector)
 	binary.LittleEndian.PutUint64(sector[copy(sector, recycledMagic):], uint64(s))
 	return sector
 }
 
-// appendStamped appends bytes of tan's to sectors.
+// appendStamped appends tan's bytes b to sectors, and starts each new sector with the stamp.
 func (s stamp) appendStamped(sectors, b []byte) []byte {
 	for len(b) > 0 {
 		if len(sectors)%diskSector == 0 {
@@ -52,8 +53,8 @@ func (s stamp) appendStamped(sectors, b []byte) []byte {
 	return sectors
 }
 
-// stampOf returns the stamp of a log, if it is a recycled one. No other begins with the magic word,
-// whose seventh byte is not the kind of a chunk.
+// stampOf reports whether a log is recycled, and returns its stamp if so. An ordinary log never
+// starts with the magic word, whose seventh byte is not a valid chunk type.
 func stampOf(f io.ReaderAt) (s stamp, recycled bool, err error) {
 	var head [len(recycledMagic) + stampSize]byte
 	if _, err := f.ReadAt(head[:], 0); errors.Is(err, io.EOF) {
@@ -65,12 +66,12 @@ func stampOf(f io.ReaderAt) (s stamp, recycled bool, err error) {
 	return stamp(binary.LittleEndian.Uint64(head[len(recycledMagic):])), magic.isPrefixOf(head[:]), nil
 }
 
-// stampedSize is how long the file of a recycled log is that has n bytes of tan's.
+// stampedSize returns the file size of a recycled log that holds n of tan's bytes.
 func stampedSize(n int64) int64 {
 	return diskSector + n + (n+stampedBytes-1)/stampedBytes*stampSize
 }
 
-// unstampedSize is how many bytes of tan's the file of a recycled log has at most.
+// unstampedSize returns how many of tan's bytes a recycled file of the given size can hold.
 func unstampedSize(size int64) int64 {
 	size = max(0, size-diskSector)
 	return size/diskSector*stampedBytes + max(0, size%diskSector-stampSize)

@@ -8,17 +8,19 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// tanBuffers are where tan encodes updates, one for each worker of dragonboat. For an update that does
-// not fit it allocates and clears another, while all writers wait. It has sixteen of one size and keeps
-// them for good, so they are small, and a large one is lent for as long as it is needed.
+// tanBuffers are the buffers in which tan encodes updates, one per dragonboat worker. If an update
+// does not fit, tan allocates and zeroes a temporary buffer while all writers wait. tan keeps
+// sixteen buffers of equal size permanently, so they are configured to be small, and a large one is
+// substituted while it is needed.
 type tanBuffers [][]byte
 
-// lentMost is the largest update that gets a buffer which is used again.
+// maxLentBuffer is the size of the largest update that gets a pooled buffer.
 const maxLentBuffer = 8 << 20
 
 var lentBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// buffersOf returns the buffers of db, which tan does not export; none if it is no tan.
+// buffersOf returns the unexported buffers of db, using reflection. It returns nil if db is not
+// tan.
 func buffersOf(db raftio.ILogDB) tanBuffers {
 	tan := reflect.Indirect(reflect.ValueOf(db))
 	if tan.Kind() != reflect.Struct {
@@ -31,7 +33,8 @@ func buffersOf(db raftio.ILogDB) tanBuffers {
 	return *(*[][]byte)(field.Addr().UnsafePointer())
 }
 
-// lend gives a worker, counted from 1, a buffer that fits each of the updates until it calls back.
+// lend gives a worker, numbered from 1, a buffer that fits each of the updates. The returned
+// function restores the original buffer.
 func (t tanBuffers) lend(worker uint64, updates []raftpb.Update) (back func()) {
 	size := 0
 	for i := range updates {

@@ -7,7 +7,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// Another release of dragonboat may keep its buffers elsewhere. Large writes would then be slower.
+// This test fails if a new release of dragonboat moves its buffers, which would slow down large
+// writes.
 func TestTanEncodesInLentBuffers(t *testing.T) {
 	t.Parallel()
 	db, _ := openTanIn(t, filepath.Join(t.TempDir(), "host", "1")).(*logDB)

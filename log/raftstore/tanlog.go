@@ -11,22 +11,22 @@ import (
 )
 
 const (
-	// tanLogFull is the length at which tan begins another log.
+	// tanLogFull is the length at which tan starts a new log file.
 	tanLogFull = 64 << 20
-	// tanLogSize is how much space tan reserves for a log.
+	// tanLogSize is the space that tan preallocates for a log file.
 	tanLogSize = tanLogFull + 128<<10
 )
 
 // openLog is a Raft log that tan appends to. Its file may be longer than what tan has written.
 type openLog interface {
 	vfs.File
-	// length is how many bytes tan has written.
+	// length returns the number of bytes that tan has written.
 	length() int64
-	// end cuts the file off behind them, for good: nothing more is written.
+	// finish truncates the file after those bytes. Nothing may be written afterward.
 	finish() error
 }
 
-// syncLog makes what was written to the file of a log durable.
+// syncLog makes the contents of a log file durable.
 func syncLog(f *os.File) error {
 	if err := fileio.SyncData(f); err != nil {
 		return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
@@ -34,7 +34,7 @@ func syncLog(f *os.File) error {
 	return nil
 }
 
-// tanLog is the bytes of a Raft log as tan has written them, whichever layout its file has.
+// tanLog reads the bytes of a Raft log as tan wrote them, whether or not the file is recycled.
 type tanLog struct {
 	io.ReaderAt
 
@@ -54,7 +54,7 @@ func readTanLog(f vfs.File) (tanLog, error) {
 	return tanLog{ReaderAt: f, size: info.Size()}, err
 }
 
-// sector is how many of the bytes reach the disk together or not at all.
+// sector returns the number of tan's bytes that reach the disk atomically.
 func (l tanLog) sector() int {
 	if l.recycled {
 		return stampedBytes
@@ -62,7 +62,7 @@ func (l tanLog) sector() int {
 	return diskSector
 }
 
-// fileSize is how much of the file has the first n bytes.
+// fileSize returns the length of the part of the file that holds the first n of tan's bytes.
 func (l tanLog) fileSize(n int64) int64 {
 	if l.recycled {
 		return stampedSize(n)
@@ -70,7 +70,8 @@ func (l tanLog) fileSize(n int64) int64 {
 	return n
 }
 
-// tanLogReader is a Raft log that tan reads. It ends where the log ended when it was opened.
+// tanLogReader is a Raft log that tan has opened for reading. Its length is fixed when it is
+// opened.
 type tanLogReader struct {
 	vfs.File
 

@@ -14,33 +14,33 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// tan's log is blocks of 32 KiB, filled with chunks that do not cross blocks:
+// A tan log consists of 32 KiB blocks, which are filled with chunks. A chunk never spans blocks:
 //
 //	| low half of xxhash64 of what follows length, u32 | length u16 | kind u8 | bytes |
 //
-// A record is one full chunk, or a first, middle ones and a last. The rest of a block too short for
-// a chunk's head is unused.
+// A record is either one full chunk, or a first chunk, any number of middle chunks and a last
+// chunk. If the rest of a block is too short for a chunk header, it is unused.
 const (
 	tanBlock      = 32 << 10
 	tanHeaderSize = 7
 	tanFull       = 1
 	tanFirst      = 2
 	tanLast       = 4
-	// tanHole is how many zero bytes count as a hole where the log ends within a sector.
+	// minHoleSize is the number of zeros that count as a hole if the log ends within a sector.
 	minHoleSize = 64
 )
 
-// torn is what was cut off a file.
+// truncation describes the bytes that were removed from the end of a file.
 type truncation struct {
 	path  string
 	bytes int64
 }
 
-// dropTornTails cuts off the newest log that tan has of each group in dir a record that a power
-// loss left with holes: parts that never reached the disk read as zeros. tan copes with a record
-// that is cut short and refuses one with holes, although neither was ever synced, and so nothing in
-// or behind it was acknowledged. A record that is damaged in another way, or has a record behind
-// it, is left for tan to refuse.
+// dropTornTails truncates a torn record from the newest log file of each group in dir. After a
+// power loss, the parts of a record that did not reach the disk are holes, which read as zeros. tan
+// accepts an incomplete record but rejects one with holes. Neither was ever synced, so nothing in
+// or after it was acknowledged. A record that is corrupt in another way, or is followed by another
+// record, is left for tan to reject.
 func dropTornTails(dir string) ([]truncation, error) {
 	folders, err := filepath.Glob(filepath.Join(dir, "*", "*", "tandb", "node-*"))
 	if err != nil {
@@ -59,7 +59,8 @@ func dropTornTails(dir string) ([]truncation, error) {
 	return all, nil
 }
 
-// dropTornTail returns how many bytes it cut off which file of one group.
+// dropTornTail truncates the newest log file of one group. It returns the path of the file and the
+// size of the torn part, which is 0 if it removed only trailing zeros.
 func dropTornTail(folder string) (path string, cut int64, err error) {
 	path, err = newestTanLog(folder)
 	if path == "" || err != nil {
@@ -84,8 +85,8 @@ func dropTornTail(folder string) (path string, cut int64, err error) {
 	return path, cut, errors.Join(f.Truncate(log.fileSize(end)), f.Sync())
 }
 
-// newestTanLog returns the log that tan will read to its end: the newest, if it has no index yet.
-// It returns "" if there is none.
+// newestTanLog returns the log file that tan will read to its end, which is the newest file unless
+// that already has an index. It returns "" if there is none.
 func newestTanLog(folder string) (string, error) {
 	logs, err := filepath.Glob(filepath.Join(folder, "*.log"))
 	if err != nil || len(logs) == 0 {
@@ -99,11 +100,11 @@ func newestTanLog(folder string) (string, error) {
 	return "", err
 }
 
-// soundEnd returns where a log ends without the zeros that were written ahead, and without its last
-// record if that has holes. What else may be wrong with it is for tan to judge.
+// validEnd returns the length of the log without trailing zeros, and without its last record if
+// that record has holes. Any other corruption is left for tan to detect.
 func (l tanLog) validEnd() (end int64, holes bool, err error) {
 	block := make([]byte, tanBlock)
-	start := int64(0) // of the record at work
+	start := int64(0) // of the current record
 	for at := int64(0); at < l.size; at += tanBlock {
 		b := block[:min(tanBlock, l.size-at)]
 		if _, err := l.ReadAt(b, at); err != nil {
@@ -123,8 +124,8 @@ func (l tanLog) validEnd() (end int64, holes bool, err error) {
 	return l.size, false, nil
 }
 
-// unsoundEnd is soundEnd for a log whose block b, which lies at the given place, has no sound chunk
-// from position to end. Its record begins at start.
+// validEndBefore is validEnd for a log with an invalid chunk. The chunk spans position to end in
+// block b, which is at offset at, and its record begins at start.
 func (l tanLog) validEndBefore(start, at int64, b []byte, position, end int) (int64, bool, error) {
 	empty, err := l.onlyZeros(at + int64(position))
 	if err != nil || empty {
@@ -141,7 +142,7 @@ func (l tanLog) validEndBefore(start, at int64, b []byte, position, end int) (in
 	return start, true, nil
 }
 
-// onlyZeros reports whether l has nothing else from a place on.
+// onlyZeros reports whether l contains only zeros from the given offset on.
 func (l tanLog) onlyZeros(from int64) (bool, error) {
 	part := make([]byte, tanBlock)
 	for ; from < l.size; from += int64(len(part)) {
@@ -156,8 +157,8 @@ func (l tanLog) onlyZeros(from int64) (bool, error) {
 	return true, nil
 }
 
-// tanChunk returns the kind of the chunk at position, where it ends as far as its head says, and
-// whether it is sound.
+// tanChunk returns the kind of the chunk at position, its end according to its header, and whether
+// it is valid.
 func tanChunk(b []byte, position int) (kind byte, end int, ok bool) {
 	head := b[position : position+tanHeaderSize]
 	kind = head[6]
@@ -168,7 +169,8 @@ func tanChunk(b []byte, position int) (kind byte, end int, ok bool) {
 	return kind, end, uint32(xxhash.Sum64(b[position+6:end])) == binary.LittleEndian.Uint32(head)
 }
 
-// hasHole reports whether a sector with a part of a chunk has nothing but zeros from that part on.
+// hasHole reports whether any sector that overlaps the chunk between from and to contains only
+// zeros from the start of the overlap on.
 func (l tanLog) hasHole(from, to int64) (bool, error) {
 	sector := make([]byte, l.sector())
 	for each := int64(len(sector)); from < to; {
@@ -187,8 +189,8 @@ func (l tanLog) hasHole(from, to int64) (bool, error) {
 
 func isZero(b []byte) bool { return bytes.Count(b, zeros[:1]) == len(b) }
 
-// recordFollows reports whether a record starts in rest, which is the end of the block at the given
-// place, or in a block behind it.
+// recordFollows reports whether a record starts in rest, which is the remainder of the block at
+// offset at, or in a later block.
 func (l tanLog) recordFollows(at int64, rest []byte) (bool, error) {
 	block := make([]byte, tanBlock)
 	for {

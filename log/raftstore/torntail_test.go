@@ -19,11 +19,11 @@ func TestSoundEnd(t *testing.T) {
 		return b
 	}
 	first := tantest.AppendRecord(nil, text(500))
-	little := first // ends a few bytes behind the beginning of a sector
+	little := first // ends a few bytes after the start of a sector
 	for n := 30_000; len(little)%diskSector != 20; n++ {
 		little = tantest.AppendRecord(bytes.Clone(first), text(n))
 	}
-	split := first // ends so that the head of the next record lies in two sectors
+	split := first // the header of the next record spans two sectors
 	for n := 30_000; len(split)%diskSector != diskSector-3; n++ {
 		split = tantest.AppendRecord(bytes.Clone(first), text(n))
 	}
@@ -40,7 +40,7 @@ func TestSoundEnd(t *testing.T) {
 	}{
 		"empty":                       {nil, false, whole},
 		"whole":                       {three, false, whole},
-		"cut short":                   {three[:len(three)-300], false, whole}, // tan copes
+		"cut short":                   {three[:len(three)-300], false, whole}, // tan accepts this
 		"hole in the first chunk":     {change(three, hole(len(two)+5000)), true, start},
 		"hole in a middle chunk":      {change(three, hole(len(two)+40_000)), true, start},
 		"hole in the last chunk":      {change(three, hole(len(three)-5000)), true, start},

@@ -37,7 +37,7 @@ func IsSoleVoter(dir string, r Replica, groups int, logger *slog.Logger) (sole b
 // storedVoters are the voters of a group according to its Raft log.
 type storedVoters struct {
 	replicas map[uint64]bool
-	changed  uint64 // index of the last accepted change of the members
+	changed  uint64 // index of the last accepted membership change
 }
 
 // readVoters returns the voters after the last entry that is known to be committed.
@@ -87,7 +87,7 @@ func (v *storedVoters) apply(e raftpb.Entry) error {
 		return fmt.Errorf("decode entry %d: %w", e.Index, err)
 	}
 	if !change.Initialize && change.ConfigChangeId != v.changed {
-		return nil // dragonboat rejects a change that is based on earlier members
+		return nil // dragonboat rejects a change that is based on an outdated membership
 	}
 	v.changed = e.Index
 	if change.Type == raftpb.AddNode {

@@ -2,11 +2,11 @@ package fileio
 
 import "fmt"
 
-// CorruptionError reports bytes on disk that are not what was written. Nothing behind them is
-// served as if it did not exist.
+// CorruptionError reports that the bytes on disk differ from what was written. Corrupt data is
+// never treated as the end of a log.
 type CorruptionError struct {
 	Path     string // the file or directory
-	Position int64  // the byte in it where reading failed
+	Position int64  // the byte offset at which reading failed
 	Err      error
 }
 

@@ -8,13 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncData makes what was written to f durable, and its length, but not the time of the last write,
-// for which the file system's journal would be written.
+// SyncData makes the contents and the length of f durable. It does not sync the modification time,
+// which would require a write to the file system's journal.
 func SyncData(f *os.File) error {
 	return onFile(f, unix.Fdatasync)
 }
 
-// Preallocate has f's next bytes take space that is free now. Its length stays as it is. It does
+// Preallocate allocates disk space for the first bytes of f without changing its length. It does
 // nothing on a file system without fallocate.
 func Preallocate(f *os.File, bytes int64) error {
 	err := onFile(f, func(fd int) error { return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, bytes) })
@@ -24,15 +24,15 @@ func Preallocate(f *os.File, bytes int64) error {
 	return err
 }
 
-// StartWriteback has the disk write a part of a file, and does not wait for it. It promises nothing: Sync
-// still has to follow.
+// StartWriteback starts writing a range of a file to disk and does not wait for completion. It
+// guarantees nothing: the caller must still sync the file.
 func StartWriteback(fd uintptr, from, bytes int64) {
 	if fd != vfs.InvalidFd {
 		_ = unix.SyncFileRange(int(fd), from, bytes, unix.SYNC_FILE_RANGE_WRITE)
 	}
 }
 
-// onFile calls a system call until no signal interrupts it.
+// onFile makes a system call on the descriptor of f, and retries it after EINTR.
 func onFile(f *os.File, call func(fd int) error) error {
 	raw, err := f.SyscallConn()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 // TempSuffix is appended to the name of a file while ReplaceFile writes its new contents.
 const TempSuffix = ".new"
 
-// ReadFile returns all of a file.
+// ReadFile returns the contents of a file.
 func ReadFile(fs vfs.FS, path string) ([]byte, error) {
 	f, err := fs.Open(path)
 	if err != nil {
@@ -21,7 +21,8 @@ func ReadFile(fs vfs.FS, path string) ([]byte, error) {
 	return io.ReadAll(f)
 }
 
-// ReplaceFile durably replaces path by data: after a crash it is either the old file or the new.
+// ReplaceFile atomically and durably replaces the contents of path with data. After a crash, the
+// file has either its old or its new contents.
 func ReplaceFile(fs vfs.FS, path string, data []byte) error {
 	tmp := path + TempSuffix
 	f, err := fs.Create(tmp, vfs.WriteCategoryUnspecified)

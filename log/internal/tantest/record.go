@@ -17,7 +17,7 @@ const (
 	lastChunk   = 4
 )
 
-// AppendRecord appends a record as tan writes it to a log that ends at the end of a record.
+// AppendRecord appends record to log in tan's format. log must end at a record boundary.
 func AppendRecord(log, record []byte) []byte {
 	for first := true; ; first = false {
 		if left := blockSize - len(log)%blockSize; left < headerSize {
