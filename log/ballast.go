@@ -10,12 +10,8 @@ import (
 	"kalamlog.dev/kalam/log/raftstore"
 )
 
-const (
-	ballastFile = "BALLAST"
-	// ballastBytes is enough for a start on a disk that has nothing else left: tan may copy a log
-	// file of 64 MiB then.
-	ballastBytes = raftstore.StartupBytes
-)
+// ballastBytes is enough to start on a disk that has no other free space.
+const ballastBytes = raftstore.StartupBytes
 
 // ballast is a file that only takes space. When the disk is so full that the node could not even
 // checkpoint, end in order or start again, it is removed; when there is room again it comes back.

@@ -58,5 +58,5 @@ func (p *partition) checkPaths() error {
 // CheckRaftLog verifies the checksums of the records in the Raft logs. It may run concurrently with
 // writes, so it cannot verify the last record of a file.
 func (l *Log) CheckRaftLog(ctx context.Context) error {
-	return raftstore.Check(ctx, filepath.Join(l.options.Dir, "raft"))
+	return raftstore.Check(ctx, filepath.Join(l.options.Dir, raftDir))
 }

@@ -14,9 +14,6 @@ import (
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
-// featuresFile has the feature version of a data directory once that is above feature.Base.
-const featuresFile = "features"
-
 func encodeFeatures(v feature.Version) string {
 	return fmt.Sprintf("kalam features %d %08x\n", v, checksum(0, []byte(v.String())))
 }
@@ -59,7 +56,7 @@ func readFeatures(path string) (feature.Version, error) {
 // IsUnversioned reports whether dir was last used by a release without feature versions. Such a
 // release can open it until WriteIdentity is called.
 func IsUnversioned(dir string) (bool, error) {
-	data, err := os.ReadFile(filepath.Join(dir, identityFile))
+	data, err := os.ReadFile(filepath.Join(dir, IdentityFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		_, err := firstRelease(dir)
 		return err == nil, nil

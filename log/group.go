@@ -37,7 +37,7 @@ func GroupDir(fs vfs.FS, dir string, id GroupID) string {
 	if id == firstGroup {
 		return dir
 	}
-	return fs.PathJoin(dir, "groups", strconv.FormatUint(uint64(id), 10))
+	return fs.PathJoin(dir, groupsDir, strconv.FormatUint(uint64(id), 10))
 }
 
 // makeGroupDir creates the folder of a group. It syncs the names even if the folder exists, because
@@ -109,7 +109,7 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 	if err := makeGroupDir(o.FS, o.Dir, id); err != nil {
 		return fmt.Errorf("make folder of group %d: %w", id, err)
 	}
-	segments := o.FS.PathJoin(g.dir, "segments")
+	segments := o.FS.PathJoin(g.dir, segmentsDir)
 	err := prepareSegments(o.FS, segments)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 	if err := g.refuseBareSegments(); err != nil {
 		return err
 	}
-	if g.progress, err = openProgress(o.FS, o.FS.PathJoin(g.dir, "floor")); err != nil {
+	if g.progress, err = openProgress(o.FS, o.FS.PathJoin(g.dir, progressFileName)); err != nil {
 		return err
 	}
 	g.incoming = newIncoming(g)

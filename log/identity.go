@@ -106,7 +106,6 @@ func (id Identity) check() error {
 }
 
 const (
-	identityFile    = "node"
 	identityHeading = "kalam node 2 " // then the CRC-32C of what follows the line, in hexadecimal
 
 	// Releases without feature versions write this heading, and refuse a directory with any other.
@@ -118,7 +117,7 @@ func ReadIdentity(dir string) (Identity, error) {
 	if err := refuseRestoring(dir); err != nil {
 		return Identity{}, err
 	}
-	path := filepath.Join(dir, identityFile)
+	path := filepath.Join(dir, IdentityFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return firstRelease(dir)
@@ -136,7 +135,7 @@ func ReadIdentity(dir string) (Identity, error) {
 // firstRelease returns the identity of a directory that the first release made: a node 1 without
 // peers.
 func firstRelease(dir string) (Identity, error) {
-	if _, err := os.Stat(filepath.Join(dir, "floor")); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, progressFileName)); err != nil {
 		return Identity{}, err
 	}
 	return Identity{Node: 1, Replica: 1, Target: soloTarget, Voter: true, Members: map[ReplicaID]string{1: soloTarget}}, nil
@@ -158,7 +157,7 @@ func writeIdentity(dir string, id Identity) error {
 	if err != nil {
 		return err
 	}
-	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, identityFile), data); err != nil {
+	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, IdentityFile), data); err != nil {
 		return fmt.Errorf("write identity: %w", err)
 	}
 	return nil

@@ -53,7 +53,7 @@ func TestDamagedIdentity(t *testing.T) {
 	if err := WriteIdentity(dir, id); err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(dir, identityFile)
+	path := filepath.Join(dir, IdentityFile)
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

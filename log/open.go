@@ -135,7 +135,7 @@ func (l *Log) openStorage() (err error) {
 		if err := markVersioned(o.Dir); err != nil {
 			return err
 		}
-		raftstore.ReleaseSpace(filepath.Join(o.Dir, "raft"))
+		raftstore.ReleaseSpace(filepath.Join(o.Dir, raftDir))
 	}
 	if l.metrics, err = newMetrics(o.Registerer); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
@@ -159,7 +159,7 @@ func (l *Log) openStorage() (err error) {
 
 // lockDir keeps a second process out of dir.
 func lockDir(fs vfs.FS, dir string) (interface{ Close() error }, error) {
-	lock, err := fs.Lock(fs.PathJoin(dir, "LOCK"))
+	lock, err := fs.Lock(fs.PathJoin(dir, lockFile))
 	if err != nil {
 		return nil, fmt.Errorf("another process uses the data directory %s: stop it first: %w", dir, err)
 	}

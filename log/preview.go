@@ -13,7 +13,7 @@ func (s *Survivor) Preview() error {
 	if s.replayed() {
 		return nil
 	}
-	dir := filepath.Join(s.log.options.Dir, "raft")
+	dir := filepath.Join(s.log.options.Dir, raftDir)
 	_, err := s.readTails(dir, func() error { return nil }, (*group).preview)
 	if err != nil {
 		return fmt.Errorf("read the raft log in %s: %w", dir, err)

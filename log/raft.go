@@ -152,7 +152,7 @@ func (o *Options) inMemory() int64 {
 // startRaft starts the groups on l's replicas.
 func (l *Log) startRaft() (err error) {
 	o := &l.options
-	dir := filepath.Join(o.Dir, "raft")
+	dir := filepath.Join(o.Dir, raftDir)
 	if err := raftstore.Prepare(dir, o.Identity.Target, o.Logger); err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func openReplica(group GroupID, s *store, fold Fold, fl *progressFile, f *failur
 	r.applying.Store(uint64(c.Index))
 	s.applied.Store(uint64(c.Index))
 	r.appender = newAppender(s)
-	spools := s.fs.PathJoin(s.fs.PathDir(s.dir), "spools")
+	spools := s.fs.PathJoin(s.fs.PathDir(s.dir), spoolsDir)
 	r.spooler = &spooler{fs: s.fs, dir: spools, limits: spoolLimitsOf(s.segmentBytes), packed: fold.Packed, failure: f, metrics: m}
 	r.drops = newDropQueue(s)
 	r.prefixes = newPrefixQueue(s, r.drops, m)

@@ -17,16 +17,8 @@ import (
 	"kalamlog.dev/kalam/log/raftstore"
 )
 
-// restoreFile marks a data directory while a backup is being restored into it: without the mark,
-// half a restore would be taken for a node's data.
-const (
-	restoreFile = "RESTORING"
-	restoreText = "kalam restore 1\n"
-)
-
-// LostAndFound is the directory that a new ext4 file system has. A directory that contains nothing
-// else counts as empty.
-const LostAndFound = "lost+found"
+// restoreText is the content of RestoreFile.
+const restoreText = "kalam restore 1\n"
 
 // PrepareRestore makes dir ready for a restore. dir may be missing, empty or left over from an
 // interrupted restore, whose files are removed. Any other directory is refused. Until FinishRestore
@@ -40,7 +32,7 @@ func PrepareRestore(dir string) error {
 		return fmt.Errorf("read data directory: %w", err)
 	}
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
-		return e.Name() == LostAndFound || e.Name() == restoreFile+".new" // the mark was being written
+		return e.Name() == LostAndFound || e.Name() == RestoreFile+TempSuffix // the mark was being written
 	})
 	restoring, err := isRestoring(dir)
 	if err != nil {
@@ -49,11 +41,11 @@ func PrepareRestore(dir string) error {
 	if len(entries) > 0 && !restoring {
 		return fmt.Errorf("%s is not empty: a backup is restored into an empty directory", dir)
 	}
-	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, restoreFile), []byte(restoreText)); err != nil {
+	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, RestoreFile), []byte(restoreText)); err != nil {
 		return fmt.Errorf("mark the restore: %w", err)
 	}
 	for _, e := range entries {
-		if e.Name() == restoreFile {
+		if e.Name() == RestoreFile {
 			continue
 		}
 		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
@@ -68,7 +60,7 @@ func FinishRestore(dir string, id Identity) error {
 	if err := writeIdentity(dir, id); err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(dir, restoreFile)); err != nil {
+	if err := os.Remove(filepath.Join(dir, RestoreFile)); err != nil {
 		return fmt.Errorf("take off the mark of the restore: %w", err)
 	}
 	if err := durable.SyncDir(vfs.Default, dir); err != nil {
@@ -78,7 +70,7 @@ func FinishRestore(dir string, id Identity) error {
 }
 
 func isRestoring(dir string) (bool, error) {
-	_, err := os.Stat(filepath.Join(dir, restoreFile))
+	_, err := os.Stat(filepath.Join(dir, RestoreFile))
 	if err != nil && !oserror.IsNotExist(err) {
 		return false, fmt.Errorf("look for a restore: %w", err)
 	}
@@ -219,7 +211,7 @@ func (r *Restoring) Finish(term uint64) error {
 		ends[i] = uint64(l.groups[i].replica.checkpoint.Index)
 	}
 	o := &l.options
-	err := raftstore.Seed(filepath.Join(o.Dir, "raft"), o.Identity.raftReplica(), ends, term+1, o.Logger)
+	err := raftstore.Seed(filepath.Join(o.Dir, raftDir), o.Identity.raftReplica(), ends, term+1, o.Logger)
 	return errors.Join(err, r.Close())
 }
 

@@ -437,7 +437,7 @@ func TestFollowerKilledWhileItInstallsASnapshot(t *testing.T) {
 func TestRestoreInterruptedBeforeItsMarkIsRepeated(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, restoreFile+".new"), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, RestoreFile+".new"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := PrepareRestore(dir); err != nil {

@@ -19,5 +19,5 @@ func IsSoleVoter(dir string, id Identity, logger *slog.Logger) (sole bool, err e
 		return false, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	return raftstore.IsSoleVoter(filepath.Join(dir, "raft"), id.raftReplica(), id.GroupCount(), logger)
+	return raftstore.IsSoleVoter(filepath.Join(dir, raftDir), id.raftReplica(), id.GroupCount(), logger)
 }

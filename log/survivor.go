@@ -62,7 +62,7 @@ func (s *Survivor) Close() error { return s.log.Close() }
 // An interrupted recovery is repeated from OpenSurvivor.
 func (s *Survivor) Replay() (r Replayed, err error) {
 	o := &s.log.options
-	dir := filepath.Join(o.Dir, "raft")
+	dir := filepath.Join(o.Dir, raftDir)
 	if !s.replayed() {
 		if err := s.replay(dir); err != nil {
 			return r, fmt.Errorf("apply the raft log in %s: %w", dir, err)

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -14,34 +13,31 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// Names in a data directory; see log/FORMAT.md.
+// Names in a data directory that neither log nor manifest creates.
 const (
-	restoreMark  = "RESTORING"
-	identityFile = "node"
+	clockFile   = "CLOCK" // api/timekeeper
+	stateFolder = "state" // the storage backend
+	tempFolder  = "tmp"   // the server's temporary files
 )
 
-// isRestored reports whether a restore makes an entry of this name in a data directory before it
-// writes identityFile, which is its last file.
+// isRestored reports whether a restore creates an entry with this name in a data directory before
+// it writes log.IdentityFile, which is its last file.
 func isRestored(name string) bool {
-	if name == identityFile+".new" {
+	if name == log.IdentityFile+log.TempSuffix {
 		return true
 	}
-	name = strings.TrimSuffix(strings.TrimSuffix(name, ".new"), unfinished)
-	return slices.Contains([]string{
-		restoreMark, "BALLAST", "CLOCK", "LOCK", manifest.DataFolder, "features", "floor", "groups",
-		"raft", "segments", "segments.replaced", "segments.restore", "segments.taking",
-		"segments.trimmed", "spools", "state",
-	}, name)
+	name = strings.TrimSuffix(strings.TrimSuffix(name, log.TempSuffix), unfinished)
+	return log.IsRestoredName(name) || name == manifest.DataFolder || name == clockFile || name == stateFolder
 }
 
 // checkRestoreTarget refuses a directory with an interrupted restore if it has anything that the
 // restore did not make, because log.PrepareRestore would remove that too. parts are those of the
 // backup: any other data file may be the only copy.
 func checkRestoreTarget(dir string, parts []wire.BackupPart) error {
-	if _, err := os.Stat(filepath.Join(dir, restoreMark)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, log.RestoreFile)); err != nil {
 		return nil //nolint:nilerr // log.PrepareRestore requires an empty directory then
 	}
-	if _, err := os.Stat(filepath.Join(dir, identityFile)); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, log.IdentityFile)); err == nil {
 		return fmt.Errorf("%s has both an interrupted restore and the data of a node: restore the "+
 			"backup, or copy the original data directory, into an empty directory", dir)
 	}
@@ -113,7 +109,7 @@ func checkLinkedOutsideNode(dir string) error {
 func checkOutsideNode(dir string) error {
 	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
 		name := filepath.Base(at)
-		if !isRestored(name) && name != "tmp" && !strings.HasPrefix(name, "segments.") {
+		if !isRestored(name) && name != tempFolder && !log.IsTransferName(name) {
 			continue
 		}
 		if _, err := log.ReadIdentity(filepath.Dir(at)); err == nil {
