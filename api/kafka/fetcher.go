@@ -97,7 +97,7 @@ func (f *fetcher) open(topics *ownTopics, slot *fetchSlot) *fetchPartition {
 	if t.made() {
 		p.batch = &packedBatches{next: log.Offset(r.FetchOffset)}
 	} else {
-		p.batch = newBatches(log.Offset(r.FetchOffset), &f.s.shared)
+		p.batch = newRowBatches(log.Offset(r.FetchOffset), &f.s.shared)
 	}
 	return p
 }
@@ -131,7 +131,7 @@ func (f *fetcher) fillPartition(p *fetchPartition) {
 	switch b := p.batch.(type) {
 	case *packedBatches:
 		f.fillPacked(p, b)
-	case *batchBuilder:
+	case *rowBatches:
 		f.fillRows(p, b)
 	}
 	if p.batch.size() < aheadLeast { // what many partitions have read would be much more than the response

@@ -1,12 +1,13 @@
 package kafka
 
 import (
+	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
 // fillRows makes records of the changes of a table, or takes those that were made for others.
-func (f *fetcher) fillRows(p *fetchPartition, b *batchBuilder) {
+func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
 	for !p.full && p.code == errNone && b.next < p.seen {
 		if f.bytes > 0 && f.room(p) <= 0 {
 			p.full = true
@@ -23,7 +24,7 @@ func (f *fetcher) fillRows(p *fetchPartition, b *batchBuilder) {
 }
 
 // addRows adds records up to the end of a batch at most. It returns false if the log has none.
-func (f *fetcher) addRows(p *fetchPartition, b *batchBuilder) (bool, error) {
+func (f *fetcher) addRows(p *fetchPartition, b *rowBatches) (bool, error) {
 	at := p.topic.partition(p.request.Partition)
 	t, err := f.newest(p)
 	if t == nil {
@@ -60,13 +61,13 @@ func (f *fetcher) newest(p *fetchPartition) (*topic, error) {
 }
 
 // keyOf names the next batch of b.
-func (f *fetcher) keyOf(t *topic, p *fetchPartition, b *batchBuilder) batchKey {
+func (f *fetcher) keyOf(t *topic, p *fetchPartition, b *rowBatches) batchKey {
 	return batchKey{topic: t.id, partition: p.request.Partition, base: b.next, epoch: f.epoch, rows: t.rows, writer: f.encoder.writer}
 }
 
 // addShared adds a batch that was made for others, or ends a response that has enough without it. It
 // returns false if the rows have to be encoded.
-func (f *fetcher) addShared(p *fetchPartition, b *batchBuilder, key batchKey) bool {
+func (f *fetcher) addShared(p *fetchPartition, b *rowBatches, key batchKey) bool {
 	shared, ok := f.s.shared.find(key)
 	if !ok {
 		return false
@@ -82,7 +83,7 @@ func (f *fetcher) addShared(p *fetchPartition, b *batchBuilder, key batchKey) bo
 }
 
 // encodeRows adds records until one does not fit or a batch is sealed.
-func (f *fetcher) encodeRows(t *topic, p *fetchPartition, b *batchBuilder, records []log.Record) error {
+func (f *fetcher) encodeRows(t *topic, p *fetchPartition, b *rowBatches, records []log.Record) error {
 	records = records[:min(len(records), batchOffsets)]
 	b.reserve(min(max(0, f.room(p)), jsonGrowth*bytesOf(records)))
 	var c materializer.Change
@@ -96,7 +97,7 @@ func (f *fetcher) encodeRows(t *topic, p *fetchPartition, b *batchBuilder, recor
 		}
 		need := len(key) + len(value) + recordOverhead
 		if b.sealed() {
-			need += batchHeader
+			need += recordbatch.HeaderSize
 		}
 		if f.bytes > 0 && need > f.room(p) {
 			p.full = true

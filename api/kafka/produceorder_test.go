@@ -12,6 +12,13 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
+// Positions in the header of a batch.
+const (
+	batchLength     = 8
+	batchEpoch      = 12
+	batchAttributes = 21
+)
+
 // oneRecord makes a batch of one record of a producer, -1 for one that is not idempotent.
 func oneRecord(producer int64, sequence int32) []byte {
 	r := kmsg.Record{Value: []byte{byte(sequence)}}

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -60,7 +59,7 @@ func (p *produced) origin(transaction uint64) materializer.Origin {
 		Name: materializer.SentName{
 			Hash:     binary.BigEndian.Uint64(name[:]) | 1,
 			Since:    p.topic.table.NamedAt(),
-			Checksum: binary.BigEndian.Uint32(p.part.Records[batchCRC:]),
+			Checksum: recordbatch.StoredChecksum(p.part.Records),
 		},
 	}
 }
@@ -77,10 +76,10 @@ func (p *produced) verifyRetry(ctx context.Context, to *materializer.Table, fail
 	}
 	at := log.Offset(r.Version)
 	found, err := p.server.o.Log.Read(to.BatchPartition(p.part.Partition), at, 1)
-	if err != nil || len(found) == 0 || found[0].Offset != at || len(found[0].Data) < batchHeader {
+	if err != nil || len(found) == 0 || found[0].Offset != at || len(found[0].Data) < recordbatch.HeaderSize {
 		return 0, failure // retention or compaction has removed it
 	}
-	if !bytes.Equal(found[0].Data[batchCRC:batchAttributes], p.part.Records[batchCRC:batchAttributes]) {
+	if recordbatch.StoredChecksum(found[0].Data) != recordbatch.StoredChecksum(p.part.Records) {
 		return 0, failure
 	}
 	return r.Version, nil

@@ -120,6 +120,9 @@ func checksum(b []byte) uint32 {
 	return crc32.Checksum(b[atAttributes:], crc32.MakeTable(crc32.Castagnoli))
 }
 
+// StoredChecksum returns the checksum in the header of a batch, without verifying it.
+func StoredChecksum(b []byte) uint32 { return binary.BigEndian.Uint32(b[atChecksum:]) }
+
 // Place gives a batch its offset and the epoch of its leader, neither of which its checksum covers.
 func Place(b []byte, base int64, epoch int32) {
 	binary.BigEndian.PutUint64(b[atBase:], uint64(base))
