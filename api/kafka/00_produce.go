@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -44,8 +45,8 @@ func (s *Server) serveProduce(ctx context.Context, client *peer, q *kmsg.Produce
 		t.Topic = q.Topics[i].Topic
 		t.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(q.Topics[i].Partitions))
 		found, code := topics.find(t.Topic)
-		if code == errNone && !topics.mayProduce(found, 0) {
-			code = errTopicAuthorization
+		if code == errcode.None && !topics.mayProduce(found, 0) {
+			code = errcode.TopicAuthorization
 		}
 		for j := range q.Topics[i].Partitions {
 			p := produced{
@@ -55,7 +56,7 @@ func (s *Server) serveProduce(ctx context.Context, client *peer, q *kmsg.Produce
 			t.Partitions[j] = kmsg.NewProduceResponseTopicPartition()
 			to := &t.Partitions[j]
 			to.Partition, to.BaseOffset, to.ErrorCode = p.part.Partition, -1, code
-			if code == errNone {
+			if code == errcode.None {
 				rows = rows || !found.made()
 				queued := turn.batch()
 				writes.Go(func() {
@@ -83,7 +84,7 @@ func (s *Server) serveProduce(ctx context.Context, client *peer, q *kmsg.Produce
 func refusedSilently(r *kmsg.ProduceResponse) error {
 	for i := range r.Topics {
 		for j := range r.Topics[i].Partitions {
-			if r.Topics[i].Partitions[j].ErrorCode != errNone {
+			if r.Topics[i].Partitions[j].ErrorCode != errcode.None {
 				return errSilentProducer
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -29,7 +30,7 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 	r := kmsg.NewPtrFetchResponse()
 	caller, _ := identity.FromContext(ctx)
 	session, code := s.sessions.acquire(caller, q)
-	if code != errNone {
+	if code != errcode.None {
 		r.ErrorCode = code
 		return r, nil
 	}
@@ -45,7 +46,7 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 	}
 	if f.ahead { // what the client has read at another node may not have come here yet
 		code := s.catchUp(ctx)
-		if f.reopen(ctx); code != errNone {
+		if f.reopen(ctx); code != errcode.None {
 			f.giveUp(code)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -36,9 +37,9 @@ func (s *Server) serveListOffsets(ctx context.Context, _ *peer, q *kmsg.ListOffs
 		found, code := topics.find(t.Topic)
 		for j := range q.Topics[i].Partitions {
 			p := s.listOffset(found, &q.Topics[i].Partitions[j], q.IsolationLevel == readCommitted)
-			if code == errTopicAuthorization {
+			if code == errcode.TopicAuthorization {
 				p.ErrorCode = code
-			} else if behind != errNone {
+			} else if behind != errcode.None {
 				p.ErrorCode = behind
 			}
 			t.Partitions = append(t.Partitions, p)
@@ -52,20 +53,20 @@ func (s *Server) listOffset(t *topic, q *kmsg.ListOffsetsRequestTopicPartition, 
 	r := kmsg.NewListOffsetsResponseTopicPartition()
 	r.Partition = q.Partition
 	if t == nil || !t.has(q.Partition) {
-		r.ErrorCode = errUnknownTopicOrPartition
+		r.ErrorCode = errcode.UnknownTopicOrPartition
 		return r
 	}
-	if r.ErrorCode = checkEpoch(q.CurrentLeaderEpoch, s.epoch()); r.ErrorCode != errNone {
+	if r.ErrorCode = checkEpoch(q.CurrentLeaderEpoch, s.epoch()); r.ErrorCode != errcode.None {
 		return r
 	}
 	offset, millis, err := s.offsetAt(t, t.partition(q.Partition), q.Timestamp, committed)
 	if err != nil {
 		s.o.Logger.Error("kafka: list offsets failed", "topic", t.name, "partition", q.Partition, "error", err)
-		r.ErrorCode = errStorage
+		r.ErrorCode = errcode.Storage
 		return r
 	}
 	if q.Timestamp < timeMax {
-		r.ErrorCode = errUnsupportedVersion
+		r.ErrorCode = errcode.UnsupportedVersion
 		return r
 	}
 	if r.Offset, r.Timestamp = offset, millis; offset >= 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -41,7 +42,7 @@ func (s *Server) serveMetadata(ctx context.Context, p *peer, q *kmsg.MetadataReq
 	}
 	// The table may have been made at another node just now, and a client would take it for
 	// missing.
-	if at.leader >= 0 && s.catchUp(ctx) == errNone {
+	if at.leader >= 0 && s.catchUp(ctx) == errcode.None {
 		var impossible []int
 		if q.Version < autoCreationVersion || q.AllowAutoTopicCreation {
 			impossible = s.createMissing(ctx, topics.access, q)
@@ -49,14 +50,14 @@ func (s *Server) serveMetadata(ctx context.Context, p *peer, q *kmsg.MetadataReq
 		r.Topics = findTopics(s.topicsFor(ctx, topics.access), q, at)
 		for _, i := range impossible { // else a producer would wait for it until its timeout
 			if unknownTopic(r.Topics[i]) {
-				r.Topics[i].ErrorCode = errInvalidTopic
+				r.Topics[i].ErrorCode = errcode.InvalidTopic
 			}
 		}
 		return r, nil
 	}
 	for i := range r.Topics {
 		if unknownTopic(r.Topics[i]) {
-			r.Topics[i].ErrorCode = errLeaderNotAvailable
+			r.Topics[i].ErrorCode = errcode.LeaderNotAvailable
 		}
 	}
 	return r, nil
@@ -102,7 +103,7 @@ func inSchema(c *materializer.Catalog, topic string) bool {
 }
 
 func unknownTopic(t kmsg.MetadataResponseTopic) bool {
-	return t.ErrorCode == errUnknownTopicOrPartition || t.ErrorCode == errUnknownTopicID
+	return t.ErrorCode == errcode.UnknownTopicOrPartition || t.ErrorCode == errcode.UnknownTopicID
 }
 
 func findTopics(topics *ownTopics, q *kmsg.MetadataRequest, at leadership) []kmsg.MetadataResponseTopic {
@@ -119,23 +120,23 @@ func findTopic(topics *ownTopics, q *kmsg.MetadataRequestTopic, at leadership) k
 		if t := topics.withID(q.TopicID); t != nil && topics.may(t) {
 			return describeTopic(t, t.name, at)
 		}
-		r := missingTopic(errUnknownTopicID)
+		r := missingTopic(errcode.UnknownTopicID)
 		r.TopicID = q.TopicID
 		return r
 	}
 	t, code := topics.find(*q.Topic)
-	if code == errNone {
+	if code == errcode.None {
 		return describeTopic(t, *q.Topic, at)
 	}
 	r := missingTopic(code)
 	if !validTopicName(*q.Topic) {
-		r = missingTopic(errInvalidTopic)
+		r = missingTopic(errcode.InvalidTopic)
 	}
 	r.Topic = q.Topic
 	return r
 }
 
-func missingTopic(code errorCode) kmsg.MetadataResponseTopic {
+func missingTopic(code errcode.Code) kmsg.MetadataResponseTopic {
 	r := kmsg.NewMetadataResponseTopic()
 	r.ErrorCode = code
 	r.Partitions = []kmsg.MetadataResponseTopicPartition{}
@@ -164,7 +165,7 @@ func describePartition(number int32, at leadership) kmsg.MetadataResponseTopicPa
 	p.Partition = number
 	p.Leader, p.LeaderEpoch = at.leader, at.epoch
 	if at.leader < 0 {
-		p.ErrorCode = errLeaderNotAvailable
+		p.ErrorCode = errcode.LeaderNotAvailable
 	}
 	p.Replicas, p.ISR, p.OfflineReplicas = at.nodes, at.nodes, []int32{}
 	return p

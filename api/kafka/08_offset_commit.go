@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // Version 9 is that of the newer group protocol: the generation is the member's epoch there.
@@ -22,7 +24,7 @@ const offsetCommitCode = 8
 
 // serveOffsetCommit answers when the offsets are as durable as any write.
 func (s *Server) serveOffsetCommit(ctx context.Context, _ *peer, q *kmsg.OffsetCommitRequest) (kmsg.Response, error) {
-	r := commitResponse(q, errNone)
+	r := commitResponse(q, errcode.None)
 	var offered []offeredOffset
 	for i := range q.Topics {
 		for j := range q.Topics[i].Partitions {
@@ -35,14 +37,14 @@ func (s *Server) serveOffsetCommit(ctx context.Context, _ *peer, q *kmsg.OffsetC
 	}
 	by := &committer{group: q.Group, member: q.MemberID, instance: q.InstanceID, generation: q.Generation, byEpoch: q.Version >= epochCommit}
 	offsets, end, code := s.beginCommit(ctx, by, offered)
-	if code != errNone {
+	if code != errcode.None {
 		return commitResponse(q, code), nil
 	}
 	done := make(chan struct{})
-	s.offsets.write(q.Group, offsets, func(code errorCode) {
+	s.offsets.write(q.Group, offsets, func(code errcode.Code) {
 		defer close(done)
 		end()
-		if code != errNone {
+		if code != errcode.None {
 			r.Topics = commitResponse(q, code).Topics
 		}
 	})
@@ -50,7 +52,7 @@ func (s *Server) serveOffsetCommit(ctx context.Context, _ *peer, q *kmsg.OffsetC
 }
 
 // commitResponse answers every partition of q with the code.
-func commitResponse(q *kmsg.OffsetCommitRequest, code errorCode) *kmsg.OffsetCommitResponse {
+func commitResponse(q *kmsg.OffsetCommitRequest, code errcode.Code) *kmsg.OffsetCommitResponse {
 	r := kmsg.NewPtrOffsetCommitResponse()
 	for i := range q.Topics {
 		t := kmsg.NewOffsetCommitResponseTopic()

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) offsetFetchKey() (apiKey, error) {
@@ -66,10 +68,10 @@ func (s *Server) fetchGroupOffsets(ctx context.Context, q *kmsg.OffsetFetchReque
 	r.Group = q.Group
 	var stored storedOffsets
 	stored, r.ErrorCode = s.currentOffsets(ctx, q.Group, stable)
-	if r.ErrorCode == errNone && q.MemberEpoch >= 0 {
+	if r.ErrorCode == errcode.None && q.MemberEpoch >= 0 {
 		r.ErrorCode = s.groups.mayFetch(q.Group, q.MemberID)
 	}
-	if r.ErrorCode == errNone && q.Topics == nil {
+	if r.ErrorCode == errcode.None && q.Topics == nil {
 		r.Topics = allOffsets(stored)
 		return r
 	}
@@ -80,7 +82,7 @@ func (s *Server) fetchGroupOffsets(ctx context.Context, q *kmsg.OffsetFetchReque
 		name := topics.canonical(t.Topic)
 		for _, number := range q.Topics[i].Partitions {
 			p := stored.response(name, number)
-			if r.ErrorCode != errNone {
+			if r.ErrorCode != errcode.None {
 				// version 1 has no other place for it, and no offset would read as none committed
 				p.ErrorCode = r.ErrorCode
 			}
@@ -94,15 +96,15 @@ func (s *Server) fetchGroupOffsets(ctx context.Context, q *kmsg.OffsetFetchReque
 // currentOffsets reads a group's offsets, none older than a commit that was acknowledged before. A
 // coordinator that was deposed and does not know it yet has not heard of its successor's commits:
 // it cannot catch up. With stable, partitions that have an offset pending are marked.
-func (s *Server) currentOffsets(ctx context.Context, group string, stable bool) (storedOffsets, errorCode) {
+func (s *Server) currentOffsets(ctx context.Context, group string, stable bool) (storedOffsets, errcode.Code) {
 	if !validGroupID(group) {
-		return nil, errInvalidGroupID
+		return nil, errcode.InvalidGroupID
 	}
-	if code := s.coordinate(ctx); code != errNone {
+	if code := s.coordinate(ctx); code != errcode.None {
 		return nil, code
 	}
-	if s.catchUp(ctx) != errNone {
-		return nil, errCoordinatorNotAvailable
+	if s.catchUp(ctx) != errcode.None {
+		return nil, errcode.CoordinatorNotAvailable
 	}
 	// Pending ones come first: if their transaction ends meanwhile, its offsets are those read next.
 	var pending map[topicPartition]struct{}
@@ -113,12 +115,12 @@ func (s *Server) currentOffsets(ctx context.Context, group string, stable bool) 
 	stored, failed := s.groupOffsets(group)
 	if err = errors.Join(err, failed); err != nil {
 		s.o.Logger.Error("kafka: committed offsets cannot be read", "group", group, "error", err)
-		return nil, errCoordinatorNotAvailable
+		return nil, errcode.CoordinatorNotAvailable
 	}
 	for at := range pending {
 		stored[at] = committed{offset: -1, epoch: -1, unstable: true}
 	}
-	return stored, errNone
+	return stored, errcode.None
 }
 
 func allOffsets(stored storedOffsets) []kmsg.OffsetFetchResponseGroupTopic {

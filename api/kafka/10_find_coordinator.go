@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) findCoordinatorKey() (apiKey, error) {
@@ -41,10 +43,10 @@ func (s *Server) coordinatorOf(p *peer, kind int8, key string) kmsg.FindCoordina
 	c.Key, c.NodeID, c.Port = key, -1, -1
 	switch {
 	case kind != coordinatorGroup && kind != coordinatorTransaction:
-		c.ErrorCode = errInvalidRequest
+		c.ErrorCode = errcode.InvalidRequest
 		c.ErrorMessage = new("there are only coordinators of groups and of transactions")
 	case kind == coordinatorGroup && !validGroupID(key):
-		c.ErrorCode = errInvalidGroupID
+		c.ErrorCode = errcode.InvalidGroupID
 	default:
 		s.setCoordinator(p, &c)
 	}
@@ -60,6 +62,6 @@ func (s *Server) setCoordinator(p *peer, c *kmsg.FindCoordinatorResponseCoordina
 			return
 		}
 	}
-	c.ErrorCode = errCoordinatorNotAvailable
+	c.ErrorCode = errcode.CoordinatorNotAvailable
 	c.ErrorMessage = new("no node leads at the moment")
 }

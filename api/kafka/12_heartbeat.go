@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) heartbeatKey() (apiKey, error) {
@@ -15,7 +17,7 @@ func (s *Server) heartbeatKey() (apiKey, error) {
 
 func (s *Server) serveHeartbeat(ctx context.Context, _ *peer, q *kmsg.HeartbeatRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrHeartbeatResponse()
-	if r.ErrorCode = s.coordinate(ctx); r.ErrorCode != errNone {
+	if r.ErrorCode = s.coordinate(ctx); r.ErrorCode != errcode.None {
 		return r, nil
 	}
 	if g, _ := s.groups.consumers(q.Group, false); g != nil {

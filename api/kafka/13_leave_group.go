@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) leaveGroupKey() (apiKey, error) {
@@ -18,7 +20,7 @@ const severalLeave = 3
 
 func (s *Server) serveLeaveGroup(ctx context.Context, _ *peer, q *kmsg.LeaveGroupRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrLeaveGroupResponse()
-	if r.ErrorCode = s.coordinate(ctx); r.ErrorCode != errNone {
+	if r.ErrorCode = s.coordinate(ctx); r.ErrorCode != errcode.None {
 		return r, nil
 	}
 	if q.Version < severalLeave {
@@ -35,7 +37,7 @@ func (s *Server) serveLeaveGroup(ctx context.Context, _ *peer, q *kmsg.LeaveGrou
 }
 
 // leaveGroup removes a member, whichever protocol its group speaks.
-func (s *Server) leaveGroup(ctx context.Context, group, member string, instance *string) errorCode {
+func (s *Server) leaveGroup(ctx context.Context, group, member string, instance *string) errcode.Code {
 	if g, _ := s.groups.consumers(group, false); g != nil {
 		return s.leaveNewer(ctx, g, member, instance)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) syncGroupKey() (apiKey, error) {
@@ -14,15 +16,15 @@ func (s *Server) syncGroupKey() (apiKey, error) {
 }
 
 func (s *Server) serveSyncGroup(ctx context.Context, _ *peer, q *kmsg.SyncGroupRequest) (kmsg.Response, error) {
-	if code := s.coordinate(ctx); code != errNone {
+	if code := s.coordinate(ctx); code != errcode.None {
 		return syncFailed(code), nil
 	}
 	if g, _ := s.groups.consumers(q.Group, false); g != nil {
 		return s.syncNewer(g, q), nil
 	}
 	r := s.groups.sync(ctx, q)
-	if r.ErrorCode == errNone {
-		if code := s.saveGroup(ctx, q.Group); code != errNone {
+	if r.ErrorCode == errcode.None {
+		if code := s.saveGroup(ctx, q.Group); code != errcode.None {
 			return syncFailed(code), nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) describeGroupsKey() (apiKey, error) {
@@ -20,7 +21,7 @@ func (s *Server) serveDescribeGroups(ctx context.Context, _ *peer, q *kmsg.Descr
 	for _, id := range q.Groups {
 		g := kmsg.NewDescribeGroupsResponseGroup()
 		g.Group = id
-		if g.ErrorCode = s.coordinate(ctx); g.ErrorCode == errNone && !s.describeMembers(&g) {
+		if g.ErrorCode = s.coordinate(ctx); g.ErrorCode == errcode.None && !s.describeMembers(&g) {
 			g.State, g.ErrorCode = s.describeAbsent(ctx, id)
 		}
 		r.Groups = append(r.Groups, g)
@@ -66,15 +67,15 @@ func (t *topics) describe(state *consumergroup.Group, r *kmsg.DescribeGroupsResp
 }
 
 // describeAbsent is the state of a group without members: it may have committed offsets.
-func (s *Server) describeAbsent(ctx context.Context, id string) (string, errorCode) {
+func (s *Server) describeAbsent(ctx context.Context, id string) (string, errcode.Code) {
 	stored, code := s.currentOffsets(ctx, id, false)
 	switch {
-	case code != errNone:
+	case code != errcode.None:
 		return "", code
 	case len(stored) > 0:
-		return string(groupEmpty), errNone
+		return string(groupEmpty), errcode.None
 	}
-	return string(groupDead), errNone
+	return string(groupDead), errcode.None
 }
 
 func (g *group) describe(r *kmsg.DescribeGroupsResponseGroup) {

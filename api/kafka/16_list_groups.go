@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -22,18 +23,18 @@ func (s *Server) listGroupsKey() (apiKey, error) {
 func (s *Server) serveListGroups(ctx context.Context, _ *peer, q *kmsg.ListGroupsRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrListGroupsResponse()
 	// it lists them, and clients ask every node
-	if r.ErrorCode = s.listsGroups(ctx); r.ErrorCode == errNotCoordinator {
-		r.ErrorCode = errNone
+	if r.ErrorCode = s.listsGroups(ctx); r.ErrorCode == errcode.NotCoordinator {
+		r.ErrorCode = errcode.None
 		return r, nil
 	}
-	if r.ErrorCode != errNone {
+	if r.ErrorCode != errcode.None {
 		return r, nil
 	}
 	groups := make(map[string]kmsg.ListGroupsResponseGroup)
 	ids, err := s.groupIDs()
 	if err != nil {
 		s.o.Logger.Error("kafka: list groups failed", "error", err)
-		r.ErrorCode = errCoordinatorNotAvailable
+		r.ErrorCode = errcode.CoordinatorNotAvailable
 		return r, nil
 	}
 	for _, id := range ids {
@@ -75,10 +76,10 @@ func (s *Server) serveListGroups(ctx context.Context, _ *peer, q *kmsg.ListGroup
 
 // listsGroups returns errNone if this node has every group, and errNotCoordinator if another one
 // has. While nobody has them an empty list would say that there are none.
-func (s *Server) listsGroups(ctx context.Context) errorCode {
+func (s *Server) listsGroups(ctx context.Context) errcode.Code {
 	code := s.coordinate(ctx)
-	if node, _ := s.o.Cluster.Leader(); node == 0 || code == errNone && s.catchUp(ctx) != errNone {
-		return errCoordinatorNotAvailable
+	if node, _ := s.o.Cluster.Leader(); node == 0 || code == errcode.None && s.catchUp(ctx) != errcode.None {
+		return errcode.CoordinatorNotAvailable
 	}
 	return code
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/credential"
 )
 
@@ -29,9 +30,9 @@ func (s *Server) serveSASLHandshake(_ context.Context, p *peer, q *kmsg.SASLHand
 	r.SupportedMechanisms = []string{mechanismPlain, mechanismToken, string(credential.SCRAMSHA256), string(credential.SCRAMSHA512)}
 	switch {
 	case q.Version < 1:
-		r.ErrorCode = errUnsupportedVersion
+		r.ErrorCode = errcode.UnsupportedVersion
 	case !slices.Contains(r.SupportedMechanisms, q.Mechanism):
-		r.ErrorCode = errUnsupportedMechanism
+		r.ErrorCode = errcode.UnsupportedMechanism
 	default:
 		p.mechanism, p.step, p.failure = q.Mechanism, nil, nil
 	}

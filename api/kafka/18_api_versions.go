@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // apiVersionsCode is the key whose responses never have a flexible header.
@@ -19,7 +21,7 @@ func (s *Server) apiVersionsKey() (apiKey, error) {
 func (s *Server) serveAPIVersions(_ context.Context, p *peer, q *kmsg.ApiVersionsRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrApiVersionsResponse()
 	if q.Version >= 3 && (!validSoftwareName(q.ClientSoftwareName) || !validSoftwareName(q.ClientSoftwareVersion)) {
-		r.ErrorCode = errInvalidRequest
+		r.ErrorCode = errcode.InvalidRequest
 		return r, nil
 	}
 	p.software = q.ClientSoftwareName
@@ -52,7 +54,7 @@ func features() []feature {
 // versions of ApiVersions itself, so that the client can ask again.
 func unsupportedAPIVersions(k *apiKey) kmsg.Response {
 	r := kmsg.NewPtrApiVersionsResponse()
-	r.ErrorCode = errUnsupportedVersion
+	r.ErrorCode = errcode.UnsupportedVersion
 	r.ApiKeys = []kmsg.ApiVersionsResponseApiKey{advertise(k)}
 	return r
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -30,7 +31,7 @@ func (s *Server) serveCreateTopics(ctx context.Context, p *peer, q *kmsg.CreateT
 		change, err := s.topicOf(asked)
 		change.DryRun = q.ValidateOnly
 		if times[asked.Topic] > 1 {
-			err = refuse(errInvalidRequest, "the request names the topic twice")
+			err = errcode.New(errcode.InvalidRequest, "the request names the topic twice")
 		}
 		if err == nil {
 			err = s.createTopic(ctx, change)
@@ -51,7 +52,7 @@ func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicCh
 	t.Partitions = int(q.NumPartitions)
 	if len(q.ReplicaAssignment) > 0 {
 		if q.NumPartitions != -1 || q.ReplicationFactor != -1 {
-			return t, refuse(errInvalidRequest, "a topic has either a replica assignment or numbers of partitions and replicas")
+			return t, errcode.New(errcode.InvalidRequest, "a topic has either a replica assignment or numbers of partitions and replicas")
 		}
 		t.Partitions = len(q.ReplicaAssignment)
 	}
@@ -59,14 +60,14 @@ func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicCh
 		t.Partitions = s.o.DefaultPartitions
 	}
 	if t.Partitions < 1 || t.Partitions > materializer.MaxTopicPartitions {
-		return t, refuse(errInvalidPartitions, "the number of partitions is out of range")
+		return t, errcode.New(errcode.InvalidPartitions, "the number of partitions is out of range")
 	}
 	if q.ReplicationFactor == 0 || q.ReplicationFactor < -1 {
-		return t, refuse(errInvalidReplicationFactor, "the replication factor must be larger than 0")
+		return t, errcode.New(errcode.InvalidReplicationFactor, "the replication factor must be larger than 0")
 	}
 	if err := materializer.CheckTopicName(q.Topic); err != nil {
 		_, why := refusalOf(err)
-		return t, refuse(errInvalidTopic, *why)
+		return t, errcode.New(errcode.InvalidTopic, *why)
 	}
 	for _, c := range q.Configs {
 		if err := setTopic(&t, c.Name, c.Value); err != nil {
@@ -79,10 +80,10 @@ func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicCh
 // createTopic makes a topic, unless there is one of the name: a table has one too.
 func (s *Server) createTopic(ctx context.Context, t materializer.TopicChange) error {
 	if s.o.Definitions == nil {
-		return refuse(errPolicyViolation, "topics cannot be made here")
+		return errcode.New(errcode.PolicyViolation, "topics cannot be made here")
 	}
 	if s.knowsTopic(ctx, t.Name) {
-		return refuse(errTopicAlreadyExists, "topic '"+t.Name+"' already exists")
+		return errcode.New(errcode.TopicAlreadyExists, "topic '"+t.Name+"' already exists")
 	}
 	return s.o.Definitions.CreateTopic(ctx, t)
 }
@@ -103,7 +104,7 @@ func (s *Server) describeCreated(ctx context.Context, p *peer, change *materiali
 	table := materializer.NewTopicTable(change.Name, change.Topic)
 	table.Options = change.Options
 	t, code := s.topicsFor(ctx, identity.Consume|identity.Produce|identity.Own).find(r.Topic)
-	if code == errNone && t.made() && !change.DryRun {
+	if code == errcode.None && t.made() && !change.DryRun {
 		r.TopicID, table = t.id, t.table
 	}
 	r.NumPartitions = int32(table.Topic.Partitions)
@@ -124,7 +125,7 @@ func sourceOf(own bool) kmsg.ConfigSource {
 }
 
 // topicError is the code for an error about a topic: what is only wrong there has codes of its own.
-func topicError(err error) (errorCode, *string) {
+func topicError(err error) (errcode.Code, *string) {
 	code, why := refusalOf(err)
-	return cmp.Or(code, errUnknownServer), why
+	return cmp.Or(code, errcode.UnknownServer), why
 }

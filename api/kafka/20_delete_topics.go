@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -30,7 +31,7 @@ func (s *Server) serveDeleteTopics(ctx context.Context, _ *peer, q *kmsg.DeleteT
 			topics := s.topicsFor(ctx, identity.Own)
 			found := topics.withID(t.TopicID)
 			if found == nil || !topics.may(found) {
-				t.ErrorCode = errUnknownTopicID
+				t.ErrorCode = errcode.UnknownTopicID
 				r.Topics = append(r.Topics, t)
 				continue
 			}
@@ -42,28 +43,28 @@ func (s *Server) serveDeleteTopics(ctx context.Context, _ *peer, q *kmsg.DeleteT
 	return r, nil
 }
 
-func (s *Server) deleteTopic(ctx context.Context, name string) (errorCode, *string) {
+func (s *Server) deleteTopic(ctx context.Context, name string) (errcode.Code, *string) {
 	t, code := s.ownTopic(ctx, name)
-	if code != errNone {
+	if code != errcode.None {
 		return code, nil
 	}
 	if err := s.o.Definitions.DropTopic(ctx, t.name); err != nil {
 		return topicError(err)
 	}
-	return errNone, nil
+	return errcode.None, nil
 }
 
 // ownTopic returns a topic that the caller may change: one that a Kafka client has made.
-func (s *Server) ownTopic(ctx context.Context, name string) (*topic, errorCode) {
+func (s *Server) ownTopic(ctx context.Context, name string) (*topic, errcode.Code) {
 	t, code := s.topicsFor(ctx, identity.Own).find(name)
-	if code == errUnknownTopicOrPartition && s.catchUp(ctx) == errNone { // it may have been made at another node
+	if code == errcode.UnknownTopicOrPartition && s.catchUp(ctx) == errcode.None { // it may have been made at another node
 		t, code = s.topicsFor(ctx, identity.Own).find(name)
 	}
 	switch {
-	case code != errNone:
+	case code != errcode.None:
 		return nil, code
 	case !t.made() || s.o.Definitions == nil:
-		return nil, errPolicyViolation
+		return nil, errcode.PolicyViolation
 	}
-	return t, errNone
+	return t, errcode.None
 }

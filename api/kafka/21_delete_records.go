@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -25,7 +26,7 @@ func (s *Server) serveDeleteRecords(ctx context.Context, _ *peer, q *kmsg.Delete
 		for _, asked := range q.Topics[i].Partitions {
 			p := kmsg.NewDeleteRecordsResponseTopicPartition()
 			p.Partition, p.LowWatermark, p.ErrorCode = asked.Partition, -1, code
-			if code == errNone {
+			if code == errcode.None {
 				p.LowWatermark, p.ErrorCode = s.deleteRecords(ctx, found, asked.Partition, asked.Offset)
 			}
 			t.Partitions = append(t.Partitions, p)
@@ -36,19 +37,19 @@ func (s *Server) serveDeleteRecords(ctx context.Context, _ *peer, q *kmsg.Delete
 }
 
 // deleteRecords returns where the partition begins then. The offset -1 stands for its end.
-func (s *Server) deleteRecords(ctx context.Context, t *topic, partition int32, before int64) (int64, errorCode) {
+func (s *Server) deleteRecords(ctx context.Context, t *topic, partition int32, before int64) (int64, errcode.Code) {
 	if !t.has(partition) {
-		return -1, errUnknownTopicOrPartition
+		return -1, errcode.UnknownTopicOrPartition
 	}
 	if t.made() && !t.table.Topic.Deletes() { // as in Kafka: it is to have the newest record of every key
-		return -1, errPolicyViolation
+		return -1, errcode.PolicyViolation
 	}
 	at := t.partition(partition)
 	if before == -1 {
 		before = int64(s.o.Log.End(at))
 	}
 	if before < 0 || before > int64(s.o.Log.End(at)) {
-		return -1, errOffsetOutOfRange
+		return -1, errcode.OffsetOutOfRange
 	}
 	b := &materializer.Batch{Mutations: []materializer.Mutation{t.table.PublishDelete(partition, log.Offset(before))}}
 	b.Propose.FreesSpace = true
@@ -56,7 +57,7 @@ func (s *Server) deleteRecords(ctx context.Context, t *topic, partition int32, b
 		code, _ := topicError(err)
 		return -1, code
 	}
-	return int64(s.startOf(t, at)), errNone
+	return int64(s.startOf(t, at)), errcode.None
 }
 
 // startOf is the first offset that consumers find.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
@@ -25,7 +26,7 @@ func (s *Server) serveInitProducerID(ctx context.Context, _ *peer, q *kmsg.InitP
 	r.ProducerID, r.ProducerEpoch = -1, -1
 	switch {
 	case (q.ProducerID == -1) != (q.ProducerEpoch == -1):
-		r.ErrorCode = errInvalidRequest
+		r.ErrorCode = errcode.InvalidRequest
 	case q.TransactionalID == nil:
 		r.ProducerID, r.ProducerEpoch = s.o.IDs.Snowflake(clock.Micros(s.o.Clock)), 0
 	default:
@@ -49,7 +50,7 @@ const initFencedSince = 4
 func (s *Server) initTransactions(ctx context.Context, t *transaction, q *kmsg.InitProducerIDRequest) error {
 	timeout := time.Duration(q.TransactionTimeoutMillis) * time.Millisecond
 	if timeout <= 0 || timeout > s.o.MaxTransactionTimeout {
-		return refuse(errInvalidTransactionTimeout, "")
+		return errcode.New(errcode.InvalidTransactionTimeout, "")
 	}
 	var sender *producerEpoch // nil: a new producer
 	if q.ProducerID != -1 {
@@ -57,7 +58,7 @@ func (s *Server) initTransactions(ctx context.Context, t *transaction, q *kmsg.I
 	}
 	raised := sender != nil && t.wasPrevious(*sender)
 	if sender != nil && !raised && t.version != problem.NoVersion && *sender != t.current() {
-		return refuse(fencedCode(q.Version, initFencedSince), "")
+		return errcode.New(fencedCode(q.Version, initFencedSince), "")
 	}
 	if err := s.finishAll(ctx, t, sender); err != nil {
 		return err

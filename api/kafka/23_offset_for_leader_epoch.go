@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -31,9 +32,9 @@ func (s *Server) serveOffsetForLeaderEpoch(
 			asked := &q.Topics[i].Partitions[j]
 			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition() // of no epoch, at no offset
 			p.Partition, p.ErrorCode = asked.Partition, behind
-			if code == errTopicAuthorization {
+			if code == errcode.TopicAuthorization {
 				p.ErrorCode = code
-			} else if behind == errNone {
+			} else if behind == errcode.None {
 				s.epochEnd(found, asked, &p)
 			}
 			t.Partitions = append(t.Partitions, p)
@@ -49,17 +50,17 @@ func (s *Server) epochEnd(
 	t *topic, q *kmsg.OffsetForLeaderEpochRequestTopicPartition, r *kmsg.OffsetForLeaderEpochResponseTopicPartition,
 ) {
 	if t == nil || !t.has(q.Partition) {
-		r.ErrorCode = errUnknownTopicOrPartition
+		r.ErrorCode = errcode.UnknownTopicOrPartition
 		return
 	}
 	now := s.epoch()
-	if r.ErrorCode = checkEpoch(q.CurrentLeaderEpoch, now); r.ErrorCode != errNone || q.LeaderEpoch < 0 || eraOf(q.LeaderEpoch) > eraOf(now) {
+	if r.ErrorCode = checkEpoch(q.CurrentLeaderEpoch, now); r.ErrorCode != errcode.None || q.LeaderEpoch < 0 || eraOf(q.LeaderEpoch) > eraOf(now) {
 		return
 	}
 	end, err := s.endOf(t.partition(q.Partition), q.LeaderEpoch)
 	if err != nil {
 		s.o.Logger.Error("kafka: the end of an epoch cannot be found", "topic", t.name, "partition", q.Partition, "error", err)
-		r.ErrorCode = errStorage
+		r.ErrorCode = errcode.Storage
 		return
 	}
 	r.LeaderEpoch, r.EndOffset = min(q.LeaderEpoch, now), int64(end)

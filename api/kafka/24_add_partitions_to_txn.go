@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -29,22 +30,22 @@ func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.A
 		for _, number := range q.Topics[i].Partitions {
 			p := kmsg.NewAddPartitionsToTxnResponseTopicPartition()
 			p.Partition, p.ErrorCode = number, code
-			if code == errNone {
+			if code == errcode.None {
 				p.ErrorCode = s.mayJoin(ctx, topics, found, number)
 			}
 			joining = append(joining, joiningPartition{found, number})
-			refused = refused || p.ErrorCode != errNone
+			refused = refused || p.ErrorCode != errcode.None
 			t.Partitions = append(t.Partitions, p)
 		}
 		r.Topics = append(r.Topics, t)
 	}
-	rest := errOperationNotAttempted
+	rest := errcode.OperationNotAttempted
 	if !refused {
 		rest = s.addPartitions(ctx, q, joining)
 	}
 	for i := range r.Topics {
 		for j := range r.Topics[i].Partitions {
-			if p := &r.Topics[i].Partitions[j]; p.ErrorCode == errNone {
+			if p := &r.Topics[i].Partitions[j]; p.ErrorCode == errcode.None {
 				p.ErrorCode = rest
 			}
 		}
@@ -58,7 +59,7 @@ type joiningPartition struct {
 	number int32
 }
 
-func (s *Server) addPartitions(ctx context.Context, q *kmsg.AddPartitionsToTxnRequest, all []joiningPartition) errorCode {
+func (s *Server) addPartitions(ctx context.Context, q *kmsg.AddPartitionsToTxnRequest, all []joiningPartition) errcode.Code {
 	var reason error // the response has no place for it
 	producer, fenced := producerEpoch{q.ProducerID, q.ProducerEpoch}, fencedCode(q.Version, fencedSince)
 	code := s.changeTransaction(ctx, q.TransactionalID, producer, fenced, func(t *transaction) error {

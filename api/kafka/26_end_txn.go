@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) endTxnKey() (apiKey, error) {
@@ -36,9 +38,9 @@ func (s *Server) serveEndTxn(ctx context.Context, _ *peer, q *kmsg.EndTxnRequest
 			r.ProducerID, r.ProducerEpoch = t.producer, t.epoch
 			return nil
 		case t.history.Failure != "":
-			return refuse(abortableCode(q.Version, endAbortable), "")
+			return errcode.New(abortableCode(q.Version, endAbortable), "")
 		}
-		return refuse(errInvalidTransactionState, "")
+		return errcode.New(errcode.InvalidTransactionState, "")
 	})
 	return r, nil
 }
@@ -57,9 +59,9 @@ func (s *Server) decideEnd(ctx context.Context, t *transaction, q *kmsg.EndTxnRe
 	case !raises:
 		return nil
 	case t.ending():
-		return refuse(errConcurrentTransactions, "")
+		return errcode.New(errcode.ConcurrentTransactions, "")
 	case q.Commit:
-		return refuse(errInvalidTransactionState, "")
+		return errcode.New(errcode.InvalidTransactionState, "")
 	default: // the producer cannot know whether a batch has arrived; a late one must be fenced
 		s.begin(t)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) txnOffsetCommitKey() (apiKey, error) {
@@ -24,19 +26,19 @@ const (
 func (s *Server) serveTxnOffsetCommit(ctx context.Context, _ *peer, q *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
 	var r *kmsg.TxnOffsetCommitResponse
 	producer := producerEpoch{q.ProducerID, q.ProducerEpoch}
-	code := s.changeTransaction(ctx, q.TransactionalID, producer, errInvalidProducerEpoch, func(t *transaction) error {
+	code := s.changeTransaction(ctx, q.TransactionalID, producer, errcode.InvalidProducerEpoch, func(t *transaction) error {
 		if q.Version >= offsetsJoin {
 			if err := s.addGroup(ctx, t, q.Group); err != nil {
 				return err
 			}
 		}
 		if t.state != ongoingTransaction || !slices.Contains(t.writes.Groups, q.Group) {
-			return refuse(abortableCode(q.Version, offsetsAbortable), "")
+			return errcode.New(abortableCode(q.Version, offsetsAbortable), "")
 		}
 		r = s.servePending(ctx, t, q)
 		return nil
 	})
-	if code != errNone {
+	if code != errcode.None {
 		r = pendingResponse(q, code)
 	}
 	return r, nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -29,7 +30,7 @@ func (s *Server) serveCreateACLs(ctx context.Context, _ *peer, q *kmsg.CreateACL
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(describes(&q.Creations[a]), describes(&q.Creations[b])) })
 	for _, i := range order {
 		if s.hasNoUsers(ctx) {
-			r.Results[i].ErrorCode, r.Results[i].ErrorMessage = errSecurityDisabled, new(noUsers)
+			r.Results[i].ErrorCode, r.Results[i].ErrorMessage = errcode.SecurityDisabled, new(noUsers)
 			continue
 		}
 		r.Results[i].ErrorCode, r.Results[i].ErrorMessage = s.refusalOfStatement(s.createACL(ctx, &q.Creations[i]))

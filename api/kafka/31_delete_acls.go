@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) deleteACLsKey() (apiKey, error) {
@@ -27,10 +29,10 @@ func (s *Server) deleteACLs(ctx context.Context, q *kmsg.DeleteACLsRequestFilter
 	f := aclFilter{q.ResourceType, q.ResourceName, q.ResourcePatternType, q.Principal, q.Host, q.Operation, q.PermissionType}
 	switch {
 	case s.hasNoUsers(ctx):
-		r.ErrorCode, r.ErrorMessage = errSecurityDisabled, new(noUsers)
+		r.ErrorCode, r.ErrorMessage = errcode.SecurityDisabled, new(noUsers)
 		return r
 	case !f.valid():
-		r.ErrorCode, r.ErrorMessage = errInvalidRequest, new("the filter has an unknown value")
+		r.ErrorCode, r.ErrorMessage = errcode.InvalidRequest, new("the filter has an unknown value")
 		return r
 	}
 	for listed, a := range s.matchingACLs(ctx, &f) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/materializer"
@@ -30,13 +31,13 @@ func (s *Server) serveDescribeConfigs(ctx context.Context, p *peer, q *kmsg.Desc
 		switch asked.ResourceType { //nolint:exhaustive // the others have no settings here
 		case kmsg.ConfigResourceTypeTopic:
 			t, code := topics.find(asked.ResourceName)
-			if d.ErrorCode = orInvalid(code, asked.ResourceName); code == errNone {
+			if d.ErrorCode = orInvalid(code, asked.ResourceName); code == errcode.None {
 				d.Configs = s.describeSettings(t)
 			}
 		case kmsg.ConfigResourceTypeBroker:
 			d.Configs = s.describeBroker(p)
 		default:
-			d.ErrorCode = errInvalidRequest
+			d.ErrorCode = errcode.InvalidRequest
 		}
 		if asked.ConfigNames != nil {
 			d.Configs = slices.DeleteFunc(d.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
@@ -120,9 +121,9 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 
 // orInvalid returns the code with which a topic was not found, or says that none can be made with its
 // name.
-func orInvalid(code errorCode, name string) errorCode {
-	if code == errUnknownTopicOrPartition && materializer.CheckTopicName(name) != nil {
-		return errInvalidTopic
+func orInvalid(code errcode.Code, name string) errcode.Code {
+	if code == errcode.UnknownTopicOrPartition && materializer.CheckTopicName(name) != nil {
+		return errcode.InvalidTopic
 	}
 	return code
 }

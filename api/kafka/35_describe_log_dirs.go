@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -31,7 +32,7 @@ func (s *Server) serveDescribeLogDirs(ctx context.Context, _ *peer, q *kmsg.Desc
 		}
 	}
 	for i := range q.Topics {
-		if t, code := topics.find(q.Topics[i].Topic); code == errNone {
+		if t, code := topics.find(q.Topics[i].Topic); code == errcode.None {
 			dir.Topics = append(dir.Topics, s.describeSizes(t, q.Topics[i].Partitions))
 		}
 	}

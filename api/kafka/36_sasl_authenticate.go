@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/identity"
@@ -31,7 +32,7 @@ func (s *Server) serveSASLAuthenticate(ctx context.Context, p *peer, q *kmsg.SAS
 	r.SASLAuthBytes = []byte{}
 	p.signedIn, p.caller = false, identity.Caller{}
 	if p.mechanism == "" {
-		r.ErrorCode, r.ErrorMessage = errIllegalSASLState, new("SaslHandshake comes first")
+		r.ErrorCode, r.ErrorMessage = errcode.IllegalSASLState, new("SaslHandshake comes first")
 		return r, nil
 	}
 	answer, caller, err := s.signIn(ctx, p, string(q.SASLAuthBytes))
@@ -48,7 +49,7 @@ func (s *Server) serveSASLAuthenticate(ctx context.Context, p *peer, q *kmsg.SAS
 		p.refused = err != nil
 	}
 	if err != nil {
-		r.ErrorCode, r.ErrorMessage = errSASLAuthentication, new("the server cannot sign anybody in now")
+		r.ErrorCode, r.ErrorMessage = errcode.SASLAuthentication, new("the server cannot sign anybody in now")
 		if known := problem.As(err); known != nil {
 			r.ErrorMessage = new(known.Message)
 		} else {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -27,14 +28,14 @@ func (s *Server) serveCreatePartitions(ctx context.Context, _ *peer, q *kmsg.Cre
 	return r, nil
 }
 
-func (s *Server) growTopic(ctx context.Context, q *kmsg.CreatePartitionsRequestTopic, dryRun bool) (errorCode, *string) {
+func (s *Server) growTopic(ctx context.Context, q *kmsg.CreatePartitionsRequestTopic, dryRun bool) (errcode.Code, *string) {
 	t, code := s.ownTopic(ctx, q.Topic)
-	if code != errNone {
+	if code != errcode.None {
 		return code, nil
 	}
 	err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, func(c *materializer.TopicChange) error {
 		if int(q.Count) <= c.Partitions || q.Count > materializer.MaxTopicPartitions {
-			return refuse(errInvalidPartitions, fmt.Sprintf("the topic has %d partitions, and can get up to %d", c.Partitions, materializer.MaxTopicPartitions))
+			return errcode.New(errcode.InvalidPartitions, fmt.Sprintf("the topic has %d partitions, and can get up to %d", c.Partitions, materializer.MaxTopicPartitions))
 		}
 		c.Partitions = int(q.Count)
 		return nil
@@ -42,5 +43,5 @@ func (s *Server) growTopic(ctx context.Context, q *kmsg.CreatePartitionsRequestT
 	if err != nil {
 		return topicError(err)
 	}
-	return errNone, nil
+	return errcode.None, nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) deleteGroupsKey() (apiKey, error) {
@@ -24,25 +26,25 @@ func (s *Server) serveDeleteGroups(ctx context.Context, _ *peer, q *kmsg.DeleteG
 }
 
 // deleteGroup forgets the offsets of a group without members.
-func (s *Server) deleteGroup(ctx context.Context, id string) errorCode {
+func (s *Server) deleteGroup(ctx context.Context, id string) errcode.Code {
 	if !validGroupID(id) {
-		return errInvalidGroupID
+		return errcode.InvalidGroupID
 	}
-	if code := s.coordinate(ctx); code != errNone {
+	if code := s.coordinate(ctx); code != errcode.None {
 		return code
 	}
-	if s.catchUp(ctx) != errNone { // what it does not find may have been committed elsewhere
-		return errCoordinatorNotAvailable
+	if s.catchUp(ctx) != errcode.None { // what it does not find may have been committed elsewhere
+		return errcode.CoordinatorNotAvailable
 	}
-	if code := s.expireConsumers(ctx, id); code != errNone {
+	if code := s.expireConsumers(ctx, id); code != errcode.None {
 		return code
 	}
 	if s.groups.occupied(id) {
-		return errNonEmptyGroup
+		return errcode.NonEmptyGroup
 	}
 	removed, err := s.removeOffsets(ctx, id, func(topicPartition) bool { return true })
 	if err == nil && removed == 0 {
-		return errGroupIDNotFound
+		return errcode.GroupIDNotFound
 	}
 	return s.outcome(id, err)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -29,14 +30,14 @@ func (s *Server) serveElectLeaders(ctx context.Context, p *peer, q *kmsg.ElectLe
 			one := kmsg.NewElectLeadersResponseTopicPartition()
 			one.Partition = number
 			switch {
-			case code != errNone:
+			case code != errcode.None:
 				one.ErrorCode = code
 			case !found.has(number):
-				one.ErrorCode = errUnknownTopicOrPartition
+				one.ErrorCode = errcode.UnknownTopicOrPartition
 			case leader < 0:
-				one.ErrorCode = errPreferredLeaderNotAvailable
+				one.ErrorCode = errcode.PreferredLeaderNotAvailable
 			default:
-				one.ErrorCode = errElectionNotNeeded
+				one.ErrorCode = errcode.ElectionNotNeeded
 			}
 			t.Partitions = append(t.Partitions, one)
 		}

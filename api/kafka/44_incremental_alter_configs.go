@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -46,17 +47,17 @@ func alteredValue(t *materializer.TopicChange, c *kmsg.IncrementalAlterConfigsRe
 		return nil, nil //nolint:nilnil // no value is the default
 	}
 	if c.Value == nil {
-		return nil, refuse(errInvalidConfig, "a null value for configuration "+c.Name)
+		return nil, errcode.New(errcode.InvalidConfig, "a null value for configuration "+c.Name)
 	}
 	if c.Op == kmsg.IncrementalAlterConfigOpSet {
 		return c.Value, nil
 	}
 	if c.Op != kmsg.IncrementalAlterConfigOpAppend && c.Op != kmsg.IncrementalAlterConfigOpSubtract {
-		return nil, refuse(errInvalidRequest, "unknown operation for configuration "+c.Name)
+		return nil, errcode.New(errcode.InvalidRequest, "unknown operation for configuration "+c.Name)
 	}
 	s := settingNamed(c.Name)
 	if s == nil || s.kind != choicesSetting {
-		return nil, refuse(errInvalidConfig, "configuration "+c.Name+" is no list")
+		return nil, errcode.New(errcode.InvalidConfig, "configuration "+c.Name+" is no list")
 	}
 	now, ok := t.Config[c.Name]
 	if !ok {
@@ -85,12 +86,12 @@ func without(list []string, one string) []string {
 // alterConfig changes the settings of a topic; nothing else has any that clients may change.
 func (s *Server) alterConfig(
 	ctx context.Context, kind kmsg.ConfigResourceType, name string, dryRun bool, change func(*materializer.TopicChange) error,
-) (errorCode, *string) {
+) (errcode.Code, *string) {
 	if kind != kmsg.ConfigResourceTypeTopic {
-		return errInvalidRequest, new("only topics have settings that clients can change")
+		return errcode.InvalidRequest, new("only topics have settings that clients can change")
 	}
 	t, code := s.ownTopic(ctx, name)
-	if code != errNone {
+	if code != errcode.None {
 		return orInvalid(code, name), nil
 	}
 	err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, func(t *materializer.TopicChange) error {
@@ -102,5 +103,5 @@ func (s *Server) alterConfig(
 	if err != nil {
 		return topicError(err)
 	}
-	return errNone, nil
+	return errcode.None, nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -19,13 +20,13 @@ func (s *Server) offsetDeleteKey() (apiKey, error) {
 func (s *Server) serveOffsetDelete(ctx context.Context, _ *peer, q *kmsg.OffsetDeleteRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrOffsetDeleteResponse()
 	stored, code := s.currentOffsets(ctx, q.Group, false)
-	if code == errNone {
+	if code == errcode.None {
 		code = s.expireConsumers(ctx, q.Group)
 	}
-	if code == errNone && len(stored) == 0 && !s.groups.occupied(q.Group) {
-		code = errGroupIDNotFound
+	if code == errcode.None && len(stored) == 0 && !s.groups.occupied(q.Group) {
+		code = errcode.GroupIDNotFound
 	}
-	if r.ErrorCode = code; code != errNone {
+	if r.ErrorCode = code; code != errcode.None {
 		return r, nil
 	}
 	topics := s.topicsFor(ctx, identity.Consume)
@@ -34,14 +35,14 @@ func (s *Server) serveOffsetDelete(ctx context.Context, _ *peer, q *kmsg.OffsetD
 		t := kmsg.NewOffsetDeleteResponseTopic()
 		t.Topic = q.Topics[i].Topic
 		found, code := topics.find(t.Topic)
-		if code == errNone && s.groups.subscribes(q.Group, func(name string) bool { return topics.canonical(name) == found.name }) {
-			code = errGroupSubscribedToTopic
+		if code == errcode.None && s.groups.subscribes(q.Group, func(name string) bool { return topics.canonical(name) == found.name }) {
+			code = errcode.GroupSubscribedToTopic
 		}
 		for _, asked := range q.Topics[i].Partitions {
 			p := kmsg.NewOffsetDeleteResponseTopicPartition()
 			p.Partition, p.ErrorCode = asked.Partition, code
 			t.Partitions = append(t.Partitions, p)
-			if code == errNone {
+			if code == errcode.None {
 				removed[topicPartition{found.name, p.Partition}] = struct{}{}
 			}
 		}
@@ -51,7 +52,7 @@ func (s *Server) serveOffsetDelete(ctx context.Context, _ *peer, q *kmsg.OffsetD
 		_, ok := removed[at]
 		return ok
 	})
-	if r.ErrorCode = s.outcome(q.Group, err); r.ErrorCode != errNone {
+	if r.ErrorCode = s.outcome(q.Group, err); r.ErrorCode != errcode.None {
 		r.Topics = nil
 	}
 	return r, nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -53,7 +54,7 @@ func (s *Server) serveDescribeUserSCRAMCredentials(
 	}
 	for i, name := range names {
 		if slices.Contains(names[:i], name) && !all {
-			r.Results = append(r.Results, scramError(name, errDuplicateResource, "the user is named twice"))
+			r.Results = append(r.Results, scramError(name, errcode.DuplicateResource, "the user is named twice"))
 			continue
 		}
 		found, _, err := s.verifiersOf(name)
@@ -76,13 +77,13 @@ func (s *Server) serveDescribeUserSCRAMCredentials(
 			})
 			r.Results = append(r.Results, one)
 		case !all:
-			r.Results = append(r.Results, scramError(name, errResourceNotFound, "the user has no SCRAM credentials"))
+			r.Results = append(r.Results, scramError(name, errcode.ResourceNotFound, "the user has no SCRAM credentials"))
 		}
 	}
 	return r, nil
 }
 
-func scramError(name string, code errorCode, message string) kmsg.DescribeUserSCRAMCredentialsResponseResult {
+func scramError(name string, code errcode.Code, message string) kmsg.DescribeUserSCRAMCredentialsResponseResult {
 	r := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 	r.User, r.ErrorCode, r.ErrorMessage = name, code, &message
 	return r

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/identity"
 )
@@ -23,12 +24,12 @@ type scramChange struct {
 	user    string
 	removed []credential.Mechanism
 	set     []credential.Verifier
-	code    errorCode // of the first fault; then nothing is done to the user
+	code    errcode.Code // of the first fault; then nothing is done to the user
 	message string
 }
 
-func (c *scramChange) fail(code errorCode, format string, args ...any) {
-	if c.code == errNone {
+func (c *scramChange) fail(code errcode.Code, format string, args ...any) {
+	if c.code == errcode.None {
 		c.code, c.message = code, fmt.Sprintf(format, args...)
 	}
 }
@@ -43,8 +44,8 @@ func (s *Server) serveAlterUserSCRAMCredentials(
 		one := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		one.User = c.user
 		if caller, _ := identity.FromContext(ctx); !caller.Admin && caller.Name != c.user {
-			one.ErrorCode, one.ErrorMessage = errClusterAuthorization, new("only administrators change the passwords of others")
-		} else if c.code != errNone {
+			one.ErrorCode, one.ErrorMessage = errcode.ClusterAuthorization, new("only administrators change the passwords of others")
+		} else if c.code != errcode.None {
 			one.ErrorCode, one.ErrorMessage = c.code, &c.message
 		} else {
 			one.ErrorCode, one.ErrorMessage = s.alterSCRAM(ctx, c)
@@ -66,11 +67,11 @@ func scramChanges(q *kmsg.AlterUserSCRAMCredentialsRequest) []*scramChange {
 		c, m := all[i], scramMechanisms[mechanism]
 		switch {
 		case user == "":
-			c.fail(errUnacceptableCredential, "the name of the user is empty")
+			c.fail(errcode.UnacceptableCredential, "the name of the user is empty")
 		case m == "":
-			c.fail(errUnsupportedMechanism, "the SCRAM mechanism %d is unknown", mechanism)
+			c.fail(errcode.UnsupportedMechanism, "the SCRAM mechanism %d is unknown", mechanism)
 		case slices.Contains(c.removed, m) || slices.ContainsFunc(c.set, func(v credential.Verifier) bool { return v.Mechanism == m }):
-			c.fail(errDuplicateResource, "%s is changed twice", m)
+			c.fail(errcode.DuplicateResource, "%s is changed twice", m)
 		}
 		return c, m
 	}
@@ -82,9 +83,9 @@ func scramChanges(q *kmsg.AlterUserSCRAMCredentialsRequest) []*scramChange {
 		c, m := of(u.Name, u.Mechanism)
 		switch {
 		case u.Iterations < credential.FewestIterations || u.Iterations > credential.MostIterations:
-			c.fail(errUnacceptableCredential, "there have to be %d to %d iterations", credential.FewestIterations, credential.MostIterations)
+			c.fail(errcode.UnacceptableCredential, "there have to be %d to %d iterations", credential.FewestIterations, credential.MostIterations)
 		case len(u.Salt) == 0 || len(u.SaltedPassword) != m.Hash()().Size():
-			c.fail(errUnacceptableCredential, "the salt is empty, or the salted password has another length than %s gives", m)
+			c.fail(errcode.UnacceptableCredential, "the salt is empty, or the salted password has another length than %s gives", m)
 		default:
 			c.set = append(c.set, credential.NewVerifier(m, int(u.Iterations), u.Salt, u.SaltedPassword))
 		}
@@ -94,9 +95,9 @@ func scramChanges(q *kmsg.AlterUserSCRAMCredentialsRequest) []*scramChange {
 
 // alterSCRAM changes the password of a user, who is made if there is none: that is how Kafka's users
 // come into being.
-func (s *Server) alterSCRAM(ctx context.Context, c *scramChange) (errorCode, *string) {
+func (s *Server) alterSCRAM(ctx context.Context, c *scramChange) (errcode.Code, *string) {
 	if s.o.Auth == nil {
-		return errSecurityDisabled, new(noUsers)
+		return errcode.SecurityDisabled, new(noUsers)
 	}
 	before, given, err := s.verifiersOf(c.user)
 	if err != nil {
@@ -104,7 +105,7 @@ func (s *Server) alterSCRAM(ctx context.Context, c *scramChange) (errorCode, *st
 	}
 	for _, m := range c.removed {
 		if !slices.ContainsFunc(before, func(v credential.Verifier) bool { return v.Mechanism == m }) {
-			return errResourceNotFound, new("the user has no credentials for " + string(m))
+			return errcode.ResourceNotFound, new("the user has no credentials for " + string(m))
 		}
 	}
 	if len(c.set) > 0 && !given {

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) describeQuorumKey() (apiKey, error) {
@@ -24,7 +26,7 @@ func (s *Server) serveDescribeQuorum(ctx context.Context, p *peer, q *kmsg.Descr
 	replicas, err := s.o.Cluster.Replicas(ctx)
 	if err != nil {
 		s.o.Logger.Error("kafka: the replicas cannot be listed", "error", err)
-		r.ErrorCode = errUnknownServer
+		r.ErrorCode = errcode.UnknownServer
 		return r, nil
 	}
 	for _, asked := range q.Topics {
@@ -34,7 +36,7 @@ func (s *Server) serveDescribeQuorum(ctx context.Context, p *peer, q *kmsg.Descr
 			state := s.quorumState(replicas)
 			if asked.Topic != metadataTopic || one.Partition != 0 {
 				state = kmsg.NewDescribeQuorumResponseTopicPartition()
-				state.ErrorCode = errUnknownTopicOrPartition
+				state.ErrorCode = errcode.UnknownTopicOrPartition
 			}
 			state.Partition = one.Partition
 			t.Partitions = append(t.Partitions, state)
@@ -55,7 +57,7 @@ func (s *Server) quorumState(replicas []Replica) kmsg.DescribeQuorumResponseTopi
 	leader, term := s.o.Cluster.Leader()
 	state.LeaderID, state.LeaderEpoch = leader, int32(term)
 	if leader == 0 {
-		state.LeaderID, state.ErrorCode = -1, errLeaderNotAvailable
+		state.LeaderID, state.ErrorCode = -1, errcode.LeaderNotAvailable
 	}
 	for _, r := range replicas {
 		one := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) describeClusterKey() (apiKey, error) {
@@ -19,7 +21,7 @@ const endpointBrokers = 1
 func (s *Server) serveDescribeCluster(_ context.Context, p *peer, q *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrDescribeClusterResponse()
 	if q.Version >= 1 && q.EndpointType != endpointBrokers {
-		r.ErrorCode = errInvalidRequest
+		r.ErrorCode = errcode.InvalidRequest
 		r.ErrorMessage = new("only broker endpoints can be described")
 		return r, nil
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -27,15 +28,15 @@ func (s *Server) serveDescribeProducers(ctx context.Context, _ *peer, q *kmsg.De
 		for _, number := range q.Topics[i].Partitions {
 			p := kmsg.NewDescribeProducersResponseTopicPartition()
 			p.Partition, p.ErrorCode = number, code
-			if code == errNone && !found.has(number) {
-				p.ErrorCode = errUnknownTopicOrPartition
+			if code == errcode.None && !found.has(number) {
+				p.ErrorCode = errcode.UnknownTopicOrPartition
 			}
-			if p.ErrorCode == errNone && found.made() {
+			if p.ErrorCode == errcode.None && found.made() {
 				err := s.o.Materializer.Producers(found.partition(number), func(of materializer.Producer) {
 					p.ActiveProducers = append(p.ActiveProducers, describeProducer(of))
 				})
 				if err != nil {
-					p.ErrorCode = errStorage
+					p.ErrorCode = errcode.Storage
 				}
 			}
 			t.Partitions = append(t.Partitions, p)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -24,11 +25,11 @@ func (s *Server) serveDescribeTransactions(ctx context.Context, _ *peer, q *kmsg
 		t, err := s.transaction(id)
 		switch {
 		case err != nil:
-			one.ErrorCode = errCoordinatorNotAvailable
+			one.ErrorCode = errcode.CoordinatorNotAvailable
 		case !may || t.version != problem.NoVersion && !mayUseTransactions(ctx, t.user):
-			one.ErrorCode = errTransactionalIDAuthorization
+			one.ErrorCode = errcode.TransactionalIDAuthorization
 		case t.version == problem.NoVersion:
-			one.ErrorCode = errTransactionalIDNotFound
+			one.ErrorCode = errcode.TransactionalIDNotFound
 		default:
 			describeTransaction(t, &one)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 )
 
@@ -20,7 +21,7 @@ func (s *Server) serveListTransactions(ctx context.Context, _ *peer, q *kmsg.Lis
 	r := kmsg.NewPtrListTransactionsResponse()
 	all, err := s.transactions()
 	if err != nil {
-		r.ErrorCode = errCoordinatorNotAvailable
+		r.ErrorCode = errcode.CoordinatorNotAvailable
 		return r, nil //nolint:nilerr // the client is told
 	}
 	for _, state := range q.StateFilters {

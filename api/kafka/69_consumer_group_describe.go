@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) consumerGroupDescribeKey() (apiKey, error) {
@@ -22,7 +23,7 @@ func (s *Server) serveConsumerGroupDescribe(ctx context.Context, _ *peer, q *kms
 	for _, id := range q.Groups {
 		g := kmsg.NewConsumerGroupDescribeResponseGroup()
 		g.Group = id
-		if g.ErrorCode = s.coordinate(ctx); g.ErrorCode == errNone {
+		if g.ErrorCode = s.coordinate(ctx); g.ErrorCode == errcode.None {
 			s.describeConsumers(&g)
 		}
 		r.Groups = append(r.Groups, g)
@@ -43,7 +44,7 @@ func (s *Server) describeConsumers(r *kmsg.ConsumerGroupDescribeResponseGroup) {
 		})
 	}
 	if !found {
-		r.ErrorCode, r.ErrorMessage = errGroupIDNotFound, new("the group has no members of the newer protocol")
+		r.ErrorCode, r.ErrorMessage = errcode.GroupIDNotFound, new("the group has no members of the newer protocol")
 	}
 }
 

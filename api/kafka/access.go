@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -48,11 +49,11 @@ func (s *Server) refuse(p *peer, q kmsg.Request) (kmsg.Response, error) {
 func fetchRefusal(q *kmsg.FetchRequest) *kmsg.FetchResponse {
 	if q.SessionEpoch > 0 && len(q.Topics) == 0 {
 		r := kmsg.NewPtrFetchResponse()
-		r.ErrorCode = errFetchSessionIDNotFound
+		r.ErrorCode = errcode.FetchSessionIDNotFound
 		return r
 	}
-	r, _ := refusalWith(q, errTopicAuthorization).(*kmsg.FetchResponse)
-	r.ErrorCode = errNone
+	r, _ := refusalWith(q, errcode.TopicAuthorization).(*kmsg.FetchResponse)
+	r.ErrorCode = errcode.None
 	for _, t := range r.Topics {
 		for i := range t.Partitions {
 			t.Partitions[i].HighWatermark, t.Partitions[i].RecordBatches = -1, []byte{}
@@ -62,7 +63,7 @@ func fetchRefusal(q *kmsg.FetchRequest) *kmsg.FetchResponse {
 }
 
 // refusalWith returns the response to q that has the code wherever it has a place for one.
-func refusalWith(q kmsg.Request, code errorCode) kmsg.Response {
+func refusalWith(q kmsg.Request, code errcode.Code) kmsg.Response {
 	r := q.ResponseKind()
 	setDefaults(reflect.ValueOf(r))
 	enterRefusal(reflect.ValueOf(r).Elem(), reflect.ValueOf(q).Elem(), code)
@@ -70,27 +71,27 @@ func refusalWith(q kmsg.Request, code errorCode) kmsg.Response {
 }
 
 // refusalCode returns the error that says what the caller of a request lacks a right on.
-func refusalCode(q kmsg.Request) errorCode {
+func refusalCode(q kmsg.Request) errcode.Code {
 	switch q := q.(type) {
 	case *kmsg.InitProducerIDRequest:
 		if q.TransactionalID == nil {
-			return errClusterAuthorization
+			return errcode.ClusterAuthorization
 		}
-		return errTransactionalIDAuthorization
+		return errcode.TransactionalIDAuthorization
 	case *kmsg.FindCoordinatorRequest:
 		if q.CoordinatorType == coordinatorTransaction {
-			return errTransactionalIDAuthorization
+			return errcode.TransactionalIDAuthorization
 		}
-		return errGroupAuthorization
+		return errcode.GroupAuthorization
 	case kmsg.TxnCoordinatorRequest, *kmsg.DescribeTransactionsRequest, *kmsg.ListTransactionsRequest:
-		return errTransactionalIDAuthorization
+		return errcode.TransactionalIDAuthorization
 	case kmsg.GroupCoordinatorRequest, *kmsg.ListGroupsRequest, *kmsg.ConsumerGroupDescribeRequest:
-		return errGroupAuthorization
+		return errcode.GroupAuthorization
 	case *kmsg.DescribeClusterRequest, *kmsg.DescribeClientQuotasRequest, *kmsg.DescribeLogDirsRequest, *kmsg.DescribeUserSCRAMCredentialsRequest,
 		*kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.ElectLeadersRequest, *kmsg.DescribeACLsRequest, *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest:
-		return errClusterAuthorization
+		return errcode.ClusterAuthorization
 	}
-	return errTopicAuthorization
+	return errcode.TopicAuthorization
 }
 
 func setDefaults(v reflect.Value) {
@@ -115,7 +116,7 @@ var listsOf = map[string][]string{
 
 // enterRefusal enters the code into r, and into an element of r's lists for each element of the
 // same lists in q.
-func enterRefusal(r, q reflect.Value, code errorCode) {
+func enterRefusal(r, q reflect.Value, code errcode.Code) {
 	if f := r.FieldByName("ErrorCode"); f.IsValid() {
 		f.SetInt(int64(code))
 	}
@@ -144,7 +145,7 @@ func enterRefusal(r, q reflect.Value, code errorCode) {
 }
 
 // refusals returns a list of the type with the refusal of each element of q.
-func refusals(list reflect.Type, q reflect.Value, code errorCode) reflect.Value {
+func refusals(list reflect.Type, q reflect.Value, code errcode.Code) reflect.Value {
 	all := reflect.MakeSlice(list, q.Len(), q.Len())
 	for i := range q.Len() {
 		r := all.Index(i)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -29,7 +30,7 @@ func TestEveryKeyAsksForItsAccess(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if codes := decodedCodes(t, r, q.GetVersion()); !slices.Equal(codes, []errorCode{refusalCode(q)}) {
+			if codes := decodedCodes(t, r, q.GetVersion()); !slices.Equal(codes, []errcode.Code{refusalCode(q)}) {
 				t.Errorf("%+v may make the request: errors %v", caller, codes)
 			}
 		}
@@ -61,7 +62,7 @@ func TestRefusals(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if codes := decodedCodes(t, r, version); !slices.Equal(codes, []errorCode{refusalCode(q)}) {
+			if codes := decodedCodes(t, r, version); !slices.Equal(codes, []errcode.Code{refusalCode(q)}) {
 				t.Errorf("%s version %d: errors %v", key.Name(), version, codes)
 			}
 		}
@@ -92,8 +93,8 @@ func TestRightsOfProducers(t *testing.T) {
 		k.write(must(k.state.Catalog().Grant("ann", on, c.granted, rights.Root, 0))(t))
 		topics := k.server.topicsFor(as(), identity.Produce)
 		_, code := topics.find("iot.sensors")
-		if (code == errNone) != c.finds || topics.mayProduce(topics.topic("iot.sensors"), c.also) != c.produces {
-			t.Errorf("with %s ann finds the topic (%t) and produces (%t)", c.granted, code == errNone, !c.produces)
+		if (code == errcode.None) != c.finds || topics.mayProduce(topics.topic("iot.sensors"), c.also) != c.produces {
+			t.Errorf("with %s ann finds the topic (%t) and produces (%t)", c.granted, code == errcode.None, !c.produces)
 		}
 		k.write(must(k.state.Catalog().Revoke("ann", on, c.granted, rights.Root))(t))
 	}
@@ -103,7 +104,7 @@ func TestRightsOfProducers(t *testing.T) {
 }
 
 // decodedCodes returns the different errors that a client of the version finds in a response.
-func decodedCodes(t *testing.T, r kmsg.Response, version int16) []errorCode {
+func decodedCodes(t *testing.T, r kmsg.Response, version int16) []errcode.Code {
 	t.Helper()
 	r.SetVersion(version)
 	back := r.RequestKind().ResponseKind()
@@ -116,7 +117,7 @@ func decodedCodes(t *testing.T, r kmsg.Response, version int16) []errorCode {
 
 // errorCodes returns the different errors in r and in what it holds. Fields that are not of the
 // version hold none.
-func errorCodes(r reflect.Value) (codes []errorCode) {
+func errorCodes(r reflect.Value) (codes []errcode.Code) {
 	switch r.Kind() {
 	case reflect.Slice:
 		for i := range r.Len() {
@@ -125,7 +126,7 @@ func errorCodes(r reflect.Value) (codes []errorCode) {
 	case reflect.Struct:
 		for i := range r.NumField() {
 			if r.Type().Field(i).Name == "ErrorCode" && r.Field(i).Int() != 0 {
-				codes = append(codes, errorCode(r.Field(i).Int()))
+				codes = append(codes, errcode.Code(r.Field(i).Int()))
 			}
 			codes = append(codes, errorCodes(r.Field(i))...)
 		}

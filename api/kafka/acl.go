@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
@@ -206,9 +207,9 @@ func (s *Server) grantable(ctx context.Context, a acl) (rights.Object, error) {
 	}
 	t, code := s.topicsFor(ctx, identity.Own).find(a.name)
 	switch code {
-	case errNone:
+	case errcode.None:
 		return t.table.Object(), nil
-	case errUnknownTopicOrPartition:
+	case errcode.UnknownTopicOrPartition:
 		return rights.Object{}, problem.New(problem.UnknownTable, "there is no topic %q", a.name).WithHint("make it first, or grant on its schema by a prefixed pattern")
 	}
 	return rights.Object{}, problem.New(problem.Forbidden, "must be owner of the topic %q", a.name)

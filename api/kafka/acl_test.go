@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
@@ -82,11 +83,11 @@ func TestGrantsAreACLs(t *testing.T) {
 		}
 		slices.Sort(got)
 		want := slices.Sorted(slices.Values(c.want))
-		if r.ErrorCode != errNone || !slices.Equal(got, want) {
+		if r.ErrorCode != errcode.None || !slices.Equal(got, want) {
 			t.Errorf("%s asks for %+v: %d %q, want %q", c.as, q, r.ErrorCode, got, want)
 		}
 	}
-	if r := must(kmsg.NewPtrDescribeACLsRequest().RequestWith(t.Context(), k.as("ann", "ann")))(t); r.ErrorCode != errInvalidRequest {
+	if r := must(kmsg.NewPtrDescribeACLsRequest().RequestWith(t.Context(), k.as("ann", "ann")))(t); r.ErrorCode != errcode.InvalidRequest {
 		t.Errorf("a filter of unknown values: %+v", r)
 	}
 }
@@ -142,7 +143,7 @@ func TestACLsBecomeGrants(t *testing.T) {
 		if r.ErrorMessage != nil {
 			said = *r.ErrorMessage
 		}
-		if ran := strings.Join(k.ran.take(), "; "); ran != c.ran || (r.ErrorCode != errNone) != (c.refused != "") || !strings.Contains(said, c.refused) {
+		if ran := strings.Join(k.ran.take(), "; "); ran != c.ran || (r.ErrorCode != errcode.None) != (c.refused != "") || !strings.Contains(said, c.refused) {
 			t.Errorf("%+v runs %q: %d %s", one, ran, r.ErrorCode, said)
 		}
 	}
@@ -163,11 +164,11 @@ func TestDescribeComesWithTheOthers(t *testing.T) {
 	k.write(must(k.state.Catalog().CreateRole(&rights.Role{Name: "eve"}))(t))
 	ann := k.as("ann", "ann")
 	// the statement of this test grants nothing, so eve may still not describe the topic
-	if r := must(q.RequestWith(t.Context(), ann))(t); r.Results[0].ErrorCode != errInvalidRequest || r.Results[1].ErrorCode != errNone {
+	if r := must(q.RequestWith(t.Context(), ann))(t); r.Results[0].ErrorCode != errcode.InvalidRequest || r.Results[1].ErrorCode != errcode.None {
 		t.Errorf("without a grant: %+v", r.Results)
 	}
 	k.write(must(k.state.Catalog().Grant("eve", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0))(t))
-	if r := must(q.RequestWith(t.Context(), ann))(t); r.Results[0].ErrorCode != errNone {
+	if r := must(q.RequestWith(t.Context(), ann))(t); r.Results[0].ErrorCode != errcode.None {
 		t.Errorf("with one: %+v", r.Results)
 	}
 }
@@ -188,7 +189,7 @@ func TestDeletedACLsAreRevoked(t *testing.T) {
 		t.Errorf("%q, and the answer %+v", got, r)
 	}
 	for _, a := range r.MatchingACLs {
-		if (a.ErrorCode != errNone) != (a.Operation == kmsg.ACLOperationAll) { // ann owns the schema
+		if (a.ErrorCode != errcode.None) != (a.Operation == kmsg.ACLOperationAll) { // ann owns the schema
 			t.Errorf("%+v", a)
 		}
 	}
@@ -267,16 +268,16 @@ func TestACLsWithoutUsers(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	c := k.consumer()
-	if r := must(anyACL().RequestWith(t.Context(), c))(t); r.ErrorCode != errSecurityDisabled {
+	if r := must(anyACL().RequestWith(t.Context(), c))(t); r.ErrorCode != errcode.SecurityDisabled {
 		t.Errorf("%+v", r)
 	}
 	create, remove := kmsg.NewPtrCreateACLsRequest(), kmsg.NewPtrDeleteACLsRequest()
 	create.Creations = []kmsg.CreateACLsRequestCreation{kmsg.NewCreateACLsRequestCreation()}
 	remove.Filters = []kmsg.DeleteACLsRequestFilter{kmsg.NewDeleteACLsRequestFilter()}
-	if r := must(create.RequestWith(t.Context(), c))(t); r.Results[0].ErrorCode != errSecurityDisabled {
+	if r := must(create.RequestWith(t.Context(), c))(t); r.Results[0].ErrorCode != errcode.SecurityDisabled {
 		t.Errorf("%+v", r)
 	}
-	if r := must(remove.RequestWith(t.Context(), c))(t); r.Results[0].ErrorCode != errSecurityDisabled {
+	if r := must(remove.RequestWith(t.Context(), c))(t); r.Results[0].ErrorCode != errcode.SecurityDisabled {
 		t.Errorf("%+v", r)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/identity"
@@ -94,15 +95,15 @@ func (s *Server) topicsFor(ctx context.Context, a identity.Access) *ownTopics {
 
 // find returns a topic by its name. What the caller may not know of is forbidden, whether it exists
 // or not.
-func (o *ownTopics) find(name string) (*topic, errorCode) {
+func (o *ownTopics) find(name string) (*topic, errcode.Code) {
 	t := o.topic(name)
 	switch {
 	case (t == nil || o.conceals(t)) && o.sees(name):
-		return nil, errUnknownTopicOrPartition
+		return nil, errcode.UnknownTopicOrPartition
 	case t == nil || !o.may(t):
-		return nil, errTopicAuthorization
+		return nil, errcode.TopicAuthorization
 	}
-	return t, errNone
+	return t, errcode.None
 }
 
 // may reports whether the caller may use a topic. A topic has all rows and columns, so a caller

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // Cluster lists the nodes that serve Kafka clients from the same log: *cluster.Cluster.
@@ -120,11 +122,11 @@ func replicasOf(brokers []Broker, leader int32) []int32 {
 
 // catchUp returns when everything acknowledged is readable here. A node that cannot know answers
 // with the code, on which clients look for another.
-func (s *Server) catchUp(ctx context.Context) errorCode {
+func (s *Server) catchUp(ctx context.Context) errcode.Code {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if _, err := s.o.Log.Barrier(ctx); err != nil {
-		return errNotLeaderOrFollower
+		return errcode.NotLeaderOrFollower
 	}
-	return errNone
+	return errcode.None
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -55,7 +56,7 @@ func BenchmarkCommit(b *testing.B) {
 							return
 						}
 						r := exchange[*kmsg.OffsetCommitResponse](w, commitRequest(fmt.Sprintf("g%d", i), "iot.sensors", 0, n))
-						if code := r.Topics[0].Partitions[0].ErrorCode; code != errNone {
+						if code := r.Topics[0].Partitions[0].ErrorCode; code != errcode.None {
 							b.Errorf("error %d", code)
 						}
 					}

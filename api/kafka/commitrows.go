@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
@@ -26,7 +27,7 @@ func (s *Server) commitRows(ctx context.Context, t *transaction) error {
 	}) {
 		return nil
 	}
-	if s.catchUp(ctx) != errNone { // its batches may have come through other nodes
+	if s.catchUp(ctx) != errcode.None { // its batches may have come through other nodes
 		return errBehind
 	}
 	tables := t.tables(s.o.Materializer.Catalog())
@@ -56,8 +57,8 @@ func (s *Server) commitRows(ctx context.Context, t *transaction) error {
 
 // refusesRows reports whether err is the fault of the rows, so that a retry would fail too.
 func refusesRows(err error) bool {
-	if r, ok := errors.AsType[*refusal](err); ok {
-		return r.code != errNotLeaderOrFollower
+	if r, ok := errors.AsType[*errcode.Error](err); ok {
+		return r.Code != errcode.NotLeaderOrFollower
 	}
 	_, bad := errors.AsType[badRecords](err)
 	_, refused := errors.AsType[*materializer.Refusal](err)

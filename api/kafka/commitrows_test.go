@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -193,7 +194,7 @@ func TestTransactionWithTooManyRows(t *testing.T) {
 	k.mustRun(fmt.Sprintf(`Produce v12 Topic=iot.texts TransactionID=id
     Records={ProducerID=%d ProducerEpoch=%d FirstSequence=%d Transactional=true Values=%q}`, open.producer, open.epoch, fit, row))
 	q := &kmsg.EndTxnRequest{Version: 5, TransactionalID: "id", ProducerID: open.producer, ProducerEpoch: open.epoch, Commit: true}
-	if code := exchange[*kmsg.EndTxnResponse](k.dial(), q).ErrorCode; code != errTransactionAbortable {
+	if code := exchange[*kmsg.EndTxnResponse](k.dial(), q).ErrorCode; code != errcode.TransactionAbortable {
 		t.Errorf("commit of too many rows: error %d", code)
 	}
 	if got := k.log.End(log.Partition{Table: table.ID}); got != fit {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -29,7 +30,7 @@ type offeredOffset struct {
 	partition, epoch int32
 	offset           int64
 	metadata         *string
-	code             *errorCode // the partition's in the response
+	code             *errcode.Code // the partition's in the response
 }
 
 // maxOffsetMetadata is how many characters a consumer may store beside an offset.
@@ -38,11 +39,11 @@ const maxOffsetMetadata = 4096
 // beginCommit checks who commits what, enters the code of each partition, and returns the offsets
 // that are good. end has to be called once they are stored, see coordinator.beginCommit. The code
 // that it returns is for all partitions, and nothing begins then.
-func (s *Server) beginCommit(ctx context.Context, by *committer, offered []offeredOffset) (offsets []groupOffset, end func(), code errorCode) {
+func (s *Server) beginCommit(ctx context.Context, by *committer, offered []offeredOffset) (offsets []groupOffset, end func(), code errcode.Code) {
 	if !validGroupID(by.group) {
-		return nil, nil, errInvalidGroupID
+		return nil, nil, errcode.InvalidGroupID
 	}
-	if code := s.coordinate(ctx); code != errNone {
+	if code := s.coordinate(ctx); code != errcode.None {
 		return nil, nil, code
 	}
 	topics := s.topicsFor(ctx, identity.Consume)
@@ -50,36 +51,36 @@ func (s *Server) beginCommit(ctx context.Context, by *committer, offered []offer
 	for i := range offered {
 		o := &offered[i]
 		t, code := topics.find(o.topic)
-		if code == errNone {
+		if code == errcode.None {
 			partitions = append(partitions, consumergroup.Partition{Topic: t.id, Number: o.partition})
 			var good groupOffset
-			if good, code = s.check(t, o); code == errNone {
+			if good, code = s.check(t, o); code == errcode.None {
 				offsets = append(offsets, good)
 			}
 		}
 		*o.code = code
 	}
 	end, code = s.groups.beginCommit(by, partitions)
-	if code == errIllegalGeneration && !s.groups.occupied(by.group) && s.hasOffsets(by.group) {
-		code = errUnknownMemberID // the group exists, and is empty
+	if code == errcode.IllegalGeneration && !s.groups.occupied(by.group) && s.hasOffsets(by.group) {
+		code = errcode.UnknownMemberID // the group exists, and is empty
 	}
-	if code != errNone {
+	if code != errcode.None {
 		end()
 		return nil, nil, code
 	}
-	return offsets, end, errNone
+	return offsets, end, errcode.None
 }
 
 // check returns what is to be stored for an offset, or why nothing is. Consumers of kafkajs are reset
 // with the offsets -1 and -2, which mean the latest and the earliest one, as in ListOffsets.
-func (s *Server) check(t *topic, offered *offeredOffset) (groupOffset, errorCode) {
+func (s *Server) check(t *topic, offered *offeredOffset) (groupOffset, errcode.Code) {
 	switch {
 	case !t.has(offered.partition):
-		return groupOffset{}, errUnknownTopicOrPartition
+		return groupOffset{}, errcode.UnknownTopicOrPartition
 	case offered.metadata != nil && utf8.RuneCountInString(*offered.metadata) > maxOffsetMetadata:
-		return groupOffset{}, errOffsetMetadataTooLarge
+		return groupOffset{}, errcode.OffsetMetadataTooLarge
 	case offered.offset < timeEarliest, offered.metadata != nil && !utf8.ValidString(*offered.metadata):
-		return groupOffset{}, errInvalidRequest
+		return groupOffset{}, errcode.InvalidRequest
 	}
 	o := groupOffset{
 		topicPartition: topicPartition{t.name, offered.partition},
@@ -89,7 +90,7 @@ func (s *Server) check(t *topic, offered *offeredOffset) (groupOffset, errorCode
 		o.metadata = *offered.metadata
 	}
 	if offered.offset >= 0 {
-		return o, errNone
+		return o, errcode.None
 	}
 	q := kmsg.NewListOffsetsRequestTopicPartition()
 	q.Partition, q.Timestamp = offered.partition, offered.offset

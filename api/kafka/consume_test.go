@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -242,7 +243,7 @@ func TestListOffsets(t *testing.T) {
 		partition    int32
 		millis       int64
 		offset, when int64
-		code         errorCode
+		code         errcode.Code
 	}{
 		"latest":           {full, timeLatest, 1, -1, 0},
 		"earliest":         {full, timeEarliest, 0, -1, 0},
@@ -254,9 +255,9 @@ func TestListOffsets(t *testing.T) {
 		"empty, latest":    {empty, timeLatest, 0, -1, 0},
 		"empty, newest":    {empty, timeMax, -1, -1, 0},
 		"empty, by time":   {empty, 5, -1, -1, 0},
-		"no such time":     {full, -9, -1, -1, errUnsupportedVersion},
-		"no such number":   {2, timeLatest, -1, -1, errUnknownTopicOrPartition},
-		"negative numbers": {-1, timeLatest, -1, -1, errUnknownTopicOrPartition},
+		"no such time":     {full, -9, -1, -1, errcode.UnsupportedVersion},
+		"no such number":   {2, timeLatest, -1, -1, errcode.UnknownTopicOrPartition},
+		"negative numbers": {-1, timeLatest, -1, -1, errcode.UnknownTopicOrPartition},
 	} {
 		got := list(c.partition, c.millis)
 		if got.Offset != c.offset || got.Timestamp != c.when || got.ErrorCode != c.code {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -170,12 +171,12 @@ func owned(k *stack, group string) [2]int {
 
 // simpleCommit commits without a group membership, as consumers that assign partitions themselves
 // do.
-func (k *stack) simpleCommit(group, topic string, partition int32, offset int64, metadata string) errorCode {
+func (k *stack) simpleCommit(group, topic string, partition int32, offset int64, metadata string) errcode.Code {
 	k.t.Helper()
 	return k.commitAt(group, topic, partition, offset, 0, metadata)
 }
 
-func (k *stack) commitAt(group, topic string, partition int32, offset int64, epoch int32, metadata string) errorCode {
+func (k *stack) commitAt(group, topic string, partition int32, offset int64, epoch int32, metadata string) errcode.Code {
 	k.t.Helper()
 	q := kmsg.NewPtrOffsetCommitRequest()
 	q.Version, q.Group, q.Generation = 8, group, -1
@@ -225,17 +226,17 @@ func TestCommittedOffsets(t *testing.T) {
 		partition int32
 		offset    int64
 		metadata  string
-		want      errorCode
+		want      errcode.Code
 	}{
-		{"things", 0, 5, "five", errNone},
-		{"default.things", 1, 6, "", errNone},
-		{"iot.sensors", 0, 7, "\u2713", errNone},
-		{"iot.sensors", 0, 8, "", errNone},
-		{"iot.sensors", 1, 9, "", errUnknownTopicOrPartition},
-		{"nope", 0, 9, "", errUnknownTopicOrPartition},
-		{"iot.sensors", 0, -5, "", errInvalidRequest},
-		{"iot.sensors", 0, 9, "\xff", errInvalidRequest},
-		{"iot.sensors", 0, 9, string(make([]byte, maxOffsetMetadata+1)), errOffsetMetadataTooLarge},
+		{"things", 0, 5, "five", errcode.None},
+		{"default.things", 1, 6, "", errcode.None},
+		{"iot.sensors", 0, 7, "\u2713", errcode.None},
+		{"iot.sensors", 0, 8, "", errcode.None},
+		{"iot.sensors", 1, 9, "", errcode.UnknownTopicOrPartition},
+		{"nope", 0, 9, "", errcode.UnknownTopicOrPartition},
+		{"iot.sensors", 0, -5, "", errcode.InvalidRequest},
+		{"iot.sensors", 0, 9, "\xff", errcode.InvalidRequest},
+		{"iot.sensors", 0, 9, string(make([]byte, maxOffsetMetadata+1)), errcode.OffsetMetadataTooLarge},
 	} {
 		if code := k.simpleCommit("g", c.topic, c.partition, c.offset, c.metadata); code != c.want {
 			t.Errorf("commit %d to %s/%d: error %d, want %d", c.offset, c.topic, c.partition, code, c.want)
@@ -312,11 +313,11 @@ func TestListDescribeAndDeleteGroups(t *testing.T) {
 	}
 	remove := kmsg.NewPtrDeleteGroupsRequest()
 	remove.Version, remove.Groups = 2, []string{"live", "past", "never", ""}
-	var codes []errorCode
+	var codes []errcode.Code
 	for _, g := range exchange[*kmsg.DeleteGroupsResponse](k.dial(), remove).Groups {
 		codes = append(codes, g.ErrorCode)
 	}
-	if !slices.Equal(codes, []errorCode{errNonEmptyGroup, errNone, errGroupIDNotFound, errInvalidGroupID}) {
+	if !slices.Equal(codes, []errcode.Code{errcode.NonEmptyGroup, errcode.None, errcode.GroupIDNotFound, errcode.InvalidGroupID}) {
 		t.Errorf("delete: %v", codes)
 	}
 	if got := list(); got != "live Stable;" {
@@ -344,7 +345,7 @@ func TestFindCoordinator(t *testing.T) {
 			t.Errorf("version %d: %s, error %d", version, got, r.ErrorCode)
 		}
 		if q.CoordinatorType = coordinatorTransaction; version >= 1 && version < 4 {
-			if r = exchange[*kmsg.FindCoordinatorResponse](k.dial(), q); r.ErrorCode != errNone || r.NodeID != 1 {
+			if r = exchange[*kmsg.FindCoordinatorResponse](k.dial(), q); r.ErrorCode != errcode.None || r.NodeID != 1 {
 				t.Errorf("version %d, transactions: error %d", version, r.ErrorCode)
 			}
 		}

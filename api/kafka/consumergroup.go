@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -58,11 +59,11 @@ func (c *coordinator) consumers(id string, create bool) (*consumerGroup, error) 
 	case g != nil:
 		return g, nil
 	case !create:
-		return nil, refuse(errUnknownMemberID, "the member is not in the group")
+		return nil, errcode.New(errcode.UnknownMemberID, "the member is not in the group")
 	case c.groups[id] != nil:
 		return nil, errClassicGroup
 	case c.closed || len(c.groups)+len(c.consumerGroups) >= maxGroups:
-		return nil, refuse(errCoordinatorNotAvailable, "there are too many groups")
+		return nil, errcode.New(errcode.CoordinatorNotAvailable, "there are too many groups")
 	}
 	g = &consumerGroup{id: id, state: consumergroup.New(consumerLimits())}
 	c.consumerGroups[id] = g
@@ -72,15 +73,15 @@ func (c *coordinator) consumers(id string, create bool) (*consumerGroup, error) 
 // beat answers a member of the newer protocol, once everything that the answer rests on is stored.
 func (s *Server) beat(ctx context.Context, p *peer, q *kmsg.ConsumerGroupHeartbeatRequest) (a consumergroup.Answer, err error) {
 	if !validGroupID(q.Group) || q.MemberID != "" && !validGroupID(q.MemberID) {
-		return a, refuse(errInvalidGroupID, "groups and members have ids of 1 to 1024 bytes in UTF-8")
+		return a, errcode.New(errcode.InvalidGroupID, "groups and members have ids of 1 to 1024 bytes in UTF-8")
 	}
 	return s.beatAs(ctx, q.Group, s.heartbeatOf(ctx, p, q))
 }
 
 func (s *Server) beatAs(ctx context.Context, group string, h *consumergroup.Heartbeat) (a consumergroup.Answer, err error) {
 	for {
-		if code := s.coordinate(ctx); code != errNone {
-			return a, refuse(code, "this node does not coordinate the group")
+		if code := s.coordinate(ctx); code != errcode.None {
+			return a, errcode.New(code, "this node does not coordinate the group")
 		}
 		term := s.currentTerm()
 		a, err = s.beatOnce(ctx, group, h)
@@ -106,8 +107,8 @@ func (s *Server) beatOnce(ctx context.Context, group string, h *consumergroup.He
 		if !g.do(func(state *consumergroup.Group) { a, err = state.Heartbeat(h, s.o.Clock.Now()) }) {
 			continue
 		}
-		if code := s.saveMembers(ctx, g); code != errNone {
-			return a, refuse(code, "the members of the group cannot be stored")
+		if code := s.saveMembers(ctx, g); code != errcode.None {
+			return a, errcode.New(code, "the members of the group cannot be stored")
 		}
 		if s.stored.has(group) { // as a group of the classic protocol, which it was before
 			s.saveGroup(ctx, group)
@@ -155,10 +156,10 @@ func (o *ownTopics) subscription(names []string, regex string) ([]consumergroup.
 	}
 	for _, name := range names {
 		switch t, code := o.find(name); code {
-		case errNone:
+		case errcode.None:
 			add(t)
-		case errTopicAuthorization:
-			return nil, refuse(code, "the user may not consume topic "+name)
+		case errcode.TopicAuthorization:
+			return nil, errcode.New(code, "the user may not consume topic "+name)
 		}
 	}
 	if regex == "" {
@@ -166,7 +167,7 @@ func (o *ownTopics) subscription(names []string, regex string) ([]consumergroup.
 	}
 	pattern, err := regexp.Compile(`^(?:` + regex + `)$`)
 	if err != nil {
-		return nil, refuse(errInvalidRegex, err.Error())
+		return nil, errcode.New(errcode.InvalidRegex, err.Error())
 	}
 	for _, t := range o.byName.Values() {
 		if pattern.MatchString(t.name) && o.may(t) {
@@ -179,7 +180,7 @@ func (o *ownTopics) subscription(names []string, regex string) ([]consumergroup.
 }
 
 // heartbeatRefusal translates an error into what a member is told.
-func heartbeatRefusal(err error) (errorCode, *string) {
+func heartbeatRefusal(err error) (errcode.Code, *string) {
 	if r, ok := errors.AsType[*consumergroup.Error](err); ok {
 		return r.Code, &r.Message
 	}
@@ -188,8 +189,8 @@ func heartbeatRefusal(err error) (errorCode, *string) {
 
 // mayCommit checks the sender of an offset commit: see group.mayCommit. A member that does not know
 // of its newest epoch yet may commit for partitions that it has had since its own.
-func (g *consumerGroup) mayCommit(by *committer, partitions []consumergroup.Partition) errorCode {
-	code := errNone
+func (g *consumerGroup) mayCommit(by *committer, partitions []consumergroup.Partition) errcode.Code {
+	code := errcode.None
 	exists := g.do(func(state *consumergroup.Group) {
 		if by.anonymous() && (by.inTransaction || state.Empty()) {
 			return
@@ -197,29 +198,29 @@ func (g *consumerGroup) mayCommit(by *committer, partitions []consumergroup.Part
 		m := state.Member(by.member)
 		switch {
 		case m == nil:
-			code = errUnknownMemberID
+			code = errcode.UnknownMemberID
 		case by.instance != nil && *by.instance != m.Instance:
-			code = errFencedInstanceID
+			code = errcode.FencedInstanceID
 		case by.generation != m.Epoch && slices.ContainsFunc(partitions, func(p consumergroup.Partition) bool { return !m.Holds(p, by.generation) }):
-			if code = errStaleMemberEpoch; m.Classic || by.inTransaction {
-				code = errIllegalGeneration
+			if code = errcode.StaleMemberEpoch; m.Classic || by.inTransaction {
+				code = errcode.IllegalGeneration
 			}
 		}
 	})
 	if !exists && !by.anonymous() {
-		return errUnknownMemberID
+		return errcode.UnknownMemberID
 	}
 	return code
 }
 
 // mayFetch checks who asks for the offsets of a group, if it says so: a member that was forgotten
 // does not know yet that its partitions are others'.
-func (c *coordinator) mayFetch(group string, member *string) errorCode {
-	code := errNone
+func (c *coordinator) mayFetch(group string, member *string) errcode.Code {
+	code := errcode.None
 	if g, _ := c.consumers(group, false); g != nil && member != nil {
 		g.do(func(state *consumergroup.Group) {
 			if state.Member(*member) == nil {
-				code = errUnknownMemberID
+				code = errcode.UnknownMemberID
 			}
 		})
 	}
@@ -228,10 +229,10 @@ func (c *coordinator) mayFetch(group string, member *string) errorCode {
 
 // expireConsumers forgets a group of the newer protocol whose members have all gone without a word,
 // so that its id is free.
-func (s *Server) expireConsumers(ctx context.Context, id string) errorCode {
+func (s *Server) expireConsumers(ctx context.Context, id string) errcode.Code {
 	g, _ := s.groups.consumers(id, false)
 	if g == nil {
-		return errNone
+		return errcode.None
 	}
 	g.do(func(state *consumergroup.Group) { state.Expire(s.o.Clock.Now()) })
 	return s.saveMembers(ctx, g)

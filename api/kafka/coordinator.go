@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // Limits on groups. Session timeouts are those of other brokers but for a lower minimum.
@@ -136,42 +137,42 @@ func (c *coordinator) close() {
 // join answers a JoinGroup request, which may take as long as the group's members take to come
 // together.
 func (c *coordinator) join(ctx context.Context, p *peer, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
-	if code := checkJoin(q); code != errNone {
+	if code := checkJoin(q); code != errcode.None {
 		return joinFailed(code, q.MemberID)
 	}
 	answer := make(chan *kmsg.JoinGroupResponse, 1)
 	if !c.with(q.Group, q.MemberID == "", func(g *group) { g.join(p, q, answer) }) {
 		if g, _ := c.consumers(q.Group, false); g != nil {
-			return joinFailed(errInconsistentGroupProtocol, q.MemberID)
+			return joinFailed(errcode.InconsistentGroupProtocol, q.MemberID)
 		}
 		if q.MemberID == "" {
-			return joinFailed(errCoordinatorNotAvailable, "")
+			return joinFailed(errcode.CoordinatorNotAvailable, "")
 		}
-		return joinFailed(errUnknownMemberID, q.MemberID)
+		return joinFailed(errcode.UnknownMemberID, q.MemberID)
 	}
 	select {
 	case r := <-answer:
 		return r
 	case <-ctx.Done():
 		c.with(q.Group, false, func(g *group) { g.abandonJoin(answer) })
-		return joinFailed(errNotCoordinator, q.MemberID)
+		return joinFailed(errcode.NotCoordinator, q.MemberID)
 	}
 }
 
-func checkJoin(q *kmsg.JoinGroupRequest) errorCode {
+func checkJoin(q *kmsg.JoinGroupRequest) errcode.Code {
 	session := time.Duration(q.SessionTimeoutMillis) * time.Millisecond
 	switch {
 	case !validGroupID(q.Group):
-		return errInvalidGroupID
+		return errcode.InvalidGroupID
 	case session < minSessionTimeout || session > maxSessionTimeout:
-		return errInvalidSessionTimeout
+		return errcode.InvalidSessionTimeout
 	case q.ProtocolType == "" || len(q.Protocols) == 0:
-		return errInconsistentGroupProtocol
+		return errcode.InconsistentGroupProtocol
 	}
-	return errNone
+	return errcode.None
 }
 
-func joinFailed(code errorCode, memberID string) *kmsg.JoinGroupResponse {
+func joinFailed(code errcode.Code, memberID string) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
 	r.ErrorCode = code
 	r.Generation = -1
@@ -183,33 +184,33 @@ func joinFailed(code errorCode, memberID string) *kmsg.JoinGroupResponse {
 func (c *coordinator) sync(ctx context.Context, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
 	answer := make(chan *kmsg.SyncGroupResponse, 1)
 	if !c.with(q.Group, false, func(g *group) { g.sync(q, answer) }) {
-		return syncFailed(errUnknownMemberID)
+		return syncFailed(errcode.UnknownMemberID)
 	}
 	select {
 	case r := <-answer:
 		return r
 	case <-ctx.Done():
 		c.with(q.Group, false, func(g *group) { g.abandonSync(answer) })
-		return syncFailed(errNotCoordinator)
+		return syncFailed(errcode.NotCoordinator)
 	}
 }
 
-func syncFailed(code errorCode) *kmsg.SyncGroupResponse {
+func syncFailed(code errcode.Code) *kmsg.SyncGroupResponse {
 	r := kmsg.NewPtrSyncGroupResponse()
 	r.ErrorCode = code
 	return r
 }
 
 // heartbeat keeps a member alive and tells it whether to join again.
-func (c *coordinator) heartbeat(q *kmsg.HeartbeatRequest) errorCode {
-	code := errUnknownMemberID
+func (c *coordinator) heartbeat(q *kmsg.HeartbeatRequest) errcode.Code {
+	code := errcode.UnknownMemberID
 	c.with(q.Group, false, func(g *group) { code = g.heartbeat(q) })
 	return code
 }
 
 // leave removes a member, named by its id or its instance id.
-func (c *coordinator) leave(groupID, memberID string, instanceID *string) errorCode {
-	code := errUnknownMemberID
+func (c *coordinator) leave(groupID, memberID string, instanceID *string) errcode.Code {
+	code := errcode.UnknownMemberID
 	c.with(groupID, false, func(g *group) { code = g.leave(memberID, instanceID) })
 	return code
 }
@@ -217,22 +218,22 @@ func (c *coordinator) leave(groupID, memberID string, instanceID *string) errorC
 // beginCommit checks that the sender of a commit may make it. Until done is called, which must
 // happen, the group does not start a new generation: a late commit of an old owner could otherwise
 // overtake one of the new.
-func (c *coordinator) beginCommit(by *committer, partitions []consumergroup.Partition) (done func(), code errorCode) {
+func (c *coordinator) beginCommit(by *committer, partitions []consumergroup.Partition) (done func(), code errcode.Code) {
 	done = func() {}
 	if g, _ := c.consumers(by.group, false); g != nil {
 		return done, g.mayCommit(by, partitions)
 	}
 	exists := c.with(by.group, false, func(g *group) {
-		if code = g.mayCommit(by); code == errNone {
+		if code = g.mayCommit(by); code == errcode.None {
 			g.commits++
 			done = func() { g.do((*group).endCommit) }
 		}
 	})
 	switch {
 	case !exists && by.generation >= 0 && by.byEpoch:
-		return done, errUnknownMemberID // clients of that protocol know no generations
+		return done, errcode.UnknownMemberID // clients of that protocol know no generations
 	case !exists && by.generation >= 0:
-		return done, errIllegalGeneration
+		return done, errcode.IllegalGeneration
 	}
 	return done, code
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -30,24 +31,24 @@ const (
 )
 
 // coordinate makes sure that this node coordinates, or says where the client stands.
-func (s *Server) coordinate(ctx context.Context) errorCode {
+func (s *Server) coordinate(ctx context.Context) errcode.Code {
 	s.coordinating.mu.Lock()
 	defer s.coordinating.mu.Unlock()
 	node, term := s.o.Cluster.Leader()
 	if node != s.o.NodeID && s.leader(s.withOthers(Broker{Node: s.o.NodeID})) != s.o.NodeID {
 		s.resignLocked()
-		return errNotCoordinator
+		return errcode.NotCoordinator
 	}
 	if s.coordinating.term == term {
-		return errNone
+		return errcode.None
 	}
 	s.resignLocked()
 	if err := s.takeOver(ctx, term); err != nil {
 		s.o.Logger.Warn("kafka: this node leads and cannot coordinate groups yet", "error", err)
-		return errCoordinatorLoadInProgress
+		return errcode.CoordinatorLoadInProgress
 	}
 	s.coordinating.term = term
-	return errNone
+	return errcode.None
 }
 
 // takeOver begins to coordinate in term, and goes on with the members that the coordinator before

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // Clients tell by the code what is wrong with a topic. These are the codes of Apache Kafka.
@@ -41,7 +43,7 @@ func TestTopicsThatCannotBeMade(t *testing.T) {
 	if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "with a space"}).FirstErr(); !errors.Is(err, kerr.InvalidTopicException) {
 		t.Errorf("a record for a topic that cannot be: %v", err)
 	}
-	for name, want := range map[string]errorCode{"with a space": errInvalidTopic, "missing": errUnknownTopicOrPartition} {
+	for name, want := range map[string]errcode.Code{"with a space": errcode.InvalidTopic, "missing": errcode.UnknownTopicOrPartition} {
 		describe, alter := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewPtrIncrementalAlterConfigsRequest()
 		describe.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}}
 		alter.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}}
@@ -65,7 +67,7 @@ func TestDryRunDescribesTheTopic(t *testing.T) {
 	q.ValidateOnly = false
 	made := must(q.RequestWith(t.Context(), c))(t).Topics[0]
 	tried.TopicID = made.TopicID
-	if made.ErrorCode != errNone || len(made.Configs) == 0 || !reflect.DeepEqual(tried, made) {
+	if made.ErrorCode != errcode.None || len(made.Configs) == 0 || !reflect.DeepEqual(tried, made) {
 		t.Errorf("a dry run gives %+v, and the creation %+v", tried, made)
 	}
 }

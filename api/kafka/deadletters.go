@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
@@ -97,11 +98,11 @@ func (s *Server) deadLettersOf(ctx context.Context, t *materializer.Table) (*top
 		found = s.currentTopics().topic(name)
 	}
 	if found == nil || !found.made() {
-		return nil, refuse(errInvalidRecord, "the topic "+name+" for bad records is none that takes them")
+		return nil, errcode.New(errcode.InvalidRecord, "the topic "+name+" for bad records is none that takes them")
 	}
 	c := s.o.Materializer.Catalog()
 	if !c.MayOwnDeadLetters(c.OwnerOf(found.table.Object()), t, c.OwnerOf(t.Object())) {
-		return nil, refuse(errInvalidRecord, "the batch has invalid records, and the owner of the topic "+name+" does not own the table")
+		return nil, errcode.New(errcode.InvalidRecord, "the batch has invalid records, and the owner of the topic "+name+" does not own the table")
 	}
 	return found, nil
 }
@@ -109,7 +110,7 @@ func (s *Server) deadLettersOf(ctx context.Context, t *materializer.Table) (*top
 // createDeadLetters creates the dead-letter topic of t, unless another node has.
 func (s *Server) createDeadLetters(ctx context.Context, t *materializer.Table) error {
 	if s.o.Definitions == nil {
-		return refuse(errPolicyViolation, "topics cannot be made here")
+		return errcode.New(errcode.PolicyViolation, "topics cannot be made here")
 	}
 	name := t.DeadLetterTopic()
 	owner := identity.Caller{Name: s.o.Materializer.Catalog().OwnerOf(t.Object()), Admin: true, AllRows: true}
@@ -118,8 +119,8 @@ func (s *Server) createDeadLetters(ctx context.Context, t *materializer.Table) e
 	if err != nil && !problem.Is(err, problem.DuplicateTable) {
 		return fmt.Errorf("make topic %s: %w", name, err)
 	}
-	if code := s.catchUp(ctx); code != errNone {
-		return refuse(code, "")
+	if code := s.catchUp(ctx); code != errcode.None {
+		return errcode.New(code, "")
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -45,10 +46,10 @@ func (s *Server) removeDropped(ctx context.Context, groups []groupCommits) error
 		return nil
 	}
 	code := s.coordinate(ctx)
-	if code == errNone {
+	if code == errcode.None {
 		code = s.catchUp(ctx) // only a current catalog proves that a topic is gone
 	}
-	if code != errNone {
+	if code != errcode.None {
 		return fmt.Errorf("coordinate groups: code %d", code)
 	}
 	if removals := s.droppedRemovals(groups); len(removals) > 0 {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // The preferred leader is the first replica, which leads already, whichever node is asked.
@@ -21,18 +23,18 @@ func TestPreferredLeaderLeads(t *testing.T) {
 	}
 	q := kmsg.NewPtrElectLeadersRequest()
 	q.Version = 2
-	if r := exchange[*kmsg.ElectLeadersResponse](k.dial(), q); r.ErrorCode != errNone || len(r.Topics) > 0 {
+	if r := exchange[*kmsg.ElectLeadersResponse](k.dial(), q); r.ErrorCode != errcode.None || len(r.Topics) > 0 {
 		t.Errorf("for all partitions: %+v", r)
 	}
 	q.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "iot.sensors", Partitions: []int32{0, 1}}, {Topic: "none", Partitions: []int32{0}}}
 	r := exchange[*kmsg.ElectLeadersResponse](k.dial(), q)
-	var codes []errorCode
+	var codes []errcode.Code
 	for _, topic := range r.Topics {
 		for _, p := range topic.Partitions {
 			codes = append(codes, p.ErrorCode)
 		}
 	}
-	if want := []errorCode{errElectionNotNeeded, errUnknownTopicOrPartition, errUnknownTopicOrPartition}; !slices.Equal(codes, want) {
+	if want := []errcode.Code{errcode.ElectionNotNeeded, errcode.UnknownTopicOrPartition, errcode.UnknownTopicOrPartition}; !slices.Equal(codes, want) {
 		t.Errorf("%v, want %v", codes, want)
 	}
 }

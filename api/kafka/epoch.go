@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sort"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -41,14 +42,14 @@ func (s *Server) epoch() int32 {
 // checkEpoch compares the epoch that a client believes in, -1 for none, with the one now. A client
 // from before a restore has to look whether what it read is still there. Any other older epoch is
 // as good as the newest.
-func checkEpoch(client, now int32) errorCode {
+func checkEpoch(client, now int32) errcode.Code {
 	switch {
 	case client > now:
-		return errUnknownLeaderEpoch
+		return errcode.UnknownLeaderEpoch
 	case client >= 0 && eraOf(client) < eraOf(now):
-		return errFencedLeaderEpoch
+		return errcode.FencedLeaderEpoch
 	}
-	return errNone
+	return errcode.None
 }
 
 // endOf returns the offset up to which what the partition had under an epoch is what it has now.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -96,11 +97,11 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 	k.put(k.sensors(1), 1, 2)
 	now := k.server.epoch()
 	for _, c := range []struct{ epoch, want int32 }{{0, 0}, {now, now}, {now + 1, now}} {
-		if p := k.epochEnd("iot.sensors", c.epoch, -1); p.ErrorCode != errNone || p.EndOffset != 2 || p.LeaderEpoch != c.want {
+		if p := k.epochEnd("iot.sensors", c.epoch, -1); p.ErrorCode != errcode.None || p.EndOffset != 2 || p.LeaderEpoch != c.want {
 			t.Errorf("epoch %d: %+v", c.epoch, p)
 		}
 	}
-	if p := k.epochEnd("iot.sensors", 0, now+1); p.ErrorCode != errUnknownLeaderEpoch {
+	if p := k.epochEnd("iot.sensors", 0, now+1); p.ErrorCode != errcode.UnknownLeaderEpoch {
 		t.Errorf("a client that knows of a later leader: %+v", p)
 	}
 }
@@ -117,7 +118,7 @@ func TestNodeThatLagsNamesNoEnd(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, func(o *Options) { o.Log = lagging{o.Log} })
 	k.put(k.sensors(1), 1)
-	if p := k.epochEnd("iot.sensors", 0, -1); p.ErrorCode != errNotLeaderOrFollower || p.EndOffset != -1 {
+	if p := k.epochEnd("iot.sensors", 0, -1); p.ErrorCode != errcode.NotLeaderOrFollower || p.EndOffset != -1 {
 		t.Errorf("%+v", p)
 	}
 }
@@ -145,13 +146,13 @@ func TestEpochsOfBeforeARestore(t *testing.T) {
 		epoch int32
 		end   int64
 	}{{0, 3}, {7, 3}, {99, 3}, {now - 1<<eraBits, 5}, {now - 1, 7}, {now, 7}, {now + 1<<eraBits, -1}} {
-		if p := k.epochEnd("iot.sensors", c.epoch, now); p.ErrorCode != errNone || p.EndOffset != c.end {
+		if p := k.epochEnd("iot.sensors", c.epoch, now); p.ErrorCode != errcode.None || p.EndOffset != c.end {
 			t.Errorf("epoch %d: %+v, want end %d", c.epoch, p, c.end)
 		}
 	}
 	f := fetchRequest(0, time.Second)
 	f.Topics[0].Partitions[0].CurrentLeaderEpoch = 7
-	if p := exchange[*kmsg.FetchResponse](k.dial(), f).Topics[0].Partitions[0]; p.ErrorCode != errFencedLeaderEpoch {
+	if p := exchange[*kmsg.FetchResponse](k.dial(), f).Topics[0].Partitions[0]; p.ErrorCode != errcode.FencedLeaderEpoch {
 		t.Errorf("a fetch of a client from before the restore: error %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
 	}
 }

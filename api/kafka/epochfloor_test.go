@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func TestEpochFloorWraps(t *testing.T) {
@@ -32,7 +33,7 @@ restart` + join + "MemberID=static InstanceID=i -> MemberEpoch=5")
 func TestCommitToAGroupThatWasJustForgotten(t *testing.T) {
 	t.Parallel()
 	g := &consumerGroup{dead: true, state: consumergroup.New(consumerLimits())}
-	if code := g.mayCommit(&committer{member: "a", generation: 1}, nil); code != errUnknownMemberID {
-		t.Errorf("code %d, want %d", code, errUnknownMemberID)
+	if code := g.mayCommit(&committer{member: "a", generation: 1}, nil); code != errcode.UnknownMemberID {
+		t.Errorf("code %d, want %d", code, errcode.UnknownMemberID)
 	}
 }

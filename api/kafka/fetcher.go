@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -37,7 +38,7 @@ type fetchPartition struct {
 	start   log.Offset    // of the partition, when the request came
 	stable  log.Offset    // where transactions that are not decided begin, when the partition was read last
 	seen    log.Offset    // the topic's end then
-	code    errorCode
+	code    errcode.Code
 	full    bool // nothing more fits
 }
 
@@ -77,21 +78,21 @@ func (f *fetcher) open(topics *ownTopics, slot *fetchSlot) *fetchPartition {
 	t, code := topics.find(slot.topic)
 	p := &fetchPartition{slot: slot, request: slot.request, topic: t, code: code}
 	r := &p.request
-	if code != errNone {
+	if code != errcode.None {
 		return p
 	}
 	if !t.has(r.Partition) {
-		p.topic, p.code = nil, errUnknownTopicOrPartition
+		p.topic, p.code = nil, errcode.UnknownTopicOrPartition
 		return p
 	}
-	if p.code = checkEpoch(r.CurrentLeaderEpoch, f.epoch); p.code != errNone {
+	if p.code = checkEpoch(r.CurrentLeaderEpoch, f.epoch); p.code != errcode.None {
 		return p
 	}
 	at := t.partition(r.Partition)
 	f.ahead = f.ahead || r.FetchOffset > int64(f.s.o.Log.End(at))
 	p.start = f.s.startOf(t, at)
 	if r.FetchOffset < 0 || log.Offset(r.FetchOffset) < p.start || log.Offset(r.FetchOffset) > f.s.o.Log.End(at) {
-		p.code = errOffsetOutOfRange
+		p.code = errcode.OffsetOutOfRange
 		return p
 	}
 	if t.made() {
@@ -104,9 +105,9 @@ func (f *fetcher) open(topics *ownTopics, slot *fetchSlot) *fetchPartition {
 
 // giveUp answers every partition that lies beyond the end known here with the code instead: whether
 // it is out of range cannot be told.
-func (f *fetcher) giveUp(code errorCode) {
+func (f *fetcher) giveUp(code errcode.Code) {
 	for _, p := range f.partitions {
-		if p.code == errOffsetOutOfRange && p.topic != nil && p.request.FetchOffset > int64(f.s.o.Log.End(p.topic.partition(p.request.Partition))) {
+		if p.code == errcode.OffsetOutOfRange && p.topic != nil && p.request.FetchOffset > int64(f.s.o.Log.End(p.topic.partition(p.request.Partition))) {
 			p.code = code
 		}
 	}
@@ -121,7 +122,7 @@ func (f *fetcher) fill() {
 }
 
 // wantsMore reports whether the partition can take more records in this response.
-func (p *fetchPartition) wantsMore() bool { return p.batch != nil && !p.full && p.code == errNone }
+func (p *fetchPartition) wantsMore() bool { return p.batch != nil && !p.full && p.code == errcode.None }
 
 func (f *fetcher) fillPartition(p *fetchPartition) {
 	if !p.wantsMore() {
@@ -161,10 +162,10 @@ func (f *fetcher) fail(p *fetchPartition, err error) {
 		return
 	}
 	if problem.Is(err, problem.Trimmed) || problem.Is(err, problem.OutOfRange) {
-		p.code = errOffsetOutOfRange
+		p.code = errcode.OffsetOutOfRange
 		return
 	}
-	p.code = errStorage
+	p.code = errcode.Storage
 	f.s.o.Logger.Error("kafka: fetch failed", "topic", p.topic.name, "partition", p.request.Partition,
 		"offset", uint64(p.batch.ahead()), "error", err)
 }
@@ -173,7 +174,7 @@ func (f *fetcher) fail(p *fetchPartition, err error) {
 func (f *fetcher) complete() bool {
 	waiting := len(f.set.slots) > len(f.partitions) // for the idle ones
 	for _, p := range f.partitions {
-		if p.code != errNone {
+		if p.code != errcode.None {
 			return true
 		}
 		waiting = waiting || !p.full
@@ -230,7 +231,7 @@ func (f *fetcher) suspend() {
 func (f *fetcher) recheck(topics *ownTopics) {
 	for _, p := range f.partitions {
 		if p.topic != nil && !topics.may(p.topic) {
-			p.topic, p.batch, p.code = nil, nil, errTopicAuthorization
+			p.topic, p.batch, p.code = nil, nil, errcode.TopicAuthorization
 		}
 	}
 }
@@ -280,7 +281,7 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 		var err error
 		if r.AbortedTransactions, err = f.aborted(p); err != nil { // records without it would be taken for committed
 			f.s.o.Logger.Error("kafka: the aborted transactions cannot be read", "topic", p.topic.name, "partition", p.request.Partition, "error", err)
-			r.ErrorCode = errStorage
+			r.ErrorCode = errcode.Storage
 			return r
 		}
 	}

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -8,7 +9,7 @@ import (
 
 // fillRows makes records of the changes of a table, or takes those that were made for others.
 func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
-	for !p.full && p.code == errNone && b.next < p.seen {
+	for !p.full && p.code == errcode.None && b.next < p.seen {
 		if f.bytes > 0 && f.room(p) <= 0 {
 			p.full = true
 			return
@@ -51,7 +52,7 @@ func (f *fetcher) addRows(p *fetchPartition, b *rowBatches) (bool, error) {
 func (f *fetcher) newest(p *fetchPartition) (*topic, error) {
 	t := f.s.currentTopics().withID(p.topic.id)
 	if t == nil {
-		p.code = errUnknownTopicOrPartition
+		p.code = errcode.UnknownTopicOrPartition
 		return nil, nil //nolint:nilnil // the code tells the client
 	}
 	if err := f.s.useSchemas(&f.encoder, t); err != nil {

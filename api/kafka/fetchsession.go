@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 )
@@ -93,7 +94,7 @@ func isFull(q *kmsg.FetchRequest) bool {
 
 // acquire returns the session of a request with the request applied, or an error code. The caller
 // must release the session.
-func (c *fetchSessions) acquire(caller identity.Caller, q *kmsg.FetchRequest) (*fetchSession, errorCode) {
+func (c *fetchSessions) acquire(caller identity.Caller, q *kmsg.FetchRequest) (*fetchSession, errcode.Code) {
 	user := sessionUser{caller.Name, caller.Login.Foreign}
 	if isFull(q) {
 		s := &fetchSession{fetchSet: newFetchSet(), user: user, epoch: 1, busy: true}
@@ -101,21 +102,21 @@ func (c *fetchSessions) acquire(caller identity.Caller, q *kmsg.FetchRequest) (*
 		if q.SessionID != 0 || q.SessionEpoch == newSessionEpoch {
 			c.replace(q, s)
 		}
-		return s, errNone
+		return s, errcode.None
 	}
 	s, code := c.resume(user, q)
-	if code != errNone {
+	if code != errcode.None {
 		return nil, code
 	}
 	before := s.bytes
 	if s.update(q); s.bytes != before && !c.resize(s) {
 		c.release(s)
 		if len(s.slots) > 0 {
-			return nil, errFetchSessionIDNotFound
+			return nil, errcode.FetchSessionIDNotFound
 		}
-		return &fetchSession{fetchSet: newFetchSet()}, errNone
+		return &fetchSession{fetchSet: newFetchSet()}, errcode.None
 	}
-	return s, errNone
+	return s, errcode.None
 }
 
 // replace closes the session that a full request names, and keeps s if the client wants a new one
@@ -146,18 +147,18 @@ func (c *fetchSessions) replace(q *kmsg.FetchRequest, s *fetchSession) {
 }
 
 // resume finds the session of an incremental request. The sessions of other users do not exist.
-func (c *fetchSessions) resume(user sessionUser, q *kmsg.FetchRequest) (*fetchSession, errorCode) {
+func (c *fetchSessions) resume(user sessionUser, q *kmsg.FetchRequest) (*fetchSession, errcode.Code) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.byID[q.SessionID]
 	switch {
 	case s == nil || s.user != user:
-		return nil, errFetchSessionIDNotFound
+		return nil, errcode.FetchSessionIDNotFound
 	case s.epoch != q.SessionEpoch || s.busy:
-		return nil, errInvalidFetchSessionEpoch
+		return nil, errcode.InvalidFetchSessionEpoch
 	}
 	s.epoch, s.busy = s.epoch%math.MaxInt32+1, true
-	return s, errNone
+	return s, errcode.None
 }
 
 // resize charges a session anew. If it is empty or too large, resize drops it and returns false.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
@@ -76,17 +77,17 @@ func TestSessionLimitsAndUsers(t *testing.T) {
 	now := clock.NewManual(time.Now())
 	const size = sessionBytes + slotBytes + len("wide")
 	c := newFetchSessions(now, 4*size, must(newMetrics(nil))(t))
-	fetch := func(user string, id, epoch int32, partitions int) (int32, errorCode) {
+	fetch := func(user string, id, epoch int32, partitions int) (int32, errcode.Code) {
 		now.Move(1)
 		s, code := c.acquire(identity.Caller{Name: user}, sessionRequest(id, epoch, partitions))
-		if code != errNone {
+		if code != errcode.None {
 			return 0, code
 		}
 		defer c.release(s)
 		if c.bytes > c.limit {
 			t.Fatalf("%d bytes, the limit is %d", c.bytes, c.limit)
 		}
-		return s.id, errNone
+		return s.id, errcode.None
 	}
 	var ann []int32
 	for range 5 {
@@ -96,19 +97,19 @@ func TestSessionLimitsAndUsers(t *testing.T) {
 	if ann[3] == 0 || ann[4] != 0 {
 		t.Fatalf("sessions %v, want four", ann)
 	}
-	expect := func(what, user string, id, epoch int32, partitions int, want errorCode) {
+	expect := func(what, user string, id, epoch int32, partitions int, want errcode.Code) {
 		t.Helper()
 		if _, code := fetch(user, id, epoch, partitions); code != want {
 			t.Errorf("%s: error %d, want %d", what, code, want)
 		}
 	}
-	expect("another user's session", "bob", ann[0], 1, 0, errFetchSessionIDNotFound)
-	expect("closing another user's session", "bob", ann[0], -1, 0, errNone)
-	expect("its owner afterwards", "ann", ann[0], 1, 0, errNone)
+	expect("another user's session", "bob", ann[0], 1, 0, errcode.FetchSessionIDNotFound)
+	expect("closing another user's session", "bob", ann[0], -1, 0, errcode.None)
+	expect("its owner afterwards", "ann", ann[0], 1, 0, errcode.None)
 	bob, _ := fetch("bob", 0, 0, 1)
-	expect("a second user's share", "bob", bob, 1, 0, errNone)
-	expect("the least recently used session", "ann", ann[1], 1, 0, errFetchSessionIDNotFound)
-	expect("growth past the limit", "ann", ann[2], 1, 100, errFetchSessionIDNotFound)
+	expect("a second user's share", "bob", bob, 1, 0, errcode.None)
+	expect("the least recently used session", "ann", ann[1], 1, 0, errcode.FetchSessionIDNotFound)
+	expect("growth past the limit", "ann", ann[2], 1, 100, errcode.FetchSessionIDNotFound)
 	now.Move(sessionIdle)
 	if id, _ := fetch("eve", 0, 0, 30); id == 0 || len(c.byID) != 1 {
 		t.Errorf("session %d of %d after the others expired", id, len(c.byID))
@@ -168,7 +169,7 @@ func BenchmarkIdlePartitions(b *testing.B) {
 					busy[0].FetchOffset++
 					id := w.request(q)
 					must(producer.ProduceSync(b.Context(), kgo.StringRecord("x")).First())(b)
-					if r := receive[*kmsg.FetchResponse](w, q, id); r.ErrorCode != errNone {
+					if r := receive[*kmsg.FetchResponse](w, q, id); r.ErrorCode != errcode.None {
 						b.Fatalf("error %d", r.ErrorCode)
 					}
 					if session {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -149,7 +150,7 @@ func (slot *fetchSlot) unwatch() {
 // report reports whether an incremental response must include r, and records what the client knows
 // afterwards.
 func (slot *fetchSlot) report(r *kmsg.FetchResponseTopicPartition) bool {
-	if r.ErrorCode != errNone || r.PreferredReadReplica >= 0 {
+	if r.ErrorCode != errcode.None || r.PreferredReadReplica >= 0 {
 		slot.reported = unreported
 		return true
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // errLagging ends the connection of a producer on a node that cannot catch up. An error code would
@@ -42,9 +44,9 @@ func (s *Server) refreshRights(ctx context.Context, q kmsg.Request) (kmsg.Respon
 		s.wg.Go(func() { _ = s.o.Log.RenewLease(s.ctx) }) // a later request reports a failure
 		return nil, nil
 	}
-	timeout, code := storeTimeout, errRequestTimedOut
+	timeout, code := storeTimeout, errcode.RequestTimedOut
 	if coordinated { // the client should soon look for another coordinator
-		timeout, code = catchUpTimeout, errCoordinatorNotAvailable
+		timeout, code = catchUpTimeout, errcode.CoordinatorNotAvailable
 	}
 	// A producer that wants no acknowledgment may have closed its connection already.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)

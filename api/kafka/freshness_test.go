@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -65,7 +66,7 @@ func TestProducersOnALaggingNodeGoByTheNewestRights(t *testing.T) {
 	for _, revoked := range []bool{false, true} {
 		acknowledged.Store(revoked)
 		code := must(produceTo("iot.sensors").RequestWith(t.Context(), ann))(t).Topics[0].Partitions[0].ErrorCode
-		if (code == errTopicAuthorization) != revoked {
+		if (code == errcode.TopicAuthorization) != revoked {
 			t.Errorf("revoked %t: error %d", revoked, code)
 		}
 	}
@@ -96,14 +97,14 @@ func TestNodeThatCannotCatchUpChangesNothing(t *testing.T) {
 			return
 		}
 		codes := decodedCodes(t, r, q.GetVersion())
-		if len(codes) != 1 || codes[0] != errRequestTimedOut && codes[0] != errCoordinatorNotAvailable {
+		if len(codes) != 1 || codes[0] != errcode.RequestTimedOut && codes[0] != errcode.CoordinatorNotAvailable {
 			t.Errorf("errors %v", codes)
 		}
 	})
 	w := k.dial()
 	remove := kmsg.NewPtrDeleteGroupsRequest()
 	remove.Version, remove.Groups = 2, []string{"g"}
-	if code := exchange[*kmsg.DeleteGroupsResponse](w, remove).Groups[0].ErrorCode; code != errCoordinatorNotAvailable {
+	if code := exchange[*kmsg.DeleteGroupsResponse](w, remove).Groups[0].ErrorCode; code != errcode.CoordinatorNotAvailable {
 		t.Errorf("DeleteGroups: error %d", code)
 	}
 	w.request(produceTo("iot.sensors"))

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // groupState is a step in a group's round of rebalances. The values are the protocol's names.
@@ -85,10 +87,10 @@ func (g *group) remove() {
 }
 
 // shutdown answers everyone who waits and ends the group.
-func (g *group) shutdown() { g.end(errNotCoordinator) }
+func (g *group) shutdown() { g.end(errcode.NotCoordinator) }
 
 // end answers everyone who waits with a code and ends the group.
-func (g *group) end(code errorCode) {
+func (g *group) end(code errcode.Code) {
 	for _, m := range g.members {
 		m.answerJoin(joinFailed(code, m.id))
 		m.answerSync(syncFailed(code))
@@ -137,7 +139,7 @@ func (g *group) open() {
 func (g *group) rebalance() {
 	g.opening = false
 	for _, m := range g.members {
-		m.answerSync(syncFailed(errRebalanceInProgress))
+		m.answerSync(syncFailed(errcode.RebalanceInProgress))
 	}
 	g.state = groupPreparing
 	g.startPhase(g.rebalanceTimeout(), (*group).joinTimeUp)
@@ -271,8 +273,8 @@ func (g *group) drop(m *member) {
 	if m.instance != "" && g.instances[m.instance] == m.id {
 		delete(g.instances, m.instance)
 	}
-	m.answerJoin(joinFailed(errUnknownMemberID, m.id))
-	m.answerSync(syncFailed(errUnknownMemberID))
+	m.answerJoin(joinFailed(errcode.UnknownMemberID, m.id))
+	m.answerSync(syncFailed(errcode.UnknownMemberID))
 }
 
 // afterDrop lets the rest of the group share out what a dropped member had.
@@ -289,19 +291,19 @@ func (g *group) afterDrop() {
 
 // mayCommit checks the sender of an offset commit. Transactions are as old as requests that do not
 // say who commits, and may go on while the group rebalances.
-func (g *group) mayCommit(by *committer) errorCode {
+func (g *group) mayCommit(by *committer) errcode.Code {
 	if by.anonymous() && (by.inTransaction || len(g.members) == 0) {
-		return errNone
+		return errcode.None
 	}
 	m, code := g.memberOf(by.member, by.instance, by.generation)
-	if code != errNone {
+	if code != errcode.None {
 		return code
 	}
 	g.touch(m)
 	if g.state == groupCompleting && !by.inTransaction {
-		return errRebalanceInProgress
+		return errcode.RebalanceInProgress
 	}
-	return errNone
+	return errcode.None
 }
 
 func (g *group) endCommit() {

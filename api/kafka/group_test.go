@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // club is a coordinator with callers, in a bubble of virtual time.
@@ -74,7 +76,7 @@ func (k *club) join(q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 func (k *club) newID() string {
 	k.t.Helper()
 	r := k.join(joinRequest(""))
-	if r.ErrorCode != errMemberIDRequired || r.MemberID == "" {
+	if r.ErrorCode != errcode.MemberIDRequired || r.MemberID == "" {
 		k.t.Fatalf("first join: error %d, member %q", r.ErrorCode, r.MemberID)
 	}
 	return r.MemberID
@@ -100,13 +102,13 @@ func (k *club) goSync(q *kmsg.SyncGroupRequest) <-chan *kmsg.SyncGroupResponse {
 	return answer
 }
 
-func (k *club) heartbeat(member string, generation int32) errorCode {
+func (k *club) heartbeat(member string, generation int32) errcode.Code {
 	q := kmsg.NewPtrHeartbeatRequest()
 	q.Group, q.MemberID, q.Generation = "g", member, generation
 	return k.c.heartbeat(q)
 }
 
-func (k *club) commit(member string, generation int32) (func(), errorCode) {
+func (k *club) commit(member string, generation int32) (func(), errcode.Code) {
 	return k.c.beginCommit(&committer{group: "g", member: member, generation: generation}, nil)
 }
 
@@ -116,7 +118,7 @@ func (k *club) state() groupState {
 	return state
 }
 
-func (k *club) want(what string, got, want errorCode) {
+func (k *club) want(what string, got, want errcode.Code) {
 	k.t.Helper()
 	if got != want {
 		k.t.Fatalf("%s: error %d, want %d", what, got, want)
@@ -137,7 +139,7 @@ func (k *club) stable(n int) []*kmsg.JoinGroupResponse {
 	joined := make([]*kmsg.JoinGroupResponse, n)
 	for i := range answers {
 		joined[i] = <-answers[i]
-		k.want("join", joined[i].ErrorCode, errNone)
+		k.want("join", joined[i].ErrorCode, errcode.None)
 	}
 	k.settle(joined)
 	return joined
@@ -157,7 +159,7 @@ func (k *club) settle(joined []*kmsg.JoinGroupResponse) {
 	all := append([]<-chan *kmsg.SyncGroupResponse{k.goSync(syncRequest(joined[0], assignments...))}, followers...)
 	for i, answer := range all {
 		s := <-answer
-		if k.want("sync", s.ErrorCode, errNone); string(s.MemberAssignment) != "work of "+joined[i].MemberID {
+		if k.want("sync", s.ErrorCode, errcode.None); string(s.MemberAssignment) != "work of "+joined[i].MemberID {
 			k.t.Fatalf("member %d is assigned %q", i, s.MemberAssignment)
 		}
 	}
@@ -170,19 +172,19 @@ func TestGroupOfOne(t *testing.T) {
 	inClub(t, func(t *testing.T, k *club) {
 		id := k.newID()
 		j := k.join(joinRequest(id))
-		if j.ErrorCode != errNone || j.Generation != 1 || j.LeaderID != id || len(j.Members) != 1 || *j.Protocol != "range" {
+		if j.ErrorCode != errcode.None || j.Generation != 1 || j.LeaderID != id || len(j.Members) != 1 || *j.Protocol != "range" {
 			t.Fatalf("join: %+v", j)
 		}
 		if state := k.state(); state != groupCompleting {
 			t.Fatalf("state %s", state)
 		}
 		k.settle([]*kmsg.JoinGroupResponse{j})
-		k.want("heartbeat", k.heartbeat(id, 1), errNone)
-		k.want("leave", k.c.leave("g", id, nil), errNone)
+		k.want("heartbeat", k.heartbeat(id, 1), errcode.None)
+		k.want("leave", k.c.leave("g", id, nil), errcode.None)
 		if state := k.state(); state != groupDead {
 			t.Fatalf("state %s after the last member left", state)
 		}
-		k.want("heartbeat after leaving", k.heartbeat(id, 1), errUnknownMemberID)
+		k.want("heartbeat after leaving", k.heartbeat(id, 1), errcode.UnknownMemberID)
 	})
 }
 
@@ -207,17 +209,17 @@ func TestGroupOfThree(t *testing.T) {
 		if len(joined[0].Members) != 3 || joined[1].Members != nil {
 			t.Errorf("the leader sees %d members, a follower %d", len(joined[0].Members), len(joined[1].Members))
 		}
-		k.want("leave", k.c.leave("g", joined[2].MemberID, nil), errNone)
+		k.want("leave", k.c.leave("g", joined[2].MemberID, nil), errcode.None)
 		again := []<-chan *kmsg.JoinGroupResponse{}
 		for _, j := range joined[:2] {
-			k.want("heartbeat while rebalancing", k.heartbeat(j.MemberID, j.Generation), errRebalanceInProgress)
+			k.want("heartbeat while rebalancing", k.heartbeat(j.MemberID, j.Generation), errcode.RebalanceInProgress)
 			again = append(again, k.goJoin(t.Context(), joinRequest(j.MemberID)))
 		}
 		second := []*kmsg.JoinGroupResponse{<-again[0], <-again[1]}
 		if second[0].Generation != joined[0].Generation+1 || second[0].LeaderID != joined[0].LeaderID {
 			t.Errorf("generation %d led by %q", second[0].Generation, second[0].LeaderID)
 		}
-		k.want("heartbeat of the last generation", k.heartbeat(second[0].MemberID, 1), errIllegalGeneration)
+		k.want("heartbeat of the last generation", k.heartbeat(second[0].MemberID, 1), errcode.IllegalGeneration)
 		k.settle(second)
 	})
 }
@@ -228,15 +230,15 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 		for range 3 {
 			time.Sleep(testSession / 2)
 			synctest.Wait()
-			if code := k.heartbeat(joined[0].MemberID, 1); code == errRebalanceInProgress {
+			if code := k.heartbeat(joined[0].MemberID, 1); code == errcode.RebalanceInProgress {
 				break
 			}
 		}
 		j := k.join(joinRequest(joined[0].MemberID))
-		if j.ErrorCode != errNone || len(j.Members) != 1 {
+		if j.ErrorCode != errcode.None || len(j.Members) != 1 {
 			t.Fatalf("after the other's session: %+v", j)
 		}
-		k.want("heartbeat of the one removed", k.heartbeat(joined[1].MemberID, 1), errUnknownMemberID)
+		k.want("heartbeat of the one removed", k.heartbeat(joined[1].MemberID, 1), errcode.UnknownMemberID)
 	})
 }
 
@@ -254,10 +256,10 @@ func TestStragglerIsLeftBehind(t *testing.T) {
 		}
 		synctest.Wait()
 		a, b := <-eager, <-newcomer
-		if a.ErrorCode != errNone || b.ErrorCode != errNone || len(a.Members)+len(b.Members) != 2 {
+		if a.ErrorCode != errcode.None || b.ErrorCode != errcode.None || len(a.Members)+len(b.Members) != 2 {
 			t.Fatalf("errors %d and %d, %d and %d members", a.ErrorCode, b.ErrorCode, len(a.Members), len(b.Members))
 		}
-		k.want("heartbeat of the straggler", k.heartbeat(joined[1].MemberID, 1), errUnknownMemberID)
+		k.want("heartbeat of the straggler", k.heartbeat(joined[1].MemberID, 1), errcode.UnknownMemberID)
 	})
 }
 
@@ -273,9 +275,9 @@ func TestLeaderWithoutAssignment(t *testing.T) {
 			k.heartbeat(follower.MemberID, follower.Generation)
 			time.Sleep(testSession / 4)
 		}
-		k.want("the follower's sync", (<-waiting).ErrorCode, errRebalanceInProgress)
+		k.want("the follower's sync", (<-waiting).ErrorCode, errcode.RebalanceInProgress)
 		j := k.join(joinRequest(b))
-		if j.ErrorCode != errNone || j.LeaderID != b {
+		if j.ErrorCode != errcode.None || j.LeaderID != b {
 			t.Fatalf("%+v", j)
 		}
 	})
@@ -289,10 +291,10 @@ func TestMemberIDGivenButNotUsed(t *testing.T) {
 			t.Fatalf("state %s while a member is expected", k.state())
 		}
 		time.Sleep(testSession + time.Millisecond)
-		if j := <-waiting; j.ErrorCode != errNone {
+		if j := <-waiting; j.ErrorCode != errcode.None {
 			t.Fatalf("error %d", j.ErrorCode)
 		}
-		k.want("the id that was lost", k.join(joinRequest(lost)).ErrorCode, errUnknownMemberID)
+		k.want("the id that was lost", k.join(joinRequest(lost)).ErrorCode, errcode.UnknownMemberID)
 	})
 }
 
@@ -305,12 +307,12 @@ func TestPythonJoinsTwice(t *testing.T) {
 			return k.c.join(t.Context(), &peer{software: "kafka-python"}, joinRequest(leader.MemberID))
 		}
 		first := join()
-		k.want("the first SyncGroup", (<-k.goSync(syncRequest(first, first.MemberID, "all"))).ErrorCode, errRebalanceInProgress)
+		k.want("the first SyncGroup", (<-k.goSync(syncRequest(first, first.MemberID, "all"))).ErrorCode, errcode.RebalanceInProgress)
 		second := join()
 		if second.Generation != first.Generation || second.Generation == leader.Generation {
 			t.Errorf("generations %d, %d and %d", leader.Generation, first.Generation, second.Generation)
 		}
-		if r := <-k.goSync(syncRequest(second, second.MemberID, "all")); r.ErrorCode != errNone || string(r.MemberAssignment) != "all" {
+		if r := <-k.goSync(syncRequest(second, second.MemberID, "all")); r.ErrorCode != errcode.None || string(r.MemberAssignment) != "all" {
 			t.Errorf("the second SyncGroup: error %d, assignment %q", r.ErrorCode, r.MemberAssignment)
 		}
 	})
@@ -319,7 +321,7 @@ func TestPythonJoinsTwice(t *testing.T) {
 func TestOldClientsJoinInOneStep(t *testing.T) {
 	inClub(t, func(t *testing.T, k *club) {
 		q := joinRequest("", func(q *kmsg.JoinGroupRequest) { q.Version = 3 })
-		if j := k.join(q); j.ErrorCode != errNone || j.MemberID == "" || j.LeaderID != j.MemberID {
+		if j := k.join(q); j.ErrorCode != errcode.None || j.MemberID == "" || j.LeaderID != j.MemberID {
 			t.Fatalf("%+v", j)
 		}
 	})
@@ -328,14 +330,14 @@ func TestOldClientsJoinInOneStep(t *testing.T) {
 func TestJoinRefusals(t *testing.T) {
 	inClub(t, func(t *testing.T, k *club) {
 		edit := func(f func(*kmsg.JoinGroupRequest)) *kmsg.JoinGroupRequest { return joinRequest("", f) }
-		k.want("no group id", k.join(edit(func(q *kmsg.JoinGroupRequest) { q.Group = "" })).ErrorCode, errInvalidGroupID)
-		k.want("short session", k.join(edit(func(q *kmsg.JoinGroupRequest) { q.SessionTimeoutMillis = 1 })).ErrorCode, errInvalidSessionTimeout)
-		k.want("no protocols", k.join(edit(protocols())).ErrorCode, errInconsistentGroupProtocol)
-		k.want("unknown member", k.join(joinRequest("nobody")).ErrorCode, errUnknownMemberID)
+		k.want("no group id", k.join(edit(func(q *kmsg.JoinGroupRequest) { q.Group = "" })).ErrorCode, errcode.InvalidGroupID)
+		k.want("short session", k.join(edit(func(q *kmsg.JoinGroupRequest) { q.SessionTimeoutMillis = 1 })).ErrorCode, errcode.InvalidSessionTimeout)
+		k.want("no protocols", k.join(edit(protocols())).ErrorCode, errcode.InconsistentGroupProtocol)
+		k.want("unknown member", k.join(joinRequest("nobody")).ErrorCode, errcode.UnknownMemberID)
 		k.stable(1)
-		k.want("no common protocol", k.join(edit(protocols("other"))).ErrorCode, errInconsistentGroupProtocol)
-		k.want("another type", k.join(edit(func(q *kmsg.JoinGroupRequest) { q.ProtocolType = "connect" })).ErrorCode, errInconsistentGroupProtocol)
-		k.want("unknown member of a group", k.join(joinRequest("nobody")).ErrorCode, errUnknownMemberID)
+		k.want("no common protocol", k.join(edit(protocols("other"))).ErrorCode, errcode.InconsistentGroupProtocol)
+		k.want("another type", k.join(edit(func(q *kmsg.JoinGroupRequest) { q.ProtocolType = "connect" })).ErrorCode, errcode.InconsistentGroupProtocol)
+		k.want("unknown member of a group", k.join(joinRequest("nobody")).ErrorCode, errcode.UnknownMemberID)
 	})
 }
 
@@ -347,7 +349,7 @@ func TestProtocolIsTheOneMostPrefer(t *testing.T) {
 			answers = append(answers, k.goJoin(t.Context(), joinRequest(ids[i], protocols(names...))))
 		}
 		for _, a := range answers {
-			if j := <-a; j.ErrorCode != errNone || *j.Protocol != "sticky" {
+			if j := <-a; j.ErrorCode != errcode.None || *j.Protocol != "sticky" {
 				t.Errorf("error %d, protocol %v", j.ErrorCode, j.Protocol)
 			}
 		}
@@ -357,10 +359,10 @@ func TestProtocolIsTheOneMostPrefer(t *testing.T) {
 func TestRestartedInstanceKeepsItsPlace(t *testing.T) {
 	inClub(t, func(t *testing.T, k *club) {
 		first := k.join(joinRequest("", instance("i")))
-		k.want("join", first.ErrorCode, errNone)
+		k.want("join", first.ErrorCode, errcode.None)
 		k.settle([]*kmsg.JoinGroupResponse{first})
 		second := k.join(joinRequest("", instance("i")))
-		if second.ErrorCode != errNone || second.Generation != 1 || second.MemberID == first.MemberID || !second.SkipAssignment {
+		if second.ErrorCode != errcode.None || second.Generation != 1 || second.MemberID == first.MemberID || !second.SkipAssignment {
 			t.Fatalf("%+v", second)
 		}
 		if s := <-k.goSync(syncRequest(second)); string(s.MemberAssignment) != "work of "+first.MemberID {
@@ -369,9 +371,9 @@ func TestRestartedInstanceKeepsItsPlace(t *testing.T) {
 		id := "i"
 		q := kmsg.NewPtrHeartbeatRequest()
 		q.Group, q.MemberID, q.Generation, q.InstanceID = "g", first.MemberID, 1, &id
-		k.want("heartbeat of the former self", k.c.heartbeat(q), errFencedInstanceID)
-		k.want("join of the former self", k.join(joinRequest(first.MemberID, instance("i"))).ErrorCode, errFencedInstanceID)
-		k.want("leave by instance", k.c.leave("g", "", &id), errNone)
+		k.want("heartbeat of the former self", k.c.heartbeat(q), errcode.FencedInstanceID)
+		k.want("join of the former self", k.join(joinRequest(first.MemberID, instance("i"))).ErrorCode, errcode.FencedInstanceID)
+		k.want("leave by instance", k.c.leave("g", "", &id), errcode.None)
 		if k.state() != groupDead {
 			t.Errorf("state %s", k.state())
 		}
@@ -383,7 +385,7 @@ func TestInstanceWithOtherProtocolsRebalances(t *testing.T) {
 		first := k.join(joinRequest("", instance("i")))
 		k.settle([]*kmsg.JoinGroupResponse{first})
 		second := k.join(joinRequest("", instance("i"), protocols("sticky")))
-		if second.ErrorCode != errNone || second.Generation != 2 || *second.Protocol != "sticky" || len(second.Members) != 1 {
+		if second.ErrorCode != errcode.None || second.Generation != 2 || *second.Protocol != "sticky" || len(second.Members) != 1 {
 			t.Fatalf("%+v", second)
 		}
 	})
@@ -394,17 +396,17 @@ func TestInstanceWithOtherProtocolsRebalances(t *testing.T) {
 func TestCommits(t *testing.T) {
 	inClub(t, func(t *testing.T, k *club) {
 		done, code := k.commit("", -1)
-		k.want("commit without a group", code, errNone)
+		k.want("commit without a group", code, errcode.None)
 		done()
 		_, code = k.commit("", 3)
-		k.want("commit of a group that is gone", code, errIllegalGeneration)
+		k.want("commit of a group that is gone", code, errcode.IllegalGeneration)
 		j := k.stable(1)[0]
 		_, code = k.commit("", -1)
-		k.want("anonymous commit to a group with members", code, errUnknownMemberID)
+		k.want("anonymous commit to a group with members", code, errcode.UnknownMemberID)
 		_, code = k.commit(j.MemberID, 2)
-		k.want("commit of another generation", code, errIllegalGeneration)
+		k.want("commit of another generation", code, errcode.IllegalGeneration)
 		done, code = k.commit(j.MemberID, 1)
-		k.want("commit", code, errNone)
+		k.want("commit", code, errcode.None)
 		again := k.goJoin(t.Context(), joinRequest(j.MemberID))
 		time.Sleep(2 * testRebalance)
 		select {
@@ -413,11 +415,11 @@ func TestCommits(t *testing.T) {
 		default:
 		}
 		done()
-		if next := <-again; next.ErrorCode != errNone || next.Generation != 2 {
+		if next := <-again; next.ErrorCode != errcode.None || next.Generation != 2 {
 			t.Fatalf("%+v", next)
 		}
 		_, code = k.commit(j.MemberID, 2)
-		k.want("commit before the assignment", code, errRebalanceInProgress)
+		k.want("commit before the assignment", code, errcode.RebalanceInProgress)
 	})
 }
 
@@ -429,10 +431,10 @@ func TestAbandonedJoin(t *testing.T) {
 		// the leader: this begins a rebalance
 		lost := k.goJoin(ctx, joinRequest(joined[0].MemberID))
 		hangUp()
-		k.want("abandoned join", (<-lost).ErrorCode, errNotCoordinator)
+		k.want("abandoned join", (<-lost).ErrorCode, errcode.NotCoordinator)
 		other := k.goJoin(t.Context(), joinRequest(joined[1].MemberID))
 		back := k.join(joinRequest(joined[0].MemberID))
-		if j := <-other; back.ErrorCode != errNone || j.ErrorCode != errNone || back.Generation != 2 || j.Generation != 2 {
+		if j := <-other; back.ErrorCode != errcode.None || j.ErrorCode != errcode.None || back.Generation != 2 || j.Generation != 2 {
 			t.Fatalf("%+v and %+v", back, j)
 		}
 	})
@@ -443,8 +445,8 @@ func TestCloseAnswersWaiters(t *testing.T) {
 		k.newID() // keeps the join below waiting
 		waiting := k.goJoin(t.Context(), joinRequest(k.newID()))
 		k.c.close()
-		k.want("join", (<-waiting).ErrorCode, errNotCoordinator)
-		k.want("join after close", k.join(joinRequest("")).ErrorCode, errCoordinatorNotAvailable)
+		k.want("join", (<-waiting).ErrorCode, errcode.NotCoordinator)
+		k.want("join after close", k.join(joinRequest("")).ErrorCode, errcode.CoordinatorNotAvailable)
 	})
 }
 
@@ -499,7 +501,7 @@ func (k *club) work(stop context.Context, patience time.Duration, results chan<-
 		id := k.c.join(stop, p, joinRequest("")).MemberID
 		for end := time.Now().Add(patience * time.Duration(round%5+1)); stop.Err() == nil && time.Now().Before(end); {
 			j := k.c.join(stop, p, joinRequest(id))
-			if j.ErrorCode != errNone {
+			if j.ErrorCode != errcode.None {
 				break
 			}
 			var split []string
@@ -507,10 +509,10 @@ func (k *club) work(stop context.Context, patience time.Duration, results chan<-
 				split = append(split, m.MemberID, fmt.Sprintf("part %d", i))
 			}
 			s := k.c.sync(stop, syncRequest(j, split...))
-			if s.ErrorCode == errNone && len(s.MemberAssignment) > 0 {
+			if s.ErrorCode == errcode.None && len(s.MemberAssignment) > 0 {
 				results <- assigned{j.Generation, string(s.MemberAssignment)}
 			}
-			for k.heartbeat(id, j.Generation) == errNone && time.Now().Before(end) {
+			for k.heartbeat(id, j.Generation) == errcode.None && time.Now().Before(end) {
 				time.Sleep(300 * time.Millisecond)
 			}
 		}

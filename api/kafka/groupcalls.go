@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // This file has what a group does for each of its members' requests.
@@ -13,7 +15,7 @@ import (
 // join takes a member in. The answer, exactly one, may come at once or when the join phase ends.
 func (g *group) join(p *peer, q *kmsg.JoinGroupRequest, answer chan<- *kmsg.JoinGroupResponse) {
 	known := g.members[q.MemberID]
-	if code := g.refuseJoin(q, known); code != errNone {
+	if code := g.refuseJoin(q, known); code != errcode.None {
 		answer <- joinFailed(code, q.MemberID)
 		return
 	}
@@ -27,16 +29,16 @@ func (g *group) join(p *peer, q *kmsg.JoinGroupRequest, answer chan<- *kmsg.Join
 	case known != nil:
 		g.rejoin(known, p, q, answer)
 	default:
-		answer <- joinFailed(errUnknownMemberID, q.MemberID)
+		answer <- joinFailed(errcode.UnknownMemberID, q.MemberID)
 	}
 }
 
-func (g *group) refuseJoin(q *kmsg.JoinGroupRequest, known *member) errorCode {
+func (g *group) refuseJoin(q *kmsg.JoinGroupRequest, known *member) errcode.Code {
 	except := q.MemberID
 	if q.InstanceID != nil {
 		current, exists := g.instances[*q.InstanceID]
 		if exists && q.MemberID != "" && current != q.MemberID {
-			return errFencedInstanceID
+			return errcode.FencedInstanceID
 		}
 		if exists && q.MemberID == "" {
 			except, known = current, g.members[current]
@@ -44,11 +46,11 @@ func (g *group) refuseJoin(q *kmsg.JoinGroupRequest, known *member) errorCode {
 	}
 	switch {
 	case len(g.members) > 0 && (g.protocolType != q.ProtocolType || !g.supports(q, except)):
-		return errInconsistentGroupProtocol
+		return errcode.InconsistentGroupProtocol
 	case known == nil && q.MemberID == "" && len(g.members)+len(g.pending) >= maxGroupMembers:
-		return errGroupMaxSizeReached
+		return errcode.GroupMaxSizeReached
 	}
-	return errNone
+	return errcode.None
 }
 
 // memberIDRequired is the version from which on a new member joins in two steps, so that a lost
@@ -78,7 +80,7 @@ func (g *group) joinNew(p *peer, q *kmsg.JoinGroupRequest, answer chan<- *kmsg.J
 			g.completeJoinIfAll()
 		})
 	})
-	answer <- joinFailed(errMemberIDRequired, id)
+	answer <- joinFailed(errcode.MemberIDRequired, id)
 }
 
 // newMemberID makes an id that cannot be guessed: whoever knows it can act as the member.
@@ -125,7 +127,7 @@ func (g *group) gather() {
 // member brings nothing new.
 func (g *group) rejoin(m *member, p *peer, q *kmsg.JoinGroupRequest, answer chan<- *kmsg.JoinGroupResponse) {
 	// to an earlier request, on a connection since given up
-	m.answerJoin(joinFailed(errRebalanceInProgress, m.id))
+	m.answerJoin(joinFailed(errcode.RebalanceInProgress, m.id))
 	same := m.offers(q)
 	m.update(p, q)
 	g.touch(m)
@@ -156,8 +158,8 @@ const skipAssignmentVersion = 9
 func (g *group) replace(
 	m *member, id string, p *peer, q *kmsg.JoinGroupRequest, answer chan<- *kmsg.JoinGroupResponse,
 ) {
-	m.answerJoin(joinFailed(errFencedInstanceID, m.id))
-	m.answerSync(syncFailed(errFencedInstanceID))
+	m.answerJoin(joinFailed(errcode.FencedInstanceID, m.id))
+	m.answerSync(syncFailed(errcode.FencedInstanceID))
 	same, old, leads := m.offers(q), m.id, m.id == g.leader
 	delete(g.members, old)
 	m.id = id
@@ -204,20 +206,20 @@ func (g *group) abandonSync(answer chan<- *kmsg.SyncGroupResponse) {
 func (g *group) sync(q *kmsg.SyncGroupRequest, answer chan<- *kmsg.SyncGroupResponse) {
 	m, code := g.memberOf(q.MemberID, q.InstanceID, q.Generation)
 	switch {
-	case code != errNone:
+	case code != errcode.None:
 	case q.ProtocolType != nil && *q.ProtocolType != g.protocolType, q.Protocol != nil && *q.Protocol != g.protocol:
-		code = errInconsistentGroupProtocol
+		code = errcode.InconsistentGroupProtocol
 	case g.state == groupPreparing, m.again:
-		code = errRebalanceInProgress
+		code = errcode.RebalanceInProgress
 	}
 	if m != nil {
 		m.again = false
 	}
-	if code != errNone {
+	if code != errcode.None {
 		answer <- syncFailed(code)
 		return
 	}
-	m.answerSync(syncFailed(errRebalanceInProgress)) // to an earlier request
+	m.answerSync(syncFailed(errcode.RebalanceInProgress)) // to an earlier request
 	g.touch(m)
 	m.synced = true
 	m.syncing = answer
@@ -253,39 +255,39 @@ func (g *group) answerSyncs() {
 	}
 }
 
-func (g *group) heartbeat(q *kmsg.HeartbeatRequest) errorCode {
+func (g *group) heartbeat(q *kmsg.HeartbeatRequest) errcode.Code {
 	m, code := g.memberOf(q.MemberID, q.InstanceID, q.Generation)
-	if code != errNone {
+	if code != errcode.None {
 		return code
 	}
 	g.touch(m)
 	if g.state == groupPreparing {
-		return errRebalanceInProgress
+		return errcode.RebalanceInProgress
 	}
-	return errNone
+	return errcode.None
 }
 
-func (g *group) leave(memberID string, instanceID *string) errorCode {
+func (g *group) leave(memberID string, instanceID *string) errcode.Code {
 	if instanceID != nil {
 		current, known := g.instances[*instanceID]
 		switch {
 		case !known:
-			return errUnknownMemberID
+			return errcode.UnknownMemberID
 		case memberID != "" && memberID != current:
-			return errFencedInstanceID
+			return errcode.FencedInstanceID
 		}
 		memberID = current
 	}
 	if _, isPending := g.pending[memberID]; isPending {
 		g.endPending(memberID)
 		g.completeJoinIfAll()
-		return errNone
+		return errcode.None
 	}
 	m := g.members[memberID]
 	if m == nil {
-		return errUnknownMemberID
+		return errcode.UnknownMemberID
 	}
 	g.drop(m)
 	g.afterDrop()
-	return errNone
+	return errcode.None
 }

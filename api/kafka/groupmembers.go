@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
@@ -31,7 +32,7 @@ func (s *Server) membersTable() *materializer.Table {
 }
 
 // saveMembers stores the members of a group that have changed, and forgets a group that has none.
-func (s *Server) saveMembers(ctx context.Context, g *consumerGroup) errorCode {
+func (s *Server) saveMembers(ctx context.Context, g *consumerGroup) errcode.Code {
 	g.saving.Lock()
 	defer g.saving.Unlock()
 	term := s.currentTerm()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
@@ -32,7 +33,7 @@ func (s *Server) endHanging(ctx context.Context) error {
 	if err != nil || len(open) == 0 {
 		return err
 	}
-	if s.catchUp(ctx) != errNone { // the transactions must not be older than the partitions
+	if s.catchUp(ctx) != errcode.None { // the transactions must not be older than the partitions
 		return errBehind
 	}
 	all, err := s.transactions()
@@ -56,8 +57,8 @@ func (s *Server) endHanging(ctx context.Context) error {
 			}
 			return s.abortHanging(ctx, &h)
 		})
-		if code != errNone {
-			failed = append(failed, refuse(code, "the transaction cannot be looked at"))
+		if code != errcode.None {
+			failed = append(failed, errcode.New(code, "the transaction cannot be looked at"))
 		}
 	}
 	return errors.Join(failed...)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
@@ -26,7 +27,7 @@ func TestBatchOfATransactionWhileNobodyLeads(t *testing.T) {
 	}
 	noLeader, cancel := context.WithCancel(t.Context())
 	cancel()
-	for ctx, want := range map[context.Context]errorCode{noLeader: errNotLeaderOrFollower, t.Context(): errInvalidProducerMapping} {
+	for ctx, want := range map[context.Context]errcode.Code{noLeader: errcode.NotLeaderOrFollower, t.Context(): errcode.InvalidProducerMapping} {
 		_, err := q.transaction(ctx)
 		if code, _ := refusalOf(err); code != want {
 			t.Errorf("code %d, want %d", code, want)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // member is one consumer of a group. Guarded by the group's mu.
@@ -159,21 +161,21 @@ func (g *group) selectProtocol() string {
 
 // memberOf finds the sender of a request and checks that it is in the generation it believes to be
 // in.
-func (g *group) memberOf(id string, instance *string, generation int32) (*member, errorCode) {
+func (g *group) memberOf(id string, instance *string, generation int32) (*member, errcode.Code) {
 	if instance != nil {
 		switch current, known := g.instances[*instance]; {
 		case !known:
-			return nil, errUnknownMemberID
+			return nil, errcode.UnknownMemberID
 		case current != id:
-			return nil, errFencedInstanceID
+			return nil, errcode.FencedInstanceID
 		}
 	}
 	m := g.members[id]
 	switch {
 	case m == nil:
-		return nil, errUnknownMemberID
+		return nil, errcode.UnknownMemberID
 	case generation != g.generation:
-		return nil, errIllegalGeneration
+		return nil, errcode.IllegalGeneration
 	}
-	return m, errNone
+	return m, errcode.None
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 )
 
@@ -131,7 +132,7 @@ func TestNewerGroupByRegularExpression(t *testing.T) {
 	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.RebalanceTimeoutMillis, q.SubscribedTopicRegex = 1, "h", "m", 1000, new("(")
 	q.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	if r := exchange[*kmsg.ConsumerGroupHeartbeatResponse](k.dial(), q); r.ErrorCode != errInvalidRegex || !strings.Contains(*r.ErrorMessage, "missing closing )") {
+	if r := exchange[*kmsg.ConsumerGroupHeartbeatResponse](k.dial(), q); r.ErrorCode != errcode.InvalidRegex || !strings.Contains(*r.ErrorMessage, "missing closing )") {
 		t.Errorf("a broken expression: %+v", r)
 	}
 	k.put(k.createTable("iot", "seeds", 1, 1, column("id", expr.BigInt), column("name", expr.Text), column("heat", expr.Double)), 2)
@@ -190,7 +191,7 @@ func (k *stack) shares(group string) [2]int {
 	q := kmsg.NewPtrConsumerGroupDescribeRequest()
 	q.Version, q.Groups = 1, []string{group}
 	g := exchange[*kmsg.ConsumerGroupDescribeResponse](k.dial(), q).Groups[0]
-	if g.ErrorCode == errGroupIDNotFound {
+	if g.ErrorCode == errcode.GroupIDNotFound {
 		return owned(k, group)
 	}
 	var n [2]int
@@ -210,29 +211,29 @@ func TestGroupsThatStayAsTheyAre(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	k.sensors(1)
-	beat := func(group string, epoch int32) errorCode {
+	beat := func(group string, epoch int32) errcode.Code {
 		q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		q.Version, q.Group, q.MemberID, q.MemberEpoch, q.RebalanceTimeoutMillis = 1, group, "m", epoch, 1000
 		q.SubscribedTopicNames, q.Topics = []string{"iot.sensors"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		return exchange[*kmsg.ConsumerGroupHeartbeatResponse](k.dial(), q).ErrorCode
 	}
 	join := joinRequest("", protocols("stream"), instance("one"))
-	if code := exchange[*kmsg.JoinGroupResponse](k.dial(), join).ErrorCode; code != errNone {
+	if code := exchange[*kmsg.JoinGroupResponse](k.dial(), join).ErrorCode; code != errcode.None {
 		t.Fatalf("join: error %d", code)
 	}
-	if code := beat("g", 0); code != errGroupIDNotFound {
+	if code := beat("g", 0); code != errcode.GroupIDNotFound {
 		t.Errorf("a heartbeat of the newer protocol: error %d", code)
 	}
-	if code := beat("h", 0); code != errNone {
+	if code := beat("h", 0); code != errcode.None {
 		t.Fatalf("a heartbeat of the newer protocol: error %d", code)
 	}
-	if join.Group = "h"; exchange[*kmsg.JoinGroupResponse](k.dial(), join).ErrorCode != errInconsistentGroupProtocol {
+	if join.Group = "h"; exchange[*kmsg.JoinGroupResponse](k.dial(), join).ErrorCode != errcode.InconsistentGroupProtocol {
 		t.Error("a member with a strategy of its own joins a group of the newer protocol")
 	}
-	if code := beat("h", -1); code != errNone {
+	if code := beat("h", -1); code != errcode.None {
 		t.Fatalf("leave: error %d", code)
 	}
-	if code := exchange[*kmsg.JoinGroupResponse](k.dial(), join).ErrorCode; code != errNone {
+	if code := exchange[*kmsg.JoinGroupResponse](k.dial(), join).ErrorCode; code != errcode.None {
 		t.Errorf("join once the group is empty: error %d", code)
 	}
 }
@@ -276,24 +277,24 @@ func TestDeleteOffsets(t *testing.T) {
 		k.commitAs(c, "things", partition, 5)
 		k.commitAs(c, "iot.sensors", partition, 1)
 	}
-	remove := func(group string, topic string, partition int32) (errorCode, errorCode) {
+	remove := func(group string, topic string, partition int32) (errcode.Code, errcode.Code) {
 		q := kmsg.NewPtrOffsetDeleteRequest()
 		q.Group = group
 		q.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: partition}}}}
 		r := exchange[*kmsg.OffsetDeleteResponse](k.dial(), q)
 		if len(r.Topics) == 0 {
-			return r.ErrorCode, errNone
+			return r.ErrorCode, errcode.None
 		}
 		return r.ErrorCode, r.Topics[0].Partitions[0].ErrorCode
 	}
 	for _, d := range []struct {
 		group, topic string
-		all, one     errorCode
+		all, one     errcode.Code
 	}{
-		{"g", "iot.sensors", errNone, errGroupSubscribedToTopic},
-		{"g", "things", errNone, errNone},
-		{"g", "nope", errNone, errUnknownTopicOrPartition},
-		{"never", "things", errGroupIDNotFound, errNone},
+		{"g", "iot.sensors", errcode.None, errcode.GroupSubscribedToTopic},
+		{"g", "things", errcode.None, errcode.None},
+		{"g", "nope", errcode.None, errcode.UnknownTopicOrPartition},
+		{"never", "things", errcode.GroupIDNotFound, errcode.None},
 	} {
 		if all, one := remove(d.group, d.topic, 1); all != d.all || one != d.one {
 			t.Errorf("delete the offset of %s in %s: errors %d and %d, want %d and %d", d.group, d.topic, all, one, d.all, d.one)
@@ -310,7 +311,7 @@ func (k *stack) commitAs(c *kgo.Client, topic string, partition int32, offset in
 	group, generation := c.GroupMetadata()
 	q := commitRequest("g", topic, partition, offset)
 	q.MemberID, q.Generation = group, generation
-	if code := exchange[*kmsg.OffsetCommitResponse](k.dial(), q).Topics[0].Partitions[0].ErrorCode; code != errNone {
+	if code := exchange[*kmsg.OffsetCommitResponse](k.dial(), q).Topics[0].Partitions[0].ErrorCode; code != errcode.None {
 		k.t.Fatalf("commit: error %d", code)
 	}
 }
@@ -321,7 +322,7 @@ func TestCommitOfSpecialOffsets(t *testing.T) {
 	k := startStack(t, nil)
 	k.put(k.sensors(1), 1, 2, 3)
 	for offset, want := range map[int64]string{timeEarliest: "iot.sensors/0=0 ", timeLatest: "iot.sensors/0=3 "} {
-		if code := k.simpleCommit("g", "iot.sensors", 0, offset, ""); code != errNone {
+		if code := k.simpleCommit("g", "iot.sensors", 0, offset, ""); code != errcode.None {
 			t.Errorf("commit %d: error %d", offset, code)
 		}
 		if got := k.offsets(8, "g", nil); !slices.Equal(got, []string{want}) {
@@ -345,7 +346,7 @@ func TestCommitWithTheEpochBefore(t *testing.T) {
 			q.Topics = append(q.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: k.server.currentTopics().topic("iot.sensors").id, Partitions: owned})
 		}
 		r := exchange[*kmsg.ConsumerGroupHeartbeatResponse](w, q)
-		if r.ErrorCode != errNone {
+		if r.ErrorCode != errcode.None {
 			t.Fatalf("heartbeat of %s: error %d, %s", member, r.ErrorCode, *r.ErrorMessage)
 		}
 		return r
@@ -356,7 +357,7 @@ func TestCommitWithTheEpochBefore(t *testing.T) {
 	if now := beat("one", before, kept).MemberEpoch; now <= before {
 		t.Fatalf("epoch %d after %d", now, before)
 	}
-	for partition, want := range map[int32]errorCode{kept: errNone, 1 - kept: errStaleMemberEpoch} {
+	for partition, want := range map[int32]errcode.Code{kept: errcode.None, 1 - kept: errcode.StaleMemberEpoch} {
 		q := commitRequest("g", "iot.sensors", partition, 0)
 		q.Version, q.MemberID, q.Generation = 9, "one", before
 		if code := exchange[*kmsg.OffsetCommitResponse](w, q).Topics[0].Partitions[0].ErrorCode; code != want {

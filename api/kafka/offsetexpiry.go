@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
@@ -65,7 +66,7 @@ func (s *Server) expireOffsets(ctx context.Context, after string) (last string, 
 	if err != nil || len(groups) == 0 {
 		return "", err
 	}
-	if code := s.coordinate(ctx); code != errNone { // which knows the members
+	if code := s.coordinate(ctx); code != errcode.None { // which knows the members
 		return "", fmt.Errorf("coordinate groups: code %d", code)
 	}
 	term := s.currentTerm()
@@ -121,7 +122,7 @@ func (s *Server) commitsAfter(after string) (groups []groupCommits, more bool, e
 // expireGroup returns the changes by which a group that nobody uses is noted, or forgotten. None of
 // them holds if what it rests on has changed meanwhile.
 func (s *Server) expireGroup(ctx context.Context, g *groupCommits) ([]materializer.Mutation, error) {
-	if code := s.expireConsumers(ctx, g.id); code != errNone {
+	if code := s.expireConsumers(ctx, g.id); code != errcode.None {
 		return nil, fmt.Errorf("look for members of a group: code %d", code)
 	}
 	unused, err := s.unusedGroup(g.id)

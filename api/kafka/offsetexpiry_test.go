@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 )
 
@@ -22,7 +23,7 @@ func (k *stack) commitAlone(c *kgo.Client, group string) {
 	p := kmsg.NewOffsetCommitRequestTopicPartition()
 	topic.Partitions = append(topic.Partitions, p)
 	q.Topics = append(q.Topics, topic)
-	if r := must(q.RequestWith(k.t.Context(), c))(k.t); r.Topics[0].Partitions[0].ErrorCode != errNone {
+	if r := must(q.RequestWith(k.t.Context(), c))(k.t); r.Topics[0].Partitions[0].ErrorCode != errcode.None {
 		k.t.Fatalf("commit: %+v", r)
 	}
 }
@@ -38,7 +39,7 @@ func TestOffsetsExpire(t *testing.T) {
 	for _, id := range []string{"tool", "late", "pending"} {
 		k.commitAlone(tool, id)
 	}
-	if code := k.pend("pending", 7, 0, 0, 1); code != errNone {
+	if code := k.pend("pending", 7, 0, 0, 1); code != errcode.None {
 		t.Fatal(code)
 	}
 	stays, leaves := k.consumer(inGroup("stays", "iot.sensors")...), k.consumer(inNewGroup("leaves", "iot.sensors")...)
@@ -88,7 +89,7 @@ func TestOffsetsExpireInSteps(t *testing.T) {
 	written.Add(groups)
 	k.server.coordinate(asRoot(t))
 	for i := range groups {
-		k.server.offsets.write(fmt.Sprintf("%05d", i), offsets, func(errorCode) { written.Done() })
+		k.server.offsets.write(fmt.Sprintf("%05d", i), offsets, func(errcode.Code) { written.Done() })
 	}
 	written.Wait()
 	for range 2 {

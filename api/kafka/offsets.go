@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
@@ -61,7 +62,7 @@ func (o storedOffsets) response(topic string, partition int32) kmsg.OffsetFetchR
 		r.Offset, r.LeaderEpoch = c.offset, c.epoch
 	}
 	if c.unstable {
-		r.ErrorCode = errUnstableOffsetCommit
+		r.ErrorCode = errcode.UnstableOffsetCommit
 	}
 	r.Metadata = new(c.metadata)
 	return r
@@ -85,16 +86,16 @@ const storeTimeout = 10 * time.Second
 
 // outcome is the code of a write of offsets that ended with err. Who may not write any more ends
 // its term.
-func (s *Server) outcome(group string, err error) errorCode {
+func (s *Server) outcome(group string, err error) errcode.Code {
 	switch {
 	case err == nil:
-		return errNone
+		return errcode.None
 	case deposed(err):
 		s.resign()
-		return errNotCoordinator
+		return errcode.NotCoordinator
 	}
 	s.o.Logger.Error("kafka: offsets cannot be written", "group", group, "error", err)
-	return errCoordinatorNotAvailable
+	return errcode.CoordinatorNotAvailable
 }
 
 func (s *Server) groupsTable() *materializer.Table {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"sync"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
@@ -28,7 +29,7 @@ type offsetWriter struct {
 type offsetWrite struct {
 	group   string
 	offsets []groupOffset
-	done    func(errorCode)
+	done    func(errcode.Code)
 }
 
 // maxBundle is how many commits are written together at most.
@@ -36,7 +37,7 @@ const maxBundle = 4096
 
 // write has the offsets written, and calls done when they are as durable as any write, or with the
 // reason why they are not. It does not wait.
-func (w *offsetWriter) write(group string, offsets []groupOffset, done func(errorCode)) {
+func (w *offsetWriter) write(group string, offsets []groupOffset, done func(errcode.Code)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.waiting = append(w.waiting, &offsetWrite{group, offsets, done})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -31,9 +32,9 @@ func TestCommitsWithoutWaiting(t *testing.T) {
 	last := w.request(fetch)
 	for i, q := range commits {
 		p := receive[*kmsg.OffsetCommitResponse](w, q, int32(i+1)).Topics[0].Partitions[0]
-		want := errNone
+		want := errcode.None
 		if i%3 == 2 {
-			want = errUnknownTopicOrPartition
+			want = errcode.UnknownTopicOrPartition
 		}
 		if p.Partition != int32(i%3) || p.ErrorCode != want {
 			t.Errorf("commit %d: partition %d, error %d", i, p.Partition, p.ErrorCode)
@@ -72,7 +73,7 @@ func TestCommitsThatCannotBeWritten(t *testing.T) {
 		w.request(commits[i])
 	}
 	for i, q := range commits {
-		if code := receive[*kmsg.OffsetCommitResponse](w, q, int32(i+1)).Topics[0].Partitions[0].ErrorCode; code != errCoordinatorNotAvailable {
+		if code := receive[*kmsg.OffsetCommitResponse](w, q, int32(i+1)).Topics[0].Partitions[0].ErrorCode; code != errcode.CoordinatorNotAvailable {
 			t.Errorf("commit %d: error %d", i, code)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -105,7 +106,7 @@ func (s *Server) endTransaction(ctx context.Context, id string) {
 		}
 		return s.finishAll(ctx, t, new(t.current()))
 	})
-	if code != errNone {
+	if code != errcode.None {
 		s.o.Logger.Warn("kafka: a transaction that its producer has left is not ended yet", "transactional_id", id, "code", code)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
@@ -39,7 +40,7 @@ const pendingKeyColumns = 4
 // which the caller has checked. The offsets and the member that sends them are checked as those of
 // an OffsetCommit are.
 func (s *Server) servePending(ctx context.Context, t *transaction, q *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
-	r := pendingResponse(q, errNone)
+	r := pendingResponse(q, errcode.None)
 	var offered []offeredOffset
 	for i := range q.Topics {
 		for j := range q.Topics[i].Partitions {
@@ -52,25 +53,25 @@ func (s *Server) servePending(ctx context.Context, t *transaction, q *kmsg.TxnOf
 	}
 	by := &committer{group: q.Group, member: q.MemberID, instance: q.InstanceID, generation: q.Generation, inTransaction: true}
 	offsets, end, code := s.beginCommit(ctx, by, offered)
-	if code == errNone {
+	if code == errcode.None {
 		defer end()
 		code = s.pendOffsets(ctx, q.Group, t, offsets)
 	}
-	if code == errNone {
+	if code == errcode.None {
 		// A member that was replaced during the write must abort: its successor may have read the
 		// group's offsets before these were pending.
-		if _, end, code = s.beginCommit(ctx, by, offered); code == errNone {
+		if _, end, code = s.beginCommit(ctx, by, offered); code == errcode.None {
 			end()
 		}
 	}
-	if code != errNone {
+	if code != errcode.None {
 		return pendingResponse(q, code)
 	}
 	return r
 }
 
 // pendingResponse answers every partition of q with the code.
-func pendingResponse(q *kmsg.TxnOffsetCommitRequest, code errorCode) *kmsg.TxnOffsetCommitResponse {
+func pendingResponse(q *kmsg.TxnOffsetCommitRequest, code errcode.Code) *kmsg.TxnOffsetCommitResponse {
 	r := kmsg.NewPtrTxnOffsetCommitResponse()
 	for i := range q.Topics {
 		t := kmsg.NewTxnOffsetCommitResponseTopic()
@@ -87,11 +88,11 @@ func pendingResponse(q *kmsg.TxnOffsetCommitRequest, code errorCode) *kmsg.TxnOf
 
 // pendOffsets makes offsets of a producer's transaction durable. They do not count for the group
 // before endOffsets. It may be repeated.
-func (s *Server) pendOffsets(ctx context.Context, group string, t *transaction, offsets []groupOffset) errorCode {
+func (s *Server) pendOffsets(ctx context.Context, group string, t *transaction, offsets []groupOffset) errcode.Code {
 	if len(offsets) == 0 {
-		return errNone
+		return errcode.None
 	}
-	if code := s.coordinate(ctx); code != errNone {
+	if code := s.coordinate(ctx); code != errcode.None {
 		return code
 	}
 	mutations, err := s.fenceFor(t)
@@ -122,13 +123,13 @@ func (s *Server) fenceFor(t *transaction) ([]materializer.Mutation, error) {
 
 // endOffsets ends the offsets that t has pending for a group. If t commits they become the group's;
 // otherwise they are dropped. It may be repeated.
-func (s *Server) endOffsets(ctx context.Context, group string, t *transaction) errorCode {
+func (s *Server) endOffsets(ctx context.Context, group string, t *transaction) errcode.Code {
 	for {
-		if code := s.coordinate(ctx); code != errNone {
+		if code := s.coordinate(ctx); code != errcode.None {
 			return code
 		}
-		if s.catchUp(ctx) != errNone { // the coordinator before may have kept some
-			return errCoordinatorNotAvailable
+		if s.catchUp(ctx) != errcode.None { // the coordinator before may have kept some
+			return errcode.CoordinatorNotAvailable
 		}
 		fence, err := s.fenceFor(t)
 		if err != nil {
@@ -136,7 +137,7 @@ func (s *Server) endOffsets(ctx context.Context, group string, t *transaction) e
 		}
 		ends, err := s.endMutations(group, t)
 		if err == nil && len(ends) == 0 {
-			return errNone
+			return errcode.None
 		}
 		if err == nil {
 			err = s.write(ctx, append(fence, ends...), log.ProposeOptions{FreesSpace: true})

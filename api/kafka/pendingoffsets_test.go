@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -25,7 +26,7 @@ func (k *stack) transactionOf(producer int64, epoch int16, state transactionStat
 }
 
 // pend commits an offset of iot.sensors in a producer's transaction.
-func (k *stack) pend(group string, producer int64, epoch int16, partition int32, offset int64, edit ...func(*kmsg.TxnOffsetCommitRequest)) errorCode {
+func (k *stack) pend(group string, producer int64, epoch int16, partition int32, offset int64, edit ...func(*kmsg.TxnOffsetCommitRequest)) errcode.Code {
 	k.t.Helper()
 	q := kmsg.NewPtrTxnOffsetCommitRequest()
 	q.Version, q.Group, q.ProducerID, q.ProducerEpoch = 3, group, producer, epoch
@@ -45,13 +46,13 @@ func (k *stack) end(group string, producer int64, epoch int16, commit bool) {
 	if commit {
 		state = committing
 	}
-	if code := k.server.endOffsets(asRoot(k.t), group, k.transactionOf(producer, epoch, state)); code != errNone {
+	if code := k.server.endOffsets(asRoot(k.t), group, k.transactionOf(producer, epoch, state)); code != errcode.None {
 		k.t.Fatalf("end of a transaction's offsets: error %d", code)
 	}
 }
 
 // stableOffsets asks for stable offsets: "-1" with the code 88 is what a pending one reads as.
-func (k *stack) stableOffsets(group string, partitions ...int32) (offsets []int64, codes []errorCode) {
+func (k *stack) stableOffsets(group string, partitions ...int32) (offsets []int64, codes []errcode.Code) {
 	k.t.Helper()
 	q := kmsg.NewPtrOffsetFetchRequest()
 	q.Version, q.Group, q.RequireStable = 7, group, true
@@ -75,20 +76,20 @@ func TestOffsetsOfTransactions(t *testing.T) {
 		}
 	}
 	for partition, offset := range []int64{10, 20} {
-		if code := k.pend("g", 7, 2, int32(partition), offset); code != errNone {
+		if code := k.pend("g", 7, 2, int32(partition), offset); code != errcode.None {
 			t.Fatalf("pend: error %d", code)
 		}
 	}
 	k.pend("g", 8, 0, 2, 30)
 	k.pend("other", 7, 2, 2, 40)
 	want("pending", "iot.sensors/0=1 ")
-	if offsets, codes := k.stableOffsets("g", 0, 1, 2); !slices.Equal(codes, []errorCode{88, 88, 88}) || offsets[0] != -1 {
+	if offsets, codes := k.stableOffsets("g", 0, 1, 2); !slices.Equal(codes, []errcode.Code{88, 88, 88}) || offsets[0] != -1 {
 		t.Errorf("stable offsets while some are pending: %v, errors %v", offsets, codes)
 	}
 	c.term++ // another coordinator goes on
 	overtaken := k.transactionOf(7, 2, committing)
 	k.transactionOf(7, 2, ongoingTransaction)
-	if code := k.server.endOffsets(asRoot(t), "g", overtaken); code == errNone {
+	if code := k.server.endOffsets(asRoot(t), "g", overtaken); code == errcode.None {
 		t.Error("an earlier transaction has ended the offsets")
 	}
 	want("after the end of an earlier transaction", "iot.sensors/0=1 ")
@@ -96,7 +97,7 @@ func TestOffsetsOfTransactions(t *testing.T) {
 		k.end("g", 7, 2, true)
 		want("committed", "iot.sensors/0=10 ", "iot.sensors/1=20 ")
 	}
-	if offsets, codes := k.stableOffsets("g", 0, 2); !slices.Equal(offsets, []int64{10, -1}) || codes[0] != errNone || codes[1] != 88 {
+	if offsets, codes := k.stableOffsets("g", 0, 2); !slices.Equal(offsets, []int64{10, -1}) || codes[0] != errcode.None || codes[1] != 88 {
 		t.Errorf("stable offsets after one of two transactions: %v, errors %v", offsets, codes)
 	}
 	k.restart()
@@ -128,19 +129,19 @@ func TestWhoCommitsInATransaction(t *testing.T) {
 		name  string
 		by    func(*kmsg.TxnOffsetCommitRequest)
 		group string
-		want  errorCode
+		want  errcode.Code
 	}{
-		{"a member", as(member, generation), "g", errNone},
-		{"a member of the generation before", as(member, generation-1), "g", errIllegalGeneration},
-		{"nobody known", as("somebody", generation), "g", errUnknownMemberID},
+		{"a member", as(member, generation), "g", errcode.None},
+		{"a member of the generation before", as(member, generation-1), "g", errcode.IllegalGeneration},
+		{"nobody known", as("somebody", generation), "g", errcode.UnknownMemberID},
 		{"a member whose instance is not known", func(q *kmsg.TxnOffsetCommitRequest) {
 			as(member, generation)(q)
 			q.InstanceID = new("one")
-		}, "g", errUnknownMemberID},
-		{"a producer that does not say", as("", -1), "g", errNone},
-		{"a producer that does not say, to an empty group", as("", -1), "empty", errNone},
-		{"a producer without group", as("", -1), "", errInvalidGroupID},
-		{"an unknown topic", func(q *kmsg.TxnOffsetCommitRequest) { q.Topics[0].Topic = "nope" }, "g", errUnknownTopicOrPartition},
+		}, "g", errcode.UnknownMemberID},
+		{"a producer that does not say", as("", -1), "g", errcode.None},
+		{"a producer that does not say, to an empty group", as("", -1), "empty", errcode.None},
+		{"a producer without group", as("", -1), "", errcode.InvalidGroupID},
+		{"an unknown topic", func(q *kmsg.TxnOffsetCommitRequest) { q.Topics[0].Topic = "nope" }, "g", errcode.UnknownTopicOrPartition},
 	} {
 		if code := k.pend(c.group, 1, 0, 0, 1, c.by); code != c.want {
 			t.Errorf("%s: error %d, want %d", c.name, code, c.want)
@@ -157,7 +158,7 @@ func TestStableOffsetsWhileATransactionEnds(t *testing.T) {
 	k := startStack(t, nil)
 	k.sensors(1)
 	for offset := int64(1); offset <= 50; offset++ {
-		if code := k.pend("g", 7, 0, 0, offset); code != errNone {
+		if code := k.pend("g", 7, 0, 0, offset); code != errcode.None {
 			t.Fatalf("pend: error %d", code)
 		}
 		var readers sync.WaitGroup
@@ -166,7 +167,7 @@ func TestStableOffsetsWhileATransactionEnds(t *testing.T) {
 				for done := false; !done; {
 					stored, code := k.server.currentOffsets(asRoot(t), "g", true)
 					at := stored[topicPartition{"iot.sensors", 0}]
-					if done = !at.unstable; code != errNone || done && at.offset != offset {
+					if done = !at.unstable; code != errcode.None || done && at.offset != offset {
 						t.Errorf("error %d, offset %d is stable while %d is committed", code, at.offset, offset)
 						return
 					}

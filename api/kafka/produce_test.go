@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // newClient returns a client of the stack that ends with the test.
@@ -95,14 +97,14 @@ func TestProducerOutlivesItsTopic(t *testing.T) {
 	k := startStack(t, nil)
 	k.mustRun("topic t 1")
 	w := k.dial()
-	if r := w.produce("t", 0, rowBatch(7, 0, "a", "b")); r.ErrorCode != errNone {
+	if r := w.produce("t", 0, rowBatch(7, 0, "a", "b")); r.ErrorCode != errcode.None {
 		t.Fatalf("%+v", r)
 	}
 	k.mustRun("DeleteTopics v5 TopicNames=t\ntopic t 1")
-	if r := w.produce("t", 0, rowBatch(7, 3, "d")); r.ErrorCode != errOutOfOrderSequence {
+	if r := w.produce("t", 0, rowBatch(7, 3, "d")); r.ErrorCode != errcode.OutOfOrderSequence {
 		t.Errorf("a batch after a gap: %+v", r)
 	}
-	if r := w.produce("t", 0, rowBatch(7, 2, "c")); r.ErrorCode != errNone || r.BaseOffset != 0 {
+	if r := w.produce("t", 0, rowBatch(7, 2, "c")); r.ErrorCode != errcode.None || r.BaseOffset != 0 {
 		t.Errorf("the next batch: %+v", r)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
@@ -36,7 +37,7 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 		if bad, ok := errors.AsType[badRecords](err); ok {
 			bad.enter(r)
 		}
-		if r.ErrorCode == errUnknownServer {
+		if r.ErrorCode == errcode.UnknownServer {
 			p.server.o.Logger.Error("kafka: produce failed", "topic", p.topic.name, "partition", p.part.Partition, "error", err)
 		}
 		return
@@ -54,13 +55,13 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 func (p *produced) append(ctx context.Context) (int64, error) {
 	switch {
 	case p.q.Version < recordBatchVersion:
-		return 0, refuse(errUnsupportedVersion, "records of the old formats are not taken")
+		return 0, errcode.New(errcode.UnsupportedVersion, "records of the old formats are not taken")
 	case p.q.Acks < -1 || p.q.Acks > 1:
-		return 0, refuse(errInvalidRequiredAcks, "acks are -1, 0 or 1")
+		return 0, errcode.New(errcode.InvalidRequiredAcks, "acks are -1, 0 or 1")
 	case !p.topic.has(p.part.Partition):
-		return 0, refuse(errUnknownTopicOrPartition, "")
+		return 0, errcode.New(errcode.UnknownTopicOrPartition, "")
 	case p.topic.changes:
-		return 0, refuse(errPolicyViolation, "topics of changes are read-only: write to "+p.topic.table.QualifiedName())
+		return 0, errcode.New(errcode.PolicyViolation, "topics of changes are read-only: write to "+p.topic.table.QualifiedName())
 	case !p.topic.made():
 		return p.appendRows(ctx)
 	}
@@ -106,8 +107,8 @@ func (p *produced) propose(ctx context.Context, to *materializer.Table) (materia
 	if !p.header.Transactional || !problem.Is(err, materializer.OutsideTransaction) {
 		return receipt, err
 	}
-	if code := p.server.catchUp(ctx); code != errNone { // this node may have read an earlier transaction
-		return receipt, refuse(code, "")
+	if code := p.server.catchUp(ctx); code != errcode.None { // this node may have read an earlier transaction
+		return receipt, errcode.New(code, "")
 	}
 	return write()
 }
@@ -150,9 +151,9 @@ func (p *produced) checkHeader() (recordbatch.Header, error) {
 	case err != nil:
 		return h, err
 	case h.Control:
-		return h, refuse(errInvalidRecord, "clients send no control batches")
+		return h, errcode.New(errcode.InvalidRecord, "clients send no control batches")
 	case h.ProducerID >= 0 && h.BaseSequence < 0:
-		return h, refuse(errInvalidRecord, "a batch with a producer id has a negative sequence number")
+		return h, errcode.New(errcode.InvalidRecord, "a batch with a producer id has a negative sequence number")
 	}
 	return h, nil
 }
@@ -164,20 +165,20 @@ func (p *produced) check() (recordbatch.Header, error) {
 		return h, err
 	}
 	if most := p.topic.number(configMaxBytes); int64(len(p.part.Records)) > most {
-		return h, refuse(errMessageTooLarge, "the batch is larger than max.message.bytes of the topic")
+		return h, errcode.New(errcode.MessageTooLarge, "the batch is larger than max.message.bytes of the topic")
 	}
 	keyed, latest := p.topic.table.Topic.Compacts(), p.latest()
 	earliest := p.topic.table.Topic.EarliestTimestamp(clock.Micros(p.server.o.Clock) / 1000)
 	newest := int64(math.MinInt64)
 	err = recordbatch.Each(p.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
 		if keyed && r.Key == nil {
-			return refuse(errInvalidRecord, "records of a compacted topic need a key")
+			return errcode.New(errcode.InvalidRecord, "records of a compacted topic need a key")
 		}
 		if r.Timestamp > latest {
-			return refuse(errInvalidTimestamp, "a record's timestamp lies further ahead than message.timestamp.after.max.ms of the topic")
+			return errcode.New(errcode.InvalidTimestamp, "a record's timestamp lies further ahead than message.timestamp.after.max.ms of the topic")
 		}
 		if r.Timestamp < earliest && r.Timestamp != -1 {
-			return refuse(errInvalidTimestamp, "a record's timestamp is older than message.timestamp.before.max.ms of the topic allows")
+			return errcode.New(errcode.InvalidTimestamp, "a record's timestamp is older than message.timestamp.before.max.ms of the topic allows")
 		}
 		newest = max(newest, r.Timestamp)
 		if h.ProducerID >= 0 {
@@ -200,75 +201,62 @@ func (p *produced) latest() int64 {
 	return now + ahead
 }
 
-// refusal is an error with the protocol's code and a sentence for the client's log.
-type refusal struct {
-	code errorCode
-	why  string
-}
-
-func refuse(code errorCode, why string) error { return &refusal{code, why} }
-
-func (r *refusal) Error() string { return r.why }
-
 // refusalOf translates an error into what a client is told.
-func refusalOf(err error) (errorCode, *string) {
-	if r, ok := errors.AsType[*refusal](err); ok {
-		if r.why == "" {
-			return r.code, nil
-		}
-		return r.code, &r.why
+func refusalOf(err error) (errcode.Code, *string) {
+	if r, ok := errors.AsType[*errcode.Error](err); ok {
+		return r.Fields()
 	}
 	if bad, ok := errors.AsType[badRecords](err); ok {
-		return errInvalidRecord, new(bad.Error())
+		return errcode.InvalidRecord, new(bad.Error())
 	}
 	switch {
 	case errors.Is(err, recordbatch.ErrChecksum):
-		return errCorruptMessage, new(err.Error())
+		return errcode.CorruptMessage, new(err.Error())
 	case errors.Is(err, recordbatch.ErrCodec):
-		return errUnsupportedCompression, new(err.Error())
+		return errcode.UnsupportedCompression, new(err.Error())
 	case errors.Is(err, recordbatch.ErrTooLarge):
-		return errMessageTooLarge, new(err.Error())
+		return errcode.MessageTooLarge, new(err.Error())
 	case errors.Is(err, recordbatch.ErrFormat):
-		return errInvalidRecord, new(err.Error())
+		return errcode.InvalidRecord, new(err.Error())
 	}
 	if p := problem.As(err); p != nil {
 		return codeOfProblem(p), new(p.Message)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return errRequestTimedOut, nil
+		return errcode.RequestTimedOut, nil
 	}
-	return errUnknownServer, nil
+	return errcode.UnknownServer, nil
 }
 
 // codeOfProblem gives a client the code on which it does what is right: most try again by themselves
 // where that may help.
-func codeOfProblem(p *problem.Error) errorCode {
+func codeOfProblem(p *problem.Error) errcode.Code {
 	switch p.Code {
 	case materializer.ProducerFenced:
-		return errInvalidProducerEpoch
+		return errcode.InvalidProducerEpoch
 	case materializer.OutOfSequence, materializer.DuplicateSequence:
-		return errOutOfOrderSequence // clients report DUPLICATE_SEQUENCE_NUMBER as success
+		return errcode.OutOfOrderSequence // clients report DUPLICATE_SEQUENCE_NUMBER as success
 	case materializer.UnverifiedRetry:
-		return errUnknownServer // after OUT_OF_ORDER_SEQUENCE_NUMBER a client may write the batch again
+		return errcode.UnknownServer // after OUT_OF_ORDER_SEQUENCE_NUMBER a client may write the batch again
 	case materializer.OutsideTransaction:
-		return errInvalidTransactionState
+		return errcode.InvalidTransactionState
 	case problem.UnknownTable, problem.UnknownNamespace:
-		return errUnknownTopicOrPartition
+		return errcode.UnknownTopicOrPartition
 	case problem.DuplicateTable:
-		return errTopicAlreadyExists
+		return errcode.TopicAlreadyExists
 	case problem.Forbidden:
-		return errTopicAuthorization
+		return errcode.TopicAuthorization
 	case problem.Timeout, problem.Overloaded, problem.VersionConflict, problem.Serialization:
-		return errRequestTimedOut
+		return errcode.RequestTimedOut
 	case problem.ShuttingDown:
-		return errNotLeaderOrFollower
+		return errcode.NotLeaderOrFollower
 	case problem.DiskFull:
-		return errStorage
+		return errcode.Storage
 	case problem.BodyTooLarge, problem.NotAtomic, problem.TooExpensive:
-		return errMessageTooLarge
+		return errcode.MessageTooLarge
 	case problem.InvalidDefinition, problem.InvalidValue, problem.BadRequest, problem.Unsupported, problem.OutOfRange, problem.DependentObjects:
-		return errInvalidRequest
+		return errcode.InvalidRequest
 	default:
-		return errUnknownServer
+		return errcode.UnknownServer
 	}
 }

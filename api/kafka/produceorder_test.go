@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -57,7 +58,7 @@ func TestProducersSendAhead(t *testing.T) {
 		}()
 		for i := range int32(n) {
 			r := receive[*kmsg.ProduceResponse](w, q, i+1).Topics[0].Partitions[0]
-			if r.ErrorCode != errNone || r.BaseOffset != offset {
+			if r.ErrorCode != errcode.None || r.BaseOffset != offset {
 				t.Fatalf("producer %d, batch %d: %+v, want offset %d", producer, i, r, offset)
 			}
 			offset++

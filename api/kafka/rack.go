@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // rack returns the broker's rack as responses have it.
@@ -50,7 +52,7 @@ func (s *Server) sendBack(ctx context.Context, q *kmsg.FetchRequest) *kmsg.Fetch
 		return nil
 	}
 	code := s.catchUp(ctx)
-	if code == errNone {
+	if code == errcode.None {
 		return nil
 	}
 	return emptyFetch(q, func(_ string, p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = code })
@@ -61,7 +63,7 @@ func (s *Server) sendBack(ctx context.Context, q *kmsg.FetchRequest) *kmsg.Fetch
 func emptyFetch(q *kmsg.FetchRequest, fill func(topic string, p *kmsg.FetchResponseTopicPartition)) *kmsg.FetchResponse {
 	r := kmsg.NewPtrFetchResponse()
 	if q.SessionEpoch > 0 {
-		r.ErrorCode = errFetchSessionIDNotFound
+		r.ErrorCode = errcode.FetchSessionIDNotFound
 		return r
 	}
 	for _, asked := range q.Topics {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 // A consumer that is behind takes a while to decode a response before it asks for the next one.
@@ -74,11 +76,11 @@ func (p *peer) takeAhead(f *fetcher) {
 
 // take gives a partition the records that another fetcher has for it, if they fit.
 func (f *fetcher) take(to *fetchPartition, other *fetcher) {
-	if to.code != errNone {
+	if to.code != errcode.None {
 		return
 	}
 	i := slices.IndexFunc(other.partitions, func(from *fetchPartition) bool {
-		return from.code == errNone && from.topic.id == to.topic.id && from.request.Partition == to.request.Partition &&
+		return from.code == errcode.None && from.topic.id == to.topic.id && from.request.Partition == to.request.Partition &&
 			from.request.FetchOffset == to.request.FetchOffset
 	})
 	if i < 0 {
@@ -105,7 +107,7 @@ func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
 	q, scans := kmsg.FetchRequest{IsolationLevel: f.q.IsolationLevel}, []partitionScan(nil)
 	room := 0
 	for _, p := range f.partitions {
-		if p.full && p.code == errNone && p.batch.size() > 0 {
+		if p.full && p.code == errcode.None && p.batch.size() > 0 {
 			part := p.request
 			part.FetchOffset = int64(p.batch.ahead())
 			q.Topics = append(q.Topics, kmsg.FetchRequestTopic{

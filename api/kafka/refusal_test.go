@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -17,20 +18,20 @@ func TestOffsetFetchRefusesEachPartition(t *testing.T) {
 	for _, c := range []struct {
 		name, group string
 		adjust      func(*Options)
-		want        errorCode
+		want        errcode.Code
 	}{
-		{"the state cannot be read", "g", func(o *Options) { o.Materializer = brokenState{o.Materializer} }, errCoordinatorLoadInProgress},
-		{"another node coordinates", "g", func(o *Options) { o.Cluster = elsewhere }, errNotCoordinator},
-		{"nobody leads", "g", func(o *Options) { o.Cluster = &setting{term: 3} }, errNotCoordinator},
-		{"the node lags", "g", func(o *Options) { o.Log = lagging{o.Log} }, errCoordinatorNotAvailable},
-		{"the group has no valid id", "\xff", nil, errInvalidGroupID},
-		{"the user has no rights", "g", func(o *Options) { o.Auth = nobodyMay{} }, errGroupAuthorization},
+		{"the state cannot be read", "g", func(o *Options) { o.Materializer = brokenState{o.Materializer} }, errcode.CoordinatorLoadInProgress},
+		{"another node coordinates", "g", func(o *Options) { o.Cluster = elsewhere }, errcode.NotCoordinator},
+		{"nobody leads", "g", func(o *Options) { o.Cluster = &setting{term: 3} }, errcode.NotCoordinator},
+		{"the node lags", "g", func(o *Options) { o.Log = lagging{o.Log} }, errcode.CoordinatorNotAvailable},
+		{"the group has no valid id", "\xff", nil, errcode.InvalidGroupID},
+		{"the user has no rights", "g", func(o *Options) { o.Auth = nobodyMay{} }, errcode.GroupAuthorization},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			k := startStack(t, c.adjust)
 			for version := int16(1); version <= 9; version++ {
-				if codes := k.fetchCodes(version, c.group); !slices.Equal(codes, []errorCode{c.want, c.want}) {
+				if codes := k.fetchCodes(version, c.group); !slices.Equal(codes, []errcode.Code{c.want, c.want}) {
 					t.Errorf("version %d: %v, want %d for each", version, codes, c.want)
 				}
 			}
@@ -39,7 +40,7 @@ func TestOffsetFetchRefusesEachPartition(t *testing.T) {
 }
 
 // fetchCodes asks for the offsets of two partitions and returns the error of each.
-func (k *stack) fetchCodes(version int16, group string) []errorCode {
+func (k *stack) fetchCodes(version int16, group string) []errcode.Code {
 	k.t.Helper()
 	q := kmsg.NewPtrOffsetFetchRequest()
 	q.Version, q.Group = version, group
@@ -48,7 +49,7 @@ func (k *stack) fetchCodes(version int16, group string) []errorCode {
 		Group: group, MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: "default.things", Partitions: []int32{0, 1}}},
 	}}
 	r := exchange[*kmsg.OffsetFetchResponse](k.dial(), q)
-	var codes []errorCode
+	var codes []errcode.Code
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
 			codes = append(codes, p.ErrorCode)
@@ -70,13 +71,13 @@ func TestFetchRefusesEachPartition(t *testing.T) {
 	k := startStack(t, func(o *Options) { o.Auth = nobodyMay{} })
 	q := kmsg.NewPtrFetchRequest()
 	q.Version, q.SessionID, q.SessionEpoch = 12, 7, 3
-	if r := exchange[*kmsg.FetchResponse](k.dial(), q); r.ErrorCode != errFetchSessionIDNotFound {
+	if r := exchange[*kmsg.FetchResponse](k.dial(), q); r.ErrorCode != errcode.FetchSessionIDNotFound {
 		t.Errorf("an incremental fetch: error %d", r.ErrorCode)
 	}
 	q.SessionEpoch = 0
 	q.Topics = []kmsg.FetchRequestTopic{{Topic: "things", Partitions: []kmsg.FetchRequestTopicPartition{{}}}}
 	r := exchange[*kmsg.FetchResponse](k.dial(), q)
-	if r.ErrorCode != errNone || r.SessionID != 0 || r.Topics[0].Partitions[0].ErrorCode != errTopicAuthorization {
+	if r.ErrorCode != errcode.None || r.SessionID != 0 || r.Topics[0].Partitions[0].ErrorCode != errcode.TopicAuthorization {
 		t.Errorf("a full fetch: %+v", r)
 	}
 }
@@ -96,7 +97,7 @@ func TestGroupsWithoutLeader(t *testing.T) {
 	for version := range int16(5) {
 		q := kmsg.NewPtrListGroupsRequest()
 		q.Version = version
-		if r := exchange[*kmsg.ListGroupsResponse](k.dial(), q); r.ErrorCode != errCoordinatorNotAvailable {
+		if r := exchange[*kmsg.ListGroupsResponse](k.dial(), q); r.ErrorCode != errcode.CoordinatorNotAvailable {
 			t.Errorf("ListGroups %d: error %d", version, r.ErrorCode)
 		}
 	}
@@ -117,14 +118,14 @@ func TestGroupsWhereTheLeaderSpeaksNoKafka(t *testing.T) {
 	if got := find(); got != 2 {
 		t.Errorf("node %d coordinates", got)
 	}
-	if code := k.simpleCommit("g", "iot.sensors", 0, 0, ""); code != errNone {
+	if code := k.simpleCommit("g", "iot.sensors", 0, 0, ""); code != errcode.None {
 		t.Errorf("the deputy refuses a commit: error %d", code)
 	}
 	c.brokers[0].Down = false
 	if got := find(); got != 1 {
 		t.Errorf("node %d coordinates after the first is back", got)
 	}
-	if code := k.simpleCommit("g", "iot.sensors", 0, 0, ""); code != errNotCoordinator {
+	if code := k.simpleCommit("g", "iot.sensors", 0, 0, ""); code != errcode.NotCoordinator {
 		t.Errorf("a commit at another node than the deputy: error %d", code)
 	}
 }
@@ -135,7 +136,7 @@ func TestNodeThatLagsDeniesNoTopic(t *testing.T) {
 	k := startStack(t, func(o *Options) { o.Log = lagging{o.Log} })
 	q := kmsg.NewPtrMetadataRequest()
 	q.Version, q.Topics = 5, []kmsg.MetadataRequestTopic{{Topic: new("iot.soon")}}
-	if r := exchange[*kmsg.MetadataResponse](k.dial(), q); r.Topics[0].ErrorCode != errLeaderNotAvailable {
+	if r := exchange[*kmsg.MetadataResponse](k.dial(), q); r.Topics[0].ErrorCode != errcode.LeaderNotAvailable {
 		t.Errorf("error %d", r.Topics[0].ErrorCode)
 	}
 }

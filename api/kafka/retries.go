@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
@@ -71,8 +72,8 @@ func (p *produced) verifyRetry(ctx context.Context, to *materializer.Table, fail
 	if !ok || !problem.Is(failure, materializer.UnverifiedRetry) {
 		return 0, failure
 	}
-	if code := p.server.catchUp(ctx); code != errNone {
-		return 0, refuse(code, "")
+	if code := p.server.catchUp(ctx); code != errcode.None {
+		return 0, errcode.New(code, "")
 	}
 	at := log.Offset(r.Version)
 	found, err := p.server.o.Log.Read(to.BatchPartition(p.part.Partition), at, 1)

@@ -3,12 +3,13 @@ package kafka
 import (
 	"testing"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/materializer"
 )
 
-func (w *wire) expectOffset(topic string, batch []byte, code errorCode, offset int64) {
+func (w *wire) expectOffset(topic string, batch []byte, code errcode.Code, offset int64) {
 	w.t.Helper()
 	if r := w.produce(topic, 0, batch); r.ErrorCode != code || r.BaseOffset != offset {
 		w.t.Errorf("%s: code %d, offset %d, want %d, %d", topic, r.ErrorCode, r.BaseOffset, code, offset)
@@ -21,14 +22,14 @@ func TestProducerFollowsRenamedTopics(t *testing.T) {
 	k.mustRun("topic a 1\ntopic n 1")
 	a, n := k.server.currentTopics().topic("a").table, k.server.currentTopics().topic("n").table
 	w := k.dial()
-	w.expectOffset("a", rowBatch(7, 0, "x"), errNone, 0)
-	w.expectOffset("n", rowBatch(7, 0, "x"), errNone, 0)
-	w.expectOffset("n", rowBatch(7, 1, "x"), errNone, 1)
+	w.expectOffset("a", rowBatch(7, 0, "x"), errcode.None, 0)
+	w.expectOffset("n", rowBatch(7, 0, "x"), errcode.None, 0)
+	w.expectOffset("n", rowBatch(7, 1, "x"), errcode.None, 1)
 	k.rename(a, "b")
 	k.rename(n, "a")
 	for range 2 { // the second time they are retries
-		w.expectOffset("b", rowBatch(7, 0, "x"), errNone, 1)
-		w.expectOffset("a", rowBatch(7, 1, "x"), errNone, 2)
+		w.expectOffset("b", rowBatch(7, 0, "x"), errcode.None, 1)
+		w.expectOffset("a", rowBatch(7, 1, "x"), errcode.None, 2)
 	}
 }
 
@@ -38,16 +39,16 @@ func TestRetryHasTheSameRecords(t *testing.T) {
 	k.createTable("a", "t", 1, 0, column("n", expr.BigInt))
 	k.mustRun("topic plain 1")
 	for _, topic := range []string{"a.t", "plain"} {
-		k.dial().expectOffset(topic, rowBatch(7, 0, `{"n":1}`, `{"n":2}`), errNone, 0)
+		k.dial().expectOffset(topic, rowBatch(7, 0, `{"n":1}`, `{"n":2}`), errcode.None, 0)
 	}
 	k.restart()
 	for _, topic := range []string{"a.t", "plain"} {
 		w := k.dial()
-		w.expectOffset(topic, rowBatch(7, 0, `{"n":1}`, `{"n":3}`), errOutOfOrderSequence, -1)
-		w.expectOffset(topic, rowBatch(7, 0, `{"n":2}`, `{"n":1}`), errOutOfOrderSequence, -1)
+		w.expectOffset(topic, rowBatch(7, 0, `{"n":1}`, `{"n":3}`), errcode.OutOfOrderSequence, -1)
+		w.expectOffset(topic, rowBatch(7, 0, `{"n":2}`, `{"n":1}`), errcode.OutOfOrderSequence, -1)
 		later := rowBatch(7, 0, `{"n":1}`, `{"n":2}`)
 		recordbatch.SetAppendTime(later, 2000)
-		w.expectOffset(topic, later, errNone, 0)
+		w.expectOffset(topic, later, errcode.None, 0)
 	}
 }
 
@@ -62,12 +63,12 @@ func TestRetryOfABatchOfAnOlderRelease(t *testing.T) {
 		k.write([]materializer.Mutation{table.RowsSent(0, rowBatch(7, sequence, `{"n":1}`))})
 	}
 	w := k.dial()
-	w.expectOffset("plain", rowBatch(7, 1, "x"), errNone, 1)
-	w.expectOffset("plain", rowBatch(7, 1, "y"), errUnknownServer, -1)
-	w.expectOffset("plain", rowBatch(7, 2, "y"), errNone, 2)
-	w.expectOffset("a.t.avro", rowBatch(7, 0, `{"n":2}`), errUnknownServer, -1)
-	w.expectOffset("a.t", rowBatch(7, 2, `{"n":2}`), errNone, 0)
-	w.expectOffset("a.t", rowBatch(7, 1, `{"n":2}`), errUnknownServer, -1)
+	w.expectOffset("plain", rowBatch(7, 1, "x"), errcode.None, 1)
+	w.expectOffset("plain", rowBatch(7, 1, "y"), errcode.UnknownServer, -1)
+	w.expectOffset("plain", rowBatch(7, 2, "y"), errcode.None, 2)
+	w.expectOffset("a.t.avro", rowBatch(7, 0, `{"n":2}`), errcode.UnknownServer, -1)
+	w.expectOffset("a.t", rowBatch(7, 2, `{"n":2}`), errcode.None, 0)
+	w.expectOffset("a.t", rowBatch(7, 1, `{"n":2}`), errcode.UnknownServer, -1)
 }
 
 // Digests are stored.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/rowrecord"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
@@ -80,8 +81,8 @@ func (w *rowWrite) checkRetry(ctx context.Context) error {
 	if len(w.bad) == 0 || w.buried > 0 || w.header.ProducerID < 0 || w.header.Transactional {
 		return nil
 	}
-	if code := w.server.catchUp(ctx); code != errNone { // it may have been written through another node
-		return refuse(code, "")
+	if code := w.server.catchUp(ctx); code != errcode.None { // it may have been written through another node
+		return errcode.New(code, "")
 	}
 	b := &materializer.Batch{Mutations: []materializer.Mutation{w.sequences()}}
 	_, err := w.server.o.Materializer.Preview(b, clock.Micros(w.server.o.Clock))
@@ -121,7 +122,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	d := rowrecord.NewDrafter(ctx, t, w.part.Partition, caller, clock.Micros(s.o.Clock), s.o.IDs, s.o.Schemas)
 	may, err := s.o.Materializer.Catalog().RequireProduce(caller, identity.Insert, t)
 	if err != nil {
-		return refuse(errTopicAuthorization, problem.As(err).Message)
+		return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 	}
 	d.Limit(may)
 	place := -1
@@ -132,7 +133,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		}
 		m, err := d.Draft(r)
 		if may != nil && problem.Is(err, problem.Forbidden) {
-			return refuse(errTopicAuthorization, problem.As(err).Message)
+			return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 		}
 		if p := problem.As(err); p != nil {
 			w.bad = append(w.bad, badRecord{place, int(w.header.Records), p})
@@ -152,7 +153,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		also |= identity.Delete
 	}
 	if !s.topicsFor(ctx, identity.Produce).mayProduce(w.topic, also) {
-		return refuse(errTopicAuthorization, "the records change or delete rows, which takes "+also.String()+" or PRODUCE")
+		return errcode.New(errcode.TopicAuthorization, "the records change or delete rows, which takes "+also.String()+" or PRODUCE")
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
@@ -110,14 +111,14 @@ func TestProduceToStreams(t *testing.T) {
 	events := k.createTable("default", "events", 3, 0, column("n", expr.BigInt))
 	w := k.dial()
 	for i := range int64(2) {
-		if r := w.produce("events", 2, rowBatch(-1, 0, `{"n":1}`, `{"n":2}`)); r.ErrorCode != errNone || r.BaseOffset != 2*i {
+		if r := w.produce("events", 2, rowBatch(-1, 0, `{"n":1}`, `{"n":2}`)); r.ErrorCode != errcode.None || r.BaseOffset != 2*i {
 			t.Errorf("%+v", r)
 		}
 	}
 	if end := k.log.End(log.Partition{Table: events.ID, ID: 2}); end != 4 {
 		t.Errorf("the partition ends at %d", end)
 	}
-	if r := w.produce("events", 3, rowBatch(-1, 0, `{"n":1}`)); r.ErrorCode != errUnknownTopicOrPartition {
+	if r := w.produce("events", 3, rowBatch(-1, 0, `{"n":1}`)); r.ErrorCode != errcode.UnknownTopicOrPartition {
 		t.Errorf("a partition that is not there: %+v", r)
 	}
 }
@@ -132,12 +133,12 @@ func TestIdempotentProducersOfRows(t *testing.T) {
 		w := k.dial()
 		for sequence := int32(0); sequence < 6; sequence += 2 {
 			for range 2 {
-				if r := w.produce("iot.events", 0, rowBatch(7, sequence, `{"n":1}`, `{"n":2}`)); r.ErrorCode != errNone || r.BaseOffset != int64(sequence) {
+				if r := w.produce("iot.events", 0, rowBatch(7, sequence, `{"n":1}`, `{"n":2}`)); r.ErrorCode != errcode.None || r.BaseOffset != int64(sequence) {
 					t.Errorf("sequence %d: %+v", sequence, r)
 				}
 			}
 		}
-		if r := w.produce("iot.events", 0, rowBatch(7, 8, `{"n":1}`)); r.ErrorCode != errOutOfOrderSequence {
+		if r := w.produce("iot.events", 0, rowBatch(7, 8, `{"n":1}`)); r.ErrorCode != errcode.OutOfOrderSequence {
 			t.Errorf("after a gap: %+v", r)
 		}
 		k.restart()
@@ -154,7 +155,7 @@ func TestBadRecords(t *testing.T) {
 	sensors := k.sensors(1)
 	w := k.dial()
 	r := w.produce("iot.sensors", 0, rowBatch(-1, 0, `{"id":1}`, `{"id":2,"heat":"hot"}`, `{"id":3}`, `{"name":"x"}`))
-	if r.ErrorCode != errInvalidRecord || r.BaseOffset != -1 || len(r.ErrorRecords) != 2 || r.ErrorRecords[0].RelativeOffset != 1 || r.ErrorRecords[1].RelativeOffset != 3 {
+	if r.ErrorCode != errcode.InvalidRecord || r.BaseOffset != -1 || len(r.ErrorRecords) != 2 || r.ErrorRecords[0].RelativeOffset != 1 || r.ErrorRecords[1].RelativeOffset != 3 {
 		t.Fatalf("%+v", r)
 	}
 	if said := *r.ErrorMessage; !strings.Contains(said, "record 2 of 4") || !strings.Contains(said, `"heat"`) || !strings.Contains(said, "1 more") {
@@ -165,7 +166,7 @@ func TestBadRecords(t *testing.T) {
 	}
 	// What the state refuses is a bad record too.
 	r = w.produce("iot.sensors", 0, rowBatch(7, 0, `{"id":1}`, `{"id":2,"_version":5}`))
-	if r.ErrorCode != errInvalidRecord || len(r.ErrorRecords) != 1 || r.ErrorRecords[0].RelativeOffset != 1 {
+	if r.ErrorCode != errcode.InvalidRecord || len(r.ErrorRecords) != 1 || r.ErrorRecords[0].RelativeOffset != 1 {
 		t.Errorf("%+v", r)
 	}
 	if end := k.log.End(log.Partition{Table: sensors.ID}); end != 0 {
@@ -188,14 +189,14 @@ func TestDeadLetters(t *testing.T) {
 	w := k.dial()
 	for range 2 { // sent again
 		r := w.produce("iot.sensors", 0, rowBatch(7, 0, `{"id":1}`, `hello`, `{"id":2}`, `{"id":3,"_version":5}`))
-		if r.ErrorCode != errNone {
+		if r.ErrorCode != errcode.None {
 			t.Fatalf("%+v, %s", r, *r.ErrorMessage)
 		}
 	}
-	if r := w.produce("iot.sensors", 0, rowBatch(7, 4, `bye`)); r.ErrorCode != errNone { // no row at all
+	if r := w.produce("iot.sensors", 0, rowBatch(7, 4, `bye`)); r.ErrorCode != errcode.None { // no row at all
 		t.Errorf("%+v", r)
 	}
-	if r := w.produce("iot.sensors", 0, rowBatch(7, 5, `{"id":4}`)); r.ErrorCode != errNone || r.BaseOffset != 2 {
+	if r := w.produce("iot.sensors", 0, rowBatch(7, 5, `{"id":4}`)); r.ErrorCode != errcode.None || r.BaseOffset != 2 {
 		t.Errorf("%+v", r)
 	}
 	if end := k.log.End(log.Partition{Table: def.ID}); end != 3 {

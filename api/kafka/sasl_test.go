@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kalamlog.dev/kalam/api/auth"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -75,8 +76,8 @@ func TestClientsSignIn(t *testing.T) {
 	}
 
 	bob := k.as("bob", "bob")
-	for topic, want := range map[string]errorCode{
-		"iot.sensors": errTopicAuthorization, "no.such": errTopicAuthorization, "hidden.other": errNone, "hidden.such": errUnknownTopicOrPartition,
+	for topic, want := range map[string]errcode.Code{
+		"iot.sensors": errcode.TopicAuthorization, "no.such": errcode.TopicAuthorization, "hidden.other": errcode.None, "hidden.such": errcode.UnknownTopicOrPartition,
 	} {
 		if code := topicCode(t, bob, topic); code != want {
 			t.Errorf("bob asks for %s: %d, want %d", topic, code, want)
@@ -84,12 +85,12 @@ func TestClientsSignIn(t *testing.T) {
 	}
 	group := kmsg.NewPtrDescribeGroupsRequest()
 	group.Groups = []string{"readers"}
-	if r := must(group.RequestWith(t.Context(), bob))(t); r.Groups[0].ErrorCode != errGroupAuthorization {
+	if r := must(group.RequestWith(t.Context(), bob))(t); r.Groups[0].ErrorCode != errcode.GroupAuthorization {
 		t.Errorf("bob sees the group of ann: %+v", r.Groups)
 	}
 
 	k.write(must(k.state.Catalog().Revoke("ann", on, identity.Consume, rights.Root))(t))
-	if code := topicCode(t, ann, "iot.sensors"); code != errTopicAuthorization {
+	if code := topicCode(t, ann, "iot.sensors"); code != errcode.TopicAuthorization {
 		t.Errorf("the grant was revoked and ann still sees the topic: %d", code)
 	}
 }
@@ -116,21 +117,21 @@ func TestSignedOut(t *testing.T) {
 	k.write(must(k.state.Catalog().Grant("ann", rights.Object{Schema: "iot"}, identity.Consume, rights.Root, 0))(t))
 	count := new(connects)
 	ann := oneBroker{k.as("ann", "ann", kgo.WithHooks(count)).SeedBrokers()[0]}
-	if code := topicCode(t, ann, "iot.sensors"); code != errNone {
+	if code := topicCode(t, ann, "iot.sensors"); code != errcode.None {
 		t.Fatalf("ann gets %d", code)
 	}
 	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann"}))(t))
-	if code := topicCode(t, ann, "iot.sensors"); code != errTopicAuthorization {
+	if code := topicCode(t, ann, "iot.sensors"); code != errcode.TopicAuthorization {
 		t.Errorf("ann may not log in and gets %d", code)
 	}
 	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann", CanLogin: true}))(t))
-	if code := topicCode(t, ann, "iot.sensors"); code != errNone || count.Load() != 2 {
+	if code := topicCode(t, ann, "iot.sensors"); code != errcode.None || count.Load() != 2 {
 		t.Errorf("ann gets %d, over %d connections", code, count.Load())
 	}
 }
 
 // topicCode asks a client, or one of its brokers, for a topic and returns the error in the answer.
-func topicCode(t *testing.T, c kmsg.Requestor, topic string) errorCode {
+func topicCode(t *testing.T, c kmsg.Requestor, topic string) errcode.Code {
 	t.Helper()
 	q := kmsg.NewPtrMetadataRequest()
 	one := kmsg.NewMetadataRequestTopic()
@@ -148,7 +149,7 @@ func TestWrongPasswordsAreRefused(t *testing.T) {
 			t.Errorf("password %q: %v", password, err)
 		}
 	}
-	if code := topicCode(t, k.consumer(), "iot.sensors"); code != errTopicAuthorization {
+	if code := topicCode(t, k.consumer(), "iot.sensors"); code != errcode.TopicAuthorization {
 		t.Errorf("without signing in: %d", code)
 	}
 }
@@ -166,7 +167,7 @@ func TestClientsSignInBySCRAM(t *testing.T) {
 				if !errors.Is(err, kerr.SaslAuthenticationFailed) {
 					t.Errorf("%s with the password of bob: %v", m.Name(), err)
 				}
-			} else if code := topicCode(t, c, "iot.sensors"); err != nil || code != errNone {
+			} else if code := topicCode(t, c, "iot.sensors"); err != nil || code != errcode.None {
 				t.Errorf("%s: %v, %d", m.Name(), err, code)
 			}
 		}
@@ -182,27 +183,27 @@ func TestBrokenSCRAM(t *testing.T) {
 	handshake.Version, handshake.Mechanism = 1, string(credential.SCRAMSHA256)
 	first := kmsg.NewPtrSASLAuthenticateRequest()
 	first.Version, first.SASLAuthBytes = 2, []byte("n,,n=ann,r=abc")
-	if r := exchange[*kmsg.SASLAuthenticateResponse](c, first); r.ErrorCode != errIllegalSASLState {
+	if r := exchange[*kmsg.SASLAuthenticateResponse](c, first); r.ErrorCode != errcode.IllegalSASLState {
 		t.Errorf("without a handshake: %+v", r)
 	}
 	for _, second := range []string{"n,,n=ann,r=abc", "c=biws,r=abc,p=AAAA", "\x00ann\x00ann"} {
-		if r := exchange[*kmsg.SASLHandshakeResponse](c, handshake); r.ErrorCode != errNone || len(r.SupportedMechanisms) != 4 {
+		if r := exchange[*kmsg.SASLHandshakeResponse](c, handshake); r.ErrorCode != errcode.None || len(r.SupportedMechanisms) != 4 {
 			t.Fatalf("handshake: %+v", r)
 		}
-		if r := exchange[*kmsg.SASLAuthenticateResponse](c, first); r.ErrorCode != errNone || !strings.HasPrefix(string(r.SASLAuthBytes), "r=abc") {
+		if r := exchange[*kmsg.SASLAuthenticateResponse](c, first); r.ErrorCode != errcode.None || !strings.HasPrefix(string(r.SASLAuthBytes), "r=abc") {
 			t.Fatalf("the first message: %+v", r)
 		}
 		list := kmsg.NewPtrListGroupsRequest()
 		list.Version = 4
-		if r := exchange[*kmsg.ListGroupsResponse](c, list); r.ErrorCode != errGroupAuthorization {
+		if r := exchange[*kmsg.ListGroupsResponse](c, list); r.ErrorCode != errcode.GroupAuthorization {
 			t.Errorf("half signed in: %+v", r)
 		}
 		last := kmsg.NewPtrSASLAuthenticateRequest()
 		last.Version, last.SASLAuthBytes = 2, []byte(second)
-		if r := exchange[*kmsg.SASLAuthenticateResponse](c, last); r.ErrorCode != errSASLAuthentication || len(r.SASLAuthBytes) > 0 {
+		if r := exchange[*kmsg.SASLAuthenticateResponse](c, last); r.ErrorCode != errcode.SASLAuthentication || len(r.SASLAuthBytes) > 0 {
 			t.Errorf("%q: %+v", second, r)
 		}
-		if r := exchange[*kmsg.SASLAuthenticateResponse](c, last); r.ErrorCode != errIllegalSASLState {
+		if r := exchange[*kmsg.SASLAuthenticateResponse](c, last); r.ErrorCode != errcode.IllegalSASLState {
 			t.Errorf("%q a second time: %+v", second, r)
 		}
 	}
@@ -225,16 +226,16 @@ func TestOAuthBearerExchange(t *testing.T) {
 	k := closedStack(t)
 	token, id, hash := credential.NewToken()
 	k.write(must(k.state.Catalog().CreateToken(&rights.Token{ID: id, Owner: "ann"}, hash))(t))
-	for header, want := range map[string]errorCode{"n,,": errNone, "n,a=ann,": errNone, "n,a=bob,": errSASLAuthentication} {
+	for header, want := range map[string]errcode.Code{"n,,": errcode.None, "n,a=ann,": errcode.None, "n,a=bob,": errcode.SASLAuthentication} {
 		if r := authenticate(k.dial(), mechanismToken, header+"\x01auth=Bearer "+token+"\x01\x01"); r.ErrorCode != want || len(r.SASLAuthBytes) > 0 {
 			t.Errorf("%s: %+v", header, r)
 		}
 	}
 	c := k.dial()
-	if r := authenticate(c, mechanismToken, "n,,\x01auth=Bearer "+token+"x\x01\x01"); r.ErrorCode != errNone || string(r.SASLAuthBytes) != `{"status":"invalid_token"}` {
+	if r := authenticate(c, mechanismToken, "n,,\x01auth=Bearer "+token+"x\x01\x01"); r.ErrorCode != errcode.None || string(r.SASLAuthBytes) != `{"status":"invalid_token"}` {
 		t.Errorf("the challenge is %+v", r)
 	}
-	if r := authenticate(c, "", "\x01"); r.ErrorCode != errSASLAuthentication || !strings.Contains(*r.ErrorMessage, "the token is wrong") {
+	if r := authenticate(c, "", "\x01"); r.ErrorCode != errcode.SASLAuthentication || !strings.Contains(*r.ErrorMessage, "the token is wrong") {
 		t.Errorf("after the challenge: %+v", r)
 	}
 }
@@ -243,11 +244,11 @@ func TestAConnectionKeepsItsUser(t *testing.T) {
 	t.Parallel()
 	c := closedStack(t).dial()
 	for range 2 {
-		if r := authenticate(c, mechanismPlain, "\x00ann\x00ann"); r.ErrorCode != errNone {
+		if r := authenticate(c, mechanismPlain, "\x00ann\x00ann"); r.ErrorCode != errcode.None {
 			t.Fatalf("ann: %+v", r)
 		}
 	}
-	if r := authenticate(c, mechanismPlain, "\x00bob\x00bob"); r.ErrorCode != errSASLAuthentication {
+	if r := authenticate(c, mechanismPlain, "\x00bob\x00bob"); r.ErrorCode != errcode.SASLAuthentication {
 		t.Errorf("bob: %+v", r)
 	}
 	c.closed()
@@ -272,7 +273,7 @@ func TestTokensEnd(t *testing.T) {
 		expires := now.Now().UnixMicro() + minutes*time.Minute.Microseconds()
 		k.write(must(k.state.Catalog().CreateToken(&rights.Token{ID: id, Owner: "ann", Expires: expires}, hash))(t))
 		r := authenticate(c, mechanismToken, "n,,\x01auth=Bearer "+token+"\x01\x01")
-		if r.ErrorCode != errNone {
+		if r.ErrorCode != errcode.None {
 			t.Fatalf("%+v", r)
 		}
 		return r.SessionLifetimeMillis
@@ -285,7 +286,7 @@ func TestTokensEnd(t *testing.T) {
 			t.Errorf("the session lasts %d ms", got)
 		}
 		now.passed.Add(9 * time.Minute.Microseconds())
-		if r := exchange[*kmsg.MetadataResponse](c, topic); r.Topics[0].ErrorCode != errNone {
+		if r := exchange[*kmsg.MetadataResponse](c, topic); r.Topics[0].ErrorCode != errcode.None {
 			t.Errorf("while the token is valid: %+v", r.Topics)
 		}
 	}

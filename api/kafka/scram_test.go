@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -42,27 +43,27 @@ func TestSCRAMCredentialsAreSet(t *testing.T) {
 		removed removes
 		begins  string // the statement that is run
 		has     []credential.Mechanism
-		code    errorCode
+		code    errcode.Code
 	}{
 		"a new password":             {set: sets{upsert("ann", 1, 4096)}, begins: `ALTER USER "ann" PASSWORD 'S`, has: credential.Mechanisms[:1]},
 		"of both mechanisms":         {set: sets{upsert("ann", 1, 4096), upsert("ann", 2, 8192)}, begins: `ALTER USER "ann" PASSWORD 'S`, has: credential.Mechanisms},
 		"beside one given before":    {set: sets{upsert("bob", 1, 4096)}, begins: `ALTER USER "bob" PASSWORD 'S`, has: credential.Mechanisms},
 		"in the place of one":        {set: sets{upsert("bob", 2, 4096)}, begins: `ALTER USER "bob" PASSWORD 'S`, has: credential.Mechanisms[1:]},
 		"of oneself":                 {as: "ann", set: sets{upsert("ann", 1, 4096)}, begins: `ALTER USER "ann" PASSWORD 'S`, has: credential.Mechanisms[:1]},
-		"of somebody else":           {as: "ann", set: sets{upsert("bob", 1, 4096)}, code: errClusterAuthorization},
+		"of somebody else":           {as: "ann", set: sets{upsert("bob", 1, 4096)}, code: errcode.ClusterAuthorization},
 		"a new user":                 {set: sets{upsert(`e"ve`, 1, 4096)}, begins: `CREATE USER "e""ve" PASSWORD 'S`, has: credential.Mechanisms[:1]},
 		"the only one is removed":    {removed: removes{remove("bob", 2)}, begins: `ALTER USER "bob" PASSWORD NULL`},
 		"one of two is removed":      {removed: removes{remove("ann", 2)}, begins: `ALTER USER "ann" PASSWORD 'S`, has: credential.Mechanisms[:1]},
 		"both are removed":           {removed: removes{remove("ann", 2), remove("ann", 1)}, begins: `ALTER USER "ann" PASSWORD NULL`},
-		"none is there to remove":    {removed: removes{remove("bob", 1)}, code: errResourceNotFound},
-		"of nobody":                  {removed: removes{remove("eve", 1)}, code: errResourceNotFound},
-		"too few iterations":         {set: sets{upsert("ann", 1, 4095)}, code: errUnacceptableCredential},
-		"too many iterations":        {set: sets{upsert("ann", 1, 1<<30)}, code: errUnacceptableCredential},
-		"without a name":             {set: sets{upsert("", 1, 4096)}, code: errUnacceptableCredential},
-		"a password of another size": {set: sets{wrongSize}, code: errUnacceptableCredential},
-		"an unknown mechanism":       {set: sets{upsert("ann", 3, 4096)}, code: errUnsupportedMechanism},
-		"twice":                      {set: sets{upsert("ann", 1, 4096), upsert("ann", 1, 4096)}, code: errDuplicateResource},
-		"set and removed":            {set: sets{upsert("ann", 1, 4096)}, removed: removes{remove("ann", 1)}, code: errDuplicateResource},
+		"none is there to remove":    {removed: removes{remove("bob", 1)}, code: errcode.ResourceNotFound},
+		"of nobody":                  {removed: removes{remove("eve", 1)}, code: errcode.ResourceNotFound},
+		"too few iterations":         {set: sets{upsert("ann", 1, 4095)}, code: errcode.UnacceptableCredential},
+		"too many iterations":        {set: sets{upsert("ann", 1, 1<<30)}, code: errcode.UnacceptableCredential},
+		"without a name":             {set: sets{upsert("", 1, 4096)}, code: errcode.UnacceptableCredential},
+		"a password of another size": {set: sets{wrongSize}, code: errcode.UnacceptableCredential},
+		"an unknown mechanism":       {set: sets{upsert("ann", 3, 4096)}, code: errcode.UnsupportedMechanism},
+		"twice":                      {set: sets{upsert("ann", 1, 4096), upsert("ann", 1, 4096)}, code: errcode.DuplicateResource},
+		"set and removed":            {set: sets{upsert("ann", 1, 4096)}, removed: removes{remove("ann", 1)}, code: errcode.DuplicateResource},
 	} {
 		if c.as == "" {
 			c.as = "boss"
@@ -95,7 +96,7 @@ func TestSCRAMCredentialsAreSet(t *testing.T) {
 	}
 	r := must(q.RequestWith(t.Context(), k.as("boss", "boss")))(t)
 	if len(r.Results) != 4 || len(r.Results[0].CredentialInfos) != 2 || r.Results[1].CredentialInfos[0].Iterations != 4096 ||
-		r.Results[2].ErrorCode != errResourceNotFound || r.Results[3].ErrorCode != errDuplicateResource {
+		r.Results[2].ErrorCode != errcode.ResourceNotFound || r.Results[3].ErrorCode != errcode.DuplicateResource {
 		t.Errorf("the credentials are %+v", r.Results)
 	}
 }

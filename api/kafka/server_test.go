@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -189,7 +190,7 @@ func TestApiVersionsOfTheFuture(t *testing.T) {
 	exchange[*kmsg.ApiVersionsResponse](w, apiVersions(4))
 	q := apiVersions(3)
 	q.ClientSoftwareName = "no spaces"
-	if r := exchange[*kmsg.ApiVersionsResponse](w, q); r.ErrorCode != errInvalidRequest {
+	if r := exchange[*kmsg.ApiVersionsResponse](w, q); r.ErrorCode != errcode.InvalidRequest {
 		t.Errorf("a software name with a space: error %d", r.ErrorCode)
 	}
 }
@@ -294,18 +295,18 @@ func TestFetchErrors(t *testing.T) {
 	w := k.dial()
 	edits := map[string]struct {
 		edit func(*kmsg.FetchRequest, *kmsg.FetchRequestTopicPartition)
-		want errorCode
+		want errcode.Code
 	}{
-		"beyond the end":  {func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) { p.FetchOffset = 2 }, errOffsetOutOfRange},
-		"below the start": {func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) { p.FetchOffset = -1 }, errOffsetOutOfRange},
-		"no partition":    {func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) { p.Partition = 1 }, errUnknownTopicOrPartition},
-		"no topic":        {func(q *kmsg.FetchRequest, _ *kmsg.FetchRequestTopicPartition) { q.Topics[0].Topic = "x" }, errUnknownTopicOrPartition},
+		"beyond the end":  {func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) { p.FetchOffset = 2 }, errcode.OffsetOutOfRange},
+		"below the start": {func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) { p.FetchOffset = -1 }, errcode.OffsetOutOfRange},
+		"no partition":    {func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) { p.Partition = 1 }, errcode.UnknownTopicOrPartition},
+		"no topic":        {func(q *kmsg.FetchRequest, _ *kmsg.FetchRequestTopicPartition) { q.Topics[0].Topic = "x" }, errcode.UnknownTopicOrPartition},
 		"system table": {func(q *kmsg.FetchRequest, _ *kmsg.FetchRequestTopicPartition) {
 			q.Topics[0].Topic = "system.consumer_groups"
-		}, errUnknownTopicOrPartition},
+		}, errcode.UnknownTopicOrPartition},
 		"later epoch": {func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) {
 			p.CurrentLeaderEpoch = k.server.epoch() + 1
-		}, errUnknownLeaderEpoch},
+		}, errcode.UnknownLeaderEpoch},
 	}
 	for name, c := range edits {
 		q := fetchRequest(0, time.Hour)
@@ -317,7 +318,7 @@ func TestFetchErrors(t *testing.T) {
 	}
 	q := fetchRequest(0, time.Second)
 	q.SessionID, q.SessionEpoch = 7, 1
-	if r := exchange[*kmsg.FetchResponse](w, q); r.ErrorCode != errFetchSessionIDNotFound {
+	if r := exchange[*kmsg.FetchResponse](w, q); r.ErrorCode != errcode.FetchSessionIDNotFound {
 		t.Errorf("a session nobody gave: error %d", r.ErrorCode)
 	}
 }
@@ -327,7 +328,7 @@ func TestRepeatedPartitionIsAnsweredOnce(t *testing.T) {
 	k := startStack(t, nil)
 	k.put(k.sensors(1), 1)
 	got := exchange[*kmsg.FetchResponse](k.dial(), fetchRequest(0, time.Hour, 0, 0)).Topics[0].Partitions
-	if len(got) != 1 || got[0].ErrorCode != errNone || len(got[0].RecordBatches) == 0 {
+	if len(got) != 1 || got[0].ErrorCode != errcode.None || len(got[0].RecordBatches) == 0 {
 		t.Errorf("%+v", got)
 	}
 }
@@ -453,7 +454,7 @@ func TestMetadata(t *testing.T) {
 			}
 		}
 		got := ask([]kmsg.MetadataRequestTopic{name("iot.sensors"), name("iot.nope"), name("")}).Topics
-		if got[0].ErrorCode != 0 || len(got[0].Partitions) != 2 || got[1].ErrorCode != errUnknownTopicOrPartition || got[2].ErrorCode != errInvalidTopic {
+		if got[0].ErrorCode != 0 || len(got[0].Partitions) != 2 || got[1].ErrorCode != errcode.UnknownTopicOrPartition || got[2].ErrorCode != errcode.InvalidTopic {
 			t.Errorf("version %d: %+v", version, got)
 		}
 		if version >= 10 && (got[0].TopicID != id || id == topicID{}) {
@@ -461,7 +462,7 @@ func TestMetadata(t *testing.T) {
 		}
 		if version >= 12 {
 			got = ask([]kmsg.MetadataRequestTopic{{TopicID: id}, {TopicID: topicID{9}}}).Topics
-			if got[0].ErrorCode != 0 || *got[0].Topic != "iot.sensors" || got[1].ErrorCode != errUnknownTopicID {
+			if got[0].ErrorCode != 0 || *got[0].Topic != "iot.sensors" || got[1].ErrorCode != errcode.UnknownTopicID {
 				t.Errorf("by id: %+v", got)
 			}
 		}
@@ -497,7 +498,7 @@ func TestDescribeQuorum(t *testing.T) {
 		after.HighWatermark <= before.HighWatermark || after.CurrentVoters[0].LogEndOffset != after.HighWatermark {
 		t.Errorf("%+v, then %+v", before, after)
 	}
-	if r := ask("iot.sensors"); r.ErrorCode != errUnknownTopicOrPartition {
+	if r := ask("iot.sensors"); r.ErrorCode != errcode.UnknownTopicOrPartition {
 		t.Errorf("another topic: %+v", r)
 	}
 }
@@ -514,11 +515,11 @@ func TestProduceIsRefused(t *testing.T) {
 	topic.Partitions = append(topic.Partitions, p)
 	q.Topics = append(q.Topics, topic)
 	r := exchange[*kmsg.ProduceResponse](w, q).Topics[0].Partitions[0]
-	if r.ErrorCode != errPolicyViolation || r.ErrorMessage == nil || !strings.Contains(*r.ErrorMessage, "iot.sensors") {
+	if r.ErrorCode != errcode.PolicyViolation || r.ErrorMessage == nil || !strings.Contains(*r.ErrorMessage, "iot.sensors") {
 		t.Errorf("%+v", r)
 	}
 	q.Version = 2
-	if r = exchange[*kmsg.ProduceResponse](w, q).Topics[0].Partitions[0]; r.ErrorCode != errUnsupportedVersion {
+	if r = exchange[*kmsg.ProduceResponse](w, q).Topics[0].Partitions[0]; r.ErrorCode != errcode.UnsupportedVersion {
 		t.Errorf("old records: %+v", r)
 	}
 	q.Version, q.Acks = 9, 0
@@ -629,7 +630,7 @@ func TestTrimmedLog(t *testing.T) {
 	}
 	k.retain(sensors, 2)
 	w := k.dial()
-	for offset, want := range []errorCode{errOffsetOutOfRange, errOffsetOutOfRange, errNone} {
+	for offset, want := range []errcode.Code{errcode.OffsetOutOfRange, errcode.OffsetOutOfRange, errcode.None} {
 		p := exchange[*kmsg.FetchResponse](w, fetchRequest(int64(offset), 0)).Topics[0].Partitions[0]
 		if p.ErrorCode != want || p.LogStartOffset != 2 || p.HighWatermark != 3 {
 			t.Errorf("offset %d: %+v", offset, p)
@@ -669,7 +670,7 @@ func TestUnreadableLog(t *testing.T) {
 	k := startStack(t, func(o *Options) { o.Log = brokenLog{o.Log} })
 	k.put(k.sensors(1), 1)
 	w := k.dial()
-	if p := exchange[*kmsg.FetchResponse](w, fetchRequest(0, time.Hour)).Topics[0].Partitions[0]; p.ErrorCode != errStorage {
+	if p := exchange[*kmsg.FetchResponse](w, fetchRequest(0, time.Hour)).Topics[0].Partitions[0]; p.ErrorCode != errcode.Storage {
 		t.Errorf("%+v", p)
 	}
 	exchange[*kmsg.ApiVersionsResponse](w, apiVersions(0))

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/recordbatch"
 )
@@ -30,7 +31,7 @@ func TestRowsOfATransactionKeepTheirOrder(t *testing.T) {
 		w.request(q)
 	}
 	for i := range int32(batches) {
-		if r := receive[*kmsg.ProduceResponse](w, q, i+1).Topics[0].Partitions[0]; r.ErrorCode != errNone {
+		if r := receive[*kmsg.ProduceResponse](w, q, i+1).Topics[0].Partitions[0]; r.ErrorCode != errcode.None {
 			t.Fatalf("batch %d: code %d", i, r.ErrorCode)
 		}
 	}

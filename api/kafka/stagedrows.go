@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
@@ -42,7 +43,7 @@ func (a rowsSize) check() error {
 	if a.rows <= maxTransactionRows && a.bytes <= maxTransactionBytes {
 		return nil
 	}
-	return refuse(errRecordListTooLarge, fmt.Sprintf(
+	return errcode.New(errcode.RecordListTooLarge, fmt.Sprintf(
 		"a transaction can write up to %d rows and %d MiB to tables; commit more often",
 		maxTransactionRows, maxTransactionBytes>>20))
 }
@@ -50,30 +51,30 @@ func (a rowsSize) check() error {
 // stageRowsOf makes sure that a table has such a topic. The rows are written later, without asking
 // row policies, so who is subject to some cannot write them in a transaction. The claims of the
 // producer's token are not known then either, so no default may depend on them.
-func (s *Server) stageRowsOf(ctx context.Context, topics *ownTopics, t *topic) errorCode {
+func (s *Server) stageRowsOf(ctx context.Context, topics *ownTopics, t *topic) errcode.Code {
 	switch {
 	case t.changes || s.o.Definitions == nil:
-		return errPolicyViolation
+		return errcode.PolicyViolation
 	case !topics.caller.Admin && !topics.catalog.ShowsAllRows(topics.caller, t.table):
-		return errTopicAuthorization
+		return errcode.TopicAuthorization
 	case topics.caller.Login.Claims != "" && t.table.Schema().DefaultsFromToken():
-		return errPolicyViolation
+		return errcode.PolicyViolation
 	case topics.catalog.StagingOf(t.table) != nil:
-		return errNone
+		return errcode.None
 	}
 	root := identity.NewContext(context.WithoutCancel(ctx), identity.Root)
 	if err := s.o.Definitions.CreateTopic(root, t.table.StagingTopic()); err != nil && !problem.Is(err, problem.DuplicateTable) {
 		s.o.Logger.Error("kafka: transactions cannot write to a table", "table", t.name, "error", err)
-		return errCoordinatorNotAvailable
+		return errcode.CoordinatorNotAvailable
 	}
-	return errNone
+	return errcode.None
 }
 
 // stage keeps the batch until its transaction ends. It refuses what could not be committed now.
 func (w *rowWrite) stage(ctx context.Context) error {
 	s, table := w.server, w.topic.table
-	if code := s.stageRowsOf(ctx, s.topicsFor(ctx, identity.Produce), w.topic); code != errNone {
-		return refuse(codeOfProducer(code), "the transaction cannot write to "+w.topic.name)
+	if code := s.stageRowsOf(ctx, s.topicsFor(ctx, identity.Produce), w.topic); code != errcode.None {
+		return errcode.New(codeOfProducer(code), "the transaction cannot write to "+w.topic.name)
 	}
 	t, err := w.transaction(ctx)
 	if err != nil {
@@ -90,11 +91,11 @@ func (w *rowWrite) stage(ctx context.Context) error {
 		return err
 	}
 	staging := s.o.Materializer.Catalog().StagingOf(table)
-	if staging == nil && s.catchUp(ctx) == errNone { // it may have been made at another node
+	if staging == nil && s.catchUp(ctx) == errcode.None { // it may have been made at another node
 		staging = s.o.Materializer.Catalog().StagingOf(table)
 	}
 	if staging == nil {
-		return refuse(errNotLeaderOrFollower, "")
+		return errcode.New(errcode.NotLeaderOrFollower, "")
 	}
 	recordbatch.Place(w.part.Records, w.memory.arrivals.Add(1), 0)
 	if _, err := w.publish(ctx, staging); err != nil {
@@ -106,9 +107,9 @@ func (w *rowWrite) stage(ctx context.Context) error {
 
 // codeOfProducer replaces the code that sends a client to another coordinator, which is an error
 // that a producer does not retry.
-func codeOfProducer(code errorCode) errorCode {
-	if code == errCoordinatorNotAvailable {
-		return errNotLeaderOrFollower
+func codeOfProducer(code errcode.Code) errcode.Code {
+	if code == errcode.CoordinatorNotAvailable {
+		return errcode.NotLeaderOrFollower
 	}
 	return code
 }
@@ -147,22 +148,22 @@ func (s *Server) newPreview() (*materializer.Preview, error) {
 func (w *rowWrite) confirmStaged(ctx context.Context, t *transaction, staging *materializer.Table) error {
 	s := w.server
 	if c := s.o.Materializer.Catalog(); groupOfTable(c, staging) != groupOfTable(c, s.transactionsTable()) {
-		if code := s.catchUp(ctx); code != errNone {
-			return refuse(code, "")
+		if code := s.catchUp(ctx); code != errcode.None {
+			return errcode.New(code, "")
 		}
 	}
 	now, err := s.transaction(t.id)
 	if err != nil {
 		return err
 	}
-	if err := now.checkProducer(t.current(), errInvalidProducerEpoch); err != nil {
+	if err := now.checkProducer(t.current(), errcode.InvalidProducerEpoch); err != nil {
 		return err
 	}
 	if !w.isPartOf(now) {
-		return refuse(errInvalidTransactionState, "the transaction ended while the batch was written")
+		return errcode.New(errcode.InvalidTransactionState, "the transaction ended while the batch was written")
 	}
 	if now.history.Number != t.history.Number { // the retry finds out which transaction has the batch
-		return refuse(errRequestTimedOut, "")
+		return errcode.New(errcode.RequestTimedOut, "")
 	}
 	return nil
 }
@@ -182,7 +183,7 @@ func (w *rowWrite) checkNoTransaction() error {
 		open = open || p.ID == w.header.ProducerID
 	})
 	if open {
-		return refuse(errInvalidTransactionState, "the batch is not part of its producer's open transaction")
+		return errcode.New(errcode.InvalidTransactionState, "the batch is not part of its producer's open transaction")
 	}
 	return err
 }

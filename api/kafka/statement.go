@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -15,14 +16,14 @@ import (
 func identifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // refusalOfStatement returns the protocol's error for one of a statement, with what to do about it.
-func (s *Server) refusalOfStatement(err error) (errorCode, *string) {
+func (s *Server) refusalOfStatement(err error) (errcode.Code, *string) {
 	if err == nil {
-		return errNone, nil
+		return errcode.None, nil
 	}
 	p := problem.As(err)
 	if p == nil || p.Code == problem.Internal {
 		s.o.Logger.Error("kafka: a statement failed", "error", err)
-		return errUnknownServer, new("the log of the server says why this failed")
+		return errcode.UnknownServer, new("the log of the server says why this failed")
 	}
 	text := p.Message
 	if p.Hint != "" {
@@ -30,11 +31,11 @@ func (s *Server) refusalOfStatement(err error) (errorCode, *string) {
 	}
 	switch p.Code {
 	case problem.Forbidden, problem.Unauthorized:
-		return errClusterAuthorization, &text
+		return errcode.ClusterAuthorization, &text
 	case problem.Timeout, problem.Overloaded, problem.ShuttingDown, problem.Cancelled, problem.DiskFull:
-		return errRequestTimedOut, &text // which clients try again
+		return errcode.RequestTimedOut, &text // which clients try again
 	default:
-		return errInvalidRequest, &text
+		return errcode.InvalidRequest, &text
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -38,32 +39,32 @@ func TestACLsOnGroupsAndTransactions(t *testing.T) {
 	k.write(must(k.state.Catalog().Grant("bob", rights.Object{Schema: "iot"}, identity.Produce, rights.Root, 0))(t))
 	root, ann, bob := k.as("root", "root"), k.as("ann", "ann"), k.as("bob", "bob")
 
-	offsets := func(c *kgo.Client, group string) errorCode {
+	offsets := func(c *kgo.Client, group string) errcode.Code {
 		q := kmsg.NewPtrOffsetFetchRequest()
 		q.Group = group
 		q.Groups = append(q.Groups, kmsg.OffsetFetchRequestGroup{Group: group})
 		return must(q.RequestWith(t.Context(), c))(t).Groups[0].ErrorCode
 	}
-	remove := func(c *kgo.Client, group string) errorCode {
+	remove := func(c *kgo.Client, group string) errcode.Code {
 		q := kmsg.NewPtrDeleteGroupsRequest()
 		q.Groups = []string{group}
 		return must(q.RequestWith(t.Context(), c))(t).Groups[0].ErrorCode
 	}
-	begin := func(c *kgo.Client, id string) errorCode {
+	begin := func(c *kgo.Client, id string) errcode.Code {
 		q := kmsg.NewPtrInitProducerIDRequest()
 		q.TransactionalID, q.TransactionTimeoutMillis = &id, 1000
 		return must(q.RequestWith(t.Context(), c))(t).ErrorCode
 	}
-	expect := func(when string, got map[string]errorCode, want ...string) {
+	expect := func(when string, got map[string]errcode.Code, want ...string) {
 		t.Helper()
 		for what, code := range got {
-			if (code == errGroupAuthorization || code == errTransactionalIDAuthorization) != slices.Contains(want, what) {
+			if (code == errcode.GroupAuthorization || code == errcode.TransactionalIDAuthorization) != slices.Contains(want, what) {
 				t.Errorf("%s: %s gets %d", when, what, code)
 			}
 		}
 	}
-	state := func() map[string]errorCode {
-		return map[string]errorCode{
+	state := func() map[string]errcode.Code {
+		return map[string]errcode.Code{
 			"ann reads readers": offsets(ann, "readers"), "bob reads readers": offsets(bob, "readers"),
 			"ann reads team-1": offsets(ann, "team-1"), "bob reads team-1": offsets(bob, "team-1"),
 			"ann reads others": offsets(ann, "others"), "bob deletes readers": remove(bob, "readers"), "ann deletes others": remove(ann, "others"),
@@ -88,7 +89,7 @@ func TestACLsOnGroupsAndTransactions(t *testing.T) {
 	}
 	for range 2 { // again is no error
 		for _, r := range must(create.RequestWith(t.Context(), root))(t).Results {
-			if r.ErrorCode != errNone {
+			if r.ErrorCode != errcode.None {
 				t.Fatalf("%d %s", r.ErrorCode, *r.ErrorMessage)
 			}
 		}
@@ -109,7 +110,7 @@ func TestACLsOnGroupsAndTransactions(t *testing.T) {
 	f.ResourceType, f.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
 	f.Operation, f.PermissionType, f.Principal = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny, new("User:bob")
 	del.Filters = append(del.Filters, f)
-	if r := must(del.RequestWith(t.Context(), bob))(t); r.Results[0].ErrorCode != errClusterAuthorization {
+	if r := must(del.RequestWith(t.Context(), bob))(t); r.Results[0].ErrorCode != errcode.ClusterAuthorization {
 		t.Errorf("bob deletes ACLs: %+v", r.Results)
 	}
 	del.Filters[0].ResourceType = kmsg.ACLResourceTypeGroup

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -127,7 +128,7 @@ func (s *groupStore) set(id string, has bool) {
 // saveGroup stores a group of the classic protocol if its members or their assignment have changed,
 // and removes the row of one that has no members any more. No member may use an assignment that
 // is not stored: the next coordinator would accept commits from the previous owner of its partitions.
-func (s *Server) saveGroup(ctx context.Context, id string) errorCode {
+func (s *Server) saveGroup(ctx context.Context, id string) errcode.Code {
 	lock := &s.stored.saving[maphash.String(s.stored.seed, id)%uint64(len(s.stored.saving))]
 	lock.Lock()
 	defer lock.Unlock()
@@ -139,7 +140,7 @@ func (s *Server) saveGroup(ctx context.Context, id string) errorCode {
 		}
 	})
 	if exists && now == nil || !exists && !s.stored.has(id) {
-		return errNone
+		return errcode.None
 	}
 	mutation, err := s.groupMutation(id, now)
 	if err == nil {

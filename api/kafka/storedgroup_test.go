@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/materializer"
 )
 
@@ -54,7 +55,7 @@ func (k *stack) heartbeat(c *kgo.Client) {
 	q := kmsg.NewPtrHeartbeatRequest()
 	q.Version, q.Group = 4, "g"
 	q.MemberID, q.Generation = c.GroupMetadata()
-	if code := exchange[*kmsg.HeartbeatResponse](k.dial(), q).ErrorCode; code != errNone {
+	if code := exchange[*kmsg.HeartbeatResponse](k.dial(), q).ErrorCode; code != errcode.None {
 		k.t.Errorf("heartbeat: error %d", code)
 	}
 }

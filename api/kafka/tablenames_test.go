@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -54,7 +55,7 @@ func TestProducerFollowsSwappedTables(t *testing.T) {
 	send := func(topic string, sequence int32, want int64) {
 		t.Helper()
 		r := w.produce(topic, 0, rowBatch(7, sequence, `{"n":1}`))
-		if r.ErrorCode != errNone || r.BaseOffset != want {
+		if r.ErrorCode != errcode.None || r.BaseOffset != want {
 			t.Fatalf("%s at %d: code %d, offset %d, want %d", topic, sequence, r.ErrorCode, r.BaseOffset, want)
 		}
 	}

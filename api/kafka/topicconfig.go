@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -137,7 +138,7 @@ func (s *topicSetting) parse(value string) (string, error) {
 		}
 		want = "a list of " + strings.Join(s.choices, ", ")
 	}
-	return "", refuse(errInvalidConfig, fmt.Sprintf("invalid value %q for configuration %s: expected %s", value, s.name, want))
+	return "", errcode.New(errcode.InvalidConfig, fmt.Sprintf("invalid value %q for configuration %s: expected %s", value, s.name, want))
 }
 
 func (s *topicSetting) allows(choice string) bool {
@@ -156,10 +157,10 @@ func splitList(value string) []string {
 // checkSettings refuses settings that are valid one by one, but not together or not here.
 func checkSettings(t *materializer.TopicChange) error {
 	if t.Config[configRemoteStorage] == "true" {
-		return refuse(errInvalidConfig, configRemoteStorage+" must be false: Kafka's tiered storage is not supported")
+		return errcode.New(errcode.InvalidConfig, configRemoteStorage+" must be false: Kafka's tiered storage is not supported")
 	}
 	if least, most := t.CompactionLag(); least > most {
-		return refuse(errInvalidConfig, materializer.MinCompactionLag+" must not exceed "+materializer.MaxCompactionLag)
+		return errcode.New(errcode.InvalidConfig, materializer.MinCompactionLag+" must not exceed "+materializer.MaxCompactionLag)
 	}
 	return nil
 }
@@ -184,7 +185,7 @@ func (t *topic) number(name string) int64 {
 func setTopic(t *materializer.TopicChange, name string, value *string) error {
 	s := settingNamed(name)
 	if s == nil {
-		return refuse(errInvalidConfig, "unknown topic config name: "+name)
+		return errcode.New(errcode.InvalidConfig, "unknown topic config name: "+name)
 	}
 	if t.Config == nil {
 		t.Config = map[string]string{}

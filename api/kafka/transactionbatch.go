@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -20,12 +21,12 @@ const (
 func (p *produced) transaction(ctx context.Context) (*transaction, error) {
 	s, producer := p.server, producerEpoch{p.header.ProducerID, p.header.ProducerEpoch}
 	if p.q.TransactionID == nil {
-		return nil, refuse(errTransactionalIDAuthorization, "a batch of a transaction in a request without a transactional id")
+		return nil, errcode.New(errcode.TransactionalIDAuthorization, "a batch of a transaction in a request without a transactional id")
 	}
 	id := *p.q.TransactionID
 	ctx, may := s.withID(ctx, id, kmsg.ACLOperationWrite)
 	if !may {
-		return nil, refuse(errTransactionalIDAuthorization, "")
+		return nil, errcode.New(errcode.TransactionalIDAuthorization, "")
 	}
 	t, err := s.transaction(id)
 	if err != nil || t.current() == producer && p.isPartOf(t) && mayUseTransactions(ctx, t.user) {
@@ -33,16 +34,16 @@ func (p *produced) transaction(ctx context.Context) (*transaction, error) {
 	}
 	err = s.updateTransaction(ctx, id, func(locked *transaction) error {
 		t = locked
-		switch err := t.checkProducer(producer, errInvalidProducerEpoch); {
+		switch err := t.checkProducer(producer, errcode.InvalidProducerEpoch); {
 		case err != nil || p.isPartOf(t):
 			return err
 		case p.q.Version >= produceJoins:
 			return s.addWrites(ctx, t, func() error { return p.join(ctx, t) })
 		}
-		return refuse(abortableCode(p.q.Version, produceAbortable), "the partition is not part of the transaction")
+		return errcode.New(abortableCode(p.q.Version, produceAbortable), "the partition is not part of the transaction")
 	})
 	if errors.Is(err, errBehind) {
-		return nil, refuse(errNotLeaderOrFollower, "")
+		return nil, errcode.New(errcode.NotLeaderOrFollower, "")
 	}
 	return t, err
 }
@@ -62,7 +63,7 @@ func (p *produced) join(ctx context.Context, t *transaction) error {
 		found, code := topics.find(p.q.Topics[i].Topic)
 		for j := range p.q.Topics[i].Partitions {
 			number := p.q.Topics[i].Partitions[j].Partition
-			if code == errNone && p.server.mayJoin(ctx, topics, found, number) == errNone {
+			if code == errcode.None && p.server.mayJoin(ctx, topics, found, number) == errcode.None {
 				_ = t.addPartition(topics.catalog, found, number)
 			}
 		}

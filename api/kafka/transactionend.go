@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
@@ -71,8 +72,8 @@ func (s *Server) finish(ctx context.Context, t *transaction) error {
 		}
 	}
 	for _, group := range t.writes.Groups {
-		if code := s.endOffsets(ctx, group, t); code != errNone {
-			return refuse(code, "")
+		if code := s.endOffsets(ctx, group, t); code != errcode.None {
+			return errcode.New(code, "")
 		}
 	}
 	if t.state == committing {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -59,42 +60,34 @@ const (
 	lastEpoch          = 1<<15 - 2 // the one behind it is for the markers that fence it
 )
 
-// codeSince returns code to a client whose request version has it, and older to the others.
-func codeSince(version, since int16, code, older errorCode) errorCode {
-	if version >= since {
-		return code
-	}
-	return older
-}
-
 // fencedSince is the version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn that introduced
 // PRODUCER_FENCED.
 const fencedSince = 2
 
-func fencedCode(version, since int16) errorCode {
-	return codeSince(version, since, errProducerFenced, errInvalidProducerEpoch)
+func fencedCode(version, since int16) errcode.Code {
+	return errcode.Since(version, since, errcode.ProducerFenced, errcode.InvalidProducerEpoch)
 }
 
-func abortableCode(version, since int16) errorCode {
-	return codeSince(version, since, errTransactionAbortable, errInvalidTransactionState)
+func abortableCode(version, since int16) errcode.Code {
+	return errcode.Since(version, since, errcode.TransactionAbortable, errcode.InvalidTransactionState)
 }
 
 // checkProducer refuses every producer but the current one. A producer whose transaction has timed
 // out gets INVALID_PRODUCER_EPOCH instead of the code fenced: it can ask for its new epoch.
-func (t *transaction) checkProducer(p producerEpoch, fenced errorCode) error {
+func (t *transaction) checkProducer(p producerEpoch, fenced errcode.Code) error {
 	switch {
 	case t.wasPrevious(p) && t.history.TimedOut:
-		return refuse(errInvalidProducerEpoch, "the transaction was aborted because it exceeded its timeout")
+		return errcode.New(errcode.InvalidProducerEpoch, "the transaction was aborted because it exceeded its timeout")
 	case t.version == problem.NoVersion || t.producer != p.Producer:
-		return refuse(errInvalidProducerMapping, "")
+		return errcode.New(errcode.InvalidProducerMapping, "")
 	case t.epoch != p.Epoch || p.Epoch > lastEpoch:
-		return refuse(fenced, "")
+		return errcode.New(fenced, "")
 	}
 	return nil
 }
 
 // changeTransaction is withTransaction for the current producer of the id; see checkProducer.
-func (s *Server) changeTransaction(ctx context.Context, id string, p producerEpoch, fenced errorCode, f func(*transaction) error) errorCode {
+func (s *Server) changeTransaction(ctx context.Context, id string, p producerEpoch, fenced errcode.Code, f func(*transaction) error) errcode.Code {
 	return s.withTransaction(ctx, id, func(t *transaction) error {
 		if err := t.checkProducer(p, fenced); err != nil {
 			return err
@@ -104,25 +97,25 @@ func (s *Server) changeTransaction(ctx context.Context, id string, p producerEpo
 }
 
 // withTransaction is updateTransaction on the coordinator. It returns the code for the client.
-func (s *Server) withTransaction(ctx context.Context, id string, f func(*transaction) error) errorCode {
+func (s *Server) withTransaction(ctx context.Context, id string, f func(*transaction) error) errcode.Code {
 	if id == "" || len(id) > maxTransactionalID {
-		return errInvalidRequest
+		return errcode.InvalidRequest
 	}
-	if code := s.coordinate(ctx); code != errNone {
+	if code := s.coordinate(ctx); code != errcode.None {
 		return code
 	}
 	err := s.updateTransaction(ctx, id, f)
-	switch r, refused := errors.AsType[*refusal](err); {
+	switch r, refused := errors.AsType[*errcode.Error](err); {
 	case err == nil:
-		return errNone
+		return errcode.None
 	case refused:
-		return r.code
+		return r.Code
 	case overtaken(err):
-		return errNotCoordinator
+		return errcode.NotCoordinator
 	case !transient(err):
 		s.o.Logger.Error("kafka: a transaction fails", "transactional_id", id, "error", err)
 	}
-	return errCoordinatorNotAvailable
+	return errcode.CoordinatorNotAvailable
 }
 
 // overtaken reports whether another node has changed a transaction first.
@@ -142,7 +135,7 @@ func transient(err error) bool {
 func (s *Server) updateTransaction(ctx context.Context, id string, f func(*transaction) error) error {
 	unlock, err := s.transactionLocks.lock(ctx, id)
 	if err != nil {
-		return refuse(errConcurrentTransactions, "")
+		return errcode.New(errcode.ConcurrentTransactions, "")
 	}
 	defer unlock()
 	for caughtUp := false; ; caughtUp = true {
@@ -151,20 +144,20 @@ func (s *Server) updateTransaction(ctx context.Context, id string, f func(*trans
 			return err
 		}
 		if t.version != problem.NoVersion && !mayUseTransactions(ctx, t.user) {
-			return refuse(errTransactionalIDAuthorization, "")
+			return errcode.New(errcode.TransactionalIDAuthorization, "")
 		}
 		err = f(t)
-		if _, refused := errors.AsType[*refusal](err); caughtUp || !refused && !overtaken(err) {
+		if _, refused := errors.AsType[*errcode.Error](err); caughtUp || !refused && !overtaken(err) {
 			return err
 		}
-		if s.catchUp(ctx) != errNone {
+		if s.catchUp(ctx) != errcode.None {
 			return errBehind
 		}
 	}
 }
 
 // errBehind is the refusal of a node that cannot read the newest state of a transaction.
-var errBehind = refuse(errCoordinatorNotAvailable, "")
+var errBehind = errcode.New(errcode.CoordinatorNotAvailable, "")
 
 // begin starts the next transaction.
 func (s *Server) begin(t *transaction) {
@@ -175,7 +168,7 @@ func (s *Server) begin(t *transaction) {
 // addWrites records what a transaction is about to write to, and begins it if necessary.
 func (s *Server) addWrites(ctx context.Context, t *transaction, add func() error) error {
 	if t.ending() {
-		return refuse(errConcurrentTransactions, "")
+		return errcode.New(errcode.ConcurrentTransactions, "")
 	}
 	if t.state != ongoingTransaction {
 		s.begin(t)
@@ -193,7 +186,7 @@ func (s *Server) addWrites(ctx context.Context, t *transaction, add func() error
 // addGroup adds a consumer group to a transaction.
 func (s *Server) addGroup(ctx context.Context, t *transaction, group string) error {
 	if !validGroupID(group) {
-		return refuse(errInvalidGroupID, "")
+		return errcode.New(errcode.InvalidGroupID, "")
 	}
 	return s.addWrites(ctx, t, func() error {
 		if !slices.Contains(t.writes.Groups, group) {
@@ -235,7 +228,7 @@ func groupOfTable(c *materializer.Catalog, t *materializer.Table) log.GroupID {
 func checkOneGroup(c *materializer.Catalog, tables []*materializer.Table) error {
 	for _, t := range tables {
 		if groupOfTable(c, t) != groupOfTable(c, tables[0]) {
-			return refuse(errPolicyViolation, fmt.Sprintf(
+			return errcode.New(errcode.PolicyViolation, fmt.Sprintf(
 				"%s and %s are in different Raft groups, so one transaction cannot write to both",
 				tables[0].QualifiedName(), t.QualifiedName()))
 		}
@@ -245,14 +238,14 @@ func checkOneGroup(c *materializer.Catalog, tables []*materializer.Table) error 
 
 // mayJoin checks that the caller may write to a partition in a transaction, and prepares a table
 // of SQL for that.
-func (s *Server) mayJoin(ctx context.Context, topics *ownTopics, t *topic, number int32) errorCode {
+func (s *Server) mayJoin(ctx context.Context, topics *ownTopics, t *topic, number int32) errcode.Code {
 	switch {
 	case !topics.mayProduce(t, 0):
-		return errTopicAuthorization
+		return errcode.TopicAuthorization
 	case !t.has(number):
-		return errUnknownTopicOrPartition
+		return errcode.UnknownTopicOrPartition
 	case !t.made():
 		return s.stageRowsOf(ctx, topics, t)
 	}
-	return errNone
+	return errcode.None
 }

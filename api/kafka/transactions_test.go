@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/recordbatch"
@@ -127,8 +128,8 @@ func TestOnlyItsUserWritesToATransaction(t *testing.T) {
 	recordbatch.SetMaxTimestamp(batch, 1000) // and the checksum
 	for _, c := range []struct {
 		user string
-		want errorCode
-	}{{"bob", errTransactionalIDAuthorization}, {"ann", errNone}, {"bob", errTransactionalIDAuthorization}} {
+		want errcode.Code
+	}{{"bob", errcode.TransactionalIDAuthorization}, {"ann", errcode.None}, {"bob", errcode.TransactionalIDAuthorization}} {
 		w := k.dial()
 		exchange[*kmsg.SASLHandshakeResponse](w, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
 		exchange[*kmsg.SASLAuthenticateResponse](w, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00" + c.user + "\x00" + c.user)})

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -17,7 +18,7 @@ import (
 // when it shall have another.
 
 // errClassicGroup says that a group has members of the classic protocol.
-var errClassicGroup = refuse(errGroupIDNotFound, "the group has members of the classic protocol")
+var errClassicGroup = errcode.New(errcode.GroupIDNotFound, "the group has members of the classic protocol")
 
 // commonStrategies are the assignment strategies of the classic protocol of which nothing is lost if
 // the server assigns. Others mean something by their choice, such as that of Kafka Streams.
@@ -36,7 +37,7 @@ func (s *Server) upgrade(id string) error {
 		}
 		state := consumergroup.Restore(consumerLimits(), members, s.o.Clock.Now())
 		state.Adopt()
-		g.end(errRebalanceInProgress)
+		g.end(errcode.RebalanceInProgress)
 		s.groups.adopt(&consumerGroup{id: id, state: state})
 	})
 	return err
@@ -51,7 +52,7 @@ func (c *coordinator) adopt(g *consumerGroup) {
 // newerMembers returns the members as the newer protocol has them.
 func (g *group) newerMembers(topics *topics) ([]*consumergroup.Member, error) {
 	if len(g.members) > 0 && (g.protocolType != consumerProtocol || !slices.Contains(commonStrategies(), g.selectProtocol())) {
-		return nil, refuse(errGroupIDNotFound, "the members of the group assign partitions by a strategy of their own: end them first")
+		return nil, errcode.New(errcode.GroupIDNotFound, "the members of the group assign partitions by a strategy of their own: end them first")
 	}
 	var all []*consumergroup.Member
 	for _, m := range g.members {
@@ -61,7 +62,7 @@ func (g *group) newerMembers(topics *topics) ([]*consumergroup.Member, error) {
 		}
 		var wants kmsg.ConsumerMemberMetadata
 		if wants.ReadFrom(m.metadata(g.selectProtocol())) != nil {
-			return nil, refuse(errGroupIDNotFound, "the members of the group do not say what they subscribe to: end them first")
+			return nil, errcode.New(errcode.GroupIDNotFound, "the members of the group do not say what they subscribe to: end them first")
 		}
 		n.Names = slices.Compact(slices.Sorted(slices.Values(wants.Topics)))
 		for _, name := range n.Names {
@@ -92,18 +93,18 @@ func (t *topics) mark(all consumergroup.Partitions, name string, numbers []int32
 
 // joinNewer takes a member of the classic protocol into a group of the newer one.
 func (s *Server) joinNewer(ctx context.Context, p *peer, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
-	if code := checkJoin(q); code != errNone {
+	if code := checkJoin(q); code != errcode.None {
 		return joinFailed(code, q.MemberID)
 	}
 	strategy := slices.IndexFunc(q.Protocols, func(o kmsg.JoinGroupRequestProtocol) bool { return slices.Contains(commonStrategies(), o.Name) })
 	var wants kmsg.ConsumerMemberMetadata
 	if q.ProtocolType != consumerProtocol || strategy < 0 || wants.ReadFrom(q.Protocols[strategy].Metadata) != nil {
-		return joinFailed(errInconsistentGroupProtocol, q.MemberID)
+		return joinFailed(errcode.InconsistentGroupProtocol, q.MemberID)
 	}
 	if q.MemberID == "" {
 		q.MemberID = newMemberID(p.clientID)
 		if q.InstanceID == nil && q.Version >= memberIDRequired {
-			return joinFailed(errMemberIDRequired, q.MemberID)
+			return joinFailed(errcode.MemberIDRequired, q.MemberID)
 		}
 	}
 	session := time.Duration(q.SessionTimeoutMillis) * time.Millisecond
@@ -135,28 +136,28 @@ func (s *Server) joinNewer(ctx context.Context, p *peer, q *kmsg.JoinGroupReques
 
 // classicIn returns the member that a request of the classic protocol is from, in a group of the
 // newer one.
-func classicIn(state *consumergroup.Group, id string, instance *string, generation int32) (*consumergroup.Member, errorCode) {
+func classicIn(state *consumergroup.Group, id string, instance *string, generation int32) (*consumergroup.Member, errcode.Code) {
 	if instance != nil {
 		if other := state.Instance(*instance); other != nil && other.ID != id {
-			return nil, errFencedInstanceID
+			return nil, errcode.FencedInstanceID
 		}
 	}
 	m := state.Member(id)
 	switch {
 	case m == nil:
-		return nil, errUnknownMemberID
+		return nil, errcode.UnknownMemberID
 	case m.Epoch != generation:
-		return nil, errIllegalGeneration
+		return nil, errcode.IllegalGeneration
 	}
-	return m, errNone
+	return m, errcode.None
 }
 
-func (s *Server) aliveInNewer(g *consumerGroup, q *kmsg.HeartbeatRequest) errorCode {
-	code := errUnknownMemberID
+func (s *Server) aliveInNewer(g *consumerGroup, q *kmsg.HeartbeatRequest) errcode.Code {
+	code := errcode.UnknownMemberID
 	g.do(func(state *consumergroup.Group) {
 		var m *consumergroup.Member
-		if m, code = classicIn(state, q.MemberID, q.InstanceID, q.Generation); code == errNone && state.Alive(m, s.o.Clock.Now()) {
-			code = errRebalanceInProgress
+		if m, code = classicIn(state, q.MemberID, q.InstanceID, q.Generation); code == errcode.None && state.Alive(m, s.o.Clock.Now()) {
+			code = errcode.RebalanceInProgress
 		}
 	})
 	return code
@@ -164,11 +165,11 @@ func (s *Server) aliveInNewer(g *consumerGroup, q *kmsg.HeartbeatRequest) errorC
 
 // syncNewer tells a member what it was assigned when it joined.
 func (s *Server) syncNewer(g *consumerGroup, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
-	r := syncFailed(errUnknownMemberID)
+	r := syncFailed(errcode.UnknownMemberID)
 	topics := s.currentTopics()
 	g.do(func(state *consumergroup.Group) {
 		m, code := classicIn(state, q.MemberID, q.InstanceID, q.Generation)
-		if r.ErrorCode = code; code != errNone {
+		if r.ErrorCode = code; code != errcode.None {
 			return
 		}
 		r.ProtocolType, r.Protocol, r.MemberAssignment = q.ProtocolType, q.Protocol, topics.assignment(m)
@@ -198,8 +199,8 @@ func (t *topics) calledBy(m *consumergroup.Member, wanted *topic) string {
 }
 
 // leaveNewer removes a member of either protocol.
-func (s *Server) leaveNewer(ctx context.Context, g *consumerGroup, id string, instance *string) errorCode {
-	code := errUnknownMemberID
+func (s *Server) leaveNewer(ctx context.Context, g *consumerGroup, id string, instance *string) errcode.Code {
+	code := errcode.UnknownMemberID
 	g.do(func(state *consumergroup.Group) {
 		m := state.Member(id)
 		if instance != nil {
@@ -208,13 +209,13 @@ func (s *Server) leaveNewer(ctx context.Context, g *consumerGroup, id string, in
 		switch {
 		case m == nil:
 		case id != "" && m.ID != id:
-			code = errFencedInstanceID
+			code = errcode.FencedInstanceID
 		default:
 			state.Remove(m)
-			code = errNone
+			code = errcode.None
 		}
 	})
-	if code == errNone {
+	if code == errcode.None {
 		code = s.saveMembers(ctx, g)
 	}
 	return code
