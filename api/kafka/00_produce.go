@@ -14,7 +14,7 @@ import (
 // Versions below 3 are advertised for librdkafka's sake, which does not compress without them.
 func (s *Server) produceKey() (apiKey, error) {
 	return newKey(keySpec{
-		name: "Produce", min: 0, max: produceJoins,
+		name: "Produce", min: 0, max: 12,
 		layout: "v3:nstr i16 i32 (str (i32 nbytes))",
 	}, kmsg.NewPtrProduceRequest, s.serveProduce)
 }

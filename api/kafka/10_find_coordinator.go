@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
@@ -45,7 +46,7 @@ func (s *Server) coordinatorOf(p *peer, kind int8, key string) kmsg.FindCoordina
 	case kind != coordinatorGroup && kind != coordinatorTransaction:
 		c.ErrorCode = errcode.InvalidRequest
 		c.ErrorMessage = new("there are only coordinators of groups and of transactions")
-	case kind == coordinatorGroup && !validGroupID(key):
+	case kind == coordinatorGroup && !coordinator.ValidGroupID(key):
 		c.ErrorCode = errcode.InvalidGroupID
 	default:
 		s.setCoordinator(p, &c)

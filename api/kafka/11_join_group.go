@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) joinGroupKey() (apiKey, error) {
@@ -16,20 +14,5 @@ func (s *Server) joinGroupKey() (apiKey, error) {
 }
 
 func (s *Server) serveJoinGroup(ctx context.Context, p *peer, q *kmsg.JoinGroupRequest) (kmsg.Response, error) {
-	if code := s.coordinate(ctx); code != errcode.None {
-		return joinFailed(code, q.MemberID), nil
-	}
-	if code := s.expireConsumers(ctx, q.Group); code != errcode.None {
-		return joinFailed(code, q.MemberID), nil
-	}
-	if g, _ := s.groups.consumers(q.Group, false); g != nil {
-		return s.joinNewer(ctx, p, q), nil
-	}
-	r := s.groups.join(ctx, p, q)
-	if r.ErrorCode == errcode.None { // a static member may have taken the place of its former self
-		if code := s.saveGroup(ctx, q.Group); code != errcode.None {
-			return joinFailed(code, q.MemberID), nil
-		}
-	}
-	return r, nil
+	return s.groups.Join(ctx, p.client(), q), nil
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kalamlog.dev/kalam/api/kafka/errcode"
 )
 
 func (s *Server) heartbeatKey() (apiKey, error) {
@@ -16,14 +14,5 @@ func (s *Server) heartbeatKey() (apiKey, error) {
 }
 
 func (s *Server) serveHeartbeat(ctx context.Context, _ *peer, q *kmsg.HeartbeatRequest) (kmsg.Response, error) {
-	r := kmsg.NewPtrHeartbeatResponse()
-	if r.ErrorCode = s.coordinate(ctx); r.ErrorCode != errcode.None {
-		return r, nil
-	}
-	if g, _ := s.groups.consumers(q.Group, false); g != nil {
-		r.ErrorCode = s.aliveInNewer(g, q)
-		return r, nil
-	}
-	r.ErrorCode = s.groups.heartbeat(q)
-	return r, nil
+	return s.groups.Heartbeat(ctx, q), nil
 }

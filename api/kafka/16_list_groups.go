@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
@@ -22,7 +21,7 @@ func (s *Server) listGroupsKey() (apiKey, error) {
 
 func (s *Server) serveListGroups(ctx context.Context, _ *peer, q *kmsg.ListGroupsRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrListGroupsResponse()
-	// it lists them, and clients ask every node
+	// Clients ask every node, and only the coordinator lists the groups.
 	if r.ErrorCode = s.listsGroups(ctx); r.ErrorCode == errcode.NotCoordinator {
 		r.ErrorCode = errcode.None
 		return r, nil
@@ -30,35 +29,11 @@ func (s *Server) serveListGroups(ctx context.Context, _ *peer, q *kmsg.ListGroup
 	if r.ErrorCode != errcode.None {
 		return r, nil
 	}
-	groups := make(map[string]kmsg.ListGroupsResponseGroup)
-	ids, err := s.groupIDs()
+	groups, err := s.groups.List()
 	if err != nil {
 		s.o.Logger.Error("kafka: list groups failed", "error", err)
 		r.ErrorCode = errcode.CoordinatorNotAvailable
 		return r, nil
-	}
-	for _, id := range ids {
-		g := kmsg.NewListGroupsResponseGroup()
-		g.Group, g.ProtocolType, g.GroupState, g.GroupType = id, consumerProtocol, string(groupEmpty), classicType
-		groups[id] = g
-	}
-	for _, live := range s.groups.list() {
-		g := kmsg.NewListGroupsResponseGroup()
-		live.do(func(live *group) {
-			g.Group, g.ProtocolType, g.GroupState, g.GroupType = live.id, live.protocolType, string(live.state), classicType
-		})
-		if g.Group != "" {
-			groups[g.Group] = g
-		}
-	}
-	for _, live := range s.groups.listConsumers() {
-		live.do(func(state *consumergroup.Group) {
-			if state.Expire(s.o.Clock.Now()); !state.Empty() {
-				groups[live.id] = kmsg.ListGroupsResponseGroup{
-					Group: live.id, ProtocolType: consumerProtocol, GroupState: state.State(), GroupType: consumerType,
-				}
-			}
-		})
 	}
 	caller, _ := identity.FromContext(ctx)
 	all := materializer.Watches(caller)
@@ -74,24 +49,15 @@ func (s *Server) serveListGroups(ctx context.Context, _ *peer, q *kmsg.ListGroup
 	return r, nil
 }
 
-// listsGroups returns errNone if this node has every group, and errNotCoordinator if another one
-// has. While nobody has them an empty list would say that there are none.
+// listsGroups returns errcode.None if this node has every group, and errcode.NotCoordinator if
+// another node has. While no node has them, an empty list would claim that there are none.
 func (s *Server) listsGroups(ctx context.Context) errcode.Code {
-	code := s.coordinate(ctx)
+	code := s.groups.Coordinate(ctx)
 	if node, _ := s.o.Cluster.Leader(); node == 0 || code == errcode.None && s.catchUp(ctx) != errcode.None {
 		return errcode.CoordinatorNotAvailable
 	}
 	return code
 }
-
-// consumerProtocol is the protocol type of a group of which only offsets are left.
-const consumerProtocol = "consumer"
-
-// The types of groups, by the protocol of their members.
-const (
-	classicType  = "classic"
-	consumerType = "consumer"
-)
 
 // isAmong reports whether a filter, which may be empty, lets a state or type pass.
 func isAmong(what string, filter []string) bool {

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -16,12 +17,12 @@ func (s *Server) addPartitionsToTxnKey() (apiKey, error) {
 	}, kmsg.NewPtrAddPartitionsToTxnRequest, s.serveAddPartitionsToTxn)
 }
 
-// serveAddPartitionsToTxn adds all partitions, or none: then those that are not to blame have a code
-// that says so.
+// serveAddPartitionsToTxn adds all partitions or none. If one is rejected, the valid ones get
+// OPERATION_NOT_ATTEMPTED.
 func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrAddPartitionsToTxnResponse()
 	topics := s.topicsFor(ctx, identity.Produce)
-	var joining []joiningPartition
+	var joining []txn.Partition
 	refused := false
 	for i := range q.Topics {
 		t := kmsg.NewAddPartitionsToTxnResponseTopic()
@@ -32,8 +33,8 @@ func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.A
 			p.Partition, p.ErrorCode = number, code
 			if code == errcode.None {
 				p.ErrorCode = s.mayJoin(ctx, topics, found, number)
+				joining = append(joining, found.transactionPartition(number))
 			}
-			joining = append(joining, joiningPartition{found, number})
 			refused = refused || p.ErrorCode != errcode.None
 			t.Partitions = append(t.Partitions, p)
 		}
@@ -41,7 +42,7 @@ func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.A
 	}
 	rest := errcode.OperationNotAttempted
 	if !refused {
-		rest = s.addPartitions(ctx, q, joining)
+		rest = s.transactions.AddPartitions(ctx, q, joining)
 	}
 	for i := range r.Topics {
 		for j := range r.Topics[i].Partitions {
@@ -53,27 +54,16 @@ func (s *Server) serveAddPartitionsToTxn(ctx context.Context, _ *peer, q *kmsg.A
 	return r, nil
 }
 
-// joiningPartition is a partition that a request adds to a transaction.
-type joiningPartition struct {
-	topic  *topic
-	number int32
-}
-
-func (s *Server) addPartitions(ctx context.Context, q *kmsg.AddPartitionsToTxnRequest, all []joiningPartition) errcode.Code {
-	var reason error // the response has no place for it
-	producer, fenced := producerEpoch{q.ProducerID, q.ProducerEpoch}, fencedCode(q.Version, fencedSince)
-	code := s.changeTransaction(ctx, q.TransactionalID, producer, fenced, func(t *transaction) error {
-		return s.addWrites(ctx, t, func() error {
-			for _, p := range all {
-				if reason = t.addPartition(s.o.Materializer.Catalog(), p.topic, p.number); reason != nil {
-					return reason
-				}
-			}
-			return nil
-		})
-	})
-	if reason != nil {
-		s.o.Logger.Warn("kafka: a table cannot be added to a transaction", "transactional_id", q.TransactionalID, "reason", reason)
+// mayJoin checks that the caller may write to a partition in a transaction, and prepares a SQL
+// table for transactional writes.
+func (s *Server) mayJoin(ctx context.Context, topics *ownTopics, t *topic, number int32) errcode.Code {
+	switch {
+	case !topics.mayProduce(t, 0):
+		return errcode.TopicAuthorization
+	case !t.has(number):
+		return errcode.UnknownTopicOrPartition
+	case !t.made():
+		return s.stageRowsOf(ctx, topics, t)
 	}
-	return code
+	return errcode.None
 }

@@ -14,10 +14,5 @@ func (s *Server) addOffsetsToTxnKey() (apiKey, error) {
 }
 
 func (s *Server) serveAddOffsetsToTxn(ctx context.Context, _ *peer, q *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
-	r := kmsg.NewPtrAddOffsetsToTxnResponse()
-	producer, fenced := producerEpoch{q.ProducerID, q.ProducerEpoch}, fencedCode(q.Version, fencedSince)
-	r.ErrorCode = s.changeTransaction(ctx, q.TransactionalID, producer, fenced, func(t *transaction) error {
-		return s.addGroup(ctx, t, q.Group)
-	})
-	return r, nil
+	return s.transactions.AddOffsets(ctx, q), nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/limit"
@@ -106,7 +107,7 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 		{"message.max.bytes", settingNamed(configMaxBytes).value},
 		{"min.insync.replicas", "1"},
 		{"num.partitions", strconv.Itoa(s.o.DefaultPartitions)},
-		{"offsets.retention.minutes", strconv.Itoa(int(offsetsRetention.Minutes()))},
+		{"offsets.retention.minutes", strconv.Itoa(int(coordinator.OffsetsRetention.Minutes()))},
 		{"offsets.topic.replication.factor", replicas},
 		{"transaction.max.timeout.ms", strconv.FormatInt(s.o.MaxTransactionTimeout.Milliseconds(), 10)},
 		{"transaction.state.log.replication.factor", replicas},

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -22,13 +23,13 @@ func (s *Server) serveDescribeTransactions(ctx context.Context, _ *peer, q *kmsg
 		one := kmsg.NewDescribeTransactionsResponseTransactionState()
 		one.TransactionalID, one.ProducerID, one.ProducerEpoch = id, -1, -1
 		ctx, may := s.withID(ctx, id, kmsg.ACLOperationDescribe)
-		t, err := s.transaction(id)
+		t, err := s.transactions.Read(id)
 		switch {
 		case err != nil:
 			one.ErrorCode = errcode.CoordinatorNotAvailable
-		case !may || t.version != problem.NoVersion && !mayUseTransactions(ctx, t.user):
+		case !may || t.Version != problem.NoVersion && !mayUseTransactions(ctx, t.User):
 			one.ErrorCode = errcode.TransactionalIDAuthorization
-		case t.version == problem.NoVersion:
+		case t.Version == problem.NoVersion:
 			one.ErrorCode = errcode.TransactionalIDNotFound
 		default:
 			describeTransaction(t, &one)
@@ -38,14 +39,14 @@ func (s *Server) serveDescribeTransactions(ctx context.Context, _ *peer, q *kmsg
 	return r, nil
 }
 
-func describeTransaction(t *transaction, r *kmsg.DescribeTransactionsResponseTransactionState) {
-	r.State, r.ProducerID, r.ProducerEpoch = string(t.state), t.producer, t.epoch
-	r.TimeoutMillis, r.StartTimestamp = int32(t.timeout), -1
-	if t.begun > 0 {
-		r.StartTimestamp = t.begun / 1000
+func describeTransaction(t *txn.Transaction, r *kmsg.DescribeTransactionsResponseTransactionState) {
+	r.State, r.ProducerID, r.ProducerEpoch = string(t.State), t.ProducerID, t.Epoch
+	r.TimeoutMillis, r.StartTimestamp = int32(t.Timeout), -1
+	if t.Started > 0 {
+		r.StartTimestamp = t.Started / 1000
 	}
 	at := map[string]int{}
-	for _, p := range t.writes.Partitions {
+	for _, p := range t.Writes.Partitions {
 		i, known := at[p.Topic]
 		if !known {
 			i = len(r.Topics)

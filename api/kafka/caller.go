@@ -223,30 +223,5 @@ func (s *Server) mayUseGroup(ctx context.Context, id string, operation kmsg.ACLO
 		t := topics.topic(name)
 		return t == nil || topics.may(t)
 	}
-	for row, err := range s.scanOffsets(id) {
-		if err != nil || !may(row.Row.Column(columnTopic).Str()) {
-			return false
-		}
-	}
-	return !s.groups.wants(id, func(user string) bool { return user == topics.caller.Name }, may)
-}
-
-// consumes reports whether all topics that a member wants fulfil may. Of a group that is not for
-// consumers nobody else knows what it is about.
-func (g *group) consumes(m *member, may func(topic string) bool) bool {
-	if g.protocolType != consumerProtocol {
-		return false
-	}
-	for _, p := range m.protocols {
-		var wants kmsg.ConsumerMemberMetadata
-		if wants.ReadFrom(p.metadata) != nil {
-			return false
-		}
-		for _, name := range wants.Topics {
-			if !may(name) {
-				return false
-			}
-		}
-	}
-	return true
+	return s.groups.ConsumesOnly(id, topics.caller.Name, may)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -120,6 +121,9 @@ func replicasOf(brokers []Broker, leader int32) []int32 {
 	return nodes
 }
 
+// catchUpTimeout bounds the wait for the newest entries of the log.
+const catchUpTimeout = 5 * time.Second
+
 // catchUp returns when everything acknowledged is readable here. A node that cannot know answers
 // with the code, on which clients look for another.
 func (s *Server) catchUp(ctx context.Context) errcode.Code {
@@ -130,3 +134,6 @@ func (s *Server) catchUp(ctx context.Context) errcode.Code {
 	}
 	return errcode.None
 }
+
+// leads reports whether this node is the one that clients take for the coordinator.
+func (s *Server) leads() bool { return s.leader(s.withOthers(Broker{Node: s.o.NodeID})) == s.o.NodeID }

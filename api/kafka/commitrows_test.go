@@ -5,14 +5,17 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -61,7 +64,7 @@ Produce v12 Topic=plain TransactionID=id Records={ProducerID=$p Transactional=tr
 TxnOffsetCommit v5 TransactionalID=id ProducerID=$p ProducerEpoch=0 Group=g Topic=plain Offset=1
 Produce v12 Topic=iot.a Records={ProducerID=$p FirstSequence=1 Values="{\"n\":9}"} -> Error=INVALID_TXN_STATE`)
 	tables = []*materializer.Table{a, b, k.server.currentTopics().topic("plain").table}
-	return tables, fmt.Sprintf("TransactionalID=id ProducerID=%d ProducerEpoch=0", k.known("id").producer)
+	return tables, fmt.Sprintf("TransactionalID=id ProducerID=%d ProducerEpoch=0", k.known("id").ProducerID)
 }
 
 const offsetOfTransfer = "\nOffsetFetch v7 Group=g Topics={Topic=plain Partitions=0} RequireStable=true -> Offset="
@@ -107,7 +110,7 @@ Fetch v12 Topic=iot.a.dead_letters FetchOffset=0 -> Values="{\"n\":-5}"` + offse
 			if made := k.server.currentTopics().topic("iot.a.dead_letters") != nil; made != c.deadLetters {
 				t.Errorf("dead letters exist: %v", made)
 			}
-			if failure := k.known("id").history.Failure; strings.Contains(failure, "positive") == c.deadLetters {
+			if failure := k.known("id").History.Failure; strings.Contains(failure, "positive") == c.deadLetters {
 				t.Errorf("the recorded reason is %q", failure)
 			}
 		})
@@ -124,19 +127,23 @@ func TestTablesDecideATransactionOnce(t *testing.T) {
 			k := startStack(t, nil)
 			tables, producer := k.transfer()
 			stopped := k.known("id")
-			stopped.state = committing
+			stopped.State = txn.PrepareCommit
 			script, rows := " Commit=true", 4
 			if commit {
-				if err := k.server.commitRows(asRoot(t), stopped); err != nil {
+				if err := k.server.transactions.CommitRows(asRoot(t), stopped); err != nil {
 					t.Fatal(err)
 				}
 				k.requirePositive(tables[0], false)
 			} else {
-				k.write(k.server.outcomes(stopped, tables[:2], false))
+				abort := recordbatch.Marker(stopped.ProducerID, stopped.Epoch, false, k.server.epoch(), time.Now().UnixMilli())
+				k.write([]materializer.Mutation{
+					tables[0].PublishOutcome(abort, stopped.History.Number),
+					tables[1].PublishOutcome(abort, stopped.History.Number),
+				})
 				script, rows = " Commit=true -> Error=TRANSACTION_ABORTABLE", 0
 			}
 			k.mustRun("restart\nEndTxn v4 " + producer + script)
-			if err := k.server.finish(asRoot(t), stopped); !problem.Is(err, problem.VersionConflict) {
+			if err := k.server.transactions.Finish(asRoot(t), stopped); !problem.Is(err, problem.VersionConflict) {
 				t.Errorf("the stopped coordinator continues: %v", err)
 			}
 			if got := len(k.entriesOf(tables...)); got != rows {
@@ -152,10 +159,10 @@ func TestCommitOfAnOlderReleaseIsCompleted(t *testing.T) {
 	k := startStack(t, nil)
 	tables, producer := k.transfer()
 	older := k.known("id")
-	older.state, older.history, older.writes.Groups = committing, transactionHistory{}, nil
+	older.State, older.History, older.Writes.Groups = txn.PrepareCommit, txn.History{}, nil
 	begun := *older
-	begun.writes.Partitions = begun.writes.Partitions[1:3]
-	if err := errors.Join(k.server.commitRows(asRoot(t), &begun), k.server.store(asRoot(t), older)); err != nil {
+	begun.Writes.Partitions = begun.Writes.Partitions[1:3]
+	if err := errors.Join(k.server.transactions.CommitRows(asRoot(t), &begun), k.server.transactions.Store(asRoot(t), older)); err != nil {
 		t.Fatal(err)
 	}
 	k.mustRun("EndTxn v3 " + producer + " Commit=true")
@@ -192,8 +199,8 @@ func TestTransactionWithTooManyRows(t *testing.T) {
 	fill()
 	open := k.known("id")
 	k.mustRun(fmt.Sprintf(`Produce v12 Topic=iot.texts TransactionID=id
-    Records={ProducerID=%d ProducerEpoch=%d FirstSequence=%d Transactional=true Values=%q}`, open.producer, open.epoch, fit, row))
-	q := &kmsg.EndTxnRequest{Version: 5, TransactionalID: "id", ProducerID: open.producer, ProducerEpoch: open.epoch, Commit: true}
+    Records={ProducerID=%d ProducerEpoch=%d FirstSequence=%d Transactional=true Values=%q}`, open.ProducerID, open.Epoch, fit, row))
+	q := &kmsg.EndTxnRequest{Version: 5, TransactionalID: "id", ProducerID: open.ProducerID, ProducerEpoch: open.Epoch, Commit: true}
 	if code := exchange[*kmsg.EndTxnResponse](k.dial(), q).ErrorCode; code != errcode.TransactionAbortable {
 		t.Errorf("commit of too many rows: error %d", code)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -51,6 +52,11 @@ type peer struct {
 	caller    identity.Caller // see callerOf
 	release   func()          // ends the counting of the connection as that caller's
 	refused   bool            // the connection ends after the response at hand
+}
+
+// client describes p to the group coordinator.
+func (p *peer) client() *coordinator.Client {
+	return &coordinator.Client{ID: p.clientID, Host: p.remote, Software: p.software, User: p.caller.Name}
 }
 
 // request is a frame as read.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -236,7 +237,7 @@ func TestCommittedOffsets(t *testing.T) {
 		{"nope", 0, 9, "", errcode.UnknownTopicOrPartition},
 		{"iot.sensors", 0, -5, "", errcode.InvalidRequest},
 		{"iot.sensors", 0, 9, "\xff", errcode.InvalidRequest},
-		{"iot.sensors", 0, 9, string(make([]byte, maxOffsetMetadata+1)), errcode.OffsetMetadataTooLarge},
+		{"iot.sensors", 0, 9, string(make([]byte, coordinator.MaxOffsetMetadata+1)), errcode.OffsetMetadataTooLarge},
 	} {
 		if code := k.simpleCommit("g", c.topic, c.partition, c.offset, c.metadata); code != c.want {
 			t.Errorf("commit %d to %s/%d: error %d, want %d", c.offset, c.topic, c.partition, code, c.want)

@@ -1,6 +1,6 @@
-// Package kafka serves the Kafka protocol on a dedicated listener. It decodes requests, encodes
-// responses, coordinates consumer groups and transactions, and stores committed offsets in
-// system.consumer_groups. The contents of a topic are read from the log.
+// Package kafka serves the Kafka protocol on a dedicated listener. It decodes and authorizes
+// requests and encodes responses. The contents of a topic are read from the log. Package coordinator
+// manages consumer groups and their offsets, and package txn manages transactions.
 //
 // Clients can create their own topics, and every table is also a topic. The topic "schema.table"
 // carries the new row of each change (null for a delete), and "schema.table.changes" carries an

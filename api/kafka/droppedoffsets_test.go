@@ -46,14 +46,12 @@ func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
 	if !k.server.mayUseGroup(stranger, "one", kmsg.ACLOperationRead) {
 		t.Error("the offset of a dropped topic closes the group")
 	}
-	if got := must(k.server.groupIDs())(t); !slices.Equal(got, []string{"all"}) {
+	if got := must(k.server.groups.GroupsWithOffsets())(t); !slices.Equal(got, []string{"all"}) {
 		t.Errorf("the groups are %q", got)
 	}
 	eventually(t, "the rows of the dropped topic alone to be removed", func() bool {
-		var left []string
-		for row, err := range k.server.scanSystem(materializer.SystemConsumerGroups) {
-			left = append(left, must(row, err)(t).Row.Column(columnTopic).Str())
-		}
+		const columnTopic = 1
+		left := k.systemColumn(materializer.SystemConsumerGroups, columnTopic)
 		return slices.Equal(left, []string{"app.kept", "app.renamed", "app.renamed.changes"})
 	})
 }

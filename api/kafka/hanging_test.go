@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 )
 
 // In an older release a batch that came after the end of its transaction began another one. Consumers
@@ -41,23 +42,25 @@ func TestHangingTransactionIsAborted(t *testing.T) {
 	}
 	expect("a commit", 2, 2, 1)
 
-	known := must(k.server.transaction("id"))(t)
-	late := oneRecord(known.producer, 1) // of epoch 0
+	known := must(k.server.transactions.Read("id"))(t)
+	late := oneRecord(known.ProducerID, 1) // of epoch 0
 	const transactional = 1 << 4
 	binary.BigEndian.PutUint16(late[batchAttributes:], transactional)
 	recordbatch.SetMaxTimestamp(late, time.Now().UnixMilli()) // and the checksum
-	if _, err := k.server.publish(asRoot(t), topic.table.PublishBatch(0, late)); err != nil {
+	if _, err := k.server.publishBatch(asRoot(t), &materializer.Batch{
+		Mutations: []materializer.Mutation{topic.table.PublishBatch(0, late)},
+	}); err != nil {
 		t.Fatal(err)
 	}
 	expect("a late batch", 2, 3, 1)
-	if err := k.server.endHanging(asRoot(t)); err != nil {
+	if err := k.server.transactions.AbortHanging(asRoot(t)); err != nil {
 		t.Fatal(err)
 	}
 	expect("its end", 4, 4, 1)
 
 	c = k.client(kgo.TransactionalID("id"), kgo.DefaultProduceTopic("hangs")) // a client whose batch was lost takes a new epoch
 	begin()
-	if err := k.server.endHanging(asRoot(t)); err != nil {
+	if err := k.server.transactions.AbortHanging(asRoot(t)); err != nil {
 		t.Fatal(err)
 	}
 	expect("a transaction that goes on", 4, 5, 1)

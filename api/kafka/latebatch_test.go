@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
@@ -47,13 +48,13 @@ func TestCoordinatorThatHasSleptEndsNothing(t *testing.T) {
 		}
 	}
 	produce()
-	slept := must(k.server.transaction("id"))(t)
-	slept.state = committing
+	slept := must(k.server.transactions.Read("id"))(t)
+	slept.State = txn.PrepareCommit
 	if err := c.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
 	produce()
-	if err := k.server.finish(asRoot(t), slept); !problem.Is(err, problem.VersionConflict) {
+	if err := k.server.transactions.Finish(asRoot(t), slept); !problem.Is(err, problem.VersionConflict) {
 		t.Errorf("the end of the transaction before: %v", err)
 	}
 	topic := k.server.currentTopics().topic("slept")

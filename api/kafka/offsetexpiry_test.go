@@ -3,13 +3,13 @@ package kafka
 import (
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 )
@@ -51,9 +51,9 @@ func TestOffsetsExpire(t *testing.T) {
 	expect := func(when string, want ...string) {
 		t.Helper()
 		for after, more := "", true; more; more = after != "" {
-			after = must(k.server.expireOffsets(asRoot(t), after))(t)
+			after = must(k.server.groups.ExpireOffsets(asRoot(t), after))(t)
 		}
-		if got := must(k.server.groupIDs())(t); !slices.Equal(got, want) {
+		if got := must(k.server.groups.GroupsWithOffsets())(t); !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", when, got, want)
 		}
 	}
@@ -83,25 +83,28 @@ func TestOffsetsExpireInSteps(t *testing.T) {
 	now := clock.NewManual(time.Now())
 	k := startStack(t, func(o *Options) { o.Clock = now })
 	k.sensors(1)
-	const groups = expireRows + 10
-	offsets := []groupOffset{{topicPartition: topicPartition{"iot.sensors", 0}}}
-	var written sync.WaitGroup
-	written.Add(groups)
-	k.server.coordinate(asRoot(t))
+	const groups = coordinator.OffsetsPerStep + 10
+	var written []<-chan struct{}
 	for i := range groups {
-		k.server.offsets.write(fmt.Sprintf("%05d", i), offsets, func(errcode.Code) { written.Done() })
+		r, done := k.server.groups.CommitOffsets(asRoot(t), commitRequest(fmt.Sprintf("%05d", i), "iot.sensors", 0, 0))
+		if done == nil {
+			t.Fatalf("commit %d: %+v", i, r)
+		}
+		written = append(written, done)
 	}
-	written.Wait()
+	for _, done := range written {
+		<-done
+	}
 	for range 2 {
-		if last := must(k.server.expireOffsets(asRoot(t), ""))(t); last != fmt.Sprintf("%05d", expireRows-1) {
+		if last := must(k.server.groups.ExpireOffsets(asRoot(t), ""))(t); last != fmt.Sprintf("%05d", coordinator.OffsetsPerStep-1) {
 			t.Errorf("the first step ends at %q", last)
 		}
-		if last := must(k.server.expireOffsets(asRoot(t), fmt.Sprintf("%05d", expireRows-1)))(t); last != "" {
+		if last := must(k.server.groups.ExpireOffsets(asRoot(t), fmt.Sprintf("%05d", coordinator.OffsetsPerStep-1)))(t); last != "" {
 			t.Errorf("the second step ends at %q", last)
 		}
-		now.Move(offsetsRetention + time.Minute)
+		now.Move(coordinator.OffsetsRetention + time.Minute)
 	}
-	if left := must(k.server.groupIDs())(t); len(left) > 0 {
+	if left := must(k.server.groups.GroupsWithOffsets())(t); len(left) > 0 {
 		t.Errorf("%d groups are left", len(left))
 	}
 }

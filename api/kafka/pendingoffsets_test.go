@@ -10,18 +10,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
 // transactionOf stores a transaction of a producer.
-func (k *stack) transactionOf(producer int64, epoch int16, state transactionState) *transaction {
+func (k *stack) transactionOf(producer int64, epoch int16, state txn.State) *txn.Transaction {
 	k.t.Helper()
 	t := k.known(fmt.Sprint("of ", producer))
-	t.producer, t.epoch, t.state = producer, epoch, emptyTransaction // which the server leaves alone
-	if err := k.server.store(asRoot(k.t), t); err != nil {
+	t.ProducerID, t.Epoch, t.State = producer, epoch, txn.Empty // which the server leaves alone
+	if err := k.server.transactions.Store(asRoot(k.t), t); err != nil {
 		k.t.Fatal(err)
 	}
-	t.state = state
+	t.State = state
 	return t
 }
 
@@ -37,16 +38,16 @@ func (k *stack) pend(group string, producer int64, epoch int16, partition int32,
 	for _, e := range edit {
 		e(q)
 	}
-	return k.server.servePending(asRoot(k.t), k.transactionOf(producer, epoch, ongoingTransaction), q).Topics[0].Partitions[0].ErrorCode
+	return k.server.transactions.StoreOffsets(asRoot(k.t), k.transactionOf(producer, epoch, txn.Ongoing), q).Topics[0].Partitions[0].ErrorCode
 }
 
 func (k *stack) end(group string, producer int64, epoch int16, commit bool) {
 	k.t.Helper()
-	state := aborting
+	state := txn.PrepareAbort
 	if commit {
-		state = committing
+		state = txn.PrepareCommit
 	}
-	if code := k.server.endOffsets(asRoot(k.t), group, k.transactionOf(producer, epoch, state)); code != errcode.None {
+	if code := k.server.transactions.EndOffsets(asRoot(k.t), group, k.transactionOf(producer, epoch, state)); code != errcode.None {
 		k.t.Fatalf("end of a transaction's offsets: error %d", code)
 	}
 }
@@ -87,9 +88,9 @@ func TestOffsetsOfTransactions(t *testing.T) {
 		t.Errorf("stable offsets while some are pending: %v, errors %v", offsets, codes)
 	}
 	c.term++ // another coordinator goes on
-	overtaken := k.transactionOf(7, 2, committing)
-	k.transactionOf(7, 2, ongoingTransaction)
-	if code := k.server.endOffsets(asRoot(t), "g", overtaken); code == errcode.None {
+	overtaken := k.transactionOf(7, 2, txn.PrepareCommit)
+	k.transactionOf(7, 2, txn.Ongoing)
+	if code := k.server.transactions.EndOffsets(asRoot(t), "g", overtaken); code == errcode.None {
 		t.Error("an earlier transaction has ended the offsets")
 	}
 	want("after the end of an earlier transaction", "iot.sensors/0=1 ")
@@ -165,10 +166,13 @@ func TestStableOffsetsWhileATransactionEnds(t *testing.T) {
 		for range 4 {
 			readers.Go(func() {
 				for done := false; !done; {
-					stored, code := k.server.currentOffsets(asRoot(t), "g", true)
-					at := stored[topicPartition{"iot.sensors", 0}]
-					if done = !at.unstable; code != errcode.None || done && at.offset != offset {
-						t.Errorf("error %d, offset %d is stable while %d is committed", code, at.offset, offset)
+					q := kmsg.NewOffsetFetchRequestGroup()
+					q.Group = "g"
+					q.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: "iot.sensors", Partitions: []int32{0}}}
+					r := k.server.groups.FetchOffsets(asRoot(t), &q, true)
+					at := r.Topics[0].Partitions[0]
+					if done = at.ErrorCode != errcode.UnstableOffsetCommit; r.ErrorCode != errcode.None || done && at.Offset != offset {
+						t.Errorf("error %d, offset %d is stable while %d is committed", r.ErrorCode, at.Offset, offset)
 						return
 					}
 				}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -97,7 +98,7 @@ func (p *produced) propose(ctx context.Context, to *materializer.Table) (materia
 			if err != nil {
 				return materializer.WriteReceipt{}, err
 			}
-			b.Mutations[0] = m.WithOrigin(p.origin(t.history.Number))
+			b.Mutations[0] = m.WithOrigin(p.origin(t.History.Number))
 		case p.header.ProducerID >= 0:
 			b.Mutations[0] = m.WithOrigin(p.origin(0))
 		}
@@ -131,13 +132,11 @@ func (p *produced) ahead(b *materializer.Batch, write func() (materializer.Write
 	return receipt, err
 }
 
-// publish writes to topics.
-func (s *Server) publish(ctx context.Context, mutations ...materializer.Mutation) (materializer.WriteReceipt, error) {
-	return s.publishBatch(ctx, &materializer.Batch{Mutations: mutations})
-}
+// storeTimeout bounds a write, which is not canceled when its connection closes.
+const storeTimeout = 10 * time.Second
 
-// publishBatch writes to topics. A write does not end with its connection: cut off, its outcome would
-// be unknown for no good reason.
+// publishBatch writes to topics and system tables. A write is not canceled when its connection
+// closes, because that would needlessly leave its outcome unknown.
 func (s *Server) publishBatch(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer cancel()

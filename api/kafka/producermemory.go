@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/recordbatch"
 )
 
@@ -20,16 +21,22 @@ type producerMemory struct {
 	stagedSize rowsSize
 }
 
+// topicPartition identifies a partition by the topic name that the producer used.
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
 // nextBatch is the batch that follows the last acknowledged one of a partition.
 type nextBatch struct {
-	producerEpoch
+	producer txn.Producer
 	sequence int32
 }
 
 // stagingTransaction identifies the last transaction that has written to tables.
 type stagingTransaction struct {
-	producerEpoch
-	number uint64
+	producer txn.Producer
+	number   uint64
 }
 
 // maxRememberedPartitions bounds the memory of a connection.
@@ -37,11 +44,11 @@ const maxRememberedPartitions = 10_000
 
 // acknowledge records that a batch was written.
 func (m *producerMemory) acknowledge(at topicPartition, h *recordbatch.Header) {
-	next := nextBatch{producerEpoch{h.ProducerID, h.ProducerEpoch}, (h.BaseSequence + h.Records) & math.MaxInt32}
+	next := nextBatch{producerOf(h), (h.BaseSequence + h.Records) & math.MaxInt32}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old, known := m.next[at]
-	if known && old.producerEpoch == next.producerEpoch && (old.sequence-next.sequence)&math.MaxInt32 < math.MaxInt32/2 {
+	if known && old.producer == next.producer && (old.sequence-next.sequence)&math.MaxInt32 < math.MaxInt32/2 {
 		return // the answer to a later batch was faster
 	}
 	if m.next == nil || !known && len(m.next) >= maxRememberedPartitions {
@@ -54,14 +61,14 @@ func (m *producerMemory) acknowledge(at topicPartition, h *recordbatch.Header) {
 func (m *producerMemory) resumes(at topicPartition, h *recordbatch.Header) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.next[at] == nextBatch{producerEpoch{h.ProducerID, h.ProducerEpoch}, h.BaseSequence}
+	return m.next[at] == nextBatch{producerOf(h), h.BaseSequence}
 }
 
 // stage adds to the size of the rows that t has staged through the connection, and returns it.
-func (m *producerMemory) stage(t *transaction, size rowsSize) rowsSize {
+func (m *producerMemory) stage(t *txn.Transaction, size rowsSize) rowsSize {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if id := (stagingTransaction{t.current(), t.history.Number}); m.staging != id {
+	if id := (stagingTransaction{t.Producer(), t.History.Number}); m.staging != id {
 		m.staging, m.stagedSize = id, rowsSize{}
 	}
 	m.stagedSize = m.stagedSize.plus(size)

@@ -33,7 +33,7 @@ type rowWrite struct {
 	records []int // by mutation, the place of its record; the first may have none, which is -1
 	bad     badRecords
 	buried  int  // of the bad records, those that the topic of dead letters has
-	decided bool // see resumeOlderCommit: bad records cannot be refused any more
+	decided bool // see stagedRows.WriteEach: bad records cannot be refused any more
 
 	stagedAt log.Offset // in the hidden topic, if the batch was read from there
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/api/kafka/coordinator"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/limit"
@@ -157,16 +159,12 @@ func (o *Options) validate() error {
 
 // Server speaks the Kafka protocol on any number of listeners. Safe for concurrent use.
 type Server struct {
-	o                Options
-	keys             *registry
-	topics           topicCache
-	groups           *coordinator
-	coordinating     coordinatorTerm
-	epochFloor       epochFloor
-	offsets          offsetWriter
-	stored           *groupStore
-	transactionLocks transactionLocks
-	metrics          *metrics
+	o            Options
+	keys         *registry
+	topics       topicCache
+	groups       *coordinator.Coordinator
+	transactions *txn.Coordinator
+	metrics      *metrics
 
 	// ctx ends when the server drains: whatever waits for something to happen answers with what
 	// there is.
@@ -192,11 +190,15 @@ func New(o Options) (*Server, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{
-		o: o, groups: newCoordinator(o.Logger), stored: newGroupStore(),
-		listeners: make(map[net.Listener]struct{}), conns: make(map[*conn]struct{}),
-	}
-	s.offsets.s, s.groups.empty = s, s.forgotten
+	s := &Server{o: o, listeners: make(map[net.Listener]struct{}), conns: make(map[*conn]struct{})}
+	s.groups = coordinator.New(coordinator.Options{
+		Node: localNode{s}, NodeID: o.NodeID, Log: o.Log, Materializer: o.Materializer,
+		Clock: o.Clock, Logger: o.Logger,
+	})
+	s.transactions = txn.New(txn.Options{
+		Node: localNode{s}, Groups: s.groups, Rows: stagedRows{s}, Log: o.Log, Materializer: o.Materializer,
+		IDs: o.IDs, MaxTimeout: o.MaxTransactionTimeout, Clock: o.Clock, Logger: o.Logger,
+	})
 	var err error
 	if s.keys, err = newRegistry(s); err != nil {
 		return nil, err
@@ -207,7 +209,7 @@ func New(o Options) (*Server, error) {
 	s.sessions = newFetchSessions(o.Clock, o.SessionBytes, s.metrics)
 	s.ctx, s.drain = context.WithCancel(context.Background())
 	s.warnOfSharedNames()
-	s.wg.Go(s.endOverdue)
+	s.wg.Go(s.maintain)
 	return s, nil
 }
 
@@ -291,10 +293,11 @@ func (s *Server) start(nc net.Conn) {
 func (s *Server) Close() error {
 	s.drain()
 	errs := s.stopIntake()
-	s.groups.close()
+	s.groups.Stop()
 	force := time.AfterFunc(s.o.DrainTimeout, s.closeConns)
 	defer force.Stop()
 	s.wg.Wait()
+	s.groups.Wait()
 	s.sessions.close()
 	return errs
 }

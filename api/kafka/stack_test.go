@@ -171,6 +171,17 @@ func (k *stack) write(mutations []materializer.Mutation) materializer.WriteRecei
 	return must(k.writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: mutations}))(k.t)
 }
 
+// systemColumn returns a text column of all rows of a system table, in key order.
+func (k *stack) systemColumn(id log.TableID, column int) (all []string) {
+	k.t.Helper()
+	view := must(k.state.View())(k.t)
+	defer view.Close()
+	for r, err := range view.Scan(view.Catalog().TableByID(id), 0, storage.Range{}) {
+		all = append(all, must(r, err)(k.t).Row.Column(column).Str())
+	}
+	return all
+}
+
 // column is one column of a test table.
 func column(name string, kind expr.Kind) materializer.Column {
 	return materializer.Column{Name: name, Type: expr.Type{Kind: kind}}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
@@ -47,10 +48,10 @@ type stagedBatch struct {
 }
 
 // staged yields the batches that t has staged, those of each table in the order of their arrival.
-func (s *Server) staged(t *transaction) iter.Seq2[stagedBatch, error] {
+func (s *Server) staged(t *txn.Transaction) iter.Seq2[stagedBatch, error] {
 	return func(yield func(stagedBatch, error) bool) {
 		var all []heldBatch
-		for _, p := range t.writes.Partitions {
+		for _, p := range t.Writes.Partitions {
 			held, err := s.placeHeld(t, p)
 			if err != nil {
 				yield(stagedBatch{}, err)
@@ -69,7 +70,7 @@ func (s *Server) staged(t *transaction) iter.Seq2[stagedBatch, error] {
 
 // placeHeld returns the batches that t has staged for a partition, with places that never decrease.
 // It keeps no records, because their size has not been checked yet.
-func (s *Server) placeHeld(t *transaction, p writtenPartition) ([]heldBatch, error) {
+func (s *Server) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldBatch, error) {
 	to, ok := s.currentTopics().tables.Get(p.Table)
 	if !ok || to.made() {
 		return nil, nil
@@ -95,17 +96,17 @@ func (s *Server) placeHeld(t *transaction, p writtenPartition) ([]heldBatch, err
 }
 
 // held returns where the batches are that t has staged for a partition of a table.
-func (s *Server) held(t *transaction, table *materializer.Table, number int32) (at log.Partition, held []log.Offset, err error) {
+func (s *Server) held(t *txn.Transaction, table *materializer.Table, number int32) (at log.Partition, held []log.Offset, err error) {
 	staging := s.o.Materializer.Catalog().StagingOf(table)
 	if staging == nil {
 		return at, nil, nil
 	}
 	at = staging.BatchPartition(number)
-	if err := s.o.Materializer.Held(at, t.producer, func(b log.BatchAt) { held = append(held, b.Offset) }); err != nil {
+	if err := s.o.Materializer.Held(at, t.ProducerID, func(b log.BatchAt) { held = append(held, b.Offset) }); err != nil {
 		return at, nil, err
 	}
 	// If another node has ended the transaction meanwhile, the batches may belong to the next one.
-	if now, err := s.transaction(t.id); err != nil || now.version != t.version {
+	if now, err := s.transactions.Read(t.ID); err != nil || now.Version != t.Version {
 		return at, nil, errors.Join(err, problem.New(problem.VersionConflict, "the transaction has ended"))
 	}
 	return at, held, nil

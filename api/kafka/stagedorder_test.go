@@ -19,9 +19,9 @@ func TestRowsOfATransactionKeepTheirOrder(t *testing.T) {
 	k := startStack(t, nil)
 	k.createTable("a", "t", partitions, 1, column("id", expr.BigInt), column("v", expr.BigInt))
 	k.mustRun("InitProducerID v5 TransactionalID=id TransactionTimeoutMillis=600000")
-	producer, w := k.known("id").producer, k.dial()
+	producer, w := k.known("id").ProducerID, k.dial()
 	q := kmsg.NewPtrProduceRequest()
-	q.Version, q.Acks, q.TransactionID = produceJoins, -1, new("id")
+	q.Version, q.Acks, q.TransactionID = 12, -1, new("id")
 	for i := range int32(batches) {
 		b := rowBatch(producer, i/partitions, fmt.Sprintf(`{"id":1,"v":%d}`, i))
 		b[batchAttributes+1] |= 0x10 // transactional

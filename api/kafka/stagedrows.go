@@ -10,12 +10,11 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
 
 // The rows that a transaction writes to a table wait in a hidden topic, in the producer's batches.
-// At the commit the coordinator writes all of them in one log entry (commitrows.go). It then aborts
+// At the commit the coordinator writes all of them in one log entry (txn/commitrows.go). It then aborts
 // the transaction in the hidden topic, whose records are no longer needed.
 
 // The most that one transaction can write to tables. A log entry has up to 16 MiB.
@@ -102,7 +101,7 @@ func (w *rowWrite) stage(ctx context.Context) error {
 		return err
 	}
 	w.memory.stage(t, size)
-	return w.confirmStaged(ctx, t, staging)
+	return s.transactions.ConfirmStaged(ctx, t, w.topic.transactionPartition(w.part.Partition), staging)
 }
 
 // codeOfProducer replaces the code that sends a client to another coordinator, which is an error
@@ -143,31 +142,6 @@ func (s *Server) newPreview() (*materializer.Preview, error) {
 	return s.o.Materializer.Preview(new(materializer.Batch), clock.Micros(s.o.Clock))
 }
 
-// confirmStaged checks that t was still ongoing when the batch was staged. A commit that began
-// earlier may have missed the batch, which must then not be acknowledged.
-func (w *rowWrite) confirmStaged(ctx context.Context, t *transaction, staging *materializer.Table) error {
-	s := w.server
-	if c := s.o.Materializer.Catalog(); groupOfTable(c, staging) != groupOfTable(c, s.transactionsTable()) {
-		if code := s.catchUp(ctx); code != errcode.None {
-			return errcode.New(code, "")
-		}
-	}
-	now, err := s.transaction(t.id)
-	if err != nil {
-		return err
-	}
-	if err := now.checkProducer(t.current(), errcode.InvalidProducerEpoch); err != nil {
-		return err
-	}
-	if !w.isPartOf(now) {
-		return errcode.New(errcode.InvalidTransactionState, "the transaction ended while the batch was written")
-	}
-	if now.history.Number != t.history.Number { // the retry finds out which transaction has the batch
-		return errcode.New(errcode.RequestTimedOut, "")
-	}
-	return nil
-}
-
 // checkNoTransaction refuses a plain batch of a producer that has staged rows for the partition.
 func (w *rowWrite) checkNoTransaction() error {
 	state := w.server.o.Materializer
@@ -186,14 +160,4 @@ func (w *rowWrite) checkNoTransaction() error {
 		return errcode.New(errcode.InvalidTransactionState, "the batch is not part of its producer's open transaction")
 	}
 	return err
-}
-
-// markedTopic returns the topic in which a transaction ends that has written to a table: that of the
-// table itself, or the one in which its rows wait. It is nil if there is none any more.
-func markedTopic(c *materializer.Catalog, id log.TableID) (topic *materializer.Table, rows bool) {
-	t := c.TableByID(id)
-	if t == nil || t.Topic != nil {
-		return t, false
-	}
-	return c.StagingOf(t), true
 }

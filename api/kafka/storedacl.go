@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -69,8 +69,8 @@ func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, cha
 		}
 		return p
 	}
-	if !validGroupID(a.name) {
-		return problem.New(problem.BadRequest, "names have 1 to %d bytes in UTF-8", maxGroupID)
+	if !coordinator.ValidGroupID(a.name) {
+		return problem.New(problem.BadRequest, "names have 1 to %d bytes in UTF-8", coordinator.MaxGroupID)
 	}
 	now, catalog := clock.Micros(s.o.Clock), s.o.Materializer.Catalog()
 	mutations, err := change(catalog, &rights.ACL{
@@ -87,7 +87,7 @@ func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, cha
 	if err != nil {
 		return err
 	}
-	if err := s.write(ctx, append(mutations, m), log.ProposeOptions{}); err != nil {
+	if _, err := s.publishBatch(ctx, &materializer.Batch{Caller: caller.Name, Mutations: append(mutations, m)}); err != nil {
 		return err
 	}
 	s.o.Log.AwaitLeases(ctx) // a new ACL withdraws rights too, from those whom it does not name

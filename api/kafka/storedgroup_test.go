@@ -43,10 +43,7 @@ func TestClassicGroupOutlivesItsCoordinator(t *testing.T) {
 	}
 	c.Close()
 	eventually(t, "the group to be forgotten", func() bool {
-		for range k.server.scanSystem(materializer.SystemGroupMembers) {
-			return false
-		}
-		return true
+		return len(k.systemColumn(materializer.SystemGroupMembers, 0)) == 0
 	})
 }
 

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -55,7 +57,7 @@ func TestMemberIsReplacedWhileItsOffsetsAreWritten(t *testing.T) {
 	k := startStack(t, func(o *Options) {
 		o.Writer = faultyWriter{o.Writer, func(b *materializer.Batch) error {
 			if last := b.Mutations[len(b.Mutations)-1]; last.Op == materializer.Upsert && last.Partition.Table == materializer.SystemPendingOffsets {
-				server.Load().leaveGroup(asRoot(t), "g", "m", nil)
+				server.Load().groups.Leave(asRoot(t), &kmsg.LeaveGroupRequest{Group: "g", MemberID: "m"})
 			}
 			return nil
 		}}

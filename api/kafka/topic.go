@@ -223,14 +223,6 @@ func (t *topics) topic(name string) *topic {
 	return found
 }
 
-// canonical is the one name under which a group's progress in the topic is kept.
-func (t *topics) canonical(name string) string {
-	if found := t.topic(name); found != nil {
-		return found.name
-	}
-	return name
-}
-
 // newTopicID derives a UUID (version 8) that is the same at every node and start, also after a
 // restore, and differs between clusters. Table ids are never reused, so a topic made anew under an
 // old name has a new one. So has a renamed table: the Java client fails if two names have one id.

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/recordbatch"
@@ -27,7 +28,7 @@ func (k *stack) eventually(what string, holds func() bool) {
 	}
 }
 
-func (k *stack) known(id string) *transaction { return must(k.server.transaction(id))(k.t) }
+func (k *stack) known(id string) *txn.Transaction { return must(k.server.transactions.Read(id))(k.t) }
 
 // A newer producer of a transactional id takes over: what the older one has left is aborted, and it
 // writes no more.
@@ -73,14 +74,14 @@ func TestLeftTransactions(t *testing.T) {
 		t.Errorf("stable up to %d while the transaction is open", stable)
 	}
 	now.Move(2 * time.Minute)
-	k.eventually("the transaction is aborted", func() bool { return k.known("left").state == abortedTransaction })
+	k.eventually("the transaction is aborted", func() bool { return k.known("left").State == txn.CompleteAbort })
 	if stable := must(k.state.StableEnd(at))(t); stable != 2 {
 		t.Errorf("stable up to %d after the abort", stable)
 	}
 	now.Move(8 * 24 * time.Hour)
 	k.eventually("the transactional id is forgotten", func() bool {
 		now.Move(time.Minute) // the server may begin to wait for the next look only now
-		return k.known("left").producer < 0
+		return k.known("left").ProducerID < 0
 	})
 }
 
@@ -90,8 +91,8 @@ func TestEpochsRunOut(t *testing.T) {
 	k := startStack(t, nil)
 	for _, id := range []string{"ends", "initializes"} {
 		old := k.known(id)
-		old.producer, old.epoch, old.timeout = 7, lastEpoch, time.Hour.Milliseconds()
-		if err := k.server.store(asRoot(t), old); err != nil {
+		old.ProducerID, old.Epoch, old.Timeout = 7, txn.LastEpoch, time.Hour.Milliseconds()
+		if err := k.server.transactions.Store(asRoot(t), old); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -133,7 +134,7 @@ func TestOnlyItsUserWritesToATransaction(t *testing.T) {
 		w := k.dial()
 		exchange[*kmsg.SASLHandshakeResponse](w, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
 		exchange[*kmsg.SASLAuthenticateResponse](w, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00" + c.user + "\x00" + c.user)})
-		q := &kmsg.ProduceRequest{Version: produceJoins, Acks: -1, TransactionID: new("id"), Topics: []kmsg.ProduceRequestTopic{
+		q := &kmsg.ProduceRequest{Version: 12, Acks: -1, TransactionID: new("id"), Topics: []kmsg.ProduceRequestTopic{
 			{Topic: "iot.sensors", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}},
 		}}
 		if code := exchange[*kmsg.ProduceResponse](w, q).Topics[0].Partitions[0].ErrorCode; code != c.want {

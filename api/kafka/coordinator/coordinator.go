@@ -1,0 +1,105 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// Node is the Kafka server on which the coordinator runs.
+type Node interface {
+	// Term returns the log's current term, and whether clients are sent to this node as the
+	// coordinator.
+	Term() (term uint64, coordinates bool)
+	// Era returns the era of a term. A restore from a backup starts a new era.
+	Era(term uint64) uint64
+	// LeaderEpoch returns the current leader epoch of all partitions.
+	LeaderEpoch() int32
+	// CatchUp waits until every acknowledged write is readable on this node.
+	CatchUp(ctx context.Context) errcode.Code
+	// Write writes b to the log. It has its own timeout and ignores the cancellation of ctx, which
+	// would leave the outcome unknown.
+	Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	// Topics returns the current topics.
+	Topics() Topics
+	// CallerTopics returns the current topics with the privileges of the caller in ctx.
+	CallerTopics(ctx context.Context) CallerTopics
+}
+
+// Log is the part of *log.Log that the coordinator uses.
+type Log interface {
+	End(p log.Partition) log.Offset
+	ResetAt() int64
+	Corrected(stored int64) int64
+}
+
+// Materializer is the part of *materializer.Materializer that the coordinator uses.
+type Materializer interface {
+	Catalog() *materializer.Catalog
+	View() (*materializer.View, error)
+	Row(t *materializer.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
+}
+
+// Options configures a Coordinator. All fields are required.
+type Options struct {
+	Node         Node
+	NodeID       int32
+	Log          Log
+	Materializer Materializer
+	Clock        clock.Clock
+	Logger       *slog.Logger
+}
+
+// Client describes the sender of a request.
+type Client struct {
+	ID       string // the client ID in the request header
+	Host     string
+	Software string // the name of the client library, or "" if it is unknown
+	User     string // the authenticated user
+}
+
+// Coordinator manages consumer groups and their committed offsets. It is safe for concurrent use,
+// except for Step.
+type Coordinator struct {
+	o          Options
+	groups     *groupSet
+	term       coordinatorTerm
+	epochFloor epochFloor
+	offsets    offsetWriter
+	stored     *groupStore
+	wg         sync.WaitGroup // background writes
+
+	// Only Step uses the following fields.
+	expiry  offsetExpiry
+	dropped droppedOffsets
+}
+
+// New returns a Coordinator. It loads the stored groups when it is first asked to coordinate.
+func New(o Options) *Coordinator {
+	c := &Coordinator{
+		o: o, groups: newGroupSet(o.Logger), stored: newGroupStore(),
+		expiry: offsetExpiry{ended: o.Clock.Now()},
+	}
+	c.offsets.c, c.groups.onEmpty = c, c.removeStoredGroup
+	return c
+}
+
+// Step does a bounded amount of periodic work: it expires the offsets of unused groups and removes
+// the offsets of dropped topics. Call it about once a second while this node leads, from one
+// goroutine. It logs errors, and a later call retries.
+func (c *Coordinator) Step(ctx context.Context) {
+	c.expiry.step(ctx, c)
+	c.dropped.step(ctx, c)
+}
+
+// Stop responds to the members that are waiting for a rebalance, stops all timers and rejects new
+// groups. It is idempotent.
+func (c *Coordinator) Stop() { c.groups.close() }
+
+// Wait waits for background writes. Call it after Stop, when all other calls have returned.
+func (c *Coordinator) Wait() { c.wg.Wait() }

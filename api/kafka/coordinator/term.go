@@ -1,0 +1,186 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// coordinatorTerm is the term in which this node coordinates the consumer groups. The term starts
+// with a row in system.cluster that names the node and the term, and every offset commit is
+// conditional on that row. A deposed coordinator that has not noticed yet therefore cannot
+// overwrite what its successor has stored.
+type coordinatorTerm struct {
+	mu     sync.Mutex // held while the row is written
+	number uint64     // 0 if this node is not the coordinator
+}
+
+const (
+	propertyCoordinator = "kafka_coordinator"
+	claimTimeout        = 5 * time.Second
+)
+
+// Coordinate makes this node the coordinator of the current term, if clients are sent to it.
+// Otherwise, or if it cannot take over yet, it returns the error code for the client.
+func (c *Coordinator) Coordinate(ctx context.Context) errcode.Code {
+	c.term.mu.Lock()
+	defer c.term.mu.Unlock()
+	term, coordinates := c.o.Node.Term()
+	if !coordinates {
+		c.resignLocked()
+		return errcode.NotCoordinator
+	}
+	if c.term.number == term {
+		return errcode.None
+	}
+	c.resignLocked()
+	if err := c.takeOver(ctx, term); err != nil {
+		c.o.Logger.Warn("kafka: this node leads and cannot coordinate groups yet", "error", err)
+		return errcode.CoordinatorLoadInProgress
+	}
+	c.term.number = term
+	return errcode.None
+}
+
+// takeOver starts to coordinate in term, with the members that the previous coordinator stored.
+// After a restore, the members refer to offsets that no longer exist, so they must rejoin.
+func (c *Coordinator) takeOver(ctx context.Context, term uint64) error {
+	before, err := c.lastCoordinatorTerm()
+	if err != nil {
+		return err
+	}
+	sameEra := before > 0 && c.o.Node.Era(before) == c.o.Node.Era(term)
+	var removals []materializer.Mutation
+	if !sameEra {
+		if removals, err = c.memberRemovals(); err != nil {
+			return err
+		}
+	}
+	if err := c.claim(ctx, term, removals); err != nil {
+		return err
+	}
+	if err := c.loadEpochFloor(); err != nil {
+		return err
+	}
+	classic, consumer, err := c.restoreMembers()
+	if err != nil {
+		return err
+	}
+	c.stored.replace(classic)
+	maps.DeleteFunc(classic, func(_ string, g *storedGroup) bool { return len(g.Members) == 0 }) // see offsetexpiry.go
+	c.groups.takeOver(classic, consumer)
+	return nil
+}
+
+// currentTerm returns the term in which this node is the coordinator, or 0.
+func (c *Coordinator) currentTerm() uint64 {
+	c.term.mu.Lock()
+	defer c.term.mu.Unlock()
+	return c.term.number
+}
+
+// resignLocked ends the term and discards the members of all groups. The caller must hold term.mu.
+func (c *Coordinator) resignLocked() {
+	if c.term.number != 0 {
+		c.term.number = 0
+		c.groups.reset()
+	}
+}
+
+// resign ends the term after the fence has rejected a write.
+func (c *Coordinator) resign() {
+	c.term.mu.Lock()
+	defer c.term.mu.Unlock()
+	c.resignLocked()
+}
+
+const coordinatorFormat = "node %d, term %d"
+
+func coordinatorName(node int32, term uint64) string {
+	return fmt.Sprintf(coordinatorFormat, node, term)
+}
+
+// lastCoordinatorTerm returns the term of the last coordinator that is known on this node, or 0 if
+// there has been none.
+func (c *Coordinator) lastCoordinatorTerm() (term uint64, err error) {
+	var node int32
+	err = c.scanProperty(propertyCoordinator, coordinatorFormat, &node, &term)
+	return term, err
+}
+
+// scanProperty parses a value of system.cluster. It leaves the targets unchanged if there is no
+// such value.
+func (c *Coordinator) scanProperty(name, format string, targets ...any) error {
+	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(name)})
+	if err != nil {
+		return fmt.Errorf("encode key %s: %w", name, err)
+	}
+	row, _, err := c.o.Materializer.Row(c.o.Materializer.Catalog().TableByID(materializer.SystemCluster), 0, key)
+	if problem.Is(err, problem.KeyNotFound) {
+		return nil
+	}
+	if err == nil {
+		_, err = fmt.Sscanf(row.Row.Column(1).Str(), format, targets...)
+	}
+	if err != nil {
+		return fmt.Errorf("read %s of system.cluster: %w", name, err)
+	}
+	return nil
+}
+
+// setProperty returns the mutation that stores a value in system.cluster.
+func (c *Coordinator) setProperty(name, value string) (materializer.Mutation, error) {
+	t := c.o.Materializer.Catalog().TableByID(materializer.SystemCluster)
+	return t.RowMutation(materializer.Upsert, []expr.Value{expr.TextOf(name), expr.TextOf(value)})
+}
+
+// claim records that this node is the coordinator of term, together with other mutations. On
+// return, all earlier writes are readable on this node.
+func (c *Coordinator) claim(ctx context.Context, term uint64, others []materializer.Mutation) error {
+	m, err := c.setProperty(propertyCoordinator, coordinatorName(c.o.NodeID, term))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	// This is one row per term, and groups must be able to consume while the disk is full.
+	return c.write(ctx, append(others, m), log.ProposeOptions{FreesSpace: true})
+}
+
+// fence returns the condition under which this node may store offsets.
+func (c *Coordinator) fence() ([]materializer.Mutation, error) { return c.fenceOf(c.currentTerm()) }
+
+// fenceOf returns the condition that this node is still the coordinator of term.
+func (c *Coordinator) fenceOf(term uint64) ([]materializer.Mutation, error) {
+	t := c.o.Materializer.Catalog().TableByID(materializer.SystemCluster)
+	m, err := t.KeyMutation(materializer.Check, []expr.Value{expr.TextOf(propertyCoordinator)})
+	if err != nil {
+		return nil, err
+	}
+	m.Partition = log.Partition{Table: materializer.SystemCluster}
+	m.Where = expr.Binary{
+		Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: expr.TextOf(coordinatorName(c.o.NodeID, term))},
+	}
+	return []materializer.Mutation{m}, nil
+}
+
+// deposed reports whether err shows that another node is the coordinator: the fence, which is the
+// first mutation of each batch, was rejected.
+func deposed(err error) bool {
+	var r *materializer.Refusal
+	return conflicting(err) && errors.As(err, &r) && r.Mutation == 0
+}
+
+// conflicting reports whether a condition of a batch did not hold.
+func conflicting(err error) bool {
+	return problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.KeyNotFound)
+}

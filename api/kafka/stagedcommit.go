@@ -1,0 +1,85 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/txn"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+)
+
+// stagedRows implements txn.Rows: it converts the batches that a transaction has staged to rows.
+type stagedRows struct{ s *Server }
+
+// Mutations returns the rows of t, and writes its dead letters.
+func (r stagedRows) Mutations(ctx context.Context, t *txn.Transaction) ([]materializer.Mutation, error) {
+	writes, err := r.draft(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	var all []materializer.Mutation
+	for _, w := range writes {
+		if err := w.bury(ctx); err != nil {
+			return nil, err
+		}
+		all = append(all, w.batch.Mutations...)
+	}
+	return all, nil
+}
+
+// Rejected reports whether the rows themselves caused err, so that a retry would also fail.
+func (stagedRows) Rejected(err error) bool {
+	if r, ok := errors.AsType[*errcode.Error](err); ok {
+		return r.Code != errcode.NotLeaderOrFollower
+	}
+	_, bad := errors.AsType[badRecords](err)
+	_, refused := errors.AsType[*materializer.Refusal](err)
+	return bad || refused && !problem.Is(err, problem.UnknownTable) ||
+		problem.Is(err, problem.NotAtomic) || problem.Is(err, problem.BodyTooLarge) || problem.Is(err, problem.TooExpensive)
+}
+
+// draft converts the staged batches of t to mutations, and checks them against the current
+// rows and definitions.
+func (r stagedRows) draft(ctx context.Context, t *txn.Transaction) (all []*rowWrite, err error) {
+	preview, err := r.s.newPreview()
+	if err != nil {
+		return nil, err
+	}
+	var size rowsSize
+	for w, err := range r.s.staged(t) {
+		if err == nil {
+			err = w.draft(ctx)
+		}
+		if err == nil {
+			size = size.plus(sizeOf(w.batch.Mutations))
+			err = size.check()
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err := w.try(preview); err != nil {
+			return nil, fmt.Errorf("%s: %w", w.topic.name, err)
+		}
+		all = append(all, w.rowWrite)
+	}
+	return all, nil
+}
+
+// WriteEach completes a commit during which an older release was stopped. That release wrote each
+// batch separately, with an idempotency key, and may have written some of them.
+func (r stagedRows) WriteEach(ctx context.Context, t *txn.Transaction) error {
+	for w, err := range r.s.staged(t) {
+		if err != nil {
+			return err
+		}
+		w.decided = true
+		w.batch.IdempotencyKey = fmt.Sprintf("kafka/rows/%d/%d/%d", w.staging, w.part.Partition, w.stagedAt)
+		if _, err := w.write(ctx); err != nil {
+			return fmt.Errorf("write the rows of a transaction to %s: %w", w.topic.name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+)
+
+const (
+	// hangingInterval is how often the coordinator looks for hanging transactions.
+	hangingInterval = 10 * time.Second
+	// hangingIdleTime is how long an open transaction must be idle before it is checked.
+	hangingIdleTime = 10 * time.Second
+)
+
+// openTransaction is a transaction that is open in a partition.
+type openTransaction struct {
+	topic     *materializer.Table
+	partition int32
+	materializer.Producer
+}
+
+// AbortHanging aborts transactions that are open in a partition although they have ended. A delayed
+// batch in an older release, or a restore of several Raft groups, can leave such a transaction
+// behind. It would block read_committed consumers forever.
+func (c *Coordinator) AbortHanging(ctx context.Context) error {
+	open, err := c.idleOpen()
+	if err != nil || len(open) == 0 {
+		return err
+	}
+	if c.o.Node.CatchUp(ctx) != errcode.None { // the transactions must not be older than the partitions
+		return errBehind
+	}
+	all, err := c.List()
+	if err != nil {
+		return err
+	}
+	owners := make(map[int64]string, len(all))
+	for _, t := range all {
+		owners[t.ProducerID] = t.ID
+	}
+	var failed []error
+	for _, h := range open {
+		id, known := owners[h.ID]
+		if !known { // its transactional ID now has another producer, or has expired
+			failed = append(failed, c.abortOpen(ctx, &h))
+			continue
+		}
+		code := c.withTransaction(ctx, id, func(t *Transaction) error {
+			if t.owns(c.o.Materializer.Catalog(), &h) {
+				return nil
+			}
+			return c.abortOpen(ctx, &h)
+		})
+		if code != errcode.None {
+			failed = append(failed, errcode.New(code, "the transaction cannot be looked at"))
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// idleOpen returns the open transactions that have had no writes for hangingIdleTime.
+func (c *Coordinator) idleOpen() (open []openTransaction, err error) {
+	before := clock.Micros(c.o.Clock) - hangingIdleTime.Microseconds()
+	for _, t := range c.o.Materializer.Catalog().AllTables() {
+		if t.Topic == nil {
+			continue
+		}
+		for partition := range int32(t.Topic.Partitions) {
+			err := c.o.Materializer.OpenTransactions(t.BatchPartition(partition), func(p materializer.Producer) {
+				if c.o.Log.Corrected(p.Used) < before {
+					open = append(open, openTransaction{t, partition, p})
+				}
+			})
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return open, nil
+}
+
+// owns reports whether h belongs to t, and t is ongoing or ending.
+func (t *Transaction) owns(c *materializer.Catalog, h *openTransaction) bool {
+	if t.ProducerID != h.ID || t.State != Ongoing && !t.ending() {
+		return false
+	}
+	for _, p := range t.Writes.Partitions {
+		if topic, _ := markedTopic(c, p.Table); topic != nil && topic.ID == h.topic.ID && p.Partition == h.partition {
+			return true
+		}
+	}
+	return false
+}
+
+// abortOpen aborts h. It has no effect on a later transaction of the producer.
+func (c *Coordinator) abortOpen(ctx context.Context, h *openTransaction) error {
+	marker := h.topic.PublishMarker(h.partition, c.marker(Producer{h.ID, h.Epoch}, false))
+	_, err := c.write(ctx, marker.WithOrigin(materializer.Origin{Transaction: h.Transaction}))
+	if err == nil {
+		c.o.Logger.Warn("kafka: a transaction was aborted that had ended everywhere else",
+			"topic", h.topic.QualifiedName(), "partition", h.partition, "producer", h.ID, "first_offset", h.First)
+	}
+	if problem.Is(err, problem.UnknownTable) { // the topic was dropped in the meantime
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,126 @@
+package txn
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Column positions in system.transactions. The first column is the key.
+const (
+	columnID = iota
+	columnProducer
+	columnProducerEpoch
+	columnState
+	columnUser
+	columnTimeout
+	columnBegun
+	columnWritten
+	columnModified
+	columnCount
+)
+
+func (c *Coordinator) table() *materializer.Table {
+	return c.o.Materializer.Catalog().TableByID(materializer.SystemTransactions)
+}
+
+// Read returns the state of a transactional ID as this node knows it. If the ID is unknown, the
+// result has the version problem.NoVersion.
+func (c *Coordinator) Read(id string) (*Transaction, error) {
+	table := c.table()
+	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
+	if err != nil {
+		return nil, err
+	}
+	row, _, err := c.o.Materializer.Row(table, 0, key)
+	if problem.Is(err, problem.KeyNotFound) {
+		return &Transaction{ID: id, State: Empty, ProducerID: -1, Epoch: -1, Version: problem.NoVersion}, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read a transaction: %w", err)
+	}
+	return decode(row)
+}
+
+func decode(row materializer.KeyedRow) (*Transaction, error) {
+	column := row.Row.Column
+	t := &Transaction{
+		ID: column(columnID).Str(), ProducerID: column(columnProducer).Int(), Epoch: int16(column(columnProducerEpoch).Int()),
+		State: State(column(columnState).Str()), User: column(columnUser).Str(), Timeout: column(columnTimeout).Int(),
+		Started: column(columnBegun).Int(), updated: column(columnModified).Int(), Version: int64(row.Version),
+	}
+	if err := json.Unmarshal([]byte(column(columnWritten).Str()), &writtenColumn{&t.Writes, &t.History}); err != nil {
+		return nil, fmt.Errorf("read what transaction %q has written: %w", t.ID, err)
+	}
+	return t, nil
+}
+
+// List returns the state of all transactional IDs as this node knows it.
+func (c *Coordinator) List() (all []*Transaction, err error) {
+	view, err := c.o.Materializer.View()
+	if err != nil {
+		return nil, fmt.Errorf("open view of transactions: %w", err)
+	}
+	defer func() { err = errors.Join(err, view.Close()) }()
+	for row, err := range view.Scan(view.Catalog().TableByID(materializer.SystemTransactions), 0, storage.Range{}) {
+		if err != nil {
+			return nil, err
+		}
+		t, err := decode(row)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, t)
+	}
+	return all, nil
+}
+
+// Store writes t and updates its version. It fails if the row has changed since t was read.
+func (c *Coordinator) Store(ctx context.Context, t *Transaction) error {
+	t.updated = clock.Micros(c.o.Clock)
+	written, err := json.Marshal(writtenColumn{&t.Writes, &t.History})
+	if err != nil {
+		return err
+	}
+	values := make([]expr.Value, columnCount)
+	values[columnID], values[columnProducer] = expr.TextOf(t.ID), expr.IntOf(expr.BigInt, t.ProducerID)
+	values[columnProducerEpoch], values[columnState] = expr.IntOf(expr.Integer, int64(t.Epoch)), expr.TextOf(string(t.State))
+	values[columnUser], values[columnTimeout] = expr.TextOf(t.User), expr.IntOf(expr.BigInt, t.Timeout)
+	values[columnBegun], values[columnWritten] = expr.IntOf(expr.TimestampTZ, t.Started), expr.JSONOf(string(written))
+	values[columnModified] = expr.IntOf(expr.TimestampTZ, t.updated)
+	op := materializer.Upsert
+	if t.Version == problem.NoVersion {
+		op = materializer.Insert
+	}
+	m, err := c.table().RowMutation(op, values)
+	if err != nil {
+		return err
+	}
+	if t.Version != problem.NoVersion {
+		m.Version = t.Version
+	}
+	receipt, err := c.write(ctx, m)
+	if err == nil {
+		t.Version = int64(receipt.Applied[0].Offset)
+	}
+	return err
+}
+
+// unchanged returns the condition that the stored transaction is still t.
+func (c *Coordinator) unchanged(t *Transaction) (materializer.Mutation, error) {
+	m, err := c.table().KeyMutation(materializer.Check, []expr.Value{expr.TextOf(t.ID)})
+	m.Version = t.Version
+	return m, err
+}
+
+// write writes mutations atomically.
+func (c *Coordinator) write(ctx context.Context, mutations ...materializer.Mutation) (materializer.WriteReceipt, error) {
+	return c.o.Node.Write(ctx, &materializer.Batch{Mutations: mutations})
+}
