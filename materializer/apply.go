@@ -4,20 +4,15 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
-
-// rowState is what the state holds under a key.
-type rowState struct {
-	exists  bool
-	version log.Offset // offset of the key's last change
-	raw     []byte
-}
 
 // effect is what a mutation does to its row.
 type effect struct {
-	op      ChangeOp // 0: nothing, the mutation is skipped
-	row     []byte   // the row after it, nil for RowDeleted
-	scratch bool     // row lies in the applier's buffer, valid until it is used again
+	op      row.ChangeOp // 0: nothing, the mutation is skipped
+	row     []byte       // the row after it, nil for Deleted
+	scratch bool         // row lies in the applier's buffer, valid until it is used again
 	refused *problem.Error
 }
 
@@ -37,7 +32,7 @@ type applier struct {
 
 // apply folds m over the row it addresses. The error reports damage; what the user did wrong is
 // refused in the effect. So is a panic, which would otherwise end every replica at every start.
-func (a *applier) apply(t *Table, cur rowState, m *rawMutation) (e effect, err error) {
+func (a *applier) apply(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (e effect, err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			e, err = refuse(expr.Panicked(value))
@@ -55,145 +50,92 @@ func (a *applier) apply(t *Table, cur rowState, m *rawMutation) (e effect, err e
 	return e, err
 }
 
-func (a *applier) change(t *Table, cur rowState, m *rawMutation) (effect, error) {
-	if int(m.partition.ID) >= t.Partitions {
-		return refuse(problem.New(problem.BadRequest, "%s has no partition %d", t.QualifiedName(), m.partition.ID))
+func (a *applier) change(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (effect, error) {
+	if int(m.Partition.ID) >= t.Partitions {
+		return refuse(problem.New(problem.BadRequest, "%s has no partition %d", t.QualifiedName(), m.Partition.ID))
 	}
 	if t.Topic != nil {
 		return refuse(problem.New(problem.Unsupported, "%s is a topic: Kafka clients write to it", t.QualifiedName()).
 			WithHint("INSERT in SQL appends records too"))
 	}
-	if t.Kind == Stream {
-		if m.op != Insert {
+	if t.Kind == catalog.Stream {
+		if m.Op != catalog.Insert {
 			return refuse(problem.New(problem.Unsupported, "%s is a stream: its rows can only be inserted", t.QualifiedName()))
 		}
-		return a.put(t, RowInserted, m)
+		return a.put(t, row.Inserted, m)
 	}
-	if len(m.key) == 0 {
+	if len(m.Key) == 0 {
 		return refuse(problem.New(problem.BadRequest, "a row of %s without a key", t.QualifiedName()))
 	}
 	why, refused, err := a.check(t, cur, m)
 	switch {
 	case refused != nil || err != nil:
 		return effect{refused: refused}, err
-	case why == fits:
+	case why == catalog.NoMismatch:
 		return a.matched(t, cur, m)
-	case m.miss == Skip:
+	case m.Miss == catalog.Skip:
 		return effect{}, nil
 	}
-	return refuse(describe(why, t, cur, m))
+	return refuse(catalog.DescribeMismatch(why, t, cur, m))
 }
 
 // matched applies m, whose preconditions hold.
-func (a *applier) matched(t *Table, cur rowState, m *rawMutation) (effect, error) {
+func (a *applier) matched(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (effect, error) {
 	switch {
-	case m.op == Patch:
+	case m.Op == catalog.Patch:
 		return a.patch(t, cur, m)
-	case m.op == Remove:
-		return effect{op: RowDeleted}, nil
-	case m.op == Check:
+	case m.Op == catalog.Remove:
+		return effect{op: row.Deleted}, nil
+	case m.Op == catalog.Check:
 		return effect{}, nil
-	case cur.exists:
-		return a.put(t, RowUpdated, m)
+	case cur.Exists:
+		return a.put(t, row.Updated, m)
 	default:
-		return a.put(t, RowInserted, m)
+		return a.put(t, row.Inserted, m)
 	}
 }
 
-// mismatch is why a mutation does not fit its row.
-type mismatch uint8
-
-const (
-	fits mismatch = iota
-	keyExists
-	keyAbsent
-	versionDiffers
-	conditionFalse
-)
-
 // check compares m's preconditions with its row. An upsert of a key that does not exist has none
 // but an expected version.
-func (a *applier) check(t *Table, cur rowState, m *rawMutation) (mismatch, *problem.Error, error) {
+func (a *applier) check(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (catalog.Mismatch, *problem.Error, error) {
 	switch {
-	case m.op == Insert && cur.exists:
-		return keyExists, nil, nil
-	case m.op == Insert:
-		return fits, nil, nil
-	case !cur.exists && m.op == Upsert && m.version < 0:
-		return fits, nil, nil
-	case !cur.exists:
-		return keyAbsent, nil, nil
-	case m.version >= 0 && cur.version != log.Offset(m.version):
-		return versionDiffers, nil, nil
-	case m.where == nil:
-		return fits, nil, nil
+	case m.Op == catalog.Insert && cur.Exists:
+		return catalog.KeyExists, nil, nil
+	case m.Op == catalog.Insert:
+		return catalog.NoMismatch, nil, nil
+	case !cur.Exists && m.Op == catalog.Upsert && m.Version < 0:
+		return catalog.NoMismatch, nil, nil
+	case !cur.Exists:
+		return catalog.KeyAbsent, nil, nil
+	case m.Version >= 0 && cur.Version != log.Offset(m.Version):
+		return catalog.VersionDiffers, nil, nil
+	case m.Where == nil:
+		return catalog.NoMismatch, nil, nil
 	}
 	return a.condition(t, cur, m)
 }
 
 // condition evaluates m.where over the current row.
-func (a *applier) condition(t *Table, cur rowState, m *rawMutation) (mismatch, *problem.Error, error) {
-	row, err := t.DecodeRow(cur.raw)
+func (a *applier) condition(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (catalog.Mismatch, *problem.Error, error) {
+	row, err := t.DecodeRow(cur.Raw)
 	if err != nil {
-		return fits, nil, err
+		return catalog.NoMismatch, nil, err
 	}
 	over := a.meter().Over(&row)
-	program, err := a.compile(t, m.where, len(m.where))
+	program, err := a.compile(t, m.Where, len(m.Where))
 	if err != nil {
 		p, err := refusalOf(err)
-		return fits, p, err
+		return catalog.NoMismatch, p, err
 	}
 	ok, err := program.Match(over)
 	if err != nil {
 		p, err := refusalOf(err)
-		return fits, p, err
+		return catalog.NoMismatch, p, err
 	}
 	if !ok {
-		return conditionFalse, nil, nil
+		return catalog.ConditionFalse, nil, nil
 	}
-	return fits, nil, nil
-}
-
-// describe returns the error that tells the user why m does not fit its row.
-func describe(why mismatch, t *Table, cur rowState, m *rawMutation) *problem.Error {
-	key, name := keyText(t.Schema(), m.key), t.QualifiedName()
-	if isCatalog(t.ID) {
-		return describeCatalog(why, t.ID, key)
-	}
-	switch why {
-	case keyExists:
-		return problem.New(problem.DuplicateKey, "key %s already exists in %s", key, name).WithHint("use upsert to replace the row")
-	case versionDiffers:
-		return problem.New(problem.VersionConflict, "key %s of %s has version %d, not %d", key, name, cur.version, m.version).
-			WithHint("read the row again and repeat the write with its version")
-	case conditionFalse:
-		return problem.New(problem.VersionConflict, "the condition does not hold for key %s of %s", key, name)
-	default:
-		if m.version >= 0 {
-			return problem.New(problem.VersionConflict, "key %s does not exist in %s, version %d was expected", key, name, m.version)
-		}
-		return problem.New(problem.KeyNotFound, "key %s does not exist in %s", key, name)
-	}
-}
-
-// describeCatalog is describe for the catalog's tables: it names tables and schemas instead of
-// keys.
-func describeCatalog(why mismatch, table log.TableID, key string) *problem.Error {
-	switch {
-	case table == SystemTables && why == keyExists:
-		return problem.New(problem.DuplicateTable, "table %s already exists", key)
-	case table == SystemTables && why == keyAbsent:
-		return problem.New(problem.UnknownTable, "table %s does not exist", key)
-	case table == SystemViews && why == keyExists:
-		return problem.New(problem.DuplicateTable, "view %s already exists", key)
-	case table == SystemViews && why == keyAbsent:
-		return problem.New(problem.UnknownTable, "view %s does not exist", key)
-	case table == SystemNamespaces && why == keyExists:
-		return problem.New(problem.DuplicateNamespace, "schema %s already exists", key)
-	case table == SystemNamespaces && why == keyAbsent:
-		return problem.New(problem.UnknownNamespace, "schema %s does not exist", key)
-	}
-	return changedMeanwhile("the catalog was changed at the same time")
+	return catalog.NoMismatch, nil, nil
 }
 
 // refusalOf splits what an expression answered with: a *problem.Error is the user's, anything else
@@ -206,21 +148,21 @@ func refusalOf(err error) (*problem.Error, error) {
 }
 
 // put is the effect of m's complete row, brought up to the newest schema.
-func (a *applier) put(t *Table, op ChangeOp, m *rawMutation) (effect, error) {
-	row, err := t.DecodeRow(m.row)
+func (a *applier) put(t *catalog.Table, op row.ChangeOp, m *catalog.RawMutation) (effect, error) {
+	row, err := t.DecodeRow(m.Row)
 	if err != nil {
 		return refuse(problem.New(problem.BadRequest, "a row that does not decode").Because(err))
 	}
 	// A release may add a column to a system table. Replaying an older entry must store the same bytes.
-	if row.view.same || t.ID < FirstUserTable {
-		return effect{op: op, row: m.row}, nil
+	if row.IsNewest() || t.ID < catalog.FirstUserTable {
+		return effect{op: op, row: m.Row}, nil
 	}
 	a.load(t, row)
 	return a.encode(t, op)
 }
 
 // load sets a.values to row's, through the newest schema.
-func (a *applier) load(t *Table, row Row) {
+func (a *applier) load(t *catalog.Table, row row.Row) {
 	a.values = a.values[:0]
 	for i := range t.Schema().Columns {
 		a.values = append(a.values, row.Column(i))
@@ -228,8 +170,8 @@ func (a *applier) load(t *Table, row Row) {
 }
 
 // encode is the effect of the row a.values.
-func (a *applier) encode(t *Table, op ChangeOp) (effect, error) {
-	row, err := EncodeRow(a.row[:0], t.Schema(), a.values)
+func (a *applier) encode(t *catalog.Table, op row.ChangeOp) (effect, error) {
+	row, err := row.Encode(a.row[:0], t.Schema(), a.values)
 	if err != nil {
 		p, err := refusalOf(err)
 		return effect{refused: p}, err
@@ -239,47 +181,47 @@ func (a *applier) encode(t *Table, op ChangeOp) (effect, error) {
 }
 
 // patch evaluates every assignment over the row as it was, then sets them all.
-func (a *applier) patch(t *Table, cur rowState, m *rawMutation) (effect, error) {
-	row, err := t.DecodeRow(cur.raw)
+func (a *applier) patch(t *catalog.Table, cur row.Stored, m *catalog.RawMutation) (effect, error) {
+	r, err := t.DecodeRow(cur.Raw)
 	if err != nil {
 		return effect{}, err
 	}
-	a.load(t, row)
-	over := a.meter().Over(&row)
-	for i := range m.set {
-		place, refused := assigned(t, m.schema, m.set[i].column)
+	a.load(t, r)
+	over := a.meter().Over(&r)
+	for i := range m.Set {
+		place, refused := assigned(t, m.Schema, m.Set[i].Column)
 		if refused != nil {
 			return refuse(refused)
 		}
-		v, err := a.evaluate(t, over, t.Schema().Columns[place], m.set[i].expr)
+		v, err := a.evaluate(t, over, t.Schema().Columns[place], m.Set[i].Expr)
 		if err != nil {
 			p, err := refusalOf(err)
 			return effect{refused: p}, err
 		}
 		a.values[place] = v
 	}
-	return a.encode(t, RowUpdated)
+	return a.encode(t, row.Updated)
 }
 
 // assigned finds the place in the newest schema of a column that a Patch written in an older
 // version sets.
-func assigned(t *Table, version uint32, column int) (int, *problem.Error) {
+func assigned(t *catalog.Table, version uint32, column int) (int, *problem.Error) {
 	s := t.SchemaAt(version)
 	if s == nil || column >= len(s.Columns) {
 		return 0, problem.New(problem.BadRequest, "an assignment to column %d of schema version %d, which %s does not have", column, version, t.QualifiedName())
 	}
-	place := t.Schema().columnByID(s.Columns[column].ID)
+	place := t.Schema().ColumnByID(s.Columns[column].ID)
 	if place < 0 {
 		return 0, problem.New(problem.UnknownColumn, "column %q of %s does not exist any more", s.Columns[column].Name, t.QualifiedName())
 	}
-	if t.Schema().isKey(place) {
+	if t.Schema().IsKey(place) {
 		return 0, problem.New(problem.Unsupported, "column %q is part of the key of %s and cannot be set", s.Columns[column].Name, t.QualifiedName()).
 			WithHint("delete the row and insert it under its new key")
 	}
 	return place, nil
 }
 
-func (a *applier) evaluate(t *Table, row expr.Row, c Column, encoded []byte) (expr.Value, error) {
+func (a *applier) evaluate(t *catalog.Table, row expr.Row, c row.Column, encoded []byte) (expr.Value, error) {
 	program, err := a.compile(t, encoded, len(encoded))
 	if err != nil {
 		return expr.Value{}, err
@@ -294,5 +236,37 @@ func (a *applier) evaluate(t *Table, row expr.Row, c Column, encoded []byte) (ex
 	if err := a.meter().Spend(expr.CastCost(v, c.Type)); err != nil {
 		return expr.Value{}, err
 	}
-	return assignColumn(c, v)
+	return catalog.AssignColumn(c, v)
+}
+
+// checked refuses the effect of a mutation whose new row breaks a constraint.
+func (a *applier) checked(t *catalog.Table, e effect) (effect, error) {
+	if len(t.Checks) == 0 || e.refused != nil || e.op == 0 || e.op == row.Deleted {
+		return e, nil //nolint:nilerr // a refusal is a result
+	}
+	row, err := t.DecodeRow(e.row)
+	if err != nil {
+		return effect{}, err
+	}
+	over := a.meter().Over(&row)
+	for _, c := range t.Checks {
+		v, err := a.holds(t, c, over)
+		if err != nil {
+			p, err := refusalOf(err)
+			return effect{refused: p}, err
+		}
+		if v.Kind() == expr.Bool && !v.Bool() {
+			return refuse(c.Violation(t))
+		}
+	}
+	return e, nil
+}
+
+// holds evaluates a constraint: NULL if it is unknown.
+func (a *applier) holds(t *catalog.Table, c catalog.Constraint, row expr.Row) (expr.Value, error) {
+	program, err := a.compile(t, c.Expr, len(c.Expr)/checkShare)
+	if err != nil {
+		return expr.Value{}, err
+	}
+	return program.Eval(row)
 }

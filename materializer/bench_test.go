@@ -9,6 +9,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -20,7 +22,7 @@ type benchRig struct {
 	index log.Index
 	ends  map[log.Partition]log.Offset
 	bytes int64
-	users *Table
+	users *catalog.Table
 }
 
 func newBenchRig(b *testing.B) *benchRig {
@@ -39,8 +41,8 @@ func newBenchRig(b *testing.B) *benchRig {
 	r := &benchRig{b: b, m: m, ends: map[log.Partition]log.Offset{}}
 	ms, err := m.Catalog().CreateNamespace("app", 1)
 	r.apply(ms, err)
-	users, ms, err := m.Catalog().CreateTable(&Table{Namespace: "app", Name: "users", Partitions: 4, Versions: []*Schema{{
-		Version: 1, Key: []int{0}, Columns: []Column{
+	users, ms, err := m.Catalog().CreateTable(&catalog.Table{Namespace: "app", Name: "users", Partitions: 4, Versions: []*row.Schema{{
+		Version: 1, Key: []int{0}, Columns: []row.Column{
 			{Name: "id", Type: bigint},
 			{Name: "name", Type: text},
 			{Name: "n", Type: bigint},
@@ -77,12 +79,12 @@ func (r *benchRig) Append(p log.Partition, change []byte) log.Offset {
 	return o
 }
 
-func (r *benchRig) apply(ms []Mutation, err error) {
+func (r *benchRig) apply(ms []catalog.Mutation, err error) {
 	r.b.Helper()
 	if err != nil {
 		r.b.Fatal(err)
 	}
-	r.applyRaw(EncodeBatch(&Batch{Mutations: ms}))
+	r.applyRaw(catalog.EncodeBatch(&catalog.Batch{Mutations: ms}))
 }
 
 // applyRaw applies a batch as one step.
@@ -109,15 +111,15 @@ func (r *benchRig) values(id int64) []expr.Value {
 }
 
 // batchOf encodes mutations of rows ids(0) to ids(n-1).
-func (r *benchRig) batchOf(n int, mutation func(i int) Mutation) []byte {
-	ms := make([]Mutation, n)
+func (r *benchRig) batchOf(n int, mutation func(i int) catalog.Mutation) []byte {
+	ms := make([]catalog.Mutation, n)
 	for i := range ms {
 		ms[i] = mutation(i)
 	}
-	return EncodeBatch(&Batch{Mutations: ms})
+	return catalog.EncodeBatch(&catalog.Batch{Mutations: ms})
 }
 
-func (r *benchRig) rowOf(o MutationOp, id int64) Mutation {
+func (r *benchRig) rowOf(o catalog.MutationOp, id int64) catalog.Mutation {
 	m, err := r.users.RowMutation(o, r.values(id))
 	if err != nil {
 		r.b.Fatal(err)
@@ -158,7 +160,7 @@ func BenchmarkApplyInsertInOrder(b *testing.B) {
 	r := newBenchRig(b)
 	id := int64(0)
 	r.run(func() []byte {
-		return r.batchOf(benchBatch, func(int) Mutation { id++; return r.rowOf(Insert, id) })
+		return r.batchOf(benchBatch, func(int) catalog.Mutation { id++; return r.rowOf(catalog.Insert, id) })
 	})
 }
 
@@ -166,14 +168,14 @@ func BenchmarkApplyInsertRandom(b *testing.B) {
 	r := newBenchRig(b)
 	rng := rand.New(rand.NewPCG(1, 1))
 	r.run(func() []byte {
-		return r.batchOf(benchBatch, func(int) Mutation { return r.rowOf(Insert, rng.Int64()) })
+		return r.batchOf(benchBatch, func(int) catalog.Mutation { return r.rowOf(catalog.Insert, rng.Int64()) })
 	})
 }
 
 // load puts rows 0 to n-1.
 func (r *benchRig) load(n int64) {
 	for at := int64(0); at < n; at += benchBatch {
-		r.applyRaw(r.batchOf(benchBatch, func(i int) Mutation { return r.rowOf(Insert, at+int64(i)) }))
+		r.applyRaw(r.batchOf(benchBatch, func(i int) catalog.Mutation { return r.rowOf(catalog.Insert, at+int64(i)) }))
 	}
 	if err := r.m.Sync(); err != nil {
 		r.b.Fatal(err)
@@ -186,7 +188,7 @@ func BenchmarkApplyUpsertRandom(b *testing.B) {
 	r.load(rows)
 	rng := rand.New(rand.NewPCG(1, 1))
 	r.run(func() []byte {
-		return r.batchOf(benchBatch, func(int) Mutation { return r.rowOf(Upsert, rng.Int64N(rows)) })
+		return r.batchOf(benchBatch, func(int) catalog.Mutation { return r.rowOf(catalog.Upsert, rng.Int64N(rows)) })
 	})
 }
 
@@ -195,10 +197,10 @@ func BenchmarkApplyPatch(b *testing.B) {
 	const rows = 100_000
 	r.load(rows)
 	rng := rand.New(rand.NewPCG(1, 1))
-	set := []Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}}
+	set := []catalog.Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}}
 	r.run(func() []byte {
-		return r.batchOf(benchBatch, func(int) Mutation {
-			m, err := r.users.KeyMutation(Patch, []expr.Value{big(rng.Int64N(rows))})
+		return r.batchOf(benchBatch, func(int) catalog.Mutation {
+			m, err := r.users.KeyMutation(catalog.Patch, []expr.Value{big(rng.Int64N(rows))})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -216,7 +218,7 @@ func BenchmarkApplyOne(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
 		id++
-		raw := r.batchOf(1, func(int) Mutation { return r.rowOf(Insert, id) })
+		raw := r.batchOf(1, func(int) catalog.Mutation { return r.rowOf(catalog.Insert, id) })
 		b.StartTimer()
 		r.applyRaw(raw)
 	}
@@ -228,7 +230,7 @@ func BenchmarkEncodeRow(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		var err error
-		if buf, err = EncodeRow(buf[:0], r.users.Schema(), values); err != nil {
+		if buf, err = row.Encode(buf[:0], r.users.Schema(), values); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -236,7 +238,7 @@ func BenchmarkEncodeRow(b *testing.B) {
 
 func BenchmarkDecodeRowColumn(b *testing.B) {
 	r := newBenchRig(b)
-	raw, err := EncodeRow(nil, r.users.Schema(), r.values(4711))
+	raw, err := row.Encode(nil, r.users.Schema(), r.values(4711))
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -8,8 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // unlimited is the budget for what earlier releases have stored, which must keep its meaning.
@@ -42,54 +42,12 @@ func (w *Writer) statementLimit(ctx context.Context) time.Duration {
 	return all.LimitsOf(&caller).Within(all.TokenLimits(&caller)).Statement
 }
 
-// maxExpressionBytes bounds the expressions of a batch before it is encoded. Its mutations share a
-// large parameter in memory, but each has a copy in the encoding.
-const maxExpressionBytes = 64 << 20
-
-// checkExpressions refuses a batch whose encoding would exhaust memory before the log refuses it.
-func (b *Batch) checkExpressions() error {
-	total := 0
-	for i := range b.Mutations {
-		if total += b.Mutations[i].ExpressionSize(); total > maxExpressionBytes {
-			return problem.New(problem.BodyTooLarge, "the expressions of a write take more than %d MiB", maxExpressionBytes>>20).
-				WithHint("change fewer rows at a time")
-		}
-	}
-	return nil
-}
-
-// ExpressionSize returns about how many bytes the encoded expressions of m take.
-func (m *Mutation) ExpressionSize() int {
-	size := expr.Size(m.Where)
-	for _, a := range m.Set {
-		size += expr.Size(a.Expr)
-	}
-	return size
-}
-
-// Size returns about how many bytes the encoding of m takes.
-func (m *Mutation) Size() int { return len(m.Key) + len(m.Row) + len(m.batch) + m.ExpressionSize() }
-
-// checkCostOfChecks refuses new constraints if compiling all of t's is too expensive. Apply does
-// that without a budget for each change of the definition.
-func (t *Table) checkCostOfChecks() error {
-	budget := expr.DefaultBudget()
-	for _, c := range t.Checks {
-		if n, err := c.Node(); err == nil && len(t.Versions) > 0 {
-			if _, err := budget.CompileFilter(n, t.Schema().Fields()); problem.Is(err, problem.TooExpensive) {
-				return err
-			}
-		}
-	}
-	return nil // Validate reports other faults
-}
-
 // beginBudget gives the applier the budget of the batch at work. A batch of an earlier release has
 // none and must have the result that it had. It is metered all the same, so that the operator
 // learns which entry it is if the server does not survive it.
 func (s *step) beginBudget(meta log.EntryMeta) {
-	if s.reader.budget != (expr.Allowance{}) {
-		s.applier.begin(s.reader.budget, nil)
+	if s.reader.Budget != (expr.Allowance{}) {
+		s.applier.begin(s.reader.Budget, nil)
 		return
 	}
 	if preview := meta.Index == 0; preview {
@@ -103,7 +61,7 @@ func (s *step) beginBudget(meta log.EntryMeta) {
 	s.applier.begin(fallback, func() {
 		s.m.all.logger.Warn("applying an expensive write of an earlier release without a limit; "+
 			"if the server does not get past it, set storage.budget_from on every node",
-			"budget_from", fmt.Sprintf("%d:%d", s.m.id, meta.Index), "user", string(s.reader.caller))
+			"budget_from", fmt.Sprintf("%d:%d", s.m.id, meta.Index), "user", string(s.reader.Caller))
 	})
 }
 
@@ -124,7 +82,7 @@ func (a *applier) meter() *expr.Budget {
 
 // compile returns the program of an encoded expression and charges the current row for it. input is
 // the number of bytes that the expression adds to the row's allowance.
-func (a *applier) compile(t *Table, encoded []byte, input int) (*expr.Program, error) {
+func (a *applier) compile(t *catalog.Table, encoded []byte, input int) (*expr.Program, error) {
 	program, cost, err := a.programs.compile(t, encoded, a.allowance)
 	if err != nil {
 		return nil, err

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -31,13 +31,6 @@ type Capture struct {
 type captures struct {
 	mu       sync.Mutex // also guards view and err of each Capture
 	expected map[string]*Capture
-}
-
-// CaptureMarker returns the mutation at which the captures with an id are taken. It changes nothing.
-func (c *Catalog) CaptureMarker(group log.GroupID, id string) (Mutation, error) {
-	m, err := c.TableByID(SystemCluster).KeyMutation(Check, []expr.Value{expr.TextOf("capture/" + id)})
-	m.Partition.ID, m.Miss = log.PartitionID(group-1), Skip
-	return m, err
 }
 
 // ExpectCapture returns a Capture that is taken when its marker is applied. The caller closes it.
@@ -111,30 +104,20 @@ func (c *Capture) Close() error {
 	return c.view.snapshot.Close()
 }
 
-// Digest stands for one entry of the state: a row, an index entry, an end offset and so on.
-type Digest struct {
-	Partition storage.PartitionName
-	Key       string
-	Sum       uint64 // a hash of the value; of an end offset, the offset itself
-}
-
-// IsOffset reports whether Sum is an end offset.
-func (d Digest) IsOffset() bool { return d.Partition == metaPartition && d.Key[0] == metaEnd }
-
 // Digests yields the entries in the order of Partition and Key, after Wait has succeeded. It leaves
 // out the checkpoint and the counters of idempotency keys, whose encodings depend on the release.
-func (c *Capture) Digests() iter.Seq2[Digest, error] {
-	return func(yield func(Digest, error) bool) {
+func (c *Capture) Digests() iter.Seq2[catalog.Digest, error] {
+	return func(yield func(catalog.Digest, error) bool) {
 		for _, name := range slices.Sorted(slices.Values(c.view.partitions())) {
 			for e, err := range c.view.snapshot.Scan(name, storage.Range{}) {
 				if err != nil {
-					yield(Digest{}, fmt.Errorf("read %s: %w", name, err))
+					yield(catalog.Digest{}, fmt.Errorf("read %s: %w", name, err))
 					return
 				}
-				if name == metaPartition && (e.Key[0] == metaCheckpoint || e.Key[0] == metaReplies) {
+				if name == statekey.Meta && (e.Key[0] == statekey.MetaCheckpoint || e.Key[0] == statekey.MetaReplies) {
 					continue
 				}
-				d := Digest{Partition: name, Key: string(e.Key), Sum: xxhash.Sum64(e.Value)}
+				d := catalog.Digest{Partition: name, Key: string(e.Key), Sum: xxhash.Sum64(e.Value)}
 				if d.IsOffset() {
 					d.Sum, _ = binary.Uvarint(e.Value)
 				}
@@ -144,37 +127,4 @@ func (c *Capture) Digests() iter.Seq2[Digest, error] {
 			}
 		}
 	}
-}
-
-// DescribeDigest names the table that d belongs to, "" for none, and the entry within it.
-func (c *Catalog) DescribeDigest(d Digest) (table, entry string) {
-	var id log.TableID
-	var number, index uint32
-	scans := func(format string, into ...any) bool {
-		_, err := fmt.Sscanf(string(d.Partition), format, into...)
-		return err == nil
-	}
-	key := []byte(d.Key)
-	switch {
-	case scans("t/%d/%d", &id, &number):
-		entry = fmt.Sprintf("row (%x)", key)
-		if t := c.TableByID(id); t != nil {
-			entry = "row " + keyText(t.Schema(), key)
-		}
-	case scans("x/%d/%d/%d", &id, &index, &number):
-		entry = fmt.Sprintf("entry %.40x of index %d", key, index)
-	case scans("k/%d", &id):
-		entry = fmt.Sprintf("state of Kafka producers %.40x", key)
-	case d.IsOffset() && len(key) == len(endKey(log.Partition{})):
-		id = log.TableID(binary.BigEndian.Uint32(key[1:]))
-		entry = fmt.Sprintf("end offset of partition %d", binary.BigEndian.Uint16(key[5:]))
-	case d.Partition == metaPartition && key[0] == metaReply:
-		return "", fmt.Sprintf("reply to idempotency key %.80q", key[1:])
-	default:
-		return "", fmt.Sprintf("entry %.40x of %s", key, d.Partition)
-	}
-	if t := c.TableByID(id); t != nil {
-		return t.QualifiedName(), entry
-	}
-	return "table " + strconv.FormatUint(uint64(id), 10), entry
 }

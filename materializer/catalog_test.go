@@ -10,14 +10,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // mutations unwraps a pair for a call of write.
-func (l *ledger) mutations(ms []Mutation, err error) []Mutation {
+func (l *ledger) mutations(ms []catalog.Mutation, err error) []catalog.Mutation {
 	l.t.Helper()
 	if err != nil {
 		l.t.Fatal(err)
@@ -28,14 +30,14 @@ func (l *ledger) mutations(ms []Mutation, err error) []Mutation {
 func (l *ledger) tableNames() []string {
 	var out []string
 	for _, t := range l.m.Catalog().Tables() {
-		if t.Namespace != SystemNamespace {
+		if t.Namespace != catalog.SystemNamespace {
 			out = append(out, t.QualifiedName())
 		}
 	}
 	return out
 }
 
-func named(name string) *Table {
+func named(name string) *catalog.Table {
 	t := usersTable(2)
 	t.Name = name
 	return t
@@ -47,17 +49,17 @@ func TestEmptyCatalog(t *testing.T) {
 	if got := c.Namespaces(); !slices.Equal(got, []string{"default", "system"}) {
 		t.Errorf("namespaces %v", got)
 	}
-	if n := len(c.Tables()); n != len(systemTables(1))-1 { // one is private
+	if n := len(c.Tables()); n != len(catalog.BuiltinTables(1))-1 { // one is private
 		t.Errorf("%d tables", n)
 	}
 	if _, err := c.Table("system", "credentials"); !problem.Is(err, problem.UnknownTable) {
 		t.Errorf("system.credentials can be named: %v", err)
 	}
 	for _, table := range c.Tables() {
-		if c.TableByID(table.ID) != table || table.ID >= FirstUserTable || table.Partitions != 1 {
+		if c.TableByID(table.ID) != table || table.ID >= catalog.FirstUserTable || table.Partitions != 1 {
 			t.Errorf("system table %+v", table)
 		}
-		if err := (&Table{Namespace: "ns", Name: table.Name, Kind: Shared, Partitions: 1, Versions: table.Versions}).Validate(); err != nil {
+		if err := (&catalog.Table{Namespace: "ns", Name: table.Name, Kind: catalog.Shared, Partitions: 1, Versions: table.Versions}).Validate(); err != nil {
 			t.Errorf("%s: %v", table.QualifiedName(), err)
 		}
 		for range l.view().Scan(table, 0, storage.Range{}) {
@@ -70,7 +72,7 @@ func TestCatalogLife(t *testing.T) {
 	fs := vfs.NewMem()
 	l := openLedger(t, fs)
 	var told []uint64
-	l.m.OnCatalogChange(func(c *Catalog) { told = append(told, c.Version()) })
+	l.m.OnCatalogChange(func(c *catalog.Catalog) { told = append(told, c.Version()) })
 	l.createTable(named("users"))
 	b := l.createTable(named("b"))
 	before := l.m.Catalog()
@@ -111,14 +113,14 @@ func TestDropTable(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(2))
 	for i := range int64(10) {
-		l.mustWrite(l.row(users, Insert, big(i), str("x"), big(i)))
+		l.mustWrite(l.row(users, catalog.Insert, big(i), str("x"), big(i)))
 	}
 	v := l.view()
 	s := l.begin()
-	late := EncodeBatch(&Batch{Mutations: []Mutation{l.row(users, Upsert, big(1), str("x"), big(1))}})
-	drop := EncodeBatch(&Batch{Mutations: l.mutations(l.m.Catalog().DropTable(users))})
+	late := catalog.EncodeBatch(&catalog.Batch{Mutations: []catalog.Mutation{l.row(users, catalog.Upsert, big(1), str("x"), big(1))}})
+	drop := catalog.EncodeBatch(&catalog.Batch{Mutations: l.mutations(l.m.Catalog().DropTable(users))})
 	_, again, err := l.m.Catalog().CreateTable(named("again"), 1)
-	create := EncodeBatch(&Batch{Mutations: l.mutations(again, err)})
+	create := catalog.EncodeBatch(&catalog.Batch{Mutations: l.mutations(again, err)})
 	results := append(s.entry(late, drop, late), s.entry(create)...)
 	s.commit()
 	for i, want := range []problem.Code{"", "", problem.UnknownTable, ""} {
@@ -131,7 +133,7 @@ func TestDropTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for p := range users.Partitions {
-		if slices.Contains(names, statePartition(users.ID, log.PartitionID(p))) {
+		if slices.Contains(names, statekey.Rows(users.ID, log.PartitionID(p))) {
 			t.Errorf("partition %d is still there", p)
 		}
 		if end, err := l.m.End(log.Partition{Table: users.ID, ID: log.PartitionID(p)}); end != 0 || err != nil {
@@ -152,7 +154,7 @@ func TestDropTable(t *testing.T) {
 	}
 }
 
-func scanAll(t *testing.T, v *View, table *Table) (rows int) {
+func scanAll(t *testing.T, v *View, table *catalog.Table) (rows int) {
 	t.Helper()
 	for p := range table.Partitions {
 		for _, err := range v.Scan(table, log.PartitionID(p), storage.Range{}) {
@@ -169,13 +171,13 @@ func TestCatalogRefusals(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	c := l.m.Catalog()
-	want := func(what string, code problem.Code, _ []Mutation, err error) {
+	want := func(what string, code problem.Code, _ []catalog.Mutation, err error) {
 		t.Helper()
 		if !problem.Is(err, code) {
 			t.Errorf("%s: %v, want %s", what, err, code)
 		}
 	}
-	create := func(def *Table) ([]Mutation, error) {
+	create := func(def *catalog.Table) ([]catalog.Mutation, error) {
 		_, ms, err := c.CreateTable(def, 1)
 		return ms, err
 	}
@@ -188,7 +190,7 @@ func TestCatalogRefusals(t *testing.T) {
 	if p := problem.As(err); p == nil || !strings.Contains(p.Hint, `"app"`) {
 		t.Errorf("hint of %v", err)
 	}
-	elsewhere.Namespace = SystemNamespace
+	elsewhere.Namespace = catalog.SystemNamespace
 	ms, err = create(elsewhere)
 	want("create in system", problem.Forbidden, ms, err)
 	ms, err = c.CreateNamespace("app", 1)
@@ -201,9 +203,9 @@ func TestCatalogRefusals(t *testing.T) {
 	want("drop no schema", problem.UnknownNamespace, ms, err)
 	ms, err = c.DropNamespace("default", true)
 	want("drop default", problem.Forbidden, ms, err)
-	ms, err = c.DropTable(c.TableByID(SystemJobs))
+	ms, err = c.DropTable(c.TableByID(catalog.SystemJobs))
 	want("drop system table", problem.Forbidden, ms, err)
-	ms, err = c.ReplaceTable(c.TableByID(SystemJobs), 1)
+	ms, err = c.ReplaceTable(c.TableByID(catalog.SystemJobs), 1)
 	want("alter system table", problem.Forbidden, ms, err)
 	_, err = c.Table("app", "user")
 	want("unknown table", problem.UnknownTable, nil, err)
@@ -220,7 +222,7 @@ func TestCatalogRaces(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	old := l.m.Catalog()
-	createOf := func(name string) []Mutation {
+	createOf := func(name string) []catalog.Mutation {
 		_, ms, err := old.CreateTable(named(name), 1)
 		return l.mutations(ms, err)
 	}
@@ -251,7 +253,7 @@ func TestCatalogRaces(t *testing.T) {
 	l.refused(problem.DependentObjects, dropNS...)
 	l.mustWrite(l.mutations(l.m.Catalog().DropNamespace("ns", true))...)
 	l.refused(problem.UnknownNamespace, dropNS...)
-	_, lost, err := now.CreateTable(&Table{Namespace: "ns", Name: "y", Versions: def.Versions}, 1)
+	_, lost, err := now.CreateTable(&catalog.Table{Namespace: "ns", Name: "y", Versions: def.Versions}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -265,31 +267,31 @@ func TestCatalogRaces(t *testing.T) {
 func TestCatalogGuard(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	tables := l.m.Catalog().TableByID(SystemTables)
-	definition := func(change func(t *Table)) Mutation {
+	tables := l.m.Catalog().TableByID(catalog.SystemTables)
+	definition := func(change func(t *catalog.Table)) catalog.Mutation {
 		def := *users
 		change(&def)
-		row, err := encodeDefinition(&def)
+		row, err := catalog.EncodeDefinition(&def)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return l.row(tables, Upsert, row...)
+		return l.row(tables, catalog.Upsert, row...)
 	}
-	broken, err := encodeDefinition(users)
+	broken, err := catalog.EncodeDefinition(users)
 	if err != nil {
 		t.Fatal(err)
 	}
 	broken[5] = expr.JSONOf(`{"id": "x"}`)
-	l.refused(problem.InvalidDefinition, l.row(tables, Upsert, broken...))
-	l.refused(problem.InvalidDefinition, definition(func(d *Table) { d.ID = 2000 }))
+	l.refused(problem.InvalidDefinition, l.row(tables, catalog.Upsert, broken...))
+	l.refused(problem.InvalidDefinition, definition(func(d *catalog.Table) { d.ID = 2000 }))
 	// its id is taken
-	l.refused(problem.VersionConflict, definition(func(d *Table) { d.Name = "other" }))
-	l.refused(problem.InvalidDefinition, definition(func(d *Table) { d.Partitions = 7 }))
-	l.refused(problem.InvalidDefinition, definition(func(d *Table) { d.Kind = Stream }))
-	l.refused(problem.InvalidDefinition, definition(func(d *Table) { d.Versions = nil }))
-	l.refused(problem.Forbidden, definition(func(d *Table) { d.Namespace, d.Name = SystemNamespace, "jobs2" }))
-	l.refused(problem.Forbidden, definition(func(d *Table) { d.ID, d.Name = 4, "jobs2" }))
-	l.mustWrite(definition(func(d *Table) { d.Options.FlushRows = 10 }))
+	l.refused(problem.VersionConflict, definition(func(d *catalog.Table) { d.Name = "other" }))
+	l.refused(problem.InvalidDefinition, definition(func(d *catalog.Table) { d.Partitions = 7 }))
+	l.refused(problem.InvalidDefinition, definition(func(d *catalog.Table) { d.Kind = catalog.Stream }))
+	l.refused(problem.InvalidDefinition, definition(func(d *catalog.Table) { d.Versions = nil }))
+	l.refused(problem.Forbidden, definition(func(d *catalog.Table) { d.Namespace, d.Name = catalog.SystemNamespace, "jobs2" }))
+	l.refused(problem.Forbidden, definition(func(d *catalog.Table) { d.ID, d.Name = 4, "jobs2" }))
+	l.mustWrite(definition(func(d *catalog.Table) { d.Options.FlushRows = 10 }))
 	if got, err := l.m.Catalog().Table("app", "users"); err != nil || got.Options.FlushRows != 10 {
 		t.Errorf("options %+v %v", got.Options, err)
 	}
@@ -298,11 +300,11 @@ func TestCatalogGuard(t *testing.T) {
 func TestAlterTable(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	add := func(to *Table, name string) *Table {
+	add := func(to *catalog.Table, name string) *catalog.Table {
 		altered := *to
 		s := to.Schema()
-		columns := append(slices.Clone(s.Columns), Column{ID: uint32(len(s.Columns) + 1), Name: name, Type: text})
-		altered.Versions = append(slices.Clone(to.Versions), &Schema{Version: s.Version + 1, Columns: columns, Key: s.Key})
+		columns := append(slices.Clone(s.Columns), row.Column{ID: uint32(len(s.Columns) + 1), Name: name, Type: text})
+		altered.Versions = append(slices.Clone(to.Versions), &row.Schema{Version: s.Version + 1, Columns: columns, Key: s.Key})
 		return &altered
 	}
 	first := l.mutations(l.m.Catalog().ReplaceTable(add(users, "one"), l.now))
@@ -321,7 +323,7 @@ func TestAlterTable(t *testing.T) {
 		t.Errorf("going back: %v", err)
 	}
 	history := 0
-	for row, err := range l.view().Scan(l.m.Catalog().TableByID(SystemSchemaHistory), 0, storage.Range{}) {
+	for row, err := range l.view().Scan(l.m.Catalog().TableByID(catalog.SystemSchemaHistory), 0, storage.Range{}) {
 		if err != nil || row.Row.Column(0).Int() != int64(users.ID) {
 			t.Fatalf("schema history: %v %v", row.Row.Values(), err)
 		}
@@ -331,85 +333,6 @@ func TestAlterTable(t *testing.T) {
 		t.Errorf("%d rows of schema history", history)
 	}
 	l.verify()
-}
-
-func TestValidate(t *testing.T) {
-	integers := expr.Type{Kind: expr.Integer}
-	long := strings.Repeat("x", MaxNameBytes+1)
-	for name, change := range map[string]func(d *Table){
-		"no name":                 func(d *Table) { d.Name = "" },
-		"long name":               func(d *Table) { d.Name = long },
-		"dot in a name":           func(d *Table) { d.Name = "a.b" },
-		"control character":       func(d *Table) { d.Name = "a\n" },
-		"not UTF-8":               func(d *Table) { d.Name = "\xff" },
-		"underscore":              func(d *Table) { d.Versions[0].Columns[1].Name = "_name" },
-		"kind":                    func(d *Table) { d.Kind = "odd" },
-		"too many partitions":     func(d *Table) { d.Partitions = MaxPartitions + 1 },
-		"no partitions":           func(d *Table) { d.Partitions = -1 },
-		"no columns":              func(d *Table) { d.Versions[0].Columns = nil },
-		"no key":                  func(d *Table) { d.Versions[0].Key = nil },
-		"key of no column":        func(d *Table) { d.Versions[0].Key = []int{9} },
-		"negative key":            func(d *Table) { d.Versions[0].Key = []int{-1} },
-		"key twice":               func(d *Table) { d.Versions[0].Key = []int{0, 0} },
-		"hidden":                  func(d *Table) { d.Versions[0].Columns[1].Hidden = true },
-		"JSON in the key":         func(d *Table) { d.Versions[0].Columns[0].Type = expr.Type{Kind: expr.JSON} },
-		"list in the key":         func(d *Table) { d.Versions[0].Columns[0].Type = expr.Type{Kind: expr.List, Elem: &integers} },
-		"no type":                 func(d *Table) { d.Versions[0].Columns[1].Type = expr.Type{} },
-		"bad type":                func(d *Table) { d.Versions[0].Columns[1].Type = expr.Type{Kind: expr.Decimal, Precision: 90} },
-		"default of another type": func(d *Table) { d.Versions[0].Columns[1].Default = &Default{Literal: expr.AppendValue(nil, big(1))} },
-		"damaged default":         func(d *Table) { d.Versions[0].Columns[1].Default = &Default{Literal: []byte{255}} },
-		"unknown function":        func(d *Table) { d.Versions[0].Columns[1].Default = &Default{Func: "random"} },
-		"function of wrong type":  func(d *Table) { d.Versions[0].Columns[2].Default = &Default{Func: "now"} },
-		"ttl of a keyed table":    func(d *Table) { d.Options.TTL = 1 },
-		"negative retention":      func(d *Table) { d.Options.Retention = limit.Retention{Age: -1} },
-		"partition_by no key":     func(d *Table) { d.Options.PartitionBy = []string{"name"} },
-		"partition_by unknown":    func(d *Table) { d.Options.PartitionBy = []string{"x"} },
-		"user table without user": func(d *Table) { d.Kind = User },
-		"version missing":         func(d *Table) { d.Versions[0].Version = 2 },
-	} {
-		def := usersTable(1)
-		def.Kind = Shared
-		change(def)
-		_, _, err := emptyCatalog(1).CreateTable(def, 1)
-		if !problem.Is(err, problem.InvalidDefinition) {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-	twice := usersTable(1)
-	twice.Versions[0].Columns[2].Name = "name"
-	if _, _, err := emptyCatalog(1).CreateTable(twice, 1); !problem.Is(err, problem.DuplicateColumn) {
-		t.Errorf("column twice: %v", err)
-	}
-}
-
-func TestWidening(t *testing.T) {
-	kind := func(k expr.Kind) expr.Type { return expr.Type{Kind: k} }
-	decimal := func(p, s uint8) expr.Type { return expr.Type{Kind: expr.Decimal, Precision: p, Scale: s} }
-	for _, tt := range []struct {
-		from, to   expr.Type
-		value, key bool
-	}{
-		{kind(expr.SmallInt), kind(expr.BigInt), true, true},
-		{kind(expr.BigInt), kind(expr.Integer), false, false},
-		{kind(expr.Real), kind(expr.Double), true, true},
-		{kind(expr.Double), kind(expr.Real), false, false},
-		{kind(expr.Integer), kind(expr.Double), true, false},
-		{kind(expr.BigInt), kind(expr.Double), false, false},
-		{kind(expr.BigInt), decimal(19, 0), true, false},
-		{kind(expr.BigInt), decimal(19, 2), false, false},
-		{decimal(10, 2), decimal(20, 2), true, true},
-		{decimal(10, 2), decimal(20, 4), true, false},
-		{decimal(10, 2), decimal(11, 4), false, false},
-		{kind(expr.UUID), kind(expr.Text), true, false},
-		{kind(expr.Text), kind(expr.UUID), false, false},
-		{kind(expr.Date), kind(expr.Date), true, true},
-	} {
-		for key, want := range map[bool]bool{false: tt.value, true: tt.key} {
-			if err := checkWidening("c", tt.from, tt.to, key); (err == nil) != want {
-				t.Errorf("%s to %s, key %v: %v", tt.from, tt.to, key, err)
-			}
-		}
-	}
 }
 
 func TestManyTables(t *testing.T) {

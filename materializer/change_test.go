@@ -5,10 +5,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // describeChange prints a change: operation, previous offset, old and new row.
-func describeChange(t testing.TB, table *Table, c Change) string {
+func describeChange(t testing.TB, table *catalog.Table, c row.Change) string {
 	t.Helper()
 	parts := []string{strconv.Itoa(int(c.Op))}
 	if c.HasPrevious {

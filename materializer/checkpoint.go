@@ -8,17 +8,20 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // commit writes a step's rows, its checkpoint and the end offsets in one batch, and publishes them:
 // a View has either all of a step or nothing.
 func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]log.Offset) error {
-	next := checkpoint{Checkpoint: c, group: m.id, catalog: s.catalog.version}
-	s.batch.Put(metaPartition, []byte{metaCheckpoint}, appendCheckpoint(nil, next))
+	next := checkpoint{Checkpoint: c, group: m.id, catalog: s.catalog.Version()}
+	s.batch.Put(statekey.Meta, []byte{statekey.MetaCheckpoint}, appendCheckpoint(nil, next))
 	for id, end := range ends {
 		if s.catalog.TableByID(id.Table) != nil {
-			s.batch.Put(metaPartition, endKey(id), binary.AppendUvarint(nil, uint64(end)))
+			s.batch.Put(statekey.Meta, statekey.End(id), binary.AppendUvarint(nil, uint64(end)))
 		}
 	}
 	before, err := m.publish(s, next, ends)
@@ -33,7 +36,7 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 	return nil
 }
 
-func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]log.Offset) (before *Catalog, err error) {
+func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]log.Offset) (before *catalog.Catalog, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := s.batch.Commit(); err != nil {
@@ -115,7 +118,7 @@ func (m *groupState) load() error {
 
 // readCheckpoint returns the zero checkpoint if there is none.
 func readCheckpoint(r storage.Reader) (checkpoint, error) {
-	raw, err := r.Value(metaPartition, []byte{metaCheckpoint})
+	raw, err := r.Value(statekey.Meta, []byte{statekey.MetaCheckpoint})
 	if errors.Is(err, storage.ErrNotFound) || errors.Is(err, storage.ErrNoPartition) {
 		return checkpoint{}, nil
 	}
@@ -135,7 +138,7 @@ func (m *groupState) clear() error {
 	for _, name := range names {
 		batch.DropPartition(name)
 	}
-	batch.CreatePartition(metaPartition)
+	batch.CreatePartition(statekey.Meta)
 	if err := batch.Commit(); err != nil {
 		return fmt.Errorf("empty the state: %w", err)
 	}
@@ -145,7 +148,7 @@ func (m *groupState) clear() error {
 // createSystemPartitions makes the partitions of system tables that are missing: all in an empty
 // state, those that are newer than the release that made it in another.
 func (m *groupState) createSystemPartitions() error {
-	for _, t := range systemTables(m.groups) {
+	for _, t := range catalog.BuiltinTables(m.groups) {
 		for _, name := range m.namesOf(t) {
 			if err := m.backend.CreatePartition(name); err != nil {
 				return fmt.Errorf("make state of %s: %w", t.QualifiedName(), err)
@@ -156,17 +159,17 @@ func (m *groupState) createSystemPartitions() error {
 }
 
 // namesOf returns the storage partitions that t has in the group.
-func (m *groupState) namesOf(t *Table) []storage.PartitionName {
+func (m *groupState) namesOf(t *catalog.Table) []storage.PartitionName {
 	switch {
 	case t.Topic != nil && m.holds(log.Partition{Table: t.ID}):
-		return []storage.PartitionName{topicState(t.ID)}
-	case t.Kind == Stream:
+		return []storage.PartitionName{statekey.Producers(t.ID)}
+	case t.Kind == catalog.Stream:
 		return nil
 	}
 	var names []storage.PartitionName
-	for i, name := range t.plan().names {
-		if m.holds(log.Partition{Table: t.ID, ID: log.PartitionID(i)}) {
-			names = append(names, name)
+	for i := range log.PartitionID(t.Partitions) {
+		if m.holds(log.Partition{Table: t.ID, ID: i}) {
+			names = append(names, t.StatePartition(i))
 		}
 	}
 	return names
@@ -174,65 +177,24 @@ func (m *groupState) namesOf(t *Table) []storage.PartitionName {
 
 // loadCatalog folds the current rows of the catalog's tables, or of the copies that a group has of
 // its part.
-func (m *groupState) loadCatalog(version uint64) (*Catalog, error) {
-	c := m.emptyCatalog()
-	sources := []log.Partition{{Table: SystemNamespaces}, {Table: SystemSchemaHistory}, {Table: SystemTables}, {Table: SystemViews}, {Table: SystemCredentials}}
-	for _, t := range rightsTables {
-		sources = append(sources, log.Partition{Table: t})
-	}
+func (m *groupState) loadCatalog(version uint64) (*catalog.Catalog, error) {
+	loader, sources := catalog.NewLoader(m.emptyCatalog(), version), catalog.SourcePartitions()
 	if m.id > 1 {
-		sources = []log.Partition{m.home(SystemDefinitions)}
+		sources = []log.Partition{m.home(catalog.SystemDefinitions)}
 	}
 	for _, p := range sources {
-		for e, err := range m.backend.Scan(statePartition(p.Table, p.ID), storage.Range{}) {
+		for e, err := range m.backend.Scan(statekey.Rows(p.Table, p.ID), storage.Range{}) {
 			if err != nil {
 				return nil, fmt.Errorf("read catalog: %w", err)
 			}
-			state, _, err := decodeState(e.Value)
+			state, _, err := row.DecodeStored(e.Value)
 			if err != nil {
 				return nil, fmt.Errorf("read catalog: %w", err)
 			}
-			if err := c.load(p.Table, e.Key, state); err != nil {
+			if err := loader.Add(p.Table, e.Key, state); err != nil {
 				return nil, fmt.Errorf("read catalog: %w", err)
 			}
 		}
 	}
-	c.version = version
-	return c, nil
-}
-
-// load adds a row to a catalog that is not shared yet. Rows were checked when they were applied.
-func (c *Catalog) load(table log.TableID, key []byte, row rowState) error {
-	switch table {
-	case SystemNamespaces:
-		return c.foldNamespace(key, row.raw)
-	case SystemDefinitions:
-		_, err := c.foldCopy(row.raw)
-		return err
-	case SystemSchemaHistory:
-		return c.foldHistory(key)
-	case SystemCredentials:
-		return c.foldCredential(key, row.raw)
-	case SystemViews:
-		v, err := decodeView(c.TableByID(SystemViews), row.raw)
-		if err == nil {
-			c.views.Set(nameKey(v.Namespace, v.Name), v)
-		}
-		return err
-	}
-	if isRights(table) {
-		return c.foldRights(table, key, row.raw)
-	}
-	t, err := decodeDefinition(c.TableByID(SystemTables), row.raw)
-	if err != nil {
-		return err
-	}
-	t.defined = row.version
-	if len(t.Versions) == 0 {
-		return fmt.Errorf("definition of %s: %w", t.QualifiedName(), ErrDamaged)
-	}
-	t.prepare()
-	c.tables.put(t)
-	c.lastID = max(c.lastID, t.ID)
-	return nil
+	return loader.Catalog(), nil
 }

@@ -2,15 +2,14 @@ package materializer
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -21,86 +20,30 @@ import (
 // at any time and more than once. A dropped table leaves a row without a definition. Without that
 // row, a node that has not applied the drop yet would bring the table back.
 
-// The columns of system.definitions.
-const (
-	copyTable = iota
-	copyDefined
-	copyDefinition
-)
-
-// foldCopy puts the copy in row, or drops the table whose copy says that it is gone. It returns the
-// table's id.
-func (c *Catalog) foldCopy(row []byte) (log.TableID, error) {
-	if row == nil {
-		return 0, problem.New(problem.Forbidden, "a copy of a definition cannot be removed")
-	}
-	r, err := c.TableByID(SystemDefinitions).DecodeRow(row)
-	if err != nil {
-		return 0, err
-	}
-	id := log.TableID(r.Column(copyTable).Int())
-	definition := r.Column(copyDefinition)
-	if definition.IsNull() {
-		c.tables.remove(id)
-		c.dropped.Set(id, true)
-		return id, nil
-	}
-	t := new(Table)
-	if err := json.Unmarshal([]byte(definition.Str()), t); err != nil || t.ID != id || len(t.Versions) == 0 {
-		return 0, problem.New(problem.InvalidDefinition, "a copy of a definition that does not decode").Because(err)
-	}
-	t.defined = log.Offset(r.Column(copyDefined).Int())
-	t.prepare()
-	c.tables.put(t)
-	return id, nil
-}
-
-func (c *Catalog) hasDropped(id log.TableID) bool {
-	dropped, _ := c.dropped.Get(id)
-	return dropped
-}
-
-// copyRow returns the Upsert of a row of system.definitions, which leaves a newer one alone.
-// Without a definition the table is dropped.
-func (c *Catalog) copyRow(id log.TableID, defined log.Offset, definition *Table) (Mutation, error) {
-	text := expr.Value{}
-	if definition != nil {
-		raw, err := json.Marshal(definition)
-		if err != nil {
-			return Mutation{}, fmt.Errorf("encode definition of %s: %w", definition.QualifiedName(), err)
-		}
-		text = expr.JSONOf(string(raw))
-	}
-	at := expr.IntOf(expr.BigInt, int64(defined))
-	m, err := c.TableByID(SystemDefinitions).RowMutation(Upsert, []expr.Value{expr.IntOf(expr.BigInt, int64(id)), at, text})
-	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "defined"}, R: expr.Literal{Value: at}}, Skip
-	return m, err
-}
-
 // missing returns the mutations that bring the copies of a group, as it is known here, up to the
 // catalog of now.
-func (m *Materializer) missing(group log.GroupID) ([]Mutation, error) {
+func (m *Materializer) missing(group log.GroupID) ([]catalog.Mutation, error) {
 	first := m.groups[0]
 	first.mu.RLock()
-	catalog := first.Catalog()
+	cat := first.Catalog()
 	first.mu.RUnlock()
 	// at least that of catalog: ids do not come back
-	end, err := first.End(log.Partition{Table: SystemTables})
+	end, err := first.End(log.Partition{Table: catalog.SystemTables})
 	if err != nil {
 		return nil, err
 	}
 	g := m.groups[group-1]
 	copies := g.Catalog()
-	var all []Mutation
+	var all []catalog.Mutation
 	for _, id := range m.uncopied(group) {
-		defined, t := end, catalog.TableByID(id)
+		defined, t := end, cat.TableByID(id)
 		switch {
-		case t != nil && copies.has(t), t == nil && !catalog.hasLost(id, copies):
+		case t != nil && copies.HasCopy(t), t == nil && !cat.IsStaleCopy(id, copies):
 			continue // told meanwhile
 		case t != nil:
-			defined = t.defined
+			defined = t.DefinedAt()
 		}
-		one, err := catalog.copyRow(id, defined, t)
+		one, err := cat.CopyMutation(id, defined, t)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +55,7 @@ func (m *Materializer) missing(group log.GroupID) ([]Mutation, error) {
 // CheckCopies returns an error if a group has a copy that is newer than the catalog. That is normal
 // on a node that lags, but the catalog can never catch up if the node is made a cluster of its own.
 func (m *Materializer) CheckCopies() (err error) {
-	end, err := m.groups[0].End(log.Partition{Table: SystemTables})
+	end, err := m.groups[0].End(log.Partition{Table: catalog.SystemTables})
 	if err != nil {
 		return err
 	}
@@ -122,13 +65,13 @@ func (m *Materializer) CheckCopies() (err error) {
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
 	for _, g := range m.groups[1:] {
-		for row, err := range v.Scan(v.Catalog().TableByID(SystemDefinitions), log.PartitionID(g.id-1), storage.Range{}) {
+		for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemDefinitions), log.PartitionID(g.id-1), storage.Range{}) {
 			if err != nil {
 				return err
 			}
 			// the copy of a dropped table carries the end of the catalog's log, any other an offset in it
-			defined := log.Offset(row.Row.Column(copyDefined).Int())
-			if defined > end || defined == end && !row.Row.Column(copyDefinition).IsNull() {
+			defined := log.Offset(row.Row.Column(catalog.CopyOffsetColumn).Int())
+			if defined > end || defined == end && !row.Row.Column(catalog.CopyDefinitionColumn).IsNull() {
 				return fmt.Errorf("group %d has a change of a table's definition that the catalog lacks", g.id)
 			}
 		}
@@ -137,7 +80,7 @@ func (m *Materializer) CheckCopies() (err error) {
 }
 
 // groupOfBatch returns the group that all of b belongs to, or refuses b.
-func (m *Materializer) groupOfBatch(b *Batch) (*groupState, error) {
+func (m *Materializer) groupOfBatch(b *catalog.Batch) (*groupState, error) {
 	if len(m.groups) == 1 {
 		return m.groups[0], nil
 	}
@@ -155,7 +98,7 @@ func (m *Materializer) groupOfBatch(b *Batch) (*groupState, error) {
 
 // prepare returns the group that b belongs to, after making sure that the group has the definitions
 // of b's tables.
-func (w *Writer) prepare(ctx context.Context, b *Batch) (log.GroupID, error) {
+func (w *Writer) prepare(ctx context.Context, b *catalog.Batch) (log.GroupID, error) {
 	if w.state == nil {
 		return 1, nil
 	}
@@ -170,7 +113,7 @@ func (w *Writer) prepare(ctx context.Context, b *Batch) (log.GroupID, error) {
 			continue
 		}
 		last = p.Table
-		if t := w.state.groups[0].Catalog().TableByID(p.Table); t != nil && t.ID >= FirstUserTable && !group.Catalog().has(t) {
+		if t := w.state.groups[0].Catalog().TableByID(p.Table); t != nil && t.ID >= catalog.FirstUserTable && !group.Catalog().HasCopy(t) {
 			if err := w.copyTo(ctx, group.id, b.Propose.FreesSpace); err != nil {
 				return 0, err
 			}
@@ -194,8 +137,8 @@ func (m *Materializer) notAtomic(a, b log.TableID) error {
 // copyDefinitions brings the copies up to date after b has changed the catalog, before the client
 // is answered. If that fails the catalog has changed all the same: the first write to the table
 // makes up for it, or the next change of the catalog, or the next start.
-func (w *Writer) copyDefinitions(ctx context.Context, b *Batch) {
-	if w.state == nil || !slices.ContainsFunc(b.Mutations, func(m Mutation) bool { return m.Partition.Table == SystemTables }) {
+func (w *Writer) copyDefinitions(ctx context.Context, b *catalog.Batch) {
+	if w.state == nil || !slices.ContainsFunc(b.Mutations, func(m catalog.Mutation) bool { return m.Partition.Table == catalog.SystemTables }) {
 		return
 	}
 	_ = w.copyToAll(ctx, b.Propose.FreesSpace)
@@ -221,7 +164,7 @@ func (w *Writer) copyTo(ctx context.Context, group log.GroupID, freesSpace bool)
 	if err != nil || len(ms) == 0 {
 		return err
 	}
-	batch := EncodeBatch(&Batch{Caller: identity.Root.Name, Mutations: ms})
+	batch := catalog.EncodeBatch(&catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
 	receipt, err := w.send(ctx, group, batch, log.ProposeOptions{FreesSpace: freesSpace})
 	if err == nil {
 		_, err = decodeResult(receipt.Result)
@@ -230,16 +173,4 @@ func (w *Writer) copyTo(ctx context.Context, group log.GroupID, freesSpace bool)
 		return problem.New(problem.Overloaded, "Raft group %d does not answer; nothing was written", group).WithHint("retry").Because(err)
 	}
 	return err
-}
-
-// has reports whether c has a copy of t that is as new, or knows that t is gone.
-func (c *Catalog) has(t *Table) bool {
-	mine := c.TableByID(t.ID)
-	return mine != nil && mine.defined >= t.defined || c.hasDropped(t.ID)
-}
-
-// hasLost reports whether a table that copies have is gone, and not only one that this node has yet
-// to hear of.
-func (c *Catalog) hasLost(id log.TableID, copies *Catalog) bool {
-	return copies.TableByID(id) != nil && c.TableByID(id) == nil && id <= c.lastID
 }

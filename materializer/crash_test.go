@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -73,22 +74,22 @@ func (r *crashRig) run(entries [][][]byte, at int, after func(int)) {
 func crashHistory(t *testing.T, rng *rand.Rand) [][][]byte {
 	l := newLedger(t)
 	var entries [][][]byte
-	add := func(key string, ms ...Mutation) {
-		raw := EncodeBatch(&Batch{IdempotencyKey: key, IdempotencyLimits: IdempotencyLimits{Keys: 5}, Mutations: ms})
+	add := func(key string, ms ...catalog.Mutation) {
+		raw := catalog.EncodeBatch(&catalog.Batch{IdempotencyKey: key, IdempotencyLimits: catalog.IdempotencyLimits{Keys: 5}, Mutations: ms})
 		entries = append(entries, [][]byte{raw})
 		l.begin() // nothing of an earlier step remains
 		if _, err := l.Propose(t.Context(), raw); err != nil {
 			t.Fatal(err)
 		}
 	}
-	ddl := func(ms []Mutation, err error) {
+	ddl := func(ms []catalog.Mutation, err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		add("", ms...)
 	}
 	ddl(l.m.Catalog().CreateNamespace("app", 1))
-	create := func(name string) *Table {
+	create := func(name string) *catalog.Table {
 		def := usersTable(2)
 		def.Name = name
 		table, ms, err := l.m.Catalog().CreateTable(def, 1)
@@ -103,9 +104,9 @@ func crashHistory(t *testing.T, rng *rand.Rand) [][][]byte {
 			table = other
 		}
 		pad := strings.Repeat("x", rng.IntN(2000))
-		ms := []Mutation{l.row(table, Upsert, big(rng.Int64N(40)), str(pad), big(int64(i)))}
-		gone := l.key(table, Remove, big(rng.Int64N(40)))
-		gone.Miss = Skip
+		ms := []catalog.Mutation{l.row(table, catalog.Upsert, big(rng.Int64N(40)), str(pad), big(int64(i)))}
+		gone := l.key(table, catalog.Remove, big(rng.Int64N(40)))
+		gone.Miss = catalog.Skip
 		add(fmt.Sprint("key ", i%9), append(ms, gone)...)
 		indexes.at(i)
 		if i == 80 {

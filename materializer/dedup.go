@@ -9,6 +9,10 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -39,13 +43,13 @@ func appendBounds(dst []byte, b bounds) []byte {
 
 // decodeBounds also reads the shorter form of states whose memory does not know what it dropped.
 func decodeBounds(raw []byte) (bounds, error) {
-	d := decoder{src: raw}
-	b := bounds{head: d.uvarint(), next: d.uvarint()}
-	if len(d.src) > 0 {
-		b.dropped, b.droppedByAge, b.droppedByCount = d.varint(), d.uvarint(), d.uvarint()
+	d := codec.Decoder{Src: raw}
+	b := bounds{head: d.Uvarint(), next: d.Uvarint()}
+	if len(d.Src) > 0 {
+		b.dropped, b.droppedByAge, b.droppedByCount = d.Varint(), d.Uvarint(), d.Uvarint()
 	}
-	if d.bad || len(d.src) > 0 || b.head > b.next {
-		return bounds{}, fmt.Errorf("what is known of idempotency keys: %w", ErrDamaged)
+	if d.Bad || len(d.Src) > 0 || b.head > b.next {
+		return bounds{}, fmt.Errorf("what is known of idempotency keys: %w", row.ErrDamaged)
 	}
 	return b, nil
 }
@@ -70,17 +74,17 @@ func appendReply(dst []byte, r reply) []byte {
 }
 
 func decodeReply(raw []byte) (reply, error) {
-	d := decoder{src: raw}
-	r := reply{number: d.uvarint(), group: log.GroupID(d.uvarint()), index: log.Index(d.uvarint()), timestamp: d.varint(), fingerprint: d.fixed64()}
-	r.applied = d.src
-	if d.bad {
-		return reply{}, fmt.Errorf("remembered reply: %w", ErrDamaged)
+	d := codec.Decoder{Src: raw}
+	r := reply{number: d.Uvarint(), group: log.GroupID(d.Uvarint()), index: log.Index(d.Uvarint()), timestamp: d.Varint(), fingerprint: d.Fixed64()}
+	r.applied = d.Src
+	if d.Bad {
+		return reply{}, fmt.Errorf("remembered reply: %w", row.ErrDamaged)
 	}
 	return r, nil
 }
 
 func replyKey(idempotencyKey []byte) []byte {
-	return append([]byte{metaReply}, idempotencyKey...)
+	return append([]byte{statekey.MetaReply}, idempotencyKey...)
 }
 
 // KeyScope returns a suffix for idempotency keys that separates callers who have the same name.
@@ -105,14 +109,14 @@ func splitKey(key []byte) (stored, claims []byte) {
 }
 
 func replyOrderKey(number uint64) []byte {
-	return binary.BigEndian.AppendUint64([]byte{metaReplyOrder}, number)
+	return binary.BigEndian.AppendUint64([]byte{statekey.MetaReplyOrder}, number)
 }
 
 // open reads what the last commit left.
 func (d *dedup) open(r storage.Reader) error {
 	*d = dedup{}
-	defer func() { d.filter = newReplyFilter(d.next, defaultIdempotencyKeys) }()
-	raw, err := r.Value(metaPartition, []byte{metaReplies})
+	defer func() { d.filter = newReplyFilter(d.next, catalog.DefaultIdempotencyKeys) }()
+	raw, err := r.Value(statekey.Meta, []byte{statekey.MetaReplies})
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil
 	}
@@ -122,7 +126,7 @@ func (d *dedup) open(r storage.Reader) error {
 	if d.bounds, err = decodeBounds(raw); err != nil || d.head == d.next {
 		return err
 	}
-	if raw, err = r.Value(metaPartition, replyOrderKey(d.head)); err != nil {
+	if raw, err = r.Value(statekey.Meta, replyOrderKey(d.head)); err != nil {
 		return fmt.Errorf("read the oldest remembered reply: %w", err)
 	}
 	_, err = d.readOldest(raw)
@@ -131,10 +135,10 @@ func (d *dedup) open(r storage.Reader) error {
 
 // readOldest takes in the order record of the oldest reply and returns its key.
 func (d *dedup) readOldest(raw []byte) (key []byte, err error) {
-	w := decoder{src: raw}
-	d.headTime, d.headKnown = w.varint(), true
-	if key = w.bytes(); w.bad {
-		return nil, fmt.Errorf("order of remembered replies: %w", ErrDamaged)
+	w := codec.Decoder{Src: raw}
+	d.headTime, d.headKnown = w.Varint(), true
+	if key = w.Bytes(); w.Bad {
+		return nil, fmt.Errorf("order of remembered replies: %w", row.ErrDamaged)
 	}
 	return key, nil
 }
@@ -149,7 +153,7 @@ func (d *dedup) remembered() IdempotencyStats {
 
 // remembered looks up the reply to an idempotency key at time now. A reply that is stored without a
 // scope, as earlier releases did, belongs to every scope.
-func (s *step) remembered(key []byte, now int64, m IdempotencyLimits) (reply, bool, error) {
+func (s *step) remembered(key []byte, now int64, m catalog.IdempotencyLimits) (reply, bool, error) {
 	stored, _ := splitKey(key)
 	r, ok, err := s.replyUnder(stored, now, m)
 	if base, _, scoped := bytes.Cut(key, []byte(scopeMark)); scoped && !ok && err == nil {
@@ -174,11 +178,11 @@ func (s *step) sharesClaims(key []byte, r reply) (bool, error) {
 // orderHasClaim reports whether the key in the order record of a reply has one of the claims, or
 // has none at all.
 func orderHasClaim(raw, claims []byte) (bool, error) {
-	d := decoder{src: raw}
-	d.varint()
-	_, first := splitKey(d.bytes())
-	if d.bad {
-		return false, fmt.Errorf("order of remembered replies: %w", ErrDamaged)
+	d := codec.Decoder{Src: raw}
+	d.Varint()
+	_, first := splitKey(d.Bytes())
+	if d.Bad {
+		return false, fmt.Errorf("order of remembered replies: %w", row.ErrDamaged)
 	}
 	for a := range bytes.SplitSeq(first, []byte(scopeMark)) {
 		for b := range bytes.SplitSeq(claims, []byte(scopeMark)) {
@@ -191,7 +195,7 @@ func orderHasClaim(raw, claims []byte) (bool, error) {
 }
 
 // replyUnder reads a stored reply. One that is older than m counts as forgotten.
-func (s *step) replyUnder(key []byte, now int64, m IdempotencyLimits) (reply, bool, error) {
+func (s *step) replyUnder(key []byte, now int64, m catalog.IdempotencyLimits) (reply, bool, error) {
 	if d := s.m.dedup; d.filter.isNew(key, d.head) {
 		return reply{}, false, nil
 	}
@@ -216,10 +220,10 @@ func (s *step) replyTime(stored, now int64) int64 {
 }
 
 // remember keeps the reply to an idempotency key and forgets what is beyond the bounds m.
-func (s *step) remember(key []byte, r reply, m IdempotencyLimits) error {
+func (s *step) remember(key []byte, r reply, m catalog.IdempotencyLimits) error {
 	d := s.m.dedup
 	r.number = d.next
-	order := appendBytes(binary.AppendVarint(nil, r.timestamp), key)
+	order := codec.AppendBytes(binary.AppendVarint(nil, r.timestamp), key)
 	s.write(s.meta, replyOrderKey(d.next), order)
 	stored, _ := splitKey(key)
 	s.write(s.meta, replyKey(stored), appendReply(nil, r))
@@ -228,7 +232,7 @@ func (s *step) remember(key []byte, r reply, m IdempotencyLimits) error {
 	if err := s.forget(r.timestamp, m); err != nil {
 		return err
 	}
-	s.write(s.meta, []byte{metaReplies}, appendBounds(nil, d.bounds))
+	s.write(s.meta, []byte{statekey.MetaReplies}, appendBounds(nil, d.bounds))
 	return nil
 }
 
@@ -238,7 +242,7 @@ const maxForgotten = 8
 
 // forget removes the oldest replies while there are too many, or while they are too old at time
 // now.
-func (s *step) forget(now int64, m IdempotencyLimits) error {
+func (s *step) forget(now int64, m catalog.IdempotencyLimits) error {
 	d := s.m.dedup
 	young := func() bool { return now-s.replyTime(d.headTime, now) <= m.Age.Microseconds() }
 	for range maxForgotten {

@@ -13,22 +13,25 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
 )
 
 // writeOnce applies mutations as one batch with an idempotency key.
-func (l *ledger) writeOnce(key string, fingerprint uint64, ms ...Mutation) (WriteReceipt, error) {
-	return NewWriter(l).WithIdempotencyLimits(l.idempotencyLimits).Write(context.Background(), &Batch{IdempotencyKey: key, Fingerprint: fingerprint, Mutations: ms})
+func (l *ledger) writeOnce(key string, fingerprint uint64, ms ...catalog.Mutation) (WriteReceipt, error) {
+	return NewWriter(l).WithIdempotencyLimits(l.idempotencyLimits).Write(context.Background(), &catalog.Batch{IdempotencyKey: key, Fingerprint: fingerprint, Mutations: ms})
 }
 
 func TestReplay(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(4))
-	var ms []Mutation
+	var ms []catalog.Mutation
 	for i := range int64(30) {
-		ms = append(ms, l.row(users, Insert, big(i), str("x"), big(i)))
+		ms = append(ms, l.row(users, catalog.Insert, big(i), str("x"), big(i)))
 	}
 	skipped := ms[3]
-	skipped.Miss = Skip
+	skipped.Miss = catalog.Skip
 	ms = append(ms, skipped)
 	first, err := l.writeOnce("k", 1, ms...)
 	if err != nil {
@@ -48,7 +51,7 @@ func TestReplay(t *testing.T) {
 	if _, err := l.writeOnce("k2", 1, ms[0]); !problem.Is(err, problem.DuplicateKey) {
 		t.Errorf("another key: %v", err)
 	}
-	if _, err := l.writeOnce("k2", 1, l.row(users, Insert, big(99), str("x"), big(1))); err != nil {
+	if _, err := l.writeOnce("k2", 1, l.row(users, catalog.Insert, big(99), str("x"), big(1))); err != nil {
 		t.Errorf("a refused request is not remembered, but: %v", err)
 	}
 	if _, err := l.writeOnce(strings.Repeat("k", MaxIdempotencyKey+1), 1); !problem.Is(err, problem.BadRequest) {
@@ -75,7 +78,7 @@ func TestScopesOfKeys(t *testing.T) {
 		{key: "k"},
 		{key: strings.Repeat("k", MaxIdempotencyKey) + KeyScope("o")},
 	} {
-		r, err := l.writeOnce(c.key, 1, l.row(users, Insert, big(int64(i)), str("x"), big(1)))
+		r, err := l.writeOnce(c.key, 1, l.row(users, catalog.Insert, big(int64(i)), str("x"), big(1)))
 		if (err != nil) != c.refused || r.Replayed != c.replayed {
 			t.Errorf("%q: replayed %t, %v", c.key, r.Replayed, err)
 		}
@@ -89,7 +92,7 @@ func TestScopesOfKeys(t *testing.T) {
 func TestReplayWithinStep(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	b := EncodeBatch(&Batch{IdempotencyKey: "k", Mutations: []Mutation{l.row(users, Insert, big(1), str("x"), big(1))}})
+	b := catalog.EncodeBatch(&catalog.Batch{IdempotencyKey: "k", Mutations: []catalog.Mutation{l.row(users, catalog.Insert, big(1), str("x"), big(1))}})
 	s := l.begin()
 	results := append(s.entry(b, b), s.entry(b)...)
 	s.commit()
@@ -108,7 +111,7 @@ func TestReplaySurvivesRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	l := openLedger(t, fs)
 	users := l.createTable(usersTable(1))
-	first, err := l.writeOnce("k", 1, l.row(users, Insert, big(1), str("x"), big(1)))
+	first, err := l.writeOnce("k", 1, l.row(users, catalog.Insert, big(1), str("x"), big(1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +122,7 @@ func TestReplaySurvivesRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	l = openLedger(t, fs)
-	again, err := l.writeOnce("k", 1, l.row(users, Insert, big(1), str("x"), big(1)))
+	again, err := l.writeOnce("k", 1, l.row(users, catalog.Insert, big(1), str("x"), big(1)))
 	if err != nil || !again.Replayed || again.Index != first.Index || !slices.Equal(again.Applied, first.Applied) {
 		t.Errorf("replay after restart: %+v %v, want %+v", again, err, first)
 	}
@@ -131,7 +134,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	l := openLedger(t, fs)
 	l.idempotencyLimits.Keys = 10
 	users := l.createTable(usersTable(1))
-	upsert := l.row(users, Upsert, big(1), str("x"), big(1))
+	upsert := l.row(users, catalog.Upsert, big(1), str("x"), big(1))
 	once := func(i int) bool {
 		t.Helper()
 		r, err := l.writeOnce(strconv.Itoa(i), 1, upsert)
@@ -176,9 +179,9 @@ func (l *ledger) replies() int {
 	byKey, order := 0, 0
 	for _, line := range dumpState(l.t, l.m) {
 		switch {
-		case strings.HasPrefix(line, fmt.Sprintf("%x", metaReply)):
+		case strings.HasPrefix(line, fmt.Sprintf("%x", statekey.MetaReply)):
 			byKey++
-		case strings.HasPrefix(line, fmt.Sprintf("%x", metaReplyOrder)):
+		case strings.HasPrefix(line, fmt.Sprintf("%x", statekey.MetaReplyOrder)):
 			order++
 		}
 	}
@@ -193,7 +196,7 @@ func TestMemoryAges(t *testing.T) {
 	l := newLedger(t)
 	l.idempotencyLimits.Age = time.Millisecond
 	users := l.createTable(usersTable(1))
-	upsert := l.row(users, Upsert, big(1), str("x"), big(1))
+	upsert := l.row(users, catalog.Upsert, big(1), str("x"), big(1))
 	once := func(key string) WriteReceipt {
 		t.Helper()
 		r, err := l.writeOnce(key, 1, upsert)
@@ -227,14 +230,14 @@ func TestMemoryAges(t *testing.T) {
 }
 
 func TestAppliedCodec(t *testing.T) {
-	p := func(table log.TableID, id log.PartitionID, o log.Offset) Applied {
-		return Applied{Done: true, Partition: log.Partition{Table: table, ID: id}, Offset: o}
+	p := func(table log.TableID, id log.PartitionID, o log.Offset) catalog.Applied {
+		return catalog.Applied{Done: true, Partition: log.Partition{Table: table, ID: id}, Offset: o}
 	}
-	for _, applied := range [][]Applied{
+	for _, applied := range [][]catalog.Applied{
 		nil, {{}}, {p(1, 0, 5)}, {p(1, 0, 5), p(1, 0, 6), {}, p(1, 1, 0), p(1, 0, 7), p(2, 0, 1), {}, {}},
 	} {
-		d := decoder{src: appendApplied(nil, applied)}
-		if got := d.applied(); d.bad || !slices.Equal(got, applied) {
+		d := codec.Decoder{Src: appendApplied(nil, applied)}
+		if got := decodeApplied(&d); d.Bad || !slices.Equal(got, applied) {
 			t.Errorf("%v came back as %v", applied, got)
 		}
 	}

@@ -8,6 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -27,7 +30,7 @@ func (v *View) FeatureVersion() feature.Version { return v.groups[0].state.all.f
 
 // foldProperty activates the feature version that a change of system.cluster sets. It refuses to
 // lower the version, and stops the node at one that it does not support.
-func (s *step) foldProperty(t *Table, c *Change) (*problem.Error, error) {
+func (s *step) foldProperty(t *catalog.Table, c *row.Change) (*problem.Error, error) {
 	before, err := featureVersionOf(t, c.Old)
 	if err != nil {
 		return nil, err
@@ -47,22 +50,22 @@ func (m *groupState) loadFeatureVersion() error {
 	if m.id != 1 {
 		return nil
 	}
-	key, err := EncodeKey(nil, []expr.Value{expr.TextOf(FeatureProperty)})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(FeatureProperty)})
 	if err != nil {
 		return err
 	}
-	raw, err := m.backend.Value(statePartition(SystemCluster, 0), key)
+	raw, err := m.backend.Value(statekey.Rows(catalog.SystemCluster, 0), key)
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("read feature version: %w", err)
 	}
-	state, _, err := decodeState(raw)
+	state, _, err := row.DecodeStored(raw)
 	if err != nil {
 		return fmt.Errorf("read feature version: %w", err)
 	}
-	v, err := featureVersionOf(m.Catalog().TableByID(SystemCluster), state.raw)
+	v, err := featureVersionOf(m.Catalog().TableByID(catalog.SystemCluster), state.Raw)
 	if err != nil {
 		return err
 	}
@@ -71,7 +74,7 @@ func (m *groupState) loadFeatureVersion() error {
 
 // featureVersionOf returns the version in a row of system.cluster, or feature.None if raw is nil or
 // another row.
-func featureVersionOf(t *Table, raw []byte) (feature.Version, error) {
+func featureVersionOf(t *catalog.Table, raw []byte) (feature.Version, error) {
 	if raw == nil {
 		return feature.None, nil
 	}

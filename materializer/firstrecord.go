@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // A new table replaces an automatically created topic of its name that has no records. The records of
@@ -14,25 +15,14 @@ import (
 // empty and drop it. The catalog decides instead: a Writer clears Topic.Found before it proposes the
 // first record, and the drop requires the definition that still has the flag. Only one of them succeeds.
 
-// DropUnusedTopic returns the mutations that drop t unless its definition has changed since c.
-func (c *Catalog) DropUnusedTopic(t *Table) ([]Mutation, error) {
-	all, err := c.DropTable(t)
-	for i := range all {
-		if all[i].Partition.Table == SystemTables {
-			all[i].Version = int64(t.defined)
-		}
-	}
-	return all, err
-}
-
 // keepTopics makes sure that no table can replace the topics to which b appends records.
-func (w *Writer) keepTopics(ctx context.Context, b *Batch) error {
+func (w *Writer) keepTopics(ctx context.Context, b *catalog.Batch) error {
 	if w.catalog == nil {
 		return nil
 	}
 	for i := range b.Mutations {
 		m := &b.Mutations[i]
-		if m.batch == nil {
+		if !m.HasRecords() {
 			continue
 		}
 		if t := w.catalog().TableByID(m.Partition.Table); t != nil && (t.Topic == nil || !t.Topic.Found) {
@@ -80,13 +70,13 @@ func (w *Writer) clearFound(ctx context.Context, id log.TableID) error {
 	next.Topic.Found = false
 	all, err := c.ReplaceTable(next, 0) // it adds no schema version, which would need the time
 	if err == nil {
-		_, err = w.Write(ctx, &Batch{Caller: identity.Root.Name, Mutations: all})
+		_, err = w.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: all})
 	}
 	return err
 }
 
 // isEmpty reports whether t never had a record, as far as this node knows.
-func (m *Materializer) isEmpty(t *Table) bool {
+func (m *Materializer) isEmpty(t *catalog.Table) bool {
 	return !slices.ContainsFunc(t.LogPartitions(), func(p log.Partition) bool {
 		end, err := m.End(p)
 		return err != nil || end > 0

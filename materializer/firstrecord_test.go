@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // ledgerGroup presents a ledger as the only group of a log.
@@ -22,12 +23,12 @@ func (g ledgerGroup) ProposeTo(ctx context.Context, _ log.GroupID, batch []byte,
 func TestFirstRecordAndTableExcludeEachOther(t *testing.T) {
 	l := newTopicLedger(t)
 	w := l.m.Writer(ledgerGroup{ledger: l.ledger})
-	produce := func(topic *Table) error {
-		_, err := w.Write(t.Context(), &Batch{Mutations: []Mutation{topic.PublishBatch(0, batch(-1, -1, -1, 1, false))}})
+	produce := func(topic *catalog.Table) error {
+		_, err := w.Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{topic.PublishBatch(0, batch(-1, -1, -1, 1, false))}})
 		return err
 	}
-	automatic := func(name string) (*Table, []Mutation) {
-		l.createTable(NewTopicTable(name, Topic{Partitions: 1, Found: true}))
+	automatic := func(name string) (*catalog.Table, []catalog.Mutation) {
+		l.createTable(catalog.NewTopicTable(name, catalog.Topic{Partitions: 1, Found: true}))
 		topic := l.m.Catalog().TopicNamed(name)
 		drop, err := l.m.Catalog().DropUnusedTopic(topic)
 		if err != nil {

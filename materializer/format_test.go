@@ -14,6 +14,9 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/rowtest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite testdata/formats.txt")
@@ -23,31 +26,31 @@ var rewrite = flag.Bool("rewrite", false, "rewrite testdata/formats.txt")
 func TestFormats(t *testing.T) {
 	var out strings.Builder
 	add := func(name string, raw []byte) { fmt.Fprintf(&out, "%s: %s\n", name, hex.EncodeToString(raw)) }
-	table := everyType(t)
+	table := rowtest.EveryType(t)
 	values := sampleValues()
-	row, err := EncodeRow(nil, table.Schema(), values)
+	encoded, err := row.Encode(nil, table.Schema(), values)
 	if err != nil {
 		t.Fatal(err)
 	}
-	add("row", row)
+	add("row", encoded)
 	for i, c := range table.Schema().Columns {
-		if key, err := EncodeKey(nil, values[i:i+1]); err == nil {
+		if key, err := row.EncodeKey(nil, values[i:i+1]); err == nil {
 			add("key "+c.Type.String(), key)
-			p, err := (&Table{Kind: Shared, Partitions: 1000, Versions: []*Schema{keySchema(c.Type)}}).PartitionOf(values[i : i+1])
+			p, err := (&catalog.Table{Kind: catalog.Shared, Partitions: 1000, Versions: []*row.Schema{rowtest.KeySchema(c.Type)}}).PartitionOf(values[i : i+1])
 			if err != nil {
 				t.Fatal(err)
 			}
 			fmt.Fprintf(&out, "partition of that among 1000: %d\n", p)
 		}
 	}
-	add("batch", EncodeBatch(sampleBatch()))
-	add("change", appendChange(nil, &Change{Op: RowUpdated, Offset: 9, Previous: 4, HasPrevious: true, Batch: 3, Key: []byte("key"), Old: []byte("old"), New: []byte("new")}))
-	add("state", appendState(nil, 5, -6, []byte("row")))
+	add("batch", catalog.EncodeBatch(sampleBatch()))
+	add("change", row.AppendChange(nil, &row.Change{Op: row.Updated, Offset: 9, Previous: 4, HasPrevious: true, Batch: 3, Key: []byte("key"), Old: []byte("old"), New: []byte("new")}))
+	add("state", row.AppendStored(nil, 5, -6, []byte("row")))
 	add("checkpoint", appendCheckpoint(nil, checkpoint{Checkpoint: log.Checkpoint{Index: 7, Timestamp: 8}, group: 1, catalog: 9}))
-	applied := appendApplied(nil, []Applied{{Done: true, Partition: log.Partition{Table: 1000, ID: 2}, Offset: 300}, {}})
+	applied := appendApplied(nil, []catalog.Applied{{Done: true, Partition: log.Partition{Table: 1000, ID: 2}, Offset: 300}, {}})
 	add("reply", appendReply(nil, reply{number: 1, group: 1, index: 2, timestamp: 3, fingerprint: 4, applied: applied}))
 	add("bounds", appendBounds(nil, bounds{head: 300, next: 301, dropped: 7, droppedByAge: 8, droppedByCount: 292}))
-	add("refusal", appendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &Refusal{Mutation: 1, Key: "(1)", Version: AnyVersion}))
+	add("refusal", appendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &catalog.Refusal{Mutation: 1, Key: "(1)", Version: catalog.AnyVersion}))
 
 	path := filepath.Join("testdata", "formats.txt")
 	if *rewrite {
@@ -71,8 +74,8 @@ func TestOlderFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := sampleBatch()
-	want.IdempotencyLimits = IdempotencyLimits{}.orDefault()
-	if got, err := DecodeBatch(raw); err != nil || !reflect.DeepEqual(got, want) {
+	want.IdempotencyLimits = catalog.IdempotencyLimits{}.OrDefault()
+	if got, err := catalog.DecodeBatch(raw); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("batch %+v, %v", got, err)
 	}
 	if got, err := decodeBounds([]byte{3, 5}); err != nil || got != (bounds{head: 3, next: 5}) {
@@ -80,7 +83,7 @@ func TestOlderFormats(t *testing.T) {
 	}
 }
 
-// sampleValues are a value of each type, in the order of everyType.
+// sampleValues are a value of each type, in the order of EveryType.
 func sampleValues() []expr.Value {
 	return []expr.Value{
 		big(-2), expr.BoolOf(true), expr.IntOf(expr.SmallInt, -300), expr.IntOf(expr.Integer, 70000), big(1 << 40), expr.FloatOf(expr.Real, 1.5),
@@ -92,14 +95,14 @@ func sampleValues() []expr.Value {
 	}
 }
 
-func sampleBatch() *Batch {
+func sampleBatch() *catalog.Batch {
 	home := log.Partition{Table: 1000, ID: 2}
-	return &Batch{IdempotencyKey: "idempotency", Fingerprint: 42, Caller: "ann", Mutations: []Mutation{
-		{Op: Insert, Partition: home, Schema: 1, Key: []byte("k1"), Row: []byte("row"), Version: AnyVersion},
+	return &catalog.Batch{IdempotencyKey: "idempotency", Fingerprint: 42, Caller: "ann", Mutations: []catalog.Mutation{
+		{Op: catalog.Insert, Partition: home, Schema: 1, Key: []byte("k1"), Row: []byte("row"), Version: catalog.AnyVersion},
 		{
-			Op: Patch, Partition: home, Schema: 1, Key: []byte("k2"), Version: 300, Miss: Skip, Where: op(">", column("n"), lit(big(0))),
-			Set: []Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}},
+			Op: catalog.Patch, Partition: home, Schema: 1, Key: []byte("k2"), Version: 300, Miss: catalog.Skip, Where: op(">", column("n"), lit(big(0))),
+			Set: []catalog.Assignment{{Column: 2, Expr: op("-", column("n"), lit(big(1)))}},
 		},
-		{Op: Remove, Partition: log.Partition{Table: 1001}, Schema: 2, Key: []byte("k3"), Version: AnyVersion},
+		{Op: catalog.Remove, Partition: log.Partition{Table: 1001}, Schema: 2, Key: []byte("k3"), Version: catalog.AnyVersion},
 	}}
 }

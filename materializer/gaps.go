@@ -9,35 +9,24 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
-
-// restoredProperty begins the names of the rows of system.cluster that note restores: the position
-// where the log goes on follows, and the value is the position at which the backup ends.
-const restoredProperty = "restored/"
 
 // GapRow returns the row of system.cluster that notes a restore of a group, in whose partition it
 // lies. It is written once, by the restore itself, before anybody reads.
 func GapRow(group log.GroupID, g log.Gap) []expr.Value {
 	at := func(i log.Index) string { return log.PositionOf(log.Part{Group: group, Index: i}).String() }
-	return []expr.Value{expr.TextOf(restoredProperty + at(g.To)), expr.TextOf(at(g.After))}
-}
-
-// homeOfProperty returns the partition of system.cluster that has a row: restores are noted in the
-// group that they are of.
-func homeOfProperty(name string) log.PartitionID {
-	at, ok := strings.CutPrefix(name, restoredProperty)
-	if p, err := log.ParsePosition(at); ok && err == nil && len(p.Parts()) == 1 {
-		return log.PartitionID(p.Parts()[0].Group - 1)
-	}
-	return 0
+	return []expr.Value{expr.TextOf(catalog.RestoredProperty + at(g.To)), expr.TextOf(at(g.After))}
 }
 
 // Gaps implements log.Fold.
 func (m *groupState) Gaps() ([]log.Gap, error) {
 	var gaps []log.Gap
-	t := m.Catalog().TableByID(SystemCluster)
-	for e, err := range m.backend.Scan(statePartition(SystemCluster, m.home(SystemCluster).ID), storage.Range{}) {
+	t := m.Catalog().TableByID(catalog.SystemCluster)
+	for e, err := range m.backend.Scan(statekey.Rows(catalog.SystemCluster, m.home(catalog.SystemCluster).ID), storage.Range{}) {
 		if err != nil {
 			return nil, fmt.Errorf("read system.cluster: %w", err)
 		}
@@ -55,7 +44,7 @@ func (m *groupState) Gaps() ([]log.Gap, error) {
 // GapsOf returns the restores of a group that v knows of, the first one first.
 func GapsOf(v *View, group log.GroupID) ([]log.Gap, error) {
 	var gaps []log.Gap
-	for row, err := range v.Scan(v.Catalog().TableByID(SystemCluster), log.PartitionID(group-1), storage.Range{}) {
+	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemCluster), log.PartitionID(group-1), storage.Range{}) {
 		if err == nil {
 			gaps, err = appendGap(gaps, group, row.Row)
 		}
@@ -68,8 +57,8 @@ func GapsOf(v *View, group log.GroupID) ([]log.Gap, error) {
 }
 
 // appendGap appends the restore of the group that a row of system.cluster notes, if it notes one.
-func appendGap(gaps []log.Gap, group log.GroupID, row Row) ([]log.Gap, error) {
-	to, ok := strings.CutPrefix(row.Column(0).Str(), restoredProperty)
+func appendGap(gaps []log.Gap, group log.GroupID, row row.Row) ([]log.Gap, error) {
+	to, ok := strings.CutPrefix(row.Column(0).Str(), catalog.RestoredProperty)
 	if !ok {
 		return gaps, nil
 	}

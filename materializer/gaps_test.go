@@ -11,6 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 func TestGaps(t *testing.T) {
@@ -19,10 +21,10 @@ func TestGaps(t *testing.T) {
 		t.Fatalf("a new state has gaps %v, %v", gaps, err)
 	}
 	want := []log.Gap{{After: 7, To: 1 << 40}, {After: 1<<40 + 5, To: 2 << 40}}
-	settings := l.m.Catalog().TableByID(SystemCluster)
-	l.mustWrite(l.row(settings, Insert, str(ClusterProperty), str("id")))
+	settings := l.m.Catalog().TableByID(catalog.SystemCluster)
+	l.mustWrite(l.row(settings, catalog.Insert, str(catalog.ClusterProperty), str("id")))
 	for _, g := range want {
-		l.mustWrite(l.row(settings, Insert, GapRow(1, g)...))
+		l.mustWrite(l.row(settings, catalog.Insert, GapRow(1, g)...))
 	}
 	to := openLedger(t, vfs.NewMem())
 	if _, err := to.m.Restore(bytes.NewReader(l.snapshot()), nil); err != nil {
@@ -33,7 +35,7 @@ func TestGaps(t *testing.T) {
 			t.Errorf("gaps %v, %v", gaps, err)
 		}
 	}
-	l.mustWrite(l.row(settings, Insert, str(restoredProperty+"1:9"), str("nowhere")))
+	l.mustWrite(l.row(settings, catalog.Insert, str(catalog.RestoredProperty+"1:9"), str("nowhere")))
 	if _, err := l.m.Gaps(); err == nil {
 		t.Error("a gap that begins nowhere was read")
 	}
@@ -60,15 +62,15 @@ func TestReadersAreRefusedDuringARestore(t *testing.T) {
 	from := filled(t)
 	raw := from.snapshot()
 	to := openLedger(t, vfs.NewMem())
-	before := to.createTable(&Table{Namespace: "app", Name: "before", Versions: usersTable(1).Versions})
-	to.mustWrite(to.row(before, Insert, big(1), str("x"), big(1)))
+	before := to.createTable(&catalog.Table{Namespace: "app", Name: "before", Versions: usersTable(1).Versions})
+	to.mustWrite(to.row(before, catalog.Insert, big(1), str("x"), big(1)))
 	looked := false
 	_, err := to.m.Restore(&lookAt{r: bytes.NewReader(raw), at: len(raw) / 2, look: func() {
 		looked = true
 		if _, err := to.m.View(); !problem.Is(err, problem.Overloaded) {
 			t.Errorf("view of half a state: %v", err)
 		}
-		key, err := EncodeKey(nil, []expr.Value{big(1)})
+		key, err := row.EncodeKey(nil, []expr.Value{big(1)})
 		if err != nil {
 			t.Fatal(err)
 		}

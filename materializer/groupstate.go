@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -28,7 +30,7 @@ type groupState struct {
 	captures captures
 
 	// of the first group: the catalog; of others: copies of the definitions of their tables
-	catalog atomic.Pointer[Catalog]
+	catalog atomic.Pointer[catalog.Catalog]
 
 	// mu is held for writing while a step is committed and published, which takes milliseconds at
 	// most, and for reading by those who need parts of the state that belong together.
@@ -69,15 +71,16 @@ func (m *groupState) home(t log.TableID) log.Partition {
 	return log.Partition{Table: t, ID: log.PartitionID(m.id - 1)}
 }
 
-// emptyCatalog is what the group knows before anything is defined.
-func (m *groupState) emptyCatalog() *Catalog {
-	c := emptyCatalog(m.groups)
-	c.copies = m.id > 1
-	return c
+// New is what the group knows before anything is defined.
+func (m *groupState) emptyCatalog() *catalog.Catalog {
+	if m.id > 1 {
+		return catalog.NewCopies(m.groups)
+	}
+	return catalog.New(m.groups)
 }
 
 // Catalog returns the newest catalog that the group has applied.
-func (m *groupState) Catalog() *Catalog { return m.catalog.Load() }
+func (m *groupState) Catalog() *catalog.Catalog { return m.catalog.Load() }
 
 func (m *groupState) remembers() IdempotencyStats {
 	m.mu.RLock()
@@ -133,7 +136,7 @@ func (m *groupState) End(p log.Partition) (log.Offset, error) {
 }
 
 func readEnd(r storage.Reader, p log.Partition) (log.Offset, error) {
-	raw, err := r.Value(metaPartition, endKey(p))
+	raw, err := r.Value(statekey.Meta, statekey.End(p))
 	if errors.Is(err, storage.ErrNotFound) {
 		return 0, nil
 	}
@@ -142,6 +145,14 @@ func readEnd(r storage.Reader, p log.Partition) (log.Offset, error) {
 	}
 	return decodeEnd(raw)
 }
+
+// Unpack implements log.Fold.
+func (*groupState) Unpack(_ log.Partition, batch []byte) ([][]byte, error) {
+	return catalog.UnpackRecords(batch)
+}
+
+// Packed implements log.Fold.
+func (*groupState) Packed(payload []byte) []log.Packed { return catalog.PackedBatches(payload) }
 
 // Sync implements log.Fold.
 func (m *groupState) Sync() error {

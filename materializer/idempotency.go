@@ -1,35 +1,6 @@
 package materializer
 
-import (
-	"math"
-	"time"
-)
-
-// IdempotencyLimits bounds how many idempotency keys are remembered, and for how long. The limits
-// travel in each batch with a key, so every replica forgets the same keys, whatever its own
-// configuration says. Zero means default.
-type IdempotencyLimits struct {
-	Keys int           // default 1,000,000
-	Age  time.Duration // in whole microseconds; default 24 h
-}
-
-const (
-	defaultIdempotencyKeys = 1_000_000
-	defaultIdempotencyAge  = 24 * time.Hour
-)
-
-// orDefault fills in what is zero and keeps what is not within what a batch can carry.
-func (m IdempotencyLimits) orDefault() IdempotencyLimits {
-	if m.Keys <= 0 {
-		m.Keys = defaultIdempotencyKeys
-	}
-	if m.Age <= 0 {
-		m.Age = defaultIdempotencyAge
-	}
-	m.Keys = min(m.Keys, math.MaxInt32)
-	m.Age = max(m.Age.Truncate(time.Microsecond), time.Microsecond)
-	return m
-}
+import "time"
 
 // IdempotencyStats says which idempotency keys are remembered, and which were forgotten since the
 // state began. Times are those of entries, in microseconds.

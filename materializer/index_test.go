@@ -13,6 +13,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -20,8 +23,8 @@ import (
 // one that is built while rows change, one that is dropped, and one whose table is.
 type indexHistory struct {
 	*ledger
-	ddl func([]Mutation, error)
-	add func(key string, ms ...Mutation)
+	ddl func([]catalog.Mutation, error)
+	add func(key string, ms ...catalog.Mutation)
 }
 
 func (h indexHistory) create(table, name string, columns ...string) {
@@ -37,7 +40,7 @@ func (h indexHistory) fill(table, name string, p log.PartitionID, from, to int64
 	t, ix := h.m.Catalog().Index("app", name)
 	if ix == nil { // dropped: a late range
 		t, _ = h.m.Catalog().Table("app", table)
-		ix = &Index{ID: 2}
+		ix = &catalog.Index{ID: 2}
 	}
 	r := IndexRange{Index: ix.ID, Partition: log.Partition{Table: t.ID, ID: p}, Rows: from, From: idKey(from)}
 	if to >= 0 {
@@ -47,7 +50,7 @@ func (h indexHistory) fill(table, name string, p log.PartitionID, from, to int64
 }
 
 func idKey(id int64) []byte {
-	key, _ := EncodeKey(nil, []expr.Value{big(id)})
+	key, _ := row.EncodeKey(nil, []expr.Value{big(id)})
 	return key
 }
 
@@ -85,7 +88,7 @@ type indexRig struct {
 	rng *rand.Rand
 }
 
-func (r *indexRig) table() *Table {
+func (r *indexRig) table() *catalog.Table {
 	t, err := r.m.Catalog().Table("app", "notes")
 	if err != nil {
 		r.t.Fatal(err)
@@ -108,21 +111,21 @@ func (r *indexRig) text() expr.Value {
 
 func (r *indexRig) key() expr.Value {
 	if r.rng.IntN(10) == 0 {
-		return str(strings.Repeat("k", maxIndexedKey+r.rng.IntN(3)))
+		return str(strings.Repeat("k", catalog.MaxIndexedKey+r.rng.IntN(3)))
 	}
 	return str(strconv.Itoa(r.rng.IntN(40)))
 }
 
 func (r *indexRig) change() {
-	var ms []Mutation
+	var ms []catalog.Mutation
 	for range 1 + r.rng.IntN(4) {
 		if r.rng.IntN(4) == 0 {
-			m := r.ledger.key(r.table(), Remove, r.key())
-			m.Miss = Skip
+			m := r.ledger.key(r.table(), catalog.Remove, r.key())
+			m.Miss = catalog.Skip
 			ms = append(ms, m)
 			continue
 		}
-		ms = append(ms, r.row(r.table(), Upsert, r.key(), r.text(), big(r.rng.Int64N(5)-2)))
+		ms = append(ms, r.row(r.table(), catalog.Upsert, r.key(), r.text(), big(r.rng.Int64N(5)-2)))
 	}
 	r.mustWrite(ms...)
 }
@@ -197,7 +200,7 @@ func (r *indexRig) check() {
 	}
 }
 
-func (r *indexRig) compare(ix *Index, a, b *IndexedRow) int {
+func (r *indexRig) compare(ix *catalog.Index, a, b *IndexedRow) int {
 	for _, place := range r.table().IndexedColumns(ix) {
 		if c := expr.Compare(a.Row.Column(place), b.Row.Column(place)); c != 0 {
 			return c
@@ -210,8 +213,8 @@ func (r *indexRig) compare(ix *Index, a, b *IndexedRow) int {
 // order.
 func TestIndexes(t *testing.T) {
 	r := &indexRig{ledger: newLedger(t), rng: seed.Rand(t)}
-	r.createTable(&Table{Namespace: "app", Name: "notes", Partitions: 2, Versions: []*Schema{{
-		Version: 1, Key: []int{0}, Columns: []Column{{Name: "id", Type: text}, {Name: "body", Type: text}, {Name: "n", Type: bigint}},
+	r.createTable(&catalog.Table{Namespace: "app", Name: "notes", Partitions: 2, Versions: []*row.Schema{{
+		Version: 1, Key: []int{0}, Columns: []row.Column{{Name: "id", Type: text}, {Name: "body", Type: text}, {Name: "n", Type: bigint}},
 	}}})
 	columns := [][]string{{"body"}, {"n"}, {"n", "body"}, {"body", "id"}}
 	for i := range 12 {
@@ -258,9 +261,9 @@ func TestIndexDefinitions(t *testing.T) {
 		t.Errorf("an index of the same name: %v", err)
 	}
 	without := *indexed
-	s := *indexed.Schema()
-	s.Version, s.Columns, s.prepared = 2, slices.Delete(slices.Clone(s.Columns), 1, 2), nil
-	without.Versions = append(slices.Clone(indexed.Versions), &s)
+	s := indexed.Schema().Next()
+	s.Columns = slices.Delete(s.Columns, 1, 2)
+	without.Versions = append(slices.Clone(indexed.Versions), s)
 	if _, err := c.ReplaceTable(&without, 1); err == nil || !strings.Contains(err.Error(), "by_name") {
 		t.Errorf("dropping an indexed column: %v", err)
 	}
@@ -280,7 +283,7 @@ func TestIndexDefinitions(t *testing.T) {
 // TestVerifyFindsIndexes reports an index that does not fit its rows.
 func TestVerifyFindsIndexes(t *testing.T) {
 	l, users := verifyRig(t)
-	h := indexHistory{ledger: l, add: func(_ string, ms ...Mutation) { l.mustWrite(ms...) }, ddl: func(ms []Mutation, err error) {
+	h := indexHistory{ledger: l, add: func(_ string, ms ...catalog.Mutation) { l.mustWrite(ms...) }, ddl: func(ms []catalog.Mutation, err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -291,7 +294,7 @@ func TestVerifyFindsIndexes(t *testing.T) {
 		h.fill(users.Name, "by_n", log.PartitionID(p), 0, -1)
 	}
 	l.verify()
-	if err := l.m.backend.Put(indexPartition(users.ID, 1, 0), []byte("\x01 nothing"), []byte{4}); err != nil {
+	if err := l.m.backend.Put(statekey.Index(users.ID, 1, 0), []byte("\x01 nothing"), []byte{4}); err != nil {
 		t.Fatal(err)
 	}
 	wantDifference(t, l.differences(l), nil, "index by_n does not fit the rows")

@@ -6,6 +6,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -20,25 +23,25 @@ type IndexedRow struct {
 
 // ScanIndex yields the rows of a partition of t in the order of an index of t that is Ready; r
 // limits it to a range of entries (see AppendIndexed). An error ends it.
-func (v *View) ScanIndex(t *Table, ix *Index, p log.PartitionID, r storage.Range) iter.Seq2[IndexedRow, error] {
+func (v *View) ScanIndex(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r storage.Range) iter.Seq2[IndexedRow, error] {
 	return func(yield func(IndexedRow, error) bool) {
 		var chunk []byte
-		for e, err := range v.groupOf(log.Partition{Table: t.ID, ID: p}).scan(t, indexPartition(t.ID, ix.ID, p), r) {
+		for e, err := range v.groupOf(log.Partition{Table: t.ID, ID: p}).scan(t, statekey.Index(t.ID, ix.ID, p), r) {
 			if err != nil {
 				yield(IndexedRow{}, explain(t, err))
 				return
 			}
-			var row IndexedRow
+			var rw IndexedRow
 			var key []byte
-			chunk, row.Entry, e.Value = keep(chunk, e)
-			e.Key = row.Entry
-			if key, row.Cut, err = keyOfEntry(e); err == nil {
-				row.KeyedRow, err = v.Row(t, p, key)
+			chunk, rw.Entry, e.Value = keep(chunk, e)
+			e.Key = rw.Entry
+			if key, rw.Cut, err = catalog.KeyOfEntry(e); err == nil {
+				rw.KeyedRow, err = v.Row(t, p, key)
 				if problem.Is(err, problem.KeyNotFound) {
-					err = fmt.Errorf("index %s of %s has an entry without a row: %w", ix.Name, t.QualifiedName(), ErrDamaged)
+					err = fmt.Errorf("index %s of %s has an entry without a row: %w", ix.Name, t.QualifiedName(), row.ErrDamaged)
 				}
 			}
-			if !yield(row, err) || err != nil {
+			if !yield(rw, err) || err != nil {
 				return
 			}
 		}
@@ -46,6 +49,6 @@ func (v *View) ScanIndex(t *Table, ix *Index, p log.PartitionID, r storage.Range
 }
 
 // Keys yields the keys of a partition of t and the size of their rows, from a key on.
-func (v *View) Keys(t *Table, p log.PartitionID, from []byte) iter.Seq2[storage.Entry, error] {
-	return v.groupOf(log.Partition{Table: t.ID, ID: p}).scan(t, statePartition(t.ID, p), storage.Range{Start: from})
+func (v *View) Keys(t *catalog.Table, p log.PartitionID, from []byte) iter.Seq2[storage.Entry, error] {
+	return v.groupOf(log.Partition{Table: t.ID, ID: p}).scan(t, statekey.Rows(t.ID, p), storage.Range{Start: from})
 }

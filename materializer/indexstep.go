@@ -7,6 +7,10 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -28,7 +32,7 @@ type IndexRange struct {
 
 // Mutation returns the mutation that adds the range to its index. It changes no row and may be
 // applied again: it adds the rows as they are then.
-func (r IndexRange) Mutation() Mutation {
+func (r IndexRange) Mutation() catalog.Mutation {
 	task := binary.AppendUvarint(nil, uint64(r.Index))
 	task = binary.AppendUvarint(task, uint64(r.Rows))
 	if r.To == nil {
@@ -36,17 +40,17 @@ func (r IndexRange) Mutation() Mutation {
 	} else {
 		task = append(append(task, 0), r.To...)
 	}
-	return Mutation{Op: FillIndex, Partition: r.Partition, Schema: 1, Version: AnyVersion, Key: r.From, Row: task}
+	return catalog.Mutation{Op: catalog.FillIndex, Partition: r.Partition, Schema: 1, Version: catalog.AnyVersion, Key: r.From, Row: task}
 }
 
-func indexRangeOf(m *rawMutation) (IndexRange, error) {
-	d := decoder{src: m.row}
-	r := IndexRange{Index: d.uint32(), Rows: int64(d.uvarint()), Partition: m.partition, From: m.key}
-	if last := d.byte(); last == 0 {
-		r.To = d.src
+func indexRangeOf(m *catalog.RawMutation) (IndexRange, error) {
+	d := codec.Decoder{Src: m.Row}
+	r := IndexRange{Index: d.Uint32(), Rows: int64(d.Uvarint()), Partition: m.Partition, From: m.Key}
+	if last := d.Byte(); last == 0 {
+		r.To = d.Src
 	}
-	if d.bad {
-		return r, fmt.Errorf("range of an index: %w", ErrDamaged)
+	if d.Bad {
+		return r, fmt.Errorf("range of an index: %w", row.ErrDamaged)
 	}
 	return r, nil
 }
@@ -67,31 +71,31 @@ func appendProgress(dst []byte, r IndexRange) []byte {
 }
 
 func progressKey(t log.TableID, ix uint32, p log.PartitionID) []byte {
-	key := binary.BigEndian.AppendUint32([]byte{metaIndex}, uint32(t))
+	key := binary.BigEndian.AppendUint32([]byte{statekey.MetaIndex}, uint32(t))
 	key = binary.BigEndian.AppendUint32(key, ix)
 	return binary.BigEndian.AppendUint16(key, uint16(p))
 }
 
 // IndexProgress returns how far an index of t is built in a partition.
-func (v *View) IndexProgress(t *Table, ix *Index, p log.PartitionID) (IndexProgress, error) {
-	raw, err := v.groupOf(log.Partition{Table: t.ID, ID: p}).snapshot.Value(metaPartition, progressKey(t.ID, ix.ID, p))
+func (v *View) IndexProgress(t *catalog.Table, ix *catalog.Index, p log.PartitionID) (IndexProgress, error) {
+	raw, err := v.groupOf(log.Partition{Table: t.ID, ID: p}).snapshot.Value(statekey.Meta, progressKey(t.ID, ix.ID, p))
 	if errors.Is(err, storage.ErrNotFound) {
 		return IndexProgress{}, nil
 	}
 	if err != nil {
 		return IndexProgress{}, fmt.Errorf("read progress of index %s: %w", ix.Name, err)
 	}
-	d := decoder{src: raw}
-	out := IndexProgress{Done: d.byte() != 0, Rows: int64(d.uvarint())}
-	out.Next = d.src
-	if d.bad {
-		return IndexProgress{}, fmt.Errorf("progress of index %s: %w", ix.Name, ErrDamaged)
+	d := codec.Decoder{Src: raw}
+	out := IndexProgress{Done: d.Byte() != 0, Rows: int64(d.Uvarint())}
+	out.Next = d.Src
+	if d.Bad {
+		return IndexProgress{}, fmt.Errorf("progress of index %s: %w", ix.Name, row.ErrDamaged)
 	}
 	return out, nil
 }
 
 // plan notes a range to be added once the batch is accepted.
-func (x *indexer) plan(m *rawMutation) error {
+func (x *indexer) plan(m *catalog.RawMutation) error {
 	r, err := indexRangeOf(m)
 	x.builds = append(x.builds, r)
 	return err
@@ -99,8 +103,8 @@ func (x *indexer) plan(m *rawMutation) error {
 
 // index moves the entries of a changed row. t is the table before the batch: an index that the
 // batch defines gets the row later, with all others.
-func (s *step) index(t *Table, c *Change) error {
-	for _, ix := range t.plan().indexes {
+func (s *step) index(t *catalog.Table, c *row.Change) error {
+	for _, ix := range t.IndexPlans() {
 		old, _, err := s.entry(&s.indexer.old, t, ix, c.Key, c.Old)
 		if err != nil {
 			return err
@@ -113,17 +117,17 @@ func (s *step) index(t *Table, c *Change) error {
 			continue
 		}
 		if old != nil {
-			s.batch.Delete(ix.names[c.Partition.ID], old)
+			s.batch.Delete(ix.Partitions[c.Partition.ID], old)
 		}
 		if entry != nil {
-			s.batch.Put(ix.names[c.Partition.ID], entry, value)
+			s.batch.Put(ix.Partitions[c.Partition.ID], entry, value)
 		}
 	}
 	return nil
 }
 
 // entry returns the entry of a row, nil if there is no row. It lies in buf.
-func (s *step) entry(buf *[]byte, t *Table, ix *indexPlan, key, raw []byte) (entry, value []byte, err error) {
+func (s *step) entry(buf *[]byte, t *catalog.Table, ix *catalog.IndexPlan, key, raw []byte) (entry, value []byte, err error) {
 	if len(raw) == 0 {
 		return nil, nil, nil
 	}
@@ -131,7 +135,7 @@ func (s *step) entry(buf *[]byte, t *Table, ix *indexPlan, key, raw []byte) (ent
 	if err != nil {
 		return nil, nil, err
 	}
-	both, split, err := ix.entry((*buf)[:0], &row, key)
+	both, split, err := ix.AppendEntry((*buf)[:0], &row, key)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -146,7 +150,7 @@ func (s *step) fillIndexes() error {
 		if t == nil || int(r.Partition.ID) >= t.Partitions {
 			continue
 		}
-		for _, ix := range t.plan().indexes {
+		for _, ix := range t.IndexPlans() {
 			if ix.ID != r.Index {
 				continue
 			}
@@ -161,19 +165,19 @@ func (s *step) fillIndexes() error {
 // fillIndex adds an entry for each row of the range as it is now: from the overlay if this step has
 // written the row, else from the store. Replicas differ in what one step holds, but not in both
 // together.
-func (s *step) fillIndex(t *Table, ix *indexPlan, r IndexRange) error {
+func (s *step) fillIndex(t *catalog.Table, ix *catalog.IndexPlan, r IndexRange) error {
 	at, err := s.partOf(t, r.Partition)
 	if err != nil {
 		return err
 	}
 	put := func(key, state []byte) error {
-		row, _, err := decodeState(state)
+		row, _, err := row.DecodeStored(state)
 		if err != nil {
 			return err
 		}
-		entry, value, err := s.entry(&s.indexer.new, t, ix, key, row.raw)
+		entry, value, err := s.entry(&s.indexer.new, t, ix, key, row.Raw)
 		if err == nil {
-			s.batch.Put(ix.names[r.Partition.ID], entry, value)
+			s.batch.Put(ix.Partitions[r.Partition.ID], entry, value)
 		}
 		return err
 	}
@@ -198,14 +202,14 @@ func (s *step) fillIndex(t *Table, ix *indexPlan, r IndexRange) error {
 			}
 		}
 	}
-	s.batch.Put(metaPartition, progressKey(t.ID, ix.ID, r.Partition.ID), appendProgress(nil, r))
+	s.batch.Put(statekey.Meta, progressKey(t.ID, ix.ID, r.Partition.ID), appendProgress(nil, r))
 	return nil
 }
 
 // changeIndexes makes the partitions of the indexes that after has and before has not, and drops
 // the others. Either may be nil.
-func (s *step) changeIndexes(before, after *Table) {
-	has := func(t *Table, id uint32) bool {
+func (s *step) changeIndexes(before, after *catalog.Table) {
+	has := func(t *catalog.Table, id uint32) bool {
 		if t != nil {
 			for _, ix := range t.Indexes {
 				if ix.ID == id {
@@ -216,22 +220,22 @@ func (s *step) changeIndexes(before, after *Table) {
 		return false
 	}
 	if before != nil && s.m.holds(log.Partition{Table: before.ID}) {
-		for _, ix := range before.plan().indexes {
+		for _, ix := range before.IndexPlans() {
 			if has(after, ix.ID) {
 				continue
 			}
-			for p, name := range ix.names {
+			for p, name := range ix.Partitions {
 				s.batch.DropPartition(name)
-				s.batch.Delete(metaPartition, progressKey(before.ID, ix.ID, log.PartitionID(p)))
+				s.batch.Delete(statekey.Meta, progressKey(before.ID, ix.ID, log.PartitionID(p)))
 			}
 		}
 	}
 	if after != nil && s.m.holds(log.Partition{Table: after.ID}) {
-		for _, ix := range after.plan().indexes {
+		for _, ix := range after.IndexPlans() {
 			if has(before, ix.ID) {
 				continue
 			}
-			for _, name := range ix.names {
+			for _, name := range ix.Partitions {
 				s.batch.CreatePartition(name)
 			}
 		}

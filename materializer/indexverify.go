@@ -4,13 +4,15 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // verifyIndexes compares the entries of each index of the partition with those that its rows should
 // have, by number and by the sum of their hashes.
 func (w *verifier) verifyIndexes() error {
-	for _, ix := range w.t.plan().indexes {
+	for _, ix := range w.t.IndexPlans() {
 		progress, err := w.v.IndexProgress(w.t, ix.Index, w.p)
 		if err != nil {
 			return err
@@ -49,14 +51,14 @@ type entryTotal struct {
 }
 
 func (s *entrySum) add(entry, value []byte) {
-	s.buf = append(appendBytes(s.buf[:0], entry), value...)
+	s.buf = append(codec.AppendBytes(s.buf[:0], entry), value...)
 	s.entries++
 	s.sum += xxhash.Sum64(s.buf)
 }
 
 func (s *entrySum) total() entryTotal { return entryTotal{s.entries, s.sum} }
 
-func (w *verifier) dueEntries(ix *indexPlan) (entryTotal, error) {
+func (w *verifier) dueEntries(ix *catalog.IndexPlan) (entryTotal, error) {
 	var s entrySum
 	var buf []byte
 	for row, err := range w.v.Scan(w.t, w.p, storage.Range{}) {
@@ -66,7 +68,7 @@ func (w *verifier) dueEntries(ix *indexPlan) (entryTotal, error) {
 		if err != nil {
 			return entryTotal{}, err
 		}
-		both, split, err := ix.entry(buf[:0], &row.Row, row.Key)
+		both, split, err := ix.AppendEntry(buf[:0], &row.Row, row.Key)
 		if err != nil {
 			return entryTotal{}, err
 		}
@@ -76,9 +78,9 @@ func (w *verifier) dueEntries(ix *indexPlan) (entryTotal, error) {
 	return s.total(), nil
 }
 
-func (w *verifier) storedEntries(ix *indexPlan) (entryTotal, error) {
+func (w *verifier) storedEntries(ix *catalog.IndexPlan) (entryTotal, error) {
 	var s entrySum
-	for e, err := range w.v.groupOf(log.Partition{Table: w.t.ID, ID: w.p}).scan(w.t, ix.names[w.p], storage.Range{}) {
+	for e, err := range w.v.groupOf(log.Partition{Table: w.t.ID, ID: w.p}).scan(w.t, ix.Partitions[w.p], storage.Range{}) {
 		if err == nil {
 			err = w.ctx.Err()
 		}

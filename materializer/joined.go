@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // publish stores c as the catalog of g and rebuilds the catalog that readers see. That one consists
 // of the first group's catalog and of the newer definitions that other groups have copies of: their
 // rows may have a schema that this node has not applied in the first group yet. changed are the
 // tables in which c differs from the catalog that g had before.
-func (m *Materializer) publish(g *groupState, c *Catalog, changed []log.TableID) {
+func (m *Materializer) publish(g *groupState, c *catalog.Catalog, changed []log.TableID) {
 	m.joining.Lock()
 	defer m.joining.Unlock()
 	g.catalog.Store(c)
@@ -19,7 +20,7 @@ func (m *Materializer) publish(g *groupState, c *Catalog, changed []log.TableID)
 
 // replace is publish for a catalog that does not continue the one that g had before. It looks at
 // all tables: only with the first group's catalog it shows which are lost.
-func (m *Materializer) replace(g *groupState, c *Catalog) {
+func (m *Materializer) replace(g *groupState, c *catalog.Catalog) {
 	m.joining.Lock()
 	defer m.joining.Unlock()
 	g.catalog.Store(c)
@@ -36,25 +37,19 @@ func (m *Materializer) joinLocked(changed []log.TableID) {
 		m.joined.Store(first)
 		return
 	}
-	all := first.clone()
-	if before := m.joined.Load(); before != nil {
-		all.tables = before.tables.clone()
-	}
+	copies := make([]*catalog.Catalog, 0, len(m.groups)-1)
 	for _, other := range m.groups[1:] {
-		all.version += other.Catalog().version // so that it grows with each change
+		copies = append(copies, other.Catalog())
 	}
+	all := first.Join(copies, m.joined.Load(), changed)
 	for _, id := range changed {
-		all.tables.remove(id)
-		if t := m.newest(id); t != nil {
-			all.tables.put(t)
-		}
 		m.noteCopy(id)
 	}
 	m.joined.Store(all)
 }
 
 // idsOf returns the ids of tables, each once.
-func idsOf(tables []*Table) (ids []log.TableID) {
+func idsOf(tables []*catalog.Table) (ids []log.TableID) {
 	for _, t := range tables {
 		ids = append(ids, t.ID)
 	}
@@ -62,27 +57,11 @@ func idsOf(tables []*Table) (ids []log.TableID) {
 	return slices.Compact(ids)
 }
 
-// newest returns the newest definition that any group knows of a table of the first group's
-// catalog, nil if it is dropped.
-func (m *Materializer) newest(id log.TableID) *Table {
-	t := m.groups[0].Catalog().TableByID(id)
-	for _, g := range m.groups[1:] {
-		copies := g.Catalog()
-		if copies.hasDropped(id) {
-			return nil
-		}
-		if mine := copies.TableByID(id); t != nil && mine != nil && mine.defined > t.defined {
-			t = mine
-		}
-	}
-	return t
-}
-
 // noteCopy notes whether the copy that a table's group has of its definition is outdated. The
 // caller holds joining.
 func (m *Materializer) noteCopy(id log.TableID) {
 	g, first := m.groupOf(log.Partition{Table: id}), m.groups[0].Catalog()
-	if t := first.TableByID(id); id >= FirstUserTable && g.id > 1 && (t != nil && !g.Catalog().has(t) || first.hasLost(id, g.Catalog())) {
+	if t := first.TableByID(id); id >= catalog.FirstUserTable && g.id > 1 && (t != nil && !g.Catalog().HasCopy(t) || first.IsStaleCopy(id, g.Catalog())) {
 		m.outdated[id] = true
 	} else {
 		delete(m.outdated, id)

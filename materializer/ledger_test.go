@@ -14,6 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -28,7 +30,7 @@ type ledger struct {
 	ends  map[log.Partition]log.Offset
 	all   map[log.Partition][]log.Record
 
-	idempotencyLimits IdempotencyLimits // of writeOnce
+	idempotencyLimits catalog.IdempotencyLimits // of writeOnce
 	starts            map[log.Partition]log.Start
 }
 
@@ -160,11 +162,11 @@ func (l *ledger) Propose(_ context.Context, batch []byte) (log.Receipt, error) {
 }
 
 // write applies mutations as one batch.
-func (l *ledger) write(ms ...Mutation) (WriteReceipt, error) {
-	return NewWriter(l).Write(context.Background(), &Batch{Mutations: ms})
+func (l *ledger) write(ms ...catalog.Mutation) (WriteReceipt, error) {
+	return NewWriter(l).Write(context.Background(), &catalog.Batch{Mutations: ms})
 }
 
-func (l *ledger) mustWrite(ms ...Mutation) WriteReceipt {
+func (l *ledger) mustWrite(ms ...catalog.Mutation) WriteReceipt {
 	l.t.Helper()
 	r, err := l.write(ms...)
 	if err != nil {
@@ -174,7 +176,7 @@ func (l *ledger) mustWrite(ms ...Mutation) WriteReceipt {
 }
 
 // refused expects a write to be refused with code, and returns the refusal.
-func (l *ledger) refused(code problem.Code, ms ...Mutation) *problem.Error {
+func (l *ledger) refused(code problem.Code, ms ...catalog.Mutation) *problem.Error {
 	l.t.Helper()
 	_, err := l.write(ms...)
 	p := problem.As(err)
@@ -185,7 +187,7 @@ func (l *ledger) refused(code problem.Code, ms ...Mutation) *problem.Error {
 }
 
 // createTable makes a table in namespace "app", which it makes too.
-func (l *ledger) createTable(def *Table) *Table {
+func (l *ledger) createTable(def *catalog.Table) *catalog.Table {
 	l.t.Helper()
 	if !l.m.Catalog().HasNamespace("app") {
 		ms, err := l.m.Catalog().CreateNamespace("app", l.now)
@@ -207,11 +209,11 @@ func (l *ledger) createTable(def *Table) *Table {
 }
 
 // changes decodes what the ledger holds of a partition.
-func (l *ledger) changes(p log.Partition) []Change {
+func (l *ledger) changes(p log.Partition) []row.Change {
 	l.t.Helper()
-	var out []Change
+	var out []row.Change
 	for _, r := range l.all[p] {
-		c, err := DecodeChange(r)
+		c, err := row.DecodeChange(r)
 		if err != nil {
 			l.t.Fatal(err)
 		}
@@ -221,13 +223,13 @@ func (l *ledger) changes(p log.Partition) []Change {
 }
 
 // Changes implements History.
-func (l *ledger) Changes(_ context.Context, t *Table, p log.PartitionID, until log.Offset) iter.Seq2[Change, error] {
-	return func(yield func(Change, error) bool) {
+func (l *ledger) Changes(_ context.Context, t *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error] {
+	return func(yield func(row.Change, error) bool) {
 		for _, r := range l.all[log.Partition{Table: t.ID, ID: p}] {
 			if r.Offset >= until {
 				return
 			}
-			if c, err := DecodeChange(r); !yield(c, err) || err != nil {
+			if c, err := row.DecodeChange(r); !yield(c, err) || err != nil {
 				return
 			}
 		}
@@ -245,7 +247,7 @@ func (l *ledger) view() *View {
 }
 
 // rows prints a table's rows, a line each in partition and key order.
-func (l *ledger) rows(t *Table) []string {
+func (l *ledger) rows(t *catalog.Table) []string {
 	l.t.Helper()
 	v := l.view()
 	defer v.Close()
@@ -280,10 +282,10 @@ var (
 	text   = expr.Type{Kind: expr.Text}
 )
 
-func usersTable(partitions int) *Table {
-	return &Table{Namespace: "app", Name: "users", Partitions: partitions, Versions: []*Schema{{
+func usersTable(partitions int) *catalog.Table {
+	return &catalog.Table{Namespace: "app", Name: "users", Partitions: partitions, Versions: []*row.Schema{{
 		Version: 1, Key: []int{0},
-		Columns: []Column{{Name: "id", Type: bigint}, {Name: "name", Type: text}, {Name: "n", Type: bigint, NotNull: true}},
+		Columns: []row.Column{{Name: "id", Type: bigint}, {Name: "name", Type: text}, {Name: "n", Type: bigint, NotNull: true}},
 	}}}
 }
 
@@ -295,7 +297,7 @@ func op(o string, l, r expr.Node) expr.Node {
 	return expr.Binary{Op: o, L: l, R: r}
 }
 
-func (l *ledger) row(t *Table, o MutationOp, values ...expr.Value) Mutation {
+func (l *ledger) row(t *catalog.Table, o catalog.MutationOp, values ...expr.Value) catalog.Mutation {
 	l.t.Helper()
 	m, err := t.RowMutation(o, values)
 	if err != nil {
@@ -304,7 +306,7 @@ func (l *ledger) row(t *Table, o MutationOp, values ...expr.Value) Mutation {
 	return m
 }
 
-func (l *ledger) key(t *Table, o MutationOp, key ...expr.Value) Mutation {
+func (l *ledger) key(t *catalog.Table, o catalog.MutationOp, key ...expr.Value) catalog.Mutation {
 	l.t.Helper()
 	m, err := t.KeyMutation(o, key)
 	if err != nil {
@@ -313,14 +315,14 @@ func (l *ledger) key(t *Table, o MutationOp, key ...expr.Value) Mutation {
 	return m
 }
 
-func (l *ledger) patch(t *Table, id int64, columnName string, to expr.Node) Mutation {
+func (l *ledger) patch(t *catalog.Table, id int64, columnName string, to expr.Node) catalog.Mutation {
 	l.t.Helper()
-	m := l.key(t, Patch, big(id))
+	m := l.key(t, catalog.Patch, big(id))
 	c, ok := t.Schema().Column(columnName)
 	if !ok {
 		l.t.Fatalf("no column %s", columnName)
 	}
-	m.Set = []Assignment{{Column: c, Expr: to}}
+	m.Set = []catalog.Assignment{{Column: c, Expr: to}}
 	return m
 }
 

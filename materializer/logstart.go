@@ -7,6 +7,9 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -37,7 +40,7 @@ func LogStartRow(p log.Partition, s LogStart, now int64) []expr.Value {
 }
 
 // DecodeLogStart reads a row of system.log_starts.
-func DecodeLogStart(r Row) (log.Partition, LogStart) {
+func DecodeLogStart(r row.Row) (log.Partition, LogStart) {
 	return log.Partition{Table: log.TableID(r.Column(startTable).Int()), ID: log.PartitionID(r.Column(startPartition).Int())}, LogStart{
 		Start:   log.Start{Offset: log.Offset(r.Column(startOffset).Int()), Index: log.Index(r.Column(startIndex).Int())},
 		Expired: log.Offset(r.Column(startExpired).Int()),
@@ -46,31 +49,31 @@ func DecodeLogStart(r Row) (log.Partition, LogStart) {
 
 // partitionKey is the key of the row that a system table has for a partition.
 func partitionKey(p log.Partition) ([]byte, error) {
-	return EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID))})
+	return row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID))})
 }
 
 // readStart returns the zero LogStart for a partition that retention has not touched. It reads what
 // home, the group's partition of system.log_starts, has.
-func readStart(r storage.Reader, c *Catalog, home, p log.Partition) (LogStart, error) {
-	if isCatalog(p.Table) {
+func readStart(r storage.Reader, c *catalog.Catalog, home, p log.Partition) (LogStart, error) {
+	if catalog.IsCatalogTable(p.Table) {
 		return LogStart{}, nil
 	}
 	key, err := partitionKey(p)
 	if err != nil {
 		return LogStart{}, err
 	}
-	raw, err := r.Value(statePartition(home.Table, home.ID), key)
+	raw, err := r.Value(statekey.Rows(home.Table, home.ID), key)
 	if errors.Is(err, storage.ErrNotFound) {
 		return LogStart{}, nil
 	}
 	if err != nil {
 		return LogStart{}, fmt.Errorf("read start of table %d, partition %d: %w", p.Table, p.ID, err)
 	}
-	state, _, err := decodeState(raw)
+	state, _, err := row.DecodeStored(raw)
 	if err != nil {
 		return LogStart{}, err
 	}
-	row, err := c.TableByID(SystemLogStarts).DecodeRow(state.raw)
+	row, err := c.TableByID(catalog.SystemLogStarts).DecodeRow(state.Raw)
 	if err != nil {
 		return LogStart{}, err
 	}
@@ -80,20 +83,20 @@ func readStart(r storage.Reader, c *Catalog, home, p log.Partition) (LogStart, e
 
 // Start implements log.Fold.
 func (m *groupState) Start(p log.Partition) (log.Start, error) {
-	s, err := readStart(m.backend, m.Catalog(), m.home(SystemLogStarts), p)
+	s, err := readStart(m.backend, m.Catalog(), m.home(catalog.SystemLogStarts), p)
 	return s.Start, err
 }
 
 // Start returns where p begins at the view's position.
 func (v *View) Start(p log.Partition) (LogStart, error) {
 	g := v.groupOf(p)
-	return readStart(g.snapshot, v.catalog, g.state.home(SystemLogStarts), p)
+	return readStart(g.snapshot, v.catalog, g.state.home(catalog.SystemLogStarts), p)
 }
 
 // checkStart decides on a change of system.log_starts. Changes that are in no data file cannot be
 // removed, and removed ones cannot come back, so no writer can lose changes.
-func (s *step) checkStart(c *Change) (*problem.Error, error) {
-	table := s.catalog.TableByID(SystemLogStarts)
+func (s *step) checkStart(c *row.Change) (*problem.Error, error) {
+	table := s.catalog.TableByID(catalog.SystemLogStarts)
 	row, err := table.DecodeRow(c.New)
 	if err != nil {
 		return nil, err
@@ -103,7 +106,7 @@ func (s *step) checkStart(c *Change) (*problem.Error, error) {
 	if t != nil && t.Topic != nil && p.ID >= log.FirstBatches {
 		return s.checkBatchStart(t, p, c, next)
 	}
-	if t == nil || isCatalog(p.Table) || int(p.ID) >= t.Partitions {
+	if t == nil || catalog.IsCatalogTable(p.Table) || int(p.ID) >= t.Partitions {
 		return problem.New(problem.UnknownTable, "partition %d of the table with id %d does not exist", p.ID, p.Table), nil
 	}
 	var last LogStart
@@ -125,9 +128,9 @@ func (s *step) checkStart(c *Change) (*problem.Error, error) {
 		return problem.New(problem.InvalidValue, "the changes of partition %d of %s from offset %d on are in no data file yet", p.ID, t.QualifiedName(), flushed), nil
 	case next.Expired > next.Offset:
 		return problem.New(problem.InvalidValue, "partition %d of %s starts at %d and cannot have expired up to %d", p.ID, t.QualifiedName(), next.Offset, next.Expired), nil
-	case !KeepsLog(t.ID) && next.Expired != next.Offset:
+	case !catalog.KeepsLog(t.ID) && next.Expired != next.Offset:
 		return problem.New(problem.InvalidValue, "%s is not flushed: what leaves its log has expired", t.QualifiedName()), nil
-	case next.Expired > 0 && t.Kind != Stream && KeepsLog(t.ID):
+	case next.Expired > 0 && t.Kind != catalog.Stream && catalog.KeepsLog(t.ID):
 		return problem.New(problem.InvalidValue, "%s is no stream: its rows do not expire", t.QualifiedName()), nil
 	}
 	return nil, nil
@@ -135,10 +138,10 @@ func (s *step) checkStart(c *Change) (*problem.Error, error) {
 
 // checkBatchStart decides where a partition with batches begins. Which of them rows refer to that are
 // kept is not known here: retention asks Materializer.Needed.
-func (s *step) checkBatchStart(t *Table, p log.Partition, c *Change, next LogStart) (*problem.Error, error) {
+func (s *step) checkBatchStart(t *catalog.Table, p log.Partition, c *row.Change, next LogStart) (*problem.Error, error) {
 	var last LogStart
 	if c.Old != nil {
-		old, err := s.catalog.TableByID(SystemLogStarts).DecodeRow(c.Old)
+		old, err := s.catalog.TableByID(catalog.SystemLogStarts).DecodeRow(c.Old)
 		if err != nil {
 			return nil, err
 		}
@@ -155,8 +158,8 @@ func (s *step) checkBatchStart(t *Table, p log.Partition, c *Change, next LogSta
 }
 
 // keptElsewhere returns up to where p's changes are not needed in the log.
-func (s *step) keptElsewhere(t *Table, p log.Partition) (log.Offset, error) {
-	if KeepsLog(t.ID) {
+func (s *step) keptElsewhere(t *catalog.Table, p log.Partition) (log.Offset, error) {
+	if catalog.KeepsLog(t.ID) {
 		return s.flushedEnd(p)
 	}
 	at, err := s.partOf(t, p)
@@ -172,8 +175,8 @@ func (s *step) flushedEnd(p log.Partition) (log.Offset, error) {
 	if err != nil {
 		return 0, err
 	}
-	flushed := s.catalog.TableByID(SystemFlushed)
-	at, err := s.partOf(flushed, s.m.home(SystemFlushed))
+	flushed := s.catalog.TableByID(catalog.SystemFlushed)
+	at, err := s.partOf(flushed, s.m.home(catalog.SystemFlushed))
 	if err != nil {
 		return 0, err
 	}
@@ -181,11 +184,11 @@ func (s *step) flushedEnd(p log.Partition) (log.Offset, error) {
 	if raw == nil || err != nil {
 		return 0, err
 	}
-	state, _, err := decodeState(raw)
+	state, _, err := row.DecodeStored(raw)
 	if err != nil {
 		return 0, err
 	}
-	row, err := flushed.DecodeRow(state.raw)
+	row, err := flushed.DecodeRow(state.Raw)
 	if err != nil {
 		return 0, err
 	}
@@ -193,8 +196,8 @@ func (s *step) flushedEnd(p log.Partition) (log.Offset, error) {
 }
 
 // deletePrefix passes an accepted change of system.log_starts on to the log.
-func (s *step) deletePrefix(c *Change, out log.Appender) error {
-	row, err := s.catalog.TableByID(SystemLogStarts).DecodeRow(c.New)
+func (s *step) deletePrefix(c *row.Change, out log.Appender) error {
+	row, err := s.catalog.TableByID(catalog.SystemLogStarts).DecodeRow(c.New)
 	if err != nil {
 		return err
 	}

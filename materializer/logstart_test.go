@@ -11,24 +11,28 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/rowtest"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // flushedTo notes that data files hold the changes of p before end.
 func (l *ledger) flushedTo(p log.Partition, end int64) {
 	l.t.Helper()
-	l.mustWrite(l.row(l.m.Catalog().TableByID(SystemFlushed), Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID)), big(end), big(1)))
+	l.mustWrite(l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), catalog.Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID)), big(end), big(1)))
 }
 
-func (l *ledger) start(p log.Partition, offset log.Offset, index log.Index, expired log.Offset) Mutation {
+func (l *ledger) start(p log.Partition, offset log.Offset, index log.Index, expired log.Offset) catalog.Mutation {
 	l.t.Helper()
-	return l.row(l.m.Catalog().TableByID(SystemLogStarts), Upsert, LogStartRow(p, LogStart{log.Start{Offset: offset, Index: index}, expired}, l.now)...)
+	return l.row(l.m.Catalog().TableByID(catalog.SystemLogStarts), catalog.Upsert, LogStartRow(p, LogStart{log.Start{Offset: offset, Index: index}, expired}, l.now)...)
 }
 
 func TestLogStart(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(2))
-	events := l.createTable(&Table{Namespace: "app", Name: "events", Kind: Stream, Partitions: 1, Versions: []*Schema{{
-		Version: 1, Columns: []Column{{Name: "n", Type: bigint}},
+	events := l.createTable(&catalog.Table{Namespace: "app", Name: "events", Kind: catalog.Stream, Partitions: 1, Versions: []*row.Schema{{
+		Version: 1, Columns: []row.Column{{Name: "n", Type: bigint}},
 	}}})
 	p, e := log.Partition{Table: users.ID, ID: 1}, log.Partition{Table: events.ID}
 	l.flushedTo(p, 10)
@@ -43,11 +47,11 @@ func TestLogStart(t *testing.T) {
 	l.refused(problem.UnknownTable, l.start(log.Partition{Table: users.ID, ID: 2}, 1, 1, 0))
 	l.refused(problem.UnknownTable, l.start(log.Partition{Table: 4711}, 1, 1, 0))
 	// the catalog's log stays
-	l.refused(problem.UnknownTable, l.start(log.Partition{Table: SystemTables}, 1, 1, 1))
+	l.refused(problem.UnknownTable, l.start(log.Partition{Table: catalog.SystemTables}, 1, 1, 1))
 	// beyond its end
-	l.refused(problem.InvalidValue, l.start(log.Partition{Table: SystemJobs}, 1, 1, 1))
+	l.refused(problem.InvalidValue, l.start(log.Partition{Table: catalog.SystemJobs}, 1, 1, 1))
 	// gone from the log, gone for good
-	l.refused(problem.InvalidValue, l.start(log.Partition{Table: SystemFlushed}, 1, 1, 0))
+	l.refused(problem.InvalidValue, l.start(log.Partition{Table: catalog.SystemFlushed}, 1, 1, 0))
 	if len(l.starts) > 0 {
 		t.Errorf("refused, and yet the log was told %v", l.starts)
 	}
@@ -64,11 +68,11 @@ func TestLogStart(t *testing.T) {
 		}
 	}
 	// Together with the flush that allows it.
-	flushed := l.row(l.m.Catalog().TableByID(SystemFlushed), Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, 1), big(20), big(2))
+	flushed := l.row(l.m.Catalog().TableByID(catalog.SystemFlushed), catalog.Upsert, big(int64(p.Table)), expr.IntOf(expr.Integer, 1), big(20), big(2))
 	l.mustWrite(flushed, l.start(p, 20, 77, 0))
 	// A row that goes, with its table, deletes nothing.
 	l.starts = map[log.Partition]log.Start{}
-	m := l.key(l.m.Catalog().TableByID(SystemLogStarts), Remove, big(int64(p.Table)), expr.IntOf(expr.Integer, 1))
+	m := l.key(l.m.Catalog().TableByID(catalog.SystemLogStarts), catalog.Remove, big(int64(p.Table)), expr.IntOf(expr.Integer, 1))
 	l.mustWrite(m)
 	if len(l.starts) > 0 {
 		t.Errorf("a removed row told the log %v", l.starts)
@@ -88,7 +92,7 @@ func TestOlderStoreGetsNewSystemTables(t *testing.T) {
 		}
 		l := &ledger{t: t, m: m, now: 1, ends: map[log.Partition]log.Offset{}, all: map[log.Partition][]log.Record{}}
 		l.createTable(usersTable(1))
-		if err := m.backend.DropPartition(statePartition(SystemLogStarts, 0)); err != nil {
+		if err := m.backend.DropPartition(statekey.Rows(catalog.SystemLogStarts, 0)); err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(m.Sync(), m.Close()); err != nil {
@@ -116,26 +120,26 @@ func TestVerifyComparesAcrossSchemaVersions(t *testing.T) {
 	altered := *users
 	next := *users.Schema()
 	next.Version++
-	next.Columns = append(append([]Column(nil), next.Columns...), Column{ID: 9, Name: "more", Type: text})
-	altered.Versions = append(append([]*Schema(nil), users.Versions...), &next)
+	next.Columns = append(append([]row.Column(nil), next.Columns...), row.Column{ID: 9, Name: "more", Type: text})
+	altered.Versions = append(append([]*row.Schema(nil), users.Versions...), &next)
 	l.mustWrite(l.mutations(l.m.Catalog().ReplaceTable(&altered, l.now))...)
 	users = l.m.Catalog().TableByID(users.ID)
 	again := func(raw []byte) []byte {
 		if raw == nil {
 			return nil
 		}
-		row, err := users.DecodeRow(raw)
+		r, err := users.DecodeRow(raw)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if raw, err = EncodeRow(nil, users.Schema(), row.Values()); err != nil {
+		if raw, err = row.Encode(nil, users.Schema(), r.Values()); err != nil {
 			t.Fatal(err)
 		}
 		return raw
 	}
 	history := func(spoil log.Offset) History {
-		return historyFunc(func(table *Table, p log.PartitionID, until log.Offset) iter.Seq2[Change, error] {
-			return func(yield func(Change, error) bool) {
+		return historyFunc(func(table *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error] {
+			return func(yield func(row.Change, error) bool) {
 				for c, err := range l.Changes(context.Background(), table, p, until) {
 					if table.ID == users.ID {
 						c.Old, c.New = again(c.Old), again(c.New)
@@ -153,21 +157,21 @@ func TestVerifyComparesAcrossSchemaVersions(t *testing.T) {
 	if diffs := l.differences(history(1 << 40)); len(diffs) > 0 {
 		t.Errorf("differences %+v", diffs)
 	}
-	wantDifference(t, l.differences(history(207)), mustKey(t, []expr.Value{big(7)}), "the row is not the one that offset 207 put")
+	wantDifference(t, l.differences(history(207)), rowtest.MustKey(t, []expr.Value{big(7)}), "the row is not the one that offset 207 put")
 }
 
 // The old changes of a system table go without being flushed: its rows stay, and what the log still
 // has is verified.
 func TestVerifyWithoutTheBeginning(t *testing.T) {
 	l := newLedger(t)
-	jobs := l.m.Catalog().TableByID(SystemJobs)
-	at := log.Partition{Table: SystemJobs}
+	jobs := l.m.Catalog().TableByID(catalog.SystemJobs)
+	at := log.Partition{Table: catalog.SystemJobs}
 	null := expr.Value{}
-	put := func(id, state string) Mutation {
-		return l.row(jobs, Upsert, str(id), str("flush"), str("app"), str("t"), str(state), null, null, null, null, null, null, null, null)
+	put := func(id, state string) catalog.Mutation {
+		return l.row(jobs, catalog.Upsert, str(id), str("flush"), str("app"), str("t"), str(state), null, null, null, null, null, null, null, null)
 	}
 	l.mustWrite(put("1", "running"), put("2", "running"), put("3", "running"))
-	l.mustWrite(put("2", "completed"), l.key(jobs, Remove, str("3")))
+	l.mustWrite(put("2", "completed"), l.key(jobs, catalog.Remove, str("3")))
 	l.mustWrite(put("2", "failed"), put("4", "running"))
 	l.mustWrite(l.start(at, 3, 1, 3))
 	l.all[at] = l.all[at][3:]

@@ -6,6 +6,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // releaseBytes is how much of a transaction becomes readable in one step: readers of rows get a
@@ -20,7 +23,7 @@ func (s *step) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, e
 	if err != nil {
 		return nil, err
 	}
-	done := Applied{Done: true, Partition: at.id, Offset: at.next}
+	done := catalog.Applied{Done: true, Partition: at.id, Offset: at.next}
 	if p.origin != nil && producer.isPast(p.header.ProducerEpoch, p.origin.Transaction) {
 		s.applied = append(s.applied, done)
 		return nil, nil
@@ -30,7 +33,7 @@ func (s *step) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, e
 	}
 	commit, ok := recordbatch.Commits(p.batch)
 	if !ok {
-		return nil, fmt.Errorf("publish: no marker: %w", ErrDamaged)
+		return nil, fmt.Errorf("publish: no marker: %w", row.ErrDamaged)
 	}
 	producer.fence(p.header.ProducerEpoch)
 	if p.origin != nil {
@@ -55,7 +58,7 @@ func (s *step) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, e
 			p.set(endedKey(at.id.ID, p.at, commit), appendEnded(nil, id, producer.first))
 			producer.open, producer.first, producer.held, producer.released = false, 0, 0, 0
 		} else {
-			done = Applied{}
+			done = catalog.Applied{}
 		}
 	}
 	p.set(producerKey(at.id.ID, id), producer.append(nil))
@@ -72,11 +75,11 @@ func (s *step) release(p *publication, producer *producerState) error {
 		if err != nil {
 			return err
 		}
-		d := decoder{src: raw}
-		held := log.BatchAt{Partition: at.id.ID, Offset: log.Offset(d.uvarint()), Count: d.uint32()}
-		bytes += int(d.uvarint())
-		if d.bad {
-			return fmt.Errorf("batch of a transaction in table %d, partition %d: %w", at.id.Table, at.id.ID, ErrDamaged)
+		d := codec.Decoder{Src: raw}
+		held := log.BatchAt{Partition: at.id.ID, Offset: log.Offset(d.Uvarint()), Count: d.Uint32()}
+		bytes += int(d.Uvarint())
+		if d.Bad {
+			return fmt.Errorf("batch of a transaction in table %d, partition %d: %w", at.id.Table, at.id.ID, row.ErrDamaged)
 		}
 		p.rows = append(p.rows, held)
 		p.parts[rowsPart].next += log.Offset(held.Count)

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -65,7 +66,7 @@ type Materializer struct {
 	steps      int64 // Options.ExpressionSteps
 	budgetFrom map[log.GroupID]log.Index
 
-	joined  atomic.Pointer[Catalog]
+	joined  atomic.Pointer[catalog.Catalog]
 	joining sync.Mutex // guards what joined is made of, and outdated
 
 	// tables whose group lacks the newest definition
@@ -75,8 +76,8 @@ type Materializer struct {
 	pacer    pacer
 
 	notifying sync.Mutex // held while listeners are called
-	notified  *Catalog
-	listeners []func(*Catalog)
+	notified  *catalog.Catalog
+	listeners []func(*catalog.Catalog)
 	droppers  []func(log.TableID)
 }
 
@@ -120,7 +121,7 @@ func (m *Materializer) groupOf(p log.Partition) *groupState {
 }
 
 // Catalog returns the newest catalog that is applied here.
-func (m *Materializer) Catalog() *Catalog { return m.joined.Load() }
+func (m *Materializer) Catalog() *catalog.Catalog { return m.joined.Load() }
 
 // End returns the end offset of p as of the newest rows that readers see.
 func (m *Materializer) End(p log.Partition) (log.Offset, error) { return m.groupOf(p).End(p) }
@@ -144,7 +145,7 @@ func (m *Materializer) IdempotencyStats() IdempotencyStats {
 // OnCatalogChange registers f, which is called with each new catalog: by the apply goroutine after
 // a commit, and once when the state is open. It is not called for the present catalog. f must be
 // quick and must not write.
-func (m *Materializer) OnCatalogChange(f func(*Catalog)) {
+func (m *Materializer) OnCatalogChange(f func(*catalog.Catalog)) {
 	m.notifying.Lock()
 	defer m.notifying.Unlock()
 	m.listeners = append(m.listeners, f)
@@ -174,7 +175,7 @@ func (m *Materializer) notifyCatalog() {
 
 // notifyDropped calls the listeners for each table of g that was in before and is not in its
 // catalog any more. changed are the tables that may have been dropped.
-func (m *Materializer) notifyDropped(g *groupState, before *Catalog, changed []log.TableID) {
+func (m *Materializer) notifyDropped(g *groupState, before *catalog.Catalog, changed []log.TableID) {
 	m.notifying.Lock()
 	defer m.notifying.Unlock()
 	after := g.Catalog()

@@ -10,6 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // modelRow is a row (id, name, n) of the table of usersTable and the place of its last change in
@@ -30,7 +32,7 @@ func (m *model) clone() *model { return &model{rows: maps.Clone(m.rows), ends: m
 
 // modelMutation is a mutation in both worlds.
 type modelMutation struct {
-	Mutation
+	catalog.Mutation
 	id      int64
 	name    string
 	n       int64 // put by Insert and Upsert, added by Patch
@@ -43,23 +45,23 @@ func (m *model) apply(d modelMutation) (ok bool) {
 	cur, exists := m.rows[d.id]
 	fits := exists
 	switch {
-	case d.Op == Insert:
+	case d.Op == catalog.Insert:
 		fits = !exists
-	case d.Op == Upsert && !exists:
+	case d.Op == catalog.Upsert && !exists:
 		fits = d.Version < 0
 	case exists:
 		fits = (d.Version < 0 || cur.version == d.Version) && (!d.where || cur.n >= d.atLeast)
 	}
 	if !fits {
-		return d.Miss == Skip
+		return d.Miss == catalog.Skip
 	}
 	at := m.ends[d.Partition.ID]
 	switch d.Op {
-	case Insert, Upsert:
+	case catalog.Insert, catalog.Upsert:
 		m.rows[d.id] = modelRow{d.name, d.n, at}
-	case Patch:
+	case catalog.Patch:
 		m.rows[d.id] = modelRow{cur.name, cur.n + d.n, at}
-	case Remove:
+	case catalog.Remove:
 		delete(m.rows, d.id)
 	}
 	m.ends[d.Partition.ID] = at + 1
@@ -75,26 +77,26 @@ func (m *model) lines() []string {
 	return out
 }
 
-func drawMutation(t *rapid.T, l *ledger, users *Table) modelMutation {
+func drawMutation(t *rapid.T, l *ledger, users *catalog.Table) modelMutation {
 	d := modelMutation{id: rapid.Int64Range(0, 6).Draw(t, "id"), n: rapid.Int64Range(-3, 3).Draw(t, "n"), name: rapid.SampledFrom([]string{"ann", "bob", ""}).Draw(t, "name")}
-	o := rapid.SampledFrom([]MutationOp{Insert, Upsert, Upsert, Patch, Patch, Remove}).Draw(t, "op")
-	if o == Insert || o == Upsert {
+	o := rapid.SampledFrom([]catalog.MutationOp{catalog.Insert, catalog.Upsert, catalog.Upsert, catalog.Patch, catalog.Patch, catalog.Remove}).Draw(t, "op")
+	if o == catalog.Insert || o == catalog.Upsert {
 		d.Mutation = l.row(users, o, big(d.id), str(d.name), big(d.n))
 	} else {
 		d.Mutation = l.key(users, o, big(d.id))
 	}
-	if o == Patch {
-		d.Set = []Assignment{{Column: 2, Expr: op("+", column("n"), lit(big(d.n)))}}
+	if o == catalog.Patch {
+		d.Set = []catalog.Assignment{{Column: 2, Expr: op("+", column("n"), lit(big(d.n)))}}
 	}
-	if o != Insert && rapid.IntRange(0, 3).Draw(t, "conditional") == 0 {
+	if o != catalog.Insert && rapid.IntRange(0, 3).Draw(t, "conditional") == 0 {
 		d.where, d.atLeast = true, rapid.Int64Range(-3, 3).Draw(t, "at least")
 		d.Where = op(">=", column("n"), lit(big(d.atLeast)))
 	}
-	if o != Insert && rapid.IntRange(0, 3).Draw(t, "versioned") == 0 {
+	if o != catalog.Insert && rapid.IntRange(0, 3).Draw(t, "versioned") == 0 {
 		d.Version = rapid.Int64Range(0, 12).Draw(t, "version")
 	}
 	if rapid.Bool().Draw(t, "skip") {
-		d.Miss = Skip
+		d.Miss = catalog.Skip
 	}
 	return d
 }
@@ -112,7 +114,7 @@ func testModel(t *testing.T, open func() *ledger) {
 		m := &model{rows: map[int64]modelRow{}, ends: map[log.PartitionID]int64{}}
 		for range rapid.IntRange(1, 12).Draw(rt, "batches") {
 			next, refused := m.clone(), false
-			var ms []Mutation
+			var ms []catalog.Mutation
 			for range rapid.IntRange(1, 6).Draw(rt, "mutations") {
 				d := drawMutation(rt, l, users)
 				ms = append(ms, d.Mutation)
@@ -140,7 +142,7 @@ func testModel(t *testing.T, open func() *ledger) {
 
 // foldChanges rebuilds the rows from changes alone, checking that each old row is the new row
 // before.
-func foldChanges(t *rapid.T, l *ledger, users *Table) []string {
+func foldChanges(t *rapid.T, l *ledger, users *catalog.Table) []string {
 	var out []string
 	for p := range users.Partitions {
 		rows := map[string]string{}
@@ -149,7 +151,7 @@ func foldChanges(t *rapid.T, l *ledger, users *Table) []string {
 				t.Fatalf("change %d has offset %d", i, c.Offset)
 			}
 			key := string(c.Key)
-			if _, exists := rows[key]; exists != (c.Op != RowInserted) || exists != c.HasPrevious {
+			if _, exists := rows[key]; exists != (c.Op != row.Inserted) || exists != c.HasPrevious {
 				t.Fatalf("change %+v of a row that exists: %v", c, exists)
 			}
 			if c.Old != nil && show(t, users, c.Old, c.Previous) != rows[key] {
@@ -166,7 +168,7 @@ func foldChanges(t *rapid.T, l *ledger, users *Table) []string {
 	return out
 }
 
-func show(t *rapid.T, table *Table, raw []byte, version log.Offset) string {
+func show(t *rapid.T, table *catalog.Table, raw []byte, version log.Offset) string {
 	row, err := table.DecodeRow(raw)
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +187,7 @@ func drawHistory(t *rapid.T, l *ledger) history {
 	for i := range rapid.IntRange(2, 20).Draw(t, "entries") {
 		var entry [][]byte
 		for range rapid.IntRange(1, 3).Draw(t, "batches") {
-			b := &Batch{}
+			b := &catalog.Batch{}
 			if rapid.Bool().Draw(t, "idempotent") {
 				b.IdempotencyKey = fmt.Sprint("key ", rapid.IntRange(0, 4).Draw(t, "key"))
 				// as if nodes had different settings
@@ -194,7 +196,7 @@ func drawHistory(t *rapid.T, l *ledger) history {
 			for range rapid.IntRange(1, 4).Draw(t, "mutations") {
 				b.Mutations = append(b.Mutations, drawMutation(t, l, users).Mutation)
 			}
-			entry = append(entry, EncodeBatch(b))
+			entry = append(entry, catalog.EncodeBatch(b))
 		}
 		if i == 7 {
 			entry = append(entry, otherTable(t, l))
@@ -206,11 +208,11 @@ func drawHistory(t *rapid.T, l *ledger) history {
 
 // otherTable is a batch that creates a table.
 func otherTable(t *rapid.T, l *ledger) []byte {
-	_, ms, err := l.m.Catalog().CreateTable(&Table{Namespace: "app", Name: "other", Versions: usersTable(1).Versions}, 1)
+	_, ms, err := l.m.Catalog().CreateTable(&catalog.Table{Namespace: "app", Name: "other", Versions: usersTable(1).Versions}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return EncodeBatch(&Batch{Mutations: ms})
+	return catalog.EncodeBatch(&catalog.Batch{Mutations: ms})
 }
 
 // replay applies h in steps of the given numbers of entries, and prints everything that came of it.

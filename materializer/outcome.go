@@ -9,6 +9,9 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // resultFormat is the first byte of every result that apply gives a proposer.
@@ -21,33 +24,12 @@ const (
 	resultRefused  = 3
 )
 
-// Refusal is the detail of a batch that was refused, behind the *problem.Error of Writer.Write
-// (errors.As finds it).
-type Refusal struct {
-	Mutation int    // place in the batch
-	Key      string // JSON object of the key columns, "" if none or longer than maxConflictKey
-	Version  int64  // current version of the key's row, problem.NoVersion if it does not exist
-}
-
-func (r *Refusal) Error() string { return fmt.Sprintf("mutation %d, key %s", r.Mutation, r.Key) }
-
-// AsIfAbsent returns the error p of a refused mutation of t as it is if the row does not exist. Only
-// that a new row cannot have its key is still told.
-func (r *Refusal) AsIfAbsent(t *Table, m *Mutation, p *problem.Error) error {
-	if p.Code == problem.DuplicateKey {
-		p = problem.New(p.Code, "%s", p.Message)
-	} else {
-		p = describe(keyAbsent, t, rowState{}, &rawMutation{key: m.Key, version: m.Version})
-	}
-	return refusedAs(p, &Refusal{Mutation: r.Mutation, Key: r.Key, Version: problem.NoVersion})
-}
-
 // maxConflictKey bounds what a refusal says of the key that it is about, in bytes.
 const maxConflictKey = 4096
 
 // conflictKey shows an encoded key to programs: {"id":5}. It is "" for one that is too long.
-func conflictKey(s *Schema, key []byte) string {
-	values, err := DecodeKey(s, key)
+func conflictKey(s *row.Schema, key []byte) string {
+	values, err := row.DecodeKey(s, key)
 	if err != nil {
 		return ""
 	}
@@ -65,26 +47,13 @@ func conflictKey(s *Schema, key []byte) string {
 	return string(append(out, '}'))
 }
 
-// refusedAs joins a refusal to its problem. The problem names the row where a program can make use
-// of that.
-func refusedAs(p *problem.Error, r *Refusal) *problem.Error {
-	switch p.Code {
-	case problem.DuplicateKey, problem.KeyNotFound, problem.VersionConflict:
-		if r.Key != "" {
-			p = p.Meeting(problem.Conflict{Key: r.Key, Version: r.Version})
-		}
-	default:
-	}
-	return p.Because(r)
-}
-
-func appendRefused(dst []byte, p *problem.Error, r *Refusal) []byte {
+func appendRefused(dst []byte, p *problem.Error, r *catalog.Refusal) []byte {
 	dst = append(dst, resultFormat, resultRefused)
-	dst = appendBytes(dst, string(p.Code))
-	dst = appendBytes(dst, p.Message)
-	dst = appendBytes(dst, p.Hint)
+	dst = codec.AppendBytes(dst, string(p.Code))
+	dst = codec.AppendBytes(dst, p.Message)
+	dst = codec.AppendBytes(dst, p.Hint)
 	dst = binary.AppendUvarint(dst, uint64(r.Mutation))
-	dst = appendBytes(dst, r.Key)
+	dst = codec.AppendBytes(dst, r.Key)
 	return binary.AppendVarint(dst, r.Version)
 }
 
@@ -98,7 +67,7 @@ func appendResult(dst []byte, kind byte, group log.GroupID, index log.Index, app
 
 // appendApplied encodes the fate of a batch's mutations. As a batch's changes of one partition have
 // consecutive offsets, a partition's first offset and runs of mutations that went to it are enough.
-func appendApplied(dst []byte, applied []Applied) []byte {
+func appendApplied(dst []byte, applied []catalog.Applied) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(applied)))
 	homes := homesOf(applied)
 	dst = binary.AppendUvarint(dst, uint64(len(homes)))
@@ -126,7 +95,7 @@ type home struct {
 }
 
 // homesOf lists the partitions of applied, with the first offset in each.
-func homesOf(applied []Applied) []home {
+func homesOf(applied []catalog.Applied) []home {
 	var homes []home
 	for _, a := range applied {
 		if a.Done && placeOf(homes, a) == len(homes)+1 {
@@ -138,7 +107,7 @@ func homesOf(applied []Applied) []home {
 
 // placeOf numbers where a mutation went: 0 for one that was skipped, i+1 for homes[i], len(homes)+1
 // for none of them.
-func placeOf(homes []home, a Applied) int {
+func placeOf(homes []home, a catalog.Applied) int {
 	if !a.Done {
 		return 0
 	}
@@ -153,19 +122,19 @@ func placeOf(homes []home, a Applied) int {
 // maxApplied bounds what a decoder allocates for runs: more mutations do not fit into a batch.
 const maxApplied = 1 << 24
 
-func (d *decoder) applied() []Applied {
-	n := int(d.upTo(maxApplied))
-	homes := make([]home, d.count(3))
+func decodeApplied(d *codec.Decoder) []catalog.Applied {
+	n := int(d.UpTo(maxApplied))
+	homes := make([]home, d.Count(3))
 	for i := range homes {
-		homes[i].partition = log.Partition{Table: log.TableID(d.uint32()), ID: log.PartitionID(d.uint16())}
-		homes[i].next = log.Offset(d.uvarint())
+		homes[i].partition = log.Partition{Table: log.TableID(d.Uint32()), ID: log.PartitionID(d.Uint16())}
+		homes[i].next = log.Offset(d.Uvarint())
 	}
-	out := slices.Grow([]Applied(nil), min(n, len(d.src))) // runs are short if there are several partitions
-	for len(out) < n && !d.bad {
-		place := int(d.upTo(uint64(len(homes))))
-		run := int(d.upTo(uint64(n - len(out))))
+	out := slices.Grow([]catalog.Applied(nil), min(n, len(d.Src))) // runs are short if there are several partitions
+	for len(out) < n && !d.Bad {
+		place := int(d.UpTo(uint64(len(homes))))
+		run := int(d.UpTo(uint64(n - len(out))))
 		if run == 0 {
-			d.fail()
+			d.Fail()
 			break
 		}
 		for range run {
@@ -175,12 +144,12 @@ func (d *decoder) applied() []Applied {
 	return out
 }
 
-func takeOffset(homes []home, place int) Applied {
+func takeOffset(homes []home, place int) catalog.Applied {
 	if place == 0 {
-		return Applied{}
+		return catalog.Applied{}
 	}
 	h := &homes[place-1]
-	a := Applied{Done: true, Partition: h.partition, Offset: h.next}
+	a := catalog.Applied{Done: true, Partition: h.partition, Offset: h.next}
 	h.next++
 	return a
 }
@@ -193,30 +162,39 @@ type result struct {
 
 // decodeResult reads an answer of apply. A refusal is the *problem.Error it returns.
 func decodeResult(raw []byte) (result, error) {
-	d := decoder{src: raw}
-	if d.byte() != resultFormat {
-		d.fail()
+	d := codec.Decoder{Src: raw}
+	if d.Byte() != resultFormat {
+		d.Fail()
 	}
 	var out result
-	switch d.byte() {
+	switch d.Byte() {
 	case resultReplayed:
 		out.Replayed = true
 		fallthrough
 	case resultApplied:
-		out.group = log.GroupID(d.uvarint())
-		out.Index = log.Index(d.uvarint())
-		out.Applied = d.applied()
+		out.group = log.GroupID(d.Uvarint())
+		out.Index = log.Index(d.Uvarint())
+		out.Applied = decodeApplied(&d)
 	case resultRefused:
-		p := &problem.Error{Code: problem.Code(d.bytes()), Message: string(d.bytes()), Hint: string(d.bytes())}
-		r := &Refusal{Mutation: int(d.upTo(math.MaxInt32)), Key: string(d.bytes()), Version: d.varint()}
-		if !d.bad {
-			return result{}, refusedAs(p, r)
+		p := &problem.Error{Code: problem.Code(d.Bytes()), Message: string(d.Bytes()), Hint: string(d.Bytes())}
+		r := &catalog.Refusal{Mutation: int(d.UpTo(math.MaxInt32)), Key: string(d.Bytes()), Version: d.Varint()}
+		if !d.Bad {
+			return result{}, catalog.WithRefusal(p, r)
 		}
 	default:
-		d.fail()
+		d.Fail()
 	}
-	if d.bad || len(d.src) > 0 {
-		return result{}, fmt.Errorf("result of apply: %w", ErrDamaged)
+	if d.Bad || len(d.Src) > 0 {
+		return result{}, fmt.Errorf("result of apply: %w", row.ErrDamaged)
 	}
 	return out, nil
+}
+
+// Outcome is what apply did with a Batch.
+type Outcome struct {
+	// the idempotency key was known: Position and Applied are those of the first time
+	Replayed bool
+
+	Index   log.Index         // of the entry that holds the changes: of the first time, if Replayed
+	Applied []catalog.Applied // one for each mutation, in order
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -33,16 +34,16 @@ type wanted struct {
 	place int
 }
 
-// load looks up the keys of all mutations that r still has to read; r itself stays where it is.
-func (p *prefetch) load(s *step, r batchReader) error {
+// load looks up the keys of all mutations that from has not read yet. It does not advance from.
+func (p *prefetch) load(s *step, from *catalog.BatchReader) error {
 	p.wanted, p.values, p.known = p.wanted[:0], p.values[:0], p.known[:0]
 	p.bytes = 0
-	if r.left < prefetchFrom {
+	if from.Remaining < prefetchFrom {
 		return nil
 	}
-	r.m.set = nil
+	r := from.Clone()
 	for i := 0; ; i++ {
-		m, err := r.next()
+		m, err := r.Next()
 		if err != nil {
 			return err
 		}
@@ -50,19 +51,19 @@ func (p *prefetch) load(s *step, r batchReader) error {
 			break
 		}
 		p.values, p.known = append(p.values, nil), append(p.known, false)
-		t := s.catalog.TableByID(m.partition.Table)
-		if t == nil || t.Kind == Stream || int(m.partition.ID) >= t.Partitions || len(m.key) == 0 {
+		t := s.catalog.TableByID(m.Partition.Table)
+		if t == nil || t.Kind == catalog.Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
 			continue
 		}
-		at, err := s.partOf(t, m.partition)
+		at, err := s.partOf(t, m.Partition)
 		if err != nil {
 			return err
 		}
-		if at.made || at.keys.isNew(m.key) {
+		if at.made || at.keys.isNew(m.Key) {
 			p.known[i] = true
 			continue
 		}
-		p.wanted = append(p.wanted, wanted{at, m.key, i})
+		p.wanted = append(p.wanted, wanted{at, m.Key, i})
 	}
 	return p.lookUp(s)
 }

@@ -5,34 +5,26 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
-
-// Address identifies a row: its partition and its encoded key.
-type Address struct {
-	Partition log.Partition
-	Key       string
-}
-
-// Address returns the address of the row that m is about.
-func (m *Mutation) Address() Address { return Address{m.Partition, string(m.Key)} }
 
 // Preview is what mutations would do if they were applied to the newest rows. The rows may have
 // changed by the time they are applied. More mutations can be added to a Preview, at a cost that
 // does not depend on how many it has. It is not safe for concurrent use, and must not be used while
 // the Materializer is being closed.
 type Preview struct {
-	Applied []Applied // as in Outcome
+	Applied []catalog.Applied // as in Outcome
 
 	state   *Materializer
 	now     int64
 	step    *step       // nil until the first mutation
 	table   log.TableID // of the first mutation
 	parent  *Preview    // the one that this was tried on, or nil
-	changes []Change
-	places  []int                 // for each of Applied that is Done, the index of its change
-	last    map[Address]previewed // the rows that were changed
-	volume  int                   // as in step
+	changes []row.Change
+	places  []int                         // for each of Applied that is Done, the index of its change
+	last    map[catalog.Address]previewed // the rows that were changed
+	volume  int                           // as in step
 }
 
 // previewed is a row as a Preview leaves it.
@@ -43,11 +35,11 @@ type previewed struct {
 
 // NewPreview returns a Preview without mutations. now is the time of its changes, in microseconds.
 func (m *Materializer) NewPreview(now int64) *Preview {
-	return &Preview{state: m, now: now, last: map[Address]previewed{}}
+	return &Preview{state: m, now: now, last: map[catalog.Address]previewed{}}
 }
 
 // Preview works out b without proposing it. It is NewPreview followed by Add.
-func (m *Materializer) Preview(b *Batch, now int64) (*Preview, error) {
+func (m *Materializer) Preview(b *catalog.Batch, now int64) (*Preview, error) {
 	p := m.NewPreview(now)
 	if err := p.Add(b); err != nil {
 		return nil, err
@@ -57,12 +49,12 @@ func (m *Materializer) Preview(b *Batch, now int64) (*Preview, error) {
 
 // Add works out the mutations of b as if they followed the earlier ones in one batch. If that batch
 // would be refused, p stays as it is and the error is the one that Writer.Write gives.
-func (p *Preview) Add(b *Batch) error {
+func (p *Preview) Add(b *catalog.Batch) error {
 	if len(b.Mutations) == 0 {
 		return nil
 	}
 	err := p.fold(b)
-	if refusal, ok := errors.AsType[*Refusal](err); ok {
+	if refusal, ok := errors.AsType[*catalog.Refusal](err); ok {
 		refusal.Mutation += len(p.Applied)
 	}
 	if err != nil {
@@ -75,7 +67,7 @@ func (p *Preview) Add(b *Batch) error {
 
 // Try works out what Add would, but leaves p as it is. The result has the mutations of b alone, and
 // a Refusal counts from the first of them. Its Row method also returns the rows of p.
-func (p *Preview) Try(b *Batch) (*Preview, error) {
+func (p *Preview) Try(b *catalog.Batch) (*Preview, error) {
 	tried := p.state.NewPreview(p.now)
 	tried.parent = p
 	if len(b.Mutations) == 0 {
@@ -90,8 +82,8 @@ func (p *Preview) Try(b *Batch) (*Preview, error) {
 }
 
 // fold leaves the drafts of b in the step.
-func (p *Preview) fold(b *Batch) error {
-	if err := b.checkExpressions(); err != nil {
+func (p *Preview) fold(b *catalog.Batch) error {
+	if err := b.CheckExpressions(); err != nil {
 		return err
 	}
 	if err := p.begin(b); err != nil {
@@ -99,7 +91,7 @@ func (p *Preview) fold(b *Batch) error {
 	}
 	s := p.step
 	s.catalog = p.state.Catalog() // the group may not have the definition of a new table yet
-	if err := s.reader.reset(EncodeBatch(b)); err != nil {
+	if err := s.reader.Reset(catalog.EncodeBatch(b)); err != nil {
 		return err
 	}
 	if err := p.load(b); err != nil {
@@ -121,7 +113,7 @@ func (p *Preview) fold(b *Batch) error {
 }
 
 // begin makes the step if there is none, and refuses mutations of another Raft group.
-func (p *Preview) begin(b *Batch) error {
+func (p *Preview) begin(b *catalog.Batch) error {
 	group, err := p.state.groupOfBatch(b)
 	if err != nil {
 		return err
@@ -144,9 +136,9 @@ func (p *Preview) begin(b *Batch) error {
 // load puts into the step's overlay the rows of b that earlier mutations have changed. It also puts
 // those there that b names twice: the state may change between two reads, and both halves of an
 // upsert would then be skipped.
-func (p *Preview) load(b *Batch) error {
+func (p *Preview) load(b *catalog.Batch) error {
 	s := p.step
-	named := make(map[Address]int, len(b.Mutations))
+	named := make(map[catalog.Address]int, len(b.Mutations))
 	for i := range b.Mutations {
 		m := &b.Mutations[i]
 		at := m.Address()
@@ -162,10 +154,10 @@ func (p *Preview) load(b *Batch) error {
 	return nil
 }
 
-func (p *Preview) loadStored(m *Mutation) error {
+func (p *Preview) loadStored(m *catalog.Mutation) error {
 	s := p.step
 	t := s.catalog.TableByID(m.Partition.Table)
-	if t == nil || t.Kind == Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
+	if t == nil || t.Kind == catalog.Stream || int(m.Partition.ID) >= t.Partitions || len(m.Key) == 0 {
 		return nil
 	}
 	at, err := s.partOf(t, m.Partition)
@@ -190,7 +182,7 @@ func (p *Preview) record(s *step) {
 	p.volume += s.volume
 	for _, d := range s.drafts {
 		if !d.stream {
-			p.last[Address{d.part.id, string(d.change.Key)}] = previewed{len(p.changes), d.state}
+			p.last[catalog.Address{Partition: d.part.id, Key: string(d.change.Key)}] = previewed{len(p.changes), d.state}
 		}
 		d.change.Timestamp = p.now
 		p.changes = append(p.changes, d.change)
@@ -199,15 +191,15 @@ func (p *Preview) record(s *step) {
 
 // Change returns the change of the mutation with an index, which must be Done. Its Offset is the
 // one that it gets if nobody else writes to the partition. Index and Batch are not known yet.
-func (p *Preview) Change(mutation int) Change { return p.changes[p.places[mutation]] }
+func (p *Preview) Change(mutation int) row.Change { return p.changes[p.places[mutation]] }
 
 // Changes returns the changes of the mutations that are Done, in order.
-func (p *Preview) Changes() []Change { return p.changes }
+func (p *Preview) Changes() []row.Change { return p.changes }
 
 // Row returns the row that the mutations would leave under a key. changed is false if they would
 // not touch the key. A row that they would delete has no Raw.
-func (p *Preview) Row(t *Table, partition log.PartitionID, key []byte) (row KeyedRow, changed bool, err error) {
-	last, changed := p.last[Address{log.Partition{Table: t.ID, ID: partition}, string(key)}]
+func (p *Preview) Row(t *catalog.Table, partition log.PartitionID, key []byte) (r KeyedRow, changed bool, err error) {
+	last, changed := p.last[catalog.Address{Partition: log.Partition{Table: t.ID, ID: partition}, Key: string(key)}]
 	if !changed {
 		if p.parent != nil {
 			return p.parent.Row(t, partition, key)
@@ -215,28 +207,16 @@ func (p *Preview) Row(t *Table, partition log.PartitionID, key []byte) (row Keye
 		return KeyedRow{}, false, nil
 	}
 	c := &p.changes[last.change]
-	row = KeyedRow{Key: c.Key, Raw: c.New, Version: c.Offset, Timestamp: p.now}
-	if c.Op != RowDeleted {
-		row.Row, err = t.DecodeRow(c.New)
+	r = KeyedRow{Key: c.Key, Raw: c.New, Version: c.Offset, Timestamp: p.now}
+	if c.Op != row.Deleted {
+		r.Row, err = t.DecodeRow(c.New)
 	}
-	return row, true, err
-}
-
-// IndexEntry returns the place that a row with an encoded key has in an index of t. Entry and Cut
-// of IndexedRow describe the results.
-func (t *Table) IndexEntry(ix *Index, row *Row, key []byte) (entry []byte, cut bool, err error) {
-	plan := indexPlan{Index: ix, places: t.IndexedColumns(ix)}
-	entry, split, err := plan.entry(nil, row, key)
-	if err != nil {
-		return nil, false, err
-	}
-	_, cut, err = keyOfEntry(storage.Entry{Key: entry[:split], Value: entry[split:]})
-	return entry[:split], cut, err
+	return r, true, err
 }
 
 // VersionAt returns the version of the newest row at an address, or problem.NoVersion if there is
 // no such row.
-func (m *Materializer) VersionAt(at Address) (int64, error) {
+func (m *Materializer) VersionAt(at catalog.Address) (int64, error) {
 	t := m.Catalog().TableByID(at.Partition.Table)
 	if t == nil {
 		return problem.NoVersion, nil

@@ -9,6 +9,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -75,27 +78,27 @@ const IdleProducers = 24 * time.Hour
 
 // cannotHaveForgotten reports whether t still knows a producer that has ever written to it, because
 // one of the two is younger than IdleProducers. Producer ids are made by IDs.Snowflake.
-func (t *Table) cannotHaveForgotten(id, now int64) bool {
-	return now-max(snowflakeTime(id), t.Created) < IdleProducers.Microseconds()
+func cannotHaveForgotten(t *catalog.Table, id, now int64) bool {
+	return now-max(catalog.SnowflakeTime(id), t.Created) < IdleProducers.Microseconds()
 }
 
 // newProducer is the rule of cannotHaveForgotten for entries without an Origin.
-func (t *Table) newProducer(id, now int64) bool {
-	made := snowflakeTime(id)
+func newProducer(t *catalog.Table, id, now int64) bool {
+	made := catalog.SnowflakeTime(id)
 	return made > t.Created && max(now-made, made-now) < IdleProducers.Microseconds()
 }
 
 // admit checks a batch for t that would get the offset next at the time now, and records it. It
 // returns the offset of the batch, which is an earlier one if the batch was appended before.
-func (s *producerState) admit(t *Table, h *recordbatch.Header, o *Origin, next log.Offset, now int64) (log.Offset, *problem.Error) {
+func (s *producerState) admit(t *catalog.Table, h *recordbatch.Header, o *catalog.Origin, next log.Offset, now int64) (log.Offset, *problem.Error) {
 	if o == nil {
-		return s.accept(h, 0, next, t.newProducer(h.ProducerID, now))
+		return s.accept(h, 0, next, newProducer(t, h.ProducerID, now))
 	}
 	outside := s.checkTransaction(h, o)
 	if o.Name.Hash != 0 {
 		s.useName(h, o)
 	}
-	fromZero := !o.Resumes && (s.epoch >= 0 || next == 0 || t.cannotHaveForgotten(h.ProducerID, now))
+	fromZero := !o.Resumes && (s.epoch >= 0 || next == 0 || cannotHaveForgotten(t, h.ProducerID, now))
 	first, refused := s.accept(h, o.Digest, next, fromZero)
 	if refused = cmp.Or(refused, outside); refused == nil && h.Transactional {
 		s.transaction, s.outcome = o.Transaction, undecided
@@ -207,29 +210,29 @@ func appendSent(dst []byte, sent []sentBatch) []byte {
 	return dst
 }
 
-func decodeSent(d *decoder) (sent []sentBatch) {
-	for range d.count(3) {
-		first, last := int32(d.upTo(math.MaxInt32)), int32(d.upTo(math.MaxInt32))
-		sent = append(sent, sentBatch{first: first, last: last, offset: log.Offset(d.uvarint())})
+func decodeSent(d *codec.Decoder) (sent []sentBatch) {
+	for range d.Count(3) {
+		first, last := int32(d.UpTo(math.MaxInt32)), int32(d.UpTo(math.MaxInt32))
+		sent = append(sent, sentBatch{first: first, last: last, offset: log.Offset(d.Uvarint())})
 	}
 	return sent
 }
 
 func decodeProducer(raw []byte) (producerState, error) {
-	d := decoder{src: raw}
-	s := producerState{epoch: int16(d.varint()), used: d.varint(), open: d.byte() != 0, first: log.Offset(d.uvarint()), held: d.uint32(), released: d.uint32()}
+	d := codec.Decoder{Src: raw}
+	s := producerState{epoch: int16(d.Varint()), used: d.Varint(), open: d.Byte() != 0, first: log.Offset(d.Uvarint()), held: d.Uint32(), released: d.Uint32()}
 	s.sent = decodeSent(&d)
-	if len(d.src) > 0 {
-		s.transaction, s.outcome = d.uvarint(), transactionOutcome(d.upTo(uint64(committed)))
+	if len(d.Src) > 0 {
+		s.transaction, s.outcome = d.Uvarint(), transactionOutcome(d.UpTo(uint64(committed)))
 	}
-	if len(d.src) > 0 {
+	if len(d.Src) > 0 {
 		s.decodeNames(&d)
 	}
-	if len(d.src) > 0 {
-		s.eachBatch(func(b *sentBatch) { b.digest = d.uint32() })
+	if len(d.Src) > 0 {
+		s.eachBatch(func(b *sentBatch) { b.digest = d.Uint32() })
 	}
-	if d.bad || len(d.src) > 0 {
-		return producerState{}, ErrDamaged
+	if d.Bad || len(d.Src) > 0 {
+		return producerState{}, row.ErrDamaged
 	}
 	return s, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // These bound the compiled expressions that apply remembers.
@@ -45,10 +46,10 @@ func newPrograms() *programs {
 // compile returns the program of an encoded expression over rows of t's newest schema, and what the
 // batch has to pay for it. A batch pays at its first use of an expression, whether that was
 // compiled before or not. The error is a *problem.Error, or a decoding error.
-func (p *programs) compile(t *Table, encoded []byte, a expr.Allowance) (*expr.Program, expr.Cost, error) {
+func (p *programs) compile(t *catalog.Table, encoded []byte, a expr.Allowance) (*expr.Program, expr.Cost, error) {
 	p.key = binary.LittleEndian.AppendUint32(p.key[:0], uint32(t.ID))
 	p.key = binary.LittleEndian.AppendUint32(p.key, t.Schema().Version)
-	p.key = append(appendFormat(p.key, a), encoded...) // another allowance may not suffice
+	p.key = append(catalog.AppendFormat(p.key, a), encoded...) // another allowance may not suffice
 	if program, ok := p.paid[string(p.key)]; ok {
 		return program, expr.Cost{}, nil
 	}
@@ -70,7 +71,7 @@ func (p *programs) compile(t *Table, encoded []byte, a expr.Allowance) (*expr.Pr
 }
 
 // find returns the entry of p.key, which it compiles if the LRU list does not have it.
-func (p *programs) find(t *Table, encoded []byte, a expr.Allowance) (*programEntry, error) {
+func (p *programs) find(t *catalog.Table, encoded []byte, a expr.Allowance) (*programEntry, error) {
 	if e, ok := p.byKey[string(p.key)]; ok {
 		p.order.MoveToFront(e)
 		return e.Value.(*programEntry), nil
@@ -83,7 +84,7 @@ func (p *programs) find(t *Table, encoded []byte, a expr.Allowance) (*programEnt
 	if a != (expr.Allowance{}) {
 		budget = expr.NewBudget(a)
 	}
-	program, err := budget.CompileStored(node, t.plan().fields)
+	program, err := budget.CompileStored(node, t.Fields())
 	if err != nil {
 		return nil, err
 	}

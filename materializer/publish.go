@@ -8,18 +8,11 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
-)
-
-// What a Publish mutation asks for: the first byte of its Row.
-const (
-	publishBatch   = 1 // + a record batch
-	publishMarker  = 2 // + the control batch that ends a producer's transaction
-	publishForget  = 3 // + time: varint, keys of the topic's state: bytes ...
-	publishDelete  = 4 // + offset: uvarint
-	publishRows    = 5 // + header of the record batch whose rows follow, for a table of SQL
-	publishOrigin  = 6 // + an Origin, then a batch, a marker, rows or an outcome
-	publishOutcome = 7 // + a marker, which decides a transaction in a table of SQL
 )
 
 // Why a batch of a producer is refused. Only Kafka clients learn of these.
@@ -28,55 +21,6 @@ const (
 	OutOfSequence     problem.Code = "out_of_sequence"    // a batch before this one is missing
 	DuplicateSequence problem.Code = "duplicate_sequence" // it begins too early; it may not have been written
 )
-
-// PublishBatch returns the mutation that appends a record batch to a partition of t, a topic. The
-// batch must have passed recordbatch.Check and unpack. From now on it belongs to the mutation, which
-// stores it in less space if the topic says so. Its outcome has the offset of the first
-// record: of the first time for a batch that its producer has sent twice.
-func (t *Table) PublishBatch(partition int32, batch []byte) Mutation {
-	m := t.publish(partition, []byte{publishBatch})
-	if m.batch = batch; t.Topic.Compresses() {
-		m.batch = recordbatch.Store(batch)
-	}
-	return m
-}
-
-// PublishMarker returns the mutation that ends a producer's transaction in a partition, with a
-// recordbatch.Marker. The records of one that commits become rows, in as many steps as a large one
-// takes: it is to be repeated until its outcome is Done.
-func (t *Table) PublishMarker(partition int32, marker []byte) Mutation {
-	return t.publish(partition, append([]byte{publishMarker}, marker...))
-}
-
-// PublishDelete returns the mutation that takes the records before an offset from the consumers of a
-// partition. They stay rows.
-func (t *Table) PublishDelete(partition int32, before log.Offset) Mutation {
-	return t.publish(partition, binary.AppendUvarint([]byte{publishDelete}, uint64(before)))
-}
-
-func (t *Table) publish(partition int32, row []byte) Mutation {
-	return Mutation{Op: Publish, Partition: t.BatchPartition(partition), Schema: 1, Version: AnyVersion, Row: row}
-}
-
-// Packed implements log.Fold: the record batches and markers of a payload that does nothing but publish.
-func (*groupState) Packed(payload []byte) (all []log.Packed) {
-	var r batchReader
-	if r.reset(payload) != nil {
-		return nil
-	}
-	for r.left > 0 {
-		m, err := r.next()
-		if err != nil || m.op != Publish {
-			return nil
-		}
-		_, row, _ := cutOrigin(m.row) // apply reports damage
-		if len(row) > 1 && (row[0] == publishBatch || row[0] == publishMarker) {
-			end := len(payload) - len(r.d.src) // nothing of the mutation follows its row
-			all = append(all, log.Packed{Partition: m.partition, From: end - len(row) + 1, To: end})
-		}
-	}
-	return all
-}
 
 // publisher is the part of a step that writes to topics.
 type publisher struct {
@@ -88,13 +32,13 @@ type publisher struct {
 
 // publication is what a Publish mutation will do, once its batch is accepted.
 type publication struct {
-	table  *Table
+	table  *catalog.Table
 	state  *part // the topic's state
 	parts  [2]*part
 	before [2]log.Offset // where parts ended
 	batch  []byte        // nil: none
 	header recordbatch.Header
-	origin *Origin // nil: none
+	origin *catalog.Origin // nil: none
 	at     log.Offset
 	rows   []log.BatchAt // that become readable
 	writes []stateWrite
@@ -112,15 +56,15 @@ const (
 func (p *publication) set(key, value []byte) { p.writes = append(p.writes, stateWrite{key, value}) }
 
 // publish plans the mutation at work.
-func (s *step) publish(meta log.EntryMeta, t *Table, m *rawMutation) (*problem.Error, error) {
-	origin, row, err := cutOrigin(m.row)
+func (s *step) publish(meta log.EntryMeta, t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+	origin, row, err := catalog.CutOrigin(m.Row)
 	if err != nil {
 		return nil, err
 	}
 	if t.Topic == nil {
-		return s.takeRows(meta, t, m.partition, origin, row)
+		return s.takeRows(meta, t, m.Partition, origin, row)
 	}
-	number := int(m.partition.ID) - int(log.FirstBatches)
+	number := int(m.Partition.ID) - int(log.FirstBatches)
 	if number < 0 || number >= t.Topic.Partitions {
 		return problem.New(problem.BadRequest, "%s has no partition %d for batches", t.QualifiedName(), number), nil
 	}
@@ -128,10 +72,10 @@ func (s *step) publish(meta log.EntryMeta, t *Table, m *rawMutation) (*problem.E
 	if p.state, err = s.topicPart(t, log.Partition{Table: t.ID, ID: topicStatePart}); err != nil {
 		return nil, err
 	}
-	if p.parts[batchesPart], err = s.topicPart(t, m.partition); err != nil {
+	if p.parts[batchesPart], err = s.topicPart(t, m.Partition); err != nil {
 		return nil, err
 	}
-	if p.parts[rowsPart], err = s.partOf(t, t.RowsOf(m.partition)); err != nil {
+	if p.parts[rowsPart], err = s.partOf(t, t.RowsOf(m.Partition)); err != nil {
 		return nil, err
 	}
 	p.before = [2]log.Offset{p.parts[batchesPart].next, p.parts[rowsPart].next}
@@ -141,20 +85,20 @@ func (s *step) publish(meta log.EntryMeta, t *Table, m *rawMutation) (*problem.E
 // planPublication plans a Publish mutation of a kind for a topic.
 func (s *step) planPublication(meta log.EntryMeta, p *publication, kind byte, body []byte) (*problem.Error, error) {
 	switch kind {
-	case publishForget:
+	case catalog.PublishForget:
 		return nil, s.forgetProducers(p, body)
-	case publishDelete:
+	case catalog.PublishDelete:
 		return s.deleteRecords(p, body)
-	case publishBatch, publishMarker:
+	case catalog.PublishBatch, catalog.PublishMarker:
 	default:
-		return nil, fmt.Errorf("publish of unknown kind %d: %w", kind, ErrDamaged)
+		return nil, fmt.Errorf("publish of unknown kind %d: %w", kind, row.ErrDamaged)
 	}
 	var err error
 	p.batch = body
 	if p.header, err = recordbatch.ReadHeader(body); err != nil || p.header.Records < 1 {
-		return nil, fmt.Errorf("publish: %w", errors.Join(err, ErrDamaged))
+		return nil, fmt.Errorf("publish: %w", errors.Join(err, row.ErrDamaged))
 	}
-	if kind == publishMarker {
+	if kind == catalog.PublishMarker {
 		return s.planMarker(meta, p)
 	}
 	return s.planBatch(meta, p)
@@ -164,7 +108,7 @@ func (s *step) planPublication(meta log.EntryMeta, p *publication, kind byte, bo
 const topicStatePart log.PartitionID = 1<<16 - 1
 
 // topicPart returns the step's record of a topic's state or of a partition with batches.
-func (s *step) topicPart(t *Table, id log.Partition) (*part, error) {
+func (s *step) topicPart(t *catalog.Table, id log.Partition) (*part, error) {
 	if p := s.parts[id]; p != nil {
 		return p, nil
 	}
@@ -172,14 +116,14 @@ func (s *step) topicPart(t *Table, id log.Partition) (*part, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &part{id: id, name: topicState(t.ID), next: next, made: s.m.Catalog().TableByID(t.ID) == nil}
+	p := &part{id: id, name: statekey.Producers(t.ID), next: next, made: s.m.Catalog().TableByID(t.ID) == nil}
 	s.parts[id] = p
 	return p, nil
 }
 
 // plan notes p, whose offsets are taken from now on. The mutations that follow in the batch see what
 // it writes.
-func (s *step) plan(p *publication, applied Applied) {
+func (s *step) plan(p *publication, applied catalog.Applied) {
 	for _, w := range p.writes {
 		s.overlay.set(p.state.id, w.key, w.value)
 	}
@@ -190,7 +134,7 @@ func (s *step) plan(p *publication, applied Applied) {
 // planBatch appends a batch. Outside a transaction its records are rows at once.
 func (s *step) planBatch(meta log.EntryMeta, p *publication) (*problem.Error, error) {
 	at := p.parts[batchesPart]
-	done := Applied{Done: true, Partition: at.id, Offset: at.next}
+	done := catalog.Applied{Done: true, Partition: at.id, Offset: at.next}
 	batch := log.BatchAt{Partition: at.id.ID, Offset: at.next, Count: uint32(p.header.Records)}
 	if p.header.ProducerID >= 0 {
 		producer, err := s.producer(p, p.header.ProducerID)
@@ -205,7 +149,7 @@ func (s *step) planBatch(meta log.EntryMeta, p *publication) (*problem.Error, er
 			return refused, nil
 		}
 		if first != at.next { // sent twice
-			s.applied = append(s.applied, Applied{Done: true, Partition: at.id, Offset: first})
+			s.applied = append(s.applied, catalog.Applied{Done: true, Partition: at.id, Offset: first})
 			return nil, nil
 		}
 		if p.header.Transactional {
@@ -307,13 +251,13 @@ func offsetKey(kind byte, p log.PartitionID, o log.Offset) []byte {
 
 // forgetProducers plans to delete what is known of producers that have been idle since a time, and
 // of transactions that ended.
-func (s *step) forgetProducers(p *publication, row []byte) error {
-	d := decoder{src: row}
-	since := d.varint()
-	for len(d.src) > 0 {
-		key := d.bytes()
-		if d.bad || len(key) == 0 {
-			return fmt.Errorf("publish: keys to forget: %w", ErrDamaged)
+func (s *step) forgetProducers(p *publication, encoded []byte) error {
+	d := codec.Decoder{Src: encoded}
+	since := d.Varint()
+	for len(d.Src) > 0 {
+		key := d.Bytes()
+		if d.Bad || len(key) == 0 {
+			return fmt.Errorf("publish: keys to forget: %w", row.ErrDamaged)
 		}
 		if key[0] == topicProducer {
 			raw, err := s.read(p.state, key)
@@ -328,21 +272,21 @@ func (s *step) forgetProducers(p *publication, row []byte) error {
 		}
 		p.set(key, nil)
 	}
-	applied := Applied{}
+	applied := catalog.Applied{}
 	if at := p.parts[batchesPart]; at != nil {
-		applied = Applied{Done: true, Partition: at.id, Offset: at.next}
+		applied = catalog.Applied{Done: true, Partition: at.id, Offset: at.next}
 	}
 	s.plan(p, applied)
 	return nil
 }
 
 // deleteRecords plans where a partition begins for consumers. It never goes back.
-func (s *step) deleteRecords(p *publication, row []byte) (*problem.Error, error) {
+func (s *step) deleteRecords(p *publication, encoded []byte) (*problem.Error, error) {
 	at := p.parts[batchesPart]
-	d := decoder{src: row}
-	before := log.Offset(d.uvarint())
-	if d.bad {
-		return nil, fmt.Errorf("publish: records to delete: %w", ErrDamaged)
+	d := codec.Decoder{Src: encoded}
+	before := log.Offset(d.Uvarint())
+	if d.Bad {
+		return nil, fmt.Errorf("publish: records to delete: %w", row.ErrDamaged)
 	}
 	if before > at.next {
 		return problem.New(problem.OutOfRange, "offset %d lies behind the end of the partition, which is %d", before, at.next), nil
@@ -352,10 +296,10 @@ func (s *step) deleteRecords(p *publication, row []byte) (*problem.Error, error)
 	if err != nil {
 		return nil, err
 	}
-	if old := (&decoder{src: raw}); raw == nil || log.Offset(old.uvarint()) < before {
+	if old := (&codec.Decoder{Src: raw}); raw == nil || log.Offset(old.Uvarint()) < before {
 		p.set(key, binary.AppendUvarint(nil, uint64(before)))
 	}
-	s.plan(p, Applied{Done: true, Partition: at.id, Offset: before})
+	s.plan(p, catalog.Applied{Done: true, Partition: at.id, Offset: before})
 	return nil, nil
 }
 
@@ -367,7 +311,7 @@ func (m *Materializer) topicEntries(p log.Partition, kind byte, from log.Offset,
 		return err
 	}
 	end := offsetKey(kind, p.ID+1, 0)
-	for e, err := range backend.Scan(topicState(p.Table), storage.Range{Start: offsetKey(kind, p.ID, from), End: end}) {
+	for e, err := range backend.Scan(statekey.Producers(p.Table), storage.Range{Start: offsetKey(kind, p.ID, from), End: end}) {
 		if errors.Is(err, storage.ErrNoPartition) {
 			return nil
 		}

@@ -12,22 +12,23 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // topicLedger is a ledger with a topic of two partitions.
 type topicLedger struct {
 	*ledger
-	topic *Table
+	topic *catalog.Table
 }
 
 func newTopicLedger(t *testing.T) topicLedger {
 	l := newLedger(t)
-	ms, err := l.m.Catalog().CreateNamespace(TopicNamespace, 1)
+	ms, err := l.m.Catalog().CreateNamespace(catalog.TopicNamespace, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.mustWrite(ms...)
-	return topicLedger{l, l.createTable(NewTopicTable("server.schema.table", Topic{Partitions: 2}))}
+	return topicLedger{l, l.createTable(catalog.NewTopicTable("server.schema.table", catalog.Topic{Partitions: 2}))}
 }
 
 // batch makes a batch of a producer with n records, whose values are its sequence numbers.
@@ -47,6 +48,8 @@ func batch(producer int64, epoch int16, sequence, n int32, transactional bool) [
 	return b.AppendTo(nil)
 }
 
+const valueColumn = 1 // of a topic's table
+
 // rows returns the values that the topic's rows have, in the order of their offsets.
 func (l topicLedger) rows(partition int) (all []string) {
 	for _, c := range l.changes(log.Partition{Table: l.topic.ID, ID: log.PartitionID(partition)}) {
@@ -54,7 +57,7 @@ func (l topicLedger) rows(partition int) (all []string) {
 		if err != nil {
 			l.t.Fatal(err)
 		}
-		all = append(all, row.Column(topicValue).Str())
+		all = append(all, row.Column(valueColumn).Str())
 	}
 	return all
 }
@@ -68,8 +71,8 @@ func (l topicLedger) publish(partition int32, b []byte) log.Offset {
 func TestPackedNamesTheBatchesOfAPayload(t *testing.T) {
 	l := newTopicLedger(t)
 	first, second, marker := batch(9, 0, 0, 3, true), batch(-1, 0, 0, 200, false), []byte("a marker")
-	mutations := []Mutation{l.topic.PublishBatch(1, first), l.topic.PublishDelete(0, 5), l.topic.PublishBatch(0, second), l.topic.PublishMarker(1, marker)}
-	payload := EncodeBatch(&Batch{IdempotencyKey: "key", Caller: "ann", Mutations: mutations})
+	mutations := []catalog.Mutation{l.topic.PublishBatch(1, first), l.topic.PublishDelete(0, 5), l.topic.PublishBatch(0, second), l.topic.PublishMarker(1, marker)}
+	payload := catalog.EncodeBatch(&catalog.Batch{IdempotencyKey: "key", Caller: "ann", Mutations: mutations})
 	var got, want []string
 	for _, b := range l.m.Packed(payload) {
 		got = append(got, fmt.Sprintf("%v %q", b.Partition, payload[b.From:b.To]))
@@ -80,7 +83,7 @@ func TestPackedNamesTheBatchesOfAPayload(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	mixed := EncodeBatch(&Batch{Mutations: append(mutations, Mutation{Op: Remove, Key: []byte("k"), Version: AnyVersion})})
+	mixed := catalog.EncodeBatch(&catalog.Batch{Mutations: append(mutations, catalog.Mutation{Op: catalog.Remove, Key: []byte("k"), Version: catalog.AnyVersion})})
 	for _, other := range [][]byte{mixed, payload[:len(payload)-1], nil} {
 		if got := l.m.Packed(other); got != nil {
 			t.Errorf("%d bytes have %v", len(other), got)
@@ -128,7 +131,7 @@ func TestIdempotentProducer(t *testing.T) {
 func TestNewProducerBeginsWithItsFirstBatch(t *testing.T) {
 	l := newTopicLedger(t)
 	l.now = time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC).UnixMicro()
-	id := NewIDs(1).Snowflake(l.now)
+	id := catalog.NewIDs(1).Snowflake(l.now)
 	second := l.topic.PublishBatch(0, batch(id, 0, 2, 1, false))
 	l.refused(OutOfSequence, second)
 	if got := l.publish(0, batch(id, 0, 0, 2, false)); got != 0 {
@@ -137,7 +140,7 @@ func TestNewProducerBeginsWithItsFirstBatch(t *testing.T) {
 	if got := l.mustWrite(second).Applied[0].Offset; got != 2 {
 		t.Errorf("the second batch has offset %d", got)
 	}
-	later := l.createTable(NewTopicTable("later", Topic{Partitions: 1}))
+	later := l.createTable(catalog.NewTopicTable("later", catalog.Topic{Partitions: 1}))
 	l.mustWrite(later.PublishBatch(0, batch(id, 0, 2, 1, false))) // there may have been another topic of this name
 	l.now += IdleProducers.Microseconds()
 	l.mustWrite(l.topic.PublishBatch(1, batch(id, 0, 2, 1, false))) // it may be forgotten
@@ -206,7 +209,7 @@ func TestLargeTransaction(t *testing.T) {
 func TestTopicsAreNotWrittenAsTables(t *testing.T) {
 	l := newTopicLedger(t)
 	row := []expr.Value{{}, {}, {}, expr.IntOf(expr.TimestampTZ, 1)}
-	m, err := l.topic.RowMutation(Insert, row)
+	m, err := l.topic.RowMutation(catalog.Insert, row)
 	if err != nil {
 		t.Fatal(err)
 	}

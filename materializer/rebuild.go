@@ -13,13 +13,16 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // History reads all changes of a partition that have not expired, up to before until, in order: the
 // flushed part from Parquet, the rest from segments.
 type History interface {
-	Changes(ctx context.Context, t *Table, p log.PartitionID, until log.Offset) iter.Seq2[Change, error]
+	Changes(ctx context.Context, t *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error]
 }
 
 // Difference is one thing that Verify found to differ.
@@ -90,7 +93,7 @@ type verifier struct {
 	ctx   context.Context
 	v     *View
 	h     History
-	t     *Table
+	t     *catalog.Table
 	p     log.PartitionID
 	rows  int64
 	diffs []Difference
@@ -116,8 +119,8 @@ type rowHasher struct {
 	buf  []byte
 }
 
-func (s *rowHasher) hash(key []byte, version log.Offset, timestamp int64, row []byte) uint64 {
-	s.buf = appendState(appendBytes(s.buf[:0], key), version, timestamp, row)
+func (s *rowHasher) hash(key []byte, version log.Offset, timestamp int64, raw []byte) uint64 {
+	s.buf = row.AppendStored(codec.AppendBytes(s.buf[:0], key), version, timestamp, raw)
 	return xxhash.Sum64(s.buf)
 }
 
@@ -151,7 +154,7 @@ func (w *verifier) run() error {
 		return err
 	}
 	w.expired = start.Expired
-	if w.t.Kind != Stream {
+	if w.t.Kind != catalog.Stream {
 		w.live = make(bitset, end/64+1)
 		if err := w.sumState(end); err != nil {
 			return err
@@ -203,18 +206,18 @@ func (w *verifier) newest(raw []byte) ([]byte, error) {
 		return nil, nil
 	}
 	s := w.t.Schema()
-	if version, err := rowVersion(raw); err != nil || version == s.Version {
+	if version, err := row.SchemaVersion(raw); err != nil || version == s.Version {
 		return raw, err
 	}
-	row, err := w.t.DecodeRow(raw)
+	r, err := w.t.DecodeRow(raw)
 	if err != nil {
 		return nil, err
 	}
-	return EncodeRow(nil, s, row.Values())
+	return row.Encode(nil, s, r.Values())
 }
 
 // newestRows does so with both rows of a change.
-func (w *verifier) newestRows(c *Change) (err error) {
+func (w *verifier) newestRows(c *row.Change) (err error) {
 	if c.Old, err = w.newest(c.Old); err != nil {
 		return fmt.Errorf("old row of offset %d: %w", c.Offset, err)
 	}
@@ -238,7 +241,7 @@ func (w *verifier) sumHistory(end log.Offset) error {
 			w.differ(c.Key, "offset %d where %d is due", c.Offset, next)
 		}
 		next = c.Offset + 1
-		if w.t.Kind == Stream {
+		if w.t.Kind == catalog.Stream {
 			w.rows++
 			continue
 		}
@@ -254,13 +257,13 @@ func (w *verifier) sumHistory(end log.Offset) error {
 }
 
 // follows reports whether the change that c replaces is in the history.
-func (w *verifier) follows(c *Change) bool { return c.HasPrevious && c.Previous >= w.expired }
+func (w *verifier) follows(c *row.Change) bool { return c.HasPrevious && c.Previous >= w.expired }
 
-func (w *verifier) sumChange(c *Change) {
+func (w *verifier) sumChange(c *row.Change) {
 	if w.follows(c) {
 		w.want.addChain(c.Key, c.Previous, c.Old, -1)
 	}
-	if c.Op == RowDeleted {
+	if c.Op == row.Deleted {
 		return
 	}
 	w.want.addChain(c.Key, c.Offset, c.New, 1)
@@ -321,8 +324,8 @@ func (w *verifier) wrongBuckets() (wrong map[int]bool, more int) {
 }
 
 // foldBuckets returns the last change of each key that should exist.
-func (w *verifier) foldBuckets(end log.Offset, wrong map[int]bool) (map[string]Change, error) {
-	last := map[string]Change{}
+func (w *verifier) foldBuckets(end log.Offset, wrong map[int]bool) (map[string]row.Change, error) {
+	last := map[string]row.Change{}
 	for c, err := range w.h.Changes(w.ctx, w.t, w.p, end) {
 		if err != nil {
 			return nil, err
@@ -336,7 +339,7 @@ func (w *verifier) foldBuckets(end log.Offset, wrong map[int]bool) (map[string]C
 		if was, ok := last[string(c.Key)]; ok != w.follows(&c) || ok && !bytes.Equal(was.New, c.Old) {
 			w.differ(bytes.Clone(c.Key), "the old row of offset %d is not the one that was put before", c.Offset)
 		}
-		if c.Op == RowDeleted {
+		if c.Op == row.Deleted {
 			delete(last, string(c.Key))
 			continue
 		}
@@ -347,7 +350,7 @@ func (w *verifier) foldBuckets(end log.Offset, wrong map[int]bool) (map[string]C
 	return last, nil
 }
 
-func (w *verifier) compare(row KeyedRow, last Change, ok bool) {
+func (w *verifier) compare(row KeyedRow, last row.Change, ok bool) {
 	switch {
 	case !ok:
 		w.differ(row.Key, "the row should not exist")

@@ -10,26 +10,30 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/rowtest"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // historyFunc is a History.
-type historyFunc func(t *Table, p log.PartitionID, until log.Offset) iter.Seq2[Change, error]
+type historyFunc func(t *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error]
 
-func (f historyFunc) Changes(_ context.Context, t *Table, p log.PartitionID, until log.Offset) iter.Seq2[Change, error] {
+func (f historyFunc) Changes(_ context.Context, t *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error] {
 	return f(t, p, until)
 }
 
 // verifyRig has rows 0 to 99, updated twice, without row 50.
-func verifyRig(t *testing.T) (*ledger, *Table) {
+func verifyRig(t *testing.T) (*ledger, *catalog.Table) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	for round := range int64(3) {
 		for i := range int64(100) {
-			l.mustWrite(l.row(users, Upsert, big(i), str("x"), big(round)))
+			l.mustWrite(l.row(users, catalog.Upsert, big(i), str("x"), big(round)))
 		}
 	}
-	l.mustWrite(l.key(users, Remove, big(50)))
+	l.mustWrite(l.key(users, catalog.Remove, big(50)))
 	l.verify()
 	return l, users
 }
@@ -61,8 +65,8 @@ func wantDifference(t *testing.T, diffs []Difference, key []byte, why string) {
 
 // TestVerifyState changes the state behind the materializer's back.
 func TestVerifyState(t *testing.T) {
-	key := mustKey(t, []expr.Value{big(7)})
-	gone := mustKey(t, []expr.Value{big(50)})
+	key := rowtest.MustKey(t, []expr.Value{big(7)})
+	gone := rowtest.MustKey(t, []expr.Value{big(50)})
 	for _, tt := range []struct {
 		name string
 		hurt func(b storage.Backend, p storage.PartitionName, state []byte) error
@@ -80,21 +84,21 @@ func TestVerifyState(t *testing.T) {
 			return b.Put(p, key, state)
 		}, key, "the row is not the one that offset 207 put"},
 		{"an older version", func(b storage.Backend, p storage.PartitionName, state []byte) error {
-			s, ts, err := decodeState(state)
-			return errors.Join(err, b.Put(p, key, appendState(nil, s.version-100, ts, s.raw)))
+			s, ts, err := row.DecodeStored(state)
+			return errors.Join(err, b.Put(p, key, row.AppendStored(nil, s.Version-100, ts, s.Raw)))
 		}, key, "the row has version 107 instead of 207"},
 		{"another timestamp", func(b storage.Backend, p storage.PartitionName, state []byte) error {
-			s, ts, err := decodeState(state)
-			return errors.Join(err, b.Put(p, key, appendState(nil, s.version, ts+1, s.raw)))
+			s, ts, err := row.DecodeStored(state)
+			return errors.Join(err, b.Put(p, key, row.AppendStored(nil, s.Version, ts+1, s.Raw)))
 		}, key, "the row has timestamp"},
 		{"a version of the future", func(b storage.Backend, p storage.PartitionName, state []byte) error {
-			s, ts, err := decodeState(state)
-			return errors.Join(err, b.Put(p, key, appendState(nil, 5000, ts, s.raw)))
+			s, ts, err := row.DecodeStored(state)
+			return errors.Join(err, b.Put(p, key, row.AppendStored(nil, 5000, ts, s.Raw)))
 		}, key, "its version 5000 lies behind the end 301"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l, users := verifyRig(t)
-			p := statePartition(users.ID, 0)
+			p := statekey.Rows(users.ID, 0)
 			state, err := l.m.backend.Value(p, key)
 			if err != nil {
 				t.Fatal(err)
@@ -110,10 +114,10 @@ func TestVerifyState(t *testing.T) {
 // TestVerifyHistory changes the history.
 func TestVerifyHistory(t *testing.T) {
 	l, users := verifyRig(t)
-	key := mustKey(t, []expr.Value{big(7)})
-	changed := func(f func(c *Change) (keep bool)) History {
-		return historyFunc(func(table *Table, p log.PartitionID, until log.Offset) iter.Seq2[Change, error] {
-			return func(yield func(Change, error) bool) {
+	key := rowtest.MustKey(t, []expr.Value{big(7)})
+	changed := func(f func(c *row.Change) (keep bool)) History {
+		return historyFunc(func(table *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error] {
+			return func(yield func(row.Change, error) bool) {
 				for c, err := range l.Changes(context.Background(), table, p, until) {
 					if (table.ID != users.ID || f(&c)) && !yield(c, err) {
 						return
@@ -122,9 +126,9 @@ func TestVerifyHistory(t *testing.T) {
 			}
 		})
 	}
-	wantDifference(t, l.differences(changed(func(c *Change) bool { return c.Offset != 107 })), mustKey(t, []expr.Value{big(8)}), "offset 108 where 107 is due")
-	wantDifference(t, l.differences(changed(func(c *Change) bool { return c.Offset < 300 })), nil, "the history ends at offset 300, the state at 301")
-	wantDifference(t, l.differences(changed(func(c *Change) bool {
+	wantDifference(t, l.differences(changed(func(c *row.Change) bool { return c.Offset != 107 })), rowtest.MustKey(t, []expr.Value{big(8)}), "offset 108 where 107 is due")
+	wantDifference(t, l.differences(changed(func(c *row.Change) bool { return c.Offset < 300 })), nil, "the history ends at offset 300, the state at 301")
+	wantDifference(t, l.differences(changed(func(c *row.Change) bool {
 		if c.Offset == 107 {
 			c.Old = append(bytes.Clone(c.Old), 0)
 		}
@@ -132,8 +136,8 @@ func TestVerifyHistory(t *testing.T) {
 	})), key, "the old row of offset 107 is not the one that was put before")
 	broken := errors.New("cannot read")
 	v := l.view()
-	_, _, err := Verify(context.Background(), v, historyFunc(func(*Table, log.PartitionID, log.Offset) iter.Seq2[Change, error] {
-		return func(yield func(Change, error) bool) { yield(Change{}, broken) }
+	_, _, err := Verify(context.Background(), v, historyFunc(func(*catalog.Table, log.PartitionID, log.Offset) iter.Seq2[row.Change, error] {
+		return func(yield func(row.Change, error) bool) { yield(row.Change{}, broken) }
 	}), nil)
 	if !errors.Is(err, broken) {
 		t.Errorf("Verify: %v", err)
@@ -148,14 +152,14 @@ func TestVerifyHistory(t *testing.T) {
 // TestVerifyManyDifferences puts 5000 rows that should not exist: the report is bounded.
 func TestVerifyManyDifferences(t *testing.T) {
 	l, users := verifyRig(t)
-	p := statePartition(users.ID, 0)
-	state, err := l.m.backend.Value(p, mustKey(t, []expr.Value{big(1)}))
+	p := statekey.Rows(users.ID, 0)
+	state, err := l.m.backend.Value(p, rowtest.MustKey(t, []expr.Value{big(1)}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	batch := l.m.backend.NewBatch()
 	for i := range int64(5000) {
-		batch.Put(p, mustKey(t, []expr.Value{big(1000 + i)}), state)
+		batch.Put(p, rowtest.MustKey(t, []expr.Value{big(1000 + i)}), state)
 	}
 	if err := batch.Commit(); err != nil {
 		t.Fatal(err)
@@ -164,10 +168,10 @@ func TestVerifyManyDifferences(t *testing.T) {
 	if len(diffs) == 0 || len(diffs) > maxDifferences {
 		t.Fatalf("%d differences", len(diffs))
 	}
-	if err := l.m.backend.Put(p, mustKey(t, []expr.Value{big(1)}), []byte{1, 2, 3, 4}); err != nil {
+	if err := l.m.backend.Put(p, rowtest.MustKey(t, []expr.Value{big(1)}), []byte{1, 2, 3, 4}); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := Verify(context.Background(), l.view(), l, nil); !errors.Is(err, ErrDamaged) {
+	if _, _, err := Verify(context.Background(), l.view(), l, nil); !errors.Is(err, row.ErrDamaged) {
 		t.Errorf("a row that does not decode: %v", err)
 	}
 }

@@ -11,6 +11,10 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -26,7 +30,7 @@ type Remembered struct {
 
 // HasChanges reports whether the batch has changed anything.
 func (r *Remembered) HasChanges() bool {
-	return slices.ContainsFunc(r.Applied, func(a Applied) bool { return a.Done })
+	return slices.ContainsFunc(r.Applied, func(a catalog.Applied) bool { return a.Done })
 }
 
 // notFinal are the errors that do not tell a client that its write has had no effect.
@@ -57,7 +61,7 @@ func (m *Materializer) Recall(key string, now int64, age time.Duration) (Remembe
 // ReplayElsewhere returns the receipt of an earlier request if its key is remembered in another
 // Raft group than that of b's mutations. Apply would not find that key. A transaction that searches
 // several tables may find rows in another one when it is repeated.
-func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *Batch, now int64) (WriteReceipt, error) {
+func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *catalog.Batch, now int64) (WriteReceipt, error) {
 	if w.state == nil || b.IdempotencyKey == "" || len(b.Mutations) == 0 {
 		return WriteReceipt{}, nil
 	}
@@ -90,13 +94,13 @@ func (m *Materializer) recallExcept(skip *groupState, key string, now int64, age
 		if !found || now-r.timestamp > age.Microseconds() {
 			continue
 		}
-		d := decoder{src: r.applied}
+		d := codec.Decoder{Src: r.applied}
 		receipt := WriteReceipt{
 			Position: log.PositionOf(log.Part{Group: r.group, Index: r.index}),
-			Outcome:  Outcome{Replayed: true, Index: r.index, Applied: d.applied()},
+			Outcome:  Outcome{Replayed: true, Index: r.index, Applied: decodeApplied(&d)},
 		}
-		if d.bad {
-			return Remembered{}, false, fmt.Errorf("remembered reply: %w", ErrDamaged)
+		if d.Bad {
+			return Remembered{}, false, fmt.Errorf("remembered reply: %w", row.ErrDamaged)
 		}
 		return Remembered{WriteReceipt: receipt, Fingerprint: r.fingerprint, Timestamp: r.timestamp}, true, nil
 	}
@@ -125,9 +129,9 @@ func (m *groupState) recall(key []byte) (r reply, found bool, err error) {
 		return r, false, err
 	}
 	stored, claims := splitKey(key)
-	raw, err := m.backend.Value(metaPartition, replyKey(stored))
+	raw, err := m.backend.Value(statekey.Meta, replyKey(stored))
 	if base, _, scoped := bytes.Cut(key, []byte(scopeMark)); scoped && errors.Is(err, storage.ErrNotFound) {
-		raw, err = m.backend.Value(metaPartition, replyKey(base))
+		raw, err = m.backend.Value(statekey.Meta, replyKey(base))
 	}
 	if errors.Is(err, storage.ErrNotFound) {
 		return r, false, nil
@@ -138,7 +142,7 @@ func (m *groupState) recall(key []byte) (r reply, found bool, err error) {
 	if r, err = decodeReply(raw); err != nil || claims == nil {
 		return r, err == nil, err
 	}
-	if raw, err = m.backend.Value(metaPartition, replyOrderKey(r.number)); err != nil {
+	if raw, err = m.backend.Value(statekey.Meta, replyOrderKey(r.number)); err != nil {
 		return r, false, err
 	}
 	found, err = orderHasClaim(raw, claims)
@@ -148,11 +152,11 @@ func (m *groupState) recall(key []byte) (r reply, found bool, err error) {
 // ChangedSince reports whether a table was altered, renamed or dropped at or after a time of the log.
 func (m *Materializer) ChangedSince(id log.TableID, timestamp int64) bool {
 	c := m.Catalog()
-	t, definitions := c.TableByID(id), c.TableByID(SystemTables)
+	t, definitions := c.TableByID(id), c.TableByID(catalog.SystemTables)
 	if t == nil {
 		return true
 	}
-	at, err := definitions.KeyMutation(Remove, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
+	at, err := definitions.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
 	if err != nil {
 		return true
 	}

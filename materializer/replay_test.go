@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // replayRig writes with idempotency keys and knows what each was answered with.
@@ -19,13 +20,13 @@ type replayRig struct {
 	rt    *rapid.T
 	l     *ledger
 	fs    *vfs.MemFS
-	users *Table
+	users *catalog.Table
 	first map[string]firstUse
 	uses  int // keys taken in, those used again after they were forgotten included
 }
 
 type firstUse struct {
-	applied []Applied
+	applied []catalog.Applied
 	at      int64
 }
 
@@ -38,7 +39,7 @@ func TestReplaysAreExact(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r := &replayRig{t: t, rt: rt, fs: vfs.NewMem(), first: map[string]firstUse{}}
 		r.l = openLedger(t, r.fs)
-		r.l.idempotencyLimits = IdempotencyLimits{Keys: rapid.IntRange(1, 6).Draw(rt, "keys"), Age: time.Duration(rapid.IntRange(5, 200).Draw(rt, "age")) * time.Microsecond}
+		r.l.idempotencyLimits = catalog.IdempotencyLimits{Keys: rapid.IntRange(1, 6).Draw(rt, "keys"), Age: time.Duration(rapid.IntRange(5, 200).Draw(rt, "age")) * time.Microsecond}
 		r.users = r.l.createTable(usersTable(2))
 		for range rapid.IntRange(5, 40).Draw(rt, "steps") {
 			switch rapid.IntRange(0, 19).Draw(rt, "what") {
@@ -59,7 +60,7 @@ func TestReplaysAreExact(t *testing.T) {
 func (r *replayRig) write(key string) {
 	before := r.l.m.IdempotencyStats()
 	n := int64(len(r.l.all))
-	got, err := r.l.writeOnce(key, 1, r.l.row(r.users, Upsert, big(int64(len(key))+n%7), str("x"), big(n)), r.l.row(r.users, Upsert, big(n), str("y"), big(n)))
+	got, err := r.l.writeOnce(key, 1, r.l.row(r.users, catalog.Upsert, big(int64(len(key))+n%7), str("x"), big(n)), r.l.row(r.users, catalog.Upsert, big(n), str("y"), big(n)))
 	if err != nil {
 		r.rt.Fatal(err)
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // maxReservedWait is the longest time that a write waits for a Reservation.
@@ -28,7 +30,7 @@ type Reservation struct {
 	writer    Writer // which does not wait
 	all       *reservations
 	hold      *hold
-	announced []Address
+	announced []catalog.Address
 }
 
 // Reserve returns a Reservation without rows. The caller must release it.
@@ -42,7 +44,7 @@ func (w *Writer) Reserve() *Reservation {
 func (r *Reservation) Writer() *Writer { return &r.writer }
 
 // Add reserves rows on this node, unless they are reserved already.
-func (r *Reservation) Add(rows iter.Seq[Address]) {
+func (r *Reservation) Add(rows iter.Seq[catalog.Address]) {
 	r.all.mu.Lock()
 	defer r.all.mu.Unlock()
 	for at := range rows {
@@ -52,7 +54,7 @@ func (r *Reservation) Add(rows iter.Seq[Address]) {
 
 // Announce reserves a row on all nodes, together with those announced before. It takes an entry of
 // the log, and lasts for maxReservedWait at most.
-func (r *Reservation) Announce(ctx context.Context, at Address) error {
+func (r *Reservation) Announce(ctx context.Context, at catalog.Address) error {
 	if !slices.Contains(r.announced, at) {
 		r.announced = append(r.announced, at)
 	}
@@ -68,9 +70,9 @@ func (r *Reservation) Release(ctx context.Context) {
 }
 
 func (r *Reservation) send(ctx context.Context, version int64) error {
-	var b Batch
+	var b catalog.Batch
 	for _, at := range r.announced {
-		b.Mutations = append(b.Mutations, Mutation{Op: Check, Partition: at.Partition, Key: []byte(at.Key), Version: version, Miss: Skip})
+		b.Mutations = append(b.Mutations, catalog.Mutation{Op: catalog.Check, Partition: at.Partition, Key: []byte(at.Key), Version: version, Miss: catalog.Skip})
 	}
 	_, err := r.writer.Write(ctx, &b)
 	return err
@@ -81,21 +83,21 @@ type reservations struct {
 	rows atomic.Int64 // length of holds, read without mu
 
 	mu    sync.RWMutex
-	holds map[Address]*hold
+	holds map[catalog.Address]*hold
 }
 
 // hold has the rows of one Reservation on one node. The mutex of reservations guards it.
 type hold struct {
-	rows     []Address // nil once it is released
+	rows     []catalog.Address // nil once it is released
 	released chan struct{}
 	expiry   *time.Timer // of an announced one, else nil
 }
 
-func newHold() *hold { return &hold{rows: []Address{}, released: make(chan struct{})} }
+func newHold() *hold { return &hold{rows: []catalog.Address{}, released: make(chan struct{})} }
 
-func (all *reservations) addLocked(h *hold, at Address) {
+func (all *reservations) addLocked(h *hold, at catalog.Address) {
 	if all.holds == nil {
-		all.holds = map[Address]*hold{}
+		all.holds = map[catalog.Address]*hold{}
 	}
 	if all.holds[at] == nil {
 		all.holds[at], h.rows = h, append(h.rows, at)
@@ -126,19 +128,19 @@ func (all *reservations) releaseLocked(h *hold) {
 
 // observe reserves or releases the row of a Check that is being applied, if that is an
 // announcement.
-func (all *reservations) observe(m *rawMutation) {
-	if m.miss != Skip || m.version < releaseVersion {
+func (all *reservations) observe(m *catalog.RawMutation) {
+	if m.Miss != catalog.Skip || m.Version < releaseVersion {
 		return
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	at := Address{m.partition, string(m.key)}
+	at := catalog.Address{Partition: m.Partition, Key: string(m.Key)}
 	switch known := all.holds[at]; {
-	case m.version == reserveVersion && known == nil:
+	case m.Version == reserveVersion && known == nil:
 		h := newHold()
 		h.expiry = time.AfterFunc(maxReservedWait, func() { all.release(h) })
 		all.addLocked(h, at)
-	case m.version == releaseVersion && known != nil && known.expiry != nil:
+	case m.Version == releaseVersion && known != nil && known.expiry != nil:
 		known.expiry.Stop()
 		all.releaseLocked(known)
 	}
@@ -146,7 +148,7 @@ func (all *reservations) observe(m *rawMutation) {
 
 // wait waits until the first hold that has a row of the batches is released. It does not wait for a
 // second one, so a series of reservations cannot starve a write.
-func (all *reservations) wait(ctx context.Context, batches ...*Batch) {
+func (all *reservations) wait(ctx context.Context, batches ...*catalog.Batch) {
 	if all.rows.Load() == 0 {
 		return
 	}
@@ -163,13 +165,13 @@ func (all *reservations) wait(ctx context.Context, batches ...*Batch) {
 	}
 }
 
-func (all *reservations) find(batches []*Batch) *hold {
+func (all *reservations) find(batches []*catalog.Batch) *hold {
 	all.mu.RLock()
 	defer all.mu.RUnlock()
 	for _, b := range batches {
 		for i := range b.Mutations {
 			m := &b.Mutations[i]
-			if h := all.holds[Address{m.Partition, string(m.Key)}]; h != nil {
+			if h := all.holds[catalog.Address{Partition: m.Partition, Key: string(m.Key)}]; h != nil {
 				return h
 			}
 		}

@@ -10,17 +10,18 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // raw returns the mutation that stores a row about rights without the checks of a statement.
-func (l *ledger) raw(table *Table, r interface{ Row() ([]expr.Value, error) }) Mutation {
+func (l *ledger) raw(table *catalog.Table, r interface{ Row() ([]expr.Value, error) }) catalog.Mutation {
 	l.t.Helper()
 	row, err := r.Row()
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	return l.row(table, Upsert, row...)
+	return l.row(table, catalog.Upsert, row...)
 }
 
 // TestRightsReferToWhatIsThere writes rows that no statement would make, and drops what has been
@@ -30,10 +31,10 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 	l := openLedger(t, fs)
 	users := l.createTable(usersTable(2))
 	c := l.m.Catalog()
-	roles, members, grants := c.TableByID(SystemRoles), c.TableByID(SystemRoleMembers), c.TableByID(SystemGrants)
-	tokens, policies, acls := c.TableByID(SystemTokens), c.TableByID(SystemPolicies), c.TableByID(SystemACLs)
-	member := func(role, of string) Mutation {
-		return l.row(members, Upsert, str(of), str(role), str("root"), expr.Value{})
+	roles, members, grants := c.TableByID(catalog.SystemRoles), c.TableByID(catalog.SystemRoleMembers), c.TableByID(catalog.SystemGrants)
+	tokens, policies, acls := c.TableByID(catalog.SystemTokens), c.TableByID(catalog.SystemPolicies), c.TableByID(catalog.SystemACLs)
+	member := func(role, of string) catalog.Mutation {
+		return l.row(members, catalog.Upsert, str(of), str(role), str("root"), expr.Value{})
 	}
 	for _, name := range []string{"a", "b", "c"} {
 		l.mustWrite(l.mutations(c.CreateRole(&rights.Role{Name: name, CanLogin: true}))...)
@@ -91,7 +92,7 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 	}
 	l.mustWrite(l.mutations(l.m.Catalog().DropRole("a"))...)
 	l.mustWrite(l.mutations(l.m.Catalog().DropNamespace("app", true))...)
-	for _, table := range []*Table{members, grants, acls} {
+	for _, table := range []*catalog.Table{members, grants, acls} {
 		if got := l.rows(table); len(got) > 1 || table == acls && len(got) > 0 {
 			t.Errorf("%s still has %v", table.QualifiedName(), got)
 		}

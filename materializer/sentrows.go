@@ -6,6 +6,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Kafka clients write rows of SQL's tables too. The batch that has the rows then says which batch of
@@ -15,20 +18,6 @@ import (
 // SentBefore refuses a batch of rows that its producer has sent twice. The Refusal has the offset of
 // the first time as its Version, which is -1 if no offset was told.
 const SentBefore problem.Code = "sent_before"
-
-// RowsSent returns the mutation to put before the rows that an idempotent producer has sent for a
-// partition of t in a record batch. The rows need not lie in that partition.
-func (t *Table) RowsSent(partition int32, batch []byte) Mutation {
-	return t.publish(partition, append([]byte{publishRows}, batch[:recordbatch.HeaderSize]...))
-}
-
-// PublishOutcome returns the mutation that decides a transaction in t, a table of SQL, with a
-// recordbatch.Marker. It belongs in one batch with all rows of a transaction that commits. Only the
-// first outcome is applied: a later one refuses its batch with CommittedBefore or AbortedBefore.
-func (t *Table) PublishOutcome(marker []byte, transaction uint64) Mutation {
-	m := t.publish(0, append([]byte{publishOutcome}, marker...))
-	return m.WithOrigin(Origin{Transaction: transaction})
-}
 
 // sentRows is what is noted of a producer once the batch at work is accepted.
 type sentRows struct {
@@ -44,7 +33,7 @@ type sentRows struct {
 const noOffset = ^log.Offset(0)
 
 // takeRows plans a Publish mutation for a table of SQL.
-func (s *step) takeRows(meta log.EntryMeta, t *Table, at log.Partition, origin *Origin, row []byte) (*problem.Error, error) {
+func (s *step) takeRows(meta log.EntryMeta, t *catalog.Table, at log.Partition, origin *catalog.Origin, raw []byte) (*problem.Error, error) {
 	number := at.ID - log.FirstBatches
 	if at.ID < log.FirstBatches || int(number) >= t.Partitions {
 		return problem.New(problem.BadRequest, "%s has no partition %d", t.QualifiedName(), number), nil
@@ -53,38 +42,38 @@ func (s *step) takeRows(meta log.EntryMeta, t *Table, at log.Partition, origin *
 	if err != nil {
 		return nil, err
 	}
-	if row[0] == publishForget {
-		return nil, s.forgetProducers(&publication{table: t, state: state}, row[1:])
+	if raw[0] == catalog.PublishForget {
+		return nil, s.forgetProducers(&publication{table: t, state: state}, raw[1:])
 	}
-	header, err := recordbatch.ReadHeader(row[1:])
+	header, err := recordbatch.ReadHeader(raw[1:])
 	if err != nil || header.Records < 1 || header.ProducerID < 0 {
-		return nil, fmt.Errorf("numbers of a producer: %w", ErrDamaged)
+		return nil, fmt.Errorf("numbers of a producer: %w", row.ErrDamaged)
 	}
 	sent := sentRows{state: state, key: producerKey(at.ID, header.ProducerID), place: -1}
 	if sent.producer, err = s.readProducer(sent.state, sent.key); err != nil {
 		return nil, err
 	}
 	var refused *problem.Error
-	switch commit, isMarker := recordbatch.Commits(row[1:]); {
-	case row[0] == publishRows && len(s.publisher.sent) == 0:
+	switch commit, isMarker := recordbatch.Commits(raw[1:]); {
+	case raw[0] == catalog.PublishRows && len(s.publisher.sent) == 0:
 		sent.named, sent.place = log.Partition{Table: t.ID, ID: number}, len(s.applied)
 		refused = s.admitRows(meta, t, sent.producer, &header, origin)
-	case row[0] == publishOutcome && origin != nil && isMarker:
+	case raw[0] == catalog.PublishOutcome && origin != nil && isMarker:
 		refused = sent.producer.decide(header.ProducerEpoch, origin.Transaction, commit)
 	default:
-		return nil, fmt.Errorf("publish of kind %d to a table: %w", row[0], ErrDamaged)
+		return nil, fmt.Errorf("publish of kind %d to a table: %w", raw[0], row.ErrDamaged)
 	}
 	if refused != nil {
 		return refused, nil
 	}
 	sent.producer.used = meta.Timestamp
 	s.publisher.sent = append(s.publisher.sent, sent)
-	s.applied = append(s.applied, Applied{})
+	s.applied = append(s.applied, catalog.Applied{})
 	return nil, nil
 }
 
 // admitRows checks the sequence numbers of the rows that follow.
-func (s *step) admitRows(meta log.EntryMeta, t *Table, producer *producerState, h *recordbatch.Header, o *Origin) *problem.Error {
+func (s *step) admitRows(meta log.EntryMeta, t *catalog.Table, producer *producerState, h *recordbatch.Header, o *catalog.Origin) *problem.Error {
 	const next = noOffset - 1
 	first, refused := producer.admit(t, h, o, next, meta.Timestamp)
 	if refused == nil && first != next {
@@ -108,16 +97,16 @@ func (s *producerState) decide(epoch int16, transaction uint64, commit bool) *pr
 
 // producersPart returns the step's record of where a table keeps what it knows of producers. Most
 // tables have none: it is made for the first.
-func (s *step) producersPart(t *Table) (*part, error) {
+func (s *step) producersPart(t *catalog.Table) (*part, error) {
 	id := log.Partition{Table: t.ID, ID: topicStatePart}
 	if p := s.parts[id]; p != nil {
 		return p, nil
 	}
-	exists, err := s.m.backend.PartitionExists(topicState(t.ID))
+	exists, err := s.m.backend.PartitionExists(statekey.Producers(t.ID))
 	if err != nil {
 		return nil, fmt.Errorf("look for producers of %s: %w", t.QualifiedName(), err)
 	}
-	p := &part{id: id, name: topicState(t.ID), made: !exists}
+	p := &part{id: id, name: statekey.Producers(t.ID), made: !exists}
 	s.parts[id] = p
 	return p, nil
 }
@@ -138,7 +127,7 @@ func (s *step) writeSent() {
 
 // OffsetIn returns the offset of the first of the changes that a batch made, if all of them lie one
 // behind the other in p: Kafka's clients count on from the first. Otherwise it is -1.
-func OffsetIn(p log.Partition, applied []Applied) log.Offset {
+func OffsetIn(p log.Partition, applied []catalog.Applied) log.Offset {
 	for i, a := range applied {
 		if !a.Done || a.Partition != p || a.Offset != applied[0].Offset+log.Offset(i) {
 			return noOffset
@@ -151,12 +140,12 @@ func OffsetIn(p log.Partition, applied []Applied) log.Offset {
 }
 
 // dropProducers forgets the producers of a table that is dropped, if it has any.
-func (s *step) dropProducers(t *Table) {
+func (s *step) dropProducers(t *catalog.Table) {
 	if t.Topic != nil || !s.m.holds(log.Partition{Table: t.ID}) {
 		return
 	}
 	made := s.parts[log.Partition{Table: t.ID, ID: topicStatePart}] != nil
-	if exists, err := s.m.backend.PartitionExists(topicState(t.ID)); made || exists || err != nil {
-		s.batch.DropPartition(topicState(t.ID))
+	if exists, err := s.m.backend.PartitionExists(statekey.Producers(t.ID)); made || exists || err != nil {
+		s.batch.DropPartition(statekey.Producers(t.ID))
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Rows of an idempotent producer are written once and in order, and one that sends them again is
@@ -14,11 +15,11 @@ func TestRowsOfIdempotentProducers(t *testing.T) {
 	l := newLedger(t)
 	table := l.createTable(usersTable(1))
 	id := int64(0)
-	send := func(epoch int16, sequence, n int32, more ...Mutation) ([]Applied, error) {
-		ms := []Mutation{table.RowsSent(0, batch(9, epoch, sequence, n, false))}
+	send := func(epoch int16, sequence, n int32, more ...catalog.Mutation) ([]catalog.Applied, error) {
+		ms := []catalog.Mutation{table.RowsSent(0, batch(9, epoch, sequence, n, false))}
 		for range n {
 			id++
-			ms = append(ms, l.row(table, Insert, big(id), str("x"), big(1)))
+			ms = append(ms, l.row(table, catalog.Insert, big(id), str("x"), big(1)))
 		}
 		r, err := l.write(append(ms, more...)...)
 		return r.Applied, err
@@ -45,13 +46,13 @@ func TestRowsOfIdempotentProducers(t *testing.T) {
 			}
 			continue
 		}
-		var r *Refusal
+		var r *catalog.Refusal
 		if !problem.Is(err, c.refused) || !errors.As(err, &r) || c.refused == SentBefore && r.Version != c.at {
 			t.Errorf("case %d: %v, %+v, want %s", i, err, r, c.refused)
 		}
 	}
 	// What is refused for another reason was not sent.
-	if _, err := send(1, 1, 1, l.row(table, Insert, big(1), str("x"), big(1))); !problem.Is(err, problem.DuplicateKey) {
+	if _, err := send(1, 1, 1, l.row(table, catalog.Insert, big(1), str("x"), big(1))); !problem.Is(err, problem.DuplicateKey) {
 		t.Errorf("a key that exists: %v", err)
 	}
 	if _, err := send(1, 1, 1); err != nil {
@@ -83,26 +84,26 @@ func TestIdleProducersOfRows(t *testing.T) {
 		t.Error("a table without producers has some")
 	}
 	for id := range int64(200) {
-		l.mustWrite(table.RowsSent(0, batch(id, 0, 0, 1, false)), l.row(table, Insert, big(id), str("x"), big(1)))
+		l.mustWrite(table.RowsSent(0, batch(id, 0, 0, 1, false)), l.row(table, catalog.Insert, big(id), str("x"), big(1)))
 	}
 	if forget(0) != 0 || forget(l.now+1) != 1 || forget(l.now+1) != 0 {
 		t.Error("idle producers are not forgotten once")
 	}
 	// One that is not known is taken at its word.
-	l.mustWrite(table.RowsSent(0, batch(7, 0, 55, 1, false)), l.row(table, Upsert, big(7), str("x"), big(1)))
+	l.mustWrite(table.RowsSent(0, batch(7, 0, 55, 1, false)), l.row(table, catalog.Upsert, big(7), str("x"), big(1)))
 }
 
 func TestOffsetIn(t *testing.T) {
 	here, there := log.Partition{Table: 7}, log.Partition{Table: 7, ID: 1}
 	for i, c := range []struct {
-		applied []Applied
+		applied []catalog.Applied
 		want    int64
 	}{
 		{nil, -1},
-		{[]Applied{{true, here, 4}, {true, here, 5}}, 4},
-		{[]Applied{{true, here, 4}, {true, there, 5}}, -1},
-		{[]Applied{{true, there, 4}}, -1},
-		{[]Applied{{true, here, 4}, {}, {true, here, 5}}, -1},
+		{[]catalog.Applied{{true, here, 4}, {true, here, 5}}, 4},
+		{[]catalog.Applied{{true, here, 4}, {true, there, 5}}, -1},
+		{[]catalog.Applied{{true, there, 4}}, -1},
+		{[]catalog.Applied{{true, here, 4}, {}, {true, here, 5}}, -1},
 	} {
 		if got := int64(OffsetIn(here, c.applied)); got != c.want {
 			t.Errorf("case %d: %d, want %d", i, got, c.want)

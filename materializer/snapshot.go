@@ -11,6 +11,10 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -80,19 +84,19 @@ func (v *groupView) save(w io.Writer, stop <-chan struct{}) error {
 
 // partitions returns the storage partitions that the group's catalog implies.
 func (v *groupView) partitions() []storage.PartitionName {
-	names := []storage.PartitionName{metaPartition}
+	names := []storage.PartitionName{statekey.Meta}
 	has := func(name storage.PartitionName) bool {
 		_, err := v.snapshot.Value(name, []byte{topicProducer})
 		return !errors.Is(err, storage.ErrNoPartition)
 	}
 	for _, t := range v.catalog.AllTables() {
 		names = append(names, v.state.namesOf(t)...)
-		if t.Topic == nil && t.ID >= FirstUserTable && v.state.holds(log.Partition{Table: t.ID}) && has(topicState(t.ID)) {
-			names = append(names, topicState(t.ID))
+		if t.Topic == nil && t.ID >= catalog.FirstUserTable && v.state.holds(log.Partition{Table: t.ID}) && has(statekey.Producers(t.ID)) {
+			names = append(names, statekey.Producers(t.ID))
 		}
 		if v.state.holds(log.Partition{Table: t.ID}) {
-			for _, ix := range t.plan().indexes {
-				names = append(names, ix.names...)
+			for _, ix := range t.IndexPlans() {
+				names = append(names, ix.Partitions...)
 			}
 		}
 	}
@@ -129,10 +133,10 @@ func (s *snapshotWriter) partition(from storage.Reader, name storage.PartitionNa
 		if err != nil {
 			return err
 		}
-		if name == metaPartition && e.Key[0] == metaCheckpoint {
+		if name == statekey.Meta && e.Key[0] == statekey.MetaCheckpoint {
 			continue // goes into the end block, so that half a snapshot has none
 		}
-		s.buf = appendBytes(appendBytes(s.buf, e.Key), e.Value)
+		s.buf = codec.AppendBytes(codec.AppendBytes(s.buf, e.Key), e.Value)
 		if len(s.buf) >= blockBytes {
 			if err := s.block(blockEntries, s.buf); err != nil {
 				return err
@@ -216,7 +220,7 @@ type snapshotReader struct {
 func (s *snapshotReader) run() error {
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic && string(magic) != unversionedMagic {
-		return fmt.Errorf("no snapshot of a known format: %w", errors.Join(ErrDamaged, err))
+		return fmt.Errorf("no snapshot of a known format: %w", errors.Join(row.ErrDamaged, err))
 	}
 	for {
 		kind, payload, err := s.block()
@@ -233,9 +237,9 @@ func (s *snapshotReader) run() error {
 			if _, err := decodeCheckpoint(payload); err != nil {
 				return err
 			}
-			return s.into.Put(metaPartition, []byte{metaCheckpoint}, payload)
+			return s.into.Put(statekey.Meta, []byte{statekey.MetaCheckpoint}, payload)
 		default:
-			err = ErrDamaged
+			err = row.ErrDamaged
 		}
 		if err != nil {
 			return err
@@ -255,14 +259,14 @@ func (s *snapshotReader) block() (kind byte, payload []byte, err error) {
 	}
 	size := binary.LittleEndian.Uint32(head[1:])
 	if size > maxBlockBytes {
-		return 0, nil, fmt.Errorf("snapshot block of %d bytes: %w", size, ErrDamaged)
+		return 0, nil, fmt.Errorf("snapshot block of %d bytes: %w", size, row.ErrDamaged)
 	}
 	payload, err = readGrowing(s.r, int(size))
 	if err != nil {
 		return 0, nil, fmt.Errorf("read snapshot block: %w", err)
 	}
 	if blockSum(head[0], payload) != binary.LittleEndian.Uint32(head[5:]) {
-		return 0, nil, fmt.Errorf("checksum of a snapshot block: %w", ErrDamaged)
+		return 0, nil, fmt.Errorf("checksum of a snapshot block: %w", row.ErrDamaged)
 	}
 	return head[0], payload, nil
 }
@@ -283,11 +287,11 @@ func readGrowing(r io.Reader, n int) ([]byte, error) {
 func (s *snapshotReader) entries(payload []byte) error {
 	batch := s.into.NewBatch()
 	defer batch.Discard()
-	d := decoder{src: payload}
-	for len(d.src) > 0 {
-		key, value := d.bytes(), d.bytes()
-		if d.bad {
-			return fmt.Errorf("snapshot entry: %w", ErrDamaged)
+	d := codec.Decoder{Src: payload}
+	for len(d.Src) > 0 {
+		key, value := d.Bytes(), d.Bytes()
+		if d.Bad {
+			return fmt.Errorf("snapshot entry: %w", row.ErrDamaged)
 		}
 		batch.Put(s.name, key, value)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -39,13 +40,13 @@ func dumpState(t testing.TB, m *Materializer) []string {
 func filled(t testing.TB) *ledger {
 	l := newLedger(t)
 	users := l.createTable(usersTable(3))
-	l.createTable(&Table{Namespace: "app", Name: "events", Kind: Stream, Versions: usersTable(1).Versions})
-	dropped := l.createTable(&Table{Namespace: "app", Name: "dropped", Versions: usersTable(1).Versions})
+	l.createTable(&catalog.Table{Namespace: "app", Name: "events", Kind: catalog.Stream, Versions: usersTable(1).Versions})
+	dropped := l.createTable(&catalog.Table{Namespace: "app", Name: "dropped", Versions: usersTable(1).Versions})
 	for i := range int64(2000) {
-		l.mustWrite(l.row(users, Insert, big(i), str(fmt.Sprint("name of ", i)), big(i)))
+		l.mustWrite(l.row(users, catalog.Insert, big(i), str(fmt.Sprint("name of ", i)), big(i)))
 	}
-	for _, t := range []*Table{users, dropped} { // rows of a Kafka producer
-		l.mustWrite(t.RowsSent(0, batch(9, 0, 0, 1, false)), l.row(t, Upsert, big(1), str("x"), big(1)))
+	for _, t := range []*catalog.Table{users, dropped} { // rows of a Kafka producer
+		l.mustWrite(t.RowsSent(0, batch(9, 0, 0, 1, false)), l.row(t, catalog.Upsert, big(1), str("x"), big(1)))
 	}
 	ms, err := l.m.Catalog().DropTable(dropped)
 	if err != nil {
@@ -77,9 +78,9 @@ func TestSnapshot(t *testing.T) {
 	raw := from.snapshot()
 	fs := vfs.NewMem()
 	to := openLedger(t, fs)
-	to.createTable(&Table{Namespace: "app", Name: "will_go", Versions: usersTable(1).Versions})
-	var told *Catalog
-	to.m.OnCatalogChange(func(c *Catalog) { told = c })
+	to.createTable(&catalog.Table{Namespace: "app", Name: "will_go", Versions: usersTable(1).Versions})
+	var told *catalog.Catalog
+	to.m.OnCatalogChange(func(c *catalog.Catalog) { told = c })
 	c, err := to.m.Restore(bytes.NewReader(raw), nil)
 	if err != nil {
 		t.Fatal(err)

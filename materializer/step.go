@@ -8,6 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -15,7 +18,7 @@ import (
 type step struct {
 	m       *groupState
 	batch   storage.Batch
-	catalog *Catalog // with this step's changes
+	catalog *catalog.Catalog // with this step's changes
 
 	// tables that are others in catalog than before the step, sorted, and maybe more
 	changed []log.TableID
@@ -27,16 +30,16 @@ type step struct {
 
 	// Of the batch at work:
 	resets log.TimeResets
-	reader batchReader
+	reader catalog.BatchReader
 
-	candidate *Catalog // catalog with the batch's changes
+	candidate *catalog.Catalog // catalog with the batch's changes
 
 	// tables that are others in candidate than in catalog, maybe more than once
 	touched []log.TableID
 
 	drafts    []draft
 	volume    int // bytes of old and new rows in drafts
-	applied   []Applied
+	applied   []catalog.Applied
 	prefetch  prefetch
 	indexer   indexer
 	publisher publisher
@@ -63,14 +66,14 @@ type part struct {
 // draft is a change of a batch that may still be refused.
 type draft struct {
 	part   *part
-	change Change
+	change row.Change
 	state  []byte // what the state will hold under the key; nil: nothing
 	stream bool   // no state at all
 }
 
 func newStep(m *groupState) *step {
 	return &step{
-		m: m, parts: map[log.Partition]*part{}, meta: &part{name: metaPartition},
+		m: m, parts: map[log.Partition]*part{}, meta: &part{name: statekey.Meta},
 		applier: &applier{programs: newPrograms()},
 	}
 }
@@ -86,11 +89,11 @@ func (s *step) begin() {
 
 // Apply implements log.Step.
 func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]byte, error) {
-	if err := s.reader.reset(payload); err != nil {
+	if err := s.reader.Reset(payload); err != nil {
 		return nil, explainUnknown(err)
 	}
 	s.resets = meta.Resets
-	if len(s.reader.idempotencyKey) > 0 {
+	if len(s.reader.IdempotencyKey) > 0 {
 		if done, err := s.replay(meta); done != nil || err != nil {
 			return done, err
 		}
@@ -99,7 +102,7 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	if err != nil {
 		return nil, explainUnknown(err)
 	}
-	s.m.all.pacer.charge(s.reader.caller, s.applier.meter().Worked()-ordinarySteps*int64(len(s.applied)+ordinaryRows), meta.Timestamp)
+	s.m.all.pacer.charge(s.reader.Caller, s.applier.meter().Worked()-ordinarySteps*int64(len(s.applied)+ordinaryRows), meta.Timestamp)
 	if refused != nil {
 		s.m.metrics.refused.Inc()
 		return refused, nil
@@ -108,9 +111,9 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 		return nil, err
 	}
 	applied := appendApplied(nil, s.applied)
-	if key := s.reader.idempotencyKey; len(key) > 0 {
-		r := reply{group: meta.Group, index: meta.Index, timestamp: meta.Timestamp, fingerprint: s.reader.fingerprint, applied: applied}
-		if err := s.remember(key, r, s.reader.idempotencyLimits); err != nil {
+	if key := s.reader.IdempotencyKey; len(key) > 0 {
+		r := reply{group: meta.Group, index: meta.Index, timestamp: meta.Timestamp, fingerprint: s.reader.Fingerprint, applied: applied}
+		if err := s.remember(key, r, s.reader.IdempotencyLimits); err != nil {
 			return nil, err
 		}
 	}
@@ -122,22 +125,22 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 
 // replay answers a batch whose idempotency key is remembered; nil if it is not.
 func (s *step) replay(meta log.EntryMeta) ([]byte, error) {
-	r, ok, err := s.remembered(s.reader.idempotencyKey, meta.Timestamp, s.reader.idempotencyLimits)
+	r, ok, err := s.remembered(s.reader.IdempotencyKey, meta.Timestamp, s.reader.IdempotencyLimits)
 	if err != nil || !ok {
 		return nil, err
 	}
-	shares, err := s.sharesClaims(s.reader.idempotencyKey, r)
+	shares, err := s.sharesClaims(s.reader.IdempotencyKey, r)
 	if err != nil {
 		return nil, err
 	}
-	if !shares || r.fingerprint != s.reader.fingerprint {
+	if !shares || r.fingerprint != s.reader.Fingerprint {
 		s.m.metrics.refused.Inc()
 		p := errOtherRequest()
 		if !shares {
 			p = problem.New(problem.IdempotencyMismatch, "the idempotency key was used before with other roles or claims").
 				WithHint("that request has taken effect, and this one has not; use a new key for a new request")
 		}
-		return appendRefused(nil, p, &Refusal{Version: problem.NoVersion}), nil
+		return appendRefused(nil, p, &catalog.Refusal{Version: problem.NoVersion}), nil
 	}
 	s.m.metrics.replayed.Inc()
 	return appendResult(nil, resultReplayed, r.group, r.index, r.applied), nil
@@ -151,11 +154,11 @@ func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
 	s.drafts, s.applied, s.volume = s.drafts[:0], s.applied[:0], 0
 	s.indexer.builds = s.indexer.builds[:0]
 	s.beginBudget(meta)
-	if err := s.prefetch.load(s, s.reader); err != nil {
+	if err := s.prefetch.load(s, &s.reader); err != nil {
 		return nil, err
 	}
 	for i := 0; ; i++ {
-		m, err := s.reader.next()
+		m, err := s.reader.Next()
 		if err != nil {
 			return nil, err
 		}
@@ -181,24 +184,24 @@ func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
 }
 
 // refusal describes the row that a refused batch's mutation met, as it is without the batch.
-func (s *step) refusal(place int, m *rawMutation) (*Refusal, error) {
-	r := &Refusal{Mutation: place, Version: problem.NoVersion}
-	t := s.catalog.TableByID(m.partition.Table)
-	if m.op == Publish {
+func (s *step) refusal(place int, m *catalog.RawMutation) (*catalog.Refusal, error) {
+	r := &catalog.Refusal{Mutation: place, Version: problem.NoVersion}
+	t := s.catalog.TableByID(m.Partition.Table)
+	if m.Op == catalog.Publish {
 		r.Version = int64(s.publisher.sentAt)
 	}
-	if t == nil || len(m.key) == 0 {
+	if t == nil || len(m.Key) == 0 {
 		return r, nil
 	}
 	_, cur, err := s.row(t, place, m)
 	if err != nil {
 		return nil, err
 	}
-	if cur.exists {
-		r.Version = int64(cur.version)
+	if cur.Exists {
+		r.Version = int64(cur.Version)
 	}
-	if t.ID >= FirstUserTable {
-		r.Key = conflictKey(t.Schema(), m.key)
+	if t.ID >= catalog.FirstUserTable {
+		r.Key = conflictKey(t.Schema(), m.Key)
 	}
 	return r, nil
 }
@@ -212,25 +215,25 @@ func (s *step) rollback() {
 }
 
 // mutate drafts the mutation at place, or refuses it.
-func (s *step) mutate(meta log.EntryMeta, place int, m *rawMutation) (*problem.Error, error) {
-	t := s.catalog.TableByID(m.partition.Table)
+func (s *step) mutate(meta log.EntryMeta, place int, m *catalog.RawMutation) (*problem.Error, error) {
+	t := s.catalog.TableByID(m.Partition.Table)
 	if t == nil {
-		return errNoTable(m.partition.Table), nil
+		return errNoTable(m.Partition.Table), nil
 	}
-	if !s.m.holds(m.partition) {
-		return problem.New(problem.BadRequest, "partition %d of %s does not live in Raft group %d", m.partition.ID, t.QualifiedName(), s.m.id), nil
+	if !s.m.holds(m.Partition) {
+		return problem.New(problem.BadRequest, "partition %d of %s does not live in Raft group %d", m.Partition.ID, t.QualifiedName(), s.m.id), nil
 	}
-	if m.op == FillIndex {
-		s.applied = append(s.applied, Applied{})
+	if m.Op == catalog.FillIndex {
+		s.applied = append(s.applied, catalog.Applied{})
 		return nil, s.indexer.plan(m)
 	}
-	if m.op == Publish {
+	if m.Op == catalog.Publish {
 		return s.publish(meta, t, m)
 	}
-	if m.op == Check {
+	if m.Op == catalog.Check {
 		s.m.all.reserved.observe(m)
-		if t.ID == SystemCluster {
-			s.noteMarker(m.key)
+		if t.ID == catalog.SystemCluster {
+			s.noteMarker(m.Key)
 		}
 	}
 	at, cur, err := s.row(t, place, m)
@@ -245,20 +248,20 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *rawMutation) (*problem.E
 		return e.refused, err
 	}
 	if e.op == 0 {
-		s.applied = append(s.applied, Applied{})
+		s.applied = append(s.applied, catalog.Applied{})
 		return nil, nil
 	}
-	if s.volume += len(cur.raw) + len(e.row); s.volume > maxVolume {
+	if s.volume += len(cur.Raw) + len(e.row); s.volume > maxVolume {
 		return errVolume(t), nil
 	}
 	s.draft(meta, t, at, cur, m, e)
-	if isCatalog(t.ID) || t.ID == SystemDefinitions || t.ID == SystemCredentials {
+	if catalog.IsCatalogTable(t.ID) || t.ID == catalog.SystemDefinitions || t.ID == catalog.SystemCredentials {
 		return s.foldCatalog(&s.drafts[len(s.drafts)-1].change)
 	}
-	if t.ID == SystemCluster {
+	if t.ID == catalog.SystemCluster {
 		return s.foldProperty(t, &s.drafts[len(s.drafts)-1].change)
 	}
-	if t.ID == SystemLogStarts && e.op != RowDeleted {
+	if t.ID == catalog.SystemLogStarts && e.op != row.Deleted {
 		return s.checkStart(&s.drafts[len(s.drafts)-1].change)
 	}
 	return nil, nil
@@ -270,14 +273,14 @@ func errNoTable(id log.TableID) *problem.Error {
 
 // row returns the partition and the current row of the mutation at place; a partition that t does
 // not have is nil.
-func (s *step) row(t *Table, place int, m *rawMutation) (at *part, cur rowState, err error) {
-	if int(m.partition.ID) >= t.Partitions {
-		return nil, rowState{}, nil
+func (s *step) row(t *catalog.Table, place int, m *catalog.RawMutation) (at *part, cur row.Stored, err error) {
+	if int(m.Partition.ID) >= t.Partitions {
+		return nil, row.Stored{}, nil
 	}
-	if at, err = s.partOf(t, m.partition); err != nil || t.Kind == Stream {
-		return at, rowState{}, err
+	if at, err = s.partOf(t, m.Partition); err != nil || t.Kind == catalog.Stream {
+		return at, row.Stored{}, err
 	}
-	cur, err = s.current(at, place, m.key)
+	cur, err = s.current(at, place, m.Key)
 	return at, cur, err
 }
 
@@ -285,14 +288,14 @@ func (s *step) row(t *Table, place int, m *rawMutation) (at *part, cur rowState,
 // rows, and all of them go to memory and disk at once.
 const maxVolume = 128 << 20
 
-func errVolume(t *Table) *problem.Error {
+func errVolume(t *catalog.Table) *problem.Error {
 	return problem.New(problem.NotAtomic, "more than %d MiB of rows of %s would change at once", maxVolume>>20, t.QualifiedName()).
 		WithHint("change fewer rows at a time")
 }
 
 // foldCatalog takes a change of the catalog into the candidate.
-func (s *step) foldCatalog(c *Change) (*problem.Error, error) {
-	next, changed, err := s.candidate.fold(c)
+func (s *step) foldCatalog(c *row.Change) (*problem.Error, error) {
+	next, changed, err := s.candidate.Apply(c)
 	if err != nil {
 		return refusalOf(err)
 	}
@@ -304,40 +307,40 @@ func (s *step) foldCatalog(c *Change) (*problem.Error, error) {
 }
 
 // draft notes the effect of m and overlays the state with it.
-func (s *step) draft(meta log.EntryMeta, t *Table, at *part, cur rowState, m *rawMutation, e effect) {
-	d := draft{part: at, stream: t.Kind == Stream, change: Change{
-		Op: e.op, Partition: at.id, Offset: at.next, Batch: uint32(meta.Batch), Key: m.key, Old: cur.raw,
-		Previous: cur.version, HasPrevious: cur.exists, New: e.row,
+func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Stored, m *catalog.RawMutation, e effect) {
+	d := draft{part: at, stream: t.Kind == catalog.Stream, change: row.Change{
+		Op: e.op, Partition: at.id, Offset: at.next, Batch: uint32(meta.Batch), Key: m.Key, Old: cur.Raw,
+		Previous: cur.Version, HasPrevious: cur.Exists, New: e.row,
 	}}
 	at.next++
 	if e.scratch && d.stream {
 		d.change.New = s.overlay.arena.copy(e.row)
 	}
 	if !d.stream {
-		if e.op != RowDeleted {
-			d.state = appendState(s.overlay.arena.bytes(stateHeader + len(e.row))[:0], d.change.Offset, meta.Timestamp, e.row)
+		if e.op != row.Deleted {
+			d.state = row.AppendStored(s.overlay.arena.bytes(row.MaxStoredHeader + len(e.row))[:0], d.change.Offset, meta.Timestamp, e.row)
 			d.change.New = d.state[len(d.state)-len(e.row):]
 		}
-		s.overlay.set(at.id, m.key, d.state)
+		s.overlay.set(at.id, m.Key, d.state)
 	}
 	s.drafts = append(s.drafts, d)
-	s.applied = append(s.applied, Applied{Done: true, Partition: at.id, Offset: d.change.Offset})
+	s.applied = append(s.applied, catalog.Applied{Done: true, Partition: at.id, Offset: d.change.Offset})
 }
 
 // accept appends the drafts to the log and writes their state.
 func (s *step) accept(meta log.EntryMeta, out log.Appender) error {
-	var t *Table
+	var t *catalog.Table
 	for i := range s.drafts {
 		d := &s.drafts[i]
 		if t == nil || t.ID != d.part.id.Table {
 			t = s.catalog.TableByID(d.part.id.Table)
 		}
-		s.change = appendChange(s.change[:0], &d.change)
+		s.change = row.AppendChange(s.change[:0], &d.change)
 		if got := out.Append(d.part.id, s.change); got != d.change.Offset {
 			return fmt.Errorf("entry %d: the log gave offset %d of table %d, partition %d where the state expects %d",
 				meta.Index, got, d.part.id.Table, d.part.id.ID, d.change.Offset)
 		}
-		if d.part.id.Table == SystemLogStarts && d.change.Op != RowDeleted {
+		if d.part.id.Table == catalog.SystemLogStarts && d.change.Op != row.Deleted {
 			if err := s.deletePrefix(&d.change, out); err != nil {
 				return err
 			}
@@ -370,7 +373,7 @@ func (s *step) accept(meta log.EntryMeta, out log.Appender) error {
 
 // changePartitions makes the state partitions of new tables and drops those of dropped ones, among
 // those that changed.
-func (s *step) changePartitions(before, after *Catalog, changed []log.TableID) {
+func (s *step) changePartitions(before, after *catalog.Catalog, changed []log.TableID) {
 	for _, id := range changed {
 		old, t := before.TableByID(id), after.TableByID(id)
 		switch {
@@ -383,7 +386,7 @@ func (s *step) changePartitions(before, after *Catalog, changed []log.TableID) {
 	}
 }
 
-func (s *step) createPartitions(t *Table) {
+func (s *step) createPartitions(t *catalog.Table) {
 	for _, name := range s.m.namesOf(t) {
 		s.batch.CreatePartition(name)
 	}
@@ -392,19 +395,19 @@ func (s *step) createPartitions(t *Table) {
 	}
 }
 
-func (s *step) dropPartitions(t *Table) {
+func (s *step) dropPartitions(t *catalog.Table) {
 	for _, name := range s.m.namesOf(t) {
 		s.batch.DropPartition(name)
 	}
 	s.dropProducers(t)
 	for _, id := range t.LogPartitions() {
 		s.keys.end(id)
-		s.batch.Delete(metaPartition, endKey(id))
+		s.batch.Delete(statekey.Meta, statekey.End(id))
 	}
 }
 
 // partOf returns the step's record of a partition.
-func (s *step) partOf(t *Table, id log.Partition) (*part, error) {
+func (s *step) partOf(t *catalog.Table, id log.Partition) (*part, error) {
 	if p := s.parts[id]; p != nil {
 		return p, nil
 	}
@@ -412,13 +415,13 @@ func (s *step) partOf(t *Table, id log.Partition) (*part, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &part{id: id, name: t.plan().names[id.ID], next: next, made: s.m.Catalog().TableByID(t.ID) == nil, keys: s.keys.of[id]}
+	p := &part{id: id, name: t.StatePartition(id.ID), next: next, made: s.m.Catalog().TableByID(t.ID) == nil, keys: s.keys.of[id]}
 	s.parts[id] = p
 	return p, nil
 }
 
 // current returns the row under key for the mutation at place, with the step's own writes.
-func (s *step) current(at *part, place int, key []byte) (rowState, error) {
+func (s *step) current(at *part, place int, key []byte) (row.Stored, error) {
 	raw, ok := s.overlay.lookup(at.id, key)
 	if !ok {
 		raw, ok = s.prefetch.value(place)
@@ -428,9 +431,9 @@ func (s *step) current(at *part, place int, key []byte) (rowState, error) {
 		raw, err = s.stored(at, key)
 	}
 	if err != nil || raw == nil {
-		return rowState{}, err
+		return row.Stored{}, err
 	}
-	state, _, err := decodeState(raw)
+	state, _, err := row.DecodeStored(raw)
 	return state, err
 }
 
@@ -485,7 +488,7 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 // releaseMemory frees the memory of an unusually large step, so that an idle node does not keep it.
 func (s *step) releaseMemory() {
 	s.overlay.reset()
-	s.reader = batchReader{} // it points into the entry
+	s.reader = catalog.BatchReader{} // it points into the entry
 	s.applier.begin(expr.Allowance{}, nil)
 	if cap(s.drafts) > maxIdleWrites {
 		s.drafts, s.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}

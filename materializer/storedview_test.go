@@ -7,6 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // TestStoredViewsHoldWhatTheyUse writes what a client with an old catalog would send: apply must
@@ -16,15 +18,15 @@ func TestStoredViewsHoldWhatTheyUse(t *testing.T) {
 	l := openLedger(t, fs)
 	users := l.createTable(usersTable(2))
 	c := l.m.Catalog()
-	view := StoredView{
+	view := catalog.StoredView{
 		Namespace: "app", Name: "names", Query: "SELECT name FROM users", Home: "app", Owner: "root",
-		Columns: []ViewColumn{{Name: "name", Source: "name", Type: "TEXT"}},
-		Uses:    []ViewUse{{Namespace: "app", Name: "users", Columns: []string{"name"}}},
+		Columns: []catalog.ViewColumn{{Name: "name", Source: "name", Type: "TEXT"}},
+		Uses:    []catalog.ViewUse{{Namespace: "app", Name: "users", Columns: []string{"name"}}},
 	}
 	over := view
-	over.Name, over.Uses = "over", []ViewUse{{Namespace: "app", Name: "names", Columns: []string{"name"}}}
+	over.Name, over.Uses = "over", []catalog.ViewUse{{Namespace: "app", Name: "names", Columns: []string{"name"}}}
 	without := *users
-	without.Versions = append(without.Versions[:1:1], &Schema{Version: 2, Key: []int{0}, Columns: users.Schema().Columns[:1]})
+	without.Versions = append(without.Versions[:1:1], &row.Schema{Version: 2, Key: []int{0}, Columns: users.Schema().Columns[:1]})
 	drop, alter := l.mutations(c.DropTable(users)), l.mutations(c.ReplaceTable(&without, 3))
 	l.mustWrite(l.mutations(c.CreateView(&view, false, 1))...)
 	l.mustWrite(l.mutations(l.m.Catalog().CreateView(&over, false, 2))...)
@@ -35,7 +37,7 @@ func TestStoredViewsHoldWhatTheyUse(t *testing.T) {
 		t.Errorf("the column of a view goes: %v", err)
 	}
 	loop := view
-	loop.Uses = []ViewUse{{Namespace: "app", Name: "over"}}
+	loop.Uses = []catalog.ViewUse{{Namespace: "app", Name: "over"}}
 	if _, err := l.m.Catalog().CreateView(&loop, true, 4); !problem.Is(err, problem.InvalidDefinition) {
 		t.Errorf("a view that reads itself: %v", err)
 	}

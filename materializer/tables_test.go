@@ -9,7 +9,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // leastAllocated returns the fewest bytes that f allocates in a number of runs: what else the
@@ -30,7 +33,7 @@ func leastAllocated(f func(run int)) uint64 {
 // what else the machine does.
 func TestCostOfCatalogChange(t *testing.T) {
 	l := newLedger(t)
-	table := func(kind string, run int) *Table {
+	table := func(kind string, run int) *catalog.Table {
 		found, err := l.m.Catalog().Table("app", fmt.Sprintf("%s%d", kind, run))
 		if err != nil {
 			t.Fatal(err)
@@ -84,7 +87,7 @@ func TestCatalogsShareNothingThatChanges(t *testing.T) {
 		t.Error("a catalog has changed after it was shared")
 	}
 	for _, table := range before {
-		if held.TableByID(table.ID) != table || !isPrivate(table.ID) && !held.HasTable(table.Namespace, table.Name) {
+		if held.TableByID(table.ID) != table || table.ID != catalog.SystemCredentials && !held.HasTable(table.Namespace, table.Name) {
 			t.Errorf("%s is not found any more", table.QualifiedName())
 		}
 	}
@@ -98,13 +101,27 @@ func TestLostTableAfterStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		lost := named("lost")
-		lost.ID = FirstUserTable
+		lost.ID = catalog.FirstUserTable
 		for m.groupOf(log.Partition{Table: lost.ID}).id == 1 {
 			lost.ID++
 		}
 		first, copies := m.groups[0].emptyCatalog(), m.groups[1].emptyCatalog()
-		first.lastID = lost.ID
-		copies.tables.put(lost)
+		history, err := first.TableByID(catalog.SystemSchemaHistory).KeyMutation(catalog.Check, []expr.Value{big(int64(lost.ID)), big(1)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		definition, err := copies.CopyMutation(lost.ID, 0, lost)
+		if err != nil {
+			t.Fatal(err)
+		}
+		load := func(empty *catalog.Catalog, from catalog.Mutation) *catalog.Catalog {
+			loader := catalog.NewLoader(empty, 0)
+			if err := loader.Add(from.Partition.Table, from.Key, row.Stored{Exists: true, Raw: from.Row}); err != nil {
+				t.Fatal(err)
+			}
+			return loader.Catalog()
+		}
+		first, copies = load(first, history), load(copies, definition) // the first has only given out the ID
 		if firstLast {
 			m.replace(m.groups[1], copies)
 			m.replace(m.groups[0], first)

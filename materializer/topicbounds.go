@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -69,15 +71,15 @@ func (m *Materializer) readDeleted(p log.Partition) (log.Offset, error) {
 	if err != nil {
 		return 0, err
 	}
-	raw, err := backend.Value(topicState(p.Table), offsetKey(topicDeleted, p.ID, 0))
+	raw, err := backend.Value(statekey.Producers(p.Table), offsetKey(topicDeleted, p.ID, 0))
 	if errors.Is(err, storage.ErrNotFound) || errors.Is(err, storage.ErrNoPartition) {
 		return 0, nil
 	}
 	if err != nil {
 		return 0, fmt.Errorf("read where the records of table %d begin: %w", p.Table, err)
 	}
-	d := decoder{src: raw}
-	return log.Offset(d.uvarint()), nil
+	d := codec.Decoder{Src: raw}
+	return log.Offset(d.Uvarint()), nil
 }
 
 // StableEnd returns where the transactions that are not decided yet begin in a partition with

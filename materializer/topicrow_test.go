@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // record returns the values of a row, and that all of them are set.
@@ -19,7 +19,7 @@ func record(key, value, headers, at expr.Value) ([]expr.Value, []bool) {
 func TestRowsBecomeRecords(t *testing.T) {
 	t.Parallel()
 	l := newTopicLedger(t)
-	d := NewRecordDrafter(l.topic, 7_000_000)
+	d := catalog.NewRecordDrafter(l.topic, 7_000_000)
 	none := expr.Value{}
 	for _, r := range [][4]expr.Value{
 		{expr.TextOf("a"), expr.TextOf(`{"x":"\\n"}`), expr.JSONOf(`{"b":"2","a":null}`), none},
@@ -58,55 +58,5 @@ func TestRowsBecomeRecords(t *testing.T) {
 	}
 	if !slices.Equal(got, want) || d.Rows() != 0 || len(d.Mutations()) != 0 {
 		t.Errorf("the rows are %q, and then %d more", got, d.Rows())
-	}
-}
-
-func TestRefusedRecords(t *testing.T) {
-	t.Parallel()
-	text := expr.TextOf
-	for _, c := range []struct {
-		config map[string]string
-		row    [4]expr.Value
-		unset  bool
-		want   problem.Code
-	}{
-		{unset: true, want: problem.NotNull},
-		{row: [4]expr.Value{2: text("no JSON")}, want: problem.InvalidValue},
-		{row: [4]expr.Value{2: text(`[{"value":"without key"}]`)}, want: problem.InvalidValue},
-		{row: [4]expr.Value{2: expr.BoolOf(true)}, want: problem.InvalidValue},
-		{row: [4]expr.Value{3: text("no time")}, want: problem.InvalidValue},
-		{row: [4]expr.Value{3: expr.IntOf(expr.TimestampTZ, 4_000_000_000)}, want: problem.OutOfRange},
-		{config: map[string]string{timestampAhead: "4000000"}, row: [4]expr.Value{3: expr.IntOf(expr.TimestampTZ, 4_000_000_000)}},
-		{config: map[string]string{timestampType: appendTime}, row: [4]expr.Value{3: expr.IntOf(expr.TimestampTZ, 4_000_000_000)}},
-		{config: map[string]string{CleanupPolicy: "compact"}, row: [4]expr.Value{1: text("x")}, want: problem.NotNull},
-		{config: map[string]string{maxMessageBytes: "200"}, row: [4]expr.Value{1: text(strings.Repeat("x", 200))}, want: problem.BodyTooLarge},
-	} {
-		d := NewRecordDrafter(NewTopicTable("t", Topic{Partitions: 1, Config: c.config}), 0)
-		values, set := record(c.row[0], c.row[1], c.row[2], c.row[3])
-		set[topicValue] = !c.unset
-		_, err := d.Add(values, set)
-		if p := problem.As(err); (p == nil) != (c.want == "") || p != nil && p.Code != c.want {
-			t.Errorf("%+v: %v", c, err)
-		}
-	}
-}
-
-// A batch is never larger than the topic takes.
-func TestManyRecordsTakeSeveralBatches(t *testing.T) {
-	t.Parallel()
-	d := NewRecordDrafter(NewTopicTable("t", Topic{Partitions: 1, Config: map[string]string{maxMessageBytes: "1000"}}), 0)
-	for range 100 {
-		if _, err := d.Add(record(expr.TextOf("key"), expr.TextOf(strings.Repeat("v", 50)), expr.Value{}, expr.Value{})); err != nil {
-			t.Fatal(err)
-		}
-	}
-	all := d.Mutations()
-	if len(all) < 7 || len(all) > 15 {
-		t.Errorf("%d batches", len(all))
-	}
-	for _, m := range all {
-		if len(m.Row)-1 > 1000 {
-			t.Errorf("a batch of %d bytes", len(m.Row)-1)
-		}
 	}
 }

@@ -5,6 +5,10 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -44,10 +48,10 @@ func (m *Materializer) Aborted(p log.Partition, from log.Offset, f func(EndedTra
 
 func (m *Materializer) ended(p log.Partition, kind byte, from log.Offset, f func(EndedTransaction)) error {
 	return m.topicEntries(p, kind, from, func(e storage.Entry) (bool, error) {
-		d := decoder{src: e.Value}
-		t := EndedTransaction{Producer: d.varint(), First: log.Offset(d.uvarint()), Marker: log.Offset(binary.BigEndian.Uint64(e.Key[3:]))}
-		if d.bad {
-			return false, ErrDamaged
+		d := codec.Decoder{Src: e.Value}
+		t := EndedTransaction{Producer: d.Varint(), First: log.Offset(d.Uvarint()), Marker: log.Offset(binary.BigEndian.Uint64(e.Key[3:]))}
+		if d.Bad {
+			return false, row.ErrDamaged
 		}
 		f(t)
 		return true, nil
@@ -60,10 +64,10 @@ func (m *Materializer) Held(p log.Partition, producer int64, f func(log.BatchAt)
 		if binary.BigEndian.Uint64(e.Key[3:]) != uint64(producer) {
 			return false, nil
 		}
-		d := decoder{src: e.Value}
-		b := log.BatchAt{Partition: p.ID, Offset: log.Offset(d.uvarint()), Count: d.uint32()}
-		if d.bad {
-			return false, ErrDamaged
+		d := codec.Decoder{Src: e.Value}
+		b := log.BatchAt{Partition: p.ID, Offset: log.Offset(d.Uvarint()), Count: d.Uint32()}
+		if d.Bad {
+			return false, row.ErrDamaged
 		}
 		f(b)
 		return true, nil
@@ -89,9 +93,9 @@ func (m *Materializer) Needed(p log.Partition, from log.Offset) (log.Offset, err
 // producers that have been idle since a time (microseconds), and transactions whose markers lie
 // before where their partitions begin. There are none if there is little to forget, and up to most
 // keys.
-func (m *Materializer) Forget(t *Table, since int64, most int) ([]Mutation, error) {
+func (m *Materializer) Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutation, error) {
 	const few = 100
-	var all []Mutation
+	var all []catalog.Mutation
 	partitions := t.Partitions
 	if t.Topic != nil {
 		partitions = t.Topic.Partitions
@@ -104,9 +108,9 @@ func (m *Materializer) Forget(t *Table, since int64, most int) ([]Mutation, erro
 		if err != nil {
 			return nil, err
 		}
-		row, keys := binary.AppendVarint([]byte{publishForget}, since), 0
+		row, keys := binary.AppendVarint([]byte{catalog.PublishForget}, since), 0
 		add := func(key []byte) bool {
-			row = appendBytes(row, key)
+			row = codec.AppendBytes(row, key)
 			keys++
 			return keys < most
 		}
@@ -123,17 +127,17 @@ func (m *Materializer) Forget(t *Table, since int64, most int) ([]Mutation, erro
 			return nil, err
 		}
 		if keys >= few {
-			all = append(all, t.publish(int32(number), row))
+			all = append(all, t.PublishMutation(int32(number), row))
 		}
 	}
 	return all, nil
 }
 
 // hasProducers reports whether a producer has ever written rows of t, a table of SQL, with numbers.
-func (m *Materializer) hasProducers(t *Table) (bool, error) {
+func (m *Materializer) hasProducers(t *catalog.Table) (bool, error) {
 	backend, _, err := m.groupOf(log.Partition{Table: t.ID}).now()
 	if err != nil {
 		return false, err
 	}
-	return backend.PartitionExists(topicState(t.ID))
+	return backend.PartitionExists(statekey.Producers(t.ID))
 }

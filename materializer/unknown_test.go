@@ -11,12 +11,13 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-func (l *ledger) systemRow(id log.TableID, values ...expr.Value) Mutation {
+func (l *ledger) systemRow(id log.TableID, values ...expr.Value) catalog.Mutation {
 	l.t.Helper()
 	t := l.m.Catalog().TableByID(id)
-	m, err := t.RowMutation(Upsert, append(values, make([]expr.Value, len(t.Schema().Columns)-len(values))...))
+	m, err := t.RowMutation(catalog.Upsert, append(values, make([]expr.Value, len(t.Schema().Columns)-len(values))...))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -24,39 +25,39 @@ func (l *ledger) systemRow(id log.TableID, values ...expr.Value) Mutation {
 }
 
 // redefine returns the mutation that replaces the definition of t, with one text of its JSON replaced.
-func (l *ledger) redefine(t *Table, text, by string) Mutation {
+func (l *ledger) redefine(t *catalog.Table, text, by string) catalog.Mutation {
 	l.t.Helper()
-	values, err := encodeDefinition(t)
+	values, err := catalog.EncodeDefinition(t)
 	if err != nil || !strings.Contains(values[5].Str(), text) {
 		l.t.Fatalf("no %s in %v: %v", text, values[5], err)
 	}
 	values[5] = expr.JSONOf(strings.Replace(values[5].Str(), text, by, 1))
-	return l.systemRow(SystemTables, values...)
+	return l.systemRow(catalog.SystemTables, values...)
 }
 
 func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
-	l.mustWrite(l.row(users, Insert, big(1), str("ann"), big(10)))
-	encode := func(m Mutation) []byte {
-		return EncodeBatch(&Batch{Budget: expr.AllowanceOf(expr.DefaultSteps), Mutations: []Mutation{m}})
+	l.mustWrite(l.row(users, catalog.Insert, big(1), str("ann"), big(10)))
+	encode := func(m catalog.Mutation) []byte {
+		return catalog.EncodeBatch(&catalog.Batch{Budget: expr.AllowanceOf(expr.DefaultSteps), Mutations: []catalog.Mutation{m}})
 	}
 	edited := func(raw []byte, at int, b byte) []byte { raw[at] = b; return raw }
-	insert := l.row(users, Insert, big(2), str("bob"), big(1))
-	head := len(EncodeBatch(&Batch{Budget: expr.AllowanceOf(expr.DefaultSteps)}))
+	insert := l.row(users, catalog.Insert, big(2), str("bob"), big(1))
+	head := len(catalog.EncodeBatch(&catalog.Batch{Budget: expr.AllowanceOf(expr.DefaultSteps)}))
 	patch := encode(l.patch(users, 1, "n", column("n")))
 	future := expr.Call{Name: "future"}
-	check, _ := json.Marshal([]Constraint{{Name: "c", Expr: expr.Encode(future)}})
+	check, _ := json.Marshal([]catalog.Constraint{{Name: "c", Expr: expr.Encode(future)}})
 	system := insert
 	system.Partition.Table = 999
-	wider := l.systemRow(SystemJobs, str("id"))
+	wider := l.systemRow(catalog.SystemJobs, str("id"))
 	wider.Schema, wider.Row[1] = 9, 9
 	literal := encode(l.patch(users, 1, "n", lit(expr.Value{})))
 
 	for want, payload := range map[string][]byte{
-		"batch: unknown format":            edited(encode(insert), 0, batchFormat+1),
+		"batch: unknown format":            edited(encode(insert), 0, catalog.BatchFormat+1),
 		"mutation: unknown format or op":   edited(encode(insert), head, 0),
-		"mutation: unknown format":         edited(encode(insert), head, byte(Insert)|0x80),
+		"mutation: unknown format":         edited(encode(insert), head, byte(catalog.Insert)|0x80),
 		"unknown row format 2":             edited(encode(insert), bytes.Index(encode(insert), insert.Row), 2),
 		"unknown version 9 of system.jobs": encode(wider),
 		"node or type":                     edited(literal, len(literal)-1, 99),
@@ -70,11 +71,11 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 		"has an unknown type":              encode(l.redefine(users, `"type":{"kind":`, `"type":{"kind":9`)),
 		"unknown default function":         encode(l.redefine(users, `"name":"n"`, `"name":"n","default":{"func":"future"}`)),
 		`constraint "c"`:                   encode(l.redefine(users, `"options":{`, `"checks":`+string(check)+`,"options":{`)),
-		`unknown field "materialized"`:     encode(l.systemRow(SystemViews, str("app"), str("v"), str(""), expr.JSONOf(`{"materialized":true}`))),
-		`unknown field "cpu"`:              encode(l.systemRow(SystemRoles, str("ann"), expr.Value{}, expr.Value{}, expr.Value{}, expr.Value{}, expr.JSONOf(`{"cpu":1}`))),
-		`unknown field "tables"`:           encode(l.systemRow(SystemTokens, str("id"), str("root"), str(""), expr.JSONOf(`{"tables":["t"]}`))),
-		`"TAKE" is not a privilege`:        encode(l.systemRow(SystemGrants, str("public"), str("app"), big(0), str(""), str("TAKE"), str("root"))),
-		"run a newer release":              encode(l.systemRow(SystemCluster, str(FeatureProperty), str((feature.Latest + 1).String()))),
+		`unknown field "materialized"`:     encode(l.systemRow(catalog.SystemViews, str("app"), str("v"), str(""), expr.JSONOf(`{"materialized":true}`))),
+		`unknown field "cpu"`:              encode(l.systemRow(catalog.SystemRoles, str("ann"), expr.Value{}, expr.Value{}, expr.Value{}, expr.Value{}, expr.JSONOf(`{"cpu":1}`))),
+		`unknown field "tables"`:           encode(l.systemRow(catalog.SystemTokens, str("id"), str("root"), str(""), expr.JSONOf(`{"tables":["t"]}`))),
+		`"TAKE" is not a privilege`:        encode(l.systemRow(catalog.SystemGrants, str("public"), str("app"), big(0), str(""), str("TAKE"), str("root"))),
+		"run a newer release":              encode(l.systemRow(catalog.SystemCluster, str(FeatureProperty), str((feature.Latest + 1).String()))),
 	} {
 		s := l.begin()
 		_, err := s.step.Apply(log.EntryMeta{Group: 1, Index: l.index + 1}, payload, s)
@@ -85,13 +86,13 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	}
 
 	// An entry of an earlier release keeps its result, and this release does not propose such a one.
-	receipt, _ := l.Propose(t.Context(), EncodeBatch(&Batch{Mutations: []Mutation{l.patch(users, 1, "n", future)}}))
+	receipt, _ := l.Propose(t.Context(), catalog.EncodeBatch(&catalog.Batch{Mutations: []catalog.Mutation{l.patch(users, 1, "n", future)}}))
 	if _, err := decodeReceipt(receipt); !problem.Is(err, problem.UnknownFunction) {
 		t.Errorf("a batch without a budget: %v", err)
 	}
 	w, before := NewWriter(l), l.index
 	w.catalog = l.m.Catalog
-	_, err := w.Write(context.Background(), &Batch{Mutations: []Mutation{l.patch(users, 1, "n", op("+", column("n"), future))}})
+	_, err := w.Write(context.Background(), &catalog.Batch{Mutations: []catalog.Mutation{l.patch(users, 1, "n", op("+", column("n"), future))}})
 	if !problem.Is(err, problem.UnknownFunction) || l.index != before {
 		t.Errorf("%d entries were proposed: %v", l.index-before, err)
 	}
@@ -99,8 +100,8 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 
 func TestFeatureVersionNeverFalls(t *testing.T) {
 	l := newLedger(t)
-	l.mustWrite(l.systemRow(SystemCluster, str(FeatureProperty), str("2")))
-	l.refused(problem.VersionConflict, l.systemRow(SystemCluster, str(FeatureProperty), str("1")))
+	l.mustWrite(l.systemRow(catalog.SystemCluster, str(FeatureProperty), str("2")))
+	l.refused(problem.VersionConflict, l.systemRow(catalog.SystemCluster, str(FeatureProperty), str("1")))
 	if err := l.m.features.Require(t.Context(), 2, "it"); err != nil {
 		t.Error(err)
 	}

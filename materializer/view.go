@@ -8,6 +8,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -15,7 +18,7 @@ import (
 // disk. Safe for concurrent use.
 type View struct {
 	groups  []*groupView // from the first
-	catalog *Catalog
+	catalog *catalog.Catalog
 	once    sync.Once
 	closed  error
 }
@@ -24,14 +27,14 @@ type View struct {
 type groupView struct {
 	state    *groupState // whose view it is; only what never changes is read
 	snapshot storage.Snapshot
-	catalog  *Catalog // the group's own
+	catalog  *catalog.Catalog // the group's own
 	at       checkpoint
 }
 
 // KeyedRow is a current row. Its bytes are the caller's to keep.
 type KeyedRow struct {
 	Key       []byte
-	Row       Row
+	Row       row.Row
 	Raw       []byte
 	Version   log.Offset // offset of its last change
 	Timestamp int64      // of its last change, microseconds
@@ -79,7 +82,7 @@ func (m *groupState) readableLocked() error {
 func (v *View) groupOf(p log.Partition) *groupView { return v.groups[log.GroupOf(p, len(v.groups))-1] }
 
 // Catalog returns the catalog as of the view.
-func (v *View) Catalog() *Catalog { return v.catalog }
+func (v *View) Catalog() *catalog.Catalog { return v.catalog }
 
 // Position returns the position that the view shows: everything up to it and nothing after.
 func (v *View) Position() log.Position {
@@ -95,7 +98,7 @@ func (v *View) End(p log.Partition) (log.Offset, error) { return readEnd(v.group
 
 // Row returns the row of t with an encoded key, or a *problem.Error KeyNotFound. t is a table of
 // the view's catalog, and no stream.
-func (v *View) Row(t *Table, p log.PartitionID, key []byte) (KeyedRow, error) {
+func (v *View) Row(t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, error) {
 	g := v.groupOf(log.Partition{Table: t.ID, ID: p})
 	return rowIn(g.snapshot, g.catalog, t, p, key)
 }
@@ -103,7 +106,7 @@ func (v *View) Row(t *Table, p log.PartitionID, key []byte) (KeyedRow, error) {
 // Row returns the newest row of t with an encoded key, as View.Row does, and the position that it
 // shows. It takes no snapshot, which costs more than the read, unless steps are committed all the
 // time.
-func (m *Materializer) Row(t *Table, p log.PartitionID, key []byte) (KeyedRow, log.Position, error) {
+func (m *Materializer) Row(t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, log.Position, error) {
 	const attempts = 3
 	g := m.groupOf(log.Partition{Table: t.ID, ID: p})
 	backend, at, err := g.now()
@@ -135,9 +138,9 @@ func (m *groupState) now() (storage.Backend, checkpoint, error) {
 }
 
 // rowIn reads a row from r, the state of a group that knows the tables of c.
-func rowIn(r storage.Reader, c *Catalog, t *Table, p log.PartitionID, key []byte) (KeyedRow, error) {
-	raw, err := r.Value(t.stateOf(p), key)
-	if errors.Is(err, storage.ErrNotFound) || c.lacks(t, err) {
+func rowIn(r storage.Reader, c *catalog.Catalog, t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, error) {
+	raw, err := r.Value(t.StatePartition(p), key)
+	if errors.Is(err, storage.ErrNotFound) || c.AwaitsDefinition(t, err) {
 		return KeyedRow{}, NoSuchKey(t, key)
 	}
 	if err != nil {
@@ -146,41 +149,26 @@ func rowIn(r storage.Reader, c *Catalog, t *Table, p log.PartitionID, key []byte
 	return keyedRow(t, key, raw)
 }
 
-// stateOf is statePartition for a table that is often asked.
-func (t *Table) stateOf(p log.PartitionID) storage.PartitionName {
-	if names := t.plan().names; int(p) < len(names) {
-		return names[p]
-	}
-	return statePartition(t.ID, p)
-}
-
 // NoSuchKey returns the error for an encoded key that t does not have.
-func NoSuchKey(t *Table, key []byte) error {
-	return problem.New(problem.KeyNotFound, "key %s does not exist in %s", keyText(t.Schema(), key), t.QualifiedName())
+func NoSuchKey(t *catalog.Table, key []byte) error {
+	return problem.New(problem.KeyNotFound, "key %s does not exist in %s", row.FormatKey(t.Schema(), key), t.QualifiedName())
 }
 
 // scan yields the entries of a storage partition of t: none if the group does not know t yet.
-func (v *groupView) scan(t *Table, name storage.PartitionName, r storage.Range) iter.Seq2[storage.Entry, error] {
+func (v *groupView) scan(t *catalog.Table, name storage.PartitionName, r storage.Range) iter.Seq2[storage.Entry, error] {
 	return func(yield func(storage.Entry, error) bool) {
 		for e, err := range v.snapshot.Scan(name, r) {
-			if v.catalog.lacks(t, err) || !yield(e, err) {
+			if v.catalog.AwaitsDefinition(t, err) || !yield(e, err) {
 				return
 			}
 		}
 	}
 }
 
-// lacks reports whether err, with which reading t failed, only says that t was never written to:
-// the definition of a table reaches its group with the first write at the latest. c is the group's
-// catalog.
-func (c *Catalog) lacks(t *Table, err error) bool {
-	return errors.Is(err, storage.ErrNoPartition) && c.copies && c.TableByID(t.ID) == nil && !c.hasDropped(t.ID)
-}
-
 // explain turns the error of a missing partition into one that says that the table was dropped.
-func explain(t *Table, err error) error {
+func explain(t *catalog.Table, err error) error {
 	if errors.Is(err, storage.ErrNoPartition) {
-		if t.Kind == Stream {
+		if t.Kind == catalog.Stream {
 			return problem.New(problem.Unsupported, "%s is a stream: it has no current rows", t.QualifiedName()).Because(err)
 		}
 		return problem.New(problem.UnknownTable, "table %s does not exist", t.QualifiedName()).Because(err)
@@ -192,16 +180,16 @@ func explain(t *Table, err error) error {
 	return fmt.Errorf("read %s: %w", t.QualifiedName(), err)
 }
 
-func keyedRow(t *Table, key, raw []byte) (KeyedRow, error) {
-	state, timestamp, err := decodeState(raw)
+func keyedRow(t *catalog.Table, key, raw []byte) (KeyedRow, error) {
+	state, timestamp, err := row.DecodeStored(raw)
 	if err != nil {
 		return KeyedRow{}, fmt.Errorf("read %s: %w", t.QualifiedName(), err)
 	}
-	row, err := t.DecodeRow(state.raw)
+	row, err := t.DecodeRow(state.Raw)
 	if err != nil {
 		return KeyedRow{}, fmt.Errorf("read %s: %w", t.QualifiedName(), err)
 	}
-	return KeyedRow{Key: key, Row: row, Raw: state.raw, Version: state.version, Timestamp: timestamp}, nil
+	return KeyedRow{Key: key, Row: row, Raw: state.Raw, Version: state.Version, Timestamp: timestamp}, nil
 }
 
 // scanChunk is how much memory Scan takes at a time for the rows it hands out.
@@ -209,11 +197,11 @@ const scanChunk = 32 << 10
 
 // Scan yields the rows of a partition of t in key order; r limits it to encoded keys, from
 // storage.Range's Start to before its End. An error ends it.
-func (v *View) Scan(t *Table, p log.PartitionID, r storage.Range) iter.Seq2[KeyedRow, error] {
+func (v *View) Scan(t *catalog.Table, p log.PartitionID, r storage.Range) iter.Seq2[KeyedRow, error] {
 	return func(yield func(KeyedRow, error) bool) {
 		g := v.groupOf(log.Partition{Table: t.ID, ID: p})
 		var chunk []byte
-		for e, err := range g.scan(t, statePartition(t.ID, p), r) {
+		for e, err := range g.scan(t, statekey.Rows(t.ID, p), r) {
 			if err != nil {
 				yield(KeyedRow{}, explain(t, err))
 				return

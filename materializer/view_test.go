@@ -9,6 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/rowtest"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -19,12 +21,12 @@ func TestView(t *testing.T) {
 	}
 	users := l.createTable(usersTable(1))
 	for i := range int64(5) {
-		l.mustWrite(l.row(users, Insert, big(i), str("x"), big(i)))
+		l.mustWrite(l.row(users, catalog.Insert, big(i), str("x"), big(i)))
 	}
 	v := l.view()
 	at := l.index
 	l.mustWrite(l.patch(users, 3, "n", lit(big(100))))
-	l.mustWrite(l.key(users, Remove, big(4)))
+	l.mustWrite(l.key(users, catalog.Remove, big(4)))
 	if got, want := v.Position().String(), log.PositionOf(log.Part{Group: 1, Index: at}).String(); got != want {
 		t.Errorf("position %s, want %s", got, want)
 	}
@@ -35,11 +37,11 @@ func TestView(t *testing.T) {
 	if end, err := l.m.End(p); end != 7 || err != nil {
 		t.Errorf("end now %d %v", end, err)
 	}
-	row, err := v.Row(users, 0, mustKey(t, []expr.Value{big(3)}))
+	row, err := v.Row(users, 0, rowtest.MustKey(t, []expr.Value{big(3)}))
 	if err != nil || row.Row.Column(2).Int() != 3 || row.Version != 3 || row.Timestamp == 0 {
 		t.Errorf("row %+v %v", row, err)
 	}
-	if _, err := l.view().Row(users, 0, mustKey(t, []expr.Value{big(4)})); !problem.Is(err, problem.KeyNotFound) {
+	if _, err := l.view().Row(users, 0, rowtest.MustKey(t, []expr.Value{big(4)})); !problem.Is(err, problem.KeyNotFound) {
 		t.Errorf("row that was deleted: %v", err)
 	}
 	if err := v.Close(); err != nil {
@@ -55,10 +57,10 @@ func TestScanRows(t *testing.T) {
 	l := newLedger(t)
 	users := l.createTable(usersTable(1))
 	for i := range int64(3000) {
-		l.mustWrite(l.row(users, Insert, big(i), str(fmt.Sprint("name ", i)), big(i)))
+		l.mustWrite(l.row(users, catalog.Insert, big(i), str(fmt.Sprint("name ", i)), big(i)))
 	}
 	var rows []KeyedRow
-	r := storage.Range{Start: mustKey(t, []expr.Value{big(10)}), End: mustKey(t, []expr.Value{big(2990)}), Reverse: true}
+	r := storage.Range{Start: rowtest.MustKey(t, []expr.Value{big(10)}), End: rowtest.MustKey(t, []expr.Value{big(2990)}), Reverse: true}
 	for row, err := range l.view().Scan(users, 0, r) {
 		if err != nil {
 			t.Fatal(err)
@@ -70,7 +72,7 @@ func TestScanRows(t *testing.T) {
 	}
 	slices.Reverse(rows)
 	for i, row := range rows {
-		if got, want := row.Row.Column(1).Str(), fmt.Sprint("name ", i+10); got != want || string(row.Key) != string(mustKey(t, []expr.Value{big(int64(i + 10))})) {
+		if got, want := row.Row.Column(1).Str(), fmt.Sprint("name ", i+10); got != want || string(row.Key) != string(rowtest.MustKey(t, []expr.Value{big(int64(i + 10))})) {
 			t.Fatalf("row %d is %s", i, got)
 		}
 	}
@@ -83,7 +85,7 @@ func TestViewsAreWhole(t *testing.T) {
 	users := l.createTable(usersTable(3))
 	const keys = 10
 	for i := range int64(keys) {
-		l.mustWrite(l.row(users, Insert, big(i), str("x"), big(0)))
+		l.mustWrite(l.row(users, catalog.Insert, big(i), str("x"), big(0)))
 	}
 	first := l.index
 	done := make(chan struct{})
@@ -110,7 +112,7 @@ func TestViewsAreWhole(t *testing.T) {
 	wg.Wait()
 }
 
-func checkWhole(m *Materializer, users *Table, first log.Index) error {
+func checkWhole(m *Materializer, users *catalog.Table, first log.Index) error {
 	v, err := m.View()
 	if err != nil {
 		return err

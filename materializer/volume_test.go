@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // TestBatchOfLargeRows: a small batch that would change very much is refused whole, and one within
@@ -16,9 +17,9 @@ func TestBatchOfLargeRows(t *testing.T) {
 	large := str(strings.Repeat("x", 1<<20))
 	const rows = 80
 	for i := range int64(rows) {
-		l.mustWrite(l.row(users, Insert, big(i), large, big(0)))
+		l.mustWrite(l.row(users, catalog.Insert, big(i), large, big(0)))
 	}
-	var patches []Mutation
+	var patches []catalog.Mutation
 	for i := range int64(rows) {
 		patches = append(patches, l.patch(users, i, "n", op("+", column("n"), lit(big(1)))))
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // MaxIdempotencyKey is the longest idempotency key in bytes, including what the protocol puts
@@ -33,14 +34,14 @@ type Writer struct {
 	send              func(ctx context.Context, group log.GroupID, batch []byte, o log.ProposeOptions) (log.Receipt, error)
 	sendAll           func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer
 	state             *Materializer // nil: there is one group
-	idempotencyLimits IdempotencyLimits
-	steps             int64           // of the budget of batches; 0: the default
-	catalog           func() *Catalog // has the limits of roles; nil: there are none
+	idempotencyLimits catalog.IdempotencyLimits
+	steps             int64                   // of the budget of batches; 0: the default
+	catalog           func() *catalog.Catalog // has the limits of roles; nil: there are none
 	reserved          *reservations
 	pacer             *pacer
 	features          *feature.State
-	keeping           chan struct{}     // one token, held in keepTopic
-	isEmpty           func(*Table) bool // set with catalog
+	keeping           chan struct{}             // one token, held in keepTopic
+	isEmpty           func(*catalog.Table) bool // set with catalog
 }
 
 // NewWriter returns a Writer over a log of one group, with the default IdempotencyLimits.
@@ -70,14 +71,16 @@ func (m *Materializer) Writer(p GroupProposer) *Writer {
 }
 
 // WithIdempotencyLimits returns a Writer like w whose batches have the limits l.
-func (w *Writer) WithIdempotencyLimits(l IdempotencyLimits) *Writer {
+func (w *Writer) WithIdempotencyLimits(l catalog.IdempotencyLimits) *Writer {
 	other := *w
 	other.idempotencyLimits = l
 	return &other
 }
 
 // IdempotencyLimits returns the limits that the Writer's batches carry.
-func (w *Writer) IdempotencyLimits() IdempotencyLimits { return w.idempotencyLimits.orDefault() }
+func (w *Writer) IdempotencyLimits() catalog.IdempotencyLimits {
+	return w.idempotencyLimits.OrDefault()
+}
 
 // WriteReceipt says what was applied, and the position that readers have to wait for to see it.
 type WriteReceipt struct {
@@ -94,11 +97,11 @@ type WriteReceipt struct {
 // idempotency key is proposed again until ctx ends: if the first one was applied after all, the
 // next is answered from the memory. A *problem.Error Timeout says that the outcome is still
 // unknown; with an idempotency key the write may be repeated.
-func (w *Writer) Write(ctx context.Context, b *Batch) (WriteReceipt, error) {
+func (w *Writer) Write(ctx context.Context, b *catalog.Batch) (WriteReceipt, error) {
 	if hasLongKey(b) {
 		return WriteReceipt{}, problem.New(problem.BadRequest, "the idempotency key is longer than %d bytes", MaxIdempotencyKey)
 	}
-	if err := b.checkExpressions(); err != nil {
+	if err := b.CheckExpressions(); err != nil {
 		return WriteReceipt{}, err
 	}
 	if err := w.checkKnown(ctx, b); err != nil {
@@ -121,7 +124,7 @@ func (w *Writer) Write(ctx context.Context, b *Batch) (WriteReceipt, error) {
 }
 
 // admit waits until the caller may propose b, and returns its group.
-func (w *Writer) admit(ctx context.Context, b *Batch) (log.GroupID, error) {
+func (w *Writer) admit(ctx context.Context, b *catalog.Batch) (log.GroupID, error) {
 	if w.pacer != nil && w.pacer.isActive() && w.statementLimit(ctx) > 0 {
 		if err := w.pacer.wait(ctx, b.Caller); err != nil {
 			return 0, err
@@ -142,9 +145,9 @@ type Written struct {
 // WriteAll does what Write does with each of the batches, in their order, but waits for all of them at
 // once. All are of the same table, which is no system table. One that is refused does not keep the
 // others from being applied. They are proposed as o says, not as they say.
-func (w *Writer) WriteAll(ctx context.Context, batches []*Batch, o log.ProposeOptions) []Written {
+func (w *Writer) WriteAll(ctx context.Context, batches []*catalog.Batch, o log.ProposeOptions) []Written {
 	all := make([]Written, len(batches))
-	if slices.ContainsFunc(batches, func(b *Batch) bool { return hasLongKey(b) || w.checkKnown(ctx, b) != nil }) {
+	if slices.ContainsFunc(batches, func(b *catalog.Batch) bool { return hasLongKey(b) || w.checkKnown(ctx, b) != nil }) {
 		for i, b := range batches {
 			all[i].Receipt, all[i].Err = w.Write(ctx, b)
 		}
@@ -181,7 +184,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*Batch, o log.ProposeOp
 	return all
 }
 
-func hasLongKey(b *Batch) bool {
+func hasLongKey(b *catalog.Batch) bool {
 	key, _, _ := strings.Cut(b.IdempotencyKey, scopeMark)
 	return len(key) > MaxIdempotencyKey
 }
@@ -202,10 +205,10 @@ func decodeReceipt(receipt log.Receipt) (WriteReceipt, error) {
 }
 
 // appendBounded encodes b with the limits of the Writer.
-func (w *Writer) appendBounded(ctx context.Context, dst []byte, b *Batch) []byte {
+func (w *Writer) appendBounded(ctx context.Context, dst []byte, b *catalog.Batch) []byte {
 	bounded := *b
 	bounded.IdempotencyLimits, bounded.Budget = w.idempotencyLimits, w.allowance(ctx)
-	return appendBatch(dst, &bounded)
+	return catalog.AppendBatch(dst, &bounded)
 }
 
 // encodeBuffers are for encoded batches: to make and to clear a large one takes longer than to fill it.
@@ -232,7 +235,7 @@ const (
 	longestPause = time.Second
 )
 
-func (w *Writer) propose(ctx context.Context, group log.GroupID, b *Batch) (log.Receipt, error) {
+func (w *Writer) propose(ctx context.Context, group log.GroupID, b *catalog.Batch) (log.Receipt, error) {
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
 	*buffer = w.appendBounded(ctx, *buffer, b)
@@ -248,7 +251,7 @@ func (w *Writer) propose(ctx context.Context, group log.GroupID, b *Batch) (log.
 // settle returns what became of b, which was proposed as encoded: it is proposed again while the
 // outcome is unknown, if that is safe. Once one outcome is unknown, no failure of a later proposal
 // says that nothing was written: the error stays Timeout.
-func (w *Writer) settle(ctx context.Context, group log.GroupID, b *Batch, encoded []byte, o log.ProposeOptions, first log.Answer) (log.Receipt, error) {
+func (w *Writer) settle(ctx context.Context, group log.GroupID, b *catalog.Batch, encoded []byte, o log.ProposeOptions, first log.Answer) (log.Receipt, error) {
 	if b.IdempotencyKey == "" || !problem.Is(first.Err, problem.Timeout) {
 		return first.Receipt, first.Err
 	}

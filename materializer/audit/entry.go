@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // The actions that are no statements of SQL.
@@ -49,13 +49,13 @@ const (
 )
 
 // Mutation returns what adds the entry to the log.
-func (e *Entry) Mutation(c *materializer.Catalog) (materializer.Mutation, error) {
+func (e *Entry) Mutation(c *catalog.Catalog) (catalog.Mutation, error) {
 	outcome := e.Outcome
 	if outcome == "" {
 		outcome = Done
 	}
-	var ids materializer.IDs
-	return c.TableByID(materializer.SystemAuditLog).RowMutation(materializer.Insert, []expr.Value{
+	var ids catalog.IDs
+	return c.TableByID(catalog.SystemAuditLog).RowMutation(catalog.Insert, []expr.Value{
 		ids.ULID(), expr.IntOf(expr.TimestampTZ, e.At), textOf(e.User, maxName), textOf(e.Address, maxName), textOf(e.Action, maxName),
 		textOf(e.Object, maxName), textOf(outcome, maxName), textOf(e.Detail, maxDetail), expr.IntOf(expr.BigInt, int64(e.Node)),
 	})

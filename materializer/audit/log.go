@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Options of New. All but Pause are required.
@@ -152,7 +153,7 @@ func (l *Log) writeCounted(ctx context.Context) {
 }
 
 func (l *Log) write(ctx context.Context, entries ...Entry) {
-	b := &materializer.Batch{Caller: identity.Root.Name}
+	b := &catalog.Batch{Caller: identity.Root.Name}
 	for _, e := range entries {
 		m, err := e.Mutation(l.Materializer.Catalog())
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -38,7 +39,7 @@ func New(m *materializer.Materializer, c clock.Clock) *Watcher {
 	w.rights.Store(m.Catalog().Rights())
 	ctx, stop := context.WithCancel(context.Background())
 	w.stop = stop
-	m.OnCatalogChange(func(c *materializer.Catalog) {
+	m.OnCatalogChange(func(c *catalog.Catalog) {
 		if c.Rights() != w.rights.Load() {
 			w.rouse()
 		}

@@ -9,12 +9,12 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Meta has the values of the system columns for one change.
 type Meta struct {
-	Op          materializer.ChangeOp
+	Op          row.ChangeOp
 	Partition   log.PartitionID
 	Offset      log.Offset
 	Timestamp   int64 // microseconds UTC
@@ -53,7 +53,7 @@ func (b *Batch) Reset() {
 //
 // Append works column by column. That way it looks at a column's type once for many rows, and the
 // values of one column stay in the CPU's cache.
-func (b *Batch) Append(metas []Meta, rows []materializer.Row) {
+func (b *Batch) Append(metas []Meta, rows []row.Row) {
 	for i := range b.layout.columns {
 		c := &b.layout.columns[i]
 		if c.typ.Kind == expr.List {
@@ -68,11 +68,11 @@ func (b *Batch) Append(metas []Meta, rows []materializer.Row) {
 
 // appendScalars adds the values of a column that is not a list. It sets only the definition level:
 // the repetition level is 0, and a ColumnWriter ignores the column index.
-func (b *Batch) appendScalars(i int, c *column, metas []Meta, rows []materializer.Row) {
+func (b *Batch) appendScalars(i int, c *column, metas []Meta, rows []row.Row) {
 	level := c.level()
 	out := b.extend(i, len(rows))
 	for j := range rows {
-		if metas[j].Op == materializer.RowDeleted && !c.key || !b.scalar(&out[j], c, &rows[j], i) {
+		if metas[j].Op == row.Deleted && !c.key || !b.scalar(&out[j], c, &rows[j], i) {
 			out[j] = parquet.Value{}
 			continue
 		}
@@ -121,7 +121,7 @@ func (b *Batch) AppendRead(rows []Row) {
 
 // scalar sets out to the value of column i of a row, or returns false if that is NULL. It reads the
 // frequent types directly from the row's bytes.
-func (b *Batch) scalar(out *parquet.Value, c *column, row *materializer.Row, i int) bool {
+func (b *Batch) scalar(out *parquet.Value, c *column, row *row.Row, i int) bool {
 	switch c.leaf {
 	case leafInt32:
 		n, ok := row.Int(i)
@@ -152,10 +152,10 @@ func (b *Batch) extend(i, n int) []parquet.Value {
 	return b.columns[i][old:]
 }
 
-func (b *Batch) appendLists(i int, c *column, metas []Meta, rows []materializer.Row) {
+func (b *Batch) appendLists(i int, c *column, metas []Meta, rows []row.Row) {
 	for j := range rows {
 		var v expr.Value
-		if metas[j].Op != materializer.RowDeleted {
+		if metas[j].Op != row.Deleted {
 			v = rows[j].Column(i)
 		}
 		b.appendList(i, c.leaf, &c.typ, v, 0, 0, 0)

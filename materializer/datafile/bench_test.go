@@ -8,18 +8,18 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 const benchRows = 500_000
 
 // flightsSchema is the schema of the public flights data set.
-func flightsSchema() *materializer.Schema {
+func flightsSchema() *row.Schema {
 	kinds := []expr.Kind{expr.BigInt, expr.Timestamp, expr.Integer, expr.Integer, expr.Text, expr.Text}
-	s := &materializer.Schema{Version: 1, Key: []int{0}}
+	s := &row.Schema{Version: 1, Key: []int{0}}
 	for i, name := range []string{"id", "date", "delay", "distance", "origin", "destination"} {
-		s.Columns = append(s.Columns, materializer.Column{ID: uint32(i + 1), Name: name, Type: scalar(kinds[i])})
+		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: name, Type: scalar(kinds[i])})
 	}
 	return s
 }
@@ -39,13 +39,13 @@ func BenchmarkWrite(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	var rows []materializer.Row
+	var rows []row.Row
 	for i := range benchRows {
 		rows = append(rows, encoded(b, layout.Schema(), flight(i))...)
 	}
 	metas := make([]datafile.Meta, benchRows)
 	for i := range metas {
-		metas[i] = datafile.Meta{Op: materializer.RowInserted, Offset: log.Offset(i), Timestamp: int64(i)}
+		metas[i] = datafile.Meta{Op: row.Inserted, Offset: log.Offset(i), Timestamp: int64(i)}
 	}
 	batch := layout.NewBatch()
 	for b.Loop() {

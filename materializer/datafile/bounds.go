@@ -6,7 +6,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Bounds has, by column id, the range in which the values of a row group's columns lie. Columns
@@ -34,7 +34,7 @@ func (r *Reader) Bounds() []Bounds {
 		for place := range r.layout.columns {
 			c := &r.layout.columns[place]
 			m := &groups[i].Columns[place].MetaData
-			if !materializer.CanBeKey(c.typ.Kind) {
+			if !row.CanBeKey(c.typ.Kind) {
 				continue
 			}
 			switch s := &m.Statistics; {
@@ -53,7 +53,7 @@ func (c *column) bound(plain []byte) []byte {
 	if len(plain) > longestBound {
 		return nil
 	}
-	key, err := materializer.EncodeKey(nil, []expr.Value{c.scalar(&c.typ, c.leaf.kind().Value(plain))})
+	key, err := row.EncodeKey(nil, []expr.Value{c.scalar(&c.typ, c.leaf.kind().Value(plain))})
 	if err != nil {
 		panic(fmt.Sprintf("datafile: bound of %s: %v", c.name, err)) // Bounds has checked CanBeKey
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // These are the names of the system columns.
@@ -35,10 +35,10 @@ const (
 
 // Layout maps the columns of one version of a table's schema to those of a file. It is immutable.
 type Layout struct {
-	table   *materializer.Schema
+	table   *row.Schema
 	columns []column // the table's columns; each has exactly one Parquet leaf, with the same index
 	parquet *parquet.Schema
-	ops     [materializer.RowDeleted + 1]parquet.Value
+	ops     [row.Deleted + 1]parquet.Value
 }
 
 // column describes how a column of the table is stored in a file.
@@ -53,7 +53,7 @@ type column struct {
 
 // NewLayout returns the layout of s. It returns an error if two columns have the same name, or if
 // one has the name of a system column, because such a file could not be read by name.
-func NewLayout(s *materializer.Schema) (*Layout, error) {
+func NewLayout(s *row.Schema) (*Layout, error) {
 	l := &Layout{table: s, columns: make([]column, len(s.Columns))}
 	for _, place := range s.Key {
 		l.columns[place].key = true
@@ -71,8 +71,8 @@ func NewLayout(s *materializer.Schema) (*Layout, error) {
 		col.required = c.Type.Kind != expr.List && (col.key || c.NotNull && len(s.Key) == 0)
 	}
 	l.parquet = l.schema(nil)
-	for op, name := range map[materializer.ChangeOp]string{
-		materializer.RowInserted: "insert", materializer.RowUpdated: "update", materializer.RowDeleted: "delete",
+	for op, name := range map[row.ChangeOp]string{
+		row.Inserted: "insert", row.Updated: "update", row.Deleted: "delete",
 	} {
 		l.ops[op] = parquet.ByteArrayValue([]byte(name))
 	}
@@ -80,7 +80,7 @@ func NewLayout(s *materializer.Schema) (*Layout, error) {
 }
 
 // Schema returns the version of the table's schema that l was made for.
-func (l *Layout) Schema() *materializer.Schema { return l.table }
+func (l *Layout) Schema() *row.Schema { return l.table }
 
 // system returns the index of the leaf of a system column.
 func (l *Layout) system(place int) int { return len(l.columns) + place }

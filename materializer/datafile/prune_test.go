@@ -10,8 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // TestDuckDBPrunesNoRowItShouldFind compares filters over a file of many small row groups, which
@@ -57,9 +57,9 @@ func TestDuckDBPrunesNoRowItShouldFind(t *testing.T) {
 // group has only a few different ones.
 func manyGroups(t *testing.T, cases []typeCase) []byte {
 	t.Helper()
-	s := &materializer.Schema{Version: 1, Columns: []materializer.Column{{ID: 1, Name: "id", Type: scalar(expr.BigInt)}}, Key: []int{0}}
+	s := &row.Schema{Version: 1, Columns: []row.Column{{ID: 1, Name: "id", Type: scalar(expr.BigInt)}}, Key: []int{0}}
 	for i, c := range cases {
-		s.Columns = append(s.Columns, materializer.Column{ID: uint32(i + 2), Name: fmt.Sprint("c", i), Type: c.typ})
+		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 2), Name: fmt.Sprint("c", i), Type: c.typ})
 	}
 	layout, err := datafile.NewLayout(s)
 	if err != nil {
@@ -70,8 +70,8 @@ func manyGroups(t *testing.T, cases []typeCase) []byte {
 	var w *datafile.Writer
 	rng := rand.New(rand.NewPCG(11, 12))
 	for group := range 60 {
-		for row := range 1 + rng.IntN(3) {
-			values := []expr.Value{expr.IntOf(expr.BigInt, int64(group*10+row))}
+		for r := range 1 + rng.IntN(3) {
+			values := []expr.Value{expr.IntOf(expr.BigInt, int64(group*10+r))}
 			for _, c := range cases {
 				if rng.IntN(8) == 0 {
 					values = append(values, expr.Value{})
@@ -79,7 +79,7 @@ func manyGroups(t *testing.T, cases []typeCase) []byte {
 					values = append(values, c.values[rng.IntN(len(c.values))])
 				}
 			}
-			b.Append([]datafile.Meta{{Op: materializer.RowInserted, Offset: log.Offset(group*10 + row)}}, encoded(t, s, values))
+			b.Append([]datafile.Meta{{Op: row.Inserted, Offset: log.Offset(group*10 + r)}}, encoded(t, s, values))
 		}
 		if w == nil {
 			w = datafile.NewWriter(layout, &out, b, datafile.WriterOptions{})

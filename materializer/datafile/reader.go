@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Row is one change, read from a file. Values has the values of the table's columns, in the order
@@ -160,7 +160,7 @@ func (l *Layout) decodeMeta(place int, v parquet.Value, m *Meta) bool {
 			m.Previous = log.Offset(v.Int64())
 		}
 	case opPlace:
-		for op := materializer.RowInserted; op <= materializer.RowDeleted; op++ {
+		for op := row.Inserted; op <= row.Deleted; op++ {
 			if string(v.ByteArray()) == string(l.ops[op].ByteArray()) {
 				m.Op = op
 			}

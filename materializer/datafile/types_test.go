@@ -14,8 +14,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 func scalar(k expr.Kind) expr.Type { return expr.Type{Kind: k} }
@@ -118,10 +119,10 @@ func typeCases() []typeCase {
 // row is all NULL.
 func typesFile(t *testing.T, cases []typeCase) (*datafile.Layout, []byte, [][]expr.Value) {
 	t.Helper()
-	s := &materializer.Schema{Version: 1, Columns: []materializer.Column{{ID: 1, Name: "Key of row", Type: scalar(expr.BigInt)}}, Key: []int{0}}
+	s := &row.Schema{Version: 1, Columns: []row.Column{{ID: 1, Name: "Key of row", Type: scalar(expr.BigInt)}}, Key: []int{0}}
 	most := 0
 	for i, c := range cases {
-		s.Columns = append(s.Columns, materializer.Column{ID: uint32(100 - i), Name: fmt.Sprint("c", i), Type: c.typ})
+		s.Columns = append(s.Columns, row.Column{ID: uint32(100 - i), Name: fmt.Sprint("c", i), Type: c.typ})
 		most = max(most, len(c.values))
 	}
 	layout, err := datafile.NewLayout(s)
@@ -131,22 +132,22 @@ func typesFile(t *testing.T, cases []typeCase) (*datafile.Layout, []byte, [][]ex
 	b := layout.NewBatch()
 	var rows [][]expr.Value
 	for i := range most + 1 {
-		row := []expr.Value{expr.IntOf(expr.BigInt, int64(i))}
+		values := []expr.Value{expr.IntOf(expr.BigInt, int64(i))}
 		for _, c := range cases {
 			if i < len(c.values) {
-				row = append(row, c.values[i])
+				values = append(values, c.values[i])
 			} else {
-				row = append(row, expr.Value{})
+				values = append(values, expr.Value{})
 			}
 		}
-		rows = append(rows, row)
-		m := datafile.Meta{Op: materializer.RowInserted, Partition: 3, Offset: log.Offset(i), Timestamp: int64(1000 + i)}
+		rows = append(rows, values)
+		m := datafile.Meta{Op: row.Inserted, Partition: 3, Offset: log.Offset(i), Timestamp: int64(1000 + i)}
 		if i > 0 {
-			m.Op, m.Previous, m.HasPrevious = materializer.RowUpdated, log.Offset(i-1), true
+			m.Op, m.Previous, m.HasPrevious = row.Updated, log.Offset(i-1), true
 		}
-		b.Append([]datafile.Meta{m}, encoded(t, s, row))
+		b.Append([]datafile.Meta{m}, encoded(t, s, values))
 	}
-	deletion := datafile.Meta{Op: materializer.RowDeleted, Partition: 3, Offset: 1 << 40, Previous: 1, HasPrevious: true}
+	deletion := datafile.Meta{Op: row.Deleted, Partition: 3, Offset: 1 << 40, Previous: 1, HasPrevious: true}
 	b.Append([]datafile.Meta{deletion}, encoded(t, s, rows[1]))
 	var out bytes.Buffer
 	w := datafile.NewWriter(layout, &out, nil, datafile.WriterOptions{})
@@ -160,18 +161,18 @@ func typesFile(t *testing.T, cases []typeCase) (*datafile.Layout, []byte, [][]ex
 }
 
 // encoded returns a row of s as the log stores it.
-func encoded(t testing.TB, s *materializer.Schema, values []expr.Value) []materializer.Row {
+func encoded(t testing.TB, s *row.Schema, values []expr.Value) []row.Row {
 	t.Helper()
-	raw, err := materializer.EncodeRow(nil, s, values)
+	raw, err := row.Encode(nil, s, values)
 	if err != nil {
 		t.Fatal(err)
 	}
-	table := &materializer.Table{Name: "t", Versions: []*materializer.Schema{s}}
-	row, err := table.DecodeRow(raw)
+	table := &catalog.Table{Name: "t", Versions: []*row.Schema{s}}
+	r, err := table.DecodeRow(raw)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return []materializer.Row{row}
+	return []row.Row{r}
 }
 
 func openDuckDB(t testing.TB) *sql.DB {
@@ -297,7 +298,7 @@ func TestReaderReadsEveryType(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got.Op == materializer.RowDeleted {
+		if got.Op == row.Deleted {
 			for _, v := range got.Values[1:] {
 				if !v.IsNull() {
 					t.Errorf("a delete carries %s", v)

@@ -8,7 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -45,11 +47,11 @@ func CheckScope(c identity.Caller, schema string) error {
 
 // Row returns the row with a key, or nil.
 func Row(v *materializer.View, key string) (*materializer.KeyedRow, error) {
-	encoded, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(key)})
+	encoded, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(key)})
 	if err != nil {
 		return nil, err
 	}
-	row, err := v.Row(v.Catalog().TableByID(materializer.SystemLiveQueries), 0, encoded)
+	row, err := v.Row(v.Catalog().TableByID(catalog.SystemLiveQueries), 0, encoded)
 	if problem.Is(err, problem.KeyNotFound) {
 		return nil, nil //nolint:nilnil // as documented
 	}
@@ -85,7 +87,7 @@ func Find(v *materializer.View, c identity.Caller, name string) (*materializer.K
 		return row, err // its key lacks the owner
 	}
 	var found string
-	for row, err := range v.Scan(v.Catalog().TableByID(materializer.SystemLiveQueries), 0, storage.Range{}) {
+	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemLiveQueries), 0, storage.Range{}) {
 		if err != nil {
 			return nil, fmt.Errorf("read stored live queries: %w", err)
 		}

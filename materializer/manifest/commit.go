@@ -12,11 +12,13 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Commit is what one flush adds to a table's manifest.
 type Commit struct {
-	Table *materializer.Table
+	Table *catalog.Table
 	Flush int64 // greater than the manifest's
 	Files []File
 
@@ -39,7 +41,7 @@ const DefaultBatchBytes = 4 << 20
 // Usually it is the only one. If the bitmaps would make it larger than limit bytes, batches before
 // it carry them. To apply those alone is harmless: an offset is superseded from the moment its
 // replacement is in the log, flushed or not.
-func (c *Commit) Batches(v *materializer.View, limit int) ([]*materializer.Batch, error) {
+func (c *Commit) Batches(v *materializer.View, limit int) ([]*catalog.Batch, error) {
 	last, err := c.flushed(v)
 	if err != nil {
 		return nil, err
@@ -62,7 +64,7 @@ func (c *Commit) Batches(v *materializer.View, limit int) ([]*materializer.Batch
 	if err != nil {
 		return nil, err
 	}
-	var batches []*materializer.Batch
+	var batches []*catalog.Batch
 	for size(last)+size(bitmaps) > limit {
 		n := fitting(bitmaps, limit)
 		batches = append(batches, newBatch(bitmaps[:n]))
@@ -74,7 +76,7 @@ func (c *Commit) Batches(v *materializer.View, limit int) ([]*materializer.Batch
 }
 
 // fitting returns how many of ms fit limit bytes, at least one if there are any.
-func fitting(ms []materializer.Mutation, limit int) int {
+func fitting(ms []catalog.Mutation, limit int) int {
 	n, sum := 0, 0
 	for n < len(ms) && (n == 0 || sum+size(ms[n:n+1]) <= limit) {
 		sum += size(ms[n : n+1])
@@ -83,7 +85,7 @@ func fitting(ms []materializer.Mutation, limit int) int {
 	return n
 }
 
-func size(ms []materializer.Mutation) int {
+func size(ms []catalog.Mutation) int {
 	n := 0
 	for i := range ms {
 		n += len(ms[i].Key) + len(ms[i].Row) + 32
@@ -91,15 +93,15 @@ func size(ms []materializer.Mutation) int {
 	return n
 }
 
-func newBatch(ms []materializer.Mutation) *materializer.Batch {
-	return &materializer.Batch{Caller: identity.Root.Name, Mutations: ms}
+func newBatch(ms []catalog.Mutation) *catalog.Batch {
+	return &catalog.Batch{Caller: identity.Root.Name, Mutations: ms}
 }
 
 // flushed rewrites the row of every partition, moved or not.
-func (c *Commit) flushed(v *materializer.View) ([]materializer.Mutation, error) {
-	var ms []materializer.Mutation
+func (c *Commit) flushed(v *materializer.View) ([]catalog.Mutation, error) {
+	var ms []catalog.Mutation
 	for p := range c.Table.Partitions {
-		row, err := current(v, materializer.SystemFlushed, bigint(int64(c.Table.ID)), integer(int64(p)))
+		row, err := current(v, catalog.SystemFlushed, bigint(int64(c.Table.ID)), integer(int64(p)))
 		if err != nil {
 			return nil, err
 		}
@@ -115,7 +117,7 @@ func (c *Commit) flushed(v *materializer.View) ([]materializer.Mutation, error) 
 			}
 			flush = max(flush, row.Row.Column(flushedFlush).Int())
 		}
-		m, err := put(v, materializer.SystemFlushed, row, bigint(int64(c.Table.ID)), integer(int64(p)), bigint(int64(end)), bigint(flush))
+		m, err := put(v, catalog.SystemFlushed, row, bigint(int64(c.Table.ID)), integer(int64(p)), bigint(int64(end)), bigint(flush))
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +128,7 @@ func (c *Commit) flushed(v *materializer.View) ([]materializer.Mutation, error) 
 
 // Fence returns a batch that changes nothing in t's manifest but makes every commit fail that was
 // built on a view before it.
-func Fence(v *materializer.View, t *materializer.Table) (*materializer.Batch, error) {
+func Fence(v *materializer.View, t *catalog.Table) (*catalog.Batch, error) {
 	ms, err := (&Commit{Table: t}).flushed(v)
 	if err != nil {
 		return nil, err
@@ -134,19 +136,19 @@ func Fence(v *materializer.View, t *materializer.Table) (*materializer.Batch, er
 	return newBatch(ms), nil
 }
 
-func (c *Commit) file(v *materializer.View, f *File) (materializer.Mutation, error) {
+func (c *Commit) file(v *materializer.View, f *File) (catalog.Mutation, error) {
 	offsets, err := json.Marshal(f.Offsets)
 	if err != nil {
-		return materializer.Mutation{}, fmt.Errorf("encode offsets of %s: %w", f.Path, err)
+		return catalog.Mutation{}, fmt.Errorf("encode offsets of %s: %w", f.Path, err)
 	}
-	return put(v, materializer.SystemDataFiles, nil, bigint(int64(c.Table.ID)), expr.TextOf(f.Path), expr.TextOf(f.Shard), expr.TextOf(f.Strategy),
+	return put(v, catalog.SystemDataFiles, nil, bigint(int64(c.Table.ID)), expr.TextOf(f.Path), expr.TextOf(f.Shard), expr.TextOf(f.Strategy),
 		bigint(f.Flush), integer(int64(f.Schema)), bigint(f.Rows), bigint(f.Bytes), expr.BlobOf(f.Checksum), expr.JSONOf(string(offsets)),
 		expr.IntOf(expr.TimestampTZ, c.Now))
 }
 
 // removal takes f out of the manifest of t. It is refused if somebody else has done so.
-func removal(v *materializer.View, t *materializer.Table, f *File) (materializer.Mutation, error) {
-	m, err := v.Catalog().TableByID(materializer.SystemDataFiles).KeyMutation(materializer.Remove, []expr.Value{bigint(int64(t.ID)), expr.TextOf(f.Path)})
+func removal(v *materializer.View, t *catalog.Table, f *File) (catalog.Mutation, error) {
+	m, err := v.Catalog().TableByID(catalog.SystemDataFiles).KeyMutation(catalog.Remove, []expr.Value{bigint(int64(t.ID)), expr.TextOf(f.Path)})
 	if err != nil {
 		return m, fmt.Errorf("encode key of %s: %w", f.Path, err)
 	}
@@ -154,9 +156,9 @@ func removal(v *materializer.View, t *materializer.Table, f *File) (materializer
 }
 
 // bitmaps adds c.Superseded to the chunks it touches.
-func (c *Commit) bitmaps(v *materializer.View) ([]materializer.Mutation, error) {
+func (c *Commit) bitmaps(v *materializer.View) ([]catalog.Mutation, error) {
 	order, chunks := split(c.Superseded)
-	ms := make([]materializer.Mutation, 0, len(order))
+	ms := make([]catalog.Mutation, 0, len(order))
 	for _, k := range order {
 		m, err := c.bitmap(v, k, chunks[k])
 		if err != nil {
@@ -167,31 +169,31 @@ func (c *Commit) bitmaps(v *materializer.View) ([]materializer.Mutation, error) 
 	return ms, nil
 }
 
-func (c *Commit) bitmap(v *materializer.View, k chunk, bits *roaring.Bitmap) (materializer.Mutation, error) {
+func (c *Commit) bitmap(v *materializer.View, k chunk, bits *roaring.Bitmap) (catalog.Mutation, error) {
 	key := []expr.Value{bigint(int64(c.Table.ID)), integer(int64(k.partition)), bigint(k.number)}
-	row, err := current(v, materializer.SystemSuperseded, key...)
+	row, err := current(v, catalog.SystemSuperseded, key...)
 	if err != nil {
-		return materializer.Mutation{}, err
+		return catalog.Mutation{}, err
 	}
 	if row != nil {
 		old, err := decodeBitmap([]byte(row.Row.Column(supersededBitmap).Str()))
 		if err != nil {
-			return materializer.Mutation{}, fmt.Errorf("chunk %d of partition %d: %w", k.number, k.partition, err)
+			return catalog.Mutation{}, fmt.Errorf("chunk %d of partition %d: %w", k.number, k.partition, err)
 		}
 		bits.Or(old)
 	}
 	bits.RunOptimize()
 	raw, err := bits.ToBytes()
 	if err != nil {
-		return materializer.Mutation{}, fmt.Errorf("encode bitmap: %w", err)
+		return catalog.Mutation{}, fmt.Errorf("encode bitmap: %w", err)
 	}
-	return put(v, materializer.SystemSuperseded, row, append(key, expr.BlobOf(raw))...)
+	return put(v, catalog.SystemSuperseded, row, append(key, expr.BlobOf(raw))...)
 }
 
 // current returns the row of a system table, nil if there is none.
 func current(v *materializer.View, system log.TableID, key ...expr.Value) (*materializer.KeyedRow, error) {
 	table := v.Catalog().TableByID(system)
-	raw, err := materializer.EncodeKey(nil, key)
+	raw, err := row.EncodeKey(nil, key)
 	if err != nil {
 		return nil, fmt.Errorf("encode key of %s: %w", table.QualifiedName(), err)
 	}
@@ -210,33 +212,33 @@ func current(v *materializer.View, system log.TableID, key ...expr.Value) (*mate
 }
 
 // put replaces row, or inserts if it is nil; either is refused if the row has changed meanwhile.
-func put(v *materializer.View, system log.TableID, row *materializer.KeyedRow, values ...expr.Value) (materializer.Mutation, error) {
+func put(v *materializer.View, system log.TableID, row *materializer.KeyedRow, values ...expr.Value) (catalog.Mutation, error) {
 	table := v.Catalog().TableByID(system)
-	op, version := materializer.Insert, int64(materializer.AnyVersion)
+	op, version := catalog.Insert, int64(catalog.AnyVersion)
 	if row != nil {
-		op, version = materializer.Upsert, int64(row.Version)
+		op, version = catalog.Upsert, int64(row.Version)
 	}
 	m, err := table.RowMutation(op, values)
 	if err != nil {
-		return materializer.Mutation{}, fmt.Errorf("encode row of %s: %w", table.QualifiedName(), err)
+		return catalog.Mutation{}, fmt.Errorf("encode row of %s: %w", table.QualifiedName(), err)
 	}
-	m.Version, m.Miss = version, materializer.Refuse
+	m.Version, m.Miss = version, catalog.Refuse
 	return m, nil
 }
 
 // Forget returns batches that remove everything the manifest holds of a dropped table. Remove the
 // files afterwards.
-func Forget(v *materializer.View, t log.TableID, limit int) ([]*materializer.Batch, error) {
-	var ms []materializer.Mutation
-	for _, system := range []log.TableID{materializer.SystemDataFiles, materializer.SystemFlushed, materializer.SystemSuperseded, materializer.SystemLogStarts} {
+func Forget(v *materializer.View, t log.TableID, limit int) ([]*catalog.Batch, error) {
+	var ms []catalog.Mutation
+	for _, system := range []log.TableID{catalog.SystemDataFiles, catalog.SystemFlushed, catalog.SystemSuperseded, catalog.SystemLogStarts} {
 		table := v.Catalog().TableByID(system)
 		err := scan(v, system, t, func(r materializer.KeyedRow) error {
 			key := make([]expr.Value, len(table.Schema().Key))
 			for i := range key {
 				key[i] = r.Row.Column(i)
 			}
-			m, err := table.KeyMutation(materializer.Remove, key)
-			m.Miss = materializer.Skip
+			m, err := table.KeyMutation(catalog.Remove, key)
+			m.Miss = catalog.Skip
 			ms = append(ms, m)
 			return err
 		})
@@ -244,7 +246,7 @@ func Forget(v *materializer.View, t log.TableID, limit int) ([]*materializer.Bat
 			return nil, err
 		}
 	}
-	var batches []*materializer.Batch
+	var batches []*catalog.Batch
 	for len(ms) > 0 {
 		n := fitting(ms, limit)
 		batches, ms = append(batches, newBatch(ms[:n])), ms[n:]

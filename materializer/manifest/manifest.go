@@ -10,6 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -78,9 +80,9 @@ const (
 )
 
 // Read loads t's manifest from a view.
-func Read(v *materializer.View, t *materializer.Table) (*Manifest, error) {
+func Read(v *materializer.View, t *catalog.Table) (*Manifest, error) {
 	m := &Manifest{Table: t.ID, Flushed: map[log.PartitionID]log.Offset{}}
-	err := scan(v, materializer.SystemFlushed, t.ID, func(r materializer.KeyedRow) error {
+	err := scan(v, catalog.SystemFlushed, t.ID, func(r materializer.KeyedRow) error {
 		m.Flushed[log.PartitionID(r.Row.Column(flushedPartition).Int())] = log.Offset(r.Row.Column(flushedEnd).Int())
 		m.Flush = r.Row.Column(flushedFlush).Int()
 		return nil
@@ -98,7 +100,7 @@ func Read(v *materializer.View, t *materializer.Table) (*Manifest, error) {
 // Files lists the files named for a table, by path. The table may have been dropped.
 func Files(v *materializer.View, t log.TableID) ([]File, error) {
 	var files []File
-	err := scan(v, materializer.SystemDataFiles, t, func(r materializer.KeyedRow) error {
+	err := scan(v, catalog.SystemDataFiles, t, func(r materializer.KeyedRow) error {
 		f, err := decodeFile(r.Row)
 		files = append(files, f)
 		return err
@@ -109,7 +111,7 @@ func Files(v *materializer.View, t log.TableID) ([]File, error) {
 // Version reads only the number of the last committed flush, cheaply, to see whether a manifest
 // read before still holds.
 func Version(v *materializer.View, t log.TableID) (int64, error) {
-	row, err := current(v, materializer.SystemFlushed, bigint(int64(t)), integer(0))
+	row, err := current(v, catalog.SystemFlushed, bigint(int64(t)), integer(0))
 	if err != nil || row == nil {
 		return 0, err
 	}
@@ -117,9 +119,9 @@ func Version(v *materializer.View, t log.TableID) (int64, error) {
 }
 
 // Ends reads only up to where each partition is flushed.
-func Ends(v *materializer.View, t *materializer.Table) (map[log.PartitionID]log.Offset, error) {
+func Ends(v *materializer.View, t *catalog.Table) (map[log.PartitionID]log.Offset, error) {
 	ends := map[log.PartitionID]log.Offset{}
-	err := scan(v, materializer.SystemFlushed, t.ID, func(r materializer.KeyedRow) error {
+	err := scan(v, catalog.SystemFlushed, t.ID, func(r materializer.KeyedRow) error {
 		ends[log.PartitionID(r.Row.Column(flushedPartition).Int())] = log.Offset(r.Row.Column(flushedEnd).Int())
 		return nil
 	})
@@ -129,11 +131,11 @@ func Ends(v *materializer.View, t *materializer.Table) (map[log.PartitionID]log.
 // scan calls each for the rows of a system table whose first key column is t.
 func scan(v *materializer.View, system, t log.TableID, each func(materializer.KeyedRow) error) error {
 	table := v.Catalog().TableByID(system)
-	prefix, err := materializer.EncodeKey(nil, []expr.Value{bigint(int64(t))})
+	prefix, err := row.EncodeKey(nil, []expr.Value{bigint(int64(t))})
 	if err != nil {
 		return fmt.Errorf("encode key of %s: %w", table.QualifiedName(), err)
 	}
-	end, err := materializer.EncodeKey(nil, []expr.Value{bigint(int64(t) + 1)})
+	end, err := row.EncodeKey(nil, []expr.Value{bigint(int64(t) + 1)})
 	if err != nil {
 		return fmt.Errorf("encode key of %s: %w", table.QualifiedName(), err)
 	}
@@ -156,7 +158,7 @@ func scanRange(v *materializer.View, system log.TableID, keys storage.Range, eac
 	return nil
 }
 
-func decodeFile(r materializer.Row) (File, error) {
+func decodeFile(r row.Row) (File, error) {
 	f := File{
 		Path: own(r, filePath), Shard: own(r, fileShard), Strategy: own(r, fileStrategy),
 		Flush: r.Column(fileFlush).Int(), Schema: uint32(r.Column(fileSchema).Int()),
@@ -170,7 +172,7 @@ func decodeFile(r materializer.Row) (File, error) {
 }
 
 // own copies a text out of the row, whose memory is only lent.
-func own(r materializer.Row, column int) string { return string([]byte(r.Column(column).Str())) }
+func own(r row.Row, column int) string { return string([]byte(r.Column(column).Str())) }
 
 func bigint(i int64) expr.Value  { return expr.IntOf(expr.BigInt, i) }
 func integer(i int64) expr.Value { return expr.IntOf(expr.Integer, i) }
@@ -178,7 +180,7 @@ func integer(i int64) expr.Value { return expr.IntOf(expr.Integer, i) }
 // AllPaths returns the paths of all data files that any manifest names.
 func AllPaths(v *materializer.View) (map[string]struct{}, error) {
 	paths := map[string]struct{}{}
-	err := scanRange(v, materializer.SystemDataFiles, storage.Range{}, func(r materializer.KeyedRow) error {
+	err := scanRange(v, catalog.SystemDataFiles, storage.Range{}, func(r materializer.KeyedRow) error {
 		paths[own(r.Row, filePath)] = struct{}{}
 		return nil
 	})
@@ -188,7 +190,7 @@ func AllPaths(v *materializer.View) (map[string]struct{}, error) {
 // Tables returns the ids of the tables that have a manifest, ascending, dropped ones too.
 func Tables(v *materializer.View) ([]log.TableID, error) {
 	var ids []log.TableID
-	err := scanRange(v, materializer.SystemFlushed, storage.Range{}, func(r materializer.KeyedRow) error {
+	err := scanRange(v, catalog.SystemFlushed, storage.Range{}, func(r materializer.KeyedRow) error {
 		if id := log.TableID(r.Row.Column(0).Int()); len(ids) == 0 || ids[len(ids)-1] != id {
 			ids = append(ids, id)
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // DataFolder is where all data files lie below the data directory.
@@ -14,7 +14,7 @@ const DataFolder = "data"
 
 // Folder returns where a flush of t puts its files: data/<namespace>.<table>-<id>/<flush>-<job>.
 // The ids make it unique; the names, cut and reduced to letters, digits and _, are for humans.
-func Folder(t *materializer.Table, flush int64, job string) string {
+func Folder(t *catalog.Table, flush int64, job string) string {
 	return DataFolder + "/" + plainName(t.Namespace) + "." + plainName(t.Name) + "-" + strconv.FormatUint(uint64(t.ID), 10) +
 		"/" + strconv.FormatInt(flush, 10) + "-" + job
 }

@@ -4,12 +4,12 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func TestPaths(t *testing.T) {
 	t.Parallel()
-	folder := Folder(&materializer.Table{ID: 1007, Namespace: "my app", Name: "été-2"}, 12, "01a2-b3")
+	folder := Folder(&catalog.Table{ID: 1007, Namespace: "my app", Name: "été-2"}, 12, "01a2-b3")
 	if want := "data/my_app._t__2-1007/12-01a2-b3"; folder != want {
 		t.Errorf("the folder is %s, want %s", folder, want)
 	}
@@ -33,7 +33,7 @@ func TestPaths(t *testing.T) {
 
 func TestIsDataFile(t *testing.T) {
 	t.Parallel()
-	folder := Folder(&materializer.Table{ID: 1007, Namespace: "my app", Name: "été-2"}, 12, "019b6f3a-7c00-7abc-8def-0123456789ab")
+	folder := Folder(&catalog.Table{ID: 1007, Namespace: "my app", Name: "été-2"}, 12, "019b6f3a-7c00-7abc-8def-0123456789ab")
 	for _, path := range []string{folder + "/a.parquet", folder + "/a.parquet.tmp"} {
 		if !IsDataFile(path) {
 			t.Errorf("%s is not a data file", path)

@@ -8,17 +8,18 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // MoveStarts returns a batch that deletes what lies before the given starts from the log of t. It
 // is refused (VersionConflict) if somebody else has moved one of them since v. now is in
 // microseconds.
-func MoveStarts(v *materializer.View, t *materializer.Table, starts map[log.PartitionID]log.Start, now int64) (*materializer.Batch, error) {
-	var ms []materializer.Mutation
+func MoveStarts(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*catalog.Batch, error) {
+	var ms []catalog.Mutation
 	for _, p := range slices.Sorted(maps.Keys(starts)) {
 		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *materializer.LogStart) {
 			s.Start = starts[p]
-			if !materializer.KeepsLog(t.ID) {
+			if !catalog.KeepsLog(t.ID) {
 				s.Expired = s.Offset
 			}
 		})
@@ -33,7 +34,7 @@ func MoveStarts(v *materializer.View, t *materializer.Table, starts map[log.Part
 // Discard returns a batch that deletes what lies before the given starts from the log of a stream,
 // although it is not flushed. The changes count as flushed and expired. Older data files keep their
 // rows. The batch makes flushes fail that were planned before it.
-func Discard(v *materializer.View, t *materializer.Table, starts map[log.PartitionID]log.Start, now int64) (*materializer.Batch, error) {
+func Discard(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*catalog.Batch, error) {
 	last, err := Version(v, t.ID)
 	if err != nil {
 		return nil, err
@@ -57,17 +58,17 @@ func Discard(v *materializer.View, t *materializer.Table, starts map[log.Partiti
 }
 
 // putStart changes a row of system.log_starts.
-func putStart(v *materializer.View, p log.Partition, now int64, change func(*materializer.LogStart)) (materializer.Mutation, error) {
-	row, err := current(v, materializer.SystemLogStarts, bigint(int64(p.Table)), integer(int64(p.ID)))
+func putStart(v *materializer.View, p log.Partition, now int64, change func(*materializer.LogStart)) (catalog.Mutation, error) {
+	row, err := current(v, catalog.SystemLogStarts, bigint(int64(p.Table)), integer(int64(p.ID)))
 	if err != nil {
-		return materializer.Mutation{}, err
+		return catalog.Mutation{}, err
 	}
 	var s materializer.LogStart
 	if row != nil {
 		_, s = materializer.DecodeLogStart(row.Row)
 	}
 	change(&s)
-	return put(v, materializer.SystemLogStarts, row, materializer.LogStartRow(p, s, now)...)
+	return put(v, catalog.SystemLogStarts, row, materializer.LogStartRow(p, s, now)...)
 }
 
 // maxRedated limits the size of a batch of Redate.
@@ -75,9 +76,9 @@ const maxRedated = 1000
 
 // Redate returns a batch that replaces File.Created of t's files by the corrected time, or nil if
 // no time changes. The batch skips files that were removed since v.
-func Redate(v *materializer.View, t *materializer.Table, corrected func(int64) int64) (*materializer.Batch, error) {
-	var ms []materializer.Mutation
-	err := scan(v, materializer.SystemDataFiles, t.ID, func(r materializer.KeyedRow) error {
+func Redate(v *materializer.View, t *catalog.Table, corrected func(int64) int64) (*catalog.Batch, error) {
+	var ms []catalog.Mutation
+	err := scan(v, catalog.SystemDataFiles, t.ID, func(r materializer.KeyedRow) error {
 		stored := r.Row.Column(fileCreated).Int()
 		created := corrected(stored)
 		if created == stored || len(ms) == maxRedated {
@@ -85,8 +86,8 @@ func Redate(v *materializer.View, t *materializer.Table, corrected func(int64) i
 		}
 		values := r.Row.Values()
 		values[fileCreated] = expr.IntOf(expr.TimestampTZ, created)
-		m, err := put(v, materializer.SystemDataFiles, &r, values...)
-		m.Miss = materializer.Skip
+		m, err := put(v, catalog.SystemDataFiles, &r, values...)
+		m.Miss = catalog.Skip
 		ms = append(ms, m)
 		return err
 	})
@@ -100,7 +101,7 @@ func Redate(v *materializer.View, t *materializer.Table, corrected func(int64) i
 // (microseconds) whose changes are no longer in the log either. It returns a batch and the files
 // that no manifest names once it is applied; none if nothing has expired. The batch is refused if
 // the manifest has changed since v, and makes flushes fail that were planned before it.
-func Expire(v *materializer.View, t *materializer.Table, created, now int64) (*materializer.Batch, []File, error) {
+func Expire(v *materializer.View, t *catalog.Table, created, now int64) (*catalog.Batch, []File, error) {
 	files, err := Files(v, t.ID)
 	if err != nil {
 		return nil, nil, err
@@ -138,7 +139,7 @@ func expired(files []File, starts map[log.PartitionID]log.Offset, created int64)
 	return files
 }
 
-func expiry(v *materializer.View, t *materializer.Table, gone []File, now int64) (*materializer.Batch, error) {
+func expiry(v *materializer.View, t *catalog.Table, gone []File, now int64) (*catalog.Batch, error) {
 	last, err := Version(v, t.ID)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // A chunk holds the superseded bits of 1<<chunkBits offsets: one row of system.superseded, 128 KiB
@@ -29,7 +30,7 @@ type chunk struct {
 func readSuperseded(v *materializer.View, t log.TableID) (map[log.PartitionID]*roaring64.Bitmap, error) {
 	all := map[log.PartitionID]*roaring64.Bitmap{}
 	buf := make([]uint64, 4096)
-	err := scan(v, materializer.SystemSuperseded, t, func(r materializer.KeyedRow) error {
+	err := scan(v, catalog.SystemSuperseded, t, func(r materializer.KeyedRow) error {
 		p := log.PartitionID(r.Row.Column(supersededPartition).Int())
 		bits, err := decodeBitmap([]byte(r.Row.Column(supersededBitmap).Str()))
 		if err != nil {

@@ -1,0 +1,24 @@
+package catalog
+
+import "kalamlog.dev/kalam/materializer/rights"
+
+// AddACL returns the mutations that make an ACL, or replace the same one.
+func (c *Catalog) AddACL(a *rights.ACL) ([]Mutation, error) {
+	if err := c.CheckRole(a.Role); err != nil {
+		return nil, err
+	}
+	row, err := a.Row()
+	if err != nil {
+		return nil, err
+	}
+	m, err := c.TableByID(SystemACLs).RowMutation(Upsert, row)
+	return []Mutation{m}, err
+}
+
+// RemoveACL returns the mutations that remove an ACL, if it is there.
+func (c *Catalog) RemoveACL(a *rights.ACL) ([]Mutation, error) {
+	d := removals{catalog: c}
+	d.remove(SystemACLs, a.Key()...)
+	d.skip()
+	return d.all, d.err
+}

@@ -1,0 +1,313 @@
+package catalog
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Alteration makes the next definition of a table, step by step. All changes of its columns
+// together are one schema version, unless a column is added and then gets another default. Errors
+// are *problem.Error.
+type Alteration struct {
+	before  *row.Schema // the columns of the unaltered table
+	table   Table       // the definition to be; its newest columns are in schema
+	schema  *row.Schema
+	columns bool // schema has changed
+}
+
+// Alter begins an alteration of t.
+func (t *Table) Alter() *Alteration {
+	a := &Alteration{before: t.Schema(), table: *t}
+	a.table.prepared = nil
+	a.table.Checks = slices.Clone(t.Checks)
+	a.schema = t.Schema().Next()
+	return a
+}
+
+// Table returns the altered definition, for Catalog.ReplaceTable.
+func (a *Alteration) Table() *Table {
+	t := a.table
+	if a.columns {
+		t.Versions = append(slices.Clone(t.Versions), a.schema)
+	}
+	return &t
+}
+
+// Options returns the options, to be changed.
+func (a *Alteration) Options() *TableOptions { return &a.table.Options }
+
+// SetRowSecurity says whether the table's row policies apply.
+func (a *Alteration) SetRowSecurity(s RowSecurity) { a.table.RowSecurity = s }
+
+// Schema returns the columns as they are so far.
+func (a *Alteration) Schema() *row.Schema { return a.schema }
+
+// column finds a visible column to be changed.
+func (a *Alteration) column(name string) (*row.Column, int, error) {
+	i, ok := a.schema.Column(name)
+	if !ok || a.schema.Columns[i].Hidden {
+		_, err := expr.Compile(expr.Column{Name: name}, visible(a.schema))
+		return nil, 0, err
+	}
+	return &a.schema.Columns[i], i, nil
+}
+
+func visible(s *row.Schema) []expr.Field {
+	return slices.DeleteFunc(s.Fields(), func(f expr.Field) bool { return f.Name == UserColumn })
+}
+
+// AddColumn adds a column at the end. Rows that exist have its default.
+func (a *Alteration) AddColumn(c row.Column) error {
+	if err := a.checkFree(c.Name, -1); err != nil {
+		return err
+	}
+	for _, s := range append(slices.Clone(a.table.Versions), a.schema) {
+		for _, old := range s.Columns {
+			c.ID = max(c.ID, old.ID+1)
+		}
+	}
+	a.schema.Columns = append(a.schema.Columns, c)
+	a.columns = true
+	return nil
+}
+
+// checkFree returns an error if a column other than the one at place has a name, in any case.
+func (a *Alteration) checkFree(name string, place int) error {
+	for i, c := range a.schema.Columns {
+		if i != place && strings.EqualFold(c.Name, name) {
+			return problem.New(problem.DuplicateColumn, "column %q of %s already exists", c.Name, a.table.QualifiedName())
+		}
+	}
+	return nil
+}
+
+// DropColumn removes a column and the constraints that name it.
+func (a *Alteration) DropColumn(name string) error {
+	column, place, err := a.column(name)
+	if err != nil {
+		return err
+	}
+	name = column.Name
+	if a.schema.IsKey(place) {
+		return invalid("column %q is part of the primary key of %s and cannot be dropped", name, a.table.QualifiedName())
+	}
+	a.table.Checks = slices.DeleteFunc(a.table.Checks, func(c Constraint) bool { return slices.Contains(c.Columns(a.schema), name) })
+	a.schema.Columns = slices.Delete(a.schema.Columns, place, place+1)
+	for i, k := range a.schema.Key {
+		if k > place {
+			a.schema.Key[i]--
+		}
+	}
+	a.columns = true
+	return nil
+}
+
+// RenameColumn gives a column another name, in the constraints too.
+func (a *Alteration) RenameColumn(name, to string) error {
+	c, place, err := a.column(name)
+	if err != nil {
+		return err
+	}
+	if name = c.Name; to == name {
+		place = -1
+	}
+	if err := a.checkFree(to, place); err != nil {
+		return err
+	}
+	if slices.Contains(a.table.Options.PartitionBy, name) {
+		return invalid("column %q cannot be renamed: %s is partitioned by it", name, a.table.QualifiedName())
+	}
+	for i := range a.table.Checks {
+		k := &a.table.Checks[i]
+		n, err := k.Node()
+		if err != nil {
+			return invalid("constraint %q does not decode", k.Name).Because(err)
+		}
+		k.Expr = expr.Encode(expr.Rename(a.schema.Respell(n), name, to))
+		if k.NotNull == name {
+			k.NotNull = to
+		}
+	}
+	c.Name = to
+	a.columns = true
+	return nil
+}
+
+// SetType widens a column's type.
+func (a *Alteration) SetType(name string, t expr.Type) error {
+	c, place, err := a.column(name)
+	if err != nil {
+		return err
+	}
+	if c.Type.Equal(t) {
+		return nil
+	}
+	if err := checkWidening(name, c.Type, t, a.schema.IsKey(place)); err != nil {
+		return err
+	}
+	if c.Default != nil && c.Default.Func == "" {
+		v, _, err := expr.DecodeValue(c.Default.Literal)
+		if err == nil {
+			v, err = expr.CastValue(v, t)
+		}
+		if err != nil {
+			return err
+		}
+		c.Default = &row.Default{Literal: expr.AppendValue(nil, v)}
+	}
+	c.Type = t
+	a.columns = true
+	return nil
+}
+
+// SetDefault gives a column another default, or none. It is for rows to come.
+func (a *Alteration) SetDefault(name string, d *row.Default) error {
+	c, place, err := a.column(name)
+	if err != nil {
+		return err
+	}
+	if a.table.Schema().ColumnByID(c.ID) < 0 {
+		// Existing rows get the default of the first version that has the column.
+		a.table.Versions = append(slices.Clone(a.table.Versions), a.schema)
+		a.schema = a.schema.Next()
+	}
+	a.schema.Columns[place].Default = d
+	a.columns = true
+	return nil
+}
+
+// SetNotNull makes a column refuse NULL by a constraint, which is Unproven: rows that exist may
+// hold NULL, and older versions of them always will.
+func (a *Alteration) SetNotNull(name string) error {
+	c, _, err := a.column(name)
+	if err != nil {
+		return err
+	}
+	name = c.Name
+	if c.NotNull || slices.ContainsFunc(a.table.Checks, func(k Constraint) bool { return k.NotNull == name }) {
+		return nil
+	}
+	return a.AddCheck(Constraint{
+		Name: a.FreeName(a.table.Name + "_" + name + "_not_null"), NotNull: name, Unproven: true,
+		Expr: expr.Encode(expr.Unary{Op: "IS NOT NULL", X: expr.Column{Name: name}}),
+	})
+}
+
+// DropNotNull lets a column hold NULL.
+func (a *Alteration) DropNotNull(name string) error {
+	c, place, err := a.column(name)
+	if err != nil {
+		return err
+	}
+	if a.schema.IsKey(place) {
+		return invalid("column %q is part of the primary key of %s: it is never NULL", name, a.table.QualifiedName())
+	}
+	a.table.Checks = slices.DeleteFunc(a.table.Checks, func(k Constraint) bool { return k.NotNull == c.Name })
+	a.columns = a.columns || c.NotNull
+	c.NotNull = false
+	return nil
+}
+
+// AddCheck adds a constraint.
+func (a *Alteration) AddCheck(c Constraint) error {
+	if a.check(c.Name) >= 0 {
+		return invalid("constraint %q of %s already exists", c.Name, a.table.QualifiedName())
+	}
+	a.table.Checks = append(a.table.Checks, c)
+	return a.table.checkCostOfChecks()
+}
+
+// Unaltered expresses the condition of a constraint of the altered table over the columns of the
+// unaltered one. A row satisfies the result if and only if it satisfies c after the alteration.
+func (a *Alteration) Unaltered(c Constraint) ([]byte, error) {
+	n, err := c.Node()
+	if err != nil {
+		return nil, invalid("constraint %q does not decode", c.Name).Because(err)
+	}
+	same := true
+	n = expr.Replace(n, func(n expr.Node) expr.Node {
+		named, ok := n.(expr.Column)
+		if !ok {
+			return nil
+		}
+		place, ok := a.schema.Column(named.Name)
+		if !ok {
+			return nil
+		}
+		column := a.schema.Columns[place]
+		i := a.before.ColumnByID(column.ID)
+		switch {
+		case i < 0:
+			n = expr.Literal{Value: row.AddedDefault(a.Table().Versions, column)}
+		case a.before.Columns[i].Type.Plain().Equal(column.Type.Plain()):
+			return nil
+		}
+		same = false
+		return expr.Cast{X: n, Type: column.Type.Plain()}
+	})
+	if same {
+		return c.Expr, nil
+	}
+	return expr.Encode(n), nil
+}
+
+// DropGuards removes the guards for which unwanted returns true, and reports whether there were any.
+func (a *Alteration) DropGuards(unwanted func(*Guard) bool) bool {
+	before := len(a.table.Checks)
+	a.table.Checks = slices.DeleteFunc(a.table.Checks, func(c Constraint) bool { return c.Guard != nil && unwanted(c.Guard) })
+	return len(a.table.Checks) < before
+}
+
+func (a *Alteration) check(name string) int {
+	return slices.IndexFunc(a.table.Checks, func(c Constraint) bool { return c.Name == name })
+}
+
+// FindCheck returns the constraint called name, to be changed.
+func (a *Alteration) FindCheck(name string) (*Constraint, error) {
+	i := a.check(name)
+	if i < 0 {
+		var names []string
+		for _, c := range a.table.Checks {
+			names = append(names, c.Name)
+		}
+		return nil, withSuggestion(problem.New(problem.UnknownConstraint, "constraint %q of %s does not exist", name, a.table.QualifiedName()), name, names)
+	}
+	return &a.table.Checks[i], nil
+}
+
+// DropCheck removes a constraint.
+func (a *Alteration) DropCheck(name string) error {
+	if _, err := a.FindCheck(name); err != nil {
+		return err
+	}
+	a.table.Checks = slices.Delete(a.table.Checks, a.check(name), a.check(name)+1)
+	return nil
+}
+
+// RenameCheck gives a constraint another name.
+func (a *Alteration) RenameCheck(name, to string) error {
+	c, err := a.FindCheck(name)
+	if err != nil {
+		return err
+	}
+	if a.check(to) >= 0 {
+		return invalid("constraint %q of %s already exists", to, a.table.QualifiedName())
+	}
+	c.Name = to
+	return nil
+}
+
+// FreeName returns name, or name with the first number that no constraint has.
+func (a *Alteration) FreeName(name string) string {
+	name = name[:min(len(name), MaxNameBytes-4)]
+	free := name
+	for i := 1; a.check(free) >= 0; i++ {
+		free = name + strconv.Itoa(i)
+	}
+	return free
+}

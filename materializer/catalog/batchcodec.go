@@ -1,0 +1,304 @@
+package catalog
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// The first byte of every encoded Batch: its format.
+const (
+	batchFormat1 = 1 // lacks the bounds of the idempotency memory, which are the default then
+	batchFormat2 = 2 // lacks the budget
+	BatchFormat  = 3
+)
+
+// The bits of a mutation's first byte.
+const (
+	opBits       = 0x07
+	bitSkip      = 0x08 // Miss is Skip
+	bitWhere     = 0x10
+	bitVersion   = 0x20
+	bitSameTable = 0x40 // table and schema are those of the mutation before
+	bitUnused    = 0x80
+)
+
+// EncodeBatch returns the bytes that DecodeBatch reads. FORMAT.md draws them.
+func EncodeBatch(b *Batch) []byte { return AppendBatch(nil, b) }
+
+// AppendBatch appends what EncodeBatch returns.
+func AppendBatch(dst []byte, b *Batch) []byte {
+	size := 64 + len(b.IdempotencyKey) + len(b.Caller)
+	for i := range b.Mutations {
+		size += 24 + len(b.Mutations[i].Key) + len(b.Mutations[i].Row) + len(b.Mutations[i].records)
+	}
+	dst = AppendFormat(slices.Grow(dst, size), b.Budget)
+	dst = codec.AppendBytes(dst, b.IdempotencyKey)
+	if b.IdempotencyKey != "" {
+		m := b.IdempotencyLimits.OrDefault()
+		dst = binary.AppendUvarint(dst, uint64(m.Keys))
+		dst = binary.AppendUvarint(dst, uint64(m.Age.Microseconds()))
+	}
+	dst = binary.LittleEndian.AppendUint64(dst, b.Fingerprint)
+	dst = codec.AppendBytes(dst, b.Caller)
+	dst = binary.AppendUvarint(dst, uint64(len(b.Mutations)))
+	var last *Mutation
+	for i := range b.Mutations {
+		m := &b.Mutations[i]
+		dst = appendMutation(dst, m, last)
+		last = m
+	}
+	return dst
+}
+
+// AppendFormat appends the format of a batch and its budget, if it has one.
+func AppendFormat(dst []byte, a expr.Allowance) []byte {
+	if a == (expr.Allowance{}) {
+		return append(dst, batchFormat2)
+	}
+	dst = append(dst, BatchFormat)
+	for _, n := range [...]int64{a.Steps, a.MaxSteps, a.Bytes} {
+		dst = binary.AppendUvarint(dst, uint64(n))
+	}
+	return dst
+}
+
+// decodeBudget reads what follows the format of a batch.
+func decodeBudget(d *codec.Decoder, format byte) expr.Allowance {
+	if format != BatchFormat {
+		return expr.Allowance{}
+	}
+	const most = 1 << 50
+	a := expr.Allowance{Steps: int64(d.UpTo(most)), MaxSteps: int64(d.UpTo(most)), Bytes: int64(d.UpTo(most))}
+	if a.MaxSteps == 0 {
+		d.Fail()
+	}
+	return a
+}
+
+func appendMutation(dst []byte, m, last *Mutation) []byte {
+	head := byte(m.Op) & opBits
+	if m.Miss == Skip {
+		head |= bitSkip
+	}
+	if m.Where != nil {
+		head |= bitWhere
+	}
+	if m.Version >= 0 {
+		head |= bitVersion
+	}
+	same := last != nil && last.Partition.Table == m.Partition.Table && last.Schema == m.Schema
+	if same {
+		head |= bitSameTable
+	}
+	dst = append(dst, head)
+	if !same {
+		dst = binary.AppendUvarint(dst, uint64(m.Partition.Table))
+		dst = binary.AppendUvarint(dst, uint64(m.Schema))
+	}
+	dst = binary.AppendUvarint(dst, uint64(m.Partition.ID))
+	dst = codec.AppendBytes(dst, m.Key)
+	//exhaustive:enforce
+	switch m.Op {
+	case Insert, Upsert, FillIndex:
+		dst = codec.AppendBytes(dst, m.Row)
+	case Publish:
+		dst = binary.AppendUvarint(dst, uint64(len(m.Row)+len(m.records)))
+		dst = append(append(dst, m.Row...), m.records...)
+	case Patch:
+		dst = binary.AppendUvarint(dst, uint64(len(m.Set)))
+		for _, a := range m.Set {
+			dst = binary.AppendUvarint(dst, uint64(a.Column))
+			dst = codec.AppendBytes(dst, expr.Encode(a.Expr))
+		}
+	case Remove, Check:
+	}
+	if m.Where != nil {
+		dst = codec.AppendBytes(dst, expr.Encode(m.Where))
+	}
+	if m.Version >= 0 {
+		dst = binary.AppendUvarint(dst, uint64(m.Version))
+	}
+	return dst
+}
+
+// DecodeBatch reads what EncodeBatch wrote; its byte slices share raw's memory. It fails with
+// ErrDamaged on anything else.
+func DecodeBatch(raw []byte) (*Batch, error) {
+	var r BatchReader
+	if err := r.Reset(raw); err != nil {
+		return nil, err
+	}
+	b := &Batch{IdempotencyKey: string(r.IdempotencyKey), IdempotencyLimits: r.IdempotencyLimits, Fingerprint: r.Fingerprint, Caller: string(r.Caller)}
+	b.Budget, b.Mutations = r.Budget, make([]Mutation, 0, r.Remaining)
+	for {
+		m, err := r.Next()
+		if err != nil {
+			return nil, err
+		}
+		if m == nil {
+			return b, nil
+		}
+		full, err := m.decode()
+		if err != nil {
+			return nil, err
+		}
+		b.Mutations = append(b.Mutations, full)
+	}
+}
+
+// RawMutation is a Mutation whose expressions are still encoded: apply looks them up among those it
+// has compiled.
+type RawMutation struct {
+	Op        MutationOp
+	Partition log.Partition
+	Schema    uint32
+	Key       []byte
+	Row       []byte
+	Set       []RawAssignment
+	Where     []byte // nil: none
+	Version   int64
+	Miss      OnMiss
+}
+
+type RawAssignment struct {
+	Column int
+	Expr   []byte
+}
+
+func (m *RawMutation) decode() (Mutation, error) {
+	out := Mutation{
+		Op: m.Op, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Row: m.Row, Version: m.Version, Miss: m.Miss,
+	}
+	var err error
+	if m.Where != nil {
+		if out.Where, err = expr.Decode(m.Where); err != nil {
+			return Mutation{}, fmt.Errorf("decode condition: %w", err)
+		}
+	}
+	for _, a := range m.Set {
+		n, err := expr.Decode(a.Expr)
+		if err != nil {
+			return Mutation{}, fmt.Errorf("decode assignment: %w", err)
+		}
+		out.Set = append(out.Set, Assignment{Column: a.Column, Expr: n})
+	}
+	return out, nil
+}
+
+// BatchReader goes through an encoded Batch without allocating.
+type BatchReader struct {
+	d                 codec.Decoder
+	IdempotencyKey    []byte
+	IdempotencyLimits IdempotencyLimits // zero without a key
+	Budget            expr.Allowance    // zero in the formats that have none
+	Fingerprint       uint64
+	Caller            []byte
+	Remaining         int // mutations not read yet
+	m                 RawMutation
+}
+
+// Reset reads the frame around the mutations.
+func (r *BatchReader) Reset(raw []byte) error {
+	r.d = codec.Decoder{Src: raw}
+	r.m = RawMutation{Set: r.m.Set[:0]}
+	format := r.d.Byte()
+	if format < batchFormat1 || format > BatchFormat {
+		return fmt.Errorf("batch: %w", ErrBatch)
+	}
+	r.Budget = decodeBudget(&r.d, format)
+	r.IdempotencyKey = r.d.Bytes()
+	r.IdempotencyLimits = decodeIdempotencyLimits(&r.d, format, len(r.IdempotencyKey) > 0)
+	r.Fingerprint = r.d.Fixed64()
+	r.Caller = r.d.Bytes()
+	r.Remaining = r.d.Count(3)
+	if r.d.Bad {
+		return fmt.Errorf("batch: %w", row.ErrDamaged)
+	}
+	return nil
+}
+
+// decodeIdempotencyLimits reads the bounds that follow an idempotency key.
+func decodeIdempotencyLimits(d *codec.Decoder, format byte, keyed bool) IdempotencyLimits {
+	switch {
+	case !keyed:
+		return IdempotencyLimits{}
+	case format == batchFormat1:
+		return IdempotencyLimits{}.OrDefault()
+	}
+	m := IdempotencyLimits{Keys: int(d.UpTo(math.MaxInt32)), Age: time.Duration(d.UpTo(math.MaxInt64/1000)) * time.Microsecond}
+	if m.Keys == 0 || m.Age == 0 {
+		d.Fail()
+	}
+	return m
+}
+
+// Next returns the next mutation, valid until next is called again, or nil after the last.
+func (r *BatchReader) Next() (*RawMutation, error) {
+	if r.Remaining == 0 {
+		if len(r.d.Src) > 0 {
+			return nil, fmt.Errorf("batch: %d bytes too many: %w", len(r.d.Src), ErrBatch)
+		}
+		return nil, nil
+	}
+	r.Remaining--
+	if r.read(); r.d.Bad {
+		return nil, fmt.Errorf("mutation: %w", ErrBatch)
+	}
+	return &r.m, nil
+}
+
+// Clone returns a reader at the same position that advances independently of r.
+func (r *BatchReader) Clone() BatchReader {
+	c := *r
+	c.m.Set = nil
+	return c
+}
+
+func (r *BatchReader) read() {
+	d, m := &r.d, &r.m
+	head := d.Byte()
+	if head&bitUnused != 0 {
+		d.Fail()
+	}
+	m.Op = MutationOp(head & opBits)
+	m.Miss = Refuse
+	if head&bitSkip != 0 {
+		m.Miss = Skip
+	}
+	if head&bitSameTable == 0 {
+		m.Partition.Table = log.TableID(d.Uint32())
+		m.Schema = d.Uint32()
+	}
+	m.Partition.ID = log.PartitionID(d.Uint16())
+	m.Key = d.Bytes()
+	m.Row, m.Set, m.Where = nil, m.Set[:0], nil
+	switch m.Op {
+	case Insert, Upsert, FillIndex, Publish:
+		m.Row = d.Bytes()
+	case Patch:
+		for range d.Count(2) {
+			m.Set = append(m.Set, RawAssignment{Column: int(d.Uint16()), Expr: d.Bytes()})
+		}
+	case Remove, Check:
+	default:
+		d.Fail()
+	}
+	if head&bitWhere != 0 {
+		m.Where = d.Bytes()
+	}
+	m.Version = AnyVersion
+	if head&bitVersion != 0 {
+		m.Version = int64(d.UpTo(1<<63 - 1))
+	}
+}
+
+// ErrBatch is the ErrDamaged of a batch or a mutation, as opposed to one of the stored state.
+var ErrBatch = fmt.Errorf("unknown format or operation: %w", row.ErrDamaged)

@@ -1,0 +1,200 @@
+package catalog
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// IsCatalogTable reports whether changes of the table change the catalog.
+func IsCatalogTable(t log.TableID) bool {
+	return t == SystemNamespaces || t == SystemTables || t == SystemSchemaHistory || t == SystemViews || isRights(t)
+}
+
+// Apply returns the catalog after a change of one of its tables, and the id of the table whose
+// definition has changed, 0 if none has. A *problem.Error says why the catalog would be
+// inconsistent: apply then refuses the batch, so that no writer can store a definition that the
+// next start cannot read.
+func (c *Catalog) Apply(change *row.Change) (n *Catalog, changed log.TableID, err error) {
+	n = c.clone()
+	n.version++
+	switch change.Partition.Table {
+	case SystemNamespaces:
+		err = n.applyNamespace(change.Key, change.New)
+	case SystemTables:
+		changed, err = n.applyTable(change)
+	case SystemSchemaHistory:
+		err = n.applyHistory(change.Key)
+	case SystemViews:
+		err = n.applyView(change.Key, change.New)
+	case SystemRoles, SystemRoleMembers, SystemGrants, SystemPolicies, SystemTokens, SystemACLs:
+		err = n.changeRights(change.Partition.Table, change.Key, change.New)
+	case SystemCredentials:
+		err = n.applyCredential(change.Key, change.New)
+	case SystemDefinitions:
+		changed, err = n.applyCopy(change.New)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	return n, changed, nil
+}
+
+// applyNamespace adds the namespace called key, or drops it if row is nil.
+func (c *Catalog) applyNamespace(key, raw []byte) error {
+	values, err := row.DecodeKey(c.TableByID(SystemNamespaces).Schema(), key)
+	if err != nil {
+		return err
+	}
+	name := values[0].Str()
+	place, exists := slices.BinarySearch(c.namespaces, name)
+	if raw != nil {
+		if exists {
+			return problem.New(problem.DuplicateNamespace, "schema %q already exists", name)
+		}
+		c.namespaces = slices.Insert(c.namespaces, place, name)
+		return checkName("schema", name)
+	}
+	for range c.tables.in(name) {
+		return problem.New(problem.DependentObjects, "schema %q still holds tables", name).WithHint("drop them first, or use CASCADE")
+	}
+	for _, v := range c.StoredViews() {
+		if v.Namespace == name {
+			return problem.New(problem.DependentObjects, "schema %q still holds views", name).WithHint("drop them first, or use CASCADE")
+		}
+	}
+	c.namespaces = slices.DeleteFunc(c.namespaces, func(n string) bool { return n == name })
+	return c.checkNoGrants(rights.Object{Schema: name})
+}
+
+// applyTable puts the table that a change of system.tables defines, or drops it, and returns its id.
+func (c *Catalog) applyTable(change *row.Change) (log.TableID, error) {
+	values, err := row.DecodeKey(c.TableByID(SystemTables).Schema(), change.Key)
+	if err != nil {
+		return 0, err
+	}
+	namespace, name := values[0].Str(), values[1].Str()
+	old := c.tables.named(namespace, name)
+	if change.New == nil {
+		dropped := log.TableID(0) // the table has another name by now
+		if old != nil {
+			dropped = old.ID
+			c.tables.remove(dropped)
+			if err := c.checkNoGrants(old.Object()); err != nil {
+				return 0, err
+			}
+		}
+		return dropped, c.checkUnused(namespace + "." + name)
+	}
+	t, err := decodeDefinition(c.TableByID(SystemTables), change.New)
+	if err != nil {
+		return 0, problem.New(problem.InvalidDefinition, "a definition that does not decode").Because(err)
+	}
+	if same := c.TableByID(t.ID); old == nil && same != nil && t.Revision == same.Revision+1 {
+		old = same // a new name; its row under the old one goes next
+	}
+	if err := c.checkTable(old, t); err != nil {
+		return 0, err
+	}
+	t.defined = change.Offset
+	t.Prepare()
+	c.tables.put(t)
+	c.lastID = max(c.lastID, t.ID)
+	return t.ID, nil
+}
+
+// checkTable decides whether t may take the place of old, which is nil for a new table.
+func (c *Catalog) checkTable(old, t *Table) error {
+	if !c.HasNamespace(t.Namespace) {
+		return problem.New(problem.UnknownNamespace, "schema %q does not exist", t.Namespace)
+	}
+	if t.Namespace == SystemNamespace || t.ID < FirstUserTable {
+		return problem.New(problem.Forbidden, "the schema %q belongs to the server", SystemNamespace)
+	}
+	if err := t.Validate(); err != nil {
+		return err
+	}
+	for _, ix := range t.Indexes {
+		if other, _ := c.Index(t.Namespace, ix.Name); other != nil && other.ID != t.ID {
+			return duplicateIndex(other, ix.Name)
+		}
+	}
+	if c.StoredView(t.Namespace, t.Name) != nil {
+		return problem.New(problem.DuplicateTable, "%s is a view", t.QualifiedName())
+	}
+	if old == nil {
+		if t.ID <= c.lastID {
+			return concurrentChange("the catalog was changed at the same time")
+		}
+		return nil
+	}
+	if err := c.checkViewColumns(t.QualifiedName(), t.Schema().ColumnNames()); err != nil {
+		return err
+	}
+	return checkReplacement(old, t)
+}
+
+// checkReplacement makes sure that t is a later state of old: its versions go on from old's, what
+// rows depend on is the same.
+func checkReplacement(old, t *Table) error {
+	if t.ID != old.ID || t.Kind != old.Kind || t.Partitions != old.Partitions || !slices.Equal(t.Options.PartitionBy, old.Options.PartitionBy) {
+		return invalid("the id, type, partitions and partitioning of %s cannot be changed", old.QualifiedName())
+	}
+	if err := checkTopicReplacement(old, t); err != nil {
+		return err
+	}
+	if len(t.Versions) < len(old.Versions) || t.Revision != 0 && t.Revision != old.Revision+1 {
+		return concurrentChange("%s was altered at the same time", old.QualifiedName())
+	}
+	for i, s := range old.Versions {
+		if !sameColumns(s.Columns, t.Versions[i].Columns) {
+			return concurrentChange("%s was altered at the same time", old.QualifiedName())
+		}
+	}
+	return checkIndexedTypes(old, t)
+}
+
+// checkIndexedTypes refuses changes of a type that would change how the entries of an index are
+// written.
+func checkIndexedTypes(old, t *Table) error {
+	for _, ix := range old.Indexes {
+		if !slices.ContainsFunc(t.Indexes, func(o *Index) bool { return o.ID == ix.ID }) {
+			continue
+		}
+		before, after := old.IndexedColumns(ix), t.IndexedColumns(ix)
+		for i := range before {
+			b, a := old.Schema().Columns[before[i]], t.Schema().Columns[after[i]]
+			if err := checkWidening(b.Name, b.Type, a.Type, true); err != nil {
+				return invalid("column %q is in index %q and cannot change from %s to %s", b.Name, ix.Name, b.Type, a.Type).WithHint("drop the index first")
+			}
+		}
+	}
+	return nil
+}
+
+// concurrentChange says that a statement was planned with a catalog that is no longer the newest.
+func concurrentChange(format string, args ...any) *problem.Error {
+	return problem.New(problem.VersionConflict, format, args...).WithHint("repeat the statement")
+}
+
+func sameColumns(a, b []row.Column) bool {
+	return slices.EqualFunc(a, b, func(x, y row.Column) bool {
+		return x.ID == y.ID && x.Name == y.Name && x.NotNull == y.NotNull && x.Type.Equal(y.Type)
+	})
+}
+
+// applyHistory remembers the highest id that a table ever had.
+func (c *Catalog) applyHistory(key []byte) error {
+	values, err := row.DecodeKey(c.TableByID(SystemSchemaHistory).Schema(), key)
+	if err != nil {
+		return err
+	}
+	if values[0].Kind() == expr.BigInt {
+		c.lastID = max(c.lastID, log.TableID(values[0].Int()))
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package catalog
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// ColumnRights says what a caller with column privileges may do with each column of a table. A nil
+// *ColumnRights stands for a caller whose privileges on the whole table have decided already: its
+// methods allow everything. It is immutable.
+type ColumnRights struct {
+	table   *Table
+	who     string
+	whole   identity.Access            // on the table
+	some    identity.Access            // on the table or on at least one column
+	granted map[uint32]identity.Access // by column ID
+}
+
+// ColumnRights returns the column privileges of a caller, or nil if it has none on t or needs none.
+func (c *Catalog) ColumnRights(caller identity.Caller, t *Table) *ColumnRights {
+	granted, _ := c.rights.OnColumns(&caller, t.Namespace, t.ID)
+	if len(granted) == 0 {
+		return nil
+	}
+	r := c.columnRights(caller, t, granted)
+	if r.whole&rights.ColumnPrivileges == rights.ColumnPrivileges || r.some == 0 {
+		return nil
+	}
+	return r
+}
+
+func (c *Catalog) columnRights(caller identity.Caller, t *Table, granted map[uint32]identity.Access) *ColumnRights {
+	r := &ColumnRights{table: t, who: caller.Describe(), whole: c.rights.On(&caller, t.Namespace, t.ID), granted: granted}
+	r.some = r.whole
+	for _, column := range t.Schema().Columns {
+		r.some |= granted[column.ID]
+	}
+	return r
+}
+
+// RequireSome is RequireEach for code that checks columns: each right in a may be held on the table
+// or on any of its columns. The calling code must then check every column that it reads or writes
+// with the result.
+func (c *Catalog) RequireSome(caller identity.Caller, a identity.Access, t *Table) (*ColumnRights, error) {
+	r := c.ColumnRights(caller, t)
+	if r == nil || a == 0 {
+		return nil, c.RequireEach(caller, a, t)
+	}
+	if missing := a &^ r.some; missing != 0 {
+		return nil, c.RequireEach(caller, missing, t)
+	}
+	return r, nil
+}
+
+// StreamedColumns returns the columns that SUBSCRIBE and CONSUME show to a caller, nil for all. They
+// are limited if SELECT was granted to it by column.
+func (c *Catalog) StreamedColumns(caller identity.Caller, t *Table) *ColumnRights {
+	caller.Login.Scope = nil // a token for SUBSCRIBE alone shows what its user may read
+	granted, marked := c.rights.OnColumns(&caller, t.Namespace, t.ID)
+	if marked&identity.Select == 0 || c.rights.On(&caller, t.Namespace, t.ID)&identity.Select != 0 {
+		return nil
+	}
+	return c.columnRights(caller, t, granted)
+}
+
+// RequireProduce is RequireSome for a Kafka producer. PRODUCE replaces the rights in a, unless INSERT
+// or UPDATE was granted to the caller by column.
+func (c *Catalog) RequireProduce(caller identity.Caller, a identity.Access, t *Table) (*ColumnRights, error) {
+	if c.Require(caller, identity.Produce, t) == nil {
+		caller.Login.Scope = nil // a token for PRODUCE alone writes what its user may write
+		_, marked := c.rights.OnColumns(&caller, t.Namespace, t.ID)
+		if marked&identity.Write&^c.rights.On(&caller, t.Namespace, t.ID) == 0 {
+			return nil, nil //nolint:nilnil // nil allows all columns
+		}
+	}
+	return c.RequireSome(caller, a, t)
+}
+
+// HasAll reports whether the caller has the right a on the whole table.
+func (r *ColumnRights) HasAll(a identity.Access) bool { return r == nil || r.whole&a != 0 }
+
+// Has reports whether the caller has one of the rights in a on a column. The hidden column of a
+// user table is read and inserted together with any other.
+func (r *ColumnRights) Has(a identity.Access, c *row.Column) bool {
+	return r.HasAll(a) || r.granted[c.ID]&a != 0 || c.Hidden && r.some&a&^identity.Update != 0
+}
+
+// Require is Has with the *problem.Error that the client is told.
+func (r *ColumnRights) Require(a identity.Access, c *row.Column) error {
+	if r.Has(a, c) {
+		return nil
+	}
+	table := r.table.QualifiedName()
+	return problem.New(problem.Forbidden, "permission denied for column %q of table %s", c.Name, table).
+		WithHint("%s needs %s on it: GRANT %s (%s) ON %s TO ...", r.who, a, a, c.Name, table).Because(ErrDenied)
+}
+
+// RequireNamed returns an error unless the caller has the right a on at least one column, and on all
+// columns of s that have one of the names in any letter case. Other names are ignored.
+func (r *ColumnRights) RequireNamed(a identity.Access, s *row.Schema, names []string) error {
+	if r.HasAll(a) {
+		return nil
+	}
+	for i := range s.Columns {
+		c := &s.Columns[i]
+		if !r.Has(a, c) && slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, c.Name) }) {
+			return r.Require(a, c)
+		}
+	}
+	if r.some&a == 0 {
+		table := r.table.QualifiedName()
+		return problem.New(problem.Forbidden, "permission denied for table %s", table).
+			WithHint("%s needs %s on it or on some of its columns: GRANT %s ON %s TO ...", r.who, a, a, table).Because(ErrDenied)
+	}
+	return nil
+}
+
+// Readable returns the sorted IDs of the columns on which SELECT was granted.
+func (r *ColumnRights) Readable() []uint32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.granted)), func(id uint32) bool { return r.granted[id]&identity.Select == 0 })
+}
+
+// Describe returns the privileges that the caller has on some columns only, as GRANT names them:
+// "SELECT (id, name)".
+func (r *ColumnRights) Describe() (privileges []string) {
+	for _, a := range []identity.Access{identity.Select, identity.Insert, identity.Update} {
+		if r.HasAll(a) || r.some&a == 0 {
+			continue
+		}
+		var names []string
+		for _, c := range r.table.Schema().Columns {
+			if r.granted[c.ID]&a != 0 {
+				names = append(names, c.Name)
+			}
+		}
+		privileges = append(privileges, a.String()+" ("+strings.Join(names, ", ")+")")
+	}
+	return privileges
+}

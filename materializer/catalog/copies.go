@@ -1,0 +1,130 @@
+package catalog
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// The columns of system.definitions.
+const (
+	copyTableColumn = iota
+	CopyOffsetColumn
+	CopyDefinitionColumn
+)
+
+// applyCopy puts the copy in row, or drops the table whose copy says that it is gone. It returns the
+// table's id.
+func (c *Catalog) applyCopy(row []byte) (log.TableID, error) {
+	if row == nil {
+		return 0, problem.New(problem.Forbidden, "a copy of a definition cannot be removed")
+	}
+	r, err := c.TableByID(SystemDefinitions).DecodeRow(row)
+	if err != nil {
+		return 0, err
+	}
+	id := log.TableID(r.Column(copyTableColumn).Int())
+	definition := r.Column(CopyDefinitionColumn)
+	if definition.IsNull() {
+		c.tables.remove(id)
+		c.dropped.Set(id, true)
+		return id, nil
+	}
+	t := new(Table)
+	if err := json.Unmarshal([]byte(definition.Str()), t); err != nil || t.ID != id || len(t.Versions) == 0 {
+		return 0, problem.New(problem.InvalidDefinition, "a copy of a definition that does not decode").Because(err)
+	}
+	t.defined = log.Offset(r.Column(CopyOffsetColumn).Int())
+	t.Prepare()
+	c.tables.put(t)
+	return id, nil
+}
+
+func (c *Catalog) HasDropped(id log.TableID) bool {
+	dropped, _ := c.dropped.Get(id)
+	return dropped
+}
+
+// CopyMutation returns the Upsert of a row of system.definitions, which leaves a newer one alone.
+// Without a definition the table is dropped.
+func (c *Catalog) CopyMutation(id log.TableID, defined log.Offset, definition *Table) (Mutation, error) {
+	text := expr.Value{}
+	if definition != nil {
+		raw, err := json.Marshal(definition)
+		if err != nil {
+			return Mutation{}, fmt.Errorf("encode definition of %s: %w", definition.QualifiedName(), err)
+		}
+		text = expr.JSONOf(string(raw))
+	}
+	at := expr.IntOf(expr.BigInt, int64(defined))
+	m, err := c.TableByID(SystemDefinitions).RowMutation(Upsert, []expr.Value{expr.IntOf(expr.BigInt, int64(id)), at, text})
+	m.Where, m.Miss = expr.Binary{Op: "<", L: expr.Column{Name: "defined"}, R: expr.Literal{Value: at}}, Skip
+	return m, err
+}
+
+// HasCopy reports whether c has a copy of t that is as new, or knows that t is gone.
+func (c *Catalog) HasCopy(t *Table) bool {
+	mine := c.TableByID(t.ID)
+	return mine != nil && mine.defined >= t.defined || c.HasDropped(t.ID)
+}
+
+// IsStaleCopy reports whether a table that copies have is gone, and not only one that this node has yet
+// to hear of.
+func (c *Catalog) IsStaleCopy(id log.TableID, copies *Catalog) bool {
+	return copies.TableByID(id) != nil && c.TableByID(id) == nil && id <= c.lastID
+}
+
+// AwaitsDefinition reports whether err, with which reading t failed, only says that t was never written to:
+// the definition of a table reaches its group with the first write at the latest. c is the group's
+// catalog.
+func (c *Catalog) AwaitsDefinition(t *Table, err error) bool {
+	return errors.Is(err, storage.ErrNoPartition) && c.copies && c.TableByID(t.ID) == nil && !c.HasDropped(t.ID)
+}
+
+// NewCopies returns the initial catalog of a Raft group other than the first. Such a catalog holds
+// copies of the definitions of the group's tables.
+func NewCopies(groups int) *Catalog {
+	c := New(groups)
+	c.copies = true
+	return c
+}
+
+// Join returns the catalog that readers see: c, which is the catalog of the first Raft group, with
+// any newer definitions from the copies of the other groups. previous is the last result, or nil.
+// changed lists the tables whose definitions may differ from those in previous.
+func (c *Catalog) Join(copies []*Catalog, previous *Catalog, changed []log.TableID) *Catalog {
+	all := c.clone()
+	if previous != nil {
+		all.tables = previous.tables.clone()
+	}
+	for _, other := range copies {
+		all.version += other.version // so that it increases with every change
+	}
+	for _, id := range changed {
+		all.tables.remove(id)
+		if t := c.newest(copies, id); t != nil {
+			all.tables.put(t)
+		}
+	}
+	return all
+}
+
+// newest returns the newest definition of a table of c that any group has, or nil if the table was
+// dropped.
+func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
+	t := c.TableByID(id)
+	for _, other := range copies {
+		if other.HasDropped(id) {
+			return nil
+		}
+		if mine := other.TableByID(id); t != nil && mine != nil && mine.defined > t.defined {
+			t = mine
+		}
+	}
+	return t
+}

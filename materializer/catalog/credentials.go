@@ -1,0 +1,31 @@
+package catalog
+
+import (
+	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+// SetPassword returns the mutations that store what is kept of a user's password; without a hash they
+// remove it. The first is that of the hash. Root can have a password without being in system.roles.
+func (c *Catalog) SetPassword(user string, p credential.Stored) ([]Mutation, error) {
+	d := removals{catalog: c}
+	if p.Hash == "" {
+		d.password(user)
+		return d.all, d.err
+	}
+	m, err := c.PutCredential(credential.Password, user, p.Hash)
+	if err != nil {
+		return nil, err
+	}
+	if p.Verifiers == "" {
+		d.credential(credential.SCRAM, user)
+		return append([]Mutation{m}, d.all...), d.err
+	}
+	verifiers, err := c.PutCredential(credential.SCRAM, user, p.Verifiers)
+	return []Mutation{m, verifiers}, err
+}
+
+// PutCredential stores a hash in the place of another, if there is one.
+func (c *Catalog) PutCredential(kind credential.Kind, name, hash string) (Mutation, error) {
+	return c.TableByID(SystemCredentials).RowMutation(Upsert, []expr.Value{expr.TextOf(string(kind)), expr.TextOf(name), expr.TextOf(hash)})
+}

@@ -1,0 +1,63 @@
+package catalog
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strconv"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// CaptureMarker returns the mutation at which the captures with an id are taken. It changes nothing.
+func (c *Catalog) CaptureMarker(group log.GroupID, id string) (Mutation, error) {
+	m, err := c.TableByID(SystemCluster).KeyMutation(Check, []expr.Value{expr.TextOf("capture/" + id)})
+	m.Partition.ID, m.Miss = log.PartitionID(group-1), Skip
+	return m, err
+}
+
+// Digest stands for one entry of the state: a row, an index entry, an end offset and so on.
+type Digest struct {
+	Partition storage.PartitionName
+	Key       string
+	Sum       uint64 // a hash of the value; of an end offset, the offset itself
+}
+
+// IsOffset reports whether Sum is an end offset.
+func (d Digest) IsOffset() bool { return d.Partition == statekey.Meta && d.Key[0] == statekey.MetaEnd }
+
+// DescribeDigest names the table that d belongs to, "" for none, and the entry within it.
+func (c *Catalog) DescribeDigest(d Digest) (table, entry string) {
+	var id log.TableID
+	var number, index uint32
+	scans := func(format string, into ...any) bool {
+		_, err := fmt.Sscanf(string(d.Partition), format, into...)
+		return err == nil
+	}
+	key := []byte(d.Key)
+	switch {
+	case scans("t/%d/%d", &id, &number):
+		entry = fmt.Sprintf("row (%x)", key)
+		if t := c.TableByID(id); t != nil {
+			entry = "row " + row.FormatKey(t.Schema(), key)
+		}
+	case scans("x/%d/%d/%d", &id, &index, &number):
+		entry = fmt.Sprintf("entry %.40x of index %d", key, index)
+	case scans("k/%d", &id):
+		entry = fmt.Sprintf("state of Kafka producers %.40x", key)
+	case d.IsOffset() && len(key) == len(statekey.End(log.Partition{})):
+		id = log.TableID(binary.BigEndian.Uint32(key[1:]))
+		entry = fmt.Sprintf("end offset of partition %d", binary.BigEndian.Uint16(key[5:]))
+	case d.Partition == statekey.Meta && key[0] == statekey.MetaReply:
+		return "", fmt.Sprintf("reply to idempotency key %.80q", key[1:])
+	default:
+		return "", fmt.Sprintf("entry %.40x of %s", key, d.Partition)
+	}
+	if t := c.TableByID(id); t != nil {
+		return t.QualifiedName(), entry
+	}
+	return "table " + strconv.FormatUint(uint64(id), 10), entry
+}

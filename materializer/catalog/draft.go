@@ -1,0 +1,253 @@
+package catalog
+
+import (
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Drafter turns a user's rows into mutations of one table, in the same way for every protocol: it
+// fills defaults, casts values to their columns, checks NOT NULL, encodes key and row and picks the
+// partition. Use one for each request; it is not safe for concurrent use.
+//
+// Rows come as values and set, both as long as the newest schema's columns: set says which columns
+// the user gave. Errors are *problem.Error (NotNull, TypeMismatch, InvalidValue, OutOfRange,
+// BadRequest) that name the column.
+type Drafter struct {
+	table   *Table
+	schema  *row.Schema
+	caller  identity.Caller
+	now     int64
+	ids     *IDs
+	keyOf   []bool          // by column: part of the key
+	keyless log.PartitionID // where rows without a key go
+	row     []expr.Value    // reused
+	memory  slab            // of keys and rows
+}
+
+// NewDrafter returns a Drafter for the newest schema of t. now, in microseconds, is what now()
+// gives in defaults.
+func NewDrafter(t *Table, caller identity.Caller, now int64, ids *IDs) *Drafter {
+	s := t.Schema()
+	d := &Drafter{table: t, schema: s, caller: caller, now: now, ids: ids, keyOf: make([]bool, len(s.Columns))}
+	for _, c := range s.Key {
+		d.keyOf[c] = true
+	}
+	d.keyless = log.PartitionID(uint64(ids.Snowflake(now)) % uint64(t.Partitions))
+	return d
+}
+
+// SpreadTo says to which partition rows without a key go. By default it is the same one for a whole
+// request, and another one for the next.
+func (d *Drafter) SpreadTo(partition log.PartitionID) { d.keyless = partition }
+
+// Put drafts an Insert or Upsert of a whole row. It also returns the completed row, valid until the
+// next call or until values change.
+func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation, []expr.Value, error) {
+	r, err := d.complete(values, set)
+	if err != nil {
+		return Mutation{}, nil, err
+	}
+	m := Mutation{Op: op, Schema: d.schema.Version, Version: AnyVersion}
+	m.Partition, m.Key, err = d.locate(r)
+	if err != nil {
+		return Mutation{}, nil, err
+	}
+	encoded, err := row.Encode(d.memory.free, d.schema, r)
+	if err != nil {
+		return m, r, err
+	}
+	m.Row = d.memory.keep(encoded)
+	return m, r, nil
+}
+
+// Patch drafts a Patch that sets the given columns of the row that the given key columns name.
+func (d *Drafter) Patch(values []expr.Value, set []bool) (Mutation, error) {
+	m, err := d.keyed(Patch, values, set)
+	if err != nil {
+		return Mutation{}, err
+	}
+	for i, c := range d.schema.Columns {
+		if !set[i] || d.keyOf[i] {
+			continue
+		}
+		v, err := assignInput(c, values[i])
+		if err != nil {
+			return Mutation{}, err
+		}
+		if v.IsNull() && c.NotNull {
+			return Mutation{}, notNull(d.table, c)
+		}
+		m.Set = append(m.Set, Assignment{Column: i, Expr: expr.Literal{Value: v}})
+	}
+	return m, nil
+}
+
+// Remove drafts a Remove of the row that the given key columns name.
+func (d *Drafter) Remove(values []expr.Value, set []bool) (Mutation, error) {
+	return d.keyed(Remove, values, set)
+}
+
+// Locate encodes the given key columns and finds their partition. UserColumn defaults to the
+// caller.
+func (d *Drafter) Locate(values []expr.Value, set []bool) (log.Partition, []byte, error) {
+	if d.table.Kind == Stream {
+		return log.Partition{}, nil, problem.New(problem.Unsupported, "%s is a stream table: its rows are appended and cannot be addressed by key", d.table.QualifiedName())
+	}
+	row := d.scratch()
+	for _, i := range d.schema.Key {
+		c := d.schema.Columns[i]
+		v, given := values[i], set[i]
+		if !given && c.Name == UserColumn {
+			v, given = expr.TextOf(d.caller.Name), true
+		}
+		if !given {
+			return log.Partition{}, nil, problem.New(problem.BadRequest, "key column %q of %s is missing", c.Name, d.table.QualifiedName())
+		}
+		v, err := castColumn(c, v)
+		if err != nil {
+			return log.Partition{}, nil, err
+		}
+		if v.IsNull() {
+			return log.Partition{}, nil, notNull(d.table, c)
+		}
+		row[i] = v
+	}
+	return d.locate(row)
+}
+
+func (d *Drafter) keyed(op MutationOp, values []expr.Value, set []bool) (Mutation, error) {
+	p, key, err := d.Locate(values, set)
+	if err != nil {
+		return Mutation{}, err
+	}
+	return Mutation{Op: op, Partition: p, Schema: d.schema.Version, Key: key, Version: AnyVersion}, nil
+}
+
+// complete casts what is given and fills in the rest. The row is values itself if there is nothing to
+// do.
+func (d *Drafter) complete(values []expr.Value, set []bool) ([]expr.Value, error) {
+	row, own := values, false
+	for i := range d.schema.Columns {
+		c := &d.schema.Columns[i]
+		if set[i] && fitsColumn(c, &values[i]) {
+			if own {
+				row[i] = values[i]
+			}
+			continue
+		}
+		v, err := d.columnValue(c, values[i], set[i])
+		if err != nil {
+			return nil, err
+		}
+		if v.IsNull() && c.NotNull {
+			return nil, notNull(d.table, *c)
+		}
+		if !own {
+			row, own = d.scratch(), true
+			copy(row, values[:i])
+		}
+		row[i] = v
+	}
+	return row, nil
+}
+
+// fitsColumn reports whether v, which a user gives, is what column c stores.
+func fitsColumn(c *row.Column, v *expr.Value) bool {
+	return v.Fits(c.Type) || v.IsNull() && !c.NotNull || v.FitsDecimal(c.Type)
+}
+
+// columnValue returns what column c gets. given says whether the user gave v.
+func (d *Drafter) columnValue(c *row.Column, v expr.Value, given bool) (expr.Value, error) {
+	if given {
+		return assignInput(*c, v)
+	}
+	if c.Name == UserColumn && d.table.Kind == User {
+		return expr.TextOf(d.caller.Name), nil
+	}
+	if c.Default == nil {
+		return expr.Value{}, nil
+	}
+	v, err := d.defaultValue(c.Default)
+	if err != nil {
+		return expr.Value{}, err
+	}
+	if v.Kind() == expr.Text { // the name of the user or a claim, in a column of any type
+		return assignInput(*c, v)
+	}
+	return AssignColumn(*c, v)
+}
+
+func (d *Drafter) defaultValue(def *row.Default) (expr.Value, error) {
+	if def.Func == "" {
+		v, _, err := expr.DecodeValue(def.Literal)
+		return v, err
+	}
+	s := expr.Session{Now: d.now, User: d.caller.Name, Role: d.caller.Role(), IDs: d.ids}
+	if def.Func == expr.ClaimFunction {
+		s.Claim = d.caller.Login.Claim
+	}
+	v, ok, err := s.Call(def.Call())
+	if !ok {
+		return expr.Value{}, problem.New(problem.InvalidDefinition, "unknown default function %s()", def.Func)
+	}
+	return v, err
+}
+
+// locate encodes the key of a completed row and picks its partition.
+func (d *Drafter) locate(row []expr.Value) (log.Partition, []byte, error) {
+	if len(d.schema.Key) == 0 {
+		return log.Partition{Table: d.table.ID, ID: d.keyless}, nil, nil
+	}
+	key, p, err := d.table.address(d.memory.free, row)
+	if err != nil {
+		return log.Partition{}, nil, err
+	}
+	return log.Partition{Table: d.table.ID, ID: p}, d.memory.keep(key), nil
+}
+
+func (d *Drafter) scratch() []expr.Value {
+	if d.row == nil {
+		d.row = make([]expr.Value, len(d.schema.Columns))
+	}
+	clear(d.row)
+	return d.row
+}
+
+// assignInput is AssignColumn for what a user gives.
+func assignInput(c row.Column, v expr.Value) (expr.Value, error) {
+	if v.Fits(c.Type) {
+		return v, nil
+	}
+	v, err := expr.CastInput(v, c.Type)
+	if err != nil {
+		return expr.Value{}, expr.InColumn(c.Name, err)
+	}
+	return AssignColumn(c, v)
+}
+
+// AssignColumn makes v a value that column c stores.
+func AssignColumn(c row.Column, v expr.Value) (expr.Value, error) {
+	out, err := expr.AssignValue(v, c.Type)
+	if err != nil {
+		return expr.Value{}, expr.InColumn(c.Name, err)
+	}
+	return out, nil
+}
+
+// castColumn makes v a value that column c is compared with. No value of the column equals one that
+// is too long for it.
+func castColumn(c row.Column, v expr.Value) (expr.Value, error) {
+	out, err := expr.CastInput(v, c.Type)
+	if err != nil {
+		return expr.Value{}, expr.InColumn(c.Name, err)
+	}
+	return out, nil
+}
+
+func notNull(t *Table, c row.Column) error {
+	return problem.New(problem.NotNull, "column %q of %s is NOT NULL", c.Name, t.QualifiedName()).
+		WithHint("give %q a value, or create the column with a DEFAULT", c.Name)
+}

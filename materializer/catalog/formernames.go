@@ -1,0 +1,44 @@
+package catalog
+
+import "slices"
+
+// FormerName is a name that a table had before a rename. Kafka clients identify a table by its
+// name, so their topic ids and committed offsets depend on which table had a name at what time.
+type FormerName struct {
+	Name  string `json:"name"`
+	From  int64  `json:"from"`  // microseconds
+	Until int64  `json:"until"` // exclusive
+}
+
+// maxFormerNames bounds Table.FormerNames, which keeps the first name and the latest ones.
+const maxFormerNames = 16
+
+// NamedAt returns when t got its present name, in microseconds.
+func (t *Table) NamedAt() int64 {
+	if n := len(t.FormerNames); n > 0 {
+		return t.FormerNames[n-1].Until
+	}
+	return t.Created
+}
+
+// HasFirstName reports whether t has the name that it had before its first recorded rename.
+func (t *Table) HasFirstName() bool {
+	return len(t.FormerNames) == 0 || t.FormerNames[0].Name == t.Name
+}
+
+// HadNameAt reports whether t had its present name at a time, in microseconds.
+func (t *Table) HadNameAt(at int64) bool {
+	return at >= t.NamedAt() || slices.ContainsFunc(t.FormerNames, func(f FormerName) bool {
+		return f.Name == t.Name && f.From <= at && at < f.Until
+	})
+}
+
+// namesUntil returns the former names of t after a rename at the time now.
+func (t *Table) namesUntil(now int64) []FormerName {
+	from := t.NamedAt()
+	all := append(slices.Clone(t.FormerNames), FormerName{t.Name, from, max(now, from+1)})
+	if len(all) > maxFormerNames {
+		all = slices.Delete(all, 1, 2)
+	}
+	return all
+}

@@ -1,0 +1,174 @@
+package catalog
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// Object returns what grants on the table name.
+func (t *Table) Object() rights.Object { return rights.Object{Schema: t.Namespace, Table: t.ID} }
+
+// Object returns what grants on the view name.
+func (v *StoredView) Object() rights.Object { return rights.Object{Schema: v.Namespace, View: v.Name} }
+
+// Grant returns the mutations of GRANT: a role gets rights on an object beside those that it has. by
+// is who grants them.
+func (c *Catalog) Grant(role string, on rights.Object, a identity.Access, by string, now int64) ([]Mutation, error) {
+	if err := c.CheckRole(role); err != nil {
+		return nil, err
+	}
+	old := c.rights.GrantOf(role, on)
+	if old == nil {
+		return c.insertGrant(rights.NewGrant(role, on, a, by, now))
+	}
+	if old.Access&identity.Own != 0 {
+		return nil, nil // owners have all rights
+	}
+	return c.changeGrant(old, old.Access|a, by)
+}
+
+// Revoke returns the mutations that take rights on this very object from a role. What the role has
+// through other roles, on the whole schema, or on single columns, it keeps.
+func (c *Catalog) Revoke(role string, on rights.Object, a identity.Access, by string) ([]Mutation, error) {
+	if err := c.CheckRole(role); err != nil {
+		return nil, err
+	}
+	old := c.rights.GrantOf(role, on)
+	if old == nil {
+		return nil, nil
+	}
+	if old.Access&identity.Own != 0 {
+		return nil, problem.New(problem.Unsupported, "%s is the owner of %s and has all privileges", role, c.nameOf(on)).WithHint("write ALTER ... OWNER TO")
+	}
+	return c.changeGrant(old, old.Access&^a, by)
+}
+
+// revokeDroppedColumns returns the mutations that remove the grants on columns that t, the next
+// definition of a table, does not have.
+func (c *Catalog) revokeDroppedColumns(t *Table) ([]Mutation, error) {
+	d := removals{catalog: c}
+	d.grants(slices.DeleteFunc(c.rights.GrantsOn(t.Object()), func(g *rights.Grant) bool {
+		return g.Column == 0 || g.Column == rights.ColumnMarker || t.Schema().ColumnByID(g.Column) >= 0
+	}))
+	return d.all, d.err
+}
+
+func (c *Catalog) insertGrant(g *rights.Grant) ([]Mutation, error) {
+	row, err := g.Row()
+	if err != nil {
+		return nil, err
+	}
+	m, err := c.TableByID(SystemGrants).RowMutation(Insert, row)
+	return []Mutation{m}, err
+}
+
+// changeGrant gives a grant other rights, or removes it if none are left. It is refused if the
+// grant has changed meanwhile.
+func (c *Catalog) changeGrant(old *rights.Grant, a identity.Access, by string) ([]Mutation, error) {
+	if a == old.Access {
+		return nil, nil
+	}
+	d := removals{catalog: c}
+	if d.grants([]*rights.Grant{old}); a != 0 {
+		next := *old
+		next.Access, next.By = a, by
+		before, err := old.Row()
+		if err != nil {
+			return nil, err
+		}
+		after, err := next.Row()
+		if err != nil {
+			return nil, err
+		}
+		d.all, d.err = c.TableByID(SystemGrants).patch(before, after)
+	}
+	for i := range d.all {
+		d.all[i].Where = expr.Binary{Op: "=", L: expr.Column{Name: "privileges"}, R: expr.Literal{Value: expr.TextOf(old.Access.String())}}
+	}
+	return d.all, d.err
+}
+
+// SetOwner returns the mutations by which something belongs to a role and to nobody else. What
+// belongs to root has no owner among its grants: everything else is root's.
+func (c *Catalog) SetOwner(on rights.Object, owner, by string, now int64) ([]Mutation, error) {
+	var all []Mutation
+	for _, g := range c.rights.GrantsOn(on) {
+		if g.Access&identity.Own == 0 || g.Role == owner {
+			continue
+		}
+		ms, err := c.changeGrant(g, g.Access&^identity.Own, by)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, ms...)
+	}
+	if owner == rights.Root {
+		return all, nil
+	}
+	ms, err := c.own(on, owner, by, now)
+	return append(all, ms...), err
+}
+
+func (c *Catalog) own(on rights.Object, owner, by string, now int64) ([]Mutation, error) {
+	if old := c.rights.GrantOf(owner, on); old != nil {
+		return c.changeGrant(old, identity.Own, by)
+	}
+	return c.insertGrant(rights.NewGrant(owner, on, identity.Own, by, now))
+}
+
+// AddMember returns the mutations of GRANT role TO member.
+func (c *Catalog) AddMember(role, member, by string, now int64) ([]Mutation, error) {
+	if err := c.checkMember(role, member); err != nil {
+		return nil, err
+	}
+	if c.rights.IsDirectMember(member, role) {
+		return nil, nil
+	}
+	return c.JoinNew(role, member, by, now)
+}
+
+// JoinNew is AddMember for a member that the same batch creates.
+func (c *Catalog) JoinNew(role, member, by string, now int64) ([]Mutation, error) {
+	if err := c.CheckRole(role); err != nil {
+		return nil, err
+	}
+	m, err := c.TableByID(SystemRoleMembers).RowMutation(Insert, []expr.Value{
+		expr.TextOf(role), expr.TextOf(member), expr.TextOf(by), expr.IntOf(expr.TimestampTZ, now),
+	})
+	return []Mutation{m}, err
+}
+
+// checkMember decides whether member may become a member of role.
+func (c *Catalog) checkMember(role, member string) error {
+	for _, name := range []string{role, member} {
+		if err := c.CheckRole(name); err != nil {
+			return err
+		}
+	}
+	switch {
+	case role == rights.Root || role == rights.Everybody || role == rights.Authenticated:
+		return problem.New(problem.Forbidden, "role %q has no members that are granted", role).WithHint("ALTER ROLE ... SUPERUSER makes an administrator")
+	case c.rights.IsWithin(role, member):
+		return problem.New(problem.InvalidDefinition, "role %q is a member of role %q", role, member).WithHint("roles cannot be members of each other")
+	}
+	return nil
+}
+
+// RemoveMember returns the mutations of REVOKE role FROM member.
+func (c *Catalog) RemoveMember(role, member string) ([]Mutation, error) {
+	for _, name := range []string{role, member} {
+		if err := c.CheckRole(name); err != nil {
+			return nil, err
+		}
+	}
+	if !c.rights.IsDirectMember(member, role) {
+		return nil, nil
+	}
+	d := removals{catalog: c}
+	d.member(role, member)
+	return d.all, d.err
+}

@@ -1,0 +1,220 @@
+package catalog
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Index keeps a table's keys in the order of some of its columns. From the entry on that defines
+// it, apply keeps it up to date in the same batch as the rows; the rows before are added in ranges
+// (see buildRange) until it is Ready.
+type Index struct {
+	ID      uint32   `json:"id"` // never given out again for the table
+	Name    string   `json:"name"`
+	Columns []uint32 `json:"columns"`         // their IDs
+	Ready   bool     `json:"ready,omitempty"` // it has all rows: readers may use it
+	Created int64    `json:"created"`         // microseconds
+}
+
+const (
+	maxIndexes        = 32
+	maxIndexedColumns = 8
+	MaxIndexedKey     = 8192 // a row's key of that length or longer stands in the entry's value
+)
+
+// MaxIndexedText is how many bytes of a TEXT or BLOB are in an index entry: of longer ones only the
+// beginning is.
+const MaxIndexedText = 1024
+
+// Index returns the index called name, or nil.
+func (t *Table) Index(name string) *Index {
+	for _, ix := range t.Indexes {
+		if ix.Name == name {
+			return ix
+		}
+	}
+	return nil
+}
+
+// IndexedColumns returns the places of an index's columns in the newest schema.
+func (t *Table) IndexedColumns(ix *Index) []int {
+	places := make([]int, len(ix.Columns))
+	for i, id := range ix.Columns {
+		places[i] = t.Schema().ColumnByID(id)
+	}
+	return places
+}
+
+// checkIndexes makes sure that every index can be kept.
+func (t *Table) checkIndexes() error {
+	if len(t.Indexes) > maxIndexes {
+		return invalid("%s would have more than %d indexes", t.QualifiedName(), maxIndexes)
+	}
+	for i, ix := range t.Indexes {
+		if err := checkName("index", ix.Name); err != nil {
+			return err
+		}
+		if ix.ID == 0 || ix.ID > t.LastIndex || slices.ContainsFunc(t.Indexes[:i], func(o *Index) bool { return o.ID == ix.ID || o.Name == ix.Name }) {
+			return invalid("index %q of %s appears twice", ix.Name, t.QualifiedName())
+		}
+		if err := t.checkIndexed(ix); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Table) checkIndexed(ix *Index) error {
+	if t.Kind == Stream {
+		return problem.New(problem.Unsupported, "%s is a stream: it has no current rows that an index could find", t.QualifiedName())
+	}
+	if len(ix.Columns) == 0 || len(ix.Columns) > maxIndexedColumns {
+		return invalid("an index has 1 to %d columns", maxIndexedColumns)
+	}
+	for i, place := range t.IndexedColumns(ix) {
+		switch {
+		case place < 0:
+			return invalid("index %q of %s needs a column that would not exist any more", ix.Name, t.QualifiedName()).WithHint("drop the index first")
+		case slices.Contains(ix.Columns[:i], ix.Columns[i]):
+			return invalid("column %q appears twice in index %q", t.Schema().Columns[place].Name, ix.Name)
+		case !row.CanBeKey(t.Schema().Columns[place].Type.Kind):
+			return problem.New(problem.Unsupported, "column %q cannot be indexed: values of type %s have no order", t.Schema().Columns[place].Name,
+				t.Schema().Columns[place].Type)
+		}
+	}
+	return nil
+}
+
+// IndexPlan is what is worked out once per index.
+type IndexPlan struct {
+	*Index
+	positions  []int
+	Partitions []storage.PartitionName // by partition of the table
+}
+
+// IndexPlans returns the plans of t's indexes. The caller must not modify them.
+func (t *Table) IndexPlans() []*IndexPlan { return t.plan().indexes }
+
+func (t *Table) newIndexPlans() []*IndexPlan {
+	var plans []*IndexPlan
+	for _, ix := range t.Indexes {
+		p := &IndexPlan{Index: ix, positions: t.IndexedColumns(ix)}
+		for i := range t.Partitions {
+			p.Partitions = append(p.Partitions, statekey.Index(t.ID, ix.ID, log.PartitionID(i)))
+		}
+		plans = append(plans, p)
+	}
+	return plans
+}
+
+// Before each column of an entry: NULL comes last.
+const (
+	indexedValue = 1
+	indexedNull  = 2
+)
+
+// The bits of an entry's value beside the length of its columns.
+const (
+	// entryTruncated: a column or the key is not in the entry's key as a whole, so entries beside it may
+	// be out of order.
+	entryTruncated = 1
+	// entryLongKey: the row's key follows.
+	entryLongKey = 2
+	entryBits    = 2
+)
+
+// AppendEntry writes the index entry of a row over the empty dst: its key, up to split, and its value.
+func (ix *IndexPlan) AppendEntry(dst []byte, r *row.Row, key []byte) (entry []byte, split int, err error) {
+	flags := 0
+	for _, place := range ix.positions {
+		v := r.Column(place)
+		if v.IsNull() {
+			dst = append(dst, indexedNull)
+			continue
+		}
+		var cut bool
+		if v, cut = truncateText(v); cut {
+			flags |= entryTruncated
+		}
+		if dst, err = row.AppendKeyColumn(append(dst, indexedValue), v); err != nil {
+			return nil, 0, fmt.Errorf("index %s: %w", ix.Name, err)
+		}
+	}
+	columns := len(dst)
+	if len(key) < MaxIndexedKey {
+		dst = append(dst, key...)
+	} else {
+		sum := sha256.Sum256(key)
+		dst = append(append(dst, key[:MaxIndexedKey-len(sum)]...), sum[:]...)
+		flags |= entryTruncated | entryLongKey
+	}
+	split = len(dst)
+	dst = binary.AppendUvarint(dst, uint64(columns<<entryBits|flags))
+	if flags&entryLongKey != 0 {
+		dst = append(dst, key...)
+	}
+	return dst, split, nil
+}
+
+func truncateText(v expr.Value) (expr.Value, bool) {
+	switch {
+	case v.Kind() == expr.Text && len(v.Str()) > MaxIndexedText:
+		return expr.TextOf(v.Str()[:MaxIndexedText]), true
+	case v.Kind() == expr.Blob && len(v.Str()) > MaxIndexedText:
+		return expr.BlobOf([]byte(v.Str()[:MaxIndexedText])), true
+	}
+	return v, false
+}
+
+// KeyOfEntry returns the key of the row that an entry is about.
+func KeyOfEntry(e storage.Entry) (key []byte, cut bool, err error) {
+	d := codec.Decoder{Src: e.Value}
+	head := d.Uvarint()
+	columns := head >> entryBits
+	if d.Bad || columns > uint64(len(e.Key)) {
+		return nil, false, fmt.Errorf("index entry: %w", row.ErrDamaged)
+	}
+	if head&entryLongKey != 0 {
+		return d.Src, true, nil
+	}
+	return e.Key[columns:], head&entryTruncated != 0, nil
+}
+
+// AppendIndexed appends v to dst as index entries encode it. dst holds the encoding of the columns
+// before.
+func AppendIndexed(dst []byte, v expr.Value) ([]byte, error) {
+	if v.IsNull() {
+		return append(dst, indexedNull), nil
+	}
+	v, _ = truncateText(v)
+	return row.AppendKeyColumn(append(dst, indexedValue), v)
+}
+
+// IndexedValues returns the prefix of the entries that start with prefix and have a value in the
+// next column. IndexedNulls returns the prefix of those that have NULL there, which come last.
+func IndexedValues(prefix []byte) []byte { return append(slices.Clip(prefix), indexedValue) }
+
+// IndexedNulls is described at IndexedValues.
+func IndexedNulls(prefix []byte) []byte { return append(slices.Clip(prefix), indexedNull) }
+
+// IndexEntry returns the place that a row with an encoded key has in an index of t. Entry and Cut
+// of IndexedRow describe the results.
+func (t *Table) IndexEntry(ix *Index, row *row.Row, key []byte) (entry []byte, cut bool, err error) {
+	plan := IndexPlan{Index: ix, positions: t.IndexedColumns(ix)}
+	entry, split, err := plan.AppendEntry(nil, row, key)
+	if err != nil {
+		return nil, false, err
+	}
+	_, cut, err = KeyOfEntry(storage.Entry{Key: entry[:split], Value: entry[split:]})
+	return entry[:split], cut, err
+}

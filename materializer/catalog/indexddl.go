@@ -1,0 +1,78 @@
+package catalog
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// The methods of Catalog below do for indexes what those of ddl.go do for tables.
+
+// CreateIndex returns the mutations of CREATE INDEX on columns of t, by name. The index of a user
+// table begins with the user, as its key does. The index has to be built afterwards: see
+// IndexRange.
+func (c *Catalog) CreateIndex(t *Table, name string, columns []string, now int64) ([]Mutation, error) {
+	if other, _ := c.Index(t.Namespace, name); other != nil {
+		return nil, duplicateIndex(other, name)
+	}
+	next := *t
+	next.LastIndex++
+	ix := &Index{ID: next.LastIndex, Name: name, Created: now}
+	if t.Kind == User && !slices.ContainsFunc(columns, func(c string) bool { return t.Schema().Spelling(c) == UserColumn }) {
+		columns = append([]string{UserColumn}, columns...)
+	}
+	for _, column := range columns {
+		place, ok := t.Schema().Column(column)
+		if !ok {
+			return nil, withSuggestion(problem.New(problem.UnknownColumn, "column %q of %s does not exist", column, t.QualifiedName()), column, t.visible())
+		}
+		ix.Columns = append(ix.Columns, t.Schema().Columns[place].ID)
+	}
+	next.Indexes = append(slices.Clone(t.Indexes), ix)
+	return c.ReplaceTable(&next, now)
+}
+
+func duplicateIndex(t *Table, name string) *problem.Error {
+	return problem.New(problem.DuplicateTable, "index %q already exists, on %s", name, t.QualifiedName())
+}
+
+// Index returns the index of a namespace with a name, and its table; nil if there is none.
+func (c *Catalog) Index(namespace, name string) (*Table, *Index) {
+	t, ok := c.tables.byIndex.Get(nameKey(namespace, name))
+	if !ok {
+		return nil, nil
+	}
+	return t, t.Index(name)
+}
+
+// visible returns the names of the columns that are not hidden.
+func (t *Table) visible() (names []string) {
+	for _, c := range t.Schema().Columns {
+		if !c.Hidden {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+// DropIndex returns the mutations of DROP INDEX.
+func (c *Catalog) DropIndex(t *Table, ix *Index, now int64) ([]Mutation, error) {
+	next := *t
+	next.Indexes = slices.DeleteFunc(slices.Clone(t.Indexes), func(o *Index) bool { return o.ID == ix.ID })
+	return c.ReplaceTable(&next, now)
+}
+
+// IndexBuilt returns the mutations that open an index to readers. All ranges of all partitions must
+// have been applied.
+func (c *Catalog) IndexBuilt(t *Table, ix *Index, now int64) ([]Mutation, error) {
+	next := *t
+	next.Indexes = slices.Clone(t.Indexes)
+	for i, o := range next.Indexes {
+		if o.ID == ix.ID {
+			ready := *o
+			ready.Ready = true
+			next.Indexes[i] = &ready
+		}
+	}
+	return c.ReplaceTable(&next, now)
+}

@@ -1,0 +1,95 @@
+package catalog
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Origin is what the Kafka server knows about a producer's batch or marker beyond its header. A
+// Publish mutation without one follows the weaker rules of older releases.
+type Origin struct {
+	// Transaction numbers the transactions of a producer. A partition compares it with the last
+	// one that it has seen, so a late batch or marker cannot affect the next transaction, whichever
+	// Raft group holds the partition.
+	Transaction uint64
+
+	// Resumes reports that the preceding batch was acknowledged. A partition that does not know the
+	// producer then accepts any sequence number: the topic was created again under the same name.
+	Resumes bool
+
+	// Name is set for a batch, but not for a marker.
+	Name SentName
+
+	// Digest identifies the records of a batch, and requires a Name. With a Digest of 0, equal
+	// sequence numbers are enough to make the batch a retry.
+	Digest uint32
+}
+
+// The flags of an encoded Origin.
+const (
+	originResumes = 1 << iota
+	originNamed
+	originDigest
+)
+
+// WithOrigin returns m, a Publish mutation of a producer, with its Origin.
+func (m Mutation) WithOrigin(o Origin) Mutation {
+	row := append(make([]byte, 0, 42+len(m.Row)), publishOrigin, 0)
+	if o.Resumes {
+		row[1] |= originResumes
+	}
+	row = binary.AppendUvarint(row, o.Transaction)
+	if o.Name.Hash != 0 {
+		row[1] |= originNamed
+		row = o.Name.Append(row)
+	}
+	if o.Digest != 0 {
+		row[1] |= originDigest
+		row = binary.AppendUvarint(row, uint64(o.Digest))
+	}
+	m.Row = append(row, m.Row...)
+	return m
+}
+
+// CutOrigin splits the row of a Publish mutation into its Origin, nil if it has none, and the
+// rest, which is not empty.
+func CutOrigin(raw []byte) (*Origin, []byte, error) {
+	var o *Origin
+	if len(raw) > 0 && raw[0] == publishOrigin {
+		d := codec.Decoder{Src: raw[1:]}
+		flags := d.UpTo(originResumes | originNamed | originDigest)
+		o = &Origin{Resumes: flags&originResumes != 0, Transaction: d.Uvarint()}
+		if flags&originNamed != 0 {
+			o.Name = DecodeSentName(&d)
+		}
+		if flags&originDigest != 0 {
+			o.Digest = d.Uint32()
+		}
+		if raw = d.Src; d.Bad {
+			raw = nil
+		}
+	}
+	if len(raw) == 0 {
+		return nil, nil, fmt.Errorf("publish: %w", row.ErrDamaged)
+	}
+	return o, raw, nil
+}
+
+// SentName describes the topic name to which a batch was sent.
+type SentName struct {
+	Hash     uint64 // of the name as the producer wrote it; 0 if there is no name
+	Since    int64  // Table.NamedAt
+	Checksum uint32 // of the batch; a producer's state keeps that of sequence number 0
+}
+
+func (n SentName) Append(dst []byte) []byte {
+	dst = binary.AppendVarint(binary.AppendUvarint(dst, n.Hash), n.Since)
+	return binary.AppendUvarint(dst, uint64(n.Checksum))
+}
+
+func DecodeSentName(d *codec.Decoder) SentName {
+	return SentName{Hash: d.Uvarint(), Since: d.Varint(), Checksum: d.Uint32()}
+}

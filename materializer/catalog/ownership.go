@@ -1,0 +1,58 @@
+package catalog
+
+import (
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// RequireOwner returns nil if the caller may change, drop and grant a table, a view or a schema: an
+// administrator, its owner, the owner of its schema, and the members of these roles.
+func (c *Catalog) RequireOwner(caller identity.Caller, o rights.Object) error {
+	if caller.Admin || o.Schema != SystemNamespace && c.rights.OnObject(&caller, o)&identity.Own != 0 {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "must be owner of %s", c.nameOf(o)).
+		WithHint("%s is not: its owner or an administrator does this, or gives it away by ALTER ... OWNER TO", caller.Describe())
+}
+
+// OwnerOf returns the name of the role that something belongs to.
+func (c *Catalog) OwnerOf(o rights.Object) string {
+	for _, g := range c.rights.GrantsOn(o) {
+		if g.Access&identity.Own != 0 {
+			return g.Role
+		}
+	}
+	return rights.Root
+}
+
+// RequireOnView returns nil if the caller has one of the rights in a on a view. As in PostgreSQL, a
+// view is a thing of its own: who may read it needs no right on what it reads. That is read with
+// the rights of ViewOwner.
+func (c *Catalog) RequireOnView(caller identity.Caller, a identity.Access, v *StoredView) error {
+	if caller.Admin {
+		return nil
+	}
+	switch has := c.rights.OnView(&caller, v.Namespace, v.Name); {
+	case has&a != 0:
+		return nil
+	case has == 0:
+		return deniedOrMissing(caller, a, v.Namespace, v.Name)
+	}
+	return problem.New(problem.Forbidden, "permission denied for view %s", v.QualifiedName()).
+		WithHint("%s needs %s: GRANT %s ON %s TO ...", caller.Describe(), a, a, v.QualifiedName())
+}
+
+// ViewOwner returns the caller whose rights decide which tables and views a view may read.
+func (c *Catalog) ViewOwner(v *StoredView) identity.Caller {
+	r := c.rights.Role(v.Owner)
+	return identity.Caller{Name: v.Owner, Admin: r != nil && r.Superuser}
+}
+
+// PolicySubject is ViewOwner for row policies. A view shows the rows that pass the policies of both
+// this caller and the reader.
+func (c *Catalog) PolicySubject(v *StoredView) identity.Caller {
+	owner := c.ViewOwner(v)
+	owner.AllRows = c.rights.BypassesPolicies(&owner)
+	return owner
+}

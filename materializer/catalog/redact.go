@@ -1,0 +1,64 @@
+package catalog
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Redact removes from the error of a refused batch the values of columns that the caller may not
+// read: the key of the row, and what the evaluation of a CHECK quotes.
+func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
+	refusal, ok := errors.AsType[*Refusal](err)
+	p := problem.As(err)
+	if !ok || p == nil || refusal.Mutation >= len(b.Mutations) {
+		return err
+	}
+	t := c.TableByID(b.Mutations[refusal.Mutation].Partition.Table)
+	if t == nil {
+		return err
+	}
+	r, s := c.ColumnRights(caller, t), t.Schema()
+	if r == nil && quotesStoredRow(b, refusal.Mutation, p) && c.Require(caller, identity.Select, t) != nil {
+		r = c.columnRights(caller, t, nil)
+	}
+	if r.HasAll(identity.Select) {
+		return err
+	}
+	q := *p
+	switch p.Code {
+	case problem.DuplicateKey, problem.KeyNotFound, problem.VersionConflict:
+		if !slices.ContainsFunc(s.Key, func(k int) bool { return !r.Has(identity.Select, &s.Columns[k]) }) {
+			return err
+		}
+		q.Conflict = nil
+		q.Message = strings.Replace(p.Message, "key "+row.FormatKey(s, b.Mutations[refusal.Mutation].Key), "the key", 1)
+	case problem.InvalidValue, problem.OutOfRange, problem.TypeMismatch:
+		if !slices.ContainsFunc(t.Checks, func(k Constraint) bool {
+			return k.NotNull == "" && r.RequireNamed(identity.Select, s, k.Columns(s)) != nil
+		}) {
+			return err
+		}
+		q.Message = "a value or a constraint of " + t.QualifiedName() + " cannot be evaluated for the row"
+		q.Hint = "the details are shown to users who may read all columns of its constraints"
+	default:
+		return err
+	}
+	return &q
+}
+
+// quotesStoredRow reports whether the error of mutation i may have values that the caller has not
+// sent: those of a row that is updated, or that is removed and inserted under another key.
+func quotesStoredRow(b *Batch, i int, p *problem.Error) bool {
+	m := &b.Mutations[i]
+	if m.Op == Patch {
+		return p.Code != problem.KeyNotFound && p.Code != problem.VersionConflict
+	}
+	return m.Op == Insert && slices.ContainsFunc(b.Mutations[:i], func(other Mutation) bool {
+		return other.Op == Remove && other.Partition.Table == m.Partition.Table
+	})
+}

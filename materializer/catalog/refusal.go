@@ -1,0 +1,96 @@
+package catalog
+
+import (
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Refusal is the detail of a batch that was refused, behind the *problem.Error of Writer.Write
+// (errors.As finds it).
+type Refusal struct {
+	Mutation int    // place in the batch
+	Key      string // JSON object of the key columns, "" if none or longer than maxConflictKey
+	Version  int64  // current version of the key's row, problem.NoVersion if it does not exist
+}
+
+func (r *Refusal) Error() string { return fmt.Sprintf("mutation %d, key %s", r.Mutation, r.Key) }
+
+// AsIfAbsent returns the error p of a refused mutation of t as it is if the row does not exist. Only
+// that a new row cannot have its key is still told.
+func (r *Refusal) AsIfAbsent(t *Table, m *Mutation, p *problem.Error) error {
+	if p.Code == problem.DuplicateKey {
+		p = problem.New(p.Code, "%s", p.Message)
+	} else {
+		p = DescribeMismatch(KeyAbsent, t, row.Stored{}, &RawMutation{Key: m.Key, Version: m.Version})
+	}
+	return WithRefusal(p, &Refusal{Mutation: r.Mutation, Key: r.Key, Version: problem.NoVersion})
+}
+
+// WithRefusal joins a refusal to its problem. The problem names the row where a program can make use
+// of that.
+func WithRefusal(p *problem.Error, r *Refusal) *problem.Error {
+	switch p.Code {
+	case problem.DuplicateKey, problem.KeyNotFound, problem.VersionConflict:
+		if r.Key != "" {
+			p = p.Meeting(problem.Conflict{Key: r.Key, Version: r.Version})
+		}
+	default:
+	}
+	return p.Because(r)
+}
+
+// Mismatch is why a mutation does not fit its row.
+type Mismatch uint8
+
+const (
+	NoMismatch Mismatch = iota
+	KeyExists
+	KeyAbsent
+	VersionDiffers
+	ConditionFalse
+)
+
+// DescribeMismatch returns the error that tells the user why m does not fit its row.
+func DescribeMismatch(why Mismatch, t *Table, cur row.Stored, m *RawMutation) *problem.Error {
+	key, name := row.FormatKey(t.Schema(), m.Key), t.QualifiedName()
+	if IsCatalogTable(t.ID) {
+		return describeCatalog(why, t.ID, key)
+	}
+	switch why {
+	case KeyExists:
+		return problem.New(problem.DuplicateKey, "key %s already exists in %s", key, name).WithHint("use upsert to replace the row")
+	case VersionDiffers:
+		return problem.New(problem.VersionConflict, "key %s of %s has version %d, not %d", key, name, cur.Version, m.Version).
+			WithHint("read the row again and repeat the write with its version")
+	case ConditionFalse:
+		return problem.New(problem.VersionConflict, "the condition does not hold for key %s of %s", key, name)
+	default:
+		if m.Version >= 0 {
+			return problem.New(problem.VersionConflict, "key %s does not exist in %s, version %d was expected", key, name, m.Version)
+		}
+		return problem.New(problem.KeyNotFound, "key %s does not exist in %s", key, name)
+	}
+}
+
+// describeCatalog is describe for the catalog's tables: it names tables and schemas instead of
+// keys.
+func describeCatalog(why Mismatch, table log.TableID, key string) *problem.Error {
+	switch {
+	case table == SystemTables && why == KeyExists:
+		return problem.New(problem.DuplicateTable, "table %s already exists", key)
+	case table == SystemTables && why == KeyAbsent:
+		return problem.New(problem.UnknownTable, "table %s does not exist", key)
+	case table == SystemViews && why == KeyExists:
+		return problem.New(problem.DuplicateTable, "view %s already exists", key)
+	case table == SystemViews && why == KeyAbsent:
+		return problem.New(problem.UnknownTable, "view %s does not exist", key)
+	case table == SystemNamespaces && why == KeyExists:
+		return problem.New(problem.DuplicateNamespace, "schema %s already exists", key)
+	case table == SystemNamespaces && why == KeyAbsent:
+		return problem.New(problem.UnknownNamespace, "schema %s does not exist", key)
+	}
+	return concurrentChange("the catalog was changed at the same time")
+}

@@ -1,0 +1,69 @@
+package catalog
+
+import (
+	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// removals collects mutations that remove rows of system tables about rights. It keeps the first
+// error.
+type removals struct {
+	catalog *Catalog
+	all     []Mutation
+	err     error
+}
+
+// remove adds the removal of the row with a key.
+func (d *removals) remove(table log.TableID, key ...expr.Value) {
+	if d.err != nil {
+		return
+	}
+	var m Mutation
+	m, d.err = d.catalog.TableByID(table).KeyMutation(Remove, key)
+	d.all = append(d.all, m)
+}
+
+// skip lets the last removal pass if there is no such row any more.
+func (d *removals) skip() {
+	if d.err == nil {
+		d.all[len(d.all)-1].Miss = Skip
+	}
+}
+
+func (d *removals) member(role, member string) {
+	d.remove(SystemRoleMembers, expr.TextOf(role), expr.TextOf(member))
+	d.skip() // both roles may be dropped by one statement
+}
+
+func (d *removals) grants(all []*rights.Grant) {
+	for _, g := range all {
+		d.remove(SystemGrants, expr.TextOf(g.Role), expr.TextOf(g.Schema), expr.IntOf(expr.BigInt, int64(g.Table)), expr.TextOf(g.On().Part()))
+	}
+}
+
+// credential removes a hash, if there is one.
+func (d *removals) credential(kind credential.Kind, name string) {
+	d.remove(SystemCredentials, expr.TextOf(string(kind)), expr.TextOf(name))
+	d.skip()
+}
+
+// password removes what is kept of a user's password.
+func (d *removals) password(user string) {
+	d.credential(credential.Password, user)
+	d.credential(credential.SCRAM, user)
+}
+
+func (d *removals) token(id string) {
+	d.remove(SystemTokens, expr.TextOf(id))
+	d.credential(credential.Token, id)
+}
+
+// rightsOn removes what was granted on something, and the policies of a table.
+func (d *removals) rightsOn(o rights.Object) {
+	d.grants(d.catalog.rights.GrantsOn(o))
+	for _, p := range d.catalog.rights.Policies(o.Table) {
+		d.remove(SystemPolicies, expr.IntOf(expr.BigInt, int64(o.Table)), expr.TextOf(p.Name))
+	}
+}

@@ -1,0 +1,168 @@
+package catalog
+
+import (
+	"slices"
+	"strconv"
+
+	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// rightsTables are the system tables that Catalog.Rights is made of.
+var rightsTables = []log.TableID{SystemRoles, SystemRoleMembers, SystemGrants, SystemPolicies, SystemTokens, SystemACLs}
+
+func isRights(t log.TableID) bool { return slices.Contains(rightsTables, t) }
+
+// changeRights is applyRights for a change that is applied now. What would refer to nothing is
+// refused, so that no grant or token waits for a table or user that somebody makes later.
+func (c *Catalog) changeRights(table log.TableID, key, raw []byte) error {
+	if err := c.applyRights(table, key, raw); err != nil {
+		return err
+	}
+	id, err := row.DecodeKey(c.TableByID(table).Schema(), key)
+	if err != nil {
+		return err
+	}
+	if raw == nil {
+		if table == SystemRoles {
+			return c.checkRoleUnused(id[0].Str())
+		}
+		return nil
+	}
+	return c.checkRights(table, id)
+}
+
+// checkRights makes sure that what the row with a key refers to is there.
+func (c *Catalog) checkRights(table log.TableID, id []expr.Value) error {
+	switch table {
+	case SystemRoles:
+		if rights.IsPredefined(id[0].Str()) {
+			return problem.New(problem.Forbidden, "role %q is predefined and cannot be changed", id[0].Str())
+		}
+		return checkRoleName(id[0].Str())
+	case SystemRoleMembers:
+		return c.checkMember(id[0].Str(), id[1].Str())
+	case SystemGrants:
+		on := rights.ObjectOf(id[1].Str(), log.TableID(id[2].Int()), id[3].Str())
+		if !c.hasObject(on) {
+			return concurrentChange("%s was dropped at the same time", c.nameOf(on))
+		}
+		return c.CheckRole(id[0].Str())
+	case SystemPolicies:
+		if t := c.TableByID(log.TableID(id[0].Int())); t == nil || t.ID < FirstUserTable {
+			return concurrentChange("the table of policy %q was dropped at the same time", id[1].Str())
+		}
+		return nil
+	case SystemACLs:
+		return c.CheckRole(id[3].Str())
+	default:
+		return c.CheckRole(c.rights.Token(id[0].Str()).Owner)
+	}
+}
+
+// hasObject reports whether something exists on which users can be granted rights.
+func (c *Catalog) hasObject(o rights.Object) bool {
+	switch {
+	case o.Schema == SystemNamespace:
+		return false
+	case o.Table != 0:
+		t := c.TableByID(o.Table)
+		return t != nil && t.Namespace == o.Schema && o.View == "" &&
+			(o.Column == 0 || o.Column == rights.ColumnMarker || t.Schema().ColumnByID(o.Column) >= 0)
+	case o.View != "":
+		return c.StoredView(o.Schema, o.View) != nil
+	}
+	return c.HasNamespace(o.Schema)
+}
+
+// checkRoleUnused refuses to drop a role that still has something.
+func (c *Catalog) checkRoleUnused(role string) error {
+	r := c.rights
+	if len(r.Grants(role))+len(r.Groups(role))+len(r.Members(role))+len(r.TokensOf(role))+len(r.PoliciesTo(role))+len(r.ACLsOf(role)) > 0 {
+		return concurrentChange("role %q was given something at the same time", role)
+	}
+	return nil
+}
+
+// checkNoGrants refuses to drop what somebody still has rights on, or what policies are about.
+func (c *Catalog) checkNoGrants(o rights.Object) error {
+	if len(c.rights.GrantsOn(o))+len(c.rights.Policies(o.Table)) > 0 {
+		return concurrentChange("the rights on %s were changed at the same time", c.nameOf(o))
+	}
+	return nil
+}
+
+// applyRights puts what a row of one of the rightsTables says, or removes what is called key if row
+// is nil.
+func (c *Catalog) applyRights(table log.TableID, key, raw []byte) error {
+	t := c.TableByID(table)
+	id, err := row.DecodeKey(t.Schema(), key)
+	if err != nil {
+		return err
+	}
+	var values []expr.Value
+	if raw != nil {
+		decoded, err := t.DecodeRow(slices.Clone(raw)) // the texts of a row are parts of its bytes
+		if err != nil {
+			return err
+		}
+		for i := range t.Schema().Columns {
+			values = append(values, decoded.Column(i))
+		}
+	}
+	c.rights, err = c.rights.Change(func(n *rights.Rights) error {
+		switch table {
+		case SystemRoles:
+			return n.PutRole(id[0].Str(), values)
+		case SystemRoleMembers:
+			n.PutMember(id[0].Str(), id[1].Str(), raw != nil)
+			return nil
+		case SystemGrants:
+			return n.PutGrant(id[0].Str(), rights.ObjectOf(id[1].Str(), log.TableID(id[2].Int()), id[3].Str()), values)
+		case SystemPolicies:
+			return n.PutPolicy(log.TableID(id[0].Int()), id[1].Str(), values)
+		case SystemACLs:
+			n.PutACL(id, values)
+			return nil
+		default:
+			return n.PutToken(id[0].Str(), values)
+		}
+	})
+	return err
+}
+
+// applyCredential notes whether root has a password, and when signed tokens were revoked. The catalog
+// knows nothing else of the secrets in system.credentials.
+func (c *Catalog) applyCredential(key, raw []byte) error {
+	t := c.TableByID(SystemCredentials)
+	id, err := row.DecodeKey(t.Schema(), key)
+	if err != nil {
+		return err
+	}
+	var change func(*rights.Rights)
+	switch kind, name := credential.Kind(id[0].Str()), id[1].Str(); {
+	case kind == credential.Password && name == rights.Root:
+		change = func(n *rights.Rights) { n.PutRootPassword(raw != nil) }
+	case kind == credential.Key && name == credential.SignedSince && raw != nil:
+		decoded, err := t.DecodeRow(raw)
+		if err != nil {
+			return err
+		}
+		since, err := strconv.ParseInt(decoded.Column(2).Str(), 10, 64)
+		if err != nil {
+			return err
+		}
+		change = func(n *rights.Rights) { n.PutSignedSince(since) }
+	default:
+		return nil
+	}
+	c.rights, err = c.rights.Change(func(n *rights.Rights) error {
+		change(n)
+		return nil
+	})
+	return err
+}

@@ -1,0 +1,178 @@
+package catalog
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/suggest"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// The methods of Catalog in this file return the mutations that change roles, as those in ddl.go
+// return those that change tables.
+
+// CreateRole returns the mutations of CREATE ROLE.
+func (c *Catalog) CreateRole(r *rights.Role) ([]Mutation, error) {
+	if err := checkRoleName(r.Name); err != nil {
+		return nil, err
+	}
+	if c.rights.Exists(r.Name) {
+		return nil, problem.New(problem.DuplicateRole, "role %q already exists", r.Name)
+	}
+	row, err := r.Row()
+	if err != nil {
+		return nil, err
+	}
+	m, err := c.TableByID(SystemRoles).RowMutation(Insert, row)
+	return []Mutation{m}, err
+}
+
+// checkRoleName refuses names with which nobody could sign in, or that mean something else.
+func checkRoleName(name string) error {
+	switch {
+	case name == "":
+		return invalid("an empty name of a role")
+	case len(name) > MaxNameBytes:
+		return invalid("a role's name is longer than %d bytes", MaxNameBytes)
+	case !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ':' || unicode.IsControl(r) }):
+		return invalid("role name %q holds a colon or a control character", name)
+	case name == "none":
+		return invalid("role name %q is reserved", name)
+	}
+	return nil
+}
+
+// FindRole returns a role that was created. The error says that there is none, or that it is one of
+// the predefined ones, which cannot be changed.
+func (c *Catalog) FindRole(name string) (*rights.Role, error) {
+	if rights.IsPredefined(name) {
+		return nil, problem.New(problem.Forbidden, "role %q is predefined and cannot be changed", name)
+	}
+	if r := c.rights.Role(name); r != nil {
+		return r, nil
+	}
+	return nil, c.CheckRole(name)
+}
+
+// CheckRole returns an error if there is no role of that name, created or predefined.
+func (c *Catalog) CheckRole(name string) error {
+	if c.rights.Exists(name) {
+		return nil
+	}
+	var names []string
+	for _, r := range c.rights.Roles() {
+		names = append(names, r.Name)
+	}
+	p := problem.New(problem.UnknownRole, "role %q does not exist", name)
+	if closest := suggest.Closest(name, names); closest != "" {
+		return p.WithHint("did you mean %q?", closest)
+	}
+	return p
+}
+
+// ChangeRole returns the mutations of ALTER ROLE: r replaces the role of its name.
+func (c *Catalog) ChangeRole(r *rights.Role) ([]Mutation, error) {
+	old, err := c.FindRole(r.Name)
+	if err != nil {
+		return nil, err
+	}
+	before, err := old.Row()
+	if err != nil {
+		return nil, err
+	}
+	after, err := r.Row()
+	if err != nil {
+		return nil, err
+	}
+	return c.TableByID(SystemRoles).patch(before, after)
+}
+
+// patch returns the Patch of a row by which before becomes after, none if they are the same.
+func (t *Table) patch(before, after []expr.Value) ([]Mutation, error) {
+	key := len(t.Schema().Key) // the first columns of a system table
+	m, err := t.KeyMutation(Patch, before[:key])
+	for i := key; i < len(before); i++ {
+		if !bytes.Equal(expr.AppendValue(nil, before[i]), expr.AppendValue(nil, after[i])) {
+			m.Set = append(m.Set, Assignment{Column: i, Expr: expr.Literal{Value: after[i]}})
+		}
+	}
+	if m.Set == nil {
+		return nil, err
+	}
+	return []Mutation{m}, err
+}
+
+// DropRole returns the mutations of DROP ROLE. They also take the role's memberships, grants,
+// ACLs, tokens and password. A role that owns something, or that a policy names, is refused.
+func (c *Catalog) DropRole(name string) ([]Mutation, error) {
+	if _, err := c.FindRole(name); err != nil {
+		return nil, err
+	}
+	if err := c.checkOwnsNothing(name); err != nil {
+		return nil, err
+	}
+	d := removals{catalog: c}
+	for _, group := range c.rights.Groups(name) {
+		d.member(group, name)
+	}
+	for _, member := range c.rights.Members(name) {
+		d.member(name, member)
+	}
+	d.grants(c.rights.Grants(name))
+	for _, t := range c.rights.TokensOf(name) {
+		d.token(t.ID)
+	}
+	for _, a := range c.rights.ACLsOf(name) {
+		d.remove(SystemACLs, a.Key()...)
+	}
+	d.password(name)
+	d.remove(SystemRoles, expr.TextOf(name))
+	return d.all, d.err
+}
+
+// checkOwnsNothing returns an error that names what a role owns, and the policies that name it.
+func (c *Catalog) checkOwnsNothing(role string) error {
+	var needs []string
+	for _, g := range c.rights.Grants(role) {
+		if g.Access&identity.Own != 0 {
+			needs = append(needs, "owner of "+c.nameOf(g.On()))
+		}
+	}
+	for _, p := range c.rights.PoliciesTo(role) {
+		if t := c.TableByID(p.Table); t != nil {
+			needs = append(needs, "target of policy "+p.Name+" on table "+t.QualifiedName())
+		}
+	}
+	if len(needs) == 0 {
+		return nil
+	}
+	const most = 5
+	if len(needs) > most {
+		needs = append(needs[:most], fmt.Sprintf("and %d more", len(needs)-most))
+	}
+	return problem.New(problem.DependentObjects, "role %q cannot be dropped: it is %s", role, strings.Join(needs, ", ")).
+		WithHint("drop these first, or write ALTER TABLE ... OWNER TO")
+}
+
+// nameOf names what a grant is about: "table app.t", "view app.v" or "schema app".
+func (c *Catalog) nameOf(o rights.Object) string {
+	kind, name := c.Describe(o)
+	return kind + " " + name
+}
+
+// Describe returns the kind and the name of what a grant is about, such as "table" and "app.t".
+func (c *Catalog) Describe(o rights.Object) (kind, name string) {
+	if t := c.TableByID(o.Table); t != nil {
+		return "table", t.QualifiedName()
+	}
+	if o.View != "" {
+		return "view", o.Schema + "." + o.View
+	}
+	return "schema", o.Schema
+}

@@ -1,0 +1,256 @@
+package catalog
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// StoredView is the definition that CREATE VIEW makes: a query with a name. (A View is something
+// else: a read at a position.) It is immutable, and stored as JSON in the definition column of
+// system.views.
+type StoredView struct {
+	Namespace string       `json:"namespace"`
+	Name      string       `json:"name"`
+	Query     string       `json:"query"` // as it was written
+	Home      string       `json:"home"`  // the namespace of unqualified names in Query
+	Columns   []ViewColumn `json:"columns"`
+	Uses      []ViewUse    `json:"uses,omitempty"`
+	Owner     string       `json:"owner"`
+	Created   int64        `json:"created"` // microseconds
+}
+
+// ViewColumn is a column of a StoredView. A view keeps the columns that it was made with, whatever
+// a star in its query shows later.
+type ViewColumn struct {
+	Name   string `json:"name"`
+	Source string `json:"source"` // its name in the query's result
+	Type   string `json:"type"`   // when the view was made
+}
+
+// ViewUse is a table or view that a StoredView reads, with the columns that it needs there.
+type ViewUse struct {
+	Namespace string   `json:"namespace"`
+	Name      string   `json:"name"`
+	Columns   []string `json:"columns,omitempty"`
+}
+
+// QualifiedName returns "namespace.name".
+func (v *StoredView) QualifiedName() string { return v.Namespace + "." + v.Name }
+
+// String returns "namespace.name".
+func (u ViewUse) String() string { return u.Namespace + "." + u.Name }
+
+func (v *StoredView) uses(name string) (ViewUse, bool) {
+	i := slices.IndexFunc(v.Uses, func(u ViewUse) bool { return u.String() == name })
+	if i < 0 {
+		return ViewUse{}, false
+	}
+	return v.Uses[i], true
+}
+
+// ColumnNames returns the names of the view's columns, in order.
+func (v *StoredView) ColumnNames() []string {
+	names := make([]string, len(v.Columns))
+	for i, c := range v.Columns {
+		names[i] = c.Name
+	}
+	return names
+}
+
+// StoredView returns a view by name, nil if there is none.
+func (c *Catalog) StoredView(namespace, name string) *StoredView {
+	v, _ := c.views.Get(nameKey(namespace, name))
+	return v
+}
+
+// StoredViews returns all views, sorted by qualified name.
+func (c *Catalog) StoredViews() []*StoredView { return c.views.Values() }
+
+// CreateView gives the mutations of CREATE VIEW; with replace an existing view of the name is
+// replaced. now is in microseconds.
+func (c *Catalog) CreateView(def *StoredView, replace bool, now int64) ([]Mutation, error) {
+	v := *def
+	v.Created = now
+	op := Insert
+	if c.StoredView(v.Namespace, v.Name) != nil {
+		if !replace {
+			return nil, problem.New(problem.DuplicateTable, "view %s already exists", v.QualifiedName()).WithHint("write CREATE OR REPLACE VIEW")
+		}
+		op = Upsert
+	}
+	if err := c.checkView(&v); err != nil {
+		return nil, err
+	}
+	definition, err := json.Marshal(&v)
+	if err != nil {
+		return nil, fmt.Errorf("encode definition of %s: %w", v.QualifiedName(), err)
+	}
+	m, err := c.TableByID(SystemViews).RowMutation(op, []expr.Value{
+		expr.TextOf(v.Namespace), expr.TextOf(v.Name), expr.TextOf(v.Query), expr.JSONOf(string(definition)), expr.TextOf(v.Owner),
+		expr.IntOf(expr.TimestampTZ, now),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return []Mutation{m}, nil
+}
+
+// DropView gives the mutations of DROP VIEW; with cascade they drop the views that use v too.
+func (c *Catalog) DropView(v *StoredView, cascade bool) ([]Mutation, error) {
+	all, err := c.dropDependents(v.QualifiedName(), cascade)
+	if err != nil {
+		return nil, err
+	}
+	ms, err := c.dropViews([]*StoredView{v})
+	return append(all, ms...), err
+}
+
+// dropDependents gives the mutations that drop the views that use what is called name, each before
+// what it uses. Without cascade there may be none.
+func (c *Catalog) dropDependents(name string, cascade bool) ([]Mutation, error) {
+	if !cascade {
+		return nil, c.checkUnused(name)
+	}
+	return c.dropViews(c.dependentViews(name, nil))
+}
+
+func (c *Catalog) dropViews(views []*StoredView) ([]Mutation, error) {
+	d := removals{catalog: c}
+	for _, v := range views {
+		d.rightsOn(v.Object())
+		d.remove(SystemViews, expr.TextOf(v.Namespace), expr.TextOf(v.Name))
+	}
+	return d.all, d.err
+}
+
+// dependentViews appends to seen the views that use name, directly or through others, each before what
+// it uses.
+func (c *Catalog) dependentViews(name string, seen []*StoredView) []*StoredView {
+	for _, v := range c.StoredViews() {
+		if _, uses := v.uses(name); uses && !slices.Contains(seen, v) {
+			seen = c.dependentViews(v.QualifiedName(), seen)
+			seen = append(seen, v)
+		}
+	}
+	return seen
+}
+
+// checkUnused returns an error if views use the table or view called name, which is about to be
+// dropped.
+func (c *Catalog) checkUnused(name string) error {
+	for _, v := range c.StoredViews() {
+		if _, uses := v.uses(name); uses {
+			return problem.New(problem.DependentObjects, "view %s uses %s", v.QualifiedName(), name).WithHint("drop the view first, or use CASCADE")
+		}
+	}
+	return nil
+}
+
+// checkViewColumns returns an error if views use a column of the table or view called name that is
+// not among the given ones.
+func (c *Catalog) checkViewColumns(name string, columns []string) error {
+	for _, v := range c.StoredViews() {
+		use, _ := v.uses(name)
+		for _, need := range use.Columns {
+			if !slices.Contains(columns, need) {
+				return problem.New(problem.DependentObjects, "view %s uses column %q of %s", v.QualifiedName(), need, name).WithHint("drop the view first")
+			}
+		}
+	}
+	return nil
+}
+
+// checkView decides whether v may be put into the catalog, new or in the place of a view of the
+// same name.
+func (c *Catalog) checkView(v *StoredView) error {
+	name := v.QualifiedName()
+	if err := c.CheckNamespace(v.Namespace); err != nil {
+		return err
+	}
+	if v.Namespace == SystemNamespace {
+		return problem.New(problem.Forbidden, "the schema %q belongs to the server", SystemNamespace)
+	}
+	if err := checkName("view", v.Name); err != nil {
+		return err
+	}
+	if c.tables.named(v.Namespace, v.Name) != nil {
+		return problem.New(problem.DuplicateTable, "%s is a table", name)
+	}
+	for _, u := range v.Uses {
+		if err := c.checkUse(v, u); err != nil {
+			return err
+		}
+	}
+	return c.checkViewColumns(name, v.ColumnNames())
+}
+
+// checkUse makes sure that what v uses is there and does not use v itself.
+func (c *Catalog) checkUse(v *StoredView, u ViewUse) error {
+	below := c.StoredView(u.Namespace, u.Name)
+	if u.String() == v.QualifiedName() || below != nil && slices.Contains(c.dependentViews(v.QualifiedName(), nil), below) {
+		return problem.New(problem.InvalidDefinition, "view %s would read from itself through %s", v.QualifiedName(), u)
+	}
+	var has []string
+	switch t := c.tables.named(u.Namespace, u.Name); {
+	case below != nil:
+		has = below.ColumnNames()
+	case t != nil:
+		has = t.Schema().ColumnNames()
+	default:
+		return concurrentChange("%s, which view %s uses, was dropped at the same time", u, v.QualifiedName())
+	}
+	for _, need := range u.Columns {
+		if !slices.Contains(has, need) {
+			return concurrentChange("column %q of %s, which view %s uses, was dropped at the same time", need, u, v.QualifiedName())
+		}
+	}
+	return nil
+}
+
+// applyView puts the view defined in row, or drops the one called key if row is nil.
+func (c *Catalog) applyView(key, raw []byte) error {
+	values, err := row.DecodeKey(c.TableByID(SystemViews).Schema(), key)
+	if err != nil {
+		return err
+	}
+	name := values[0].Str() + "." + values[1].Str()
+	if raw == nil {
+		c.views.Delete(nameKey(values[0].Str(), values[1].Str()))
+		if err := c.checkNoGrants(rights.Object{Schema: values[0].Str(), View: values[1].Str()}); err != nil {
+			return err
+		}
+		return c.checkUnused(name)
+	}
+	v, err := decodeView(c.TableByID(SystemViews), raw)
+	if err != nil || v.QualifiedName() != name {
+		return problem.New(problem.InvalidDefinition, "a definition that does not decode").Because(err)
+	}
+	if err := c.checkView(v); err != nil {
+		return err
+	}
+	c.views.Set(nameKey(v.Namespace, v.Name), v)
+	return nil
+}
+
+// decodeView reads a row of system.views.
+func decodeView(system *Table, raw []byte) (*StoredView, error) {
+	r, err := system.DecodeRow(raw)
+	if err != nil {
+		return nil, err
+	}
+	definition := r.Column(3)
+	if definition.Kind() != expr.JSON {
+		return nil, fmt.Errorf("row of system.views without definition: %w", row.ErrDamaged)
+	}
+	v := new(StoredView)
+	if err := json.Unmarshal([]byte(definition.Str()), v); err != nil {
+		return nil, fmt.Errorf("definition in system.views: %w", err)
+	}
+	return v, nil
+}

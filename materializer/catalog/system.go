@@ -1,0 +1,288 @@
+package catalog
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// SystemNamespace holds the tables that Kalam keeps its own state in. DefaultNamespace is where
+// names without a schema live. Both always exist.
+const (
+	SystemNamespace  = "system"
+	DefaultNamespace = "default"
+)
+
+// FirstUserTable is the lowest id of a table that a user has made.
+const FirstUserTable log.TableID = 1000
+
+// The system tables. Their schemas are compiled in (see BuiltinTables). The catalog is the fold of
+// those that IsCatalogTable names. They live in the first Raft group, but for those that apply
+// needs beside the rows of a table: these have a partition in each group (see groupPartitionOf).
+const (
+	SystemNamespaces     log.TableID = 1
+	SystemTables         log.TableID = 2
+	SystemSchemaHistory  log.TableID = 3
+	SystemJobs           log.TableID = 4
+	SystemLiveQueries    log.TableID = 5
+	SystemConsumerGroups log.TableID = 6
+	SystemDataFiles      log.TableID = 7
+	// SystemFlushed says up to where each partition's changes are in Parquet.
+	SystemFlushed log.TableID = 8
+	// SystemSuperseded holds bitmaps of the flushed offsets that later flushed changes have
+	// replaced or deleted: bit offset&(1<<20-1) of chunk offset>>20.
+	SystemSuperseded log.TableID = 9
+	// SystemLogStarts says where the log of each partition begins that retention has touched: see
+	// LogStart.
+	SystemLogStarts log.TableID = 10
+	// SystemNodes is the cluster's address book.
+	SystemNodes log.TableID = 11
+	// SystemCluster holds what the nodes have agreed upon beside their tables, by name.
+	SystemCluster log.TableID = 12
+	// SystemViews holds the definitions of views: see StoredView.
+	SystemViews log.TableID = 13
+	// The rights of users: see the package rights.
+	SystemRoles       log.TableID = 14
+	SystemRoleMembers log.TableID = 15
+	SystemGrants      log.TableID = 16
+	SystemPolicies    log.TableID = 17
+	SystemTokens      log.TableID = 18
+	// SystemCredentials holds the hashes of passwords and tokens, and the keys that sign tokens. No
+	// user can read it, see isPrivate.
+	SystemCredentials log.TableID = 19
+	// SystemAuditLog says who did what to the rights, definitions and nodes, and who failed to sign
+	// in.
+	SystemAuditLog log.TableID = 20
+	// The schema registry: what was registered, the versions of its subjects, and how compatible
+	// they have to be.
+	SystemSchemas        log.TableID = 21
+	SystemSchemaVersions log.TableID = 22
+	SystemSchemaSettings log.TableID = 23
+	// SystemPendingOffsets holds the offsets that Kafka clients have committed in transactions that
+	// have not ended. With the transaction's commit they go to SystemConsumerGroups.
+	SystemPendingOffsets log.TableID = 24
+	// SystemTransactions has a row for each transactional id of Kafka's producers.
+	SystemTransactions log.TableID = 25
+	// SystemGroupMembers holds the members of consumer groups, so that another coordinator can go on
+	// with them.
+	SystemGroupMembers log.TableID = 26
+	// SystemACLs says who may use which consumer groups and transactional ids of Kafka: see rights.ACL.
+	SystemACLs log.TableID = 27
+	// SystemDefinitions has the copies of the catalog by which the Raft groups behind the first
+	// apply: see copies.go. A cluster of one group lacks it.
+	SystemDefinitions log.TableID = 32
+)
+
+// ClusterProperty is the row of system.cluster that holds the cluster's id.
+const ClusterProperty = "cluster_id"
+
+// OriginProperty is the row of system.cluster that a restore leaves: the id of the cluster that the
+// tables were made in, to which the ids of Kafka topics belong.
+const OriginProperty = "origin"
+
+// KeepsLog reports whether all changes of a table stay, in the log or in data files: those of
+// users' tables and of the catalog do. The other system tables change all the time and are not
+// flushed: retention takes their old changes away, and their rows are in the state alone.
+func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable(t) }
+
+// isPerGroup reports whether a system table has a partition in each Raft group.
+func isPerGroup(t log.TableID) bool {
+	switch t {
+	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemCluster, SystemDefinitions:
+		return true
+	}
+	return false
+}
+
+// groupPartitionOf returns the partition of a system table that has the row with a key, which may be followed
+// by the row's other values: what is said of a table lies in its group.
+func (t *Table) groupPartitionOf(key []expr.Value) log.PartitionID {
+	if t.Partitions == 1 {
+		return 0
+	}
+	var about log.Partition
+	switch t.ID {
+	case SystemCluster:
+		return partitionOfProperty(key[0].Str())
+	case SystemFlushed, SystemSuperseded, SystemLogStarts:
+		about.ID = log.PartitionID(key[1].Int())
+	default:
+	}
+	about.Table = log.TableID(key[0].Int())
+	return log.PartitionID(log.GroupOf(about, t.Partitions) - 1)
+}
+
+// BuiltinTables returns the definitions of the system tables of a cluster of so many Raft groups,
+// prepared, in the order of their ids.
+func BuiltinTables(groups int) []*Table {
+	all := systemDefinitions()
+	if groups > 1 {
+		all = append(all, systemTable(SystemDefinitions, "definitions", 1, col("table_id", expr.Type{Kind: expr.BigInt}),
+			col("defined", expr.Type{Kind: expr.BigInt}), col("definition", expr.Type{Kind: expr.JSON})))
+	}
+	for _, t := range all {
+		if isPerGroup(t.ID) {
+			t.Partitions = groups
+			t.Prepare()
+		}
+	}
+	return all
+}
+
+// systemDefinitions returns those of a cluster of one group.
+func systemDefinitions() []*Table {
+	text, bigint := expr.Type{Kind: expr.Text}, expr.Type{Kind: expr.BigInt}
+	integer, instant := expr.Type{Kind: expr.Integer}, expr.Type{Kind: expr.TimestampTZ}
+	blob, jsn := expr.Type{Kind: expr.Blob}, expr.Type{Kind: expr.JSON}
+	double, boolean := expr.Type{Kind: expr.Double}, expr.Type{Kind: expr.Bool}
+	return []*Table{
+		systemTable(SystemNamespaces, "namespaces", 1, col("name", text), col("created", instant)),
+		systemTable(SystemTables, "tables", 2, col("namespace", text), col("name", text), col("id", bigint), col("kind", text),
+			col("partitions", integer), col("definition", jsn), col("created", instant)),
+		systemTable(SystemSchemaHistory, "schema_history", 2, col("table_id", bigint), col("version", integer),
+			col("columns", jsn), col("created", instant)),
+		systemTable(SystemJobs, "jobs", 1, col("id", text), col("kind", text), col("namespace", text), col("table", text),
+			col("state", text), col("progress", double), col("rows", bigint), col("location", text), col("error", text),
+			col("created", instant), col("started", instant), col("finished", instant), col("node", bigint)),
+		systemTable(SystemLiveQueries, "live_queries", 1, col("id", text), col("sql", text), col("options", jsn), col("owner", text),
+			col("position", text), col("created", instant), col("delivered", bigint)),
+		systemTable(SystemConsumerGroups, "consumer_groups", 3, col("group_id", text), col("topic", text), col("partition", integer),
+			col("committed_offset", bigint), col("leader_epoch", integer), col("metadata", text), col("updated", instant)),
+		systemTable(SystemDataFiles, "data_files", 2, col("table_id", bigint), col("path", text), col("shard", text),
+			col("strategy", text), col("flush", bigint), col("schema_version", integer), col("rows", bigint), col("bytes", bigint),
+			col("checksum", blob), col("offsets", jsn), col("created", instant)),
+		systemTable(SystemFlushed, "flushed", 2, col("table_id", bigint), col("partition", integer), col("end_offset", bigint),
+			col("flush", bigint)),
+		systemTable(SystemSuperseded, "superseded", 3, col("table_id", bigint), col("partition", integer), col("chunk", bigint),
+			col("bitmap", blob)),
+		systemTable(SystemLogStarts, "log_starts", 2, col("table_id", bigint), col("partition", integer), col("start_offset", bigint),
+			col("raft_index", bigint), col("expired_offset", bigint), col("updated", instant)),
+		systemTable(SystemNodes, "nodes", 1, col("node_id", bigint), col("replica_id", bigint), col("state", text), col("target", text),
+			col("raft", text), col("http", text), col("kafka", text), col("version", text), col("started", instant)),
+		systemTable(SystemCluster, "cluster", 1, col("name", text), col("value", text)),
+		systemTable(SystemViews, "views", 2, col("namespace", text), col("name", text), col("query", text), col("definition", jsn),
+			col("owner", text), col("created", instant)),
+		systemTable(SystemRoles, "roles", 1, col("name", text), col("can_login", boolean), col("superuser", boolean),
+			col("bypass_rls", boolean), col("valid_until", instant), col("limits", jsn), col("created", instant)),
+		systemTable(SystemRoleMembers, "role_members", 2, col("role", text), col("member", text), col("granted_by", text), col("created", instant)),
+		systemTable(SystemGrants, "grants", 4, col("role", text), col("namespace", text), col("table_id", bigint), col("view", text),
+			col("privileges", text), col("granted_by", text), col("created", instant)),
+		systemTable(SystemPolicies, "policies", 2, col("table_id", bigint), col("name", text), col("restrictive", boolean), col("command", text),
+			col("roles", jsn), col("using", text), col("check", text), col("namespace", text), col("created", instant)),
+		systemTable(SystemTokens, "tokens", 1, col("id", text), col("owner", text), col("comment", text), col("scope", jsn),
+			col("created", instant), col("expires", instant)),
+		systemTable(SystemCredentials, "credentials", 2, col("kind", text), col("name", text), col("secret", text)),
+		systemTable(SystemAuditLog, "audit_log", 1, col("id", text), col("at", instant), col("user", text), col("address", text),
+			col("action", text), col("object", text), col("outcome", text), col("detail", text), col("node", bigint)),
+		systemTable(SystemSchemas, "schemas", 1, col("id", integer), col("type", text), col("schema", text), col("imports", jsn),
+			col("contract", jsn), col("digest", blob), col("created", instant)),
+		systemTable(SystemSchemaVersions, "schema_versions", 2, col("subject", text), col("version", integer), col("schema_id", integer),
+			col("table_id", bigint), col("table_version", integer), col("deleted", boolean), col("created", instant)),
+		withColumn(systemTable(SystemSchemaSettings, "schema_settings", 1, col("subject", text), col("compatibility", text), col("mode", text),
+			col("updated", instant)), col("normalize", boolean)),
+		systemTable(SystemPendingOffsets, "pending_offsets", 4, col("group_id", text), col("producer_id", bigint), col("topic", text),
+			col("partition", integer), col("producer_epoch", integer), col("committed_offset", bigint), col("leader_epoch", integer),
+			col("metadata", text), col("updated", instant)),
+		systemTable(SystemTransactions, "transactions", 1, col("id", text), col("producer_id", bigint), col("producer_epoch", integer),
+			col("state", text), col("owner", text), col("timeout_ms", bigint), col("begun", instant), col("written", jsn),
+			col("updated", instant)),
+		systemTable(SystemGroupMembers, "group_members", 2, col("group_id", text), col("member_id", text), col("member", jsn), col("updated", instant)),
+		systemTable(SystemACLs, "acls", 5, col("resource", text), col("name", text), col("pattern", text), col("role", text),
+			col("operation", text), col("granted_by", text), col("created", instant)),
+	}
+}
+
+// isPrivate reports whether a table cannot be named by anybody: not in SQL, and at no other door.
+func isPrivate(t log.TableID) bool { return t == SystemCredentials }
+
+func col(name string, t expr.Type) row.Column { return row.Column{Name: name, Type: t} }
+
+// systemTable makes a definition whose first key columns are the primary key.
+func systemTable(id log.TableID, name string, key int, columns ...row.Column) *Table {
+	s := &row.Schema{Version: 1, Columns: columns}
+	for i := range columns {
+		columns[i].ID = uint32(i + 1)
+		if i < key {
+			s.Key = append(s.Key, i)
+			columns[i].NotNull = true
+		}
+	}
+	t := &Table{ID: id, Namespace: SystemNamespace, Name: name, Kind: Shared, Partitions: 1, Versions: []*row.Schema{s}}
+	t.Prepare()
+	return t
+}
+
+// withColumn adds a nullable column to a system table as a new version of its schema. The rows and
+// log entries of earlier releases keep the version that they were written with.
+func withColumn(t *Table, c row.Column) *Table {
+	s := *t.Schema()
+	s.Version++
+	c.ID = uint32(len(s.Columns) + 1)
+	s.Columns = append(slices.Clip(s.Columns), c)
+	t.Versions = append(t.Versions, &s)
+	t.Prepare()
+	return t
+}
+
+// EncodeDefinition returns a row of system.tables.
+func EncodeDefinition(t *Table) ([]expr.Value, error) {
+	definition, err := json.Marshal(t)
+	if err != nil {
+		return nil, fmt.Errorf("encode definition of %s: %w", t.QualifiedName(), err)
+	}
+	return []expr.Value{
+		expr.TextOf(t.Namespace), expr.TextOf(t.Name), expr.IntOf(expr.BigInt, int64(t.ID)), expr.TextOf(string(t.Kind)),
+		expr.IntOf(expr.Integer, int64(t.Partitions)), expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, t.Created),
+	}, nil
+}
+
+// decodeDefinition reads what EncodeDefinition wrote; system is the table system.tables.
+func decodeDefinition(system *Table, raw []byte) (*Table, error) {
+	r, err := system.DecodeRow(raw)
+	if err != nil {
+		return nil, err
+	}
+	v := r.Column(5)
+	if v.Kind() != expr.JSON {
+		return nil, fmt.Errorf("row of system.tables without definition: %w", row.ErrDamaged)
+	}
+	t := new(Table)
+	if err := json.Unmarshal([]byte(v.Str()), t); err != nil {
+		return nil, fmt.Errorf("definition in system.tables: %w", err)
+	}
+	if t.Namespace != r.Column(0).Str() || t.Name != r.Column(1).Str() || int64(t.ID) != r.Column(2).Int() {
+		return nil, fmt.Errorf("definition in system.tables belongs to another row: %w", row.ErrDamaged)
+	}
+	return t, nil
+}
+
+// schemaHistoryRow returns a row of system.schema_history.
+func schemaHistoryRow(id log.TableID, s *row.Schema, now int64) ([]expr.Value, error) {
+	columns, err := json.Marshal(s)
+	if err != nil {
+		return nil, fmt.Errorf("encode schema version %d: %w", s.Version, err)
+	}
+	return []expr.Value{
+		expr.IntOf(expr.BigInt, int64(id)), expr.IntOf(expr.Integer, int64(s.Version)),
+		expr.JSONOf(string(columns)), expr.IntOf(expr.TimestampTZ, now),
+	}, nil
+}
+
+// RestoredProperty begins the names of the rows of system.cluster that note restores: the position
+// where the log goes on follows, and the value is the position at which the backup ends.
+const RestoredProperty = "restored/"
+
+// partitionOfProperty returns the partition of system.cluster that has a row: restores are noted in the
+// group that they are of.
+func partitionOfProperty(name string) log.PartitionID {
+	at, ok := strings.CutPrefix(name, RestoredProperty)
+	if p, err := log.ParsePosition(at); ok && err == nil && len(p.Parts()) == 1 {
+		return log.PartitionID(p.Parts()[0].Group - 1)
+	}
+	return 0
+}

@@ -1,0 +1,312 @@
+package catalog
+
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// TableKind is how a table's rows are kept.
+type TableKind string
+
+// The kinds of table.
+const (
+	// Shared is one table for all users, with a primary key.
+	Shared TableKind = "shared"
+	// User is a table whose rows belong to a user each: UserColumn is a hidden leading key column
+	// and the partition key.
+	User TableKind = "user"
+	// Stream is append-only: it has no state and no reads by key.
+	Stream TableKind = "stream"
+)
+
+// UserColumn is the hidden leading key column of a User table.
+const UserColumn = "_user"
+
+// Table is a table's definition, in all its schema versions. It is immutable: the catalog replaces
+// it when it changes. It is stored as JSON in the definition column of system.tables.
+type Table struct {
+	ID         log.TableID   `json:"id"`
+	Namespace  string        `json:"namespace"`
+	Name       string        `json:"name"`
+	Kind       TableKind     `json:"kind"`
+	Partitions int           `json:"partitions"`
+	Versions   []*row.Schema `json:"versions"` // ascending, Versions[i].Version == i+1
+	Options    TableOptions  `json:"options"`
+	Checks     []Constraint  `json:"checks,omitempty"`
+	Created    int64         `json:"created"` // microseconds
+	Indexes    []*Index      `json:"indexes,omitempty"`
+	LastIndex  uint32        `json:"last_index,omitempty"` // highest ID that an index ever had
+
+	RowSecurity RowSecurity `json:"row_security,omitempty"`
+	// Policies that were created at or after this time, in microseconds, apply row security in their
+	// subqueries. Earlier ones, and all if it is 0, were stored by a release that did not.
+	PoliciesSince int64 `json:"policies_since,omitempty"`
+
+	// counts the replacements of the definition, so that none goes unnoticed by another
+	Revision uint64 `json:"revision,omitempty"`
+
+	FormerNames []FormerName `json:"former_names,omitempty"` // oldest first
+
+	Topic *Topic `json:"topic,omitempty"` // nil: the table is none that a Kafka client has made
+
+	// the node that fills the table before anybody sees it; 0: it is there for all
+	FilledBy log.NodeID `json:"filler,omitempty"`
+
+	prepared *tablePlan // nil until prepare
+	defined  log.Offset // of the change of system.tables that this definition is from
+}
+
+// RowSecurity says whether the row policies of a table apply.
+type RowSecurity string
+
+// What ALTER TABLE ... ROW LEVEL SECURITY sets. The first statement about a policy enables it too. A
+// table of an earlier release may have policies and neither value: they apply.
+const (
+	RowSecurityEnabled  RowSecurity = "enabled"  // without a policy nobody sees a row but the owner
+	RowSecurityDisabled RowSecurity = "disabled" // they are kept, and do not apply
+)
+
+// TableOptions are the WITH options besides type and partitions. Zero means the server's default.
+type TableOptions struct {
+	// columns of the key; default the whole key, UserColumn for a User table
+	PartitionBy []string `json:"partition_by,omitempty"`
+
+	Sharding string         `json:"sharding,omitempty"` // strategy name
+	TTL      limit.Duration `json:"ttl,omitempty"`      // of stream rows, default unlimited
+
+	// of flushed changes in the log
+	limit.Retention
+
+	FlushRows limit.Count `json:"flush_rows,omitempty"`
+
+	// bad records that Kafka clients write go to a topic beside the table, and the others are written
+	DeadLetters bool `json:"dead_letters,omitempty"`
+}
+
+// tablePlan is what is worked out once per table.
+type tablePlan struct {
+	newest      *row.Schema // the schema it was made for
+	names       []storage.PartitionName
+	decoder     row.Decoder
+	partitionBy []int // places in the key
+	fields      []expr.Field
+	indexes     []*IndexPlan
+}
+
+// Prepare works out the plan. It is called before t is shared.
+func (t *Table) Prepare() {
+	for _, s := range t.Versions {
+		s.Prepare()
+	}
+	t.prepared = t.newPlan()
+}
+
+// plan returns the prepared plan, or a fresh one if the table is not prepared or its versions have
+// changed since.
+func (t *Table) plan() *tablePlan {
+	if p := t.prepared; p != nil && p.newest == t.Schema() && len(p.names) == t.Partitions && len(p.indexes) == len(t.Indexes) {
+		return p
+	}
+	return t.newPlan()
+}
+
+func (t *Table) newPlan() *tablePlan {
+	p := &tablePlan{newest: t.Schema(), fields: t.Schema().Fields(), partitionBy: t.partitionColumns()}
+	for i := range t.Partitions {
+		p.names = append(p.names, statekey.Rows(t.ID, log.PartitionID(i)))
+	}
+	p.decoder = row.NewDecoder(t.Versions)
+	p.indexes = t.newIndexPlans()
+	return p
+}
+
+// partitionColumns returns the places in the key that decide on the partition.
+func (t *Table) partitionColumns() []int {
+	s := t.Schema()
+	by := t.Options.PartitionBy
+	if len(by) == 0 && t.Kind == User {
+		by = []string{UserColumn}
+	}
+	var places []int
+	for i, c := range s.Key {
+		if len(by) == 0 || slices.Contains(by, s.Columns[c].Name) {
+			places = append(places, i)
+		}
+	}
+	return places
+}
+
+// Schema returns the newest version.
+func (t *Table) Schema() *row.Schema { return t.Versions[len(t.Versions)-1] }
+
+// Fields returns the columns of the newest version as expr.Compile needs them. The caller must not
+// change them.
+func (t *Table) Fields() []expr.Field { return t.plan().fields }
+
+// SchemaAt returns a version, or nil if t does not know it.
+func (t *Table) SchemaAt(version uint32) *row.Schema {
+	if version == 0 || uint64(version) > uint64(len(t.Versions)) {
+		return nil
+	}
+	return t.Versions[version-1]
+}
+
+// QualifiedName returns "namespace.name".
+func (t *Table) QualifiedName() string { return t.Namespace + "." + t.Name }
+
+// PartitionOf returns the partition that key, all of its columns in key order and of the columns'
+// types, belongs to: the hash of the partition columns modulo the number of partitions. A stream
+// without a key has no answer: its writers choose.
+func (t *Table) PartitionOf(key []expr.Value) (log.PartitionID, error) {
+	s := t.Schema()
+	if len(s.Key) == 0 {
+		return 0, problem.New(problem.Unsupported, "%s has no key that could choose a partition", t.QualifiedName())
+	}
+	if len(key) != len(s.Key) {
+		return 0, problem.New(problem.TypeMismatch, "the key of %s has %d columns, not %d", t.QualifiedName(), len(s.Key), len(key))
+	}
+	if t.Namespace == SystemNamespace {
+		return t.groupPartitionOf(key), nil
+	}
+	var space [64]byte
+	buf := space[:0]
+	for _, i := range t.plan().partitionBy {
+		var err error
+		if buf, err = row.AppendKeyColumn(buf, key[i]); err != nil {
+			return 0, err
+		}
+	}
+	return t.partitionOfHash(buf), nil
+}
+
+// RowMutation returns the Insert or Upsert of a complete row, values in the order of the newest
+// schema's columns. Of a stream without key it goes to partition 0; the caller may set another.
+func (t *Table) RowMutation(op MutationOp, values []expr.Value) (Mutation, error) {
+	s := t.Schema()
+	m := Mutation{Op: op, Schema: s.Version, Version: AnyVersion, Partition: log.Partition{Table: t.ID}}
+	var err error
+	if m.Row, err = row.Encode(nil, s, values); err != nil || len(s.Key) == 0 {
+		return m, err
+	}
+	m.Key, m.Partition.ID, err = t.address(nil, values)
+	return m, err
+}
+
+// KeyMutation returns a Patch or Remove of the row with a key; the caller adds Set, Where, Version
+// and Miss.
+func (t *Table) KeyMutation(op MutationOp, key []expr.Value) (Mutation, error) {
+	p, err := t.PartitionOf(key)
+	if err != nil {
+		return Mutation{}, err
+	}
+	m := Mutation{Op: op, Schema: t.Schema().Version, Version: AnyVersion, Partition: log.Partition{Table: t.ID, ID: p}}
+	if m.Key, err = row.EncodeKey(nil, key); err != nil {
+		return m, err
+	}
+	return m, t.checkKey(m.Key)
+}
+
+// maxKey is the longest encoded key in bytes that a row may have: what every backend takes.
+const maxKey = storage.MaxKey
+
+func (t *Table) checkKey(key []byte) error {
+	if len(key) <= maxKey {
+		return nil
+	}
+	return problem.New(problem.OutOfRange, "a key of %s has at most %d bytes, not %d", t.QualifiedName(), maxKey, len(key)).
+		WithHint("make a digest of the value the key, and keep the value in a column that is no key")
+}
+
+// address appends the encoded key of a row of the newest schema to dst and finds its partition. It
+// gives what EncodeKey and PartitionOf give, in one go where the whole key decides.
+func (t *Table) address(dst []byte, values []expr.Value) (key []byte, p log.PartitionID, err error) {
+	s, plan := t.Schema(), t.plan()
+	var space, part [96]byte
+	buf, hashed := space[:0], part[:0]
+	for _, c := range s.Key {
+		if buf, err = row.AppendKeyColumn(buf, values[c]); err != nil {
+			return nil, 0, expr.InColumn(s.Columns[c].Name, err)
+		}
+	}
+	if t.Namespace == SystemNamespace {
+		return append(dst, buf...), t.groupPartitionOf(values), t.checkKey(buf) // their first columns are the key
+	}
+	if len(plan.partitionBy) == len(s.Key) {
+		hashed = buf
+	} else {
+		for _, i := range plan.partitionBy {
+			if hashed, err = row.AppendKeyColumn(hashed, values[s.Key[i]]); err != nil {
+				return nil, 0, err
+			}
+		}
+	}
+	return append(dst, buf...), t.partitionOfHash(hashed), t.checkKey(buf)
+}
+
+// PartitionsOf returns the partitions of the rows whose key columns have one of the listed values
+// each; nil stands for any value. All partitions are the answer too where more than most
+// combinations would have to be looked at.
+func (t *Table) PartitionsOf(columns [][]expr.Value, most int) []log.PartitionID {
+	keys := [][]byte{nil}
+	for _, i := range t.plan().partitionBy {
+		if columns[i] == nil || len(keys)*len(columns[i]) > most {
+			return t.allPartitions()
+		}
+		var next [][]byte
+		for _, k := range keys {
+			for _, v := range columns[i] {
+				longer, err := row.AppendKeyColumn(slices.Clip(k), v)
+				if err != nil {
+					return t.allPartitions()
+				}
+				next = append(next, longer)
+			}
+		}
+		keys = next
+	}
+	var out []log.PartitionID
+	for _, k := range keys {
+		out = append(out, t.partitionOfHash(k))
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+func (t *Table) allPartitions() []log.PartitionID {
+	out := make([]log.PartitionID, t.Partitions)
+	for i := range out {
+		out[i] = log.PartitionID(i)
+	}
+	return out
+}
+
+func (t *Table) partitionOfHash(columns []byte) log.PartitionID {
+	return log.PartitionID(xxhash.Sum64(columns) % uint64(t.Partitions))
+}
+
+// DecodeRow checks raw's frame; the values are decoded when they are asked for. Values of the Row
+// share raw's memory.
+func (t *Table) DecodeRow(raw []byte) (row.Row, error) { return t.plan().decoder.Decode(t, raw) }
+
+// StatePartition is Rows for a table that is often asked.
+func (t *Table) StatePartition(p log.PartitionID) storage.PartitionName {
+	if names := t.plan().names; int(p) < len(names) {
+		return names[p]
+	}
+	return statekey.Rows(t.ID, p)
+}
+
+// NewRowObjects returns a writer of t's rows as JSON objects.
+func NewRowObjects(t *Table) *row.Objects { return row.NewObjects(t, t.Schema(), t.plan().decoder) }
+
+// DefinedAt returns the offset of the change in system.tables that this definition comes from.
+func (t *Table) DefinedAt() log.Offset { return t.defined }

@@ -1,0 +1,94 @@
+package catalog
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/cow"
+	"kalamlog.dev/kalam/log"
+)
+
+// tables are the definitions in a Catalog, by what they are looked up by. They are trees of which
+// copies share what neither has changed since: a change of one table costs the same however many
+// there are.
+type tables struct {
+	byID cow.Map[log.TableID, *Table]
+
+	// by nameKey and id: of copies two may have a name for a moment, as each is renamed or dropped
+	// in its own group's time
+	byName cow.Map[string, *Table]
+
+	byIndex    cow.Map[string, *Table] // by the nameKey of each of their indexes
+	unfinished cow.Map[log.TableID, *Table]
+}
+
+// nameKey sorts by namespace, then name. Neither holds a control character.
+func nameKey(namespace, name string) string { return namespace + "\x00" + name + "\x00" }
+
+func (t *Table) nameKey() string {
+	return string(binary.BigEndian.AppendUint64([]byte(nameKey(t.Namespace, t.Name)), uint64(t.ID)))
+}
+
+func (s *tables) clone() tables {
+	return tables{byID: s.byID.Clone(), byName: s.byName.Clone(), byIndex: s.byIndex.Clone(), unfinished: s.unfinished.Clone()}
+}
+
+// put adds t, in place of an older definition.
+func (s *tables) put(t *Table) {
+	s.remove(t.ID)
+	s.byID.Set(t.ID, t)
+	s.byName.Set(t.nameKey(), t)
+	for _, ix := range t.Indexes {
+		s.byIndex.Set(nameKey(t.Namespace, ix.Name), t)
+	}
+	if t.isUnfinished() {
+		s.unfinished.Set(t.ID, t)
+	}
+}
+
+// remove takes a table out, if it is there.
+func (s *tables) remove(id log.TableID) {
+	t, ok := s.byID.Delete(id)
+	if !ok {
+		return
+	}
+	s.byName.Delete(t.nameKey())
+	s.unfinished.Delete(id)
+	for _, ix := range t.Indexes {
+		key := nameKey(t.Namespace, ix.Name)
+		if now, _ := s.byIndex.Get(key); now == t {
+			s.byIndex.Delete(key)
+		}
+	}
+}
+
+// named returns the table that got the name last, or nil.
+func (s *tables) named(namespace, name string) (found *Table) {
+	key := nameKey(namespace, name)
+	s.byName.Ascend(key, func(k string, t *Table) bool {
+		if !strings.HasPrefix(k, key) {
+			return false
+		}
+		if found == nil || t.defined >= found.defined {
+			found = t
+		}
+		return true
+	})
+	return found
+}
+
+// in yields the tables of a namespace, sorted by name.
+func (s *tables) in(namespace string) iter.Seq[*Table] {
+	return func(yield func(*Table) bool) {
+		s.byName.Ascend(namespace+"\x00", func(_ string, t *Table) bool { return t.Namespace == namespace && yield(t) })
+	}
+}
+
+// isUnfinished reports whether the server still has work to do before t and its indexes can be
+// used, or t has guards.
+func (t *Table) isUnfinished() bool {
+	return t.FilledBy != 0 || slices.ContainsFunc(t.Indexes, func(ix *Index) bool { return !ix.Ready }) ||
+		slices.ContainsFunc(t.Checks, func(k Constraint) bool { return k.Guard != nil })
+}

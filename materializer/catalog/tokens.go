@@ -1,0 +1,46 @@
+package catalog
+
+import (
+	"errors"
+
+	"kalamlog.dev/kalam/internal/credential"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// maxTokens is the largest number of API tokens that one user may have.
+const maxTokens = 100
+
+// CreateToken returns the mutations that store an API token and the hash of its secret. They also
+// remove the user's tokens that have expired.
+func (c *Catalog) CreateToken(t *rights.Token, hash string) ([]Mutation, error) {
+	d := removals{catalog: c}
+	mine := c.rights.TokensOf(t.Owner)
+	left := len(mine)
+	for _, old := range mine {
+		if old.Expires != 0 && old.Expires <= t.Created {
+			d.token(old.ID)
+			left--
+		}
+	}
+	if left >= maxTokens {
+		return nil, problem.New(problem.Unsupported, "user %q has %d tokens already", t.Owner, maxTokens).WithHint("DROP TOKEN those that nobody uses")
+	}
+	row, err := t.Row()
+	if err != nil || d.err != nil {
+		return nil, errors.Join(err, d.err)
+	}
+	m, err := c.TableByID(SystemTokens).RowMutation(Insert, row)
+	if err != nil {
+		return nil, err
+	}
+	secret, err := c.PutCredential(credential.Token, t.ID, hash)
+	return append(d.all, m, secret), err
+}
+
+// DropToken returns the mutations of DROP TOKEN.
+func (c *Catalog) DropToken(id string) ([]Mutation, error) {
+	d := removals{catalog: c}
+	d.token(id)
+	return d.all, d.err
+}

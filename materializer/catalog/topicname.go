@@ -1,0 +1,56 @@
+package catalog
+
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/log"
+)
+
+// topicSuffixes follow the name of a table in the names of its topics: its rows, its changes, and
+// its rows in the formats of the schema registry.
+var topicSuffixes = []string{"", ".changes", ".avro", ".protobuf", ".jsonschema"}
+
+// InternalTopics are the names of the topics in which Kafka's brokers keep their own state.
+var InternalTopics = []string{"__consumer_offsets", "__transaction_state"}
+
+// TopicNames returns the names under which Kafka clients reach t.
+func (t *Table) TopicNames() []string {
+	if t.Topic != nil {
+		return []string{t.Name}
+	}
+	var names []string
+	for _, suffix := range topicSuffixes {
+		names = append(names, t.QualifiedName()+suffix)
+		if t.Namespace == DefaultNamespace {
+			names = append(names, t.Name+suffix)
+		}
+	}
+	return names
+}
+
+// IsTopicOfTable reports whether name is among the TopicNames of a SQL table.
+func (c *Catalog) IsTopicOfTable(name string) bool { return c.IsTopicOfOtherTable(name, 0) }
+
+// IsTopicOfOtherTable is IsTopicOfTable without the table whose id is except.
+func (c *Catalog) IsTopicOfOtherTable(name string, except log.TableID) bool {
+	for _, suffix := range topicSuffixes {
+		qualified, ok := strings.CutSuffix(name, suffix)
+		namespace, table, dotted := strings.Cut(qualified, ".")
+		if !dotted {
+			namespace, table = DefaultNamespace, qualified
+		}
+		t := c.tables.named(namespace, table)
+		if ok && t != nil && t.ID != except && t.isVisible() && t.Topic == nil && namespace != SystemNamespace {
+			return true
+		}
+	}
+	return false
+}
+
+// TopicNamed returns the topic of a name that a Kafka client has created, or nil.
+func (c *Catalog) TopicNamed(name string) *Table {
+	if t := c.tables.named(TopicNamespace, name); t != nil && t.Topic != nil {
+		return t
+	}
+	return nil
+}

@@ -1,0 +1,116 @@
+package catalog
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// CheckUnderstood inspects a row that m writes to the system table t.
+func CheckUnderstood(t *Table, m *RawMutation) error {
+	if t.ID >= FirstUserTable || m.Op != Insert && m.Op != Upsert {
+		return nil
+	}
+	row, err := t.DecodeRow(m.Row)
+	if err != nil {
+		return nil //nolint:nilerr // apply refuses a damaged row
+	}
+	if isRights(t.ID) {
+		return unknownInRights(t, row)
+	}
+	place, ok := t.Schema().Column("definition")
+	switch {
+	case !ok:
+		return nil
+	case t.ID == SystemViews:
+		return unknownField(row.Column(place), new(StoredView))
+	}
+	defined := new(Table)
+	if err := unknownField(row.Column(place), defined); err != nil {
+		return err
+	}
+	return defined.unknownPart()
+}
+
+func unknownInRights(t *Table, row row.Row) error {
+	named := func(name string) expr.Value {
+		place, _ := t.Schema().Column(name)
+		return row.Column(place)
+	}
+	switch t.ID {
+	case SystemRoles:
+		return unknownField(named("limits"), new(rights.Limits))
+	case SystemTokens:
+		return unknownField(named("scope"), new(rights.TokenScope))
+	case SystemGrants:
+		return unknownPrivilege(named("privileges"))
+	case SystemPolicies:
+		return unknownPrivilege(named("command"))
+	default:
+		return nil
+	}
+}
+
+func unknownPrivilege(v expr.Value) error {
+	if v.IsNull() || v.Str() == "" {
+		return nil
+	}
+	_, err := identity.ParseAccess(v.Str())
+	return err
+}
+
+// unknownField decodes a JSON value, and returns an error only for a field that into lacks. Apply
+// refuses JSON with other faults.
+func unknownField(v expr.Value, into any) error {
+	if v.Kind() != expr.JSON {
+		return nil
+	}
+	d := json.NewDecoder(strings.NewReader(v.Str()))
+	d.DisallowUnknownFields()
+	if err := d.Decode(into); err != nil && strings.Contains(err.Error(), "unknown field") {
+		return fmt.Errorf("a definition has an %s", strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return nil
+}
+
+// unknownPart returns an error for a kind, type or function that this release does not have. Every
+// release validates a definition before it proposes it.
+func (t *Table) unknownPart() error {
+	if !slices.Contains([]TableKind{"", Shared, User, Stream}, t.Kind) {
+		return fmt.Errorf("unknown table type %q", t.Kind)
+	}
+	if !slices.Contains([]RowSecurity{"", RowSecurityEnabled, RowSecurityDisabled}, t.RowSecurity) {
+		return fmt.Errorf("unknown row security %q", t.RowSecurity)
+	}
+	if len(t.Versions) == 0 || slices.Contains(t.Versions, nil) {
+		return nil
+	}
+	for _, s := range t.Versions {
+		for _, c := range s.Columns {
+			if !c.Type.IsKnown() {
+				return fmt.Errorf("column %q has an unknown type", c.Name)
+			}
+			if d := c.Default; d != nil && d.Func != "" && expr.DefaultKinds(d.Func) == nil {
+				return fmt.Errorf("unknown default function %s()", d.Func)
+			}
+		}
+	}
+	for _, c := range t.Checks {
+		n, err := c.Node()
+		if err == nil && !expr.SurelyKnown(n) {
+			_, err = unlimited.CompileFilter(n, t.Schema().Fields())
+		}
+		if errors.Is(err, expr.ErrUnknown) || problem.Is(err, problem.UnknownFunction) {
+			return fmt.Errorf("constraint %q: %w", c.Name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,152 @@
+package rowtest
+
+import (
+	"math"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// ScalarTypes are those that may stand in a key.
+func ScalarTypes() []expr.Type {
+	var types []expr.Type
+	for k := range expr.Kind(math.MaxUint8) {
+		switch t := (expr.Type{Kind: k}); {
+		case k == expr.Decimal:
+			types = append(types, expr.Type{Kind: k, Precision: 10, Scale: 2}, expr.Type{Kind: k, Precision: 38, Scale: 5})
+		case t.Valid() && row.CanBeKey(k):
+			types = append(types, t)
+		}
+	}
+	return types
+}
+
+func allTypes() []expr.Type {
+	integers := expr.Type{Kind: expr.Integer}
+	return append(ScalarTypes(), expr.Type{Kind: expr.JSON}, expr.Type{Kind: expr.List, Elem: &integers}, expr.Type{Kind: expr.List, Elem: &expr.Type{Kind: expr.Text}})
+}
+
+func drawText(t *rapid.T, label string) string {
+	return rapid.OneOf(rapid.StringOfN(rapid.RuneFrom([]rune{0, 1, 'a', 'b', 0x7f, 'ä', '世'}), 0, 6, -1), rapid.StringN(0, 40, -1)).Draw(t, label)
+}
+
+func drawFloat(t *rapid.T) float64 {
+	return rapid.OneOf(rapid.Float64(), rapid.SampledFrom([]float64{0, math.Copysign(0, -1), math.Inf(1), math.Inf(-1), math.NaN(), 1, -1})).Draw(t, "float")
+}
+
+// DrawValue draws a value of a type, not NULL.
+func DrawValue(t *rapid.T, typ expr.Type) expr.Value {
+	switch typ.Kind.Physical() {
+	case expr.PhysicalBool:
+		return expr.BoolOf(rapid.Bool().Draw(t, "bool"))
+	case expr.PhysicalInt16:
+		return expr.IntOf(typ.Kind, int64(rapid.Int16().Draw(t, "smallint")))
+	case expr.PhysicalInt32:
+		return expr.IntOf(typ.Kind, int64(rapid.Int32().Draw(t, "integer")))
+	case expr.PhysicalInt64:
+		return expr.IntOf(typ.Kind, rapid.Int64().Draw(t, "bigint"))
+	case expr.PhysicalFloat32, expr.PhysicalFloat64:
+		return expr.FloatOf(typ.Kind, drawFloat(t))
+	case expr.PhysicalDecimal:
+		lo := rapid.Int64Range(-9_999_999_999, 9_999_999_999).Draw(t, "decimal")
+		hi := uint64(lo >> 63)
+		if typ.Precision > 18 {
+			hi = uint64(rapid.Int64Range(-1000, 1000).Draw(t, "decimal high"))
+		}
+		return expr.DecimalOf(hi, uint64(lo), typ.Scale)
+	case expr.PhysicalUUID:
+		return expr.UUIDOf([16]byte(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "uuid")))
+	case expr.PhysicalBytes:
+		return drawString(t, typ.Kind)
+	case expr.PhysicalList:
+		var vs []expr.Value
+		for range rapid.IntRange(0, 3).Draw(t, "elements") {
+			vs = append(vs, drawNullable(t, *typ.Elem))
+		}
+		return expr.ListOf(vs)
+	default:
+		panic("no such type")
+	}
+}
+
+func drawString(t *rapid.T, k expr.Kind) expr.Value {
+	if k == expr.Blob {
+		return expr.BlobOf(rapid.SliceOfN(rapid.Byte(), 0, 8).Draw(t, "blob"))
+	}
+	if k == expr.JSON {
+		return expr.JSONOf(rapid.SampledFrom([]string{"null", `{"a": [1, 2]}`, "17", `"x"`}).Draw(t, "json"))
+	}
+	return expr.StringOf(k, drawText(t, "text"))
+}
+
+func drawNullable(t *rapid.T, typ expr.Type) expr.Value {
+	if rapid.IntRange(0, 4).Draw(t, "null") == 0 {
+		return expr.Value{}
+	}
+	return DrawValue(t, typ)
+}
+
+// SameValue compares values of one type; equal lists and NaNs are the same, NULL is only NULL.
+func SameValue(a, b expr.Value) bool {
+	return string(expr.AppendValue(nil, a)) == string(expr.AppendValue(nil, b))
+}
+
+func WantValues(t interface{ Fatalf(string, ...any) }, got, want []expr.Value) {
+	if len(got) != len(want) {
+		t.Fatalf("%d values, want %d", len(got), len(want))
+	}
+	for i := range got {
+		if !SameValue(got[i], want[i]) {
+			t.Fatalf("value %d is %v, want %v", i, got[i], want[i])
+		}
+	}
+}
+
+// EveryType is a table with a column of each type; the first is the key.
+func EveryType(t testing.TB) *catalog.Table {
+	t.Helper()
+	s := &row.Schema{Version: 1, Key: []int{0}, Columns: []row.Column{{ID: 1, Name: "id", Type: expr.Type{Kind: expr.BigInt}, NotNull: true}}}
+	for i, typ := range allTypes() {
+		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 2), Name: "c" + string(rune('a'+i)), Type: typ})
+	}
+	table := &catalog.Table{ID: 1000, Namespace: "app", Name: "every", Kind: catalog.Shared, Partitions: 4, Versions: []*row.Schema{s}}
+	if err := table.Validate(); err != nil {
+		t.Fatal(err)
+	}
+	table.Prepare()
+	return table
+}
+
+func DrawRow(t *rapid.T, s *row.Schema) []expr.Value {
+	values := make([]expr.Value, len(s.Columns))
+	for i, c := range s.Columns {
+		if c.NotNull {
+			values[i] = DrawValue(t, c.Type)
+		} else {
+			values[i] = drawNullable(t, c.Type)
+		}
+	}
+	return values
+}
+
+func KeySchema(types ...expr.Type) *row.Schema {
+	s := &row.Schema{Version: 1}
+	for i, typ := range types {
+		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: string(rune('a' + i)), Type: typ, NotNull: true})
+		s.Key = append(s.Key, i)
+	}
+	return s
+}
+
+// MustKey returns the encoding of key.
+func MustKey(t interface{ Fatalf(string, ...any) }, key []expr.Value) []byte {
+	raw, err := row.EncodeKey(nil, key)
+	if err != nil {
+		t.Fatalf("encode key: %v", err)
+	}
+	return raw
+}

@@ -1,0 +1,73 @@
+package row
+
+import (
+	"encoding/binary"
+	"unsafe"
+
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+// Objects writes the rows of a table as JSON objects of its visible columns, with the values that
+// expr.AppendJSON writes. Safe for concurrent use.
+type Objects struct {
+	table   Table
+	decoder Decoder
+	members []objectMember
+}
+
+// objectMember is a visible column of the newest schema.
+type objectMember struct {
+	slot
+
+	column int
+	name   []byte // `"name":`, behind a comma unless it is the first
+}
+
+// NewObjects returns the Objects of table t, whose newest schema version is schema.
+func NewObjects(t Table, schema *Schema, d Decoder) *Objects {
+	o := &Objects{table: t, decoder: d}
+	for i, sl := range layoutOf(schema).slots {
+		if schema.Columns[i].Hidden {
+			continue
+		}
+		var name []byte
+		if len(o.members) > 0 {
+			name = []byte{','}
+		}
+		name = append(expr.AppendJSONString(name, schema.Columns[i].Name), ':')
+		o.members = append(o.members, objectMember{slot: sl, column: i, name: name})
+	}
+	return o
+}
+
+// Append appends the object of an encoded row, of any schema version that the table has. It fails with
+// ErrDamaged on bytes that are no such row. It makes no value of the most usual types, which would take
+// longer than to write them.
+func (o *Objects) Append(dst, raw []byte) ([]byte, error) {
+	row, err := o.decoder.Decode(o.table, raw)
+	if err != nil {
+		return dst, err
+	}
+	dst = append(dst, '{')
+	l := row.view.from
+	for i := range o.members {
+		m := &o.members[i]
+		dst = append(dst, m.name...)
+		switch {
+		case !row.view.isNewest:
+			dst = expr.AppendJSON(dst, row.Column(m.column))
+		case l.isNull(raw, m.column):
+			dst = append(dst, "null"...)
+		case m.kind == expr.BigInt:
+			dst = expr.AppendInt(dst, int64(binary.LittleEndian.Uint64(raw[m.at:])))
+		case m.kind == expr.Integer:
+			dst = expr.AppendInt(dst, int64(int32(binary.LittleEndian.Uint32(raw[m.at:]))))
+		case m.kind == expr.Text:
+			text := l.bytes(raw, m.at)
+			dst = expr.AppendJSONString(dst, unsafe.String(unsafe.SliceData(text), len(text)))
+		default:
+			dst = expr.AppendJSON(dst, l.value(raw, m.column))
+		}
+	}
+	return append(dst, '}'), nil
+}

@@ -1,0 +1,390 @@
+package row
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"unsafe"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// Format is the first byte of every encoded row.
+const Format = 1
+
+// ErrDamaged reports bytes that are no row, key, change or batch of ours.
+var ErrDamaged = errors.New("materializer: damaged encoding")
+
+// Encode appends the row of values, which are of the columns' types and in their order, to dst.
+// The error is a *problem.Error: NotNull, TypeMismatch or OutOfRange. Equal values give equal
+// bytes.
+func Encode(dst []byte, s *Schema, values []expr.Value) ([]byte, error) {
+	if len(values) != len(s.Columns) {
+		return nil, problem.New(problem.TypeMismatch, "a row of %d values for %d columns", len(values), len(s.Columns))
+	}
+	l := layoutOf(s)
+	start := len(dst)
+	dst = slices.Grow(dst, l.variable+l.textBytes(values))[:start+l.variable]
+	clear(dst[start:])
+	copy(dst[start:], l.header)
+	for i := range l.slots {
+		v, sl := &values[i], &l.slots[i]
+		var err error
+		switch {
+		case v.IsNull():
+			if s.Columns[i].NotNull {
+				return nil, problem.New(problem.NotNull, "column %q must not be NULL", s.Columns[i].Name)
+			}
+			dst[start+l.bitmap+i/8] |= 1 << (i % 8)
+		case v.Kind() != sl.kind:
+			err = wrongKind(sl.kind, *v)
+		case sl.width != 0:
+			err = sl.putFixed(dst[start+sl.at:start+sl.at+int(sl.width)], v)
+		case sl.kind == expr.List:
+			dst = expr.AppendValue(dst, *v)
+		default:
+			dst = append(dst, v.Str()...)
+		}
+		if err == nil && sl.width == 0 {
+			err = l.putEnd(dst, start, sl)
+		}
+		if err != nil {
+			return nil, expr.InColumn(s.Columns[i].Name, err)
+		}
+	}
+	return dst, nil
+}
+
+// textBytes returns what the texts among values will take.
+func (l *layout) textBytes(values []expr.Value) int {
+	n := 0
+	for i := range l.slots {
+		if v := &values[i]; l.slots[i].width == 0 && v.Kind().Physical() == expr.PhysicalBytes {
+			n += len(v.Str())
+		}
+	}
+	return n
+}
+
+// putEnd notes that the column of variable length at sl ends where the row that begins at start does.
+func (l *layout) putEnd(dst []byte, start int, sl *slot) error {
+	end := len(dst) - start - l.variable
+	if end > math.MaxUint32 {
+		return problem.New(problem.BodyTooLarge, "a row of %d bytes", end)
+	}
+	binary.LittleEndian.PutUint32(dst[start+l.ends+4*sl.at:], uint32(end))
+	return nil
+}
+
+func wrongKind(want expr.Kind, v expr.Value) error {
+	return problem.New(problem.TypeMismatch, "a value of type %s where %s is due", expr.Type{Kind: v.Kind()}, expr.Type{Kind: want})
+}
+
+// putFixed writes a value of the column's kind.
+func (sl *slot) putFixed(b []byte, v *expr.Value) error {
+	switch sl.physical {
+	case expr.PhysicalBool:
+		if v.Bool() {
+			b[0] = 1
+		}
+	case expr.PhysicalInt16:
+		binary.LittleEndian.PutUint16(b, uint16(v.Int()))
+	case expr.PhysicalInt32:
+		if int64(int32(v.Int())) != v.Int() {
+			return problem.New(problem.OutOfRange, "%d does not fit", v.Int())
+		}
+		binary.LittleEndian.PutUint32(b, uint32(v.Int()))
+	case expr.PhysicalInt64:
+		binary.LittleEndian.PutUint64(b, uint64(v.Int()))
+	case expr.PhysicalFloat32:
+		binary.LittleEndian.PutUint32(b, math.Float32bits(float32(canonicalNaN(v.Float()))))
+	case expr.PhysicalFloat64:
+		binary.LittleEndian.PutUint64(b, math.Float64bits(canonicalNaN(v.Float())))
+	case expr.PhysicalDecimal:
+		return sl.putDecimal(b, v)
+	case expr.PhysicalUUID:
+		u := v.UUIDBytes()
+		copy(b, u[:])
+	case expr.PhysicalNull, expr.PhysicalBytes, expr.PhysicalList: // have no fixed width
+	}
+	return nil
+}
+
+// canonicalNaN replaces every NaN by the same one.
+func canonicalNaN(f float64) float64 {
+	if f != f {
+		return math.NaN()
+	}
+	return f
+}
+
+func (sl *slot) putDecimal(b []byte, v *expr.Value) error {
+	hi, lo, scale := v.DecimalParts()
+	if scale != sl.scale {
+		return problem.New(problem.TypeMismatch, "a decimal of scale %d where %d is due", scale, sl.scale)
+	}
+	binary.LittleEndian.PutUint64(b, lo)
+	if sl.width == 16 {
+		binary.LittleEndian.PutUint64(b[8:], hi)
+	} else if hi != uint64(int64(lo)>>63) {
+		return problem.New(problem.OutOfRange, "%s does not fit", v)
+	}
+	return nil
+}
+
+// SchemaVersion returns the schema version that raw says it was written in.
+func SchemaVersion(raw []byte) (uint32, error) {
+	if len(raw) < 2 || raw[0] != Format {
+		return 0, fmt.Errorf("row: %w", ErrDamaged)
+	}
+	if v := raw[1]; v > 0 && v < 0x80 { // most are small
+		return uint32(v), nil
+	}
+	v, n := binary.Uvarint(raw[1:])
+	if n <= 0 || v == 0 || v > math.MaxUint32 {
+		return 0, fmt.Errorf("row: %w", ErrDamaged)
+	}
+	return uint32(v), nil
+}
+
+// Row is an encoded row seen through a table's newest schema: columns added later read as their
+// default or NULL, widened types are cast. It implements expr.Row. Immutable, and valid as long as
+// the bytes it was decoded from.
+type Row struct {
+	raw  []byte
+	view *projection
+}
+
+// Table identifies the table of a row in error messages.
+type Table interface {
+	QualifiedName() string
+}
+
+// Decoder decodes rows of any schema version of one table, and presents them in the newest version.
+// It is immutable.
+type Decoder struct {
+	projections []*projection // by schema version - 1
+}
+
+// NewDecoder returns a Decoder for the given schema versions, which are in ascending order.
+func NewDecoder(versions []*Schema) Decoder {
+	var d Decoder
+	for i := range versions {
+		d.projections = append(d.projections, newProjection(versions, i))
+	}
+	return d
+}
+
+// Decode validates the structure of raw, a row of t. Values are decoded on access and share raw's
+// memory. Decode returns ErrDamaged if raw is not a row of one of the schema versions.
+func (d *Decoder) Decode(t Table, raw []byte) (Row, error) {
+	version, err := SchemaVersion(raw)
+	if err != nil {
+		return Row{}, err
+	}
+	if uint64(version) > uint64(len(d.projections)) {
+		return Row{}, fmt.Errorf("row of %s in schema version %d of %d: %w", t.QualifiedName(), version, len(d.projections), ErrDamaged)
+	}
+	p := d.projections[version-1]
+	if err := p.from.check(raw); err != nil {
+		return Row{}, fmt.Errorf("row of %s: %w", t.QualifiedName(), err)
+	}
+	return Row{raw: raw, view: p}, nil
+}
+
+// check makes sure that every column can be read.
+func (l *layout) check(raw []byte) error {
+	if len(raw) < l.variable || !bytes.Equal(raw[:l.bitmap], l.header) {
+		return ErrDamaged
+	}
+	last, size := uint32(0), uint32(len(raw)-l.variable)
+	for at := l.ends; at < l.variable; at += 4 {
+		end := binary.LittleEndian.Uint32(raw[at:])
+		if end < last || end > size {
+			return ErrDamaged
+		}
+		last = end
+	}
+	if last != size {
+		return ErrDamaged
+	}
+	for _, i := range l.lists {
+		if l.isNull(raw, i) {
+			continue
+		}
+		b := l.bytes(raw, l.slots[i].at)
+		if v, n, err := expr.DecodeValue(b); err != nil || n != len(b) || v.Kind() != expr.List {
+			return ErrDamaged
+		}
+	}
+	return nil
+}
+
+func (l *layout) isNull(raw []byte, i int) bool {
+	return raw[l.bitmap+i/8]&(1<<(i%8)) != 0
+}
+
+// bytes returns the variable-length column number n.
+func (l *layout) bytes(raw []byte, n int) []byte {
+	start := uint32(0)
+	if n > 0 {
+		start = binary.LittleEndian.Uint32(raw[l.ends+4*(n-1):])
+	}
+	end := binary.LittleEndian.Uint32(raw[l.ends+4*n:])
+	return raw[l.variable+int(start) : l.variable+int(end)]
+}
+
+// value reads column i of a row that check has accepted.
+func (l *layout) value(raw []byte, i int) expr.Value {
+	if l.isNull(raw, i) {
+		return expr.Value{}
+	}
+	sl := &l.slots[i]
+	switch sl.physical {
+	case expr.PhysicalBool:
+		return expr.BoolOf(raw[sl.at] != 0)
+	case expr.PhysicalInt16:
+		return expr.IntOf(sl.kind, int64(int16(binary.LittleEndian.Uint16(raw[sl.at:]))))
+	case expr.PhysicalInt32:
+		return expr.IntOf(sl.kind, int64(int32(binary.LittleEndian.Uint32(raw[sl.at:]))))
+	case expr.PhysicalInt64:
+		return expr.IntOf(sl.kind, int64(binary.LittleEndian.Uint64(raw[sl.at:])))
+	case expr.PhysicalFloat32:
+		return expr.FloatOf(sl.kind, float64(math.Float32frombits(binary.LittleEndian.Uint32(raw[sl.at:]))))
+	case expr.PhysicalFloat64:
+		return expr.FloatOf(sl.kind, math.Float64frombits(binary.LittleEndian.Uint64(raw[sl.at:])))
+	case expr.PhysicalDecimal:
+		return sl.decimal(raw)
+	case expr.PhysicalUUID:
+		return expr.UUIDOf([16]byte(raw[sl.at : sl.at+16]))
+	case expr.PhysicalBytes, expr.PhysicalList:
+		return sl.variable(l.bytes(raw, sl.at))
+	case expr.PhysicalNull:
+	}
+	return expr.Value{}
+}
+
+func (sl *slot) decimal(raw []byte) expr.Value {
+	lo := binary.LittleEndian.Uint64(raw[sl.at:])
+	hi := uint64(int64(lo) >> 63)
+	if sl.width == 16 {
+		hi = binary.LittleEndian.Uint64(raw[sl.at+8:])
+	}
+	return expr.DecimalOf(hi, lo, sl.scale)
+}
+
+// variable decodes a value of variable length. Text shares b's memory: rows are immutable and
+// copying every text that a filter looks at costs more than the filter.
+func (sl *slot) variable(b []byte) expr.Value {
+	switch {
+	case sl.kind == expr.Blob:
+		return expr.BlobOf(b)
+	case sl.physical == expr.PhysicalBytes:
+		return expr.StringOf(sl.kind, unsafe.String(unsafe.SliceData(b), len(b)))
+	}
+	v, _, err := expr.DecodeValue(b)
+	if err != nil {
+		return expr.Value{} // check has decoded it before
+	}
+	return v
+}
+
+// Size returns the bytes that the row takes as it is stored.
+func (r Row) Size() int { return len(r.raw) }
+
+// Column returns the value of column i of the newest schema. It takes the same time for any column
+// and allocates nothing for scalars. A text value shares the row's memory: use Values to keep it
+// for longer.
+func (r Row) Column(i int) expr.Value {
+	c := &r.view.columns[i]
+	if c.from < 0 {
+		return c.missing
+	}
+	v := r.view.from.value(r.raw, c.from)
+	if !c.cast || v.IsNull() {
+		return v
+	}
+	return c.widen(v)
+}
+
+// Int returns column i, of an integer type, a date or a time, as Column would, without making a
+// value of it; ok is false for NULL.
+func (r *Row) Int(i int) (n int64, ok bool) {
+	c := &r.view.columns[i]
+	if c.from < 0 || c.cast {
+		v := r.Column(i)
+		if v.IsNull() {
+			return 0, false
+		}
+		return v.Int(), true
+	}
+	l := r.view.from
+	if l.isNull(r.raw, c.from) {
+		return 0, false
+	}
+	sl := &l.slots[c.from]
+	if sl.physical == expr.PhysicalInt64 {
+		return int64(binary.LittleEndian.Uint64(r.raw[sl.at:])), true
+	}
+	if sl.physical == expr.PhysicalInt32 {
+		return int64(int32(binary.LittleEndian.Uint32(r.raw[sl.at:]))), true
+	}
+	if sl.physical == expr.PhysicalInt16 {
+		return int64(int16(binary.LittleEndian.Uint16(r.raw[sl.at:]))), true
+	}
+	return r.Column(i).Int(), true
+}
+
+// Float is Int for a DOUBLE PRECISION.
+func (r *Row) Float(i int) (f float64, ok bool) {
+	c := &r.view.columns[i]
+	if c.from < 0 || c.cast {
+		v := r.Column(i)
+		if v.IsNull() {
+			return 0, false
+		}
+		return v.Float(), true
+	}
+	l := r.view.from
+	if l.isNull(r.raw, c.from) {
+		return 0, false
+	}
+	return math.Float64frombits(binary.LittleEndian.Uint64(r.raw[l.slots[c.from].at:])), true
+}
+
+// Bytes is Int for texts, JSON and blobs. They share the row's memory.
+func (r *Row) Bytes(i int) (b []byte, ok bool) {
+	c := &r.view.columns[i]
+	if c.from < 0 || c.cast {
+		v := r.Column(i)
+		if v.IsNull() {
+			return nil, false
+		}
+		return []byte(v.Str()), true
+	}
+	l := r.view.from
+	if l.isNull(r.raw, c.from) {
+		return nil, false
+	}
+	return l.bytes(r.raw, l.slots[c.from].at), true
+}
+
+// Values returns all columns of the newest schema. They share no memory with the row.
+func (r Row) Values() []expr.Value {
+	own := Row{raw: bytes.Clone(r.raw), view: r.view}
+	values := make([]expr.Value, len(r.view.columns))
+	for i := range values {
+		values[i] = own.Column(i)
+	}
+	return values
+}
+
+// IsNewest reports whether the row was written in the newest schema version.
+func (r Row) IsNewest() bool { return r.view.isNewest }
+
+// Raw returns the encoded row.
+func (r Row) Raw() []byte { return r.raw }

@@ -1,0 +1,37 @@
+package row
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+)
+
+// Stored is what the state holds under a key.
+type Stored struct {
+	Exists  bool
+	Version log.Offset // offset of the key's last change
+	Raw     []byte
+}
+
+// MaxStoredHeader is the longest that AppendStored puts before a row.
+const MaxStoredHeader = 2 * binary.MaxVarintLen64
+
+// AppendStored encodes the value that the state holds under a row's key.
+func AppendStored(dst []byte, version log.Offset, timestamp int64, row []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(version))
+	dst = binary.AppendVarint(dst, timestamp)
+	return append(dst, row...)
+}
+
+func DecodeStored(raw []byte) (s Stored, timestamp int64, err error) {
+	d := codec.Decoder{Src: raw}
+	s = Stored{Exists: true, Version: log.Offset(d.Uvarint())}
+	timestamp = d.Varint()
+	s.Raw = d.Src
+	if d.Bad || len(s.Raw) == 0 {
+		return Stored{}, 0, fmt.Errorf("state of a row: %w", ErrDamaged)
+	}
+	return s, timestamp, nil
+}
