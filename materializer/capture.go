@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -51,6 +52,20 @@ func (m *Materializer) ExpectCapture(group log.GroupID, id string) (*Capture, er
 	}
 	g.captures.expected[c.key] = c
 	return c, nil
+}
+
+// captureFeature finds the markers of expected captures. It changes no state.
+type captureFeature struct {
+	apply.Base
+	step *step
+}
+
+// Plan implements apply.Feature.
+func (f *captureFeature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+	if isClusterTable(t) {
+		f.step.noteMarker(m.Key)
+	}
+	return nil, nil
 }
 
 // noteMarker ends the step after this entry if a capture is expected at the marker with key.

@@ -43,7 +43,7 @@ func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]lo
 		return nil, err
 	}
 	maps.Copy(m.ends, ends)
-	m.bounds.forget(s.publisher.bounds)
+	m.bounds.forget(s.bounds)
 	before = m.catalog.Load()
 	if before != s.catalog {
 		// The caller of publish holds mu, so a View has the joined catalog that goes with its rows.

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
@@ -213,8 +215,8 @@ func (s *step) replyUnder(key []byte, now int64, m catalog.IdempotencyLimits) (r
 // replyTime returns the time that counts for a reply. One that is later than now precedes a reset of
 // the log's time, and counts as written at the last reset.
 func (s *step) replyTime(stored, now int64) int64 {
-	if stored > now && s.resets != "" {
-		return s.resets.Last()
+	if stored > now && s.entry.Resets != "" {
+		return s.entry.Resets.Last()
 	}
 	return stored
 }
@@ -305,4 +307,52 @@ func (s *step) forgetReply(key []byte) error {
 	d.head++
 	d.headKnown = false
 	return nil
+}
+
+// idempotencyFeature answers a batch whose idempotency key is known, and stores the reply of a batch
+// with a new key.
+type idempotencyFeature struct {
+	apply.Base
+	step *step
+}
+
+// Begin implements apply.Feature.
+func (f *idempotencyFeature) Begin() ([]byte, error) {
+	if len(f.step.reader.IdempotencyKey) == 0 {
+		return nil, nil
+	}
+	return f.step.replay(f.step.entry)
+}
+
+// Accept implements apply.Feature.
+func (f *idempotencyFeature) Accept(log.Appender) error {
+	s := f.step
+	if len(s.reader.IdempotencyKey) == 0 {
+		return nil
+	}
+	r := reply{group: s.entry.Group, index: s.entry.Index, timestamp: s.entry.Timestamp, fingerprint: s.reader.Fingerprint, applied: s.outcomes}
+	return s.remember(s.reader.IdempotencyKey, r, s.reader.IdempotencyLimits)
+}
+
+// replay answers a batch whose idempotency key is remembered; nil if it is not.
+func (s *step) replay(meta log.EntryMeta) ([]byte, error) {
+	r, ok, err := s.remembered(s.reader.IdempotencyKey, meta.Timestamp, s.reader.IdempotencyLimits)
+	if err != nil || !ok {
+		return nil, err
+	}
+	shares, err := s.sharesClaims(s.reader.IdempotencyKey, r)
+	if err != nil {
+		return nil, err
+	}
+	if !shares || r.fingerprint != s.reader.Fingerprint {
+		s.m.metrics.refused.Inc()
+		p := errOtherRequest()
+		if !shares {
+			p = problem.New(problem.IdempotencyMismatch, "the idempotency key was used before with other roles or claims").
+				WithHint("that request has taken effect, and this one has not; use a new key for a new request")
+		}
+		return appendRefused(nil, p, &catalog.Refusal{Version: problem.NoVersion}), nil
+	}
+	s.m.metrics.replayed.Inc()
+	return appendResult(nil, resultReplayed, r.group, r.index, r.applied), nil
 }

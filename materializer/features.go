@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
@@ -28,9 +29,17 @@ func (w *Writer) Require(ctx context.Context, v feature.Version, what string) er
 // FeatureVersion returns a feature version that suffices to read everything in the view.
 func (v *View) FeatureVersion() feature.Version { return v.groups[0].state.all.features.Active() }
 
-// foldProperty activates the feature version that a change of system.cluster sets. It refuses to
-// lower the version, and stops the node at one that it does not support.
-func (s *step) foldProperty(t *catalog.Table, c *row.Change) (*problem.Error, error) {
+// versionFeature follows the cluster's feature version.
+type versionFeature struct {
+	apply.Base
+	state *feature.State
+}
+
+func isClusterTable(t *catalog.Table) bool { return t.ID == catalog.SystemCluster }
+
+// Check implements apply.Feature. It activates the feature version that a change of system.cluster
+// sets. It rejects a lower version, and stops the node at a version that it does not support.
+func (f *versionFeature) Check(t *catalog.Table, c *row.Change) (*problem.Error, error) {
 	before, err := featureVersionOf(t, c.Old)
 	if err != nil {
 		return nil, err
@@ -42,7 +51,7 @@ func (s *step) foldProperty(t *catalog.Table, c *row.Change) (*problem.Error, er
 	if after < before {
 		return problem.New(problem.VersionConflict, "the cluster has feature version %d already", before), nil
 	}
-	return nil, s.m.all.features.Activate(after)
+	return nil, f.state.Activate(after)
 }
 
 // loadFeatureVersion activates the version that the stored state has.

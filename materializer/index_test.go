@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -42,7 +43,7 @@ func (h indexHistory) fill(table, name string, p log.PartitionID, from, to int64
 		t, _ = h.m.Catalog().Table("app", table)
 		ix = &catalog.Index{ID: 2}
 	}
-	r := IndexRange{Index: ix.ID, Partition: log.Partition{Table: t.ID, ID: p}, Rows: from, From: idKey(from)}
+	r := indexing.Range{Index: ix.ID, Partition: log.Partition{Table: t.ID, ID: p}, Rows: from, From: idKey(from)}
 	if to >= 0 {
 		r.To = idKey(to)
 	}
@@ -141,7 +142,7 @@ func (r *indexRig) build(name string) {
 			if err != nil {
 				r.t.Fatal(err)
 			}
-			task := IndexRange{Index: ix.ID, Partition: log.Partition{Table: t.ID, ID: log.PartitionID(p)}, From: progress.Next}
+			task := indexing.Range{Index: ix.ID, Partition: log.Partition{Table: t.ID, ID: log.PartitionID(p)}, From: progress.Next}
 			left := 1 + r.rng.IntN(5)
 			for e, err := range v.Keys(t, log.PartitionID(p), progress.Next) {
 				if err != nil {

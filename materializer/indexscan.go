@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -51,4 +52,9 @@ func (v *View) ScanIndex(t *catalog.Table, ix *catalog.Index, p log.PartitionID,
 // Keys yields the keys of a partition of t and the size of their rows, from a key on.
 func (v *View) Keys(t *catalog.Table, p log.PartitionID, from []byte) iter.Seq2[storage.Entry, error] {
 	return v.groupOf(log.Partition{Table: t.ID, ID: p}).scan(t, statekey.Rows(t.ID, p), storage.Range{Start: from})
+}
+
+// IndexProgress returns the backfill progress of an index in one partition of t.
+func (v *View) IndexProgress(t *catalog.Table, ix *catalog.Index, p log.PartitionID) (indexing.Progress, error) {
+	return indexing.ReadProgress(v.groupOf(log.Partition{Table: t.ID, ID: p}).snapshot, t, ix, p)
 }

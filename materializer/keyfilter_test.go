@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
 )
 
 // TestKeyFilter writes keys until the filters are full: none of them is ever new, and most others
@@ -14,7 +15,7 @@ func TestKeyFilter(t *testing.T) {
 	var all keyFilters
 	id := log.Partition{Table: 1000, ID: 3}
 	all.begin(id)
-	p := &part{id: id, keys: all.of[id]}
+	p := &part{Partition: apply.Partition{ID: id}, keys: all.of[id]}
 	// They come in order at first, then in none: an odd factor gives each number another one.
 	key := func(i int) []byte {
 		if i < 0 || i > 10_000 {
@@ -55,9 +56,9 @@ func TestKeyFiltersMakeRoom(t *testing.T) {
 	t.Parallel()
 	var all keyFilters
 	fill := func(table log.TableID, keys int) *part {
-		p := &part{id: log.Partition{Table: table}}
-		all.begin(p.id)
-		p.keys = all.of[p.id]
+		p := &part{Partition: apply.Partition{ID: log.Partition{Table: table}}}
+		all.begin(p.ID)
+		p.keys = all.of[p.ID]
 		for i := range keys {
 			all.add(p, binary.BigEndian.AppendUint64(nil, uint64(i)))
 		}

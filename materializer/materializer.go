@@ -12,7 +12,9 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -74,6 +76,7 @@ type Materializer struct {
 
 	reserved reservations // shared by its Writers
 	pacer    pacer
+	kafka    kafkastate.Reader
 
 	notifying sync.Mutex // held while listeners are called
 	notified  *catalog.Catalog
@@ -82,9 +85,10 @@ type Materializer struct {
 }
 
 var (
-	_ log.Fold = (*Materializer)(nil)
-	_ log.Fold = (*groupState)(nil)
-	_ log.Step = (*step)(nil)
+	_ log.Fold   = (*Materializer)(nil)
+	_ log.Fold   = (*groupState)(nil)
+	_ log.Step   = (*step)(nil)
+	_ apply.Step = (*step)(nil)
 )
 
 // New returns a Materializer whose Open has yet to be called; until then its catalog holds the
@@ -94,6 +98,7 @@ func New(o Options) (*Materializer, error) {
 		return nil, err
 	}
 	m := &Materializer{outdated: map[log.TableID]bool{}, logger: o.Logger, features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom}
+	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}
 	metrics, err := newMetrics(o.Registerer, m, o.Clock)
 	if err != nil {
 		return nil, err

@@ -2,20 +2,27 @@ package materializer
 
 import (
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/indexing"
+	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/logstart"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Temporary forwarding declarations for names that have moved to subpackages. Code in this folder
 // and its subfolders must not use them.
 
+const AbortedBefore = kafkastate.AbortedBefore
 const AnyVersion = catalog.AnyVersion
 const Check = catalog.Check
 const CleanupPolicy = catalog.CleanupPolicy
 const ClusterProperty = catalog.ClusterProperty
+const CommittedBefore = kafkastate.CommittedBefore
 const DefaultNamespace = catalog.DefaultNamespace
 const DefaultPartitions = catalog.DefaultPartitions
+const DuplicateSequence = kafkastate.DuplicateSequence
 const FillIndex = catalog.FillIndex
 const FirstUserTable = catalog.FirstUserTable
+const IdleProducers = kafkastate.IdleProducers
 const Insert = catalog.Insert
 const MaxColumns = catalog.MaxColumns
 const MaxCompactionLag = catalog.MaxCompactionLag
@@ -27,7 +34,10 @@ const MaxTopicPartitions = catalog.MaxTopicPartitions
 const MaxUnpacked = catalog.MaxUnpacked
 const MinCompactionLag = catalog.MinCompactionLag
 const OriginProperty = catalog.OriginProperty
+const OutOfSequence = kafkastate.OutOfSequence
+const OutsideTransaction = kafkastate.OutsideTransaction
 const Patch = catalog.Patch
+const ProducerFenced = kafkastate.ProducerFenced
 const Publish = catalog.Publish
 const Refuse = catalog.Refuse
 const Remove = catalog.Remove
@@ -36,6 +46,7 @@ const RowInserted = row.Inserted
 const RowSecurityDisabled = catalog.RowSecurityDisabled
 const RowSecurityEnabled = catalog.RowSecurityEnabled
 const RowUpdated = row.Updated
+const SentBefore = kafkastate.SentBefore
 const Shared = catalog.Shared
 const Skip = catalog.Skip
 const Stream = catalog.Stream
@@ -71,6 +82,7 @@ const SystemViews = catalog.SystemViews
 const TimestampBehind = catalog.TimestampBehind
 const TopicCompression = catalog.TopicCompression
 const TopicNamespace = catalog.TopicNamespace
+const UnverifiedRetry = kafkastate.UnverifiedRetry
 const Upsert = catalog.Upsert
 const User = catalog.User
 const UserColumn = catalog.UserColumn
@@ -89,15 +101,20 @@ type Constraint = catalog.Constraint
 type Default = row.Default
 type Digest = catalog.Digest
 type Drafter = catalog.Drafter
+type EndedTransaction = kafkastate.EndedTransaction
 type FormerName = catalog.FormerName
 type Guard = catalog.Guard
 type IDs = catalog.IDs
 type IdempotencyLimits = catalog.IdempotencyLimits
 type Index = catalog.Index
+type IndexProgress = indexing.Progress
+type IndexRange = indexing.Range
+type LogStart = logstart.Record
 type Mutation = catalog.Mutation
 type MutationOp = catalog.MutationOp
 type OnMiss = catalog.OnMiss
 type Origin = catalog.Origin
+type Producer = kafkastate.Producer
 type RecordDrafter = catalog.RecordDrafter
 type Refusal = catalog.Refusal
 type Row = row.Row
@@ -120,6 +137,7 @@ var CheckTopicName = catalog.CheckTopicName
 var DecodeBatch = catalog.DecodeBatch
 var DecodeChange = row.DecodeChange
 var DecodeKey = row.DecodeKey
+var DecodeLogStart = logstart.Decode
 var DeniedSystem = catalog.DeniedSystem
 var EncodeBatch = catalog.EncodeBatch
 var EncodeKey = row.EncodeKey
@@ -131,10 +149,12 @@ var IndexedValues = catalog.IndexedValues
 var InternalTopics = catalog.InternalTopics
 var KeepsKeys = catalog.KeepsKeys
 var KeepsLog = catalog.KeepsLog
+var LogStartRow = logstart.Row
 var NewDrafter = catalog.NewDrafter
 var NewIDs = catalog.NewIDs
 var NewRecordDrafter = catalog.NewRecordDrafter
 var NewRowObjects = catalog.NewRowObjects
 var NewTopicTable = catalog.NewTopicTable
+var OffsetIn = kafkastate.OffsetIn
 var Watches = catalog.Watches
 var WithUserColumn = catalog.WithUserColumn

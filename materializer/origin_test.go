@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // A partition that cannot have forgotten a producer accepts only its first batch, even if the
@@ -16,20 +17,20 @@ import (
 func TestFirstBatchOfAProducer(t *testing.T) {
 	l := newTopicLedger(t)
 	l.now = time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC).UnixMicro()
-	old := catalog.NewIDs(1).Snowflake(l.now - 2*IdleProducers.Microseconds())
+	old := catalog.NewIDs(1).Snowflake(l.now - 2*kafkastate.IdleProducers.Microseconds())
 	topic := l.createTable(catalog.NewTopicTable("later", catalog.Topic{Partitions: 3}))
 	second := func(partition int32, o catalog.Origin) catalog.Mutation {
 		return topic.PublishBatch(partition, batch(old, 0, 2, 1, false)).WithOrigin(o)
 	}
 	l.mustWrite(topic.PublishBatch(0, batch(-1, -1, -1, 1, false)))
-	l.refused(OutOfSequence, second(0, catalog.Origin{}))
+	l.refused(kafkastate.OutOfSequence, second(0, catalog.Origin{}))
 	l.mustWrite(second(1, catalog.Origin{Resumes: true}))
 	table := l.createTable(usersTable(1))
-	l.refused(OutOfSequence, table.RowsSent(0, batch(old, 0, 2, 1, false)).WithOrigin(catalog.Origin{}))
+	l.refused(kafkastate.OutOfSequence, table.RowsSent(0, batch(old, 0, 2, 1, false)).WithOrigin(catalog.Origin{}))
 
-	l.now += 2 * IdleProducers.Microseconds()
+	l.now += 2 * kafkastate.IdleProducers.Microseconds()
 	l.mustWrite(second(0, catalog.Origin{}))
-	l.refused(OutOfSequence, second(2, catalog.Origin{})) // the partition is empty
+	l.refused(kafkastate.OutOfSequence, second(2, catalog.Origin{})) // the partition is empty
 }
 
 // A partition tells the transactions of one epoch apart by itself, without the coordinator's state.
@@ -43,11 +44,11 @@ func TestLateBatchesAndMarkers(t *testing.T) {
 		l.mustWrite(l.topic.PublishMarker(0, recordbatch.Marker(1, 0, commit, 0, 5)).WithOrigin(catalog.Origin{Transaction: transaction}))
 	}
 	end(1, false)
-	l.refused(OutsideTransaction, send(1, 0))
+	l.refused(kafkastate.OutsideTransaction, send(1, 0))
 	l.mustWrite(send(2, 0))
-	l.refused(OutsideTransaction, send(1, 1))
-	l.refused(OutsideTransaction, send(3, 1))
-	l.refused(OutsideTransaction, l.topic.PublishBatch(0, batch(1, 0, 1, 1, false)).WithOrigin(catalog.Origin{}))
+	l.refused(kafkastate.OutsideTransaction, send(1, 1))
+	l.refused(kafkastate.OutsideTransaction, send(3, 1))
+	l.refused(kafkastate.OutsideTransaction, l.topic.PublishBatch(0, batch(1, 0, 1, 1, false)).WithOrigin(catalog.Origin{}))
 	end(2, true)
 	l.mustWrite(send(3, 1))
 	end(2, true)
@@ -65,11 +66,11 @@ func TestFirstOutcomeCounts(t *testing.T) {
 	}
 	row := l.row(table, catalog.Upsert, big(1), str("x"), big(1))
 	l.mustWrite(outcome(1, true), row)
-	l.refused(CommittedBefore, outcome(1, true), row)
-	l.refused(CommittedBefore, outcome(1, false))
+	l.refused(kafkastate.CommittedBefore, outcome(1, true), row)
+	l.refused(kafkastate.CommittedBefore, outcome(1, false))
 	l.mustWrite(outcome(2, false))
-	l.refused(AbortedBefore, outcome(2, true), row)
-	l.refused(AbortedBefore, outcome(1, true), row)
+	l.refused(kafkastate.AbortedBefore, outcome(2, true), row)
+	l.refused(kafkastate.AbortedBefore, outcome(1, true), row)
 	l.verify()
 }
 
@@ -83,10 +84,5 @@ func TestFormatOfOrigins(t *testing.T) {
 	payload := catalog.EncodeBatch(&catalog.Batch{Mutations: []catalog.Mutation{m}})
 	if got := l.m.Packed(payload); len(got) != 1 || !bytes.Equal(payload[got[0].From:got[0].To], records) {
 		t.Errorf("packed: %v", got)
-	}
-	for want, s := range map[string]producerState{"02000000000000": {epoch: 1}, "020000000000000702": {epoch: 1, transaction: 7, outcome: committed}} {
-		if got := hex.EncodeToString(s.append(nil)); got != want {
-			t.Errorf("%+v is %s, want %s", s, got, want)
-		}
 	}
 }

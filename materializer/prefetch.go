@@ -59,7 +59,7 @@ func (p *prefetch) load(s *step, from *catalog.BatchReader) error {
 		if err != nil {
 			return err
 		}
-		if at.made || at.keys.isNew(m.Key) {
+		if at.New || at.keys.isNew(m.Key) {
 			p.known[i] = true
 			continue
 		}
@@ -71,10 +71,10 @@ func (p *prefetch) load(s *step, from *catalog.BatchReader) error {
 func (p *prefetch) lookUp(s *step) error {
 	slices.SortFunc(p.wanted, func(a, b wanted) int {
 		if a.part != b.part {
-			if a.part.id.Table != b.part.id.Table {
-				return int(a.part.id.Table) - int(b.part.id.Table)
+			if a.part.ID.Table != b.part.ID.Table {
+				return int(a.part.ID.Table) - int(b.part.ID.Table)
 			}
-			return int(a.part.id.ID) - int(b.part.id.ID)
+			return int(a.part.ID.ID) - int(b.part.ID.ID)
 		}
 		return bytes.Compare(a.key, b.key)
 	})
@@ -88,7 +88,7 @@ func (p *prefetch) lookUp(s *step) error {
 			p.keys = append(p.keys, w.key)
 		}
 		some := p.wanted[from : from+len(p.keys)]
-		err := storage.Values(s.m.backend, at.name, p.keys, func(i int, value []byte) {
+		err := storage.Values(s.m.backend, at.Name, p.keys, func(i int, value []byte) {
 			place := some[i].place
 			if p.bytes += len(value); p.bytes > maxPrefetched {
 				return

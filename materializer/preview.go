@@ -104,7 +104,7 @@ func (p *Preview) fold(b *catalog.Batch) error {
 		return err
 	}
 	if err == nil && p.volume+s.volume > maxVolume {
-		err = errVolume(s.catalog.TableByID(s.drafts[0].part.id.Table))
+		err = errVolume(s.catalog.TableByID(s.drafts[0].part.ID.Table))
 	}
 	if err != nil {
 		s.rollback()
@@ -182,7 +182,7 @@ func (p *Preview) record(s *step) {
 	p.volume += s.volume
 	for _, d := range s.drafts {
 		if !d.stream {
-			p.last[catalog.Address{Partition: d.part.id, Key: string(d.change.Key)}] = previewed{len(p.changes), d.state}
+			p.last[catalog.Address{Partition: d.part.ID, Key: string(d.change.Key)}] = previewed{len(p.changes), d.state}
 		}
 		d.change.Timestamp = p.now
 		p.changes = append(p.changes, d.change)

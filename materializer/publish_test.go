@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // topicLedger is a ledger with a topic of two partitions.
@@ -104,12 +105,12 @@ func TestIdempotentProducer(t *testing.T) {
 		{0, 3, 2, 3, ""},
 		{0, 0, 3, 0, ""}, // sent again
 		{0, 3, 2, 3, ""},
-		{0, 6, 1, 0, OutOfSequence}, // 5 is missing
+		{0, 6, 1, 0, kafkastate.OutOfSequence}, // 5 is missing
 		{0, 5, 1, 5, ""},
-		{0, 4, 1, 0, DuplicateSequence}, // a part of another batch
-		{1, 7, 1, 0, OutOfSequence},     // a new epoch begins with 0
+		{0, 4, 1, 0, kafkastate.DuplicateSequence}, // a part of another batch
+		{1, 7, 1, 0, kafkastate.OutOfSequence},     // a new epoch begins with 0
 		{1, 0, 1, 6, ""},
-		{0, 6, 1, 0, ProducerFenced},
+		{0, 6, 1, 0, kafkastate.ProducerFenced},
 	} {
 		m := l.topic.PublishBatch(1, batch(9, c.epoch, c.sequence, c.n, false))
 		if c.refused != "" {
@@ -133,7 +134,7 @@ func TestNewProducerBeginsWithItsFirstBatch(t *testing.T) {
 	l.now = time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC).UnixMicro()
 	id := catalog.NewIDs(1).Snowflake(l.now)
 	second := l.topic.PublishBatch(0, batch(id, 0, 2, 1, false))
-	l.refused(OutOfSequence, second)
+	l.refused(kafkastate.OutOfSequence, second)
 	if got := l.publish(0, batch(id, 0, 0, 2, false)); got != 0 {
 		t.Errorf("the first batch has offset %d", got)
 	}
@@ -142,7 +143,7 @@ func TestNewProducerBeginsWithItsFirstBatch(t *testing.T) {
 	}
 	later := l.createTable(catalog.NewTopicTable("later", catalog.Topic{Partitions: 1}))
 	l.mustWrite(later.PublishBatch(0, batch(id, 0, 2, 1, false))) // there may have been another topic of this name
-	l.now += IdleProducers.Microseconds()
+	l.now += kafkastate.IdleProducers.Microseconds()
 	l.mustWrite(l.topic.PublishBatch(1, batch(id, 0, 2, 1, false))) // it may be forgotten
 }
 
@@ -176,9 +177,9 @@ func TestTransactionsAsRows(t *testing.T) {
 	l.mustWrite(commit) // again: there is nothing to end
 	l.mustWrite(l.topic.PublishMarker(0, recordbatch.Marker(2, 1, false, 0, 5)))
 	stable(7)
-	l.refused(ProducerFenced, l.topic.PublishBatch(0, batch(2, 0, 1, 1, true)))
-	var aborted []EndedTransaction
-	if err := l.m.Aborted(p, 0, func(e EndedTransaction) { aborted = append(aborted, e) }); err != nil {
+	l.refused(kafkastate.ProducerFenced, l.topic.PublishBatch(0, batch(2, 0, 1, 1, true)))
+	var aborted []kafkastate.EndedTransaction
+	if err := l.m.Aborted(p, 0, func(e kafkastate.EndedTransaction) { aborted = append(aborted, e) }); err != nil {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(aborted); got != "[{2 3 6}]" {
@@ -193,7 +194,7 @@ func TestTransactionsAsRows(t *testing.T) {
 func TestLargeTransaction(t *testing.T) {
 	l := newTopicLedger(t)
 	const records = 10_000
-	batches := releaseBytes/len(batch(1, 0, 0, records, true)) + 2
+	batches := kafkastate.ReleaseBytes/len(batch(1, 0, 0, records, true)) + 2
 	for i := range batches {
 		l.publish(0, batch(1, 0, int32(i*records), records, true))
 	}

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -124,6 +126,18 @@ func (all *reservations) releaseLocked(h *hold) {
 	}
 	h.rows = nil
 	close(h.released)
+}
+
+// reservationFeature passes announcements on to the reservations of the node. It changes no state.
+type reservationFeature struct {
+	apply.Base
+	all *reservations
+}
+
+// Plan implements apply.Feature.
+func (f *reservationFeature) Plan(_ *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+	f.all.observe(m)
+	return nil, nil
 }
 
 // observe reserves or releases the row of a Check that is being applied, if that is an

@@ -29,9 +29,9 @@ func (s *step) writeRows() {
 		slices.SortFunc(writes, s.compareWrites)
 		for _, w := range writes {
 			if d := &s.drafts[w.place]; d.state == nil {
-				s.batch.Delete(at.name, d.change.Key)
+				s.batch.Delete(at.Name, d.change.Key)
 			} else {
-				s.batch.Put(at.name, d.change.Key, d.state)
+				s.batch.Put(at.Name, d.change.Key, d.state)
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // Rows of an idempotent producer are written once and in order, and one that sends them again is
@@ -32,22 +33,22 @@ func TestRowsOfIdempotentProducers(t *testing.T) {
 	}{
 		{0, 0, 3, "", 0},
 		{0, 3, 2, "", 3},
-		{0, 0, 3, SentBefore, 0},
-		{0, 3, 2, SentBefore, 3},
-		{0, 6, 1, OutOfSequence, 0},
+		{0, 0, 3, kafkastate.SentBefore, 0},
+		{0, 3, 2, kafkastate.SentBefore, 3},
+		{0, 6, 1, kafkastate.OutOfSequence, 0},
 		{0, 5, 1, "", 5},
 		{1, 0, 1, "", 6},
-		{0, 6, 1, ProducerFenced, 0},
+		{0, 6, 1, kafkastate.ProducerFenced, 0},
 	} {
 		applied, err := send(c.epoch, c.sequence, c.n)
 		if c.refused == "" {
-			if err != nil || applied[0].Done || OffsetIn(log.Partition{Table: table.ID}, applied[1:]) != log.Offset(c.at) {
+			if err != nil || applied[0].Done || kafkastate.OffsetIn(log.Partition{Table: table.ID}, applied[1:]) != log.Offset(c.at) {
 				t.Errorf("case %d: %+v, %v", i, applied, err)
 			}
 			continue
 		}
 		var r *catalog.Refusal
-		if !problem.Is(err, c.refused) || !errors.As(err, &r) || c.refused == SentBefore && r.Version != c.at {
+		if !problem.Is(err, c.refused) || !errors.As(err, &r) || c.refused == kafkastate.SentBefore && r.Version != c.at {
 			t.Errorf("case %d: %v, %+v, want %s", i, err, r, c.refused)
 		}
 	}
@@ -105,7 +106,7 @@ func TestOffsetIn(t *testing.T) {
 		{[]catalog.Applied{{true, there, 4}}, -1},
 		{[]catalog.Applied{{true, here, 4}, {}, {true, here, 5}}, -1},
 	} {
-		if got := int64(OffsetIn(here, c.applied)); got != c.want {
+		if got := int64(kafkastate.OffsetIn(here, c.applied)); got != c.want {
 			t.Errorf("case %d: %d, want %d", i, got, c.want)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -85,13 +86,9 @@ func (v *groupView) save(w io.Writer, stop <-chan struct{}) error {
 // partitions returns the storage partitions that the group's catalog implies.
 func (v *groupView) partitions() []storage.PartitionName {
 	names := []storage.PartitionName{statekey.Meta}
-	has := func(name storage.PartitionName) bool {
-		_, err := v.snapshot.Value(name, []byte{topicProducer})
-		return !errors.Is(err, storage.ErrNoPartition)
-	}
 	for _, t := range v.catalog.AllTables() {
 		names = append(names, v.state.namesOf(t)...)
-		if t.Topic == nil && t.ID >= catalog.FirstUserTable && v.state.holds(log.Partition{Table: t.ID}) && has(statekey.Producers(t.ID)) {
+		if t.Topic == nil && t.ID >= catalog.FirstUserTable && v.state.holds(log.Partition{Table: t.ID}) && kafkastate.Exists(v.snapshot, t.ID) {
 			names = append(names, statekey.Producers(t.ID))
 		}
 		if v.state.holds(log.Partition{Table: t.ID}) {

@@ -8,8 +8,10 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -26,23 +28,28 @@ type step struct {
 	parts   map[log.Partition]*part
 	meta    *part
 	overlay overlay
-	markers []string // keys of the captures to take when the step is committed
+	markers []string           // keys of the captures to take when the step is committed
+	bounds  []kafkastate.Bound // cached offsets to invalidate when the step is committed
+
+	plugins  []apply.Plugin
+	watched  *catalog.Table  // the last table that watchersOf was asked for
+	watchers []apply.Feature // of that table
 
 	// Of the batch at work:
-	resets log.TimeResets
+	entry  log.EntryMeta
 	reader catalog.BatchReader
 
 	candidate *catalog.Catalog // catalog with the batch's changes
 
 	// tables that are others in candidate than in catalog, maybe more than once
-	touched []log.TableID
+	touched   []log.TableID
+	redefined []apply.Redefinition // of touched, once the batch is accepted
 
-	drafts    []draft
-	volume    int // bytes of old and new rows in drafts
-	applied   []catalog.Applied
-	prefetch  prefetch
-	indexer   indexer
-	publisher publisher
+	drafts   []draft
+	volume   int // bytes of old and new rows in drafts
+	applied  []catalog.Applied
+	outcomes []byte // the encoding of applied, once the batch is accepted
+	prefetch prefetch
 
 	writes  []rowWrite // of the batch at work
 	written []*part    // by them
@@ -55,10 +62,8 @@ type step struct {
 
 // part is a partition that the step has touched.
 type part struct {
-	id   log.Partition
-	name storage.PartitionName
-	next log.Offset // of its next change
-	made bool       // by this step: the backend does not have it yet
+	apply.Partition
+
 	keys *keyFilter // nil if it has none
 	rows int        // while writeRows sorts: how many it gets, then where the next one goes
 }
@@ -72,10 +77,12 @@ type draft struct {
 }
 
 func newStep(m *groupState) *step {
-	return &step{
-		m: m, parts: map[log.Partition]*part{}, meta: &part{name: statekey.Meta},
+	s := &step{
+		m: m, parts: map[log.Partition]*part{}, meta: &part{Partition: apply.Partition{Name: statekey.Meta}},
 		applier: &applier{programs: newPrograms()},
 	}
+	s.plugins = pluginsOf(s)
+	return s
 }
 
 // begin starts a new step.
@@ -83,7 +90,7 @@ func (s *step) begin() {
 	s.batch = s.m.backend.NewBatch()
 	s.catalog, s.changed, s.markers = s.m.Catalog(), nil, nil
 	clear(s.parts)
-	s.publisher.bounds = s.publisher.bounds[:0]
+	s.bounds = s.bounds[:0]
 	s.overlay.reset() // a step that failed was not committed
 }
 
@@ -92,10 +99,10 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	if err := s.reader.Reset(payload); err != nil {
 		return nil, explainUnknown(err)
 	}
-	s.resets = meta.Resets
-	if len(s.reader.IdempotencyKey) > 0 {
-		if done, err := s.replay(meta); done != nil || err != nil {
-			return done, err
+	s.entry = meta
+	for i := range s.plugins {
+		if result, err := s.plugins[i].Begin(); result != nil || err != nil {
+			return result, err
 		}
 	}
 	refused, err := s.fold(meta)
@@ -110,49 +117,19 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	if err := s.accept(meta, out); err != nil {
 		return nil, err
 	}
-	applied := appendApplied(nil, s.applied)
-	if key := s.reader.IdempotencyKey; len(key) > 0 {
-		r := reply{group: meta.Group, index: meta.Index, timestamp: meta.Timestamp, fingerprint: s.reader.Fingerprint, applied: applied}
-		if err := s.remember(key, r, s.reader.IdempotencyLimits); err != nil {
-			return nil, err
-		}
-	}
 	s.overlay.mark()
 	s.m.metrics.applied.Inc()
 	s.m.metrics.changes.Add(float64(len(s.drafts)))
-	return appendResult(nil, resultApplied, meta.Group, meta.Index, applied), nil
-}
-
-// replay answers a batch whose idempotency key is remembered; nil if it is not.
-func (s *step) replay(meta log.EntryMeta) ([]byte, error) {
-	r, ok, err := s.remembered(s.reader.IdempotencyKey, meta.Timestamp, s.reader.IdempotencyLimits)
-	if err != nil || !ok {
-		return nil, err
-	}
-	shares, err := s.sharesClaims(s.reader.IdempotencyKey, r)
-	if err != nil {
-		return nil, err
-	}
-	if !shares || r.fingerprint != s.reader.Fingerprint {
-		s.m.metrics.refused.Inc()
-		p := errOtherRequest()
-		if !shares {
-			p = problem.New(problem.IdempotencyMismatch, "the idempotency key was used before with other roles or claims").
-				WithHint("that request has taken effect, and this one has not; use a new key for a new request")
-		}
-		return appendRefused(nil, p, &catalog.Refusal{Version: problem.NoVersion}), nil
-	}
-	s.m.metrics.replayed.Inc()
-	return appendResult(nil, resultReplayed, r.group, r.index, r.applied), nil
+	return appendResult(nil, resultApplied, meta.Group, meta.Index, s.outcomes), nil
 }
 
 // fold works out the drafts of the batch. If it is refused, what it returns is the result and
 // everything is as before.
 func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
+	s.entry = meta
 	s.candidate, s.touched = s.catalog, s.touched[:0]
 	clear(s.drafts)
 	s.drafts, s.applied, s.volume = s.drafts[:0], s.applied[:0], 0
-	s.indexer.builds = s.indexer.builds[:0]
 	s.beginBudget(meta)
 	if err := s.prefetch.load(s, &s.reader); err != nil {
 		return nil, err
@@ -187,8 +164,10 @@ func (s *step) fold(meta log.EntryMeta) ([]byte, error) {
 func (s *step) refusal(place int, m *catalog.RawMutation) (*catalog.Refusal, error) {
 	r := &catalog.Refusal{Mutation: place, Version: problem.NoVersion}
 	t := s.catalog.TableByID(m.Partition.Table)
-	if m.Op == catalog.Publish {
-		r.Version = int64(s.publisher.sentAt)
+	for _, p := range s.plugins {
+		if v, ok := p.Feature.(apply.Versioner); ok && p.Op == m.Op {
+			r.Version = v.RefusalVersion()
+		}
 	}
 	if t == nil || len(m.Key) == 0 {
 		return r, nil
@@ -208,9 +187,11 @@ func (s *step) refusal(place int, m *catalog.RawMutation) (*catalog.Refusal, err
 
 func (s *step) rollback() {
 	s.overlay.rollback()
-	s.rollbackTopics()
+	for i := range s.plugins {
+		s.plugins[i].Rollback()
+	}
 	for _, d := range slices.Backward(s.drafts) {
-		d.part.next = d.change.Offset
+		d.part.Next = d.change.Offset
 	}
 }
 
@@ -223,19 +204,21 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *catalog.RawMutation) (*p
 	if !s.m.holds(m.Partition) {
 		return problem.New(problem.BadRequest, "partition %d of %s does not live in Raft group %d", m.Partition.ID, t.QualifiedName(), s.m.id), nil
 	}
-	if m.Op == catalog.FillIndex {
-		s.applied = append(s.applied, catalog.Applied{})
-		return nil, s.indexer.plan(m)
-	}
-	if m.Op == catalog.Publish {
-		return s.publish(meta, t, m)
-	}
-	if m.Op == catalog.Check {
-		s.m.all.reserved.observe(m)
-		if t.ID == catalog.SystemCluster {
-			s.noteMarker(m.Key)
+	for i := range s.plugins {
+		if p := &s.plugins[i]; p.Op == m.Op {
+			if refused, err := p.Plan(t, m); refused != nil || err != nil {
+				return refused, err
+			}
 		}
 	}
+	if !m.Op.IsRowOp() {
+		return nil, nil
+	}
+	return s.mutateRow(meta, t, place, m)
+}
+
+// mutateRow evaluates a row operation and drafts its change, if it has one.
+func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *catalog.RawMutation) (*problem.Error, error) {
 	at, cur, err := s.row(t, place, m)
 	if err != nil {
 		return nil, err
@@ -255,14 +238,10 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *catalog.RawMutation) (*p
 		return errVolume(t), nil
 	}
 	s.draft(meta, t, at, cur, m, e)
-	if catalog.IsCatalogTable(t.ID) || t.ID == catalog.SystemDefinitions || t.ID == catalog.SystemCredentials {
-		return s.foldCatalog(&s.drafts[len(s.drafts)-1].change)
-	}
-	if t.ID == catalog.SystemCluster {
-		return s.foldProperty(t, &s.drafts[len(s.drafts)-1].change)
-	}
-	if t.ID == catalog.SystemLogStarts && e.op != row.Deleted {
-		return s.checkStart(&s.drafts[len(s.drafts)-1].change)
+	for _, f := range s.watchersOf(t) {
+		if refused, err := f.Check(t, &s.drafts[len(s.drafts)-1].change); refused != nil || err != nil {
+			return refused, err
+		}
 	}
 	return nil, nil
 }
@@ -293,26 +272,13 @@ func errVolume(t *catalog.Table) *problem.Error {
 		WithHint("change fewer rows at a time")
 }
 
-// foldCatalog takes a change of the catalog into the candidate.
-func (s *step) foldCatalog(c *row.Change) (*problem.Error, error) {
-	next, changed, err := s.candidate.Apply(c)
-	if err != nil {
-		return refusalOf(err)
-	}
-	s.candidate = next
-	if changed != 0 {
-		s.touched = append(s.touched, changed)
-	}
-	return nil, nil
-}
-
 // draft notes the effect of m and overlays the state with it.
 func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Stored, m *catalog.RawMutation, e effect) {
 	d := draft{part: at, stream: t.Kind == catalog.Stream, change: row.Change{
-		Op: e.op, Partition: at.id, Offset: at.next, Batch: uint32(meta.Batch), Key: m.Key, Old: cur.Raw,
+		Op: e.op, Partition: at.ID, Offset: at.Next, Batch: uint32(meta.Batch), Key: m.Key, Old: cur.Raw,
 		Previous: cur.Version, HasPrevious: cur.Exists, New: e.row,
 	}}
-	at.next++
+	at.Next++
 	if e.scratch && d.stream {
 		d.change.New = s.overlay.arena.copy(e.row)
 	}
@@ -321,10 +287,10 @@ func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Sto
 			d.state = row.AppendStored(s.overlay.arena.bytes(row.MaxStoredHeader + len(e.row))[:0], d.change.Offset, meta.Timestamp, e.row)
 			d.change.New = d.state[len(d.state)-len(e.row):]
 		}
-		s.overlay.set(at.id, m.Key, d.state)
+		s.overlay.set(at.ID, m.Key, d.state)
 	}
 	s.drafts = append(s.drafts, d)
-	s.applied = append(s.applied, catalog.Applied{Done: true, Partition: at.id, Offset: d.change.Offset})
+	s.applied = append(s.applied, catalog.Applied{Done: true, Partition: at.ID, Offset: d.change.Offset})
 }
 
 // accept appends the drafts to the log and writes their state.
@@ -332,78 +298,29 @@ func (s *step) accept(meta log.EntryMeta, out log.Appender) error {
 	var t *catalog.Table
 	for i := range s.drafts {
 		d := &s.drafts[i]
-		if t == nil || t.ID != d.part.id.Table {
-			t = s.catalog.TableByID(d.part.id.Table)
+		if t == nil || t.ID != d.part.ID.Table {
+			t = s.catalog.TableByID(d.part.ID.Table)
 		}
 		s.change = row.AppendChange(s.change[:0], &d.change)
-		if got := out.Append(d.part.id, s.change); got != d.change.Offset {
+		if got := out.Append(d.part.ID, s.change); got != d.change.Offset {
 			return fmt.Errorf("entry %d: the log gave offset %d of table %d, partition %d where the state expects %d",
-				meta.Index, got, d.part.id.Table, d.part.id.ID, d.change.Offset)
+				meta.Index, got, d.part.ID.Table, d.part.ID.ID, d.change.Offset)
 		}
-		if d.part.id.Table == catalog.SystemLogStarts && d.change.Op != row.Deleted {
-			if err := s.deletePrefix(&d.change, out); err != nil {
+		for _, f := range s.watchersOf(t) {
+			if err := f.Write(t, &d.change, out); err != nil {
 				return err
-			}
-		}
-		if t != nil && len(t.Indexes) > 0 {
-			if err := s.index(t, &d.change); err != nil {
-				return fmt.Errorf("keep the indexes of %s: %w", t.QualifiedName(), err)
 			}
 		}
 	}
 	s.writeRows()
-	if err := s.fillIndexes(); err != nil {
-		return err
-	}
-	if err := s.writeTopics(meta, out); err != nil {
-		return err
-	}
-	s.writeSent()
-	if s.candidate != s.catalog {
-		slices.Sort(s.touched)
-		s.touched = slices.Compact(s.touched)
-		s.changePartitions(s.catalog, s.candidate, s.touched)
-		s.catalog = s.candidate
-		s.changed = append(s.changed, s.touched...)
-		slices.Sort(s.changed)
-		s.changed = slices.Compact(s.changed)
+	s.outcomes = appendApplied(nil, s.applied)
+	s.listRedefinitions()
+	for i := range s.plugins {
+		if err := s.plugins[i].Accept(out); err != nil {
+			return err
+		}
 	}
 	return nil
-}
-
-// changePartitions makes the state partitions of new tables and drops those of dropped ones, among
-// those that changed.
-func (s *step) changePartitions(before, after *catalog.Catalog, changed []log.TableID) {
-	for _, id := range changed {
-		old, t := before.TableByID(id), after.TableByID(id)
-		switch {
-		case old == nil && t != nil:
-			s.createPartitions(t)
-		case old != nil && t == nil:
-			s.dropPartitions(old)
-		}
-		s.changeIndexes(old, t)
-	}
-}
-
-func (s *step) createPartitions(t *catalog.Table) {
-	for _, name := range s.m.namesOf(t) {
-		s.batch.CreatePartition(name)
-	}
-	for i := range t.Partitions {
-		s.keys.begin(log.Partition{Table: t.ID, ID: log.PartitionID(i)})
-	}
-}
-
-func (s *step) dropPartitions(t *catalog.Table) {
-	for _, name := range s.m.namesOf(t) {
-		s.batch.DropPartition(name)
-	}
-	s.dropProducers(t)
-	for _, id := range t.LogPartitions() {
-		s.keys.end(id)
-		s.batch.Delete(statekey.Meta, statekey.End(id))
-	}
 }
 
 // partOf returns the step's record of a partition.
@@ -415,14 +332,19 @@ func (s *step) partOf(t *catalog.Table, id log.Partition) (*part, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &part{id: id, name: t.StatePartition(id.ID), next: next, made: s.m.Catalog().TableByID(t.ID) == nil, keys: s.keys.of[id]}
+	p := &part{Partition: apply.Partition{ID: id, Next: next, New: s.m.Catalog().TableByID(t.ID) == nil}}
+	if id.ID >= log.FirstBatches {
+		p.Name = statekey.Producers(t.ID)
+	} else {
+		p.Name, p.keys = t.StatePartition(id.ID), s.keys.of[id]
+	}
 	s.parts[id] = p
 	return p, nil
 }
 
 // current returns the row under key for the mutation at place, with the step's own writes.
 func (s *step) current(at *part, place int, key []byte) (row.Stored, error) {
-	raw, ok := s.overlay.lookup(at.id, key)
+	raw, ok := s.overlay.lookup(at.ID, key)
 	if !ok {
 		raw, ok = s.prefetch.value(place)
 	}
@@ -439,7 +361,7 @@ func (s *step) current(at *part, place int, key []byte) (row.Stored, error) {
 
 // read returns the value of key with the step's own writes, nil if there is none.
 func (s *step) read(at *part, key []byte) ([]byte, error) {
-	if v, ok := s.overlay.lookup(at.id, key); ok {
+	if v, ok := s.overlay.lookup(at.ID, key); ok {
 		return v, nil
 	}
 	return s.stored(at, key)
@@ -447,10 +369,10 @@ func (s *step) read(at *part, key []byte) ([]byte, error) {
 
 // stored returns the committed value of key, nil if there is none.
 func (s *step) stored(at *part, key []byte) ([]byte, error) {
-	if at.made || at.keys.isNew(key) {
+	if at.New || at.keys.isNew(key) {
 		return nil, nil
 	}
-	v, err := s.m.backend.Value(at.name, key)
+	v, err := s.m.backend.Value(at.Name, key)
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil, nil
 	}
@@ -462,23 +384,23 @@ func (s *step) stored(at *part, key []byte) ([]byte, error) {
 
 // write sets a value of a partition that has no drafts. It keeps value.
 func (s *step) write(at *part, key, value []byte) {
-	s.overlay.set(at.id, key, value)
-	s.batch.Put(at.name, key, value)
+	s.overlay.set(at.ID, key, value)
+	s.batch.Put(at.Name, key, value)
 }
 
 // remove deletes a key of a partition that has no drafts.
 func (s *step) remove(at *part, key []byte) {
-	s.overlay.set(at.id, key, nil)
-	s.batch.Delete(at.name, key)
+	s.overlay.set(at.ID, key, nil)
+	s.batch.Delete(at.Name, key)
 }
 
 // Commit implements log.Step.
 func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error {
 	for id, end := range ends {
 		p := s.parts[id]
-		if p != nil && p.next != end {
+		if p != nil && p.Next != end {
 			s.batch.Discard()
-			return fmt.Errorf("commit entry %d: the log ends table %d, partition %d at %d, the state at %d", c.Index, id.Table, id.ID, end, p.next)
+			return fmt.Errorf("commit entry %d: the log ends table %d, partition %d at %d, the state at %d", c.Index, id.Table, id.ID, end, p.Next)
 		}
 	}
 	defer s.releaseMemory()
@@ -489,6 +411,7 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 func (s *step) releaseMemory() {
 	s.overlay.reset()
 	s.reader = catalog.BatchReader{} // it points into the entry
+	s.outcomes, s.redefined = nil, nil
 	s.applier.begin(expr.Allowance{}, nil)
 	if cap(s.drafts) > maxIdleWrites {
 		s.drafts, s.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}

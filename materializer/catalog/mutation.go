@@ -28,6 +28,9 @@ const (
 	Publish
 )
 
+// IsRowOp reports whether a mutation with this operation addresses a single row.
+func (op MutationOp) IsRowOp() bool { return op >= Insert && op <= Check }
+
 // OnMiss says what happens when a mutation's key or condition does not fit: Insert of a key that
 // exists, Patch or Remove of one that does not, a Where that is not true, a Version that differs.
 type OnMiss uint8

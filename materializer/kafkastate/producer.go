@@ -1,4 +1,4 @@
-package materializer
+package kafkastate
 
 import (
 	"cmp"
@@ -9,20 +9,20 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // producerState is what a partition of a topic knows of an idempotent producer: enough to tell a
 // batch that comes again from a new one, and one that comes too early.
 type producerState struct {
-	epoch int16
-	used  int64      // timestamp of the last batch or marker, microseconds
-	open  bool       // a transaction is under way here
-	first log.Offset // of it
-	held  uint32     // batches in it
+	epoch    int16
+	lastUsed int64      // timestamp of the last batch or marker, microseconds
+	open     bool       // a transaction is under way here
+	first    log.Offset // of it
+	held     uint32     // batches in it
 	// of them, those that are readable already, since it commits
 	released uint32
 
@@ -57,12 +57,12 @@ func (b sentBatch) checkRetry(digest uint32) *problem.Error {
 const rememberedBatches = 5
 
 // producer reads the state of a producer in p's partition, a fresh one if there is none.
-func (s *step) producer(p *publication, id int64) (*producerState, error) {
-	return s.readProducer(p.state, producerKey(p.parts[batchesPart].id.ID, id))
+func (f *feature) producer(p *publication, id int64) (*producerState, error) {
+	return f.readProducer(p.state, producerKey(p.parts[batchesPart].ID.ID, id))
 }
 
-func (s *step) readProducer(at *part, key []byte) (*producerState, error) {
-	raw, err := s.read(at, key)
+func (f *feature) readProducer(at *apply.Partition, key []byte) (*producerState, error) {
+	raw, err := f.step.Read(at, key)
 	if err != nil {
 		return nil, err
 	}
@@ -76,13 +76,13 @@ func (s *step) readProducer(at *part, key []byte) (*producerState, error) {
 // IdleProducers is how long a topic or a table knows a producer that sends nothing.
 const IdleProducers = 24 * time.Hour
 
-// cannotHaveForgotten reports whether t still knows a producer that has ever written to it, because
+// retainsProducer reports whether t still knows a producer that has ever written to it, because
 // one of the two is younger than IdleProducers. Producer ids are made by IDs.Snowflake.
-func cannotHaveForgotten(t *catalog.Table, id, now int64) bool {
+func retainsProducer(t *catalog.Table, id, now int64) bool {
 	return now-max(catalog.SnowflakeTime(id), t.Created) < IdleProducers.Microseconds()
 }
 
-// newProducer is the rule of cannotHaveForgotten for entries without an Origin.
+// newProducer is the rule of retainsProducer for entries without an Origin.
 func newProducer(t *catalog.Table, id, now int64) bool {
 	made := catalog.SnowflakeTime(id)
 	return made > t.Created && max(now-made, made-now) < IdleProducers.Microseconds()
@@ -98,7 +98,7 @@ func (s *producerState) admit(t *catalog.Table, h *recordbatch.Header, o *catalo
 	if o.Name.Hash != 0 {
 		s.useName(h, o)
 	}
-	fromZero := !o.Resumes && (s.epoch >= 0 || next == 0 || cannotHaveForgotten(t, h.ProducerID, now))
+	fromZero := !o.Resumes && (s.epoch >= 0 || next == 0 || retainsProducer(t, h.ProducerID, now))
 	first, refused := s.accept(h, o.Digest, next, fromZero)
 	if refused = cmp.Or(refused, outside); refused == nil && h.Transactional {
 		s.transaction, s.outcome = o.Transaction, undecided
@@ -181,7 +181,7 @@ func errOutOfSequence(got, due int32) *problem.Error {
 // append encodes s; FORMAT.md draws it.
 func (s *producerState) append(dst []byte) []byte {
 	dst = binary.AppendVarint(dst, int64(s.epoch))
-	dst = binary.AppendVarint(dst, s.used)
+	dst = binary.AppendVarint(dst, s.lastUsed)
 	open := byte(0)
 	if s.open {
 		open = 1
@@ -220,7 +220,7 @@ func decodeSent(d *codec.Decoder) (sent []sentBatch) {
 
 func decodeProducer(raw []byte) (producerState, error) {
 	d := codec.Decoder{Src: raw}
-	s := producerState{epoch: int16(d.Varint()), used: d.Varint(), open: d.Byte() != 0, first: log.Offset(d.Uvarint()), held: d.Uint32(), released: d.Uint32()}
+	s := producerState{epoch: int16(d.Varint()), lastUsed: d.Varint(), open: d.Byte() != 0, first: log.Offset(d.Uvarint()), held: d.Uint32(), released: d.Uint32()}
 	s.sent = decodeSent(&d)
 	if len(d.Src) > 0 {
 		s.transaction, s.outcome = d.Uvarint(), transactionOutcome(d.UpTo(uint64(committed)))
@@ -235,32 +235,4 @@ func decodeProducer(raw []byte) (producerState, error) {
 		return producerState{}, row.ErrDamaged
 	}
 	return s, nil
-}
-
-// Producer is what a partition knows of an idempotent producer.
-type Producer struct {
-	ID            int64
-	Epoch         int16
-	LastSequence  int32 // -1: none in this epoch
-	Used          int64 // microseconds
-	InTransaction bool
-	First         log.Offset // of the transaction
-	Transaction   uint64     // see Origin
-}
-
-// Producers calls f for the producers that a partition with batches knows.
-func (m *Materializer) Producers(p log.Partition, f func(Producer)) error {
-	return m.topicEntries(p, topicProducer, 0, func(e storage.Entry) (bool, error) {
-		s, err := decodeProducer(e.Value)
-		if err != nil {
-			return false, err
-		}
-		of := Producer{ID: int64(binary.BigEndian.Uint64(e.Key[3:])), Epoch: s.epoch, LastSequence: -1, Used: s.used, InTransaction: s.open, First: s.first}
-		of.Transaction = s.transaction
-		if n := len(s.sent); n > 0 {
-			of.LastSequence = s.sent[n-1].last
-		}
-		f(of)
-		return true, nil
-	})
 }

@@ -1,22 +1,9 @@
-package materializer
+package kafkastate
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/materializer/catalog"
-)
-
-// Reasons for refusing a Publish mutation that has an Origin.
-const (
-	// OutsideTransaction means that the batch is not part of the transaction that is open in its
-	// partition, or that its transaction has ended there.
-	OutsideTransaction problem.Code = "outside_transaction"
-	// UnverifiedRetry means that the batch has the sequence numbers of one that was recorded without
-	// a digest. The Refusal has the offset of that batch as its Version.
-	UnverifiedRetry problem.Code = "unverified_retry"
-	// CommittedBefore and AbortedBefore refuse a second PublishOutcome of one transaction.
-	CommittedBefore problem.Code = "committed_before"
-	AbortedBefore   problem.Code = "aborted_before"
 )
 
 // transactionOutcome is how a transaction has ended in a partition. The numbers are stored.
@@ -58,4 +45,16 @@ func (s *producerState) checkTransaction(h *recordbatch.Header, o *catalog.Origi
 		return problem.New(OutsideTransaction, "the batch is not part of its producer's open transaction")
 	}
 	return nil
+}
+
+// decide records the outcome of a transaction, unless it has one.
+func (s *producerState) decide(epoch int16, transaction uint64, commit bool) *problem.Error {
+	switch {
+	case !s.hasEnded(epoch, transaction):
+		s.end(epoch, transaction, commit)
+		return nil
+	case !s.isPast(epoch, transaction) && s.outcome == committed:
+		return problem.New(CommittedBefore, "the transaction has committed")
+	}
+	return problem.New(AbortedBefore, "the transaction was aborted, or a later one has ended")
 }

@@ -1,4 +1,4 @@
-package materializer
+package kafkastate
 
 import (
 	"encoding/hex"

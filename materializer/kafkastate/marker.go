@@ -1,4 +1,4 @@
-package materializer
+package kafkastate
 
 import (
 	"fmt"
@@ -11,21 +11,21 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// releaseBytes is how much of a transaction becomes readable in one step: readers of rows get a
+// ReleaseBytes is how much of a transaction becomes readable in one step: readers of rows get a
 // step as a whole.
-const releaseBytes = 8 << 20
+const ReleaseBytes = 8 << 20
 
 // planMarker ends a transaction. A repeated marker finds none and only fences. One with the Origin
 // of an earlier transaction has no effect.
-func (s *step) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, error) {
+func (f *feature) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, error) {
 	at, id := p.parts[batchesPart], p.header.ProducerID
-	producer, err := s.producer(p, id)
+	producer, err := f.producer(p, id)
 	if err != nil {
 		return nil, err
 	}
-	done := catalog.Applied{Done: true, Partition: at.id, Offset: at.next}
+	done := catalog.Applied{Done: true, Partition: at.ID, Offset: at.Next}
 	if p.origin != nil && producer.isPast(p.header.ProducerEpoch, p.origin.Transaction) {
-		s.applied = append(s.applied, done)
+		f.step.Report(done)
 		return nil, nil
 	}
 	if p.header.ProducerEpoch < producer.epoch {
@@ -39,59 +39,59 @@ func (s *step) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, e
 	if p.origin != nil {
 		producer.end(p.header.ProducerEpoch, p.origin.Transaction, commit)
 	}
-	producer.used = meta.Timestamp
+	producer.lastUsed = meta.Timestamp
 	batch := p.batch
 	p.batch = nil
 	if producer.open {
 		if commit {
-			err = s.release(p, producer)
+			err = f.release(p, producer)
 		} else {
-			err = s.drop(p, producer)
+			err = f.discard(p, producer)
 		}
 		if err != nil {
 			return nil, err
 		}
 		if producer.released == producer.held {
-			p.batch, p.at = batch, at.next
-			at.next++
-			p.set(openKey(at.id.ID, producer.first), nil)
-			p.set(endedKey(at.id.ID, p.at, commit), appendEnded(nil, id, producer.first))
+			p.batch, p.at = batch, at.Next
+			at.Next++
+			p.set(openKey(at.ID.ID, producer.first), nil)
+			p.set(endedKey(at.ID.ID, p.at, commit), appendEnded(nil, id, producer.first))
 			producer.open, producer.first, producer.held, producer.released = false, 0, 0, 0
 		} else {
 			done = catalog.Applied{}
 		}
 	}
-	p.set(producerKey(at.id.ID, id), producer.append(nil))
-	s.plan(p, done)
+	p.set(producerKey(at.ID.ID, id), producer.append(nil))
+	f.plan(p, done)
 	return nil, nil
 }
 
 // release makes the next batches that a transaction holds readable as rows.
-func (s *step) release(p *publication, producer *producerState) error {
+func (f *feature) release(p *publication, producer *producerState) error {
 	at := p.parts[batchesPart]
-	for bytes := 0; producer.released < producer.held && bytes < releaseBytes; producer.released++ {
-		key := heldKey(at.id.ID, p.header.ProducerID, producer.released)
-		raw, err := s.read(p.state, key)
+	for bytes := 0; producer.released < producer.held && bytes < ReleaseBytes; producer.released++ {
+		key := heldKey(at.ID.ID, p.header.ProducerID, producer.released)
+		raw, err := f.step.Read(p.state, key)
 		if err != nil {
 			return err
 		}
 		d := codec.Decoder{Src: raw}
-		held := log.BatchAt{Partition: at.id.ID, Offset: log.Offset(d.Uvarint()), Count: d.Uint32()}
+		held := log.BatchAt{Partition: at.ID.ID, Offset: log.Offset(d.Uvarint()), Count: d.Uint32()}
 		bytes += int(d.Uvarint())
 		if d.Bad {
-			return fmt.Errorf("batch of a transaction in table %d, partition %d: %w", at.id.Table, at.id.ID, row.ErrDamaged)
+			return fmt.Errorf("batch of a transaction in table %d, partition %d: %w", at.ID.Table, at.ID.ID, row.ErrDamaged)
 		}
 		p.rows = append(p.rows, held)
-		p.parts[rowsPart].next += log.Offset(held.Count)
+		p.parts[rowsPart].Next += log.Offset(held.Count)
 		p.set(key, nil)
 	}
 	return nil
 }
 
-// drop forgets what a transaction holds.
-func (s *step) drop(p *publication, producer *producerState) error {
+// discard forgets what a transaction holds.
+func (f *feature) discard(p *publication, producer *producerState) error {
 	for ; producer.released < producer.held; producer.released++ {
-		p.set(heldKey(p.parts[batchesPart].id.ID, p.header.ProducerID, producer.released), nil)
+		p.set(heldKey(p.parts[batchesPart].ID.ID, p.header.ProducerID, producer.released), nil)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package materializer
+package kafkastate
 
 import (
 	"encoding/binary"
@@ -35,7 +35,7 @@ func (s *producerState) useName(h *recordbatch.Header, o *catalog.Origin) {
 	default:
 		s.switchName(o.Name)
 	}
-	if s.name.Since != o.Name.Since && s.countsAnew(h, o) {
+	if s.name.Since != o.Name.Since && s.restartsSequence(h, o) {
 		s.sent = nil
 	}
 	s.name.Since = o.Name.Since
@@ -59,10 +59,10 @@ func (s *producerState) switchName(name catalog.SentName) {
 	s.namedBatches = next
 }
 
-// countsAnew reports whether h is unrelated to s.sent, given that the table has lost the name and
+// restartsSequence reports whether h is unrelated to s.sent, given that the table has lost the name and
 // regained it since. The client may have forgotten the topic meanwhile and start from 0, or it may
 // have written to another table under that name.
-func (s *producerState) countsAnew(h *recordbatch.Header, o *catalog.Origin) bool {
+func (s *producerState) restartsSequence(h *recordbatch.Header, o *catalog.Origin) bool {
 	if h.BaseSequence == 0 {
 		return o.Name.Checksum != s.name.Checksum
 	}

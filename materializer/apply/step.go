@@ -1,0 +1,79 @@
+package apply
+
+import (
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Step gives a Feature access to the state of one Raft group while a batch is applied. Reads include
+// the uncommitted writes of earlier batches and of earlier mutations in the current batch.
+type Step interface {
+	// Entry describes the Raft entry of the current batch. Its Timestamp is the only clock that a
+	// feature may use. In a preview, only the Timestamp is set.
+	Entry() log.EntryMeta
+
+	// Catalog returns the catalog from before the current batch.
+	Catalog() *catalog.Catalog
+
+	// Candidate returns the catalog with the changes that the current batch has made so far.
+	Candidate() *catalog.Catalog
+
+	// Redefinitions returns the tables that the current batch creates, alters or drops, in the order
+	// of their IDs. It is valid during Feature.Accept.
+	Redefinitions() []Redefinition
+
+	// Holds reports whether p belongs to this Raft group.
+	Holds(p log.Partition) bool
+
+	// GroupPartition returns this group's partition of a system table that has one for each group.
+	GroupPartition(t log.TableID) log.Partition
+
+	// Partition returns a partition of t. From log.FirstBatches on, all partitions of a table share
+	// the storage partition of its Kafka producers.
+	Partition(t *catalog.Table, id log.Partition) (*Partition, error)
+
+	// OptionalPartition returns a storage partition that is created on first use and has no offsets.
+	// id identifies it within the step, and must not be a partition of the log. If the result is New,
+	// the caller must create the partition in Batch before writing to it.
+	OptionalPartition(id log.Partition, name storage.PartitionName) (*Partition, error)
+
+	// DropOptionalPartition drops such a partition if it exists.
+	DropOptionalPartition(id log.Partition, name storage.PartitionName)
+
+	// Read returns the value of key, or nil if there is none.
+	Read(p *Partition, key []byte) ([]byte, error)
+
+	// Scan calls f for each key from r.Start up to but excluding r.End, until f fails. The order
+	// differs between replicas, so no result may depend on it.
+	Scan(p *Partition, r storage.Range, f func(key, value []byte) error) error
+
+	// Stage makes a value visible to later reads in this step, unless the batch is rejected. A nil
+	// value marks the key as deleted. Stage retains value. To store the value, the feature must also
+	// write it to Batch.
+	Stage(p *Partition, key, value []byte)
+
+	// Batch returns the backend batch of the step. Only Feature.Write and Feature.Accept may use it,
+	// because its writes cannot be rolled back.
+	Batch() storage.Batch
+
+	// Report records the outcome of the current mutation.
+	Report(a catalog.Applied)
+
+	// Applied returns the outcomes of the mutations of the current batch so far.
+	Applied() []catalog.Applied
+}
+
+// Partition is a partition that a step has accessed. It is valid until the step is committed.
+type Partition struct {
+	ID   log.Partition
+	Name storage.PartitionName
+	Next log.Offset // offset of the next change
+	New  bool       // the backend does not have the partition yet
+}
+
+// Redefinition is a change of a table's definition. Before is nil if the table is created, and After
+// is nil if it is dropped. Both are nil if one batch does both.
+type Redefinition struct {
+	Before, After *catalog.Table
+}

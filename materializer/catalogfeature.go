@@ -1,0 +1,86 @@
+package materializer
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// catalogFeature applies changes of the system tables that hold definitions, users and privileges to
+// the catalog. It also creates and drops the storage partitions of tables.
+type catalogFeature struct {
+	apply.Base
+	step *step
+}
+
+func changesCatalog(t *catalog.Table) bool {
+	return catalog.IsCatalogTable(t.ID) || t.ID == catalog.SystemDefinitions || t.ID == catalog.SystemCredentials
+}
+
+// Check implements apply.Feature. It applies the change to the candidate catalog.
+func (f *catalogFeature) Check(_ *catalog.Table, c *row.Change) (*problem.Error, error) {
+	s := f.step
+	next, changed, err := s.candidate.Apply(c)
+	if err != nil {
+		return refusalOf(err)
+	}
+	s.candidate = next
+	if changed != 0 {
+		s.touched = append(s.touched, changed)
+	}
+	return nil, nil
+}
+
+// Accept implements apply.Feature. It makes the candidate the catalog of the step.
+func (f *catalogFeature) Accept(log.Appender) error {
+	s := f.step
+	if s.candidate == s.catalog {
+		return nil
+	}
+	for _, r := range s.redefined {
+		switch {
+		case r.Before == nil && r.After != nil:
+			s.createPartitions(r.After)
+		case r.Before != nil && r.After == nil:
+			s.dropPartitions(r.Before)
+		}
+	}
+	s.catalog = s.candidate
+	s.changed = append(s.changed, s.touched...)
+	slices.Sort(s.changed)
+	s.changed = slices.Compact(s.changed)
+	return nil
+}
+
+// listRedefinitions sets s.redefined for an accepted batch.
+func (s *step) listRedefinitions() {
+	slices.Sort(s.touched)
+	s.touched, s.redefined = slices.Compact(s.touched), nil
+	for _, id := range s.touched {
+		s.redefined = append(s.redefined, apply.Redefinition{Before: s.catalog.TableByID(id), After: s.candidate.TableByID(id)})
+	}
+}
+
+func (s *step) createPartitions(t *catalog.Table) {
+	for _, name := range s.m.namesOf(t) {
+		s.batch.CreatePartition(name)
+	}
+	for i := range t.Partitions {
+		s.keys.begin(log.Partition{Table: t.ID, ID: log.PartitionID(i)})
+	}
+}
+
+func (s *step) dropPartitions(t *catalog.Table) {
+	for _, name := range s.m.namesOf(t) {
+		s.batch.DropPartition(name)
+	}
+	for _, id := range t.LogPartitions() {
+		s.keys.end(id)
+		s.batch.Delete(statekey.Meta, statekey.End(id))
+	}
+}

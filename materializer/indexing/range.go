@@ -1,0 +1,45 @@
+package indexing
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Range is a part of the rows that existed before their index: those of a partition with keys
+// from From to before To.
+type Range struct {
+	Index     uint32
+	Partition log.Partition
+	From, To  []byte // To is nil for the last one
+	Rows      int64  // in the index of this partition once it is done, about
+}
+
+// Mutation returns the mutation that adds the range to its index. It changes no row and may be
+// applied again: it adds the rows as they are then.
+func (r Range) Mutation() catalog.Mutation {
+	task := binary.AppendUvarint(nil, uint64(r.Index))
+	task = binary.AppendUvarint(task, uint64(r.Rows))
+	if r.To == nil {
+		task = append(task, 1)
+	} else {
+		task = append(append(task, 0), r.To...)
+	}
+	return catalog.Mutation{Op: catalog.FillIndex, Partition: r.Partition, Schema: 1, Version: catalog.AnyVersion, Key: r.From, Row: task}
+}
+
+func decodeRange(m *catalog.RawMutation) (Range, error) {
+	d := codec.Decoder{Src: m.Row}
+	r := Range{Index: d.Uint32(), Rows: int64(d.Uvarint()), Partition: m.Partition, From: m.Key}
+	if last := d.Byte(); last == 0 {
+		r.To = d.Src
+	}
+	if d.Bad {
+		return r, fmt.Errorf("range of an index: %w", row.ErrDamaged)
+	}
+	return r, nil
+}

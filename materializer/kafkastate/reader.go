@@ -1,0 +1,225 @@
+package kafkastate
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Reader reads the committed state of producers and transactions. It is safe for concurrent use.
+type Reader struct {
+	// Backend returns the store of the Raft group that holds a partition.
+	Backend func(log.Partition) (storage.Backend, error)
+	// Start returns the log start offset of a partition.
+	Start func(log.Partition) (log.Start, error)
+}
+
+// Exists reports whether r has a storage partition for the producers of a table.
+func Exists(r storage.Reader, t log.TableID) bool {
+	_, err := r.Value(statekey.Producers(t), []byte{topicProducer})
+	return !errors.Is(err, storage.ErrNoPartition)
+}
+
+// scan calls f for what a topic's state has of a kind for a partition, from an offset on.
+func (r Reader) scan(p log.Partition, kind byte, from log.Offset, f func(e storage.Entry) (more bool, err error)) error {
+	backend, err := r.Backend(p)
+	if err != nil {
+		return err
+	}
+	end := offsetKey(kind, p.ID+1, 0)
+	for e, err := range backend.Scan(statekey.Producers(p.Table), storage.Range{Start: offsetKey(kind, p.ID, from), End: end}) {
+		if errors.Is(err, storage.ErrNoPartition) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("read the transactions of table %d: %w", p.Table, err)
+		}
+		if more, err := f(e); err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// Producer is what a partition knows of an idempotent producer.
+type Producer struct {
+	ID            int64
+	Epoch         int16
+	LastSequence  int32 // -1: none in this epoch
+	Used          int64 // microseconds
+	InTransaction bool
+	First         log.Offset // of the transaction
+	Transaction   uint64     // see Origin
+}
+
+// Producers calls f for the producers that a partition with batches knows.
+func (r Reader) Producers(p log.Partition, f func(Producer)) error {
+	return r.scan(p, topicProducer, 0, func(e storage.Entry) (bool, error) {
+		s, err := decodeProducer(e.Value)
+		if err != nil {
+			return false, err
+		}
+		of := Producer{ID: int64(binary.BigEndian.Uint64(e.Key[3:])), Epoch: s.epoch, LastSequence: -1, Used: s.lastUsed, InTransaction: s.open, First: s.first}
+		of.Transaction = s.transaction
+		if n := len(s.sent); n > 0 {
+			of.LastSequence = s.sent[n-1].last
+		}
+		f(of)
+		return true, nil
+	})
+}
+
+// EndedTransaction is a producer's transaction in one partition of a topic that has ended.
+type EndedTransaction struct {
+	Producer int64
+	First    log.Offset // of its records
+	Marker   log.Offset
+}
+
+func appendEnded(dst []byte, producer int64, first log.Offset) []byte {
+	return binary.AppendUvarint(binary.AppendVarint(dst, producer), uint64(first))
+}
+
+// OpenTransactions calls f for the producers that have a transaction open in a partition with batches.
+func (r Reader) OpenTransactions(p log.Partition, f func(Producer)) error {
+	open := map[int64]bool{}
+	err := r.scan(p, topicOpen, 0, func(e storage.Entry) (bool, error) {
+		open[int64(binary.BigEndian.Uint64(e.Value))] = true
+		return true, nil
+	})
+	if err != nil || len(open) == 0 {
+		return err
+	}
+	return r.Producers(p, func(of Producer) {
+		if open[of.ID] && of.InTransaction {
+			f(of)
+		}
+	})
+}
+
+// Aborted calls f for the transactions of a partition with batches that were aborted at or behind
+// an offset, in the order of their markers.
+func (r Reader) Aborted(p log.Partition, from log.Offset, f func(EndedTransaction)) error {
+	return r.ended(p, topicAborted, from, f)
+}
+
+// Committed is like Aborted for committed transactions.
+func (r Reader) Committed(p log.Partition, from log.Offset, f func(EndedTransaction)) error {
+	return r.ended(p, topicCommitted, from, f)
+}
+
+func (r Reader) ended(p log.Partition, kind byte, from log.Offset, f func(EndedTransaction)) error {
+	return r.scan(p, kind, from, func(e storage.Entry) (bool, error) {
+		d := codec.Decoder{Src: e.Value}
+		t := EndedTransaction{Producer: d.Varint(), First: log.Offset(d.Uvarint()), Marker: log.Offset(binary.BigEndian.Uint64(e.Key[3:]))}
+		if d.Bad {
+			return false, row.ErrDamaged
+		}
+		f(t)
+		return true, nil
+	})
+}
+
+// Held calls f for the batches that a producer's open transaction has in a partition, in order.
+func (r Reader) Held(p log.Partition, producer int64, f func(log.BatchAt)) error {
+	return r.scan(p, topicHeld, log.Offset(producer), func(e storage.Entry) (bool, error) {
+		if binary.BigEndian.Uint64(e.Key[3:]) != uint64(producer) {
+			return false, nil
+		}
+		d := codec.Decoder{Src: e.Value}
+		b := log.BatchAt{Partition: p.ID, Offset: log.Offset(d.Uvarint()), Count: d.Uint32()}
+		if d.Bad {
+			return false, row.ErrDamaged
+		}
+		f(b)
+		return true, nil
+	})
+}
+
+// Forget returns the mutations that take from what t knows of producers what nobody needs any more:
+// producers that have been idle since a time (microseconds), and transactions whose markers lie
+// before where their partitions begin. There are none if there is little to forget, and up to most
+// keys.
+func (r Reader) Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutation, error) {
+	const few = 100
+	var all []catalog.Mutation
+	partitions := t.Partitions
+	if t.Topic != nil {
+		partitions = t.Topic.Partitions
+	} else if known, err := r.hasProducers(t); !known {
+		return nil, err
+	}
+	for number := range partitions {
+		p := t.BatchPartition(int32(number))
+		start, err := r.Start(p)
+		if err != nil {
+			return nil, err
+		}
+		row, keys := binary.AppendVarint([]byte{catalog.PublishForget}, since), 0
+		add := func(key []byte) bool {
+			row = codec.AppendBytes(row, key)
+			keys++
+			return keys < most
+		}
+		for _, kind := range []byte{topicAborted, topicCommitted} {
+			err = errors.Join(err, r.scan(p, kind, 0, func(e storage.Entry) (bool, error) {
+				return log.Offset(binary.BigEndian.Uint64(e.Key[3:])) < start.Offset && add(e.Key), nil
+			}))
+		}
+		err = errors.Join(err, r.scan(p, topicProducer, 0, func(e storage.Entry) (bool, error) {
+			state, err := decodeProducer(e.Value)
+			return err != nil || state.open || state.lastUsed >= since || add(e.Key), err
+		}))
+		if err != nil {
+			return nil, err
+		}
+		if keys >= few {
+			all = append(all, t.PublishMutation(int32(number), row))
+		}
+	}
+	return all, nil
+}
+
+// hasProducers reports whether a producer has ever written rows of t, a table of SQL, with numbers.
+func (r Reader) hasProducers(t *catalog.Table) (bool, error) {
+	backend, err := r.Backend(log.Partition{Table: t.ID})
+	if err != nil {
+		return false, err
+	}
+	return backend.PartitionExists(statekey.Producers(t.ID))
+}
+
+// Deleted returns the offset before which the records of a batch partition were deleted.
+func (r Reader) Deleted(p log.Partition) (log.Offset, error) {
+	backend, err := r.Backend(p)
+	if err != nil {
+		return 0, err
+	}
+	raw, err := backend.Value(statekey.Producers(p.Table), offsetKey(topicDeleted, p.ID, 0))
+	if errors.Is(err, storage.ErrNotFound) || errors.Is(err, storage.ErrNoPartition) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read where the records of table %d begin: %w", p.Table, err)
+	}
+	d := codec.Decoder{Src: raw}
+	return log.Offset(d.Uvarint()), nil
+}
+
+// FirstOpen returns where the oldest open transaction begins, or the largest offset.
+func (r Reader) FirstOpen(p log.Partition) (log.Offset, error) {
+	first := log.Offset(math.MaxUint64)
+	err := r.scan(p, topicOpen, 0, func(e storage.Entry) (bool, error) {
+		first = log.Offset(binary.BigEndian.Uint64(e.Key[3:]))
+		return false, nil
+	})
+	return first, err
+}

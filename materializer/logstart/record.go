@@ -1,0 +1,81 @@
+package logstart
+
+import (
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Record is where system.log_starts says that the log of a partition begins. Writing the row
+// removes the changes before: retention writes it, and apply passes it on to the log of every node.
+type Record struct {
+	log.Start
+	// changes before it are in no data file either: rows of a stream that its TTL has removed, of a
+	// table that is not KeepsLog; at most Offset
+	Expired log.Offset
+}
+
+// The columns of system.log_starts.
+const (
+	startTable = iota
+	startPartition
+	startOffset
+	startIndex
+	startExpired
+)
+
+// Row returns a row of system.log_starts. now is in microseconds.
+func Row(p log.Partition, s Record, now int64) []expr.Value {
+	return []expr.Value{
+		expr.IntOf(expr.BigInt, int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID)), expr.IntOf(expr.BigInt, int64(s.Offset)),
+		expr.IntOf(expr.BigInt, int64(s.Index)), expr.IntOf(expr.BigInt, int64(s.Expired)), expr.IntOf(expr.TimestampTZ, now),
+	}
+}
+
+// Decode reads a row of system.log_starts.
+func Decode(r row.Row) (log.Partition, Record) {
+	return log.Partition{Table: log.TableID(r.Column(startTable).Int()), ID: log.PartitionID(r.Column(startPartition).Int())}, Record{
+		Start:   log.Start{Offset: log.Offset(r.Column(startOffset).Int()), Index: log.Index(r.Column(startIndex).Int())},
+		Expired: log.Offset(r.Column(startExpired).Int()),
+	}
+}
+
+// partitionKey is the key of the row that a system table has for a partition.
+func partitionKey(p log.Partition) ([]byte, error) {
+	return row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID))})
+}
+
+// Read returns the zero Record for a partition that retention has not touched. It reads what
+// home, the group's partition of system.log_starts, has.
+func Read(r storage.Reader, c *catalog.Catalog, home, p log.Partition) (Record, error) {
+	if catalog.IsCatalogTable(p.Table) {
+		return Record{}, nil
+	}
+	key, err := partitionKey(p)
+	if err != nil {
+		return Record{}, err
+	}
+	raw, err := r.Value(statekey.Rows(home.Table, home.ID), key)
+	if errors.Is(err, storage.ErrNotFound) {
+		return Record{}, nil
+	}
+	if err != nil {
+		return Record{}, fmt.Errorf("read start of table %d, partition %d: %w", p.Table, p.ID, err)
+	}
+	state, _, err := row.DecodeStored(raw)
+	if err != nil {
+		return Record{}, err
+	}
+	row, err := c.TableByID(catalog.SystemLogStarts).DecodeRow(state.Raw)
+	if err != nil {
+		return Record{}, err
+	}
+	_, s := Decode(row)
+	return s, nil
+}
