@@ -11,7 +11,7 @@ import (
 // effect is what a mutation does to its row.
 type effect struct {
 	op      row.ChangeOp // 0: nothing, the mutation is skipped
-	row     []byte       // the row after it, nil for Deleted
+	row     []byte       // the row after it, nil for row.Deleted
 	scratch bool         // row lies in the applier's buffer, valid until it is used again
 	refused *problem.Error
 }

@@ -83,7 +83,7 @@ func TestOlderFormats(t *testing.T) {
 	}
 }
 
-// sampleValues are a value of each type, in the order of EveryType.
+// sampleValues are a value of each type, in the order of rowtest.EveryType.
 func sampleValues() []expr.Value {
 	return []expr.Value{
 		big(-2), expr.BoolOf(true), expr.IntOf(expr.SmallInt, -300), expr.IntOf(expr.Integer, 70000), big(1 << 40), expr.FloatOf(expr.Real, 1.5),

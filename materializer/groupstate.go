@@ -71,7 +71,7 @@ func (m *groupState) home(t log.TableID) log.Partition {
 	return log.Partition{Table: t, ID: log.PartitionID(m.id - 1)}
 }
 
-// New is what the group knows before anything is defined.
+// emptyCatalog is what the group knows before anything is defined.
 func (m *groupState) emptyCatalog() *catalog.Catalog {
 	if m.id > 1 {
 		return catalog.NewCopies(m.groups)

@@ -2,7 +2,7 @@ package catalog
 
 import "kalamlog.dev/kalam/materializer/rights"
 
-// AddACL returns the mutations that make an ACL, or replace the same one.
+// AddACL returns the mutations that create an ACL, or replace an identical one.
 func (c *Catalog) AddACL(a *rights.ACL) ([]Mutation, error) {
 	if err := c.CheckRole(a.Role); err != nil {
 		return nil, err
@@ -15,7 +15,7 @@ func (c *Catalog) AddACL(a *rights.ACL) ([]Mutation, error) {
 	return []Mutation{m}, err
 }
 
-// RemoveACL returns the mutations that remove an ACL, if it is there.
+// RemoveACL returns the mutations that remove an ACL if it exists.
 func (c *Catalog) RemoveACL(a *rights.ACL) ([]Mutation, error) {
 	d := removals{catalog: c}
 	d.remove(SystemACLs, a.Key()...)

@@ -10,12 +10,12 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Alteration makes the next definition of a table, step by step. All changes of its columns
-// together are one schema version, unless a column is added and then gets another default. Errors
-// are *problem.Error.
+// Alteration builds the next definition of a table incrementally. All column changes form a single
+// schema version, unless a column is added and its default is then changed. Errors are of type
+// *problem.Error.
 type Alteration struct {
 	before  *row.Schema // the columns of the unaltered table
-	table   Table       // the definition to be; its newest columns are in schema
+	table   Table       // the new definition; its newest columns are in schema
 	schema  *row.Schema
 	columns bool // schema has changed
 }
@@ -38,16 +38,16 @@ func (a *Alteration) Table() *Table {
 	return &t
 }
 
-// Options returns the options, to be changed.
+// Options returns the options, which the caller may modify.
 func (a *Alteration) Options() *TableOptions { return &a.table.Options }
 
-// SetRowSecurity says whether the table's row policies apply.
+// SetRowSecurity sets whether the table's row policies apply.
 func (a *Alteration) SetRowSecurity(s RowSecurity) { a.table.RowSecurity = s }
 
-// Schema returns the columns as they are so far.
+// Schema returns the columns with the changes made so far.
 func (a *Alteration) Schema() *row.Schema { return a.schema }
 
-// column finds a visible column to be changed.
+// column looks up a visible column for modification.
 func (a *Alteration) column(name string) (*row.Column, int, error) {
 	i, ok := a.schema.Column(name)
 	if !ok || a.schema.Columns[i].Hidden {
@@ -61,7 +61,7 @@ func visible(s *row.Schema) []expr.Field {
 	return slices.DeleteFunc(s.Fields(), func(f expr.Field) bool { return f.Name == UserColumn })
 }
 
-// AddColumn adds a column at the end. Rows that exist have its default.
+// AddColumn appends a column. In existing rows, it reads as its default.
 func (a *Alteration) AddColumn(c row.Column) error {
 	if err := a.checkFree(c.Name, -1); err != nil {
 		return err
@@ -76,7 +76,7 @@ func (a *Alteration) AddColumn(c row.Column) error {
 	return nil
 }
 
-// checkFree returns an error if a column other than the one at place has a name, in any case.
+// checkFree returns an error if a column other than the one at place has the name, ignoring case.
 func (a *Alteration) checkFree(name string, place int) error {
 	for i, c := range a.schema.Columns {
 		if i != place && strings.EqualFold(c.Name, name) {
@@ -86,7 +86,7 @@ func (a *Alteration) checkFree(name string, place int) error {
 	return nil
 }
 
-// DropColumn removes a column and the constraints that name it.
+// DropColumn removes a column and the constraints that refer to it.
 func (a *Alteration) DropColumn(name string) error {
 	column, place, err := a.column(name)
 	if err != nil {
@@ -107,7 +107,7 @@ func (a *Alteration) DropColumn(name string) error {
 	return nil
 }
 
-// RenameColumn gives a column another name, in the constraints too.
+// RenameColumn renames a column, and updates the constraints that refer to it.
 func (a *Alteration) RenameColumn(name, to string) error {
 	c, place, err := a.column(name)
 	if err != nil {
@@ -165,7 +165,7 @@ func (a *Alteration) SetType(name string, t expr.Type) error {
 	return nil
 }
 
-// SetDefault gives a column another default, or none. It is for rows to come.
+// SetDefault sets or removes the default of a column. It affects only future rows.
 func (a *Alteration) SetDefault(name string, d *row.Default) error {
 	c, place, err := a.column(name)
 	if err != nil {
@@ -181,8 +181,8 @@ func (a *Alteration) SetDefault(name string, d *row.Default) error {
 	return nil
 }
 
-// SetNotNull makes a column refuse NULL by a constraint, which is Unproven: rows that exist may
-// hold NULL, and older versions of them always will.
+// SetNotNull adds a constraint that rejects NULL in a column. The constraint is Unproven, because
+// existing rows may contain NULL, and their older versions always will.
 func (a *Alteration) SetNotNull(name string) error {
 	c, _, err := a.column(name)
 	if err != nil {
@@ -198,7 +198,7 @@ func (a *Alteration) SetNotNull(name string) error {
 	})
 }
 
-// DropNotNull lets a column hold NULL.
+// DropNotNull allows NULL in a column.
 func (a *Alteration) DropNotNull(name string) error {
 	c, place, err := a.column(name)
 	if err != nil {
@@ -256,7 +256,8 @@ func (a *Alteration) Unaltered(c Constraint) ([]byte, error) {
 	return expr.Encode(n), nil
 }
 
-// DropGuards removes the guards for which unwanted returns true, and reports whether there were any.
+// DropGuards removes the guards for which unwanted returns true, and reports whether there were
+// any.
 func (a *Alteration) DropGuards(unwanted func(*Guard) bool) bool {
 	before := len(a.table.Checks)
 	a.table.Checks = slices.DeleteFunc(a.table.Checks, func(c Constraint) bool { return c.Guard != nil && unwanted(c.Guard) })
@@ -267,7 +268,7 @@ func (a *Alteration) check(name string) int {
 	return slices.IndexFunc(a.table.Checks, func(c Constraint) bool { return c.Name == name })
 }
 
-// FindCheck returns the constraint called name, to be changed.
+// FindCheck returns the constraint with the given name, which the caller may modify.
 func (a *Alteration) FindCheck(name string) (*Constraint, error) {
 	i := a.check(name)
 	if i < 0 {
@@ -289,7 +290,7 @@ func (a *Alteration) DropCheck(name string) error {
 	return nil
 }
 
-// RenameCheck gives a constraint another name.
+// RenameCheck renames a constraint.
 func (a *Alteration) RenameCheck(name, to string) error {
 	c, err := a.FindCheck(name)
 	if err != nil {
@@ -302,7 +303,8 @@ func (a *Alteration) RenameCheck(name, to string) error {
 	return nil
 }
 
-// FreeName returns name, or name with the first number that no constraint has.
+// FreeName returns a constraint name that is not in use: name itself, or name followed by the
+// lowest available number.
 func (a *Alteration) FreeName(name string) string {
 	name = name[:min(len(name), MaxNameBytes-4)]
 	free := name

@@ -9,41 +9,44 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// Batch is the mutations that one writer proposes together: all of them are applied, or none.
+// Batch is a list of mutations that one writer proposes together. It is applied atomically.
 type Batch struct {
-	// begins with protocol and caller, so that no two clients share one, and may end in a KeyScope;
-	// empty: none
+	// IdempotencyKey starts with the protocol and the caller, so that clients cannot share a key.
+	// It may end with a materializer.KeyScope. Empty means none.
 	IdempotencyKey string
 
-	// hash of the request behind IdempotencyKey: the same key with another is refused
+	// Fingerprint is a hash of the request. A batch that reuses a key with a different fingerprint
+	// is rejected.
 	Fingerprint uint64
 
-	IdempotencyLimits IdempotencyLimits // of the remembered keys; a Writer sets its own
-	Budget            expr.Allowance    // of all its expressions; a Writer sets its own
+	IdempotencyLimits IdempotencyLimits // for the stored keys; set by the Writer
+	Budget            expr.Allowance    // for all expressions of the batch; set by the Writer
 	Caller            string
 	Mutations         []Mutation
 
 	Propose log.ProposeOptions // how a Writer proposes the batch; it is not stored
 
-	// Table selects the Raft group that remembers the key of a batch without mutations, because a
-	// repetition may have mutations of that table. It is not stored.
+	// Table selects the Raft group that stores the key of a batch without mutations, because a
+	// retry may have mutations of that table. It is not stored.
 	Table log.TableID
 }
 
-// IdempotencyLimits bounds how many idempotency keys are remembered, and for how long. The limits
-// travel in each batch with a key, so every replica forgets the same keys, whatever its own
-// configuration says. Zero means default.
+// IdempotencyLimits bounds the number and age of stored idempotency keys. Each batch with a key
+// carries the limits, so all replicas evict the same keys regardless of their configuration. Zero
+// selects the default.
 type IdempotencyLimits struct {
 	Keys int           // default 1,000,000
 	Age  time.Duration // in whole microseconds; default 24 h
 }
 
+// The defaults of IdempotencyLimits.
 const (
 	DefaultIdempotencyKeys = 1_000_000
 	defaultIdempotencyAge  = 24 * time.Hour
 )
 
-// OrDefault fills in what is zero and keeps what is not within what a batch can carry.
+// OrDefault replaces zero fields with their defaults, and clamps the others to the range that a
+// batch can encode.
 func (m IdempotencyLimits) OrDefault() IdempotencyLimits {
 	if m.Keys <= 0 {
 		m.Keys = DefaultIdempotencyKeys
@@ -56,11 +59,12 @@ func (m IdempotencyLimits) OrDefault() IdempotencyLimits {
 	return m
 }
 
-// maxExpressionBytes bounds the expressions of a batch before it is encoded. Its mutations share a
-// large parameter in memory, but each has a copy in the encoding.
+// maxExpressionBytes limits the size of a batch's expressions before it is encoded. Mutations can
+// share a large parameter in memory, but each has its own copy in the encoding.
 const maxExpressionBytes = 64 << 20
 
-// CheckExpressions refuses a batch whose encoding would exhaust memory before the log refuses it.
+// CheckExpressions rejects a batch whose encoding would exhaust memory before the log could reject
+// it.
 func (b *Batch) CheckExpressions() error {
 	total := 0
 	for i := range b.Mutations {

@@ -13,10 +13,10 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// The first byte of every encoded Batch: its format.
+// The first byte of an encoded Batch is its format version. BatchFormat is the newest.
 const (
-	batchFormat1 = 1 // lacks the bounds of the idempotency memory, which are the default then
-	batchFormat2 = 2 // lacks the budget
+	batchFormat1 = 1 // has no idempotency limits, so the defaults apply
+	batchFormat2 = 2 // has no budget
 	BatchFormat  = 3
 )
 
@@ -26,14 +26,14 @@ const (
 	bitSkip      = 0x08 // Miss is Skip
 	bitWhere     = 0x10
 	bitVersion   = 0x20
-	bitSameTable = 0x40 // table and schema are those of the mutation before
+	bitSameTable = 0x40 // table and schema are the same as in the previous mutation
 	bitUnused    = 0x80
 )
 
-// EncodeBatch returns the bytes that DecodeBatch reads. FORMAT.md draws them.
+// EncodeBatch returns the encoding of b. See materializer/FORMAT.md.
 func EncodeBatch(b *Batch) []byte { return AppendBatch(nil, b) }
 
-// AppendBatch appends what EncodeBatch returns.
+// AppendBatch appends the encoding of b to dst.
 func AppendBatch(dst []byte, b *Batch) []byte {
 	size := 64 + len(b.IdempotencyKey) + len(b.Caller)
 	for i := range b.Mutations {
@@ -58,7 +58,7 @@ func AppendBatch(dst []byte, b *Batch) []byte {
 	return dst
 }
 
-// AppendFormat appends the format of a batch and its budget, if it has one.
+// AppendFormat appends the format version of a batch, followed by its budget if it has one.
 func AppendFormat(dst []byte, a expr.Allowance) []byte {
 	if a == (expr.Allowance{}) {
 		return append(dst, batchFormat2)
@@ -70,7 +70,7 @@ func AppendFormat(dst []byte, a expr.Allowance) []byte {
 	return dst
 }
 
-// decodeBudget reads what follows the format of a batch.
+// decodeBudget reads the budget that follows the format version.
 func decodeBudget(d *codec.Decoder, format byte) expr.Allowance {
 	if format != BatchFormat {
 		return expr.Allowance{}
@@ -129,8 +129,8 @@ func appendMutation(dst []byte, m, last *Mutation) []byte {
 	return dst
 }
 
-// DecodeBatch reads what EncodeBatch wrote; its byte slices share raw's memory. It fails with
-// ErrDamaged on anything else.
+// DecodeBatch decodes the output of EncodeBatch. The byte slices of the result share raw's memory.
+// It returns ErrDamaged for any other input.
 func DecodeBatch(raw []byte) (*Batch, error) {
 	var r BatchReader
 	if err := r.Reset(raw); err != nil {
@@ -154,8 +154,8 @@ func DecodeBatch(raw []byte) (*Batch, error) {
 	}
 }
 
-// RawMutation is a Mutation whose expressions are still encoded: apply looks them up among those it
-// has compiled.
+// RawMutation is a Mutation whose expressions are still encoded. Apply uses the encoded form to
+// look them up in its cache of compiled expressions.
 type RawMutation struct {
 	Op        MutationOp
 	Partition log.Partition
@@ -168,6 +168,7 @@ type RawMutation struct {
 	Miss      OnMiss
 }
 
+// RawAssignment is an Assignment whose expression is still encoded.
 type RawAssignment struct {
 	Column int
 	Expr   []byte
@@ -193,7 +194,7 @@ func (m *RawMutation) decode() (Mutation, error) {
 	return out, nil
 }
 
-// BatchReader goes through an encoded Batch without allocating.
+// BatchReader iterates over an encoded Batch without allocating.
 type BatchReader struct {
 	d                 codec.Decoder
 	IdempotencyKey    []byte
@@ -201,11 +202,11 @@ type BatchReader struct {
 	Budget            expr.Allowance    // zero in the formats that have none
 	Fingerprint       uint64
 	Caller            []byte
-	Remaining         int // mutations not read yet
+	Remaining         int // number of unread mutations
 	m                 RawMutation
 }
 
-// Reset reads the frame around the mutations.
+// Reset starts reading the batch in raw, and decodes its header.
 func (r *BatchReader) Reset(raw []byte) error {
 	r.d = codec.Decoder{Src: raw}
 	r.m = RawMutation{Set: r.m.Set[:0]}
@@ -225,7 +226,7 @@ func (r *BatchReader) Reset(raw []byte) error {
 	return nil
 }
 
-// decodeIdempotencyLimits reads the bounds that follow an idempotency key.
+// decodeIdempotencyLimits reads the limits that follow an idempotency key.
 func decodeIdempotencyLimits(d *codec.Decoder, format byte, keyed bool) IdempotencyLimits {
 	switch {
 	case !keyed:
@@ -240,7 +241,8 @@ func decodeIdempotencyLimits(d *codec.Decoder, format byte, keyed bool) Idempote
 	return m
 }
 
-// Next returns the next mutation, valid until next is called again, or nil after the last.
+// Next returns the next mutation, or nil after the last one. The result is valid until the next
+// call.
 func (r *BatchReader) Next() (*RawMutation, error) {
 	if r.Remaining == 0 {
 		if len(r.d.Src) > 0 {
@@ -300,5 +302,6 @@ func (r *BatchReader) read() {
 	}
 }
 
-// ErrBatch is the ErrDamaged of a batch or a mutation, as opposed to one of the stored state.
+// ErrBatch wraps row.ErrDamaged for an invalid batch or mutation, as opposed to invalid stored
+// state.
 var ErrBatch = fmt.Errorf("unknown format or operation: %w", row.ErrDamaged)

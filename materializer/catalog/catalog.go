@@ -10,22 +10,22 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// Catalog is an immutable picture of the namespaces and tables, system tables included. Safe for
+// Catalog is an immutable set of namespaces and tables, including the system tables. It is safe for
 // concurrent use.
 type Catalog struct {
 	version    uint64
-	lastID     log.TableID // highest ever given to a table
+	lastID     log.TableID // highest ID ever assigned to a table
 	namespaces []string    // sorted
 	tables     tables
 	views      cow.Map[string, *StoredView] // by nameKey
 	rights     *rights.Rights
 
-	groups  int                        // Raft groups of the cluster
-	copies  bool                       // these are the copies that a group behind the first has
-	dropped cow.Map[log.TableID, bool] // of copies: tables that the group has dropped
+	groups  int                        // number of Raft groups in the cluster
+	copies  bool                       // it holds the definition copies of a group other than the first
+	dropped cow.Map[log.TableID, bool] // if copies: the tables that the group has dropped
 }
 
-// New holds what always exists in a cluster of so many Raft groups.
+// New returns the initial catalog of a cluster with the given number of Raft groups.
 func New(groups int) *Catalog {
 	c := &Catalog{
 		lastID:     FirstUserTable - 1,
@@ -39,7 +39,7 @@ func New(groups int) *Catalog {
 	return c
 }
 
-// clone returns a copy that may be changed until it is shared.
+// clone returns a copy that may be modified until it is shared.
 func (c *Catalog) clone() *Catalog {
 	n := *c
 	n.namespaces = slices.Clone(c.namespaces)
@@ -49,7 +49,8 @@ func (c *Catalog) clone() *Catalog {
 	return &n
 }
 
-// Version grows with every change of the catalog, over restarts too.
+// Version returns a number that increases with every change of the catalog, including across
+// restarts.
 func (c *Catalog) Version() uint64 { return c.version }
 
 // Namespaces returns all namespaces, sorted.
@@ -70,7 +71,7 @@ func (c *Catalog) CheckNamespace(name string) error {
 }
 
 // Table returns a table by name. The error is a *problem.Error: UnknownNamespace or UnknownTable,
-// with a hint if a name is close to it, or Unsupported for a view.
+// with a hint if a similar name exists, or Unsupported for a view.
 func (c *Catalog) Table(namespace, name string) (*Table, error) {
 	if t := c.tables.named(namespace, name); t != nil && t.isVisible() {
 		return t, nil
@@ -96,26 +97,26 @@ func (c *Catalog) Table(namespace, name string) (*Table, error) {
 	return nil, withSuggestion(problem.New(problem.UnknownTable, "table %s.%s does not exist", namespace, name), name, names)
 }
 
-// TableByID returns a table, or nil if there is none with the id.
+// TableByID returns the table with the given ID, or nil.
 func (c *Catalog) TableByID(id log.TableID) *Table {
 	t, _ := c.tables.byID.Get(id)
 	return t
 }
 
-// HasTable reports whether Table finds a table of that name. For a name that does not exist it is
-// cheaper than Table, which looks for a similar one to suggest.
+// HasTable reports whether Table would find the name. For a missing name it is cheaper than Table,
+// which searches for a similar name to suggest.
 func (c *Catalog) HasTable(namespace, name string) bool {
 	t := c.tables.named(namespace, name)
 	return t != nil && t.isVisible()
 }
 
-// isVisible reports whether users can name the table.
+// isVisible reports whether users can refer to the table by name.
 func (t *Table) isVisible() bool { return t.FilledBy == 0 && !isPrivate(t.ID) }
 
-// Rights says who may do what, as of this catalog.
+// Rights returns the roles and privileges as of this catalog.
 func (c *Catalog) Rights() *rights.Rights { return c.rights }
 
-// GroupOf returns the Raft group that p lives in.
+// GroupOf returns the Raft group that holds p.
 func (c *Catalog) GroupOf(p log.Partition) log.GroupID { return log.GroupOf(p, c.groups) }
 
 // Tables returns all tables that users can see, sorted by qualified name.
@@ -126,8 +127,8 @@ func (c *Catalog) Tables() []*Table {
 // AllTables returns all tables, including those that CREATE TABLE AS is still filling.
 func (c *Catalog) AllTables() []*Table { return c.tables.byName.Values() }
 
-// Unfinished returns the tables that the server still has work with: those that are being filled,
-// and those with guards or with an index that is being built. They are few.
+// Unfinished returns the tables that have pending work: those that are being filled, have guards,
+// or have an index that is being built. There are few of them.
 func (c *Catalog) Unfinished() []*Table { return c.tables.unfinished.Values() }
 
 func withSuggestion(p *problem.Error, name string, among []string) *problem.Error {

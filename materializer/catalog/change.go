@@ -10,15 +10,15 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// IsCatalogTable reports whether changes of the table change the catalog.
+// IsCatalogTable reports whether t is one of the system tables that store the catalog.
 func IsCatalogTable(t log.TableID) bool {
 	return t == SystemNamespaces || t == SystemTables || t == SystemSchemaHistory || t == SystemViews || isRights(t)
 }
 
-// Apply returns the catalog after a change of one of its tables, and the id of the table whose
-// definition has changed, 0 if none has. A *problem.Error says why the catalog would be
-// inconsistent: apply then refuses the batch, so that no writer can store a definition that the
-// next start cannot read.
+// Apply returns the catalog that results from a change to one of its system tables, and the ID of
+// the table whose definition changed, or 0 if none did. A *problem.Error explains why the result
+// would be inconsistent. The materializer then rejects the batch, so no writer can store a
+// definition that cannot be loaded at the next start.
 func (c *Catalog) Apply(change *row.Change) (n *Catalog, changed log.TableID, err error) {
 	n = c.clone()
 	n.version++
@@ -44,7 +44,7 @@ func (c *Catalog) Apply(change *row.Change) (n *Catalog, changed log.TableID, er
 	return n, changed, nil
 }
 
-// applyNamespace adds the namespace called key, or drops it if row is nil.
+// applyNamespace adds the namespace with the given key, or drops it if raw is nil.
 func (c *Catalog) applyNamespace(key, raw []byte) error {
 	values, err := row.DecodeKey(c.TableByID(SystemNamespaces).Schema(), key)
 	if err != nil {
@@ -71,7 +71,7 @@ func (c *Catalog) applyNamespace(key, raw []byte) error {
 	return c.checkNoGrants(rights.Object{Schema: name})
 }
 
-// applyTable puts the table that a change of system.tables defines, or drops it, and returns its id.
+// applyTable adds, replaces or drops the table in a change of system.tables, and returns its ID.
 func (c *Catalog) applyTable(change *row.Change) (log.TableID, error) {
 	values, err := row.DecodeKey(c.TableByID(SystemTables).Schema(), change.Key)
 	if err != nil {
@@ -80,7 +80,7 @@ func (c *Catalog) applyTable(change *row.Change) (log.TableID, error) {
 	namespace, name := values[0].Str(), values[1].Str()
 	old := c.tables.named(namespace, name)
 	if change.New == nil {
-		dropped := log.TableID(0) // the table has another name by now
+		dropped := log.TableID(0) // remains 0 if the table has been renamed
 		if old != nil {
 			dropped = old.ID
 			c.tables.remove(dropped)
@@ -95,7 +95,7 @@ func (c *Catalog) applyTable(change *row.Change) (log.TableID, error) {
 		return 0, problem.New(problem.InvalidDefinition, "a definition that does not decode").Because(err)
 	}
 	if same := c.TableByID(t.ID); old == nil && same != nil && t.Revision == same.Revision+1 {
-		old = same // a new name; its row under the old one goes next
+		old = same // a rename; the row with the old name is removed next
 	}
 	if err := c.checkTable(old, t); err != nil {
 		return 0, err
@@ -107,7 +107,7 @@ func (c *Catalog) applyTable(change *row.Change) (log.TableID, error) {
 	return t.ID, nil
 }
 
-// checkTable decides whether t may take the place of old, which is nil for a new table.
+// checkTable verifies that t may replace old, which is nil for a new table.
 func (c *Catalog) checkTable(old, t *Table) error {
 	if !c.HasNamespace(t.Namespace) {
 		return problem.New(problem.UnknownNamespace, "schema %q does not exist", t.Namespace)
@@ -138,8 +138,8 @@ func (c *Catalog) checkTable(old, t *Table) error {
 	return checkReplacement(old, t)
 }
 
-// checkReplacement makes sure that t is a later state of old: its versions go on from old's, what
-// rows depend on is the same.
+// checkReplacement verifies that t is a valid successor of old. Its schema versions must extend
+// those of old, and the properties on which stored rows depend must be unchanged.
 func checkReplacement(old, t *Table) error {
 	if t.ID != old.ID || t.Kind != old.Kind || t.Partitions != old.Partitions || !slices.Equal(t.Options.PartitionBy, old.Options.PartitionBy) {
 		return invalid("the id, type, partitions and partitioning of %s cannot be changed", old.QualifiedName())
@@ -158,8 +158,7 @@ func checkReplacement(old, t *Table) error {
 	return checkIndexedTypes(old, t)
 }
 
-// checkIndexedTypes refuses changes of a type that would change how the entries of an index are
-// written.
+// checkIndexedTypes rejects type changes that would alter the encoding of index entries.
 func checkIndexedTypes(old, t *Table) error {
 	for _, ix := range old.Indexes {
 		if !slices.ContainsFunc(t.Indexes, func(o *Index) bool { return o.ID == ix.ID }) {
@@ -176,7 +175,7 @@ func checkIndexedTypes(old, t *Table) error {
 	return nil
 }
 
-// concurrentChange says that a statement was planned with a catalog that is no longer the newest.
+// concurrentChange returns the error for a statement that was planned with an outdated catalog.
 func concurrentChange(format string, args ...any) *problem.Error {
 	return problem.New(problem.VersionConflict, format, args...).WithHint("repeat the statement")
 }
@@ -187,7 +186,7 @@ func sameColumns(a, b []row.Column) bool {
 	})
 }
 
-// applyHistory remembers the highest id that a table ever had.
+// applyHistory records the highest table ID ever used.
 func (c *Catalog) applyHistory(key []byte) error {
 	values, err := row.DecodeKey(c.TableByID(SystemSchemaHistory).Schema(), key)
 	if err != nil {

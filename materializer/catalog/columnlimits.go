@@ -6,9 +6,9 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// CheckColumnLimits refuses the mutations of a REVOKE or DROP ROLE if they would open columns to
-// somebody: one who loses the column privileges that limit SUBSCRIBE, CONSUME or PRODUCE, and keeps
-// one of these.
+// CheckColumnLimits rejects the mutations of a REVOKE or DROP ROLE if they would expose more
+// columns. This happens to a role that loses the column privileges that restrict SUBSCRIBE, CONSUME
+// or PRODUCE, but keeps one of these three.
 func (c *Catalog) CheckColumnLimits(withdrawal []Mutation) error {
 	tables := c.rights.MarkedTables()
 	if len(tables) == 0 {
@@ -16,8 +16,9 @@ func (c *Catalog) CheckColumnLimits(withdrawal []Mutation) error {
 	}
 	after := c.clone()
 	for i := range withdrawal {
-		// A grant that is only reduced counts as removed. That never ends a limit, and a statement
-		// that does end one leaves no privileges on tables in the grants that it changes.
+		// A grant that is only reduced is treated as removed. A reduction never ends a restriction,
+		// and a statement that does end one leaves no table privileges in the grants that it
+		// changes.
 		if m := &withdrawal[i]; isRights(m.Partition.Table) {
 			if err := after.applyRights(m.Partition.Table, m.Key, nil); err != nil {
 				return err
@@ -33,8 +34,8 @@ func (c *Catalog) CheckColumnLimits(withdrawal []Mutation) error {
 	return nil
 }
 
-// openedColumns finds somebody whose privileges on a table are limited to columns before a
-// withdrawal, but not after it.
+// openedColumns finds a role whose privileges on a table are restricted to columns before a
+// revocation, but not after it.
 func openedColumns(before, after *rights.Rights, on rights.Object) (who string, opened identity.Access) {
 	names := []string{rights.Anonymous, rights.Authenticated}
 	for _, r := range before.Roles() {

@@ -11,9 +11,9 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// ColumnRights says what a caller with column privileges may do with each column of a table. A nil
-// *ColumnRights stands for a caller whose privileges on the whole table have decided already: its
-// methods allow everything. It is immutable.
+// ColumnRights describes the privileges of a caller on each column of a table. A nil *ColumnRights
+// represents a caller whose table-level privileges have already been checked, and its methods allow
+// everything. It is immutable.
 type ColumnRights struct {
 	table   *Table
 	who     string
@@ -44,9 +44,9 @@ func (c *Catalog) columnRights(caller identity.Caller, t *Table, granted map[uin
 	return r
 }
 
-// RequireSome is RequireEach for code that checks columns: each right in a may be held on the table
-// or on any of its columns. The calling code must then check every column that it reads or writes
-// with the result.
+// RequireSome is like RequireEach, but each privilege in a may be held on the table or on any of
+// its columns. The calling code must then use the result to check every column that it reads or
+// writes.
 func (c *Catalog) RequireSome(caller identity.Caller, a identity.Access, t *Table) (*ColumnRights, error) {
 	r := c.ColumnRights(caller, t)
 	if r == nil || a == 0 {
@@ -58,10 +58,10 @@ func (c *Catalog) RequireSome(caller identity.Caller, a identity.Access, t *Tabl
 	return r, nil
 }
 
-// StreamedColumns returns the columns that SUBSCRIBE and CONSUME show to a caller, nil for all. They
-// are limited if SELECT was granted to it by column.
+// StreamedColumns returns the columns that SUBSCRIBE and CONSUME show to a caller, or nil for all.
+// The columns are restricted if the caller was granted SELECT on individual columns.
 func (c *Catalog) StreamedColumns(caller identity.Caller, t *Table) *ColumnRights {
-	caller.Login.Scope = nil // a token for SUBSCRIBE alone shows what its user may read
+	caller.Login.Scope = nil // a token limited to SUBSCRIBE shows what its user may read
 	granted, marked := c.rights.OnColumns(&caller, t.Namespace, t.ID)
 	if marked&identity.Select == 0 || c.rights.On(&caller, t.Namespace, t.ID)&identity.Select != 0 {
 		return nil
@@ -69,11 +69,11 @@ func (c *Catalog) StreamedColumns(caller identity.Caller, t *Table) *ColumnRight
 	return c.columnRights(caller, t, granted)
 }
 
-// RequireProduce is RequireSome for a Kafka producer. PRODUCE replaces the rights in a, unless INSERT
-// or UPDATE was granted to the caller by column.
+// RequireProduce is like RequireSome for a Kafka producer. PRODUCE substitutes for the privileges
+// in a, unless the caller was granted INSERT or UPDATE on individual columns.
 func (c *Catalog) RequireProduce(caller identity.Caller, a identity.Access, t *Table) (*ColumnRights, error) {
 	if c.Require(caller, identity.Produce, t) == nil {
-		caller.Login.Scope = nil // a token for PRODUCE alone writes what its user may write
+		caller.Login.Scope = nil // a token limited to PRODUCE writes what its user may write
 		_, marked := c.rights.OnColumns(&caller, t.Namespace, t.ID)
 		if marked&identity.Write&^c.rights.On(&caller, t.Namespace, t.ID) == 0 {
 			return nil, nil //nolint:nilnil // nil allows all columns
@@ -82,16 +82,16 @@ func (c *Catalog) RequireProduce(caller identity.Caller, a identity.Access, t *T
 	return c.RequireSome(caller, a, t)
 }
 
-// HasAll reports whether the caller has the right a on the whole table.
+// HasAll reports whether the caller has the privilege a on the whole table.
 func (r *ColumnRights) HasAll(a identity.Access) bool { return r == nil || r.whole&a != 0 }
 
-// Has reports whether the caller has one of the rights in a on a column. The hidden column of a
-// user table is read and inserted together with any other.
+// Has reports whether the caller has one of the privileges in a on a column. The hidden column of a
+// user table may be read and inserted together with any other column.
 func (r *ColumnRights) Has(a identity.Access, c *row.Column) bool {
 	return r.HasAll(a) || r.granted[c.ID]&a != 0 || c.Hidden && r.some&a&^identity.Update != 0
 }
 
-// Require is Has with the *problem.Error that the client is told.
+// Require is like Has, but returns a *problem.Error for the client.
 func (r *ColumnRights) Require(a identity.Access, c *row.Column) error {
 	if r.Has(a, c) {
 		return nil
@@ -101,8 +101,8 @@ func (r *ColumnRights) Require(a identity.Access, c *row.Column) error {
 		WithHint("%s needs %s on it: GRANT %s (%s) ON %s TO ...", r.who, a, a, c.Name, table).Because(ErrDenied)
 }
 
-// RequireNamed returns an error unless the caller has the right a on at least one column, and on all
-// columns of s that have one of the names in any letter case. Other names are ignored.
+// RequireNamed returns an error unless the caller has the privilege a on at least one column, and
+// on every column of s that matches one of the names, ignoring case. Other names are ignored.
 func (r *ColumnRights) RequireNamed(a identity.Access, s *row.Schema, names []string) error {
 	if r.HasAll(a) {
 		return nil
@@ -126,7 +126,7 @@ func (r *ColumnRights) Readable() []uint32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.granted)), func(id uint32) bool { return r.granted[id]&identity.Select == 0 })
 }
 
-// Describe returns the privileges that the caller has on some columns only, as GRANT names them:
+// Describe returns the privileges that the caller has only on some columns, in the syntax of GRANT:
 // "SELECT (id, name)".
 func (r *ColumnRights) Describe() (privileges []string) {
 	for _, a := range []identity.Access{identity.Select, identity.Insert, identity.Update} {

@@ -9,30 +9,30 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Constraint is a CHECK: a condition that must not be false for any row that is written. It is
-// evaluated at apply, so it holds for every way of writing. Its expression depends on the row
-// alone.
+// Constraint is a CHECK constraint: a condition that must not be false for any written row. It is
+// evaluated during apply, so it covers all write paths. Its expression depends only on the row.
 type Constraint struct {
 	Name string `json:"name"`
 
-	// expr.Encode, over the columns of the newest schema by name
+	// Expr is the output of expr.Encode. It refers to columns of the newest schema by name.
 	Expr []byte `json:"expr"`
 
-	// the column that was set NOT NULL after rows existed: Expr says that it is not null
+	// NotNull is the column that was set NOT NULL after the table had rows. Expr then tests that it
+	// is not null.
 	NotNull string `json:"not_null,omitempty"`
 
-	Unproven bool `json:"unproven,omitempty"` // rows from before the constraint may break it
+	Unproven bool `json:"unproven,omitempty"` // older rows may violate the constraint
 
 	Guard *Guard `json:"guard,omitempty"` // not nil if it exists only while a statement runs
 }
 
-// Guard marks a constraint that refuses new rows while an ALTER TABLE checks the existing ones. It
-// stands for a constraint that the table will have if the statement succeeds.
+// Guard marks a temporary constraint that rejects new rows while ALTER TABLE checks the existing
+// ones. It represents a constraint that the table will have if the statement succeeds.
 type Guard struct {
-	Node      log.NodeID `json:"node"`      // runs the statement
+	Node      log.NodeID `json:"node"`      // the node that runs the statement
 	Statement string     `json:"statement"` // identifies the statement on that node
 
-	// These are of the constraint that it stands for.
+	// These fields belong to the constraint that the guard represents.
 	Name    string `json:"name"`
 	NotNull string `json:"not_null,omitempty"`
 }
@@ -44,7 +44,7 @@ var unlimited *expr.Budget
 // Node returns the condition.
 func (c Constraint) Node() (expr.Node, error) { return expr.Decode(c.Expr) }
 
-// Columns lists the columns that the condition names.
+// Columns returns the columns that the condition refers to.
 func (c Constraint) Columns(s *row.Schema) []string {
 	n, err := c.Node()
 	if err != nil {
@@ -61,14 +61,14 @@ func (c Constraint) Columns(s *row.Schema) []string {
 	return names
 }
 
-// IsNotNull reports whether a column refuses NULL: by its definition, or by a constraint that was
-// added later.
+// IsNotNull reports whether a column rejects NULL, either by its definition or by a constraint that
+// was added later.
 func (t *Table) IsNotNull(column int) bool {
 	c := t.Schema().Columns[column]
 	return c.NotNull || slices.ContainsFunc(t.Checks, func(k Constraint) bool { return k.NotNull == c.Name })
 }
 
-// validateChecks makes sure that the constraints can be evaluated over the newest schema.
+// validateChecks verifies that the constraints can be evaluated against the newest schema.
 func (t *Table) validateChecks() error {
 	names := map[string]bool{}
 	for _, c := range t.Checks {
@@ -90,6 +90,7 @@ func (t *Table) validateChecks() error {
 	return nil
 }
 
+// Violation returns the error for a row of t that violates c.
 func (c Constraint) Violation(t *Table) *problem.Error {
 	if c.Guard != nil {
 		c.Name, c.NotNull = c.Guard.Name, c.Guard.NotNull
@@ -104,8 +105,8 @@ func (c Constraint) Violation(t *Table) *problem.Error {
 	return p
 }
 
-// checkCostOfChecks refuses new constraints if compiling all of t's is too expensive. Apply does
-// that without a budget for each change of the definition.
+// checkCostOfChecks rejects new constraints if compiling all constraints of t is too expensive.
+// Apply compiles them without a budget whenever the definition changes.
 func (t *Table) checkCostOfChecks() error {
 	budget := expr.DefaultBudget()
 	for _, c := range t.Checks {
@@ -115,5 +116,5 @@ func (t *Table) checkCostOfChecks() error {
 			}
 		}
 	}
-	return nil // Validate reports other faults
+	return nil // Validate reports other errors
 }

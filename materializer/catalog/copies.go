@@ -11,15 +11,15 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// The columns of system.definitions.
+// The positions of the columns of system.definitions.
 const (
 	copyTableColumn = iota
 	CopyOffsetColumn
 	CopyDefinitionColumn
 )
 
-// applyCopy puts the copy in row, or drops the table whose copy says that it is gone. It returns the
-// table's id.
+// applyCopy stores the definition copy in row, or drops the table if the copy has no definition. It
+// returns the table's ID.
 func (c *Catalog) applyCopy(row []byte) (log.TableID, error) {
 	if row == nil {
 		return 0, problem.New(problem.Forbidden, "a copy of a definition cannot be removed")
@@ -45,13 +45,14 @@ func (c *Catalog) applyCopy(row []byte) (log.TableID, error) {
 	return id, nil
 }
 
+// HasDropped reports whether the copies in c record that a table was dropped.
 func (c *Catalog) HasDropped(id log.TableID) bool {
 	dropped, _ := c.dropped.Get(id)
 	return dropped
 }
 
-// CopyMutation returns the Upsert of a row of system.definitions, which leaves a newer one alone.
-// Without a definition the table is dropped.
+// CopyMutation returns the Upsert of a row of system.definitions, which is skipped if the stored
+// row is newer. A nil definition marks the table as dropped.
 func (c *Catalog) CopyMutation(id log.TableID, defined log.Offset, definition *Table) (Mutation, error) {
 	text := expr.Value{}
 	if definition != nil {
@@ -67,21 +68,21 @@ func (c *Catalog) CopyMutation(id log.TableID, defined log.Offset, definition *T
 	return m, err
 }
 
-// HasCopy reports whether c has a copy of t that is as new, or knows that t is gone.
+// HasCopy reports whether c has a copy of t that is at least as new, or knows that t was dropped.
 func (c *Catalog) HasCopy(t *Table) bool {
 	mine := c.TableByID(t.ID)
 	return mine != nil && mine.defined >= t.defined || c.HasDropped(t.ID)
 }
 
-// IsStaleCopy reports whether a table that copies have is gone, and not only one that this node has yet
-// to hear of.
+// IsStaleCopy reports whether copies has a table that c has dropped, as opposed to one whose
+// creation this node has not applied yet.
 func (c *Catalog) IsStaleCopy(id log.TableID, copies *Catalog) bool {
 	return copies.TableByID(id) != nil && c.TableByID(id) == nil && id <= c.lastID
 }
 
-// AwaitsDefinition reports whether err, with which reading t failed, only says that t was never written to:
-// the definition of a table reaches its group with the first write at the latest. c is the group's
-// catalog.
+// AwaitsDefinition reports whether err, an error from reading t, means only that t has never been
+// written to. c is the catalog of the table's group, which receives the definition no later than
+// the first write.
 func (c *Catalog) AwaitsDefinition(t *Table, err error) bool {
 	return errors.Is(err, storage.ErrNoPartition) && c.copies && c.TableByID(t.ID) == nil && !c.HasDropped(t.ID)
 }

@@ -5,8 +5,9 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// SetPassword returns the mutations that store what is kept of a user's password; without a hash they
-// remove it. The first is that of the hash. Root can have a password without being in system.roles.
+// SetPassword returns the mutations that store a user's password hash and verifiers, or remove them
+// if p has no hash. The first mutation is that of the hash. Root can have a password without being
+// in system.roles.
 func (c *Catalog) SetPassword(user string, p credential.Stored) ([]Mutation, error) {
 	d := removals{catalog: c}
 	if p.Hash == "" {
@@ -25,7 +26,7 @@ func (c *Catalog) SetPassword(user string, p credential.Stored) ([]Mutation, err
 	return []Mutation{m, verifiers}, err
 }
 
-// PutCredential stores a hash in the place of another, if there is one.
+// PutCredential returns the mutation that stores a hash, replacing any previous one.
 func (c *Catalog) PutCredential(kind credential.Kind, name, hash string) (Mutation, error) {
 	return c.TableByID(SystemCredentials).RowMutation(Upsert, []expr.Value{expr.TextOf(string(kind)), expr.TextOf(name), expr.TextOf(hash)})
 }

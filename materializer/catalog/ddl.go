@@ -10,10 +10,9 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// The methods of Catalog below return the mutations that change the catalog. The mutations of one
-// call are proposed as one Batch. If the catalog has changed meanwhile in a way that matters, apply
-// refuses the batch with VersionConflict: the statement is then planned again with the newer
-// catalog.
+// The following methods of Catalog return the mutations that change the catalog. The mutations from
+// one call must be proposed as one Batch. If a conflicting change is applied first, the batch is
+// rejected with VersionConflict, and the statement is planned again with the newer catalog.
 
 // CreateNamespace returns the mutations of CREATE SCHEMA. now is in microseconds, as in all of
 // these methods.
@@ -31,8 +30,8 @@ func (c *Catalog) CreateNamespace(name string, now int64) ([]Mutation, error) {
 	return []Mutation{m}, nil
 }
 
-// DropNamespace returns the mutations of DROP SCHEMA. With cascade they also drop what is in the
-// namespace, and the views elsewhere that use it.
+// DropNamespace returns the mutations of DROP SCHEMA. With cascade, they also drop the contents of
+// the namespace and any views in other namespaces that depend on them.
 func (c *Catalog) DropNamespace(name string, cascade bool) ([]Mutation, error) {
 	if name == SystemNamespace || name == DefaultNamespace {
 		return nil, problem.New(problem.Forbidden, "schema %q cannot be dropped", name)
@@ -50,7 +49,8 @@ func (c *Catalog) DropNamespace(name string, cascade bool) ([]Mutation, error) {
 	return d.all, d.err
 }
 
-// dropContents gives the mutations that drop what is in a namespace: views before what they use.
+// dropContents returns the mutations that drop the contents of a namespace. Views are dropped
+// before their dependencies.
 func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, error) {
 	var views []*StoredView
 	for _, v := range c.StoredViews() {
@@ -86,9 +86,9 @@ func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, erro
 	return append(all, tables...), err
 }
 
-// CreateTable returns the table as it will be and the mutations of CREATE TABLE. It ignores ID and
-// Created of def, numbers the columns if all their IDs are zero, and takes Shared and
-// DefaultPartitions where def has no Kind or Partitions. It does not change def.
+// CreateTable returns the new table and the mutations of CREATE TABLE. It ignores def.ID and
+// def.Created, and assigns column IDs if all of them are zero. Kind defaults to Shared, and
+// Partitions to DefaultPartitions. It does not modify def.
 func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error) {
 	t := *def
 	t.ID, t.Created, t.FormerNames, t.prepared = c.lastID+1, now, nil, nil
@@ -128,9 +128,9 @@ func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error)
 	return &t, all, nil
 }
 
-// CreateHidden returns a table like def that users do not see, and the mutations that create it.
-// The table is called name until node has filled it and gives it the name of def with RenameTable,
-// or drops it.
+// CreateHidden returns a table like def that is hidden from users, and the mutations that create
+// it. The table is called name until node either drops it, or has filled it and gives it the name
+// of def with RenameTable.
 func (c *Catalog) CreateHidden(def *Table, node log.NodeID, name string, now int64) (*Table, []Mutation, error) {
 	if _, _, err := c.CreateTable(def, now); err != nil {
 		return nil, nil, err
@@ -152,7 +152,7 @@ func numberColumns(s *row.Schema) *row.Schema {
 	return n
 }
 
-// tableRows gives the mutations of t's row in system.tables and of the versions' rows in
+// tableRows returns the mutations that write t to system.tables and the versions to
 // system.schema_history.
 func (c *Catalog) tableRows(t *Table, op MutationOp, versions []*row.Schema, now int64) ([]Mutation, error) {
 	row, err := EncodeDefinition(t)
@@ -179,8 +179,8 @@ func (c *Catalog) tableRows(t *Table, op MutationOp, versions []*row.Schema, now
 }
 
 // DropTable returns the mutations of DROP TABLE. The rows are removed when the mutations are
-// applied. The log removes the table's segments, and the flusher its Parquet files and their
-// manifest. A table that views use is refused.
+// applied. The log removes the table's segments, and the flusher removes its Parquet files and
+// their manifest. It is an error if a view depends on the table.
 func (c *Catalog) DropTable(t *Table) ([]Mutation, error) { return c.dropTable(t, false) }
 
 // DropTableCascade returns the mutations of DROP TABLE ... CASCADE, which also drop the views that
@@ -203,7 +203,7 @@ func (c *Catalog) dropTable(t *Table, cascade bool) ([]Mutation, error) {
 	return slices.Concat(all, seal, ms), err
 }
 
-// dropTableRows gives the mutations that drop t and the rights on it.
+// dropTableRows returns the mutations that drop t and the privileges on it.
 func (c *Catalog) dropTableRows(t *Table) ([]Mutation, error) {
 	d := removals{catalog: c}
 	if d.rightsOn(t.Object()); d.err != nil {
@@ -230,8 +230,8 @@ func (c *Catalog) dropTableRow(t *Table) (Mutation, error) {
 	return m, nil
 }
 
-// ReplaceTable returns the mutations of ALTER TABLE. t is the table of the same name with other
-// options or constraints, or with schema versions added at the end. Its Revision is ignored.
+// ReplaceTable returns the mutations of ALTER TABLE. t replaces the table of the same name, and may
+// have different options or constraints, or additional schema versions. Its Revision is ignored.
 func (c *Catalog) ReplaceTable(t *Table, now int64) ([]Mutation, error) {
 	old, err := c.Table(t.Namespace, t.Name)
 	if err != nil {
@@ -249,7 +249,7 @@ func (c *Catalog) ReplaceTable(t *Table, now int64) ([]Mutation, error) {
 	if err := checkReplacement(old, t); err != nil {
 		return nil, err
 	}
-	// A column that is dropped and added again is another column.
+	// A column that is dropped and added again is a different column.
 	var kept []string
 	for _, column := range t.Schema().Columns {
 		if i := old.Schema().ColumnByID(column.ID); i >= 0 && old.Schema().Columns[i].Name == column.Name {
@@ -267,8 +267,8 @@ func (c *Catalog) ReplaceTable(t *Table, now int64) ([]Mutation, error) {
 	return append(all, revoked...), err
 }
 
-// RenameTable returns the mutations that give t another name in its namespace. A hidden table
-// becomes visible by it.
+// RenameTable returns the mutations that rename t within its namespace. Renaming a hidden table
+// makes it visible.
 func (c *Catalog) RenameTable(t *Table, name string, now int64) ([]Mutation, error) {
 	if t.ID < FirstUserTable {
 		return nil, problem.New(problem.Forbidden, "%s belongs to the server and cannot be altered", t.QualifiedName())
@@ -293,6 +293,6 @@ func (c *Catalog) RenameTable(t *Table, name string, now int64) ([]Mutation, err
 	if err != nil {
 		return nil, err
 	}
-	drop, err := c.dropTableRow(t) // the rights on it stay
+	drop, err := c.dropTableRow(t) // its privileges are kept
 	return slices.Concat(all, []Mutation{drop}, seal), err
 }

@@ -12,24 +12,26 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// CaptureMarker returns the mutation at which the captures with an id are taken. It changes nothing.
+// CaptureMarker returns the mutation at which replicas take the capture with the given ID. It
+// changes nothing.
 func (c *Catalog) CaptureMarker(group log.GroupID, id string) (Mutation, error) {
 	m, err := c.TableByID(SystemCluster).KeyMutation(Check, []expr.Value{expr.TextOf("capture/" + id)})
 	m.Partition.ID, m.Miss = log.PartitionID(group-1), Skip
 	return m, err
 }
 
-// Digest stands for one entry of the state: a row, an index entry, an end offset and so on.
+// Digest summarizes one entry of the state, such as a row, an index entry or an end offset.
 type Digest struct {
 	Partition storage.PartitionName
 	Key       string
-	Sum       uint64 // a hash of the value; of an end offset, the offset itself
+	Sum       uint64 // hash of the value; for an end offset, the offset itself
 }
 
 // IsOffset reports whether Sum is an end offset.
 func (d Digest) IsOffset() bool { return d.Partition == statekey.Meta && d.Key[0] == statekey.MetaEnd }
 
-// DescribeDigest names the table that d belongs to, "" for none, and the entry within it.
+// DescribeDigest returns the name of the table that d belongs to, or "" if there is none, and a
+// description of the entry.
 func (c *Catalog) DescribeDigest(d Digest) (table, entry string) {
 	var id log.TableID
 	var number, index uint32

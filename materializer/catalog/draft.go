@@ -8,13 +8,13 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Drafter turns a user's rows into mutations of one table, in the same way for every protocol: it
-// fills defaults, casts values to their columns, checks NOT NULL, encodes key and row and picks the
-// partition. Use one for each request; it is not safe for concurrent use.
+// Drafter converts a user's rows to mutations of one table, in the same way for every protocol. It
+// fills in defaults, casts values to their columns, checks NOT NULL, encodes the key and the row,
+// and selects the partition. Use one Drafter per request. It is not safe for concurrent use.
 //
-// Rows come as values and set, both as long as the newest schema's columns: set says which columns
-// the user gave. Errors are *problem.Error (NotNull, TypeMismatch, InvalidValue, OutOfRange,
-// BadRequest) that name the column.
+// A row is passed as values and set, which both have one element per column of the newest schema.
+// set marks the columns that the user supplied. Errors are of type *problem.Error (NotNull,
+// TypeMismatch, InvalidValue, OutOfRange, BadRequest) and name the column.
 type Drafter struct {
 	table   *Table
 	schema  *row.Schema
@@ -22,13 +22,13 @@ type Drafter struct {
 	now     int64
 	ids     *IDs
 	keyOf   []bool          // by column: part of the key
-	keyless log.PartitionID // where rows without a key go
+	keyless log.PartitionID // partition for rows without a key
 	row     []expr.Value    // reused
-	memory  slab            // of keys and rows
+	memory  slab            // for keys and rows
 }
 
-// NewDrafter returns a Drafter for the newest schema of t. now, in microseconds, is what now()
-// gives in defaults.
+// NewDrafter returns a Drafter for the newest schema of t. now is the value of now() in defaults,
+// in microseconds.
 func NewDrafter(t *Table, caller identity.Caller, now int64, ids *IDs) *Drafter {
 	s := t.Schema()
 	d := &Drafter{table: t, schema: s, caller: caller, now: now, ids: ids, keyOf: make([]bool, len(s.Columns))}
@@ -39,12 +39,12 @@ func NewDrafter(t *Table, caller identity.Caller, now int64, ids *IDs) *Drafter 
 	return d
 }
 
-// SpreadTo says to which partition rows without a key go. By default it is the same one for a whole
-// request, and another one for the next.
+// SpreadTo sets the partition for rows without a key. By default, all rows of a request go to one
+// partition, which varies between requests.
 func (d *Drafter) SpreadTo(partition log.PartitionID) { d.keyless = partition }
 
-// Put drafts an Insert or Upsert of a whole row. It also returns the completed row, valid until the
-// next call or until values change.
+// Put drafts an Insert or Upsert of a whole row. It also returns the completed row, which is valid
+// until the next call or until values is modified.
 func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation, []expr.Value, error) {
 	r, err := d.complete(values, set)
 	if err != nil {
@@ -63,7 +63,8 @@ func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation,
 	return m, r, nil
 }
 
-// Patch drafts a Patch that sets the given columns of the row that the given key columns name.
+// Patch drafts a Patch that sets the supplied columns in the row identified by the supplied key
+// columns.
 func (d *Drafter) Patch(values []expr.Value, set []bool) (Mutation, error) {
 	m, err := d.keyed(Patch, values, set)
 	if err != nil {
@@ -85,7 +86,7 @@ func (d *Drafter) Patch(values []expr.Value, set []bool) (Mutation, error) {
 	return m, nil
 }
 
-// Remove drafts a Remove of the row that the given key columns name.
+// Remove drafts a Remove of the row identified by the supplied key columns.
 func (d *Drafter) Remove(values []expr.Value, set []bool) (Mutation, error) {
 	return d.keyed(Remove, values, set)
 }
@@ -126,8 +127,8 @@ func (d *Drafter) keyed(op MutationOp, values []expr.Value, set []bool) (Mutatio
 	return Mutation{Op: op, Partition: p, Schema: d.schema.Version, Key: key, Version: AnyVersion}, nil
 }
 
-// complete casts what is given and fills in the rest. The row is values itself if there is nothing to
-// do.
+// complete casts the supplied values and fills in the others. It returns values itself if no change
+// is needed.
 func (d *Drafter) complete(values []expr.Value, set []bool) ([]expr.Value, error) {
 	row, own := values, false
 	for i := range d.schema.Columns {
@@ -154,12 +155,12 @@ func (d *Drafter) complete(values []expr.Value, set []bool) ([]expr.Value, error
 	return row, nil
 }
 
-// fitsColumn reports whether v, which a user gives, is what column c stores.
+// fitsColumn reports whether the user's value v can be stored in column c without conversion.
 func fitsColumn(c *row.Column, v *expr.Value) bool {
 	return v.Fits(c.Type) || v.IsNull() && !c.NotNull || v.FitsDecimal(c.Type)
 }
 
-// columnValue returns what column c gets. given says whether the user gave v.
+// columnValue returns the value to store in column c. given reports whether the user supplied v.
 func (d *Drafter) columnValue(c *row.Column, v expr.Value, given bool) (expr.Value, error) {
 	if given {
 		return assignInput(*c, v)
@@ -216,7 +217,7 @@ func (d *Drafter) scratch() []expr.Value {
 	return d.row
 }
 
-// assignInput is AssignColumn for what a user gives.
+// assignInput is like AssignColumn for a value that a user supplied.
 func assignInput(c row.Column, v expr.Value) (expr.Value, error) {
 	if v.Fits(c.Type) {
 		return v, nil
@@ -228,7 +229,7 @@ func assignInput(c row.Column, v expr.Value) (expr.Value, error) {
 	return AssignColumn(c, v)
 }
 
-// AssignColumn makes v a value that column c stores.
+// AssignColumn converts v to a value that can be stored in column c.
 func AssignColumn(c row.Column, v expr.Value) (expr.Value, error) {
 	out, err := expr.AssignValue(v, c.Type)
 	if err != nil {
@@ -237,8 +238,8 @@ func AssignColumn(c row.Column, v expr.Value) (expr.Value, error) {
 	return out, nil
 }
 
-// castColumn makes v a value that column c is compared with. No value of the column equals one that
-// is too long for it.
+// castColumn converts v for comparison with column c. A value that is too long for the column
+// matches no stored value.
 func castColumn(c row.Column, v expr.Value) (expr.Value, error) {
 	out, err := expr.CastInput(v, c.Type)
 	if err != nil {

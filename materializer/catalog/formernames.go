@@ -13,7 +13,7 @@ type FormerName struct {
 // maxFormerNames bounds Table.FormerNames, which keeps the first name and the latest ones.
 const maxFormerNames = 16
 
-// NamedAt returns when t got its present name, in microseconds.
+// NamedAt returns the time at which t got its current name, in microseconds.
 func (t *Table) NamedAt() int64 {
 	if n := len(t.FormerNames); n > 0 {
 		return t.FormerNames[n-1].Until
@@ -26,7 +26,7 @@ func (t *Table) HasFirstName() bool {
 	return len(t.FormerNames) == 0 || t.FormerNames[0].Name == t.Name
 }
 
-// HadNameAt reports whether t had its present name at a time, in microseconds.
+// HadNameAt reports whether t had its current name at the given time, in microseconds.
 func (t *Table) HadNameAt(at int64) bool {
 	return at >= t.NamedAt() || slices.ContainsFunc(t.FormerNames, func(f FormerName) bool {
 		return f.Name == t.Name && f.From <= at && at < f.Until

@@ -9,14 +9,14 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// Object returns what grants on the table name.
+// Object returns the object that grants on the table refer to.
 func (t *Table) Object() rights.Object { return rights.Object{Schema: t.Namespace, Table: t.ID} }
 
-// Object returns what grants on the view name.
+// Object returns the object that grants on the view refer to.
 func (v *StoredView) Object() rights.Object { return rights.Object{Schema: v.Namespace, View: v.Name} }
 
-// Grant returns the mutations of GRANT: a role gets rights on an object beside those that it has. by
-// is who grants them.
+// Grant returns the mutations of GRANT, which add privileges on an object to those that a role
+// already has. by is the grantor.
 func (c *Catalog) Grant(role string, on rights.Object, a identity.Access, by string, now int64) ([]Mutation, error) {
 	if err := c.CheckRole(role); err != nil {
 		return nil, err
@@ -26,13 +26,14 @@ func (c *Catalog) Grant(role string, on rights.Object, a identity.Access, by str
 		return c.insertGrant(rights.NewGrant(role, on, a, by, now))
 	}
 	if old.Access&identity.Own != 0 {
-		return nil, nil // owners have all rights
+		return nil, nil // owners have all privileges
 	}
 	return c.changeGrant(old, old.Access|a, by)
 }
 
-// Revoke returns the mutations that take rights on this very object from a role. What the role has
-// through other roles, on the whole schema, or on single columns, it keeps.
+// Revoke returns the mutations that revoke a role's privileges on exactly this object. The role
+// keeps any privileges that it has through other roles, on the whole schema, or on individual
+// columns.
 func (c *Catalog) Revoke(role string, on rights.Object, a identity.Access, by string) ([]Mutation, error) {
 	if err := c.CheckRole(role); err != nil {
 		return nil, err
@@ -66,8 +67,8 @@ func (c *Catalog) insertGrant(g *rights.Grant) ([]Mutation, error) {
 	return []Mutation{m}, err
 }
 
-// changeGrant gives a grant other rights, or removes it if none are left. It is refused if the
-// grant has changed meanwhile.
+// changeGrant returns the mutations that replace the privileges of a grant, or remove the grant if
+// none remain. They are rejected if the grant has changed concurrently.
 func (c *Catalog) changeGrant(old *rights.Grant, a identity.Access, by string) ([]Mutation, error) {
 	if a == old.Access {
 		return nil, nil
@@ -92,8 +93,8 @@ func (c *Catalog) changeGrant(old *rights.Grant, a identity.Access, by string) (
 	return d.all, d.err
 }
 
-// SetOwner returns the mutations by which something belongs to a role and to nobody else. What
-// belongs to root has no owner among its grants: everything else is root's.
+// SetOwner returns the mutations that make a role the sole owner of an object. Ownership by root is
+// not stored: an object without an owner among its grants belongs to root.
 func (c *Catalog) SetOwner(on rights.Object, owner, by string, now int64) ([]Mutation, error) {
 	var all []Mutation
 	for _, g := range c.rights.GrantsOn(on) {
@@ -131,7 +132,7 @@ func (c *Catalog) AddMember(role, member, by string, now int64) ([]Mutation, err
 	return c.JoinNew(role, member, by, now)
 }
 
-// JoinNew is AddMember for a member that the same batch creates.
+// JoinNew is like AddMember for a member that is created in the same batch.
 func (c *Catalog) JoinNew(role, member, by string, now int64) ([]Mutation, error) {
 	if err := c.CheckRole(role); err != nil {
 		return nil, err
@@ -142,7 +143,7 @@ func (c *Catalog) JoinNew(role, member, by string, now int64) ([]Mutation, error
 	return []Mutation{m}, err
 }
 
-// checkMember decides whether member may become a member of role.
+// checkMember verifies that member may become a member of role.
 func (c *Catalog) checkMember(role, member string) error {
 	for _, name := range []string{role, member} {
 		if err := c.CheckRole(name); err != nil {

@@ -15,28 +15,29 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// Index keeps a table's keys in the order of some of its columns. From the entry on that defines
-// it, apply keeps it up to date in the same batch as the rows; the rows before are added in ranges
-// (see buildRange) until it is Ready.
+// Index is a secondary index, which orders the keys of a table by some of its columns. Starting
+// with the entry that defines it, apply updates it in the same batch as the rows. Older rows are
+// backfilled in ranges (see indexing.Range), after which the index is Ready.
 type Index struct {
-	ID      uint32   `json:"id"` // never given out again for the table
+	ID      uint32   `json:"id"` // never reused within the table
 	Name    string   `json:"name"`
-	Columns []uint32 `json:"columns"`         // their IDs
-	Ready   bool     `json:"ready,omitempty"` // it has all rows: readers may use it
+	Columns []uint32 `json:"columns"`         // column IDs
+	Ready   bool     `json:"ready,omitempty"` // the backfill is complete, so readers may use it
 	Created int64    `json:"created"`         // microseconds
 }
 
+// Limits of indexes.
 const (
 	maxIndexes        = 32
 	maxIndexedColumns = 8
-	MaxIndexedKey     = 8192 // a row's key of that length or longer stands in the entry's value
+	MaxIndexedKey     = 8192 // a row key of at least this length goes in the entry's value
 )
 
-// MaxIndexedText is how many bytes of a TEXT or BLOB are in an index entry: of longer ones only the
-// beginning is.
+// MaxIndexedText is the maximum number of bytes of a TEXT or BLOB value in an index entry. Longer
+// values are truncated.
 const MaxIndexedText = 1024
 
-// Index returns the index called name, or nil.
+// Index returns the index with the given name, or nil.
 func (t *Table) Index(name string) *Index {
 	for _, ix := range t.Indexes {
 		if ix.Name == name {
@@ -46,7 +47,7 @@ func (t *Table) Index(name string) *Index {
 	return nil
 }
 
-// IndexedColumns returns the places of an index's columns in the newest schema.
+// IndexedColumns returns the positions of an index's columns in the newest schema.
 func (t *Table) IndexedColumns(ix *Index) []int {
 	places := make([]int, len(ix.Columns))
 	for i, id := range ix.Columns {
@@ -55,7 +56,7 @@ func (t *Table) IndexedColumns(ix *Index) []int {
 	return places
 }
 
-// checkIndexes makes sure that every index can be kept.
+// checkIndexes verifies that every index can be maintained.
 func (t *Table) checkIndexes() error {
 	if len(t.Indexes) > maxIndexes {
 		return invalid("%s would have more than %d indexes", t.QualifiedName(), maxIndexes)
@@ -95,7 +96,7 @@ func (t *Table) checkIndexed(ix *Index) error {
 	return nil
 }
 
-// IndexPlan is what is worked out once per index.
+// IndexPlan holds the data that is precomputed for an index.
 type IndexPlan struct {
 	*Index
 	positions  []int
@@ -117,23 +118,24 @@ func (t *Table) newIndexPlans() []*IndexPlan {
 	return plans
 }
 
-// Before each column of an entry: NULL comes last.
+// Each column of an entry is preceded by one of these bytes, so that NULL sorts last.
 const (
 	indexedValue = 1
 	indexedNull  = 2
 )
 
-// The bits of an entry's value beside the length of its columns.
+// The flags in an entry's value, which share a varint with the length of the columns.
 const (
-	// entryTruncated: a column or the key is not in the entry's key as a whole, so entries beside it may
-	// be out of order.
+	// entryTruncated means that a column or the row key is truncated in the entry's key, so
+	// adjacent entries may be out of order.
 	entryTruncated = 1
-	// entryLongKey: the row's key follows.
+	// entryLongKey means that the row key follows.
 	entryLongKey = 2
 	entryBits    = 2
 )
 
-// AppendEntry writes the index entry of a row over the empty dst: its key, up to split, and its value.
+// AppendEntry writes the index entry of a row to dst, which must be empty. The entry's key is
+// entry[:split], and the remainder is its value.
 func (ix *IndexPlan) AppendEntry(dst []byte, r *row.Row, key []byte) (entry []byte, split int, err error) {
 	flags := 0
 	for _, place := range ix.positions {
@@ -176,7 +178,7 @@ func truncateText(v expr.Value) (expr.Value, bool) {
 	return v, false
 }
 
-// KeyOfEntry returns the key of the row that an entry is about.
+// KeyOfEntry returns the key of the row that an index entry refers to.
 func KeyOfEntry(e storage.Entry) (key []byte, cut bool, err error) {
 	d := codec.Decoder{Src: e.Value}
 	head := d.Uvarint()
@@ -190,8 +192,8 @@ func KeyOfEntry(e storage.Entry) (key []byte, cut bool, err error) {
 	return e.Key[columns:], head&entryTruncated != 0, nil
 }
 
-// AppendIndexed appends v to dst as index entries encode it. dst holds the encoding of the columns
-// before.
+// AppendIndexed appends the index encoding of v to dst, which holds the encoding of the preceding
+// columns.
 func AppendIndexed(dst []byte, v expr.Value) ([]byte, error) {
 	if v.IsNull() {
 		return append(dst, indexedNull), nil
@@ -201,14 +203,15 @@ func AppendIndexed(dst []byte, v expr.Value) ([]byte, error) {
 }
 
 // IndexedValues returns the prefix of the entries that start with prefix and have a value in the
-// next column. IndexedNulls returns the prefix of those that have NULL there, which come last.
+// next column.
 func IndexedValues(prefix []byte) []byte { return append(slices.Clip(prefix), indexedValue) }
 
-// IndexedNulls is described at IndexedValues.
+// IndexedNulls returns the prefix of the entries that start with prefix and have NULL in the next
+// column. They sort after those of IndexedValues.
 func IndexedNulls(prefix []byte) []byte { return append(slices.Clip(prefix), indexedNull) }
 
-// IndexEntry returns the place that a row with an encoded key has in an index of t. Entry and Cut
-// of IndexedRow describe the results.
+// IndexEntry returns the key of a row's entry in an index of t. The results correspond to Entry and
+// Cut of materializer.IndexedRow.
 func (t *Table) IndexEntry(ix *Index, row *row.Row, key []byte) (entry []byte, cut bool, err error) {
 	plan := IndexPlan{Index: ix, positions: t.IndexedColumns(ix)}
 	entry, split, err := plan.AppendEntry(nil, row, key)

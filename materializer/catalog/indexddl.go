@@ -6,11 +6,11 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// The methods of Catalog below do for indexes what those of ddl.go do for tables.
+// The following methods of Catalog are the counterparts for indexes of those in ddl.go.
 
-// CreateIndex returns the mutations of CREATE INDEX on columns of t, by name. The index of a user
-// table begins with the user, as its key does. The index has to be built afterwards: see
-// IndexRange.
+// CreateIndex returns the mutations of CREATE INDEX on the named columns of t. The index of a user
+// table starts with the user column, like its key. The index must be backfilled afterwards; see
+// indexing.Range.
 func (c *Catalog) CreateIndex(t *Table, name string, columns []string, now int64) ([]Mutation, error) {
 	if other, _ := c.Index(t.Namespace, name); other != nil {
 		return nil, duplicateIndex(other, name)
@@ -36,7 +36,8 @@ func duplicateIndex(t *Table, name string) *problem.Error {
 	return problem.New(problem.DuplicateTable, "index %q already exists, on %s", name, t.QualifiedName())
 }
 
-// Index returns the index of a namespace with a name, and its table; nil if there is none.
+// Index returns the index with the given name in a namespace, and its table. Both are nil if there
+// is no such index.
 func (c *Catalog) Index(namespace, name string) (*Table, *Index) {
 	t, ok := c.tables.byIndex.Get(nameKey(namespace, name))
 	if !ok {
@@ -62,8 +63,8 @@ func (c *Catalog) DropIndex(t *Table, ix *Index, now int64) ([]Mutation, error) 
 	return c.ReplaceTable(&next, now)
 }
 
-// IndexBuilt returns the mutations that open an index to readers. All ranges of all partitions must
-// have been applied.
+// IndexBuilt returns the mutations that make an index available to readers. All ranges of all
+// partitions must have been applied.
 func (c *Catalog) IndexBuilt(t *Table, ix *Index, now int64) ([]Mutation, error) {
 	next := *t
 	next.Indexes = slices.Clone(t.Indexes)

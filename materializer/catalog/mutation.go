@@ -5,74 +5,75 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// MutationOp says what a Mutation wants of its key.
+// MutationOp is the operation that a Mutation performs.
 type MutationOp uint8
 
-// The mutations. Numbers are stored in the Raft log: append only.
+// The operations. The numbers are stored in the Raft log, so new values must be appended.
 const (
-	// Insert puts a row whose key must not exist. On a stream it appends.
+	// Insert writes a row whose key must not exist. On a stream, it appends the row.
 	Insert MutationOp = iota + 1
-	// Upsert puts the whole row, whether the key exists or not. Where and Version are for a row
-	// that exists.
+	// Upsert writes the whole row, whether or not the key exists. Where and Version apply to an
+	// existing row.
 	Upsert
 	// Patch sets some columns of an existing row.
 	Patch
 	// Remove deletes an existing row.
 	Remove
-	// Check changes nothing: Where and Version of an existing row are a condition of the whole
-	// batch.
+	// Check changes nothing. Its Where and Version, evaluated against an existing row, are a
+	// precondition of the whole batch.
 	Check
-	// FillIndex adds rows to an index: see IndexRange.
+	// FillIndex backfills an index; see indexing.Range.
 	FillIndex
-	// Publish appends a batch of records to a topic, or ends a transaction there: see PublishBatch.
+	// Publish appends a record batch to a topic or ends a transaction in it; see
+	// Table.PublishBatch.
 	Publish
 )
 
 // IsRowOp reports whether a mutation with this operation addresses a single row.
 func (op MutationOp) IsRowOp() bool { return op >= Insert && op <= Check }
 
-// OnMiss says what happens when a mutation's key or condition does not fit: Insert of a key that
-// exists, Patch or Remove of one that does not, a Where that is not true, a Version that differs.
+// OnMiss selects what happens when a precondition of a mutation fails: the key of an Insert exists,
+// the key of a Patch or Remove does not, Where is not true, or Version differs.
 type OnMiss uint8
 
-// Refuse refuses the whole batch with a conflict; Skip leaves the row as it is and counts it as not
-// applied.
+// Refuse rejects the whole batch with a conflict. Skip leaves the row unchanged and reports the
+// mutation as not applied.
 const (
 	Refuse OnMiss = iota
 	Skip
 )
 
-// AnyVersion is the Version of a Mutation without expected version.
+// AnyVersion is the Version of a Mutation that has no expected version.
 const AnyVersion = -1
 
-// Mutation is one wanted change of one row, complete and deterministic: defaults are filled in,
-// now() is a literal. Its columns are those of the named schema version.
+// Mutation is a requested change of one row. It is complete and deterministic: defaults are filled
+// in, and now() is replaced by a literal. Its columns are those of the schema version in Schema.
 type Mutation struct {
 	Op        MutationOp
 	Partition log.Partition
 	Schema    uint32       // schema version of Row and Set
-	Key       []byte       // EncodeKey; empty for streams without key
-	Row       []byte       // Encode; Insert and Upsert
-	Set       []Assignment // Patch
-	Where     expr.Node    // evaluated over the current row at apply; nil: always true
+	Key       []byte       // from row.EncodeKey; empty for streams without a key
+	Row       []byte       // from row.Encode; for Insert and Upsert
+	Set       []Assignment // for Patch
+	Where     expr.Node    // evaluated against the current row during apply; nil is true
 	Version   int64        // expected offset of the key's last change, or AnyVersion
 	Miss      OnMiss
 
-	records []byte // of a Publish: follows Row
+	records []byte // for Publish: the record batch, which is encoded after Row
 }
 
 // Assignment sets a column of a Patch to the value of an expression over the old row.
 type Assignment struct {
-	Column int // place in the schema's columns
+	Column int // position in the schema's columns
 	Expr   expr.Node
 }
 
-// Applied is the fate of one mutation.
+// Applied is the outcome of one mutation.
 type Applied struct {
-	Done bool // false: skipped
+	Done bool // false if it was skipped
 
-	// of its change, if Done: of the first time for a replayed batch, whose generated keys may
-	// differ now
+	// Partition is that of the change, if Done. For a replayed batch it comes from the original
+	// execution, whose generated keys may differ from those of the retry.
 	Partition log.Partition
 
 	Offset log.Offset // of its change, if Done
@@ -84,10 +85,10 @@ type Address struct {
 	Key       string
 }
 
-// Address returns the address of the row that m is about.
+// Address returns the address of the row that m refers to.
 func (m *Mutation) Address() Address { return Address{m.Partition, string(m.Key)} }
 
-// ExpressionSize returns about how many bytes the encoded expressions of m take.
+// ExpressionSize returns the approximate size of m's encoded expressions in bytes.
 func (m *Mutation) ExpressionSize() int {
 	size := expr.Size(m.Where)
 	for _, a := range m.Set {
@@ -96,8 +97,8 @@ func (m *Mutation) ExpressionSize() int {
 	return size
 }
 
-// Size returns about how many bytes the encoding of m takes.
+// Size returns the approximate size of m's encoding in bytes.
 func (m *Mutation) Size() int { return len(m.Key) + len(m.Row) + len(m.records) + m.ExpressionSize() }
 
-// HasRecords reports whether m was made by PublishBatch.
+// HasRecords reports whether m was created by Table.PublishBatch.
 func (m *Mutation) HasRecords() bool { return m.records != nil }

@@ -54,8 +54,8 @@ func (m Mutation) WithOrigin(o Origin) Mutation {
 	return m
 }
 
-// CutOrigin splits the row of a Publish mutation into its Origin, nil if it has none, and the
-// rest, which is not empty.
+// CutOrigin splits the row of a Publish mutation into its Origin, which is nil if there is none,
+// and the non-empty remainder.
 func CutOrigin(raw []byte) (*Origin, []byte, error) {
 	var o *Origin
 	if len(raw) > 0 && raw[0] == publishOrigin {
@@ -85,11 +85,13 @@ type SentName struct {
 	Checksum uint32 // of the batch; a producer's state keeps that of sequence number 0
 }
 
+// Append appends the encoding of n to dst.
 func (n SentName) Append(dst []byte) []byte {
 	dst = binary.AppendVarint(binary.AppendUvarint(dst, n.Hash), n.Since)
 	return binary.AppendUvarint(dst, uint64(n.Checksum))
 }
 
+// DecodeSentName reads the output of SentName.Append.
 func DecodeSentName(d *codec.Decoder) SentName {
 	return SentName{Hash: d.Uvarint(), Since: d.Varint(), Checksum: d.Uint32()}
 }

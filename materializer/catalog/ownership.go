@@ -6,8 +6,9 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// RequireOwner returns nil if the caller may change, drop and grant a table, a view or a schema: an
-// administrator, its owner, the owner of its schema, and the members of these roles.
+// RequireOwner returns nil if the caller may alter, drop and grant privileges on a table, view or
+// schema. This applies to administrators, the object's owner, the owner of its schema, and the
+// members of these roles.
 func (c *Catalog) RequireOwner(caller identity.Caller, o rights.Object) error {
 	if caller.Admin || o.Schema != SystemNamespace && c.rights.OnObject(&caller, o)&identity.Own != 0 {
 		return nil
@@ -16,7 +17,7 @@ func (c *Catalog) RequireOwner(caller identity.Caller, o rights.Object) error {
 		WithHint("%s is not: its owner or an administrator does this, or gives it away by ALTER ... OWNER TO", caller.Describe())
 }
 
-// OwnerOf returns the name of the role that something belongs to.
+// OwnerOf returns the name of the role that owns an object.
 func (c *Catalog) OwnerOf(o rights.Object) string {
 	for _, g := range c.rights.GrantsOn(o) {
 		if g.Access&identity.Own != 0 {
@@ -26,9 +27,9 @@ func (c *Catalog) OwnerOf(o rights.Object) string {
 	return rights.Root
 }
 
-// RequireOnView returns nil if the caller has one of the rights in a on a view. As in PostgreSQL, a
-// view is a thing of its own: who may read it needs no right on what it reads. That is read with
-// the rights of ViewOwner.
+// RequireOnView returns nil if the caller has one of the privileges in a on a view. As in
+// PostgreSQL, a view has its own privileges, and its readers need none on the underlying objects.
+// These are read with the privileges of ViewOwner.
 func (c *Catalog) RequireOnView(caller identity.Caller, a identity.Access, v *StoredView) error {
 	if caller.Admin {
 		return nil
@@ -43,14 +44,14 @@ func (c *Catalog) RequireOnView(caller identity.Caller, a identity.Access, v *St
 		WithHint("%s needs %s: GRANT %s ON %s TO ...", caller.Describe(), a, a, v.QualifiedName())
 }
 
-// ViewOwner returns the caller whose rights decide which tables and views a view may read.
+// ViewOwner returns the caller whose privileges determine which tables and views a view may read.
 func (c *Catalog) ViewOwner(v *StoredView) identity.Caller {
 	r := c.rights.Role(v.Owner)
 	return identity.Caller{Name: v.Owner, Admin: r != nil && r.Superuser}
 }
 
-// PolicySubject is ViewOwner for row policies. A view shows the rows that pass the policies of both
-// this caller and the reader.
+// PolicySubject is like ViewOwner for row policies. A view shows the rows that pass the policies of
+// both this caller and the reader.
 func (c *Catalog) PolicySubject(v *StoredView) identity.Caller {
 	owner := c.ViewOwner(v)
 	owner.AllRows = c.rights.BypassesPolicies(&owner)

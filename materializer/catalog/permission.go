@@ -11,13 +11,13 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// ErrDenied is the cause of the refusals that another grant would undo. A node that is behind may
-// not know of it yet: see CatchUp.
+// ErrDenied is the cause of errors that an additional grant would resolve. A lagging node may not
+// have applied that grant yet; see Materializer.CatchUp.
 var ErrDenied = errors.New("materializer: permission denied")
 
-// Require returns nil if the caller has one of the rights in a on a table, else the *problem.Error
-// that the client is told. Privileges on single columns do not count: see RequireSome. Which of the
-// table's rows the caller may see is another question: see ShowsAllRows.
+// Require returns nil if the caller has one of the privileges in a on a table, and otherwise a
+// *problem.Error for the client. Column privileges do not count; see RequireSome. Row visibility is
+// checked separately; see ShowsAllRows.
 func (c *Catalog) Require(caller identity.Caller, a identity.Access, t *Table) error {
 	if t.ID < FirstUserTable {
 		return requireSystem(caller, a, t)
@@ -38,24 +38,24 @@ func (c *Catalog) Require(caller identity.Caller, a identity.Access, t *Table) e
 		WithHint("%s", privilegeHint(caller, a, t.QualifiedName())).Because(ErrDenied)
 }
 
-// readPrivileges is the rights that show the rows of a table.
+// readPrivileges are the privileges that expose the rows of a table.
 const readPrivileges = identity.Select | identity.Subscribe | identity.Consume
 
-// deniesDeadLetters reports whether t has the bad records of a table that hides rows or columns
-// from the caller.
+// deniesDeadLetters reports whether t is the dead-letter topic of a table that hides rows or
+// columns from the caller.
 func (c *Catalog) deniesDeadLetters(caller identity.Caller, t *Table) bool {
 	source := c.sourceOfDeadLetters(t)
 	return source != nil &&
 		(!c.ShowsAllRows(caller, source) || c.StreamedColumns(caller, source) != nil || c.readsBySchemaOnly(caller, t, source))
 }
 
-// RequireEach is Require for a caller who needs all of the rights in a.
+// RequireEach is like Require, but requires all privileges in a.
 func (c *Catalog) RequireEach(caller identity.Caller, a identity.Access, t *Table) error {
 	if t.ID >= FirstUserTable && a != 0 && (caller.Admin || c.rights.On(&caller, t.Namespace, t.ID)&a == a && !c.deniesDeadLetters(caller, t)) {
 		return nil
 	}
 	if a == 0 || t.ID >= FirstUserTable && !c.Sees(caller, t) {
-		return c.Require(caller, a, t) // which names all of them, as Missing does
+		return c.Require(caller, a, t) // its error names all of them, like that of Missing
 	}
 	for rest := a; rest != 0; rest &= rest - 1 {
 		if err := c.Require(caller, rest&-rest, t); err != nil {
@@ -65,8 +65,8 @@ func (c *Catalog) RequireEach(caller identity.Caller, a identity.Access, t *Tabl
 	return nil
 }
 
-// TableFor returns a table by name if the caller has each of the rights in a on it. The error does
-// not tell whether there is a table on which the caller has no right at all.
+// TableFor returns a table by name if the caller has all privileges in a on it. If the caller has
+// no privilege on the table at all, the error does not reveal whether it exists.
 func (c *Catalog) TableFor(caller identity.Caller, a identity.Access, namespace, name string) (*Table, error) {
 	t, err := c.Table(namespace, name)
 	if err != nil {
@@ -75,9 +75,9 @@ func (c *Catalog) TableFor(caller identity.Caller, a identity.Access, namespace,
 	return t, c.RequireEach(caller, a, t)
 }
 
-// Missing returns what a caller is told who needs the rights in a on a table that was not found,
-// for the reason err: the same as of a table that is there and that the caller may not know of, for
-// which err is nil.
+// Missing returns the error for a caller who needs the privileges in a on a table whose lookup
+// failed with err. It is the same error as for an existing table that is hidden from the caller, in
+// which case err is nil.
 func (c *Catalog) Missing(caller identity.Caller, a identity.Access, namespace, name string, err error) error {
 	if err != nil && (problem.As(err) == nil || c.SeesSchema(caller, namespace)) {
 		return err
@@ -85,13 +85,13 @@ func (c *Catalog) Missing(caller identity.Caller, a identity.Access, namespace, 
 	return deniedOrMissing(caller, a, namespace, name)
 }
 
-// deniedOrMissing says the same whether the table exists or not.
+// deniedOrMissing returns an error that does not reveal whether the table exists.
 func deniedOrMissing(caller identity.Caller, a identity.Access, namespace, name string) error {
 	return problem.New(problem.Forbidden, "permission denied for table %s.%s", namespace, name).
 		WithHint("it does not exist, or %s", privilegeHint(caller, a, namespace+"."+name)).Because(ErrDenied)
 }
 
-// privilegeHint says which rights a caller needs on something, and how it gets them.
+// privilegeHint explains which privileges a caller needs on an object, and how to obtain them.
 func privilegeHint(caller identity.Caller, a identity.Access, on string) string {
 	if a == identity.Own {
 		return caller.Describe() + " is not its owner"
@@ -103,8 +103,8 @@ func privilegeHint(caller identity.Caller, a identity.Access, on string) string 
 	return fmt.Sprintf("%s needs %s: GRANT %s ON %s TO ...", caller.Describe(), a, a, on)
 }
 
-// Sees reports whether a caller may know of a table: because of any right on it, or on one of
-// its columns.
+// Sees reports whether a table is visible to a caller, which requires any privilege on the table or
+// on one of its columns.
 func (c *Catalog) Sees(caller identity.Caller, t *Table) bool {
 	if t.ID < FirstUserTable {
 		return Watches(caller)
@@ -112,7 +112,7 @@ func (c *Catalog) Sees(caller identity.Caller, t *Table) bool {
 	return caller.Admin || c.rights.On(&caller, t.Namespace, t.ID) != 0 || c.ColumnRights(caller, t) != nil
 }
 
-// SeesName reports whether a caller may know of the table or view of a name.
+// SeesName reports whether the table or view with the given name is visible to a caller.
 func (c *Catalog) SeesName(caller identity.Caller, namespace, name string) bool {
 	if t := c.tables.named(namespace, name); t != nil {
 		return t.isVisible() && c.Sees(caller, t)
@@ -120,8 +120,8 @@ func (c *Catalog) SeesName(caller identity.Caller, namespace, name string) bool 
 	return caller.Admin || c.StoredView(namespace, name) != nil && c.rights.OnView(&caller, namespace, name) != 0
 }
 
-// SeesPartOf reports whether a caller may know that a schema exists: because of any right on it or
-// on something in it.
+// SeesPartOf reports whether a caller may know that a schema exists, which requires any privilege
+// on the schema or on an object in it.
 func (c *Catalog) SeesPartOf(caller identity.Caller, namespace string) bool {
 	if c.SeesSchema(caller, namespace) {
 		return true
@@ -136,19 +136,19 @@ func (c *Catalog) SeesPartOf(caller identity.Caller, namespace string) bool {
 	})
 }
 
-// SeesSchema reports whether a caller may know of everything in a schema: because of any right on
-// all of it. What the server's own schemas have is no secret.
+// SeesSchema reports whether all objects in a schema are visible to a caller, which requires any
+// privilege on the whole schema. The objects in the server's own schemas are visible to everyone.
 func (c *Catalog) SeesSchema(caller identity.Caller, namespace string) bool {
 	return caller.Admin || namespace == SystemNamespace || namespace == "information_schema" || c.rights.On(&caller, namespace, 0) != 0
 }
 
-// Watches reports whether a caller reads the tables of the server.
+// Watches reports whether a caller may read the system tables.
 func Watches(caller identity.Caller) bool {
 	return caller.Admin || caller.May(identity.Monitor) && caller.Login.Scope.Covers(SystemNamespace)
 }
 
-// requireSystem decides for the tables of the server. Those who watch over it read them, and nobody
-// but administrators writes what the server lets them write.
+// requireSystem checks access to a system table. Monitoring roles may read it. Only administrators
+// may write to it, and only as far as the server permits.
 func requireSystem(caller identity.Caller, a identity.Access, t *Table) error {
 	reads := a&^readPrivileges == 0
 	if caller.Admin || reads && Watches(caller) {
@@ -157,14 +157,14 @@ func requireSystem(caller identity.Caller, a identity.Access, t *Table) error {
 	return DeniedSystem(t.QualifiedName())
 }
 
-// DeniedSystem returns the refusal to read a table of the server.
+// DeniedSystem returns the error for a caller who may not read a system table.
 func DeniedSystem(name string) error {
 	return problem.New(problem.Forbidden, "permission denied for table %s", name).
 		WithHint("administrators may read it, and members of the role monitor")
 }
 
-// RequireOnSchema returns nil if the caller has one of the rights in a on a whole schema, else the
-// *problem.Error that the client is told.
+// RequireOnSchema returns nil if the caller has one of the privileges in a on a whole schema, and
+// otherwise a *problem.Error for the client.
 func (c *Catalog) RequireOnSchema(caller identity.Caller, a identity.Access, namespace string) error {
 	if caller.Admin || namespace != SystemNamespace && c.rights.On(&caller, namespace, 0)&a != 0 {
 		return nil
@@ -173,7 +173,7 @@ func (c *Catalog) RequireOnSchema(caller identity.Caller, a identity.Access, nam
 		WithHint("%s", privilegeHint(caller, a, "SCHEMA "+namespace)).Because(ErrDenied)
 }
 
-// HasRowSecurity reports whether the row policies of a table apply to anybody.
+// HasRowSecurity reports whether row security is in effect for a table.
 func (c *Catalog) HasRowSecurity(t *Table) bool {
 	if now := c.TableByID(t.ID); now != nil {
 		t = now
@@ -186,8 +186,8 @@ func (c *Catalog) HasPoliciesFor(caller identity.Caller, t *Table) bool {
 	return c.HasRowSecurity(t) && c.rights.IsSubject(&caller, t.Namespace, t.ID)
 }
 
-// PoliciesFor returns the row policies of a table that are about a caller and one of Select, Insert,
-// Update and Delete. limited is what HasPoliciesFor reports.
+// PoliciesFor returns the row policies of a table that apply to a caller for one of Select, Insert,
+// Update and Delete. limited is the result of HasPoliciesFor.
 func (c *Catalog) PoliciesFor(caller identity.Caller, t *Table, a identity.Access) (mine []*rights.Policy, limited bool) {
 	if !c.HasPoliciesFor(caller, t) {
 		return nil, false
@@ -196,9 +196,9 @@ func (c *Catalog) PoliciesFor(caller identity.Caller, t *Table, a identity.Acces
 	return mine, true
 }
 
-// ShowsAllRows reports whether a caller sees all rows of a table: none are hidden by policies, or as
-// those of other users in a user table. Otherwise what tells of the table as a whole, such as its
-// statistics and its topic, is not for the caller.
+// ShowsAllRows reports whether a caller sees all rows of a table, that is, none are hidden by
+// policies or because they belong to other users of a user table. If not, the caller may not see
+// data that covers the whole table, such as its statistics and its topic.
 func (c *Catalog) ShowsAllRows(caller identity.Caller, t *Table) bool {
 	return (t.Kind != User || caller.AllRows) && !c.HasPoliciesFor(caller, t) && (caller.AllRows || !c.deniesDeadLetters(caller, t))
 }

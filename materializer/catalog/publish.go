@@ -7,21 +7,21 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// What a Publish mutation asks for: the first byte of its Row.
+// The first byte of the Row of a Publish mutation is its kind.
 const (
 	PublishBatch   = 1 // + a record batch
 	PublishMarker  = 2 // + the control batch that ends a producer's transaction
 	PublishForget  = 3 // + time: varint, keys of the topic's state: bytes ...
 	PublishDelete  = 4 // + offset: uvarint
-	PublishRows    = 5 // + header of the record batch whose rows follow, for a table of SQL
+	PublishRows    = 5 // + header of the record batch whose rows follow, for a SQL table
 	publishOrigin  = 6 // + an Origin, then a batch, a marker, rows or an outcome
-	PublishOutcome = 7 // + a marker, which decides a transaction in a table of SQL
+	PublishOutcome = 7 // + a marker, which decides a transaction in a SQL table
 )
 
-// PublishBatch returns the mutation that appends a record batch to a partition of t, a topic. The
-// batch must have passed recordbatch.Check and unpack. From now on it belongs to the mutation, which
-// stores it in less space if the topic says so. Its outcome has the offset of the first
-// record: of the first time for a batch that its producer has sent twice.
+// PublishBatch returns the mutation that appends a record batch to a partition of the topic t. The
+// batch must have passed recordbatch.Check and must be unpackable. The mutation takes ownership of
+// it, and compresses it if the topic requires that. The outcome has the offset of the first record;
+// for a duplicate, this is the offset of the original.
 func (t *Table) PublishBatch(partition int32, batch []byte) Mutation {
 	m := t.PublishMutation(partition, []byte{PublishBatch})
 	if m.records = batch; t.Topic.Compresses() {
@@ -30,33 +30,36 @@ func (t *Table) PublishBatch(partition int32, batch []byte) Mutation {
 	return m
 }
 
-// PublishMarker returns the mutation that ends a producer's transaction in a partition, with a
-// recordbatch.Marker. The records of one that commits become rows, in as many steps as a large one
-// takes: it is to be repeated until its outcome is Done.
+// PublishMarker returns the mutation that ends a producer's transaction in a partition with a
+// recordbatch.Marker. The records of a committed transaction become rows. A large transaction takes
+// several steps, so the mutation must be repeated until its outcome is Done.
 func (t *Table) PublishMarker(partition int32, marker []byte) Mutation {
 	return t.PublishMutation(partition, append([]byte{PublishMarker}, marker...))
 }
 
-// PublishDelete returns the mutation that takes the records before an offset from the consumers of a
-// partition. They stay rows.
+// PublishDelete returns the mutation that hides the records before an offset from the consumers of
+// a partition. They remain visible as rows.
 func (t *Table) PublishDelete(partition int32, before log.Offset) Mutation {
 	return t.PublishMutation(partition, binary.AppendUvarint([]byte{PublishDelete}, uint64(before)))
 }
 
-// RowsSent returns the mutation to put before the rows that an idempotent producer has sent for a
-// partition of t in a record batch. The rows need not lie in that partition.
+// RowsSent returns the mutation that must precede the rows that an idempotent producer has sent in
+// a record batch for a partition of t. The rows need not belong to that partition.
 func (t *Table) RowsSent(partition int32, batch []byte) Mutation {
 	return t.PublishMutation(partition, append([]byte{PublishRows}, batch[:recordbatch.HeaderSize]...))
 }
 
-// PublishOutcome returns the mutation that decides a transaction in t, a table of SQL, with a
-// recordbatch.Marker. It belongs in one batch with all rows of a transaction that commits. Only the
-// first outcome is applied: a later one refuses its batch with CommittedBefore or AbortedBefore.
+// PublishOutcome returns the mutation that decides a transaction in the SQL table t with a
+// recordbatch.Marker. For a commit, it must be in the same batch as all rows of the transaction.
+// Only the first outcome is applied; a later one rejects its batch with kafkastate.CommittedBefore
+// or kafkastate.AbortedBefore.
 func (t *Table) PublishOutcome(marker []byte, transaction uint64) Mutation {
 	m := t.PublishMutation(0, append([]byte{PublishOutcome}, marker...))
 	return m.WithOrigin(Origin{Transaction: transaction})
 }
 
+// PublishMutation returns a Publish mutation for a partition of t. The first byte of row is its
+// kind.
 func (t *Table) PublishMutation(partition int32, row []byte) Mutation {
 	return Mutation{Op: Publish, Partition: t.BatchPartition(partition), Schema: 1, Version: AnyVersion, Row: row}
 }
@@ -73,9 +76,9 @@ func PackedBatches(payload []byte) (all []log.Packed) {
 		if err != nil || m.Op != Publish {
 			return nil
 		}
-		_, row, _ := CutOrigin(m.Row) // apply reports damage
+		_, row, _ := CutOrigin(m.Row) // apply reports corruption
 		if len(row) > 1 && (row[0] == PublishBatch || row[0] == PublishMarker) {
-			end := len(payload) - len(r.d.Src) // nothing of the mutation follows its row
+			end := len(payload) - len(r.d.Src) // the row is the last field of the mutation
 			all = append(all, log.Packed{Partition: m.Partition, From: end - len(row) + 1, To: end})
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Redact removes from the error of a refused batch the values of columns that the caller may not
-// read: the key of the row, and what the evaluation of a CHECK quotes.
+// Redact removes the values of columns that the caller may not read from the error of a rejected
+// batch. These are the key of the row and any values that the evaluation of a CHECK quotes.
 func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 	refusal, ok := errors.AsType[*Refusal](err)
 	p := problem.As(err)
@@ -51,8 +51,8 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 	return &q
 }
 
-// quotesStoredRow reports whether the error of mutation i may have values that the caller has not
-// sent: those of a row that is updated, or that is removed and inserted under another key.
+// quotesStoredRow reports whether the error of mutation i may contain values that the caller did
+// not send. This applies to a row that is updated, or removed and inserted under another key.
 func quotesStoredRow(b *Batch, i int, p *problem.Error) bool {
 	m := &b.Mutations[i]
 	if m.Op == Patch {

@@ -8,18 +8,18 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Refusal is the detail of a batch that was refused, behind the *problem.Error of Writer.Write
-// (errors.As finds it).
+// Refusal describes why a batch was rejected. It is wrapped in the *problem.Error from
+// Writer.Write, and can be extracted with errors.As.
 type Refusal struct {
-	Mutation int    // place in the batch
-	Key      string // JSON object of the key columns, "" if none or longer than maxConflictKey
+	Mutation int    // position in the batch
+	Key      string // JSON object of the key columns; "" if there is no key or it is too long
 	Version  int64  // current version of the key's row, problem.NoVersion if it does not exist
 }
 
 func (r *Refusal) Error() string { return fmt.Sprintf("mutation %d, key %s", r.Mutation, r.Key) }
 
-// AsIfAbsent returns the error p of a refused mutation of t as it is if the row does not exist. Only
-// that a new row cannot have its key is still told.
+// AsIfAbsent converts the error p of a rejected mutation of t to the error for a row that does not
+// exist. It still reveals that the key is unavailable for a new row.
 func (r *Refusal) AsIfAbsent(t *Table, m *Mutation, p *problem.Error) error {
 	if p.Code == problem.DuplicateKey {
 		p = problem.New(p.Code, "%s", p.Message)
@@ -29,8 +29,8 @@ func (r *Refusal) AsIfAbsent(t *Table, m *Mutation, p *problem.Error) error {
 	return WithRefusal(p, &Refusal{Mutation: r.Mutation, Key: r.Key, Version: problem.NoVersion})
 }
 
-// WithRefusal joins a refusal to its problem. The problem names the row where a program can make use
-// of that.
+// WithRefusal attaches r to p as its cause. For errors on which a program can act, the result also
+// identifies the row.
 func WithRefusal(p *problem.Error, r *Refusal) *problem.Error {
 	switch p.Code {
 	case problem.DuplicateKey, problem.KeyNotFound, problem.VersionConflict:
@@ -42,9 +42,10 @@ func WithRefusal(p *problem.Error, r *Refusal) *problem.Error {
 	return p.Because(r)
 }
 
-// Mismatch is why a mutation does not fit its row.
+// Mismatch is the reason why the preconditions of a mutation do not hold.
 type Mismatch uint8
 
+// The results of checking the preconditions of a mutation.
 const (
 	NoMismatch Mismatch = iota
 	KeyExists
@@ -53,7 +54,7 @@ const (
 	ConditionFalse
 )
 
-// DescribeMismatch returns the error that tells the user why m does not fit its row.
+// DescribeMismatch returns the error that tells the user why the preconditions of m do not hold.
 func DescribeMismatch(why Mismatch, t *Table, cur row.Stored, m *RawMutation) *problem.Error {
 	key, name := row.FormatKey(t.Schema(), m.Key), t.QualifiedName()
 	if IsCatalogTable(t.ID) {
@@ -75,8 +76,8 @@ func DescribeMismatch(why Mismatch, t *Table, cur row.Stored, m *RawMutation) *p
 	}
 }
 
-// describeCatalog is describe for the catalog's tables: it names tables and schemas instead of
-// keys.
+// describeCatalog is like DescribeMismatch for the catalog's tables. It names tables and schemas
+// instead of keys.
 func describeCatalog(why Mismatch, table log.TableID, key string) *problem.Error {
 	switch {
 	case table == SystemTables && why == KeyExists:

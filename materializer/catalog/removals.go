@@ -7,15 +7,15 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// removals collects mutations that remove rows of system tables about rights. It keeps the first
-// error.
+// removals collects mutations that remove rows from the system tables for roles and privileges. It
+// retains the first error.
 type removals struct {
 	catalog *Catalog
 	all     []Mutation
 	err     error
 }
 
-// remove adds the removal of the row with a key.
+// remove adds the removal of the row with the given key.
 func (d *removals) remove(table log.TableID, key ...expr.Value) {
 	if d.err != nil {
 		return
@@ -25,7 +25,7 @@ func (d *removals) remove(table log.TableID, key ...expr.Value) {
 	d.all = append(d.all, m)
 }
 
-// skip lets the last removal pass if there is no such row any more.
+// skip makes the last removal succeed even if the row no longer exists.
 func (d *removals) skip() {
 	if d.err == nil {
 		d.all[len(d.all)-1].Miss = Skip
@@ -49,7 +49,7 @@ func (d *removals) credential(kind credential.Kind, name string) {
 	d.skip()
 }
 
-// password removes what is kept of a user's password.
+// password removes the hash and the verifiers of a user's password.
 func (d *removals) password(user string) {
 	d.credential(credential.Password, user)
 	d.credential(credential.SCRAM, user)
@@ -60,7 +60,7 @@ func (d *removals) token(id string) {
 	d.credential(credential.Token, id)
 }
 
-// rightsOn removes what was granted on something, and the policies of a table.
+// rightsOn removes the grants on an object, and the policies if it is a table.
 func (d *removals) rightsOn(o rights.Object) {
 	d.grants(d.catalog.rights.GrantsOn(o))
 	for _, p := range d.catalog.rights.Policies(o.Table) {

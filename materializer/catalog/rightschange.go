@@ -12,13 +12,13 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// rightsTables are the system tables that Catalog.Rights is made of.
+// rightsTables are the system tables from which Catalog.Rights is built.
 var rightsTables = []log.TableID{SystemRoles, SystemRoleMembers, SystemGrants, SystemPolicies, SystemTokens, SystemACLs}
 
 func isRights(t log.TableID) bool { return slices.Contains(rightsTables, t) }
 
-// changeRights is applyRights for a change that is applied now. What would refer to nothing is
-// refused, so that no grant or token waits for a table or user that somebody makes later.
+// changeRights is like applyRights for a new change. It rejects dangling references, so that a
+// grant or token cannot take effect for a table or user that is created later.
 func (c *Catalog) changeRights(table log.TableID, key, raw []byte) error {
 	if err := c.applyRights(table, key, raw); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (c *Catalog) changeRights(table log.TableID, key, raw []byte) error {
 	return c.checkRights(table, id)
 }
 
-// checkRights makes sure that what the row with a key refers to is there.
+// checkRights verifies that the objects that the row with the given key refers to exist.
 func (c *Catalog) checkRights(table log.TableID, id []expr.Value) error {
 	switch table {
 	case SystemRoles:
@@ -64,7 +64,7 @@ func (c *Catalog) checkRights(table log.TableID, id []expr.Value) error {
 	}
 }
 
-// hasObject reports whether something exists on which users can be granted rights.
+// hasObject reports whether o exists and privileges can be granted on it.
 func (c *Catalog) hasObject(o rights.Object) bool {
 	switch {
 	case o.Schema == SystemNamespace:
@@ -79,7 +79,7 @@ func (c *Catalog) hasObject(o rights.Object) bool {
 	return c.HasNamespace(o.Schema)
 }
 
-// checkRoleUnused refuses to drop a role that still has something.
+// checkRoleUnused rejects dropping a role that is still referenced.
 func (c *Catalog) checkRoleUnused(role string) error {
 	r := c.rights
 	if len(r.Grants(role))+len(r.Groups(role))+len(r.Members(role))+len(r.TokensOf(role))+len(r.PoliciesTo(role))+len(r.ACLsOf(role)) > 0 {
@@ -88,7 +88,7 @@ func (c *Catalog) checkRoleUnused(role string) error {
 	return nil
 }
 
-// checkNoGrants refuses to drop what somebody still has rights on, or what policies are about.
+// checkNoGrants rejects dropping an object that still has grants or policies.
 func (c *Catalog) checkNoGrants(o rights.Object) error {
 	if len(c.rights.GrantsOn(o))+len(c.rights.Policies(o.Table)) > 0 {
 		return concurrentChange("the rights on %s were changed at the same time", c.nameOf(o))
@@ -96,8 +96,7 @@ func (c *Catalog) checkNoGrants(o rights.Object) error {
 	return nil
 }
 
-// applyRights puts what a row of one of the rightsTables says, or removes what is called key if row
-// is nil.
+// applyRights applies a row of one of the rightsTables, or removes the entry for key if raw is nil.
 func (c *Catalog) applyRights(table log.TableID, key, raw []byte) error {
 	t := c.TableByID(table)
 	id, err := row.DecodeKey(t.Schema(), key)
@@ -106,7 +105,7 @@ func (c *Catalog) applyRights(table log.TableID, key, raw []byte) error {
 	}
 	var values []expr.Value
 	if raw != nil {
-		decoded, err := t.DecodeRow(slices.Clone(raw)) // the texts of a row are parts of its bytes
+		decoded, err := t.DecodeRow(slices.Clone(raw)) // the strings of a row share its memory
 		if err != nil {
 			return err
 		}
@@ -135,8 +134,8 @@ func (c *Catalog) applyRights(table log.TableID, key, raw []byte) error {
 	return err
 }
 
-// applyCredential notes whether root has a password, and when signed tokens were revoked. The catalog
-// knows nothing else of the secrets in system.credentials.
+// applyCredential records whether root has a password, and when signed tokens were revoked. The
+// catalog holds no other information about the secrets in system.credentials.
 func (c *Catalog) applyCredential(key, raw []byte) error {
 	t := c.TableByID(SystemCredentials)
 	id, err := row.DecodeKey(t.Schema(), key)

@@ -14,8 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// The methods of Catalog in this file return the mutations that change roles, as those in ddl.go
-// return those that change tables.
+// The methods of Catalog in this file are the counterparts for roles of those in ddl.go.
 
 // CreateRole returns the mutations of CREATE ROLE.
 func (c *Catalog) CreateRole(r *rights.Role) ([]Mutation, error) {
@@ -33,7 +32,7 @@ func (c *Catalog) CreateRole(r *rights.Role) ([]Mutation, error) {
 	return []Mutation{m}, err
 }
 
-// checkRoleName refuses names with which nobody could sign in, or that mean something else.
+// checkRoleName rejects names that are reserved or cannot be used to sign in.
 func checkRoleName(name string) error {
 	switch {
 	case name == "":
@@ -48,8 +47,8 @@ func checkRoleName(name string) error {
 	return nil
 }
 
-// FindRole returns a role that was created. The error says that there is none, or that it is one of
-// the predefined ones, which cannot be changed.
+// FindRole returns a role that was created by a user. It returns an error if the role does not
+// exist or is predefined, because predefined roles cannot be changed.
 func (c *Catalog) FindRole(name string) (*rights.Role, error) {
 	if rights.IsPredefined(name) {
 		return nil, problem.New(problem.Forbidden, "role %q is predefined and cannot be changed", name)
@@ -93,9 +92,9 @@ func (c *Catalog) ChangeRole(r *rights.Role) ([]Mutation, error) {
 	return c.TableByID(SystemRoles).patch(before, after)
 }
 
-// patch returns the Patch of a row by which before becomes after, none if they are the same.
+// patch returns the Patch that changes the row before into after, or no mutation if they are equal.
 func (t *Table) patch(before, after []expr.Value) ([]Mutation, error) {
-	key := len(t.Schema().Key) // the first columns of a system table
+	key := len(t.Schema().Key) // the key of a system table is its first columns
 	m, err := t.KeyMutation(Patch, before[:key])
 	for i := key; i < len(before); i++ {
 		if !bytes.Equal(expr.AppendValue(nil, before[i]), expr.AppendValue(nil, after[i])) {
@@ -108,8 +107,8 @@ func (t *Table) patch(before, after []expr.Value) ([]Mutation, error) {
 	return []Mutation{m}, err
 }
 
-// DropRole returns the mutations of DROP ROLE. They also take the role's memberships, grants,
-// ACLs, tokens and password. A role that owns something, or that a policy names, is refused.
+// DropRole returns the mutations of DROP ROLE. They also remove the role's memberships, grants,
+// ACLs, tokens and password. It is an error if the role owns an object or is named in a policy.
 func (c *Catalog) DropRole(name string) ([]Mutation, error) {
 	if _, err := c.FindRole(name); err != nil {
 		return nil, err
@@ -136,7 +135,8 @@ func (c *Catalog) DropRole(name string) ([]Mutation, error) {
 	return d.all, d.err
 }
 
-// checkOwnsNothing returns an error that names what a role owns, and the policies that name it.
+// checkOwnsNothing returns an error that lists the objects that a role owns and the policies that
+// name it, if there are any.
 func (c *Catalog) checkOwnsNothing(role string) error {
 	var needs []string
 	for _, g := range c.rights.Grants(role) {
@@ -160,13 +160,13 @@ func (c *Catalog) checkOwnsNothing(role string) error {
 		WithHint("drop these first, or write ALTER TABLE ... OWNER TO")
 }
 
-// nameOf names what a grant is about: "table app.t", "view app.v" or "schema app".
+// nameOf describes the object of a grant: "table app.t", "view app.v" or "schema app".
 func (c *Catalog) nameOf(o rights.Object) string {
 	kind, name := c.Describe(o)
 	return kind + " " + name
 }
 
-// Describe returns the kind and the name of what a grant is about, such as "table" and "app.t".
+// Describe returns the kind and the name of the object of a grant, such as "table" and "app.t".
 func (c *Catalog) Describe(o rights.Object) (kind, name string) {
 	if t := c.TableByID(o.Table); t != nil {
 		return "table", t.QualifiedName()

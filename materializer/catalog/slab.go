@@ -2,20 +2,20 @@ package catalog
 
 import "slices"
 
-// slabBytes is the most that a slab takes from the heap at a time.
+// slabBytes is the maximum size of one allocation by a slab.
 const slabBytes = 32 << 10
 
-// slab is memory for the many small encodings of one request, which live about as long as each
-// other. Whoever encodes appends to free, which is empty, and hands the result to keep.
+// slab provides memory for the many small encodings of one request, which have similar lifetimes.
+// An encoder appends to free, which has length zero, and passes the result to keep.
 type slab struct {
 	free []byte
-	kept int // encodings so far
+	kept int // number of encodings so far
 }
 
-// keep returns b, which nothing will be appended to any more. The first encodings have memory of
-// their own: most requests have no others.
+// keep reserves b and returns it; nothing may be appended to it afterwards. The first few encodings
+// are allocated individually, because most requests have no others.
 func (s *slab) keep(b []byte) []byte {
-	if cap(b) == cap(s.free) { // b lies in free, or it would have grown
+	if cap(b) == cap(s.free) { // b is within free, because append did not reallocate
 		s.free = s.free[len(b):len(b)]
 	} else if s.kept > 2 && len(b) < slabBytes/8 {
 		s.free = make([]byte, 0, min(slabBytes, s.kept*len(b)))

@@ -11,13 +11,13 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// StoredView is the definition that CREATE VIEW makes: a query with a name. (A View is something
-// else: a read at a position.) It is immutable, and stored as JSON in the definition column of
+// StoredView is a named query, as defined by CREATE VIEW. It is unrelated to materializer.View,
+// which is a read at a position. It is immutable, and is stored as JSON in the definition column of
 // system.views.
 type StoredView struct {
 	Namespace string       `json:"namespace"`
 	Name      string       `json:"name"`
-	Query     string       `json:"query"` // as it was written
+	Query     string       `json:"query"` // the original text
 	Home      string       `json:"home"`  // the namespace of unqualified names in Query
 	Columns   []ViewColumn `json:"columns"`
 	Uses      []ViewUse    `json:"uses,omitempty"`
@@ -25,15 +25,15 @@ type StoredView struct {
 	Created   int64        `json:"created"` // microseconds
 }
 
-// ViewColumn is a column of a StoredView. A view keeps the columns that it was made with, whatever
-// a star in its query shows later.
+// ViewColumn is a column of a StoredView. A view keeps the columns with which it was created, even
+// if a * in its query later expands to others.
 type ViewColumn struct {
 	Name   string `json:"name"`
 	Source string `json:"source"` // its name in the query's result
-	Type   string `json:"type"`   // when the view was made
+	Type   string `json:"type"`   // at the time the view was created
 }
 
-// ViewUse is a table or view that a StoredView reads, with the columns that it needs there.
+// ViewUse is a table or view that a StoredView reads, together with the columns that it needs.
 type ViewUse struct {
 	Namespace string   `json:"namespace"`
 	Name      string   `json:"name"`
@@ -63,7 +63,7 @@ func (v *StoredView) ColumnNames() []string {
 	return names
 }
 
-// StoredView returns a view by name, nil if there is none.
+// StoredView returns a view by name, or nil if there is none.
 func (c *Catalog) StoredView(namespace, name string) *StoredView {
 	v, _ := c.views.Get(nameKey(namespace, name))
 	return v
@@ -72,8 +72,8 @@ func (c *Catalog) StoredView(namespace, name string) *StoredView {
 // StoredViews returns all views, sorted by qualified name.
 func (c *Catalog) StoredViews() []*StoredView { return c.views.Values() }
 
-// CreateView gives the mutations of CREATE VIEW; with replace an existing view of the name is
-// replaced. now is in microseconds.
+// CreateView returns the mutations of CREATE VIEW. With replace, they replace an existing view of
+// the same name. now is in microseconds.
 func (c *Catalog) CreateView(def *StoredView, replace bool, now int64) ([]Mutation, error) {
 	v := *def
 	v.Created = now
@@ -101,7 +101,8 @@ func (c *Catalog) CreateView(def *StoredView, replace bool, now int64) ([]Mutati
 	return []Mutation{m}, nil
 }
 
-// DropView gives the mutations of DROP VIEW; with cascade they drop the views that use v too.
+// DropView returns the mutations of DROP VIEW. With cascade, they also drop the views that depend
+// on v.
 func (c *Catalog) DropView(v *StoredView, cascade bool) ([]Mutation, error) {
 	all, err := c.dropDependents(v.QualifiedName(), cascade)
 	if err != nil {
@@ -111,8 +112,8 @@ func (c *Catalog) DropView(v *StoredView, cascade bool) ([]Mutation, error) {
 	return append(all, ms...), err
 }
 
-// dropDependents gives the mutations that drop the views that use what is called name, each before
-// what it uses. Without cascade there may be none.
+// dropDependents returns the mutations that drop the views that depend on the named object, each
+// before its own dependencies. Without cascade, it is an error if there are any.
 func (c *Catalog) dropDependents(name string, cascade bool) ([]Mutation, error) {
 	if !cascade {
 		return nil, c.checkUnused(name)
@@ -129,8 +130,8 @@ func (c *Catalog) dropViews(views []*StoredView) ([]Mutation, error) {
 	return d.all, d.err
 }
 
-// dependentViews appends to seen the views that use name, directly or through others, each before what
-// it uses.
+// dependentViews appends to seen the views that depend on name directly or indirectly, each before
+// its own dependencies.
 func (c *Catalog) dependentViews(name string, seen []*StoredView) []*StoredView {
 	for _, v := range c.StoredViews() {
 		if _, uses := v.uses(name); uses && !slices.Contains(seen, v) {
@@ -141,7 +142,7 @@ func (c *Catalog) dependentViews(name string, seen []*StoredView) []*StoredView 
 	return seen
 }
 
-// checkUnused returns an error if views use the table or view called name, which is about to be
+// checkUnused returns an error if a view depends on the named table or view, which is about to be
 // dropped.
 func (c *Catalog) checkUnused(name string) error {
 	for _, v := range c.StoredViews() {
@@ -152,8 +153,8 @@ func (c *Catalog) checkUnused(name string) error {
 	return nil
 }
 
-// checkViewColumns returns an error if views use a column of the table or view called name that is
-// not among the given ones.
+// checkViewColumns returns an error if a view uses a column of the named table or view that is not
+// in columns.
 func (c *Catalog) checkViewColumns(name string, columns []string) error {
 	for _, v := range c.StoredViews() {
 		use, _ := v.uses(name)
@@ -166,8 +167,7 @@ func (c *Catalog) checkViewColumns(name string, columns []string) error {
 	return nil
 }
 
-// checkView decides whether v may be put into the catalog, new or in the place of a view of the
-// same name.
+// checkView verifies that v may be added to the catalog, or may replace the view of the same name.
 func (c *Catalog) checkView(v *StoredView) error {
 	name := v.QualifiedName()
 	if err := c.CheckNamespace(v.Namespace); err != nil {
@@ -190,7 +190,7 @@ func (c *Catalog) checkView(v *StoredView) error {
 	return c.checkViewColumns(name, v.ColumnNames())
 }
 
-// checkUse makes sure that what v uses is there and does not use v itself.
+// checkUse verifies that a dependency of v exists and does not itself depend on v.
 func (c *Catalog) checkUse(v *StoredView, u ViewUse) error {
 	below := c.StoredView(u.Namespace, u.Name)
 	if u.String() == v.QualifiedName() || below != nil && slices.Contains(c.dependentViews(v.QualifiedName(), nil), below) {
@@ -213,7 +213,7 @@ func (c *Catalog) checkUse(v *StoredView, u ViewUse) error {
 	return nil
 }
 
-// applyView puts the view defined in row, or drops the one called key if row is nil.
+// applyView stores the view defined in raw, or drops the view with the given key if raw is nil.
 func (c *Catalog) applyView(key, raw []byte) error {
 	values, err := row.DecodeKey(c.TableByID(SystemViews).Schema(), key)
 	if err != nil {

@@ -11,19 +11,20 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// SystemNamespace holds the tables that Kalam keeps its own state in. DefaultNamespace is where
-// names without a schema live. Both always exist.
+// SystemNamespace contains the tables that hold Kalam's own state. DefaultNamespace is the schema
+// of unqualified names. Both always exist.
 const (
 	SystemNamespace  = "system"
 	DefaultNamespace = "default"
 )
 
-// FirstUserTable is the lowest id of a table that a user has made.
+// FirstUserTable is the lowest ID of a table that is created by a user.
 const FirstUserTable log.TableID = 1000
 
-// The system tables. Their schemas are compiled in (see BuiltinTables). The catalog is the fold of
-// those that IsCatalogTable names. They live in the first Raft group, but for those that apply
-// needs beside the rows of a table: these have a partition in each group (see groupPartitionOf).
+// The system tables. Their schemas are compiled in (see BuiltinTables). The catalog is built from
+// those that IsCatalogTable selects. System tables belong to the first Raft group, except for those
+// that apply needs together with a table's rows, which have a partition in each group (see
+// groupPartitionOf).
 const (
 	SystemNamespaces     log.TableID = 1
 	SystemTables         log.TableID = 2
@@ -32,21 +33,21 @@ const (
 	SystemLiveQueries    log.TableID = 5
 	SystemConsumerGroups log.TableID = 6
 	SystemDataFiles      log.TableID = 7
-	// SystemFlushed says up to where each partition's changes are in Parquet.
+	// SystemFlushed records the offset up to which each partition's changes are in Parquet files.
 	SystemFlushed log.TableID = 8
 	// SystemSuperseded holds bitmaps of the flushed offsets that later flushed changes have
 	// replaced or deleted: bit offset&(1<<20-1) of chunk offset>>20.
 	SystemSuperseded log.TableID = 9
-	// SystemLogStarts says where the log of each partition begins that retention has touched: see
-	// LogStart.
+	// SystemLogStarts records the log start offset of each partition that retention has trimmed;
+	// see package logstart.
 	SystemLogStarts log.TableID = 10
-	// SystemNodes is the cluster's address book.
+	// SystemNodes holds the addresses of the cluster's nodes.
 	SystemNodes log.TableID = 11
-	// SystemCluster holds what the nodes have agreed upon beside their tables, by name.
+	// SystemCluster holds named cluster-wide properties.
 	SystemCluster log.TableID = 12
 	// SystemViews holds the definitions of views: see StoredView.
 	SystemViews log.TableID = 13
-	// The rights of users: see the package rights.
+	// The following tables hold roles and privileges; see package rights.
 	SystemRoles       log.TableID = 14
 	SystemRoleMembers log.TableID = 15
 	SystemGrants      log.TableID = 16
@@ -55,39 +56,39 @@ const (
 	// SystemCredentials holds the hashes of passwords and tokens, and the keys that sign tokens. No
 	// user can read it, see isPrivate.
 	SystemCredentials log.TableID = 19
-	// SystemAuditLog says who did what to the rights, definitions and nodes, and who failed to sign
-	// in.
+	// SystemAuditLog records changes to privileges, definitions and nodes with the user who made
+	// them, and failed sign-ins.
 	SystemAuditLog log.TableID = 20
-	// The schema registry: what was registered, the versions of its subjects, and how compatible
-	// they have to be.
+	// The following tables hold the schema registry: the registered schemas, the versions of each
+	// subject, and the compatibility settings.
 	SystemSchemas        log.TableID = 21
 	SystemSchemaVersions log.TableID = 22
 	SystemSchemaSettings log.TableID = 23
-	// SystemPendingOffsets holds the offsets that Kafka clients have committed in transactions that
-	// have not ended. With the transaction's commit they go to SystemConsumerGroups.
+	// SystemPendingOffsets holds the offsets that Kafka clients have committed in open
+	// transactions. They move to SystemConsumerGroups when the transaction commits.
 	SystemPendingOffsets log.TableID = 24
-	// SystemTransactions has a row for each transactional id of Kafka's producers.
+	// SystemTransactions has a row for each transactional ID of a Kafka producer.
 	SystemTransactions log.TableID = 25
-	// SystemGroupMembers holds the members of consumer groups, so that another coordinator can go on
-	// with them.
+	// SystemGroupMembers holds the members of consumer groups, so that another coordinator can take
+	// over.
 	SystemGroupMembers log.TableID = 26
-	// SystemACLs says who may use which consumer groups and transactional ids of Kafka: see rights.ACL.
+	// SystemACLs controls access to Kafka's consumer groups and transactional IDs; see rights.ACL.
 	SystemACLs log.TableID = 27
-	// SystemDefinitions has the copies of the catalog by which the Raft groups behind the first
-	// apply: see copies.go. A cluster of one group lacks it.
+	// SystemDefinitions holds the copies of table definitions that Raft groups other than the first
+	// use during apply; see materializer/copies.go. A cluster with one group does not have it.
 	SystemDefinitions log.TableID = 32
 )
 
-// ClusterProperty is the row of system.cluster that holds the cluster's id.
+// ClusterProperty is the row of system.cluster that holds the cluster's ID.
 const ClusterProperty = "cluster_id"
 
-// OriginProperty is the row of system.cluster that a restore leaves: the id of the cluster that the
-// tables were made in, to which the ids of Kafka topics belong.
+// OriginProperty is the row of system.cluster that a restore writes. It holds the ID of the cluster
+// in which the tables were created, from which the IDs of Kafka topics are derived.
 const OriginProperty = "origin"
 
-// KeepsLog reports whether all changes of a table stay, in the log or in data files: those of
-// users' tables and of the catalog do. The other system tables change all the time and are not
-// flushed: retention takes their old changes away, and their rows are in the state alone.
+// KeepsLog reports whether all changes of a table are retained, either in the log or in data files.
+// This is true for user tables and the catalog's tables. The other system tables change constantly
+// and are not flushed. Retention removes their old changes, and their rows exist only in the state.
 func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable(t) }
 
 // isPerGroup reports whether a system table has a partition in each Raft group.
@@ -99,8 +100,9 @@ func isPerGroup(t log.TableID) bool {
 	return false
 }
 
-// groupPartitionOf returns the partition of a system table that has the row with a key, which may be followed
-// by the row's other values: what is said of a table lies in its group.
+// groupPartitionOf returns the partition of a system table that holds the row with the given key.
+// The key may be followed by the row's other values. A row about a table is stored in that table's
+// Raft group.
 func (t *Table) groupPartitionOf(key []expr.Value) log.PartitionID {
 	if t.Partitions == 1 {
 		return 0
@@ -117,8 +119,8 @@ func (t *Table) groupPartitionOf(key []expr.Value) log.PartitionID {
 	return log.PartitionID(log.GroupOf(about, t.Partitions) - 1)
 }
 
-// BuiltinTables returns the definitions of the system tables of a cluster of so many Raft groups,
-// prepared, in the order of their ids.
+// BuiltinTables returns the prepared definitions of the system tables, ordered by ID, for a cluster
+// with the given number of Raft groups.
 func BuiltinTables(groups int) []*Table {
 	all := systemDefinitions()
 	if groups > 1 {
@@ -134,7 +136,7 @@ func BuiltinTables(groups int) []*Table {
 	return all
 }
 
-// systemDefinitions returns those of a cluster of one group.
+// systemDefinitions returns the system tables of a cluster with one group.
 func systemDefinitions() []*Table {
 	text, bigint := expr.Type{Kind: expr.Text}, expr.Type{Kind: expr.BigInt}
 	integer, instant := expr.Type{Kind: expr.Integer}, expr.Type{Kind: expr.TimestampTZ}
@@ -197,12 +199,12 @@ func systemDefinitions() []*Table {
 	}
 }
 
-// isPrivate reports whether a table cannot be named by anybody: not in SQL, and at no other door.
+// isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
 func isPrivate(t log.TableID) bool { return t == SystemCredentials }
 
 func col(name string, t expr.Type) row.Column { return row.Column{Name: name, Type: t} }
 
-// systemTable makes a definition whose first key columns are the primary key.
+// systemTable returns a definition whose primary key consists of the first key columns.
 func systemTable(id log.TableID, name string, key int, columns ...row.Column) *Table {
 	s := &row.Schema{Version: 1, Columns: columns}
 	for i := range columns {
@@ -241,7 +243,7 @@ func EncodeDefinition(t *Table) ([]expr.Value, error) {
 	}, nil
 }
 
-// decodeDefinition reads what EncodeDefinition wrote; system is the table system.tables.
+// decodeDefinition decodes a row from EncodeDefinition. system is the table system.tables.
 func decodeDefinition(system *Table, raw []byte) (*Table, error) {
 	r, err := system.DecodeRow(raw)
 	if err != nil {
@@ -273,12 +275,12 @@ func schemaHistoryRow(id log.TableID, s *row.Schema, now int64) ([]expr.Value, e
 	}, nil
 }
 
-// RestoredProperty begins the names of the rows of system.cluster that note restores: the position
-// where the log goes on follows, and the value is the position at which the backup ends.
+// RestoredProperty is the prefix of the rows of system.cluster that record restores. It is followed
+// by the position at which the log continues. The value is the position at which the backup ends.
 const RestoredProperty = "restored/"
 
-// partitionOfProperty returns the partition of system.cluster that has a row: restores are noted in the
-// group that they are of.
+// partitionOfProperty returns the partition of system.cluster that holds a row. A restore is
+// recorded in the group that was restored.
 func partitionOfProperty(name string) log.PartitionID {
 	at, ok := strings.CutPrefix(name, RestoredProperty)
 	if p, err := log.ParsePosition(at); ok && err == nil && len(p.Parts()) == 1 {

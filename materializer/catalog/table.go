@@ -14,15 +14,15 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// TableKind is how a table's rows are kept.
+// TableKind determines how a table's rows are stored.
 type TableKind string
 
 // The kinds of table.
 const (
 	// Shared is one table for all users, with a primary key.
 	Shared TableKind = "shared"
-	// User is a table whose rows belong to a user each: UserColumn is a hidden leading key column
-	// and the partition key.
+	// User is a table in which each row belongs to a user. UserColumn is a hidden leading key
+	// column and the partition key.
 	User TableKind = "user"
 	// Stream is append-only: it has no state and no reads by key.
 	Stream TableKind = "stream"
@@ -31,8 +31,8 @@ const (
 // UserColumn is the hidden leading key column of a User table.
 const UserColumn = "_user"
 
-// Table is a table's definition, in all its schema versions. It is immutable: the catalog replaces
-// it when it changes. It is stored as JSON in the definition column of system.tables.
+// Table is the definition of a table, with all its schema versions. It is immutable: the catalog
+// replaces it when it changes. It is stored as JSON in the definition column of system.tables.
 type Table struct {
 	ID         log.TableID   `json:"id"`
 	Namespace  string        `json:"namespace"`
@@ -44,65 +44,70 @@ type Table struct {
 	Checks     []Constraint  `json:"checks,omitempty"`
 	Created    int64         `json:"created"` // microseconds
 	Indexes    []*Index      `json:"indexes,omitempty"`
-	LastIndex  uint32        `json:"last_index,omitempty"` // highest ID that an index ever had
+	LastIndex  uint32        `json:"last_index,omitempty"` // highest index ID ever assigned
 
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
-	// Policies that were created at or after this time, in microseconds, apply row security in their
-	// subqueries. Earlier ones, and all if it is 0, were stored by a release that did not.
+	// Policies that were created at or after this time, in microseconds, apply row security in
+	// their subqueries. Earlier ones, and all if it is 0, were stored by a release that did not.
 	PoliciesSince int64 `json:"policies_since,omitempty"`
 
-	// counts the replacements of the definition, so that none goes unnoticed by another
+	// Revision counts the replacements of the definition, so that concurrent changes are detected.
 	Revision uint64 `json:"revision,omitempty"`
 
 	FormerNames []FormerName `json:"former_names,omitempty"` // oldest first
 
-	Topic *Topic `json:"topic,omitempty"` // nil: the table is none that a Kafka client has made
+	Topic *Topic `json:"topic,omitempty"` // nil unless a Kafka client created the table
 
-	// the node that fills the table before anybody sees it; 0: it is there for all
+	// FilledBy is the node that is filling the table while it is hidden, or 0 if the table is
+	// visible.
 	FilledBy log.NodeID `json:"filler,omitempty"`
 
-	prepared *tablePlan // nil until prepare
-	defined  log.Offset // of the change of system.tables that this definition is from
+	prepared *tablePlan // nil until Prepare is called
+	defined  log.Offset // see DefinedAt
 }
 
-// RowSecurity says whether the row policies of a table apply.
+// RowSecurity specifies whether the row policies of a table apply.
 type RowSecurity string
 
-// What ALTER TABLE ... ROW LEVEL SECURITY sets. The first statement about a policy enables it too. A
-// table of an earlier release may have policies and neither value: they apply.
+// The values that ALTER TABLE ... ROW LEVEL SECURITY sets. The first statement about a policy also
+// enables row security. A table from an earlier release may have policies and neither value, in
+// which case the policies apply.
 const (
-	RowSecurityEnabled  RowSecurity = "enabled"  // without a policy nobody sees a row but the owner
-	RowSecurityDisabled RowSecurity = "disabled" // they are kept, and do not apply
+	RowSecurityEnabled  RowSecurity = "enabled"  // without a policy, only the owner sees rows
+	RowSecurityDisabled RowSecurity = "disabled" // policies are kept but do not apply
 )
 
-// TableOptions are the WITH options besides type and partitions. Zero means the server's default.
+// TableOptions are the WITH options other than type and partitions. Zero selects the server's
+// default.
 type TableOptions struct {
-	// columns of the key; default the whole key, UserColumn for a User table
+	// PartitionBy lists key columns. The default is the whole key, or UserColumn for a User table.
 	PartitionBy []string `json:"partition_by,omitempty"`
 
 	Sharding string         `json:"sharding,omitempty"` // strategy name
 	TTL      limit.Duration `json:"ttl,omitempty"`      // of stream rows, default unlimited
 
-	// of flushed changes in the log
+	// Retention applies to flushed changes in the log.
 	limit.Retention
 
 	FlushRows limit.Count `json:"flush_rows,omitempty"`
 
-	// bad records that Kafka clients write go to a topic beside the table, and the others are written
+	// DeadLetters sends invalid records from Kafka clients to a separate topic, and writes the
+	// valid ones.
 	DeadLetters bool `json:"dead_letters,omitempty"`
 }
 
-// tablePlan is what is worked out once per table.
+// tablePlan holds the data that is precomputed for a table.
 type tablePlan struct {
-	newest      *row.Schema // the schema it was made for
+	newest      *row.Schema // the schema that the plan was computed for
 	names       []storage.PartitionName
 	decoder     row.Decoder
-	partitionBy []int // places in the key
+	partitionBy []int // positions in the key
 	fields      []expr.Field
 	indexes     []*IndexPlan
 }
 
-// Prepare works out the plan. It is called before t is shared.
+// Prepare precomputes the layouts, projections and partition names of t, which are otherwise
+// computed on each use. It must be called before t is shared.
 func (t *Table) Prepare() {
 	for _, s := range t.Versions {
 		s.Prepare()
@@ -110,8 +115,8 @@ func (t *Table) Prepare() {
 	t.prepared = t.newPlan()
 }
 
-// plan returns the prepared plan, or a fresh one if the table is not prepared or its versions have
-// changed since.
+// plan returns the prepared plan. It computes a new one if the table is not prepared or its
+// versions have changed.
 func (t *Table) plan() *tablePlan {
 	if p := t.prepared; p != nil && p.newest == t.Schema() && len(p.names) == t.Partitions && len(p.indexes) == len(t.Indexes) {
 		return p
@@ -129,7 +134,7 @@ func (t *Table) newPlan() *tablePlan {
 	return p
 }
 
-// partitionColumns returns the places in the key that decide on the partition.
+// partitionColumns returns the positions of the key columns that determine the partition.
 func (t *Table) partitionColumns() []int {
 	s := t.Schema()
 	by := t.Options.PartitionBy
@@ -148,11 +153,11 @@ func (t *Table) partitionColumns() []int {
 // Schema returns the newest version.
 func (t *Table) Schema() *row.Schema { return t.Versions[len(t.Versions)-1] }
 
-// Fields returns the columns of the newest version as expr.Compile needs them. The caller must not
-// change them.
+// Fields returns the columns of the newest version in the form that expr.Compile needs. The caller
+// must not modify them.
 func (t *Table) Fields() []expr.Field { return t.plan().fields }
 
-// SchemaAt returns a version, or nil if t does not know it.
+// SchemaAt returns the given schema version, or nil if t does not have it.
 func (t *Table) SchemaAt(version uint32) *row.Schema {
 	if version == 0 || uint64(version) > uint64(len(t.Versions)) {
 		return nil
@@ -163,9 +168,9 @@ func (t *Table) SchemaAt(version uint32) *row.Schema {
 // QualifiedName returns "namespace.name".
 func (t *Table) QualifiedName() string { return t.Namespace + "." + t.Name }
 
-// PartitionOf returns the partition that key, all of its columns in key order and of the columns'
-// types, belongs to: the hash of the partition columns modulo the number of partitions. A stream
-// without a key has no answer: its writers choose.
+// PartitionOf returns the partition of a key: the hash of the partition columns modulo the number
+// of partitions. key must have all key columns, in key order and of the columns' types. It is an
+// error to call it for a stream without a key, whose writers choose the partition.
 func (t *Table) PartitionOf(key []expr.Value) (log.PartitionID, error) {
 	s := t.Schema()
 	if len(s.Key) == 0 {
@@ -188,8 +193,9 @@ func (t *Table) PartitionOf(key []expr.Value) (log.PartitionID, error) {
 	return t.partitionOfHash(buf), nil
 }
 
-// RowMutation returns the Insert or Upsert of a complete row, values in the order of the newest
-// schema's columns. Of a stream without key it goes to partition 0; the caller may set another.
+// RowMutation returns the Insert or Upsert of a complete row. The values are in the column order of
+// the newest schema. For a stream without a key, the mutation goes to partition 0, which the caller
+// may change.
 func (t *Table) RowMutation(op MutationOp, values []expr.Value) (Mutation, error) {
 	s := t.Schema()
 	m := Mutation{Op: op, Schema: s.Version, Version: AnyVersion, Partition: log.Partition{Table: t.ID}}
@@ -201,8 +207,8 @@ func (t *Table) RowMutation(op MutationOp, values []expr.Value) (Mutation, error
 	return m, err
 }
 
-// KeyMutation returns a Patch or Remove of the row with a key; the caller adds Set, Where, Version
-// and Miss.
+// KeyMutation returns a Patch or Remove of the row with the given key. The caller sets Set, Where,
+// Version and Miss.
 func (t *Table) KeyMutation(op MutationOp, key []expr.Value) (Mutation, error) {
 	p, err := t.PartitionOf(key)
 	if err != nil {
@@ -215,7 +221,7 @@ func (t *Table) KeyMutation(op MutationOp, key []expr.Value) (Mutation, error) {
 	return m, t.checkKey(m.Key)
 }
 
-// maxKey is the longest encoded key in bytes that a row may have: what every backend takes.
+// maxKey is the maximum size of an encoded key in bytes, which every backend supports.
 const maxKey = storage.MaxKey
 
 func (t *Table) checkKey(key []byte) error {
@@ -226,8 +232,9 @@ func (t *Table) checkKey(key []byte) error {
 		WithHint("make a digest of the value the key, and keep the value in a column that is no key")
 }
 
-// address appends the encoded key of a row of the newest schema to dst and finds its partition. It
-// gives what EncodeKey and PartitionOf give, in one go where the whole key decides.
+// address appends the encoded key of a row of the newest schema to dst, and returns its partition.
+// It is equivalent to row.EncodeKey and PartitionOf, but encodes the key only once if the whole key
+// determines the partition.
 func (t *Table) address(dst []byte, values []expr.Value) (key []byte, p log.PartitionID, err error) {
 	s, plan := t.Schema(), t.plan()
 	var space, part [96]byte
@@ -238,7 +245,7 @@ func (t *Table) address(dst []byte, values []expr.Value) (key []byte, p log.Part
 		}
 	}
 	if t.Namespace == SystemNamespace {
-		return append(dst, buf...), t.groupPartitionOf(values), t.checkKey(buf) // their first columns are the key
+		return append(dst, buf...), t.groupPartitionOf(values), t.checkKey(buf) // the key of a system table is its first columns
 	}
 	if len(plan.partitionBy) == len(s.Key) {
 		hashed = buf
@@ -252,9 +259,9 @@ func (t *Table) address(dst []byte, values []expr.Value) (key []byte, p log.Part
 	return append(dst, buf...), t.partitionOfHash(hashed), t.checkKey(buf)
 }
 
-// PartitionsOf returns the partitions of the rows whose key columns have one of the listed values
-// each; nil stands for any value. All partitions are the answer too where more than most
-// combinations would have to be looked at.
+// PartitionsOf returns the partitions of the rows in which each key column has one of the listed
+// values. A nil list matches any value. If there are more than most combinations, it returns all
+// partitions.
 func (t *Table) PartitionsOf(columns [][]expr.Value, most int) []log.PartitionID {
 	keys := [][]byte{nil}
 	for _, i := range t.plan().partitionBy {
@@ -293,11 +300,11 @@ func (t *Table) partitionOfHash(columns []byte) log.PartitionID {
 	return log.PartitionID(xxhash.Sum64(columns) % uint64(t.Partitions))
 }
 
-// DecodeRow checks raw's frame; the values are decoded when they are asked for. Values of the Row
-// share raw's memory.
+// DecodeRow validates the structure of raw. Values are decoded on access and share raw's memory.
 func (t *Table) DecodeRow(raw []byte) (row.Row, error) { return t.plan().decoder.Decode(t, raw) }
 
-// StatePartition is Rows for a table that is often asked.
+// StatePartition returns the name of the storage partition that holds the rows of partition p. The
+// names of a prepared table are cached.
 func (t *Table) StatePartition(p log.PartitionID) storage.PartitionName {
 	if names := t.plan().names; int(p) < len(names) {
 		return names[p]

@@ -10,21 +10,21 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// tables are the definitions in a Catalog, by what they are looked up by. They are trees of which
-// copies share what neither has changed since: a change of one table costs the same however many
-// there are.
+// tables holds the definitions of a Catalog, with one map for each kind of lookup. The maps are
+// copy-on-write trees, so the cost of changing one table does not depend on the number of tables.
 type tables struct {
 	byID cow.Map[log.TableID, *Table]
 
-	// by nameKey and id: of copies two may have a name for a moment, as each is renamed or dropped
-	// in its own group's time
+	// byName is keyed by nameKey and ID. Two definition copies may briefly have the same name,
+	// because each group renames and drops its tables independently.
 	byName cow.Map[string, *Table]
 
 	byIndex    cow.Map[string, *Table] // by the nameKey of each of their indexes
 	unfinished cow.Map[log.TableID, *Table]
 }
 
-// nameKey sorts by namespace, then name. Neither holds a control character.
+// nameKey returns a key that sorts by namespace, then by name. Neither contains a control
+// character.
 func nameKey(namespace, name string) string { return namespace + "\x00" + name + "\x00" }
 
 func (t *Table) nameKey() string {
@@ -35,7 +35,7 @@ func (s *tables) clone() tables {
 	return tables{byID: s.byID.Clone(), byName: s.byName.Clone(), byIndex: s.byIndex.Clone(), unfinished: s.unfinished.Clone()}
 }
 
-// put adds t, in place of an older definition.
+// put adds t, replacing any older definition.
 func (s *tables) put(t *Table) {
 	s.remove(t.ID)
 	s.byID.Set(t.ID, t)
@@ -48,7 +48,7 @@ func (s *tables) put(t *Table) {
 	}
 }
 
-// remove takes a table out, if it is there.
+// remove removes a table if it exists.
 func (s *tables) remove(id log.TableID) {
 	t, ok := s.byID.Delete(id)
 	if !ok {
@@ -64,7 +64,7 @@ func (s *tables) remove(id log.TableID) {
 	}
 }
 
-// named returns the table that got the name last, or nil.
+// named returns the table that most recently got the name, or nil.
 func (s *tables) named(namespace, name string) (found *Table) {
 	key := nameKey(namespace, name)
 	s.byName.Ascend(key, func(k string, t *Table) bool {
@@ -86,8 +86,7 @@ func (s *tables) in(namespace string) iter.Seq[*Table] {
 	}
 }
 
-// isUnfinished reports whether the server still has work to do before t and its indexes can be
-// used, or t has guards.
+// isUnfinished reports whether t has guards, or whether t or one of its indexes cannot be used yet.
 func (t *Table) isUnfinished() bool {
 	return t.FilledBy != 0 || slices.ContainsFunc(t.Indexes, func(ix *Index) bool { return !ix.Ready }) ||
 		slices.ContainsFunc(t.Checks, func(k Constraint) bool { return k.Guard != nil })

@@ -13,39 +13,40 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// TopicNamespace holds the tables of topics that Kafka clients have made. A topic's table has the
-// topic's name, dots and all.
+// TopicNamespace contains the tables of topics that Kafka clients have created. Each table has the
+// exact name of its topic, including any dots.
 const TopicNamespace = "kafka"
 
 // Limits of a topic.
 const (
 	MaxTopicName       = 249
 	MaxTopicPartitions = 10_000
-	// topicRowPartitions is how many partitions the rows of a topic's records have at most.
+	// topicRowPartitions is the maximum number of partitions for the rows of a topic.
 	topicRowPartitions = 16
 )
 
-// TopicCompression names the setting of a topic that has the server compress batches.
+// TopicCompression is the topic setting that makes the server compress batches.
 const TopicCompression = "compression.type"
 
-// MaxUnpacked is the most bytes that the records of one batch may take without compression.
+// MaxUnpacked is the maximum uncompressed size of the records in one batch, in bytes.
 const MaxUnpacked = 64 << 20
 
-// Topic is what a Table has that holds the records of a topic made by a Kafka client. Its batches
-// lie in partitions of their own, numbered from log.FirstBatches; each record is also a row.
+// Topic holds the properties of a Table that stores a topic created by a Kafka client. The record
+// batches have their own partitions, numbered from log.FirstBatches. Each record is also a row.
 type Topic struct {
-	Partitions int               `json:"partitions"`       // as Kafka clients see them; they can only become more
+	Partitions int               `json:"partitions"`       // as seen by Kafka clients; can only increase
 	Config     map[string]string `json:"config,omitempty"` // settings by their names in Kafka
 
-	// the topic was created automatically, and a table may still take its name. The first record clears
-	// the flag (see firstrecord.go); older releases left it set.
+	// Found means that the topic was created automatically, and that a table may still take its
+	// name. The first record clears the flag (see materializer/firstrecord.go); older releases left
+	// it set.
 	Found bool `json:"found,omitempty"`
 
 	// Yielded has no effect. It is declared because apply stops at unknown fields.
 	Yielded bool `json:"yielded,omitempty"`
 
-	// rows that transactions write to a table wait here until they commit. Clients do not see the topic,
-	// and its records are never rows.
+	// Staging marks a topic that holds the rows that transactions write to a table until they
+	// commit. It is hidden from clients, and its records never become rows.
 	Staging bool `json:"staging,omitempty"`
 }
 
@@ -57,7 +58,8 @@ const (
 	topicTimestamp
 )
 
-// topicSchema is that of all topics. Its bytes are in the rows of live queries and data files.
+// topicSchema returns the schema of all topics. Its encoding appears in the rows of live queries
+// and data files.
 func topicSchema() *row.Schema {
 	return &row.Schema{Version: 1, Columns: []row.Column{
 		topicKey:       {ID: 1, Name: "key", Type: expr.Type{Kind: expr.Blob}},
@@ -75,7 +77,7 @@ func NewTopicTable(name string, t Topic) *Table {
 	}
 }
 
-// CheckTopicName refuses what no Kafka broker takes for the name of a topic.
+// CheckTopicName rejects topic names that a Kafka broker would not accept.
 func CheckTopicName(name string) error {
 	legal := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-'
@@ -91,7 +93,7 @@ func CheckTopicName(name string) error {
 	return nil
 }
 
-// validateTopic checks what a topic's table has in place of users' choices.
+// validateTopic checks the parts of a topic's table that users cannot choose.
 func (t *Table) validateTopic() error {
 	if err := CheckTopicName(t.Name); err != nil {
 		return err
@@ -108,7 +110,7 @@ func (t *Table) validateTopic() error {
 	return nil
 }
 
-// checkTopicReplacement makes sure that t is a later state of the topic of old.
+// checkTopicReplacement verifies that the topic of t is a valid successor of that of old.
 func checkTopicReplacement(old, t *Table) error {
 	if (old.Topic == nil) != (t.Topic == nil) {
 		return invalid("%s cannot become a topic or cease to be one", old.QualifiedName())
@@ -119,15 +121,15 @@ func checkTopicReplacement(old, t *Table) error {
 	return nil
 }
 
-// stagingPrefix begins the names of topics in which rows of transactions wait.
+// stagingPrefix is the name prefix of staging topics; see Topic.Staging.
 const stagingPrefix = "__rows."
 
-// StagingTopic returns the definition of the topic in which rows of transactions wait for t.
+// StagingTopic returns the definition of the staging topic for transactional writes to t.
 func (t *Table) StagingTopic() TopicChange {
 	return TopicChange{Name: stagingPrefix + strconv.FormatUint(uint64(t.ID), 10), Topic: Topic{Partitions: t.Partitions, Staging: true}}
 }
 
-// StagingOf returns the topic in which rows of transactions wait for t, nil if there were none.
+// StagingOf returns the staging topic of t, or nil if no transaction has written to t.
 func (c *Catalog) StagingOf(t *Table) *Table {
 	name := t.StagingTopic().Name
 	if !c.HasTable(TopicNamespace, name) {
@@ -140,7 +142,7 @@ func (c *Catalog) StagingOf(t *Table) *Table {
 	return topic
 }
 
-// BatchPartition returns where the batches of a topic's partition lie.
+// BatchPartition returns the log partition that holds the record batches of a topic's partition.
 func (t *Table) BatchPartition(number int32) log.Partition {
 	return log.Partition{Table: t.ID, ID: log.FirstBatches + log.PartitionID(number)}
 }
@@ -164,22 +166,22 @@ func (t *Table) RowsOf(batches log.Partition) log.Partition {
 	return log.Partition{Table: t.ID, ID: (batches.ID - log.FirstBatches) % log.PartitionID(t.Partitions)}
 }
 
-// Clone returns a copy that may be changed.
+// Clone returns a copy that may be modified.
 func (t Topic) Clone() Topic {
 	t.Config = maps.Clone(t.Config)
 	return t
 }
 
-// TopicChange is what a Kafka client wants of a topic.
+// TopicChange is a Kafka client's request to create or alter a topic.
 type TopicChange struct {
 	Name    string
 	Options TableOptions
 	Topic
 
-	DryRun bool // only say whether it is possible
+	DryRun bool // only validate the request
 }
 
-// The settings of Kafka's topics that say what is kept.
+// The topic settings that control retention and compaction.
 const (
 	CleanupPolicy    = "cleanup.policy"
 	deleteRetention  = "delete.retention.ms"
@@ -187,45 +189,46 @@ const (
 	MaxCompactionLag = "max.compaction.lag.ms"
 )
 
-// Those that say which records a topic takes.
+// The topic settings that control which records are accepted.
 const (
 	maxMessageBytes = "max.message.bytes"
 	timestampType   = "message.timestamp.type"
 	timestampAhead  = "message.timestamp.after.max.ms"
 	TimestampBehind = "message.timestamp.before.max.ms"
 
-	appendTime = "LogAppendTime" // of timestampType
+	appendTime = "LogAppendTime" // a value of timestampType
 )
 
-// Compacts reports whether the topic keeps the newest record of each key, and not the others.
+// Compacts reports whether the topic keeps only the newest record for each key.
 func (t *Topic) Compacts() bool { return strings.Contains(t.Config[CleanupPolicy], "compact") }
 
-// Compresses reports whether the server compresses batches that their producers have not. Whichever
-// codec the topic names, it uses its own.
+// Compresses reports whether the server compresses batches that arrive uncompressed. It uses its
+// own codec, regardless of which one the topic names.
 func (t *Topic) Compresses() bool {
 	codec := t.Config[TopicCompression]
 	return codec != "" && codec != "producer" && codec != "uncompressed"
 }
 
-// Deletes reports whether the topic's records go when they are old.
+// Deletes reports whether the topic's records expire with age.
 func (t *Topic) Deletes() bool {
 	return !t.Compacts() || strings.Contains(t.Config[CleanupPolicy], "delete")
 }
 
-// KeepsTombstones is how long a record without value is kept, so that consumers learn that the key
-// is gone.
+// KeepsTombstones returns how long a record without a value is retained, so that consumers learn
+// that its key was deleted.
 func (t *Topic) KeepsTombstones() time.Duration {
 	return t.duration(deleteRetention, 24*time.Hour)
 }
 
-// CompactionLag returns how long a superseded record is kept at least, and how long a record may wait
-// for compaction at most. Without a limit, most is the longest duration.
+// CompactionLag returns the minimum time for which a superseded record is retained, and the maximum
+// time for which a record may remain uncompacted. If there is no limit, most is the longest
+// duration.
 func (t *Topic) CompactionLag() (least, most time.Duration) {
 	return t.duration(MinCompactionLag, 0), t.duration(MaxCompactionLag, math.MaxInt64)
 }
 
-// EarliestTimestamp returns the earliest time that a record may have which is written at now. Both
-// are in milliseconds. A record without a time has -1, which is always allowed.
+// EarliestTimestamp returns the earliest timestamp allowed for a record that is written at now.
+// Both are in milliseconds. A record without a timestamp has -1, which is always allowed.
 func (t *Topic) EarliestTimestamp(now int64) int64 {
 	behind := t.number(TimestampBehind, -1)
 	if behind < 0 || behind == math.MaxInt64 || t.Config[timestampType] == appendTime {
@@ -234,8 +237,8 @@ func (t *Topic) EarliestTimestamp(now int64) int64 {
 	return now - behind
 }
 
-// duration returns a setting in milliseconds, or its default. Earlier releases accepted -1 for all of
-// them, which also means the default.
+// duration returns a setting that is given in milliseconds, or its default. Earlier releases
+// accepted -1 for all such settings, which also selects the default.
 func (t *Topic) duration(name string, otherwise time.Duration) time.Duration {
 	millis := t.number(name, -1)
 	if millis < 0 {

@@ -12,8 +12,9 @@ import (
 	"kalamlog.dev/kalam/internal/recordbatch"
 )
 
-// headersValue shows the headers of a record as JSON: [{"key":"a","value":"text"}]. A value that is
-// no text is "base64" instead of "value". A record without headers has NULL.
+// headersValue returns the headers of a record as JSON: [{"key":"a","value":"text"}]. A value that
+// is not valid UTF-8 has the member "base64" instead of "value". The result is NULL if there are no
+// headers.
 func headersValue(headers []recordbatch.RecordHeader) expr.Value {
 	if len(headers) == 0 {
 		return expr.Value{}
@@ -40,7 +41,7 @@ func headersValue(headers []recordbatch.RecordHeader) expr.Value {
 	return expr.JSONOf(string(append(out, ']')))
 }
 
-// readHeaders is the inverse of headersValue. It takes an object of texts too: {"a":"text"}.
+// readHeaders is the inverse of headersValue. It also accepts an object of strings: {"a":"text"}.
 func readHeaders(v expr.Value) ([]recordbatch.RecordHeader, error) {
 	if v.IsNull() {
 		return nil, nil
@@ -72,7 +73,8 @@ func readHeaders(v expr.Value) ([]recordbatch.RecordHeader, error) {
 	return headers, nil
 }
 
-// readHeaderObject reads the headers of an object, sorted by name: a record's have an order.
+// readHeaderObject reads headers from a JSON object. It sorts them by name, because the headers of
+// a record are ordered.
 func readHeaderObject(text []byte, wrong error) ([]recordbatch.RecordHeader, error) {
 	var object map[string]*string
 	if json.Unmarshal(text, &object) != nil {
@@ -89,7 +91,7 @@ func readHeaderObject(text []byte, wrong error) ([]recordbatch.RecordHeader, err
 	return headers, nil
 }
 
-// validText replaces bytes that are no UTF-8.
+// validText replaces bytes that are not valid UTF-8.
 func validText(s string) string {
 	if utf8.ValidString(s) {
 		return s

@@ -6,14 +6,14 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// topicSuffixes follow the name of a table in the names of its topics: its rows, its changes, and
-// its rows in the formats of the schema registry.
+// topicSuffixes are appended to a table's name to form the names of its topics: for its rows, its
+// changes, and its rows in each format of the schema registry.
 var topicSuffixes = []string{"", ".changes", ".avro", ".protobuf", ".jsonschema"}
 
 // InternalTopics are the names of the topics in which Kafka's brokers keep their own state.
 var InternalTopics = []string{"__consumer_offsets", "__transaction_state"}
 
-// TopicNames returns the names under which Kafka clients reach t.
+// TopicNames returns the names under which Kafka clients can access t.
 func (t *Table) TopicNames() []string {
 	if t.Topic != nil {
 		return []string{t.Name}
@@ -31,7 +31,7 @@ func (t *Table) TopicNames() []string {
 // IsTopicOfTable reports whether name is among the TopicNames of a SQL table.
 func (c *Catalog) IsTopicOfTable(name string) bool { return c.IsTopicOfOtherTable(name, 0) }
 
-// IsTopicOfOtherTable is IsTopicOfTable without the table whose id is except.
+// IsTopicOfOtherTable is like IsTopicOfTable, but ignores the table with the ID except.
 func (c *Catalog) IsTopicOfOtherTable(name string, except log.TableID) bool {
 	for _, suffix := range topicSuffixes {
 		qualified, ok := strings.CutSuffix(name, suffix)
@@ -47,7 +47,7 @@ func (c *Catalog) IsTopicOfOtherTable(name string, except log.TableID) bool {
 	return false
 }
 
-// TopicNamed returns the topic of a name that a Kafka client has created, or nil.
+// TopicNamed returns the topic that a Kafka client has created with the given name, or nil.
 func (c *Catalog) TopicNamed(name string) *Table {
 	if t := c.tables.named(TopicNamespace, name); t != nil && t.Topic != nil {
 		return t

@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/recordbatch"
 )
 
-// RecordDrafter turns rows into the records of a topic. It makes few batches of many. It is not
-// safe for concurrent use.
+// RecordDrafter converts rows to the records of a topic, and packs them into few record batches. It
+// is not safe for concurrent use.
 type RecordDrafter struct {
 	topic   *Table
 	now     int64 // microseconds
@@ -22,10 +22,10 @@ type RecordDrafter struct {
 	rows      int
 }
 
-// openBatch is a batch that still takes records.
+// openBatch is a record batch that still accepts records.
 type openBatch struct {
 	records []recordbatch.Record
-	bytes   int // at the most, once encoded
+	bytes   int // upper bound of the encoded size
 }
 
 // NewRecordDrafter returns a RecordDrafter for a topic. now is in microseconds.
@@ -33,8 +33,8 @@ func NewRecordDrafter(topic *Table, now int64) *RecordDrafter {
 	return &RecordDrafter{topic: topic, now: now, keyless: rand.Int32N(int32(topic.Topic.Partitions)), open: map[int32]*openBatch{}}
 }
 
-// Add adds the row with those of the values that are set, and returns the bytes that it takes. It
-// keeps nothing of the values.
+// Add adds a row that consists of the values marked in set, and returns its size in bytes. It does
+// not retain values.
 func (d *RecordDrafter) Add(values []expr.Value, set []bool) (int, error) {
 	if !set[topicValue] {
 		return 0, problem.New(problem.NotNull, "a record needs a value").WithHint("name the column value; NULL is a tombstone")
@@ -95,7 +95,7 @@ func (d *RecordDrafter) add(r *recordbatch.Record) (int, error) {
 	return size, nil
 }
 
-// end makes a mutation of the batch that takes a partition's records.
+// end converts the open batch of a partition to a mutation.
 func (d *RecordDrafter) end(partition int32) {
 	if b := d.open[partition]; b != nil {
 		batch := recordbatch.New(b.records)
@@ -107,10 +107,10 @@ func (d *RecordDrafter) end(partition int32) {
 	}
 }
 
-// Rows returns how many rows there are since the last call of Mutations.
+// Rows returns the number of rows added since the last call of Mutations.
 func (d *RecordDrafter) Rows() int { return d.rows }
 
-// Mutations returns those that append the records, and begins anew.
+// Mutations returns the mutations that append the records, and resets d.
 func (d *RecordDrafter) Mutations() []Mutation {
 	for partition := range int32(d.topic.Topic.Partitions) {
 		d.end(partition)
@@ -120,9 +120,9 @@ func (d *RecordDrafter) Mutations() []Mutation {
 	return all
 }
 
-// recordSize is the most bytes that a record takes in a batch.
+// recordSize returns an upper bound for the size of a record in a batch.
 func recordSize(r *recordbatch.Record) int {
-	const numbers, ofHeader = 40, 10 // as varints: the record's, and the lengths of a header
+	const numbers, ofHeader = 40, 10 // varints of the record, and of each header's lengths
 	size := numbers + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		size += ofHeader + len(h.Key) + len(h.Value)
@@ -130,7 +130,8 @@ func recordSize(r *recordbatch.Record) int {
 	return size
 }
 
-// recordBytes returns a value as the bytes of a record: a BLOB as it is, all else as its text.
+// recordBytes converts a value to the bytes of a record. A BLOB is used as is, and any other value
+// is converted to text.
 func recordBytes(v expr.Value) []byte {
 	switch v.Kind() { //nolint:exhaustive // the others have a text
 	case expr.Null:
@@ -141,7 +142,7 @@ func recordBytes(v expr.Value) []byte {
 	return []byte(v.String())
 }
 
-// number returns a setting that is a number, or its default.
+// number returns a numeric setting, or its default.
 func (t *Topic) number(name string, otherwise int64) int64 {
 	if n, err := strconv.ParseInt(t.Config[name], 10, 64); err == nil {
 		return n

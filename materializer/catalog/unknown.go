@@ -14,7 +14,8 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// CheckUnderstood inspects a row that m writes to the system table t.
+// CheckUnderstood returns an error if the row that m writes to the system table t contains
+// something that this release does not know.
 func CheckUnderstood(t *Table, m *RawMutation) error {
 	if t.ID >= FirstUserTable || m.Op != Insert && m.Op != Upsert {
 		return nil
@@ -68,7 +69,7 @@ func unknownPrivilege(v expr.Value) error {
 }
 
 // unknownField decodes a JSON value, and returns an error only for a field that into lacks. Apply
-// refuses JSON with other faults.
+// rejects JSON that is invalid in other ways.
 func unknownField(v expr.Value, into any) error {
 	if v.Kind() != expr.JSON {
 		return nil

@@ -53,8 +53,8 @@ func blobOrNull(b []byte) expr.Value {
 	return expr.BlobOf(b)
 }
 
-// clampTime turns a producer's milliseconds into microseconds that a column can hold.
+// clampTime converts a producer's milliseconds to microseconds within the range of a column.
 func clampTime(millis int64) int64 {
-	const most = 253402300799999 // the last of the year 9999
+	const most = 253402300799999 // the last millisecond of the year 9999
 	return min(max(millis, -62135596800000), most) * 1000
 }

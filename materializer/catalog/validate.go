@@ -16,12 +16,12 @@ const (
 	MaxNameBytes  = 63
 	MaxColumns    = 1600
 	MaxPartitions = 1024
-	// DefaultPartitions is what CREATE TABLE without WITH (partitions) gives.
+	// DefaultPartitions is the number of partitions if CREATE TABLE does not specify one.
 	DefaultPartitions = 4
 )
 
-// WithUserColumn returns s with the hidden leading key column of a User table in front. Its ID
-// follows the highest of s, unless those are yet to be given out.
+// WithUserColumn returns s with the hidden key column of a User table prepended. The column's ID
+// follows the highest ID in s, unless IDs have not been assigned yet.
 func WithUserColumn(s *row.Schema) *row.Schema {
 	id := uint32(0)
 	for _, c := range s.Columns {
@@ -38,8 +38,8 @@ func WithUserColumn(s *row.Schema) *row.Schema {
 	return out
 }
 
-// Validate checks a definition and makes the columns of the primary key NOT NULL. The error is a
-// *problem.Error, mostly InvalidDefinition. It is called on a definition that is not shared yet.
+// Validate checks a definition and marks the columns of the primary key NOT NULL. The error is a
+// *problem.Error, usually InvalidDefinition. It must be called before the definition is shared.
 func (t *Table) Validate() error {
 	if err := checkName("schema", t.Namespace); err != nil {
 		return err
@@ -88,7 +88,7 @@ func invalid(format string, args ...any) *problem.Error {
 	return problem.New(problem.InvalidDefinition, format, args...)
 }
 
-// checkName refuses what cannot be a name of the kind ("table", "schema").
+// checkName rejects an invalid name for the given kind of object, such as "table" or "schema".
 func checkName(kind, name string) error {
 	if err := checkIdentifier(kind, name); err != nil {
 		return err
@@ -180,7 +180,7 @@ func validateDefault(c row.Column) error {
 	return nil
 }
 
-// checkLiteral makes sure that v can stand in column c as it is.
+// checkLiteral verifies that v can be stored in column c without conversion.
 func checkLiteral(c row.Column, v expr.Value) error {
 	if _, err := expr.AssignValue(v, c.Type); err != nil {
 		return expr.InColumn(c.Name, err)
@@ -244,7 +244,7 @@ func (t *Table) validateOptions() error {
 	return nil
 }
 
-// checkEvolution makes sure that rows of the older schema can be read through the newer, and that
+// checkEvolution verifies that rows of the older schema can be read with the newer one, and that
 // keys keep their encoding and partition.
 func checkEvolution(t *Table, older, newer *row.Schema) error {
 	if len(older.Key) != len(newer.Key) {
@@ -275,14 +275,14 @@ func checkEvolution(t *Table, older, newer *row.Schema) error {
 	return nil
 }
 
-// KeepsKeys reports whether values of one type have the same encodings as keys once they are cast
-// to the other, so that they can be compared with its values.
+// KeepsKeys reports whether casting from one type to the other preserves the key encoding, so that
+// encoded keys of both types can be compared.
 func KeepsKeys(from, to expr.Type) bool { return checkWidening("", from, to, true) == nil }
 
-// checkWidening allows the type changes whose cast cannot fail and loses nothing; in a key, those
-// that leave its encoding as it is.
+// checkWidening allows only type changes whose cast is lossless and cannot fail. For a key column,
+// the change must also preserve the encoding.
 func checkWidening(name string, from, to expr.Type, key bool) error {
-	from, to = from.Plain(), to.Plain() // a width is for what is written from now on
+	from, to = from.Plain(), to.Plain() // a width applies only to future writes
 	if from.Equal(to) {
 		return nil
 	}

@@ -62,8 +62,8 @@ func (f *feature) Accept(log.Appender) error {
 	return nil
 }
 
-// index moves the entries of a changed row. t is the table before the batch: an index that the
-// batch defines gets the row later, with all others.
+// index updates the index entries of a changed row. t is the definition from before the batch, so
+// an index that the batch creates gets the row later, during its backfill.
 func (f *feature) index(t *catalog.Table, c *row.Change) error {
 	for _, ix := range t.IndexPlans() {
 		old, _, err := entryOf(&f.old, t, ix, c.Key, c.Old)
@@ -87,7 +87,7 @@ func (f *feature) index(t *catalog.Table, c *row.Change) error {
 	return nil
 }
 
-// entryOf returns the entry of a row, nil if there is no row. It lies in buf.
+// entryOf returns the index entry of a row, or nil if raw is empty. The result is stored in buf.
 func entryOf(buf *[]byte, t *catalog.Table, ix *catalog.IndexPlan, key, raw []byte) (entry, value []byte, err error) {
 	if len(raw) == 0 {
 		return nil, nil, nil
@@ -104,7 +104,7 @@ func entryOf(buf *[]byte, t *catalog.Table, ix *catalog.IndexPlan, key, raw []by
 	return both[:split], both[split:], nil
 }
 
-// fillIndexes adds the planned ranges to their indexes.
+// fillIndexes backfills the planned ranges.
 func (f *feature) fillIndexes() error {
 	for _, r := range f.builds {
 		t := f.step.Catalog().TableByID(r.Partition.Table)
@@ -123,9 +123,8 @@ func (f *feature) fillIndexes() error {
 	return nil
 }
 
-// fillIndex adds an entry for each row of the range as it is now: from the overlay if this step has
-// written the row, else from the store. Replicas differ in what one step holds, but not in both
-// together.
+// fillIndex adds an entry for each current row in the range, including rows that this step has
+// written.
 func (f *feature) fillIndex(t *catalog.Table, ix *catalog.IndexPlan, r Range) error {
 	at, err := f.step.Partition(t, r.Partition)
 	if err != nil {
@@ -149,8 +148,8 @@ func (f *feature) fillIndex(t *catalog.Table, ix *catalog.IndexPlan, r Range) er
 	return nil
 }
 
-// changeIndexes makes the partitions of the indexes that after has and before has not, and drops
-// the others. Either may be nil.
+// changeIndexes creates the partitions of indexes that only after has, and drops those of indexes
+// that only before has. Either table may be nil.
 func (f *feature) changeIndexes(before, after *catalog.Table) {
 	has := func(t *catalog.Table, id uint32) bool {
 		if t != nil {

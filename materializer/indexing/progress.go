@@ -13,11 +13,11 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// Progress says how far the rows of a partition are in an index.
+// Progress is the backfill progress of an index in one partition.
 type Progress struct {
 	Done bool
 	Next []byte // key of the first row that may be missing
-	Rows int64  // about as many are in it
+	Rows int64  // approximate number of indexed rows
 }
 
 func appendProgress(dst []byte, r Range) []byte {
@@ -34,8 +34,8 @@ func progressKey(t log.TableID, ix uint32, p log.PartitionID) []byte {
 	return binary.BigEndian.AppendUint16(key, uint16(p))
 }
 
-// ReadProgress returns the backfill progress of an index in one partition of t. r is the state of the
-// Raft group that holds the partition.
+// ReadProgress returns the backfill progress of an index in one partition of t. r is the state of
+// the Raft group that holds the partition.
 func ReadProgress(r storage.Reader, t *catalog.Table, ix *catalog.Index, p log.PartitionID) (Progress, error) {
 	raw, err := r.Value(statekey.Meta, progressKey(t.ID, ix.ID, p))
 	if errors.Is(err, storage.ErrNotFound) {

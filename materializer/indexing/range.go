@@ -10,17 +10,17 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Range is a part of the rows that existed before their index: those of a partition with keys
-// from From to before To.
+// Range is a part of the rows that predate an index: those in one partition with keys from From up
+// to but excluding To.
 type Range struct {
 	Index     uint32
 	Partition log.Partition
-	From, To  []byte // To is nil for the last one
-	Rows      int64  // in the index of this partition once it is done, about
+	From, To  []byte // To is nil for the last range
+	Rows      int64  // approximate number of indexed rows in the partition after this range
 }
 
-// Mutation returns the mutation that adds the range to its index. It changes no row and may be
-// applied again: it adds the rows as they are then.
+// Mutation returns the mutation that adds the range to its index. It changes no row, and indexes
+// the rows as they are when it is applied, so it may be repeated.
 func (r Range) Mutation() catalog.Mutation {
 	task := binary.AppendUvarint(nil, uint64(r.Index))
 	task = binary.AppendUvarint(task, uint64(r.Rows))

@@ -18,8 +18,8 @@ type feature struct {
 	duplicateAt log.Offset    // original offset of the last record batch that was rejected as a duplicate
 }
 
-// New returns the plugin that applies Publish mutations in step. It calls moved for each Bound that an
-// accepted batch may have changed.
+// New returns the plugin that applies Publish mutations in step. It calls moved for each Bound that
+// an accepted batch may have changed.
 func New(step apply.Step, moved func(Bound)) apply.Plugin {
 	return apply.Plugin{Feature: &feature{step: step, moved: moved}, Op: catalog.Publish}
 }

@@ -6,14 +6,14 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// The first bytes of keys in a topic's state.
+// The first bytes of the keys in a table's producer state.
 const (
 	topicProducer  = 'p' // + partition (2), producer (8)
 	topicHeld      = 'h' // + partition (2), producer (8), number (4): a batch of an open transaction
 	topicOpen      = 'o' // + partition (2), first offset (8): an open transaction
-	topicAborted   = 'a' // + partition (2), offset of the marker (8): one that was aborted
-	topicCommitted = 'c' // the same for one that was committed
-	topicDeleted   = 'd' // + partition (2), 0 (8): where its records begin that were not deleted
+	topicAborted   = 'a' // + partition (2), offset of the marker (8): an aborted transaction
+	topicCommitted = 'c' // the same for a committed transaction
+	topicDeleted   = 'd' // + partition (2), 0 (8): the first offset that was not deleted
 )
 
 func producerKey(p log.PartitionID, id int64) []byte {
@@ -38,7 +38,8 @@ func offsetKey(kind byte, p log.PartitionID, o log.Offset) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16([]byte{kind}, uint16(p)), uint64(o))
 }
 
-// Bound names an offset of a partition by the first byte of its keys: topicDeleted or topicOpen.
+// Bound identifies one of the offsets that limit what consumers read from a partition. Its kind is
+// the first byte of the keys that store it: topicDeleted or topicOpen.
 type Bound struct {
 	partition log.Partition
 	kind      byte

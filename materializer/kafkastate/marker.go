@@ -11,12 +11,12 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// ReleaseBytes is how much of a transaction becomes readable in one step: readers of rows get a
-// step as a whole.
+// ReleaseBytes limits how much of a transaction becomes readable in one step, because row readers
+// receive each step as a whole.
 const ReleaseBytes = 8 << 20
 
-// planMarker ends a transaction. A repeated marker finds none and only fences. One with the Origin
-// of an earlier transaction has no effect.
+// planMarker ends a transaction. A repeated marker finds no open transaction and only fences the
+// producer. A marker with the Origin of an earlier transaction has no effect.
 func (f *feature) planMarker(meta log.EntryMeta, p *publication) (*problem.Error, error) {
 	at, id := p.parts[batchesPart], p.header.ProducerID
 	producer, err := f.producer(p, id)
@@ -66,7 +66,7 @@ func (f *feature) planMarker(meta log.EntryMeta, p *publication) (*problem.Error
 	return nil, nil
 }
 
-// release makes the next batches that a transaction holds readable as rows.
+// release makes the next pending batches of a transaction readable as rows.
 func (f *feature) release(p *publication, producer *producerState) error {
 	at := p.parts[batchesPart]
 	for bytes := 0; producer.released < producer.held && bytes < ReleaseBytes; producer.released++ {
@@ -88,7 +88,7 @@ func (f *feature) release(p *publication, producer *producerState) error {
 	return nil
 }
 
-// discard forgets what a transaction holds.
+// discard drops the pending batches of a transaction.
 func (f *feature) discard(p *publication, producer *producerState) error {
 	for ; producer.released < producer.held; producer.released++ {
 		p.set(heldKey(p.parts[batchesPart].ID.ID, p.header.ProducerID, producer.released), nil)

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-// transactionOutcome is how a transaction has ended in a partition. The numbers are stored.
+// transactionOutcome is how a transaction ended in a partition. The numbers are stored.
 type transactionOutcome uint8
 
 const (
@@ -15,7 +15,7 @@ const (
 	committed
 )
 
-// hasEnded reports whether a transaction of the producer is over, as far as s knows.
+// hasEnded reports whether s knows that a transaction of the producer has ended.
 func (s *producerState) hasEnded(epoch int16, transaction uint64) bool {
 	return s.isPast(epoch, transaction) ||
 		epoch == s.epoch && transaction == s.transaction && s.outcome != undecided
@@ -34,7 +34,8 @@ func (s *producerState) end(epoch int16, transaction uint64, commit bool) {
 	}
 }
 
-// checkTransaction refuses a batch that does not fit the producer's transaction in the partition.
+// checkTransaction rejects a batch that is inconsistent with the producer's transaction in the
+// partition.
 func (s *producerState) checkTransaction(h *recordbatch.Header, o *catalog.Origin) *problem.Error {
 	switch {
 	case h.Transactional && s.hasEnded(h.ProducerEpoch, o.Transaction):
@@ -47,7 +48,7 @@ func (s *producerState) checkTransaction(h *recordbatch.Header, o *catalog.Origi
 	return nil
 }
 
-// decide records the outcome of a transaction, unless it has one.
+// decide records the outcome of a transaction, unless it already has one.
 func (s *producerState) decide(epoch int16, transaction uint64, commit bool) *problem.Error {
 	switch {
 	case !s.hasEnded(epoch, transaction):

@@ -15,22 +15,22 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// producerState is what a partition of a topic knows of an idempotent producer: enough to tell a
-// batch that comes again from a new one, and one that comes too early.
+// producerState is the state of an idempotent producer in one partition. It is used to detect
+// duplicate and out-of-order batches.
 type producerState struct {
 	epoch    int16
 	lastUsed int64      // timestamp of the last batch or marker, microseconds
-	open     bool       // a transaction is under way here
-	first    log.Offset // of it
-	held     uint32     // batches in it
-	// of them, those that are readable already, since it commits
+	open     bool       // a transaction is open in this partition
+	first    log.Offset // first offset of the transaction
+	held     uint32     // number of batches in the transaction
+	// released counts the held batches that a commit has already made readable.
 	released uint32
 
 	transaction uint64             // the last Origin.Transaction of this epoch
 	outcome     transactionOutcome // of that transaction
 
-	namedBatches                // the last ones of this epoch
-	others       []namedBatches // those of other topic names, least recently used first
+	namedBatches                // the last batches of this epoch
+	others       []namedBatches // those sent to other topic names, least recently used first
 }
 
 // sentBatch is a batch that was appended.
@@ -40,7 +40,8 @@ type sentBatch struct {
 	digest      uint32 // Origin.Digest
 }
 
-// checkRetry refuses a batch with the sequence numbers of b, unless its digest shows that it is b.
+// checkRetry rejects a batch that has the sequence numbers of b, unless its digest shows that it is
+// a retry of b.
 func (b sentBatch) checkRetry(digest uint32) *problem.Error {
 	switch {
 	case digest == 0 || digest == b.digest:
@@ -53,10 +54,11 @@ func (b sentBatch) checkRetry(digest uint32) *problem.Error {
 		"a batch with other records has used the sequence numbers %d to %d", b.first, b.last)
 }
 
-// rememberedBatches is how many batches Kafka's producers have on their way at most.
+// rememberedBatches is the maximum number of batches that a Kafka producer has in flight.
 const rememberedBatches = 5
 
-// producer reads the state of a producer in p's partition, a fresh one if there is none.
+// producer reads the state of a producer in p's partition. It returns an initial state if there is
+// none.
 func (f *feature) producer(p *publication, id int64) (*producerState, error) {
 	return f.readProducer(p.state, producerKey(p.parts[batchesPart].ID.ID, id))
 }
@@ -73,23 +75,24 @@ func (f *feature) readProducer(at *apply.Partition, key []byte) (*producerState,
 	return &state, err
 }
 
-// IdleProducers is how long a topic or a table knows a producer that sends nothing.
+// IdleProducers is how long a topic or table retains the state of an idle producer.
 const IdleProducers = 24 * time.Hour
 
-// retainsProducer reports whether t still knows a producer that has ever written to it, because
-// one of the two is younger than IdleProducers. Producer ids are made by IDs.Snowflake.
+// retainsProducer reports whether t is certain to have the state of a producer that has ever
+// written to it, because the table or the producer is younger than IdleProducers. Producer IDs come
+// from catalog.IDs.Snowflake.
 func retainsProducer(t *catalog.Table, id, now int64) bool {
 	return now-max(catalog.SnowflakeTime(id), t.Created) < IdleProducers.Microseconds()
 }
 
-// newProducer is the rule of retainsProducer for entries without an Origin.
+// newProducer replaces retainsProducer for entries without an Origin.
 func newProducer(t *catalog.Table, id, now int64) bool {
 	made := catalog.SnowflakeTime(id)
 	return made > t.Created && max(now-made, made-now) < IdleProducers.Microseconds()
 }
 
-// admit checks a batch for t that would get the offset next at the time now, and records it. It
-// returns the offset of the batch, which is an earlier one if the batch was appended before.
+// admit validates and records a batch for t that would get the offset next at the time now. It
+// returns the offset of the batch, which is the original offset for a duplicate.
 func (s *producerState) admit(t *catalog.Table, h *recordbatch.Header, o *catalog.Origin, next log.Offset, now int64) (log.Offset, *problem.Error) {
 	if o == nil {
 		return s.accept(h, 0, next, newProducer(t, h.ProducerID, now))
@@ -106,8 +109,8 @@ func (s *producerState) admit(t *catalog.Table, h *recordbatch.Header, o *catalo
 	return first, refused
 }
 
-// accept checks the epoch and the sequence numbers for admit. With fromZero the first batch of an
-// epoch must have the sequence number 0: its predecessor may be late, or lost with a node.
+// accept checks the epoch and the sequence numbers for admit. With fromZero, the first batch of an
+// epoch must have sequence number 0, because its predecessor may be delayed or lost with a node.
 func (s *producerState) accept(h *recordbatch.Header, digest uint32, next log.Offset, fromZero bool) (log.Offset, *problem.Error) {
 	if h.ProducerEpoch < s.epoch {
 		return 0, errFenced(h.ProducerEpoch, s.epoch)
@@ -129,7 +132,7 @@ func (s *producerState) accept(h *recordbatch.Header, digest uint32, next log.Of
 	if n == 0 && fromZero && h.BaseSequence != 0 {
 		return 0, errOutOfSequence(h.BaseSequence, 0)
 	}
-	// The producer may be known no longer: then its next batch is taken for the right one.
+	// If the producer's state has expired, its next batch is assumed to be in sequence.
 	if n > 0 {
 		switch due := sequenceAfter(s.sent[n-1].last, 1); {
 		case h.BaseSequence == due:
@@ -147,17 +150,17 @@ func (s *producerState) accept(h *recordbatch.Header, digest uint32, next log.Of
 	return next, nil
 }
 
-// sequenceAfter adds to a sequence number, which goes on with 0 after the highest.
+// sequenceAfter adds n to a sequence number, which wraps to 0 after the highest value.
 func sequenceAfter(s, n int32) int32 { return int32((int64(s) + int64(n)) & math.MaxInt32) }
 
-// fence begins a new epoch, if it is one.
+// fence starts a new epoch if epoch is higher than the current one.
 func (s *producerState) fence(epoch int16) {
 	if epoch > s.epoch {
 		s.epoch, s.sent, s.others, s.transaction, s.outcome = epoch, nil, nil, 0, undecided
 	}
 }
 
-// hold keeps a batch back from the readers of rows until the transaction commits.
+// hold withholds a batch from row readers until its transaction commits.
 func (s *producerState) hold(p *publication, b log.BatchAt, size int) {
 	if !s.open {
 		s.open, s.first = true, b.Offset
@@ -178,7 +181,7 @@ func errOutOfSequence(got, due int32) *problem.Error {
 	return problem.New(OutOfSequence, "a batch begins with sequence number %d where %d is due", got, due)
 }
 
-// append encodes s; FORMAT.md draws it.
+// append appends the encoding of s to dst. See materializer/FORMAT.md.
 func (s *producerState) append(dst []byte) []byte {
 	dst = binary.AppendVarint(dst, int64(s.epoch))
 	dst = binary.AppendVarint(dst, s.lastUsed)

@@ -14,24 +14,25 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// publication is what a Publish mutation will do, once its batch is accepted.
+// publication is the planned effect of a Publish mutation, which is written if its batch is
+// accepted.
 type publication struct {
 	table  *catalog.Table
-	state  *apply.Partition // the topic's state
+	state  *apply.Partition // the producer state
 	parts  [2]*apply.Partition
-	before [2]log.Offset // where parts ended
+	before [2]log.Offset // end offsets of parts before the mutation
 	batch  []byte        // nil: none
 	header recordbatch.Header
 	origin *catalog.Origin // nil: none
 	at     log.Offset
-	rows   []log.BatchAt // that become readable
+	rows   []log.BatchAt // batches that become readable as rows
 	writes []stateWrite
 }
 
-// stateWrite sets a key of a topic's state; a nil value deletes it.
+// stateWrite sets a key in the producer state. A nil value deletes the key.
 type stateWrite struct{ key, value []byte }
 
-// Parts of a publication.
+// The indexes of publication.parts.
 const (
 	batchesPart = iota
 	rowsPart
@@ -39,7 +40,7 @@ const (
 
 func (p *publication) set(key, value []byte) { p.writes = append(p.writes, stateWrite{key, value}) }
 
-// publish plans the mutation at work.
+// publish plans a Publish mutation.
 func (f *feature) publish(meta log.EntryMeta, t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
 	origin, row, err := catalog.CutOrigin(m.Row)
 	if err != nil {
@@ -66,7 +67,7 @@ func (f *feature) publish(meta log.EntryMeta, t *catalog.Table, m *catalog.RawMu
 	return f.planPublication(meta, &p, row[0], row[1:])
 }
 
-// planPublication plans a Publish mutation of a kind for a topic.
+// planPublication plans a Publish mutation of the given kind for a topic.
 func (f *feature) planPublication(meta log.EntryMeta, p *publication, kind byte, body []byte) (*problem.Error, error) {
 	switch kind {
 	case catalog.PublishForget:
@@ -88,11 +89,11 @@ func (f *feature) planPublication(meta log.EntryMeta, p *publication, kind byte,
 	return f.planBatch(meta, p)
 }
 
-// topicStatePart is the number that a topic's state has among the step's parts.
+// topicStatePart is the partition ID that identifies a table's producer state within a step.
 const topicStatePart log.PartitionID = 1<<16 - 1
 
-// plan notes p, whose offsets are taken from now on. The mutations that follow in the batch see what
-// it writes.
+// plan records p, whose offsets are reserved from now on. Later mutations in the batch see its
+// writes.
 func (f *feature) plan(p *publication, applied catalog.Applied) {
 	for _, w := range p.writes {
 		f.step.Stage(p.state, w.key, w.value)
@@ -101,7 +102,8 @@ func (f *feature) plan(p *publication, applied catalog.Applied) {
 	f.step.Report(applied)
 }
 
-// planBatch appends a batch. Outside a transaction its records are rows at once.
+// planBatch plans to append a record batch. Outside a transaction, its records become rows
+// immediately.
 func (f *feature) planBatch(meta log.EntryMeta, p *publication) (*problem.Error, error) {
 	at := p.parts[batchesPart]
 	done := catalog.Applied{Done: true, Partition: at.ID, Offset: at.Next}
@@ -118,7 +120,7 @@ func (f *feature) planBatch(meta log.EntryMeta, p *publication) (*problem.Error,
 			}
 			return refused, nil
 		}
-		if first != at.Next { // sent twice
+		if first != at.Next { // a duplicate
 			f.step.Report(catalog.Applied{Done: true, Partition: at.ID, Offset: first})
 			return nil, nil
 		}
@@ -138,7 +140,7 @@ func (f *feature) planBatch(meta log.EntryMeta, p *publication) (*problem.Error,
 	return nil, nil
 }
 
-// writeTopics does what is planned.
+// writeTopics writes the planned publications.
 func (f *feature) writeTopics(meta log.EntryMeta, out log.Appender) error {
 	for i := range f.planned {
 		p := &f.planned[i]
@@ -174,8 +176,8 @@ func errUnequalEnds(meta log.EntryMeta, p log.Partition, got, want log.Offset) e
 	return fmt.Errorf("entry %d: the log gave offset %d of table %d, partition %d where the state expects %d", meta.Index, got, p.Table, p.ID, want)
 }
 
-// expireProducers plans to delete what is known of producers that have been idle since a time, and
-// of transactions that ended.
+// expireProducers plans to delete the state of ended transactions, and of producers that have been
+// idle since the encoded time.
 func (f *feature) expireProducers(p *publication, encoded []byte) error {
 	d := codec.Decoder{Src: encoded}
 	since := d.Varint()
@@ -205,7 +207,8 @@ func (f *feature) expireProducers(p *publication, encoded []byte) error {
 	return nil
 }
 
-// deleteRecords plans where a partition begins for consumers. It never goes back.
+// deleteRecords plans to advance the offset at which a partition starts for consumers. The offset
+// never decreases.
 func (f *feature) deleteRecords(p *publication, encoded []byte) (*problem.Error, error) {
 	at := p.parts[batchesPart]
 	d := codec.Decoder{Src: encoded}

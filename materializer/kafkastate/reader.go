@@ -28,7 +28,7 @@ func Exists(r storage.Reader, t log.TableID) bool {
 	return !errors.Is(err, storage.ErrNoPartition)
 }
 
-// scan calls f for what a topic's state has of a kind for a partition, from an offset on.
+// scan calls f for the entries of one kind in a partition's producer state, starting at an offset.
 func (r Reader) scan(p log.Partition, kind byte, from log.Offset, f func(e storage.Entry) (more bool, err error)) error {
 	backend, err := r.Backend(p)
 	if err != nil {
@@ -49,18 +49,18 @@ func (r Reader) scan(p log.Partition, kind byte, from log.Offset, f func(e stora
 	return nil
 }
 
-// Producer is what a partition knows of an idempotent producer.
+// Producer is the state of an idempotent producer in one partition.
 type Producer struct {
 	ID            int64
 	Epoch         int16
-	LastSequence  int32 // -1: none in this epoch
+	LastSequence  int32 // -1 if there is none in this epoch
 	Used          int64 // microseconds
 	InTransaction bool
-	First         log.Offset // of the transaction
-	Transaction   uint64     // see Origin
+	First         log.Offset // first offset of the transaction
+	Transaction   uint64     // see catalog.Origin
 }
 
-// Producers calls f for the producers that a partition with batches knows.
+// Producers calls f for each producer that a batch partition knows.
 func (r Reader) Producers(p log.Partition, f func(Producer)) error {
 	return r.scan(p, topicProducer, 0, func(e storage.Entry) (bool, error) {
 		s, err := decodeProducer(e.Value)
@@ -77,10 +77,10 @@ func (r Reader) Producers(p log.Partition, f func(Producer)) error {
 	})
 }
 
-// EndedTransaction is a producer's transaction in one partition of a topic that has ended.
+// EndedTransaction is a committed or aborted transaction in one partition of a topic.
 type EndedTransaction struct {
 	Producer int64
-	First    log.Offset // of its records
+	First    log.Offset // offset of its first record
 	Marker   log.Offset
 }
 
@@ -88,7 +88,7 @@ func appendEnded(dst []byte, producer int64, first log.Offset) []byte {
 	return binary.AppendUvarint(binary.AppendVarint(dst, producer), uint64(first))
 }
 
-// OpenTransactions calls f for the producers that have a transaction open in a partition with batches.
+// OpenTransactions calls f for each producer that has an open transaction in a batch partition.
 func (r Reader) OpenTransactions(p log.Partition, f func(Producer)) error {
 	open := map[int64]bool{}
 	err := r.scan(p, topicOpen, 0, func(e storage.Entry) (bool, error) {
@@ -105,8 +105,8 @@ func (r Reader) OpenTransactions(p log.Partition, f func(Producer)) error {
 	})
 }
 
-// Aborted calls f for the transactions of a partition with batches that were aborted at or behind
-// an offset, in the order of their markers.
+// Aborted calls f for each transaction in a batch partition that was aborted at or after an offset,
+// in the order of their markers.
 func (r Reader) Aborted(p log.Partition, from log.Offset, f func(EndedTransaction)) error {
 	return r.ended(p, topicAborted, from, f)
 }
@@ -128,7 +128,7 @@ func (r Reader) ended(p log.Partition, kind byte, from log.Offset, f func(EndedT
 	})
 }
 
-// Held calls f for the batches that a producer's open transaction has in a partition, in order.
+// Held calls f for each batch of a producer's open transaction in a partition, in order.
 func (r Reader) Held(p log.Partition, producer int64, f func(log.BatchAt)) error {
 	return r.scan(p, topicHeld, log.Offset(producer), func(e storage.Entry) (bool, error) {
 		if binary.BigEndian.Uint64(e.Key[3:]) != uint64(producer) {
@@ -144,10 +144,10 @@ func (r Reader) Held(p log.Partition, producer int64, f func(log.BatchAt)) error
 	})
 }
 
-// Forget returns the mutations that take from what t knows of producers what nobody needs any more:
-// producers that have been idle since a time (microseconds), and transactions whose markers lie
-// before where their partitions begin. There are none if there is little to forget, and up to most
-// keys.
+// Forget returns the mutations that delete t's expired producer state: producers that have been
+// idle since the given time in microseconds, and transactions whose markers precede the start of
+// their partition. It skips partitions with little to delete. most limits the number of keys in a
+// mutation.
 func (r Reader) Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutation, error) {
 	const few = 100
 	var all []catalog.Mutation
@@ -188,7 +188,7 @@ func (r Reader) Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutat
 	return all, nil
 }
 
-// hasProducers reports whether a producer has ever written rows of t, a table of SQL, with numbers.
+// hasProducers reports whether an idempotent producer has ever written to the SQL table t.
 func (r Reader) hasProducers(t *catalog.Table) (bool, error) {
 	backend, err := r.Backend(log.Partition{Table: t.ID})
 	if err != nil {
@@ -214,7 +214,8 @@ func (r Reader) Deleted(p log.Partition) (log.Offset, error) {
 	return log.Offset(d.Uvarint()), nil
 }
 
-// FirstOpen returns where the oldest open transaction begins, or the largest offset.
+// FirstOpen returns the first offset of the oldest open transaction, or the largest offset if there
+// is none.
 func (r Reader) FirstOpen(p log.Partition) (log.Offset, error) {
 	first := log.Offset(math.MaxUint64)
 	err := r.scan(p, topicOpen, 0, func(e storage.Entry) (bool, error) {

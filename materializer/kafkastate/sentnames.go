@@ -9,9 +9,9 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
-// A producer counts sequence numbers for each topic name. A topic gets another name by a rename, and
-// a table of SQL also has one for each format and those without the default schema. So a partition
-// keeps the last batches of a producer for each name.
+// A producer has separate sequence numbers for each topic name. A rename gives a topic another
+// name, and a SQL table also has a name for each format, and names without the default schema. A
+// partition therefore keeps a producer's last batches for each name.
 
 // namedBatches are the last batches that a producer has sent to one name, oldest first.
 type namedBatches struct {
@@ -19,11 +19,12 @@ type namedBatches struct {
 	sent []sentBatch
 }
 
-// rememberedNames is for how many names beside the last one a partition keeps a producer's batches.
+// rememberedNames is the number of names, in addition to the last one, for which a partition keeps
+// a producer's batches.
 const rememberedNames = 31
 
-// useName makes s.sent the batches that h has to follow or repeat. Batches that an older release
-// recorded have no name, and count for the first one that is used.
+// useName sets s.sent to the batches that h must follow or repeat. Batches that an older release
+// recorded have no name, and are attributed to the first name that is used.
 func (s *producerState) useName(h *recordbatch.Header, o *catalog.Origin) {
 	if o.Resumes { // the epoch may have begun in the table that had the name before
 		s.fence(h.ProducerEpoch)
@@ -44,7 +45,7 @@ func (s *producerState) useName(h *recordbatch.Header, o *catalog.Origin) {
 	}
 }
 
-// switchName sets the batches of the last name aside, and takes up those of another.
+// switchName saves the batches of the last name and restores those of another.
 func (s *producerState) switchName(name catalog.SentName) {
 	next := namedBatches{name: name}
 	same := func(b namedBatches) bool { return b.name.Hash == name.Hash }
@@ -59,9 +60,9 @@ func (s *producerState) switchName(name catalog.SentName) {
 	s.namedBatches = next
 }
 
-// restartsSequence reports whether h is unrelated to s.sent, given that the table has lost the name and
-// regained it since. The client may have forgotten the topic meanwhile and start from 0, or it may
-// have written to another table under that name.
+// restartsSequence reports whether h is unrelated to s.sent, given that the table has lost the name
+// and regained it since. The client may have forgotten the topic meanwhile and start from 0, or it
+// may have written to another table under that name.
 func (s *producerState) restartsSequence(h *recordbatch.Header, o *catalog.Origin) bool {
 	if h.BaseSequence == 0 {
 		return o.Name.Checksum != s.name.Checksum

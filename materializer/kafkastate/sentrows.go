@@ -12,20 +12,24 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// tableWrite is what is noted of a producer once the batch at work is accepted.
+// Kafka clients can also write rows to SQL tables. The batch of mutations then identifies the
+// producer's record batch, so that duplicates are written once and gaps are detected. The producer
+// state is the same as for topics; see producer.go.
+
+// tableWrite is the producer state of a SQL table that is written if the current batch is accepted.
 type tableWrite struct {
 	state    *apply.Partition
 	key      []byte
 	producer *producerState
-	named    log.Partition // that the producer has named
-	place    int           // of the mutation; -1 for an outcome
+	named    log.Partition // the partition that the producer named
+	place    int           // position of the mutation; -1 for an outcome
 }
 
-// noOffset stands for that of rows which do not lie one behind the other where their producer
-// believes them to be.
+// noOffset is the offset reported for rows that are not consecutive in the partition that their
+// producer named.
 const noOffset = ^log.Offset(0)
 
-// planTableWrite plans a Publish mutation for a table of SQL.
+// planTableWrite plans a Publish mutation for a SQL table.
 func (f *feature) planTableWrite(meta log.EntryMeta, t *catalog.Table, at log.Partition, origin *catalog.Origin, raw []byte) (*problem.Error, error) {
 	number := at.ID - log.FirstBatches
 	if at.ID < log.FirstBatches || int(number) >= t.Partitions {
@@ -86,7 +90,7 @@ func (f *feature) producersPart(t *catalog.Table) (*apply.Partition, error) {
 	return p, nil
 }
 
-// writeProducers notes what a producer has sent, with the offset that it is told.
+// writeProducers stores the state of the producers, including the offset that each is told.
 func (f *feature) writeProducers() {
 	for _, sent := range f.sent {
 		if sent.place >= 0 {
@@ -102,8 +106,8 @@ func (f *feature) writeProducers() {
 	f.sent = nil
 }
 
-// OffsetIn returns the offset of the first of the changes that a batch made, if all of them lie one
-// behind the other in p: Kafka's clients count on from the first. Otherwise it is -1.
+// OffsetIn returns the offset of a batch's first change if all its changes are consecutive in p,
+// because Kafka clients derive the other offsets from the first. Otherwise it returns -1.
 func OffsetIn(p log.Partition, applied []catalog.Applied) log.Offset {
 	for i, a := range applied {
 		if !a.Done || a.Partition != p || a.Offset != applied[0].Offset+log.Offset(i) {

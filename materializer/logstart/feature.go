@@ -29,8 +29,8 @@ func (f *feature) Check(_ *catalog.Table, c *row.Change) (*problem.Error, error)
 	return f.checkStart(c)
 }
 
-// checkStart decides on a change of system.log_starts. Changes that are in no data file cannot be
-// removed, and removed ones cannot come back, so no writer can lose changes.
+// checkStart validates a change of system.log_starts. Changes that are not in a data file cannot be
+// removed, and removed changes cannot be restored, so no writer can lose changes.
 func (f *feature) checkStart(c *row.Change) (*problem.Error, error) {
 	table := f.step.Catalog().TableByID(catalog.SystemLogStarts)
 	row, err := table.DecodeRow(c.New)
@@ -72,8 +72,8 @@ func (f *feature) checkStart(c *row.Change) (*problem.Error, error) {
 	return nil, nil
 }
 
-// checkBatchStart decides where a partition with batches begins. Which of them rows refer to that are
-// kept is not known here: retention asks Materializer.Needed.
+// checkBatchStart validates the start offset of a batch partition. It cannot tell which batches are
+// referenced by retained rows; retention must ask Materializer.Needed.
 func (f *feature) checkBatchStart(t *catalog.Table, p log.Partition, c *row.Change, next Record) (*problem.Error, error) {
 	var last Record
 	if c.Old != nil {
@@ -93,7 +93,7 @@ func (f *feature) checkBatchStart(t *catalog.Table, p log.Partition, c *row.Chan
 	return nil, nil
 }
 
-// removableEnd returns up to where p's changes are not needed in the log.
+// removableEnd returns the offset before which p's changes may be removed from the log.
 func (f *feature) removableEnd(t *catalog.Table, p log.Partition) (log.Offset, error) {
 	if catalog.KeepsLog(t.ID) {
 		return f.flushedEnd(p)
@@ -105,7 +105,8 @@ func (f *feature) removableEnd(t *catalog.Table, p log.Partition) (log.Offset, e
 	return at.Next, nil
 }
 
-// flushedEnd returns up to where p's changes are in data files, with the step's own writes.
+// flushedEnd returns the offset before which p's changes are in data files. It includes the step's
+// own writes.
 func (f *feature) flushedEnd(p log.Partition) (log.Offset, error) {
 	key, err := partitionKey(p)
 	if err != nil {

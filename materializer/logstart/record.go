@@ -12,12 +12,13 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// Record is where system.log_starts says that the log of a partition begins. Writing the row
-// removes the changes before: retention writes it, and apply passes it on to the log of every node.
+// Record is the start of a partition's log according to system.log_starts. Writing the row removes
+// the earlier changes: retention writes it, and apply passes it on to the log of every node.
 type Record struct {
 	log.Start
-	// changes before it are in no data file either: rows of a stream that its TTL has removed, of a
-	// table that is not KeepsLog; at most Offset
+	// Expired is the offset before which changes are not in data files either. This applies to rows
+	// that a stream's TTL has removed, and to tables for which catalog.KeepsLog is false. It is at
+	// most Offset.
 	Expired log.Offset
 }
 
@@ -38,7 +39,7 @@ func Row(p log.Partition, s Record, now int64) []expr.Value {
 	}
 }
 
-// Decode reads a row of system.log_starts.
+// Decode decodes a row of system.log_starts.
 func Decode(r row.Row) (log.Partition, Record) {
 	return log.Partition{Table: log.TableID(r.Column(startTable).Int()), ID: log.PartitionID(r.Column(startPartition).Int())}, Record{
 		Start:   log.Start{Offset: log.Offset(r.Column(startOffset).Int()), Index: log.Index(r.Column(startIndex).Int())},
@@ -46,13 +47,13 @@ func Decode(r row.Row) (log.Partition, Record) {
 	}
 }
 
-// partitionKey is the key of the row that a system table has for a partition.
+// partitionKey returns the key of the row that a system table has for a partition.
 func partitionKey(p log.Partition) ([]byte, error) {
 	return row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.IntOf(expr.Integer, int64(p.ID))})
 }
 
-// Read returns the zero Record for a partition that retention has not touched. It reads what
-// home, the group's partition of system.log_starts, has.
+// Read returns the Record of p, which is zero if retention has not trimmed the partition. home is
+// the Raft group's partition of system.log_starts.
 func Read(r storage.Reader, c *catalog.Catalog, home, p log.Partition) (Record, error) {
 	if catalog.IsCatalogTable(p.Table) {
 		return Record{}, nil

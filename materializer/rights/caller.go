@@ -35,7 +35,7 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 	default:
 		c.Login.Since = role.Created
 	}
-	has := r.standingOf(&c)
+	has := r.effectiveOf(&c)
 	super := has.super
 	c.Access, c.AllRows = has.somewhere, super || has.allRows
 	c.Admin = super && login.Scope == nil
@@ -106,7 +106,7 @@ func (r *Rights) OnObject(c *identity.Caller, o Object) identity.Access {
 		return identity.OnSchemas
 	}
 	var all identity.Access
-	if has := r.standingOf(c); has.super {
+	if has := r.effectiveOf(c); has.super {
 		all = identity.OnSchemas
 	} else {
 		for _, g := range has.grants {
@@ -127,11 +127,11 @@ func (r *Rights) OnObject(c *identity.Caller, o Object) identity.Access {
 }
 
 // RolesOf returns the roles that a caller acts through. Nobody changes the list.
-func (r *Rights) RolesOf(c *identity.Caller) []string { return r.standingOf(c).roles }
+func (r *Rights) RolesOf(c *identity.Caller) []string { return r.effectiveOf(c).roles }
 
 // BypassesPolicies reports whether the roles of a caller let it see all rows.
 func (r *Rights) BypassesPolicies(c *identity.Caller) bool {
-	has := r.standingOf(c)
+	has := r.effectiveOf(c)
 	return has.super || has.allRows
 }
 

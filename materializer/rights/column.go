@@ -26,7 +26,7 @@ func (r *Rights) OnColumns(c *identity.Caller, schema string, table log.TableID)
 	} else if s != nil && s.Access != 0 {
 		most &= s.Access
 	}
-	for _, g := range r.standingOf(c).grants {
+	for _, g := range r.effectiveOf(c).grants {
 		if g.Column == 0 || g.Table != table {
 			continue
 		}

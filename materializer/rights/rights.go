@@ -21,12 +21,12 @@ type Rights struct {
 	closed      bool                    // root has a password, so nobody is root without signing in
 	signedSince int64                   // tokens that the server signed before are revoked, in microseconds
 
-	known *standings // nil: nothing is remembered
+	cache *effectiveCache // nil disables caching
 }
 
 // New returns the Rights of a server on which nobody has created or granted anything. What callers may
 // do is worked out once, as after each Change.
-func New() *Rights { return &Rights{known: newStandings()} }
+func New() *Rights { return &Rights{cache: newEffectiveCache()} }
 
 // Change returns a copy that f has changed.
 func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
@@ -35,7 +35,7 @@ func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
 		acls: r.acls.Clone(), closed: r.closed, signedSince: r.signedSince,
 	}
 	err := f(n)
-	n.known = newStandings() // from here on n stays as it is
+	n.cache = newEffectiveCache() // n is immutable from here on
 	return n, err
 }
 

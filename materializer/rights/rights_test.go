@@ -171,8 +171,8 @@ func TestForeignUsersAreNotRemembered(t *testing.T) {
 			t.Fatalf("%s acts through %v", c.Name, r.RolesOf(&c))
 		}
 	}
-	if n := len(r.known.by); n > 5 {
-		t.Errorf("%d actors are remembered", n)
+	if n := len(r.cache.by); n > 5 {
+		t.Errorf("%d principals are remembered", n)
 	}
 }
 

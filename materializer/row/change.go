@@ -9,23 +9,24 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
-// ChangeOp is what happened to a row.
+// ChangeOp is the kind of change that was made to a row.
 type ChangeOp uint8
 
-// The operations of a change. Numbers are stored: append only.
+// The operations of a change. The numbers are stored, so new values must be appended.
 const (
 	Inserted ChangeOp = iota + 1
 	Updated
 	Deleted
 )
 
-// Change is one entry of a table's history: all that a reader of the log needs. The raw rows are
-// decoded lazily with the schema version they were written in (Schema for New, OldSchema for Old).
+// Change is one entry in the history of a table, and contains everything that a log reader needs.
+// The rows are decoded lazily, with the schema version in which they were written (Schema for New,
+// OldSchema for Old).
 type Change struct {
 	Op          ChangeOp
 	Partition   log.Partition
 	Offset      log.Offset
-	Index       log.Index // with Batch: the transaction id
+	Index       log.Index // Index and Batch together form the transaction ID
 	Batch       uint32
 	Timestamp   int64      // microseconds UTC
 	Schema      uint32     // schema version of New (of Old for a delete)
@@ -46,8 +47,8 @@ const (
 	bitHasPrevious = 0x04
 )
 
-// AppendChange encodes what the log does not keep beside a change already. Previous is stored as
-// the distance to c's own offset.
+// AppendChange appends the encoding of c to dst. It omits the fields that the log record already
+// stores, and encodes Previous as the distance from c's own offset.
 func AppendChange(dst []byte, c *Change) []byte {
 	head := byte(c.Op)
 	if c.HasPrevious {
@@ -65,15 +66,15 @@ func AppendChange(dst []byte, c *Change) []byte {
 	return append(dst, c.New...)
 }
 
-// DecodeChange reads the change in r. The slices of the Change point into r.Data. It fails with
-// ErrDamaged on bytes that are no change.
+// DecodeChange decodes the change in r. The slices of the Change point into r.Data. It returns
+// ErrDamaged if r does not contain a valid change.
 func DecodeChange(r log.Record) (Change, error) {
 	var c Change
 	err := c.Decode(&r)
 	return c, err
 }
 
-// Decode sets c to what DecodeChange returns. It copies less.
+// Decode is like DecodeChange, but decodes into c, which avoids copying.
 func (c *Change) Decode(r *log.Record) error {
 	*c = Change{Partition: r.Partition, Offset: r.Offset, Index: r.Index, Timestamp: r.Timestamp}
 	d := codec.Decoder{Src: r.Data}

@@ -11,10 +11,10 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// EncodeKey appends the order-preserving, prefix-free encoding of key to dst: bytes.Compare of
-// encodings orders as the values do, column by column. Integers of all widths, and both float
-// types, encode alike, so widening a key column leaves keys as they are. NULL is refused with
-// NotNull, JSON and lists with InvalidDefinition.
+// EncodeKey appends the order-preserving, prefix-free encoding of key to dst. bytes.Compare orders
+// encoded keys in the same way as their values, column by column. All integer types share one
+// encoding, as do both float types, so widening a key column does not change existing keys. NULL is
+// rejected with NotNull, and JSON and lists with InvalidDefinition.
 func EncodeKey(dst []byte, key []expr.Value) ([]byte, error) {
 	var err error
 	for _, v := range key {
@@ -27,6 +27,7 @@ func EncodeKey(dst []byte, key []expr.Value) ([]byte, error) {
 
 const signBit = 1 << 63
 
+// AppendKeyColumn appends the encoding of one key column to dst; see EncodeKey.
 func AppendKeyColumn(dst []byte, v expr.Value) ([]byte, error) {
 	switch v.Kind().Physical() {
 	case expr.PhysicalNull:
@@ -55,8 +56,8 @@ func AppendKeyColumn(dst []byte, v expr.Value) ([]byte, error) {
 	return nil, problem.New(problem.InvalidDefinition, "a value of type %s cannot be part of a key", expr.Type{Kind: v.Kind()})
 }
 
-// orderedFloat maps floats to integers of the same order; -0 equals 0 and NaN, of whatever bits, is
-// greatest.
+// orderedFloat maps floats to integers in the same order. -0 equals 0, and every NaN maps to the
+// largest value.
 func orderedFloat(f float64) uint64 {
 	switch {
 	case f != f:
@@ -95,7 +96,7 @@ func appendEscaped(dst []byte, s string) []byte {
 	}
 }
 
-// unescape reads what appendEscaped wrote and returns the rest behind it.
+// unescape decodes the output of appendEscaped and returns the remaining bytes.
 func unescape(b []byte) (s string, rest []byte, ok bool) {
 	var out []byte
 	for {
@@ -118,8 +119,8 @@ func unescape(b []byte) (s string, rest []byte, ok bool) {
 	}
 }
 
-// DecodeKey reads an encoded key of s, as values of the key columns' types. It fails with
-// ErrDamaged on bytes that EncodeKey did not write.
+// DecodeKey decodes a key of s into values of the key columns' types. It returns ErrDamaged if key
+// was not produced by EncodeKey.
 func DecodeKey(s *Schema, key []byte) ([]expr.Value, error) {
 	values := make([]expr.Value, 0, len(s.Key))
 	for _, c := range s.Key {
@@ -174,7 +175,7 @@ func keyColumn(t expr.Type, key []byte) (v expr.Value, rest []byte, ok bool) {
 	return v, nil, false
 }
 
-// keyWord reads the types that take eight bytes.
+// keyWord decodes a key column of a type whose encoding has eight bytes.
 func keyWord(k expr.Kind, u uint64) (expr.Value, bool) {
 	p := k.Physical()
 	if p == expr.PhysicalFloat32 || p == expr.PhysicalFloat64 {
@@ -186,7 +187,7 @@ func keyWord(k expr.Kind, u uint64) (expr.Value, bool) {
 	return expr.IntOf(k, i), fits
 }
 
-// FormatKey shows an encoded key to people: "(5, 'a')". Long keys are cut.
+// FormatKey formats an encoded key for messages, such as "(5, a)". Long keys are truncated.
 func FormatKey(s *Schema, key []byte) string {
 	values, err := DecodeKey(s, key)
 	if err != nil {
@@ -208,8 +209,8 @@ func FormatKey(s *Schema, key []byte) string {
 	return text + ")"
 }
 
-// EncodeTextPrefix returns what the encodings of all texts that begin with prefix, and of no other,
-// begin with.
+// EncodeTextPrefix returns the common prefix of the encodings of all strings that start with
+// prefix. No other string has an encoding with that prefix.
 func EncodeTextPrefix(prefix string) []byte {
 	key := appendEscaped(nil, prefix)
 	return key[:len(key)-2]

@@ -6,31 +6,32 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// layout says where a row of a schema keeps its columns. FORMAT.md draws it.
+// layout describes where the columns are located in a row of one schema. See
+// materializer/FORMAT.md.
 type layout struct {
-	columns  []Column // of the schema it was made for
+	columns  []Column // of the schema that the layout was computed for
 	header   []byte   // format byte and schema version
 	slots    []slot
 	bitmap   int // start of the null bitmap
 	fixed    int // start of the fixed-width area
 	ends     int // start of the table of end offsets
 	variable int // start of the variable-length bytes
-	vars     int // variable-length columns
+	vars     int // number of variable-length columns
 	lists    []int
 }
 
-// slot is one column's place: in the fixed-width area, or its number among the variable-length
-// columns.
+// slot is the location of a column: an offset in the fixed-width area, or an index among the
+// variable-length columns.
 type slot struct {
 	kind     expr.Kind
 	physical expr.Physical // of kind
 	scale    uint8
 	width    uint8 // 0: variable length
-	at       int   // offset in the row, or number
+	at       int   // offset in the row, or index
 }
 
-// layoutOf returns the prepared layout of s, or a fresh one if s is not prepared or its columns
-// were replaced since.
+// layoutOf returns the prepared layout of s. It computes a new one if s is not prepared or its
+// columns have been replaced.
 func layoutOf(s *Schema) *layout {
 	if l := s.prepared; l != nil && len(l.columns) == len(s.Columns) && len(s.Columns) > 0 && &l.columns[0] == &s.Columns[0] {
 		return l
@@ -62,8 +63,8 @@ func newLayout(s *Schema) *layout {
 	return l
 }
 
-// fixedWidth returns the bytes that a value of t takes in the fixed-width area, 0 for types of
-// variable length.
+// fixedWidth returns the size in bytes of a value of t in the fixed-width area, or 0 for
+// variable-length types.
 func fixedWidth(t expr.Type) uint8 {
 	switch t.Kind.Physical() {
 	case expr.PhysicalBool:

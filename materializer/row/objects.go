@@ -7,8 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// Objects writes the rows of a table as JSON objects of its visible columns, with the values that
-// expr.AppendJSON writes. Safe for concurrent use.
+// Objects writes the rows of a table as JSON objects that contain its visible columns. Values are
+// formatted as by expr.AppendJSON. It is safe for concurrent use.
 type Objects struct {
 	table   Table
 	decoder Decoder
@@ -20,7 +20,7 @@ type objectMember struct {
 	slot
 
 	column int
-	name   []byte // `"name":`, behind a comma unless it is the first
+	name   []byte // `"name":`, preceded by a comma unless it is the first member
 }
 
 // NewObjects returns the Objects of table t, whose newest schema version is schema.
@@ -40,9 +40,9 @@ func NewObjects(t Table, schema *Schema, d Decoder) *Objects {
 	return o
 }
 
-// Append appends the object of an encoded row, of any schema version that the table has. It fails with
-// ErrDamaged on bytes that are no such row. It makes no value of the most usual types, which would take
-// longer than to write them.
+// Append appends the JSON object for an encoded row of any schema version of the table. It returns
+// ErrDamaged if raw is not such a row. The most common types are written without constructing an
+// expr.Value, which would take longer than writing them.
 func (o *Objects) Append(dst, raw []byte) ([]byte, error) {
 	row, err := o.decoder.Decode(o.table, raw)
 	if err != nil {

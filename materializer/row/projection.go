@@ -2,23 +2,24 @@ package row
 
 import "kalamlog.dev/kalam/internal/expr"
 
-// projection reads rows of an older schema version as the newest.
+// projection maps rows of one schema version to the newest version.
 type projection struct {
 	from     *layout
 	columns  []projected
-	isNewest bool // the newest version's own
+	isNewest bool // the source is the newest version
 }
 
 // projected is one column of the newest schema.
 type projected struct {
-	from    int        // place in the older schema, -1: not there
-	missing expr.Value // what it reads as then
+	from    int        // position in the older schema, or -1 if absent
+	missing expr.Value // value of an absent column
 	cast    bool
 	to      expr.Type
 }
 
-// newProjection makes the projection from versions[i] to the last of versions. A column that
-// versions[i] lacks reads as the default that it was added with, whatever its default is today.
+// newProjection returns the projection from versions[i] to the last of versions. A column that is
+// absent from versions[i] reads as the default with which it was added, regardless of its current
+// default.
 func newProjection(versions []*Schema, i int) *projection {
 	old, newest := versions[i], versions[len(versions)-1]
 	p := &projection{from: layoutOf(old), isNewest: i == len(versions)-1}
@@ -34,8 +35,8 @@ func newProjection(versions []*Schema, i int) *projection {
 	return p
 }
 
-// AddedDefault finds the version that added the column and returns its literal default as a value
-// of the column's type now.
+// AddedDefault returns the literal default of c in the first of versions that has the column, cast
+// to the current type of c.
 func AddedDefault(versions []*Schema, c Column) expr.Value {
 	for _, s := range versions {
 		i := s.ColumnByID(c.ID)
@@ -56,8 +57,7 @@ func AddedDefault(versions []*Schema, c Column) expr.Value {
 	return expr.Value{}
 }
 
-// widen casts v to the newer type. Schema changes are limited to casts that cannot fail (see
-// checkWidening).
+// widen casts v to the newer type. The catalog allows only type changes whose casts cannot fail.
 func (c *projected) widen(v expr.Value) expr.Value {
 	w, err := expr.CastValue(v, c.to)
 	if err != nil {

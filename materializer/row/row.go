@@ -16,12 +16,12 @@ import (
 // Format is the first byte of every encoded row.
 const Format = 1
 
-// ErrDamaged reports bytes that are no row, key, change or batch of ours.
+// ErrDamaged reports that bytes are not a valid row, key, change or batch.
 var ErrDamaged = errors.New("materializer: damaged encoding")
 
-// Encode appends the row of values, which are of the columns' types and in their order, to dst.
-// The error is a *problem.Error: NotNull, TypeMismatch or OutOfRange. Equal values give equal
-// bytes.
+// Encode appends the encoded row to dst. The values must be in column order and have the types of
+// their columns. Equal values produce equal bytes. The error is a *problem.Error: NotNull,
+// TypeMismatch or OutOfRange.
 func Encode(dst []byte, s *Schema, values []expr.Value) ([]byte, error) {
 	if len(values) != len(s.Columns) {
 		return nil, problem.New(problem.TypeMismatch, "a row of %d values for %d columns", len(values), len(s.Columns))
@@ -59,7 +59,7 @@ func Encode(dst []byte, s *Schema, values []expr.Value) ([]byte, error) {
 	return dst, nil
 }
 
-// textBytes returns what the texts among values will take.
+// textBytes returns the total size of the string values.
 func (l *layout) textBytes(values []expr.Value) int {
 	n := 0
 	for i := range l.slots {
@@ -70,7 +70,8 @@ func (l *layout) textBytes(values []expr.Value) int {
 	return n
 }
 
-// putEnd notes that the column of variable length at sl ends where the row that begins at start does.
+// putEnd records the current end of dst as the end of the variable-length column sl. The row begins
+// at start.
 func (l *layout) putEnd(dst []byte, start int, sl *slot) error {
 	end := len(dst) - start - l.variable
 	if end > math.MaxUint32 {
@@ -114,7 +115,7 @@ func (sl *slot) putFixed(b []byte, v *expr.Value) error {
 	return nil
 }
 
-// canonicalNaN replaces every NaN by the same one.
+// canonicalNaN maps every NaN to the same bit pattern.
 func canonicalNaN(f float64) float64 {
 	if f != f {
 		return math.NaN()
@@ -136,12 +137,12 @@ func (sl *slot) putDecimal(b []byte, v *expr.Value) error {
 	return nil
 }
 
-// SchemaVersion returns the schema version that raw says it was written in.
+// SchemaVersion returns the schema version in the header of the encoded row raw.
 func SchemaVersion(raw []byte) (uint32, error) {
 	if len(raw) < 2 || raw[0] != Format {
 		return 0, fmt.Errorf("row: %w", ErrDamaged)
 	}
-	if v := raw[1]; v > 0 && v < 0x80 { // most are small
+	if v := raw[1]; v > 0 && v < 0x80 { // fast path for small versions
 		return uint32(v), nil
 	}
 	v, n := binary.Uvarint(raw[1:])
@@ -151,9 +152,9 @@ func SchemaVersion(raw []byte) (uint32, error) {
 	return uint32(v), nil
 }
 
-// Row is an encoded row seen through a table's newest schema: columns added later read as their
-// default or NULL, widened types are cast. It implements expr.Row. Immutable, and valid as long as
-// the bytes it was decoded from.
+// Row presents an encoded row in the newest schema of its table. Columns that were added later read
+// as their default or NULL, and widened types are cast. Row implements expr.Row. It is immutable,
+// and valid as long as the bytes from which it was decoded.
 type Row struct {
 	raw  []byte
 	view *projection
@@ -196,7 +197,7 @@ func (d *Decoder) Decode(t Table, raw []byte) (Row, error) {
 	return Row{raw: raw, view: p}, nil
 }
 
-// check makes sure that every column can be read.
+// check verifies that every column can be read.
 func (l *layout) check(raw []byte) error {
 	if len(raw) < l.variable || !bytes.Equal(raw[:l.bitmap], l.header) {
 		return ErrDamaged
@@ -228,7 +229,7 @@ func (l *layout) isNull(raw []byte, i int) bool {
 	return raw[l.bitmap+i/8]&(1<<(i%8)) != 0
 }
 
-// bytes returns the variable-length column number n.
+// bytes returns the nth variable-length column.
 func (l *layout) bytes(raw []byte, n int) []byte {
 	start := uint32(0)
 	if n > 0 {
@@ -277,8 +278,8 @@ func (sl *slot) decimal(raw []byte) expr.Value {
 	return expr.DecimalOf(hi, lo, sl.scale)
 }
 
-// variable decodes a value of variable length. Text shares b's memory: rows are immutable and
-// copying every text that a filter looks at costs more than the filter.
+// variable decodes a variable-length value. A string shares b's memory, because rows are immutable,
+// and copying every string that a filter reads would cost more than the filter.
 func (sl *slot) variable(b []byte) expr.Value {
 	switch {
 	case sl.kind == expr.Blob:
@@ -288,17 +289,16 @@ func (sl *slot) variable(b []byte) expr.Value {
 	}
 	v, _, err := expr.DecodeValue(b)
 	if err != nil {
-		return expr.Value{} // check has decoded it before
+		return expr.Value{} // unreachable: check has already decoded the value
 	}
 	return v
 }
 
-// Size returns the bytes that the row takes as it is stored.
+// Size returns the size of the encoded row in bytes.
 func (r Row) Size() int { return len(r.raw) }
 
-// Column returns the value of column i of the newest schema. It takes the same time for any column
-// and allocates nothing for scalars. A text value shares the row's memory: use Values to keep it
-// for longer.
+// Column returns the value of column i of the newest schema. It takes constant time and does not
+// allocate for scalars. A text value shares the row's memory; use Values to retain it longer.
 func (r Row) Column(i int) expr.Value {
 	c := &r.view.columns[i]
 	if c.from < 0 {
@@ -311,8 +311,8 @@ func (r Row) Column(i int) expr.Value {
 	return c.widen(v)
 }
 
-// Int returns column i, of an integer type, a date or a time, as Column would, without making a
-// value of it; ok is false for NULL.
+// Int returns column i, which must be an integer, a date or a time. Unlike Column, it does not
+// construct an expr.Value. ok is false for NULL.
 func (r *Row) Int(i int) (n int64, ok bool) {
 	c := &r.view.columns[i]
 	if c.from < 0 || c.cast {
@@ -339,7 +339,7 @@ func (r *Row) Int(i int) (n int64, ok bool) {
 	return r.Column(i).Int(), true
 }
 
-// Float is Int for a DOUBLE PRECISION.
+// Float is like Int for a DOUBLE PRECISION column.
 func (r *Row) Float(i int) (f float64, ok bool) {
 	c := &r.view.columns[i]
 	if c.from < 0 || c.cast {
@@ -356,7 +356,7 @@ func (r *Row) Float(i int) (f float64, ok bool) {
 	return math.Float64frombits(binary.LittleEndian.Uint64(r.raw[l.slots[c.from].at:])), true
 }
 
-// Bytes is Int for texts, JSON and blobs. They share the row's memory.
+// Bytes is like Int for a text, JSON or blob column. The result shares the row's memory.
 func (r *Row) Bytes(i int) (b []byte, ok bool) {
 	c := &r.view.columns[i]
 	if c.from < 0 || c.cast {

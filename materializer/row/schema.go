@@ -7,23 +7,24 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// Schema is one version of a table's columns. Immutable.
+// Schema is one version of a table's columns. It is immutable.
 type Schema struct {
 	Version uint32   `json:"version"`
 	Columns []Column `json:"columns"`
-	// places in Columns of the primary key, in key order; empty only for streams
+	// Key has the positions in Columns of the primary key, in key order. Only a stream may have
+	// none.
 	Key []int `json:"key"`
 
 	prepared *layout // nil until its table is prepared
 }
 
-// Column is a column of a Schema. ID stays the same over renames and later versions.
+// Column is a column of a Schema. Its ID is stable across renames and schema versions.
 type Column struct {
 	ID      uint32    `json:"id"`
 	Name    string    `json:"name"`
 	Type    expr.Type `json:"type"`
 	NotNull bool      `json:"not_null,omitempty"`
-	Hidden  bool      `json:"hidden,omitempty"` // UserColumn: not in SELECT *
+	Hidden  bool      `json:"hidden,omitempty"` // omitted from SELECT *
 	Default *Default  `json:"default,omitempty"`
 }
 
@@ -31,7 +32,7 @@ type Column struct {
 // called before s is shared.
 func (s *Schema) Prepare() { s.prepared = newLayout(s) }
 
-// Fields returns all columns, hidden ones too, in order: what expr.Compile needs of a row of s.
+// Fields returns all columns in order, including hidden ones, in the form that expr.Compile needs.
 func (s *Schema) Fields() []expr.Field {
 	fields := make([]expr.Field, len(s.Columns))
 	for i, c := range s.Columns {
@@ -40,8 +41,8 @@ func (s *Schema) Fields() []expr.Field {
 	return fields
 }
 
-// Column returns the place of the column that a name refers to: the one with exactly this name, or
-// else the first whose name differs only in case. Expressions and DuckDB follow the same rule.
+// Column returns the position of the column that name refers to. An exact match is preferred, and
+// otherwise the first case-insensitive match is used. Expressions and DuckDB follow the same rule.
 func (s *Schema) Column(name string) (int, bool) {
 	for i := range s.Columns {
 		if s.Columns[i].Name == name {
@@ -64,7 +65,7 @@ func (s *Schema) Spelling(name string) string {
 	return name
 }
 
-// Respell returns n with the stored names of the columns that it refers to.
+// Respell returns n with its column references replaced by the stored names of the columns.
 func (s *Schema) Respell(n expr.Node) expr.Node {
 	return expr.Rewrite(n, func(n expr.Node) expr.Node {
 		if c, ok := n.(expr.Column); ok {
@@ -74,7 +75,7 @@ func (s *Schema) Respell(n expr.Node) expr.Node {
 	})
 }
 
-// ColumnNames returns the names of all columns, hidden ones too, in order.
+// ColumnNames returns the names of all columns in order, including hidden ones.
 func (s *Schema) ColumnNames() []string {
 	names := make([]string, len(s.Columns))
 	for i, c := range s.Columns {
@@ -83,7 +84,7 @@ func (s *Schema) ColumnNames() []string {
 	return names
 }
 
-// ColumnByID returns the place of the column with an ID, or -1.
+// ColumnByID returns the position of the column with the given ID, or -1.
 func (s *Schema) ColumnByID(id uint32) int {
 	for i := range s.Columns {
 		if s.Columns[i].ID == id {

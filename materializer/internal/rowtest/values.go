@@ -95,6 +95,7 @@ func SameValue(a, b expr.Value) bool {
 	return string(expr.AppendValue(nil, a)) == string(expr.AppendValue(nil, b))
 }
 
+// WantValues fails the test unless got and want have the same values.
 func WantValues(t interface{ Fatalf(string, ...any) }, got, want []expr.Value) {
 	if len(got) != len(want) {
 		t.Fatalf("%d values, want %d", len(got), len(want))
@@ -121,6 +122,7 @@ func EveryType(t testing.TB) *catalog.Table {
 	return table
 }
 
+// DrawRow draws the values of a row of s.
 func DrawRow(t *rapid.T, s *row.Schema) []expr.Value {
 	values := make([]expr.Value, len(s.Columns))
 	for i, c := range s.Columns {
@@ -133,6 +135,7 @@ func DrawRow(t *rapid.T, s *row.Schema) []expr.Value {
 	return values
 }
 
+// KeySchema returns a schema whose key has one column for each of the types.
 func KeySchema(types ...expr.Type) *row.Schema {
 	s := &row.Schema{Version: 1}
 	for i, typ := range types {

@@ -8,21 +8,21 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// Meta holds what is not a row: the checkpoint, end offsets and the memory of idempotency
-// keys.
+// Meta is the storage partition for data other than rows: the checkpoint, end offsets and
+// idempotency keys.
 const Meta storage.PartitionName = "meta"
 
-// Rows names the storage partition that holds the rows of one partition of a table.
+// Rows returns the name of the storage partition for the rows of one partition of a table.
 func Rows(t log.TableID, p log.PartitionID) storage.PartitionName {
 	return storage.PartitionName("t/" + strconv.FormatUint(uint64(t), 10) + "/" + strconv.FormatUint(uint64(p), 10))
 }
 
-// Index names the storage partition that holds an index of one partition of a table.
+// Index returns the name of the storage partition for an index of one partition of a table.
 func Index(t log.TableID, ix uint32, p log.PartitionID) storage.PartitionName {
 	return storage.PartitionName("x/" + strconv.FormatUint(uint64(t), 10) + "/" + strconv.FormatUint(uint64(ix), 10) + "/" + strconv.FormatUint(uint64(p), 10))
 }
 
-// Producers names the storage partition that keeps what is known of a topic's producers.
+// Producers returns the name of the storage partition for the state of a table's Kafka producers.
 func Producers(t log.TableID) storage.PartitionName {
 	return storage.PartitionName("k/" + strconv.FormatUint(uint64(t), 10))
 }
@@ -31,12 +31,13 @@ func Producers(t log.TableID) storage.PartitionName {
 const (
 	MetaCheckpoint = 'c'
 	MetaEnd        = 'e' // + table, partition
-	MetaReplies    = 'd' // bounds of the idempotency memory
+	MetaReplies    = 'd' // counters of the idempotency keys
 	MetaReply      = 'i' // + idempotency key
 	MetaReplyOrder = 'o' // + sequence number
-	MetaIndex      = 'x' // + table, index, partition: how far the index is built
+	MetaIndex      = 'x' // + table, index, partition: backfill progress
 )
 
+// End returns the key in Meta that holds the end offset of p.
 func End(p log.Partition) []byte {
 	key := binary.BigEndian.AppendUint32([]byte{MetaEnd}, uint32(p.Table))
 	return binary.BigEndian.AppendUint16(key, uint16(p.ID))
