@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/logstart"
 )
 
 // MoveStarts returns a batch that deletes what lies before the given starts from the log of t. It
@@ -17,7 +18,7 @@ import (
 func MoveStarts(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]log.Start, now int64) (*catalog.Batch, error) {
 	var ms []catalog.Mutation
 	for _, p := range slices.Sorted(maps.Keys(starts)) {
-		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *materializer.LogStart) {
+		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *logstart.Record) {
 			s.Start = starts[p]
 			if !catalog.KeepsLog(t.ID) {
 				s.Expired = s.Offset
@@ -48,7 +49,7 @@ func Discard(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]
 		return nil, err
 	}
 	for _, p := range slices.Sorted(maps.Keys(starts)) {
-		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *materializer.LogStart) { s.Start, s.Expired = starts[p], starts[p].Offset })
+		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *logstart.Record) { s.Start, s.Expired = starts[p], starts[p].Offset })
 		if err != nil {
 			return nil, err
 		}
@@ -58,17 +59,17 @@ func Discard(v *materializer.View, t *catalog.Table, starts map[log.PartitionID]
 }
 
 // putStart changes a row of system.log_starts.
-func putStart(v *materializer.View, p log.Partition, now int64, change func(*materializer.LogStart)) (catalog.Mutation, error) {
+func putStart(v *materializer.View, p log.Partition, now int64, change func(*logstart.Record)) (catalog.Mutation, error) {
 	row, err := current(v, catalog.SystemLogStarts, bigint(int64(p.Table)), integer(int64(p.ID)))
 	if err != nil {
 		return catalog.Mutation{}, err
 	}
-	var s materializer.LogStart
+	var s logstart.Record
 	if row != nil {
-		_, s = materializer.DecodeLogStart(row.Row)
+		_, s = logstart.Decode(row.Row)
 	}
 	change(&s)
-	return put(v, catalog.SystemLogStarts, row, materializer.LogStartRow(p, s, now)...)
+	return put(v, catalog.SystemLogStarts, row, logstart.Row(p, s, now)...)
 }
 
 // maxRedated limits the size of a batch of Redate.
@@ -161,7 +162,7 @@ func expiry(v *materializer.View, t *catalog.Table, gone []File, now int64) (*ca
 		}
 	}
 	for _, p := range slices.Sorted(maps.Keys(ends)) {
-		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *materializer.LogStart) { s.Expired = max(s.Expired, ends[p]) })
+		m, err := putStart(v, log.Partition{Table: t.ID, ID: p}, now, func(s *logstart.Record) { s.Expired = max(s.Expired, ends[p]) })
 		if err != nil {
 			return nil, err
 		}
