@@ -9,11 +9,12 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// maxAckBody bounds the body of an acknowledgement: a position has a few bytes for each Raft group.
+// maxAckBody is the maximum size of an acknowledgement in bytes. A position takes a few bytes per
+// Raft group.
 const maxAckBody = 1 << 20
 
-// acknowledge serves POST /v1/subscriptions/{name}/ack: a durable live query goes on behind the
-// position.
+// acknowledge serves POST /v1/subscriptions/{name}/ack. The durable live query will resume after
+// the acknowledged position.
 func (s *Server) acknowledge(c echo.Context) error {
 	var ack wire.Ack
 	if err := s.readJSON(c, maxAckBody, &ack, `{"position": "1:4711"}`); err != nil {

@@ -17,20 +17,21 @@ import (
 	"kalamlog.dev/kalam/query"
 )
 
-// A record batch ends at so many rows or bytes of values: it is what the server holds of a result.
+// A record batch ends at this many rows or bytes of values. The server buffers one batch of a
+// result at a time.
 const (
 	arrowRows  = 8192
 	arrowBytes = 1 << 20
 )
 
-// arrowSink writes an Arrow IPC stream, which has no place for an error: a reply that fails midway
-// is broken off, as a CSV is.
+// arrowSink writes an Arrow IPC stream. The format cannot carry an error, so a response that fails
+// midway is aborted, as with CSV.
 type arrowSink struct {
 	out    *resultWriter
-	single single
-	rows   *array.RecordBuilder // nil before a statement that returns rows
+	single singleResult
+	rows   *array.RecordBuilder // nil until a statement returns rows
 	writer *ipc.Writer
-	held   int // rows in rows
+	held   int // number of buffered rows
 	bytes  int
 }
 
@@ -91,7 +92,7 @@ func (s *arrowSink) End(sum query.Summary) error {
 
 func (s *arrowSink) finish() error {
 	if s.writer == nil {
-		s.open(nil) // a stream without columns is still one
+		s.open(nil) // a stream without columns is still valid
 	}
 	defer s.rows.Release()
 	if err := s.writer.Close(); err != nil {
@@ -105,10 +106,11 @@ func (s *arrowSink) fail(err error) error {
 	if s.rows != nil {
 		s.rows.Release()
 	}
-	return s.out.breakOff(err)
+	return s.out.abort(err)
 }
 
-// arrowField gives the column of an SQL type. What Arrow has no type for is text, as in JSON.
+// arrowField returns the Arrow field for an SQL type. Types without an Arrow equivalent become
+// text, as in JSON.
 func arrowField(name, sqlType string) arrow.Field {
 	f := arrow.Field{Name: name, Nullable: true}
 	t := resultType(sqlType)
@@ -161,7 +163,7 @@ func arrowType(t expr.Type) arrow.DataType {
 	return arrow.BinaryTypes.String
 }
 
-// appendArrow adds a value to a column.
+// appendArrow appends a value to a column.
 func appendArrow(to array.Builder, v expr.Value) error {
 	if v.IsNull() {
 		to.AppendNull()
@@ -216,8 +218,8 @@ func appendArrowWide(to array.Builder, v expr.Value) error {
 	return nil
 }
 
-// appendArrowDecimal also takes the integers beyond 64 bits, which come in the smallest type that
-// holds them.
+// appendArrowDecimal also accepts the values of integer columns wider than 64 bits. Each value
+// arrives in the smallest type that holds it.
 func appendArrowDecimal(b *array.Decimal128Builder, v expr.Value) error {
 	switch k := v.Kind(); {
 	case k == expr.Decimal:

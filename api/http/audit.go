@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 )
 
-// auditChange tells the audit log what the caller has done to the server.
+// auditChange records an administrative action of the caller in the audit log.
 func (s *Server) auditChange(ctx context.Context, action, object string) {
 	caller, _ := identity.FromContext(ctx)
 	s.audit.Write(ctx, audit.By(&caller, action, object))

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 )
 
-// Backups lets clients fetch backups: *backup.Server.
+// Backups provides backups to clients. *backup.Server implements it.
 type Backups interface {
 	Begin(ctx context.Context, allowStale bool) (wire.Backup, error)
 	Describe(id string) (wire.Backup, error)
@@ -21,7 +21,7 @@ type Backups interface {
 	End(id string) error
 }
 
-// beginBackup answers POST /v1/backup.
+// beginBackup serves POST /v1/backup.
 func (s *Server) beginBackup(c echo.Context) error {
 	if s.backups == nil {
 		return errNoBackups()
@@ -39,7 +39,7 @@ func (s *Server) beginBackup(c echo.Context) error {
 	return nil
 }
 
-// describeBackup answers GET /v1/backup/{id}.
+// describeBackup serves GET /v1/backup/{id}.
 func (s *Server) describeBackup(c echo.Context) error {
 	if s.backups == nil {
 		return errNoBackups()
@@ -52,7 +52,7 @@ func (s *Server) describeBackup(c echo.Context) error {
 	return nil
 }
 
-// endBackup answers DELETE /v1/backup/{id}.
+// endBackup serves DELETE /v1/backup/{id}.
 func (s *Server) endBackup(c echo.Context) error {
 	if s.backups == nil {
 		return errNoBackups()
@@ -63,8 +63,8 @@ func (s *Server) endBackup(c echo.Context) error {
 	return c.NoContent(http.StatusNoContent)
 }
 
-// backupPart answers GET /v1/backup/{id}/{part}. The checksum follows the body: what is sent is
-// made meanwhile.
+// backupPart serves GET /v1/backup/{id}/{part}. The checksum is sent in a trailer, because the part
+// is generated while it is sent.
 func (s *Server) backupPart(c echo.Context) error {
 	if s.backups == nil {
 		return errNoBackups()

@@ -18,14 +18,14 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// maxWindow is how far back a compressed body may refer, in bytes: what a reader of zstd holds. It
-// is the most that the format asks readers to support.
+// maxWindow is the maximum zstd window size in bytes, which the decoder must buffer. It is the
+// largest size that the format recommends decoders to support.
 const maxWindow = 8 << 20
 
-// body returns the request's body as UTF-8 and unpacked, cut off with *http.MaxBytesError after
-// limit bytes of that (0: no limit) and with a problem when the client sends nothing for
-// RequestLimits.ClientTimeout. A body that announces too much is refused at once. done gives back
-// what reading holds.
+// body returns the request body, decompressed and converted to UTF-8. Reading fails with
+// *http.MaxBytesError after limit decompressed bytes (0 means no limit), and with a problem if the
+// client sends nothing for RequestLimits.ClientTimeout. A body whose Content-Length exceeds the
+// limit is rejected immediately. done releases the reader's resources.
 func (s *Server) body(c echo.Context, limit int64) (in io.Reader, done func(), err error) {
 	r := c.Request()
 	if limit > 0 && r.ContentLength > limit {
@@ -33,9 +33,9 @@ func (s *Server) body(c echo.Context, limit int64) (in io.Reader, done func(), e
 	}
 	in = r.Body
 	if there, ok := r.Body.(interface{ Arrived() bool }); !ok || !there.Arrived() {
-		in = &patientReader{in: r.Body, control: http.NewResponseController(c.Response().Writer), timeout: s.limits.ClientTimeout, shared: r.ProtoMajor > 1}
+		in = &timeoutReader{in: r.Body, control: http.NewResponseController(c.Response().Writer), timeout: s.limits.ClientTimeout, http2: r.ProtoMajor > 1}
 	}
-	in, done, err = unpacked(in, r.Header.Get(echo.HeaderContentEncoding))
+	in, done, err = decompress(in, r.Header.Get(echo.HeaderContentEncoding))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -49,7 +49,7 @@ func (s *Server) body(c echo.Context, limit int64) (in io.Reader, done func(), e
 	return in, done, nil
 }
 
-// readBody returns the whole of a body of at most limit bytes.
+// readBody reads an entire body of at most limit bytes.
 func (s *Server) readBody(c echo.Context, limit int64) ([]byte, error) {
 	in, done, err := s.body(c, limit)
 	if err != nil {
@@ -59,37 +59,37 @@ func (s *Server) readBody(c echo.Context, limit int64) ([]byte, error) {
 	return io.ReadAll(in)
 }
 
-// unpacked undoes the Content-Encoding of a body.
-func unpacked(in io.Reader, encoding string) (io.Reader, func(), error) {
+// decompress decodes the Content-Encoding of a body.
+func decompress(in io.Reader, encoding string) (io.Reader, func(), error) {
 	switch name := strings.ToLower(strings.TrimSpace(encoding)); name {
 	case "", "identity":
 		return in, func() {}, nil
 	case "gzip", "x-gzip":
-		return &unpacker{name: "gzip", packed: in, open: func(in io.Reader) (io.Reader, error) { return gzip.NewReader(in) }}, func() {}, nil
+		return &decompressor{name: "gzip", compressed: in, open: func(in io.Reader) (io.Reader, error) { return gzip.NewReader(in) }}, func() {}, nil
 	case "zstd":
 		d, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
 			return nil, nil, err
 		}
-		return &unpacker{name: name, in: d}, d.Close, nil
+		return &decompressor{name: name, in: d}, d.Close, nil
 	}
 	return nil, nil, problem.New(problem.Unsupported, "a body does not come with the Content-Encoding %s", jsontext.Shortened([]byte(encoding))).
 		WithHint("pack it with gzip or zstd, or send it as it is")
 }
 
-// unpacker tells a body that is not packed as its header says from one that the client broke off.
-type unpacker struct {
-	name   string
-	packed io.Reader
-	// reads the beginning of packed, so it waits for the first Read
+// decompressor distinguishes a body that does not match its Content-Encoding from a truncated one.
+type decompressor struct {
+	name       string
+	compressed io.Reader
+	// open reads the header of the compressed stream, so it is deferred until the first Read.
 	open func(io.Reader) (io.Reader, error)
 	in   io.Reader
 }
 
 // Read implements io.Reader.
-func (u *unpacker) Read(p []byte) (n int, err error) {
+func (u *decompressor) Read(p []byte) (n int, err error) {
 	if u.in == nil {
-		u.in, err = u.open(u.packed)
+		u.in, err = u.open(u.compressed)
 	}
 	if err == nil {
 		n, err = u.in.Read(p)
@@ -104,28 +104,29 @@ func (u *unpacker) Read(p []byte) (n int, err error) {
 		WithHint("leave the header out if nothing is packed").Because(err)
 }
 
-// systemDeadline is a time by the machine's clock, which alone counts for connections.
+// systemDeadline returns a deadline on the system clock, which is the only clock that connections
+// use.
 func systemDeadline(after time.Duration) time.Time { return clock.System{}.Now().Add(after) }
 
-// patientReader waits a bounded time for each read. It takes the deadline away at the end of the
-// body: left in place it would end the request's context while the handler works. After an error,
-// or if the handler stops reading early, it stays: it bounds how long net/http tries to read the
-// rest. HTTP/2 ends the request at a deadline even if nobody reads, so there it goes after each
-// read.
-type patientReader struct {
+// timeoutReader applies a timeout to each read. It clears the deadline at the end of the body,
+// because the deadline would otherwise cancel the request's context while the handler runs. After
+// an error, or if the handler stops reading early, the deadline remains and limits how long
+// net/http drains the body. HTTP/2 ends the request at a deadline even if no read is in progress,
+// so there the deadline is cleared after each read.
+type timeoutReader struct {
 	in      io.Reader
 	control interface{ SetReadDeadline(t time.Time) error }
 	timeout time.Duration
-	shared  bool // the connection is one of HTTP/2
+	http2   bool // the connection uses HTTP/2
 }
 
 // Read implements io.Reader.
-func (p *patientReader) Read(b []byte) (int, error) {
-	// A connection without deadlines (of a test, say) is read without.
+func (p *timeoutReader) Read(b []byte) (int, error) {
+	// A connection that does not support deadlines, as in tests, is read without one.
 	_ = p.control.SetReadDeadline(systemDeadline(p.timeout))
 	n, err := p.in.Read(b)
 	switch {
-	case errors.Is(err, io.EOF), err == nil && p.shared:
+	case errors.Is(err, io.EOF), err == nil && p.http2:
 		_ = p.control.SetReadDeadline(time.Time{})
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = problem.New(problem.Timeout, "the client sent nothing for %s", p.timeout).Because(err)

@@ -14,7 +14,7 @@ type Comparer interface {
 	Compare(ctx context.Context) (wire.Comparison, error)
 }
 
-// compareReplicas answers POST /v1/cluster/verify.
+// compareReplicas serves POST /v1/cluster/verify.
 func (s *Server) compareReplicas(c echo.Context) error {
 	if s.comparer == nil {
 		return errNoCluster()

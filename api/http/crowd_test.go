@@ -87,7 +87,7 @@ func TestGarbageEndsItsConnectionAlone(t *testing.T) {
 		"a broken head":     "GET /v1/subscribe HTTP/1.1\r\nHost\r\n\r\n",
 		"a broken query":    "GET " + allItems + "%zz&%00=%ff HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
 		"a broken body":     "POST /v1/subscribe HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 3\r\n\r\n\x00{]",
-		"a flood behind it": "GET " + allItems + " HTTP/1.1\r\nHost: x\r\n\r\n" + strings.Repeat("\x00", 4*maxRemains),
+		"a flood behind it": "GET " + allItems + " HTTP/1.1\r\nHost: x\r\n\r\n" + strings.Repeat("\x00", 4*maxTrailingBytes),
 	} {
 		if _, err := io.ReadAll(s.raw(text)); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !strings.Contains(err.Error(), "reset") {
 			t.Errorf("%s: %v", name, err)

@@ -8,18 +8,19 @@ import (
 	"kalamlog.dev/kalam/query"
 )
 
-// csvSink writes RFC 4180 with a header line; NULL is empty, an empty text is "". Readers skip empty
-// lines, so NULL in a result of one column is "" in CSV and \N in TSV. The format has no place for an
-// error: a reply that fails midway is broken off, which the client sees as a truncated body.
+// csvSink writes RFC 4180 with a header line. NULL is an empty field and an empty string is "".
+// Readers skip empty lines, so NULL in a single-column result is "" in CSV and \N in TSV. The
+// format cannot carry an error, so a response that fails midway is aborted and the client sees a
+// truncated body.
 type csvSink struct {
 	out       *resultWriter
-	single    single
+	single    singleResult
 	separator byte
-	oneColumn bool // no separator shows a reader which one is meant
-	formulas  bool // texts that a spreadsheet would take for formulas stay as they are
+	oneColumn bool // a reader cannot detect the separator
+	formulas  bool // text that looks like a spreadsheet formula is not escaped
 }
 
-// tsvNull is read as NULL in TSV unless it is in quotes.
+// tsvNull represents NULL in TSV unless it is quoted.
 const tsvNull = `\N`
 
 // Begin implements query.Sink.
@@ -29,7 +30,7 @@ func (s *csvSink) Begin(columns []query.Column) error {
 	}
 	s.oneColumn = len(columns) == 1
 	for i, c := range columns {
-		s.field(i, s.harmless(expr.Text, c.Name))
+		s.field(i, s.escapeFormula(expr.Text, c.Name))
 	}
 	s.out.buf = append(s.out.buf, "\r\n"...)
 	return s.single.next()
@@ -40,7 +41,7 @@ func (s *csvSink) Row(values []expr.Value) error {
 	for i, v := range values {
 		switch {
 		case !v.IsNull():
-			s.field(i, s.harmless(v.Kind(), csvText(v)))
+			s.field(i, s.escapeFormula(v.Kind(), csvText(v)))
 		case len(values) == 1 && s.separator == '\t':
 			s.out.buf = append(s.out.buf, tsvNull...)
 		case len(values) == 1:
@@ -53,7 +54,8 @@ func (s *csvSink) Row(values []expr.Value) error {
 	return s.out.spill()
 }
 
-// csvText is v's text: that of JSON for blobs, lists and times, so that both formats agree.
+// csvText returns the text of v. Blobs, lists and times use their JSON form, so that both formats
+// agree.
 func csvText(v expr.Value) string {
 	switch k := v.Kind(); {
 	case k == expr.Text || k == expr.JSON:
@@ -64,9 +66,9 @@ func csvText(v expr.Value) string {
 	return strings.Trim(string(expr.AppendJSON(nil, v)), `"`)
 }
 
-// harmless puts an apostrophe before a text that a spreadsheet would run as a formula, unless it may
-// have it.
-func (s *csvSink) harmless(k expr.Kind, text string) string {
+// escapeFormula prefixes an apostrophe to text that a spreadsheet would evaluate as a formula,
+// unless formulas are allowed.
+func (s *csvSink) escapeFormula(k expr.Kind, text string) string {
 	if s.formulas || k != expr.Text && k != expr.JSON || text == "" || !strings.ContainsRune("=+-@\t\r", rune(text[0])) {
 		return text
 	}
@@ -90,7 +92,7 @@ func (s *csvSink) field(i int, text string) {
 	s.out.buf = append(s.out.buf, '"')
 }
 
-// needsQuotes reports whether a reader would take the text of column i for something else: several
+// needsQuotes reports whether a reader would misread the unquoted text of column i as several
 // fields, NULL, a blank line or a comment.
 func (s *csvSink) needsQuotes(i int, text string) bool {
 	return strings.TrimSpace(text) == "" || text == tsvNull || i == 0 && text[0] == '#' ||
@@ -109,4 +111,4 @@ func (s *csvSink) finish() error {
 	return nil
 }
 
-func (s *csvSink) fail(err error) error { return s.out.breakOff(err) }
+func (s *csvSink) fail(err error) error { return s.out.abort(err) }

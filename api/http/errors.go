@@ -19,16 +19,17 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// statusClientClosedRequest is nginx's code for a client that went away; nobody reads the reply.
+// statusClientClosedRequest is nginx's status for a client that has disconnected. The response is
+// never read.
 const statusClientClosedRequest = 499
 
-// class is how a problem looks from outside.
+// class holds the external codes of a problem.
 type class struct {
 	status   int    // HTTP
 	sqlstate string // SQL standard and PostgreSQL
 }
 
-// classOf is the one error table. Codes it does not know are faults of the server.
+// classOf is the single table of error codes. An unknown code is a server fault.
 func classOf(code problem.Code) class {
 	switch code {
 	case problem.BadRequest:
@@ -96,7 +97,7 @@ func classOf(code problem.Code) class {
 	}
 }
 
-// classOfState classifies what depends on the server's state rather than on what was asked.
+// classOfState classifies the errors that depend on the server's state rather than on the request.
 func classOfState(code problem.Code) class {
 	switch code {
 	case problem.Unauthorized:
@@ -140,8 +141,8 @@ func classOfState(code problem.Code) class {
 	}
 }
 
-// problemOf turns any error into the problem that the user is told. What is no problem is a fault
-// of the server: nothing of it is shown.
+// problemOf converts any error to the problem that is reported to the user. An error that is not a
+// problem is a server fault, and its details are hidden.
 func problemOf(err error) *problem.Error {
 	if p := problem.As(err); p != nil {
 		return p
@@ -165,7 +166,7 @@ func problemOf(err error) *problem.Error {
 	return problem.New(problem.Internal, "the server failed").Because(err)
 }
 
-// problemOfRouter translates the refusals of the HTTP router.
+// problemOfRouter translates the errors of the HTTP router.
 func problemOfRouter(err *echo.HTTPError) *problem.Error {
 	switch err.Code {
 	case http.StatusNotFound:
@@ -181,7 +182,7 @@ func problemOfRouter(err *echo.HTTPError) *problem.Error {
 	return problem.New(problem.Internal, "the server failed").Because(err)
 }
 
-// wireError returns p as the client sees it.
+// wireError converts p to its wire format.
 func wireError(p *problem.Error) wire.Error {
 	w := wire.Error{
 		Code: string(p.Code), Message: p.Message, Hint: p.Hint, SQLState: classOf(p.Code).sqlstate,
@@ -196,7 +197,7 @@ func wireError(p *problem.Error) wire.Error {
 	return w
 }
 
-// describe turns err into what the client is told, and logs it if it is a fault of the server.
+// describe converts err to its wire format and HTTP status, and logs it if it is a server fault.
 func (s *Server) describe(r *http.Request, err error) (wire.Error, int) {
 	p := problemOf(err)
 	w := wireError(p)
@@ -215,8 +216,8 @@ func (s *Server) describe(r *http.Request, err error) (wire.Error, int) {
 	return w, status
 }
 
-// fail answers c with err. If the reply has begun it can only be broken off, which the client sees
-// as a truncated body.
+// fail responds to c with err. If the response has already started, it is aborted and the client
+// sees a truncated body.
 func (s *Server) fail(c echo.Context, err error) {
 	w, status := s.describe(c.Request(), err)
 	if c.Response().Committed {
@@ -224,7 +225,7 @@ func (s *Server) fail(c echo.Context, err error) {
 	}
 	if status == http.StatusUnauthorized {
 		challenge(c)
-		w.Hint = cmp.Or(s.hintOfSetup(c.Request()), w.Hint)
+		w.Hint = cmp.Or(s.setupHint(c.Request()), w.Hint)
 	}
 	if retry := problemOf(err).Retry; retry > 0 {
 		c.Response().Header().Set(echo.HeaderRetryAfter, strconv.Itoa(int(math.Ceil(retry.Seconds()))))
@@ -236,8 +237,8 @@ func (s *Server) fail(c echo.Context, err error) {
 	s.reply(c, status, wire.ErrorReply{Error: w})
 }
 
-// challenge says how to sign in. To the script of a page it does not offer passwords, for which the
-// browser would ask the visitor by itself.
+// challenge sets the WWW-Authenticate headers. It does not offer Basic authentication to the script
+// of a page, because the browser would prompt the visitor for a password.
 func challenge(c echo.Context) {
 	h := c.Response().Header()
 	h.Add(echo.HeaderWWWAuthenticate, `Bearer realm="kalam"`)
@@ -246,7 +247,7 @@ func challenge(c echo.Context) {
 	}
 }
 
-// errorHandler is echo's, for errors that handlers return.
+// errorHandler is the echo handler for errors that route handlers return.
 func (s *Server) errorHandler(err error, c echo.Context) {
 	if ofSchemas, ok := errors.AsType[*schemaregistry.Error](err); ok {
 		s.refuseSchemas(c, ofSchemas)
@@ -255,7 +256,7 @@ func (s *Server) errorHandler(err error, c echo.Context) {
 	s.fail(c, err)
 }
 
-// refuseSchemas answers a client of the schema registry.
+// refuseSchemas sends an error in the format of the schema registry.
 func (s *Server) refuseSchemas(c echo.Context, e *schemaregistry.Error) {
 	if err := e.Reply(c); err != nil {
 		s.logger.Debug("write reply", "error", err)

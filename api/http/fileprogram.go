@@ -15,35 +15,36 @@ import (
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
-// FileProgram reads Parquet and Arrow for the server, in a process of its own: a damaged file may
-// make the libraries for these formats take all memory, which ends that process alone.
+// FileProgram reads Parquet and Arrow files for the server in a separate process. A corrupt file
+// can make the libraries for these formats exhaust memory, which then terminates only that process.
 type FileProgram struct {
-	// reads a file from standard input, whose format is the last argument, and writes its rows as
-	// NDJSON; an error is the last line of its standard error
+	// Command reads a file from standard input and writes its rows as NDJSON. The last argument is
+	// the file format. On failure, the last line of standard error is the error message.
 	Command []string
-	Dir     string // where it may keep the file meanwhile
+	Dir     string // directory for a temporary copy of the file
 }
 
-// TextColumnsVariable names the environment variable that lists for a FileProgram, one in each line,
-// the columns whose binary values are texts.
+// TextColumnsVariable is the environment variable that tells a FileProgram which binary columns
+// contain text. It lists one column per line.
 const TextColumnsVariable = "TEXT_COLUMNS"
 
-// How many of them run at once, and how many for one user. A program runs as long as its client
-// sends the file, so no user gets all of them.
+// Limits on concurrent file programs, in total and per user. A program runs for as long as its
+// client sends the file, so one user must not occupy all slots.
 const (
-	filePrograms       = 3
-	fileProgramsOfUser = 2
+	filePrograms        = 3
+	fileProgramsPerUser = 2
 )
 
-// fileSlots admits file programs. The zero value is ready for use.
+// fileSlots limits the number of concurrent file programs. The zero value is ready for use.
 type fileSlots struct {
 	mu      sync.Mutex
 	running int
 	byUser  map[string]int
-	freed   chan struct{} // closed when a program ends; nil: nobody waits
+	freed   chan struct{} // closed when a program exits; nil if there are no waiters
 }
 
-// take waits until the user may run a program. The caller must call free when that has ended.
+// take waits until the user may run a program. The caller must call free when the program has
+// exited.
 func (s *fileSlots) take(ctx context.Context, user string) (free func(), err error) {
 	for {
 		freed := s.tryTake(user)
@@ -62,7 +63,7 @@ func (s *fileSlots) take(ctx context.Context, user string) (free func(), err err
 func (s *fileSlots) tryTake(user string) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running >= filePrograms || s.byUser[user] >= fileProgramsOfUser {
+	if s.running >= filePrograms || s.byUser[user] >= fileProgramsPerUser {
 		if s.freed == nil {
 			s.freed = make(chan struct{})
 		}
@@ -89,16 +90,17 @@ func (s *fileSlots) free(user string) {
 	}
 }
 
-// fileRows is the rows of a file that a program reads.
+// fileRows reads the rows that a file program writes.
 type fileRows struct {
 	*tabular.JSON
 	cmd    *exec.Cmd
-	faults bytes.Buffer
+	stderr bytes.Buffer
 	end    context.CancelFunc
-	free   func() // gives its place back; nil when that is done
+	free   func() // releases the slot; nil once it is released
 }
 
-// readFile starts to read a body of the format f. texts are the columns of the file that go to texts.
+// readFile starts a program that reads a body in format f. texts lists the columns of the file that
+// are loaded into TEXT columns.
 func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader, buf []byte, texts []string) (*fileRows, error) {
 	if len(s.files.Command) == 0 {
 		return nil, problem.New(problem.Unsupported, "this server reads no %s", f).WithHint("send JSON, NDJSON or CSV, or use kalam load")
@@ -111,8 +113,8 @@ func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader,
 	args := append(s.files.Command[1:len(s.files.Command):len(s.files.Command)], string(f))
 	ctx, end := context.WithCancel(ctx)
 	rows := &fileRows{cmd: exec.CommandContext(ctx, s.files.Command[0], args...), end: end, free: free}
-	rows.cmd.WaitDelay = time.Second // for a client that sends no more
-	rows.cmd.Dir, rows.cmd.Stdin, rows.cmd.Stderr, rows.cmd.Env = s.files.Dir, body, &rows.faults, []string{TextColumnsVariable + "=" + strings.Join(texts, "\n")}
+	rows.cmd.WaitDelay = time.Second // in case the client stops sending
+	rows.cmd.Dir, rows.cmd.Stdin, rows.cmd.Stderr, rows.cmd.Env = s.files.Dir, body, &rows.stderr, []string{TextColumnsVariable + "=" + strings.Join(texts, "\n")}
 	out, err := rows.cmd.StdoutPipe()
 	if err == nil {
 		err = rows.cmd.Start()
@@ -126,34 +128,35 @@ func (s *Server) readFile(ctx context.Context, f tabular.Format, body io.Reader,
 	return rows, nil
 }
 
-// Next implements tabular.Reader. The end of the rows is that of the program, which may have failed.
+// Next implements tabular.Reader. At the end of the rows it waits for the program and reports its
+// failure, if any.
 func (r *fileRows) Next() ([]byte, error) {
 	row, err := r.JSON.Next()
 	if err == nil || r.free == nil {
 		return row, err
 	}
 	if !errors.Is(err, io.EOF) {
-		r.stop() // it would wait for ever to write the rest
+		r.stop() // the program would block on writing its remaining output
 		return nil, err
 	}
 	failed := r.close()
 	if failed == nil {
 		return nil, err
 	}
-	if p := problem.As(failed); p != nil { // what the client did to its body
+	if p := problem.As(failed); p != nil { // reading the request body failed
 		return nil, p
 	}
-	said := bytes.TrimSpace(r.faults.Bytes())
-	if at := bytes.LastIndexByte(said, '\n'); at >= 0 || len(said) == 0 || len(said) > 500 {
-		said = []byte("the file is damaged, or takes too much memory")
+	message := bytes.TrimSpace(r.stderr.Bytes())
+	if at := bytes.LastIndexByte(message, '\n'); at >= 0 || len(message) == 0 || len(message) > 500 {
+		message = []byte("the file is damaged, or takes too much memory")
 	}
-	return nil, problem.New(problem.InvalidValue, "%s", said).Because(failed)
+	return nil, problem.New(problem.InvalidValue, "%s", message).Because(failed)
 }
 
-// Rejected implements tabular.Reader. What follows a damage cannot be read.
+// Rejected implements tabular.Reader. Rows after a corrupt part of the file cannot be read.
 func (r *fileRows) Rejected() (text []byte, ok bool) { return nil, false }
 
-// close ends the program, if it runs, and gives its place back.
+// close waits for the program to exit, if it is running, and releases its slot.
 func (r *fileRows) close() error {
 	if r.free == nil {
 		return nil
@@ -165,7 +168,7 @@ func (r *fileRows) close() error {
 	return err
 }
 
-// stop ends the program when nobody wants more rows.
+// stop terminates the program when no more rows are needed.
 func (r *fileRows) stop() {
 	r.end()
 	_ = r.close()

@@ -34,7 +34,7 @@ func TestOneUserLeavesAFileProgramToOthers(t *testing.T) {
 			taken, free = taken+1, f
 		}
 	}
-	if _, err := slots.take(ended, "bob"); err != nil || taken != fileProgramsOfUser {
+	if _, err := slots.take(ended, "bob"); err != nil || taken != fileProgramsPerUser {
 		t.Fatalf("ann has %d programs, and bob gets %v", taken, err)
 	}
 	go free()

@@ -8,10 +8,10 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 )
 
-// byNewestRights wraps the handler of a change that does not go through the query engine. In a
-// cluster, it waits until this node has applied every acknowledged withdrawal of rights, and then
-// checks the caller again.
-func (s *Server) byNewestRights(a identity.Access, next echo.HandlerFunc) echo.HandlerFunc {
+// withLatestRights wraps a handler that makes changes outside the query engine. In a cluster, it
+// waits until this node has applied every acknowledged revocation, and then checks the caller
+// again.
+func (s *Server) withLatestRights(a identity.Access, next echo.HandlerFunc) echo.HandlerFunc {
 	next = requires(a, next)
 	return func(c echo.Context) error {
 		r := c.Request()
@@ -21,7 +21,7 @@ func (s *Server) byNewestRights(a identity.Access, next echo.HandlerFunc) echo.H
 		if err := s.log.RenewLease(r.Context()); err != nil {
 			return err
 		}
-		// The caller of a program that embeds the server has not signed in.
+		// A caller supplied by an embedding program has no login.
 		if caller, _ := identity.FromContext(r.Context()); caller.Login != (identity.Login{}) {
 			caller, err := s.auth.Renew(caller)
 			if err != nil {
@@ -33,8 +33,8 @@ func (s *Server) byNewestRights(a identity.Access, next echo.HandlerFunc) echo.H
 	}
 }
 
-// checkCallerAgain returns an error if the credentials of the caller of ctx have ended, or if the
-// caller was demoted, since the request arrived.
+// checkCallerAgain returns an error if the credentials of the caller in ctx have become invalid, or
+// the caller has been demoted, since the request arrived.
 func (s *Server) checkCallerAgain(ctx context.Context) error {
 	caller, _ := identity.FromContext(ctx)
 	if caller.Login == (identity.Login{}) {

@@ -18,7 +18,7 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// readyTimeout bounds how long /ready looks for a leader.
+// readyTimeout limits how long /ready waits for a leader.
 const readyTimeout = 5 * time.Second
 
 //go:embed openapi.json
@@ -27,7 +27,8 @@ var openAPIDocument []byte
 //go:embed home.html
 var homePage []byte
 
-// health answers load balancers: 200 while the server takes requests, 503 while it drains.
+// health serves load balancers. It returns 200 while the server accepts requests and 503 while it
+// drains.
 func (s *Server) health(c echo.Context) error {
 	if err := explainOrigin(c); err != nil {
 		return err
@@ -40,8 +41,8 @@ func (s *Server) health(c echo.Context) error {
 	return nil
 }
 
-// ready answers 200 if a read of everything acknowledged so far would be answered: the log has a
-// leader and has been applied up to it.
+// ready returns 200 if this node can serve a read of all acknowledged writes: the log has a leader
+// and this node has caught up with it.
 func (s *Server) ready(c echo.Context) error {
 	if s.draining.Load() {
 		return problem.New(problem.ShuttingDown, "the server is shutting down")
@@ -67,8 +68,8 @@ func (s *Server) openAPI(c echo.Context) error {
 	return c.Blob(http.StatusOK, echo.MIMEApplicationJSON, openAPIDocument)
 }
 
-// homePolicy lets the page do what its own script does, and nothing else. No other page may show it
-// in a frame.
+// homePolicy is the Content-Security-Policy of the home page. It allows only what the page's own
+// script needs, and forbids framing.
 var homePolicy = func() string {
 	_, after, _ := bytes.Cut(homePage, []byte("<script>"))
 	script, _, _ := bytes.Cut(after, []byte("</script>"))

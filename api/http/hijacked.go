@@ -10,29 +10,30 @@ import (
 	"time"
 )
 
-// hijackedConn is a connection that has left HTTP: a WebSocket or a stream of events.
+// hijackedConn is a connection that was taken over from net/http: a WebSocket or an event stream.
 type hijackedConn interface {
-	leave()    // ends it when what is in progress has been answered
-	breakOff() // ends it at once
-	// keeps proxies from taking it for dead; called every beatInterval, and does not wait
-	beat()
+	shutdown() // closes the connection after pending requests are answered
+	abort()    // closes the connection immediately
+	// keepAlive prevents proxies from treating the connection as dead. It is called every
+	// keepAliveInterval and does not block.
+	keepAlive()
 }
 
-// hijackedConns are the open connections that have left HTTP: net/http forgets them, and would
-// neither wait for them nor end them.
+// hijackedConns tracks the open hijacked connections. net/http neither waits for them nor closes
+// them at shutdown.
 type hijackedConns struct {
 	running sync.WaitGroup
-	count   atomic.Int64 // of open
+	count   atomic.Int64 // len(mu.open)
 
 	mu struct {
 		sync.Mutex
 		closed bool
 		open   map[hijackedConn]struct{}
-		empty  chan struct{} // closed when nothing is open any more
+		empty  chan struct{} // closed when the last connection is removed
 	}
 }
 
-// add reports whether there may be one more.
+// add registers a connection. It returns false if the server is shutting down.
 func (s *hijackedConns) add(k hijackedConn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,7 +46,7 @@ func (s *hijackedConns) add(k hijackedConn) bool {
 	if len(s.mu.open) == 0 {
 		empty := make(chan struct{})
 		s.mu.empty = empty
-		s.running.Go(func() { s.beat(empty) })
+		s.running.Go(func() { s.keepAliveLoop(empty) })
 	}
 	s.mu.open[k] = struct{}{}
 	s.running.Add(1)
@@ -63,9 +64,10 @@ func (s *hijackedConns) remove(k hijackedConn) {
 	s.running.Done()
 }
 
-// beat lets the connections beat until nothing is open. One goroutine and one timer do for all.
-func (s *hijackedConns) beat(empty <-chan struct{}) {
-	ticker := time.NewTicker(beatInterval)
+// keepAliveLoop calls keepAlive on all connections until none is open. They share one goroutine and
+// one timer.
+func (s *hijackedConns) keepAliveLoop(empty <-chan struct{}) {
+	ticker := time.NewTicker(keepAliveInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -77,14 +79,14 @@ func (s *hijackedConns) beat(empty <-chan struct{}) {
 		open := slices.Collect(maps.Keys(s.mu.open))
 		s.mu.Unlock()
 		for _, k := range open {
-			k.beat()
+			k.keepAlive()
 		}
 	}
 }
 
-// leave makes every connection end when its requests are answered, and lets no more begin. It does
-// not wait.
-func (s *hijackedConns) leave() {
+// shutdown rejects new connections and makes each open one close after its requests are answered.
+// It does not wait.
+func (s *hijackedConns) shutdown() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.closed {
@@ -92,11 +94,11 @@ func (s *hijackedConns) leave() {
 	}
 	s.mu.closed = true
 	for k := range s.mu.open {
-		s.running.Go(k.leave)
+		s.running.Go(k.shutdown)
 	}
 }
 
-// wait returns when all have ended. If ctx is done first it breaks them off.
+// wait returns when all connections have closed. If ctx is done first, it aborts them.
 func (s *hijackedConns) wait(ctx context.Context) error {
 	ended := make(chan struct{})
 	go func() {
@@ -107,17 +109,17 @@ func (s *hijackedConns) wait(ctx context.Context) error {
 	case <-ended:
 		return nil
 	case <-ctx.Done():
-		s.breakOff()
+		s.abort()
 		return fmt.Errorf("shut down websockets: %w", ctx.Err())
 	}
 }
 
-// breakOff ends the connections at once and lets no more begin.
-func (s *hijackedConns) breakOff() {
+// abort closes all connections immediately and rejects new ones.
+func (s *hijackedConns) abort() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.closed = true
 	for k := range s.mu.open {
-		k.breakOff()
+		k.abort()
 	}
 }

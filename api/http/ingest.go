@@ -18,103 +18,106 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// A chunk is what one batch carries of a body: as many rows as fit both. The cut depends on the
-// body's bytes alone, never on timing, so that a repeated request is cut the same way.
+// A chunk is the part of the input that one batch carries: as many rows as fit both limits. Chunk
+// boundaries depend only on the bytes of the input, never on timing, so a retried request is split
+// in the same way.
 const (
-	chunkRows  = 1000
-	chunkBytes = 1 << 20 // of JSON; a larger row is a chunk of its own
+	ChunkRows  = 1000
+	chunkBytes = 1 << 20 // bytes of JSON; a larger row forms its own chunk
 )
 
-// manyRows is the number of rows from which on a chunk has room for chunkRows.
-const manyRows = 64
+// poolThreshold is the number of rows at which a chunk switches to a pooled mutationBuffer.
+const poolThreshold = 64
 
-// chunkRoom holds the mutations of a chunk. They take more memory than small rows do, so it is used
-// again.
-type chunkRoom [chunkRows]materializer.Mutation
+// mutationBuffer holds the mutations of a chunk. Mutations take more memory than small rows do, so
+// buffers are pooled.
+type mutationBuffer [ChunkRows]materializer.Mutation
 
-var chunkRooms = sync.Pool{New: func() any { return new(chunkRoom) }}
+var mutationBuffers = sync.Pool{New: func() any { return new(mutationBuffer) }}
 
-// What a body that must be atomic may hold: it is one chunk, and one entry of the log takes no
-// more.
+// Limits of an atomic input. It is written as one chunk, which must fit in one log entry.
 const (
-	atomicRows  = 100_000
-	atomicBytes = 15 << 20 // of JSON, and of rows as they are stored
+	AtomicRows  = 100_000
+	atomicBytes = 15 << 20 // applies to both the JSON and the stored rows
 )
 
-// ingest writes the rows of one body, chunk by chunk, in order. While a chunk is being committed
-// the next one is decoded; it is not proposed before the one before it is applied, so what is kept
-// of a body that fails is always its first rows. Each chunk is applied whole or not at all.
-type ingest struct {
-	rows    tabular.Reader
-	csv     *tabular.CSV // behind rows; nil for other formats
-	drafter *rowjson.Drafter
-	write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) // does not keep b
-	key     string                                                                              // idempotency key of the body; chunk n has key/n
-	scope   string                                                                              // of key
-	caller  string
-	atomic  bool  // the body is one chunk or is refused
-	turn    *turn // of the body among the writes of a connection; nil: it needs no order
+// Loader writes the rows of one input in order, one chunk at a time. Each chunk is applied
+// atomically. The next chunk is decoded while the current one commits, but is proposed only after
+// the current one is applied, so a failed load always leaves a prefix of its rows.
+//
+// The caller sets the exported fields, except for Result, and then calls either Run or Prepare
+// once. A Loader is not safe for concurrent use.
+type Loader struct {
+	Rows    tabular.Reader
+	CSV     *tabular.CSV // behind rows; nil for other formats
+	Drafter *rowjson.Drafter
+	Write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) // does not keep b
+	Key     string                                                                              // idempotency key of the body; chunk n has key/n
+	Scope   string                                                                              // of key
+	Caller  string
+	Atomic  bool         // the body is one chunk or is refused
+	Order   *orderTicket // of the body among the writes of a connection; nil: it needs no order
 
-	rejects *rejects       // what takes the bad rows; nil: the body ends at the first
-	unread  *problem.Error // why the current row cannot be read
+	Rejects *Rejects       // what takes the bad rows; nil: the body ends at the first
+	readErr *problem.Error // why the current row cannot be read
 
-	seen    *xxhash.Digest // of everything before and in the current chunk; nil without a key
-	cuts    int            // chunks so far
-	pending chan written   // of the chunk being committed, nil if none
-	last    written        // the last chunk, once it is committed
-	refused *chunk         // the chunk whose write has failed, or nil
-	kept    kept
+	digest     *xxhash.Digest // of everything before and in the current chunk; nil without a key
+	chunkCount int            // chunks so far
+	pending    chan outcome   // of the chunk being committed, nil if none
+	last       outcome        // the last chunk, once it is committed
+	failed     *chunk         // the chunk whose write has failed, or nil
+	Result     Result
 }
 
-// chunk is a part of a body on its way.
+// chunk is a part of the input that is being drafted or written.
 type chunk struct {
 	batch       *materializer.Batch
-	first       int64  // place of its first row in the body, from 1
-	conditional []bool // by row: it has a precondition; nil if none has
+	first       int64  // number of its first row in the input, from 1
+	conditional []bool // which rows have a precondition; nil if none has
 	size        int
-	room        *chunkRoom // that the mutations of batch lie in; nil if they are few
+	buffer      *mutationBuffer // backs batch.Mutations; nil if there are few
 
-	seen xxhash.Digest // of the body up to its end, if there is an idempotency key
-	last bool          // of the body; likewise
+	digest xxhash.Digest // hash of the input through this chunk, if there is an idempotency key
+	last   bool          // this chunk ends the input; set only if there is an idempotency key
 
-	aside map[int]bool // rows that went to the table of rejects
-	texts [][]byte     // of all rows, if there is such a table
+	rejected map[int]bool // rows that were diverted to the rejects table
+	texts    [][]byte     // the text of each row, if there is a rejects table
 }
 
-// release is called when nobody needs the mutations of c any more.
+// release returns the buffer of c to the pool. The mutations of c must not be used afterwards.
 func (c *chunk) release() {
-	if c.room != nil {
-		clear(c.room[:])
-		chunkRooms.Put(c.room)
-		c.room, c.batch = nil, nil
+	if c.buffer != nil {
+		clear(c.buffer[:])
+		mutationBuffers.Put(c.buffer)
+		c.buffer, c.batch = nil, nil
 	}
 }
 
-// written is what became of a chunk.
-type written struct {
+// outcome is the result of writing a chunk.
+type outcome struct {
 	chunk   *chunk
 	receipt materializer.WriteReceipt
 	err     error
 }
 
-// run writes the whole body. Whether it fails or not, what it stored is in kept, and nothing it
-// started goes on.
-func (in *ingest) run(ctx context.Context) error {
-	err := in.chunks(ctx)
-	if in.csv != nil {
-		in.kept.warnings = append(in.kept.warnings, in.csv.Warnings()...)
+// Run writes the whole input. On return, with or without an error, Result describes the stored rows
+// and no write that Run started is still running.
+func (in *Loader) Run(ctx context.Context) error {
+	err := in.writeChunks(ctx)
+	if in.CSV != nil {
+		in.Result.Warnings = append(in.Result.Warnings, in.CSV.Warnings()...)
 	}
 	return errors.Join(in.finishChunk(), err)
 }
 
-func (in *ingest) chunks(ctx context.Context) error {
-	if in.key != "" {
-		in.seen = xxhash.New()
+func (in *Loader) writeChunks(ctx context.Context) error {
+	if in.Key != "" {
+		in.digest = xxhash.New()
 	}
 	row, err := in.nextRow()
 	for err == nil {
 		var c *chunk
-		c, row, err = in.cut(row)
+		c, row, err = in.nextChunk(row)
 		if c == nil {
 			return err
 		}
@@ -129,12 +132,13 @@ func (in *ingest) chunks(ctx context.Context) error {
 	return err
 }
 
-// cut drafts rows into a chunk until it is full or the body ends (io.EOF); row is the first, and it
-// returns the first of the next chunk. A body that fails in the middle of a chunk gives none.
-func (in *ingest) cut(row []byte) (*chunk, []byte, error) {
-	c := &chunk{batch: &materializer.Batch{Caller: in.caller}, first: in.rows.Rows()}
-	if in.rejects != nil {
-		c.aside = make(map[int]bool)
+// nextChunk drafts rows into a chunk, starting with raw, until the chunk is full or the input ends
+// (io.EOF). It also returns the first row of the next chunk. If the input fails in the middle of a
+// chunk, no chunk is returned.
+func (in *Loader) nextChunk(row []byte) (*chunk, []byte, error) {
+	c := &chunk{batch: &materializer.Batch{Caller: in.Caller}, first: in.Rows.Rows()}
+	if in.Rejects != nil {
+		c.rejected = make(map[int]bool)
 	}
 	var err error
 	for err == nil && in.fits(c, row) {
@@ -142,149 +146,150 @@ func (in *ingest) cut(row []byte) (*chunk, []byte, error) {
 			if legacy := charset.CheckUTF8(row); legacy != nil {
 				failed = legacy
 			}
-			return nil, nil, inRow(in.rows.Rows(), failed)
+			return nil, nil, inRow(in.Rows.Rows(), failed)
 		}
-		in.fingerprint(row)
+		in.hashRow(row)
 		row, err = in.nextRow()
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
-	if in.atomic && err == nil {
+	if in.Atomic && err == nil {
 		return nil, nil, notAtomic()
 	}
-	if in.key != "" {
-		c.seen, c.last = *in.seen, err != nil
-		c.batch.IdempotencyKey = chunkKey(in.key, in.cuts, in.scope)
-		c.batch.Fingerprint = in.sum(c, in.drafter.Table.ID)
+	if in.Key != "" {
+		c.digest, c.last = *in.digest, err != nil
+		c.batch.IdempotencyKey = ChunkKey(in.Key, in.chunkCount, in.Scope)
+		c.batch.Fingerprint = in.chunkFingerprint(c, in.Drafter.Table.ID)
 	}
-	in.cuts++
+	in.chunkCount++
 	return c, row, err
 }
 
-// fits reports whether c takes another row.
-func (in *ingest) fits(c *chunk, row []byte) bool {
-	rows, bytes := chunkRows, chunkBytes
-	if in.atomic {
-		rows, bytes = atomicRows, atomicBytes
+// fits reports whether c has room for another row.
+func (in *Loader) fits(c *chunk, row []byte) bool {
+	rows, bytes := ChunkRows, chunkBytes
+	if in.Atomic {
+		rows, bytes = AtomicRows, atomicBytes
 	}
 	return len(c.batch.Mutations) < rows && (c.size == 0 || c.size+len(row) <= bytes)
 }
 
 func notAtomic() *problem.Error {
-	return problem.New(problem.NotAtomic, "the body is too large to be written all or nothing: at most %d rows and %d MiB are", atomicRows, atomicBytes>>20).
+	return problem.New(problem.NotAtomic, "the body is too large to be written all or nothing: at most %d rows and %d MiB are", AtomicRows, atomicBytes>>20).
 		WithHint("send less, or leave out atomic=true: the body is then written in several steps")
 }
 
-func (in *ingest) draft(c *chunk, row []byte) error {
-	if in.rejects != nil {
+func (in *Loader) draft(c *chunk, row []byte) error {
+	if in.Rejects != nil {
 		c.texts = append(c.texts, bytes.Clone(row))
 	}
-	if in.unread != nil {
-		return in.setAside(c, row, in.unread)
+	if in.readErr != nil {
+		return in.reject(c, row, in.readErr)
 	}
-	m, conditional, err := in.drafter.Draft(row)
-	if p := problem.As(err); p != nil && in.rejects != nil {
-		return in.setAside(c, row, p)
+	m, conditional, err := in.Drafter.Draft(row)
+	if p := problem.As(err); p != nil && in.Rejects != nil {
+		return in.reject(c, row, p)
 	}
 	if err != nil {
 		return err
 	}
-	if len(c.batch.Mutations) == 1 && in.drafter.Cond.Given() {
+	if len(c.batch.Mutations) == 1 && in.Drafter.Cond.Given() {
 		return problem.New(problem.BadRequest, "If-Match and If-None-Match are for a body of one row").
 			WithHint("give each row its %s", rowjson.VersionMember)
 	}
-	for _, warning := range in.drafter.Warnings() {
-		in.kept.warnings = append(in.kept.warnings, tabular.RowPrefix(in.rows.Rows())+warning)
+	for _, warning := range in.Drafter.Warnings() {
+		in.Result.Warnings = append(in.Result.Warnings, tabular.RowPrefix(in.Rows.Rows())+warning)
 	}
 	in.add(c, m, conditional, len(row))
 	return nil
 }
 
-// add puts a mutation into a chunk; size is that of its row in the body.
-func (in *ingest) add(c *chunk, m materializer.Mutation, conditional bool, size int) {
+// add appends a mutation to a chunk. size is the length of its row in the input.
+func (in *Loader) add(c *chunk, m materializer.Mutation, conditional bool, size int) {
 	if conditional && c.conditional == nil {
 		c.conditional = make([]bool, len(c.batch.Mutations), len(c.batch.Mutations)+1)
 	}
 	if c.conditional != nil {
 		c.conditional = append(c.conditional, conditional)
 	}
-	if n := len(c.batch.Mutations); n == manyRows && !in.atomic { // there will be many more, mostly
-		c.room, _ = chunkRooms.Get().(*chunkRoom)
-		c.batch.Mutations = append(c.room[:0], c.batch.Mutations...)
+	if n := len(c.batch.Mutations); n == poolThreshold && !in.Atomic { // many more rows usually follow
+		c.buffer, _ = mutationBuffers.Get().(*mutationBuffer)
+		c.batch.Mutations = append(c.buffer[:0], c.batch.Mutations...)
 	}
 	c.batch.Mutations = append(c.batch.Mutations, m)
 	c.size += size
-	if in.atomic {
+	if in.Atomic {
 		c.size += max(0, len(m.Key)+len(m.Row)-size)
 	}
 }
 
-// fingerprint adds a row to what the idempotency key stands for.
-func (in *ingest) fingerprint(row []byte) {
-	if in.key == "" {
+// hashRow adds a row to the fingerprint that is stored with the idempotency key.
+func (in *Loader) hashRow(row []byte) {
+	if in.Key == "" {
 		return
 	}
 	var size [8]byte
 	binary.LittleEndian.PutUint64(size[:], uint64(len(row)))
-	_, _ = in.seen.Write(size[:])
-	_, _ = in.seen.Write(row)
+	_, _ = in.digest.Write(size[:])
+	_, _ = in.digest.Write(row)
 }
 
-// sum is the fingerprint of the body up to the end of c, written to table: the same first chunk
-// followed by something else is another request.
-func (in *ingest) sum(c *chunk, table log.TableID) uint64 {
-	d := c.seen
-	_, _ = d.WriteString(in.drafter.Request(table))
+// chunkFingerprint returns the fingerprint of writing the input, through the end of c, to table.
+// The same first chunk followed by different data is a different request.
+func (in *Loader) chunkFingerprint(c *chunk, table log.TableID) uint64 {
+	d := c.digest
+	_, _ = d.WriteString(in.Drafter.Request(table))
 	if c.last {
 		_, _ = d.Write([]byte{1})
 	}
 	return d.Sum64()
 }
 
-// propose starts to write c; finishChunk waits for it. The last chunk of a body is written at once.
-func (in *ingest) propose(ctx context.Context, c *chunk, last bool) {
-	c.batch.Propose = in.turn.proposal(last)
+// propose starts writing c, and finishChunk waits for the result. The last chunk of the input is
+// written synchronously.
+func (in *Loader) propose(ctx context.Context, c *chunk, last bool) {
+	c.batch.Propose = in.Order.ProposeOptions(last)
 	if last {
 		receipt, err := in.commit(ctx, c)
-		in.last = written{c, receipt, err}
+		in.last = outcome{c, receipt, err}
 		return
 	}
-	pending := make(chan written, 1)
+	pending := make(chan outcome, 1)
 	in.pending = pending
 	go func() {
 		receipt, err := in.commit(ctx, c)
-		pending <- written{c, receipt, err}
+		pending <- outcome{c, receipt, err}
 	}()
 }
 
-// finishChunk waits for the chunk being committed and adds it to what is kept.
-func (in *ingest) finishChunk() error {
+// finishChunk waits for the chunk that is being committed and adds it to Result.
+func (in *Loader) finishChunk() error {
 	w := in.last
 	if in.pending != nil {
 		w = <-in.pending
 	} else if w.chunk == nil {
 		return nil
 	}
-	in.pending, in.last = nil, written{}
+	in.pending, in.last = nil, outcome{}
 	if w.err != nil {
-		in.kept.unknown = problem.Is(w.err, problem.Timeout) || problem.As(w.err) == nil
-		in.refused = w.chunk
-		return in.refusal(w)
+		in.Result.Unknown = problem.Is(w.err, problem.Timeout) || problem.As(w.err) == nil
+		in.failed = w.chunk
+		return in.chunkError(w)
 	}
-	in.kept.add(w)
+	in.Result.add(w)
 	w.chunk.release()
 	return nil
 }
 
-// refusal says of a chunk's refusal which row of the body it is about, and names a broken
-// precondition as such: a key that is missing or exists is another error without one.
-func (in *ingest) refusal(w written) error {
+// chunkError adds the number of the offending row to the error of a chunk. If that row has a
+// precondition, a missing or duplicate key is reported as a version conflict.
+func (in *Loader) chunkError(w outcome) error {
 	p := problem.As(w.err)
 	if p == nil {
 		return w.err
 	}
-	if in.atomic && p.Code == problem.BodyTooLarge {
+	if in.Atomic && p.Code == problem.BodyTooLarge {
 		return notAtomic().Because(p)
 	}
 	var r *materializer.Refusal
@@ -301,7 +306,7 @@ func (in *ingest) refusal(w written) error {
 	return &q
 }
 
-// inRow says which row of the body, from 1, an error is about.
+// inRow prefixes an error with the number of the row, from 1, that caused it.
 func inRow(row int64, err error) error {
 	p := problem.As(err)
 	if p == nil {

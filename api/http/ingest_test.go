@@ -72,10 +72,10 @@ func quakes(t *testing.T) *materializer.Table {
 	return table
 }
 
-func (r *recorder) ingest(t *testing.T, body io.Reader, key string, cond rowjson.Precondition) *ingest {
+func (r *recorder) ingest(t *testing.T, body io.Reader, key string, cond rowjson.Precondition) *Loader {
 	t.Helper()
 	d := rowjson.NewDrafter(quakes(t), identity.Root, 0, materializer.NewIDs(1), rowjson.Upsert, cond)
-	return &ingest{rows: tabular.NewJSON(body, nil, 1<<20), drafter: d, write: r.write, key: key, caller: "root"}
+	return &Loader{Rows: tabular.NewJSON(body, nil, 1<<20), Drafter: d, Write: r.write, Key: key, Caller: "root"}
 }
 
 func rowsBody(n int) string {
@@ -91,15 +91,15 @@ func TestIngestCutsChunksInOrder(t *testing.T) {
 	for n, want := range map[int][]int{0: nil, 1: {1}, 999: {999}, 1000: {1000}, 1001: {1000, 1}, 2500: {1000, 1000, 500}} {
 		var r recorder
 		in := r.ingest(t, strings.NewReader(rowsBody(n)), "", rowjson.AnyRow())
-		if err := in.run(t.Context()); err != nil {
+		if err := in.Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		var have []int
 		for _, b := range r.batches {
 			have = append(have, len(b.Mutations))
 		}
-		if fmt.Sprint(have) != fmt.Sprint(want) || in.kept.rows != int64(n) {
-			t.Errorf("%d rows: chunks %v, kept %d", n, have, in.kept.rows)
+		if fmt.Sprint(have) != fmt.Sprint(want) || in.Result.Rows != int64(n) {
+			t.Errorf("%d rows: chunks %v, kept %d", n, have, in.Result.Rows)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestIngestCutsByBytes(t *testing.T) {
 	var r recorder
 	body := strings.Join([]string{row(600 << 10), row(600 << 10), row(10), row(1<<20 - 100), row(10)}, "\n")
 	in := r.ingest(t, strings.NewReader(body), "", rowjson.AnyRow())
-	if err := in.run(t.Context()); err != nil {
+	if err := in.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if len(r.batches) != 3 || len(r.batches[1].Mutations) != 2 {
@@ -138,11 +138,11 @@ func TestIngestKeepsAPrefix(t *testing.T) {
 	} {
 		r := recorder{failAt: c.failAt, fault: c.fault}
 		in := r.ingest(t, strings.NewReader(c.body), "", rowjson.AnyRow())
-		err := in.run(t.Context())
-		if problemOf(err).Code != c.code || in.kept.rows != c.kept || len(r.batches) != c.batches {
-			t.Errorf("%s: %v, kept %d, %d batches", name, err, in.kept.rows, len(r.batches))
+		err := in.Run(t.Context())
+		if problemOf(err).Code != c.code || in.Result.Rows != c.kept || len(r.batches) != c.batches {
+			t.Errorf("%s: %v, kept %d, %d batches", name, err, in.Result.Rows, len(r.batches))
 		}
-		reply := in.kept.reply()
+		reply := in.Result.reply()
 		if reply.RowCount != c.kept || (reply.Position == "") != (c.kept == 0) {
 			t.Errorf("%s: reply %+v", name, reply)
 		}
@@ -155,7 +155,7 @@ func TestIngestKeepsAPrefix(t *testing.T) {
 func TestIngestNamesTheRow(t *testing.T) {
 	t.Parallel()
 	var r recorder
-	err := r.ingest(t, strings.NewReader(rowsBody(1234)+`{"id":"a","felt":"x"}`), "", rowjson.AnyRow()).run(t.Context())
+	err := r.ingest(t, strings.NewReader(rowsBody(1234)+`{"id":"a","felt":"x"}`), "", rowjson.AnyRow()).Run(t.Context())
 	if p := problem.As(err); p == nil || !strings.HasPrefix(p.Message, `row 1235: column "felt": `) {
 		t.Error(err)
 	}
@@ -165,8 +165,8 @@ func TestUnknownOutcomeIsSaid(t *testing.T) {
 	t.Parallel()
 	r := recorder{failAt: 2, fault: problem.New(problem.Timeout, "the outcome is unknown")}
 	in := r.ingest(t, strings.NewReader(rowsBody(3000)), "", rowjson.AnyRow())
-	if err := in.run(t.Context()); err == nil || !strings.Contains(in.kept.hint(), "after the first 1000 were stored is unknown") {
-		t.Errorf("%v, %q", err, in.kept.hint())
+	if err := in.Run(t.Context()); err == nil || !strings.Contains(in.Result.hint(), "after the first 1000 were stored is unknown") {
+		t.Errorf("%v, %q", err, in.Result.hint())
 	}
 }
 
@@ -174,7 +174,7 @@ func TestUnknownOutcomeIsSaid(t *testing.T) {
 func identify(t *testing.T, body io.Reader, key string) []string {
 	t.Helper()
 	var r recorder
-	if err := r.ingest(t, body, key, rowjson.AnyRow()).run(t.Context()); err != nil {
+	if err := r.ingest(t, body, key, rowjson.AnyRow()).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	var ids []string
@@ -219,11 +219,11 @@ func TestIdempotencyOfChunks(t *testing.T) {
 func TestConditionsAreForOneRow(t *testing.T) {
 	t.Parallel()
 	var r recorder
-	err := r.ingest(t, strings.NewReader(rowsBody(2)), "", rowjson.Precondition{Version: 7}).run(t.Context())
+	err := r.ingest(t, strings.NewReader(rowsBody(2)), "", rowjson.Precondition{Version: 7}).Run(t.Context())
 	if !problem.Is(err, problem.BadRequest) || len(r.batches) != 0 {
 		t.Errorf("%v, %d batches", err, len(r.batches))
 	}
-	if err := r.ingest(t, strings.NewReader(rowsBody(1)), "", rowjson.Precondition{Version: 7}).run(t.Context()); err != nil {
+	if err := r.ingest(t, strings.NewReader(rowsBody(1)), "", rowjson.Precondition{Version: 7}).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if m := r.batches[0].Mutations[0]; m.Version != 7 || m.Op != materializer.Upsert {

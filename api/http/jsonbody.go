@@ -15,11 +15,12 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// slowBody is how long a body may take before its caller is checked again. Otherwise a client could
-// hold a request open, and choose its content after the token has expired.
+// slowBody is how long reading a body may take before the caller is checked again. Without the
+// check, a client could hold a request open and choose its content after the token has expired.
 const slowBody = time.Second
 
-// readJSON reads a body of at most limit bytes into v, which shape is an example of.
+// readJSON decodes a body of at most limit bytes into v. shape is an example of a valid body for
+// error hints.
 func (s *Server) readJSON(c echo.Context, limit int64, v any, shape string) error {
 	began := s.clock.Now()
 	raw, err := s.readBody(c, limit)
@@ -32,8 +33,8 @@ func (s *Server) readJSON(c echo.Context, limit int64, v any, shape string) erro
 	return parseJSON(raw, v, "body", shape)
 }
 
-// parseJSON reads one JSON object into v; what is how to call raw. A member that v has no place for
-// is refused: it was meant to have an effect.
+// parseJSON decodes one JSON object into v. what names raw in error messages. An unknown member is
+// rejected, because the client expects it to have an effect.
 func parseJSON(raw []byte, v any, what, shape string) error {
 	if err := charset.CheckUTF8(raw); err != nil {
 		return err
@@ -49,7 +50,7 @@ func parseJSON(raw []byte, v any, what, shape string) error {
 		if p := unknownMember(err, v); p != nil {
 			return p
 		}
-		return problem.New(problem.BadJSON, "the %s is not the JSON object that is due here: %s", what, jsonFault(raw, err)).WithHint("send %s", shape).Because(err)
+		return problem.New(problem.BadJSON, "the %s is not the JSON object that is due here: %s", what, describeJSONError(raw, err)).WithHint("send %s", shape).Because(err)
 	}
 	if rest := bytes.TrimSpace(raw[d.InputOffset():]); len(rest) > 0 {
 		return problem.New(problem.BadJSON, "more follows after the JSON object, at byte %d", d.InputOffset()+1)
@@ -57,8 +58,8 @@ func parseJSON(raw []byte, v any, what, shape string) error {
 	return nil
 }
 
-// jsonFault says what a json.Decoder found in raw, in terms of the body.
-func jsonFault(raw []byte, err error) string {
+// describeJSONError describes an error of json.Decoder in terms of raw rather than of Go types.
+func describeJSONError(raw []byte, err error) string {
 	var syntax *json.SyntaxError
 	var wrong *json.UnmarshalTypeError
 	switch {

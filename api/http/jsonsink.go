@@ -17,9 +17,9 @@ type jsonSink struct {
 	out       *resultWriter
 	clock     clock.Clock
 	began     time.Time
-	results   int  // begun
-	open      bool // the last one is not ended
-	mark      int  // where the open result began in out, if nothing was sent since
+	results   int  // number of results started
+	open      bool // the last result has not ended
+	mark      int  // offset of the open result in out.buf, if nothing was sent since
 	rows      int64
 	planCache string
 }
@@ -65,8 +65,8 @@ func (j *jsonSink) Row(values []expr.Value) error {
 		buf = expr.AppendJSON(buf, v)
 	}
 	j.out.buf = append(buf, ']')
-	if most := j.out.server.limits.Result; most > 0 && j.out.sent+int64(len(j.out.buf)) > most {
-		return problem.New(problem.BodyTooLarge, "the results are larger than limits.result allows for one JSON document, %d bytes", most).
+	if limit := j.out.server.limits.Result; limit > 0 && j.out.sent+int64(len(j.out.buf)) > limit {
+		return problem.New(problem.BodyTooLarge, "the results are larger than limits.result allows for one JSON document, %d bytes", limit).
 			WithHint("accept %s or %s, which clients read row by row, or ask for fewer rows", mediaNDJSON, mediaArrow)
 	}
 	return j.out.spill()
@@ -96,7 +96,7 @@ func (j *jsonSink) finish() error {
 	return nil
 }
 
-// close ends the reply; member is one more of its members, with the comma before it.
+// close ends the response. member is an additional member, including its leading comma.
 func (j *jsonSink) close(member string) {
 	buf := append(j.out.buf, ']')
 	buf = append(buf, member...)
@@ -110,9 +110,9 @@ func (j *jsonSink) close(member string) {
 	j.out.buf = append(buf, "}\n"...)
 }
 
-// fail answers with the error alone if no statement was done. Otherwise the statements done come
-// with it, since they stay done; a result that was being sent is closed as incomplete, so that the
-// reply remains JSON.
+// fail returns the error itself if no statement has completed. Otherwise the response also contains
+// the results of the completed statements, which remain in effect. A partly sent result is closed
+// and marked incomplete, so that the response is valid JSON.
 func (j *jsonSink) fail(err error) error {
 	if !j.out.started && (j.results == 0 || j.results == 1 && j.open) {
 		return err

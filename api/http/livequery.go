@@ -8,15 +8,15 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// liveQuery is a live query that counts as its caller's until it is closed.
+// liveQuery is a live query that counts against its caller's quota until it is closed.
 type liveQuery struct {
 	*subscribe.Subscription
-	atLeast    log.Position // as the client has asked
+	atLeast    log.Position // as requested by the client
 	release    func()
-	connection func() // releases the connection that it has for itself; nil: there is none
+	connection func() // releases the quota of its dedicated connection; nil if it has none
 }
 
-// Close ends the live query. It may be called again.
+// Close ends the live query. It is idempotent.
 func (l *liveQuery) Close() {
 	l.Subscription.Close()
 	l.release()
@@ -25,7 +25,7 @@ func (l *liveQuery) Close() {
 	}
 }
 
-// connect counts a connection that stays as the caller's, until release is called.
+// connect counts a long-lived connection against the caller's quota until release is called.
 func (s *Server) connect(ctx context.Context) (release func(), err error) {
 	caller, _ := identity.FromContext(ctx)
 	return s.quotas.Connect(&caller)

@@ -13,11 +13,11 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// liveRequest is a subscription as a client asks for it: the query parameters of a GET, the JSON
-// body of a POST.
+// liveRequest is a client's subscription request: the query parameters of a GET or the JSON body of
+// a POST.
 type liveRequest struct{ wire.SubscribeRequest }
 
-// maxLiveBody bounds the body of a POST: a query and its parameters.
+// maxLiveBody is the maximum size in bytes of a POST body, which holds a query and its parameters.
 const maxLiveBody = 2 << 20
 
 func (s *Server) liveRequest(c echo.Context) (*liveRequest, error) {
@@ -62,7 +62,7 @@ func (s *Server) liveRequest(c echo.Context) (*liveRequest, error) {
 	return r, nil
 }
 
-// liveShape is how a live query looks in a body.
+// liveShape is an example of a live query request, for error hints.
 const liveShape = `{"sql": "SELECT ... FROM ... WHERE ...", "params": [...]}`
 
 func (s *Server) liveBody(c echo.Context) (*liveRequest, error) {
@@ -75,14 +75,14 @@ func parseLiveBody(raw []byte) (*liveRequest, error) {
 	return r, parseJSON(raw, r, "body", liveShape)
 }
 
-// lastEvent returns the position behind which a client that reconnects goes on. Libraries that
-// cannot set the header have a parameter for it.
+// lastEvent returns the position after which a reconnecting client resumes. Libraries that cannot
+// set the header use a query parameter.
 func lastEvent(r *http.Request) string {
 	return cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get(lastEventParameter))
 }
 
-// parse checks the request. lastEventID, of a client that reconnects, goes before from, which stays
-// in its URL.
+// parse validates the request. The lastEventID of a reconnecting client takes precedence over from,
+// which remains in its URL.
 func (r *liveRequest) parse(lastEventID string) (subscribe.Request, error) {
 	q := subscribe.Request{
 		ID: r.ID, SQL: r.SQL, Namespace: r.Namespace, LastRows: r.LastRows, Snapshot: r.Snapshot == nil || *r.Snapshot,

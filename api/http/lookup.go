@@ -24,7 +24,7 @@ func (s *Server) getRow(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	row, err := s.findRowAsAsked(c, namespace, table, segments)
+	row, err := s.findRequestedRow(c, namespace, table, segments)
 	if err != nil {
 		return err
 	}
@@ -39,8 +39,8 @@ func (s *Server) getRow(c echo.Context) error {
 	return nil
 }
 
-// findRowAsAsked is findRow with the query parameters of a request.
-func (s *Server) findRowAsAsked(c echo.Context, namespace, table string, segments []string) (query.Row, error) {
+// findRequestedRow calls findRow with the query parameters of a request.
+func (s *Server) findRequestedRow(c echo.Context, namespace, table string, segments []string) (query.Row, error) {
 	ctx, asked := c.Request().Context(), queryOf(c)
 	inBase64, err := boolParam(asked.Get("base64"), "base64", false)
 	if err != nil {
@@ -52,8 +52,8 @@ func (s *Server) findRowAsAsked(c echo.Context, namespace, table string, segment
 	return s.findRow(ctx, namespace, table, segments, inBase64)
 }
 
-// findRow reads the row whose key is written as segments of a path. inBase64 says that those of
-// BLOB columns are in base64, as in a row, and not the text of a BLOB in SQL.
+// findRow reads the row whose key is given as path segments. If inBase64 is set, the segments for
+// BLOB columns are base64, as in a JSON row, rather than the SQL text form of a BLOB.
 func (s *Server) findRow(ctx context.Context, namespace, table string, segments []string, inBase64 bool) (query.Row, error) {
 	t, may, err := s.engine.TableColumns(ctx, identity.Select, namespace, table)
 	if err != nil {
@@ -76,14 +76,15 @@ func appendRowReply(dst []byte, row *query.Row) []byte {
 	return append(appendString(dst, row.Position.String()), '}')
 }
 
-// etagOf is how HTTP names a row's version.
+// etagOf returns the ETag for a row version.
 func etagOf(version log.Offset) string { return `"` + strconv.FormatUint(uint64(version), 10) + `"` }
 
-// latest is the token that stands for everything acknowledged so far, on any node.
+// latest is the position token for all writes acknowledged so far by any node.
 const latest = "latest"
 
-// position parses a token that a client gave and waits until it is readable here; empty is the zero
-// position. What was applied during the wait may have revoked the caller's credentials.
+// position parses a client's position token and waits until this node can read at that position. An
+// empty token is the zero position. The caller is then checked again, because entries applied
+// during the wait may have revoked its credentials.
 func (s *Server) position(ctx context.Context, token string) (log.Position, error) {
 	if token == "" {
 		return log.Position{}, nil
@@ -106,8 +107,8 @@ func (s *Server) reach(ctx context.Context, token string) (log.Position, error) 
 	return p, s.log.Reach(ctx, p)
 }
 
-// splitRowPath takes /v1/tables/{namespace}/{table}/rows/{key...} apart before its escapes are
-// resolved: a slash within a key is written %2F.
+// splitRowPath splits /v1/tables/{namespace}/{table}/rows/{key...} before unescaping it, because a
+// slash within a key is written as %2F.
 func splitRowPath(u *url.URL) (namespace, table string, key []string, err error) {
 	parts := strings.Split(strings.TrimPrefix(u.EscapedPath(), rowsPrefix), "/")
 	for i, p := range parts {
@@ -121,8 +122,8 @@ func splitRowPath(u *url.URL) (namespace, table string, key []string, err error)
 	return parts[0], parts[1], parts[3:], nil
 }
 
-// parseKey reads a key's segments as the types of t's key columns. The user column of a user table
-// may be left out: it is the caller's then, which Lookup fills in.
+// parseKey converts the segments of a key to the types of t's key columns. The user column of a
+// user table may be omitted, in which case Lookup uses the caller.
 func parseKey(t *materializer.Table, segments []string, inBase64 bool) ([]expr.Value, error) {
 	s := t.Schema()
 	columns := s.Key

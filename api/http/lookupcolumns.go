@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// getRowWithColumns is getRow, except that with columns=true the reply also has the types of the
-// row's columns. Clients need them to tell a DECIMAL or a DATE from a text.
+// getRowWithColumns is like getRow, but with columns=true the response also contains the column
+// types. Clients need them to distinguish a DECIMAL or a DATE from text.
 func (s *Server) getRowWithColumns(c echo.Context) error {
 	wanted, err := boolParam(queryOf(c).Get("columns"), "columns", false)
 	if err != nil {
@@ -23,7 +23,7 @@ func (s *Server) getRowWithColumns(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	row, err := s.findRowAsAsked(c, namespace, table, key)
+	row, err := s.findRequestedRow(c, namespace, table, key)
 	if err != nil {
 		return err
 	}

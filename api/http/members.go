@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// Cluster is what operators see and change of the cluster: *cluster.Cluster.
+// Cluster lets operators inspect and change the cluster. *cluster.Cluster implements it.
 type Cluster interface {
 	Status(ctx context.Context) (wire.ClusterStatus, error)
 	Add(ctx context.Context, q wire.ClusterChange) error
@@ -23,7 +23,7 @@ type Cluster interface {
 	Transfer(ctx context.Context, node log.NodeID) error
 }
 
-// clusterStatus answers GET /v1/cluster.
+// clusterStatus serves GET /v1/cluster.
 func (s *Server) clusterStatus(c echo.Context) error {
 	if s.cluster == nil {
 		return errNoCluster()
@@ -36,11 +36,11 @@ func (s *Server) clusterStatus(c echo.Context) error {
 	return nil
 }
 
-// maxChange is the largest body of a change of the members, in bytes.
+// maxChange is the maximum size of a membership change request in bytes.
 const maxChange = 4 << 10
 
-// changeCluster answers POST /v1/cluster/add, remove, replace, promote and transfer with the status
-// after the change.
+// changeCluster serves POST /v1/cluster/add, remove, replace, promote and transfer. It responds
+// with the status after the change.
 func (s *Server) changeCluster(c echo.Context) error {
 	if s.cluster == nil {
 		return errNoCluster()

@@ -10,7 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// metrics are those of HTTP. Routes, not paths, are labels: their number is fixed.
+// metrics holds the HTTP metrics. They are labeled by route rather than by path, because the number
+// of routes is fixed.
 type metrics struct {
 	inFlight prometheus.Gauge
 	requests *prometheus.CounterVec
@@ -19,29 +20,31 @@ type metrics struct {
 	cutOff   *prometheus.CounterVec
 
 	mu sync.RWMutex
-	// guarded by mu: to find counters by their labels costs more than to count
+	// known is guarded by mu. It caches counters, because a lookup by labels costs more than an
+	// increment.
 	known map[requestLabels]*requestCounters
 }
 
-// requestLabels is what requests have in common that are counted together.
+// requestLabels identifies a group of requests that are counted together.
 type requestLabels struct {
 	method, route string
 	status        int
 }
 
-// requestCounters are the counters of a requestLabels.
+// requestCounters holds the counters for one requestLabels value.
 type requestCounters struct {
 	requests prometheus.Counter
 	seconds  prometheus.Observer
 }
 
-// Why the server ends a stream or a WebSocket.
+// Reasons for which the server closes a stream or a WebSocket.
 const (
-	cutOffSlow      = "slow"      // the client took nothing for limits.client_timeout
-	cutOffMalformed = "malformed" // it sent what is no request
+	cutOffSlow      = "slow"      // the client read nothing for limits.client_timeout
+	cutOffMalformed = "malformed" // the client sent an invalid request
 )
 
-// newMetrics registers the metrics, if r is not nil. connections tells how many there are.
+// newMetrics creates the metrics and registers them if r is not nil. connections returns the number
+// of open connections.
 func newMetrics(r prometheus.Registerer, connections func() int) *metrics {
 	m := &metrics{
 		known: make(map[requestLabels]*requestCounters),
@@ -100,7 +103,7 @@ func (m *metrics) of(method, route string, status int) *requestCounters {
 	return a
 }
 
-// showMetrics answers /metrics in the format that the scraper asks for.
+// showMetrics serves /metrics in the format that the scraper requests.
 func (s *Server) showMetrics() echo.HandlerFunc {
 	return echo.WrapHandler(promhttp.HandlerFor(s.gatherer, promhttp.HandlerOpts{
 		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 8,

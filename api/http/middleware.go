@@ -19,8 +19,8 @@ import (
 	"kalamlog.dev/kalam/internal/remote"
 )
 
-// requestContext is the context of a request. The middleware puts what it finds out into it, so that
-// the request is not copied for each of that.
+// requestContext is the context of a request. Middleware adds values to it in place, which avoids
+// copying the request for each value.
 type requestContext struct {
 	context.Context //nolint:containedctx // it is one
 	id              string
@@ -36,13 +36,14 @@ func (c *requestContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// requestID returns the id that observe gave the request of ctx.
+// requestID returns the ID that observe assigned to the request of ctx.
 func requestID(ctx context.Context) string {
 	id, _ := ctx.Value(requestIDKey{}).(string)
 	return id
 }
 
-// setCaller puts the caller into the context of r and returns r, or a copy if observe has not seen it.
+// setCaller stores the caller in the context of r and returns r. If r has not passed through
+// observe, it returns a copy.
 func setCaller(r *http.Request, caller identity.Caller) *http.Request {
 	if ctx, ok := r.Context().(*requestContext); ok {
 		ctx.Context = identity.NewContext(ctx.Context, caller)
@@ -51,15 +52,16 @@ func setCaller(r *http.Request, caller identity.Caller) *http.Request {
 	return r.WithContext(identity.NewContext(r.Context(), caller))
 }
 
-// bootID tells the request ids of this process from those of others.
+// bootID returns a random prefix that distinguishes this process's request IDs from those of other
+// processes.
 func bootID() string {
 	var b [4]byte
 	_, _ = rand.Read(b[:])
 	return hex.EncodeToString(b[:])
 }
 
-// observe surrounds every request: it gives it an id, turns a panic into an internal error, counts it
-// and logs it at debug.
+// observe wraps every request. It assigns a request ID, converts a panic to an internal error,
+// updates the metrics and logs the request at debug level.
 func (s *Server) observe(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) (err error) {
 		start := s.clock.Now()
@@ -70,8 +72,8 @@ func (s *Server) observe(next echo.HandlerFunc) echo.HandlerFunc {
 		header := c.Response().Header()
 		header[echo.HeaderXRequestID] = []string{id}
 		header[echo.HeaderXContentTypeOptions] = nosniff
-		if isHostOfTLS(r) {
-			header.Set(echo.HeaderStrictTransportSecurity, "max-age=31536000") // a year
+		if needsHSTS(r) {
+			header.Set(echo.HeaderStrictTransportSecurity, "max-age=31536000") // one year
 		}
 		s.metrics.inFlight.Inc()
 		defer func() {
@@ -82,7 +84,7 @@ func (s *Server) observe(next echo.HandlerFunc) echo.HandlerFunc {
 		}()
 		defer s.recover(c)
 		if err = s.guard.check(r); err == nil {
-			err = s.checkRoom(c)
+			err = s.checkConnectionLimit(c)
 		}
 		if err == nil {
 			err = next(c)
@@ -94,13 +96,13 @@ func (s *Server) observe(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// nosniff has a browser believe the type of a reply.
+// nosniff tells browsers to trust the content type of a response.
 var nosniff = []string{"nosniff"}
 
-// isHostOfTLS reports whether browsers shall ask the host of a request by TLS alone from now on. They
-// then do so for all of its ports, so a host that was asked for another port than that of HTTPS may
-// have servers beside this one that know no TLS, as localhost has.
-func isHostOfTLS(r *http.Request) bool {
+// needsHSTS reports whether the response should set Strict-Transport-Security. Browsers apply the
+// header to all ports of a host, so it is omitted for localhost and for requests to a non-default
+// port, where the host may also run servers without TLS.
+func needsHSTS(r *http.Request) bool {
 	if remote.Scheme(r) != "https" {
 		return false
 	}
@@ -108,8 +110,8 @@ func isHostOfTLS(r *http.Request) bool {
 	return host != "localhost" && !strings.Contains(host, ":")
 }
 
-// withCaller finds out who sends a request, and whether that caller sends too many. One that came
-// over a WebSocket, or from a program that embeds the server, has a caller already.
+// withCaller authenticates a request and applies the caller's rate limit. A request from a
+// WebSocket or from an embedding program already has a caller.
 func (s *Server) withCaller(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		r := c.Request()
@@ -131,7 +133,8 @@ func (s *Server) withCaller(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// takeRequestID accepts the client's id if it is harmless, else makes one.
+// takeRequestID returns the client's request ID if it is short and printable, and generates one
+// otherwise.
 func (s *Server) takeRequestID(r *http.Request) string {
 	if id := r.Header.Get(echo.HeaderXRequestID); id != "" && len(id) <= 64 && printable(id) {
 		return id
@@ -149,8 +152,8 @@ func printable(s string) bool {
 	return true
 }
 
-// recover answers a request whose handler panicked. http.ErrAbortHandler, which breaks the
-// connection off on purpose, goes on to net/http.
+// recover responds to a request whose handler panicked. http.ErrAbortHandler, which aborts the
+// connection deliberately, is passed on to net/http.
 func (s *Server) recover(c echo.Context) {
 	v := recover()
 	if v == nil {

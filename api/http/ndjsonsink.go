@@ -8,11 +8,11 @@ import (
 	"kalamlog.dev/kalam/query"
 )
 
-// ndjsonSink writes each row as an object on its own line. An error after the first line is a last
-// line {"error":{...}}.
+// ndjsonSink writes each row as an object on its own line. An error after the response has started
+// is reported in a final line {"error":{...}}.
 type ndjsonSink struct {
 	out     *resultWriter
-	single  single
+	single  singleResult
 	columns []string
 }
 
@@ -25,8 +25,8 @@ func (n *ndjsonSink) Begin(columns []query.Column) error {
 	return n.single.next()
 }
 
-// distinctNames numbers columns of the same name as DuckDB does in a subquery (id, id_1): of two
-// members of one name most readers keep the last alone.
+// distinctNames renames duplicate columns as DuckDB does in a subquery (id, id_1), because most
+// JSON readers keep only the last of two members with the same name.
 func distinctNames(columns []query.Column) []string {
 	given := make(map[string]bool, len(columns))
 	for _, c := range columns {

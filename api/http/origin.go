@@ -17,15 +17,15 @@ import (
 	"kalamlog.dev/kalam/internal/remote"
 )
 
-// originGuard keeps web pages of other sites from using a visitor's browser to reach a server that
-// trusts whoever can reach it. Programs other than browsers send no Origin and are not concerned.
+// originGuard prevents pages of other sites from using a visitor's browser to reach a server that
+// trusts every client that can connect. Other programs send no Origin header and are not affected.
 type originGuard struct {
 	crossOrigin *http.CrossOriginProtection
-	// the server listens on loopback, and whoever reaches it is root
+	// loopbackOnly reports whether the server listens on loopback and treats every client as root.
 	loopbackOnly func() bool
 }
 
-// newOriginGuard lets in the pages of the server itself and of the given sites.
+// newOriginGuard allows the server's own pages and those of the given sites.
 func newOriginGuard(loopbackOnly func() bool, sites []string) (*originGuard, error) {
 	g := &originGuard{crossOrigin: http.NewCrossOriginProtection(), loopbackOnly: loopbackOnly}
 	for _, site := range sites {
@@ -36,8 +36,8 @@ func newOriginGuard(loopbackOnly func() bool, sites []string) (*originGuard, err
 	return g, nil
 }
 
-// crossOriginHeaders tells browsers that pages of the given sites may read replies and their
-// headers, and what they may send.
+// crossOriginHeaders sets the CORS headers that let pages of the given sites send requests and read
+// responses, including their headers.
 func crossOriginHeaders(sites []string) echo.MiddlewareFunc {
 	return middleware.CORSWithConfig(middleware.CORSConfig{
 		AllowOriginFunc:  func(origin string) (bool, error) { return slices.Contains(sites, origin), nil },
@@ -46,12 +46,13 @@ func crossOriginHeaders(sites []string) echo.MiddlewareFunc {
 		ExposeHeaders: []string{
 			"Kalam-Position", "ETag", "Idempotency-Replayed", "Idempotency-Since", echo.HeaderRetryAfter, echo.HeaderXRequestID,
 		},
-		MaxAge: int(time.Hour.Seconds()), // of what a browser remembers of a preflight request
+		MaxAge: int(time.Hour.Seconds()), // how long a browser caches a preflight response
 	})
 }
 
-// explainOrigin answers the query parameter origin for a page of a site that is not let in, with a
-// refusal that the page may read. To a page all other refusals look like a proxy's error page.
+// explainOrigin handles the query parameter origin. If the page's site is not allowed, it returns
+// an error that the page is permitted to read. A page cannot distinguish any other rejection from a
+// proxy's error page.
 func explainOrigin(c echo.Context) error {
 	origin, header := c.Request().Header.Get(echo.HeaderOrigin), c.Response().Header()
 	if origin == "" || !c.QueryParams().Has("origin") || header.Get(echo.HeaderAccessControlAllowOrigin) != "" {
@@ -62,11 +63,11 @@ func explainOrigin(c echo.Context) error {
 		WithHint("start it with server.cors_origins = [%q]", origin)
 }
 
-// check refuses requests that change something and come from a page of another site, and, on a
-// server that trusts whoever is on this machine, requests by any name that is not this machine's: a
-// page can have its own name point here (DNS rebinding), and would then count as the same site.
+// check rejects cross-site requests that make changes. On a server that trusts all local clients,
+// it also rejects requests for a host name other than this machine's. A page could otherwise point
+// its own name at this machine (DNS rebinding) and count as the same site.
 func (g *originGuard) check(r *http.Request) error {
-	if err := g.crossOrigin.Check(asSent(r)); err != nil {
+	if err := g.crossOrigin.Check(withOriginalHost(r)); err != nil {
 		return problem.New(problem.Forbidden, "the request comes from a web page of another site").
 			WithHint("name the site in server.cors_origins to let its pages in").Because(err)
 	}
@@ -77,8 +78,9 @@ func (g *originGuard) check(r *http.Request) error {
 	return nil
 }
 
-// asSent returns r with the host to which the browser has sent it: a proxy may have put in another.
-func asSent(r *http.Request) *http.Request {
+// withOriginalHost returns r with the host that the browser requested, which a proxy may have
+// replaced.
+func withOriginalHost(r *http.Request) *http.Request {
 	host := remote.Host(r)
 	if host == r.Host {
 		return r
@@ -88,8 +90,8 @@ func asSent(r *http.Request) *http.Request {
 	return r
 }
 
-// checkOpening judges a GET that opens a WebSocket or a live query. Any page may send a GET, but
-// what follows can change something.
+// checkOpening checks a GET that opens a WebSocket or a live query as if it were a POST. Any page
+// may send a GET, but these can lead to changes.
 func (g *originGuard) checkOpening(r *http.Request) error {
 	as := r.WithContext(r.Context())
 	as.Method = http.MethodPost

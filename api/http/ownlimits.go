@@ -7,13 +7,13 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// ownLimits returns the limits of the caller of a request.
+// ownLimits returns the limits of the request's caller.
 func (s *Server) ownLimits(c echo.Context) rights.Limits {
 	caller, _ := identity.FromContext(c.Request().Context())
 	return s.quotas.Of(&caller)
 }
 
-// stricter returns the smaller one of two limits, of which 0 is none.
+// stricter returns the smaller of two limits, where 0 means no limit.
 func stricter[L ~int64](a, b L) L {
 	if a == 0 || b != 0 && b < a {
 		return b

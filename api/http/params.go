@@ -12,15 +12,15 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// maxDigits is how many a DECIMAL holds.
+// maxDigits is the maximum precision of a DECIMAL.
 const maxDigits = 38
 
-// maxListDepth is how deep the lists of a type may nest.
+// maxListDepth is the maximum nesting depth of a list type.
 const maxListDepth = 16
 
-// sqlParams reads the JSON values of $1, $2, ... A whole number is a BIGINT, or an exact DECIMAL
-// beyond its range; a number with a point is an exact DECIMAL, one with an exponent or too many
-// digits a DOUBLE. Arrays of one type are lists; other arrays, and objects, are JSON.
+// sqlParams converts the JSON values of $1, $2, ... An integer is a BIGINT, or an exact DECIMAL if
+// it is out of range. A number with a decimal point is an exact DECIMAL. A number with an exponent
+// or too many digits is a DOUBLE. Arrays of one type are lists; other arrays and objects are JSON.
 func sqlParams(raw []json.RawMessage) ([]expr.Value, error) {
 	params := make([]expr.Value, len(raw))
 	for i, r := range raw {
@@ -38,8 +38,9 @@ func sqlParams(raw []json.RawMessage) ([]expr.Value, error) {
 	return params, nil
 }
 
-// respellsNumbers reports whether a list may write its elements differently from the array that it
-// was read from. Other lists become the same JSON as in earlier releases, so they equal stored values.
+// respellsNumbers reports whether a list may format its elements differently from the array that it
+// was read from. Other lists produce the same JSON as in earlier releases, so they equal stored
+// values.
 func respellsNumbers(v expr.Value) bool {
 	if v.Kind() == expr.List {
 		return slices.ContainsFunc(v.List(), respellsNumbers)
@@ -47,7 +48,7 @@ func respellsNumbers(v expr.Value) bool {
 	return v.Kind() == expr.Decimal || v.Kind() == expr.Double
 }
 
-// param reads a value that is within depth arrays.
+// param converts a value that is nested in depth arrays.
 func param(raw []byte, depth int) (expr.Value, error) {
 	raw = bytes.TrimSpace(raw)
 	if len(raw) == 0 {
@@ -68,7 +69,7 @@ func param(raw []byte, depth int) (expr.Value, error) {
 	return expr.FromJSON(raw, numberType(string(raw)))
 }
 
-// numberType is the type that holds the JSON number text exactly, if there is one.
+// numberType returns the type that represents a JSON number exactly, or DOUBLE if there is none.
 func numberType(text string) expr.Type {
 	if strings.ContainsAny(text, "eE") {
 		return expr.Type{Kind: expr.Double}
@@ -103,7 +104,7 @@ func listParam(raw []byte, depth int) (expr.Value, error) {
 		values[i] = v
 	}
 	if t, ok := typeOfAll(values); ok {
-		// It fails if the numbers need more digits together than a DECIMAL has.
+		// listOf fails if the numbers together need more digits than a DECIMAL has.
 		if list, err := listOf(values, t); err == nil {
 			return list, nil
 		}
@@ -111,8 +112,8 @@ func listParam(raw []byte, depth int) (expr.Value, error) {
 	return expr.FromJSON(raw, expr.Type{Kind: expr.JSON})
 }
 
-// typeOfAll returns the type of a list of values: that of all, of numbers the widest. There is none
-// for what only JSON holds: objects, and elements of different types.
+// typeOfAll returns the common type of values, which for numbers is the widest. ok is false for
+// objects and for mixed types, which only JSON can represent.
 func typeOfAll(values []expr.Value) (t expr.Type, ok bool) {
 	for _, v := range values {
 		if v.Kind() == expr.JSON {
@@ -125,7 +126,7 @@ func typeOfAll(values []expr.Value) (t expr.Type, ok bool) {
 	return t, true
 }
 
-// listOf makes a list of values, each cast to t.
+// listOf casts each value to t and returns them as a list.
 func listOf(values []expr.Value, t expr.Type) (expr.Value, error) {
 	for i, v := range values {
 		if v.IsNull() || typeOf(v).Equal(t) {
@@ -140,7 +141,7 @@ func listOf(values []expr.Value, t expr.Type) (expr.Value, error) {
 	return expr.ListOf(values), nil
 }
 
-// typeOf is the type of a value that param gave.
+// typeOf returns the type of a value that param returned.
 func typeOf(v expr.Value) expr.Type {
 	t := expr.Type{Kind: v.Kind()}
 	switch {
@@ -157,7 +158,7 @@ func typeOf(v expr.Value) expr.Type {
 	return t
 }
 
-// widest returns the type that holds values of both.
+// widest returns the type that can hold the values of both a and b.
 func widest(a, b expr.Type) (expr.Type, bool) {
 	switch {
 	case a.Kind == expr.Null || a.Equal(b):
@@ -177,7 +178,7 @@ func widest(a, b expr.Type) (expr.Type, bool) {
 
 func numeric(k expr.Kind) bool { return k == expr.BigInt || k == expr.Decimal || k == expr.Double }
 
-// boolParam reads a query parameter that is true or false; empty is def.
+// boolParam parses a Boolean query parameter. It returns def if text is empty.
 func boolParam(text, name string, def bool) (bool, error) {
 	if text == "" {
 		return def, nil

@@ -8,12 +8,12 @@ import (
 	"kalamlog.dev/kalam/query"
 )
 
-// parquetSink writes a Parquet file. It has no place for an error: a reply that fails midway is
-// broken off, as a CSV is.
+// parquetSink writes a Parquet file. The format cannot carry an error, so a response that fails
+// midway is aborted, as with CSV.
 type parquetSink struct {
 	out    *resultWriter
-	single single
-	writer *datafile.ResultWriter // nil before a statement that returns rows
+	single singleResult
+	writer *datafile.ResultWriter // nil until a statement returns rows
 	types  []expr.Type
 	values []expr.Value
 }
@@ -55,7 +55,7 @@ func (s *parquetSink) End(sum query.Summary) error {
 }
 
 func (s *parquetSink) finish() error {
-	if s.writer == nil { // a file without columns is still one
+	if s.writer == nil { // a file without columns is still valid
 		s.writer = datafile.NewResultWriter(nil, replyBuffer{s.out})
 	}
 	if err := s.writer.Close(); err != nil {
@@ -65,4 +65,4 @@ func (s *parquetSink) finish() error {
 	return nil
 }
 
-func (s *parquetSink) fail(err error) error { return s.out.breakOff(err) }
+func (s *parquetSink) fail(err error) error { return s.out.abort(err) }

@@ -12,12 +12,12 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// maxPoll is how many seconds a client may wait for a reply.
+// maxPoll is the maximum wait of a poll in seconds.
 const maxPoll = 300
 
-// poll answers with the events of a live query that there are, as a wire.PollReply. If the client
-// knows all of them already it waits for more, for as long as the client asks. Nothing of it is
-// kept between two polls: the position in the reply is where the next one goes on.
+// poll responds with the available events of a live query as a wire.PollReply. If none is new to
+// the client, it waits for as long as the client requested. The server keeps no state between
+// polls: the next poll resumes from the position in the response.
 func (s *Server) poll(c echo.Context, r *liveRequest) error {
 	if !(*r.Poll >= 0 && *r.Poll <= maxPoll) {
 		return problem.New(problem.OutOfRange, "poll is %g seconds, it must be between 0 and %d", *r.Poll, maxPoll)
@@ -35,12 +35,12 @@ func (s *Server) poll(c echo.Context, r *liveRequest) error {
 	w.media = echo.MIMEApplicationJSON
 	c.Response().Header().Set(echo.HeaderCacheControl, "no-store")
 	w.buf = append(w.buf, `{"events":[`...)
-	p := pollReply{out: w, sub: sub, present: s.log.Position(), atLeast: sub.atLeast, news: !sub.Resumed()}
+	p := pollReply{out: w, sub: sub, logEnd: s.log.Position(), atLeast: sub.atLeast, hasNew: !sub.Resumed()}
 	if err := p.collect(ctx, until); err != nil {
 		return err
 	}
 	w.buf = append(w.buf, ']')
-	if p.placed {
+	if p.resumable {
 		w.buf = append(w.buf, `,"position":"`...)
 		w.buf = append(w.buf, sub.ResumePosition().String()...)
 		w.buf = append(w.buf, '"')
@@ -52,28 +52,30 @@ func (s *Server) poll(c echo.Context, r *liveRequest) error {
 	return nil
 }
 
-// A poll that does not wait still answers with what is in the log already. It looks for that in
-// steps, since what follows may concern the query or not. The first step is short, because there is
-// mostly nothing; each one without events doubles the next, up to maxPollDoublings times.
+// A poll that does not wait must still return the events that are already in the log. The remaining
+// entries may or may not affect the query, so the poll waits for them in steps. The first step is
+// short, because there are usually none. Each step without events doubles the next one, up to
+// maxPollDoublings times.
 const (
 	firstPollStep    = 500 * time.Microsecond
 	maxPollDoublings = 16
 )
 
-// fullPollBytes is the size of events at which a reply may end before the present.
+// fullPollBytes is the size of event data at which a response may end before it reaches the end of
+// the log.
 const fullPollBytes = 4 << 20
 
-// pollReply collects the events of one reply.
+// pollReply collects the events of one response.
 type pollReply struct {
-	out     *resultWriter
-	sub     pollSubscription
-	present log.Position // of the log when the subscription began
-	atLeast log.Position // not after present
-	bytes   int          // size of the events' data
-	any     bool         // there are events
-	news    bool         // there is something that the client does not know
-	placed  bool         // a client that has all of the events can go on from a position
-	failed  bool         // the last event was told
+	out       *resultWriter
+	sub       pollSubscription
+	logEnd    log.Position // end of the log when the subscription started
+	atLeast   log.Position // not after logEnd
+	bytes     int          // size of the events' data
+	any       bool         // the response contains an event
+	hasNew    bool         // the response contains something new to the client
+	resumable bool         // a position follows the events, from which the client can resume
+	failed    bool         // the final error event has been added
 }
 
 type pollSubscription interface {
@@ -81,27 +83,27 @@ type pollSubscription interface {
 	Covers(p log.Position) bool
 }
 
-// isComplete reports whether the reply has reached the present, or is full and has reached atLeast.
+// isComplete reports whether the response has reached logEnd, or is full and has reached atLeast.
 func (p *pollReply) isComplete() bool {
-	return p.sub.Covers(p.present) || p.bytes >= fullPollBytes && p.sub.Covers(p.atLeast)
+	return p.sub.Covers(p.logEnd) || p.bytes >= fullPollBytes && p.sub.Covers(p.atLeast)
 }
 
-// collect returns when the reply can be sent: it is complete, and there is news or until is done.
-// Initial rows take as long as they take.
+// collect returns when the response can be sent: it is complete, and either contains something new
+// or until is done. Initial rows are not subject to until.
 func (p *pollReply) collect(ctx, until context.Context) error {
 	for steps := 0; !p.failed; {
-		patience, stop := ctx, func() {}
-		due := p.placed && (p.news || until.Err() != nil)
+		waitCtx, stop := ctx, func() {}
+		due := p.resumable && (p.hasNew || until.Err() != nil)
 		switch {
 		case due && p.isComplete():
 			return nil
 		case due:
-			patience, stop = context.WithTimeout(ctx, firstPollStep<<min(steps, maxPollDoublings))
-		case p.placed:
-			patience = until
+			waitCtx, stop = context.WithTimeout(ctx, firstPollStep<<min(steps, maxPollDoublings))
+		case p.resumable:
+			waitCtx = until
 		}
-		d, err := p.sub.Next(patience)
-		over := d == nil && ctx.Err() == nil && patience.Err() != nil
+		d, err := p.sub.Next(waitCtx)
+		over := d == nil && ctx.Err() == nil && waitCtx.Err() != nil
 		stop()
 		if over {
 			steps++
@@ -119,25 +121,25 @@ func (p *pollReply) collect(ctx, until context.Context) error {
 	return nil
 }
 
-// add appends an event, unless it says no more than the position of the reply.
+// add appends an event, unless it carries only a position.
 func (p *pollReply) add(e *subscribe.Event) error {
 	//exhaustive:enforce
 	switch e.Type {
 	case subscribe.Progress:
-		p.placed = true
+		p.resumable = true
 		return nil
-	case subscribe.Reset: // a position comes with the next ready
-		p.news, p.placed = true, false
+	case subscribe.Reset: // the next ready event provides a position
+		p.hasNew, p.resumable = true, false
 	case subscribe.InitialRow:
-		p.news = true
+		p.hasNew = true
 	case subscribe.Inserted, subscribe.Updated, subscribe.Deleted:
-		// without a position of its own it belongs to what follows
-		p.news, p.placed = true, e.MovesCursor()
+		// An event without its own position must be sent with the events that follow it.
+		p.hasNew, p.resumable = true, e.MovesCursor()
 	case subscribe.Failed:
 		p.failed = true
 	case subscribe.Subscribed, subscribe.Ready:
 	}
-	p.placed = p.placed || e.MovesCursor()
+	p.resumable = p.resumable || e.MovesCursor()
 	if p.any {
 		p.out.buf = append(p.out.buf, ',')
 	}

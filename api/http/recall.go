@@ -16,35 +16,36 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// refusedRows is a write of rows that has failed.
-type refusedRows struct {
+// failedWrite describes a write of rows that has failed.
+type failedWrite struct {
 	namespace, table string
-	key              string  // as the client has sent it
-	in               *ingest // nil if the body was not read
+	key              string  // the idempotency key as the client sent it
+	in               *Loader // nil if the body was not read
 	catchUp          *log.CatchUp
 }
 
-func (s *Server) refusedRequest(c echo.Context, in *ingest) refusedRows {
-	return refusedRows{c.Param("namespace"), c.Param("table"), c.Request().Header.Get("Idempotency-Key"), in, s.log.NewCatchUp()}
+func (s *Server) failedRequest(c echo.Context, in *Loader) failedWrite {
+	return failedWrite{c.Param("namespace"), c.Param("table"), c.Request().Header.Get("Idempotency-Key"), in, s.log.NewCatchUp()}
 }
 
-func refusedMessage(m *wire.SocketRequest, in *ingest, catchUp *log.CatchUp) refusedRows {
-	return refusedRows{cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table, m.IdempotencyKey, in, catchUp}
+func failedMessage(m *wire.SocketRequest, in *Loader, catchUp *log.CatchUp) failedWrite {
+	return failedWrite{cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table, m.IdempotencyKey, in, catchUp}
 }
 
-// recallingRows passes the errors of a handler that writes rows through recallRows.
-func (s *Server) recallingRows(next echo.HandlerFunc) echo.HandlerFunc {
+// withAlreadyAppliedCheck passes the errors of a handler that writes rows through
+// checkAlreadyApplied.
+func (s *Server) withAlreadyAppliedCheck(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if err := next(c); err != nil {
-			return s.recallRows(c.Request().Context(), s.refusedRequest(c, nil), err)
+			return s.checkAlreadyApplied(c.Request().Context(), s.failedRequest(c, nil), err)
 		}
 		return nil
 	}
 }
 
-// recallRows replaces the refusal of a write if an earlier request with its idempotency key has
-// stored the refused rows.
-func (s *Server) recallRows(ctx context.Context, w refusedRows, failed error) error {
+// checkAlreadyApplied replaces the error of a rejected write with already_applied if an earlier
+// request with the same idempotency key stored the rejected rows.
+func (s *Server) checkAlreadyApplied(ctx context.Context, w failedWrite, failed error) error {
 	caller, _ := identity.FromContext(ctx)
 	key, scope, err := s.rowsKey(&caller, w.key)
 	if err != nil || key == "" || caller.Name == "" || problem.Is(failed, problem.BadJSON) {
@@ -54,14 +55,14 @@ func (s *Server) recallRows(ctx context.Context, w refusedRows, failed error) er
 	if err != nil || !refused {
 		return cmp.Or(err, failed)
 	}
-	var before kept // the chunks that this request has got answers for
+	var before Result // the chunks of this request that succeeded
 	if w.in != nil {
-		before = w.in.kept
+		before = w.in.Result
 	}
-	rows, refusal := before.rows, problem.As(failed)
+	rows, refusal := before.Rows, problem.As(failed)
 	isTarget := map[log.TableID]bool{}
-	for n := before.batches; ; n++ {
-		r, found, err := s.materializer.Recall(chunkKey(key, n, scope), clock.Micros(s.clock), s.writer.IdempotencyLimits().Age)
+	for n := before.Batches; ; n++ {
+		r, found, err := s.materializer.Recall(ChunkKey(key, n, scope), clock.Micros(s.clock), s.writer.IdempotencyLimits().Age)
 		if err != nil {
 			return err
 		}
@@ -81,7 +82,7 @@ func (s *Server) recallRows(ctx context.Context, w refusedRows, failed error) er
 			}
 		}
 	}
-	if rows == before.rows {
+	if rows == before.Rows {
 		return failed
 	}
 	p := materializer.ErrAlreadyApplied(fmt.Sprintf("was applied (rows stored: %d)", rows), refusal)
@@ -89,17 +90,17 @@ func (s *Server) recallRows(ctx context.Context, w refusedRows, failed error) er
 	return p
 }
 
-// explainsRefusal reports whether the request that wrote r to a table may be the one that is refused
-// with code now. A refused body has no fingerprint, so a key that is used for another request is
-// recognized by the fact that nothing has changed that would cause the refusal.
-func (s *Server) explainsRefusal(w refusedRows, r *materializer.Remembered, table log.TableID, code problem.Code) bool {
+// explainsRefusal reports whether the request that wrote r to table may be the same one that is now
+// rejected with code. A rejected body has no fingerprint, so a key that is reused for a different
+// request is recognized by the absence of any change that would explain the rejection.
+func (s *Server) explainsRefusal(w failedWrite, r *materializer.Remembered, table log.TableID, code problem.Code) bool {
 	t, err := s.materializer.Catalog().Table(w.namespace, w.table)
 	named, changed := err == nil && t.ID == table, s.materializer.ChangedSince(table, r.Timestamp)
 	if code == problem.IdempotencyMismatch { // the fingerprint covers the table's id
-		return !named && changed && w.in != nil && w.in.refused != nil && w.in.sum(w.in.refused, table) == r.Fingerprint
+		return !named && changed && w.in != nil && w.in.failed != nil && w.in.chunkFingerprint(w.in.failed, table) == r.Fingerprint
 	}
 	return changed || named && (code == problem.Forbidden || code == problem.DiskFull)
 }
 
-// chunkKey returns the idempotency key of the n-th chunk of a body, from 0.
-func chunkKey(key string, n int, scope string) string { return key + "/" + strconv.Itoa(n) + scope }
+// ChunkKey returns the idempotency key of chunk n of an input, counting from 0.
+func ChunkKey(key string, n int, scope string) string { return key + "/" + strconv.Itoa(n) + scope }

@@ -16,16 +16,16 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// rejects is the table that takes the bad rows of a body, each with its reason, so that the others
-// are written.
-type rejects struct {
+// Rejects is a table that receives the invalid rows of an input, each with its reason, so that the
+// other rows can be written.
+type Rejects struct {
 	drafter *rowjson.Drafter
-	target  string // the table that the rows were for
-	before  int64  // rows of the file before those of the body
+	target  string // the table for which the rows were intended
+	before  int64  // number of rows in the file before this input
 }
 
-// rejectsOf opens the table that a request names for its bad rows, nil if it names none.
-func (s *Server) rejectsOf(ctx context.Context, caller identity.Caller, name, firstRow string, target *materializer.Table) (*rejects, error) {
+// rejectsOf opens the rejects table that a request names. It returns nil if the request names none.
+func (s *Server) rejectsOf(ctx context.Context, caller identity.Caller, name, firstRow string, target *materializer.Table) (*Rejects, error) {
 	if name == "" {
 		return nil, nil //nolint:nilnil // most requests have none
 	}
@@ -44,75 +44,75 @@ func (s *Server) rejectsOf(ctx context.Context, caller identity.Caller, name, fi
 	if err != nil {
 		return nil, err
 	}
-	r := &rejects{drafter: rowjson.NewDrafter(t, caller, clock.Micros(s.clock), s.ids, rowjson.Insert, rowjson.AnyRow()), target: target.QualifiedName(), before: first - 1}
+	r := &Rejects{drafter: rowjson.NewDrafter(t, caller, clock.Micros(s.clock), s.ids, rowjson.Insert, rowjson.AnyRow()), target: target.QualifiedName(), before: first - 1}
 	r.drafter.Read(&tabular.Options{Lenient: true})
 	return r, nil
 }
 
-// mutation stores the text of a bad row.
-func (r *rejects) mutation(row int64, text []byte, reason *problem.Error) (materializer.Mutation, error) {
-	said := strings.TrimPrefix(reason.Message, tabular.RowPrefix(row)) // the number has its own column
+// mutation returns the mutation that stores the text of invalid row number n.
+func (r *Rejects) mutation(row int64, text []byte, reason *problem.Error) (materializer.Mutation, error) {
+	message := strings.TrimPrefix(reason.Message, tabular.RowPrefix(row)) // the number has its own column
 	if reason.Hint != "" {
-		said += " (" + reason.Hint + ")"
+		message += " (" + reason.Hint + ")"
 	}
 	record := []byte(`{"row":` + strconv.FormatInt(r.before+row, 10))
-	for _, m := range []struct{ name, value string }{{"source", r.target}, {"reason", said}, {"text", strings.ToValidUTF8(string(text), "\ufffd")}} {
+	for _, m := range []struct{ name, value string }{{"source", r.target}, {"reason", message}, {"text", strings.ToValidUTF8(string(text), "\ufffd")}} {
 		record = jsontext.AppendString(append(record, `,"`+m.name+`":`...), []byte(m.value))
 	}
 	m, _, err := r.drafter.Draft(append(record, '}'))
 	return m, err
 }
 
-// nextRow returns the next row of the body. If it cannot be read and bad rows are set aside, it is
-// the text of that row, and in.unread says why.
-func (in *ingest) nextRow() ([]byte, error) {
-	row, err := in.rows.Next()
-	in.unread = nil
-	if err == nil || in.rejects == nil || problem.As(err) == nil {
+// nextRow returns the next row of the input. If the row cannot be read and there is a rejects
+// table, it returns the text of the row and sets readErr.
+func (in *Loader) nextRow() ([]byte, error) {
+	row, err := in.Rows.Next()
+	in.readErr = nil
+	if err == nil || in.Rejects == nil || problem.As(err) == nil {
 		return row, err
 	}
-	text, ok := in.rows.Rejected()
+	text, ok := in.Rows.Rejected()
 	if !ok {
 		return nil, err
 	}
-	in.unread = problem.As(err)
+	in.readErr = problem.As(err)
 	return text, nil
 }
 
-// setAside puts a bad row into the chunk as one of the table of rejects.
-func (in *ingest) setAside(c *chunk, row []byte, reason *problem.Error) error {
-	m, err := in.rejects.mutation(in.rows.Rows(), row, reason)
+// reject adds an invalid row to the chunk as a row of the rejects table.
+func (in *Loader) reject(c *chunk, row []byte, reason *problem.Error) error {
+	m, err := in.Rejects.mutation(in.Rows.Rows(), row, reason)
 	if err != nil {
 		return err
 	}
-	c.aside[len(c.batch.Mutations)] = true
+	c.rejected[len(c.batch.Mutations)] = true
 	in.add(c, m, false, len(row))
 	return nil
 }
 
-// commit writes a chunk. Rows that are refused because of what the table holds are set aside, one
-// after the other, if the request says so.
-func (in *ingest) commit(ctx context.Context, c *chunk) (materializer.WriteReceipt, error) {
+// commit writes a chunk. If there is a rejects table, rows that conflict with the stored data are
+// diverted to it one at a time, and the write is retried.
+func (in *Loader) commit(ctx context.Context, c *chunk) (materializer.WriteReceipt, error) {
 	for {
-		receipt, err := in.write(ctx, c.batch)
-		if err == nil || in.rejects == nil || !in.setRefusedAside(c, err) {
+		receipt, err := in.Write(ctx, c.batch)
+		if err == nil || in.Rejects == nil || !in.rejectRefused(c, err) {
 			return receipt, err
 		}
 	}
 }
 
-// setRefusedAside moves the refused row to the rejects. An exceeded budget is that of the whole
-// chunk, so no row is to blame for it.
-func (in *ingest) setRefusedAside(c *chunk, refused error) bool {
+// rejectRefused diverts the refused row to the rejects table and reports whether it did. An
+// exceeded budget applies to the whole chunk, so it is not attributed to a row.
+func (in *Loader) rejectRefused(c *chunk, refused error) bool {
 	reason := problem.As(refused)
 	var r *materializer.Refusal
-	if reason == nil || reason.Code == problem.TooExpensive || !errors.As(refused, &r) || r.Mutation >= len(c.texts) || c.aside[r.Mutation] {
+	if reason == nil || reason.Code == problem.TooExpensive || !errors.As(refused, &r) || r.Mutation >= len(c.texts) || c.rejected[r.Mutation] {
 		return false
 	}
-	m, err := in.rejects.mutation(c.first+int64(r.Mutation), c.texts[r.Mutation], reason)
+	m, err := in.Rejects.mutation(c.first+int64(r.Mutation), c.texts[r.Mutation], reason)
 	if err != nil {
 		return false
 	}
-	c.batch.Mutations[r.Mutation], c.aside[r.Mutation] = m, true
+	c.batch.Mutations[r.Mutation], c.rejected[r.Mutation] = m, true
 	return true
 }

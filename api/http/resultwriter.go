@@ -9,21 +9,20 @@ import (
 	"github.com/labstack/echo/v4"
 )
 
-// bufferBytes is how much of a body is read at once, and how much of a reply is collected before it
-// is sent.
+// bufferBytes is the size of the buffers for reading a request body and for collecting a response.
 const bufferBytes = 64 << 10
 
-// resultWriter collects a reply. What fits bufferBytes is sent at once with its length, so that a
-// status can still be chosen; past that the reply is streamed.
+// resultWriter buffers a response. A response that fits in bufferBytes is sent in one piece with
+// its length, so its status can reflect the outcome. A larger response is streamed.
 type resultWriter struct {
-	server  *Server
-	c       echo.Context
-	pooled  *[]byte
-	buf     []byte
-	media   string
-	started bool
-	sent    int64        // bytes, before they are packed
-	zip     *gzip.Writer // packs the reply; nil: it goes as it is
+	server     *Server
+	c          echo.Context
+	pooled     *[]byte
+	buf        []byte
+	media      string
+	started    bool
+	sent       int64        // bytes before compression
+	compressor *gzip.Writer // nil if the response is not compressed
 }
 
 func (s *Server) newResultWriter(c echo.Context) *resultWriter {
@@ -33,13 +32,13 @@ func (s *Server) newResultWriter(c echo.Context) *resultWriter {
 
 func (w *resultWriter) close() {
 	w.server.buffers.Put(w.pooled)
-	if w.zip != nil {
-		w.zip.Reset(nil)
-		w.server.zippers.Put(w.zip)
+	if w.compressor != nil {
+		w.compressor.Reset(nil)
+		w.server.compressors.Put(w.compressor)
 	}
 }
 
-// replyBuffer passes what an encoder writes on to the reply.
+// replyBuffer forwards the output of an encoder to the response.
 type replyBuffer struct{ out *resultWriter }
 
 // Write implements io.Writer.
@@ -48,9 +47,9 @@ func (b replyBuffer) Write(p []byte) (int, error) {
 	return len(p), b.out.spill()
 }
 
-// breakOff ends a reply whose format has no place for an error: the client sees that its body is cut
-// off. Before it has begun the error is answered by itself.
-func (w *resultWriter) breakOff(err error) error {
+// abort ends a response whose format cannot carry an error, so that the client sees a truncated
+// body. If the response has not started, abort returns err to be sent instead.
+func (w *resultWriter) abort(err error) error {
 	if w.started {
 		w.server.describe(w.c.Request(), err)
 		panic(http.ErrAbortHandler)
@@ -59,7 +58,7 @@ func (w *resultWriter) breakOff(err error) error {
 	return err
 }
 
-// spill sends what is collected if it is much.
+// spill sends the buffer if it is nearly full.
 func (w *resultWriter) spill() error {
 	if len(w.buf) < bufferBytes-bufferBytes/8 {
 		return nil
@@ -74,18 +73,19 @@ func (w *resultWriter) spill() error {
 func (w *resultWriter) head(status int) {
 	h := w.c.Response().Header()
 	h.Set(echo.HeaderContentType, w.media)
-	if len(w.buf) >= worthPacking && acceptsGzip(w.c.Request().Header.Get(echo.HeaderAcceptEncoding)) {
+	if len(w.buf) >= minCompressBytes && acceptsGzip(w.c.Request().Header.Get(echo.HeaderAcceptEncoding)) {
 		h.Set(echo.HeaderContentEncoding, "gzip")
-		w.zip, _ = w.server.zippers.Get().(*gzip.Writer)
-		w.zip.Reset(w.c.Response())
+		w.compressor, _ = w.server.compressors.Get().(*gzip.Writer)
+		w.compressor.Reset(w.c.Response())
 	}
 	w.c.Response().WriteHeader(status)
 }
 
-// worthPacking is how many bytes a reply has at least that is packed: less fits one packet anyway.
-const worthPacking = 1400
+// minCompressBytes is the minimum size of a compressed response. A smaller one fits in one packet
+// anyway.
+const minCompressBytes = 1400
 
-// acceptsGzip reads an Accept-Encoding header.
+// acceptsGzip reports whether an Accept-Encoding header allows gzip.
 func acceptsGzip(header string) bool {
 	for one := range strings.SplitSeq(header, ",") {
 		name, quality, _ := strings.Cut(one, ";")
@@ -96,34 +96,33 @@ func acceptsGzip(header string) bool {
 	return false
 }
 
-// send writes what is collected, within the time that a client may take for it. What is packed
-// leaves at once too.
+// send writes the buffer, subject to the client timeout. It also flushes the compressor.
 func (w *resultWriter) send() error {
 	control := http.NewResponseController(w.c.Response().Writer)
 	_ = control.SetWriteDeadline(systemDeadline(w.server.limits.ClientTimeout))
 	w.sent += int64(len(w.buf))
 	var err error
-	if w.zip == nil {
+	if w.compressor == nil {
 		_, err = w.c.Response().Write(w.buf)
-	} else if _, err = w.zip.Write(w.buf); err == nil {
-		err = w.zip.Flush()
+	} else if _, err = w.compressor.Write(w.buf); err == nil {
+		err = w.compressor.Flush()
 	}
 	w.buf = w.buf[:0]
-	if w.c.Request().ProtoMajor > 1 { // it would end the request, even while nothing is sent
+	if w.c.Request().ProtoMajor > 1 { // in HTTP/2, the deadline would end even an idle request
 		_ = control.SetWriteDeadline(time.Time{})
 	}
 	return err
 }
 
-// end sends the rest and reports whether the client was there to take it; status counts unless the
-// reply has begun.
+// end sends the rest of the response and reports whether the write succeeded. status is ignored if
+// the response has started.
 func (w *resultWriter) end(status int) bool {
 	if !w.started {
 		w.head(status)
 	}
 	err := w.send()
-	if w.zip != nil && err == nil {
-		err = w.zip.Close()
+	if w.compressor != nil && err == nil {
+		err = w.compressor.Close()
 	}
 	if err != nil {
 		w.server.logger.Debug("write reply", "error", err)
@@ -133,7 +132,7 @@ func (w *resultWriter) end(status int) bool {
 	return err == nil
 }
 
-// position tells the reply's position in a header, or in a trailer if the reply has begun.
+// position sets the position header, or a trailer if the response has started.
 func (w *resultWriter) position(p string) {
 	name := "Kalam-Position"
 	if w.started {

@@ -15,29 +15,28 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// route is one entry of the table of routes. Its literals name no fields, so that none can be left
-// out.
+// route is an entry of the route table. Its literals are unkeyed, so that no field can be omitted.
 type route struct {
 	method  string
-	path    string          // as echo writes it, and metrics
-	access  identity.Access // what the caller needs
+	path    string          // in echo's syntax; also the metrics label
+	access  identity.Access // the access that the caller needs
 	handler echo.HandlerFunc
-	// the query parameters that the route takes; below /v1/ others are refused
+	// parameters lists the accepted query parameters. Routes under /v1/ reject all others.
 	parameters []string
 }
 
-// rowsPrefix begins the paths of the requests that are short and come in masses. Their replies are
-// sent as a whole.
+// rowsPrefix is the path prefix of short, frequent requests. Their responses are never streamed.
 const rowsPrefix = "/v1/tables/"
 
-// The paths of writes of rows and of key reads. Metrics name those by WebSocket so too.
+// The routes for row writes and key reads. Metrics use the same labels for these requests on a
+// WebSocket.
 const (
 	rowsRoute = rowsPrefix + ":namespace/:table/rows"
 	rowRoute  = rowsRoute + "/*"
 )
 
-// routes lists every route of the server. A new one begins here; openapi.json describes it, and a
-// test fails until it does.
+// routes lists every route of the server. A new route must also be described in openapi.json, which
+// a test enforces.
 func (s *Server) routes() []route { return append(s.ownRoutes(), s.schemaRoutes()...) }
 
 func (s *Server) ownRoutes() []route {
@@ -49,7 +48,7 @@ func (s *Server) ownRoutes() []route {
 		{http.MethodGet, "/", identity.Public, s.home, nil},
 		{http.MethodGet, "/openapi.json", identity.Public, s.openAPI, nil},
 		{http.MethodGet, "/health", identity.Public, s.health, []string{"origin"}},
-		{http.MethodHead, "/health", identity.Public, s.health, nil}, // load balancers ask so
+		{http.MethodHead, "/health", identity.Public, s.health, nil}, // used by load balancers
 		{http.MethodGet, "/ready", identity.Public, s.ready, nil},
 		{http.MethodHead, "/ready", identity.Public, s.ready, nil},
 		{http.MethodGet, "/metrics", identity.Monitor, s.showMetrics(), nil},
@@ -70,9 +69,9 @@ func (s *Server) ownRoutes() []route {
 		{http.MethodPost, "/v1/auth/ticket", identity.Connect, s.makeTicket, nil},
 		{http.MethodPost, setupPath, identity.Public, s.setUp, nil},
 
-		{http.MethodPost, "/v1/cluster/verify", identity.Admin, s.byNewestRights(identity.Admin, s.compareReplicas), nil},
+		{http.MethodPost, "/v1/cluster/verify", identity.Admin, s.withLatestRights(identity.Admin, s.compareReplicas), nil},
 		{http.MethodGet, "/v1/cluster", identity.Monitor | identity.Admin, s.clusterStatus, nil},
-		{http.MethodPost, "/v1/cluster/:change", identity.Admin, s.byNewestRights(identity.Admin, s.changeCluster), nil},
+		{http.MethodPost, "/v1/cluster/:change", identity.Admin, s.withLatestRights(identity.Admin, s.changeCluster), nil},
 		{http.MethodPost, "/v1/backup", identity.Admin, s.beginBackup, []string{"stale"}},
 		{http.MethodGet, "/v1/backup/:id", identity.Admin, s.describeBackup, nil},
 		{http.MethodDelete, "/v1/backup/:id", identity.Admin, s.endBackup, nil},
@@ -80,10 +79,11 @@ func (s *Server) ownRoutes() []route {
 	}
 }
 
-// schemaRoutes lists those of the schema registry, whose paths and replies are Confluent's.
+// schemaRoutes lists the routes of the schema registry, which uses Confluent's paths and responses.
 func (s *Server) schemaRoutes() []route {
 	const at, subject, id = schemaregistry.Prefix, "/subjects/:subject", "/schemas/ids/:id"
-	const read, write, own = identity.Connect, identity.Produce | identity.Insert | identity.Create, identity.Own // on the table, if the subject is of one
+	// If the subject belongs to a table, the caller needs the access on that table.
+	const read, write, own = identity.Connect, identity.Produce | identity.Insert | identity.Create, identity.Own
 	part, deleted := []string{"offset", "limit"}, []string{"deleted", "offset", "limit"}
 	check := []string{"normalize", "verbose"}
 	r := s.schemas
@@ -125,14 +125,14 @@ func (s *Server) schemaRoutes() []route {
 	}
 	for i, entry := range routes {
 		if entry.access != read {
-			routes[i].handler = s.byNewestRights(entry.access, entry.handler)
+			routes[i].handler = s.withLatestRights(entry.access, entry.handler)
 		}
 	}
 	return routes
 }
 
-// router returns what answers the routes. Whatever a route's handler does, its caller has the
-// route's access.
+// router returns the handler for all routes. It checks each route's access before the route's
+// handler runs.
 func (s *Server) router() *echo.Echo {
 	e := echo.New()
 	e.HideBanner, e.HidePort = true, true
@@ -141,17 +141,17 @@ func (s *Server) router() *echo.Echo {
 	for _, r := range s.routes() {
 		handler := r.handler
 		if strings.HasPrefix(r.path, "/v1/") {
-			handler = takes(r.parameters, handler)
+			handler = withKnownParameters(r.parameters, handler)
 		}
 		if handler = requires(r.access, handler); r.path == rowsRoute {
-			handler = s.recallingRows(handler)
+			handler = s.withAlreadyAppliedCheck(handler)
 		}
 		e.Add(r.method, r.path, unescaped(handler))
 	}
 	return e
 }
 
-// requires lets requests through whose caller has the access.
+// requires rejects requests whose caller lacks the access.
 func requires(a identity.Access, next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if err := identity.Require(c.Request().Context(), a); err != nil {

@@ -20,12 +20,12 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// headerOption begins the query parameters that give a column the value of a request's header.
-// Webhooks tell there what has happened.
+// headerOption is the prefix of query parameters that set a column to the value of a request
+// header. Webhooks send the event type in a header.
 const headerOption = "http."
 
-// firstRowOption numbers the first row of a body that is a part of a file, as the table of rejects
-// shall have it.
+// firstRowOption gives the number of the first row when the body is part of a file. The rejects
+// table uses this numbering.
 const firstRowOption = "first_row"
 
 // rowParameters are the query parameters of a request that writes rows.
@@ -37,7 +37,7 @@ var rowParameters = func() []string {
 	return names
 }()
 
-// rowFormat is how the rows of a request are written, and which columns they fill.
+// rowFormat describes the format of a request's rows and the columns that they fill.
 type rowFormat struct {
 	format  tabular.Format
 	options tabular.Options
@@ -52,7 +52,7 @@ func parseRowFormat(c echo.Context) (*rowFormat, error) {
 	} else if err := checkRowMedia(contentType); err != nil {
 		return nil, err
 	}
-	if query := queryOf(c); len(query) > 0 { // to sort none takes memory too
+	if query := queryOf(c); len(query) > 0 { // sorting allocates even if the map is empty
 		for _, name := range slices.Sorted(maps.Keys(query)) {
 			for _, value := range query[name] {
 				if err := f.set(name, value, c.Request().Header); err != nil {
@@ -67,12 +67,12 @@ func parseRowFormat(c echo.Context) (*rowFormat, error) {
 
 // headerAbsent reports whether a content type has the parameter header=absent of RFC 4180.
 func headerAbsent(contentType string) bool {
-	_, parameters, _ := mime.ParseMediaType(contentType) // a type that does not parse has none
+	_, parameters, _ := mime.ParseMediaType(contentType) // an invalid type has no parameters
 	return strings.EqualFold(parameters["header"], "absent")
 }
 
-// checkRowMedia refuses content types that say that the body has no rows. What is no known type is
-// taken for JSON: curl says form data unless told otherwise.
+// checkRowMedia rejects content types that cannot contain rows. An unknown type is treated as JSON,
+// because curl sends the form data type by default.
 func checkRowMedia(contentType string) error {
 	media, _, err := mime.ParseMediaType(contentType)
 	if err != nil {
@@ -114,7 +114,8 @@ func (f *rowFormat) set(name, value string, header http.Header) error {
 	return f.options.Set(name, value)
 }
 
-// rowsOf gives the rows of a body for t, using buf's memory first. done ends the reading.
+// rowsOf returns a reader for the rows of a body that is written to t. buf is its initial buffer.
+// done releases the reader.
 func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf []byte, t *materializer.Table) (rows tabular.Reader, done func(), err error) {
 	o := &f.options
 	done = func() {}
@@ -152,7 +153,8 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 	return tabular.Shaped(rows, &o.Shape), done, nil
 }
 
-// kindOfCell returns the type of the column of t that takes the cells under a name, or Null.
+// kindOfCell returns the kind of the column of t that receives the named field, or Null if there is
+// none.
 func kindOfCell(name string, o *tabular.Options, t *materializer.Table) expr.Kind {
 	if i := slices.IndexFunc(o.Shape.Paths, func(p tabular.Path) bool { return p.Path == name }); i >= 0 {
 		name = o.Shape.Paths[i].Column
@@ -175,15 +177,15 @@ func textColumns(o *tabular.Options, t *materializer.Table) []string {
 		}
 		name := c.Name
 		if i := slices.IndexFunc(o.Shape.Paths, func(p tabular.Path) bool { return strings.EqualFold(p.Column, name) }); i >= 0 {
-			name = strings.ReplaceAll(o.Shape.Paths[i].Path, "\x00", "") // an environment cannot hold it
+			name = strings.ReplaceAll(o.Shape.Paths[i].Path, "\x00", "") // environment variables cannot contain NUL
 		}
 		names = append(names, name)
 	}
 	return names
 }
 
-// checkHeader refuses a CSV whose first line names no column of t. It is a title or a row then, and
-// with ignore_unknown every row would be stored without its values.
+// checkHeader rejects a CSV whose first line names no column of t. That line is a title or a row,
+// and with ignore_unknown every row would be stored without its values.
 func checkHeader(csv *tabular.CSV, t *materializer.Table) error {
 	names, err := csv.Columns()
 	if errors.Is(err, io.EOF) {
@@ -201,7 +203,7 @@ func checkHeader(csv *tabular.CSV, t *materializer.Table) error {
 		WithHint("remove titles above the header, or send header=false if there is no header")
 }
 
-// checkLoneHeader refuses the only line of a CSV unless it names columns: it may be a row.
+// checkLoneHeader rejects a single-line CSV unless the line names columns, because it may be a row.
 func checkLoneHeader(names []string, o *tabular.Options, t *materializer.Table) error {
 	unknown := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return name == rowjson.VersionMember || kindOfCell(name, o, t) != expr.Null

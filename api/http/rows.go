@@ -18,29 +18,29 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 )
 
-// maxIdempotencyKey is the longest Idempotency-Key in bytes.
+// maxIdempotencyKey is the maximum length of an Idempotency-Key in bytes.
 const maxIdempotencyKey = 255
 
-// postRows writes the rows of a body of any length. A body of one chunk is stored whole or not at
-// all, as is any body with atomic=true; of a longer one that fails midway the first rows stay, and
-// the reply says how many.
+// postRows writes the rows of a body of any length. A body of one chunk, or any body with
+// atomic=true, is stored atomically. If a longer body fails midway, its first rows remain stored
+// and the response reports their number.
 func (s *Server) postRows(c echo.Context) error {
 	in, done, err := s.newIngest(c)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if err = in.run(c.Request().Context()); err != nil {
-		err = s.recallRows(c.Request().Context(), s.refusedRequest(c, in), err)
+	if err = in.Run(c.Request().Context()); err != nil {
+		err = s.checkAlreadyApplied(c.Request().Context(), s.failedRequest(c, in), err)
 	}
-	s.metrics.rows.Add(float64(in.kept.rows))
-	if in.kept.replayed {
+	s.metrics.rows.Add(float64(in.Result.Rows))
+	if in.Result.Replayed {
 		c.Response().Header().Set("Idempotency-Replayed", "true")
-	} else if in.key != "" {
-		c.Response().Header().Set("Idempotency-Since", s.rememberedSince())
+	} else if in.Key != "" {
+		c.Response().Header().Set("Idempotency-Since", s.idempotencySince())
 	}
-	if err == nil && in.rows.Rows() == 1 && in.drafter.Mode != rowjson.Delete {
-		if etag := in.kept.etag(); etag != "" {
+	if err == nil && in.Rows.Rows() == 1 && in.Drafter.Mode != rowjson.Delete {
+		if etag := in.Result.etag(); etag != "" {
 			c.Response().Header()["Etag"] = []string{etag}
 		}
 	}
@@ -50,29 +50,30 @@ func (s *Server) postRows(c echo.Context) error {
 	return nil
 }
 
-// appendRowsReply appends the reply to r once in has written its rows, or failed with err.
-func (s *Server) appendRowsReply(dst []byte, r *http.Request, in *ingest, err error) (reply []byte, status int) {
+// appendRowsReply appends the response to r after in has written its rows or failed with err.
+func (s *Server) appendRowsReply(dst []byte, r *http.Request, in *Loader, err error) (reply []byte, status int) {
 	if err == nil {
-		position := in.kept.position
+		position := in.Result.Position
 		if position.IsZero() {
 			position = s.log.Position()
 		}
-		return in.kept.append(dst, position), http.StatusOK
+		return in.Result.append(dst, position), http.StatusOK
 	}
 	w, status := s.describe(r, err)
-	if !problem.Is(err, problem.AlreadyApplied) { // which counts the rows of the earlier request
-		w.RowsKept = &in.kept.rows
-		if hint := in.kept.hint(); hint != "" {
+	if !problem.Is(err, problem.AlreadyApplied) { // this error counts the earlier request's rows
+		w.RowsKept = &in.Result.Rows
+		if hint := in.Result.hint(); hint != "" {
 			w.Hint = strings.TrimPrefix(w.Hint+"; "+hint, "; ")
 		}
 	}
-	failed := in.kept.reply()
+	failed := in.Result.reply()
 	failed.Error = &w
 	return append(dst, encode(failed)...), status
 }
 
-// newIngest checks everything about a request but its body. done gives back what it holds.
-func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) {
+// newIngest validates everything in a request except its body. done releases the loader's
+// resources.
+func (s *Server) newIngest(c echo.Context) (in *Loader, done func(), err error) {
 	r := c.Request()
 	caller, ok := identity.FromContext(r.Context())
 	if !ok {
@@ -118,13 +119,13 @@ func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) 
 	case *tabular.JSON:
 		rows.End = drafter.End
 	case *tabular.CSV:
-		if key == "" && rejects == nil { // they need the rows as JSON
+		if key == "" && rejects == nil { // fingerprints and rejects need the rows as JSON
 			rows.Take = drafter.Cells
 		}
 	}
-	in = &ingest{
-		rows: rows, csv: format.csv, drafter: drafter, write: s.writeWith(permit), key: key, scope: scope, caller: caller.Name, atomic: atomic,
-		turn: turnOf(r.Context()), rejects: rejects,
+	in = &Loader{
+		Rows: rows, CSV: format.csv, Drafter: drafter, Write: s.writeWith(permit), Key: key, Scope: scope, Caller: caller.Name, Atomic: atomic,
+		Order: orderTicketOf(r.Context()), Rejects: rejects,
 	}
 	return in, func() {
 		endRows()
@@ -133,8 +134,8 @@ func (s *Server) newIngest(c echo.Context) (in *ingest, done func(), err error) 
 	}, nil
 }
 
-// queryOf returns the query parameters of a request. Most that write rows have none, and need no map of
-// them.
+// queryOf returns the query parameters of a request. It avoids allocating a map if there are none,
+// as in most row writes.
 func queryOf(c echo.Context) url.Values {
 	if c.Request().URL.RawQuery == "" {
 		return nil
@@ -168,7 +169,8 @@ func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespa
 	return d, permit, nil
 }
 
-// writeWith returns a function that writes batches for as long as the caller has the rights of permit.
+// writeWith returns a function that writes batches for as long as the caller retains the rights of
+// permit.
 func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *materializer.Batch) (materializer.WriteReceipt, error) {
 	return func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
 		end, err := permit.Admit(ctx)
@@ -184,15 +186,16 @@ func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *materia
 	}
 }
 
-// rememberedSince says from when on a repeated key is sure to be recognized.
-func (s *Server) rememberedSince() string {
+// idempotencySince returns the time since which a repeated idempotency key is guaranteed to be
+// recognized.
+func (s *Server) idempotencySince() string {
 	stats := s.materializer.IdempotencyStats()
 	stats.Dropped = s.log.Corrected(stats.Dropped)
 	since := stats.Since(clock.Micros(s.clock), s.writer.IdempotencyLimits().Age)
 	return time.UnixMicro(since).UTC().Format(time.RFC3339Nano)
 }
 
-// checkIdempotencyKey refuses what a client may not use as one. "" is none.
+// checkIdempotencyKey validates a client's idempotency key. An empty string means no key.
 func checkIdempotencyKey(key string) error {
 	if len(key) > maxIdempotencyKey || !printable(strings.ReplaceAll(key, " ", "_")) {
 		return problem.New(problem.BadRequest, "Idempotency-Key is 1 to %d printable ASCII characters", maxIdempotencyKey)
@@ -200,12 +203,12 @@ func checkIdempotencyKey(key string) error {
 	return nil
 }
 
-// rowsKey returns the key under which the rows of a caller's request are remembered, "" for none,
-// and its scope.
+// rowsKey returns the internal idempotency key for a caller's row write, and its scope. The key is
+// empty if the client gave none.
 func (s *Server) rowsKey(caller *identity.Caller, given string) (key, scope string, err error) {
 	if err := checkIdempotencyKey(given); err != nil || given == "" {
 		return "", "", err
 	}
-	key = "rows/" + url.PathEscape(caller.Name) + "/" + given // a name may have a slash too
+	key = "rows/" + url.PathEscape(caller.Name) + "/" + given // a name may contain a slash
 	return key, s.engine.Policies().KeyScope(caller, given, ""), nil
 }

@@ -10,11 +10,11 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 )
 
-// runningRequests knows which SQL requests with an idempotency key are in progress on this node. A
-// client that gets no answer asks for its key, to tell a slow statement from a dead connection. It
-// is safe for concurrent use.
+// runningRequests tracks the SQL requests with an idempotency key that are in progress on this
+// node. A client that gets no response can look up its key to distinguish a slow statement from a
+// dead connection. It is safe for concurrent use.
 type runningRequests struct {
-	scope func(c *identity.Caller, key, sql string) string // of an idempotency key
+	scope func(c *identity.Caller, key, sql string) string // returns the scope of a key
 
 	mu     sync.Mutex
 	counts map[runningKey]int
@@ -50,7 +50,7 @@ func (r *runningRequests) add(k runningKey, n int) {
 	}
 }
 
-// answer says whether a request of the caller is in progress.
+// answer responds with whether the caller has a request with the given key in progress.
 func (r *runningRequests) answer(c echo.Context) error {
 	k := r.keyOf(c, c.QueryParam("key"))
 	r.mu.Lock()

@@ -33,7 +33,7 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// Options wires a Server. Zero means the default.
+// Options configures a Server. A zero field selects the default.
 type Options struct {
 	Engine       *query.Engine              // required
 	Registry     *subscribe.Registry        // required
@@ -41,45 +41,51 @@ type Options struct {
 	Materializer *materializer.Materializer // required
 	Writer       *materializer.Writer       // required
 	IDs          *materializer.IDs          // required: the node's generator, for column defaults
-	Auth         *auth.Service              // required: who the callers are
-	Audit        *audit.Log                 // is told who does what to the cluster; nil: nobody is
-	Clock        clock.Clock                // default the machine's
-	Logger       *slog.Logger               // default none
-	Registerer   prometheus.Registerer      // metrics kalam_http_*; nil: none
-	Gatherer     prometheus.Gatherer        // what /metrics shows; nil: nothing
-	Comparer     Comparer                   // answers /v1/cluster/verify; nil: nothing does
-	Cluster      Cluster                    // what /v1/cluster shows and changes; nil: nothing
-	Backups      Backups                    // what /v1/backup gives; nil: nothing
+	Auth         *auth.Service              // required: authenticates callers
+	Audit        *audit.Log                 // records administrative actions; may be nil
+	Clock        clock.Clock                // default: the system clock
+	Logger       *slog.Logger               // default: no logging
+	Registerer   prometheus.Registerer      // registers kalam_http_*; may be nil
+	Gatherer     prometheus.Gatherer        // serves /metrics; may be nil
+	Comparer     Comparer                   // serves /v1/cluster/verify; may be nil
+	Cluster      Cluster                    // serves /v1/cluster; may be nil
+	Backups      Backups                    // serves /v1/backup; may be nil
 	Schemas      *schemaregistry.Registry   // required: the schemas of payloads
 	NotReady     *readiness.Reasons         // /ready fails while it has a reason; may be nil
-	// the listeners are loopback: while nobody signs in, requests by other names are refused
+	// LoopbackOnly indicates that all listeners are on loopback. While authentication is not
+	// required, requests for other host names are rejected.
 	LoopbackOnly bool
-	// sites whose pages may use the server from a browser, as "https://app.example"
+	// CORSOrigins lists the sites whose pages may use the server, such as "https://app.example".
 	CORSOrigins []string
-	// proxies that say who the client of a request is
+	// Proxies lists the proxies that are trusted to report the client of a request.
 	Proxies remote.Proxies
 	Limits  RequestLimits
-	Files   FileProgram // reads rows that come as Parquet or Arrow; without a command they are refused
+	Files   FileProgram // reads Parquet and Arrow bodies; they are rejected if it has no command
 }
 
-// RequestLimits bound what requests may take of the server. Zero means the default.
+// RequestLimits limits the server resources that requests may use. A zero field selects the
+// default.
 type RequestLimits struct {
-	Body int64 // bytes of a request that is read as a whole, default 64 MiB
-	// bytes of a streamed body of rows, default no limit: it is never held as a whole
+	Body int64 // maximum bytes of a fully buffered request, default 64 MiB
+	// RowsBody is the maximum size in bytes of a body of rows. It is unlimited by default, because
+	// the body is streamed.
 	RowsBody int64
-	// bytes of a reply of results as one JSON document, default no limit: it is streamed
+	// Result is the maximum size in bytes of results sent as one JSON document. It is unlimited by
+	// default, because the response is streamed.
 	Result int64
-	Row    int // bytes of one row in a body, default 4 MiB
-	// statements and writes at once, default 512; more wait for SlotWait
+	Row    int // maximum bytes of one row in a body, default 4 MiB
+	// InFlight is the maximum number of concurrent statements and writes, default 512. Further
+	// requests wait for up to SlotWait.
 	InFlight int
-	SlotWait time.Duration // default 10 s, then the request is refused as overloaded
-	// how long a client may neither send nor take a byte, default 1 minute
+	SlotWait time.Duration // default 10 s, after which the request is rejected as overloaded
+	// ClientTimeout is how long a client may stall while sending or reading, default 1 minute.
 	ClientTimeout time.Duration
-	// streams and WebSockets included, default no limit; requests on more are refused
+	// Connections is the maximum number of connections, including streams and WebSockets. It is
+	// unlimited by default. Requests on excess connections are rejected.
 	Connections int
-	// of each user, and of each address without signing in; default none
+	// User limits each user, and Address each unauthenticated address. The default is no limit.
 	User, Address rights.Limits
-	Total         rights.Limits // of each address, whoever the callers are; default none
+	Total         rights.Limits // limits each address across all callers; default no limit
 }
 
 func (o *Options) setDefaults() {
@@ -105,20 +111,20 @@ func setDefault[T comparable](field *T, value T) {
 }
 
 func (o *Options) validate() error {
-	var faults []error
+	var errs []error
 	for name, missing := range map[string]bool{
 		"Engine": o.Engine == nil, "Registry": o.Registry == nil, "Log": o.Log == nil,
 		"Materializer": o.Materializer == nil, "Writer": o.Writer == nil, "IDs": o.IDs == nil, "Auth": o.Auth == nil,
 		"Schemas": o.Schemas == nil,
 	} {
 		if missing {
-			faults = append(faults, fmt.Errorf("api: Options.%s is required", name))
+			errs = append(errs, fmt.Errorf("api: Options.%s is required", name))
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-// Server answers HTTP requests. It is safe for concurrent use.
+// Server serves HTTP requests. It is safe for concurrent use.
 type Server struct {
 	engine       *query.Engine
 	registry     *subscribe.Registry
@@ -140,27 +146,27 @@ type Server struct {
 	guard        *originGuard
 	proxies      remote.Proxies
 
-	echo      *echo.Echo
-	http      *fastlane.Front
-	metrics   *metrics
-	boot      string        // begins every request id of this process
-	requests  atomic.Uint64 // numbers them
-	slots     chan struct{} // one for each statement or write in progress
-	shares    *share.Gate   // of the slots
-	files     FileProgram
-	fileSlots fileSlots
-	buffers   sync.Pool    // *[]byte, first buffers of bodies and replies
-	zippers   sync.Pool    // *gzip.Writer
-	sessions  sync.Map     // *query.ClientSession by net.Conn
-	plain     atomic.Int64 // connections that net/http has
-	hijacked  hijackedConns
-	workers   *workers // of the WebSockets
-	draining  atomic.Bool
-	notReady  *readiness.Reasons
+	echo        *echo.Echo
+	http        *fastlane.Front
+	metrics     *metrics
+	boot        string        // prefix of this process's request IDs
+	requests    atomic.Uint64 // sequence number of request IDs
+	slots       chan struct{} // one for each statement or write in progress
+	shares      *share.Gate   // each user's share of the slots
+	files       FileProgram
+	fileSlots   fileSlots
+	buffers     sync.Pool    // *[]byte, initial buffers for bodies and responses
+	compressors sync.Pool    // *gzip.Writer
+	sessions    sync.Map     // *query.ClientSession by net.Conn
+	httpConns   atomic.Int64 // number of connections that are not hijacked
+	hijacked    hijackedConns
+	workers     *workers // run WebSocket requests
+	draining    atomic.Bool
+	notReady    *readiness.Reasons
 }
 
-// New returns a Server that answers once it is given listeners. The caller closes what is in o
-// after the Server.
+// New returns a Server, which starts serving when Serve is called. The caller must close the
+// components in o after the Server.
 func New(o Options) (*Server, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -183,15 +189,15 @@ func New(o Options) (*Server, error) {
 	})
 	s.metrics = newMetrics(o.Registerer, s.connections)
 	s.buffers.New = func() any { b := make([]byte, 0, bufferBytes); return &b }
-	s.zippers.New = func() any {
-		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level exists
+	s.compressors.New = func() any {
+		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 		return w
 	}
 	s.echo = s.router()
 	if len(o.CORSOrigins) > 0 {
 		s.echo.Pre(crossOriginHeaders(o.CORSOrigins))
 	}
-	s.echo.Pre(s.withCaller) // behind the headers, without which a page could not read a refusal
+	s.echo.Pre(s.withCaller) // after CORS, so that a page can read an authentication error
 	server := &http.Server{
 		Handler:           http.HandlerFunc(s.serveConnected),
 		ConnContext:       s.beginSession,
@@ -204,10 +210,10 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// ServeHTTP answers one request, for tests and for servers that embed this one.
+// ServeHTTP serves one request. It is used by tests and by servers that embed this one.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.echo.ServeHTTP(w, r) }
 
-// Quotas counts what callers take of the server, at its other doors too.
+// Quotas returns the callers' resource quotas, which the server's other interfaces share.
 func (s *Server) Quotas() *quota.Quotas { return s.quotas }
 
 // Serve accepts connections until Shutdown or Close, then returns nil.
@@ -218,39 +224,38 @@ func (s *Server) Serve(l net.Listener) error {
 	return nil
 }
 
-// Drain makes /health say 503, so that load balancers send new requests elsewhere. Requests are
-// still answered.
+// Drain makes /health return 503, so that load balancers send new requests elsewhere. Requests are
+// still served.
 func (s *Server) Drain() { s.draining.Store(true) }
 
-// Shutdown drains, takes no more connections and returns when every request has been answered, or
-// with an error when ctx is done. Subscriptions end when their registry closes, which the caller
-// does at the same time.
+// Shutdown drains the server, stops accepting connections and returns when every request has been
+// answered, or with an error when ctx is done. Subscriptions end when their registry closes, which
+// the caller must do concurrently.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.Drain()
 	defer s.workers.close()
-	s.hijacked.leave()
+	s.hijacked.shutdown()
 	if err := s.http.Shutdown(ctx); err != nil {
 		return errors.Join(fmt.Errorf("shut down http: %w", err), s.http.Close(), s.hijacked.wait(ctx))
 	}
 	return s.hijacked.wait(ctx)
 }
 
-// Close breaks off every connection.
+// Close aborts every connection.
 func (s *Server) Close() error {
 	s.Drain()
-	s.hijacked.breakOff()
+	s.hijacked.abort()
 	err := s.http.Close()
 	s.workers.close()
 	return err
 }
 
-// reply writes v as the whole JSON body.
+// reply writes v as the JSON response body.
 func (s *Server) reply(c echo.Context, status int, v any) {
 	s.replyJSON(c, status, append(encode(v), '\n'))
 }
 
-// encode returns a wire type as JSON, without the escapes that embedding in HTML would need. Wire
-// types always encode.
+// encode returns a wire type as JSON without HTML escaping. Encoding a wire type cannot fail.
 func encode(v any) []byte {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
@@ -263,7 +268,8 @@ func encode(v any) []byte {
 
 var jsonType = []string{echo.MIMEApplicationJSON}
 
-// replyJSON writes body, which is JSON. That the client may be gone is no concern of the server.
+// replyJSON writes an encoded JSON body. A write error means that the client has disconnected, and
+// is only logged.
 func (s *Server) replyJSON(c echo.Context, status int, body []byte) {
 	h := c.Response().Header()
 	h[echo.HeaderContentType] = jsonType

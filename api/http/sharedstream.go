@@ -15,29 +15,29 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 )
 
-// serveShared serves the stream as one of many on an HTTP/2 connection, which it cannot take out of
-// net/http. It returns when the stream has ended.
-func (e *eventStream) serveShared(life context.Context, c echo.Context) {
+// serveHTTP2 serves the stream on an HTTP/2 connection, which carries other streams and cannot be
+// hijacked. It returns when the stream has ended.
+func (e *eventStream) serveHTTP2(lifetime context.Context, c echo.Context) {
 	ctx, cancel := context.WithCancel(c.Request().Context())
 	defer cancel()
-	e.conn = &sharedConn{Writer: c.Response(), control: http.NewResponseController(c.Response().Writer), gone: ctx.Done(), end: cancel}
+	e.conn = &http2Conn{Writer: c.Response(), control: http.NewResponseController(c.Response().Writer), gone: ctx.Done(), end: cancel}
 	defer e.close()
-	e.describe(c.Response().Header())
+	e.setHeaders(c.Response().Header())
 	c.Response().WriteHeader(http.StatusOK)
 	if e.write([]byte(reconnectHint)) != nil {
 		return
 	}
-	var beside sync.WaitGroup
-	defer beside.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	defer cancel()
-	beside.Go(e.watch)
-	beside.Go(func() { e.beatAlone(ctx) })
-	e.deliver(life)
+	background.Go(e.watch)
+	background.Go(func() { e.keepAliveLoop(ctx) })
+	e.deliver(lifetime)
 }
 
-// beatAlone keeps a stream alive that is not among the server's hijacked connections.
-func (e *eventStream) beatAlone(ctx context.Context) {
-	ticker := time.NewTicker(beatInterval)
+// keepAliveLoop sends heartbeats on a stream that is not one of the server's hijacked connections.
+func (e *eventStream) keepAliveLoop(ctx context.Context) {
+	ticker := time.NewTicker(keepAliveInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -45,57 +45,57 @@ func (e *eventStream) beatAlone(ctx context.Context) {
 			return
 		case <-ticker.C:
 			if at, soon := e.caller.Expires(); soon {
-				e.warn(at)
-			} else if e.silence() >= quiet {
-				e.comment()
+				e.warnExpiry(at)
+			} else if e.idleTime() >= heartbeatIdleTime {
+				e.sendHeartbeat()
 			}
 		}
 	}
 }
 
-// sharedConn is one request of an HTTP/2 connection as a connection of its own.
-type sharedConn struct {
+// http2Conn adapts one request of an HTTP/2 connection to streamConn.
+type http2Conn struct {
 	io.Writer
-	control *http.ResponseController
-	gone    <-chan struct{} // closed with the request, or by end
-	end     context.CancelFunc
-	until   time.Time // the deadline of the next write
+	control  *http.ResponseController
+	gone     <-chan struct{} // closed when the request ends or end is called
+	end      context.CancelFunc
+	deadline time.Time // applies to the next write
 }
 
-// Read implements io.Reader. It waits for the end: a client sends nothing more.
-func (c *sharedConn) Read([]byte) (int, error) {
+// Read implements io.Reader. The client sends no more data, so Read blocks until the request ends.
+func (c *http2Conn) Read([]byte) (int, error) {
 	<-c.gone
 	return 0, io.EOF
 }
 
-// Write implements io.Writer. The deadline is taken away at once: it would end the request even
-// while nothing is written.
-func (c *sharedConn) Write(p []byte) (int, error) {
+// Write implements io.Writer. It clears the deadline immediately, because the deadline would end
+// the request even if no write is in progress.
+func (c *http2Conn) Write(p []byte) (int, error) {
 	select {
 	case <-c.gone:
 		return 0, net.ErrClosed
 	default:
 	}
-	_ = c.control.SetWriteDeadline(c.until)
+	_ = c.control.SetWriteDeadline(c.deadline)
 	n, err := c.Writer.Write(p)
 	if err == nil {
 		err = c.control.Flush()
 	}
-	if err != nil && !c.until.IsZero() && !(clock.System{}).Now().Before(c.until) {
+	if err != nil && !c.deadline.IsZero() && !(clock.System{}).Now().Before(c.deadline) {
 		return n, fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, err)
 	}
 	_ = c.control.SetWriteDeadline(time.Time{})
 	return n, err
 }
 
-// SetWriteDeadline bounds the writes that follow.
-func (c *sharedConn) SetWriteDeadline(t time.Time) error {
-	c.until = t
+// SetWriteDeadline sets the deadline for subsequent writes.
+func (c *http2Conn) SetWriteDeadline(t time.Time) error {
+	c.deadline = t
 	return nil
 }
 
 // Close implements io.Closer. The request ends when its handler returns.
-func (c *sharedConn) Close() error {
+func (c *http2Conn) Close() error {
 	c.end()
 	return nil
 }

@@ -18,10 +18,10 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// maxSignIn is the largest body of a request about signing in, in bytes.
+// maxSignIn is the maximum size of an authentication request in bytes.
 const maxSignIn = 16 << 10
 
-// mintToken answers POST /v1/auth/token.
+// mintToken serves POST /v1/auth/token.
 func (s *Server) mintToken(c echo.Context) error {
 	var q wire.TokenRequest
 	if err := s.readJSON(c, maxSignIn, &q, `{"user": "ann", "role": "member", "claims": {"org": 7}, "ttl_seconds": 3600}`); err != nil {
@@ -34,7 +34,7 @@ func (s *Server) mintToken(c echo.Context) error {
 	if q.Role != "" {
 		q.Roles = slices.Insert(q.Roles, 0, q.Role)
 	}
-	seconds := min(max(q.TTLSeconds, -1), math.MaxInt32) // Mint refuses both, and neither overflows
+	seconds := min(max(q.TTLSeconds, -1), math.MaxInt32) // Mint rejects both bounds; neither overflows
 	token, expires, err := s.auth.Mint(c.Request().Context(), &service, auth.Grant{
 		User: q.User, Roles: q.Roles, Claims: q.Claims, Age: time.Duration(seconds) * time.Second,
 	})
@@ -46,7 +46,7 @@ func (s *Server) mintToken(c echo.Context) error {
 	return nil
 }
 
-// makeTicket answers POST /v1/auth/ticket.
+// makeTicket serves POST /v1/auth/ticket.
 func (s *Server) makeTicket(c echo.Context) error {
 	caller, err := callerOf(c)
 	if err != nil {
@@ -60,10 +60,10 @@ func (s *Server) makeTicket(c echo.Context) error {
 	return nil
 }
 
-// setupPath is public, and takes a token that only the operator of the server has seen.
+// setupPath is public, but requires a token that only the server's operator has seen.
 const setupPath = "/v1/auth/setup"
 
-// setUp answers POST /v1/auth/setup.
+// setUp serves POST /v1/auth/setup.
 func (s *Server) setUp(c echo.Context) error {
 	var q wire.SetupRequest
 	if err := s.readJSON(c, maxSignIn, &q, `{"token": "...", "password": "..."}`); err != nil {
@@ -77,7 +77,7 @@ func (s *Server) setUp(c echo.Context) error {
 	return nil
 }
 
-// me answers GET /v1/auth/me.
+// me serves GET /v1/auth/me.
 func (s *Server) me(c echo.Context) error {
 	caller, err := callerOf(c)
 	if err != nil {
@@ -95,13 +95,13 @@ func callerOf(c echo.Context) (identity.Caller, error) {
 	return caller, nil
 }
 
-// replySecret answers with what no cache may keep.
+// replySecret sends a response that must not be cached.
 func (s *Server) replySecret(c echo.Context, v any) {
 	c.Response().Header().Set(echo.HeaderCacheControl, "no-store")
 	s.reply(c, http.StatusOK, v)
 }
 
-// inSeconds returns an instant as clients are told: none of them needs fractions.
+// inSeconds truncates a time to whole seconds in UTC. Clients do not need fractions.
 func inSeconds(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }
 
 func (s *Server) describeCaller(c *identity.Caller) wire.Me {
@@ -138,7 +138,7 @@ func (s *Server) describeCaller(c *identity.Caller) wire.Me {
 	return me
 }
 
-// namesOf returns the names of rights, nil for none.
+// namesOf returns the names of the rights in a, or nil if there are none.
 func namesOf(a identity.Access) []string {
 	if a == 0 {
 		return nil
@@ -146,8 +146,9 @@ func namesOf(a identity.Access) []string {
 	return strings.Split(a.String(), ", ")
 }
 
-// hintOfSetup says how a server begins on which nobody can sign in yet, "" on any other.
-func (s *Server) hintOfSetup(r *http.Request) string {
+// setupHint explains how to set up a server on which no user can sign in yet. It returns "" for any
+// other server.
+func (s *Server) setupHint(r *http.Request) string {
 	if len(r.Header["Authorization"]) == 0 && s.auth.IsOpen() && remote.FromOtherMachine(r) {
 		return "a request through a proxy must sign in: give root a password, or start the server with --insecure"
 	}

@@ -11,14 +11,14 @@ import (
 	"kalamlog.dev/kalam/internal/share"
 )
 
-// userShare divides the slots to give those that one user may hold.
+// userShare is the divisor of the number of slots that gives one user's share.
 const userShare = 4
 
-// statementMemory is what the expressions of a statement may take outside of DuckDB, in bytes.
+// statementMemory is the memory in bytes that a statement's expressions may use outside DuckDB.
 const statementMemory = 32 << 20
 
-// inSlot lets a bounded number of requests work at once. The others wait for a while, then are
-// refused. A request holds its slot while its body arrives and while its reply is read, so each
+// inSlot limits the number of concurrent requests. Further requests wait and are eventually
+// rejected. A request holds its slot while its body arrives and while its response is read, so each
 // user gets only a share of the slots.
 func (s *Server) inSlot(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
@@ -42,23 +42,23 @@ func (s *Server) inSlot(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// A statement that exceeds a limit has wasted work, and fails quickly enough to be repeated
-// thousands of times a second. So it keeps its part of the user's share for exceededPause after its
-// reply. exceededKey marks such a request.
+// A statement that exceeds a limit wastes work, and fails quickly enough to be repeated thousands
+// of times a second. It therefore holds its part of the user's share for exceededPause after its
+// response. exceededKey marks such a request.
 const (
 	exceededPause = 200 * time.Millisecond
 	exceededKey   = "exceeded"
 )
 
-// noteExceeded marks a request if its error is that of a limit on expressions or memory.
+// noteExceeded marks a request that failed because of a limit on expressions or memory.
 func noteExceeded(c echo.Context, err error) {
 	if problem.Is(err, problem.TooExpensive) || problem.Is(err, problem.OutOfMemory) {
 		c.Set(exceededKey, true)
 	}
 }
 
-// statementUnits returns how much of its user's share a statement takes. A user with a limit on
-// memory runs only as many at a time as fit into that, but at least two.
+// statementUnits returns how many units of its user's share a statement takes. A user with a memory
+// limit may run only as many concurrent statements as fit in that limit, but at least two.
 func (s *Server) statementUnits(c echo.Context) int {
 	memory := int(s.ownLimits(c).QueryMemory)
 	if memory == 0 {
@@ -67,7 +67,7 @@ func (s *Server) statementUnits(c echo.Context) int {
 	return s.shares.Units() / max(memory/statementMemory, 2)
 }
 
-// acquireSlot takes a slot, and units of the share of the caller of ctx.
+// acquireSlot acquires a slot and the given units of the share of the caller in ctx.
 func (s *Server) acquireSlot(ctx context.Context, units int) (share.Pass, error) {
 	var limited context.Context
 	cancel := func() {}
@@ -104,7 +104,7 @@ func (s *Server) releaseSlot(pass share.Pass) {
 	pass.Leave()
 }
 
-// unlessEnded returns the error of ctx if it has ended, and otherwise p.
+// unlessEnded returns the error of ctx if it is done, and p otherwise.
 func unlessEnded(ctx context.Context, p *problem.Error) error {
 	if err := ctx.Err(); err != nil {
 		return err

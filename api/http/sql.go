@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/query"
 )
 
-// sql runs one or more statements. Small results are sent whole with their length; larger ones are
-// streamed while the statement runs, so that the server holds bufferBytes of them at most.
+// sql runs one or more statements. Small results are sent in one piece with their length. Larger
+// results are streamed while the statement runs, so the server buffers at most bufferBytes.
 func (s *Server) sql(c echo.Context) error {
 	request, err := s.sqlRequest(c)
 	if err != nil {
@@ -73,26 +73,26 @@ func (s *Server) sqlRequest(c echo.Context) (query.Request, error) {
 	return q, checkIdempotencyKey(q.IdempotencyKey)
 }
 
-// leastQueryMemory is what a query needs to run at all.
-const leastQueryMemory = 16 << 20
+// minQueryMemory is the minimum memory in bytes that a query needs.
+const minQueryMemory = 16 << 20
 
-// queryQuota returns what each query of a request may take.
+// queryQuota returns the resource limits for each query of a request.
 func queryQuota(w wire.SQLRequest) (own query.Quota, err error) {
 	if w.Threads < 0 {
 		return own, problem.New(problem.BadRequest, "threads is no number of threads: %d", w.Threads)
 	}
-	own.Threads = min(w.Threads, runtime.NumCPU()) // each one is a thread of the process
+	own.Threads = min(w.Threads, runtime.NumCPU()) // each is an operating system thread
 	if w.MemoryLimit == "" {
 		return own, nil
 	}
 	if own.Memory, err = size.Parse(w.MemoryLimit); err != nil {
 		return own, problem.New(problem.BadRequest, "memory_limit: %s", err)
 	}
-	if own.Memory < leastQueryMemory {
-		return own, problem.New(problem.BadRequest, "memory_limit is too small: %s", w.MemoryLimit).WithHint("a query needs at least %s", size.Bytes(leastQueryMemory))
+	if own.Memory < minQueryMemory {
+		return own, problem.New(problem.BadRequest, "memory_limit is too small: %s", w.MemoryLimit).WithHint("a query needs at least %s", size.Bytes(minQueryMemory))
 	}
 	return own, nil
 }
 
-// sqlShape is how a request of statements looks.
+// sqlShape is an example of an SQL request, for error hints.
 const sqlShape = `{"sql": "...", "params": [...], "at_least": "...", "namespace": "...", "timeout_ms": 1000, "memory_limit": "256MiB", "threads": 1, "atomic": true}`

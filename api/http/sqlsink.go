@@ -21,14 +21,14 @@ const (
 	mediaParquet = "application/vnd.apache.parquet"
 )
 
-// sink takes the results of a batch in one format of reply.
+// sink writes the results of a batch of statements in one response format.
 type sink interface {
 	query.Sink
-	finish() error        // the batch is done
-	fail(err error) error // it failed; the error returned is answered by itself
+	finish() error        // called when the batch has succeeded
+	fail(err error) error // called when it has failed; a returned error becomes the response
 }
 
-// newSink picks the format that the Accept header names first among those that are known.
+// newSink selects the first supported format in the Accept header.
 func newSink(out *resultWriter, accept string, c clock.Clock) (sink, error) {
 	unknown := ""
 	for media := range strings.SplitSeq(accept, ",") {
@@ -68,10 +68,10 @@ func newSink(out *resultWriter, accept string, c clock.Clock) (sink, error) {
 	return newJSONSink(out, c), nil
 }
 
-// single lets one result through: these formats cannot tell where the next one begins.
-type single struct{ results int }
+// singleResult allows only one result, for formats that cannot delimit several.
+type singleResult struct{ results int }
 
-func (s *single) next() error {
+func (s *singleResult) next() error {
 	if s.results++; s.results > 1 {
 		return problem.New(problem.BadRequest, "this format holds the result of one statement").
 			WithHint("accept application/json, or send one statement that returns rows; this error does not undo writes")
@@ -79,8 +79,9 @@ func (s *single) next() error {
 	return nil
 }
 
-// resultType is the type of a result's column in formats that have Kalam's types alone: the integers
-// that only queries have become wider ones, and everything else text, as in JSON.
+// resultType returns the type of a result column for formats that support only Kalam's column
+// types. Integer types that occur only in queries are widened, and all other such types become
+// text, as in JSON.
 func resultType(sqlType string) expr.Type {
 	switch sqlType {
 	case "TINYINT", "UTINYINT":
@@ -99,7 +100,7 @@ func resultType(sqlType string) expr.Type {
 	return t
 }
 
-// resultValue is v as the type of its column: what has no type of its own comes as text.
+// resultValue converts v to the type of its column. A value of an unsupported type becomes text.
 func resultValue(v expr.Value, t expr.Type) (expr.Value, error) {
 	switch {
 	case v.IsNull() || v.Kind() == t.Kind && t.Kind != expr.List:

@@ -28,29 +28,30 @@ import (
 )
 
 const (
-	// heartbeatInterval is how long a stream is silent at most: proxies and clients take longer
-	// silence for a dead connection.
+	// heartbeatInterval is the maximum idle time of a stream. Proxies and clients treat a
+	// connection that is idle for longer as dead.
 	heartbeatInterval = 15 * time.Second
-	// beatInterval is how often all streams are looked at for that.
-	beatInterval = 5 * time.Second
+	// keepAliveInterval is how often streams are checked for a due heartbeat.
+	keepAliveInterval = 5 * time.Second
 	// reconnectHint tells a client how many milliseconds to wait before it reconnects.
 	reconnectHint = "retry: 1000\n\n"
 )
 
-// subscription is what the stream needs of a *subscribe.Subscription.
+// subscription is the part of *subscribe.Subscription that a stream uses.
 type subscription interface {
 	Next(ctx context.Context) (*subscribe.Delivery, error)
 	Close()
 }
 
-// expiring is what the stream needs of a *callers.Caller.
+// expiring is the part of *callers.Caller that a stream uses.
 type expiring interface {
 	Expires() (at time.Time, soon bool)
 	Close()
 }
 
-// subscribe serves GET and POST /v1/subscribe: a live query as server-sent events, or as one reply
-// to a client that polls. What is refused before the first event is an ordinary error reply.
+// subscribe serves GET and POST /v1/subscribe. It sends a live query as server-sent events, or as a
+// single response to a polling client. A failure before the first event is an ordinary error
+// response.
 func (s *Server) subscribe(c echo.Context) error {
 	r := c.Request()
 	if err := s.guard.checkOpening(r); err != nil {
@@ -63,15 +64,15 @@ func (s *Server) subscribe(c echo.Context) error {
 	if request.Poll != nil {
 		return s.poll(c, request)
 	}
-	caller := s.stay(r)
-	// the request's context ends with this function, the stream goes on
-	life := callers.NewContext(context.Background(), caller)
+	caller := s.watchCaller(r)
+	// The stream outlives the request's context, which ends when this function returns.
+	lifetime := callers.NewContext(context.Background(), caller)
 	release, err := s.connect(r.Context())
 	if err != nil {
 		caller.Close()
 		return err
 	}
-	sub, err := s.follow(r.Context(), life, request, lastEvent(r))
+	sub, err := s.follow(r.Context(), lifetime, request, lastEvent(r))
 	if err != nil {
 		release()
 		caller.Close()
@@ -80,7 +81,7 @@ func (s *Server) subscribe(c echo.Context) error {
 	sub.connection = release
 	stream := &eventStream{server: s, sub: sub, caller: caller, id: requestID(r.Context()), began: s.clock.Now()}
 	if r.ProtoMajor > 1 {
-		stream.serveShared(life, c)
+		stream.serveHTTP2(lifetime, c)
 		return nil
 	}
 	if err := stream.open(c.Response()); err != nil {
@@ -90,22 +91,22 @@ func (s *Server) subscribe(c echo.Context) error {
 	if stream.raw != nil {
 		sub.GiveTo(stream)
 	}
-	if !s.hijacked.add(stream) { // the server shuts down
+	if !s.hijacked.add(stream) { // the server is shutting down
 		stream.close()
 		return nil
 	}
-	go stream.run(life)
+	go stream.run(lifetime)
 	return nil
 }
 
-// follow starts the live query that a client asks for. The caller closes it. ctx is for what has to
-// be waited for first.
-func (s *Server) follow(ctx, life context.Context, r *liveRequest, lastEventID string) (*liveQuery, error) {
+// follow starts the live query that a client requests. The caller must close it. ctx applies to the
+// waits before the query starts, and lifetime to the query itself.
+func (s *Server) follow(ctx, lifetime context.Context, r *liveRequest, lastEventID string) (*liveQuery, error) {
 	q, err := r.parse(lastEventID)
 	if err != nil {
 		return nil, err
 	}
-	if q.AtLeast, err = s.position(ctx, r.AtLeast); isOfOtherLog(&q, err) {
+	if q.AtLeast, err = s.position(ctx, r.AtLeast); isFromOtherLog(&q, err) {
 		q.AtLeast = log.Position{}
 	} else if err != nil {
 		return nil, err
@@ -116,7 +117,7 @@ func (s *Server) follow(ctx, life context.Context, r *liveRequest, lastEventID s
 	if err != nil {
 		return nil, err
 	}
-	sub, err := s.registry.Subscribe(life, q)
+	sub, err := s.registry.Subscribe(lifetime, q)
 	if err != nil {
 		release()
 		return nil, err
@@ -124,47 +125,47 @@ func (s *Server) follow(ctx, life context.Context, r *liveRequest, lastEventID s
 	return &liveQuery{Subscription: sub, atLeast: q.AtLeast, release: release}, nil
 }
 
-// isOfOtherLog reports whether err says that the at_least of a resumed live query is not in this
-// log. Clients repeat the at_least of their first request, also after the cluster was replaced.
-func isOfOtherLog(q *subscribe.Request, err error) bool {
+// isFromOtherLog reports whether err means that the at_least of a resumed live query is not in this
+// log. Clients repeat the at_least of their first request even after the cluster was replaced.
+func isFromOtherLog(q *subscribe.Request, err error) bool {
 	return q.From != nil && q.From.Tag() != 0 && !q.AtLeast.IsZero() && (problem.Is(err, problem.PositionInvalid) || problem.Is(err, problem.Trimmed))
 }
 
-// eventStream sends a live query to one client as server-sent events. Its connection has left
-// net/http, whose buffers and request would be most of what a quiet client costs. What it holds
-// between two events is the subscription, the stacks of two goroutines and this.
+// eventStream sends a live query to one client as server-sent events. Its connection is hijacked,
+// because the buffers and request of net/http would be most of the cost of an idle client. Between
+// events, a stream holds only this struct, the subscription and the stacks of two goroutines.
 type eventStream struct {
 	server *Server
 	conn   streamConn // nil until open
 	sub    subscription
 	caller expiring
-	id     string // of the request
+	id     string // request ID
 	began  time.Time
 
-	raw   syscall.RawConn     // of conn; nil: it cannot be written to without waiting
-	begun *subscribe.Delivery // what Take has written in part
+	raw     syscall.RawConn     // underlies conn; nil if non-blocking writes are not possible
+	partial *subscribe.Delivery // the delivery that Take wrote only in part
 
-	writing sync.Mutex // guards the next fields
-	written time.Time  // the last time that the client took something
-	rest    []byte     // of begun: it comes before all else
+	writing   sync.Mutex // guards the following fields
+	lastWrite time.Time  // time of the last successful write
+	unsent    []byte     // remainder of partial; must be written first
 }
 
-// streamConn is what a stream needs of a connection: net.Conn has it.
+// streamConn is the part of net.Conn that a stream uses.
 type streamConn interface {
 	io.ReadWriteCloser
 	SetWriteDeadline(t time.Time) error
 }
 
-// describe sets the headers of the reply.
-func (e *eventStream) describe(h http.Header) {
+// setHeaders sets the response headers.
+func (e *eventStream) setHeaders(h http.Header) {
 	h.Set(echo.HeaderContentType, "text/event-stream; charset=utf-8")
 	h.Set(echo.HeaderCacheControl, "no-cache, no-transform")
-	h.Set("X-Accel-Buffering", "no") // nginx would collect the events
+	h.Set("X-Accel-Buffering", "no") // nginx would otherwise buffer the events
 	h.Set("Date", e.began.UTC().Format(http.TimeFormat))
 }
 
-// open takes the connection and sends the head, so that the client knows the stream is open before
-// there is an event. The body ends with the connection.
+// open hijacks the connection and sends the response header, so that the client knows that the
+// stream is open before the first event. The body ends when the connection closes.
 func (e *eventStream) open(r *echo.Response) error {
 	conn, _, err := r.Hijack()
 	if err != nil {
@@ -172,21 +173,21 @@ func (e *eventStream) open(r *echo.Response) error {
 	}
 	e.conn, e.raw = conn, rawConn(conn)
 	r.Committed = true
-	e.describe(r.Header())
+	e.setHeaders(r.Header())
 	head := http.Response{
 		StatusCode: http.StatusOK, ProtoMajor: 1, ProtoMinor: 1, Header: r.Header(), Close: true, ContentLength: -1,
 		Body: io.NopCloser(strings.NewReader(reconnectHint)),
 	}
 	var b bytes.Buffer
-	_ = head.Write(&b) // into memory
+	_ = head.Write(&b) // writing to memory cannot fail
 	if e.write(b.Bytes()) != nil {
-		e.sub.Close() // nobody is left to be told
+		e.sub.Close() // the client has disconnected
 	}
 	return nil
 }
 
-// run serves the stream until the subscription ends or the client is gone. A panic ends this stream
-// alone.
+// run serves the stream until the subscription ends or the client disconnects. A panic ends only
+// this stream.
 func (e *eventStream) run(ctx context.Context) {
 	defer e.server.hijacked.remove(e)
 	defer e.close()
@@ -194,7 +195,7 @@ func (e *eventStream) run(ctx context.Context) {
 	e.deliver(ctx)
 }
 
-// deliver sends events until there are no more, or nobody takes them.
+// deliver sends events until the subscription ends or the client stops reading.
 func (e *eventStream) deliver(ctx context.Context) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -217,101 +218,102 @@ func (e *eventStream) close() {
 	}
 }
 
-// maxRemains is how many bytes a client may send behind its request before it is cut off.
-const maxRemains = 4 << 10
+// maxTrailingBytes is how many bytes a client may send after its request before it is disconnected.
+const maxTrailingBytes = 4 << 10
 
-// watch ends the stream when the client closes its side, or sends what nobody will read.
+// watch ends the stream when the client closes its side or sends too much unexpected data.
 func (e *eventStream) watch() {
 	defer e.sub.Close()
 	b := make([]byte, 64)
-	for remains := 0; remains < maxRemains; {
+	for trailing := 0; trailing < maxTrailingBytes; {
 		n, err := e.conn.Read(b)
 		if err != nil {
 			return
 		}
-		remains += n
+		trailing += n
 	}
 }
 
-// leave implements hijackedConn: the stream ends with its subscription, which ends with the
-// registry.
-func (e *eventStream) leave() {}
+// shutdown implements hijackedConn. It does nothing, because closing the registry ends the
+// subscription and with it the stream.
+func (e *eventStream) shutdown() {}
 
-// breakOff implements hijackedConn.
-func (e *eventStream) breakOff() { cut(e.conn) }
+// abort implements hijackedConn.
+func (e *eventStream) abort() { closeNow(e.conn) }
 
-// heartbeat is the comment that a stream sends when it has been silent for quiet. No client waits
-// for it.
+// heartbeat is the SSE comment that a stream sends after it has been idle for heartbeatIdleTime.
+// Clients do not wait for it.
 const (
-	heartbeat = ":\n\n"
-	quiet     = heartbeatInterval - beatInterval
+	heartbeat         = ":\n\n"
+	heartbeatIdleTime = heartbeatInterval - keepAliveInterval
 )
 
-// silence returns for how long nothing was sent; 0 while something is.
-func (e *eventStream) silence() time.Duration {
+// idleTime returns the time since the last write, or 0 while a write is in progress.
+func (e *eventStream) idleTime() time.Duration {
 	if !e.writing.TryLock() {
 		return 0
 	}
 	defer e.writing.Unlock()
-	return clock.System{}.Now().Sub(e.written)
+	return clock.System{}.Now().Sub(e.lastWrite)
 }
 
-// beat implements hijackedConn.
-func (e *eventStream) beat() {
+// keepAlive implements hijackedConn.
+func (e *eventStream) keepAlive() {
 	if at, soon := e.caller.Expires(); soon {
-		e.server.hijacked.running.Go(func() { e.warn(at) })
+		e.server.hijacked.running.Go(func() { e.warnExpiry(at) })
 		return
 	}
-	silent := e.silence()
-	if silent < quiet {
+	idle := e.idleTime()
+	if idle < heartbeatIdleTime {
 		return
 	}
 	if _, encrypted := e.conn.(*tls.Conn); encrypted {
-		e.server.hijacked.running.Go(e.comment)
+		e.server.hijacked.running.Go(e.sendHeartbeat)
 	} else {
-		e.tryComment(silent)
+		e.trySendHeartbeat(idle)
 	}
 }
 
-// tryComment sends a comment without waiting. A client that has no room even for that, for as long
-// as it may take nothing, is cut off.
-func (e *eventStream) tryComment(silent time.Duration) {
+// trySendHeartbeat sends a heartbeat without blocking. If the socket buffer has had no room for
+// longer than the client timeout, the client is disconnected.
+func (e *eventStream) trySendHeartbeat(idle time.Duration) {
 	if !e.writing.TryLock() {
 		return
 	}
 	defer e.writing.Unlock()
-	if len(e.rest) > 0 {
-		return // somebody is about to write it
+	if len(e.unsent) > 0 {
+		return // the stream's goroutine is about to write
 	}
-	// there is room in the connection's buffer, or there is none
+	// A short deadline suffices: the socket buffer either has room or does not.
 	_ = e.conn.SetWriteDeadline(systemDeadline(time.Millisecond))
 	_, err := e.conn.Write([]byte(heartbeat))
 	switch {
 	case err == nil:
-		e.written = clock.System{}.Now()
-	case errors.Is(err, os.ErrDeadlineExceeded) && silent > e.server.limits.ClientTimeout+heartbeatInterval:
+		e.lastWrite = clock.System{}.Now()
+	case errors.Is(err, os.ErrDeadlineExceeded) && idle > e.server.limits.ClientTimeout+heartbeatInterval:
 		e.server.metrics.cutOff.WithLabelValues(cutOffSlow).Inc()
 		_ = e.conn.Close()
 	}
 }
 
-// comment sends a comment on a connection with TLS or HTTP/2, which a write that does not succeed
-// breaks. So it waits as every write does.
-func (e *eventStream) comment() {
+// sendHeartbeat sends a heartbeat on a TLS or HTTP/2 connection. A failed write breaks such a
+// connection, so it blocks like any other write.
+func (e *eventStream) sendHeartbeat() {
 	if err := e.write([]byte(heartbeat)); err != nil {
-		cut(e.conn)
+		closeNow(e.conn)
 	}
 }
 
-// cut closes a connection at once. TLS would wait for room to say goodbye.
-func cut(c io.Closer) {
+// closeNow closes a connection immediately. Closing a TLS connection normally would block on
+// sending the close_notify alert.
+func closeNow(c io.Closer) {
 	if encrypted, ok := c.(*tls.Conn); ok {
 		c = encrypted.NetConn()
 	}
 	_ = c.Close()
 }
 
-// pump sends what the subscription gives until it ends, or the client is gone or takes nothing.
+// pump sends the subscription's events until it ends, or the client disconnects or stops reading.
 func (e *eventStream) pump(ctx context.Context) error {
 	for {
 		d, err := e.sub.Next(ctx)
@@ -324,11 +326,11 @@ func (e *eventStream) pump(ctx context.Context) error {
 	}
 }
 
-// send writes events as frames, as many at once as a buffer takes. Those that others are sent too
-// are framed once for all.
+// send writes events as frames, one buffer at a time. A delivery that is shared with other
+// subscribers is encoded only once.
 func (e *eventStream) send(d *subscribe.Delivery) error {
-	if e.begun == d {
-		e.begun = nil
+	if e.partial == d {
+		e.partial = nil
 		return e.write(nil)
 	}
 	if d.Shared() {
@@ -349,7 +351,7 @@ func (e *eventStream) send(d *subscribe.Delivery) error {
 	return e.write(buf)
 }
 
-// appendFrames frames all of a run.
+// appendFrames encodes all events of a delivery as frames.
 func appendFrames(events []subscribe.Event) []byte {
 	frames := make([]byte, 0, framedSize(events))
 	for i := range events {
@@ -358,7 +360,7 @@ func appendFrames(events []subscribe.Event) []byte {
 	return frames
 }
 
-// framedSize returns about how many bytes the frames of events have.
+// framedSize estimates the size in bytes of the frames for events.
 func framedSize(events []subscribe.Event) int {
 	size := 0
 	for i := range events {
@@ -367,16 +369,16 @@ func framedSize(events []subscribe.Event) int {
 	return size
 }
 
-// frameOverhead is about what a frame takes beside its data.
+// frameOverhead is the approximate size of a frame without its data.
 const frameOverhead = 256
 
-// write sends b, behind what is left of the events before, in pieces. The client has a bounded time
-// to take each.
+// write sends any unsent remainder of earlier events and then b, in pieces. The client timeout
+// applies to each piece.
 func (e *eventStream) write(b []byte) error {
 	e.writing.Lock()
 	defer e.writing.Unlock()
-	rest := e.rest
-	e.rest = nil
+	rest := e.unsent
+	e.unsent = nil
 	if err := e.writePieces(rest); err != nil {
 		return err
 	}
@@ -385,23 +387,23 @@ func (e *eventStream) write(b []byte) error {
 
 func (e *eventStream) writePieces(b []byte) error {
 	for len(b) > 0 {
-		// a connection without deadlines (of a test, say) is served without
+		// A connection that does not support deadlines, as in tests, is served without one.
 		_ = e.conn.SetWriteDeadline(systemDeadline(e.server.limits.ClientTimeout))
 		n, err := e.conn.Write(b[:min(len(b), bufferBytes)])
 		if err != nil {
 			return fmt.Errorf("write events: %w", err)
 		}
 		b = b[n:]
-		e.written = clock.System{}.Now()
+		e.lastWrite = clock.System{}.Now()
 	}
 	return nil
 }
 
-// appendFrame appends an event as the standard frames it.
+// appendFrame appends an event in the server-sent events format.
 func appendFrame(dst []byte, e *subscribe.Event) []byte {
 	dst = append(dst, "event: "...)
 	dst = append(dst, e.Type...)
-	// an EventSource keeps its last id, which must not outlive the rows that a reset voids
+	// An EventSource retains its last ID, which must not outlive the rows that a reset invalidates.
 	if e.MovesCursor() || e.Type == subscribe.Reset {
 		dst = append(dst, "\nid: "...)
 		dst = append(dst, e.Cursor.String()...)
@@ -411,7 +413,7 @@ func appendFrame(dst []byte, e *subscribe.Event) []byte {
 	return append(dst, "\n\n"...)
 }
 
-// eventData returns the payload of an event, errors in the shape that every reply has.
+// eventData returns the payload of an event. Errors have the same format as in other responses.
 func eventData(e *subscribe.Event) []byte {
 	if e.Problem != nil {
 		return encode(wire.ErrorReply{Error: wireError(e.Problem)})
@@ -419,9 +421,8 @@ func eventData(e *subscribe.Event) []byte {
 	return e.Data
 }
 
-// appendData appends data, which may hold line breaks (the text of a JSON column, say): each begins
-// a data line of its own. The client puts them together with a line feed between, which means the
-// same to JSON.
+// appendData appends data and starts a new data line at each line break, such as those in a JSON
+// column. The client joins the lines with line feeds, which is equivalent in JSON.
 func appendData(dst, data []byte) []byte {
 	for {
 		i := bytes.IndexAny(data, "\r\n")

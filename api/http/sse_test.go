@@ -510,7 +510,7 @@ func testHeartbeats(t *testing.T, wrap func(t *testing.T, ours, theirs net.Conn)
 		ours, theirs := net.Pipe()
 		ours, theirs = wrap(t, ours, theirs)
 		s := &Server{limits: RequestLimits{ClientTimeout: time.Minute}, logger: slog.New(slog.DiscardHandler)}
-		stream := &eventStream{server: s, conn: ours, sub: quietSubscription{}, caller: rootCaller{}, written: time.Now()}
+		stream := &eventStream{server: s, conn: ours, sub: quietSubscription{}, caller: rootCaller{}, lastWrite: time.Now()}
 		s.hijacked.add(stream)
 		go stream.run(t.Context())
 		got, err := io.ReadAll(theirs)

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/readiness"
 )
 
-// StartingHandler answers requests until the Server exists: /health with 200, /metrics with the
+// StartingHandler serves requests until the Server exists: /health with 200, /metrics with the
 // public metrics, and everything else with 503 and the reasons. Callers cannot be authenticated
 // yet, because users and rights are part of the state that is being opened.
 func StartingHandler(reasons *readiness.Reasons, public prometheus.Gatherer) http.Handler {
@@ -28,7 +28,7 @@ func StartingHandler(reasons *readiness.Reasons, public prometheus.Gatherer) htt
 	e.HTTPErrorHandler = func(_ error, c echo.Context) {
 		p := errNotReady("the node is starting: " + reason())
 		c.Response().Header().Set(echo.HeaderRetryAfter, "1")
-		// An error of the reply means that the client is gone.
+		// A write error means that the client has disconnected.
 		if strings.HasPrefix(c.Request().URL.Path, schemaregistry.Prefix+"/") {
 			_ = schemaregistry.NewError(http.StatusServiceUnavailable, p.Message, p.Hint).Reply(c)
 			return

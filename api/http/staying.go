@@ -14,26 +14,27 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 )
 
-// stay returns the caller of a request whose connection stays open. It must be closed.
-func (s *Server) stay(r *http.Request) *callers.Caller {
-	caller, _ := identity.FromContext(r.Context()) // the route has asked for its rights
+// watchCaller tracks the caller of a request whose connection stays open. The result must be
+// closed.
+func (s *Server) watchCaller(r *http.Request) *callers.Caller {
+	caller, _ := identity.FromContext(r.Context()) // the route has already checked the access
 	return s.registry.Callers().Watch(caller)
 }
 
-// authID is the id of messages about the caller of a WebSocket.
+// authID is the ID of WebSocket messages about the connection's credentials.
 const authID = "auth"
 
 func expiringData(at time.Time) json.RawMessage { return encode(wire.Expiry{At: at}) }
 
-// warn tells the client of a stream that its credentials expire.
-func (e *eventStream) warn(at time.Time) {
+// warnExpiry notifies the client of a stream that its credentials will expire.
+func (e *eventStream) warnExpiry(at time.Time) {
 	if err := e.write([]byte("event: " + wire.Expiring + "\ndata: " + string(expiringData(at)) + "\n\n")); err != nil {
-		cut(e.conn)
+		closeNow(e.conn)
 	}
 }
 
-// renewStream serves POST /v1/subscriptions/{id}/renew: the stream goes on with the credentials of
-// this request.
+// renewStream serves POST /v1/subscriptions/{id}/renew. The stream continues with the credentials
+// of this request.
 func (s *Server) renewStream(c echo.Context) error {
 	if err := s.registry.Renew(c.Request().Context(), c.Param("id")); err != nil {
 		return err
@@ -42,7 +43,7 @@ func (s *Server) renewStream(c echo.Context) error {
 	return nil
 }
 
-// renew gives the connection the credentials of a new token.
+// renew replaces the connection's credentials with those of a new token.
 func (k *socket) renew(ctx context.Context, m *wire.SocketRequest, size int) error {
 	_, err := k.start(ctx, m.ID, size, func() {
 		caller, err := k.server.auth.Bearer(ctx, m.Token, remote.Address(k.opened))
@@ -50,7 +51,7 @@ func (k *socket) renew(ctx context.Context, m *wire.SocketRequest, size int) err
 			err = k.caller.Renew(caller)
 		}
 		if err != nil {
-			_ = k.refuse(m.ID, err) // the connection is broken off if it fails
+			_ = k.refuse(m.ID, err) // a failed send aborts the connection
 			return
 		}
 		_ = k.pong(ctx, m, size)

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// rawConn returns what is below a connection without encryption, nil if there is no such thing.
+// rawConn returns the raw socket of an unencrypted connection, or nil if there is none.
 func rawConn(c net.Conn) syscall.RawConn {
 	if tcp, ok := c.(syscall.Conn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
@@ -22,8 +22,8 @@ func rawConn(c net.Conn) syscall.RawConn {
 	return nil
 }
 
-// Take implements subscribe.Taker: it writes events as far as the socket has room for them. What is
-// left the stream's goroutine writes, which waits for the client.
+// Take implements subscribe.Taker. It writes as much of the events as fits in the socket buffer.
+// The stream's goroutine, which may block, writes the remainder.
 func (e *eventStream) Take(d *subscribe.Delivery) (all bool) {
 	if !e.writing.TryLock() {
 		return false
@@ -31,14 +31,14 @@ func (e *eventStream) Take(d *subscribe.Delivery) (all bool) {
 	defer e.writing.Unlock()
 	defer func() {
 		if recover() != nil {
-			all = false // the stream's goroutine meets the same, and ends this stream alone
+			all = false // the stream's goroutine hits the same panic and ends only this stream
 		}
 	}()
-	if len(e.rest) > 0 {
+	if len(e.unsent) > 0 {
 		return false
 	}
 	if d.Shared() {
-		return e.take(d, d.Encoded("sse", appendFrames), false)
+		return e.writeDirect(d, d.Encoded("sse", appendFrames), false)
 	}
 	if framedSize(d.Events) > bufferBytes {
 		return false
@@ -49,30 +49,31 @@ func (e *eventStream) Take(d *subscribe.Delivery) (all bool) {
 	for i := range d.Events {
 		frames = appendFrame(frames, &d.Events[i])
 	}
-	return e.take(d, frames, true)
+	return e.writeDirect(d, frames, true)
 }
 
-// take writes the frames of d. If they are borrowed it copies what it keeps.
-func (e *eventStream) take(d *subscribe.Delivery, frames []byte, borrowed bool) bool {
-	n := writeNow(e.raw, frames)
+// writeDirect writes the frames of d and reports whether it wrote them all. If frames is borrowed,
+// the unsent remainder is copied.
+func (e *eventStream) writeDirect(d *subscribe.Delivery, frames []byte, borrowed bool) bool {
+	n := writeNonblocking(e.raw, frames)
 	if n > 0 {
-		e.written = clock.System{}.Now()
+		e.lastWrite = clock.System{}.Now()
 	}
 	if n == len(frames) {
 		return true
 	}
 	if n > 0 {
-		e.begun, e.rest = d, frames[n:]
+		e.partial, e.unsent = d, frames[n:]
 		if borrowed {
-			e.rest = bytes.Clone(e.rest)
+			e.unsent = bytes.Clone(e.unsent)
 		}
 	}
 	return false
 }
 
-// writeNow writes what a connection has room for, and returns how much that was. An error shows in
-// the next ordinary write.
-func writeNow(raw syscall.RawConn, b []byte) (n int) {
+// writeNonblocking writes as much as fits in the socket buffer and returns the number of bytes. The
+// next ordinary write reports any error.
+func writeNonblocking(raw syscall.RawConn, b []byte) (n int) {
 	_ = raw.Control(func(fd uintptr) {
 		err := error(unix.EINTR)
 		for errors.Is(err, unix.EINTR) {

@@ -13,13 +13,13 @@ import (
 	"kalamlog.dev/kalam/internal/suggest"
 )
 
-// lastEventParameter is how libraries that cannot set headers tell from where a stream goes on.
+// lastEventParameter gives the resume position of a stream, for libraries that cannot set headers.
 const lastEventParameter = "lastEventId"
 
-// takes lets requests through whose query parameters are among names: one that is misspelled would
-// be without effect, and nobody would notice. Parameters that libraries add by themselves, against
-// caches for instance, begin with an underscore and pass.
-func takes(names []string, next echo.HandlerFunc) echo.HandlerFunc {
+// withKnownParameters rejects requests with a query parameter that is not in names, because a
+// misspelled parameter would be silently ignored. Parameters that begin with an underscore are
+// allowed, because libraries add them automatically, for example to bypass caches.
+func withKnownParameters(names []string, next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if c.Request().URL.RawQuery != "" {
 			if err := checkParameters(c.Request().URL.RawQuery, names); err != nil {
@@ -43,8 +43,8 @@ func checkParameters(query string, names []string) error {
 	return nil
 }
 
-// isParameter reports whether name is one of names. One that ends with a point goes on with what the
-// client chooses.
+// isParameter reports whether name is in names. An entry that ends with a period is a prefix for
+// names that the client chooses.
 func isParameter(names []string, name string) bool {
 	for _, n := range names {
 		if open := strings.HasSuffix(n, "."); n == name && !open || open && len(name) > len(n) && strings.HasPrefix(name, n) {
@@ -54,7 +54,7 @@ func isParameter(names []string, name string) bool {
 	return false
 }
 
-// unknownName refuses a name that means nothing here, and says which was probably meant.
+// unknownName returns the error for an unknown name, with a suggested correction.
 func unknownName(what, name string, names []string) *problem.Error {
 	p := problem.New(problem.BadRequest, "unknown %s %q", what, jsontext.Shortened([]byte(name)))
 	switch near := suggest.Closest(name, names); {
@@ -66,8 +66,8 @@ func unknownName(what, name string, names []string) *problem.Error {
 	return p.WithHint("there are %s", strings.Join(names, ", "))
 }
 
-// unknownMember returns the refusal of a member that v, which a json.Decoder was to fill, has no
-// place for; nil if err is about something else.
+// unknownMember converts the error of a json.Decoder about a member that v does not have. It
+// returns nil for any other error.
 func unknownMember(err error, v any) *problem.Error {
 	name, unknown := strings.CutPrefix(err.Error(), "json: unknown field ")
 	if !unknown {

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// workers run short pieces of work beside each other. Some goroutines stay for the next ones:
-// growing the stack of a new one costs more than a key read.
+// workers runs short tasks concurrently. It keeps some goroutines for reuse, because growing the
+// stack of a new one costs more than a key read.
 type workers struct {
 	jobs    chan func()
 	idle    atomic.Int32
@@ -15,12 +15,12 @@ type workers struct {
 	stopped sync.Once
 }
 
-// maxIdleWorkers is how many goroutines stay when there is nothing to do.
+// maxIdleWorkers is the maximum number of idle goroutines.
 const maxIdleWorkers = 64
 
 func newWorkers() *workers { return &workers{jobs: make(chan func()), stop: make(chan struct{})} }
 
-// run does f, which must not panic, soon. It does not wait.
+// run runs f asynchronously and does not block. f must not panic.
 func (w *workers) run(f func()) {
 	select {
 	case w.jobs <- f:
@@ -33,7 +33,7 @@ func (w *workers) run(f func()) {
 	}
 }
 
-// next waits for more to do; nil if the goroutine is not needed.
+// next waits for the next task. It returns nil if the goroutine should exit.
 func (w *workers) next() func() {
 	defer w.idle.Add(-1)
 	if w.idle.Add(1) > maxIdleWorkers {
@@ -47,8 +47,8 @@ func (w *workers) next() func() {
 	}
 }
 
-// close lets idle goroutines go and returns when none is left. Work may still be run; its
-// goroutines do not stay.
+// close stops the idle goroutines and returns when all goroutines have exited. Tasks may still be
+// run afterwards, but their goroutines are not kept.
 func (w *workers) close() {
 	w.stopped.Do(func() { close(w.stop) })
 	w.running.Wait()

@@ -7,39 +7,39 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// writeOrder keeps the writes of a connection in the order in which they came, table by table. A
-// write to one table may follow another as soon as that has its place in the log, so that many
-// share a commit. It is not safe for concurrent use.
+// writeOrder preserves the arrival order of a connection's writes for each table. A write may start
+// as soon as the previous write to its table is queued in the log, so that many writes share a
+// commit. It is not safe for concurrent use.
 type writeOrder struct {
 	pipeline log.Pipeline
-	// by table: closed when another write may follow its last one
+	// last has a channel for each table, which is closed when the table's next write may start.
 	last   map[string]<-chan struct{}
-	writes *sync.WaitGroup // those since the barrier; nil: none
-	// closed when the last write of unknown tables is done; nil: none
+	writes *sync.WaitGroup // the writes since the barrier; nil if there are none
+	// barrier is closed when the last write to unknown tables has finished. It is nil if there was
+	// no such write.
 	barrier <-chan struct{}
 }
 
-// turn is a write's place.
-type turn struct {
-	before   []<-chan struct{} // it begins when they are closed
-	writes   *sync.WaitGroup   // and these are done; nil: none
-	pipeline *log.Pipeline     // that it is proposed in; nil: none
-	next     func()            // lets the next write of its table follow
-	done     func()            // says that nothing of it goes on; calls next
-	repeats  bool              // it may lose a race and begin again, so no write follows before it is done
+// orderTicket is the place of a write in a writeOrder.
+type orderTicket struct {
+	before   []<-chan struct{} // the write starts when these are closed
+	writes   *sync.WaitGroup   // and these writes have finished; may be nil
+	pipeline *log.Pipeline     // the pipeline to propose in; may be nil
+	next     func()            // lets the next write to the same table start
+	done     func()            // marks the write as finished; calls next
+	mayRetry bool              // it may be retried, so the next write waits for done
 }
 
-// maxOrdered is how many tables are remembered before those without a write in progress are
-// forgotten.
+// maxOrdered is the number of tracked tables at which those without a write in progress are pruned.
 const maxOrdered = 100
 
-// ofNone gives a place to what changes nothing, or needs no order.
-func (o *writeOrder) ofNone() turn { return turn{next: func() {}, done: func() {}} }
+// unordered returns a ticket for a request that changes nothing or needs no ordering.
+func (o *writeOrder) unordered() orderTicket { return orderTicket{next: func() {}, done: func() {}} }
 
-// of gives the next write of a table its place.
-func (o *writeOrder) of(table string) turn {
+// forTable returns the ticket for the next write to a table.
+func (o *writeOrder) forTable(table string) orderTicket {
 	if len(o.last) >= maxOrdered {
-		o.forget()
+		o.prune()
 	}
 	if o.last == nil {
 		o.last = make(map[string]<-chan struct{})
@@ -47,7 +47,7 @@ func (o *writeOrder) of(table string) turn {
 	if o.writes == nil {
 		o.writes = new(sync.WaitGroup)
 	}
-	t := turn{pipeline: &o.pipeline}
+	t := orderTicket{pipeline: &o.pipeline}
 	if before := o.last[table]; before != nil {
 		t.before = append(t.before, before)
 	} else if o.barrier != nil {
@@ -62,10 +62,10 @@ func (o *writeOrder) of(table string) turn {
 	return t
 }
 
-// ofAll gives a place to a write that may be of any table: behind all before it, and before all
-// that come.
-func (o *writeOrder) ofAll() turn {
-	t := turn{writes: o.writes, next: func() {}}
+// forAllTables returns a ticket for a write that may affect any table. It waits for all earlier
+// writes and blocks all later ones.
+func (o *writeOrder) forAllTables() orderTicket {
+	t := orderTicket{writes: o.writes, next: func() {}}
 	if o.barrier != nil {
 		t.before = append(t.before, o.barrier)
 	}
@@ -75,9 +75,9 @@ func (o *writeOrder) ofAll() turn {
 	return t
 }
 
-// forget drops the tables whose last write may be followed. What the barrier still holds up may
-// not.
-func (o *writeOrder) forget() {
+// prune removes the tables whose next write may start. Tables whose last write still waits for the
+// barrier remain.
+func (o *writeOrder) prune() {
 	for table, last := range o.last {
 		select {
 		case <-last:
@@ -87,8 +87,8 @@ func (o *writeOrder) forget() {
 	}
 }
 
-// wait returns when the write may begin.
-func (t *turn) wait(ctx context.Context) error {
+// wait returns when the write may start.
+func (t *orderTicket) wait(ctx context.Context) error {
 	for _, before := range t.before {
 		select {
 		case <-before:
@@ -97,33 +97,33 @@ func (t *turn) wait(ctx context.Context) error {
 		}
 	}
 	if t.writes != nil {
-		t.writes.Wait() // they end with ctx
+		t.writes.Wait() // these writes end when ctx is done
 	}
 	return nil
 }
 
-// turnKey is the key of a request's turn in its context: a request on a WebSocket reaches the route
-// that writes the rows through an http.Handler, which takes no other argument.
-type turnKey struct{}
+// orderTicketKey is the context key of a request's ticket. A WebSocket request reaches the rows
+// route through an http.Handler, which takes no other argument.
+type orderTicketKey struct{}
 
-// newContext returns the context of the write's request.
-func (t *turn) newContext(ctx context.Context) context.Context {
-	return context.WithValue(ctx, turnKey{}, t)
+// newContext returns a context that carries t.
+func (t *orderTicket) newContext(ctx context.Context) context.Context {
+	return context.WithValue(ctx, orderTicketKey{}, t)
 }
 
-// turnOf returns the turn of a request, nil if it did not come on a WebSocket.
-func turnOf(ctx context.Context) *turn {
-	t, _ := ctx.Value(turnKey{}).(*turn)
+// orderTicketOf returns the ticket of a request, or nil if it did not arrive on a WebSocket.
+func orderTicketOf(ctx context.Context) *orderTicket {
+	t, _ := ctx.Value(orderTicketKey{}).(*orderTicket)
 	return t
 }
 
-// proposal says how one of the write's batches is proposed. When the last one is queued, the next
-// write of the table may follow.
-func (t *turn) proposal(last bool) log.ProposeOptions {
+// ProposeOptions implements ingest.Order. The next write to the table may start when the last batch
+// is queued. t may be nil.
+func (t *orderTicket) ProposeOptions(last bool) log.ProposeOptions {
 	switch {
 	case t == nil:
 		return log.ProposeOptions{}
-	case last && !t.repeats:
+	case last && !t.mayRetry:
 		return log.ProposeOptions{Pipeline: t.pipeline, Queued: t.next}
 	default:
 		return log.ProposeOptions{Pipeline: t.pipeline}

@@ -20,49 +20,49 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// What a run takes.
+// Limits of a run.
 const (
-	maxRun     = 256      // writes
-	maxRunBody = 64 << 10 // bytes of the rows of one; more are a request like those over HTTP
+	maxRun     = 256      // number of writes
+	maxRunBody = 64 << 10 // bytes per write; a larger write goes through the HTTP route
 )
 
-// writeRun is short writes to one table that have arrived together on a WebSocket. Each is a batch of
-// its own and has an answer of its own, but one goroutine does them all: they are proposed together,
-// and most of their answers go out in one system call.
+// writeRun is a group of short writes to one table that arrived together on a WebSocket. Each write
+// has its own batch and response, but one goroutine handles them all. They are proposed together,
+// and most of their responses are sent in one system call.
 type writeRun struct {
 	namespace, table, mode string
 	ctx                    context.Context //nolint:containedctx // of the connection, which began the run
-	turn                   turn
-	cost                   int64 // of socket.pending
+	ticket                 orderTicket
+	cost                   int64 // units held of socket.pending
 	writes                 []runWrite
 }
 
 // runWrite is one write of a run.
 type runWrite struct {
 	request *wire.SocketRequest
-	rows    *ingest // nil if the request was refused before its rows were read
+	rows    *Loader // nil if the request was rejected before its rows were read
 	err     error
 	answer  []byte
 }
 
-// takes reports whether a write may join the run.
-func (r *writeRun) takes(m *wire.SocketRequest) bool {
+// accepts reports whether a write may join the run.
+func (r *writeRun) accepts(m *wire.SocketRequest) bool {
 	return len(r.writes) < maxRun && m.Table == r.table && m.Namespace == r.namespace && m.Mode == r.mode
 }
 
-// isShort reports whether the rows of a write are surely one chunk.
+// isShort reports whether the rows of a write are guaranteed to fit in one chunk.
 func isShort(m *wire.SocketRequest) bool {
-	return len(m.Body) <= maxRunBody && bytes.Count(m.Body, []byte{'{'}) <= chunkRows
+	return len(m.Body) <= maxRunBody && bytes.Count(m.Body, []byte{'{'}) <= ChunkRows
 }
 
-// join adds a write to the run that has not begun yet, or to a new one.
+// join adds a write to the pending run, or to a new one.
 func (k *socket) join(ctx context.Context, m *wire.SocketRequest, size int) error {
-	if k.joining != nil && !k.joining.takes(m) {
+	if k.joining != nil && !k.joining.accepts(m) {
 		k.beginRun()
 	}
 	cost := costOf(size)
 	if !k.pending.TryAcquire(cost) {
-		if err := k.catchUp(); err != nil {
+		if err := k.flushDeferred(); err != nil {
 			return err
 		}
 		if err := k.pending.Acquire(ctx, cost); err != nil {
@@ -70,14 +70,14 @@ func (k *socket) join(ctx context.Context, m *wire.SocketRequest, size int) erro
 		}
 	}
 	if k.joining == nil {
-		k.joining = &writeRun{namespace: m.Namespace, table: m.Table, mode: m.Mode, ctx: ctx, turn: k.order.of(strings.ToLower(tablePath(m)))}
+		k.joining = &writeRun{namespace: m.Namespace, table: m.Table, mode: m.Mode, ctx: ctx, ticket: k.order.forTable(strings.ToLower(tablePath(m)))}
 	}
 	k.joining.cost += cost
 	k.joining.writes = append(k.joining.writes, runWrite{request: m})
 	return nil
 }
 
-// beginRun has the writes done that have joined so far.
+// beginRun starts the pending run, if there is one.
 func (k *socket) beginRun() {
 	r := k.joining
 	if r == nil {
@@ -85,10 +85,10 @@ func (k *socket) beginRun() {
 	}
 	k.joining = nil
 	if !k.begin() {
-		r.turn.done()
+		r.ticket.done()
 		k.pending.Release(r.cost)
 		for i := range r.writes {
-			_ = k.refuse(r.writes[i].request.ID, errLeaving()) // the connection is broken off if it fails
+			_ = k.refuse(r.writes[i].request.ID, errShuttingDown()) // a failed send aborts the connection
 		}
 		return
 	}
@@ -98,7 +98,7 @@ func (k *socket) beginRun() {
 	})
 }
 
-// do does the writes of a run and answers them.
+// do executes the writes of a run and sends their responses.
 func (k *socket) do(r *writeRun) {
 	s := k.server
 	began := s.clock.Now()
@@ -112,20 +112,21 @@ func (k *socket) do(r *writeRun) {
 	for i := range r.writes {
 		w := &r.writes[i]
 		if w.err != nil {
-			w.err = s.recallRows(r.ctx, refusedMessage(w.request, w.rows, catchUp), k.explain(w.err))
+			w.err = s.checkAlreadyApplied(r.ctx, failedMessage(w.request, w.rows, catchUp), k.explain(w.err))
 		}
 		k.answer(w, began)
 	}
 	s.metrics.inFlight.Sub(float64(len(r.writes)))
 	for i := range r.writes {
-		_ = k.sendBefore(r.writes[i].answer, i < len(r.writes)-1)
+		_ = k.sendCorked(r.writes[i].answer, i < len(r.writes)-1)
 	}
 }
 
-// write writes all rows of a run whose turn has come. An error is that of each write.
+// write waits for the run's ticket and writes all its rows. A returned error applies to every
+// write.
 func (s *Server) write(r *writeRun) error {
-	defer r.turn.done()
-	if err := r.turn.wait(r.ctx); err != nil {
+	defer r.ticket.done()
+	if err := r.ticket.wait(r.ctx); err != nil {
 		return err
 	}
 	pass, err := s.acquireSlot(r.ctx, 1)
@@ -163,7 +164,7 @@ func (s *Server) write(r *writeRun) error {
 		return err
 	}
 	defer end()
-	all, err := s.engine.WriteAll(r.ctx, batches, r.turn.proposal(true))
+	all, err := s.engine.WriteAll(r.ctx, batches, r.ticket.ProposeOptions(true))
 	if err != nil {
 		return err
 	}
@@ -174,13 +175,13 @@ func (s *Server) write(r *writeRun) error {
 	return nil
 }
 
-// draft makes a chunk of the rows of a write, if it has any.
+// draft prepares the batch of a write, if it has any rows.
 func (s *Server) draft(w *runWrite, caller identity.Caller, drafter *rowjson.Drafter, buf []byte) error {
 	if err := s.quotas.Request(&caller); err != nil {
 		return err
 	}
-	if most := stricter(s.limits.RowsBody, int64(s.quotas.Of(&caller).Body)); most > 0 && int64(len(w.request.Body)) > most {
-		return &http.MaxBytesError{Limit: most}
+	if limit := stricter(s.limits.RowsBody, int64(s.quotas.Of(&caller).Body)); limit > 0 && int64(len(w.request.Body)) > limit {
+		return &http.MaxBytesError{Limit: limit}
 	}
 	key, scope, err := s.rowsKey(&caller, w.request.IdempotencyKey)
 	if err != nil {
@@ -188,15 +189,15 @@ func (s *Server) draft(w *runWrite, caller identity.Caller, drafter *rowjson.Dra
 	}
 	rows := tabular.NewJSON(bytes.NewReader(w.request.Body), buf, s.limits.Row)
 	rows.End = drafter.End
-	w.rows = &ingest{rows: rows, drafter: drafter, key: key, scope: scope, caller: caller.Name, atomic: w.request.Atomic}
-	w.rows.last.chunk, err = w.rows.only()
+	w.rows = &Loader{Rows: rows, Drafter: drafter, Key: key, Scope: scope, Caller: caller.Name, Atomic: w.request.Atomic}
+	w.rows.last.chunk, err = w.rows.onlyChunk()
 	return err
 }
 
-// only returns the chunk of a body that has one, nil if it has no rows.
-func (in *ingest) only() (*chunk, error) {
-	if in.key != "" {
-		in.seen = xxhash.New()
+// onlyChunk returns the chunk of an input that fits in one, or nil if the input has no rows.
+func (in *Loader) onlyChunk() (*chunk, error) {
+	if in.Key != "" {
+		in.digest = xxhash.New()
 	}
 	row, err := in.nextRow()
 	if err != nil {
@@ -205,7 +206,7 @@ func (in *ingest) only() (*chunk, error) {
 		}
 		return nil, err
 	}
-	c, _, err := in.cut(row)
+	c, _, err := in.nextChunk(row)
 	switch {
 	case errors.Is(err, io.EOF):
 		return c, nil
@@ -216,7 +217,7 @@ func (in *ingest) only() (*chunk, error) {
 	}
 }
 
-// answer makes the answer to a write that is done.
+// answer builds the response to a finished write.
 func (k *socket) answer(w *runWrite, began time.Time) {
 	s := k.server
 	var status int
@@ -224,7 +225,7 @@ func (k *socket) answer(w *runWrite, began time.Time) {
 		w.answer = k.refusal(w.request.ID, w.err)
 		status = classOf(problemOf(w.err).Code).status
 	} else {
-		s.metrics.rows.Add(float64(w.rows.kept.rows))
+		s.metrics.rows.Add(float64(w.rows.Result.Rows))
 		var space [256]byte
 		var reply []byte
 		reply, status = s.appendRowsReply(space[:0], k.opened, w.rows, w.err)
@@ -233,10 +234,10 @@ func (k *socket) answer(w *runWrite, began time.Time) {
 	s.metrics.observe(http.MethodPost, rowsRoute, status, s.clock.Now().Sub(began))
 }
 
-// underPolicy reports whether row policies apply to what a caller writes to a table: such writes may
-// have to be tried again, each for itself.
+// underPolicy reports whether row policies apply to the caller's writes to a table. Such writes may
+// have to be retried individually.
 func (k *socket) underPolicy(ctx context.Context, m *wire.SocketRequest) bool {
-	if k.joining != nil && k.joining.takes(m) {
+	if k.joining != nil && k.joining.accepts(m) {
 		return false
 	}
 	caller, _ := identity.FromContext(ctx)

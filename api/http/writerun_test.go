@@ -125,7 +125,7 @@ func TestPlainRequests(t *testing.T) {
 		``:                                                false,
 	} {
 		var got, want wire.SocketRequest
-		if plainRequest([]byte(text), &got) != plain {
+		if parseSimpleRequest([]byte(text), &got) != plain {
 			t.Errorf("%s is not plain: %t", text, plain)
 		}
 		if err := json.Unmarshal([]byte(text), &want); plain && (err != nil || !reflect.DeepEqual(got, want)) {

@@ -15,17 +15,17 @@ import (
 // Limits of POST /v1/writes.
 const (
 	maxWrites     = 256
-	maxWritesBody = 1 << 20 // bytes of the request, and of each answer
+	maxWritesBody = 1 << 20 // bytes of the request and of each response
 )
 
 const writesShape = `{"writes": [{"type": "rows", "table": "t", "body": [...]}, {"type": "sql", "body": {"sql": "..."}}]}`
 
 // postWrites serves POST /v1/writes. It passes each write to its own route, which checks rights and
-// limits, after the one before is applied. The writes do not share a commit, because the changes of
-// one commit reach subscribers by partition.
+// limits, after the previous write is applied. The writes do not share a commit, because the
+// changes of one commit reach subscribers by partition.
 //
-// It stops at the first failure. Refusals are not remembered under idempotency keys, so a repeated
-// request could otherwise apply a refused write after those that followed it.
+// It stops at the first failure. Rejections are not stored under idempotency keys, so a retry could
+// otherwise apply a rejected write after those that followed it.
 func (s *Server) postWrites(c echo.Context) error {
 	var request wire.WritesRequest
 	if err := s.readJSON(c, stricter(maxWritesBody, int64(s.ownLimits(c).Body)), &request, writesShape); err != nil {
@@ -60,13 +60,13 @@ func checkWrites(writes []wire.SocketRequest) error {
 	return nil
 }
 
-// answerWrite does a write of the request r, and returns its wire.SocketAnswer.
+// answerWrite executes one write of the request r and returns its wire.SocketAnswer.
 func (s *Server) answerWrite(ctx context.Context, r *http.Request, m *wire.SocketRequest) []byte {
 	path := "/v1/sql"
 	if m.Type == "rows" {
 		path = rowsPath(m)
 	}
-	reply := &socketReply{ctx: ctx, id: m.ID, room: make(chan struct{}, 1), most: min(s.limits.Body, maxWritesBody)}
+	reply := &socketReply{ctx: ctx, id: m.ID, largeSlot: make(chan struct{}, 1), limit: min(s.limits.Body, maxWritesBody)}
 	answer, err := s.relay(ctx, r, m, path, reply)
 	if err != nil {
 		return s.refusal(r, m.ID, err)
@@ -74,7 +74,7 @@ func (s *Server) answerWrite(ctx context.Context, r *http.Request, m *wire.Socke
 	return answer
 }
 
-// relay sends m, which has arrived through the request outer, to the route of path. It returns the
+// relay passes m, which arrived in the request outer, to the route for path. It returns the
 // wire.SocketAnswer that reply has collected.
 func (s *Server) relay(ctx context.Context, outer *http.Request, m *wire.SocketRequest, path string, reply *socketReply) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(m.Body))
@@ -91,7 +91,7 @@ func (s *Server) relay(ctx context.Context, outer *http.Request, m *wire.SocketR
 	return append(bytes.TrimSuffix(reply.buf, []byte("\n")), '}'), nil
 }
 
-// refusal returns the wire.SocketAnswer for an error of a request that has arrived through outer.
+// refusal returns the wire.SocketAnswer for the error of a request that arrived in outer.
 func (s *Server) refusal(outer *http.Request, id string, err error) []byte {
 	w, status := s.describe(outer, err)
 	return encode(wire.SocketAnswer{ID: id, Status: status, Body: encode(wire.ErrorReply{Error: w})})

@@ -25,46 +25,47 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 )
 
-// What one connection may take of the server.
+// Resource limits of one connection.
 const (
-	// Bytes of a request, and of all that wait for their answers.
+	// maxSocketMessage limits the bytes of one request and of all unanswered requests together.
 	maxSocketMessage       = 16 << 20
-	socketRequestCost      = 16 << 10        // bytes that a request counts for beside its own
+	socketRequestCost      = 16 << 10        // bytes of overhead charged per request
 	maxSocketSubscriptions = 1000            // live queries
-	maxSocketID            = 255             // bytes of a request's id
-	socketFarewell         = 5 * time.Second // how long the client may take to close its side
+	maxSocketID            = 255             // bytes of a request ID
+	socketCloseTimeout     = 5 * time.Second // how long the client may take to close its side
 )
 
-// socket is one WebSocket connection. One goroutine reads it; each request and each live query has
-// its own.
+// socket is one WebSocket connection. One goroutine reads from it, and each request and live query
+// runs in its own goroutine.
 type socket struct {
 	server *Server
 	conn   *websocket.Conn
-	tcp    *corkedConn        // below conn
-	in     *bufio.Reader      // between them; used by the reader alone
-	opened *http.Request      // by which the connection began
-	cancel context.CancelFunc // of everything that runs for the connection
+	tcp    *corkedConn        // underlies conn
+	in     *bufio.Reader      // buffers tcp for conn; used only by the reader
+	opened *http.Request      // the request that opened the connection
+	cancel context.CancelFunc // cancels all work of the connection
 	caller *callers.Caller
-	ended  chan *problem.Error // why the caller is not signed in any more; capacity 1
+	ended  chan *problem.Error // why the caller's login has ended; capacity 1
 
-	senders atomic.Int32        // that have or wait for writing
-	writing sync.Mutex          // one message at a time, first come, first served
-	pending *semaphore.Weighted // bytes of requests without an answer: past them no more is read
-	large   chan struct{}       // has room for the one answer that may be larger than a buffer
-	order   writeOrder          // used by the reader alone, as is joining
-	joining *writeRun           // that has not begun; nil: none
+	senders atomic.Int32        // goroutines that hold or wait for writing
+	writing sync.Mutex          // serializes messages in arrival order
+	pending *semaphore.Weighted // bytes of unanswered requests; reading stops at the limit
+	large   chan struct{}       // the slot for the one response that may exceed a buffer
+	order   writeOrder          // used only by the reader, as is joining
+	joining *writeRun           // the run that has not started; may be nil
 
-	work    sync.WaitGroup // requests and live queries
-	leaving chan struct{}  // closed when the server shuts down
+	work         sync.WaitGroup // requests and live queries
+	shuttingDown chan struct{}  // closed when the server shuts down
 
 	mu struct {
 		sync.Mutex
-		left          bool // leaving is closed, and work gets no more
+		draining      bool // shuttingDown is closed and no work is accepted
 		subscriptions map[string]*socketSubscription
 	}
 }
 
-// webSocket serves GET /v1/ws: many live queries, writes and statements on one connection.
+// webSocket serves GET /v1/ws, which multiplexes live queries, writes and statements on one
+// connection.
 func (s *Server) webSocket(c echo.Context) error {
 	r := c.Request()
 	if err := s.guard.checkOpening(r); err != nil {
@@ -81,34 +82,34 @@ func (s *Server) webSocket(c echo.Context) error {
 	defer release()
 	session := s.engine.NewSession()
 	defer session.Close()
-	caller := s.stay(r)
+	caller := s.watchCaller(r)
 	defer caller.Close()
 	ctx, cancel := context.WithCancel(callers.NewContext(context.WithValue(r.Context(), sessionKey{}, session), caller))
 	defer cancel()
 	k := &socket{
 		caller: caller, ended: make(chan *problem.Error, 1),
 		server: s, opened: r, cancel: cancel, pending: semaphore.NewWeighted(maxSocketMessage),
-		large: make(chan struct{}, 1), leaving: make(chan struct{}),
+		large: make(chan struct{}, 1), shuttingDown: make(chan struct{}),
 	}
 	k.mu.subscriptions = make(map[string]*socketSubscription)
 	out := hijackable{Response: c.Response(), socket: k}
-	// The guard has judged the origin.
+	// The guard has already checked the origin.
 	if k.conn, err = websocket.Accept(out, r, &websocket.AcceptOptions{InsecureSkipVerify: true}); err != nil {
-		return nil // it has answered
+		return nil // Accept has sent the response
 	}
-	k.conn.SetReadLimit(-1) // next has its own, which tells the client
+	k.conn.SetReadLimit(-1) // next enforces its own limit and reports it to the client
 	if !s.hijacked.add(k) {
-		k.leave()
+		k.shutdown()
 		return nil
 	}
 	defer s.hijacked.remove(k)
 	caller.Follow(k)
-	k.CallerChanged(caller.Ended()) // it may have ended before k followed it
+	k.CallerChanged(caller.Ended()) // the login may have ended before Follow
 	k.serve(ctx)
 	return nil
 }
 
-// hijackable gives the connection that is taken out of HTTP to the socket too.
+// hijackable wraps the hijacked connection and gives the socket access to it.
 type hijackable struct {
 	*echo.Response
 	socket *socket
@@ -120,11 +121,11 @@ func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		return nil, nil, err
 	}
 	g := &corkedConn{Conn: conn, timeout: h.socket.server.limits.ClientTimeout}
-	h.socket.tcp, h.socket.in = g, buffers.Reader // which reads from g from now on
+	h.socket.tcp, h.socket.in = g, buffers.Reader // the reader reads from g from now on
 	return g, bufio.NewReadWriter(buffers.Reader, bufio.NewWriter(g)), nil
 }
 
-// serve returns when the connection has ended and nothing runs for it any more.
+// serve returns when the connection has closed and all its work has finished.
 func (k *socket) serve(ctx context.Context) {
 	var beat sync.WaitGroup
 	beat.Go(func() { k.heartbeat(ctx) })
@@ -137,8 +138,8 @@ func (k *socket) serve(ctx context.Context) {
 	k.reject(k.read(ctx))
 }
 
-// heartbeat keeps proxies from taking a quiet connection for a dead one. It ends the connection of a
-// caller who is not signed in any more.
+// heartbeat prevents proxies from treating an idle connection as dead. It closes the connection
+// when the caller's login ends.
 func (k *socket) heartbeat(ctx context.Context) {
 	ticker := time.NewTicker(heartbeatInterval)
 	defer ticker.Stop()
@@ -152,18 +153,20 @@ func (k *socket) heartbeat(ctx context.Context) {
 		case <-ticker.C:
 		}
 		wait, cancel := context.WithTimeout(ctx, heartbeatInterval)
-		// no answer while the reader waits for requests to end: what counts is that it was sent
+		// The pong is not read while the reader waits for requests to finish. Only sending the ping
+		// matters.
 		_ = k.conn.Ping(wait)
 		cancel()
 	}
 }
 
-// read takes requests until the connection ends. A problem is the client's to know.
+// read dispatches requests until the connection ends. If the error is a problem, it should be
+// reported to the client.
 func (k *socket) read(ctx context.Context) error {
 	defer k.beginRun()
 	for {
-		if !k.arrived() {
-			if err := k.catchUp(); err != nil {
+		if !k.hasBufferedRequest() {
+			if err := k.flushDeferred(); err != nil {
 				return err
 			}
 		}
@@ -175,24 +178,26 @@ func (k *socket) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := k.take(ctx, m, len(raw)); err != nil {
+		if err := k.dispatch(ctx, m, len(raw)); err != nil {
 			return err
 		}
 	}
 }
 
-// catchUp does what is put off while more requests are there. It comes before anything that may wait.
-func (k *socket) catchUp() error {
+// flushDeferred performs the work that is deferred while more requests are buffered. It must be
+// called before anything that may block.
+func (k *socket) flushDeferred() error {
 	k.beginRun()
-	return k.tcp.flush() // answers to key reads
+	return k.tcp.flush() // responses to key reads
 }
 
-// arrived reports whether the next request is here as a whole, so that reading it takes no time.
-func (k *socket) arrived() bool {
+// hasBufferedRequest reports whether the next request is fully buffered, so that reading it cannot
+// block.
+func (k *socket) hasBufferedRequest() bool {
 	const (
-		wholeText = 0x81 // a text message of one frame
-		masked    = 0x80 // as all of a client's frames are
-		long      = 126  // a length that two bytes behind it tell
+		wholeText = 0x81 // a text message in a single frame
+		masked    = 0x80 // set in all client frames
+		long      = 126  // the length is in the next two bytes
 		head      = 2 + 4
 	)
 	n := k.in.Buffered()
@@ -212,7 +217,7 @@ func (k *socket) arrived() bool {
 	return head+size <= n
 }
 
-// next reads a message. The client may be silent before it for as long as it likes, not within it.
+// next reads a message. The client may be idle indefinitely between messages, but not within one.
 func (k *socket) next(ctx context.Context) ([]byte, error) {
 	kind, in, err := k.conn.Reader(ctx)
 	if err != nil {
@@ -233,7 +238,7 @@ func (k *socket) next(ctx context.Context) ([]byte, error) {
 	return raw, err
 }
 
-// reject tells the client why its connection ends, if it is for a message that makes no sense.
+// reject reports an invalid message to the client and closes the connection.
 func (k *socket) reject(err error) {
 	p := problemOf(err)
 	if p.Code == problem.Internal || p.Code == problem.Cancelled {
@@ -247,40 +252,42 @@ func (k *socket) reject(err error) {
 	k.close(code, p)
 }
 
-// close tells the client why and closes the connection, which it gets a moment to do as well.
+// close sends the reason to the client and closes the connection. The client has socketCloseTimeout
+// to close its side.
 func (k *socket) close(code websocket.StatusCode, why *problem.Error) {
 	if k.send(encode(wire.ErrorReply{Error: wireError(why)})) == nil {
-		k.hangUp(code, string(why.Code))
+		k.closeHandshake(code, string(why.Code))
 	}
 }
 
-func (k *socket) hangUp(code websocket.StatusCode, reason string) {
-	_ = k.tcp.SetDeadline(systemDeadline(socketFarewell))
+func (k *socket) closeHandshake(code websocket.StatusCode, reason string) {
+	_ = k.tcp.SetDeadline(systemDeadline(socketCloseTimeout))
 	_ = k.conn.Close(code, reason)
 }
 
-// send writes one message in pieces, each of which the client has a bounded time to take. If it
-// does not, the connection is broken off.
-func (k *socket) send(message []byte) error { return k.sendBefore(message, false) }
+// send writes one message in pieces. If the client does not read a piece within the client timeout,
+// the connection is aborted.
+func (k *socket) send(message []byte) error { return k.sendCorked(message, false) }
 
-// sendBefore is send by who is sure to send, or to flush, more soon if follows is set.
-func (k *socket) sendBefore(message []byte, follows bool) error {
+// sendCorked is like send, but may buffer the message if more is set. The caller must then send
+// another message or flush soon.
+func (k *socket) sendCorked(message []byte, more bool) error {
 	k.senders.Add(1)
 	k.writing.Lock()
 	defer k.writing.Unlock()
-	k.tcp.expect(k.senders.Add(-1) > 0 || follows)
+	k.tcp.expect(k.senders.Add(-1) > 0 || more)
 	err := k.write(message)
 	if err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			k.server.metrics.cutOff.WithLabelValues(cutOffSlow).Inc()
 		}
-		k.breakOff()
+		k.abort()
 	}
 	return err
 }
 
 func (k *socket) write(message []byte) error {
-	ctx := context.Background() // deadlines are the connection's
+	ctx := context.Background() // deadlines are set on the connection
 	_ = k.tcp.SetWriteDeadline(systemDeadline(k.server.limits.ClientTimeout))
 	if len(message) <= bufferBytes {
 		return k.conn.Write(ctx, websocket.MessageText, message)
@@ -300,49 +307,49 @@ func (k *socket) write(message []byte) error {
 	return w.Close()
 }
 
-// begin reports whether work may take one more, and counts it.
+// begin registers one unit of work. It returns false if the connection is shutting down.
 func (k *socket) begin() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.mu.left {
+	if !k.mu.draining {
 		k.work.Add(1)
 	}
-	return !k.mu.left
+	return !k.mu.draining
 }
 
-// run does one piece of work, which begin has counted, beside the others. A panic ends the
-// connection alone.
+// run asynchronously runs a unit of work that begin has registered. A panic ends only this
+// connection.
 func (k *socket) run(f func()) {
 	k.server.workers.run(func() {
 		defer k.work.Done()
 		defer func() {
 			if v := recover(); v != nil {
 				k.server.describe(k.opened, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
-				k.breakOff()
+				k.abort()
 			}
 		}()
 		f()
 	})
 }
 
-// leave tells the client that the server goes, answers what is in progress and closes the
-// connection.
-func (k *socket) leave() {
+// shutdown notifies the client that the server is shutting down, answers the requests in progress
+// and closes the connection.
+func (k *socket) shutdown() {
 	k.mu.Lock()
-	k.mu.left = true
+	k.mu.draining = true
 	k.mu.Unlock()
-	close(k.leaving)
+	close(k.shuttingDown)
 	why := problem.New(problem.ShuttingDown, "the server is shutting down").WithHint("reconnect, and resume live queries after their last positions")
 	if k.send(encode(wire.ErrorReply{Error: wireError(why)})) != nil {
 		return
 	}
 	k.work.Wait()
-	k.hangUp(websocket.StatusGoingAway, string(why.Code))
+	k.closeHandshake(websocket.StatusGoingAway, string(why.Code))
 }
 
-// beat implements hijackedConn. A WebSocket has a heartbeat of its own, which waits for an answer.
-// This one tells a caller whose token expires soon.
-func (k *socket) beat() {
+// keepAlive implements hijackedConn. It only warns a caller whose token expires soon, because a
+// WebSocket has its own heartbeat, which waits for a response.
+func (k *socket) keepAlive() {
 	if at, soon := k.caller.Expires(); soon {
 		k.server.hijacked.running.Go(func() {
 			_ = k.send(encode(wire.SocketEvent{ID: authID, Event: wire.Expiring, Data: expiringData(at)}))
@@ -350,19 +357,20 @@ func (k *socket) beat() {
 	}
 }
 
-// CallerChanged implements callers.Follower. Each request asks for the caller's rights anew.
+// CallerChanged implements callers.Follower. It ignores changes of rights, which each request
+// checks again.
 func (k *socket) CallerChanged(ended *problem.Error) {
 	if ended == nil {
 		return
 	}
 	select {
 	case k.ended <- ended:
-	default: // it is known already
+	default: // already signaled
 	}
 }
 
-// breakOff ends everything at once.
-func (k *socket) breakOff() {
+// abort cancels all work and closes the connection immediately.
+func (k *socket) abort() {
 	k.cancel()
-	cut(k.tcp.Conn)
+	closeNow(k.tcp.Conn)
 }

@@ -22,18 +22,18 @@ import (
 	"kalamlog.dev/kalam/query"
 )
 
-// parseSocketRequest reads a message. One that cannot be answered under its id is a problem of the
-// connection.
+// parseSocketRequest decodes a message. An error cannot be reported under a request ID, so it ends
+// the connection.
 func parseSocketRequest(raw []byte) (*wire.SocketRequest, error) {
 	const shape = `{"type": "sql", "id": "1", "body": {"sql": "SELECT 1"}}`
 	m := new(wire.SocketRequest)
-	if plainRequest(raw, m) {
+	if parseSimpleRequest(raw, m) {
 		return m, nil
 	}
 	*m = wire.SocketRequest{}
 	if err := parseJSON(raw, m, "message", shape); err != nil {
 		p := *problem.As(err)
-		p.Code = problem.BadJSON // whatever is wrong with it
+		p.Code = problem.BadJSON // regardless of the cause
 		return nil, &p
 	}
 	if m.ID == "" || len(m.ID) > maxSocketID {
@@ -42,9 +42,10 @@ func parseSocketRequest(raw []byte) (*wire.SocketRequest, error) {
 	return m, nil
 }
 
-// plainRequest reads a write of rows or a key read that is written in the usual way. encoding/json, which
-// judges all others, takes as long for it as the write itself. The result is whether m is complete.
-func plainRequest(raw []byte, m *wire.SocketRequest) bool {
+// parseSimpleRequest is a fast path for row writes and key reads with only common members and no
+// escapes. encoding/json, which handles all other messages, would take as long as the write itself.
+// It reports whether m is complete.
+func parseSimpleRequest(raw []byte, m *wire.SocketRequest) bool {
 	if len(raw) == 0 || raw[0] != '{' || !gjson.ValidBytes(raw) || charset.CheckUTF8(raw) != nil {
 		return false
 	}
@@ -69,10 +70,10 @@ func plainRequest(raw []byte, m *wire.SocketRequest) bool {
 		case "idempotency_key":
 			text = &m.IdempotencyKey
 		default:
-			return errUnusual
+			return errNotSimple
 		}
 		if value[0] != '"' || bytes.IndexByte(value, '\\') >= 0 {
-			return errUnusual
+			return errNotSimple
 		}
 		*text = string(value[1 : len(value)-1])
 		return nil
@@ -80,33 +81,33 @@ func plainRequest(raw []byte, m *wire.SocketRequest) bool {
 	return err == nil && (m.Type == "rows" || m.Type == "row") && m.ID != "" && len(m.ID) <= maxSocketID
 }
 
-var errUnusual = errors.New("not written in the usual way")
+var errNotSimple = errors.New("not written in the usual way")
 
-// socketKind is one kind of request on a WebSocket.
+// socketKind describes one type of WebSocket request.
 type socketKind struct {
-	access identity.Access // what the caller needs
-	// take begins a request of size bytes. An error ends the connection.
-	take func(k *socket, ctx context.Context, m *wire.SocketRequest, size int) error
+	access identity.Access // the access that the caller needs
+	// handle starts a request of size bytes. An error ends the connection.
+	handle func(k *socket, ctx context.Context, m *wire.SocketRequest, size int) error
 }
 
-// socketKinds are the kinds of requests by their type. Those that stand for an HTTP request go
-// through its route as well.
+// socketKinds lists the request types by name. Those that correspond to an HTTP request also go
+// through its route.
 var socketKinds = map[string]socketKind{
 	"row":         {identity.Select, (*socket).readRow},
 	"sql":         {identity.Connect, (*socket).runSQL},
 	"rows":        {identity.Write, (*socket).writeRows},
 	"subscribe":   {identity.Subscribe, (*socket).subscribe},
-	"credit":      {identity.Subscribe, (*socket).grant},
+	"credit":      {identity.Subscribe, (*socket).grantCredit},
 	"unsubscribe": {identity.Subscribe, (*socket).unsubscribe},
 	"ack":         {identity.Subscribe, (*socket).acknowledge},
 	"auth":        {identity.Connect, (*socket).renew},
 	"ping":        {identity.Public, (*socket).pong},
 }
 
-// take begins a request of size bytes. An error ends the connection.
-func (k *socket) take(ctx context.Context, m *wire.SocketRequest, size int) error {
+// dispatch starts a request of size bytes. An error ends the connection.
+func (k *socket) dispatch(ctx context.Context, m *wire.SocketRequest, size int) error {
 	if m.Type != "rows" && m.Type != "row" || m.AtLeast != "" {
-		if err := k.catchUp(); err != nil {
+		if err := k.flushDeferred(); err != nil {
 			return err
 		}
 	}
@@ -120,17 +121,17 @@ func (k *socket) take(ctx context.Context, m *wire.SocketRequest, size int) erro
 		case "subscribe":
 			return k.send(k.queryRefusal(m.ID, err))
 		case "rows":
-			err = k.server.recallRows(ctx, refusedMessage(m, nil, k.server.log.NewCatchUp()), k.explain(err))
+			err = k.server.checkAlreadyApplied(ctx, failedMessage(m, nil, k.server.log.NewCatchUp()), k.explain(err))
 		}
 		return k.refuse(m.ID, err)
 	}
-	return kind.take(k, ctx, m, size)
+	return kind.handle(k, ctx, m, size)
 }
 
 func (k *socket) runSQL(ctx context.Context, m *wire.SocketRequest, size int) error {
-	t := k.order.ofNone()
+	t := k.order.unordered()
 	if !readsOnly(m.Body) {
-		t = k.order.ofAll()
+		t = k.order.forAllTables()
 	}
 	return k.startRelay(ctx, m, size, t, "/v1/sql")
 }
@@ -140,24 +141,24 @@ func (k *socket) writeRows(ctx context.Context, m *wire.SocketRequest, size int)
 	if isShort(m) && !guarded {
 		return k.join(ctx, m, size)
 	}
-	if err := k.catchUp(); err != nil {
+	if err := k.flushDeferred(); err != nil {
 		return err
 	}
-	t := k.order.of(strings.ToLower(tablePath(m)))
-	t.repeats = guarded
+	t := k.order.forTable(strings.ToLower(tablePath(m)))
+	t.mayRetry = guarded
 	return k.startRelay(ctx, m, size, t, rowsPath(m))
 }
 
 func (k *socket) acknowledge(ctx context.Context, m *wire.SocketRequest, size int) error {
-	return k.startRelay(ctx, m, size, k.order.ofNone(), "/v1/subscriptions/"+url.PathEscape(m.Name)+"/ack")
+	return k.startRelay(ctx, m, size, k.order.unordered(), "/v1/subscriptions/"+url.PathEscape(m.Name)+"/ack")
 }
 
 func (k *socket) pong(_ context.Context, m *wire.SocketRequest, _ int) error {
 	return k.send(encode(wire.SocketAnswer{ID: m.ID, Status: http.StatusOK, Body: json.RawMessage("{}")}))
 }
 
-// readsOnly reports whether the statements of a body change nothing. A body that is refused changes
-// nothing either.
+// readsOnly reports whether the statements in a body make no changes. An invalid body makes none
+// either.
 func readsOnly(body []byte) bool {
 	var w wire.SQLRequest
 	return json.Unmarshal(body, &w) != nil || query.ReadsOnly(w.SQL)
@@ -172,9 +173,8 @@ func rowsPath(m *wire.SocketRequest) string {
 	return tablePath(m) + "?" + url.Values{"atomic": {strconv.FormatBool(m.Atomic)}, "mode": {m.Mode}}.Encode()
 }
 
-// startRelay answers a request beside the others with what the HTTP request to path gets, when its
-// turn has come.
-func (k *socket) startRelay(ctx context.Context, m *wire.SocketRequest, size int, t turn, path string) error {
+// startRelay runs relay asynchronously.
+func (k *socket) startRelay(ctx context.Context, m *wire.SocketRequest, size int, t orderTicket, path string) error {
 	began, err := k.start(ctx, m.ID, size, func() { k.relay(ctx, m, t, path) })
 	if !began {
 		t.done()
@@ -182,13 +182,13 @@ func (k *socket) startRelay(ctx context.Context, m *wire.SocketRequest, size int
 	return err
 }
 
-// costOf returns what a request of size bytes counts for while it waits for its answer.
+// costOf returns the bytes that a request of the given size is charged until it is answered.
 func costOf(size int) int64 { return int64(min(size+socketRequestCost, maxSocketMessage)) }
 
-func errLeaving() error { return problem.New(problem.ShuttingDown, "the server is shutting down") }
+func errShuttingDown() error { return problem.New(problem.ShuttingDown, "the server is shutting down") }
 
-// start runs a request beside the others, or refuses it (began is false). While too much waits for
-// its answer nothing more is read.
+// start runs a request asynchronously, or rejects it and returns false. It blocks the reader while
+// too many bytes of requests are unanswered.
 func (k *socket) start(ctx context.Context, id string, size int, run func()) (began bool, err error) {
 	cost := costOf(size)
 	if err := k.pending.Acquire(ctx, cost); err != nil {
@@ -196,7 +196,7 @@ func (k *socket) start(ctx context.Context, id string, size int, run func()) (be
 	}
 	if !k.begin() {
 		k.pending.Release(cost)
-		return false, k.refuse(id, errLeaving())
+		return false, k.refuse(id, errShuttingDown())
 	}
 	k.run(func() {
 		defer k.pending.Release(cost)
@@ -205,14 +205,14 @@ func (k *socket) start(ctx context.Context, id string, size int, run func()) (be
 	return true, nil
 }
 
-// refuse answers a request with an error.
+// refuse responds to a request with an error.
 func (k *socket) refuse(id string, err error) error { return k.send(k.refusal(id, err)) }
 
 func (k *socket) refusal(id string, err error) []byte {
 	return k.server.refusal(k.opened, id, k.explain(err))
 }
 
-// explain replaces the error forbidden if its cause is that the caller is no longer signed in. Such a
+// explain replaces a forbidden error if its cause is that the caller's login has ended. Such a
 // caller has no privileges until the connection is closed.
 func (k *socket) explain(err error) error {
 	if ended := k.caller.Ended(); ended != nil && problem.Is(err, problem.Forbidden) {
@@ -221,9 +221,9 @@ func (k *socket) explain(err error) error {
 	return err
 }
 
-// relay answers a request with what the HTTP request gets, when its turn has come.
-func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t turn, path string) {
-	reply := &socketReply{ctx: ctx, id: m.ID, room: k.large, most: k.server.limits.Body}
+// relay waits for the ticket, passes the request to the HTTP route for path and sends the response.
+func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t orderTicket, path string) {
+	reply := &socketReply{ctx: ctx, id: m.ID, largeSlot: k.large, limit: k.server.limits.Body}
 	defer reply.free()
 	answer, err := func() ([]byte, error) {
 		defer t.done()
@@ -238,24 +238,24 @@ func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t turn, path 
 	if err != nil {
 		answer = k.refusal(m.ID, err)
 	}
-	_ = k.send(answer) // the connection is broken off if it fails
+	_ = k.send(answer) // a failed send aborts the connection
 }
 
-// socketReply collects the reply to an HTTP request as a wire.SocketAnswer, without its last brace.
-// One that outgrows a buffer waits until the connection has no other such, so that a connection
-// holds one large answer at most.
+// socketReply collects an HTTP response as a wire.SocketAnswer without its closing brace. A
+// response that outgrows a buffer waits for largeSlot, so a connection holds at most one large
+// response.
 type socketReply struct {
-	room   chan struct{}   // for the one large answer
-	most   int64           // bytes
-	ctx    context.Context // of the connection
-	id     string
-	header http.Header
-	buf    []byte
-	large  bool
-	failed error // why the reply is not whole
+	largeSlot chan struct{}   // held while the response is large
+	limit     int64           // maximum size in bytes
+	ctx       context.Context // the connection's context
+	id        string
+	header    http.Header
+	buf       []byte
+	large     bool
+	failed    error // why the response is incomplete
 }
 
-// collect lets h answer r. An error says that there is no whole reply.
+// collect passes r to h. An error means that the response is incomplete.
 func (w *socketReply) collect(h http.Handler, r *http.Request) error {
 	defer func() {
 		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // net/http compares it too
@@ -295,15 +295,15 @@ func (w *socketReply) Write(p []byte) (int, error) {
 	}
 	if !w.large && len(w.buf)+len(p) > bufferBytes {
 		select {
-		case w.room <- struct{}{}:
+		case w.largeSlot <- struct{}{}:
 			w.large = true
 		case <-w.ctx.Done():
 			w.failed = w.ctx.Err()
 			return 0, w.failed
 		}
 	}
-	if int64(len(w.buf)+len(p)) > w.most {
-		w.failed = problem.New(problem.BodyTooLarge, "the answer is larger than %d bytes", w.most).
+	if int64(len(w.buf)+len(p)) > w.limit {
+		w.failed = problem.New(problem.BodyTooLarge, "the answer is larger than %d bytes", w.limit).
 			WithHint("ask for fewer rows, or by POST /v1/sql, which streams them; statements that change something may have been done")
 		w.buf = nil
 		return 0, w.failed
@@ -312,9 +312,9 @@ func (w *socketReply) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// free lets the next large answer begin.
+// free releases largeSlot if the response holds it.
 func (w *socketReply) free() {
 	if w.large {
-		<-w.room
+		<-w.largeSlot
 	}
 }

@@ -13,16 +13,16 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// readRow answers a key read. Most take no longer than to hand them to another goroutine, so it is
-// done here and now unless it may have to wait. The answer may be held back for a moment if more
-// requests have arrived.
+// readRow serves a key read. Most reads take no longer than a handoff to another goroutine, so it
+// runs inline unless it may block. The response may be buffered briefly if more requests have
+// arrived.
 func (k *socket) readRow(ctx context.Context, m *wire.SocketRequest, size int) error {
 	if m.AtLeast != "" {
-		// the connection is broken off if it fails
+		// A failed send aborts the connection.
 		_, err := k.start(ctx, m.ID, size, func() { _ = k.send(k.rowAnswer(ctx, m)) })
 		return err
 	}
-	return k.sendBefore(k.rowAnswer(ctx, m), k.arrived())
+	return k.sendCorked(k.rowAnswer(ctx, m), k.hasBufferedRequest())
 }
 
 func (k *socket) rowAnswer(ctx context.Context, m *wire.SocketRequest) []byte {

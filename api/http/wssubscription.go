@@ -14,50 +14,50 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// socketSubscription is a live query on a WebSocket. Its events take turns with all other messages,
-// and wait for the client's credit if it gives any: then the subscription waits as well, at its
-// place in the log.
+// socketSubscription is a live query on a WebSocket. Its events are interleaved with all other
+// messages. If the client uses credit-based flow control, events wait for credit and the
+// subscription pauses at its position in the log.
 type socketSubscription struct {
 	id     string
 	cancel context.CancelCauseFunc
-	more   chan struct{} // has an element when credit was granted
+	more   chan struct{} // signaled when credit is granted
 
 	mu     sync.Mutex
-	credit int64 // events that may be sent; negative: no limit
+	credit int64 // number of events that may be sent; negative means no limit
 }
 
 var errUnsubscribed = errors.New("api: unsubscribed")
 
-// subscribe begins a live query.
+// subscribe starts a live query.
 func (k *socket) subscribe(ctx context.Context, m *wire.SocketRequest, _ int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	f := &socketSubscription{id: m.ID, cancel: cancel, more: make(chan struct{}, 1), credit: -1}
 	if m.Credit != nil {
 		f.credit = max(0, *m.Credit)
 	}
-	if p := k.admit(f); p != nil {
+	if p := k.register(f); p != nil {
 		cancel(p)
 		return k.refuse(m.ID, p)
 	}
 	k.run(func() {
 		defer cancel(nil)
 		last := k.follow(ctx, f, m.Body)
-		if k.dismiss(ctx, f) {
+		if k.unregister(ctx, f) {
 			last = encode(wire.SocketAnswer{ID: f.id, Status: http.StatusOK, Body: json.RawMessage("{}")})
 		}
 		if last != nil {
-			_ = k.send(last) // the connection is broken off if it fails
+			_ = k.send(last) // a failed send aborts the connection
 		}
 	})
 	return nil
 }
 
-// admit takes the id of f and counts it as work.
-func (k *socket) admit(f *socketSubscription) *problem.Error {
+// register reserves the ID of f and counts f as work.
+func (k *socket) register(f *socketSubscription) *problem.Error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch {
-	case k.mu.left:
+	case k.mu.draining:
 		return problem.New(problem.ShuttingDown, "the server is shutting down")
 	case k.mu.subscriptions[f.id] != nil:
 		return problem.New(problem.BadRequest, "a live query with the id %q is open on this connection", f.id)
@@ -69,16 +69,16 @@ func (k *socket) admit(f *socketSubscription) *problem.Error {
 	return nil
 }
 
-// dismiss frees the id of f, and reports whether the client has asked for its end.
-func (k *socket) dismiss(ctx context.Context, f *socketSubscription) (asked bool) {
+// unregister releases the ID of f and reports whether the client has unsubscribed.
+func (k *socket) unregister(ctx context.Context, f *socketSubscription) (asked bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.mu.subscriptions, f.id)
 	return errors.Is(context.Cause(ctx), errUnsubscribed)
 }
 
-// follow sends the events of a live query until it ends, and returns the message that says why, nil
-// if there is nobody to tell.
+// follow sends the events of a live query until it ends. It returns the final message, which gives
+// the reason, or nil if the client has disconnected.
 func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte) []byte {
 	if len(body) > maxLiveBody {
 		return k.refusal(f.id, &http.MaxBytesError{Limit: maxLiveBody})
@@ -112,7 +112,7 @@ func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte)
 			if e.Type == subscribe.Failed {
 				return appendMessage(nil, f.id, e)
 			}
-			if err = f.spend(ctx, k.leaving); err != nil {
+			if err = f.consumeCredit(ctx, k.shuttingDown); err != nil {
 				break
 			}
 			buf = appendMessage(buf[:0], f.id, e)
@@ -129,8 +129,8 @@ func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte)
 	}
 }
 
-// queryRefusal returns the message that refuses a live query. If the caller is no longer signed in,
-// it is the event that ends the open ones, after which clients sign in again.
+// queryRefusal returns the message that rejects a live query. If the caller's login has ended, this
+// is the same event that ends open queries, after which clients sign in again.
 func (k *socket) queryRefusal(id string, err error) []byte {
 	if err = k.explain(err); problem.Is(err, problem.Unauthorized) {
 		return appendMessage(nil, id, &subscribe.Event{Type: subscribe.Failed, Problem: problemOf(err)})
@@ -158,8 +158,9 @@ func appendLiveEvent(dst []byte, e *subscribe.Event) []byte {
 	return append(dst, '}')
 }
 
-// spend takes credit for one event, and waits for it. Who shuts down does not wait.
-func (f *socketSubscription) spend(ctx context.Context, leaving <-chan struct{}) error {
+// consumeCredit takes credit for one event, and waits if there is none. Shutdown interrupts the
+// wait.
+func (f *socketSubscription) consumeCredit(ctx context.Context, shuttingDown <-chan struct{}) error {
 	for {
 		f.mu.Lock()
 		credit := f.credit
@@ -174,14 +175,14 @@ func (f *socketSubscription) spend(ctx context.Context, leaving <-chan struct{})
 		case <-f.more:
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-leaving:
+		case <-shuttingDown:
 			return problem.New(problem.ShuttingDown, "the server is shutting down").WithHint("reconnect and resume after the last position")
 		}
 	}
 }
 
-// grant lets a live query send more events. It has no answer unless it is refused.
-func (k *socket) grant(_ context.Context, m *wire.SocketRequest, _ int) error {
+// grantCredit lets a live query send more events. It sends a response only on error.
+func (k *socket) grantCredit(_ context.Context, m *wire.SocketRequest, _ int) error {
 	if m.Credit == nil || *m.Credit < 1 {
 		return k.refuse(m.ID, problem.New(problem.BadRequest, "credit is a number of events, from 1"))
 	}
@@ -189,7 +190,7 @@ func (k *socket) grant(_ context.Context, m *wire.SocketRequest, _ int) error {
 	f := k.mu.subscriptions[m.ID]
 	k.mu.Unlock()
 	if f == nil {
-		return nil // it has ended while the grant was on its way
+		return nil // the query ended while the grant was in transit
 	}
 	f.mu.Lock()
 	if f.credit >= 0 {
@@ -203,7 +204,7 @@ func (k *socket) grant(_ context.Context, m *wire.SocketRequest, _ int) error {
 	return nil
 }
 
-// unsubscribe ends a live query. The answer comes behind its last event.
+// unsubscribe ends a live query. The response follows its last event.
 func (k *socket) unsubscribe(_ context.Context, m *wire.SocketRequest, _ int) error {
 	k.mu.Lock()
 	f := k.mu.subscriptions[m.ID]

@@ -10,9 +10,9 @@ import (
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
-// Cells decodes a record of a file without types where it stands, so that no JSON has to be made of
-// it. The next call of Draft is then about the record. Cells returns false if it cannot read all
-// cells: Draft reads the row as JSON, and says what is wrong with it.
+// Cells decodes a record of an untyped file in place, without converting it to JSON. The next call
+// of Draft then applies to that record. Cells returns false if it cannot decode every cell, in
+// which case Draft reads the row as JSON and reports the error.
 func (d *Drafter) Cells(record []byte, names [][]byte, cells []tabular.Cell) bool {
 	return d.decoder.readCells(record, names, cells)
 }
@@ -37,8 +37,8 @@ func (d *decoder) readCells(record []byte, names [][]byte, cells []tabular.Cell)
 	return true
 }
 
-// headerOf returns the columns that have these names, which are JSON strings. It returns none if a
-// name is no column's, or comes twice.
+// headerOf returns the columns with the given names, which are JSON strings. The result is empty if
+// a name is unknown or duplicated.
 func (d *decoder) headerOf(names [][]byte) []int {
 	header, seen := make([]int, 0, len(names)), make([]bool, len(d.columns))
 	for _, name := range names {
@@ -51,8 +51,8 @@ func (d *decoder) headerOf(names [][]byte) []int {
 	return header
 }
 
-// readCell sets v to what Spelling gives for a cell. It returns false for one that takes a closer
-// look. The value of a text shares the cell's memory.
+// readCell sets v to the value that Spelling would return for a cell. It returns false if the cell
+// needs the slow path. A text value shares the cell's memory.
 func readCell(v *expr.Value, c *tabular.Cell, t *expr.Type) bool {
 	text := c.Text
 	if len(text) == 0 && (t.Kind != expr.Text && t.Kind != expr.Blob || !c.Quoted) {
@@ -78,12 +78,13 @@ func readCell(v *expr.Value, c *tabular.Cell, t *expr.Type) bool {
 	return err == nil && !infinite(v)
 }
 
-// infinite reports whether v is an infinite number, which may have been a finite one out of range.
+// infinite reports whether v is infinite, which may be the result of a finite number that is out of
+// range.
 func infinite(v *expr.Value) bool {
 	return (v.Kind() == expr.Real || v.Kind() == expr.Double) && math.IsInf(v.Float(), 0)
 }
 
-// trimmed reports whether a text has surely no space around it.
+// trimmed reports whether text is guaranteed to have no leading or trailing white space.
 func trimmed(text []byte) bool {
 	first, last := text[0], text[len(text)-1]
 	return first > ' ' && first < utf8.RuneSelf && last > ' ' && last < utf8.RuneSelf

@@ -12,30 +12,30 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// decoder turns the JSON objects of one request into values of a table's columns, without maps
-// and boxed values: bulk loads spend most of their time here. It is used by one goroutine.
+// decoder converts the JSON objects of one request to column values. It avoids maps and boxed
+// values, because bulk loads spend most of their time here. It is not safe for concurrent use.
 type decoder struct {
 	table   *materializer.Table
 	columns []materializer.Column
-	hidden  bool           // the caller may give hidden columns
+	hidden  bool           // the caller may set hidden columns
 	places  map[string]int // see named
-	// the columns of the last row's members, in their order: the next row's are mostly the same, and the
-	// first row's those of the table
+	// guess lists the columns of the last row's members in order, which usually predicts the next
+	// row. Initially it lists the table's columns.
 	guess    []int
-	spelling tabular.Spelling // of values
-	foreign  bool             // a value may be written as Kalam does not write it
-	cells    bool             // strings are cells of a file without types
-	header   []int            // the columns of its cells; nil before its first record
-	lenient  bool             // members that are no columns are left out
-	values   []expr.Value     // of the last row; those of text may share its memory
-	set      []bool           // which columns the last row has; values of others mean nothing
+	spelling tabular.Spelling // how values are formatted
+	foreign  bool             // values may not be in Kalam's own format
+	cells    bool             // strings are cells of an untyped file
+	header   []int            // the column of each cell; nil before the first record
+	lenient  bool             // unknown members are ignored
+	values   []expr.Value     // the last row's values; text may share the row's memory
+	set      []bool           // which columns the last row has; other values are stale
 	version  []byte           // the text of the last row's _version, nil if it has none
-	read     []byte           // the last row, if it was read and decode has not been asked for it yet
+	read     []byte           // the last row, if it was scanned but not yet passed to decode
 	watcher  watcher
 }
 
-// newDecoder decodes rows of t's newest schema. Hidden columns may be given only if hidden is
-// set.
+// newDecoder returns a decoder for the latest schema of t. Rows may set hidden columns only if
+// hidden is true.
 func newDecoder(t *materializer.Table, hidden bool) *decoder {
 	columns := t.Schema().Columns
 	d := &decoder{
@@ -50,15 +50,14 @@ func newDecoder(t *materializer.Table, hidden bool) *decoder {
 	return d
 }
 
-// spell says how values are written.
+// spell sets the format of values.
 func (d *decoder) spell(s tabular.Spelling) {
 	d.spelling, d.cells = s, s.Cells
 	d.foreign = s != tabular.Spelling{Cells: s.Cells}
 }
 
-// decode reads one object into values and set, which stay as they are until the next call or until
-// raw changes. A member that no column is named after, or that comes twice, is an error: silently
-// dropping what a user sent is no option.
+// decode reads one object into values and set, which remain valid until the next call or until raw
+// changes. An unknown or duplicate member is an error, so that user data is never silently dropped.
 func (d *decoder) decode(raw []byte) error {
 	if d.hasRead(raw) || d.scan(raw) == len(raw) {
 		d.read = nil
@@ -67,7 +66,7 @@ func (d *decoder) decode(raw []byte) error {
 	return d.examine(raw)
 }
 
-// examine is decode for any row. It takes longer than scan, and says what is wrong.
+// examine is the slow path of decode. It handles any row and reports errors.
 func (d *decoder) examine(raw []byte) error {
 	d.begin()
 	member := 0
@@ -88,13 +87,13 @@ func (d *decoder) examine(raw []byte) error {
 	return err
 }
 
-// begin forgets the last row.
+// begin resets the state of the last row.
 func (d *decoder) begin() {
 	clear(d.set)
 	d.version, d.read, d.watcher.found = nil, nil, nil
 }
 
-// enter gives a column its value.
+// enter decodes the value of a column.
 func (d *decoder) enter(place int, value []byte) error {
 	v, err := d.spelling.Value(value, d.columns[place].Type)
 	if err != nil {
@@ -105,7 +104,7 @@ func (d *decoder) enter(place int, value []byte) error {
 	return nil
 }
 
-// keep gives the last row's values memory of their own.
+// keep copies the last row's values, so that they no longer share its memory.
 func (d *decoder) keep() {
 	for i, given := range d.set {
 		if given {
@@ -114,8 +113,7 @@ func (d *decoder) keep() {
 	}
 }
 
-// lacksKey reports whether the last row has no value for a column of the key, which has no default
-// either.
+// lacksKey reports whether the last row omits a key column that has no default.
 func (d *decoder) lacksKey() bool {
 	for _, i := range d.table.Schema().Key {
 		if !d.set[i] && d.columns[i].Default == nil {
@@ -125,7 +123,7 @@ func (d *decoder) lacksKey() bool {
 	return false
 }
 
-// fill gives the last row the columns of an object that it lacks.
+// fill sets the columns that the last row omits from the members of object.
 func (d *decoder) fill(object []byte) error {
 	_, err := jsontext.Members(object, func(name, value []byte) error {
 		if place, ok := d.named()[string(name)]; ok && !d.set[place] {
@@ -136,7 +134,7 @@ func (d *decoder) fill(object []byte) error {
 	return err
 }
 
-// expect notes the row's precondition.
+// expect records the row's precondition.
 func (d *decoder) expect(value []byte) error {
 	if d.version != nil {
 		return problem.New(problem.DuplicateColumn, "%s is given twice", VersionMember)
@@ -145,8 +143,8 @@ func (d *decoder) expect(value []byte) error {
 	return nil
 }
 
-// named returns the places of columns by the names that the caller may give. Most requests are small and
-// do not need it.
+// named returns the indexes of the columns that the caller may set, by name. The map is built
+// lazily, because most requests are small and do not need it.
 func (d *decoder) named() map[string]int {
 	if d.places == nil {
 		d.places = make(map[string]int, len(d.columns))
@@ -159,7 +157,7 @@ func (d *decoder) named() map[string]int {
 	return d.places
 }
 
-// place finds the column that the member-th name of the row means.
+// place returns the index of the column for the row's member with the given ordinal and name.
 func (d *decoder) place(member int, name []byte) (int, error) {
 	if member < len(d.guess) {
 		if i := d.guess[member]; string(name) == d.columns[i].Name {
@@ -171,14 +169,14 @@ func (d *decoder) place(member int, name []byte) (int, error) {
 		if i, ok = d.inOtherCase(string(name)); !ok {
 			return 0, d.unknown(string(name))
 		}
-		d.places[string(name)] = i // of the next row too
+		d.places[string(name)] = i // cached for the next row
 	}
 	d.guess = append(d.guess[:min(member, len(d.guess))], i)
 	return i, d.once(i)
 }
 
-// inOtherCase finds the column that has the name but for upper and lower case, as SQL does: Go's
-// structs without tags have names that begin with a capital.
+// inOtherCase finds a column by case-insensitive name, as SQL does. Go structs without tags produce
+// capitalized names.
 func (d *decoder) inOtherCase(name string) (place int, ok bool) {
 	for i, c := range d.columns {
 		if _, ok := d.named()[c.Name]; ok && strings.EqualFold(c.Name, name) {

@@ -14,18 +14,19 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// Mode is what a body's rows are for.
+// Mode is the operation that is applied to each row.
 type Mode string
 
 // The modes.
 const (
 	Insert Mode = "insert" // the keys must not exist
-	Upsert Mode = "upsert" // whole rows, whether the keys exist or not
-	Patch  Mode = "patch"  // the given columns of existing rows
-	Delete Mode = "delete" // the given keys, which must exist
+	Upsert Mode = "upsert" // writes whole rows, whether or not the keys exist
+	Patch  Mode = "patch"  // updates the given columns of existing rows
+	Delete Mode = "delete" // deletes the given keys, which must exist
 )
 
-// AccessOf is what a caller needs on the table, all of it, as for the statements of that effect.
+// AccessOf lists all privileges that each mode requires on the table. They match those of the
+// equivalent SQL statements.
 var AccessOf = map[Mode]identity.Access{
 	Insert: identity.Insert,
 	Upsert: identity.Insert | identity.Update,
@@ -33,7 +34,7 @@ var AccessOf = map[Mode]identity.Access{
 	Delete: identity.Delete,
 }
 
-// ParseMode reads the name of a mode; none is Insert.
+// ParseMode parses the name of a mode. The empty string means Insert.
 func ParseMode(s string) (Mode, error) {
 	switch m := Mode(s); m {
 	case "":
@@ -48,41 +49,43 @@ func ParseMode(s string) (Mode, error) {
 	return "", p
 }
 
-// Drafter turns the JSON rows of one request into mutations. It is used by one goroutine.
+// Drafter converts the JSON rows of one request to mutations. It is not safe for concurrent use.
 type Drafter struct {
 	Table *materializer.Table
 	Mode  Mode
-	Cond  Precondition // of each row
+	Cond  Precondition // applies to each row
 
-	// Rest returns an object with columns that a row may leave out since they are known from
-	// elsewhere. It is asked for when a row has no value for a part of its key. nil: there are none.
+	// Rest returns an object with the columns that a row may omit because they come from another
+	// source. It is called when a row lacks part of its key. It may be nil.
 	Rest func() ([]byte, error)
 
-	// Columns limits what the rows may write. nil: the caller has its rights on the whole table.
+	// Columns restricts the columns that rows may write. It is nil if the caller's privileges cover
+	// the whole table.
 	Columns *materializer.ColumnRights
 
 	decoder *decoder
 	drafter *materializer.Drafter
 }
 
-// NewDrafter drafts for t on behalf of caller; now, in microseconds, is what now() gives in
-// defaults.
+// NewDrafter returns a Drafter that writes to t on behalf of caller. now is the value of now() in
+// column defaults, in microseconds.
 func NewDrafter(t *materializer.Table, caller identity.Caller, now int64, ids *materializer.IDs, mode Mode, cond Precondition) *Drafter {
 	return &Drafter{
 		Table: t, Mode: mode, Cond: cond, decoder: newDecoder(t, caller.AllRows), drafter: materializer.NewDrafter(t, caller, now, ids),
 	}
 }
 
-// SpreadTo says to which partition rows without a key go.
+// SpreadTo sets the partition for rows without a key.
 func (d *Drafter) SpreadTo(partition int32) { d.drafter.SpreadTo(log.PartitionID(partition)) }
 
-// Read says how the rows are written.
+// Read sets the format options of the rows.
 func (d *Drafter) Read(o *tabular.Options) {
 	d.decoder.lenient = o.Lenient
 	d.decoder.spell(o.Spelling)
 }
 
-// Request names what the rows are for, as a part of what an idempotency key stands for.
+// Request returns a description of the operation on table, which is part of the fingerprint of an
+// idempotent request.
 func (d *Drafter) Request(table log.TableID) string {
 	spelling := ""
 	if s := d.decoder.spelling; s != (tabular.Spelling{}) {
@@ -94,17 +97,17 @@ func (d *Drafter) Request(table log.TableID) string {
 	}, "/")
 }
 
-// End returns the length of the JSON row that text begins with. It returns 0 if the row does not end
-// in text, or if it is not plain enough to tell. To find the end is to decode the row, so the next
-// call of Draft does not do so again if it is about this row.
+// End returns the length of the JSON row at the start of text. It returns 0 if the row does not end
+// in text or needs the slow path. Finding the end also decodes the row, so the next call of Draft
+// for this row does not decode it again.
 func (d *Drafter) End(text []byte) int {
 	n := d.decoder.scan(text)
 	d.decoder.read = text[:n]
 	return n
 }
 
-// Draft makes the mutation of one JSON row. conditional says that the row, or the request, has a
-// precondition.
+// Draft returns the mutation for one JSON row. conditional reports whether the row or the request
+// has a precondition.
 func (d *Drafter) Draft(raw []byte) (m materializer.Mutation, conditional bool, err error) {
 	if err := d.decoder.decode(raw); err != nil {
 		return m, false, err
@@ -130,7 +133,7 @@ func (d *Drafter) Draft(raw []byte) (m materializer.Mutation, conditional bool, 
 	return m, cond.Given(), nil
 }
 
-// complete asks for the key of the row just decoded if it lacks it.
+// complete calls Rest if the decoded row lacks part of its key.
 func (d *Drafter) complete() error {
 	if d.Rest == nil || !d.decoder.lacksKey() {
 		return nil
@@ -142,7 +145,7 @@ func (d *Drafter) complete() error {
 	return d.decoder.fill(rest)
 }
 
-// precondition is that of the row just decoded.
+// precondition returns the precondition of the decoded row.
 func (d *Drafter) precondition() (Precondition, error) {
 	if d.decoder.version == nil {
 		return d.Cond, nil
@@ -154,8 +157,8 @@ func (d *Drafter) precondition() (Precondition, error) {
 	return parseVersionMember(d.decoder.version, d.Mode)
 }
 
-// checkColumns applies the caller's column privileges to the row just decoded. An upsert replaces the
-// whole row, so it updates the columns that it leaves out too.
+// checkColumns checks the decoded row against the caller's column privileges. An upsert replaces
+// the whole row, so it also updates the columns that it omits.
 func (d *Drafter) checkColumns(cond Precondition) error {
 	if d.Columns == nil {
 		return nil
@@ -180,7 +183,7 @@ func (d *Drafter) mutation(cond Precondition) (materializer.Mutation, error) {
 	values, set := d.decoder.values, d.decoder.set
 	switch d.Mode {
 	case Patch:
-		d.decoder.keep() // the mutation has the values themselves
+		d.decoder.keep() // the mutation retains the values
 		return d.drafter.Patch(values, set)
 	case Delete:
 		if err := d.keyOnly(); err != nil {
@@ -204,7 +207,7 @@ func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (mater
 	return m, err
 }
 
-// replacement turns the upsert of a row into a patch of all its columns, which asks for the row to
+// replacement converts the upsert of a row to a patch of all its columns, which requires the row to
 // exist.
 func (d *Drafter) replacement(m materializer.Mutation, row []expr.Value) materializer.Mutation {
 	schema := d.Table.Schema()
@@ -221,8 +224,8 @@ func (d *Drafter) replacement(m materializer.Mutation, row []expr.Value) materia
 	return m
 }
 
-// keyOnly refuses other columns in a row that names what to delete: they could be meant as a
-// condition, and are none.
+// keyOnly rejects non-key columns in a row to delete. The user might expect them to act as a
+// condition, which they do not.
 func (d *Drafter) keyOnly() error {
 	schema := d.Table.Schema()
 	for i, given := range d.decoder.set {

@@ -6,16 +6,16 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// exactDigits is the number of digits that a float64 holds exactly, whatever they are.
+// exactDigits is the number of decimal digits that a float64 always represents exactly.
 const exactDigits = 15
 
-// powers has the powers of ten by which a number of so few digits may be divided. As a float64 holds
-// them and the number exactly, the quotient is the float64 that is next to what is written.
+// powers holds the powers of ten that scale a number of up to exactDigits digits. Both operands are
+// exact in a float64, so the quotient is correctly rounded.
 var powers = [exactDigits + 1]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15}
 
-// number reads the number at at into v as most are written: digits, and for a DOUBLE a few of them,
-// maybe with a point. It returns the place behind the digits, where the caller has to look whether
-// the number ends, or 0 for all else and for other kinds.
+// number is the fast path for the number at text[at]: an integer, or a DOUBLE with few digits and
+// an optional decimal point. It stores the number in v and returns the index after the digits,
+// where the caller must check that the number ends. It returns 0 for other forms and other kinds.
 func number(v *expr.Value, text []byte, at int, kind expr.Kind) (end int) {
 	if kind != expr.BigInt && kind != expr.Integer && kind != expr.Double || at == len(text) {
 		return 0
@@ -44,7 +44,7 @@ func number(v *expr.Value, text []byte, at int, kind expr.Kind) (end int) {
 	return end
 }
 
-// double is number for a DOUBLE, of which count digits were read before at, which stand for n.
+// double continues number for a DOUBLE. The count digits before at have the value n.
 func double(v *expr.Value, text []byte, at, count int, n uint64, negative bool) (end int) {
 	end, fraction := at, 0
 	if end < len(text) && text[end] == '.' {
@@ -64,7 +64,7 @@ func double(v *expr.Value, text []byte, at, count int, n uint64, negative bool) 
 	return end
 }
 
-// digits reads digits into n. Too many make nonsense of it.
+// digits accumulates decimal digits in n. It does not detect overflow.
 func digits(text []byte, at int, n uint64) (uint64, int) {
 	for ; at < len(text); at++ {
 		c := text[at] - '0'

@@ -10,25 +10,26 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// VersionMember is the member of a row that is its precondition rather than a column: no column's
-// name begins with an underscore.
+// VersionMember is the member of a row that holds its precondition. It cannot clash with a column,
+// because column names do not begin with an underscore.
 const VersionMember = "_version"
 
-// Precondition is what must hold of one row before it is written: what If-Match and If-None-Match
-// ask of a body's only row, and _version of each of several.
+// Precondition is a condition that a row must satisfy before it is written. It comes from If-Match
+// or If-None-Match for a single row, or from the _version member of each row.
 type Precondition struct {
-	Version int64 // of the row, or materializer.AnyVersion
+	Version int64 // the expected version, or materializer.AnyVersion
 	Exists  bool  // If-Match: *, "_version": "*"
 	Absent  bool  // If-None-Match: *, "_version": null
 }
 
-// AnyRow is the precondition that always holds.
+// AnyRow returns the precondition that always holds.
 func AnyRow() Precondition { return Precondition{Version: materializer.AnyVersion} }
 
-// Given reports whether there is anything that must hold.
+// Given reports whether p imposes any condition.
 func (p Precondition) Given() bool { return p.Version >= 0 || p.Exists || p.Absent }
 
-// ParsePrecondition reads the headers of a request.
+// ParsePrecondition parses the precondition of a whole request. match is the expected version or
+// "*" if the row must exist. noneMatch is "*" if the row must not exist. Either may be empty.
 func ParsePrecondition(h http.Header, mode Mode) (Precondition, error) {
 	p := AnyRow()
 	match, noneMatch := strings.TrimSpace(h.Get("If-Match")), strings.TrimSpace(h.Get("If-None-Match"))
@@ -58,7 +59,7 @@ func parseVersionMember(raw []byte, mode Mode) (Precondition, error) {
 	return p, p.check(mode)
 }
 
-// match reads a version, quoted or not, or *, and reports whether it is one.
+// match parses a version or *, with or without quotes, and reports whether s is valid.
 func (p *Precondition) match(s string) bool {
 	s = strings.Trim(s, `"`)
 	if s == "*" {
@@ -73,7 +74,7 @@ func (p *Precondition) match(s string) bool {
 	return true
 }
 
-// check refuses a precondition under which the mode could never write anything.
+// check rejects a precondition under which the mode could never write a row.
 func (p Precondition) check(mode Mode) error {
 	if (p.Version >= 0 || p.Exists) && mode == Insert {
 		return problem.New(problem.BadRequest, "a version asks for a row that exists, mode insert for one that does not").

@@ -10,16 +10,15 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// What a member is, besides the column whose place it has.
+// Kinds of members other than columns, which are identified by their non-negative index.
 const (
-	noMember = -1 - iota // its name cannot be read, or means nothing here
+	noMember = -1 - iota // the name is unreadable or invalid
 	versionMember
-	unknownMember // which is left out
+	unknownMember // ignored in lenient mode
 )
 
-// scan decodes the object that text begins with, up to its closing brace, and returns its length.
-// It goes over the text once. It returns 0 if the object does not end in text, and if anything is
-// wrong with it or unusual: decode then finds out what.
+// scan decodes the object at the start of text in a single pass and returns its length. It returns
+// 0 if the object does not end in text, is invalid or needs the slow path. decode then examines it.
 func (d *decoder) scan(text []byte) int {
 	d.begin()
 	at := jsontext.SkipSpace(text, 1)
@@ -52,12 +51,12 @@ func (d *decoder) scan(text []byte) int {
 	return 0
 }
 
-// hasRead reports whether raw is the row that scan has read last.
+// hasRead reports whether raw is the row that scan decoded last.
 func (d *decoder) hasRead(raw []byte) bool {
 	return len(raw) > 0 && len(raw) == len(d.read) && &raw[0] == &d.read[0]
 }
 
-// member finds the column that the name at at means, and the place behind its closing quote.
+// member returns the column for the name at text[at], and the index after its closing quote.
 func (d *decoder) member(text []byte, at, member int) (column, end int) {
 	if member < len(d.guess) {
 		column = d.guess[member]
@@ -87,7 +86,7 @@ func (d *decoder) member(text []byte, at, member int) (column, end int) {
 	return column, end + 1
 }
 
-// value reads the value at at and returns the place behind it, 0 if it cannot.
+// value decodes the value at text[at] and returns the index after it, or 0 on failure.
 func (d *decoder) value(text []byte, at, column int) int {
 	if column >= 0 && at < len(text) {
 		if end := d.plainValue(text, at, column); end > 0 {
@@ -111,8 +110,8 @@ func (d *decoder) value(text []byte, at, column int) int {
 	return end
 }
 
-// plainValue is value for the ways in which most values are written. It gives what enter gives, and
-// copies nothing. It returns 0 for other ways.
+// plainValue is the fast path of value for common forms. It has the same result as enter but does
+// not copy. It returns 0 for other forms.
 func (d *decoder) plainValue(text []byte, at, column int) (end int) {
 	v, t := &d.values[column], &d.columns[column].Type
 	switch text[at] {
@@ -134,7 +133,7 @@ func (d *decoder) plainValue(text []byte, at, column int) (end int) {
 	return end
 }
 
-// plainText reads a string without escapes, whose first character is at at.
+// plainText decodes a string without escapes whose first character is text[at].
 func (d *decoder) plainText(v *expr.Value, text []byte, at int, t *expr.Type) (next int) {
 	if t.Kind != expr.Text {
 		return d.typedText(v, text, at, t)
@@ -147,7 +146,7 @@ func (d *decoder) plainText(v *expr.Value, text []byte, at int, t *expr.Type) (n
 	return end + 1
 }
 
-// typedText is plainText for types other than TEXT: files without types have all values as strings.
+// typedText is plainText for types other than TEXT. In untyped files, all values are strings.
 func (d *decoder) typedText(v *expr.Value, text []byte, at int, t *expr.Type) (next int) {
 	if t.Kind == expr.JSON || t.Kind == expr.List || d.foreign {
 		return 0
@@ -160,7 +159,7 @@ func (d *decoder) typedText(v *expr.Value, text []byte, at int, t *expr.Type) (n
 		return 0
 	}
 	if d.cells && (end == at || !trimmed(text[at:end])) {
-		return 0 // NULL, or a value with space around it
+		return 0 // NULL, or a value with surrounding white space
 	}
 	var err error
 	if *v, err = expr.FromJSONText(unsafe.String(unsafe.SliceData(text[at:]), end-at), *t); err != nil || d.cells && infinite(v) {

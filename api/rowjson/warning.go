@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/jsontext"
 )
 
-// watcher finds the first value of each column that is stored with fewer digits or without its
-// time zone.
+// watcher finds the first value of each column that loses digits or its time zone when it is
+// stored.
 type watcher struct {
 	enabled bool
 	found   []warning // in the last row
@@ -37,7 +37,7 @@ func (d *Drafter) Warnings() (texts []string) {
 	return texts
 }
 
-// mayAlter is a quick test that spares the most frequent values the call of watch.
+// mayAlter is a cheap test that avoids calling watch for the most common types.
 func (d *decoder) mayAlter(column int) bool {
 	k := d.columns[column].Type.Kind
 	return k != expr.Text && k != expr.BigInt && k != expr.Integer
@@ -76,8 +76,9 @@ func decimalRounds(v *expr.Value, text []byte) bool {
 	return !bytes.Equal(significand(given[:0], text), significand(stored[:0], expr.AppendJSON(stored[:0], *v)))
 }
 
-// floatRounds accepts a float that was printed with more digits than it needs, such as
-// 0.10000000000000001. To save time it assumes that of a DOUBLE with a point and up to 17 digits.
+// floatRounds reports whether v loses digits of text. It accepts a float that was printed with more
+// digits than it needs, such as 0.10000000000000001. To save time, it assumes this of any DOUBLE
+// with a decimal point and up to 17 digits.
 func floatRounds(v *expr.Value, text []byte) bool {
 	var given, stored [48]byte
 	f, digits := v.Float(), significand(given[:0], text)
