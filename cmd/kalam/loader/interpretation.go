@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kalamlog.dev/kalam/api/rowjson"
+	"kalamlog.dev/kalam/api/ingest/rowjson"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/tabular"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/api/rowjson"
+	"kalamlog.dev/kalam/api/ingest/rowjson"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/suggest"
 	"kalamlog.dev/kalam/internal/tabular"

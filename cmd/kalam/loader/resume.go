@@ -11,7 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kalamlog.dev/kalam/api/rowjson"
+	"kalamlog.dev/kalam/api/ingest/rowjson"
 )
 
 // appends reports whether writing a row twice would store it twice or be refused.
