@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strconv"
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/api/ingest"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
@@ -19,16 +19,16 @@ import (
 // failedWrite describes a write of rows that has failed.
 type failedWrite struct {
 	namespace, table string
-	key              string  // the idempotency key as the client sent it
-	in               *Loader // nil if the body was not read
+	key              string         // the idempotency key as the client sent it
+	in               *ingest.Loader // nil if the body was not read
 	catchUp          *log.CatchUp
 }
 
-func (s *Server) failedRequest(c echo.Context, in *Loader) failedWrite {
+func (s *Server) failedRequest(c echo.Context, in *ingest.Loader) failedWrite {
 	return failedWrite{c.Param("namespace"), c.Param("table"), c.Request().Header.Get("Idempotency-Key"), in, s.log.NewCatchUp()}
 }
 
-func failedMessage(m *wire.SocketRequest, in *Loader, catchUp *log.CatchUp) failedWrite {
+func failedMessage(m *wire.SocketRequest, in *ingest.Loader, catchUp *log.CatchUp) failedWrite {
 	return failedWrite{cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table, m.IdempotencyKey, in, catchUp}
 }
 
@@ -55,14 +55,14 @@ func (s *Server) checkAlreadyApplied(ctx context.Context, w failedWrite, failed 
 	if err != nil || !refused {
 		return cmp.Or(err, failed)
 	}
-	var before Result // the chunks of this request that succeeded
+	var before ingest.Result // the chunks of this request that succeeded
 	if w.in != nil {
 		before = w.in.Result
 	}
 	rows, refusal := before.Rows, problem.As(failed)
 	isTarget := map[log.TableID]bool{}
 	for n := before.Batches; ; n++ {
-		r, found, err := s.materializer.Recall(ChunkKey(key, n, scope), clock.Micros(s.clock), s.writer.IdempotencyLimits().Age)
+		r, found, err := s.materializer.Recall(ingest.ChunkKey(key, n, scope), clock.Micros(s.clock), s.writer.IdempotencyLimits().Age)
 		if err != nil {
 			return err
 		}
@@ -97,10 +97,7 @@ func (s *Server) explainsRefusal(w failedWrite, r *materializer.Remembered, tabl
 	t, err := s.materializer.Catalog().Table(w.namespace, w.table)
 	named, changed := err == nil && t.ID == table, s.materializer.ChangedSince(table, r.Timestamp)
 	if code == problem.IdempotencyMismatch { // the fingerprint covers the table's id
-		return !named && changed && w.in != nil && w.in.failed != nil && w.in.chunkFingerprint(w.in.failed, table) == r.Fingerprint
+		return !named && changed && w.in != nil && w.in.FailedChunkMatches(table, r.Fingerprint)
 	}
 	return changed || named && (code == problem.Forbidden || code == problem.DiskFull)
 }
-
-// ChunkKey returns the idempotency key of chunk n of an input, counting from 0.
-func ChunkKey(key string, n int, scope string) string { return key + "/" + strconv.Itoa(n) + scope }

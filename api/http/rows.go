@@ -1,14 +1,17 @@
 package http
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/api/ingest"
 	"kalamlog.dev/kalam/api/ingest/rowjson"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
@@ -25,7 +28,7 @@ const maxIdempotencyKey = 255
 // atomic=true, is stored atomically. If a longer body fails midway, its first rows remain stored
 // and the response reports their number.
 func (s *Server) postRows(c echo.Context) error {
-	in, done, err := s.newIngest(c)
+	in, done, err := s.newLoader(c)
 	if err != nil {
 		return err
 	}
@@ -40,7 +43,7 @@ func (s *Server) postRows(c echo.Context) error {
 		c.Response().Header().Set("Idempotency-Since", s.idempotencySince())
 	}
 	if err == nil && in.Rows.Rows() == 1 && in.Drafter.Mode != rowjson.Delete {
-		if etag := in.Result.etag(); etag != "" {
+		if etag := writtenETag(&in.Result); etag != "" {
 			c.Response().Header()["Etag"] = []string{etag}
 		}
 	}
@@ -51,29 +54,29 @@ func (s *Server) postRows(c echo.Context) error {
 }
 
 // appendRowsReply appends the response to r after in has written its rows or failed with err.
-func (s *Server) appendRowsReply(dst []byte, r *http.Request, in *Loader, err error) (reply []byte, status int) {
+func (s *Server) appendRowsReply(dst []byte, r *http.Request, in *ingest.Loader, err error) (reply []byte, status int) {
 	if err == nil {
 		position := in.Result.Position
 		if position.IsZero() {
 			position = s.log.Position()
 		}
-		return in.Result.append(dst, position), http.StatusOK
+		return appendWriteReply(dst, &in.Result, position), http.StatusOK
 	}
 	w, status := s.describe(r, err)
 	if !problem.Is(err, problem.AlreadyApplied) { // this error counts the earlier request's rows
 		w.RowsKept = &in.Result.Rows
-		if hint := in.Result.hint(); hint != "" {
+		if hint := resumeHint(&in.Result); hint != "" {
 			w.Hint = strings.TrimPrefix(w.Hint+"; "+hint, "; ")
 		}
 	}
-	failed := in.Result.reply()
+	failed := writeReplyOf(&in.Result)
 	failed.Error = &w
 	return append(dst, encode(failed)...), status
 }
 
-// newIngest validates everything in a request except its body. done releases the loader's
+// newLoader validates everything in a request except its body. done releases the loader's
 // resources.
-func (s *Server) newIngest(c echo.Context) (in *Loader, done func(), err error) {
+func (s *Server) newLoader(c echo.Context) (in *ingest.Loader, done func(), err error) {
 	r := c.Request()
 	caller, ok := identity.FromContext(r.Context())
 	if !ok {
@@ -123,7 +126,7 @@ func (s *Server) newIngest(c echo.Context) (in *Loader, done func(), err error) 
 			rows.Take = drafter.Cells
 		}
 	}
-	in = &Loader{
+	in = &ingest.Loader{
 		Rows: rows, CSV: format.csv, Drafter: drafter, Write: s.writeWith(permit), Key: key, Scope: scope, Caller: caller.Name, Atomic: atomic,
 		Order: orderTicketOf(r.Context()), Rejects: rejects,
 	}
@@ -132,6 +135,29 @@ func (s *Server) newIngest(c echo.Context) (in *Loader, done func(), err error) 
 		s.buffers.Put(buf)
 		closeBody()
 	}, nil
+}
+
+// rejectsOf opens the rejects table that a request names. It returns nil if the request names none.
+func (s *Server) rejectsOf(ctx context.Context, caller identity.Caller, name, firstRow string, target *materializer.Table) (*ingest.Rejects, error) {
+	if name == "" {
+		return nil, nil //nolint:nilnil // most requests have none
+	}
+	first, err := strconv.ParseInt(cmp.Or(firstRow, "1"), 10, 64)
+	if err != nil || first < 1 || first > 1<<62 {
+		return nil, problem.New(problem.BadRequest, "%s is the number of a row, from 1", firstRowOption)
+	}
+	namespace, table, ok := strings.Cut(name, ".")
+	if !ok {
+		namespace, table = target.Namespace, name
+	}
+	t, err := s.engine.Table(ctx, identity.Insert, namespace, table)
+	if problem.Is(err, problem.UnknownTable) {
+		return nil, problem.As(err).WithHint("CREATE TABLE %s.%s (source TEXT, row BIGINT, reason TEXT, text TEXT) WITH (type = 'stream')", namespace, table)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ingest.NewRejects(t, target, caller, clock.Micros(s.clock), s.ids, first), nil
 }
 
 // queryOf returns the query parameters of a request. It avoids allocating a map if there are none,
@@ -148,7 +174,8 @@ func (s *Server) rowDrafterOf(c echo.Context, caller identity.Caller) (*rowjson.
 	if err != nil {
 		return nil, nil, err
 	}
-	cond, err := rowjson.ParsePrecondition(c.Request().Header, mode)
+	header := c.Request().Header
+	cond, err := rowjson.ParsePrecondition(header.Get("If-Match"), header.Get("If-None-Match"), mode)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"kalamlog.dev/kalam/api/ingest"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -196,7 +197,7 @@ func TestAtomicBodies(t *testing.T) {
 	if r.RowCount != 0 || *r.Error.RowsKept != 0 {
 		t.Errorf("kept %d rows, %d", r.RowCount, *r.Error.RowsKept)
 	}
-	r = s.refused(problem.NotAtomic, itemsPath+"?atomic=true", rows(1_000_000, AtomicRows+1))
+	r = s.refused(problem.NotAtomic, itemsPath+"?atomic=true", rows(1_000_000, ingest.AtomicRows+1))
 	if r.RowCount != 0 || !strings.Contains(r.Error.Hint, "atomic") {
 		t.Errorf("%+v", r)
 	}

@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
-	"io"
 	"net/http"
 	"strings"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
+	"kalamlog.dev/kalam/api/ingest"
 	"kalamlog.dev/kalam/api/ingest/rowjson"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
@@ -40,7 +37,7 @@ type writeRun struct {
 // runWrite is one write of a run.
 type runWrite struct {
 	request *wire.SocketRequest
-	rows    *Loader // nil if the request was rejected before its rows were read
+	rows    *ingest.Loader // nil if the request was rejected before its rows were read
 	err     error
 	answer  []byte
 }
@@ -52,7 +49,7 @@ func (r *writeRun) accepts(m *wire.SocketRequest) bool {
 
 // isShort reports whether the rows of a write are guaranteed to fit in one chunk.
 func isShort(m *wire.SocketRequest) bool {
-	return len(m.Body) <= maxRunBody && bytes.Count(m.Body, []byte{'{'}) <= ChunkRows
+	return len(m.Body) <= maxRunBody && bytes.Count(m.Body, []byte{'{'}) <= ingest.ChunkRows
 }
 
 // join adds a write to the pending run, or to a new one.
@@ -152,8 +149,8 @@ func (s *Server) write(r *writeRun) error {
 	var chunks []*runWrite
 	for i := range r.writes {
 		w := &r.writes[i]
-		if w.err = s.draft(w, caller, drafter, *buf); w.err == nil && w.rows.last.chunk != nil {
-			batches, chunks = append(batches, w.rows.last.chunk.batch), append(chunks, w)
+		if w.err = s.draft(w, caller, drafter, *buf); w.err == nil && w.rows.Batch() != nil {
+			batches, chunks = append(batches, w.rows.Batch()), append(chunks, w)
 		}
 	}
 	if len(batches) == 0 {
@@ -169,8 +166,7 @@ func (s *Server) write(r *writeRun) error {
 		return err
 	}
 	for i, w := range chunks {
-		w.rows.last.receipt, w.rows.last.err = all[i].Receipt, all[i].Err
-		w.err = w.rows.finishChunk()
+		w.err = w.rows.Finish(all[i].Receipt, all[i].Err)
 	}
 	return nil
 }
@@ -189,32 +185,8 @@ func (s *Server) draft(w *runWrite, caller identity.Caller, drafter *rowjson.Dra
 	}
 	rows := tabular.NewJSON(bytes.NewReader(w.request.Body), buf, s.limits.Row)
 	rows.End = drafter.End
-	w.rows = &Loader{Rows: rows, Drafter: drafter, Key: key, Scope: scope, Caller: caller.Name, Atomic: w.request.Atomic}
-	w.rows.last.chunk, err = w.rows.onlyChunk()
-	return err
-}
-
-// onlyChunk returns the chunk of an input that fits in one, or nil if the input has no rows.
-func (in *Loader) onlyChunk() (*chunk, error) {
-	if in.Key != "" {
-		in.digest = xxhash.New()
-	}
-	row, err := in.nextRow()
-	if err != nil {
-		if errors.Is(err, io.EOF) {
-			err = nil
-		}
-		return nil, err
-	}
-	c, _, err := in.nextChunk(row)
-	switch {
-	case errors.Is(err, io.EOF):
-		return c, nil
-	case err == nil:
-		return nil, errors.New("a short body has several chunks")
-	default:
-		return nil, err
-	}
+	w.rows = &ingest.Loader{Rows: rows, Drafter: drafter, Key: key, Scope: scope, Caller: caller.Name, Atomic: w.request.Atomic}
+	return w.rows.Prepare()
 }
 
 // answer builds the response to a finished write.

@@ -1,7 +1,6 @@
 package rowjson
 
 import (
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -30,9 +29,9 @@ func (p Precondition) Given() bool { return p.Version >= 0 || p.Exists || p.Abse
 
 // ParsePrecondition parses the precondition of a whole request. match is the expected version or
 // "*" if the row must exist. noneMatch is "*" if the row must not exist. Either may be empty.
-func ParsePrecondition(h http.Header, mode Mode) (Precondition, error) {
+func ParsePrecondition(match, noneMatch string, mode Mode) (Precondition, error) {
 	p := AnyRow()
-	match, noneMatch := strings.TrimSpace(h.Get("If-Match")), strings.TrimSpace(h.Get("If-None-Match"))
+	match, noneMatch = strings.TrimSpace(match), strings.TrimSpace(noneMatch)
 	switch {
 	case match != "" && noneMatch != "":
 		return p, problem.New(problem.BadRequest, "If-Match and If-None-Match exclude each other")

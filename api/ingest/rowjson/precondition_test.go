@@ -1,9 +1,6 @@
 package rowjson
 
-import (
-	"net/http"
-	"testing"
-)
+import "testing"
 
 func TestParsePrecondition(t *testing.T) {
 	t.Parallel()
@@ -29,10 +26,7 @@ func TestParsePrecondition(t *testing.T) {
 		{``, `"1"`, Upsert, Precondition{}, true},
 		{`1`, `*`, Upsert, Precondition{}, true},
 	} {
-		h := http.Header{}
-		h.Set("If-Match", c.match)
-		h.Set("If-None-Match", c.noneMatch)
-		have, err := ParsePrecondition(h, c.mode)
+		have, err := ParsePrecondition(c.match, c.noneMatch, c.mode)
 		if (err != nil) != c.bad || !c.bad && have != c.want {
 			t.Errorf("%q %q %s: %+v, %v", c.match, c.noneMatch, c.mode, have, err)
 		}

@@ -1,14 +1,12 @@
-package http
+package ingest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/api/ingest/rowjson"
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
@@ -24,38 +22,26 @@ type Rejects struct {
 	before  int64  // number of rows in the file before this input
 }
 
-// rejectsOf opens the rejects table that a request names. It returns nil if the request names none.
-func (s *Server) rejectsOf(ctx context.Context, caller identity.Caller, name, firstRow string, target *materializer.Table) (*Rejects, error) {
-	if name == "" {
-		return nil, nil //nolint:nilnil // most requests have none
+// NewRejects returns a Rejects that stores in t the invalid rows of an input for target. firstRow
+// is the number, from 1, of the input's first row in the file that it is part of. caller, now and
+// ids are as for rowjson.NewDrafter.
+func NewRejects(t, target *materializer.Table, caller identity.Caller, now int64, ids *materializer.IDs, firstRow int64) *Rejects {
+	r := &Rejects{
+		drafter: rowjson.NewDrafter(t, caller, now, ids, rowjson.Insert, rowjson.AnyRow()),
+		target:  target.QualifiedName(),
+		before:  firstRow - 1,
 	}
-	first, err := strconv.ParseInt(cmp.Or(firstRow, "1"), 10, 64)
-	if err != nil || first < 1 || first > 1<<62 {
-		return nil, problem.New(problem.BadRequest, "%s is the number of a row, from 1", firstRowOption)
-	}
-	namespace, table, ok := strings.Cut(name, ".")
-	if !ok {
-		namespace, table = target.Namespace, name
-	}
-	t, err := s.engine.Table(ctx, identity.Insert, namespace, table)
-	if problem.Is(err, problem.UnknownTable) {
-		return nil, problem.As(err).WithHint("CREATE TABLE %s.%s (source TEXT, row BIGINT, reason TEXT, text TEXT) WITH (type = 'stream')", namespace, table)
-	}
-	if err != nil {
-		return nil, err
-	}
-	r := &Rejects{drafter: rowjson.NewDrafter(t, caller, clock.Micros(s.clock), s.ids, rowjson.Insert, rowjson.AnyRow()), target: target.QualifiedName(), before: first - 1}
 	r.drafter.Read(&tabular.Options{Lenient: true})
-	return r, nil
+	return r
 }
 
 // mutation returns the mutation that stores the text of invalid row number n.
-func (r *Rejects) mutation(row int64, text []byte, reason *problem.Error) (materializer.Mutation, error) {
-	message := strings.TrimPrefix(reason.Message, tabular.RowPrefix(row)) // the number has its own column
+func (r *Rejects) mutation(n int64, text []byte, reason *problem.Error) (materializer.Mutation, error) {
+	message := strings.TrimPrefix(reason.Message, tabular.RowPrefix(n)) // the number has its own column
 	if reason.Hint != "" {
 		message += " (" + reason.Hint + ")"
 	}
-	record := []byte(`{"row":` + strconv.FormatInt(r.before+row, 10))
+	record := []byte(`{"row":` + strconv.FormatInt(r.before+n, 10))
 	for _, m := range []struct{ name, value string }{{"source", r.target}, {"reason", message}, {"text", strings.ToValidUTF8(string(text), "\ufffd")}} {
 		record = jsontext.AppendString(append(record, `,"`+m.name+`":`...), []byte(m.value))
 	}
@@ -66,10 +52,10 @@ func (r *Rejects) mutation(row int64, text []byte, reason *problem.Error) (mater
 // nextRow returns the next row of the input. If the row cannot be read and there is a rejects
 // table, it returns the text of the row and sets readErr.
 func (in *Loader) nextRow() ([]byte, error) {
-	row, err := in.Rows.Next()
+	raw, err := in.Rows.Next()
 	in.readErr = nil
 	if err == nil || in.Rejects == nil || problem.As(err) == nil {
-		return row, err
+		return raw, err
 	}
 	text, ok := in.Rows.Rejected()
 	if !ok {
@@ -80,13 +66,13 @@ func (in *Loader) nextRow() ([]byte, error) {
 }
 
 // reject adds an invalid row to the chunk as a row of the rejects table.
-func (in *Loader) reject(c *chunk, row []byte, reason *problem.Error) error {
-	m, err := in.Rejects.mutation(in.Rows.Rows(), row, reason)
+func (in *Loader) reject(c *chunk, raw []byte, reason *problem.Error) error {
+	m, err := in.Rejects.mutation(in.Rows.Rows(), raw, reason)
 	if err != nil {
 		return err
 	}
 	c.rejected[len(c.batch.Mutations)] = true
-	in.add(c, m, false, len(row))
+	in.add(c, m, false, len(raw))
 	return nil
 }
 

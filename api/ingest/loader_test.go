@@ -1,4 +1,4 @@
-package http
+package ingest
 
 import (
 	"context"
@@ -72,7 +72,7 @@ func quakes(t *testing.T) *materializer.Table {
 	return table
 }
 
-func (r *recorder) ingest(t *testing.T, body io.Reader, key string, cond rowjson.Precondition) *Loader {
+func (r *recorder) loader(t *testing.T, body io.Reader, key string, cond rowjson.Precondition) *Loader {
 	t.Helper()
 	d := rowjson.NewDrafter(quakes(t), identity.Root, 0, materializer.NewIDs(1), rowjson.Upsert, cond)
 	return &Loader{Rows: tabular.NewJSON(body, nil, 1<<20), Drafter: d, Write: r.write, Key: key, Caller: "root"}
@@ -90,7 +90,7 @@ func TestIngestCutsChunksInOrder(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int][]int{0: nil, 1: {1}, 999: {999}, 1000: {1000}, 1001: {1000, 1}, 2500: {1000, 1000, 500}} {
 		var r recorder
-		in := r.ingest(t, strings.NewReader(rowsBody(n)), "", rowjson.AnyRow())
+		in := r.loader(t, strings.NewReader(rowsBody(n)), "", rowjson.AnyRow())
 		if err := in.Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +109,7 @@ func TestIngestCutsByBytes(t *testing.T) {
 	row := func(size int) string { return `{"id":"a","place":"` + strings.Repeat("x", size) + `"}` }
 	var r recorder
 	body := strings.Join([]string{row(600 << 10), row(600 << 10), row(10), row(1<<20 - 100), row(10)}, "\n")
-	in := r.ingest(t, strings.NewReader(body), "", rowjson.AnyRow())
+	in := r.loader(t, strings.NewReader(body), "", rowjson.AnyRow())
 	if err := in.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -137,14 +137,13 @@ func TestIngestKeepsAPrefix(t *testing.T) {
 		"refused, then broken": {rowsBody(1500) + `{"id":}`, 1, refused, 0, problem.DuplicateKey, 1},
 	} {
 		r := recorder{failAt: c.failAt, fault: c.fault}
-		in := r.ingest(t, strings.NewReader(c.body), "", rowjson.AnyRow())
+		in := r.loader(t, strings.NewReader(c.body), "", rowjson.AnyRow())
 		err := in.Run(t.Context())
-		if problemOf(err).Code != c.code || in.Result.Rows != c.kept || len(r.batches) != c.batches {
+		if p := problem.As(err); p == nil || p.Code != c.code || in.Result.Rows != c.kept || len(r.batches) != c.batches {
 			t.Errorf("%s: %v, kept %d, %d batches", name, err, in.Result.Rows, len(r.batches))
 		}
-		reply := in.Result.reply()
-		if reply.RowCount != c.kept || (reply.Position == "") != (c.kept == 0) {
-			t.Errorf("%s: reply %+v", name, reply)
+		if in.Result.Position.IsZero() != (c.kept == 0) {
+			t.Errorf("%s: result %+v", name, in.Result)
 		}
 		if r.running != 0 {
 			t.Errorf("%s: a write goes on", name)
@@ -155,7 +154,7 @@ func TestIngestKeepsAPrefix(t *testing.T) {
 func TestIngestNamesTheRow(t *testing.T) {
 	t.Parallel()
 	var r recorder
-	err := r.ingest(t, strings.NewReader(rowsBody(1234)+`{"id":"a","felt":"x"}`), "", rowjson.AnyRow()).Run(t.Context())
+	err := r.loader(t, strings.NewReader(rowsBody(1234)+`{"id":"a","felt":"x"}`), "", rowjson.AnyRow()).Run(t.Context())
 	if p := problem.As(err); p == nil || !strings.HasPrefix(p.Message, `row 1235: column "felt": `) {
 		t.Error(err)
 	}
@@ -164,9 +163,9 @@ func TestIngestNamesTheRow(t *testing.T) {
 func TestUnknownOutcomeIsSaid(t *testing.T) {
 	t.Parallel()
 	r := recorder{failAt: 2, fault: problem.New(problem.Timeout, "the outcome is unknown")}
-	in := r.ingest(t, strings.NewReader(rowsBody(3000)), "", rowjson.AnyRow())
-	if err := in.Run(t.Context()); err == nil || !strings.Contains(in.Result.hint(), "after the first 1000 were stored is unknown") {
-		t.Errorf("%v, %q", err, in.Result.hint())
+	in := r.loader(t, strings.NewReader(rowsBody(3000)), "", rowjson.AnyRow())
+	if err := in.Run(t.Context()); err == nil || !in.Result.Unknown || in.Result.Rows != 1000 {
+		t.Errorf("%v, %+v", err, in.Result)
 	}
 }
 
@@ -174,7 +173,7 @@ func TestUnknownOutcomeIsSaid(t *testing.T) {
 func identify(t *testing.T, body io.Reader, key string) []string {
 	t.Helper()
 	var r recorder
-	if err := r.ingest(t, body, key, rowjson.AnyRow()).Run(t.Context()); err != nil {
+	if err := r.loader(t, body, key, rowjson.AnyRow()).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	var ids []string
@@ -219,11 +218,11 @@ func TestIdempotencyOfChunks(t *testing.T) {
 func TestConditionsAreForOneRow(t *testing.T) {
 	t.Parallel()
 	var r recorder
-	err := r.ingest(t, strings.NewReader(rowsBody(2)), "", rowjson.Precondition{Version: 7}).Run(t.Context())
+	err := r.loader(t, strings.NewReader(rowsBody(2)), "", rowjson.Precondition{Version: 7}).Run(t.Context())
 	if !problem.Is(err, problem.BadRequest) || len(r.batches) != 0 {
 		t.Errorf("%v, %d batches", err, len(r.batches))
 	}
-	if err := r.ingest(t, strings.NewReader(rowsBody(1)), "", rowjson.Precondition{Version: 7}).Run(t.Context()); err != nil {
+	if err := r.loader(t, strings.NewReader(rowsBody(1)), "", rowjson.Precondition{Version: 7}).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if m := r.batches[0].Mutations[0]; m.Version != 7 || m.Op != materializer.Upsert {

@@ -1,4 +1,4 @@
-package http
+package ingest
 
 import (
 	"bytes"
@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"sync"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -18,29 +17,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// A chunk is the part of the input that one batch carries: as many rows as fit both limits. Chunk
-// boundaries depend only on the bytes of the input, never on timing, so a retried request is split
-// in the same way.
-const (
-	ChunkRows  = 1000
-	chunkBytes = 1 << 20 // bytes of JSON; a larger row forms its own chunk
-)
-
-// poolThreshold is the number of rows at which a chunk switches to a pooled mutationBuffer.
-const poolThreshold = 64
-
-// mutationBuffer holds the mutations of a chunk. Mutations take more memory than small rows do, so
-// buffers are pooled.
-type mutationBuffer [ChunkRows]materializer.Mutation
-
-var mutationBuffers = sync.Pool{New: func() any { return new(mutationBuffer) }}
-
-// Limits of an atomic input. It is written as one chunk, which must fit in one log entry.
-const (
-	AtomicRows  = 100_000
-	atomicBytes = 15 << 20 // applies to both the JSON and the stored rows
-)
-
 // Loader writes the rows of one input in order, one chunk at a time. Each chunk is applied
 // atomically. The next chunk is decoded while the current one commits, but is proposed only after
 // the current one is applied, so a failed load always leaves a prefix of its rows.
@@ -49,48 +25,31 @@ const (
 // once. A Loader is not safe for concurrent use.
 type Loader struct {
 	Rows    tabular.Reader
-	CSV     *tabular.CSV // behind rows; nil for other formats
+	CSV     *tabular.CSV // the reader underlying Rows, for its warnings; nil for other formats
 	Drafter *rowjson.Drafter
-	Write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) // does not keep b
-	Key     string                                                                              // idempotency key of the body; chunk n has key/n
-	Scope   string                                                                              // of key
+	// Write writes a batch and waits until it is applied. It must not retain b. Only Run uses it.
+	Write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	Key     string // idempotency key of the input, or empty; see ChunkKey
+	Scope   string // scope of Key
 	Caller  string
-	Atomic  bool         // the body is one chunk or is refused
-	Order   *orderTicket // of the body among the writes of a connection; nil: it needs no order
+	Atomic  bool     // the input is rejected unless it fits in one chunk
+	Order   Order    // nil if the input needs no ordering relative to other writes
+	Rejects *Rejects // receives invalid rows; if nil, the first invalid row ends the load
 
-	Rejects *Rejects       // what takes the bad rows; nil: the body ends at the first
-	readErr *problem.Error // why the current row cannot be read
+	Result Result
 
-	digest     *xxhash.Digest // of everything before and in the current chunk; nil without a key
-	chunkCount int            // chunks so far
-	pending    chan outcome   // of the chunk being committed, nil if none
-	last       outcome        // the last chunk, once it is committed
-	failed     *chunk         // the chunk whose write has failed, or nil
-	Result     Result
+	readErr    *problem.Error // why the current row cannot be read
+	digest     *xxhash.Digest // hash of all rows drafted so far; nil without a key
+	chunkCount int            // number of chunks drafted so far
+	pending    chan outcome   // receives the outcome of the chunk being committed; may be nil
+	last       outcome        // the final chunk and its outcome, until finishChunk takes them
+	failed     *chunk         // the chunk whose write failed, or nil
 }
 
-// chunk is a part of the input that is being drafted or written.
-type chunk struct {
-	batch       *materializer.Batch
-	first       int64  // number of its first row in the input, from 1
-	conditional []bool // which rows have a precondition; nil if none has
-	size        int
-	buffer      *mutationBuffer // backs batch.Mutations; nil if there are few
-
-	digest xxhash.Digest // hash of the input through this chunk, if there is an idempotency key
-	last   bool          // this chunk ends the input; set only if there is an idempotency key
-
-	rejected map[int]bool // rows that were diverted to the rejects table
-	texts    [][]byte     // the text of each row, if there is a rejects table
-}
-
-// release returns the buffer of c to the pool. The mutations of c must not be used afterwards.
-func (c *chunk) release() {
-	if c.buffer != nil {
-		clear(c.buffer[:])
-		mutationBuffers.Put(c.buffer)
-		c.buffer, c.batch = nil, nil
-	}
+// Order places the batches of an input among the other writes of a connection.
+type Order interface {
+	// ProposeOptions returns the options for proposing a batch. last marks the final batch.
+	ProposeOptions(last bool) log.ProposeOptions
 }
 
 // outcome is the result of writing a chunk.
@@ -114,10 +73,10 @@ func (in *Loader) writeChunks(ctx context.Context) error {
 	if in.Key != "" {
 		in.digest = xxhash.New()
 	}
-	row, err := in.nextRow()
+	raw, err := in.nextRow()
 	for err == nil {
 		var c *chunk
-		c, row, err = in.nextChunk(row)
+		c, raw, err = in.nextChunk(raw)
 		if c == nil {
 			return err
 		}
@@ -132,24 +91,69 @@ func (in *Loader) writeChunks(ctx context.Context) error {
 	return err
 }
 
+// Prepare drafts an input that is known to fit in one chunk, without writing it. The caller writes
+// Batch, possibly together with those of other loaders, and then calls Finish.
+func (in *Loader) Prepare() (err error) {
+	in.last.chunk, err = in.onlyChunk()
+	return err
+}
+
+// Batch returns the batch that Prepare has drafted, or nil if the input has no rows.
+func (in *Loader) Batch() *materializer.Batch {
+	if in.last.chunk == nil {
+		return nil
+	}
+	return in.last.chunk.batch
+}
+
+// Finish records the outcome of writing Batch in Result and returns the error of the load. The
+// batch must not be used afterwards.
+func (in *Loader) Finish(receipt materializer.WriteReceipt, err error) error {
+	in.last.receipt, in.last.err = receipt, err
+	return in.finishChunk()
+}
+
+// onlyChunk returns the chunk of an input that fits in one, or nil if the input has no rows.
+func (in *Loader) onlyChunk() (*chunk, error) {
+	if in.Key != "" {
+		in.digest = xxhash.New()
+	}
+	raw, err := in.nextRow()
+	if err != nil {
+		if errors.Is(err, io.EOF) {
+			err = nil
+		}
+		return nil, err
+	}
+	c, _, err := in.nextChunk(raw)
+	switch {
+	case errors.Is(err, io.EOF):
+		return c, nil
+	case err == nil:
+		return nil, errors.New("a short body has several chunks")
+	default:
+		return nil, err
+	}
+}
+
 // nextChunk drafts rows into a chunk, starting with raw, until the chunk is full or the input ends
 // (io.EOF). It also returns the first row of the next chunk. If the input fails in the middle of a
 // chunk, no chunk is returned.
-func (in *Loader) nextChunk(row []byte) (*chunk, []byte, error) {
+func (in *Loader) nextChunk(raw []byte) (*chunk, []byte, error) {
 	c := &chunk{batch: &materializer.Batch{Caller: in.Caller}, first: in.Rows.Rows()}
 	if in.Rejects != nil {
 		c.rejected = make(map[int]bool)
 	}
 	var err error
-	for err == nil && in.fits(c, row) {
-		if failed := in.draft(c, row); failed != nil {
-			if legacy := charset.CheckUTF8(row); legacy != nil {
+	for err == nil && in.fits(c, raw) {
+		if failed := in.draft(c, raw); failed != nil {
+			if legacy := charset.CheckUTF8(raw); legacy != nil {
 				failed = legacy
 			}
 			return nil, nil, inRow(in.Rows.Rows(), failed)
 		}
-		in.hashRow(row)
-		row, err = in.nextRow()
+		in.hashRow(raw)
+		raw, err = in.nextRow()
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
@@ -163,16 +167,16 @@ func (in *Loader) nextChunk(row []byte) (*chunk, []byte, error) {
 		c.batch.Fingerprint = in.chunkFingerprint(c, in.Drafter.Table.ID)
 	}
 	in.chunkCount++
-	return c, row, err
+	return c, raw, err
 }
 
 // fits reports whether c has room for another row.
-func (in *Loader) fits(c *chunk, row []byte) bool {
+func (in *Loader) fits(c *chunk, raw []byte) bool {
 	rows, bytes := ChunkRows, chunkBytes
 	if in.Atomic {
 		rows, bytes = AtomicRows, atomicBytes
 	}
-	return len(c.batch.Mutations) < rows && (c.size == 0 || c.size+len(row) <= bytes)
+	return len(c.batch.Mutations) < rows && (c.size == 0 || c.size+len(raw) <= bytes)
 }
 
 func notAtomic() *problem.Error {
@@ -180,16 +184,16 @@ func notAtomic() *problem.Error {
 		WithHint("send less, or leave out atomic=true: the body is then written in several steps")
 }
 
-func (in *Loader) draft(c *chunk, row []byte) error {
+func (in *Loader) draft(c *chunk, raw []byte) error {
 	if in.Rejects != nil {
-		c.texts = append(c.texts, bytes.Clone(row))
+		c.texts = append(c.texts, bytes.Clone(raw))
 	}
 	if in.readErr != nil {
-		return in.reject(c, row, in.readErr)
+		return in.reject(c, raw, in.readErr)
 	}
-	m, conditional, err := in.Drafter.Draft(row)
+	m, conditional, err := in.Drafter.Draft(raw)
 	if p := problem.As(err); p != nil && in.Rejects != nil {
-		return in.reject(c, row, p)
+		return in.reject(c, raw, p)
 	}
 	if err != nil {
 		return err
@@ -201,7 +205,7 @@ func (in *Loader) draft(c *chunk, row []byte) error {
 	for _, warning := range in.Drafter.Warnings() {
 		in.Result.Warnings = append(in.Result.Warnings, tabular.RowPrefix(in.Rows.Rows())+warning)
 	}
-	in.add(c, m, conditional, len(row))
+	in.add(c, m, conditional, len(raw))
 	return nil
 }
 
@@ -225,14 +229,14 @@ func (in *Loader) add(c *chunk, m materializer.Mutation, conditional bool, size 
 }
 
 // hashRow adds a row to the fingerprint that is stored with the idempotency key.
-func (in *Loader) hashRow(row []byte) {
+func (in *Loader) hashRow(raw []byte) {
 	if in.Key == "" {
 		return
 	}
 	var size [8]byte
-	binary.LittleEndian.PutUint64(size[:], uint64(len(row)))
+	binary.LittleEndian.PutUint64(size[:], uint64(len(raw)))
 	_, _ = in.digest.Write(size[:])
-	_, _ = in.digest.Write(row)
+	_, _ = in.digest.Write(raw)
 }
 
 // chunkFingerprint returns the fingerprint of writing the input, through the end of c, to table.
@@ -246,10 +250,18 @@ func (in *Loader) chunkFingerprint(c *chunk, table log.TableID) uint64 {
 	return d.Sum64()
 }
 
+// FailedChunkMatches reports whether the write of a chunk has failed and that chunk would have the
+// given fingerprint if it were written to table.
+func (in *Loader) FailedChunkMatches(table log.TableID, fingerprint uint64) bool {
+	return in.failed != nil && in.chunkFingerprint(in.failed, table) == fingerprint
+}
+
 // propose starts writing c, and finishChunk waits for the result. The last chunk of the input is
 // written synchronously.
 func (in *Loader) propose(ctx context.Context, c *chunk, last bool) {
-	c.batch.Propose = in.Order.ProposeOptions(last)
+	if in.Order != nil {
+		c.batch.Propose = in.Order.ProposeOptions(last)
+	}
 	if last {
 		receipt, err := in.commit(ctx, c)
 		in.last = outcome{c, receipt, err}
@@ -307,12 +319,12 @@ func (in *Loader) chunkError(w outcome) error {
 }
 
 // inRow prefixes an error with the number of the row, from 1, that caused it.
-func inRow(row int64, err error) error {
+func inRow(n int64, err error) error {
 	p := problem.As(err)
 	if p == nil {
 		return err
 	}
 	q := *p
-	q.Message = tabular.RowPrefix(row) + p.Message
+	q.Message = tabular.RowPrefix(n) + p.Message
 	return &q
 }
