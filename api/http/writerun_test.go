@@ -10,19 +10,19 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/cork"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
 // dialCorked returns a client whose messages leave together while its connection expects more.
-func (s *stack) dialCorked(t *testing.T) (*socketClient, *corkedConn) {
+func (s *stack) dialCorked(t *testing.T) (*socketClient, *cork.Conn) {
 	t.Helper()
-	var tcp *corkedConn
+	var tcp *cork.Conn
 	transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
-		tcp = &corkedConn{Conn: conn, timeout: time.Minute}
+		tcp = &cork.Conn{Conn: conn}
 		return tcp, err
 	}}
 	return s.dialOver(t, &http.Client{Transport: transport}), tcp
@@ -53,10 +53,10 @@ func TestSocketWritesTogether(t *testing.T) {
 		{"remove", "", `[{"id":4}]`},
 	}
 	c, tcp := s.dialCorked(t)
-	tcp.expect(true)
+	tcp.Expect(true)
 	for i, w := range writes {
 		if i == len(writes)-1 {
-			tcp.expect(false)
+			tcp.Expect(false)
 		}
 		c.send(`{"type":"rows","id":"%d","table":"one","mode":%q,"idempotency_key":%q,"body":%s}`, i, w.mode, w.key, w.body)
 	}
@@ -94,9 +94,9 @@ func TestSocketWriteBeforeHalfAMessage(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	c, tcp := s.dialCorked(t)
-	tcp.expect(true)
+	tcp.Expect(true)
 	c.send(`{"type":"rows","id":"a","namespace":"app","table":"items","body":[{"id":1,"name":"one"}]}`)
-	tcp.expect(false)
+	tcp.Expect(false)
 	_, err := tcp.Write([]byte{0x81, 0x80 | 126, 1, 0, 0, 0, 0, 0, '{'}) // of 256 bytes
 	must(t, err)
 	if m := c.next("a", ""); m.Status != http.StatusOK {

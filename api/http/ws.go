@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/cork"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/callers"
 )
@@ -40,7 +41,7 @@ const (
 type socket struct {
 	server *Server
 	conn   *websocket.Conn
-	tcp    *corkedConn        // underlies conn
+	tcp    *socketConn        // underlies conn
 	in     *bufio.Reader      // buffers tcp for conn; used only by the reader
 	opened *http.Request      // the request that opened the connection
 	cancel context.CancelFunc // cancels all work of the connection
@@ -120,7 +121,7 @@ func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	g := &corkedConn{Conn: conn, timeout: h.socket.server.limits.ClientTimeout}
+	g := &socketConn{Conn: cork.Conn{Conn: conn}, timeout: h.socket.server.limits.ClientTimeout}
 	h.socket.tcp, h.socket.in = g, buffers.Reader // the reader reads from g from now on
 	return g, bufio.NewReadWriter(buffers.Reader, bufio.NewWriter(g)), nil
 }
@@ -188,7 +189,7 @@ func (k *socket) read(ctx context.Context) error {
 // called before anything that may block.
 func (k *socket) flushDeferred() error {
 	k.beginRun()
-	return k.tcp.flush() // responses to key reads
+	return k.tcp.Flush() // responses to key reads
 }
 
 // hasBufferedRequest reports whether the next request is fully buffered, so that reading it cannot
@@ -226,9 +227,9 @@ func (k *socket) next(ctx context.Context) ([]byte, error) {
 	if kind != websocket.MessageText {
 		return nil, problem.New(problem.BadRequest, "messages are JSON in text frames, this one is binary")
 	}
-	k.tcp.within.Store(true)
+	k.tcp.inMessage.Store(true)
 	raw, err := io.ReadAll(io.LimitReader(in, maxSocketMessage+1))
-	k.tcp.within.Store(false)
+	k.tcp.inMessage.Store(false)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = problem.New(problem.Timeout, "the client sent nothing for %s", k.tcp.timeout).Because(err)
@@ -275,7 +276,7 @@ func (k *socket) sendCorked(message []byte, more bool) error {
 	k.senders.Add(1)
 	k.writing.Lock()
 	defer k.writing.Unlock()
-	k.tcp.expect(k.senders.Add(-1) > 0 || more)
+	k.tcp.Expect(k.senders.Add(-1) > 0 || more)
 	err := k.write(message)
 	if err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -372,5 +373,5 @@ func (k *socket) CallerChanged(ended *problem.Error) {
 // abort cancels all work and closes the connection immediately.
 func (k *socket) abort() {
 	k.cancel()
-	closeNow(k.tcp.Conn)
+	closeNow(k.tcp.NetConn())
 }

@@ -34,6 +34,8 @@ var floors = [][]string{
 var forOthers = map[string][]string{
 	"api/wire":      nil,
 	"link":          {"api/wire", "internal/http1", "internal/mux"},
+	"internal/mux":  {"internal/cork", "internal/http1"},
+	"internal/cork": nil,
 	"flusher/shard": {"internal/problem"},
 }
 

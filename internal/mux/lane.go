@@ -3,12 +3,13 @@ package mux
 import (
 	"context"
 	"errors"
-	"net"
 	"runtime"
 	"sync"
 	"time"
 
 	"github.com/coder/websocket"
+
+	"kalamlog.dev/kalam/internal/cork"
 )
 
 // errLost reports that a connection ended before an answer came.
@@ -18,7 +19,7 @@ var errLost = errors.New("mux: the connection was lost")
 // with those that others are about to send; what comes meanwhile has a goroutine of its own.
 type lane struct {
 	conn *websocket.Conn
-	tcp  *corkedConn // below conn
+	tcp  *laneConn // below conn
 
 	mu      sync.Mutex
 	calls   map[uint64]chan<- answer // that wait
@@ -32,7 +33,7 @@ type lane struct {
 	over    bool // it takes no more requests
 }
 
-func newLane(conn *websocket.Conn, tcp *corkedConn) *lane {
+func newLane(conn *websocket.Conn, tcp *laneConn) *lane {
 	conn.SetReadLimit(-1) // the server has a limit for answers
 	l := &lane{conn: conn, tcp: tcp, calls: make(map[uint64]chan<- answer), used: true}
 	go l.read()
@@ -116,7 +117,7 @@ func (l *lane) writeLocked() {
 // write sends messages in one system call, unless they are long.
 func (l *lane) write(messages [][]byte) error {
 	for i, m := range messages {
-		l.tcp.expect(i < len(messages)-1)
+		l.tcp.Expect(i < len(messages)-1)
 		if err := l.conn.Write(context.Background(), websocket.MessageText, m); err != nil {
 			return err
 		}
@@ -226,45 +227,15 @@ func (l *lane) sweep() bool {
 	return l.over
 }
 
-// corkedConn holds small writes back while more are sure to follow. It takes a server for dead that is
-// silent for long: a living one sends heartbeats.
-type corkedConn struct {
-	net.Conn
+// laneConn is the network connection of a lane. A read fails if the server is silent for too long,
+// because a live server sends heartbeats.
+type laneConn struct {
+	cork.Conn
 	silence time.Duration
-
-	mu      sync.Mutex
-	follows bool
-	held    []byte
-}
-
-// mostHeld is how much is held back.
-const mostHeld = 64 << 10
-
-// expect says whether another write is sure to follow the next one.
-func (c *corkedConn) expect(more bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.follows = more
 }
 
 // Read implements io.Reader.
-func (c *corkedConn) Read(p []byte) (int, error) {
+func (c *laneConn) Read(p []byte) (int, error) {
 	_ = c.SetReadDeadline(now().Add(c.silence))
 	return c.Conn.Read(p)
-}
-
-// Write implements io.Writer.
-func (c *corkedConn) Write(p []byte) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.follows && len(c.held) == 0 {
-		return c.Conn.Write(p)
-	}
-	c.held = append(c.held, p...)
-	if c.follows && len(c.held) < mostHeld {
-		return len(p), nil
-	}
-	_, err := c.Conn.Write(c.held)
-	c.held = c.held[:0]
-	return len(p), err
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"kalamlog.dev/kalam/internal/cork"
 	"kalamlog.dev/kalam/internal/http1"
 )
 
@@ -165,7 +166,7 @@ func (t *Transport) open(o *opening, authorization string) {
 	defer close(o.done)
 	ctx, cancel := context.WithTimeout(context.Background(), t.silence)
 	defer cancel()
-	var tcp *corkedConn
+	var tcp *laneConn
 	dial := t.dial.Clone()
 	dialer := new(net.Dialer)
 	dial.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -173,7 +174,7 @@ func (t *Transport) open(o *opening, authorization string) {
 		if err != nil {
 			return nil, err
 		}
-		tcp = &corkedConn{Conn: conn, silence: t.silence}
+		tcp = &laneConn{Conn: cork.Conn{Conn: conn, KeepBuffer: true}, silence: t.silence}
 		return tcp, nil
 	}
 	header := make(http.Header)

@@ -1,4 +1,4 @@
-package http
+package cork
 
 import (
 	"io"
@@ -9,13 +9,13 @@ import (
 func TestCorkedConnSendsTogether(t *testing.T) {
 	t.Parallel()
 	ours, theirs := net.Pipe()
-	g := &corkedConn{Conn: ours}
+	g := &Conn{Conn: ours}
 	go func() {
 		for _, w := range []struct {
 			text string
 			more bool
 		}{{"a", false}, {"b", true}, {"c", true}, {"d", false}, {"e", false}} {
-			g.expect(w.more)
+			g.Expect(w.more)
 			if n, err := g.Write([]byte(w.text)); n != 1 || err != nil {
 				t.Errorf("%s: %d, %v", w.text, n, err)
 			}
@@ -29,7 +29,9 @@ func TestCorkedConnSendsTogether(t *testing.T) {
 		if err == io.EOF { //nolint:errorlint // as io.Reader says
 			break
 		}
-		must(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 		got = append(got, string(buf[:n]))
 	}
 	if len(got) != 3 || got[1] != "bcd" {

@@ -1,0 +1,29 @@
+package http
+
+import (
+	"sync/atomic"
+	"time"
+
+	"kalamlog.dev/kalam/internal/cork"
+)
+
+// socketConn is the network connection of a WebSocket. Under load it sends many messages in one
+// system call. It applies a read timeout only within a message.
+type socketConn struct {
+	cork.Conn
+	timeout   time.Duration
+	inMessage atomic.Bool
+}
+
+// Read implements io.Reader.
+func (c *socketConn) Read(p []byte) (int, error) {
+	if !c.inMessage.Load() {
+		return c.Conn.Read(p)
+	}
+	_ = c.SetReadDeadline(systemDeadline(c.timeout))
+	n, err := c.Conn.Read(p)
+	if err == nil {
+		_ = c.SetReadDeadline(time.Time{})
+	}
+	return n, err
+}
