@@ -69,14 +69,6 @@ func endOf(raw []byte, at int) error {
 	return nil
 }
 
-// SkipSpace returns the place of the first byte from at on that is no white space.
-func SkipSpace(raw []byte, at int) int {
-	for at < len(raw) && (raw[at] == ' ' || raw[at] == '\n' || raw[at] == '\t' || raw[at] == '\r') {
-		at++
-	}
-	return at
-}
-
 // stringEnd returns the place after the string that begins at at.
 func stringEnd(raw []byte, at int) (int, error) {
 	if at >= len(raw) || raw[at] != '"' {
@@ -115,19 +107,11 @@ func ValueEnd(raw []byte, at int) (int, error) {
 		return at + n, nil
 	}
 	end := at
-	for end < len(raw) && !delimiter(raw[end]) {
+	for end < len(raw) && !isDelimiter(raw[end]) {
 		end++
 	}
 	if end == at {
 		return at, problem.New(problem.BadJSON, "%s", cmp.Or(Habit(raw, at), fmt.Sprintf("a value is due, not %q", raw[at])))
 	}
 	return end, nil
-}
-
-func delimiter(c byte) bool {
-	switch c {
-	case ',', '}', ']', ' ', '\t', '\r', '\n', '"', '{', '[', ':':
-		return true
-	}
-	return false
 }

@@ -118,12 +118,8 @@ func (s *JSON) noObject(c byte) error {
 // peek skips white space and returns the next byte without taking it.
 func (s *JSON) peek() (byte, error) {
 	for {
-		for ; s.pos < len(s.buf); s.pos++ {
-			switch c := s.buf[s.pos]; c {
-			case ' ', '\t', '\r', '\n':
-			default:
-				return c, nil
-			}
+		if s.pos = jsontext.SkipSpace(s.buf, s.pos); s.pos < len(s.buf) {
+			return s.buf[s.pos], nil
 		}
 		if err := s.fill(); err != nil {
 			return 0, err

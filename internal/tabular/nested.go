@@ -128,7 +128,8 @@ func (n *Nested) value(depth int) ([]byte, error) {
 	return nil, nil
 }
 
-// peek skips white space and returns the next byte without taking it.
+// peek returns the next byte without consuming it. Unlike jsontext.SkipSpace, it skips control
+// characters as well as white space.
 func (n *Nested) peek() (byte, error) {
 	for {
 		for ; n.pos < len(n.buf); n.pos++ {
@@ -176,11 +177,18 @@ func (n *Nested) pass(f func(part []byte) error) error {
 			return size, size > 0, err
 		}
 	case '"':
-		end = stringEnds()
+		var str jsontext.StringFramer
+		end = func(text []byte) (int, bool, error) {
+			size, ended := str.Scan(text)
+			return size, ended, nil
+		}
 	case ',', ':', '}', ']':
 		return n.broken("a value is due, not %q", c)
 	default:
-		end = bareEnds
+		end = func(text []byte) (int, bool, error) {
+			size, ended := jsontext.ScalarEnd(text)
+			return size, ended, nil
+		}
 	}
 	for {
 		text := n.buf[n.pos:]
@@ -202,35 +210,6 @@ func (n *Nested) pass(f func(part []byte) error) error {
 			return err
 		}
 	}
-}
-
-// stringEnds returns what finds the end of a string that comes in parts.
-func stringEnds() func(text []byte) (int, bool, error) {
-	begun, escaped := false, false
-	return func(text []byte) (int, bool, error) {
-		for i, c := range text {
-			switch {
-			case escaped:
-				escaped = false
-			case c == '\\':
-				escaped = true
-			case c == '"' && begun:
-				return i + 1, true, nil
-			}
-			begun = true
-		}
-		return 0, false, nil
-	}
-}
-
-// bareEnds finds the end of a number, true, false or null.
-func bareEnds(text []byte) (int, bool, error) {
-	for i, c := range text {
-		if c <= ' ' || strings.IndexByte(`,:{}[]"`, c) >= 0 {
-			return i, true, nil
-		}
-	}
-	return 0, false, nil
 }
 
 func (n *Nested) broken(format string, args ...any) *problem.Error {

@@ -75,15 +75,3 @@ func digits(text []byte, at int, n uint64) (uint64, int) {
 	}
 	return n, at
 }
-
-// ends reports whether a value that is no string may end at at.
-func ends(text []byte, at int) bool {
-	if at == len(text) {
-		return false
-	}
-	switch text[at] {
-	case ',', '}', ' ', '\n', '\t', '\r':
-		return true
-	}
-	return false
-}

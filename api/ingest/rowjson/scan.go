@@ -123,7 +123,7 @@ func (d *decoder) plainValue(text []byte, at, column int) (end int) {
 		end = word(v, text, at, t.Kind)
 	default:
 		end = number(v, text, at, t.Kind)
-		if !ends(text, end) {
+		if !jsontext.EndsMember(text, end) {
 			return 0
 		}
 	}
@@ -179,7 +179,7 @@ func word(v *expr.Value, text []byte, at int, kind expr.Kind) (end int) {
 	case bytes.HasPrefix(text[at:], []byte("null")):
 		end = at + len("null")
 	}
-	if !ends(text, end) {
+	if !jsontext.EndsMember(text, end) {
 		return 0
 	}
 	return end
