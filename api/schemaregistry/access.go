@@ -50,7 +50,7 @@ func (a access) seesVersion(v *version) bool {
 }
 
 // seesReferrer reports whether the caller may know of a version that refers to v, directly or not.
-func (a access) seesReferrer(p *picture, v *version) bool {
+func (a access) seesReferrer(p *registryView, v *version) bool {
 	queue := []*version{v}
 	for i := 0; i < len(queue); i++ {
 		for _, id := range p.referencesTo(queue[i], true, nil) {
@@ -67,8 +67,8 @@ func (a access) seesReferrer(p *picture, v *version) bool {
 	return false
 }
 
-// restricted returns the picture without the versions of s that are hidden from the caller.
-func (a access) restricted(p *picture, s subject) *picture {
+// restricted returns the view without the versions of s that are hidden from the caller.
+func (a access) restricted(p *registryView, s subject) *registryView {
 	hidden := func(v *version) bool { return a.hides(s, v) }
 	if !slices.ContainsFunc(p.subjects[s.name], hidden) {
 		return p
@@ -106,7 +106,7 @@ func (r *Registry) allowed(c echo.Context, rights identity.Access) (subject, err
 // resolveReferences binds each reference to the version that a read of its subject and version
 // returns. A table's subject gets its full name, which stays valid after a rename.
 func (r *Registry) resolveReferences(c echo.Context, references []Reference) error {
-	p, err := r.picture()
+	p, err := r.view()
 	missing := func(ref Reference) bool { return p.version(ref.Subject, ref.Version) == nil }
 	if err == nil && slices.ContainsFunc(references, missing) {
 		_, err = r.catchUp(c.Request().Context())
@@ -126,7 +126,7 @@ func (r *Registry) resolve(c echo.Context, ref Reference) (Reference, error) {
 			return ref, err
 		}
 	}
-	p, err := r.picture()
+	p, err := r.view()
 	if err != nil {
 		return ref, err
 	}

@@ -65,7 +65,7 @@ func (r *Registry) faults(c echo.Context, d *definition) ([]string, error) {
 }
 
 // versionsToCheck returns the version in the path, or all active ones if it names none.
-func (p *picture) versionsToCheck(c echo.Context, s subject) ([]*version, error) {
+func (p *registryView) versionsToCheck(c echo.Context, s subject) ([]*version, error) {
 	if c.Param("version") == "" {
 		return p.active(s.name), nil
 	}

@@ -46,7 +46,7 @@ func (r *Registry) Decode(ctx context.Context, value []byte, columns *materializ
 }
 
 func (r *Registry) newDecoder(ctx context.Context, id int32, columns *materializer.Schema) (*decoder, error) {
-	p, err := r.picture()
+	p, err := r.view()
 	if err == nil && p.entries[id] == nil { // it may have been registered through another node
 		p, err = r.catchUp(ctx)
 	}

@@ -43,7 +43,7 @@ type contract struct {
 const maxImports = 1000
 
 // parse compiles a definition that was sent for a subject.
-func (p *picture) parse(subject string, d *definition) (*candidate, error) {
+func (p *registryView) parse(subject string, d *definition) (*candidate, error) {
 	kind, err := schema.ParseType(d.SchemaType)
 	if err != nil {
 		return nil, refuse(codeInvalidSchema, "%s", problem.As(err).Message)
@@ -106,7 +106,7 @@ func present(raw json.RawMessage) json.RawMessage {
 
 // pinned returns references with "latest" replaced by the version that it stands for now, so that
 // later versions do not change the meaning of a schema.
-func (p *picture) pinned(references []Reference) []Reference {
+func (p *registryView) pinned(references []Reference) []Reference {
 	references = slices.Clone(references)
 	for i, ref := range references {
 		if ref.Version != latest {
@@ -121,7 +121,7 @@ func (p *picture) pinned(references []Reference) []Reference {
 
 // pinStored resolves the references to "latest" that earlier releases stored. The next change stores
 // the result.
-func (p *picture) pinStored() {
+func (p *registryView) pinStored() {
 	for _, e := range p.entries {
 		for i, ref := range e.references {
 			if ref.Version != latest {
@@ -136,7 +136,7 @@ func (p *picture) pinStored() {
 
 // latestAt returns the version that was the latest at a time. If that one is deleted, it returns the
 // nearest one that is not, and if there is none, the newest deleted one or nil.
-func (p *picture) latestAt(subject string, at int64) (found *version) {
+func (p *registryView) latestAt(subject string, at int64) (found *version) {
 	for _, v := range p.subjects[subject] {
 		if found == nil || found.deleted || !v.deleted && v.created <= at {
 			found = v
@@ -146,7 +146,7 @@ func (p *picture) latestAt(subject string, at int64) (found *version) {
 }
 
 // imports returns what the references name, with what that refers to before it.
-func (p *picture) imports(references []Reference) ([]schema.Import, error) {
+func (p *registryView) imports(references []Reference) ([]schema.Import, error) {
 	var all []schema.Import
 	seen := map[string]bool{}
 	var add func([]Reference) error
@@ -173,7 +173,7 @@ func (p *picture) imports(references []Reference) ([]schema.Import, error) {
 	return all, add(references)
 }
 
-func (p *picture) referred(ref Reference) (*entry, error) {
+func (p *registryView) referred(ref Reference) (*entry, error) {
 	v := p.version(ref.Subject, ref.Version)
 	if v == nil {
 		return nil, noReference(ref)
@@ -186,7 +186,7 @@ func noReference(ref Reference) *Error {
 }
 
 // compiled returns the schema of an entry, ready for use.
-func (p *picture) compiled(e *entry) (*schema.Schema, error) {
+func (p *registryView) compiled(e *entry) (*schema.Schema, error) {
 	imports, err := p.imports(e.references)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool) (numbers []int32, err error) {
 	err = r.change(ctx, func(e *edit) error {
 		numbers = nil
-		p := e.access.restricted(e.picture, s)
+		p := e.access.restricted(e.registryView, s)
 		all := p.subjects[s.name]
 		switch active := p.active(s.name); {
 		case len(all) == 0:
@@ -43,7 +43,7 @@ func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool)
 // deleteOne deletes a version of a subject, for good if it was deleted before.
 func (r *Registry) deleteOne(ctx context.Context, s subject, number int32, permanent bool) (deleted int32, err error) {
 	err = r.change(ctx, func(e *edit) error {
-		v, err := e.access.restricted(e.picture, s).toDelete(s, number, permanent)
+		v, err := e.access.restricted(e.registryView, s).toDelete(s, number, permanent)
 		if err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (r *Registry) deleteOne(ctx context.Context, s subject, number int32, perma
 }
 
 // toDelete returns the version that a request to delete one names.
-func (p *picture) toDelete(s subject, number int32, permanent bool) (*version, error) {
+func (p *registryView) toDelete(s subject, number int32, permanent bool) (*version, error) {
 	v, err := p.wanted(s, number, permanent || number != latest || len(p.active(s.name)) == 0)
 	if err == nil && v.deleted && !permanent {
 		return nil, refuse(codeDeletedVersion, "Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", s.name, v.number)
@@ -114,7 +114,7 @@ func (e *edit) forget(gone *version) {
 }
 
 // versionsOf returns the versions that have a schema, ordered by subject and number.
-func (p *picture) versionsOf(id int32, deleted bool) (all []*version) {
+func (p *registryView) versionsOf(id int32, deleted bool) (all []*version) {
 	for _, versions := range p.subjects {
 		for _, v := range versions {
 			if v.schema == id && (deleted || !v.deleted) {
@@ -128,7 +128,7 @@ func (p *picture) versionsOf(id int32, deleted bool) (all []*version) {
 
 // referencesTo returns, in order, the ids of the schemas that refer to v and have a version other
 // than the ignored ones.
-func (p *picture) referencesTo(v *version, deleted bool, ignored []*version) (ids []int32) {
+func (p *registryView) referencesTo(v *version, deleted bool, ignored []*version) (ids []int32) {
 	refers := func(ref Reference) bool { return ref.Subject == v.subject && ref.Version == v.number }
 	counts := func(user *version) bool { return !slices.Contains(ignored, user) }
 	for id, e := range p.entries {

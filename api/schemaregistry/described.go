@@ -27,7 +27,7 @@ type described struct {
 }
 
 // describe returns what a client is told of an entry.
-func (p *picture) describe(c echo.Context, e *entry) (d described, err error) {
+func (p *registryView) describe(c echo.Context, e *entry) (d described, err error) {
 	d = described{References: e.references, Schema: e.text}
 	if e.kind != schema.Avro {
 		d.SchemaType = e.kind
@@ -67,7 +67,7 @@ func (e *entry) guid() string {
 }
 
 // describeVersion returns what a client is told of a version, under the name that it has asked for.
-func (p *picture) describeVersion(c echo.Context, subject string, v *version) (described, error) {
+func (p *registryView) describeVersion(c echo.Context, subject string, v *version) (described, error) {
 	d, err := p.describe(c, p.entries[v.schema])
 	d.Subject, d.Version, d.ID = subject, v.number, v.schema
 	if takesMore(c) {

@@ -14,30 +14,31 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// edit is a change of what is registered: the picture with the change in it, and what makes it so.
+// edit is a pending change to the registry: a view that includes the change, and the mutations that
+// make it.
 type edit struct {
-	*picture
+	*registryView
 	r         *Registry
 	access    access
 	now       int64
 	mutations []materializer.Mutation
-	changed   bool  // there are no mutations, but the server's own settings are others
-	err       error // the first one of a mutation that could not be made
+	changed   bool  // the global settings have changed, even if there are no mutations
+	err       error // the first error from building a mutation
 }
 
-// change makes a change and returns when it is durable. It is tried again with what is registered by
-// then if another change comes in between, on any node: each writes the row of the server's own
-// settings, and only over the version that it has seen.
+// change makes a change and returns when it is durable. If another change intervenes on any node,
+// it is retried on a newer view. Each change writes the row of the global settings, on the
+// condition that the row still has the version that it read.
 func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 	caller, _ := identity.FromContext(ctx)
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	p, err := r.picture()
+	p, err := r.view()
 	for current := false; ; current = true {
 		if err != nil {
 			return err
 		}
-		e := &edit{picture: p.clone(), r: r, access: access{caller, r.o.Materializer.Catalog()}, now: clock.Micros(r.o.Clock)}
+		e := &edit{registryView: p.clone(), r: r, access: access{caller, r.o.Materializer.Catalog()}, now: clock.Micros(r.o.Clock)}
 		if err = edited(e); err != nil && !current {
 			p, err = r.catchUp(ctx) // the refusal may be due to a change that this node has not applied
 			continue
@@ -46,7 +47,7 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 			return err
 		}
 		e.storePinned()
-		e.takeTurn()
+		e.requireUnchanged()
 		if e.err != nil {
 			return e.err
 		}
@@ -73,15 +74,15 @@ func (e *edit) storePinned() {
 	}
 }
 
-// takeTurn makes sure that no other change has been made since the picture was read.
-func (e *edit) takeTurn() {
+// requireUnchanged adds a mutation that fails if another change was made since the view was read.
+func (e *edit) requireUnchanged() {
 	op := materializer.Upsert
-	if e.turn < 0 {
+	if e.revision < 0 {
 		op = materializer.Insert
 	}
 	e.write(materializer.SystemSchemaSettings, op, e.settings[""].row("", e.now))
-	if e.turn >= 0 {
-		e.mutations[len(e.mutations)-1].Version = e.turn
+	if e.revision >= 0 {
+		e.mutations[len(e.mutations)-1].Version = e.revision
 	}
 }
 
@@ -132,7 +133,7 @@ func (e *edit) keep(wanted *entry) (*entry, error) {
 
 // nextID returns the id after the highest one. If an import has taken the highest possible id, it
 // returns the lowest one that was never used.
-func (p *picture) nextID() int32 {
+func (p *registryView) nextID() int32 {
 	if p.last < math.MaxInt32 {
 		return p.last + 1
 	}

@@ -83,9 +83,9 @@ func (r *Registry) named(c echo.Context) subject {
 	return subjectOf(r.o.Materializer.Catalog(), strings.TrimPrefix(c.Param("subject"), ":.:"))
 }
 
-// seen returns the subject in the path, with the versions of its table registered, and a picture
+// seen returns the subject in the path, with the versions of its table registered, and a view
 // without its hidden versions.
-func (r *Registry) seen(c echo.Context) (subject, *picture, error) {
+func (r *Registry) seen(c echo.Context) (subject, *registryView, error) {
 	s := r.named(c)
 	if !r.access(c).sees(s) {
 		return s, nil, noSubject(s.name)
@@ -93,7 +93,7 @@ func (r *Registry) seen(c echo.Context) (subject, *picture, error) {
 	if err := r.makeVersions(c.Request().Context(), s); err != nil {
 		return s, nil, err
 	}
-	p, err := r.picture()
+	p, err := r.view()
 	if err == nil && len(p.subjects[s.name]) == 0 {
 		p, err = r.catchUp(c.Request().Context())
 	}
@@ -104,7 +104,7 @@ func (r *Registry) seen(c echo.Context) (subject, *picture, error) {
 }
 
 // wanted returns a version of a subject by its number.
-func (p *picture) wanted(s subject, number int32, deleted bool) (*version, error) {
+func (p *registryView) wanted(s subject, number int32, deleted bool) (*version, error) {
 	all := p.subjects[s.name]
 	if !deleted {
 		all = p.active(s.name)
@@ -142,7 +142,7 @@ func numberOf(c echo.Context) (int32, error) {
 }
 
 // subjects returns the names that the caller may know, in order.
-func (r *Registry) subjects(c echo.Context, p *picture) []string {
+func (r *Registry) subjects(c echo.Context, p *registryView) []string {
 	a := r.access(c)
 	deleted, only := flag(c, "deleted"), flag(c, "deletedOnly") || flag(c, "deleted_only")
 	names := map[string]bool{}

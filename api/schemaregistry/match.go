@@ -15,9 +15,9 @@ func digestOf(identity string, e *entry) string {
 	return string(sum[:])
 }
 
-// index computes the keys of the entries, or takes them from an earlier picture, which may be nil.
+// index computes the keys of the entries, or takes them from an earlier view, which may be nil.
 // The stored digest is the key only for Protobuf: earlier releases computed the others differently.
-func (p *picture) index(earlier *picture) {
+func (p *registryView) index(earlier *registryView) {
 	for _, e := range p.entries {
 		if earlier != nil && earlier.entries[e.id] != nil && !e.floating {
 			e.key = earlier.entries[e.id].key
@@ -33,7 +33,7 @@ func (p *picture) index(earlier *picture) {
 // equalTo returns the entries that are equal to wanted. There are several if they were imported, or
 // if an earlier release distinguished their spellings. Those with the same text come first, so that
 // each spelling keeps its id.
-func (p *picture) equalTo(wanted *entry) []*entry {
+func (p *registryView) equalTo(wanted *entry) []*entry {
 	rank := func(e *entry) int {
 		if e.text == wanted.text {
 			return 0
@@ -46,7 +46,7 @@ func (p *picture) equalTo(wanted *entry) []*entry {
 }
 
 // lookup returns the version of a subject that has a schema, or the error that says what is missing.
-func (p *picture) lookup(s subject, d *definition, deleted bool) (*version, error) {
+func (p *registryView) lookup(s subject, d *definition, deleted bool) (*version, error) {
 	if _, err := p.wanted(s, latest, deleted); err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (p *picture) lookup(s subject, d *definition, deleted bool) (*version, erro
 }
 
 // match returns the version of a subject that has a schema, or nil.
-func (p *picture) match(subject string, c *candidate, deleted bool) (*version, error) {
+func (p *registryView) match(subject string, c *candidate, deleted bool) (*version, error) {
 	for _, e := range p.equalTo(c.entry) {
 		if v := p.find(subject, e.id, deleted); v != nil && c.takes(e.id) {
 			return v, nil

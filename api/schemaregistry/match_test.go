@@ -84,7 +84,7 @@ func TestSettingsOfEarlierReleases(t *testing.T) {
 			}
 		}
 		r.must(view.Close())
-		p, err := r.picture()
+		p, err := r.view()
 		r.must(err)
 		if got := p.settings[""]; got != (settings{compatibility: schema.Full}) {
 			t.Errorf("settings %+v", got)
@@ -106,7 +106,7 @@ func TestStoredReferenceToLatest(t *testing.T) {
 	}
 	_, err = r.deleteOne(t.Context(), subject{name: "c"}, 1, false)
 	r.refuses(codeReferenced, err)
-	p, err := r.picture()
+	p, err := r.view()
 	r.must(err)
 	if e := p.entries[2]; e.floating || e.references[0].Version != 1 {
 		t.Errorf("stored: %+v", e)
@@ -128,7 +128,7 @@ func TestProtobufOfEarlierReleases(t *testing.T) {
 	r.must(err)
 	serialized, err := s.Serialized()
 	r.must(err)
-	p, err := r.picture()
+	p, err := r.view()
 	r.must(err)
 	_, err = p.lookup(subject{name: "options"}, &definition{Schema: serialized, SchemaType: "PROTOBUF"}, false)
 	r.must(err)

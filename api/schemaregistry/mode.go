@@ -18,7 +18,7 @@ func (m Mode) isValid() bool {
 }
 
 // modeOf returns the mode that applies to a subject.
-func (p *picture) modeOf(subject string) Mode {
+func (p *registryView) modeOf(subject string) Mode {
 	general := p.settings[""].mode
 	if general == ReadOnlyOverride {
 		return general
@@ -32,7 +32,7 @@ func (p *picture) modeOf(subject string) Mode {
 }
 
 // mayWrite returns the refusal to change a subject that is read-only.
-func (p *picture) mayWrite(subject string) error {
+func (p *registryView) mayWrite(subject string) error {
 	if m := p.modeOf(subject); m == ReadOnly || m == ReadOnlyOverride {
 		return refuse(codeNotPermitted, "Subject '%s' is in read-only mode", subject)
 	}

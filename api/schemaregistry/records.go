@@ -57,7 +57,7 @@ func (r *Registry) part(ctx context.Context, s subject) (recordPart, error) {
 	if err := r.makeVersions(ctx, s); err != nil {
 		return recordPart{}, err
 	}
-	p, err := r.picture()
+	p, err := r.view()
 	if err == nil && p.made(s.name, s.table.ID, s.table.Schema().Version) == nil {
 		p, err = r.catchUp(ctx)
 	}

@@ -23,7 +23,7 @@ func (r *Registry) register(ctx context.Context, s subject, d *definition) (v *v
 		if err != nil {
 			return err
 		}
-		if v, err = e.access.restricted(e.picture, s).match(s.name, c, false); err != nil {
+		if v, err = e.access.restricted(e.registryView, s).match(s.name, c, false); err != nil {
 			return err
 		}
 		if imported := e.version(s.name, d.Version); v != nil && imported != nil && imported.schema == v.schema && !imported.deleted {
@@ -76,11 +76,11 @@ func (e *edit) mayFollow(s subject, next *schema.Schema, d *definition) error {
 	if next := e.nextVersion(s.name); d.Version > 0 && d.Version != next {
 		return refuse(codeInvalidSchema, "The next version of subject %s is %d, not %d", s.name, next, d.Version)
 	}
-	return e.access.restricted(e.picture, s).checkFollows(s, next)
+	return e.access.restricted(e.registryView, s).checkFollows(s, next)
 }
 
 // nextVersion returns the number after those that the subject has or had.
-func (p *picture) nextVersion(subject string) int32 {
+func (p *registryView) nextVersion(subject string) int32 {
 	if all := p.subjects[subject]; len(all) > 0 {
 		return all[len(all)-1].number + 1
 	}
@@ -89,7 +89,7 @@ func (p *picture) nextVersion(subject string) int32 {
 
 // checkFollows returns the refusal of a schema that does not go together with the subject: with what
 // the table takes, or with earlier versions.
-func (p *picture) checkFollows(s subject, next *schema.Schema) error {
+func (p *registryView) checkFollows(s subject, next *schema.Schema) error {
 	if s.table != nil {
 		if fault := s.misfit(next); fault != "" {
 			return refuse(codeIncompatible, "Schema being registered does not fit the table %s: %s", s.table.QualifiedName(), fault)
@@ -106,7 +106,7 @@ func (p *picture) checkFollows(s subject, next *schema.Schema) error {
 }
 
 // levelOf returns the compatibility that applies to a subject.
-func (p *picture) levelOf(subject string) schema.Compatibility {
+func (p *registryView) levelOf(subject string) schema.Compatibility {
 	for _, c := range []schema.Compatibility{p.settings[subject].compatibility, p.settings[""].compatibility} {
 		if c != "" {
 			return c
@@ -116,12 +116,12 @@ func (p *picture) levelOf(subject string) schema.Compatibility {
 }
 
 // normalizes reports whether the schemas of a subject are normalized by default.
-func (p *picture) normalizes(subject string) bool {
+func (p *registryView) normalizes(subject string) bool {
 	return cmp.Or(p.settings[subject].normalize, p.settings[""].normalize).V
 }
 
 // active returns the versions of a subject that are not deleted.
-func (p *picture) active(subject string) (all []*version) {
+func (p *registryView) active(subject string) (all []*version) {
 	for _, v := range p.subjects[subject] {
 		if !v.deleted {
 			all = append(all, v)
@@ -132,7 +132,7 @@ func (p *picture) active(subject string) (all []*version) {
 
 // checkVersions compares a schema with those earlier versions that a level is about, the newest
 // first, and stops at the first that it does not go together with.
-func (p *picture) checkVersions(level schema.Compatibility, next *schema.Schema, earlier []*version) (faults []string, against int32, err error) {
+func (p *registryView) checkVersions(level schema.Compatibility, next *schema.Schema, earlier []*version) (faults []string, against int32, err error) {
 	if level == schema.None || len(earlier) == 0 {
 		return nil, 0, nil
 	}

@@ -32,7 +32,7 @@ type Options struct {
 // concurrent use.
 type Registry struct {
 	o        Options
-	newest   atomic.Pointer[picture]
+	newest   atomic.Pointer[registryView]
 	decoders *lru.Cache[decoderKey, *decoder]
 	writers  *lru.Cache[writerKey, *RecordWriter]
 	made     sync.Map // by subject the *materializer.Table whose versions are registered
@@ -67,12 +67,12 @@ const (
 	writeTimeout   = 10 * time.Second
 )
 
-// catchUp returns a picture with everything that was registered before the call, through any node.
-func (r *Registry) catchUp(ctx context.Context) (*picture, error) {
+// catchUp returns a view that includes everything registered through any node before the call.
+func (r *Registry) catchUp(ctx context.Context) (*registryView, error) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if _, err := r.o.Log.Barrier(ctx); err != nil {
 		return nil, fmt.Errorf("catch up with the schema registry: %w", err)
 	}
-	return r.picture()
+	return r.view()
 }

@@ -133,7 +133,7 @@ func TestConcurrentRegistrations(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	p, err := r.picture()
+	p, err := r.view()
 	r.must(err)
 	ids := map[int32]bool{}
 	for i, v := range p.subjects["s"] {
@@ -225,7 +225,7 @@ func TestTableHasItsSchemas(t *testing.T) {
 		t.Helper()
 		s := subjectOf(r.state.Catalog(), name)
 		r.must(r.makeVersions(t.Context(), s))
-		p, err := r.picture()
+		p, err := r.view()
 		r.must(err)
 		v, err := p.wanted(s, latest, false)
 		r.must(err)

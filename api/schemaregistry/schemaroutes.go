@@ -22,7 +22,7 @@ func (r *Registry) Contexts(c echo.Context) error { return reply(c, http.StatusO
 // Schemas lists the versions of all subjects.
 func (r *Registry) Schemas(c echo.Context) error {
 	catalog := r.o.Materializer.Catalog()
-	p, err := r.picture()
+	p, err := r.view()
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (r *Registry) Schemas(c echo.Context) error {
 	if err := r.makeVersions(c.Request().Context(), all...); err != nil {
 		return err
 	}
-	if p, err = r.picture(); err != nil {
+	if p, err = r.view(); err != nil {
 		return err
 	}
 	var list []described
@@ -58,16 +58,16 @@ func (r *Registry) Schemas(c echo.Context) error {
 }
 
 // byID finds the schema with the id in the path, if the caller may know of a subject that has it.
-func (r *Registry) byID(c echo.Context) (*picture, *entry, error) {
+func (r *Registry) byID(c echo.Context) (*registryView, *entry, error) {
 	n, err := strconv.ParseInt(c.Param("id"), 10, 32)
 	if err != nil {
 		return nil, nil, noSchema()
 	}
-	return r.entry(c, func(p *picture) *entry { return p.entries[int32(n)] })
+	return r.entry(c, func(p *registryView) *entry { return p.entries[int32(n)] })
 }
 
-func (r *Registry) entry(c echo.Context, find func(*picture) *entry) (*picture, *entry, error) {
-	p, err := r.picture()
+func (r *Registry) entry(c echo.Context, find func(*registryView) *entry) (*registryView, *entry, error) {
+	p, err := r.view()
 	if err == nil && find(p) == nil {
 		p, err = r.catchUp(c.Request().Context())
 	}
@@ -82,7 +82,7 @@ func (r *Registry) entry(c echo.Context, find func(*picture) *entry) (*picture, 
 }
 
 // subjectsWith returns the versions with a schema that the caller may know.
-func (r *Registry) subjectsWith(c echo.Context, p *picture, e *entry, deleted bool) []*version {
+func (r *Registry) subjectsWith(c echo.Context, p *registryView, e *entry, deleted bool) []*version {
 	a := r.access(c)
 	return slices.DeleteFunc(p.versionsOf(e.id, deleted), func(v *version) bool { return !a.seesVersion(v) })
 }
@@ -150,7 +150,7 @@ func (r *Registry) VersionsOfID(c echo.Context) error {
 // ByGUID shows the schema with a GUID.
 func (r *Registry) ByGUID(c echo.Context) error {
 	guid := c.Param("guid")
-	p, e, err := r.entry(c, func(p *picture) *entry {
+	p, e, err := r.entry(c, func(p *registryView) *entry {
 		for _, e := range p.entries {
 			if e.guid() == guid {
 				return e

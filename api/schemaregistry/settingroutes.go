@@ -55,7 +55,7 @@ func (r *Registry) Config(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	p, err := r.picture()
+	p, err := r.view()
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (r *Registry) Mode(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	p, err := r.picture()
+	p, err := r.view()
 	if err != nil {
 		return err
 	}

@@ -119,7 +119,7 @@ func (s *subject) encoder(columns *materializer.Schema) *tableschema.Encoder {
 
 // made returns the version of the subject that was made of the table's columns as they were in a
 // version of theirs, nil if there is none.
-func (p *picture) made(subject string, of log.TableID, columns uint32) (newest *version) {
+func (p *registryView) made(subject string, of log.TableID, columns uint32) (newest *version) {
 	for _, v := range p.subjects[subject] {
 		if v.table == of && of != 0 && v.columns <= columns {
 			newest = v

@@ -12,7 +12,7 @@ import (
 
 // Subjects lists the subjects.
 func (r *Registry) Subjects(c echo.Context) error {
-	p, err := r.picture()
+	p, err := r.view()
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (r *Registry) Versions(c echo.Context) error {
 }
 
 // version finds the version that the path names.
-func (r *Registry) version(c echo.Context) (subject, *picture, *version, error) {
+func (r *Registry) version(c echo.Context) (subject, *registryView, *version, error) {
 	number, err := numberOf(c)
 	if err != nil {
 		return subject{}, nil, nil, err
@@ -61,8 +61,8 @@ func (r *Registry) version(c echo.Context) (subject, *picture, *version, error) 
 
 // referenced returns the version in the path if the caller lacks the rights on it but may read a
 // schema that refers to it. Otherwise it returns nil.
-func (r *Registry) referenced(c echo.Context, number int32) (*picture, *version) {
-	p, err := r.picture()
+func (r *Registry) referenced(c echo.Context, number int32) (*registryView, *version) {
+	p, err := r.view()
 	if err != nil {
 		return nil, nil // seen reports the error
 	}

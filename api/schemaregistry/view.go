@@ -15,21 +15,21 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// Reference names a schema that another one uses.
+// Reference names a schema that another schema uses.
 type Reference struct {
 	Name    string `json:"name"`
 	Subject string `json:"subject"`
 	Version int32  `json:"version"`
 }
 
-// entry is a row of system.schemas: a schema and its id.
+// entry is a row of system.schemas: a schema and its ID.
 type entry struct {
 	id         int32
 	kind       schema.Type
-	text       string // empty: it was deleted, and its id is not given out again
+	text       string // empty if the schema was deleted; its ID is not reused
 	references []Reference
 	contract   json.RawMessage // metadata and rules, which the clients apply
-	digest     string          // of all of this, as computed at registration; the source of the GUID
+	digest     string          // hash of the above, as computed at registration; the source of the GUID
 	key        string          // the digest as this release computes it; not stored
 	created    int64
 	floating   bool // the stored references have the version "latest"; see pinStored
@@ -40,35 +40,37 @@ type version struct {
 	subject string
 	number  int32
 	schema  int32
-	table   log.TableID // that it was made of; 0 if a client registered it
+	table   log.TableID // the table from which it was generated; 0 if a client registered it
 	columns uint32      // the version of the table's columns
-	owner   log.TableID // the table that it was made of or registered for, or 0
+	owner   log.TableID // the table from or for which it was registered, or 0
 	deleted bool
 	created int64
 }
 
-// settings is a row of system.schema_settings; the server's own has no subject. What is empty is not
-// set.
+// settings is a row of system.schema_settings. The global settings have an empty subject. An empty
+// field is not set.
 type settings struct {
 	compatibility schema.Compatibility
 	mode          Mode
 	normalize     sql.Null[bool]
 }
 
-// picture is everything that is registered, as of one moment. Immutable.
-type picture struct {
-	ends     [3]log.Offset // of the tables it was read from
+// registryView is an immutable copy of everything that is registered at one point in time.
+type registryView struct {
+	ends     [3]log.Offset // end offsets of the tables when they were read
 	entries  map[int32]*entry
 	equal    map[string][]*entry   // by key
-	last     int32                 // the highest id that was ever given out
-	retired  map[int32]bool        // ids of entries that were deleted
-	subjects map[string][]*version // by their numbers
+	last     int32                 // the highest ID ever assigned
+	retired  map[int32]bool        // IDs of deleted entries
+	subjects map[string][]*version // sorted by version number
 	settings map[string]settings
-	turn     int64 // the version of the row of system.schema_settings that each change writes; -1: there is none
+	// revision is the version of the global settings row, which every change writes, or -1 if the
+	// row does not exist.
+	revision int64
 }
 
 // clone returns a copy to which entries and versions may be added.
-func (p *picture) clone() *picture {
+func (p *registryView) clone() *registryView {
 	n := *p
 	n.entries, n.equal, n.subjects, n.settings = maps.Clone(p.entries), maps.Clone(p.equal), maps.Clone(p.subjects), maps.Clone(p.settings)
 	for name, versions := range n.subjects {
@@ -77,12 +79,12 @@ func (p *picture) clone() *picture {
 	return &n
 }
 
-// registryTables are the tables that a picture is made of.
+// registryTables are the tables from which a view is read.
 var registryTables = [3]log.TableID{materializer.SystemSchemas, materializer.SystemSchemaVersions, materializer.SystemSchemaSettings}
 
-// picture returns what is registered as far as this node knows. Registrations are rare: the tables
-// are read anew after each.
-func (r *Registry) picture() (*picture, error) {
+// view returns this node's current view of the registry. Registrations are rare, so the tables are
+// read again after each one.
+func (r *Registry) view() (*registryView, error) {
 	ends, err := r.ends()
 	if err != nil {
 		return nil, err
@@ -90,7 +92,7 @@ func (r *Registry) picture() (*picture, error) {
 	if p := r.newest.Load(); p != nil && p.ends == ends {
 		return p, nil
 	}
-	p, err := r.readPicture()
+	p, err := r.readView()
 	if err == nil {
 		r.newest.Store(p)
 	}
@@ -106,14 +108,14 @@ func (r *Registry) ends() (ends [3]log.Offset, err error) {
 	return ends, nil
 }
 
-func (r *Registry) readPicture() (*picture, error) {
+func (r *Registry) readView() (*registryView, error) {
 	view, err := r.o.Materializer.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view of the schema registry: %w", err)
 	}
 	defer func() { _ = view.Close() }()
-	p := &picture{
-		turn: -1, entries: map[int32]*entry{}, equal: map[string][]*entry{}, retired: map[int32]bool{}, subjects: map[string][]*version{},
+	p := &registryView{
+		revision: -1, entries: map[int32]*entry{}, equal: map[string][]*entry{}, retired: map[int32]bool{}, subjects: map[string][]*version{},
 		settings: map[string]settings{},
 	}
 	for i, add := range []func(materializer.KeyedRow) error{p.addEntry, p.addVersion, p.addSettings} {
@@ -137,7 +139,7 @@ func (r *Registry) readPicture() (*picture, error) {
 	return p, nil
 }
 
-// textOf returns the text in a column, "" for NULL.
+// textOf returns the text in a column, or "" for NULL.
 func textOf(row materializer.KeyedRow, column int) string {
 	if v := row.Row.Column(column); !v.IsNull() {
 		return v.Str()
@@ -145,7 +147,7 @@ func textOf(row materializer.KeyedRow, column int) string {
 	return ""
 }
 
-func (p *picture) addEntry(row materializer.KeyedRow) error {
+func (p *registryView) addEntry(row materializer.KeyedRow) error {
 	e := &entry{
 		id: int32(row.Row.Column(0).Int()), kind: schema.Type(textOf(row, 1)), text: textOf(row, 2),
 		contract: json.RawMessage(textOf(row, 4)), digest: textOf(row, 5), created: row.Row.Column(6).Int(),
@@ -183,7 +185,7 @@ func (e *entry) row() ([]expr.Value, error) {
 	return row, nil
 }
 
-func (p *picture) addVersion(row materializer.KeyedRow) error {
+func (p *registryView) addVersion(row materializer.KeyedRow) error {
 	v := &version{
 		subject: row.Row.Column(0).Str(), number: int32(row.Row.Column(1).Int()), schema: int32(row.Row.Column(2).Int()), created: row.Row.Column(6).Int(),
 	}
@@ -220,7 +222,7 @@ func (v *version) row() []expr.Value {
 	return row
 }
 
-func (p *picture) addSettings(row materializer.KeyedRow) error {
+func (p *registryView) addSettings(row materializer.KeyedRow) error {
 	subject := textOf(row, 0)
 	s := settings{compatibility: schema.Compatibility(textOf(row, 1)), mode: Mode(textOf(row, 2))}
 	if v := row.Row.Column(4); !v.IsNull() {
@@ -228,7 +230,7 @@ func (p *picture) addSettings(row materializer.KeyedRow) error {
 	}
 	p.settings[subject] = s
 	if subject == "" {
-		p.turn = int64(row.Version)
+		p.revision = int64(row.Version)
 	}
 	return nil
 }
@@ -247,8 +249,9 @@ func (s settings) row(subject string, now int64) []expr.Value {
 	return row
 }
 
-// find returns the version of a subject that has a schema, deleted or not: the newest one.
-func (p *picture) find(subject string, id int32, deleted bool) *version {
+// find returns the newest version of a subject that has the schema id. It considers deleted
+// versions only if deleted is set.
+func (p *registryView) find(subject string, id int32, deleted bool) *version {
 	for _, v := range slices.Backward(p.subjects[subject]) {
 		if v.schema == id && (deleted || !v.deleted) {
 			return v
@@ -257,8 +260,8 @@ func (p *picture) find(subject string, id int32, deleted bool) *version {
 	return nil
 }
 
-// version returns a version of a subject, deleted or not, nil if there is none.
-func (p *picture) version(subject string, number int32) *version {
+// version returns a version of a subject, even if it is deleted, or nil if there is none.
+func (p *registryView) version(subject string, number int32) *version {
 	for _, v := range p.subjects[subject] {
 		if v.number == number {
 			return v
