@@ -22,7 +22,7 @@ import (
 // requestContext is the context of a request. Middleware adds values to it in place, which avoids
 // copying the request for each value.
 type requestContext struct {
-	context.Context //nolint:containedctx // it is one
+	context.Context //nolint:containedctx // this type is a context
 	id              string
 }
 

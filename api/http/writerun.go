@@ -28,7 +28,7 @@ const (
 // and most of their responses are sent in one system call.
 type writeRun struct {
 	namespace, table, mode string
-	ctx                    context.Context //nolint:containedctx // of the connection, which began the run
+	ctx                    context.Context //nolint:containedctx // the context of the connection
 	ticket                 orderTicket
 	cost                   int64 // units held of socket.pending
 	writes                 []runWrite

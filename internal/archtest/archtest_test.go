@@ -30,7 +30,8 @@ var floors = [][]string{
 	{"bench"},
 }
 
-// Programs outside use these, so they stand on nothing of ours but what is named here.
+// Outside programs use these packages, directly or through link, so they may import only the listed
+// packages of this module.
 var forOthers = map[string][]string{
 	"api/wire":      nil,
 	"link":          {"api/wire", "internal/http1", "internal/mux"},
