@@ -3,41 +3,29 @@ package flusher
 import (
 	"context"
 	"time"
+
+	"kalamlog.dev/kalam/internal/leader"
 )
 
 // leadInterval is how often a node that does not lead checks whether it does. It is also the pause
-// before a failed recovery is tried again.
+// before a failed recovery is retried.
 const leadInterval = time.Second
 
-// lead runs while the Flusher is open. When this node begins to lead, it first cleans up after
-// other leaders and retries that until it succeeds, or orphaned files could pile up after one
-// error. Then it lets jobs run and starts those that are due.
+// lead runs while the Flusher is open. When this node becomes the leader, it first cleans up after
+// other leaders. It retries the cleanup until it succeeds, because orphaned files could otherwise
+// accumulate after a single error. It then allows jobs to run and starts those that are due.
 func (f *Flusher) lead(life context.Context) {
 	s := newScheduler(f)
-	recovered := false
-	for life.Err() == nil {
-		pause := leadInterval
-		switch {
-		case !f.options.Leads():
-			recovered = false
-		case !recovered:
-			recovered = f.recoverOnce(life)
-			if recovered {
-				pause = f.options.CheckInterval
-			}
-		default:
-			s.tick(life)
-			pause = f.options.CheckInterval
-		}
-		if pause < 0 { // no scheduler
-			<-life.Done()
-			return
-		}
-		select {
-		case <-life.Done():
-		case <-time.After(pause):
-		}
-	}
+	leader.Loop{
+		Leads:   f.options.Leads,
+		Recover: f.recoverOnce,
+		Step: func(ctx context.Context) bool {
+			s.tick(ctx)
+			return true
+		},
+		Interval:      f.options.CheckInterval, // negative: no scheduler
+		RetryInterval: leadInterval,
+	}.Run(life)
 }
 
 // recoverOnce calls recover and reports whether it has succeeded.

@@ -52,8 +52,8 @@ func New(o Options) *Engine {
 
 // Close stops the background work and waits for it.
 func (e *Engine) Close() {
-	e.builder.close()
-	e.sweeper.close()
+	e.builder.stop()
+	e.sweeper.stop()
 }
 
 // statement is a definition that is made. Nobody changes it.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/leader"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -19,8 +20,8 @@ const (
 	buildBytes = 4 << 20
 )
 
-// buildPause is how long the builder waits before it looks again at what it could not do, or what
-// another node has to.
+// buildPause is how long the builder waits after a failed build, and between checks for leadership
+// while an index remains to be built.
 const buildPause = time.Second
 
 // indexBuilder adds the rows that existed before an index to it, on the node that leads. Each range
@@ -29,29 +30,23 @@ const buildPause = time.Second
 // work twice and no harm.
 type indexBuilder struct {
 	*Engine
-	cancel  context.CancelFunc
-	stopped sync.WaitGroup
+	stop func() // ends the loop and waits for it
 
 	mu      sync.Mutex
 	changed chan struct{} // closed when the catalog changes
 }
 
 func newIndexBuilder(e *Engine) *indexBuilder {
-	ctx, cancel := context.WithCancel(context.Background())
-	b := &indexBuilder{Engine: e, cancel: cancel, changed: make(chan struct{})}
+	b := &indexBuilder{Engine: e, changed: make(chan struct{})}
 	e.Materializer.OnCatalogChange(func(*materializer.Catalog) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		close(b.changed)
 		b.changed = make(chan struct{})
 	})
-	b.stopped.Go(func() { b.run(ctx) })
+	loop := leader.Loop{Await: b.awaitUnbuilt, Leads: e.Log.Leads, Step: b.step, RetryInterval: buildPause}
+	b.stop = loop.Start(context.Background())
 	return b
-}
-
-func (b *indexBuilder) close() {
-	b.cancel()
-	b.stopped.Wait()
 }
 
 // change returns a channel that is closed when the catalog is another than that of now.
@@ -61,33 +56,32 @@ func (b *indexBuilder) change() <-chan struct{} {
 	return b.changed
 }
 
-func (b *indexBuilder) run(ctx context.Context) {
-	for ctx.Err() == nil {
+// awaitUnbuilt blocks until the catalog has an index to build or ctx ends.
+func (b *indexBuilder) awaitUnbuilt(ctx context.Context) {
+	for {
 		changed := b.change()
-		t, ix := unbuilt(b.Materializer.Catalog())
-		if ix == nil {
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
-			continue
+		if _, ix := unbuilt(b.Materializer.Catalog()); ix != nil {
+			return
 		}
-		if b.Log.Leads() {
-			err := b.build(ctx, t, ix)
-			if err == nil {
-				continue
-			}
-			if ctx.Err() == nil {
-				b.Logger.Warn("an index is not built yet", "index", ix.Name, "table", t.QualifiedName(), "error", err)
-			}
-		}
-		pause := time.NewTimer(buildPause)
 		select {
-		case <-pause.C:
+		case <-changed:
 		case <-ctx.Done():
+			return
 		}
-		pause.Stop()
 	}
+}
+
+// step builds one index, if there is one to build. It returns false if the build fails.
+func (b *indexBuilder) step(ctx context.Context) (ok bool) {
+	t, ix := unbuilt(b.Materializer.Catalog())
+	if ix == nil {
+		return true
+	}
+	err := b.build(ctx, t, ix)
+	if err != nil && ctx.Err() == nil {
+		b.Logger.Warn("an index is not built yet", "index", ix.Name, "table", t.QualifiedName(), "error", err)
+	}
+	return err == nil
 }
 
 // unbuilt returns an index that readers cannot use yet, nil if there is none.

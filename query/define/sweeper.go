@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/leader"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 )
@@ -16,31 +17,26 @@ import (
 // that ran the statement.
 type sweeper struct {
 	*Engine
-	cancel  context.CancelFunc
-	stopped sync.WaitGroup
-	look    chan struct{} // there may be one to drop
+	stop   func()        // ends the loop and waits for it
+	wakeup chan struct{} // signals that there may be something to remove
 
 	mu      sync.Mutex
 	running map[string]bool // the names that begin has given to running statements
 }
 
 func newSweeper(e *Engine) *sweeper {
-	ctx, cancel := context.WithCancel(identity.NewContext(context.Background(), identity.Root))
-	u := &sweeper{Engine: e, cancel: cancel, look: make(chan struct{}, 1), running: map[string]bool{}}
+	u := &sweeper{Engine: e, wakeup: make(chan struct{}, 1), running: map[string]bool{}}
 	e.Materializer.OnCatalogChange(func(*materializer.Catalog) { u.wake() })
 	u.wake() // a crash may have left some
-	u.stopped.Go(func() { u.run(ctx) })
+	// The loop has no Leads: every node cleans up after its own statements. See ended.
+	loop := leader.Loop{Await: leader.Receive(u.wakeup), Step: u.step}
+	u.stop = loop.Start(identity.NewContext(context.Background(), identity.Root))
 	return u
-}
-
-func (u *sweeper) close() {
-	u.cancel()
-	u.stopped.Wait()
 }
 
 func (u *sweeper) wake() {
 	select {
-	case u.look <- struct{}{}:
+	case u.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -69,19 +65,15 @@ func (u *sweeper) isRunning(name string) bool {
 	return u.running[name]
 }
 
-func (u *sweeper) run(ctx context.Context) {
+// step calls drop. It schedules a retry itself and always reports success, so that a wake-up after
+// a failure is not delayed by the loop's pause.
+func (u *sweeper) step(ctx context.Context) bool {
 	const pause = time.Second
-	for {
-		select {
-		case <-u.look:
-		case <-ctx.Done():
-			return
-		}
-		if err := u.drop(ctx); err != nil && ctx.Err() == nil {
-			u.Logger.Warn("the remains of an interrupted statement are not removed yet", "error", err)
-			time.AfterFunc(pause, u.wake)
-		}
+	if err := u.drop(ctx); err != nil && ctx.Err() == nil {
+		u.Logger.Warn("the remains of an interrupted statement are not removed yet", "error", err)
+		time.AfterFunc(pause, u.wake)
 	}
+	return true
 }
 
 // drop removes what has been left behind.
