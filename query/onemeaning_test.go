@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // meaningAtoms are conditions without AND and OR over the table of TestOneMeaning.
@@ -200,7 +200,7 @@ func (m *meaning) evaluated(c string) ([]string, error) {
 	m.must(err)
 	defer v.Close()
 	out := []string{}
-	for row, err := range access.To(narrow.Of(t, nil, ""), nil).Rows(v, false) {
+	for row, err := range access.To(predicate.Of(t, nil, ""), nil).Rows(v, false) {
 		m.must(err)
 		if ok, err := filter.Match(&row.Row); err != nil {
 			return nil, err

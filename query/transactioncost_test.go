@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/narrow"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // Four times the statements allocate four times the memory, not sixteen times. The test is not
@@ -74,7 +74,7 @@ func TestQueriesGetTheChangesWithinTheirConditions(t *testing.T) {
 		want       int
 	}{{"id", "=", 1}, {"id", ">=", 3}, {"v", "=", 1}, {"v", ">=", 3}, {"v", "<>", 100}} {
 		where := expr.Binary{Op: c.op, L: expr.Column{Name: c.column}, R: expr.Literal{Value: integerParam(97)}}
-		changes, err := pending.Changes(table, []*access.Path{access.To(narrow.Of(table, where, ""), nil)})
+		changes, err := pending.Changes(table, []*access.Path{access.To(predicate.Of(table, where, ""), nil)})
 		s.must(err)
 		if got := len(slices.Collect(changes)); got != c.want {
 			t.Errorf("%s: %d changes, want %d", expr.SQL(where), got, c.want)

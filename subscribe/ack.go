@@ -21,7 +21,7 @@ func (r *Registry) Ack(ctx context.Context, name string, at log.Position) error 
 		return problem.New(problem.BadRequest, "only a live query with a name can be acknowledged").WithHint("subscribe with name=...")
 	}
 	if err := r.options.Log.Reach(ctx, at); err != nil {
-		if problem.Is(err, problem.PositionInvalid) && r.isOfOtherStart(ctx, name, at) {
+		if problem.Is(err, problem.PositionInvalid) && r.hasOtherMark(ctx, name, at) {
 			return nil // of a log that was lost or replaced
 		}
 		return err
@@ -33,8 +33,8 @@ func (r *Registry) Ack(ctx context.Context, name string, at log.Position) error 
 	return conflictProblem(err, name)
 }
 
-// isOfOtherStart reports whether a position has another mark than the named query.
-func (r *Registry) isOfOtherStart(ctx context.Context, name string, at log.Position) bool {
+// hasOtherMark reports whether a position has another mark than the named query.
+func (r *Registry) hasOtherMark(ctx context.Context, name string, at log.Position) bool {
 	caller, _ := identity.FromContext(ctx)
 	row, err := r.store.resolve(&Request{Name: name}, caller)
 	_, m := cutMark(at)
@@ -89,20 +89,20 @@ func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request,
 	if err != nil {
 		return 0
 	}
-	g, err := r.look(ctx, owner, t, nil, func() {})
+	vs, err := r.evaluateVisibility(ctx, owner, t, nil, func() {})
 	if err != nil {
 		return 0
 	}
-	defer g.close()
-	query, err := r.queries.compile(q, statement, t, g.visibility)
-	if err != nil || row.isUntagged() && r.dependsOnToken(query, g) {
+	defer vs.close()
+	query, err := r.queries.compile(q, statement, t, vs.visibility)
+	if err != nil || row.isUntagged() && r.dependsOnToken(query, vs) {
 		return 0
 	}
-	switch r.changedAfter(at, query, g) {
+	switch r.changedAfter(at, query, vs) {
 	case "":
 		return query.tag
 	case otherRows:
-		if before := r.earlierQuery(ctx, query, g, at, row.created); before != nil {
+		if before := r.reconstructQuery(ctx, query, vs, at, row.created); before != nil {
 			return before.tag
 		}
 	}

@@ -54,7 +54,7 @@ func (s *Subscription) restart(query *liveQuery, reason string) {
 func (s *Subscription) advanceQuery(ctx context.Context) error {
 	s.emitSubscribed()
 	if s.result != nil {
-		if err := s.lookAgain(ctx); err != nil {
+		if err := s.refreshVisibility(ctx); err != nil {
 			return err
 		}
 		s.emitSubscribed()
@@ -63,13 +63,13 @@ func (s *Subscription) advanceQuery(ctx context.Context) error {
 	for {
 		var err error
 		switch {
-		case s.subscribedDue: // lookAgain has replaced the query
+		case s.subscribedDue: // refreshVisibility has replaced the query
 			s.emitSubscribed()
 		case s.stale.Load():
 			if s.hasEvents() {
 				return nil
 			}
-			err = s.lookAgain(ctx)
+			err = s.refreshVisibility(ctx)
 		case s.changeover != nil:
 			if err = s.changeOver(ctx); err == nil && s.hasEvents() {
 				return nil

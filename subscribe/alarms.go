@@ -6,7 +6,7 @@ import "sync"
 // hold locks that a subscription takes too, so a goroutine does it that runs as long as there is
 // something to tell.
 type alarms struct {
-	telling sync.WaitGroup
+	running sync.WaitGroup
 
 	mu   sync.Mutex
 	busy bool
@@ -19,11 +19,11 @@ func (a *alarms) raise(s *Subscription) {
 	a.due = append(a.due, s)
 	if !a.busy {
 		a.busy = true
-		a.telling.Go(a.tell)
+		a.running.Go(a.notify)
 	}
 }
 
-func (a *alarms) tell() {
+func (a *alarms) notify() {
 	for {
 		a.mu.Lock()
 		due := a.due

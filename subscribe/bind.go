@@ -38,7 +38,7 @@ func refuseRounding(s *parse.SimpleSelect, params []expr.Value, fields []expr.Fi
 		n, err := expr.Bind(n, params)
 		one := &parse.SimpleSelect{Where: n}
 		if err == nil && usesCaller(one) {
-			one, _, err = v.reader.bind(one)
+			one, _, err = v.callerInfo.bind(one)
 		}
 		if err != nil {
 			return nil, err

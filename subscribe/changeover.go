@@ -75,11 +75,11 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 	if err := l.Wait(ctx, view.Position()); err != nil {
 		return err
 	}
-	if c.interim, err = s.registry.interimQueries(ctx, s.sight.Load(), c.now, from); err != nil {
+	if c.interim, err = s.registry.interimQueries(ctx, s.visibility.Load(), c.now, from); err != nil {
 		return err
 	}
 	c.interim = slices.DeleteFunc(c.interim, func(q *liveQuery) bool { return q.bound.text == c.before.bound.text })
-	s.checkSight()
+	s.checkVisibility()
 	if t.Kind != materializer.Stream {
 		c.rows = newDifference(view, t, c.before, c.now, len(c.interim) > 0)
 	} else if c.streamRows, err = newStreamRows(newStreamSource(&s.registry.options, view, t.ID), c.now); err != nil {

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/narrow"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // difference reads the rows that only one of two queries may match, because their callers see others.
@@ -59,7 +59,7 @@ func pathTo(t *materializer.Table, q *liveQuery, conditions []expr.Node) *access
 			where = expr.Binary{Op: "AND", L: n, R: where}
 		}
 	}
-	return access.To(narrow.Of(t, where, q.bound.owner), nil)
+	return access.To(predicate.Of(t, where, q.bound.owner), nil)
 }
 
 func (d *difference) add(p *access.Path, left, entered bool) {

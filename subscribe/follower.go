@@ -29,8 +29,8 @@ func (f *follower) CallerChanged(ended *problem.Error) {
 	caller := s.caller.Caller()
 	if err := problem.As(c.Require(caller, identity.Subscribe, t)); err != nil {
 		s.endWithNotice(err)
-	} else if s.seesOthers(c, caller, t) {
-		s.rouse()
+	} else if s.visibilityDiffers(c, caller, t) {
+		s.invalidateVisibility()
 	}
 }
 

@@ -37,8 +37,8 @@ func (s *internTable[K, V]) lookup(k K) *V {
 func (s *internTable[K, V]) put(k K, v *V) *V {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if earlier := s.values[k].Value(); earlier != nil {
-		return earlier
+	if existing := s.values[k].Value(); existing != nil {
+		return existing
 	}
 	if s.values == nil {
 		s.values = make(map[K]weak.Pointer[V])

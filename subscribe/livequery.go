@@ -20,7 +20,7 @@ type liveQuery struct {
 	table      *materializer.Table
 	bound      boundQuery          // the same query, not tied to a schema version
 	conditions []*expr.Program     // a row must match all of them; evaluated in this order
-	expense    *expense            // of all its expressions
+	cost       *queryCost          // of all its expressions
 	hiding     int                 // so many of them never fail
 	limits     []*expr.Limit       // of the simple conditions, for the filter index
 	outputs    []output            // the selected columns
@@ -132,7 +132,7 @@ func (sh boundQuery) compile(sql string, t *materializer.Table) (*liveQuery, err
 // these come first of all, because they cannot fail. So the filter index can pass over a row that does
 // not match a simple condition: evaluating the others would not have failed on it.
 func (q *liveQuery) addConditions(s scope) error {
-	q.expense = s.expense
+	q.cost = s.cost
 	var others []*expr.Program
 	visible, hiding := q.bound.conditions(), 0
 	for i, n := range append(visible, expr.Conjuncts(q.bound.where)...) {
@@ -177,7 +177,7 @@ func (q *liveQuery) appendRow(dst []byte, row expr.Row) ([]byte, error) {
 		if len(dst)-start > result.MaxRowBytes {
 			return dst, result.ErrLargeRow
 		}
-		if q.expense.costly {
+		if q.cost.costly {
 			if err := charge(row, len(dst)-paid); err != nil {
 				return dst, err
 			}

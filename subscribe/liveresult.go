@@ -162,7 +162,7 @@ func (r *liveResult) applyChange(c materializer.Change) error {
 // add adds a matching row to the result. A costly query can make much of a small row, so its memory
 // is checked at once and not after a batch of changes.
 func (r *liveResult) add(id string, row expr.Row) error {
-	if err := r.output.Add(id, r.query.bounded(row)); err != nil || !r.query.expense.costly {
+	if err := r.output.Add(id, r.query.bounded(row)); err != nil || !r.query.cost.costly {
 		return err
 	}
 	return r.checkMemory()

@@ -87,7 +87,7 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 	if usesCaller(s.SimpleSelect) {
 		bound, err := bind()
 		if err == nil {
-			bound, key.caller, err = v.reader.bind(bound)
+			bound, key.caller, err = v.callerInfo.bind(bound)
 		}
 		if err != nil {
 			return nil, err
@@ -110,7 +110,7 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 		return q, nil
 	})
 	if err == nil {
-		err = v.reader.mayRead(q)
+		err = v.callerInfo.mayRead(q)
 	}
 	if err != nil {
 		return nil, err
@@ -118,9 +118,9 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 	return q, nil
 }
 
-// seenBy returns the same query as q for callers with another visibility. t is the present
+// withVisibility returns the same query as q for callers with another visibility. t is the present
 // definition of its table.
-func (c *queryCache) seenBy(q *liveQuery, t *materializer.Table, v visibility) (*liveQuery, error) {
+func (c *queryCache) withVisibility(q *liveQuery, t *materializer.Table, v visibility) (*liveQuery, error) {
 	key := q.key
 	key.owner, key.policy = v.owner, v.text
 	return c.compiled.get(key, func() (*liveQuery, error) {

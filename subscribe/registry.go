@@ -111,19 +111,19 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	s := &Subscription{id: cmp.Or(q.key, rand.Text()), registry: r, request: q, owner: caller.Name, resumed: q.From != nil}
 	s.mu.mark = q.mark
 	s.done, s.poke = make(chan struct{}), make(chan struct{}, 1)
-	if err := r.openSight(ctx, s, caller, find); err != nil {
+	if err := r.openVisibility(ctx, s, caller, find); err != nil {
 		return nil, err
 	}
 	s.compile = func(t *materializer.Table) (*liveQuery, error) {
-		return r.queries.compile(&s.request, statement, t, s.sight.Load().visibility)
+		return r.queries.compile(&s.request, statement, t, s.visibility.Load().visibility)
 	}
 	compile := func(c *materializer.Catalog) (*liveQuery, error) {
 		table, err := find(c)
 		if err != nil {
 			return nil, err
 		}
-		if table.ID != s.sight.Load().tables[0].ID {
-			return nil, errAltered // another table has taken the name since openSight
+		if table.ID != s.visibility.Load().tables[0].ID {
+			return nil, errAltered // another table has taken the name since openVisibility
 		}
 		return s.compile(table)
 	}
@@ -152,14 +152,14 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	return s, nil
 }
 
-// openSight finds out which rows of its table the caller of a new subscription may see.
-func (r *Registry) openSight(ctx context.Context, s *Subscription, caller identity.Caller, find func(*materializer.Catalog) (*materializer.Table, error)) error {
+// openVisibility finds out which rows of its table the caller of a new subscription may see.
+func (r *Registry) openVisibility(ctx context.Context, s *Subscription, caller identity.Caller, find func(*materializer.Catalog) (*materializer.Table, error)) error {
 	t, err := find(r.options.Materializer.Catalog())
 	if err != nil {
 		return err
 	}
-	g, err := r.look(ctx, caller, t, nil, s.alarm)
-	s.sight.Store(g)
+	vs, err := r.evaluateVisibility(ctx, caller, t, nil, s.alarm)
+	s.visibility.Store(vs)
 	return err
 }
 
@@ -244,12 +244,12 @@ func (r *Registry) followCatalog(c *materializer.Catalog) {
 // followCatalog ends s if its table was dropped, and makes it look again if the table was altered
 // or replaced.
 func (s *Subscription) followCatalog(c *materializer.Catalog) {
-	switch table, g := s.currentTable(), s.sight.Load(); {
+	switch table, vs := s.currentTable(), s.visibility.Load(); {
 	case s.isReplaced(c, table):
 		s.alarm()
 	case c.TableByID(table) == nil:
 		s.endDropped()
-	case g != nil && g.isAltered(c):
+	case vs != nil && vs.isAltered(c):
 		s.alarm()
 	}
 }
@@ -282,7 +282,7 @@ func (r *Registry) Close() error {
 		s.end(shuttingDown(), nil)
 	}
 	r.open.Wait()
-	r.alarms.telling.Wait()
+	r.alarms.running.Wait()
 	r.callers.Close()
 	return nil
 }

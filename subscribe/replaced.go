@@ -32,12 +32,12 @@ func (s *Subscription) followName(ctx context.Context, c *materializer.Catalog) 
 	if err != nil {
 		return err
 	}
-	now, err := s.registry.look(ctx, caller, t, nil, s.alarm)
+	now, err := s.registry.evaluateVisibility(ctx, caller, t, nil, s.alarm)
 	if err != nil {
 		s.stale.Store(true)
 		return err
 	}
-	s.sight.Swap(now).close()
+	s.visibility.Swap(now).close()
 	query, err := s.compile(t)
 	if err != nil {
 		return err

@@ -167,7 +167,7 @@ func (r *resultReader) follow(ctx context.Context) error {
 	defer cancel()
 	// A shared result may lag, and have rows from before the request, or that the caller never saw.
 	// Its positions are those of the table's group, and never cover those of another.
-	from := r.sub.tablePart(r.sent.until.Max(r.began).Max(r.sub.sight.Load().readBy))
+	from := r.sub.tablePart(r.sent.until.Max(r.began).Max(r.sub.visibility.Load().readBy))
 	now, err := r.shared.wait(quiet, r.sent.number, from)
 	switch {
 	case err != nil && ctx.Err() == nil && isEndOf(quiet, err):

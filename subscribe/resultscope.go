@@ -57,7 +57,7 @@ func (s *resultScope) group(plan *result.Plan, r *parse.Result) error {
 	}
 	having, err := s.overGroup(s.expandAliases(r.Having))
 	if err == nil {
-		g.Having, err = s.expense.compiling.CompileFilter(having, s.groups)
+		g.Having, err = s.cost.compiling.CompileFilter(having, s.groups)
 	}
 	if err == nil {
 		err = g.Having.Misread()
@@ -165,7 +165,7 @@ func (s *resultScope) output(item parse.SelectItem, schema *materializer.Schema)
 	if err != nil {
 		return output{}, err
 	}
-	p, err := s.expense.compiling.CompileOutput(n, s.groups)
+	p, err := s.cost.compiling.CompileOutput(n, s.groups)
 	if err == nil {
 		err = p.Misread()
 	}
@@ -186,7 +186,7 @@ func (s *resultScope) orderKey(o parse.OrderItem) (result.OrderKey, error) {
 		return key, err
 	}
 	if n, err = s.overGroup(n); err == nil {
-		key.Program, err = s.expense.compiling.Compile(n, s.groups)
+		key.Program, err = s.cost.compiling.Compile(n, s.groups)
 	}
 	return key, err
 }

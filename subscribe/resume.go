@@ -49,12 +49,12 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 	reason := ""
 	// nothing says with which token the stored query was read
 	tokenUnknown := q.From.Tag() == 0 && q.Since == nil && !q.Replace && row != nil && (row.position == nil || row.isUntagged()) &&
-		s.registry.dependsOnToken(s.query, s.sight.Load())
+		s.registry.dependsOnToken(s.query, s.visibility.Load())
 	switch {
 	case tokenUnknown:
 		reason = otherRows
 	case q.From.Tag() == 0 && q.Since == nil:
-		reason = s.registry.changedAfter(*q.From, s.query, s.sight.Load())
+		reason = s.registry.changedAfter(*q.From, s.query, s.visibility.Load())
 	case q.From.Tag() != 0 && !s.registry.isOf(*q.From, s.query):
 		reason = otherQuery
 	}
@@ -77,7 +77,7 @@ func (s *Subscription) resumeByChangeover(ctx context.Context, row *storedQuery)
 	if from.Tag() == 0 && (row.position == nil || !from.Covers(*row.position) || r.wasReplaced(now.table, from) || r.wasAltered(now, from)) {
 		return false
 	}
-	before := r.earlierQuery(ctx, now, s.sight.Load(), from, row.created)
+	before := r.reconstructQuery(ctx, now, s.visibility.Load(), from, row.created)
 	if before == nil {
 		return false
 	}
@@ -98,13 +98,13 @@ func (r *Registry) isOf(p log.Position, q *liveQuery) bool {
 // changedAfter returns why q may have had other rows at a position without a tag, or "". Such a
 // position comes from a write, a SELECT or an earlier release. It does not say who has used it, so
 // only changes that the log records can be found.
-func (r *Registry) changedAfter(from log.Position, q *liveQuery, g *sight) string {
+func (r *Registry) changedAfter(from log.Position, q *liveQuery, vs *visibilityState) string {
 	switch {
 	case r.wasReplaced(q.table, from):
 		return otherTable
 	case r.wasAltered(q, from):
 		return otherColumns
-	case r.rulesChanged(g, q.table, from) || r.setsChanged(g, from):
+	case r.rulesChanged(vs, q.table, from) || r.setsChanged(vs, from):
 		return otherRows
 	}
 	return ""
@@ -153,8 +153,8 @@ func (r *Registry) catalogChanged(id log.TableID, from log.Position, concerns fu
 }
 
 // setsChanged reports whether the rows that the policies of g read have changed after a position.
-func (r *Registry) setsChanged(g *sight, from log.Position) bool {
-	return slices.ContainsFunc(g.watches, func(rc *receiver) bool {
+func (r *Registry) setsChanged(vs *visibilityState, from log.Position) bool {
+	return slices.ContainsFunc(vs.watches, func(rc *receiver) bool {
 		q := rc.broadcast.query
 		return r.changedSince(q.table, from, q.mayMatch)
 	})

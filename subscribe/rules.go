@@ -25,8 +25,8 @@ type rules struct {
 }
 
 // rulesNow returns the present rules for the caller of g.
-func (r *Registry) rulesNow(g *sight) rules {
-	return rules{catalog: r.options.Materializer.Catalog(), caller: g.caller}
+func (r *Registry) rulesNow(vs *visibilityState) rules {
+	return rules{catalog: r.options.Materializer.Catalog(), caller: vs.caller}
 }
 
 // rulesAt undoes the changes to now that were made both after a position and since a time. It also

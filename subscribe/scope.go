@@ -16,7 +16,7 @@ type scope struct {
 	schema  *materializer.Schema
 	fields  []expr.Field // columns of the table, then system columns
 	columns int          // number of columns of the table
-	expense *expense
+	cost    *queryCost
 }
 
 func newScope(s *materializer.Schema) scope {
@@ -27,7 +27,7 @@ func newScope(s *materializer.Schema) scope {
 			fields = append(fields, f)
 		}
 	}
-	return scope{schema: s, fields: fields, columns: len(own), expense: newExpense(len(own))}
+	return scope{schema: s, fields: fields, columns: len(own), cost: newQueryCost(len(own))}
 }
 
 func systemFields() []expr.Field {
@@ -56,7 +56,7 @@ func (s scope) isColumn(n expr.Node) bool {
 // output compiles a selected column.
 func (s scope) output(item parse.SelectItem, schema *materializer.Schema) (output, error) {
 	o := output{name: item.Alias, member: append(appendString(nil, item.Alias), ':')}
-	p, err := s.expense.compiling.Compile(item.Expr, s.fields)
+	p, err := s.cost.compiling.Compile(item.Expr, s.fields)
 	if err != nil {
 		return output{}, err
 	}
@@ -74,7 +74,7 @@ func (s scope) output(item parse.SelectItem, schema *materializer.Schema) (outpu
 
 // condition compiles a condition.
 func (s scope) condition(n expr.Node) (*expr.Program, error) {
-	p, err := s.expense.compiling.CompileFilter(n, s.fields)
+	p, err := s.cost.compiling.CompileFilter(n, s.fields)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (s scope) condition(n expr.Node) (*expr.Program, error) {
 
 // expression compiles an expression.
 func (s scope) expression(n expr.Node) (*expr.Program, error) {
-	p, err := s.expense.compiling.Compile(n, s.fields)
+	p, err := s.cost.compiling.Compile(n, s.fields)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (s scope) expression(n expr.Node) (*expr.Program, error) {
 // check refuses a program that reads system columns, or a text as a date that is not meant. It
 // adds the program to the expense.
 func (s scope) check(p *expr.Program) error {
-	s.expense.add(p)
+	s.cost.add(p)
 	if err := p.Misread(); err != nil {
 		return err
 	}

@@ -37,17 +37,17 @@ func (r *Registry) awaitState(ctx context.Context) (log.Position, error) {
 	return at, r.options.Log.Wait(ctx, at)
 }
 
-// setsHold reports whether the sets of g are unchanged from g.checked to the end of the log. It reads
+// setsUnchanged reports whether the sets of g are unchanged from g.checked to the end of the log. It reads
 // the changes that the feeds have not published yet.
-func (r *Registry) setsHold(g *sight) bool {
+func (r *Registry) setsUnchanged(vs *visibilityState) bool {
 	end := r.options.Log.Position()
-	for _, rc := range g.watches {
-		from := g.checked.Max(rc.position())
+	for _, rc := range vs.watches {
+		from := vs.checked.Max(rc.position())
 		if changes, err := r.setChanges(rc.query(), from, 0); err != nil || len(changes) > 0 {
 			return false
 		}
 	}
-	g.checked = end
+	vs.checked = end
 	return true
 }
 
@@ -109,8 +109,8 @@ func (r *Registry) setChangesSince(sets []policy.Set, first materializer.Change)
 // interimQueries returns the other forms that the query now has had for the caller of g since the
 // first change of its table after a position. A row version from that time may have been overwritten
 // while one of them hid it. The rows of a stream are never overwritten, so it has none.
-func (r *Registry) interimQueries(ctx context.Context, g *sight, now *liveQuery, from log.Position) ([]*liveQuery, error) {
-	if len(g.watches) == 0 || now.table.Kind == materializer.Stream {
+func (r *Registry) interimQueries(ctx context.Context, vs *visibilityState, now *liveQuery, from log.Position) ([]*liveQuery, error) {
+	if len(vs.watches) == 0 || now.table.Kind == materializer.Stream {
 		return nil, nil
 	}
 	var first *materializer.Change
@@ -118,25 +118,25 @@ func (r *Registry) interimQueries(ctx context.Context, g *sight, now *liveQuery,
 		return nil, err
 	}
 	past := policy.Past{Position: r.options.Log.Position(), Rights: r.options.Materializer.Catalog().Rights()}
-	changes, err := r.setChangesSince(g.sets, *first)
+	changes, err := r.setChangesSince(vs.sets, *first)
 	if err != nil {
 		return nil, err
 	}
 	var interim []*liveQuery
 	for _, c := range slices.Backward(changes) {
 		past.Position = withPart(past.Position, log.Part{Group: c.part.Group, Index: c.part.Index - 1})
-		bound, err := r.policies.Earlier(ctx, g.caller, now.table, past)
+		bound, err := r.policies.Earlier(ctx, vs.caller, now.table, past)
 		if err != nil {
 			return nil, err
 		}
-		if r.missesChanges(g, bound.Sets, *first) {
+		if r.missesChanges(vs, bound.Sets, *first) {
 			return nil, errInterimUnknown
 		}
-		v := visibility{owner: g.owner, policy: bound.Using, text: textOf(bound.Using)}
+		v := visibility{owner: vs.owner, policy: bound.Using, text: textOf(bound.Using)}
 		if v.text == now.bound.text {
 			continue
 		}
-		q, err := r.queries.seenBy(now, now.table, v)
+		q, err := r.queries.withVisibility(now, now.table, v)
 		if err != nil {
 			return nil, err
 		}
@@ -149,9 +149,9 @@ func (r *Registry) interimQueries(ctx context.Context, g *sight, now *liveQuery,
 
 // missesChanges reports whether one of the earlier sets that g does not have has changed since
 // first. The condition of a nested subquery depends on the values of other sets.
-func (r *Registry) missesChanges(g *sight, earlier []policy.Set, first materializer.Change) bool {
+func (r *Registry) missesChanges(vs *visibilityState, earlier []policy.Set, first materializer.Change) bool {
 	others := slices.DeleteFunc(slices.Clone(earlier), func(set policy.Set) bool {
-		return slices.ContainsFunc(g.sets, func(own policy.Set) bool { return sameSet(own, set) })
+		return slices.ContainsFunc(vs.sets, func(own policy.Set) bool { return sameSet(own, set) })
 	})
 	changes, err := r.setChangesSince(others, first)
 	return err != nil || len(changes) > 0

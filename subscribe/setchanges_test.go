@@ -100,7 +100,7 @@ func TestViewAfterMembership(t *testing.T) {
 	s := c.subscribe(as(testContext(t), "ann"), Request{SQL: plainMessages, Snapshot: true})
 	told(t, s, "ready")
 	c.write(c.remove(c.members, "ann", "lobby"), c.put(c.messages, 1, "lobby", "hidden"))
-	if c.registry.setsHold(s.sight.Load()) {
+	if c.registry.setsUnchanged(s.visibility.Load()) {
 		t.Error("the end of the membership is not found in the log")
 	}
 	if err := s.startChangeover(testContext(t), s.query); err != nil {

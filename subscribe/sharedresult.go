@@ -20,7 +20,7 @@ type sharedResult struct {
 	mu struct {
 		sync.Mutex
 		latest    resultVersion
-		earlier   []resultVersion // a few, the newest last, for subscribers that resume
+		previous  []resultVersion // a few, the newest last, for subscribers that resume
 		failed    error           // the result cannot be used any more
 		changed   chan struct{}   // closed when latest changes, reaches awaited, or fails
 		interrupt func()          // ends the wait for changes; nil: nobody waits for them
@@ -151,12 +151,12 @@ const keptVersions = 8
 
 // keepLocked keeps v for subscribers that resume at one of its positions.
 func (s *sharedResult) keepLocked(v resultVersion) {
-	if len(s.mu.earlier) == keptVersions {
-		s.mu.earlier = slices.Delete(s.mu.earlier, 0, 1)
+	if len(s.mu.previous) == keptVersions {
+		s.mu.previous = slices.Delete(s.mu.previous, 0, 1)
 	}
 	if v.number > 0 {
 		v.changes = nil
-		s.mu.earlier = append(s.mu.earlier, v)
+		s.mu.previous = append(s.mu.previous, v)
 	}
 }
 
@@ -164,7 +164,7 @@ func (s *sharedResult) keepLocked(v resultVersion) {
 func (s *sharedResult) versionAt(at log.Position) (v resultVersion, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, v := range append(slices.Clip(s.mu.earlier), s.mu.latest) {
+	for _, v := range append(slices.Clip(s.mu.previous), s.mu.latest) {
 		if v.number > 0 && at.Covers(v.since) && v.until.Covers(at) {
 			v.until = at
 			return v, true

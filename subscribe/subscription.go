@@ -53,9 +53,9 @@ type Subscription struct {
 
 	changeover *changeover // to what the caller may see now; nil: there is none
 
-	sight atomic.Pointer[sight]
-	stale atomic.Bool   // sight may not be right any more
-	poke  chan struct{} // wakes a Next that waits for the feed; capacity 1
+	visibility atomic.Pointer[visibilityState]
+	stale      atomic.Bool   // sight may not be right any more
+	poke       chan struct{} // wakes a Next that waits for the feed; capacity 1
 
 	held atomic.Pointer[message] // holds the events returned last, if they came from receiver
 
@@ -105,7 +105,7 @@ func (s *Subscription) start(ctx context.Context, q Request, compile func(*mater
 	}
 	if q.From == nil {
 		s.from = l.Position()
-		s.checkSight()
+		s.checkVisibility()
 	} else {
 		s.from = *q.From
 	}
@@ -136,7 +136,7 @@ func (s *Subscription) openInitialRows(ctx context.Context) error {
 	if err := l.Wait(ctx, s.from); err != nil {
 		return fmt.Errorf("wait for the view's position: %w", err)
 	}
-	s.checkSight()
+	s.checkVisibility()
 	rows, err := newInitialRows(&s.registry.options, s.view, s.query, s.request.LastRows)
 	s.initial = rows
 	return err
@@ -405,8 +405,8 @@ func (s *Subscription) release() {
 // closeAll closes what s has open.
 func (s *Subscription) closeAll() {
 	s.leaveCaller()
-	if g := s.sight.Swap(nil); g != nil {
-		g.close()
+	if vs := s.visibility.Swap(nil); vs != nil {
+		vs.close()
 	}
 	if s.result != nil {
 		s.result.close()

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/narrow"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // tableScan reads the current rows of a keyed table in steps, one partition after the other.
@@ -46,7 +46,7 @@ func (s *tableScan) limitToUser(user expr.Value) error {
 	if err != nil {
 		return fmt.Errorf("encode user: %w", err)
 	}
-	s.keys = storage.Range{Start: prefix, End: narrow.After(prefix)}
+	s.keys = storage.Range{Start: prefix, End: predicate.After(prefix)}
 	key := make([]expr.Value, len(s.query.table.Schema().Key))
 	key[0] = user
 	s.partitions = allPartitions(s.query.table) // if it takes more of the key to choose one

@@ -12,18 +12,18 @@ import (
 
 // rulesChanged reports whether g's caller was under other conditions than now at any moment since a
 // position without a tag.
-func (r *Registry) rulesChanged(g *sight, t *materializer.Table, from log.Position) bool {
-	if g.caller.Name == rights.Root && g.caller.AllRows && !g.caller.Login.Foreign {
+func (r *Registry) rulesChanged(vs *visibilityState, t *materializer.Table, from log.Position) bool {
+	if vs.caller.Name == rights.Root && vs.caller.AllRows && !vs.caller.Login.Foreign {
 		return false
 	}
 	// A position that does not name the catalog's group stands for the catalog's whole history. For
 	// a caller without policies, only what came after the rows counts.
 	since := int64(0)
-	if g.policy == nil && from.Part(r.options.Log.GroupOf(log.Partition{Table: materializer.SystemPolicies})).Index == 0 {
+	if vs.policy == nil && from.Part(r.options.Log.GroupOf(log.Partition{Table: materializer.SystemPolicies})).Index == 0 {
 		since = r.lastChangeTime(t, from)
 	}
-	now := r.rulesNow(g)
-	if _, differed, err := r.rulesAt(now, g.tables, from, since); err == nil {
+	now := r.rulesNow(vs)
+	if _, differed, err := r.rulesAt(now, vs.tables, from, since); err == nil {
 		return differed
 	}
 	// the log does not reach back so far
@@ -33,7 +33,7 @@ func (r *Registry) rulesChanged(g *sight, t *materializer.Table, from log.Positi
 		})
 	}
 	secured := t.RowSecurity != "" || now.catalog.HasRowSecurity(t)
-	if !g.caller.AllRows && (secured || changed(materializer.SystemPolicies)) {
+	if !vs.caller.AllRows && (secured || changed(materializer.SystemPolicies)) {
 		return true
 	}
 	return (secured || t.Kind == materializer.User) && (changed(materializer.SystemRoles) || changed(materializer.SystemRoleMembers))
@@ -70,8 +70,8 @@ var (
 )
 
 // dependsOnToken reports whether the same user may get other rows of q with another token.
-func (r *Registry) dependsOnToken(q *liveQuery, g *sight) bool {
-	foreign := g.caller.Login.Foreign // the token names the roles
+func (r *Registry) dependsOnToken(q *liveQuery, vs *visibilityState) bool {
+	foreign := vs.caller.Login.Foreign // the token names the roles
 	reads := func(sql string) bool { return readsClaims.MatchString(sql) || foreign && readsRole.MatchString(sql) }
 	if q.key.caller != "" && reads(q.sql) {
 		return true
@@ -79,8 +79,8 @@ func (r *Registry) dependsOnToken(q *liveQuery, g *sight) bool {
 	c := r.options.Materializer.Catalog()
 	isChosen := func(role string) bool { return role != rights.Everybody && role != rights.Authenticated }
 	byRole := func(p *rights.Policy) bool { return p.For&identity.Select != 0 && slices.ContainsFunc(p.To, isChosen) }
-	return slices.ContainsFunc(g.tables, func(t *materializer.Table) bool {
-		mine, limited := c.PoliciesFor(g.caller, t, identity.Select)
+	return slices.ContainsFunc(vs.tables, func(t *materializer.Table) bool {
+		mine, limited := c.PoliciesFor(vs.caller, t, identity.Select)
 		if foreign && c.HasRowSecurity(t) && (!limited || slices.ContainsFunc(c.Rights().Policies(t.ID), byRole)) {
 			return true // a role exempts the caller from the policies, or selects them
 		}

@@ -8,15 +8,15 @@ import (
 
 // visibility says which rows of a table a caller may see. Who has the same one can share queries.
 type visibility struct {
-	owner  string    // only this user's rows; empty: those of all
-	policy expr.Node // what the table's policies ask of a row; nil: nothing
-	text   string    // of policy, as SQL
-	reader reader    // not in the visibility of a query
+	owner      string     // only this user's rows; empty: those of all
+	policy     expr.Node  // what the table's policies ask of a row; nil: nothing
+	text       string     // of policy, as SQL
+	callerInfo callerInfo // not in the visibility of a query
 }
 
 // shared returns v without what concerns a single caller.
 func (v visibility) shared() visibility {
-	v.reader = reader{}
+	v.callerInfo = callerInfo{}
 	return v
 }
 

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/narrow"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // Path is the way to a statement's rows in the state: keys, or ranges of the key or of an index.
@@ -39,7 +39,7 @@ type Order struct {
 // are best. Otherwise To takes the key or the index of which the condition fixes the most leading
 // columns; among equals the one whose next column is limited, then one that has the order, then the
 // key.
-func To(r *narrow.Rows, order []Order) *Path {
+func To(r *predicate.Rows, order []Order) *Path {
 	t := r.Table
 	s := t.Schema()
 	if keys, ok := r.Keys(); ok {

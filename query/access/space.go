@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/narrow"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // space is an ordered collection of rows: the state by the table's key, or an index.
@@ -19,18 +19,18 @@ type space struct {
 
 // path works out which ranges of the space are within the limits, and whether they give the
 // order.
-func (sp *space) path(r *narrow.Rows, order []Order) *Path {
+func (sp *space) path(r *predicate.Rows, order []Order) *Path {
 	p := &Path{Index: sp.index}
 	prefixes := [][]byte{nil}
 	for _, place := range sp.columns {
 		l := r.Column(place)
-		if l == nil || !l.Listed || len(prefixes)*len(l.Values) > narrow.MaxKeys {
+		if l == nil || !l.Listed || len(prefixes)*len(l.Values) > predicate.MaxKeys {
 			break
 		}
 		prefixes = sp.extend(prefixes, l.Values)
 		p.listed++
 	}
-	var next *narrow.Column
+	var next *predicate.Column
 	if p.listed < len(sp.columns) {
 		next = r.Column(sp.columns[p.listed])
 	}
@@ -72,10 +72,10 @@ func (sp *space) extend(prefixes [][]byte, values []expr.Value) [][]byte {
 
 // within returns the ranges of what begins with prefix and goes on within l. With nullsApart those
 // that go on with NULL come in front, where forwards they would come last.
-func (sp *space) within(prefix []byte, l *narrow.Column, nullsApart bool) []storage.Range {
+func (sp *space) within(prefix []byte, l *predicate.Column, nullsApart bool) []storage.Range {
 	limited := l != nil && l.Ranged
 	if sp.index == nil {
-		r := storage.Range{Start: prefix, End: narrow.After(prefix)}
+		r := storage.Range{Start: prefix, End: predicate.After(prefix)}
 		if limited {
 			r = between(prefix, l)
 		}
@@ -89,13 +89,13 @@ func (sp *space) within(prefix []byte, l *narrow.Column, nullsApart bool) []stor
 		short.Low = l.Low[:min(len(l.Low), materializer.MaxIndexedText)]
 		return []storage.Range{between(values, &short)}
 	case nullsApart:
-		return []storage.Range{{Start: nulls, End: narrow.After(nulls)}, {Start: values, End: narrow.After(values)}}
+		return []storage.Range{{Start: nulls, End: predicate.After(nulls)}, {Start: values, End: predicate.After(values)}}
 	}
-	return []storage.Range{{Start: prefix, End: narrow.After(prefix)}}
+	return []storage.Range{{Start: prefix, End: predicate.After(prefix)}}
 }
 
-func between(prefix []byte, l *narrow.Column) storage.Range {
-	r := storage.Range{Start: append(slices.Clip(prefix), l.Low...), End: narrow.After(prefix)}
+func between(prefix []byte, l *predicate.Column) storage.Range {
+	r := storage.Range{Start: append(slices.Clip(prefix), l.Low...), End: predicate.After(prefix)}
 	if l.High != nil {
 		r.End = append(slices.Clip(prefix), l.High...)
 	}
@@ -110,7 +110,7 @@ type direction struct {
 }
 
 // direction compares the order with the space's, whose first columns, listed of them, are fixed.
-func (sp *space) direction(r *narrow.Rows, order []Order, listed int) direction {
+func (sp *space) direction(r *predicate.Rows, order []Order, listed int) direction {
 	single := func(place int) bool {
 		l := r.Column(place)
 		return l != nil && l.Listed && len(l.Values) <= 1
@@ -155,7 +155,7 @@ func (sp *space) order() []int {
 }
 
 // nullable reports whether rows with NULL in a column may be among those looked for.
-func (sp *space) nullable(r *narrow.Rows, place int) bool {
+func (sp *space) nullable(r *predicate.Rows, place int) bool {
 	l := r.Column(place)
 	return !sp.schema.Columns[place].NotNull && (l == nil || !l.Listed && !l.Ranged)
 }

@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -235,7 +235,7 @@ func (s *statement) tableWithRowsOf(c *materializer.Catalog, user string) (*mate
 		if t.Kind != materializer.User {
 			continue
 		}
-		for _, err := range access.To(narrow.Of(t, nil, user), nil).Rows(v, false) {
+		for _, err := range access.To(predicate.Of(t, nil, user), nil).Rows(v, false) {
 			if err != nil {
 				return nil, err
 			}

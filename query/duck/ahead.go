@@ -29,7 +29,7 @@ const (
 	// most, and few aggregates ask for them.
 	aheadWidth = 24
 	// stockTicks is how long the stock of a table is kept that gets fewer changes.
-	stockTicks = int(5 * time.Second / aheadTick)
+	cacheTicks = int(5 * time.Second / aheadTick)
 
 	// firstQuery is like those that follow a load. DuckDB takes 15 ms longer for the first one of a
 	// process, whatever it reads.
@@ -48,7 +48,7 @@ type ahead struct {
 	running sync.WaitGroup
 
 	mu     sync.Mutex
-	stocks map[log.TableID]*stock
+	caches map[log.TableID]*readAheadCache
 
 	// These are the goroutine's: how much was written when it last looked at all tables, and at each.
 	written   uint64
@@ -58,7 +58,7 @@ type ahead struct {
 
 func newAhead(db *DB, l Log, s State, logger *slog.Logger) *ahead {
 	ctx, stop := context.WithCancel(context.Background())
-	a := &ahead{db: db, log: l, state: s, logger: logger, stop: stop, stocks: map[log.TableID]*stock{}, written: l.Written()}
+	a := &ahead{db: db, log: l, state: s, logger: logger, stop: stop, caches: map[log.TableID]*readAheadCache{}, written: l.Written()}
 	a.running.Go(func() { a.run(ctx) })
 	return a
 }
@@ -79,7 +79,7 @@ func (a *ahead) run(ctx context.Context) {
 			return
 		case <-soon:
 		case <-tick.C:
-			a.rest()
+			a.evictIdle()
 			a.db.batches.rest()
 		}
 		if now := a.log.Written(); now-a.written >= aheadChanges {
@@ -88,7 +88,7 @@ func (a *ahead) run(ctx context.Context) {
 				a.warm = true
 				a.warmUp(ctx)
 			}
-			if err := a.look(ctx); err != nil && ctx.Err() == nil {
+			if err := a.readBusyTables(ctx); err != nil && ctx.Err() == nil {
 				// Queries read the changes by themselves then.
 				a.logger.Debug("reading ahead failed", "error", err)
 			}
@@ -111,11 +111,11 @@ func (a *ahead) warmUp(ctx context.Context) {
 }
 
 // rest gives up the stocks of tables that have not got many changes for long.
-func (a *ahead) rest() {
+func (a *ahead) evictIdle() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for id, s := range a.stocks {
-		if s.rested++; s.rested > stockTicks {
+	for id, s := range a.caches {
+		if s.idleTicks++; s.idleTicks > cacheTicks {
 			a.drop(id)
 		}
 	}
@@ -123,16 +123,16 @@ func (a *ahead) rest() {
 
 // drop gives up the stock of a table. The caller holds mu.
 func (a *ahead) drop(id log.TableID) {
-	if s := a.stocks[id]; s != nil {
+	if s := a.caches[id]; s != nil {
 		for _, list := range s.batches {
 			a.db.batches.giveUp(list)
 		}
-		delete(a.stocks, id)
+		delete(a.caches, id)
 	}
 }
 
 // look reads ahead in the tables that have got many changes since they were last looked at.
-func (a *ahead) look(ctx context.Context) error {
+func (a *ahead) readBusyTables(ctx context.Context) error {
 	v, err := a.state.View()
 	if err != nil {
 		return fmt.Errorf("take view: %w", err)
@@ -190,7 +190,7 @@ func (a *ahead) read(ctx context.Context, v *materializer.View, t *materializer.
 func (a *ahead) narrow(b *batch, columns []int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if s := a.stocks[b.table.ID]; s != nil && s.fits(b.table) {
+	if s := a.caches[b.table.ID]; s != nil && s.fits(b.table) {
 		s.columns = slices.DeleteFunc(slices.Clone(columns), func(c int) bool {
 			return b.columns[c].bytes > int64(aheadWidth*max(b.rows, int(capi.VectorSize())))
 		})
@@ -202,20 +202,20 @@ func (a *ahead) narrow(b *batch, columns []int) {
 func (a *ahead) next(t *materializer.Table, p log.PartitionID, flushed log.Offset) (log.Offset, []int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s := a.stock(t)
-	s.rested = 0
+	s := a.cacheOf(t)
+	s.idleTicks = 0
 	a.db.batches.giveUp(s.cut(p, flushed))
 	s.columns = a.db.batches.makeRoom(s)
 	return max(flushed, s.end(p)), s.columns
 }
 
 // stock returns the stock of a table. A stock for an older schema is replaced. The caller holds mu.
-func (a *ahead) stock(t *materializer.Table) *stock {
-	s := a.stocks[t.ID]
+func (a *ahead) cacheOf(t *materializer.Table) *readAheadCache {
+	s := a.caches[t.ID]
 	if s == nil || len(s.table.Versions) < len(t.Versions) {
 		a.drop(t.ID)
-		s = newStock(t)
-		a.stocks[t.ID] = s
+		s = newReadAheadCache(t)
+		a.caches[t.ID] = s
 	}
 	return s
 }
@@ -224,7 +224,7 @@ func (a *ahead) stock(t *materializer.Table) *stock {
 func (a *ahead) keep(b *batch) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s := a.stock(b.table)
+	s := a.cacheOf(b.table)
 	kept := s.fits(b.table) && s.add(b)
 	if kept {
 		a.db.batches.take(b)
@@ -236,7 +236,7 @@ func (a *ahead) keep(b *batch) bool {
 func (a *ahead) find(t *materializer.Table, p log.PartitionID, from, end log.Offset) []*batch {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if s := a.stocks[t.ID]; s != nil && s.fits(t) {
+	if s := a.caches[t.ID]; s != nil && s.fits(t) {
 		return s.find(p, from, end)
 	}
 	return nil

@@ -24,7 +24,7 @@ type batch struct {
 	from, end log.Offset
 	rows      int     // changes other than deletes
 	replaced  offsets // by these changes
-	holders   int     // lists and the stock; guarded by batches.mu
+	holders   int     // lists and the read-ahead cache; guarded by batches.mu
 
 	reading sync.Mutex // held while columns are read from the log
 

@@ -211,9 +211,9 @@ func (s *batches) dropSpare(b *batch, columns []int) {
 const restingTicks = int(10 * time.Second / aheadTick)
 
 // makeRoom frees columns until the others fit into the limit: first those of other tables that were
-// read ahead, or that no query has used for a while, then the largest ones of the stock. It returns
-// the columns that the stock may keep.
-func (s *batches) makeRoom(of *stock) []int {
+// read ahead, or that no query has used for a while, then the largest ones of the read-ahead cache.
+// It returns the columns that the cache may keep.
+func (s *batches) makeRoom(of *readAheadCache) []int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := s.recent.Back(); e != nil && s.used > s.limit; {

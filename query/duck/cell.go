@@ -183,8 +183,8 @@ func (o *opening) furnish(ctx context.Context, s *Snapshot, to *Conn) error {
 	if err := to.Begin(); err != nil {
 		return fmt.Errorf("begin read: %w", err)
 	}
-	for i := range s.pictures {
-		if err := s.pictures[i].copyTo(ctx, s.Conn, to); err != nil {
+	for i := range s.mirrorSnapshots {
+		if err := s.mirrorSnapshots[i].copyTo(ctx, s.Conn, to); err != nil {
 			return fmt.Errorf("copy what is not flushed: %w", err)
 		}
 	}
@@ -205,7 +205,7 @@ func (o *opening) furnish(ctx context.Context, s *Snapshot, to *Conn) error {
 }
 
 // copyTo creates a mirror's tail and views in another database.
-func (p *picture) copyTo(ctx context.Context, from, to *Conn) error {
+func (p *mirrorSnapshot) copyTo(ctx context.Context, from, to *Conn) error {
 	name := p.next.tail()
 	if err := to.Exec(ctx, createTail(name, p.next.table.Schema())); err != nil {
 		return err

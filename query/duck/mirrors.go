@@ -57,14 +57,14 @@ var ErrCatalogChanged = errors.New("duck: the catalog has changed")
 // caller must close it.
 type Snapshot struct {
 	*Conn
-	Position log.Position
-	db       *DB
-	pass     share.Pass
-	number   uint64 // of the transaction, for deadSets
-	pictures []picture
-	shown    []log.TableID // tables that Show has shown
-	named    int           // views that Name has made
-	cell     *cell         // cell that Conn belongs to, nil if Conn belongs to db
+	Position        log.Position
+	db              *DB
+	pass            share.Pass
+	number          uint64 // of the transaction, for deadSets
+	mirrorSnapshots []mirrorSnapshot
+	shown           []log.TableID // tables that Show has shown
+	named           int           // views that Name has made
+	cell            *cell         // cell that Conn belongs to, nil if Conn belongs to db
 
 	abandoned <-chan queried // the query that QueryInTime has left running, or nil
 }

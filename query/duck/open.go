@@ -282,10 +282,10 @@ func (o *opening) begin(position log.Position) (*Snapshot, error) {
 		o.db.dead.end(number)
 		return nil, fmt.Errorf("begin read: %w", err)
 	}
-	s := &Snapshot{Conn: o.conn, Position: position, db: o.db, number: number, pictures: make([]picture, len(o.mirrors))}
+	s := &Snapshot{Conn: o.conn, Position: position, db: o.db, number: number, mirrorSnapshots: make([]mirrorSnapshot, len(o.mirrors))}
 	for i, mir := range o.mirrors {
 		mir.reads.Add(1)
-		s.pictures[i] = picture{step: step{Mirrors: o.Mirrors, next: mir.state}, bounds: mir.checked}
+		s.mirrorSnapshots[i] = mirrorSnapshot{step: step{Mirrors: o.Mirrors, next: mir.state}, bounds: mir.checked}
 	}
 	return s, nil
 }

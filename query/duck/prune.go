@@ -10,7 +10,7 @@ import (
 )
 
 // picture is the state of a mirror in which a snapshot shows it.
-type picture struct {
+type mirrorSnapshot struct {
 	step
 	bounds map[string][]datafile.Bounds // bounds of the row groups of each data file
 }
@@ -26,14 +26,14 @@ type Pruned struct {
 // view, or instead of its full view if full is set. It is empty if no file can be left out, and
 // valid until the snapshot is closed.
 func (s *Snapshot) Prune(table log.TableID, full bool, match func(datafile.Bounds) bool) (source string, p Pruned) {
-	i := slices.IndexFunc(s.pictures, func(p picture) bool { return p.next.table != nil && p.next.table.ID == table })
-	if i < 0 || s.pictures[i].next.manifest == nil {
+	i := slices.IndexFunc(s.mirrorSnapshots, func(p mirrorSnapshot) bool { return p.next.table != nil && p.next.table.ID == table })
+	if i < 0 || s.mirrorSnapshots[i].next.manifest == nil {
 		return "", p
 	}
-	pic := &s.pictures[i]
-	keep := make(map[string]bool, len(pic.next.manifest.Files))
-	for _, f := range pic.next.manifest.Files {
-		groups, known := pic.bounds[f.Path]
+	ms := &s.mirrorSnapshots[i]
+	keep := make(map[string]bool, len(ms.next.manifest.Files))
+	for _, f := range ms.next.manifest.Files {
+		groups, known := ms.bounds[f.Path]
 		matching := 0
 		for _, g := range groups {
 			if match(g) {
@@ -50,17 +50,17 @@ func (s *Snapshot) Prune(table log.TableID, full bool, match func(datafile.Bound
 	if p.Files == p.AllFiles {
 		return "", p
 	}
-	columns := VisibleColumns(pic.next.table)
+	columns := VisibleColumns(ms.next.table)
 	if full {
-		columns = FullColumns(pic.next.table)
+		columns = FullColumns(ms.next.table)
 	}
 	var parts []filePart
-	for _, part := range pic.fileParts() {
+	for _, part := range ms.fileParts() {
 		if part.keepOnly(keep); len(part.files) > 0 {
 			parts = append(parts, part)
 		}
 	}
-	return "(" + pic.rows(columns, parts) + ")", p
+	return "(" + ms.rows(columns, parts) + ")", p
 }
 
 // keepOnly removes all files from the part that are not in keep.

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/turn"
+	"kalamlog.dev/kalam/query/retry"
 )
 
 // Engine binds policies. It remembers what it has bound until the catalog changes, or a table that
@@ -25,10 +25,10 @@ type Engine struct {
 
 // shared is what an Engine has in common with those that In returns.
 type shared struct {
-	state  *materializer.Materializer
-	log    *log.Log
-	turns  *turn.Queues // of Write
-	writes inFlight
+	state   *materializer.Materializer
+	log     *log.Log
+	retries *retry.Queues // of Write
+	writes  inFlight
 
 	mu      sync.RWMutex
 	version uint64 // of the catalog that what follows belongs to
@@ -61,7 +61,7 @@ const (
 
 // New returns an engine over the tables of a server. l has their changes.
 func New(m *materializer.Materializer, l *log.Log) *Engine {
-	return &Engine{shared: &shared{state: m, log: l, turns: turn.New()}}
+	return &Engine{shared: &shared{state: m, log: l, retries: retry.New()}}
 }
 
 // For returns what the policies of t leave to a caller. a is one of Select, Insert, Update and

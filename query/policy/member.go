@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -179,7 +179,7 @@ func (b *binding) collect(q *subquery) error {
 	if q.filter, err = expr.CompileWhere(s.Where, q.of.Fields()); err != nil {
 		return err
 	}
-	q.path = access.To(narrow.Filtered(q.of, q.filter, ""), nil)
+	q.path = access.To(predicate.Filtered(q.of, q.filter, ""), nil)
 	if s.ends, err = b.ends(q.of); err != nil {
 		return err
 	}

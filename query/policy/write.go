@@ -39,7 +39,7 @@ func (e *Engine) Write(ctx context.Context, w *materializer.Writer, caller ident
 	if err := kind.CatchUp.Wait(ctx); err != nil { // before the turn, which others wait for
 		return receipt, err
 	}
-	err := e.turns.Repeat(ctx, b.Mutations[0].Partition.Table, attempt)
+	err := e.retries.Repeat(ctx, b.Mutations[0].Partition.Table, attempt)
 	return receipt, err
 }
 

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // barrier is the text before or after a view that keeps the expressions of the query away from the
@@ -27,7 +27,7 @@ type barrier struct {
 
 // barriers returns the scans that mark the beginning and the end of the view v, which r refers to
 // and whose plan is in. The closing one has the query's conditions on the view's plain columns.
-func barriers(r *shape.Table, v *materializer.StoredView, in *Plan) (opening, closing scan) {
+func barriers(r *references.Table, v *materializer.StoredView, in *Plan) (opening, closing scan) {
 	opening.barrier = &barrier{readings: in.readings, text: duck.Barrier(v.ColumnNames())}
 	closing.barrier = &barrier{readings: in.readings, text: ")"}
 	scans := slices.DeleteFunc(in.scans(false), func(s scan) bool { return s.barrier != nil })
@@ -99,7 +99,7 @@ func (p *Plan) barrierText(c *call.Call, snap *snapshot, s scan) string {
 		return ""
 	}
 	if s.where != nil {
-		if conditions := p.harmless(c, s); len(conditions) > 0 {
+		if conditions := p.safeConditions(c, s); len(conditions) > 0 {
 			return " WHERE " + strings.Join(conditions, " AND ") + s.barrier.text
 		}
 	}

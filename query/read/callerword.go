@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // PostgreSQL reads the unquoted words current_user, current_role, session_user and user as the caller.
@@ -40,7 +40,7 @@ func (p *planner) checkCallerWords() error {
 }
 
 // isBareWord reports whether c is written without quotes and without a table.
-func (p *planner) isBareWord(c shape.Column) bool {
+func (p *planner) isBareWord(c references.Column) bool {
 	return len(c.Names) == 1 && c.At >= 0 && parse.TokenAt(p.Text, c.At).Is(strings.ToLower(c.Names[0]))
 }
 
@@ -59,7 +59,7 @@ func errCaptured(word string) *problem.Error {
 }
 
 // isQuotedUser reports whether c is written "user", with or without its table.
-func (p *planner) isQuotedUser(c shape.Column) bool {
+func (p *planner) isQuotedUser(c references.Column) bool {
 	if c.At < 0 {
 		return false
 	}
@@ -97,7 +97,7 @@ func (p *planner) defines(name string) bool {
 
 // readsField reports whether the query reads a view whose text has name.
 func (p *planner) readsField(name string) bool {
-	return slices.ContainsFunc(p.Tables, func(r *shape.Table) bool {
+	return slices.ContainsFunc(p.Tables, func(r *references.Table) bool {
 		names, _, _ := p.tableName(r)
 		if len(names) == 0 {
 			return false
@@ -110,12 +110,12 @@ func (p *planner) readsField(name string) bool {
 // selfComparison returns the position of a bare word that an operator joins with another reference
 // of the same name.
 func (p *planner) selfComparison(word string) (at int, found bool) {
-	references := slices.DeleteFunc(slices.Clone(p.Columns), func(c shape.Column) bool {
+	refs := slices.DeleteFunc(slices.Clone(p.Columns), func(c references.Column) bool {
 		return c.At < 0 || !strings.EqualFold(c.Names[len(c.Names)-1], word)
 	})
-	slices.SortFunc(references, func(a, b shape.Column) int { return cmp.Compare(a.At, b.At) })
-	for i := 1; i < len(references); i++ {
-		left, right := references[i-1], references[i]
+	slices.SortFunc(refs, func(a, b references.Column) int { return cmp.Compare(a.At, b.At) })
+	for i := 1; i < len(refs); i++ {
+		left, right := refs[i-1], refs[i]
 		_, _, end := parse.QualifiedName(p.Text, left.At)
 		if end >= right.At || !slices.Contains([]string{"=", "<>", "!="}, strings.TrimSpace(p.Text[end:right.At])) {
 			continue

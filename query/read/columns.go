@@ -10,12 +10,13 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // Column privileges are enforced twice. The syntax tree tells which columns a query reads, and
 // CheckRights refuses the query if the caller lacks one. When it runs, all other columns of the table
-// are replaced by NULL. So a way of naming a column that package shape does not know reveals nothing.
+// are replaced by NULL. A form of column reference that package references does not recognize
+// therefore reveals nothing.
 
 // columnReads has the columns that a query reads at one place where it names a table.
 type columnReads struct {
@@ -25,8 +26,8 @@ type columnReads struct {
 }
 
 // findColumns returns the columns that the query reads of each of its tables.
-func (p *planner) findColumns() map[*shape.Table]*columnReads {
-	all := make(map[*shape.Table]*columnReads, len(p.Tables))
+func (p *planner) findColumns() map[*references.Table]*columnReads {
+	all := make(map[*references.Table]*columnReads, len(p.Tables))
 	for _, r := range p.Tables {
 		all[r] = &columnReads{within: p.within}
 	}
@@ -44,7 +45,7 @@ func (p *planner) findColumns() map[*shape.Table]*columnReads {
 }
 
 // columnNames returns the columns that * shows of a table or view, nil if there is none.
-func (p *planner) columnNames(r *shape.Table) []string {
+func (p *planner) columnNames(r *references.Table) []string {
 	names, _, _ := p.tableName(r)
 	if len(names) == 0 {
 		return nil

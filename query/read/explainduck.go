@@ -74,7 +74,7 @@ func (e *Engine) explainOnce(ctx context.Context, st call.Statement, p *Plan, ch
 		return err
 	}
 	partial := slices.ContainsFunc(p.Tables, func(t *materializer.Table) bool { return hidesOtherUsers(st.Call, t) }) ||
-		len(snap.sight) > 0 || !readsDirectly(snap.catalog, st.Caller, p.readings)
+		len(snap.policies) > 0 || !readsDirectly(snap.catalog, st.Caller, p.readings)
 	if !partial {
 		x.files(tables)
 	}

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // listParameters notes the types to which parameters are converted before DuckDB gets them. DuckDB
@@ -112,7 +112,7 @@ func quantifiedAt(text string, from int) (op string, x parse.Token, ok bool) {
 }
 
 // typeOfRead returns the type of a column of a table or view, or none if package expr lacks it.
-func (p *planner) typeOfRead(read shape.Read) expr.Type {
+func (p *planner) typeOfRead(read references.Read) expr.Type {
 	names, _, _ := p.tableName(read.Table)
 	namespace, name := p.inNamespace(names)
 	if v := p.catalog.StoredView(namespace, name); v != nil {

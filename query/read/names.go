@@ -6,13 +6,13 @@ import (
 
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // tableName returns the parts of the name of a table, as parse.QualifiedName does. Definitions and
 // writes convert only ASCII letters of an unquoted name to lower case, as PostgreSQL does. A query
 // also finds the table whose name has all letters in lower case.
-func (p *planner) tableName(r *shape.Table) (names []string, starts []int, end int) {
+func (p *planner) tableName(r *references.Table) (names []string, starts []int, end int) {
 	names, starts, end = parse.QualifiedName(p.Text, r.At)
 	if len(names) == 0 || parse.IsASCII(p.Text[starts[0]:end]) {
 		return names, starts, end
@@ -44,8 +44,8 @@ func (p *planner) matchCase() {
 	if parse.IsASCII(p.Text) {
 		return
 	}
-	references, aliases := p.nonASCIINames()
-	if len(references) == 0 {
+	refs, aliases := p.nonASCIINames()
+	if len(refs) == 0 {
 		return
 	}
 	direct := map[int][]string{}
@@ -66,12 +66,12 @@ func (p *planner) matchCase() {
 			spellings[key] = append(spellings[key], name)
 		}
 	}
-	for _, r := range references {
+	for _, r := range refs {
 		meant := slices.DeleteFunc(slices.Clone(direct[r.at]), func(c string) bool { return !strings.EqualFold(c, r.name) })
 		if len(meant) == 0 {
 			meant = spellings[foldedName(r.name)]
 		}
-		if len(meant) > 0 && !slices.ContainsFunc(meant, func(c string) bool { return shape.SameName(c, r.name) }) {
+		if len(meant) > 0 && !slices.ContainsFunc(meant, func(c string) bool { return references.SameName(c, r.name) }) {
 			p.plan.edits = append(p.plan.edits, edit{at: r.token.Start, end: r.token.End, with: duck.Ident(meant[0])})
 		}
 	}
@@ -89,7 +89,7 @@ type nameReference struct {
 
 // nonASCIINames returns the names in the query that have other than ASCII characters: those that
 // refer to columns, and the aliases.
-func (p *planner) nonASCIINames() (references []nameReference, aliases []string) {
+func (p *planner) nonASCIINames() (refs []nameReference, aliases []string) {
 	const other = -1
 	begins := map[int]int{} // by the byte at which a part of a qualified name begins
 	note := func(at int, isColumn bool) {
@@ -116,12 +116,12 @@ func (p *planner) nonASCIINames() (references []nameReference, aliases []string)
 		}
 		switch at, placed := begins[t.Start]; {
 		case placed && at != other:
-			references = append(references, nameReference{t, name, at})
+			refs = append(refs, nameReference{t, name, at})
 		case listed:
-			references = append(references, nameReference{t, name, t.Start})
+			refs = append(refs, nameReference{t, name, t.Start})
 		case !placed:
 			aliases = append(aliases, name)
 		}
 	}
-	return references, aliases
+	return refs, aliases
 }

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // moment is the value of an AS OF clause that is not evaluated yet.
@@ -45,7 +45,7 @@ func (p *planner) momentAt(end int) (*moment, error) {
 }
 
 // readPast returns the SQL that reads a table as of a moment, and the scan in it.
-func (p *planner) readPast(r *shape.Table, t *materializer.Table, at *moment) (string, []scan) {
+func (p *planner) readPast(r *references.Table, t *materializer.Table, at *moment) (string, []scan) {
 	p.plan.past = append(p.plan.past, pastRead{table: t, moment: at})
 	name := duck.PastName(len(p.plan.past) - 1)
 	s := p.scanOf(r, t, name)

@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/references"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/shape"
 )
 
 // pivotValues has the query that finds the columns of a PIVOT. Its values become an ENUM with the
@@ -44,8 +44,8 @@ func (e *Engine) planPivots(ctx context.Context, c *call.Call, p *planner) error
 		}
 		v.state = nil
 		p.plan.include(v)
-		p.plan.pivots = append(p.plan.pivots, pivotValues{shape.EnumOf(pivot), v, p.Position(pivot.Start)})
-		p.plan.edits = append(p.plan.edits, edit{at: pivot.Start, end: pivot.Start, with: "("}, edit{at: pivot.End, end: pivot.End, with: shape.BehindPivot(pivot)})
+		p.plan.pivots = append(p.plan.pivots, pivotValues{references.EnumOf(pivot), v, p.Position(pivot.Start)})
+		p.plan.edits = append(p.plan.edits, edit{at: pivot.Start, end: pivot.Start, with: "("}, edit{at: pivot.End, end: pivot.End, with: references.BehindPivot(pivot)})
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // planner makes the Plan of a query.
@@ -22,14 +22,14 @@ type planner struct {
 	caller    identity.Caller          // whose rights the query is read with
 	within    *materializer.StoredView // the view whose query this is; nil: the user's own
 	namespace string
-	*shape.Shape
+	*references.Shape
 	full bool    // the query uses a column that only full views have
 	past *moment // when a view's tables are read, nil for now
 	plan *Plan
 
 	internal []int               // see parse.Select
 	bytes    parse.ResultColumns // likewise
-	reads    map[*shape.Table]*columnReads
+	reads    map[*references.Table]*columnReads
 	narrowed bool // columns are hidden from this view or one in it; see laterColumns
 }
 
@@ -112,7 +112,7 @@ func (p *planner) rewrite(ctx context.Context) error {
 
 // replace replaces a table's name by what the query reads instead, with the table's name as alias,
 // so that the query can still use it for columns.
-func (p *planner) replace(ctx context.Context, r *shape.Table) error {
+func (p *planner) replace(ctx context.Context, r *references.Table) error {
 	names, starts, end := p.tableName(r)
 	written := r.Name
 	if r.Schema != "" {
@@ -158,7 +158,7 @@ func (p *planner) replace(ctx context.Context, r *shape.Table) error {
 
 // resolve finds the table or view with a name. It returns the SQL that reads it, as of the moment
 // at if that is not nil, and the scans in that SQL.
-func (p *planner) resolve(ctx context.Context, r *shape.Table, at *moment, namespace, name string) (string, []scan, error) {
+func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, namespace, name string) (string, []scan, error) {
 	internal := duck.Catalog + "." + duck.Internal + "."
 	if c := p.computedTable(namespace, name); c != nil {
 		whole := materializer.Watches(p.caller)

@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/suggest"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/duckerror"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/wording"
 )
 
 // readProblem converts an error of DuckDB for the plan's query to a problem that users understand,
@@ -26,7 +26,7 @@ func (p *Plan) readProblem(err error) error {
 	if q.Code != problem.UnknownColumn {
 		return q
 	}
-	name := wording.NameIn(q.Message, 1)
+	name := duckerror.NameIn(q.Message, 1)
 	if q.Position == 0 && name != "" {
 		q = q.At(parse.Locate(p.Text, name))
 	}
@@ -35,7 +35,7 @@ func (p *Plan) readProblem(err error) error {
 
 // translate returns a problem for an error of DuckDB, without a position.
 func (p *Plan) translate(e *duck.Error) *problem.Error {
-	message, rest, _ := strings.Cut(wording.Clean(e.Message), "\n")
+	message, rest, _ := strings.Cut(duckerror.Clean(e.Message), "\n")
 	message, _, _ = strings.Cut(message, "'. You might")
 	message = strings.TrimRight(strings.TrimSpace(message), ".!")
 	switch {
@@ -50,14 +50,14 @@ func (p *Plan) translate(e *duck.Error) *problem.Error {
 	case e.Subtype == "COLUMN_NOT_FOUND":
 		return problem.New(problem.UnknownColumn, "column %q does not exist", e.Name).WithHint("%s", p.meantColumn(e.Name, e.Candidates))
 	case strings.Contains(message, "does not have a column named"):
-		return problem.New(problem.UnknownColumn, "column %q does not exist in table %q", wording.NameIn(message, 2), wording.NameIn(message, 1)).
-			WithHint("%s", p.meantColumn(wording.NameIn(message, 2), ""))
+		return problem.New(problem.UnknownColumn, "column %q does not exist in table %q", duckerror.NameIn(message, 2), duckerror.NameIn(message, 1)).
+			WithHint("%s", p.meantColumn(duckerror.NameIn(message, 2), ""))
 	case strings.HasPrefix(message, "Referenced table"):
-		if q := p.missingIn(wording.NameIn(message, 1), e.Position); q != nil {
+		if q := p.missingIn(duckerror.NameIn(message, 1), e.Position); q != nil {
 			return q
 		}
-		q := problem.New(problem.UnknownTable, "table %q is not part of this query", wording.NameIn(message, 1))
-		if known := wording.NameIn(rest, 1); known != "" {
+		q := problem.New(problem.UnknownTable, "table %q is not part of this query", duckerror.NameIn(message, 1))
+		if known := duckerror.NameIn(rest, 1); known != "" {
 			return q.WithHint("columns here may be qualified with %q", known)
 		}
 		return q
@@ -71,14 +71,14 @@ func (p *Plan) translate(e *duck.Error) *problem.Error {
 		}
 		return q
 	case strings.HasPrefix(message, "No function matches"):
-		return wording.NoFunction(message, rest)
+		return duckerror.NoFunction(message, rest)
 	case strings.HasPrefix(message, "Could not choose a best candidate"):
-		return wording.NoChoice(message, rest)
+		return duckerror.NoChoice(message, rest)
 	}
 	message, column, named := strings.Cut(message, " when casting from source column ")
-	q := wording.Reword(message)
+	q := duckerror.Reword(message)
 	if q == nil {
-		q = problem.New(wording.CodeOf(e), "%s", message).WithHint("%s", wording.Advice(rest))
+		q = problem.New(duckerror.CodeOf(e), "%s", message).WithHint("%s", duckerror.Advice(rest))
 	}
 	if named && column != "SUBQUERY" {
 		return problem.As(expr.InColumn(column, q))

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // unqualify removes the namespace from columns that are written ns.t.c, because the alias of the
@@ -45,12 +45,12 @@ func (p *planner) qualifyGrouped() error {
 	return nil
 }
 
-func (p *planner) tableCatalog() shape.Catalog {
-	return shape.Catalog{Schema: p.namespace, Columns: p.columnNames, HasFields: p.hasFields, Key: p.keyNames}
+func (p *planner) tableCatalog() references.Catalog {
+	return references.Catalog{Schema: p.namespace, Columns: p.columnNames, HasFields: p.hasFields, Key: p.keyNames}
 }
 
 // keyNames returns the columns of a table's primary key, nil for anything else.
-func (p *planner) keyNames(r *shape.Table) (key []string) {
+func (p *planner) keyNames(r *references.Table) (key []string) {
 	names, _, _ := p.tableName(r)
 	if t, err := p.catalog.Table(p.inNamespace(names)); err == nil {
 		for _, k := range t.Schema().Key {
@@ -61,7 +61,7 @@ func (p *planner) keyNames(r *shape.Table) (key []string) {
 }
 
 // hasFields reports whether a column of a table or view is JSON, a struct or a map, or a list of these.
-func (p *planner) hasFields(r *shape.Table, column string) bool {
+func (p *planner) hasFields(r *references.Table, column string) bool {
 	names, _, _ := p.tableName(r)
 	namespace, name := p.inNamespace(names)
 	if v := p.catalog.StoredView(namespace, name); v != nil {

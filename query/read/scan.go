@@ -12,9 +12,9 @@ import (
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // scan is a use of a table's view in a query. Data files whose bounds show that no row fulfils the
@@ -35,7 +35,7 @@ type scan struct {
 }
 
 // scanOf returns the scan for the reference r to table t, which the query reads from view.
-func (p *planner) scanOf(r *shape.Table, t *materializer.Table, view string) scan {
+func (p *planner) scanOf(r *references.Table, t *materializer.Table, view string) scan {
 	s := scan{table: t, view: view, full: p.full, listed: r.Listed, reads: p.reads[r]}
 	for _, c := range r.Where {
 		if name, ok := columnIn(r, t, c.Column); ok {
@@ -86,7 +86,7 @@ func both(a, b expr.Node) expr.Node {
 
 // columnIn returns the column of t, which r refers to, with a name as written in the query. ok is
 // false if the name is not that of a column of t.
-func columnIn(r *shape.Table, t *materializer.Table, written []string) (string, bool) {
+func columnIn(r *references.Table, t *materializer.Table, written []string) (string, bool) {
 	last := len(written) - 1
 	if last > 0 {
 		known := r.Alias
@@ -141,7 +141,7 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 					return nil, nil, err
 				}
 			} else if s.table.ID >= materializer.FirstUserTable {
-				match := p.filter(c, snap.sight, s).Match
+				match := p.filter(c, snap.policies, s).Match
 				if s.listed {
 					match = func(datafile.Bounds) bool { return true }
 				}
@@ -149,7 +149,7 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 				source, pruned = snap.Prune(s.table.ID, s.full, match)
 				told = append(told, scanned{s.table, pruned})
 			}
-			if source, err = p.behind(ctx, c, snap, s, source); err != nil {
+			if source, err = p.filteredSource(ctx, c, snap, s, source); err != nil {
 				return nil, nil, err
 			}
 			if source, err = s.masked(ctx, c, snap, source); err != nil {
@@ -171,9 +171,9 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 
 // filter returns the filter for the row groups that a scan has to read, given the literals and
 // parameters of a request. If the condition cannot be evaluated, the scan reads all row groups.
-func (p *Plan) filter(c *call.Call, seen sight, s scan) narrow.Filter {
-	where := both(seen.condition(s), p.condition(c, s))
-	return narrow.Of(s.table, where, c.Restricted()).Filter()
+func (p *Plan) filter(c *call.Call, policies boundPolicies, s scan) predicate.Filter {
+	where := both(policies.condition(s), p.condition(c, s))
+	return predicate.Of(s.table, where, c.Restricted()).Filter()
 }
 
 // condition returns the condition of a scan with the literals and parameters of a request, or nil if
@@ -202,7 +202,7 @@ func (p *Plan) showChanges(ctx context.Context, c *call.Call, snap *snapshot, of
 				if snap.shared {
 					where = nil
 				}
-				paths = append(paths, access.To(narrow.Of(s.table, where, c.Restricted()), nil))
+				paths = append(paths, access.To(predicate.Of(s.table, where, c.Restricted()), nil))
 			}
 		}
 		return changes.Changes(of.table, paths)

@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/references"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/shape"
 )
 
 // This file has the steps of a SELECT. Prepare finds the plan for its text in the cache, or makes
@@ -78,7 +78,7 @@ func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *materializer.C
 	if err != nil {
 		return nil, err
 	}
-	sh, err := shape.Of(ctx, r.db, sel.Text)
+	sh, err := references.Of(ctx, r.db, sel.Text)
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +182,7 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 	if p.clock {
 		r.Now = &c.Now
 	}
-	snap, err := e.openSeen(ctx, c, p, changes, func() (*duck.Snapshot, error) { return p.reader.mirrors.Open(ctx, r) })
+	snap, err := e.openWithPolicies(ctx, c, p, changes, func() (*duck.Snapshot, error) { return p.reader.mirrors.Open(ctx, r) })
 	if err != nil || len(p.pivots) == 0 {
 		return snap, err
 	}
@@ -228,7 +228,7 @@ func (e *Engine) CheckSyntax(ctx context.Context, parsed parse.Parsed) error {
 		queries, at = append(queries, sel.Text), append(at, max(0, strings.LastIndex(parsed.Text, sel.Text)))
 	}
 	for i, q := range queries {
-		if _, err := shape.Of(ctx, e.current.Load().db, q); problem.Is(err, problem.SyntaxError) {
+		if _, err := references.Of(ctx, e.current.Load().db, q); problem.Is(err, problem.SyntaxError) {
 			p := problem.As(err)
 			return p.At(max(1, p.Position+parse.CharPosition(parsed.Text, at[i])-1))
 		}

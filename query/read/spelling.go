@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/references"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/shape"
 )
 
 // blobs replaces blob literals such as X'00ff', which DuckDB reads as the text x00ff.
@@ -65,7 +65,7 @@ func (p *Plan) columnsOf(in []duck.Column) []result.Column {
 
 // typeOfNull returns the type that PostgreSQL gives a NULL without a type: TEXT, or that of the
 // list or blob that || joins with it, or of the number that is added to it.
-func (p *planner) typeOfNull(n shape.Null) expr.Type {
+func (p *planner) typeOfNull(n references.Null) expr.Type {
 	for _, r := range p.Tables {
 		for _, t := range p.plan.Tables {
 			if n.Joined == nil || !strings.EqualFold(t.Name, r.Name) {

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // hide excludes the columns that only full views have from every * that would show them.
@@ -46,7 +46,7 @@ func (p *planner) hideInRows() {
 	}
 }
 
-func (p *planner) hideIn(s *shape.Star) error {
+func (p *planner) hideIn(s *references.Star) error {
 	if s.Columns && s.At < 0 {
 		return nil // ORDER BY ALL and GROUP BY ALL mean the select list
 	}
@@ -80,7 +80,7 @@ func (p *planner) hideIn(s *shape.Star) error {
 }
 
 // hideInImplicit adds a select list to a query that begins with FROM.
-func (p *planner) hideInImplicit(s *shape.Star) error {
+func (p *planner) hideInImplicit(s *references.Star) error {
 	if from := parse.TokenAt(p.Text, max(s.At, 0)); from.Is("from") {
 		list := strings.Join(p.hiddenIn(s, ""), ", ")
 		p.plan.edits = append(p.plan.edits, edit{at: from.Start, end: from.Start, with: "SELECT * EXCLUDE (" + list + ") "})
@@ -91,7 +91,7 @@ func (p *planner) hideInImplicit(s *shape.Star) error {
 
 // hiddenIn returns the qualified names of the columns that a * must not show. If table is not
 // empty, these are only the columns of that table.
-func (p *planner) hiddenIn(s *shape.Star, table string) []string {
+func (p *planner) hiddenIn(s *references.Star, table string) []string {
 	var out []string
 	for _, r := range s.Tables {
 		if table != "" && !strings.EqualFold(r.Alias, table) {
@@ -106,7 +106,7 @@ func (p *planner) hiddenIn(s *shape.Star, table string) []string {
 	return out
 }
 
-func (p *planner) hiddenOf(r *shape.Table) []string {
+func (p *planner) hiddenOf(r *references.Table) []string {
 	names, _, _ := p.tableName(r)
 	namespace, name := p.inNamespace(names)
 	t, err := p.catalog.Table(namespace, name)

@@ -12,9 +12,9 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -75,7 +75,7 @@ func (e *Engine) FromState(ctx context.Context, st call.Statement, p *Plan, chan
 
 // readState runs a plan for the state, again if a table that policies read changes meanwhile.
 func (e *Engine) readState(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*stateRead, error) {
-	for range reopened {
+	for range maxReopens {
 		r, err := e.newStateRead(ctx, c, p.state, changes)
 		if err == nil {
 			err = r.run(ctx, e.Materializer, p.catalog, changes)
@@ -116,7 +116,7 @@ func (e *Engine) newStateRead(ctx context.Context, c *call.Call, k *statePlan, c
 	if err := r.compileItems(c); err != nil {
 		return nil, err
 	}
-	r.Path = access.To(narrow.Filtered(k.table, slices.Concat(seen.Filter(), r.filter), c.Restricted()), k.order)
+	r.Path = access.To(predicate.Filtered(k.table, slices.Concat(seen.Filter(), r.filter), c.Restricted()), k.order)
 	if !r.worthwhile(where != nil || seen.Limited) {
 		return nil, errLeave
 	}

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // maxViews is the largest number of views that one query may read, counted as often as they are
@@ -21,11 +21,11 @@ const maxViews = 64
 
 // expand returns a view as a subquery, and the scans in it. The view's query is checked again for
 // each query that uses it. It reads its tables with the rights of the view's owner.
-func (p *planner) expand(ctx context.Context, r *shape.Table, v *materializer.StoredView, at *moment) (string, []scan, error) {
+func (p *planner) expand(ctx context.Context, r *references.Table, v *materializer.StoredView, at *moment) (string, []scan, error) {
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
 	}
-	sh, err := shape.Of(ctx, p.db, queryOf(v))
+	sh, err := references.Of(ctx, p.db, queryOf(v))
 	if err != nil {
 		return "", nil, inView(err, v)
 	}
@@ -80,7 +80,7 @@ func subquery(v *materializer.StoredView, star bool) (before, behind string) {
 
 // typedNulls returns the casts, joined by commas, that give columns without a type of their own the
 // types that the view was created with.
-func typedNulls(v *materializer.StoredView, nulls []shape.Null) string {
+func typedNulls(v *materializer.StoredView, nulls []references.Null) string {
 	var casts []string
 	for _, n := range nulls {
 		if i := n.Index(len(v.Columns)); i >= 0 && v.Columns[i].Type != expr.Integer.String() {
@@ -104,7 +104,7 @@ func inView(err error, v *materializer.StoredView) error {
 
 // use records which columns of a table or view the query reads. If the query becomes a view, this
 // is stored with it.
-func (p *planner) use(r *shape.Table, namespace, name string, columns []string) {
+func (p *planner) use(r *references.Table, namespace, name string, columns []string) {
 	at := slices.IndexFunc(p.plan.Uses, func(u materializer.ViewUse) bool { return u.Namespace == namespace && u.Name == name })
 	if at < 0 {
 		at = len(p.plan.Uses)
@@ -119,14 +119,14 @@ func (p *planner) use(r *shape.Table, namespace, name string, columns []string) 
 }
 
 // needs reports whether the query may read a column of r, by its name, qualified or not, or by a *.
-func (p *planner) needs(r *shape.Table, column string) bool {
-	if p.Natural || slices.ContainsFunc(p.Stars, func(s *shape.Star) bool { return slices.Contains(s.Tables, r) }) {
+func (p *planner) needs(r *references.Table, column string) bool {
+	if p.Natural || slices.ContainsFunc(p.Stars, func(s *references.Star) bool { return slices.Contains(s.Tables, r) }) {
 		return true
 	}
 	known := func(table string) bool {
 		return strings.EqualFold(table, r.Alias) || r.Alias == "" && strings.EqualFold(table, r.Name)
 	}
-	return slices.ContainsFunc(p.Columns, func(c shape.Column) bool {
+	return slices.ContainsFunc(p.Columns, func(c references.Column) bool {
 		for i, n := range c.Names {
 			if strings.EqualFold(n, column) && (i == 0 || known(c.Names[i-1])) {
 				return true

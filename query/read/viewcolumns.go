@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/shape"
+	"kalamlog.dev/kalam/query/references"
 )
 
 // A view is stored as text, so its names and stars are resolved again for each query. A column that
@@ -16,7 +16,7 @@ import (
 
 // laterColumns returns those of the columns of r that the query of a view could read now, but could
 // not when the view was created. It is empty for the user's own query.
-func (p *planner) laterColumns(r *shape.Table, namespace, name string, columns []string) (later []string) {
+func (p *planner) laterColumns(r *references.Table, namespace, name string, columns []string) (later []string) {
 	if p.within == nil {
 		return nil
 	}
@@ -33,13 +33,13 @@ func (p *planner) laterColumns(r *shape.Table, namespace, name string, columns [
 }
 
 // resolveAsCreated is resolve without the later columns.
-func (p *planner) resolveAsCreated(ctx context.Context, r *shape.Table, at *moment, namespace, name string) (string, []scan, error) {
+func (p *planner) resolveAsCreated(ctx context.Context, r *references.Table, at *moment, namespace, name string) (string, []scan, error) {
 	later := p.laterColumns(r, namespace, name, p.allColumnNames(namespace, name))
 	if len(later) == 0 {
 		return p.resolve(ctx, r, at, namespace, name)
 	}
 	// A condition with such a name is about a column of another table.
-	r.Where = slices.DeleteFunc(slices.Clone(r.Where), func(c shape.Conjunct) bool {
+	r.Where = slices.DeleteFunc(slices.Clone(r.Where), func(c references.Conjunct) bool {
 		return slices.ContainsFunc(later, func(l string) bool { return strings.EqualFold(l, c.Column[len(c.Column)-1]) })
 	})
 	sql, scans, err := p.resolve(ctx, r, at, namespace, name)
@@ -105,7 +105,7 @@ func (e *Engine) CheckColumnOrder(ctx context.Context, c *materializer.Catalog, 
 			return nil
 		}
 		// No column has the empty name, so only a query that reads whole rows needs it.
-		if !slices.ContainsFunc(p.Tables, func(r *shape.Table) bool { return p.isNamed(r, old.Namespace, old.Name) && p.needs(r, "") }) {
+		if !slices.ContainsFunc(p.Tables, func(r *references.Table) bool { return p.isNamed(r, old.Namespace, old.Name) && p.needs(r, "") }) {
 			return nil
 		}
 		return problem.New(problem.DependentObjects, "view %s depends on the order of the columns of %s", p.within.QualifiedName(), old.QualifiedName()).
@@ -124,7 +124,7 @@ func (e *Engine) eachViewOf(ctx context.Context, c *materializer.Catalog, namesp
 		if err != nil {
 			return err
 		}
-		sh, err := shape.Of(ctx, r.db, queryOf(v))
+		sh, err := references.Of(ctx, r.db, queryOf(v))
 		if err != nil {
 			return inView(err, v)
 		}
@@ -136,7 +136,7 @@ func (e *Engine) eachViewOf(ctx context.Context, c *materializer.Catalog, namesp
 }
 
 // isNamed reports whether r refers to the table or view with the given name.
-func (p *planner) isNamed(r *shape.Table, namespace, name string) bool {
+func (p *planner) isNamed(r *references.Table, namespace, name string) bool {
 	names, _, _ := p.tableName(r)
 	if len(names) == 0 {
 		return false
@@ -148,8 +148,8 @@ func (p *planner) isNamed(r *shape.Table, namespace, name string) bool {
 // unrecordedRead returns one of columns that the query would read of a table or view although needs
 // does not report it, or "". It assumes that the table or view also has the added columns.
 func (p *planner) unrecordedRead(namespace, name string, columns, added []string) string {
-	isChanged := func(r *shape.Table) bool { return p.isNamed(r, namespace, name) }
-	columnsOf := func(r *shape.Table) []string {
+	isChanged := func(r *references.Table) bool { return p.isNamed(r, namespace, name) }
+	columnsOf := func(r *references.Table) []string {
 		if isChanged(r) {
 			return slices.Concat(p.columnNames(r), added)
 		}

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // maxExpressionBytes bounds the encoded expressions of a batch while it is built, because each
@@ -40,7 +40,7 @@ type changer struct {
 
 func (c *changer) run(ctx context.Context) error {
 	c.batch = c.statement.batch()
-	left := narrow.Filtered(c.table, c.filter, c.Restricted())
+	left := predicate.Filtered(c.table, c.filter, c.Restricted())
 	keys, fixed := left.Keys()
 	if err := c.expect.check(fixed && len(keys) <= 1); err != nil {
 		return err
@@ -91,7 +91,7 @@ func searchAllowance() expr.Allowance {
 }
 
 // bySearch finds the rows in a view of the state and proposes their mutations.
-func (c *changer) bySearch(ctx context.Context, left *narrow.Rows) error {
+func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return err
 	}

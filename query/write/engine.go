@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/turn"
+	"kalamlog.dev/kalam/query/retry"
 )
 
 // Options configures an Engine. All fields are required.
@@ -31,11 +31,11 @@ type Options struct {
 // Engine runs the statements that change rows. It is safe for concurrent use.
 type Engine struct {
 	Options
-	turns *turn.Queues
+	retries *retry.Queues
 }
 
 // New returns an engine.
-func New(o Options) *Engine { return &Engine{Options: o, turns: turn.New()} }
+func New(o Options) *Engine { return &Engine{Options: o, retries: retry.New()} }
 
 // Terms says how the changes of a statement are written to the log.
 type Terms struct {

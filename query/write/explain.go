@@ -4,8 +4,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/read"
 )
 
@@ -56,6 +56,6 @@ func (s *statement) explain(x *read.Explanation, name parse.TableName, of parse.
 		x.Add("table", "%s", t.QualifiedName())
 		return nil
 	}
-	x.Path(access.To(narrow.Of(t, where, s.Restricted()), nil), false)
+	x.Path(access.To(predicate.Of(t, where, s.Restricted()), nil), false)
 	return nil
 }

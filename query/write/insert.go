@@ -10,9 +10,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duckerror"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/wording"
 )
 
 // inserter makes the mutations for the rows of an INSERT.
@@ -124,7 +124,7 @@ func (in *inserter) inRow(err error, i int) error {
 	if p == nil {
 		return err
 	}
-	if place, ok := in.schema.Column(wording.NameIn(p.Message, 1)); ok && p.Position == 0 {
+	if place, ok := in.schema.Column(duckerror.NameIn(p.Message, 1)); ok && p.Position == 0 {
 		p = p.At(parse.ValuePosition(in.Text, i, slices.Index(in.places, place)))
 	}
 	if len(in.Rows) == 1 {

@@ -6,8 +6,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // mover makes the mutations of an UPDATE that sets columns of the key. A row whose key changes is
@@ -146,7 +146,7 @@ func (s *statement) setsKey(t *materializer.Table, st *parse.Update) bool {
 	if err != nil || st.Search.Beyond != nil {
 		return true
 	}
-	fixed := narrow.Of(t, where, "")
+	fixed := predicate.Of(t, where, "")
 	sets := slices.DeleteFunc(slices.Clone(st.Set), func(set parse.Set) bool {
 		if !isKey(set) || set.Value == nil || len(columnsIn(set.Value)) > 0 {
 			return false

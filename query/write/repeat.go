@@ -20,7 +20,7 @@ func (s *statement) repeat(ctx context.Context, t *materializer.Table, attempt f
 	if s.Transaction != nil {
 		return attempt() // Transact repeats the whole transaction
 	}
-	return s.turns.Repeat(ctx, t.ID, func() (bool, error) {
+	return s.retries.Repeat(ctx, t.ID, func() (bool, error) {
 		err := attempt()
 		return problem.Is(err, problem.VersionConflict), err
 	})
@@ -58,7 +58,7 @@ const localLosses = 2
 // pinned rows, so that it does not lose to the same writers each time.
 func (e *Engine) retry(ctx context.Context, s Script, x *Transaction) (*Transaction, error) {
 	reserved, losses := e.Writer.Reserve(), 0
-	err := e.turns.Retry(ctx, x.lost.Partition.Table, func() (lost bool, err error) {
+	err := e.retries.Retry(ctx, x.lost.Partition.Table, func() (lost bool, err error) {
 		reserved.Add(x.changes.Pins())
 		if losses++; losses > localLosses {
 			_ = reserved.Announce(ctx, *x.lost) // the attempt meets the same error, or does without

@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/narrow"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -114,7 +114,7 @@ func (s *statement) isHeavy(t *materializer.Table, where expr.Node, e expectatio
 	if nodes <= maxCarriedNodes || e.given {
 		return false
 	}
-	rows := narrow.Of(t, where, s.Restricted())
+	rows := predicate.Of(t, where, s.Restricted())
 	_, fixed := rows.Keys()
 	return !fixed || rows.SaysMore()
 }

@@ -42,7 +42,7 @@ func (s *screen) close() error {
 		back = ""
 		s.columns, s.rows = s.window()
 	}
-	p := s.picture(time.Time{})
+	p := s.render(time.Time{})
 	return s.write(back + strings.Join(p.lines, "\n") + "\n(" + p.summary + ")\n")
 }
 
@@ -72,7 +72,7 @@ func (s *screen) refresh(now time.Time) error {
 		return nil
 	}
 	s.columns, s.rows = columns, rows
-	p := s.picture(now)
+	p := s.render(now)
 	s.table.dirty, s.marks, s.table.hidden = false, now.Before(s.table.marked), p.first
 	var b strings.Builder
 	if !s.open {

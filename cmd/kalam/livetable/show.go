@@ -19,8 +19,8 @@ type Source func(ctx context.Context) iter.Seq2[wire.LiveEvent, error]
 // on. Its data is an object with a message. Any other event says that it has gone on.
 const Lost = "lost"
 
-// frame is the shortest time between two pictures.
-const frame = 50 * time.Millisecond
+// frameInterval is the minimum time between two frames.
+const frameInterval = 50 * time.Millisecond
 
 // Show follows a live query on a terminal until ctx or the query ends. It returns the error that
 // has ended the query, or nil after ctx. The terminal is left alone until the query has begun. size is asked for the window before each picture. Colours
@@ -65,7 +65,7 @@ func follow(ctx context.Context, source Source) <-chan told {
 
 // run applies the events, and draws what has changed at most once each frame.
 func (s *screen) run(ctx context.Context, events <-chan told) error {
-	tick := time.NewTicker(frame)
+	tick := time.NewTicker(frameInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -215,7 +215,7 @@ func TestTheTableFitsTheWindow(t *testing.T) {
 		│ 19 │ a long text tha… │ 19 │
 		└────┴──────────────────┴────┘
 		20 rows, 17 not shown, live;…`)
-	s.tell(`update 1:8 {"old":{"id":3,"a":"a long text that is cut","b":"3"},"new":{"id":3,"a":"","b":""}}`) // comes into sight
+	s.tell(`update 1:8 {"old":{"id":3,"a":"a long text that is cut","b":"3"},"new":{"id":3,"a":"","b":""}}`) // becomes visible
 	if err := s.terminal.Resize(12, 7); err != nil {
 		t.Fatal(err)
 	}

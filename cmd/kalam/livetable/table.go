@@ -48,7 +48,7 @@ type table struct {
 	last    uint64            // number of the newest row
 	marked  time.Time         // when the last mark ends
 	dirty   bool              // something is not drawn yet
-	hidden  int               // of the first rows, so many were not visible in the last picture
+	hidden  int               // number of leading rows that the last frame did not show
 }
 
 func newTable() *table { return &table{byText: make(map[string][]*row), settled: true} }

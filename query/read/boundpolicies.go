@@ -1,0 +1,178 @@
+package read
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// sight has what row policies leave to the caller of the tables of a query. A table of which the
+// caller sees all rows, or all of its own in a user table, is not in it.
+type boundPolicies map[policyKey]*policy.Bound
+
+// sightKey says whose policies on a table are bound.
+type policyKey struct {
+	table log.TableID
+	owner string // of a view that reads the table; empty: the caller
+}
+
+// sight binds the policies of a plan's tables to the caller: the caller's own, and those of the
+// owners of the views that read them.
+func (e *Engine) bindPolicies(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (boundPolicies, error) {
+	var s boundPolicies
+	bind := func(policies *policy.Engine, t *materializer.Table, owner string) error {
+		b, err := policies.For(ctx, c.Caller, t, identity.Select)
+		if err == nil && b.Limited {
+			if s == nil {
+				s = boundPolicies{}
+			}
+			s[policyKey{t.ID, owner}] = &b
+		}
+		return err
+	}
+	policies := e.Policies.In(changes)
+	for _, t := range p.Tables {
+		if err := bind(policies, t, ""); err != nil {
+			return nil, err
+		}
+	}
+	for _, r := range p.readings {
+		if r.table == nil || r.within == nil {
+			continue
+		}
+		if err := bind(policies.Through(r.within), r.table, r.within.Owner); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// condition returns what the policies require of the rows of a scan, nil if none apply.
+func (s boundPolicies) condition(of scan) (using expr.Node) {
+	if b := s[policyKey{table: of.table.ID}]; b != nil {
+		using = b.Using
+	}
+	if v := of.reads.within; v != nil {
+		if b := s[policyKey{of.table.ID, v.Owner}]; b != nil {
+			using = both(using, b.Using)
+		}
+	}
+	return using
+}
+
+func (e *Engine) isCurrent(s boundPolicies) bool {
+	for _, b := range s {
+		if !e.Policies.Current(b) {
+			return false
+		}
+	}
+	return true
+}
+
+// snapshot is a Snapshot with the rows that the caller sees in it.
+type snapshot struct {
+	*duck.Snapshot
+	policies boundPolicies
+	catalog  *materializer.Catalog // has the caller's rights
+	shared   bool                  // the queries of pivots read its views too
+}
+
+// reopened is how often a snapshot is taken again because a table that policies read has changed
+// meanwhile. After that the policies are bound once more: they are then newer than the rows.
+const maxReopens = 3
+
+// openSeen opens a snapshot, so that the policies are those of its moment.
+func (e *Engine) openWithPolicies(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending, open func() (*duck.Snapshot, error)) (*snapshot, error) {
+	for attempt := 0; ; attempt++ {
+		s, err := e.bindPolicies(ctx, c, p, changes)
+		if err != nil {
+			return nil, err
+		}
+		snap, err := open()
+		if err != nil {
+			return nil, err
+		}
+		if e.isCurrent(s) {
+			return &snapshot{Snapshot: snap, policies: s, catalog: e.Materializer.Catalog()}, nil
+		}
+		if attempt == maxReopens {
+			if s, err = e.bindPolicies(ctx, c, p, changes); err != nil {
+				snap.Close()
+				return nil, err
+			}
+			return &snapshot{Snapshot: snap, policies: s, catalog: e.Materializer.Catalog()}, nil
+		}
+		snap.Close()
+	}
+}
+
+// hidesOtherUsers reports whether t is a user table of which the caller sees only its own rows.
+func hidesOtherUsers(c *call.Call, t *materializer.Table) bool {
+	return t.Kind == materializer.User && c.Restricted() != ""
+}
+
+// wholeTables returns those tables of a plan that the caller may read without a view, and with all
+// rows. What is known of the others, such as their size, is not for the caller.
+func (p *Plan) wholeTables(c *materializer.Catalog, caller identity.Caller) []*materializer.Table {
+	return slices.DeleteFunc(slices.Clone(p.Tables), func(t *materializer.Table) bool {
+		return !c.ShowsAllRows(caller, t) || !readsDirectly(c, caller, []reading{{table: t}})
+	})
+}
+
+// behind returns the SQL that reads source, which is what the scan reads, for the caller: those rows
+// alone that the caller sees exist for the query.
+func (p *Plan) filteredSource(ctx context.Context, c *call.Call, snap *snapshot, s scan, source string) (string, error) {
+	using := snap.policies.condition(s)
+	if using == nil && !hidesOtherUsers(c, s.table) {
+		return source, nil
+	}
+	if source == "" {
+		source = s.view
+	}
+	var conditions []string
+	if using != nil {
+		conditions = append(conditions, expr.ForDuckDB(using))
+	}
+	if !s.listed {
+		conditions = append(conditions, p.safeConditions(c, s)...)
+	}
+	if len(conditions) == 0 {
+		conditions = []string{"true"}
+	}
+	columns := duck.VisibleColumns(s.table)
+	if s.full {
+		columns = duck.FullColumns(s.table)
+	}
+	sql := duck.Behind(source, columns, strings.Join(conditions, " AND "))
+	if s.listed {
+		return snap.Name(ctx, s.table.ID, sql)
+	}
+	return sql, nil
+}
+
+// harmless returns the conditions of a scan that cannot fail, for rows of others neither. DuckDB may
+// evaluate these first, which lets it skip row groups.
+func (p *Plan) safeConditions(c *call.Call, s scan) []string {
+	where, known := p.withLiterals(s.where)
+	where, err := c.Fix(c.Widen(where, s.table.Fields()))
+	if !known || err != nil {
+		return nil
+	}
+	var out []string
+	budget := expr.DefaultBudget()
+	for _, n := range expr.Conjuncts(where) {
+		if program, err := budget.CompileFilter(n, s.table.Fields()); err == nil && program.Limit() != nil {
+			out = append(out, expr.ForDuckDB(n))
+		}
+	}
+	return out
+}

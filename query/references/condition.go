@@ -1,0 +1,231 @@
+package references
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// Conjunct is a condition of a WHERE clause that compares one column with constants. Its literals
+// are parameters with negative numbers, where -1 is the first of Shape.Literals. So a plan fits a
+// text that has other literals.
+type Conjunct struct {
+	Column []string  // as written: [table.]column
+	node   expr.Node // with a column that has no name yet
+}
+
+// On returns the condition with the column's name in the table.
+func (c Conjunct) On(name string) expr.Node {
+	return expr.Rewrite(c.node, func(n expr.Node) expr.Node {
+		if _, ok := n.(expr.Column); ok {
+			return expr.Column{Name: name}
+		}
+		return n
+	})
+}
+
+// conjuncts reads a WHERE clause of DuckDB's syntax tree.
+func (w *walker) conjuncts(node any) []Conjunct {
+	n, _ := node.(map[string]any)
+	if n["type"] == "CONJUNCTION_AND" {
+		var all []Conjunct
+		for _, child := range objects(n["children"]) {
+			all = append(all, w.conjuncts(child)...)
+		}
+		return all
+	}
+	c := Conjunct{}
+	if c.node = w.condition(&c, n); c.node == nil || c.Column == nil {
+		return nil
+	}
+	return []Conjunct{c}
+}
+
+// condition reads what is true or false of one column, nil if it is not understood.
+func (w *walker) condition(c *Conjunct, n map[string]any) expr.Node {
+	switch n["class"] {
+	case "COMPARISON":
+		op := comparisons()[n["type"]]
+		if x := w.operands(c, member(n, "left"), member(n, "right")); x != nil && op != "" {
+			return expr.Binary{Op: op, L: x[0], R: x[1]}
+		}
+		return w.timed(c, op, n)
+	case "BETWEEN":
+		if x := w.operands(c, member(n, "input"), member(n, "lower"), member(n, "upper")); x != nil {
+			return expr.Between{X: x[0], Low: x[1], High: x[2]}
+		}
+	case "OPERATOR":
+		if n["type"] == "COMPARE_IN" {
+			if x := w.operands(c, objects(n["children"])...); len(x) > 1 {
+				return expr.In{X: x[0], List: x[1:]}
+			}
+		}
+	case "FUNCTION":
+		if x := w.operands(c, arguments(n)...); len(x) == 2 {
+			switch n["function_name"] {
+			case "~~":
+				return expr.Binary{Op: "LIKE", L: x[0], R: x[1]}
+			case "starts_with", "prefix", "^@":
+				return expr.Call{Name: "starts_with", Args: x}
+			}
+		}
+	}
+	return nil
+}
+
+func comparisons() map[any]string {
+	return map[any]string{
+		"COMPARE_EQUAL": "=", "COMPARE_LESSTHAN": "<", "COMPARE_LESSTHANOREQUALTO": "<=", "COMPARE_GREATERTHAN": ">", "COMPARE_GREATERTHANOREQUALTO": ">=",
+	}
+}
+
+// operands reads constants and one column, which it notes; nil if there is anything else.
+func (w *walker) operands(c *Conjunct, nodes ...map[string]any) []expr.Node {
+	out := make([]expr.Node, len(nodes))
+	column := c.Column
+	for i, n := range nodes {
+		if names, ok := columnNames(n); ok && column == nil {
+			column, out[i] = names, expr.Column{}
+			continue
+		}
+		constant, ok := w.constant(n)
+		if !ok {
+			return nil
+		}
+		out[i] = constant
+	}
+	c.Column = column
+	return out
+}
+
+// timed reads column > now() - INTERVAL '1 hour', and other comparisons of a column with a moment.
+func (w *walker) timed(c *Conjunct, op string, n map[string]any) expr.Node {
+	var sides [2]expr.Node
+	for i, side := range []map[string]any{member(n, "left"), member(n, "right")} {
+		if moment, ok := w.moment(side); ok {
+			sides[i] = moment
+		} else if names, ok := columnNames(side); ok && c.Column == nil {
+			c.Column, sides[i] = names, expr.Column{}
+		} else {
+			return nil
+		}
+	}
+	if op == "" {
+		return nil
+	}
+	return expr.Binary{Op: op, L: sides[0], R: sides[1]}
+}
+
+// moment reads now() and now() - INTERVAL '1 hour'.
+func (w *walker) moment(n map[string]any) (expr.Node, bool) {
+	name, _ := n["function_name"].(string)
+	if names, ok := columnNames(n); ok && len(names) == 1 && strings.HasPrefix(strings.ToLower(names[0]), "current_") {
+		name = names[0] // called without parentheses; now and today would be columns
+	}
+	operands := arguments(n)
+	switch name = strings.ToLower(name); {
+	case len(operands) == 0 && slices.Contains([]string{"now", "current_timestamp", "get_current_timestamp", "current_date", "today"}, name):
+		return expr.Call{Name: name}, true
+	case name != "-" || len(operands) != 2:
+		return nil, false
+	}
+	now, ok := w.moment(operands[0])
+	back, isBack := w.interval(operands[1])
+	return expr.Binary{Op: "-", L: now, R: back}, ok && isBack
+}
+
+// interval reads INTERVAL '1 hour'.
+func (w *walker) interval(n map[string]any) (expr.Node, bool) {
+	if n["class"] != "CAST" || castType(n) != "INTERVAL" {
+		return nil, false
+	}
+	w.placeTyped(n)
+	text, ok := w.constant(member(n, "child"))
+	return expr.Call{Name: "interval", Args: []expr.Node{text}}, ok
+}
+
+// constant reads a literal, a parameter, or one of them that is cast.
+func (w *walker) constant(n map[string]any) (expr.Node, bool) {
+	switch n["class"] {
+	case "CONSTANT":
+		if _, ok := parse.LiteralAt(w.Text, place(n)); !ok {
+			return nil, false
+		}
+		w.Literals = append(w.Literals, place(n))
+		return expr.Param{Number: -len(w.Literals)}, true
+	case "PARAMETER":
+		name, _ := n["identifier"].(string)
+		number, err := strconv.Atoi(name)
+		return expr.Param{Number: number}, err == nil && number > 0
+	case "CAST":
+		return w.castConstant(n)
+	}
+	return nil, false
+}
+
+func (w *walker) castConstant(n map[string]any) (expr.Node, bool) {
+	name := castType(n)
+	if n["try_cast"] == true || !slices.Contains([]string{"DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ", "TIMESTAMP WITH TIME ZONE", "UUID", "BIGINT", "INTEGER"}, name) {
+		return nil, false
+	}
+	t, err := expr.ParseType(name)
+	w.placeTyped(n)
+	x, ok := w.constant(member(n, "child"))
+	return expr.Cast{X: x, Type: t}, ok && err == nil
+}
+
+// castType returns the name of the type that a cast names, "" if there is more to it than a name.
+func castType(cast map[string]any) string {
+	to, _ := cast["type_expr"].(map[string]any)
+	if len(objects(to["children"])) > 0 || len(texts(member(to, "qualified_name")["path"])) != 1 {
+		return ""
+	}
+	name, _ := to["type_name"].(string)
+	return strings.ToUpper(name)
+}
+
+// filter notes for the tables of a SELECT what its WHERE says of their rows. direct are those that
+// it names in FROM.
+func (w *walker) filter(n map[string]any, direct []*Table) {
+	places := filtered(n["from_table"])
+	if n["where_clause"] == nil || n["sample"] != nil || len(places) == 0 {
+		return
+	}
+	where := w.conjuncts(n["where_clause"])
+	for _, r := range direct {
+		if slices.Contains(places, r.At) {
+			r.Where = where
+		}
+	}
+}
+
+// filtered returns the places of the tables in a FROM clause of which rows that do not fulfil the
+// WHERE may be left out before they are joined: the comparisons that are looked at are never true
+// of the NULLs of an outer join. It is otherwise where another row then takes the place of the one
+// that is left out.
+func filtered(from any) []int {
+	n, _ := from.(map[string]any)
+	if n["sample"] != nil {
+		return nil
+	}
+	switch n["type"] {
+	case "BASE_TABLE":
+		if len(texts(n["column_name_alias"])) > 0 {
+			return nil
+		}
+		return []int{place(n)}
+	case "JOIN":
+		if !slices.Contains([]any{"REGULAR", "CROSS", "NATURAL"}, n["ref_type"]) {
+			return nil
+		}
+		left := filtered(n["left"])
+		if !slices.Contains([]any{"INNER", "LEFT", "RIGHT", "OUTER"}, n["join_type"]) {
+			return left
+		}
+		return append(left, filtered(n["right"])...)
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package references
+
+import (
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+func (w *walker) tableFunction(n map[string]any) {
+	f, _ := n["function"].(map[string]any)
+	name, _ := f["function_name"].(string)
+	if slices.Contains(tableFunctions(), strings.ToLower(name)) {
+		return
+	}
+	hint := "the table functions are " + strings.Join(tableFunctions(), ", ")
+	if lower := strings.ToLower(name); strings.HasPrefix(lower, "read_") || lower == "parquet_scan" {
+		hint = "queries cannot read files: kalam load FILE loads a file into a table"
+	}
+	w.fail(problem.New(problem.Forbidden, "table function %s is not allowed", name).WithHint("%s", hint).At(w.Position(place(n))))
+}
+
+// tableFunctions are the table functions that reach nothing but their arguments.
+func tableFunctions() []string {
+	return []string{"range", "generate_series", "unnest", "json_each", "json_tree", "repeat", "repeat_row"}
+}
+
+// scalarFunction lets a query call what reaches nothing but its arguments: not the server's
+// settings, files or other sessions' state.
+func (w *walker) scalarFunction(n map[string]any) {
+	name, _ := n["function_name"].(string)
+	if strings.Contains(name, "`") { // DuckDB takes it for an operator
+		w.fail(problem.New(problem.SyntaxError, "syntax error at or near \"`\"").At(w.Position(strings.IndexByte(w.Text, '`'))).WithHint("names are quoted like \"this\""))
+	}
+	// the call of a table function holds one of this class
+	if slices.Contains(tableFunctions(), strings.ToLower(name)) {
+		return
+	}
+	if p := expr.CheckSelectFunction(name); p != nil {
+		w.fail(p.At(w.Position(place(n))))
+	}
+	w.Clock = w.Clock || expr.FunctionKindOf(name) == expr.Clock
+}

@@ -1,0 +1,68 @@
+package references
+
+import (
+	"hash/fnv"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// DuckDB takes PIVOT t ON state in two statements: one makes an ENUM of the states, the other is
+// PIVOT t ON state IN that type. Its parser gets the text with the name of that type.
+
+// EnumOf returns the name of the type whose values are the columns of a pivot. The same values have
+// the same name.
+func EnumOf(p parse.Pivot) string {
+	h := fnv.New64a()
+	h.Write([]byte(p.Values))
+	return "kalam_values_" + strconv.FormatUint(h.Sum64(), 36)
+}
+
+// BehindPivot returns the text that is inserted after the expression of a pivot. An opening
+// parenthesis is inserted before it.
+func BehindPivot(p parse.Pivot) string { return ") IN " + EnumOf(p) }
+
+// named returns the text with the types of the pivots' values.
+func named(text string, pivots []parse.Pivot) string {
+	var b strings.Builder
+	last := 0
+	for _, p := range pivots {
+		b.WriteString(text[last:p.Start] + "(" + p.Of(text) + BehindPivot(p))
+		last = p.End
+	}
+	return b.String() + text[last:]
+}
+
+// unnamed turns a byte of the text that named returns into one of the text without the types.
+func unnamed(at int, pivots []parse.Pivot) int {
+	for _, p := range pivots {
+		if at > p.Start {
+			at = max(p.Start, at-1)
+		}
+		if at > p.End {
+			at = max(p.End, at-len(BehindPivot(p)))
+		}
+	}
+	return at
+}
+
+// relocate does the same for the places in a syntax tree.
+func relocate(node any, pivots []parse.Pivot) {
+	if len(pivots) == 0 {
+		return
+	}
+	switch n := node.(type) {
+	case []any:
+		for _, child := range n {
+			relocate(child, pivots)
+		}
+	case map[string]any:
+		for _, child := range n {
+			relocate(child, pivots)
+		}
+		if at := place(n); at >= 0 {
+			n["query_location"] = float64(unnamed(at, pivots))
+		}
+	}
+}

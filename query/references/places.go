@@ -1,0 +1,80 @@
+package references
+
+import (
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// DuckDB's syntax tree does not tell where the table of TABLE t, DESCRIBE t and SUMMARIZE t is
+// named, nor the * that FROM t stands for, nor the text of DATE '2024-01-01'. They are looked for
+// in the text.
+
+// placeOf returns where a table without a place is named, -1 if nowhere. Each place is given once.
+func (w *walker) placeOf(r *Table) int {
+	if w.unplaced == nil {
+		w.unplaced = map[string][]int{}
+		for _, word := range parse.Keywords(w.Text, "table", "describe", "desc", "summarize", "show") {
+			if names, starts, _ := parse.QualifiedName(w.Text, word.End); len(starts) > 0 {
+				name := strings.ToLower(strings.Join(names, "."))
+				w.unplaced[name] = append(w.unplaced[name], starts[0])
+			}
+		}
+	}
+	name := strings.ToLower(r.Name)
+	if r.Schema != "" {
+		name = strings.ToLower(r.Schema) + "." + name
+	}
+	places := w.unplaced[name]
+	if len(places) == 0 {
+		return -1
+	}
+	w.unplaced[name] = places[1:]
+	return places[0]
+}
+
+// fromOf returns where the FROM of a clause begins, -1 if it is not there.
+func (w *walker) fromOf(clause any) int {
+	if w.froms == nil {
+		w.froms = parse.Keywords(w.Text, "from")
+	}
+	first := firstPlace(clause)
+	behind, _ := slices.BinarySearchFunc(w.froms, first+1, func(s parse.Part, at int) int { return s.Start - at })
+	if behind == 0 || first < 0 {
+		return -1
+	}
+	return w.froms[behind-1].Start
+}
+
+// placeTyped gives the text of DATE '2024-01-01' its place, which is behind the type's.
+func (w *walker) placeTyped(cast map[string]any) {
+	child, of := member(cast, "child"), member(cast, "type_expr")
+	length, _ := of["query_location_length"].(float64)
+	if at := place(of); child["class"] == "CONSTANT" && place(child) < 0 && at >= 0 {
+		end := min(at+int(length), len(w.Text))
+		child["query_location"] = float64(len(w.Text) - len(strings.TrimLeft(w.Text[end:], " \t\r\n")))
+	}
+}
+
+// firstPlace returns the first place in a part of a syntax tree, -1 if there is none.
+func firstPlace(node any) int {
+	first := -1
+	see := func(at int) {
+		if at >= 0 && (first < 0 || at < first) {
+			first = at
+		}
+	}
+	switch n := node.(type) {
+	case []any:
+		for _, child := range n {
+			see(firstPlace(child))
+		}
+	case map[string]any:
+		see(place(n))
+		for _, child := range n {
+			see(firstPlace(child))
+		}
+	}
+	return first
+}

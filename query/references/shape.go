@@ -1,0 +1,164 @@
+package references
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/duckerror"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// Shape describes what a query names. It is read from DuckDB's own syntax tree, so it misses
+// nothing that DuckDB would run.
+type Shape struct {
+	Text      string // without the clauses in AsOf
+	Tables    []*Table
+	Stars     []*Star
+	Columns   []Column
+	Natural   bool          // it has a NATURAL JOIN
+	Literals  []int         // where those begin that the tables' conditions compare with
+	AsOf      []parse.AsOf  // the time travel clauses of its tables
+	Nulls     []Null        // columns of the result that are NULL and have no type
+	Pivots    []parse.Pivot // whose columns are to be found before the query runs
+	Questions int           // parameters that are written ?
+	Arrows    []int         // that have to bind more tightly than DuckDB has them
+	Clock     bool          // it may ask for the time
+
+	references []reference      // see Reads
+	havings    []map[string]any // the SELECTs that have HAVING
+	names      map[string]bool  // of all sources and common table expressions, in lower case
+	root       map[string]any   // the syntax tree if the text has ||, for ByteJoins
+}
+
+// Table is one place where a query names a table.
+type Table struct {
+	Schema, Name string // as DuckDB's parser read them
+	Alias        string
+	Renamed      int        // how many of its first columns the alias renames
+	At           int        // byte in the text, -1 if unknown
+	CTE          bool       // it names a common table expression
+	Listed       bool       // within a select list: DuckDB names the column after the whole text
+	Where        []Conjunct // that rows of the answer fulfil, as far as they are understood
+}
+
+// Star is one * of a select list, with the tables that it may show directly.
+type Star struct {
+	At      int
+	Tables  []*Table
+	Exclude []string // already excluded by the user
+	Columns bool     // COLUMNS(...)
+}
+
+// Column is one place where a query names a column.
+type Column struct {
+	Names []string
+	At    int
+}
+
+// syntaxTree is DuckDB's answer to json_serialize_sql.
+type syntaxTree struct {
+	Error      bool              `json:"error"`
+	Type       string            `json:"error_type"`
+	Message    string            `json:"error_message"`
+	Position   string            `json:"position"`
+	Statements []json.RawMessage `json:"statements"`
+}
+
+// Of lets DuckDB parse a query and returns its shape. It refuses a query that is not a SELECT, and
+// functions and tables that no caller may use.
+func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
+	pivots := parse.Pivots(text)
+	text, clauses, err := parse.AsOfClauses(text)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := db.SyntaxTree(ctx, named(text, pivots))
+	if e, ok := errors.AsType[*duck.Error](err); ok && isOutOfMemory(e.Type) {
+		return nil, errParserMemory().Because(err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("parse query: %w", err)
+	}
+	var tree syntaxTree
+	if err := json.Unmarshal([]byte(raw), &tree); err != nil {
+		return nil, fmt.Errorf("decode syntax tree: %w", err)
+	}
+	if tree.Error {
+		return nil, tree.problem(text, pivots)
+	}
+	if len(tree.Statements) != 1 {
+		return nil, problem.New(problem.SyntaxError, "expected one statement")
+	}
+	var root any
+	if err := json.Unmarshal(tree.Statements[0], &root); err != nil {
+		return nil, fmt.Errorf("decode syntax tree: %w", err)
+	}
+	relocate(root, pivots)
+	w := &walker{Shape: &Shape{Text: text, AsOf: clauses, Pivots: pivots}}
+	w.walk(root, scope{})
+	if strings.Contains(text, "||") {
+		w.root, _ = root.(map[string]any)
+	}
+	w.collect(root)
+	w.Nulls = nullsOf(member(root.(map[string]any), "node"), nullScope{})
+	return w.Shape, w.err
+}
+
+func isOutOfMemory(errorType string) bool { return strings.EqualFold(errorType, "out of memory") }
+
+func errParserMemory() *problem.Error {
+	return problem.New(problem.OutOfMemory, "there is not enough memory to parse the query").
+		WithHint("shorten the query, retry when other queries have ended, or raise limits.query_memory")
+}
+
+func (t *syntaxTree) problem(text string, pivots []parse.Pivot) error {
+	if isOutOfMemory(t.Type) {
+		return errParserMemory()
+	}
+	if t.Type != "parser" && t.Type != "syntax" {
+		p := problem.New(problem.Unsupported, "only queries that are one SELECT are supported here").At(1)
+		// which DuckDB takes in two steps, unless it names the values
+		if len(parse.Keywords(text, "pivot")) > 0 {
+			p = p.WithHint("name the values that become columns: SELECT * FROM t PIVOT (count(*) FOR state IN ('new', 'paid') GROUP BY country)")
+		}
+		return p
+	}
+	at, err := strconv.Atoi(t.Position)
+	if err != nil {
+		at = len(text)
+	}
+	p := duckerror.Reword(t.Message)
+	if p == nil {
+		p = problem.New(problem.SyntaxError, "%s", t.Message)
+	}
+	switch {
+	case strings.HasSuffix(t.Message, `near "["`):
+		p = p.WithHint("names are quoted like \"this\"")
+	case strings.HasSuffix(t.Message, `near ","`) && isBehindLimit(text[:min(at, len(text))]):
+		p = problem.New(problem.SyntaxError, "LIMIT takes one number").WithHint("write LIMIT 10 OFFSET 5")
+	}
+	return parse.ExplainSyntax(text, p.At(parse.CharPosition(text, unnamed(at, pivots))))
+}
+
+// isBehindLimit reports whether text ends with LIMIT and one token: MySQL's LIMIT 5, 10 goes on so.
+func isBehindLimit(text string) bool {
+	var last, before parse.Token
+	for t := range parse.Tokens(text) {
+		last, before = t, last
+	}
+	return last.Kind != parse.TokenEnd && before.Is("limit")
+}
+
+// Position turns a byte offset into a character position, 0 if unknown.
+func (s *Shape) Position(at int) int {
+	if at < 0 {
+		return 0
+	}
+	return parse.CharPosition(s.Text, at)
+}

@@ -1,0 +1,53 @@
+package references
+
+// DuckDB's syntax tree is JSON: these read the parts of its objects.
+
+// place reads a node's query_location; DuckDB gives the largest index if it has none.
+func place(n map[string]any) int {
+	at, ok := n["query_location"].(float64)
+	if !ok || at > 1<<40 {
+		return -1
+	}
+	return int(at)
+}
+
+func texts(v any) []string {
+	list, _ := v.([]any)
+	out := make([]string, 0, len(list))
+	for _, e := range list {
+		if s, ok := e.(string); ok {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
+func member(n map[string]any, name string) map[string]any {
+	m, _ := n[name].(map[string]any)
+	return m
+}
+
+// arguments returns those of a function or an operator.
+func arguments(call map[string]any) []map[string]any {
+	out := objects(call["arguments"])
+	for i, a := range out {
+		out[i] = member(a, "expression")
+	}
+	return out
+}
+
+func columnNames(n map[string]any) ([]string, bool) {
+	names := texts(n["column_names"])
+	return names, n["class"] == "COLUMN_REF" && len(names) > 0
+}
+
+func objects(v any) []map[string]any {
+	list, _ := v.([]any)
+	out := make([]map[string]any, 0, len(list))
+	for _, e := range list {
+		if m, ok := e.(map[string]any); ok {
+			out = append(out, m)
+		}
+	}
+	return out
+}
