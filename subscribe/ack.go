@@ -12,17 +12,17 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// Ack acknowledges everything up to a position for the named live query. When Ack returns, this is
-// durable: the query resumes there, or later if more was acknowledged before. A position that was
-// delivered to another user, under another name or before the last reset has no effect. The caller's
-// identity is in ctx.
+// Ack acknowledges all events up to a position for the named live query. The acknowledgment is
+// durable when Ack returns: the query resumes at that position, or at a later one that was already
+// acknowledged. A position that was delivered to another user, under another name or before the
+// last reset has no effect. The caller's identity is in ctx.
 func (r *Registry) Ack(ctx context.Context, name string, at log.Position) error {
 	if name == "" {
 		return problem.New(problem.BadRequest, "only a live query with a name can be acknowledged").WithHint("subscribe with name=...")
 	}
 	if err := r.options.Log.Reach(ctx, at); err != nil {
 		if problem.Is(err, problem.PositionInvalid) && r.hasOtherMark(ctx, name, at) {
-			return nil // of a log that was lost or replaced
+			return nil // the position belongs to a log that was lost or replaced
 		}
 		return err
 	}
@@ -33,7 +33,7 @@ func (r *Registry) Ack(ctx context.Context, name string, at log.Position) error 
 	return conflictProblem(err, name)
 }
 
-// hasOtherMark reports whether a position has another mark than the named query.
+// hasOtherMark reports whether a position's mark differs from that of the named query.
 func (r *Registry) hasOtherMark(ctx context.Context, name string, at log.Position) bool {
 	caller, _ := identity.FromContext(ctx)
 	row, err := r.store.resolve(&Request{Name: name}, caller)
@@ -73,17 +73,17 @@ func (r *Registry) ack(ctx context.Context, name string, at log.Position) error 
 	return r.store.patch(ctx, row, assignPosition(at))
 }
 
-// advances reports whether at replaces the stored position of a query whose table is in a group.
+// advances reports whether at replaces the stored position of a query whose table is in group.
 func advances(at, stored log.Position, group log.GroupID) bool {
 	if !stored.Covers(at) {
-		return at.Covers(log.PositionOf(stored.Part(group))) // at may only name more groups
+		return at.Covers(log.PositionOf(stored.Part(group))) // at may just include more groups
 	}
-	// after a reset the same position can come with another tag
+	// After a reset, the same position can arrive with a different tag.
 	return at.Covers(stored) && at.Tag() != stored.Tag() && (at.Tag() != 0 || stored.Tag() == voidTag)
 }
 
-// tagAt returns the tag that a stored query had for its owner at a position without one, or 0 if
-// that is not known. With the tag, a later request with other claims gets a reset.
+// tagAt returns the tag that a stored query had for its owner at an untagged position, or 0 if it
+// is unknown. The tag ensures that a later request with different claims gets a reset.
 func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request, t *materializer.Table, at log.Position, row *storedQuery) log.Tag {
 	statement, err := r.queries.parse(q.SQL)
 	if err != nil {
@@ -109,8 +109,8 @@ func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request,
 	return 0
 }
 
-// patch sets columns of a named query. If its row has changed since it was read, it returns
-// errConflict.
+// patch updates columns of a named query's row. It returns errConflict if the row has changed since
+// it was read.
 func (s *store) patch(ctx context.Context, row *storedQuery, set ...materializer.Assignment) error {
 	m, err := s.table.KeyMutation(materializer.Patch, []expr.Value{expr.TextOf(row.key)})
 	if err != nil {
@@ -124,10 +124,10 @@ func (s *store) patch(ctx context.Context, row *storedQuery, set ...materializer
 	return err
 }
 
-// storeReset voids the stored position and mark of a named query before its subscriber gets a reset.
-// That position might become valid again, when a membership is restored for example, but the
-// subscriber no longer has its rows. A server that cannot write still sends the reset, and then
-// positions without a mark.
+// storeReset invalidates the stored position and mark of a named query before its subscriber
+// receives a reset. The position might otherwise become valid again, for example when a membership
+// is restored, although the subscriber no longer has its rows. If the write fails, the server still
+// sends the reset, and subsequent positions have no mark.
 func (s *Subscription) storeReset(ctx context.Context) {
 	if s.request.Name == "" || s.out == nil {
 		return

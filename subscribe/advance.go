@@ -11,9 +11,9 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// advance does the work of the subscription itself, one step after the other: reset, initial rows,
-// attaching to the feed, catching up. It returns when there are events, or without any when all
-// further events come from the feed. With an error there may also be events that come before it.
+// advance runs the steps of the subscription in order: reset, initial rows, attaching to the feed,
+// and catching up. It returns when there are events, or without events once all further events come
+// from the feed. If it returns an error, there may also be events that precede the error.
 func (s *Subscription) advance(ctx context.Context) error {
 	for {
 		err := s.advanceQuery(ctx)
@@ -26,8 +26,8 @@ func (s *Subscription) advance(ctx context.Context) error {
 	}
 }
 
-// followAlteration compiles the text of the query for the present columns of its table. The
-// subscriber gets the new columns, a reset and the present rows.
+// followAlteration recompiles the query text for the current columns of its table. The subscriber
+// receives the new columns, a reset and the current rows.
 func (s *Subscription) followAlteration() error {
 	t := s.registry.options.Materializer.Catalog().TableByID(s.table)
 	if t == nil {
@@ -41,7 +41,7 @@ func (s *Subscription) followAlteration() error {
 	return nil
 }
 
-// restart replaces the query by one that may have other columns, and starts over.
+// restart replaces the query with one that may have different columns, and starts over.
 func (s *Subscription) restart(query *liveQuery, reason string) {
 	s.query, s.subscribedDue = query, true
 	if s.result != nil {
@@ -50,7 +50,7 @@ func (s *Subscription) restart(query *liveQuery, reason string) {
 	s.startOverBecause(reason)
 }
 
-// advanceQuery is advance for as long as the table has the columns that s.query reads.
+// advanceQuery implements advance while the table still has the columns that s.query reads.
 func (s *Subscription) advanceQuery(ctx context.Context) error {
 	s.emitSubscribed()
 	if s.result != nil {
@@ -100,7 +100,7 @@ func (s *Subscription) advanceQuery(ctx context.Context) error {
 	}
 }
 
-// emitSubscribed adds the columns of the query, if the subscriber does not have them yet.
+// emitSubscribed adds the Subscribed event if the subscriber does not have the query's columns yet.
 func (s *Subscription) emitSubscribed() {
 	if s.subscribedDue {
 		s.batch().addSubscribed(s.ID(), s.query)
@@ -108,12 +108,12 @@ func (s *Subscription) emitSubscribed() {
 	}
 }
 
-// budget returns how many bytes of changes are read, and how many bytes of events are collected, at
-// once. Changes, events and their encoded form together stay within BufferBytes, because nothing
-// more is read while events are being sent.
+// budget returns the number of bytes of changes to read, and of events to collect, in one step.
+// Changes, events and their encoded form together stay within BufferBytes, because nothing is read
+// while events are being sent.
 func (s *Subscription) budget() int { return max(1, s.registry.options.BufferBytes/4) }
 
-// startOver adds the reset and opens the present rows.
+// startOver adds the Reset event and opens a reader of the current rows.
 func (s *Subscription) startOver(ctx context.Context) error {
 	s.closeView() // if an earlier attempt was interrupted
 	view, err := s.registry.options.Materializer.View()
@@ -132,7 +132,7 @@ func (s *Subscription) startOver(ctx context.Context) error {
 	return nil
 }
 
-// recompile compiles the query for the table as it is in c.
+// recompile compiles the query for the table's definition in c.
 func (s *Subscription) recompile(c *materializer.Catalog) error {
 	table := c.TableByID(s.table)
 	if table == nil {
@@ -146,8 +146,8 @@ func (s *Subscription) recompile(c *materializer.Catalog) error {
 	return nil
 }
 
-// catchUp reads the log until there are events or the subscription has caught up with the feed.
-// After the progress interval without events it reports progress.
+// catchUp reads the log until there are events or the subscription has caught up with the feed. If
+// the progress interval passes without events, it reports progress.
 func (s *Subscription) catchUp(ctx context.Context) error {
 	quiet, cancel := context.WithTimeout(ctx, s.registry.options.Progress)
 	defer cancel()
@@ -195,8 +195,8 @@ func (s *Subscription) canCoalesceMore(ctx context.Context) bool {
 	return s.request.Coalesce && ctx.Err() == nil && s.out.size() < s.budget()/2
 }
 
-// receive waits for the next events of the feed. It returns none if the subscription was detached
-// from the feed and must read the log, or has to look again at what its caller may see.
+// receive waits for the feed's next events. It returns none if the subscription was detached from
+// the feed and must read the log, or if it must re-evaluate its visibility.
 func (s *Subscription) receive(ctx context.Context) (*Delivery, error) {
 	for {
 		waiting, attached := s.receiver.more()
@@ -212,7 +212,7 @@ func (s *Subscription) receive(ctx context.Context) (*Delivery, error) {
 		case waiting:
 			m := s.receiver.next()
 			if m == nil {
-				continue // it was detached
+				continue // the receiver was detached
 			}
 			s.held.Store(m)
 			d := s.unseen(m)
@@ -257,7 +257,7 @@ func (s *Subscription) unseen(m *message) *Delivery {
 	}
 }
 
-// emitProgress reports how far the log was read, if that is new.
+// emitProgress reports how far the log has been read, if that position has not been sent yet.
 func (s *Subscription) emitProgress() {
 	sent, _ := s.sent()
 	if at := s.changes.position(); !sent.Covers(at) {
@@ -265,7 +265,7 @@ func (s *Subscription) emitProgress() {
 	}
 }
 
-// emitPending turns the changes that were read into events, up to the budget.
+// emitPending converts pending changes to events, up to the budget.
 func (s *Subscription) emitPending() error {
 	defer func() {
 		if !s.hasEvents() {

@@ -2,9 +2,9 @@ package subscribe
 
 import "sync"
 
-// alarms tell subscriptions that their callers may see other rows than before. Who raises one may
-// hold locks that a subscription takes too, so a goroutine does it that runs as long as there is
-// something to tell.
+// alarms notifies subscriptions that their visibility may have changed. The code that raises an
+// alarm may hold locks that a subscription also takes, so a separate goroutine delivers the
+// notifications. It runs only while some are pending.
 type alarms struct {
 	running sync.WaitGroup
 

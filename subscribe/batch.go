@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
-// batch collects events whose payloads share one buffer. The payloads are set by finish, when the
-// buffer no longer moves.
+// batch collects events whose payloads share one buffer. finish sets the payloads, after the buffer
+// has stopped growing.
 type batch struct {
 	buf    []byte
 	events []Event
@@ -21,20 +21,20 @@ type batch struct {
 	delivery Delivery // returned by finish
 }
 
-// eventOverhead is about how many bytes an Event takes beside its payload.
+// eventOverhead is the approximate size of an Event in bytes, excluding its payload.
 const eventOverhead = 80
 
 func (b *batch) reset() { b.buf, b.events, b.ends = b.buf[:0], b.events[:0], b.ends[:0] }
 
-// memory returns how many bytes a reused batch keeps allocated.
+// memory returns the number of bytes that a reused batch keeps allocated.
 func (b *batch) memory() int {
 	return cap(b.buf) + cap(b.before) + cap(b.after) + cap(b.events)*eventOverhead
 }
 
-// size returns about how many bytes the collected events take.
+// size returns the approximate size of the collected events in bytes.
 func (b *batch) size() int { return len(b.buf) + len(b.events)*eventOverhead }
 
-// add adds an event. Its payload is what was appended to buf since the last one.
+// add adds an event. Its payload is the data appended to buf since the previous event.
 func (b *batch) add(t EventType, cursor log.Position) {
 	b.events = append(b.events, Event{Type: t, Cursor: cursor})
 	b.ends = append(b.ends, len(b.buf))
@@ -87,7 +87,7 @@ func (b *batch) addPosition(t EventType, p log.Position) {
 	b.add(t, p)
 }
 
-// addReset adds the event that says that the subscriber's rows are void. The rows at p follow. A
+// addReset adds the event that invalidates the subscriber's rows. The rows at p follow it. A
 // subscriber that resumes at the event's cursor gets another reset.
 func (b *batch) addReset(reason string, p log.Position) {
 	b.buf = append(b.buf, `{"reason":`...)
@@ -98,7 +98,7 @@ func (b *batch) addReset(reason string, p log.Position) {
 	b.add(Reset, p.WithTag(voidTag))
 }
 
-// addFailed adds the event that says why the subscription ends.
+// addFailed adds the event that reports why the subscription ends.
 func (b *batch) addFailed(p *problem.Error) {
 	b.buf = append(b.buf, `{"error":{"code":`...)
 	b.buf = appendString(b.buf, string(p.Code))
@@ -136,8 +136,8 @@ func (b *batch) addUpdate(before, after []byte, meta metadata, cursor log.Positi
 	b.add(Updated, cursor)
 }
 
-// addResultChange adds a change of a result. It has no cursor, because the subscriber has a result
-// of one position only after all changes up to that position.
+// addResultChange adds a change of a result. It has no cursor, because the subscriber's result
+// corresponds to a position only after it has received all changes up to that position.
 func (b *batch) addResultChange(c result.Change, initial bool) {
 	event, place := Updated, c.To
 	switch {

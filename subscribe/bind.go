@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
-// bindParams replaces $1, $2... in s by params.
+// bindParams replaces $1, $2 and so on in s with params.
 func bindParams(s *parse.SimpleSelect, params []expr.Value) (*parse.SimpleSelect, error) {
 	var failed error
 	bound := mapExpressions(s, func(n expr.Node) expr.Node {
@@ -28,8 +28,8 @@ func bindParams(s *parse.SimpleSelect, params []expr.Value) (*parse.SimpleSelect
 	return bound, failed
 }
 
-// refuseRounding applies expr.RefuseRounding to the expressions of s. These may read aggregates and aliases,
-// and call the functions of the caller.
+// refuseRounding applies expr.RefuseRounding to the expressions of s. They may reference aggregates
+// and aliases, and call caller functions such as jwt().
 func refuseRounding(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field, v visibility) *parse.SimpleSelect {
 	if !slices.ContainsFunc(params, expr.IsFractionText) {
 		return s
@@ -51,7 +51,7 @@ func refuseRounding(s *parse.SimpleSelect, params []expr.Value, fields []expr.Fi
 	}
 	fields = slices.Clone(fields)
 	budget := expr.DefaultBudget()
-	compile := func(n expr.Node) *expr.Program { // nil if it fails, which newLiveQuery reports
+	compile := func(n expr.Node) *expr.Program { // nil on an error, which newLiveQuery reports
 		bound, err := bind(checked(n))
 		if n == nil || err != nil {
 			return nil
@@ -67,15 +67,15 @@ func refuseRounding(s *parse.SimpleSelect, params []expr.Value, fields []expr.Fi
 		}
 	}
 	for _, item := range s.Items {
-		if p := compile(item.Expr); p != nil { // a column of the same name comes first
+		if p := compile(item.Expr); p != nil { // a column with the same name takes precedence
 			fields = append(fields, expr.Field{Name: item.Alias, Type: p.Type()})
 		}
 	}
 	return mapExpressions(s, checked)
 }
 
-// widened applies expr.Widen to the expressions of s that are about one row. The groups of a result
-// stay as they are written, because its other expressions repeat them.
+// widened applies expr.Widen to the per-row expressions of s. The grouping keys of a result are
+// left unchanged, because its other expressions repeat them.
 func widened(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field) *parse.SimpleSelect {
 	widen := func(n expr.Node) expr.Node {
 		return expr.Widen(n, params, fields, func(n expr.Node) (expr.Node, error) { return expr.Bind(n, params) })
@@ -89,7 +89,7 @@ func widened(s *parse.SimpleSelect, params []expr.Value, fields []expr.Field) *p
 	return wide
 }
 
-// mapExpressions returns a copy of s in which each expression is replaced by what f returns for it.
+// mapExpressions returns a copy of s in which f has been applied to each expression.
 func mapExpressions(s *parse.SimpleSelect, f func(expr.Node) expr.Node) *parse.SimpleSelect {
 	replace := func(n *expr.Node) {
 		if *n != nil {

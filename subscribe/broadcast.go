@@ -7,22 +7,22 @@ import (
 	"kalamlog.dev/kalam/subscribe/filterindex"
 )
 
-// broadcast holds the events of one query and the subscribers that receive them. The events are a
-// linked list of messages that each receiver follows at its own pace, so publishing costs the same
-// for one receiver and for thousands. The feed's mu guards it.
+// broadcast holds the events of one query and the subscribers that receive them. The events form a
+// linked list of messages that each receiver follows at its own pace, so the cost of publishing
+// does not depend on the number of receivers. The feed's mu guards it.
 type broadcast struct {
-	entry     filterindex.Entry[*broadcast] // its place in index.filters
+	entry     filterindex.Entry[*broadcast] // its entry in index.filters
 	index     *queryIndex
 	query     *liveQuery
 	receivers []*receiver
 	pending   *batch       // events not yet published; nil: none
 	last      *message     // end of the list
-	known     log.Position // position that all receivers have been told
-	idle      bool         // no events since feed.emitProgress looked
+	known     log.Position // position that was sent to all receivers
+	idle      bool         // no events since the last feed.emitProgress
 
-	published int64  // size of all messages so far
-	reviewAt  int64  // slow receivers are looked for when published is this much
-	change    uint64 // number of the change evaluated last
+	published int64  // total size of all published messages
+	reviewAt  int64  // value of published at the next check for slow receivers
+	change    uint64 // number of the last evaluated change
 }
 
 func newBroadcast(q *liveQuery) *broadcast {
@@ -42,7 +42,7 @@ func (bc *broadcast) remove(rc *receiver) {
 	bc.receivers = bc.receivers[:end]
 }
 
-// alarm tells those who only watch.
+// alarm raises the alarm of each receiver of a watch query.
 func (bc *broadcast) alarm() {
 	if !bc.query.bound.watches {
 		return
@@ -65,9 +65,9 @@ func (bc *broadcast) publish(m *message) {
 // message is one delivery in the list of a broadcast.
 type message struct {
 	delivery *Delivery
-	start    log.Position // everything up to here was in earlier messages
+	start    log.Position // earlier messages cover everything up to this position
 	size     int64        // in bytes
-	total    int64        // size of all messages up to this one
+	total    int64        // cumulative size of the messages up to this one
 
 	holders atomic.Int32  // number of receivers that have not released it
 	backlog *atomic.Int64 // Registry.backlog
@@ -75,7 +75,7 @@ type message struct {
 	next atomic.Pointer[message]
 }
 
-// release says that one receiver no longer needs the delivery. Each receiver calls it once.
+// release records that one receiver no longer needs the delivery. Each receiver calls it once.
 func (m *message) release() {
 	if m.holders.Add(-1) == 0 {
 		m.backlog.Add(-m.size)

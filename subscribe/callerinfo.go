@@ -10,15 +10,16 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// reader is what a query needs to know of one caller besides the rows that it may see. Queries are
-// shared, so they do not keep it.
+// callerInfo holds what a query needs to know about one caller, other than the visible rows.
+// Queries are shared, so they do not retain it.
 type callerInfo struct {
 	columns *materializer.ColumnRights // nil: all
 	caller  *identity.Caller           // for current_user_id(), current_role() and jwt()
 }
 
-// mayRead returns an error if q reads a column that the caller may not. What policies read does not
-// count. Events are made of the columns that a query reads, so they tell nothing of the others.
+// mayRead returns an error if q reads a column that the caller may not read. Columns that policies
+// read are exempt. Events consist only of the columns that a query reads, so they reveal nothing
+// about other columns.
 func (r callerInfo) mayRead(q *liveQuery) error {
 	if r.columns == nil {
 		return nil
@@ -33,7 +34,7 @@ func (r callerInfo) mayRead(q *liveQuery) error {
 	return r.columns.RequireNamed(identity.Select, q.table.Schema(), names)
 }
 
-// hasColumns reports whether the caller may read the same columns as with other rights.
+// hasColumns reports whether other allows reading the same columns as the caller's privileges.
 func (r callerInfo) hasColumns(other *materializer.ColumnRights) bool {
 	if r.columns == nil || other == nil {
 		return r.columns == other
@@ -41,8 +42,8 @@ func (r callerInfo) hasColumns(other *materializer.ColumnRights) bool {
 	return slices.Equal(r.columns.Readable(), other.Readable())
 }
 
-// bind replaces the functions of the caller in s by their results. It also returns the results,
-// encoded: callers with the same ones can share the query.
+// bind replaces the caller functions in s with their results. It also returns the encoded results,
+// because callers with equal results can share the query.
 func (r callerInfo) bind(s *parse.SimpleSelect) (bound *parse.SimpleSelect, results string, err error) {
 	session := expr.Session{User: r.caller.Name, Role: r.caller.Role(), Claim: r.caller.Login.Claim}
 	var encoded []byte
@@ -61,7 +62,7 @@ func (r callerInfo) bind(s *parse.SimpleSelect) (bound *parse.SimpleSelect, resu
 	return bound, string(encoded), err
 }
 
-// usesCaller reports whether s calls a function of the caller.
+// usesCaller reports whether s calls a caller function, such as current_user_id().
 func usesCaller(s *parse.SimpleSelect) (uses bool) {
 	mapParts(s, func(n expr.Node) expr.Node {
 		uses = uses || isCallerFunction(n)
@@ -75,13 +76,13 @@ func isCallerFunction(n expr.Node) bool {
 	return ok && expr.FunctionKindOf(call.Name) == expr.Caller
 }
 
-// mapParts is mapExpressions for every node of every expression.
+// mapParts is like mapExpressions, but applies f to every node of every expression.
 func mapParts(s *parse.SimpleSelect, f func(expr.Node) expr.Node) *parse.SimpleSelect {
 	return mapExpressions(s, func(n expr.Node) expr.Node { return expr.Rewrite(n, f) })
 }
 
-// followClaims starts over if functions of the caller in the query have other results now, because
-// the caller has renewed its token. It reports whether it did.
+// followClaims starts over if the query's caller functions return different results because the
+// caller has renewed its token. It reports whether it started over.
 func (s *Subscription) followClaims(t *materializer.Table) (bool, error) {
 	if s.query.key.caller == "" {
 		return false, nil

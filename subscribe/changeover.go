@@ -12,35 +12,38 @@ import (
 	"kalamlog.dev/kalam/query/access"
 )
 
-// changeover tells a subscriber what becomes different for it when its caller may see other rows. It
-// leads from a position, where the subscriber has the rows that one query matches, to those that
-// another query matches in a view:
+// changeover sends a subscriber the difference that a change of its visibility causes. The
+// subscriber starts with the rows that one query matches at a position, and ends with the rows that
+// another query matches in a view.
 //
-//  1. Of each change in between, the subscriber learns what both queries show, and all that the
-//     caller has had in the meantime. Any other row that it has is told as deleted when it is changed.
-//  2. Of the rows in the view that are left, those that only the first query matches are told as
-//     deleted, and those that the second one matches and the subscriber lacks as inserted.
+// First, for each change between the position and the view, the subscriber receives the values that
+// are visible under both queries and under all interim queries. Any other row that it has is sent
+// as a delete when that row changes.
 //
-// So the subscriber never gets a value that its caller may not see any more. Its position moves only
-// at the end: who is cut off before that starts over.
+// Second, the remaining rows of the view are compared. A row that only the first query matches is
+// sent as a delete. A row that the second query matches and the subscriber lacks is sent as an
+// insert.
+//
+// The subscriber therefore never receives a value that its caller may no longer see. Its position
+// advances only at the end, so a subscriber that disconnects earlier starts over.
 type changeover struct {
 	before, now *liveQuery
-	interim     []*liveQuery // the other queries that the caller has had since the position
+	interim     []*liveQuery // the caller's other queries since the position
 	begun       bool         // events may have been sent
 	view        *materializer.View
-	rows        *difference         // in view, of a table with a key
-	streamRows  *streamRows         // in view, of a stream
-	changes     *log.Tail           // up to view; nil: all are read
-	last        log.Index           // the entry of the last change that view has
-	withheld    map[string]struct{} // changed rows that the first query matches and another hides, by rowID
+	rows        *difference         // rows of view, for a keyed table
+	streamRows  *streamRows         // rows of view, for a stream
+	changes     *log.Tail           // changes up to view; nil: all have been read
+	last        log.Index           // log entry of the last change in view
+	withheld    map[string]struct{} // changed rows of before that a later query hides, by rowID
 }
 
-// maxWithheld is how many hidden rows may have been changed meanwhile. If there are more, sending
-// the present rows is the shorter way.
+// maxWithheld is the maximum number of hidden rows that may have changed in the interval. Beyond
+// that, it is cheaper to resend the current rows.
 const maxWithheld = 10_000
 
-// canChangeOver reports whether s has all rows of its query, as they were at one position. All rows
-// of a stream must be read for a changeover, which only pays for a consumer with a name.
+// canChangeOver reports whether s has all rows of its query as of one position. A changeover must
+// read all rows of a stream, which is worthwhile only for a named query.
 func (s *Subscription) canChangeOver(query *liveQuery) bool {
 	resumesByName := s.resumed && s.request.Name != "" && s.request.Since == nil
 	return s.resetReason == "" && s.initial == nil && (!s.readyDue || resumesByName) &&
@@ -48,7 +51,7 @@ func (s *Subscription) canChangeOver(query *liveQuery) bool {
 		(s.query.table.Kind != materializer.Stream || s.request.Name != "") && s.query.bound.owner == query.bound.owner
 }
 
-// startChangeover begins to lead s to another query over the same table.
+// startChangeover starts a changeover of s to another query on the same table.
 func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) error {
 	l := s.registry.options.Log
 	group := l.GroupOf(log.Partition{Table: s.table})
@@ -89,7 +92,7 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 	return err
 }
 
-// read adds events until b has about maxBytes, and reports whether there are no more.
+// read adds events until b holds about maxBytes, and reports whether the changeover is complete.
 func (c *changeover) read(ctx context.Context, b *batch, maxBytes int) (done bool, err error) {
 	for c.changes != nil {
 		if err := c.readChanges(b, maxBytes); err != nil || b.size() >= maxBytes || len(c.withheld) > maxWithheld {
@@ -167,7 +170,7 @@ func (c *changeover) staysVisible(row expr.Row) (bool, error) {
 	return c.now.match(row)
 }
 
-// rowID identifies a row: by its key, or in a stream by its offset.
+// rowID identifies a row by its key or, in a stream, by its offset.
 func (c *changeover) rowID(key []byte, p log.PartitionID, offset log.Offset) string {
 	if c.streamRows != nil {
 		key = binary.BigEndian.AppendUint64(nil, uint64(offset))
@@ -183,8 +186,8 @@ func (c *changeover) has(id string, row expr.Row) (bool, error) {
 	return c.before.matchOrNone(row)
 }
 
-// compare tells about a present row that the subscriber has and should not have, or the other way
-// round, whichever the part is for.
+// compare emits a delete for a current row that the subscriber has but should not have, or an
+// insert in the opposite case. part determines which of the two apply.
 func (c *changeover) compare(b *batch, part *differencePart, key []byte, row expr.Row, meta metadata) error {
 	had, err := c.has(c.rowID(key, meta.partition, meta.offset), row)
 	if err != nil {
@@ -211,11 +214,11 @@ func (c *changeover) close() error {
 	return c.view.Close()
 }
 
-// changeOver continues the changeover of s. If it does not succeed s starts over.
+// changeOver continues the changeover of s. If the changeover fails, s starts over.
 func (s *Subscription) changeOver(ctx context.Context) error {
 	c := s.changeover
 	c.begun = true
-	if s.readyDue { // a resumed query, whose subscriber has the rows of c.before
+	if s.readyDue { // a resumed query; its subscriber has the rows of c.before
 		s.batch().addPosition(Ready, c.before.tagged(s.from))
 		s.readyDue = false
 	}
@@ -225,7 +228,7 @@ func (s *Subscription) changeOver(ctx context.Context) error {
 		return err
 	case err != nil || len(c.withheld) > maxWithheld:
 		s.query = c.now
-		s.startOverBecause(otherRows) // which meets the error again, if it is one of the query
+		s.startOverBecause(otherRows) // an error of the query itself recurs after the reset
 	case done:
 		s.from, s.query = c.view.Position(), c.now
 		s.batch().addPosition(Progress, s.query.tagged(s.from))

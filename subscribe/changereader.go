@@ -14,19 +14,18 @@ type tail interface {
 	Close()
 }
 
-// changeReader reads the changes of a table and knows the cursor after each. It reads whole entries
-// of the log, so that it knows the last change of an entry. It holds only what was read and not yet
-// taken.
+// changeReader reads the changes of a table and computes the cursor after each one. It reads whole
+// log entries, so it can identify the last change of an entry. It holds only the changes that have
+// been read but not yet taken.
 type changeReader struct {
 	tail    tail
 	group   log.GroupID  // group of the table
 	pending []log.Record // whole entries, not yet taken
-	entry   log.Index    // entry of the change taken last
-	seen    uint32       // changes of that entry up to the one taken last
+	entry   log.Index    // entry of the last change taken
+	seen    uint32       // number of changes taken from that entry
 }
 
-// newChangeReader returns a reader of t, which starts after from. group is the Raft group of the
-// table.
+// newChangeReader returns a reader of t that starts after from. group is the table's Raft group.
 func newChangeReader(t tail, group log.GroupID, from log.Position) *changeReader {
 	r := &changeReader{tail: t, group: group}
 	if p := from.Part(group); p.Seen > 0 {
@@ -37,13 +36,13 @@ func newChangeReader(t tail, group log.GroupID, from log.Position) *changeReader
 
 // fill waits for changes. It must be called only when none is pending.
 func (r *changeReader) fill(ctx context.Context, maxBytes int) error {
-	r.pending = nil // frees its records, since the wait may be long
+	r.pending = nil // free the records, because the wait may be long
 	var err error
 	r.pending, err = r.tail.Next(ctx, maxBytes)
 	return err
 }
 
-// poll is fill without waiting.
+// poll is like fill, but does not wait.
 func (r *changeReader) poll(maxBytes int) error {
 	r.pending = nil
 	var err error
@@ -51,7 +50,7 @@ func (r *changeReader) poll(maxBytes int) error {
 	return err
 }
 
-// take returns the oldest pending change and removes it.
+// take removes and returns the oldest pending change.
 func (r *changeReader) take() log.Record {
 	record := r.pending[0]
 	r.pending = r.pending[1:]
@@ -62,8 +61,8 @@ func (r *changeReader) take() log.Record {
 	return record
 }
 
-// cursor returns the position after the change taken last. After the last change of an entry this
-// is the end of the entry.
+// cursor returns the position after the last change taken. For the last change of an entry, this is
+// the end of the entry.
 func (r *changeReader) cursor() log.Position { return log.PositionOf(r.part()) }
 
 // part returns the cursor's part for the table's group.
@@ -74,7 +73,8 @@ func (r *changeReader) part() log.Part {
 	return log.Part{Group: r.group, Index: r.entry}
 }
 
-// position returns up to where all changes were taken. It is valid only while none is pending.
+// position returns the position up to which all changes have been taken. It is valid only while no
+// change is pending.
 func (r *changeReader) position() log.Position { return r.tail.Position() }
 
 func (r *changeReader) close() {

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// netChange is what several changes of one row amount to.
+// netChange is the combined effect of several changes to one row.
 type netChange struct {
 	key           string
 	before, after []byte   // the row as JSON; nil: the subscriber does not have it
@@ -19,12 +19,12 @@ type netChange struct {
 func (c *netChange) merge(next *netChange) *netChange {
 	sum := &netChange{key: c.key, before: c.before, after: next.after, transition: next.transition, meta: next.meta}
 	if c.before == nil && c.after != nil {
-		sum.transition = c.transition // the subscriber learns how the row came first
+		sum.transition = c.transition // report how the row first appeared
 	}
 	return sum
 }
 
-// setNetChange stores the net change of the event that was added last, whose rows are still in
+// setNetChange stores the net change of the most recently added event, whose rows are still in
 // b.before and b.after. key identifies the row.
 func (b *batch) setNetChange(key []byte, how string, meta metadata) {
 	last := &b.events[len(b.events)-1]
@@ -40,7 +40,7 @@ func (b *batch) setNetChange(key []byte, how string, meta metadata) {
 	last.net = c
 }
 
-// addNetChange adds the event of a net change, if the row is different after it.
+// addNetChange adds the event of a net change, unless the row is unchanged.
 func (b *batch) addNetChange(c *netChange) {
 	switch {
 	case c.before == nil && c.after == nil, bytes.Equal(c.before, c.after):
@@ -55,9 +55,9 @@ func (b *batch) addNetChange(c *netChange) {
 	b.events[len(b.events)-1].net = c
 }
 
-// addCoalesced adds events with the changes of each row merged, in the order of their last changes.
-// Only the last event has a cursor: before it, the subscriber has some rows in a later state than
-// others. If no event is left, it adds Progress with that cursor.
+// addCoalesced adds events with the changes of each row merged, ordered by each row's last change.
+// Only the last event has a cursor, because before that event the subscriber has some rows in a
+// later state than others. If no event remains, it adds a Progress event with that cursor.
 func (b *batch) addCoalesced(events []Event) {
 	var (
 		sums   []*netChange
@@ -102,8 +102,8 @@ func (s *Subscription) coalesce() {
 	s.out = merged
 }
 
-// receiveWaiting merges d, the delivery received last, with everything else that waits at the
-// receiver.
+// receiveWaiting merges d, the most recently received delivery, with all deliveries that are
+// pending at the receiver.
 func (s *Subscription) receiveWaiting(d *Delivery) *Delivery {
 	events := slices.Clip(d.Events)
 	for size := d.memory(); size < s.registry.options.BufferBytes; {

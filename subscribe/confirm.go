@@ -5,8 +5,8 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// Confirm says that the subscriber has all events that Next returned, so that a stored query
-// resumes after them. Next confirms the events before, unless the request is Transient.
+// Confirm records that the subscriber has received all events that Next returned, so a stored query
+// resumes after them. Next confirms the previous events itself, unless the request is Transient.
 func (s *Subscription) Confirm() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -15,11 +15,11 @@ func (s *Subscription) Confirm() {
 
 func (s *Subscription) confirmLocked() {
 	s.mu.confirmed = s.mu.sent
-	// Only rows are worth a write, because storing progress moves the log itself. But a named query
-	// must be able to resume without reading too much.
+	// Only delivered rows cause a write, because storing the position itself advances the log.
+	// However, a named query must be able to resume without rereading too much of the log.
 	due := s.mu.unstored || s.request.Name != "" && distance(s.mu.stored, s.mu.confirmed) > maxRescan
 	s.mu.unstored = false
-	// A subscription to system.live_queries must not cause changes there.
+	// A subscription to system.live_queries must not cause changes to that table.
 	if due && s.table != materializer.SystemLiveQueries && !s.dirty.Swap(true) {
 		s.mu.stored = s.mu.confirmed
 		s.markDirty()
@@ -34,15 +34,15 @@ func (s *Subscription) confirmed() (cursor log.Position, delivered int64) {
 	return s.mu.confirmed, s.mu.delivered
 }
 
-// markDirty makes the store write the row of a stored query.
+// markDirty schedules a write of the stored query's row.
 func (s *Subscription) markDirty() {
 	if !s.request.Transient || s.request.Name != "" {
 		s.registry.store.markDirty(s.id)
 	}
 }
 
-// maxRescan is how many log entries a resumed live query may have to read again, because its stored
-// position is behind.
+// maxRescan is the maximum number of log entries that a resumed live query must reread because its
+// stored position is behind.
 const maxRescan = 100_000
 
 // distance returns the number of log entries between two cursors of one table.
@@ -55,12 +55,12 @@ func distance(from, to log.Position) log.Index {
 	return 0
 }
 
-// Resumed reports whether the subscription began after a given position.
+// Resumed reports whether the subscription started from a requested position.
 func (s *Subscription) Resumed() bool { return s.resumed }
 
 // ResumePosition returns the position after which the subscriber can resume. It is later than the
-// last cursor if the changes since did not concern the query. It must not be called while Next
-// runs.
+// last cursor if the subsequent changes did not affect the query. It must not be called while Next
+// is running.
 func (s *Subscription) ResumePosition() log.Position {
 	sent, _ := s.sent()
 	var read log.Position
@@ -82,8 +82,8 @@ func (s *Subscription) ResumePosition() log.Position {
 	return s.mark().on(s.query.tagged(sent.Max(read)))
 }
 
-// skipOtherTables returns the present position if the table has no changes after p, else p. A feed
-// or result that waits for changes does not notice the entries of other tables.
+// skipOtherTables returns the current position if the table has no changes after p, and p
+// otherwise. A feed or result that is waiting for changes does not see the entries of other tables.
 func (s *Subscription) skipOtherTables(p log.Position) log.Position {
 	l := s.registry.options.Log
 	present := log.PositionOf(l.Position().Part(l.GroupOf(log.Partition{Table: s.table})))
@@ -103,7 +103,7 @@ func (s *Subscription) skipOtherTables(p log.Position) log.Position {
 }
 
 // Covers reports whether the subscriber has all changes of its table up to p. It must not be called
-// while Next runs.
+// while Next is running.
 func (s *Subscription) Covers(p log.Position) bool {
 	group := s.registry.options.Log.GroupOf(log.Partition{Table: s.table})
 	return s.ResumePosition().Covers(log.PositionOf(p.Part(group)))

@@ -3,17 +3,17 @@ package subscribe
 import "kalamlog.dev/kalam/internal/expr"
 
 // The expressions of a live query run for every change, so their budget is smaller than that of a
-// statement. It applies to compiling the query, and then to each row.
+// statement. It applies to the compilation of the query, and then to each row.
 var liveAllowance = expr.Allowance{Steps: 1 << 23, MaxSteps: 1 << 30, Bytes: 4 << 20}
 
-// expense is what compiling a live query has found out about its cost.
+// queryCost is the cost of a live query, as determined during compilation.
 type queryCost struct {
 	compiling *expr.Budget // shared by all its expressions
-	costly    bool         // it can take more than a few passes over a row
-	spare     int          // expressions that it may still have without being costly
+	costly    bool         // evaluation can take more than a few passes over a row
+	spare     int          // number of further expressions before the query is costly
 }
 
-// newQueryCost returns the expense of a query over a table with a number of columns.
+// newQueryCost returns the initial cost of a query on a table with the given number of columns.
 func newQueryCost(columns int) *queryCost {
 	return &queryCost{compiling: expr.NewBudget(liveAllowance), spare: columns + 16}
 }
@@ -23,7 +23,7 @@ func (e *queryCost) add(p *expr.Program) {
 	e.costly = e.costly || p.Costly() || e.spare < 0
 }
 
-// bounded returns row in a form that makes all expressions of q share one budget.
+// bounded wraps row so that all expressions of q share one budget.
 func (q *liveQuery) bounded(row expr.Row) expr.Row {
 	if !q.cost.costly {
 		return row
@@ -34,30 +34,30 @@ func (q *liveQuery) bounded(row expr.Row) expr.Row {
 	return expr.NewBudget(liveAllowance).Over(row)
 }
 
-// charge makes the budget of row, if it has one, pay for n bytes of an event.
+// charge deducts n bytes of an event from the budget of row, if it has one.
 func charge(row expr.Row, n int) error {
 	b, _ := row.(*expr.Budget)
 	return b.Spend(expr.Cost{Steps: int64(n), Bytes: int64(n)})
 }
 
-// The feed evaluates the queries of all users one after the other. For each row of a change it
-// spends a little on every query, and a bounded amount beyond that on all of them together.
+// The feed evaluates the queries of all users sequentially. For each row of a change, every query
+// has a small budget of its own, and all queries share a bounded extra budget.
 const (
 	feedSteps        = 2048
 	feedStepsPerByte = 16
 	feedExtraSteps   = 1 << 20 // about a millisecond
-	feedExtraShare   = 8       // divides feedExtraSteps to give the most for one query
+	feedExtraShare   = 8       // one query may use at most feedExtraSteps / feedExtraShare
 )
 
-// feedBudget bounds what a feed spends on one change.
+// feedBudget limits the work that a feed spends on one change.
 type feedBudget struct {
-	extra         int64 // steps left of feedExtraSteps
+	extra         int64 // remainder of feedExtraSteps
 	before, after expr.Budget
 	rows          rowChange
 }
 
-// emit is q.emit within the feed's budget. If it fails, b is as it was. The subscribers then read
-// the change from the log, where the query has its whole budget and delays nobody else.
+// emit calls q.emit within the feed's budget. If it fails, b is unchanged. The subscribers then
+// read the change from the log, where the query has its full budget and delays no other query.
 func (f *feed) emit(q *liveQuery, b *batch, c *rowChange) error {
 	if !q.cost.costly {
 		return q.emit(b, c, f.changeCursor)
@@ -74,7 +74,7 @@ func (f *feed) emit(q *liveQuery, b *batch, c *rowChange) error {
 	return err
 }
 
-// within resets b and returns row, which may be nil, in a form that charges it.
+// within resets b and wraps row, which may be nil, so that evaluation is charged to b.
 func within(b *expr.Budget, a expr.Allowance, row expr.Row) expr.Row {
 	b.Reset(a)
 	if row == nil {
@@ -83,7 +83,7 @@ func within(b *expr.Budget, a expr.Allowance, row expr.Row) expr.Row {
 	return b.Over(row)
 }
 
-// isOverBudget reports whether row has a budget that is exceeded.
+// isOverBudget reports whether row has a budget and has exceeded it.
 func isOverBudget(row expr.Row) bool {
 	b, _ := row.(*expr.Budget)
 	return b.Exceeded()

@@ -8,12 +8,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Delivery is a run of consecutive events, as Next returns it. Subscribers with the same query may
-// get the same Delivery at the same time, so it must not be changed.
+// Delivery is a sequence of consecutive events that Next returns. Subscribers with the same query
+// may receive the same Delivery concurrently, so it must not be modified.
 type Delivery struct {
 	Events []Event
 
-	shared bool         // several subscribers get it
+	shared bool         // several subscribers receive it
 	bytes  int          // size of the payloads
 	counts []eventCount // for the metrics
 
@@ -21,13 +21,13 @@ type Delivery struct {
 	encodings map[string][]byte // by format
 }
 
-// Shared reports whether other subscribers may get the same Delivery, so that it pays to keep an
-// encoded form of it.
+// Shared reports whether other subscribers may receive the same Delivery, in which case its encoded
+// form is worth caching.
 func (d *Delivery) Shared() bool { return d.shared }
 
-// Encoded returns encode(d.Events) and remembers the result under the name of the format, so that
-// subscribers that share the Delivery encode it once. The result must not be changed. Encoded is
-// safe for concurrent use.
+// Encoded returns encode(d.Events) and caches the result under the name of the format, so a shared
+// Delivery is encoded only once. The result must not be modified. Encoded is safe for concurrent
+// use.
 func (d *Delivery) Encoded(form string, encode func([]Event) []byte) []byte {
 	if !d.shared {
 		return encode(d.Events)
@@ -45,7 +45,7 @@ func (d *Delivery) Encoded(form string, encode func([]Event) []byte) []byte {
 	return made
 }
 
-// shareBatch copies the events of b into a Delivery for a number of subscribers.
+// shareBatch copies the events of b into a Delivery for the given number of subscribers.
 func (r *Registry) shareBatch(b *batch, holders int) *Delivery {
 	d := &Delivery{Events: slices.Clone(b.events), shared: holders > 1, bytes: len(b.buf)}
 	slicePayloads(d.Events, bytes.Clone(b.buf), b.ends)
@@ -53,12 +53,12 @@ func (r *Registry) shareBatch(b *batch, holders int) *Delivery {
 	return d
 }
 
-// memory returns about how many bytes d and one encoding of it take.
+// memory returns the approximate size in bytes of d and one encoding of it.
 func (d *Delivery) memory() int { return 2*d.bytes + len(d.Events)*eventOverhead }
 
 // eventCount is the number of events of one type in a Delivery.
 type eventCount struct {
 	counter prometheus.Counter
 	n       int
-	rows    bool // the type has rows
+	rows    bool // events of this type carry rows
 }

@@ -12,22 +12,22 @@ import (
 	"kalamlog.dev/kalam/query/predicate"
 )
 
-// difference reads the rows that only one of two queries may match, because their callers see others.
-// It finds them by the key or an index if it can. It gives rows as well that both queries match, or
-// none.
+// difference reads the rows that may match only one of two queries that differ in visibility. It
+// uses the primary key or an index if possible. It may also return rows that match both queries or
+// neither.
 type difference struct {
 	view  *materializer.View
 	parts []differencePart // still to be read
 }
 
-// differencePart is a range of one partition, or a key.
+// differencePart is a key range in one partition, or a single key.
 type differencePart struct {
 	access.Path
-	left, entered bool // what to look for: rows that only the first query matches, or the second
+	left, entered bool // look for rows that only the first, or only the second, query matches
 }
 
-// newDifference returns the difference of two queries over t, a table of the view's catalog.
-// With allOfNow, it looks for entered rows among those that both match too.
+// newDifference returns the difference of two queries on t, a table in the view's catalog. If
+// allOfNow is set, it also looks for entered rows among those that both queries match.
 func newDifference(v *materializer.View, t *materializer.Table, before, now *liveQuery, allOfNow bool) *difference {
 	d := &difference{view: v}
 	shown, shows := expr.Conjuncts(before.bound.policy), expr.Conjuncts(now.bound.policy)
@@ -46,7 +46,8 @@ func newDifference(v *materializer.View, t *materializer.Table, before, now *liv
 	return d
 }
 
-// pathTo returns the path to the rows of q that fulfil some conditions too, nil if there are none.
+// pathTo returns the access path to the rows of q that also satisfy conditions, or nil if there are
+// no such rows.
 func pathTo(t *materializer.Table, q *liveQuery, conditions []expr.Node) *access.Path {
 	where := q.bound.where
 	for _, n := range conditions {
@@ -82,9 +83,9 @@ func (d *difference) add(p *access.Path, left, entered bool) {
 	}
 }
 
-// without returns conditions that hold where those in shown do and those in hidden do not. If both
-// are the same but for the list of one IN, it leaves out the values that are in both lists: those are
-// the rooms, say, that a caller neither enters nor leaves.
+// without returns conditions that are true wherever shown is true and hidden is not. If the two
+// differ only in the list of one IN, it omits the values that are in both lists. For example, these
+// are the rooms that a caller neither enters nor leaves.
 func without(shown, hidden []expr.Node) []expr.Node {
 	if len(shown) != len(hidden) {
 		return shown
@@ -119,8 +120,8 @@ func without(shown, hidden []expr.Node) []expr.Node {
 	return less
 }
 
-// each calls visit for each row until visit returns false. It returns true after the last row. It holds
-// no iterator open between two calls.
+// each calls visit for each row until visit returns false. It returns true after the last row. It
+// keeps no iterator open between calls.
 func (d *difference) each(ctx context.Context, visit func(*differencePart, access.Row) (more bool, err error)) (done bool, err error) {
 	for len(d.parts) > 0 {
 		more, err := d.visitPart(ctx, visit)

@@ -34,9 +34,9 @@ func decodeRows(t *materializer.Table, c materializer.Change) (*rowChange, error
 	return r, nil
 }
 
-// emit appends the event that c means for q, if it means one. This is the whole way from a change
-// to its event, and it changes nothing but b. It calls cursor only if there is an event. An error
-// is either a *problem.Error of the query, such as a division by zero, or a damaged row.
+// emit appends the event that c causes for q, if any. It is the complete path from a change to its
+// event, and it modifies only b. It calls cursor only if there is an event. An error is either a
+// *problem.Error of the query, such as a division by zero, or reports a corrupt row.
 func (q *liveQuery) emit(b *batch, c *rowChange, cursor func() log.Position) error {
 	oldMatch, err := q.matchOrNone(c.before)
 	if err != nil {
@@ -49,8 +49,8 @@ func (q *liveQuery) emit(b *batch, c *rowChange, cursor func() log.Position) err
 	return q.emitMatched(b, c, oldMatch, newMatch, cursor)
 }
 
-// emitMatched is emit when it is known whether the subscriber had the row before the change, and has
-// the row after it.
+// emitMatched is like emit, for a caller that already knows whether the subscriber had the row
+// before the change and has it afterward.
 func (q *liveQuery) emitMatched(b *batch, c *rowChange, oldMatch, newMatch bool, cursor func() log.Position) error {
 	var err error
 	meta := metadata{partition: c.Partition.ID, offset: c.Offset, timestamp: c.Timestamp}
@@ -71,7 +71,7 @@ func (q *liveQuery) emitMatched(b *batch, c *rowChange, oldMatch, newMatch bool,
 	return err
 }
 
-// matchOrNone reports whether row matches. A row that does not exist (nil) does not.
+// matchOrNone reports whether row matches. A nil row does not match.
 func (q *liveQuery) matchOrNone(row expr.Row) (bool, error) {
 	if row == nil {
 		return false, nil
@@ -85,8 +85,8 @@ type rowEvent struct {
 	transition string // "transition" in the payload
 }
 
-// eventOf returns the event of a change, given whether the filter matched the row before it and
-// matches the row after it. A row that does not exist does not match.
+// eventOf returns the event of a change, given whether the filter matches the old row and the new
+// row. A row that does not exist does not match.
 func eventOf(op materializer.ChangeOp, oldMatch, newMatch bool) rowEvent {
 	switch {
 	case oldMatch && newMatch:
@@ -112,7 +112,7 @@ func (q *liveQuery) emitRow(b *batch, t rowEvent, row expr.Row, meta metadata, c
 	return nil
 }
 
-// emitUpdate appends an update, unless the selected columns are the same before and after.
+// emitUpdate appends an update, unless the selected columns are unchanged.
 func (q *liveQuery) emitUpdate(b *batch, before, after expr.Row, meta metadata, cursor func() log.Position) error {
 	var err error
 	if b.before, err = q.appendRow(b.before[:0], before); err != nil {

@@ -8,9 +8,9 @@ import (
 // EventType is the name of an event in the public interface.
 type EventType string
 
-// The events of a subscription. Subscribed comes first, then InitialRow for each matching row,
-// Ready, and the changes. Reset says that everything starts over with initial rows. Failed is the
-// last event.
+// The events of a subscription. Subscribed comes first, followed by an InitialRow for each matching
+// row, Ready, and the changes. Reset means that the subscription starts over with initial rows.
+// Failed is the last event.
 const (
 	Subscribed EventType = "subscribed"
 	InitialRow EventType = "row"
@@ -30,11 +30,11 @@ func eventTypes() []EventType {
 // Event is one event of a subscription.
 type Event struct {
 	Type    EventType
-	Cursor  log.Position   // the subscriber can resume after it, if MovesCursor; see also addReset
+	Cursor  log.Position   // resume position, if MovesCursor; see also addReset
 	Data    []byte         // JSON payload
-	Problem *problem.Error // what Data says of a Failed event
+	Problem *problem.Error // the error that Data encodes, for a Failed event
 
-	net *netChange // of a change that may be coalesced
+	net *netChange // set for a change that may be coalesced
 }
 
 // MovesCursor reports whether e has a Cursor. Ready, Progress and changes have one, except changes
@@ -60,8 +60,8 @@ func (e *Event) isRow() bool {
 	}
 }
 
-// The transitions of Inserted and Deleted. They say whether the row itself was inserted or deleted,
-// or only entered or left the rows that match.
+// The transitions of Inserted and Deleted. They distinguish a row that was inserted or deleted from
+// one that only entered or left the set of matching rows.
 const (
 	transitionInsert = "insert"
 	transitionEnter  = "enter"
@@ -69,7 +69,7 @@ const (
 	transitionLeave  = "leave"
 )
 
-// metadata says where and when a row was last changed.
+// metadata records where and when a row was last changed.
 type metadata struct {
 	partition log.PartitionID
 	offset    log.Offset

@@ -7,8 +7,9 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// maxExpansion is by how many bytes a live query may grow when its parameters, claims or aliases are
-// written out. Fingerprints and GROUP BY need that text, before the budget for compiling applies.
+// maxExpansion is the number of bytes by which a live query may grow when its parameters, claims or
+// aliases are expanded. Fingerprints and GROUP BY need the expanded text before the compilation
+// budget applies.
 const maxExpansion = 32 << 20
 
 var errExpansion = problem.New(problem.TooExpensive, "the live query repeats more than %s of parameters, claims or aliases", size.Bytes(maxExpansion)).
@@ -33,7 +34,7 @@ func checkExpansion(r *Request, s *parse.SimpleSelect) error {
 }
 
 // expand returns the expression of a selected column for one more use, and counts its size. Beyond
-// maxExpansion it returns NULL, and the query must be refused.
+// maxExpansion it returns NULL, and the query must be rejected.
 func (s *resultScope) expand(item expr.Node) expr.Node {
 	if s.expanded > maxExpansion {
 		return expr.Literal{}

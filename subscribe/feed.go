@@ -12,43 +12,43 @@ import (
 )
 
 // feed reads the changes of one table once, for all subscribers that keep up. It evaluates each
-// query that a change may concern once, and publishes the events to all subscribers of that query.
-// A feed starts with its first subscriber and ends with its last. It never waits for a subscriber:
+// query that a change may affect once, and publishes the events to all subscribers of that query. A
+// feed starts with its first subscriber and ends with its last. It never waits for a subscriber;
 // see receiver.
 type feed struct {
 	registry *Registry
-	table    *materializer.Table // as it was when the feed started
+	table    *materializer.Table // definition when the feed started
 	group    log.GroupID
 
-	changes    *changeReader // set when the feed starts, then used by run alone
+	changes    *changeReader // set when the feed starts, then used only by run
 	cancel     context.CancelFunc
-	ends       []log.Offset // of the partitions, up to where changes have been evaluated
-	cursor     log.Position // after the change being evaluated; zero: not yet computed
+	ends       []log.Offset // end of the evaluated changes, per partition
+	cursor     log.Position // after the change being evaluated; zero: not computed yet
 	spareBatch *batch       // for the next query that has events
 	budget     feedBudget
 
-	due []*Subscription // those that events were published to since give
+	due []*Subscription // subscribers with events published since the last give
 
 	mu struct {
 		sync.Mutex
-		ended        bool          // no subscriber can attach any more
+		ended        bool          // no further subscriber can attach
 		evaluated    log.Part      // changes up to here have been evaluated
 		published    log.Position  // events up to here have been published
 		indexes      []*queryIndex // one for each schema version in use
 		receivers    int           // number of attached subscribers
 		pending      []*broadcast  // broadcasts with events not yet published
-		pendingBytes int           // size of these events
+		pendingBytes int           // size of those events
 		change       uint64        // number of the change being evaluated
 		found        []*broadcast  // reused by evaluate
-		ends         []log.Offset  // of the partitions, up to where events have been published
+		ends         []log.Offset  // end of the published changes, per partition
 	}
 }
 
-// feedBytes is how many bytes of changes a feed reads at once.
+// feedBytes is the number of bytes of changes that a feed reads at once.
 const feedBytes = 256 << 10
 
-// attach adds a subscriber of q and returns its receiver, and the position after which the receiver
-// gets events. It returns nil if the feed has ended.
+// attach adds a subscriber of q. It returns the subscriber's receiver and the position after which
+// the receiver gets events, or nil if the feed has ended.
 func (f *feed) attach(q *liveQuery, owner *Subscription, alarm func()) (*receiver, log.Position, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -70,13 +70,13 @@ func (f *feed) attach(q *liveQuery, owner *Subscription, alarm func()) (*receive
 	}
 	rc := &receiver{feed: f, broadcast: bc, last: bc.last, owner: owner, alarm: alarm}
 	bc.add(rc)
-	bc.known = log.Position{} // the new receiver may have been told less
+	bc.known = log.Position{} // the new receiver may be at an earlier position
 	f.mu.receivers++
 	f.registry.metrics.attached.Inc()
 	return rc, log.PositionOf(f.mu.evaluated), nil
 }
 
-// startLocked starts to read at the end of the log.
+// startLocked starts reading at the end of the log.
 func (f *feed) startLocked() error {
 	l := f.registry.options.Log
 	from := log.PositionOf(l.Position().Part(f.group))
@@ -97,8 +97,8 @@ func (f *feed) startLocked() error {
 	return nil
 }
 
-// run reads the table's changes until the last subscriber has gone. If it fails, all subscribers
-// are detached: each of them reads the log itself and meets the failure there.
+// run reads the table's changes until the last subscriber has left. If it fails, all subscribers
+// are detached. Each of them then reads the log itself and encounters the failure there.
 func (f *feed) run(ctx context.Context) {
 	defer f.registry.open.Done()
 	defer f.changes.close()
@@ -145,7 +145,7 @@ func (f *feed) read(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// evaluate adds the events of one change to the queries that it concerns.
+// evaluate adds the events of one change to the queries that it affects.
 func (f *feed) evaluate(r log.Record) error {
 	c, err := materializer.DecodeChange(r)
 	if err != nil {
@@ -179,8 +179,8 @@ func (f *feed) evaluate(r log.Record) error {
 	return nil
 }
 
-// emitLocked adds the event of c to bc. If the query fails on c, its subscribers are detached: each
-// of them meets the failure when it reads c from the log, or resumes after c and never meets it.
+// emitLocked adds the event of c to bc. If the query fails on c, its subscribers are detached. Each
+// of them encounters the failure when it reads c from the log, unless it resumes after c.
 func (f *feed) emitLocked(bc *broadcast, c *rowChange) {
 	b := bc.pending
 	if b == nil {
@@ -244,8 +244,7 @@ func (f *feed) isBehind() bool {
 	return false
 }
 
-// sendLocked publishes d to the receivers of bc, after it has detached those that are too far
-// behind.
+// sendLocked detaches the receivers of bc that are too far behind, and publishes d to the others.
 func (f *feed) sendLocked(bc *broadcast, d *Delivery, size int) {
 	if bc.published >= bc.reviewAt {
 		f.detachSlowLocked(bc)
@@ -260,11 +259,11 @@ func (f *feed) sendLocked(bc *broadcast, d *Delivery, size int) {
 	}
 }
 
-// messageOverhead is about how many bytes a message takes beside its delivery.
+// messageOverhead is the approximate size of a message in bytes, excluding its delivery.
 const messageOverhead = 256
 
-// emitProgress tells subscribers that had no events since its last call how far the log has been
-// read.
+// emitProgress sends the feed's position to the subscribers that have had no events since the
+// previous call.
 func (f *feed) emitProgress() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -286,13 +285,13 @@ func (f *feed) emitProgress() {
 	}
 }
 
-// detachSlowLocked detaches the receivers of bc that have nearly BufferBytes waiting. The next
-// check is due when another receiver may have come so far.
+// detachSlowLocked detaches the receivers of bc that have nearly BufferBytes pending. It schedules
+// the next check for when another receiver could reach that amount.
 func (f *feed) detachSlowLocked(bc *broadcast) {
 	budget := int64(f.registry.options.BufferBytes)
 	enough, most := budget-budget/8, int64(0)
-	// backwards, because a removed receiver is replaced by the last one, which is then checked
-	// already
+	// Iterate backward: a removed receiver is replaced by the last one, which has then already been
+	// checked.
 	for _, rc := range slices.Backward(bc.receivers) {
 		if w := rc.waiting(); w <= enough {
 			most = max(most, w)
@@ -303,7 +302,7 @@ func (f *feed) detachSlowLocked(bc *broadcast) {
 	bc.reviewAt = bc.published + max(budget/8, enough-most)
 }
 
-// detachAllLocked detaches all receivers of bc and wakes those that wait for events.
+// detachAllLocked detaches all receivers of bc and wakes those that are waiting for events.
 func (f *feed) detachAllLocked(bc *broadcast) {
 	bc.alarm()
 	for len(bc.receivers) > 0 {
@@ -328,8 +327,8 @@ func (f *feed) eachReceiver(visit func(*receiver)) {
 	}
 }
 
-// removeReceiverLocked removes a detached receiver, its broadcast if that has no other receiver,
-// and ends the feed if it was the last one.
+// removeReceiverLocked removes a detached receiver. It also removes the broadcast, and ends the
+// feed, if this was their last receiver.
 func (f *feed) removeReceiverLocked(rc *receiver) {
 	bc := rc.broadcast
 	bc.remove(rc)
@@ -350,7 +349,7 @@ func (f *feed) removeBroadcastLocked(bc *broadcast) {
 	f.removeEmptyIndexesLocked()
 }
 
-// removeEmptyIndexesLocked removes the indexes of schema versions that no query uses any more.
+// removeEmptyIndexesLocked removes the indexes of schema versions that no query uses.
 func (f *feed) removeEmptyIndexesLocked() {
 	empty := func(ix *queryIndex) bool { return len(ix.broadcasts) == 0 }
 	if slices.ContainsFunc(f.mu.indexes, empty) {
@@ -359,8 +358,7 @@ func (f *feed) removeEmptyIndexesLocked() {
 	}
 }
 
-// recompileLocked recompiles all queries that were compiled for a schema version before the given
-// one.
+// recompileLocked recompiles all queries whose schema version is older than version.
 func (f *feed) recompileLocked(version uint32) error {
 	for _, old := range f.mu.indexes {
 		if old.table.Schema().Version >= version {
@@ -382,8 +380,8 @@ func (f *feed) recompileLocked(version uint32) error {
 	return nil
 }
 
-// moveLocked moves bc to the index of a newer schema version. If its query does not compile there,
-// or has a broadcast there already, the subscribers are detached.
+// moveLocked moves bc to the index of a newer schema version. If its query does not compile for
+// that version, or already has a broadcast there, the subscribers are detached.
 func (f *feed) moveLocked(bc *broadcast, to *queryIndex) {
 	q, err := bc.query.recompile(to.table)
 	if err != nil || to.broadcasts[q] != nil {
@@ -407,7 +405,7 @@ func (f *feed) end() {
 	f.endLocked()
 }
 
-// endLocked ends the feed: later subscribers get a new one.
+// endLocked ends the feed. Later subscribers get a new one.
 func (f *feed) endLocked() {
 	if f.mu.ended {
 		return

@@ -8,9 +8,10 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// attach attaches a subscriber of q to the feed of its table, which it starts if there is none. It
-// returns the receiver, and the position after which that gets events. A query that watches has, in
-// place of an owner, an alarm, which is called when there are events or no more will come.
+// attach attaches a subscriber of q to the feed of its table, starting the feed if necessary. It
+// returns the receiver and the position after which the receiver gets events. A watch query has an
+// alarm instead of an owner. The alarm is called when there are events, or when no more will
+// arrive.
 func (r *Registry) attach(q *liveQuery, owner *Subscription, alarm func()) (*receiver, log.Position, error) {
 	for {
 		f, err := r.feedOf(q.table)
@@ -23,7 +24,7 @@ func (r *Registry) attach(q *liveQuery, owner *Subscription, alarm func()) (*rec
 	}
 }
 
-// feedOf returns the feed of t, a new one if there is none.
+// feedOf returns the feed of t, creating it if necessary.
 func (r *Registry) feedOf(t *materializer.Table) (*feed, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,8 +59,8 @@ func (r *Registry) removeFeed(f *feed) {
 	}
 }
 
-// detachSlowest detaches the subscribers with the most events waiting if all waiting events take
-// more than TotalBytes, until they take three quarters of it.
+// detachSlowest enforces TotalBytes. If the pending events exceed it, the subscribers with the most
+// pending events are detached until the total is at most three quarters of the limit.
 func (r *Registry) detachSlowest() {
 	most := int64(r.options.TotalBytes)
 	if r.backlog.Load() <= most {

@@ -10,11 +10,11 @@ import (
 	"kalamlog.dev/kalam/materializer/livequery"
 )
 
-// follower is a Subscription that hears of its caller.
+// follower is a Subscription that is notified of changes to its caller.
 type follower Subscription
 
-// CallerChanged implements callers.Follower: a subscription whose caller may not have it any more
-// ends.
+// CallerChanged implements callers.Follower. It ends the subscription if its caller is no longer
+// authorized.
 func (f *follower) CallerChanged(ended *problem.Error) {
 	s := (*Subscription)(f)
 	if ended != nil {
@@ -34,11 +34,11 @@ func (f *follower) CallerChanged(ended *problem.Error) {
 	}
 }
 
-// followCaller follows the caller of ctx, who is watched for this subscription alone unless others
-// share it.
+// followCaller registers s for changes to the caller in ctx. Unless ctx has a shared caller, the
+// caller is watched for this subscription only.
 func (s *Subscription) followCaller(ctx context.Context) {
 	if s.caller = callers.FromContext(ctx); s.caller == nil {
-		caller, _ := identity.FromContext(ctx) // Subscribe has looked for it
+		caller, _ := identity.FromContext(ctx) // Subscribe has checked that it exists
 		s.caller, s.callerIsOwn = s.registry.callers.Watch(caller), true
 	}
 	s.caller.Follow((*follower)(s))
@@ -54,8 +54,8 @@ func (s *Subscription) leaveCaller() {
 	}
 }
 
-// Renew gives the caller of the subscription with the id new credentials, those of ctx. They must be
-// of the same user.
+// Renew replaces the credentials of the subscription with the given ID with those in ctx. They must
+// belong to the same user.
 func (r *Registry) Renew(ctx context.Context, id string) error {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {

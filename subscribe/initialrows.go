@@ -8,9 +8,9 @@ import (
 
 // initialRows reads the rows that a subscription starts with.
 type initialRows interface {
-	// read appends rows to b until b has about maxBytes, and reports whether there are no more. It
-	// holds no iterator open between two calls, which would keep the store's memory in use for a
-	// slow reader. After an error of ctx the next call goes on where this one stopped.
+	// read appends rows to b until b holds about maxBytes, and reports whether all rows have been
+	// read. It keeps no iterator open between calls, because a slow reader would pin the store's
+	// memory. After ctx ends, the next call continues where this one stopped.
 	read(ctx context.Context, b *batch, maxBytes int) (done bool, err error)
 }
 
@@ -34,5 +34,5 @@ func newInitialRows(o *Options, v *materializer.View, q *liveQuery, lastRows int
 	return &tableRows{scan: scan}, nil
 }
 
-// checkEvery is after how many rows a reader checks its context.
+// checkEvery is the number of rows between checks of a reader's context.
 const checkEvery = 256

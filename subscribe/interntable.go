@@ -6,15 +6,15 @@ import (
 	"weak"
 )
 
-// internTable returns the same value for equal keys. It holds a value for as long as somebody else
-// does.
+// internTable returns the same value for equal keys. It retains a value only while the value is
+// referenced elsewhere.
 type internTable[K comparable, V any] struct {
 	mu     sync.Mutex
 	values map[K]weak.Pointer[V]
 }
 
-// get returns the value of k. If there is none it calls create, perhaps several times when several
-// callers come at once: all of them get the same value.
+// get returns the value of k, calling create if there is none. Concurrent callers may each call
+// create, but all of them get the same value.
 func (s *internTable[K, V]) get(k K, create func() (*V, error)) (*V, error) {
 	if v := s.lookup(k); v != nil {
 		return v, nil
@@ -33,7 +33,7 @@ func (s *internTable[K, V]) lookup(k K) *V {
 	return s.values[k].Value()
 }
 
-// put adds v, unless there is a value of k by now, and returns the value of k.
+// put adds v unless k already has a value, and returns the value of k.
 func (s *internTable[K, V]) put(k K, v *V) *V {
 	s.mu.Lock()
 	defer s.mu.Unlock()

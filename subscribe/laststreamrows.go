@@ -7,8 +7,8 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// lastStreamRows reads the newest n matching rows of a stream, the oldest of them first. It
-// searches backwards and remembers only where the rows are.
+// lastStreamRows reads the newest n matching rows of a stream, oldest first. It searches backward
+// and stores only the locations of the rows.
 type lastStreamRows struct {
 	source     *streamSource
 	query      *liveQuery
@@ -52,7 +52,7 @@ func (n *lastStreamRows) read(ctx context.Context, b *batch, maxBytes int) (bool
 	return len(n.found) == 0, nil
 }
 
-// emit reads a row again and appends it, unless it has expired since the search.
+// emit rereads a row and appends it, unless it has expired since the search.
 func (n *lastStreamRows) emit(ctx context.Context, b *batch, at recordRef) (err error) {
 	p := &n.partitions[at.partition]
 	for len(p.records) > 0 && p.records[0].Offset < at.offset {
@@ -99,7 +99,8 @@ func (n *lastStreamRows) search(ctx context.Context, maxBytes int) error {
 	return nil
 }
 
-// newest returns the partition whose last record is the newest, or nil if all are read.
+// newest returns the partition whose last record is the newest, or nil if all records have been
+// read.
 func (n *lastStreamRows) newest(ctx context.Context, maxBytes int) (*backwardReader, error) {
 	var last *backwardReader
 	for i := range n.partitions {
@@ -122,12 +123,13 @@ type backwardReader struct {
 	step    log.Offset     // number of records to read next
 }
 
-// firstStep is how many records are read first. Later steps depend on their size.
+// firstStep is the number of records in the first read. Later reads adapt to the size of the
+// records.
 const firstStep log.Offset = 16
 
 func (r *backwardReader) last() *streamRecord { return &r.records[len(r.records)-1] }
 
-// fill reads the last unread records if there are none left.
+// fill reads the last unread records if the buffer is empty.
 func (r *backwardReader) fill(ctx context.Context, source *streamSource, maxBytes int) error {
 	for len(r.records) == 0 && r.unread.start < r.unread.end {
 		from := r.unread.end - min(r.unread.end-r.unread.start, r.step)

@@ -11,9 +11,8 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// lastTableRows reads the n rows of a keyed table that were changed last, the oldest of them first.
-// The table is ordered by key, so it scans all rows once and remembers only where the newest ones
-// are.
+// lastTableRows reads the n most recently changed rows of a keyed table, oldest first. The table is
+// ordered by key, so it scans all rows once and stores only the locations of the newest ones.
 type lastTableRows struct {
 	scan    *tableScan
 	n       int
@@ -44,7 +43,7 @@ func (n *lastTableRows) read(ctx context.Context, b *batch, maxBytes int) (bool,
 	return len(n.found) == 0, nil
 }
 
-// consider remembers a matching row if it is among the newest so far.
+// consider records a matching row if it is among the newest so far.
 func (n *lastTableRows) consider(p log.PartitionID, r materializer.KeyedRow) (bool, error) {
 	ok, err := n.scan.query.match(r.Row)
 	if !ok || err != nil {

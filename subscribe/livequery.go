@@ -13,24 +13,24 @@ import (
 )
 
 // liveQuery is a query compiled for one schema version of its table. It is immutable and safe for
-// concurrent use. Subscribers with the same query get the same *liveQuery, which is how the
-// registry knows that they can share events.
+// concurrent use. Subscribers with the same query get the same *liveQuery, which tells the registry
+// that they can share events.
 type liveQuery struct {
 	sql        string
 	table      *materializer.Table
 	bound      boundQuery          // the same query, not tied to a schema version
 	conditions []*expr.Program     // a row must match all of them; evaluated in this order
 	cost       *queryCost          // of all its expressions
-	hiding     int                 // so many of them never fail
+	hiding     int                 // number of leading conditions that never return an error
 	limits     []*expr.Limit       // of the simple conditions, for the filter index
 	outputs    []output            // the selected columns
-	plan       *result.Plan        // nil: the matching rows are sent as they are
-	coalesce   bool                // events keep what merging them needs
+	plan       *result.Plan        // nil: the matching rows are sent directly
+	coalesce   bool                // events carry the data needed to merge them
 	versions   *versions           // shared by all versions of the query
 	key        queryKey            // of the first version in the query cache
 	statement  *parse.SimpleSelect // keeps the parsed text in the query cache
 
-	fingerprint fingerprint // the same for all versions; zero if the query only watches
+	fingerprint fingerprint // equal for all versions; zero for a watch query
 	tag         log.Tag     // of the positions that it sends
 }
 
@@ -38,13 +38,13 @@ type liveQuery struct {
 type output struct {
 	name    string
 	typ     expr.Type
-	member  []byte        // `"name":`, as it stands in a payload
+	member  []byte        // `"name":`, as it appears in a payload
 	column  int           // index of the table's column, if program is nil
 	program *expr.Program // computes the value
 }
 
-// newLiveQuery compiles s, whose parameters are bound, for callers with a visibility.
-// Its errors are *problem.Error.
+// newLiveQuery compiles s, whose parameters are bound, for callers with visibility v. Its errors
+// are of type *problem.Error.
 func newLiveQuery(sql string, s *parse.SimpleSelect, t *materializer.Table, v visibility) (*liveQuery, error) {
 	sh := boundQuery{where: s.Where, visibility: v, result: s.Result}
 	var err error
@@ -62,12 +62,11 @@ type boundQuery struct {
 	where expr.Node          // nil: all rows
 	visibility
 
-	result  *parse.Result // nil: the matching rows are sent as they are
-	watches bool          // it is not a subscriber's: it only tells that something has changed
+	result  *parse.Result // nil: the matching rows are sent directly
+	watches bool          // a watch query: it has no subscriber and only signals changes
 }
 
-// expandItems replaces * by the visible columns and makes sure that each column has a name of its
-// own.
+// expandItems replaces * with the visible columns and checks that each column has a unique name.
 func expandItems(items []parse.SelectItem, schema *materializer.Schema) ([]parse.SelectItem, error) {
 	var all []parse.SelectItem
 	stars := 0
@@ -127,10 +126,10 @@ func (sh boundQuery) compile(sql string, t *materializer.Table) (*liveQuery, err
 	return q, nil
 }
 
-// addConditions compiles the conditions that a row must match. Those that make a row visible come
-// before the WHERE, which is never evaluated on a row that is not, except for the simple conditions:
-// these come first of all, because they cannot fail. So the filter index can pass over a row that does
-// not match a simple condition: evaluating the others would not have failed on it.
+// addConditions compiles the conditions that a row must match. The visibility conditions precede
+// the WHERE clause, so that clause is never evaluated on a hidden row. Simple conditions are the
+// exception: they come first, because they cannot fail. The filter index can therefore skip a row
+// that does not match a simple condition, without suppressing an error of the other conditions.
 func (q *liveQuery) addConditions(s scope) error {
 	q.cost = s.cost
 	var others []*expr.Program
@@ -200,15 +199,15 @@ func (q *liveQuery) appendRow(dst []byte, row expr.Row) ([]byte, error) {
 	return append(dst, '}'), nil
 }
 
-// versions holds a query compiled for later schema versions of its table, so that each version is
+// versions caches a query's compilations for later schema versions of its table, so each version is
 // compiled once for all subscribers.
 type versions struct {
 	mu  sync.Mutex
 	all map[uint32]*liveQuery
 }
 
-// errAltered reports that a column which a query reads was dropped, renamed or converted. The rows
-// that its subscribers have are not those of any query over the new columns.
+// errAltered reports that a column that a query reads was dropped, renamed or converted. The rows
+// that its subscribers have no longer correspond to any query on the new columns.
 var errAltered = problem.New(problem.Serialization, "the table was altered").WithHint("subscribe again")
 
 // recompile returns q compiled for the schema version of t, a newer definition of its table, or
@@ -235,8 +234,8 @@ func (q *liveQuery) recompile(t *materializer.Table) (*liveQuery, error) {
 	return next, nil
 }
 
-// liveTable returns the table with the name if the caller may subscribe to it, and says so if it is a
-// view.
+// liveTable returns the named table if the caller may subscribe to it. It returns a specific error
+// if the name refers to a view.
 func liveTable(c *materializer.Catalog, caller identity.Caller, namespace, name string) (*materializer.Table, error) {
 	t, err := c.TableFor(caller, identity.Subscribe, namespace, name)
 	if v := c.StoredView(namespace, name); v != nil && c.RequireOnView(caller, identity.OnTables, v) == nil {

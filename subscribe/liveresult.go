@@ -21,17 +21,17 @@ type liveResult struct {
 	registry *Registry
 	query    *liveQuery
 	output   *result.Result
-	started  bool         // a build has started, and was not abandoned
-	build    *resultBuild // running; nil: output is the result at `at`
+	started  bool         // a build has started and was not abandoned
+	build    *resultBuild // the running build; nil: output is the result at `at`
 	at       log.Position
 	tail     *log.Tail // of the changes after `at`; nil: not open
 	reserve  int       // see result.Result.Reset
-	skipped  bool      // the last step may have passed over positions that have another result
+	skipped  bool      // the last step may have skipped positions with a different result
 }
 
-// A result whose first rows are removed again and again, such as a queue, must be rebuilt when its
-// reserve is used up. Each time the reserve grows by reserveGrowth, so that this happens less and
-// less often.
+// A result whose first rows are removed repeatedly, such as a queue, must be rebuilt when its
+// reserve is exhausted. Each rebuild multiplies the reserve by reserveGrowth, so rebuilds become
+// less frequent.
 const (
 	firstReserve  = 16
 	reserveGrowth = 4
@@ -48,15 +48,15 @@ func (r *liveResult) tablePosition(p log.Position) log.Position {
 	return log.PositionOf(p.Part(r.registry.options.Log.GroupOf(log.Partition{Table: r.query.table.ID})))
 }
 
-// budget returns how many bytes of changes are read at once.
+// budget returns the number of bytes of changes to read at once.
 func (r *liveResult) budget() int { return max(1, r.registry.options.BufferBytes/4) }
 
 // complete reports whether output is the result at r.at.
 func (r *liveResult) complete() bool { return r.started && r.build == nil }
 
-// advance does one step: it continues the build, or reads changes, for which it may wait. It
-// returns how a complete result has changed. After the end of ctx the next call goes on where this
-// one stopped.
+// advance performs one step: it continues the build, or reads changes and may wait for them. It
+// returns the changes to a complete result. After ctx ends, the next call continues where this one
+// stopped.
 func (r *liveResult) advance(ctx context.Context) ([]result.Change, error) {
 	if !r.started {
 		return nil, r.startBuild()
@@ -73,8 +73,8 @@ func (r *liveResult) advance(ctx context.Context) ([]result.Change, error) {
 	return changes, err
 }
 
-// readChanges applies the next changes. If there are none it returns once to report the new
-// position, and waits when it is called again.
+// readChanges applies the next changes. If there are none, it returns once to report the new
+// position, and waits on the following call.
 func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	if r.tail == nil {
 		var err error
@@ -99,7 +99,8 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	return r.changes()
 }
 
-// rebuildIfTrimmed returns result.ErrRebuild if err says that changes are gone, else err.
+// rebuildIfTrimmed returns result.ErrRebuild if err reports that the log was trimmed, and err
+// otherwise.
 func rebuildIfTrimmed(err error) error {
 	if problem.Is(err, problem.Trimmed) {
 		return result.ErrRebuild
@@ -116,7 +117,7 @@ func (r *liveResult) openTail(from log.Position) (*log.Tail, error) {
 	return t, nil
 }
 
-// apply updates the operator with changes.
+// apply applies changes to the result.
 func (r *liveResult) apply(records []log.Record) error {
 	for _, record := range records {
 		c, err := r.decode(record)
@@ -159,8 +160,8 @@ func (r *liveResult) applyChange(c materializer.Change) error {
 	return r.add(id, after)
 }
 
-// add adds a matching row to the result. A costly query can make much of a small row, so its memory
-// is checked at once and not after a batch of changes.
+// add adds a matching row to the result. A costly query can produce a large value from a small row,
+// so its memory is checked immediately instead of after a batch of changes.
 func (r *liveResult) add(id string, row expr.Row) error {
 	if err := r.output.Add(id, r.query.bounded(row)); err != nil || !r.query.cost.costly {
 		return err
@@ -168,8 +169,7 @@ func (r *liveResult) add(id string, row expr.Row) error {
 	return r.checkMemory()
 }
 
-// decodeMatch decodes a row and reports whether it matches. A row that does not exist (nil) does
-// not.
+// decodeMatch decodes a row and reports whether it matches. A nil row does not match.
 func (r *liveResult) decodeMatch(raw []byte) (materializer.Row, bool, error) {
 	if raw == nil {
 		return materializer.Row{}, false, nil
@@ -182,12 +182,12 @@ func (r *liveResult) decodeMatch(raw []byte) (materializer.Row, bool, error) {
 	return row, ok, err
 }
 
-// identityOf returns an id that no other row of the table has.
+// identityOf returns an ID that is unique among the rows of the table.
 func identityOf(key []byte, p log.PartitionID) string {
 	return string(binary.BigEndian.AppendUint16(slices.Clip(key), uint16(p)))
 }
 
-// changes returns how the result has changed since the last call.
+// changes returns the changes to the result since the previous call.
 func (r *liveResult) changes() ([]result.Change, error) {
 	if err := r.output.Update(r.registry.options.ResultBytes); err != nil {
 		return nil, err
@@ -198,7 +198,7 @@ func (r *liveResult) changes() ([]result.Change, error) {
 	return r.output.Changes()
 }
 
-// checkMemory fails if the result takes more memory than it may.
+// checkMemory fails if the result exceeds its memory limit.
 func (r *liveResult) checkMemory() error {
 	most := r.registry.options.ResultBytes
 	if r.output.Memory() <= most {
@@ -208,8 +208,8 @@ func (r *liveResult) checkMemory() error {
 		WithHint("narrow it with WHERE, have fewer groups or a smaller LIMIT, or raise limits.live_result")
 }
 
-// close frees what the result reads from. A complete result can be advanced again. A running build
-// is abandoned: output has only some of the rows, so it must start again. close is idempotent.
+// close releases the result's inputs. A complete result can be advanced again. A running build is
+// abandoned and must start again, because output has only some of the rows. close is idempotent.
 func (r *liveResult) close() {
 	r.started = r.complete()
 	r.stopBuild()

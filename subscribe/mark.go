@@ -8,22 +8,22 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// mark identifies one start of a named query whose client acknowledges: the events from its
-// creation or a reset up to the next reset. It is stored with the query, and forms the last six
-// digits of the tags that the subscriber gets. Zero means no mark. Positions have marks only outside
-// this package.
+// mark identifies one generation of a named query whose client acknowledges events. A generation
+// lasts from the query's creation or a reset until the next reset. The mark is stored with the
+// query, and forms the last six digits of the tags that the subscriber receives. Zero means no
+// mark. Positions carry marks only outside this package.
 type mark uint32
 
 const (
 	markRange = 1_000_000
-	// voidMark is the mark of no start.
+	// voidMark belongs to no generation.
 	voidMark mark = markRange - 1
 )
 
-// newMark returns a random mark, so that the queries of different users have different ones.
+// newMark returns a random mark, so that the queries of different users have different marks.
 func newMark() mark { return mark(rand.Uint32()).next() } //nolint:gosec // a mark grants nothing
 
-// next returns the mark of the start that follows m.
+// next returns the mark of the generation after m.
 func (m mark) next() mark { return m%(voidMark-1) + 1 }
 
 // cutMark returns p without its mark, and the mark.
@@ -59,7 +59,7 @@ func (m mark) onDelivery(d *Delivery) *Delivery {
 	return &Delivery{Events: events}
 }
 
-// onPayload marks the position that is the last member of a JSON object.
+// onPayload adds the mark to the position in the last member of a JSON object.
 func (m mark) onPayload(data []byte) []byte {
 	end := len(data) - len(`"}`)
 	start := bytes.LastIndexByte(data[:end], '"') + 1
@@ -80,8 +80,7 @@ func (s *Subscription) mark() mark {
 	return s.mu.mark
 }
 
-// prepareMarks removes the mark from the position at which q starts, and gives q a mark if it needs
-// one.
+// prepareMarks removes the mark from q's start position, and assigns q a mark if it needs one.
 func (q *Request) prepareMarks() {
 	if q.From != nil {
 		from, _ := cutMark(*q.From)

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are the metrics kalam_subscribe_*.
+// metrics holds the kalam_subscribe_* metrics.
 type metrics struct {
 	active   prometheus.Gauge
 	attached prometheus.Gauge
@@ -15,8 +15,8 @@ type metrics struct {
 	events   map[EventType]prometheus.Counter
 }
 
-// newMetrics registers the metrics with registerer, if there is one. backlog returns the memory of
-// waiting events.
+// newMetrics creates the metrics and registers them with registerer, if it is not nil. backlog
+// returns the memory used by pending events.
 func newMetrics(registerer prometheus.Registerer, backlog func() float64) *metrics {
 	byType := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "kalam_subscribe_events_total", Help: "Events told to subscribers.",

@@ -14,9 +14,9 @@ import (
 	"kalamlog.dev/kalam/materializer/livequery"
 )
 
-// resolve completes q with the stored query that it names, and returns that. It returns nil if
-// there is none and the request makes one. Other users than the owner and administrators do not
-// learn that a query exists.
+// resolve completes q from the stored query that it names, and returns that query. It returns nil
+// if there is none and the request creates one. It reveals the existence of a query only to its
+// owner and to administrators.
 func (s *store) resolve(q *Request, caller identity.Caller) (*storedQuery, error) {
 	id := q.ID + q.Name // at most one is set
 	if id == "" {
@@ -60,7 +60,7 @@ func (s *store) resolve(q *Request, caller identity.Caller) (*storedQuery, error
 	return row, row.applyTo(q)
 }
 
-// checkScope returns an error if the caller's token is not for a stored query.
+// checkScope returns an error if the scope of the caller's token does not cover a stored query.
 func (s *store) checkScope(caller identity.Caller, row *storedQuery) error {
 	if caller.Login.Scope == nil {
 		return nil
@@ -76,8 +76,8 @@ func errNotStored(id string) error {
 	return problem.New(problem.UnknownLiveQuery, "live query %q is not stored", id).WithHint("subscribe with sql and the last event's id")
 }
 
-// pinStart gives a new named query that starts without initial rows a position, so that it can be
-// resumed from the first moment.
+// pinStart assigns a position to a new named query that starts without initial rows, so that it can
+// be resumed immediately.
 func (q *Request) pinStart() error {
 	if q.From == nil && q.Since == nil && !q.Snapshot {
 		return q.StartAt("latest")
@@ -85,12 +85,12 @@ func (q *Request) pinStart() error {
 	return nil
 }
 
-// errConflict reports that somebody else has changed the row of a stored query at the same time.
-// The request is tried again.
+// errConflict reports that the row of a stored query was changed concurrently. The request is
+// retried.
 var errConflict = errors.New("subscribe: the stored query has changed meanwhile")
 
-// takeOver ends the open subscription to the stored query that q names. The new one starts where it
-// was, which may be later than the stored position.
+// takeOver ends the open subscription to the stored query that q names. The new subscription starts
+// at the old one's position, which may be later than the stored position.
 func (s *store) takeOver(q *Request, row *storedQuery) {
 	if row == nil || q.Name == "" {
 		return
@@ -112,9 +112,9 @@ func resumedElsewhere(id string) *problem.Error {
 	return problem.New(problem.Cancelled, "live query %s was resumed elsewhere", id)
 }
 
-// claim writes into the row that this node serves sub; a nil row means that the query is new. Of
-// several requests for one query one succeeds, the others fail with errConflict. Queries without a
-// name are written later, by run.
+// claim records in the row that this node serves sub. A nil row means that the query is new. Of
+// several concurrent requests for one query, one succeeds and the others fail with errConflict.
+// Unnamed queries are written later, by run.
 func (s *store) claim(ctx context.Context, sub *Subscription, row *storedQuery) error {
 	q := &sub.request
 	if s == nil || q.ID+q.Name == "" {
@@ -157,7 +157,7 @@ func (s *store) claim(ctx context.Context, sub *Subscription, row *storedQuery) 
 	return nil
 }
 
-// markStored says that sub has a row.
+// markStored records that sub has a row.
 func (s *store) markStored(sub *Subscription, delivered, version int64) {
 	s.setVersion(sub.id, version)
 	sub.stored.Store(true)
@@ -167,7 +167,7 @@ func (s *store) markStored(sub *Subscription, delivered, version int64) {
 }
 
 // writeRow writes one row, waits until this node has applied the write, and returns the row's new
-// version. If the row had changed it returns errConflict.
+// version. It returns errConflict if the row had changed.
 func (s *store) writeRow(ctx context.Context, m materializer.Mutation) (int64, error) {
 	m.Miss = materializer.Skip
 	r, err := s.registry.options.Writer.Write(ctx, &materializer.Batch{Mutations: []materializer.Mutation{m}})
@@ -183,7 +183,7 @@ func (s *store) writeRow(ctx context.Context, m materializer.Mutation) (int64, e
 	return int64(r.Applied[0].Offset), nil
 }
 
-// conflictProblem returns what a user gets for errConflict, and any other error as it is.
+// conflictProblem converts errConflict to a user-facing error, and returns other errors unchanged.
 func conflictProblem(err error, name string) error {
 	if errors.Is(err, errConflict) {
 		return problem.New(problem.Serialization, "live query %s is being changed by several clients at once", name).WithHint("try again")

@@ -14,44 +14,44 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// Options configures a Registry. Log and Materializer are required. Zero means the default for
-// everything else.
+// Options configures a Registry. Log and Materializer are required. For all other fields, zero
+// selects the default.
 type Options struct {
 	Log          *log.Log
 	Materializer *materializer.Materializer
-	Clock        clock.Clock           // default: the machine's
+	Clock        clock.Clock           // default: the system clock
 	Logger       *slog.Logger          // default: none
-	Registerer   prometheus.Registerer // gets the metrics kalam_subscribe_*; default: none
+	Registerer   prometheus.Registerer // for the kalam_subscribe_* metrics; default: none
 	Node         uint64                // number of this node, default 1
 
-	// Cluster is the id of the cluster. Origin is the id of the cluster that made the tables, which
-	// is another one after a restore. Positions of other clusters cause a reset.
+	// Cluster is the ID of the cluster. Origin is the ID of the cluster that created the tables,
+	// which differs after a restore. Positions from other clusters cause a reset.
 	Cluster, Origin string
 
-	// BufferBytes is about how much memory a subscription may hold between two calls of Next,
-	// default 1 MiB. A single larger Raft entry is held all the same.
+	// BufferBytes is the approximate memory limit of a subscription between calls of Next, default
+	// 1 MiB. A single Raft entry is held even if it is larger.
 	BufferBytes int
-	// TotalBytes is about how much memory the events that wait for all subscribers may take,
-	// default 256 MiB.
+	// TotalBytes is the approximate memory limit for the pending events of all subscribers, default
+	// 256 MiB.
 	TotalBytes int
-	// ResultBytes is about how much memory the result of one query with aggregates or ORDER BY may
-	// take, default 16 MiB.
+	// ResultBytes is the approximate memory limit for the result of one query with aggregates or
+	// ORDER BY, default 16 MiB.
 	ResultBytes int
-	// Progress is how often a subscriber that gets no events is told how far the log is, default 5
-	// s.
+	// Progress is the interval at which a subscriber without events receives the log's position,
+	// default 5 s.
 	Progress time.Duration
 
-	// Select runs a query as the caller in ctx and calls row for each row. It reads the rows of
-	// streams that have left the log. Without it these are left out.
+	// Select runs a query as the caller in ctx and calls row for each row. It is used to read
+	// stream rows that are no longer in the log. If it is nil, those rows are omitted.
 	Select func(ctx context.Context, sql string, row func([]expr.Value) error) error
 
-	// Writer writes the table system.live_queries. Without it live queries are not stored.
+	// Writer writes the table system.live_queries. If it is nil, live queries are not stored.
 	Writer *materializer.Writer
-	// StoreInterval is how far the stored positions may be behind, default 500 ms.
+	// StoreInterval is the maximum lag of the stored positions, default 500 ms.
 	StoreInterval time.Duration
 	// StoreTimeout is how long Close may take to write the last positions, default 2 s.
 	StoreTimeout time.Duration
-	// ResumeWithin is how long unnamed live queries that an earlier run of this node has stored can
+	// ResumeWithin is how long the unnamed live queries that a previous run of this node stored can
 	// be resumed, default 10 min.
 	ResumeWithin time.Duration
 }

@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// parseQuery parses a SELECT, with or without SUBSCRIBE TO before it. It refuses what cannot be a
-// live query.
+// parseQuery parses a SELECT, optionally preceded by SUBSCRIBE TO. It rejects statements that
+// cannot be live queries.
 func parseQuery(sql string) (*parse.SimpleSelect, error) {
 	statements, err := parse.Batch(sql)
 	if err != nil {
@@ -36,8 +36,8 @@ func parseQuery(sql string) (*parse.SimpleSelect, error) {
 
 const liveQueryHint = "a live query is SELECT columns FROM one table [WHERE condition]"
 
-// explain says in err why a live query does not support what a SELECT does. query is a part of sql;
-// a position in it becomes one in sql.
+// explain extends err with the reason why a live query does not support a feature of SELECT. query
+// is a substring of sql, and an error position in query is converted to a position in sql.
 func explain(sql, query string, err error) error {
 	err = parse.ExplainSelectOnly(expr.InLiveQuery, query, err)
 	if problem.Is(err, problem.UnknownColumn) {

@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// queryCache returns the same compiled query to all subscribers that ask for the same. It holds
-// queries for as long as a subscriber does. It is safe for concurrent use.
+// queryCache returns the same compiled query to all subscribers that request the same query. It
+// retains a query only while a subscriber references it. It is safe for concurrent use.
 type queryCache struct {
 	cluster    string // for the tags of queries
 	statements internTable[string, parse.SimpleSelect]
@@ -40,10 +40,11 @@ type parsedQuery struct {
 	*parse.SimpleSelect // shared by texts that differ only in literals
 
 	params   int          // number of parameters in the text itself
-	literals []expr.Value // values of the parameters that stand for literals
+	literals []expr.Value // values of the parameters that replace literals
 }
 
-// bind replaces the parameters by params, and those that stand for literals by the literals.
+// bind substitutes params for the parameters, and the literals for the parameters that replaced
+// them.
 func (s *parsedQuery) bind(params []expr.Value, fields []expr.Field, v visibility) (*parse.SimpleSelect, error) {
 	if len(s.literals) > 0 {
 		if len(params) < s.params {
@@ -54,20 +55,20 @@ func (s *parsedQuery) bind(params []expr.Value, fields []expr.Field, v visibilit
 	return bindParams(widened(refuseRounding(s.SimpleSelect, params, fields, v), params, fields), params)
 }
 
-// queryKey holds everything that makes two live queries different.
+// queryKey holds everything that distinguishes two live queries.
 type queryKey struct {
 	sql     string
 	params  string // encoded
 	owner   string // only this user's rows; empty: all
-	policy  string // what the table's policies ask of a row
-	caller  string // results of the caller's functions in the query, encoded
+	policy  string // row condition of the table's policies
+	caller  string // results of the caller functions in the query, encoded
 	table   log.TableID
 	version uint32 // schema version of the table
 
 	coalesce bool
 }
 
-// compile returns the live query of r for callers with a visibility. s is the parsed text of r.
+// compile returns the live query of r for callers with visibility v. s is the parsed text of r.
 func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, v visibility) (*liveQuery, error) {
 	if r.Coalesce && t.Kind == materializer.Stream {
 		return nil, problem.New(problem.Unsupported, "the rows of stream %s do not change: there is nothing to coalesce", t.QualifiedName()).
@@ -76,11 +77,11 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 	var params []byte
 	for _, v := range r.Params {
 		params = expr.AppendValue(params, v)
-		if document, ok := v.Document(); ok { // equal lists can have different ones
+		if document, ok := v.Document(); ok { // equal lists can have different documents
 			params = expr.AppendValue(append(params, 0xff), document)
 		}
 	}
-	// a slow subscriber gets only the latest result anyway
+	// A slow subscriber to a result receives only the latest version anyway.
 	coalesce := r.Coalesce && s.Result == nil
 	key := queryKey{sql: r.SQL, params: string(params), owner: v.owner, policy: v.text, table: t.ID, version: t.Schema().Version, coalesce: coalesce}
 	bind := func() (*parse.SimpleSelect, error) { return s.bind(r.Params, t.Fields(), v) }
@@ -118,7 +119,7 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 	return q, nil
 }
 
-// withVisibility returns the same query as q for callers with another visibility. t is the present
+// withVisibility returns the same query as q for callers with another visibility. t is the current
 // definition of its table.
 func (c *queryCache) withVisibility(q *liveQuery, t *materializer.Table, v visibility) (*liveQuery, error) {
 	key := q.key

@@ -5,16 +5,16 @@ import (
 	"kalamlog.dev/kalam/subscribe/filterindex"
 )
 
-// queryIndex finds the queries that a change may concern. All of them are compiled for one schema
-// version of the table. A feed has several only while it has not yet reached the first change of a
-// new version.
+// queryIndex finds the queries that a change may affect. All of them are compiled for one schema
+// version of the table. A feed has several indexes only until it reaches the first change of a new
+// version.
 type queryIndex struct {
 	table      *materializer.Table
 	filters    filterindex.Index[*broadcast]
 	broadcasts map[*liveQuery]*broadcast
 }
 
-// indexOfLocked returns the index for t's schema version, a new one if there is none.
+// indexOfLocked returns the index for t's schema version, creating it if necessary.
 func (f *feed) indexOfLocked(t *materializer.Table) *queryIndex {
 	for _, ix := range f.mu.indexes {
 		if ix.table.Schema().Version == t.Schema().Version {
@@ -37,8 +37,8 @@ func (ix *queryIndex) remove(bc *broadcast) {
 	ix.filters.Remove(&bc.entry)
 }
 
-// find appends the broadcasts that a change may concern. Some are appended twice: for the row
-// before the change and for the row after it.
+// find appends the broadcasts that a change may affect. A broadcast may be appended twice, once for
+// the old row and once for the new row.
 func (ix *queryIndex) find(found []*broadcast, c *rowChange) []*broadcast {
 	if c.before != nil {
 		found = ix.filters.Find(found, c.before)

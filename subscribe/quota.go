@@ -13,16 +13,16 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// A user without a limit on live queries may store defaultStored of them under a name, with
-// storedBytes of text and parameters in total. A limit above defaultStored raises both.
+// A user without a limit on live queries may store defaultStored named queries, with a total of
+// storedBytes of text and parameters. A limit above defaultStored raises both values.
 const (
 	defaultStored = 1000
 	storedBytes   = 16 << 20
 )
 
 // writeNamed writes the whole row of a named live query and returns its version. It fails if the
-// owner would store more than is allowed. Concurrent requests, also on other nodes, can pass the
-// first check together, so a new row is checked again and removed if it is one too many.
+// owner would exceed the quota. Concurrent requests, including those on other nodes, can all pass
+// the first check, so a new row is checked again and is removed if it exceeds the quota.
 func (s *store) writeNamed(ctx context.Context, sub *Subscription, m materializer.Mutation) (int64, error) {
 	if err := s.checkQuota(sub); err != nil {
 		return 0, err
@@ -42,8 +42,8 @@ func (s *store) writeNamed(ctx context.Context, sub *Subscription, m materialize
 	return 0, errors.Join(refusal, err)
 }
 
-// checkQuota fails if the named live queries of sub's owner, with sub, exceed the limits.
-// Administrators have only a limit that was set for them.
+// checkQuota fails if the named live queries of sub's owner, including sub, exceed the limits. An
+// administrator is limited only if a limit was set explicitly.
 func (s *store) checkQuota(sub *Subscription) error {
 	if sub.visibility.Load().caller.Admin && sub.request.MaxStored == 0 {
 		return nil

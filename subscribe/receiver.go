@@ -6,8 +6,9 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// receiver is a subscriber's place in a broadcast. A subscriber that is too far behind is detached:
-// its receiver gets no more events, and the subscriber reads the log itself until it has caught up.
+// receiver is a subscriber's position in a broadcast. A subscriber that is too far behind is
+// detached: its receiver gets no more events, and the subscriber reads the log itself until it has
+// caught up.
 type receiver struct {
 	feed      *feed
 	broadcast *broadcast
@@ -16,7 +17,7 @@ type receiver struct {
 	alarm     func()        // see Registry.attach
 
 	mu       sync.Mutex
-	last     *message     // message received last; nil: detached
+	last     *message     // last message received; nil: detached
 	resumeAt log.Position // when detached: the subscriber has everything up to here
 }
 
@@ -27,8 +28,8 @@ func (rc *receiver) query() *liveQuery {
 	return rc.broadcast.query
 }
 
-// more reports whether there is another message, and whether the receiver is attached: if not, none
-// will come.
+// more reports whether another message is pending, and whether the receiver is attached. A detached
+// receiver gets no further messages.
 func (rc *receiver) more() (waiting, attached bool) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
@@ -52,15 +53,15 @@ func (rc *receiver) next() *message {
 	return m
 }
 
-// waiting returns the size of the messages that the subscriber has not received yet. The feed's mu
-// is held.
+// waiting returns the size of the messages that the subscriber has not received yet. The caller
+// holds the feed's mu.
 func (rc *receiver) waiting() int64 {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	return rc.broadcast.published - rc.last.total
 }
 
-// position returns up to where the subscriber has received everything.
+// position returns the position up to which the subscriber has received all events.
 func (rc *receiver) position() log.Position {
 	rc.feed.mu.Lock()
 	defer rc.feed.mu.Unlock()
@@ -76,7 +77,8 @@ func (rc *receiver) position() log.Position {
 	}
 }
 
-// resumePosition returns up to where the subscriber of a detached receiver has received everything.
+// resumePosition returns the position up to which the subscriber of a detached receiver has
+// received all events.
 func (rc *receiver) resumePosition() log.Position {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
@@ -92,10 +94,10 @@ func (rc *receiver) detach(idle bool) {
 	}
 }
 
-// detachLocked releases the messages that were not received, and reports whether the receiver was
-// still attached. A receiver with nothing waiting is detached only if idle is set: its subscriber
-// may be waiting for a message. All events up to published have been published. The feed's mu is
-// held.
+// detachLocked releases the messages that were not received, and reports whether it has detached
+// the receiver. A receiver without pending messages is detached only if idle is set, because its
+// subscriber may be waiting for a message. published is the position up to which all events have
+// been published. The caller holds the feed's mu.
 func (rc *receiver) detachLocked(published log.Position, idle bool) bool {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()

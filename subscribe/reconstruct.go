@@ -10,20 +10,21 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 )
 
-// maxPastStates is how many earlier moments are compared with the tag of a position.
+// maxPastStates is the maximum number of past states that are compared with the tag of a position.
 const maxPastStates = 32
 
-// moment is an earlier state of everything that decides which rows a caller sees.
+// pastState is an earlier state of everything that determines which rows a caller can see.
 type pastState struct {
 	rules    rules
 	position log.Position // of the tables that the policies read
 }
 
-// reconstructQuery returns q as it was for the caller of g at a position, or nil if that is not known.
+// reconstructQuery returns q as it was for the caller of vs at a position, or nil if that is
+// unknown.
 //
-// A changeover from the result sends rows that the caller may no longer see, as deletes. So the
-// result is computed from the log, never taken from the client. It has no membership that ended
-// before the time since, and no policy that has stopped applying.
+// A changeover from the returned query sends rows that the caller may no longer see, as deletes.
+// The query is therefore computed from the log and never taken from the client. It includes no
+// membership that ended before the time since, and no policy that has stopped applying.
 func (r *Registry) reconstructQuery(ctx context.Context, q *liveQuery, vs *visibilityState, from log.Position, since int64) *liveQuery {
 	now := r.rulesNow(vs)
 	states := r.pastStatesAfter
@@ -47,8 +48,9 @@ func (r *Registry) reconstructQuery(ctx context.Context, q *liveQuery, vs *visib
 	return nil
 }
 
-// pastStateAt returns the moment of a position, or none if the position does not name the Raft groups
-// of the catalog and of all tables that the policies read, or if row security was switched since.
+// pastStateAt returns the state at a position. It returns none if the position does not include the
+// Raft groups of the catalog and of all tables that the policies read, or if row security has been
+// enabled or disabled since.
 func (r *Registry) pastStateAt(now rules, vs *visibilityState, p log.Position, since int64) []pastState {
 	unnamed := func(t *materializer.Table) bool {
 		return p.Part(r.options.Log.GroupOf(log.Partition{Table: t.ID})).Index == 0
@@ -61,10 +63,10 @@ func (r *Registry) pastStateAt(now rules, vs *visibilityState, p log.Position, s
 	return []pastState{{before, p}}
 }
 
-// pastStatesAfter returns the moments that the tag of a position may stand for. An event that was sent
-// late has the tag of a later moment than its position, and its position names only the Raft group
-// of its table. So each change that concerns the caller adds a moment. Of too many, the earliest
-// and the latest are kept.
+// pastStatesAfter returns the states that the tag of a position may represent. An event that was
+// sent late has the tag of a state later than its position, and its position includes only the Raft
+// group of its table. Each change that affects the caller therefore adds a state. If there are too
+// many, the earliest and the latest are kept.
 func (r *Registry) pastStatesAfter(now rules, vs *visibilityState, from log.Position, since int64) []pastState {
 	m := pastState{now, r.options.Log.Position()}
 	changes, err := r.visibilityChanges(now.catalog, vs, from, since)
@@ -92,15 +94,15 @@ func (r *Registry) pastStatesAfter(now rules, vs *visibilityState, from log.Posi
 	return all
 }
 
-// withPart returns p with another part for one of its groups.
+// withPart returns p with the part for one of its groups replaced.
 func withPart(p log.Position, part log.Part) log.Position {
 	others := slices.DeleteFunc(p.Parts(), func(other log.Part) bool { return other.Group == part.Group })
 	return log.PositionOf(append(others, part)...)
 }
 
-// visibilityChanges returns the changes that may have altered what the caller of g sees, and were made
-// both after a position and since a time. They are in the order of their times, and lack those that
-// the log no longer keeps.
+// visibilityChanges returns the changes that may have affected what the caller of vs can see, and
+// that were made both after p and since the given time. They are ordered by time. Changes that the
+// log no longer retains are omitted.
 func (r *Registry) visibilityChanges(c *materializer.Catalog, vs *visibilityState, p log.Position, since int64) ([]materializer.Change, error) {
 	l := r.options.Log
 	var all []materializer.Change

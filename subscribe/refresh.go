@@ -11,13 +11,13 @@ import (
 
 var errStale = errors.New("subscribe: the caller may see other rows than before")
 
-// invalidateVisibility makes Next look again at what the caller may see.
+// invalidateVisibility makes Next re-evaluate what the caller may see.
 func (s *Subscription) invalidateVisibility() {
 	s.stale.Store(true)
 	s.wake()
 }
 
-// wake interrupts a Next that waits, so that it sees that stale is set.
+// wake interrupts a waiting Next, so that it notices that stale is set.
 func (s *Subscription) wake() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -27,9 +27,9 @@ func (s *Subscription) wake() {
 	s.nudge()
 }
 
-// refreshVisibility finds out what the caller may see now. If that has changed the subscriber is told the
-// difference or, if it does not have all rows yet, starts over. It returns errAltered if the query
-// does not fit the table any more.
+// refreshVisibility re-evaluates what the caller may see. If that has changed, the subscriber
+// receives the difference or, if it does not have all rows yet, starts over. It returns errAltered
+// if the query no longer fits the table.
 func (s *Subscription) refreshVisibility(ctx context.Context) error {
 	if !s.stale.Swap(false) {
 		return nil
@@ -61,8 +61,8 @@ func (s *Subscription) refreshVisibility(ctx context.Context) error {
 	return s.followVisibility(ctx, t)
 }
 
-// followVisibility leads the subscriber to the rows of the present sight. t is the present definition of
-// the table. After the end of ctx, the next refreshVisibility repeats the attempt.
+// followVisibility brings the subscriber's rows in line with the current visibility state. t is the
+// current definition of the table. If ctx ends, the next refreshVisibility repeats the attempt.
 func (s *Subscription) followVisibility(ctx context.Context, t *materializer.Table) error {
 	vs, query := s.visibility.Load(), s.query
 	if s.changeover != nil {
@@ -83,7 +83,7 @@ func (s *Subscription) followVisibility(ctx context.Context, t *materializer.Tab
 	case same && (s.result != nil || s.resetReason != ""):
 		return nil
 	case same && (s.changeover == nil || s.changeover.begun):
-		// a membership may have ended and begun again
+		// A membership may have been removed and restored.
 		var interim []*liveQuery
 		if interim, err = s.registry.interimQueries(ctx, vs, query, s.rowsPosition()); err == nil && len(interim) == 0 {
 			return nil
@@ -106,10 +106,10 @@ func (s *Subscription) followVisibility(ctx context.Context, t *materializer.Tab
 	return nil
 }
 
-// checkResumed is followVisibility for a new subscription that resumes with the tag of its query. The
-// caller may have seen other rows for a part of the time since.
+// checkResumed calls followVisibility for a new subscription that resumes with the tag of its
+// query. The caller's visibility may have been different for part of the time since that position.
 func (s *Subscription) checkResumed(ctx context.Context) error {
-	history := s.request.Since != nil && *s.request.Since != Latest // is read with the present rights
+	history := s.request.Since != nil && *s.request.Since != Latest // uses the current privileges
 	if !s.resumed || history || s.changeover != nil || len(s.visibility.Load().watches) == 0 {
 		return nil
 	}
@@ -129,14 +129,15 @@ func (s *Subscription) tablePart(p log.Position) log.Position {
 	return log.PositionOf(p.Part(s.registry.options.Log.GroupOf(log.Partition{Table: s.table})))
 }
 
-// alarm makes the subscription look again soon. It is called with locks held.
+// alarm makes the subscription re-evaluate its visibility soon. It is called with locks held.
 func (s *Subscription) alarm() {
 	s.stale.Store(true)
 	s.registry.alarms.raise(s)
 }
 
-// isOutdated is called after rows were read and before they are sent. It reports whether a set of the
-// sight has changed, which may hide them. They are left alone then, and the next step looks again.
+// isOutdated is called after rows have been read and before they are sent. It reports whether a
+// subquery set of the visibility state has changed, which may hide the rows. In that case they are
+// not sent, and the next step re-evaluates the visibility.
 func (s *Subscription) isOutdated() bool {
 	if len(s.visibility.Load().watches) == 0 {
 		return false
@@ -145,19 +146,19 @@ func (s *Subscription) isOutdated() bool {
 	return s.stale.Load()
 }
 
-// checkVisibility sets stale if the log has a change of a set of the sight. A view must be covered by the
-// log before it is checked.
+// checkVisibility sets stale if the log contains a change to a subquery set of the visibility
+// state. The log must cover a view before that view is checked.
 func (s *Subscription) checkVisibility() {
 	if vs := s.visibility.Load(); vs.isBehind() && !s.stale.Load() && !s.registry.setsUnchanged(vs) {
 		s.stale.Store(true)
 	}
 }
 
-// mayBeOutdated is isOutdated for a feed, which must not read the log. The order matters: a feed
-// raises its alarms before it stops being behind.
+// mayBeOutdated is the variant of isOutdated for a feed, which must not read the log. The order of
+// the checks matters: a feed raises its alarms before it stops being behind.
 func (s *Subscription) mayBeOutdated() bool { return s.visibility.Load().isBehind() || s.stale.Load() }
 
-// startOverBecause makes the next Next start over with a reset.
+// startOverBecause makes the following call of Next start over with a reset.
 func (s *Subscription) startOverBecause(reason string) {
 	if s.result != nil {
 		s.result.startOver(reason)
@@ -169,7 +170,8 @@ func (s *Subscription) startOverBecause(reason string) {
 	s.resetReason = reason
 }
 
-// visibilityDiffers reports whether a caller with these rights may see other rows than s shows.
+// visibilityDiffers reports whether a caller with these privileges may see different rows from
+// those that s shows.
 func (s *Subscription) visibilityDiffers(c *materializer.Catalog, caller identity.Caller, t *materializer.Table) bool {
 	vs := s.visibility.Load()
 	return vs != nil && !vs.isValidFor(c, caller, t)

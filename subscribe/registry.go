@@ -23,7 +23,7 @@ type Registry struct {
 	store   *store // nil: live queries are not stored
 	queries queryCache
 	callers *callers.Watcher
-	// which rows callers may see
+	// policies determines which rows callers may see.
 	policies *policy.Engine
 	alarms   alarms
 	batches  sync.Pool      // of *batch
@@ -36,11 +36,11 @@ type Registry struct {
 		subscriptions map[string]*Subscription
 		feeds         map[log.TableID]*feed
 		results       map[*liveQuery]*sharedResult
-		idle          []*sharedResult // results without subscribers, the oldest first
+		idle          []*sharedResult // results without subscribers, oldest first
 	}
 }
 
-// New returns a Registry without subscriptions. The log must be open. Close frees it.
+// New returns a Registry without subscriptions. The log must be open. Call Close to release it.
 func New(o Options) *Registry {
 	o = o.withDefaults()
 	r := &Registry{options: o, callers: callers.New(o.Materializer, o.Clock), policies: policy.New(o.Materializer, o.Log)}
@@ -55,15 +55,14 @@ func New(o Options) *Registry {
 	return r
 }
 
-// Callers returns the watcher that ends a subscription when its caller may no longer have it. A
-// connection that is the caller of several subscriptions is watched by it too.
+// Callers returns the watcher that ends a subscription when its caller is no longer authorized. It
+// also watches a connection that is the caller of several subscriptions.
 func (r *Registry) Callers() *callers.Watcher { return r.callers }
 
-// Subscribe starts a live query. Every write acknowledged after it returns is sent. The caller's
-// identity is in ctx, and the subscription ends with ctx, or when the caller may not have it any
-// more. A query that cannot be evaluated live is
-// refused with a *problem.Error. The subscription holds resources until it is closed or ctx is
-// done.
+// Subscribe starts a live query. Every write that is acknowledged after Subscribe returns is sent.
+// The caller's identity is in ctx. The subscription ends when ctx ends or the caller is no longer
+// authorized. A query that cannot be evaluated live is rejected with a *problem.Error. The
+// subscription holds resources until it is closed or ctx is done.
 func (r *Registry) Subscribe(ctx context.Context, q Request) (*Subscription, error) {
 	s, err := r.subscribe(ctx, q)
 	for attempt := 1; err != nil && attempt < maxAttempts; attempt++ {
@@ -78,12 +77,12 @@ func (r *Registry) Subscribe(ctx context.Context, q Request) (*Subscription, err
 	return s, conflictProblem(err, q.Name)
 }
 
-// maxAttempts is how often a request retries when others change the same stored query.
+// maxAttempts limits the attempts of a request when the same stored query is changed concurrently.
 const maxAttempts = 5
 
 func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, error) {
 	caller, ok := identity.FromContext(ctx)
-	if !ok || caller.Name == "" { // an empty owner would be that of all rows
+	if !ok || caller.Name == "" { // an empty owner would select all rows
 		return nil, problem.New(problem.Forbidden, "the request has no user")
 	}
 	if err := q.check(); err != nil {
@@ -146,13 +145,13 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err := r.register(ctx, s); err != nil {
 		return nil, err
 	}
-	// both may have changed before s was registered
+	// The catalog and the caller may have changed before s was registered.
 	s.followCatalog(r.options.Materializer.Catalog())
 	(*follower)(s).CallerChanged(s.caller.Ended())
 	return s, nil
 }
 
-// openVisibility finds out which rows of its table the caller of a new subscription may see.
+// openVisibility determines which rows of its table the caller of a new subscription may see.
 func (r *Registry) openVisibility(ctx context.Context, s *Subscription, caller identity.Caller, find func(*materializer.Catalog) (*materializer.Table, error)) error {
 	t, err := find(r.options.Materializer.Catalog())
 	if err != nil {
@@ -163,8 +162,8 @@ func (r *Registry) openVisibility(ctx context.Context, s *Subscription, caller i
 	return err
 }
 
-// register adds s to the open subscriptions and ends the one that had its id. If the registry is
-// closed it frees s.
+// register adds s to the open subscriptions and ends the one that had the same ID. If the registry
+// is closed, it releases the resources of s.
 func (r *Registry) register(ctx context.Context, s *Subscription) error {
 	before, err := r.add(ctx, s)
 	if err != nil {
@@ -177,9 +176,9 @@ func (r *Registry) register(ctx context.Context, s *Subscription) error {
 	return nil
 }
 
-// add adds s and returns the subscription that had its id.
+// add adds s and returns the subscription that previously had its ID.
 func (r *Registry) add(ctx context.Context, s *Subscription) (before *Subscription, err error) {
-	s.mu.Lock() // until stopWatching is set, because ctx may be done already
+	s.mu.Lock() // held until stopWatching is set, because ctx may already be done
 	defer s.mu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -196,7 +195,7 @@ func (r *Registry) add(ctx context.Context, s *Subscription) (before *Subscripti
 	return before, nil
 }
 
-// find returns the open subscription with the id, or nil.
+// find returns the open subscription with the given ID, or nil.
 func (r *Registry) find(id string) *Subscription {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -231,7 +230,7 @@ func (r *Registry) remove(s *Subscription) {
 	r.open.Done()
 }
 
-// followCatalog tells all subscriptions that the catalog has changed.
+// followCatalog notifies all subscriptions that the catalog has changed.
 func (r *Registry) followCatalog(c *materializer.Catalog) {
 	r.mu.Lock()
 	r.dropIdleResultsLocked(c)
@@ -241,8 +240,8 @@ func (r *Registry) followCatalog(c *materializer.Catalog) {
 	}
 }
 
-// followCatalog ends s if its table was dropped, and makes it look again if the table was altered
-// or replaced.
+// followCatalog ends s if its table was dropped. If the table was altered or replaced, it makes s
+// re-evaluate its visibility.
 func (s *Subscription) followCatalog(c *materializer.Catalog) {
 	switch table, vs := s.currentTable(), s.visibility.Load(); {
 	case s.isReplaced(c, table):
@@ -254,7 +253,7 @@ func (s *Subscription) followCatalog(c *materializer.Catalog) {
 	}
 }
 
-// Kill ends the subscription with the id and tells its subscriber. It fails with
+// Kill ends the subscription with the given ID and notifies its subscriber. It fails with
 // problem.UnknownLiveQuery if there is none.
 func (r *Registry) Kill(id string) error {
 	if !r.kill(id) {
@@ -272,7 +271,7 @@ func (r *Registry) kill(id string) bool {
 	return true
 }
 
-// Close ends all subscriptions and returns when their resources are free. It is idempotent.
+// Close ends all subscriptions and waits until their resources are released. It is idempotent.
 func (r *Registry) Close() error {
 	r.mu.Lock()
 	r.mu.closed = true
@@ -293,8 +292,8 @@ func shuttingDown() *problem.Error {
 
 var errClosed = errors.New("subscribe: subscription is closed")
 
-// asProblem returns the error that the subscriber gets for err. Internal errors are logged, and
-// sent without their text.
+// asProblem returns the error that the subscriber receives for err. Internal errors are logged, and
+// are sent without their text.
 func (r *Registry) asProblem(s *Subscription, err error) *problem.Error {
 	if p := problem.As(err); p != nil {
 		return p

@@ -7,15 +7,15 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// currentTable returns s.table to other goroutines than that of Next.
+// currentTable returns s.table, for goroutines other than that of Next.
 func (s *Subscription) currentTable() log.TableID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.table
 }
 
-// isReplaced reports whether the name in the query of s now belongs to another table than current.
-// While no table has the name, s stays with its renamed table.
+// isReplaced reports whether the table name in the query of s now refers to a table other than
+// current. While no table has that name, s continues to follow its renamed table.
 func (s *Subscription) isReplaced(c *materializer.Catalog, current log.TableID) bool {
 	if t := c.TableByID(current); t != nil && t.Name == s.first.Name && t.Namespace == s.first.Namespace {
 		return false
@@ -24,8 +24,8 @@ func (s *Subscription) isReplaced(c *materializer.Catalog, current log.TableID) 
 	return err == nil
 }
 
-// followName moves s to the table that has taken the name of its table. The subscriber gets the new
-// columns, a reset and the present rows.
+// followName moves s to the table that has taken the name of its table. The subscriber receives the
+// new columns, a reset and the current rows.
 func (s *Subscription) followName(ctx context.Context, c *materializer.Catalog) error {
 	caller := s.caller.Caller()
 	t, err := liveTable(c, caller, s.first.Namespace, s.first.Name)
@@ -46,7 +46,7 @@ func (s *Subscription) followName(ctx context.Context, c *materializer.Catalog) 
 	s.table = t.ID
 	s.mu.Unlock()
 	s.restart(query, otherTable)
-	// both may have changed while they were compared with the former table
+	// The catalog and the caller may have changed while they were compared with the former table.
 	s.followCatalog(s.registry.options.Materializer.Catalog())
 	(*follower)(s).CallerChanged(s.caller.Ended())
 	return nil

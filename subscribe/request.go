@@ -9,44 +9,47 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// Request says what to subscribe to, and where to begin.
+// Request specifies what to subscribe to and where to start.
 type Request struct {
 	SQL       string // SELECT ..., or SUBSCRIBE TO SELECT ...
 	Params    []expr.Value
 	Namespace string // of unqualified table names, default "default"
-	Coalesce  bool   // changes of one row that wait for the subscriber are merged
+	Coalesce  bool   // merge the pending changes of each row
 
-	From     *log.Position // send the changes after it; nil: after the present position
-	Since    *StartTime    // in place of From
+	From     *log.Position // send the changes after it; nil: after the current position
+	Since    *StartTime    // alternative to From
 	Snapshot bool          // send the matching rows first, unless From or Since is set
 	LastRows int           // send only the newest n of them; 0: all
 	AtLeast  log.Position  // start no earlier than here
 
-	// Name makes a durable live query, or resumes the one with this name: where it was, unless From
-	// or Since is set.
+	// Name creates a durable live query, or resumes the one with this name. A resumed query
+	// continues at its stored position, unless From or Since is set.
 	Name string
-	// Replace says that another query stored under Name is replaced.
+	// Replace allows replacing a different query that is stored under Name.
 	Replace bool
-	// Ack says what moves the stored position, default as stored, else AckDelivery.
+	// Ack determines what advances the stored position. The default is the stored mode, or else
+	// AckDelivery.
 	Ack AckMode
 
-	// ID resumes a stored live query. SQL, Params, Namespace, Snapshot, LastRows and Coalesce are
-	// then as stored. A subscription that has it open ends.
+	// ID resumes a stored live query, with its stored SQL, Params, Namespace, Snapshot, LastRows
+	// and Coalesce. A subscription that has the query open is ended.
 	ID string
-	// Transient says that the subscription is short and needs no row in system.live_queries. A
-	// query with a Name gets one all the same. Only Confirm confirms its events.
+	// Transient marks a short-lived subscription that needs no row in system.live_queries. A query
+	// with a Name still gets one. The events of a transient subscription are confirmed only by
+	// Confirm.
 	Transient bool
-	// MaxStored is how many live queries the caller may store under a name; 0: the default.
+	// MaxStored is the number of named live queries that the caller may store. Zero selects the
+	// default.
 	MaxStored int
 
 	key  string // of the row that Name or ID refers to; set by store.resolve
 	mark mark   // as stored when the subscription begins
 }
 
-// AckMode says what moves the stored position of a named live query.
+// AckMode determines what advances the stored position of a named live query.
 type AckMode string
 
-// check refuses options that are invalid or exclude each other.
+// check rejects options that are invalid or mutually exclusive.
 func (q *Request) check() error {
 	switch {
 	case q.ID != "" && (q.SQL != "" || q.Name != ""):
@@ -74,7 +77,7 @@ const (
 // validName matches the names that a live query may have.
 var validName = regexp.MustCompile(`^[A-Za-z0-9._:-]{1,200}$`)
 
-// The modes.
+// The acknowledgment modes.
 const (
 	AckDelivery AckMode = "auto"   // every event that was sent
 	AckClient   AckMode = "client" // only what the client acknowledges

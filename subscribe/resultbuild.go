@@ -11,18 +11,18 @@ import (
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
-// resultBuild builds a result from a view of the table, in steps that can be interrupted. The
-// result may be of an earlier position than the view: for rows that were changed in between, it
-// uses the old row of their first change, which the log has.
+// resultBuild builds a result from a view of the table, in interruptible steps. The result may be
+// for an earlier position than the view. For each row that changed in between, the build then uses
+// the old row of its first change in the log.
 type resultBuild struct {
 	view    *materializer.View
 	scan    *tableScan
-	changed *log.Tail         // changes before the view; nil: none, or all are read
+	changed *log.Tail         // changes before the view; nil: none, or all were read
 	old     map[string][]byte // rows at the earlier position, by identityOf; nil: no match
 	bytes   int               // size of old
 }
 
-// startBuild starts to build the present result.
+// startBuild starts building the current result.
 func (r *liveResult) startBuild() error {
 	r.close()
 	view, err := r.registry.options.Materializer.View()
@@ -45,8 +45,8 @@ func (r *liveResult) startBuild() error {
 	return nil
 }
 
-// startBuildAt starts to build the result at from. If the log does not reach back so far, it fails
-// with problem.Trimmed, and so may advance.
+// startBuildAt starts building the result at from. If the log no longer contains that position, it
+// fails with problem.Trimmed. advance may fail with the same error.
 func (r *liveResult) startBuildAt(from log.Position) error {
 	changed, err := r.openTail(from)
 	if err != nil {
@@ -61,7 +61,7 @@ func (r *liveResult) startBuildAt(from log.Position) error {
 	return nil
 }
 
-// rebuild starts to build the result again, because it cannot be updated with the changes alone.
+// rebuild restarts the build, because the result cannot be updated from the changes alone.
 func (r *liveResult) rebuild() error {
 	if r.output.Memory() < r.registry.options.ResultBytes/(2*reserveGrowth) {
 		r.reserve *= reserveGrowth
@@ -72,7 +72,7 @@ func (r *liveResult) rebuild() error {
 // continueBuild works until the result is complete or ctx is done.
 func (r *liveResult) continueBuild(ctx context.Context) ([]result.Change, error) {
 	b := r.build
-	// A new view may be slightly ahead of what the log shows to readers.
+	// A new view may be slightly ahead of the part of the log that readers can see.
 	if err := r.registry.options.Log.Wait(ctx, b.view.Position()); err != nil {
 		return nil, fmt.Errorf("wait for the view's position: %w", err)
 	}
@@ -124,7 +124,7 @@ func (r *liveResult) collectOldRows(ctx context.Context) error {
 	}
 }
 
-// oldRowBytes is about how many bytes an entry of resultBuild.old takes beside its key and row.
+// oldRowBytes is the approximate size of an entry of resultBuild.old, excluding its key and row.
 const oldRowBytes = 48
 
 // keepOldRow keeps the row before the first change of each key.
@@ -149,7 +149,7 @@ func (r *liveResult) keepOldRow(record log.Record) error {
 	return nil
 }
 
-// addRow adds a row of the view, or the one that was there at the earlier position.
+// addRow adds a row of the view, or its version at the earlier position.
 func (r *liveResult) addRow(p log.PartitionID, row materializer.KeyedRow) (bool, error) {
 	b, id := r.build, identityOf(row.Key, p)
 	if raw, changed := b.old[id]; changed {
@@ -174,7 +174,7 @@ func (r *liveResult) addOldRow(id string, raw []byte) error {
 	return r.add(id, row)
 }
 
-// stopBuild closes what the build reads from.
+// stopBuild closes the inputs of the build.
 func (r *liveResult) stopBuild() {
 	b := r.build
 	if b == nil {

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
-// maxResultRows is the most that LIMIT and OFFSET may be together.
+// maxResultRows is the maximum sum of LIMIT and OFFSET.
 const maxResultRows = 10_000
 
 // compileResult sets q.plan and q.outputs.

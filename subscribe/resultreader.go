@@ -9,24 +9,24 @@ import (
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
-// resultReader sends one subscriber the changes of a result.
+// resultReader sends the changes of a result to one subscriber.
 type resultReader struct {
 	sub       *Subscription
 	shared    *sharedResult
-	sent      resultVersion // what the subscriber has after pending; number 0: not from shared
-	restoring *liveResult   // rebuilds what a resuming subscriber has; nil: not needed
+	sent      resultVersion // the subscriber's version after pending; number 0: not from shared
+	restoring *liveResult   // rebuilds a resuming subscriber's result; nil: not needed
 	snapshot  bool          // the subscriber wants the initial rows
-	began     log.Position  // of the log when the subscription began; no older result is sent
-	behind    bool          // the subscriber has resumed before Request.AtLeast; Ready waits
+	began     log.Position  // log position at the start; no older result is sent
+	behind    bool          // resumed before Request.AtLeast, so Ready is deferred
 
-	resetReason    string          // why to start over; empty: no need to
+	resetReason    string          // reason to start over; empty: none
 	pending        []result.Change // changes still to be sent
-	pendingInitial bool            // pending are initial rows
-	closing        EventType       // Ready or Progress, to be sent after pending; empty: nothing
+	pendingInitial bool            // pending holds initial rows
+	closing        EventType       // Ready or Progress, to be sent after pending; empty: none
 	readySent      bool            // Ready was sent, or is pending
 }
 
-// startResult is start for queries with aggregates or ORDER BY.
+// startResult is the equivalent of start for queries with aggregates or ORDER BY.
 func (s *Subscription) startResult(q Request, compile func(*materializer.Catalog) (*liveQuery, error)) error {
 	if q.LastRows > 0 {
 		return problem.New(problem.BadRequest, "last_rows is for queries whose rows are those of the table").WithHint("use ORDER BY and LIMIT")
@@ -53,8 +53,8 @@ func (s *Subscription) startResult(q Request, compile func(*materializer.Catalog
 	return s.result.resetIfTrimmed(s.result.restoring.startBuildAt(*q.From))
 }
 
-// resume continues after r.sent, which the subscriber has. Ready comes first, unless its position
-// would be before Request.AtLeast.
+// resume continues after r.sent, which the subscriber already has. Ready is sent first, unless its
+// position would be before Request.AtLeast.
 func (r *resultReader) resume() {
 	if r.sent.until.Covers(r.sub.tablePart(r.sub.request.AtLeast)) {
 		r.readySent, r.closing = true, Ready
@@ -63,13 +63,13 @@ func (r *resultReader) resume() {
 	r.behind, r.sent.number = true, 0
 }
 
-// startAtPresent makes the subscriber start with the present result.
+// startAtPresent makes the subscriber start with the current result.
 func (r *resultReader) startAtPresent() {
 	none := newLiveResult(r.sub.registry, r.sub.query)
 	r.sent = resultVersion{until: none.tablePosition(r.sub.registry.options.Log.Position()), rows: none.output.Rows()}
 }
 
-// startOver makes the subscriber start over with the present result.
+// startOver makes the subscriber start over with the current result.
 func (r *resultReader) startOver(reason string) {
 	if r.restoring != nil {
 		r.restoring.close()
@@ -80,8 +80,8 @@ func (r *resultReader) startOver(reason string) {
 	r.startAtPresent()
 }
 
-// replace makes the subscriber follow the result of another query, which shows the same of other
-// rows. It is told the difference, unless something else has not been sent yet.
+// replace switches the subscriber to the result of a query that differs only in its visible rows.
+// The subscriber receives the difference or, if other events are still unsent, starts over.
 func (r *resultReader) replace(query *liveQuery) {
 	before := r.shared
 	r.shared = r.sub.registry.acquireResult(query)
@@ -93,8 +93,8 @@ func (r *resultReader) replace(query *liveQuery) {
 	r.sent.number, r.sent.until = 0, r.sub.tablePart(r.sub.registry.options.Log.Position())
 }
 
-// resetIfTrimmed makes the subscriber start over if err says that the log does not reach back far
-// enough. It returns any other error.
+// resetIfTrimmed makes the subscriber start over if err reports that the log was trimmed. It
+// returns any other error.
 func (r *resultReader) resetIfTrimmed(err error) error {
 	p := problem.As(err)
 	if p == nil || p.Code != problem.Trimmed {
@@ -104,7 +104,7 @@ func (r *resultReader) resetIfTrimmed(err error) error {
 	return nil
 }
 
-// advance works until there are events or an error.
+// advance runs until there are events or an error.
 func (r *resultReader) advance(ctx context.Context) error {
 	for {
 		var err error
@@ -127,7 +127,7 @@ func (r *resultReader) advance(ctx context.Context) error {
 	}
 }
 
-// emit turns pending changes into events, up to the budget.
+// emit converts pending changes to events, up to the budget.
 func (r *resultReader) emit() {
 	b := r.sub.batch()
 	if r.resetReason != "" {
@@ -148,7 +148,7 @@ func (r *resultReader) emit() {
 	}
 }
 
-// restore continues to rebuild the result that a resuming subscriber has.
+// restore continues rebuilding the result that a resuming subscriber has.
 func (r *resultReader) restore(ctx context.Context) error {
 	if _, err := r.restoring.advance(ctx); err != nil || !r.restoring.complete() {
 		return err
@@ -160,20 +160,21 @@ func (r *resultReader) restore(ctx context.Context) error {
 	return nil
 }
 
-// follow waits until the result has changed. After the progress interval without a change it
+// follow waits until the result has changed. If the progress interval passes without a change, it
 // reports progress.
 func (r *resultReader) follow(ctx context.Context) error {
 	quiet, cancel := context.WithTimeout(ctx, r.sub.registry.options.Progress)
 	defer cancel()
-	// A shared result may lag, and have rows from before the request, or that the caller never saw.
-	// Its positions are those of the table's group, and never cover those of another.
+	// A shared result may lag, and may then contain rows from before the request or rows that were
+	// never visible to the caller. Its positions include only the table's group, so they never
+	// cover a position of another group.
 	from := r.sub.tablePart(r.sent.until.Max(r.began).Max(r.sub.visibility.Load().readBy))
 	now, err := r.shared.wait(quiet, r.sent.number, from)
 	switch {
 	case err != nil && ctx.Err() == nil && isEndOf(quiet, err):
 		r.emitProgress()
 		return nil
-	case err != nil && ctx.Err() != nil: // err may be the end of quiet
+	case err != nil && ctx.Err() != nil: // err may only report that quiet has expired
 		return context.Cause(ctx)
 	case err != nil:
 		r.sub.registry.removeResult(r.shared)
@@ -202,7 +203,7 @@ func (r *resultReader) follow(ctx context.Context) error {
 	return nil
 }
 
-// emitProgress reports how far the log was read, if that is new.
+// emitProgress reports how far the log has been read, if that position has not been sent yet.
 func (r *resultReader) emitProgress() {
 	at, same := r.shared.positionOf(r.sent.number)
 	if sent, _ := r.sub.sent(); same && r.readySent && !sent.Covers(at) {
@@ -210,7 +211,8 @@ func (r *resultReader) emitProgress() {
 	}
 }
 
-// position returns up to where the subscriber has the result, or zero if that is not known.
+// position returns the position up to which the subscriber has the result, or zero if it is
+// unknown.
 func (r *resultReader) position() log.Position {
 	if r.shared == nil { // the query has ended
 		return log.Position{}

@@ -22,9 +22,9 @@ func (r *Registry) acquireResult(q *liveQuery) *sharedResult {
 	return s
 }
 
-// releaseResult says that a subscriber no longer needs s. A result without subscribers is not kept
-// up to date, but its rows stay for a while if there is memory: a client that polls or reconnects
-// is soon back.
+// releaseResult records that a subscriber no longer needs s. A result without subscribers is not
+// updated, but its rows stay cached while memory is available, because a client that polls or
+// reconnects returns soon.
 func (r *Registry) releaseResult(s *sharedResult) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,8 +40,8 @@ func (r *Registry) releaseResult(s *sharedResult) {
 	r.dropIdleResultsLocked(r.options.Materializer.Catalog())
 }
 
-// dropIdleResultsLocked removes results without subscribers: those of tables that are not in c, and
-// the oldest ones while all of them take more memory than two results may.
+// dropIdleResultsLocked evicts results without subscribers. It evicts those whose table is not in
+// c, and the oldest ones while the total exceeds twice ResultBytes.
 func (r *Registry) dropIdleResultsLocked(c *materializer.Catalog) {
 	bytes := 0
 	for i, s := range slices.Backward(r.mu.idle) {
@@ -52,10 +52,10 @@ func (r *Registry) dropIdleResultsLocked(c *materializer.Catalog) {
 	}
 }
 
-// sharedResultBytes is about how many bytes a result takes beside its rows and groups.
+// sharedResultBytes is the approximate size of a result in bytes, excluding its rows and groups.
 const sharedResultBytes = 4096
 
-// removeResult removes s, which has failed: later subscribers of its query get a new one.
+// removeResult removes s, which has failed. Later subscribers of its query get a new result.
 func (r *Registry) removeResult(s *sharedResult) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,15 +12,15 @@ import (
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
-// resultScope resolves names in the select list, HAVING and ORDER BY. If the query groups, these
-// clauses read the keys and aggregates of a group, else the columns of the table.
+// resultScope resolves names in the select list, HAVING and ORDER BY. In a grouped query, these
+// clauses read the keys and aggregates of a group. Otherwise they read the columns of the table.
 type resultScope struct {
 	scope
 	items  []parse.SelectItem
 	keys   []string     // GROUP BY as SQL; nil: rows are not grouped
 	groups []expr.Field // keys, then aggregates
 
-	expanded int // bytes of the expressions that have replaced aliases and column numbers
+	expanded int // size of the expressions that replaced aliases and column numbers
 }
 
 // keyColumn returns the name of the i-th key of a group. No column can have this name.
@@ -92,9 +92,9 @@ func hasAggregate(n expr.Node) bool {
 	return found
 }
 
-// resolve returns the expression that n in GROUP BY or ORDER BY refers to: n may be the number of a
-// selected column, or contain aliases. If aliasFirst is set, an alias hides a column of the same
-// name.
+// resolve returns the expression that n refers to in GROUP BY or ORDER BY. n may be the number of a
+// selected column, or may contain aliases. If aliasFirst is set, an alias hides a column with the
+// same name.
 func (s *resultScope) resolve(n expr.Node, aliasFirst bool) (expr.Node, error) {
 	if l, ok := n.(expr.Literal); ok && l.Value.Kind() == expr.Integer {
 		if i := l.Value.Int(); i >= 1 && i <= int64(len(s.items)) {
@@ -110,8 +110,8 @@ func (s *resultScope) resolve(n expr.Node, aliasFirst bool) (expr.Node, error) {
 	return s.expandAliases(n), nil
 }
 
-// expandAliases replaces aliases in n by their expressions, except where the table has a column of
-// that name.
+// expandAliases replaces the aliases in n with their expressions, unless the table has a column
+// with the same name.
 func (s *resultScope) expandAliases(n expr.Node) expr.Node {
 	return expr.Replace(n, func(part expr.Node) expr.Node {
 		if c, ok := part.(expr.Column); ok && !s.isColumn(c) {

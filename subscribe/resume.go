@@ -19,8 +19,8 @@ const (
 	unconfirmed  = "the initial rows were not acknowledged"
 )
 
-// reach waits until the log has come to the positions that the request names. It does not wait for
-// a position whose changes are gone, nor for a live query's position in another log: such a
+// reach waits until the log has reached the positions in the request. It does not wait for a
+// position whose changes have been removed, or for a live query's position from another log. Such a
 // subscription starts over.
 func (r *Registry) reach(ctx context.Context, q *Request) error {
 	l := r.options.Log
@@ -35,9 +35,9 @@ func (r *Registry) reach(ctx context.Context, q *Request) error {
 	return err
 }
 
-// resume checks that the rows which the subscriber of a new subscription has at the requested
-// position are those of its query. If not, the subscription changes over or starts over. row is the
-// stored query that it resumes, or nil.
+// resume checks that the rows that a new subscriber has at the requested position are those of its
+// query. If they are not, the subscription performs a changeover or starts over. row is the stored
+// query that it resumes, or nil.
 func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 	q := &s.request
 	if q.From == nil {
@@ -47,7 +47,7 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 		return
 	}
 	reason := ""
-	// nothing says with which token the stored query was read
+	// There is no record of the token with which the stored query was read.
 	tokenUnknown := q.From.Tag() == 0 && q.Since == nil && !q.Replace && row != nil && (row.position == nil || row.isUntagged()) &&
 		s.registry.dependsOnToken(s.query, s.visibility.Load())
 	switch {
@@ -66,14 +66,14 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 	s.mu.confirmed = s.mu.sent
 }
 
-// resumeByChangeover continues a named query whose caller has other memberships or more rights than
-// at the requested position, and reports whether that was possible.
+// resumeByChangeover continues a named query whose caller has different memberships or more
+// privileges than at the requested position. It reports whether that was possible.
 func (s *Subscription) resumeByChangeover(ctx context.Context, row *storedQuery) bool {
 	r, now, from := s.registry, s.query, *s.request.From
 	if row == nil || s.request.Name == "" || s.request.Replace || s.result != nil || s.resetReason != "" || from.Tag() == voidTag {
 		return false
 	}
-	// without a tag, only the stored position shows that the subscriber has rows of this query
+	// Without a tag, only the stored position shows that the subscriber has rows of this query.
 	if from.Tag() == 0 && (row.position == nil || !from.Covers(*row.position) || r.wasReplaced(now.table, from) || r.wasAltered(now, from)) {
 		return false
 	}
@@ -89,15 +89,15 @@ func (s *Subscription) resumeByChangeover(ctx context.Context, row *storedQuery)
 	return true
 }
 
-// isOf reports whether p is a position that q has sent in this cluster, or in the one whose backup
-// it was restored from. The log refuses positions that the backup does not contain.
+// isOf reports whether p is a position that q sent in this cluster, or in the cluster from whose
+// backup this one was restored. The log rejects positions that the backup does not contain.
 func (r *Registry) isOf(p log.Position, q *liveQuery) bool {
 	return p.Tag() == q.tag || p.Tag() == q.fingerprint.tagIn(r.options.Origin)
 }
 
-// changedAfter returns why q may have had other rows at a position without a tag, or "". Such a
-// position comes from a write, a SELECT or an earlier release. It does not say who has used it, so
-// only changes that the log records can be found.
+// changedAfter returns the reason why q may have had different rows at an untagged position, or ""
+// if there is none. Such a position comes from a write, a SELECT or an earlier release. It does not
+// identify its user, so only changes that the log records can be detected.
 func (r *Registry) changedAfter(from log.Position, q *liveQuery, vs *visibilityState) string {
 	switch {
 	case r.wasReplaced(q.table, from):
@@ -134,7 +134,7 @@ func (r *Registry) wasAltered(q *liveQuery, from log.Position) bool {
 	})
 }
 
-// differsIn reports whether the text of q reads other columns in an earlier schema version.
+// differsIn reports whether the text of q reads different columns in an earlier schema version.
 func (q *liveQuery) differsIn(schema *materializer.Schema) bool {
 	items, err := expandItems(q.statement.Items, schema) // * may have had more columns
 	return q.bound.fingerprint(q.table, schema) != q.fingerprint ||
@@ -142,8 +142,8 @@ func (q *liveQuery) differsIn(schema *materializer.Schema) bool {
 			(err != nil || len(items) != len(q.bound.items))
 }
 
-// catalogChanged is changedSince for a table of the catalog. It reports false for a position that
-// says nothing about the catalog's group.
+// catalogChanged calls changedSince for a catalog table. It returns false for a position that does
+// not include the catalog's group.
 func (r *Registry) catalogChanged(id log.TableID, from log.Position, concerns func(materializer.Row) bool) bool {
 	l := r.options.Log
 	if from.Part(l.GroupOf(log.Partition{Table: id})).Index == 0 || l.Lost(from) != nil {
@@ -152,7 +152,7 @@ func (r *Registry) catalogChanged(id log.TableID, from log.Position, concerns fu
 	return r.changedSince(r.options.Materializer.Catalog().TableByID(id), from, concerns)
 }
 
-// setsChanged reports whether the rows that the policies of g read have changed after a position.
+// setsChanged reports whether the rows that the policies of vs read have changed after a position.
 func (r *Registry) setsChanged(vs *visibilityState, from log.Position) bool {
 	return slices.ContainsFunc(vs.watches, func(rc *receiver) bool {
 		q := rc.broadcast.query
@@ -174,7 +174,7 @@ func (r *Registry) changedSince(t *materializer.Table, from log.Position, concer
 		changed = touches(t, c, concerns)
 		return !changed
 	})
-	return changed || err != nil // the log may not reach back so far
+	return changed || err != nil // the log may have been trimmed
 }
 
 // touches reports whether a change may have written or removed a row for which concerns is true.
@@ -188,7 +188,7 @@ func touches(t *materializer.Table, c materializer.Change, concerns func(materia
 	})
 }
 
-// eachChange calls f with the changes of t after a position, until it returns false.
+// eachChange calls f for each change of t after a position, until f returns false.
 func (r *Registry) eachChange(t *materializer.Table, from log.Position, f func(materializer.Change) bool) error {
 	tail, err := r.options.Log.Tail(t.ID, t.Partitions, from)
 	if err != nil {

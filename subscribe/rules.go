@@ -16,21 +16,23 @@ import (
 // ruleTables are the system tables that decide which policies apply to a caller.
 var ruleTables = []log.TableID{materializer.SystemRoles, materializer.SystemRoleMembers, materializer.SystemGrants, materializer.SystemPolicies}
 
-// rules are the roles, grants and policies of one moment, and a caller as it was then.
+// rules holds the roles, grants and policies at one point in time, and the caller at that time.
 type rules struct {
 	catalog *materializer.Catalog
 	caller  identity.Caller
-	// the setting of tables that were altered later; catalog has their present definitions
+	// security holds the settings of tables that were altered later. catalog has their current
+	// definitions.
 	security map[log.TableID]materializer.RowSecurity
 }
 
-// rulesNow returns the present rules for the caller of g.
+// rulesNow returns the current rules for the caller of vs.
 func (r *Registry) rulesNow(vs *visibilityState) rules {
 	return rules{catalog: r.options.Materializer.Catalog(), caller: vs.caller}
 }
 
-// rulesAt undoes the changes to now that were made both after a position and since a time. It also
-// reports whether the conditions on tables differed from the present ones at any of those moments.
+// rulesAt starts with now and undoes the changes that were made both after from and since the given
+// time. It also reports whether the conditions on tables differed from the current ones at any
+// point in that interval.
 func (r *Registry) rulesAt(now rules, tables []*materializer.Table, from log.Position, since int64) (before rules, differed bool, err error) {
 	changes, err := r.ruleChanges(now.catalog, tables, from, since)
 	if err != nil {
@@ -48,8 +50,8 @@ func (r *Registry) rulesAt(now rules, tables []*materializer.Table, from log.Pos
 	return before, differed, nil
 }
 
-// ruleChanges returns the changes to the ruleTables and to the definitions of tables that were made
-// both after a position and since a time, in the order of the log.
+// ruleChanges returns, in log order, the changes to the ruleTables and to the definitions of tables
+// that were made both after from and since the given time.
 func (r *Registry) ruleChanges(catalog *materializer.Catalog, tables []*materializer.Table, from log.Position, since int64) ([]materializer.Change, error) {
 	ids := ruleTables
 	// a setting is never removed, so a table without one has never had one
@@ -122,20 +124,20 @@ func (u rules) policies(t *materializer.Table) (mine []*rights.Policy, limited b
 	return mine, limited || setting == materializer.RowSecurityEnabled && all.IsSubject(&u.caller, t.Namespace, t.ID)
 }
 
-// isSwitched reports whether the present definition of t gives the wrong answer as to whether
-// policies limited the caller.
+// isSwitched reports whether u and the current definition of t disagree on whether policies limit
+// the caller.
 func (u rules) isSwitched(t *materializer.Table) bool {
 	_, limited := u.policies(t)
 	return limited != u.catalog.HasPoliciesFor(u.caller, t)
 }
 
-// sameFor reports whether u and other put the same conditions on the rows of tables.
+// sameFor reports whether u and other impose the same conditions on the rows of tables.
 func (u rules) sameFor(other rules, tables []*materializer.Table) bool {
 	return !slices.ContainsFunc(tables, func(t *materializer.Table) bool { return !u.within(other, t) || !other.within(u, t) })
 }
 
-// within reports whether other certainly shows every row of t that u shows, given the same results
-// of subqueries.
+// within reports whether other is guaranteed to show every row of t that u shows, given the same
+// subquery results.
 func (u rules) within(other rules, t *materializer.Table) bool {
 	mine, limited := u.policies(t)
 	theirs, otherLimited := other.policies(t)
@@ -143,8 +145,8 @@ func (u rules) within(other rules, t *materializer.Table) bool {
 		(!otherLimited || limited && hasPolicies(theirs, mine, false) && hasPolicies(mine, theirs, true))
 }
 
-// hasPolicies reports whether all has the conditions of the restrictive, or of the permissive,
-// policies in some.
+// hasPolicies reports whether all contains the condition of each restrictive policy in some or, if
+// restrictive is false, of each permissive one.
 func hasPolicies(all, some []*rights.Policy, restrictive bool) bool {
 	for _, p := range some {
 		same := func(q *rights.Policy) bool {

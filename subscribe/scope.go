@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// scope resolves the column names of a live query. It also knows the system columns, to refuse them
-// with a reason: the row before a change has no offset and no timestamp.
+// scope resolves the column names of a live query. It includes the system columns only to reject
+// them with an explanation: the old row of a change has no offset and no timestamp.
 type scope struct {
 	schema  *materializer.Schema
 	fields  []expr.Field // columns of the table, then system columns
@@ -90,8 +90,8 @@ func (s scope) expression(n expr.Node) (*expr.Program, error) {
 	return p, s.check(p)
 }
 
-// check refuses a program that reads system columns, or a text as a date that is not meant. It
-// adds the program to the expense.
+// check rejects a program that reads system columns or would misinterpret a string as a date. It
+// adds the program to the query's cost.
 func (s scope) check(p *expr.Program) error {
 	s.cost.add(p)
 	if err := p.Misread(); err != nil {

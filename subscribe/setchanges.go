@@ -12,19 +12,20 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 )
 
-// maxInterim is how many changes of its sets a subscription may lag behind without a reset.
+// maxInterim is the number of changes to its subquery sets by which a subscription may lag without
+// a reset.
 const maxInterim = 128
 
 var errInterimUnknown = errors.New("subscribe: the earlier sets of the policies are not known")
 
-// setChange is a log entry that has changed one of the sets of a sight.
+// setChange is a log entry that changed one of the subquery sets of a visibilityState.
 type setChange struct {
 	part      log.Part
 	timestamp int64
 }
 
-// awaitState waits until the log shows everything that the state has, and returns that position. The
-// state is committed first, so it may be slightly ahead.
+// awaitState waits until the log covers the state's position, and returns that position. The state
+// is committed first, so it may be slightly ahead.
 func (r *Registry) awaitState(ctx context.Context) (log.Position, error) {
 	view, err := r.options.Materializer.View()
 	if err != nil {
@@ -37,8 +38,8 @@ func (r *Registry) awaitState(ctx context.Context) (log.Position, error) {
 	return at, r.options.Log.Wait(ctx, at)
 }
 
-// setsUnchanged reports whether the sets of g are unchanged from g.checked to the end of the log. It reads
-// the changes that the feeds have not published yet.
+// setsUnchanged reports whether the sets of vs are unchanged from vs.checked to the end of the log.
+// It reads the changes that the feeds have not published yet.
 func (r *Registry) setsUnchanged(vs *visibilityState) bool {
 	end := r.options.Log.Position()
 	for _, rc := range vs.watches {
@@ -51,8 +52,8 @@ func (r *Registry) setsUnchanged(vs *visibilityState) bool {
 	return true
 }
 
-// setChanges returns the entries after a position that have changed the set that q watches. It stops
-// as soon as it has more than limit.
+// setChanges returns the entries after a position that changed the set that q watches. It stops as
+// soon as it has found more than limit.
 func (r *Registry) setChanges(q *liveQuery, from log.Position, limit int) ([]setChange, error) {
 	group, scratch := r.options.Log.GroupOf(log.Partition{Table: q.table.ID}), r.getBatch()
 	defer r.putBatch(scratch)
@@ -74,8 +75,8 @@ func (r *Registry) setChanges(q *liveQuery, from log.Position, limit int) ([]set
 	return found, err
 }
 
-// setChangesSince returns the changes of sets that are not earlier than a change of another table,
-// in order. Entries of different Raft groups are ordered by their timestamps.
+// setChangesSince returns, in order, the changes to sets that are not earlier than first, a change
+// of another table. Entries of different Raft groups are ordered by their timestamps.
 func (r *Registry) setChangesSince(sets []policy.Set, first materializer.Change) ([]setChange, error) {
 	l := r.options.Log
 	var all []setChange
@@ -106,9 +107,10 @@ func (r *Registry) setChangesSince(sets []policy.Set, first materializer.Change)
 	return all, nil
 }
 
-// interimQueries returns the other forms that the query now has had for the caller of g since the
-// first change of its table after a position. A row version from that time may have been overwritten
-// while one of them hid it. The rows of a stream are never overwritten, so it has none.
+// interimQueries returns the other forms that the query now has had for the caller of vs since the
+// first change of its table after from. A row version from that interval may have been overwritten
+// while one of those forms hid it. Stream rows are never overwritten, so a stream has no interim
+// queries.
 func (r *Registry) interimQueries(ctx context.Context, vs *visibilityState, now *liveQuery, from log.Position) ([]*liveQuery, error) {
 	if len(vs.watches) == 0 || now.table.Kind == materializer.Stream {
 		return nil, nil
@@ -147,8 +149,8 @@ func (r *Registry) interimQueries(ctx context.Context, vs *visibilityState, now 
 	return interim, nil
 }
 
-// missesChanges reports whether one of the earlier sets that g does not have has changed since
-// first. The condition of a nested subquery depends on the values of other sets.
+// missesChanges reports whether an earlier set that vs does not have has changed since first. Such
+// sets exist because the condition of a nested subquery depends on the values of other sets.
 func (r *Registry) missesChanges(vs *visibilityState, earlier []policy.Set, first materializer.Change) bool {
 	others := slices.DeleteFunc(slices.Clone(earlier), func(set policy.Set) bool {
 		return slices.ContainsFunc(vs.sets, func(own policy.Set) bool { return sameSet(own, set) })

@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
-// sharedResult is the result of one query, for all its subscribers. It has no goroutine: one of the
-// subscribers that wait for a change reads the log and updates the result for all.
+// sharedResult is the result of one query, shared by all its subscribers. It has no goroutine: one
+// of the waiting subscribers reads the log and updates the result for all of them.
 type sharedResult struct {
 	users   int           // number of subscribers; guarded by Registry.mu
 	working chan struct{} // holds a token while a subscriber updates result; capacity 1
@@ -20,21 +20,21 @@ type sharedResult struct {
 	mu struct {
 		sync.Mutex
 		latest    resultVersion
-		previous  []resultVersion // a few, the newest last, for subscribers that resume
-		failed    error           // the result cannot be used any more
+		previous  []resultVersion // recent versions for resuming subscribers, newest last
+		failed    error           // the result is no longer usable
 		changed   chan struct{}   // closed when latest changes, reaches awaited, or fails
-		interrupt func()          // ends the wait for changes; nil: nobody waits for them
+		interrupt func()          // ends the wait for changes; nil: no subscriber waits
 		awaited   log.Position    // a subscriber waits for this position
 	}
 }
 
-// resultVersion is a result that stayed the same from one position to another.
+// resultVersion is a result that is unchanged over a range of positions.
 type resultVersion struct {
 	number  int          // counts from 1; 0: there is no result yet
-	since   log.Position // first position of which this is known to be the result
+	since   log.Position // first position at which this is known to be the result
 	until   log.Position // last such position
 	rows    result.Rows
-	changes []result.Change // from the version before to this one
+	changes []result.Change // from the previous version to this one
 }
 
 func newSharedResult(r *liveResult) *sharedResult {
@@ -43,8 +43,8 @@ func newSharedResult(r *liveResult) *sharedResult {
 	return s
 }
 
-// wait returns the result when its version is not number and its position is not before from. If
-// ctx ends first the error is its cause.
+// wait returns the result once its version differs from number and its position is at least from.
+// If ctx ends first, wait returns its cause.
 func (s *sharedResult) wait(ctx context.Context, number int, from log.Position) (resultVersion, error) {
 	for {
 		now, moved, err := s.check(number, from)
@@ -65,8 +65,8 @@ func (s *sharedResult) wait(ctx context.Context, number int, from log.Position) 
 	}
 }
 
-// check returns the result if wait can return it, or why it has failed. Otherwise it returns a
-// channel that is closed when wait should check again.
+// check returns the result if it satisfies wait, or its error if it has failed. Otherwise it
+// returns a channel that is closed when wait should check again.
 func (s *sharedResult) check(number int, from log.Position) (now resultVersion, moved <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,9 +86,9 @@ func (s *sharedResult) check(number int, from log.Position) (now resultVersion, 
 	return resultVersion{}, s.mu.changed, nil
 }
 
-// work updates the result by one step, unless moved is closed: another subscriber has then updated
-// it since the check, or has found that it fails. The error is the end of ctx; all others are
-// published.
+// work advances the result by one step, unless moved is closed, which means that another subscriber
+// has updated the result or found it failed since the check. work returns an error only if ctx has
+// ended. All other errors are published.
 func (s *sharedResult) work(ctx context.Context, moved <-chan struct{}) error {
 	select {
 	case <-moved:
@@ -105,7 +105,7 @@ func (s *sharedResult) work(ctx context.Context, moved <-chan struct{}) error {
 		err = nil
 	}
 	if err != nil {
-		s.result.started = false // a failed result is not complete, and so is not kept
+		s.result.started = false // a failed result is incomplete and must not be cached
 	}
 	s.publish(changes, err)
 	if ctx.Err() != nil {
@@ -129,7 +129,8 @@ func (s *sharedResult) publish(changes []result.Change, failed error) {
 			*now = resultVersion{number: now.number + 1, since: at, rows: s.result.output.Rows(), changes: changes}
 			moved = true
 		} else if s.result.skipped {
-			// It may have changed and changed back, and another node may have sent that.
+			// The result may have changed and changed back, and another node may have sent the
+			// intermediate state.
 			s.keepLocked(*now)
 			now.since = at
 		}
@@ -145,8 +146,8 @@ func (s *sharedResult) publish(changes []result.Change, failed error) {
 	}
 }
 
-// keptVersions is how many earlier versions are kept. They share most of their memory with the
-// latest.
+// keptVersions is the number of previous versions that are kept. They share most of their memory
+// with the latest.
 const keptVersions = 8
 
 // keepLocked keeps v for subscribers that resume at one of its positions.
@@ -173,7 +174,8 @@ func (s *sharedResult) versionAt(at log.Position) (v resultVersion, known bool) 
 	return resultVersion{}, false
 }
 
-// positionOf returns the latest position, and whether the result is still version number there.
+// positionOf returns the latest position, and whether the result there still has the given version
+// number.
 func (s *sharedResult) positionOf(number int) (at log.Position, same bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

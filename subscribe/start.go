@@ -15,11 +15,11 @@ type StartTime int64
 
 // The ends of the log.
 const (
-	Earliest StartTime = math.MinInt64 // the first change that the log keeps
+	Earliest StartTime = math.MinInt64 // the oldest change that the log retains
 	Latest   StartTime = math.MaxInt64 // the next change
 )
 
-// StartAt sets From or Since from what a user writes: earliest, latest, a position or a time.
+// StartAt sets From or Since from user input: earliest, latest, a position or a time.
 func (q *Request) StartAt(text string) error {
 	moment := StartTime(0)
 	switch text {
@@ -43,8 +43,8 @@ func (q *Request) StartAt(text string) error {
 	return nil
 }
 
-// resolveStart sets q.From to the position that q.Since means in the log of the table that find
-// returns.
+// resolveStart sets q.From to the position that corresponds to q.Since in the log of the table that
+// find returns.
 func (r *Registry) resolveStart(q *Request, find func(*materializer.Catalog) (*materializer.Table, error)) error {
 	if q.Since == nil {
 		return nil

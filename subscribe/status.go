@@ -11,15 +11,15 @@ import (
 // Status describes a stored live query.
 type Status struct {
 	ID        string
-	Table     string // qualified name; empty: it was dropped
+	Table     string // qualified name; empty: the table was dropped
 	Owner     string
 	Named     bool          // kept when its subscriber disconnects
 	Connected bool          // a subscriber is connected to this node
 	Position  *log.Position // nil: its subscriber has not received all initial rows
-	Behind    int64         // changes of the table after Position; negative: not known
+	Behind    int64         // changes of the table after Position; negative: unknown
 }
 
-// Statuses returns the stored live queries, ordered by id.
+// Statuses returns the stored live queries, ordered by ID.
 func (r *Registry) Statuses() ([]Status, error) {
 	if r.store == nil {
 		return nil, nil

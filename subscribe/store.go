@@ -9,9 +9,9 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// store writes the open subscriptions to the table system.live_queries: their SQL text and options,
-// and how far they are. It writes in the background, so that neither Subscribe nor Next waits for
-// it. It also watches the table, and ends subscriptions whose row was deleted.
+// store writes the SQL text, options and position of each open subscription to the table
+// system.live_queries. It writes in the background, so neither Subscribe nor Next waits for it. It
+// also watches the table, and ends subscriptions whose row was deleted.
 type store struct {
 	registry *Registry
 	table    *materializer.Table
@@ -24,7 +24,7 @@ type store struct {
 		sync.Mutex
 		closed   bool
 		dirty    map[string]bool          // rows to write, by id
-		ended    map[string]*Subscription // named ones whose last position is not written
+		ended    map[string]*Subscription // ended named subscriptions with an unwritten position
 		removed  map[string]bool          // rows to remove, by id
 		versions map[string]int64         // of rows that this node has written or read
 	}
@@ -43,7 +43,7 @@ func newStore(r *Registry) *store {
 	return s
 }
 
-// markDirty makes the store write the row of id. It does nothing if s is nil.
+// markDirty schedules a write of the row of id. It does nothing if s is nil.
 func (s *store) markDirty(id string) {
 	if s == nil {
 		return
@@ -75,8 +75,8 @@ func (s *store) subscriptionEnded(sub *Subscription) {
 	sub.markDirty()
 }
 
-// latest returns the subscription whose row has the id: the open one, or one with a name that has
-// ended. It returns nil if there is none.
+// latest returns the subscription whose row has the given ID: the open one, or else a named one
+// that has ended. It returns nil if there is none.
 func (s *store) latest(id string) *Subscription {
 	if sub := s.registry.find(id); sub != nil {
 		return sub
@@ -101,7 +101,7 @@ func (s *store) isRemoved(id string) bool {
 	return s.mu.removed[id]
 }
 
-// setVersion remembers the version of a row that this node has written or read.
+// setVersion records the version of a row that this node has written or read.
 func (s *store) setVersion(id string, version int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,8 +121,8 @@ func (s *store) version(id string) (int64, bool) {
 	return v, ok
 }
 
-// close writes the last positions and stops the store. The rows of open subscriptions stay, so that
-// they can be resumed. A second call waits for the first one.
+// close writes the last positions and stops the store. The rows of open subscriptions are kept, so
+// that they can be resumed. A second call waits for the first one.
 func (s *store) close() {
 	if s == nil {
 		return

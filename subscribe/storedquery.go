@@ -23,18 +23,18 @@ type storedQuery struct {
 	created     int64         // microseconds
 	delivered   int64
 	version     int64 // of the row
-	resumesHere bool  // it is being resumed at position, not at one that the request names
-	mayChange   bool  // the subscription that was taken over may have stored a reset since it was read
+	resumesHere bool  // it resumes at position, not at a position from the request
+	mayChange   bool  // the replaced subscription may have stored a reset since the read
 }
 
-// read returns the row with a key, or nil.
+// read returns the row with the given key, or nil.
 func (s *store) read(key string) (*storedQuery, error) {
 	return s.find(func(v *materializer.View) (*materializer.KeyedRow, error) {
 		return livequery.Row(v, key)
 	})
 }
 
-// find returns the row that lookup finds in the present state, or nil.
+// find returns the row that lookup finds in the current state, or nil.
 func (s *store) find(lookup func(*materializer.View) (*materializer.KeyedRow, error)) (*storedQuery, error) {
 	view, err := s.registry.options.Materializer.View()
 	if err != nil {
@@ -65,7 +65,7 @@ func newStoredQuery(r materializer.KeyedRow) (*storedQuery, error) {
 	return q, err
 }
 
-// matches reports whether q asks for the stored query.
+// matches reports whether q requests the stored query.
 func (r *storedQuery) matches(q *Request) bool {
 	asked := optionsOf(*q, 0)
 	return strings.TrimSpace(q.SQL) == strings.TrimSpace(r.sql) && asked.Namespace == r.options.Namespace && reflect.DeepEqual(asked.Params, r.options.Params)
@@ -76,8 +76,8 @@ func (r *storedQuery) applyTo(q *Request) error {
 	if r.options.Named {
 		q.ID, q.Name = "", livequery.Name(r.key)
 	}
-	// As in Kafka, earliest and latest only say where a consumer that acknowledges starts the first
-	// time: it repeats its request at every run.
+	// As in Kafka, earliest and latest only determine where an acknowledging consumer starts the
+	// first time, because the consumer sends the same request on every run.
 	if q.Ack == AckClient && !q.Replace && r.position != nil && q.Since != nil && (*q.Since == Earliest || *q.Since == Latest) {
 		q.Since, q.From = nil, nil
 	}
@@ -98,7 +98,7 @@ type storedOptions struct {
 	Coalesce  bool     `json:"coalesce,omitempty"`
 	Named     bool     `json:"named,omitempty"` // kept until it is killed
 	Ack       AckMode  `json:"ack,omitempty"`
-	Mark      mark     `json:"mark,omitempty"` // of the present start
+	Mark      mark     `json:"mark,omitempty"` // of the current generation
 }
 
 func optionsOf(q Request, node uint64) storedOptions {

@@ -28,7 +28,7 @@ func (s *store) follow(ctx context.Context, from log.Position) error {
 			return err
 		}
 		for _, r := range records {
-			// a user may have written nonsense into one row; go on with the others
+			// A user may have written invalid data to one row. Continue with the others.
 			if err := s.handleChange(r); err != nil {
 				s.registry.options.Logger.Error("read change of a stored live query", "error", err)
 			}
@@ -61,7 +61,7 @@ func (s *store) isOutdated(id string, c materializer.Change) bool {
 	return ok && version > int64(c.Offset)
 }
 
-// handleTakeover ends the subscription if c says that another node serves it now.
+// handleTakeover ends the subscription if c shows that another node now serves it.
 func (s *store) handleTakeover(c materializer.Change) error {
 	row, err := s.table.DecodeRow(c.New)
 	if err != nil {

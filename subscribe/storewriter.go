@@ -13,11 +13,11 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// storeBatch is how many rows are written at once.
+// storeBatch is the maximum number of rows in one write.
 const storeBatch = 500
 
-// run writes dirty rows every StoreInterval. After ResumeWithin it removes the rows that an earlier
-// run of this node has left and nobody has resumed.
+// run writes dirty rows every StoreInterval. After ResumeWithin, it removes the rows that a
+// previous run of this node left and that have not been resumed.
 func (s *store) run(ctx context.Context) {
 	orphans := s.unnamedRows()
 	expiry := time.NewTimer(s.registry.options.ResumeWithin)
@@ -50,8 +50,7 @@ func (s *store) removeOrphans(ids []string) {
 	}
 }
 
-// unnamedRows returns the ids of the unnamed live queries that an earlier run of this node has
-// left.
+// unnamedRows returns the IDs of the unnamed live queries that a previous run of this node left.
 func (s *store) unnamedRows() []string {
 	view, err := s.registry.options.Materializer.View()
 	if err != nil {
@@ -79,7 +78,7 @@ func (s *store) unnamedRows() []string {
 	return ids
 }
 
-// writeDirty writes the dirty rows. Those that fail stay dirty.
+// writeDirty writes the dirty rows. Rows whose write fails stay dirty.
 func (s *store) writeDirty(ctx context.Context) {
 	for ids := range slices.Chunk(s.takeDirty(), storeBatch) {
 		if err := s.writeRows(ctx, ids); err != nil {
@@ -119,15 +118,15 @@ func (s *store) writeRows(ctx context.Context, ids []string) error {
 	return nil
 }
 
-// rowWrite is what to write for one row.
+// rowWrite is the pending write of one row.
 type rowWrite struct {
 	id       string
 	sub      *Subscription          // subscription of the row; nil: the row is removed
 	mutation *materializer.Mutation // nil: nothing to write
 }
 
-// rowWriteOf returns what to write for the row of id. A row that a user has deleted is not written
-// again.
+// rowWriteOf returns the pending write for the row of id. A row that a user has deleted is not
+// written again.
 func (s *store) rowWriteOf(id string) (rowWrite, error) {
 	row := rowWrite{id: id, sub: s.latest(id)}
 	var m materializer.Mutation
@@ -187,7 +186,7 @@ func assignPosition(p log.Position) materializer.Assignment {
 	return materializer.Assignment{Column: columnPosition, Expr: expr.Literal{Value: expr.TextOf(p.String())}}
 }
 
-// recordWrite updates the store after a row was written, or was not because its version had
+// recordWrite updates the store after a row was written, or was skipped because its version had
 // changed.
 func (s *store) recordWrite(row rowWrite, a materializer.Applied) error {
 	s.mu.Lock()
@@ -212,7 +211,7 @@ func (s *store) recordWrite(row rowWrite, a materializer.Applied) error {
 }
 
 // recheck handles a row that could not be written because its version had changed. If the row was
-// deleted its subscription ends. If this node still serves it, it is written again.
+// deleted, its subscription ends. If this node still serves the query, the row is written again.
 func (s *store) recheck(id string) error {
 	row, err := s.read(id)
 	switch {

@@ -6,8 +6,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// streamRows reads all rows of a stream, in the order in which they were written. Rows that expire
-// in the meantime are left out.
+// streamRows reads all rows of a stream in the order in which they were written. Rows that expire
+// during the read are omitted.
 type streamRows struct {
 	source     *streamSource
 	query      *liveQuery
@@ -53,7 +53,8 @@ func (r *streamRows) each(ctx context.Context, maxBytes int, visit func(expr.Row
 	return false, nil
 }
 
-// oldest returns the partition whose next record is the oldest, or nil if all are read.
+// oldest returns the partition whose next record is the oldest, or nil if all records have been
+// read.
 func (r *streamRows) oldest(ctx context.Context, maxBytes int) (first *forwardReader, err error) {
 	for i := range r.partitions {
 		p := &r.partitions[i]
@@ -69,7 +70,7 @@ func (r *streamRows) oldest(ctx context.Context, maxBytes int) (first *forwardRe
 	return first, nil
 }
 
-// forwardReader is the place of streamRows in one partition.
+// forwardReader is the read position of streamRows in one partition.
 type forwardReader struct {
 	unread  offsetRange
 	records []streamRecord // read and not yet used

@@ -14,14 +14,14 @@ import (
 	"kalamlog.dev/kalam/query/result"
 )
 
-// streamSource reads the rows of a stream by offset: from the log or, after retention has removed
-// them there, from the data files. It reads the files with SELECT, which knows where they are,
-// which rows have expired, and how to convert older schema versions.
+// streamSource reads the rows of a stream by offset, from the log or, after retention has removed
+// them from the log, from the data files. It reads the files with SELECT, which locates them, omits
+// expired rows and converts older schema versions.
 type streamSource struct {
 	options *Options
 	view    *materializer.View
-	table   *materializer.Table // in view
-	window  log.Offset          // how many offsets the next SELECT asks for
+	table   *materializer.Table // definition in view
+	window  log.Offset          // number of offsets that the next SELECT requests
 }
 
 // streamRecord is a row of a stream.
@@ -30,7 +30,7 @@ type streamRecord struct {
 	values     expr.Values // of a row from a data file
 }
 
-// One SELECT is expensive, so a subscription holds up to fileBytes of rows from data files.
+// Each SELECT is expensive, so a subscription buffers up to fileBytes of rows from data files.
 const (
 	fileBytes   = 4 << 20
 	firstWindow = 1024
@@ -42,7 +42,7 @@ func newStreamSource(o *Options, v *materializer.View, id log.TableID) *streamSo
 	return &streamSource{options: o, view: v, table: v.Catalog().TableByID(id), window: firstWindow}
 }
 
-// offsetRange is the offsets of a partition from start up to, but not including, end.
+// offsetRange is the half-open range of offsets [start, end) in a partition.
 type offsetRange struct {
 	partition  log.Partition
 	start, end log.Offset
@@ -66,8 +66,8 @@ func (s *streamSource) ranges() ([]offsetRange, error) {
 	return all, nil
 }
 
-// budget returns how many bytes of a partition are read at once at an offset, given the budget for
-// the log of all partitions.
+// budget returns the number of bytes to read at once from a partition at an offset. maxBytes is the
+// budget for reading the log of all partitions.
 func (s *streamSource) budget(p log.Partition, at log.Offset, maxBytes int) int {
 	if at < s.options.Log.Start(p) {
 		maxBytes = max(maxBytes, fileBytes)
@@ -75,8 +75,8 @@ func (s *streamSource) budget(p log.Partition, at log.Offset, maxBytes int) int 
 	return maxBytes / s.table.Partitions
 }
 
-// read returns the first rows of r, which is not empty, and moves its start past them. It returns
-// none if these offsets have no rows any more.
+// read returns the first rows of r, which must not be empty, and advances r.start past them. It
+// returns no rows if those offsets no longer have any.
 func (s *streamSource) read(ctx context.Context, r *offsetRange, maxBytes int) ([]streamRecord, error) {
 	records, err := s.options.Log.Read(r.partition, r.start, s.budget(r.partition, r.start, maxBytes))
 	if problem.Is(err, problem.Trimmed) {
@@ -97,7 +97,7 @@ func (s *streamSource) read(ctx context.Context, r *offsetRange, maxBytes int) (
 	return rows, nil
 }
 
-// readFiles is read for a range that begins before the log.
+// readFiles implements read for a range that begins before the start of the log.
 func (s *streamSource) readFiles(ctx context.Context, r *offsetRange, maxBytes int) (rows []streamRecord, err error) {
 	end := min(r.end, max(r.start+1, s.options.Log.Start(r.partition)))
 	if s.options.Select == nil {
@@ -117,7 +117,7 @@ func (s *streamSource) readFiles(ctx context.Context, r *offsetRange, maxBytes i
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case now == nil || now.Revision != s.table.Revision:
-		return nil, errAltered // the names in the statement may have meant something else
+		return nil, errAltered // the statement's names may have referred to other objects
 	case errors.Is(err, errPageFull):
 		end, s.window = rows[len(rows)-1].Offset+1, log.Offset(len(rows))
 	case err != nil:
@@ -129,7 +129,7 @@ func (s *streamSource) readFiles(ctx context.Context, r *offsetRange, maxBytes i
 	return rows, nil
 }
 
-// statement returns the SELECT of the offset, the time and all columns of some rows.
+// statement returns a SELECT of the offset, the timestamp and all columns for a range of rows.
 func (s *streamSource) statement(p log.Partition, start, end log.Offset) string {
 	quote := func(name string) string { return expr.SQL(expr.Column{Name: name}) }
 	columns := []string{"_offset", "_timestamp"}
@@ -146,7 +146,7 @@ func (s *streamSource) recordOf(p log.Partition, values []expr.Value) (streamRec
 	return streamRecord{Record: log.Record{Partition: p, Offset: log.Offset(values[0].Int()), Timestamp: values[1].Int()}, values: kept}, err
 }
 
-// size returns about how many bytes the record takes.
+// size returns the approximate size of the record in bytes.
 func (r *streamRecord) size() int {
 	const valueBytes = 48
 	size := len(r.Data) + eventOverhead

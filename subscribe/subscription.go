@@ -15,33 +15,33 @@ import (
 )
 
 // Subscription is one running live query. It has no goroutine: Next does all the work, so an idle
-// subscription costs only the memory that it holds.
+// subscription costs only memory.
 type Subscription struct {
 	id           string // key in the registry and in system.live_queries
 	registry     *Registry
 	request      Request
 	owner        string
 	caller       *callers.Caller
-	callerIsOwn  bool                // nobody else shares caller
+	callerIsOwn  bool                // caller is not shared with other subscriptions
 	table        log.TableID         // changed by Next while it holds mu
-	first        *materializer.Table // as the request has found it: the query follows its name
+	first        *materializer.Table // as resolved by the request; the query follows its name
 	tableName    string
 	stopWatching func() bool // stops watching the context of Subscribe
-	resumed      bool        // it began after a given position
+	resumed      bool        // it started from a requested position
 	stored       atomic.Bool // it has a row in system.live_queries
-	dirty        atomic.Bool // the row is to be written
+	dirty        atomic.Bool // the row must be written
 
-	// The next fields belong to the running Next. While none runs mu guards them.
+	// The following fields belong to the running Next. While Next is not running, mu guards them.
 
 	query         *liveQuery
-	compile       func(*materializer.Table) (*liveQuery, error) // compiles the request's text again
+	compile       func(*materializer.Table) (*liveQuery, error) // recompiles the request's text
 	subscribedDue bool                                          // Subscribed is still to be sent
-	// for queries with aggregates or ORDER BY, in place of the fields below
+	// result replaces the fields below for queries with aggregates or ORDER BY.
 	result *resultReader
-	out    *batch // events being collected, or returned last; nil: none
+	out    *batch // events being collected, or last returned; nil: none
 
-	resetReason  string             // why to start over; empty: no need to
-	view         *materializer.View // for initial
+	resetReason  string             // reason to start over; empty: none
+	view         *materializer.View // source of initial
 	initial      initialRows        // still to be sent; nil: none
 	readyDue     bool               // Ready is still to be sent, after initial
 	from         log.Position       // the changes after it are to be sent
@@ -51,18 +51,18 @@ type Subscription struct {
 	overlaps     bool               // receiver may get events that were already sent
 	live         bool               // all further events come from receiver
 
-	changeover *changeover // to what the caller may see now; nil: there is none
+	changeover *changeover // to the caller's current visibility; nil: none
 
 	visibility atomic.Pointer[visibilityState]
-	stale      atomic.Bool   // sight may not be right any more
+	stale      atomic.Bool   // visibility may be outdated
 	poke       chan struct{} // wakes a Next that waits for the feed; capacity 1
 
-	held atomic.Pointer[message] // holds the events returned last, if they came from receiver
+	held atomic.Pointer[message] // the events last returned, if they came from receiver
 
-	taker  Taker      // see GiveTo; nil: there is none
-	acting sync.Mutex // held by a feed that acts for Next; guards the next fields
+	taker  Taker      // see GiveTo; nil: none
+	acting sync.Mutex // held by a feed that acts for Next; guards the following fields
 	lent   bool       // Next waits, and the feed may act for it
-	left   *Delivery  // what taker has not taken; nil: nothing
+	left   *Delivery  // events that taker did not accept; nil: none
 
 	done chan struct{} // closed when the subscription ends
 
@@ -77,16 +77,16 @@ type Subscription struct {
 		confirmed log.Position // cursor up to which the subscriber has all events
 		delivered int64        // number of rows sent
 		unstored  bool         // rows were sent since the last call of Confirm
-		stored    log.Position // confirmed when the row became dirty
-		mark      mark         // of the present start; 0: it has none, or it could not be stored
+		stored    log.Position // value of confirmed when the row became dirty
+		mark      mark         // of the current generation; 0: none, or not stored
 	}
 }
 
-// ID returns the name or id by which the subscriber knows the subscription.
+// ID returns the name or ID by which the subscriber identifies the subscription.
 func (s *Subscription) ID() string { return livequery.Name(s.id) }
 
-// start opens what the first Next needs, so that errors are returned by Subscribe. After an error
-// the caller frees s.
+// start opens the resources for the first call of Next, so that Subscribe can return their errors.
+// After an error, the caller must release s.
 func (s *Subscription) start(ctx context.Context, q Request, compile func(*materializer.Catalog) (*liveQuery, error)) error {
 	m, l := s.registry.options.Materializer, s.registry.options.Log
 	s.subscribedDue, s.readyDue = true, true
@@ -117,8 +117,8 @@ func (s *Subscription) start(ctx context.Context, q Request, compile func(*mater
 	return s.openChanges()
 }
 
-// startOverLater makes the next Next start over with a reset, because changes after s.from are
-// gone.
+// startOverLater makes the following call of Next start over with a reset, because changes after
+// s.from have been removed from the log.
 func (s *Subscription) startOverLater() {
 	s.resetReason = fmt.Sprintf("the changes after %s are no longer kept", s.from.WithTag(0))
 }
@@ -128,8 +128,8 @@ func (s *Subscription) setQuery(q *liveQuery) {
 	s.request.SQL = q.sql // all subscribers of q share this copy
 }
 
-// openInitialRows prepares the initial rows at s.view. A new view may be slightly ahead of what the
-// log shows to readers, so it waits for the log.
+// openInitialRows prepares the initial rows at s.view. It waits for the log, because a new view may
+// be slightly ahead of the part of the log that readers can see.
 func (s *Subscription) openInitialRows(ctx context.Context) error {
 	l := s.registry.options.Log
 	s.from = s.view.Position()
@@ -142,8 +142,8 @@ func (s *Subscription) openInitialRows(ctx context.Context) error {
 	return err
 }
 
-// openChanges attaches to the table's feed and opens the log if the feed is ahead of s.from. If
-// changes in between are gone the subscription starts over.
+// openChanges attaches to the table's feed, and opens the log if the feed is ahead of s.from. If
+// changes in between have been removed, the subscription starts over.
 func (s *Subscription) openChanges() error {
 	err := s.registry.options.Log.Lost(s.from)
 	if err == nil {
@@ -166,7 +166,7 @@ func (s *Subscription) attach() (err error) {
 	return err
 }
 
-// openLog starts to read the log after s.from.
+// openLog starts reading the log after s.from.
 func (s *Subscription) openLog() error {
 	l := s.registry.options.Log
 	t, err := l.Tail(s.table, s.query.table.Partitions, s.from)
@@ -197,9 +197,9 @@ func (s *Subscription) closeChanges() {
 	s.live = false
 }
 
-// Next waits for events and returns the next ones in order, at least one. They are valid until the
-// next call, which also confirms them: see Confirm. If ctx ends first, Next returns its cause and
-// the subscription goes on. After any other error, and after a Failed event, the subscription has
+// Next waits for events and returns at least one, in order. They are valid until the next call,
+// which also confirms them (see Confirm). If ctx ends first, Next returns its cause and the
+// subscription remains open. After any other error, and after a Failed event, the subscription has
 // ended. Only one goroutine may call Next.
 func (s *Subscription) Next(ctx context.Context) (*Delivery, error) {
 	s.releaseDelivery()
@@ -227,7 +227,7 @@ func (s *Subscription) Next(ctx context.Context) (*Delivery, error) {
 	return s.deliver(), nil
 }
 
-// nextDelivery returns events of the feed, or collects others in s.out.
+// nextDelivery returns events from the feed, or collects other events in s.out.
 func (s *Subscription) nextDelivery(ctx context.Context) (*Delivery, error) {
 	for {
 		if !s.live {
@@ -244,7 +244,7 @@ func (s *Subscription) nextDelivery(ctx context.Context) (*Delivery, error) {
 	}
 }
 
-// isEndOf reports whether err says only that ctx is done.
+// isEndOf reports whether err only indicates that ctx is done.
 func isEndOf(ctx context.Context, err error) bool {
 	return ctx.Err() != nil && (errors.Is(err, context.Cause(ctx)) || errors.Is(err, ctx.Err()))
 }
@@ -260,7 +260,8 @@ func (s *Subscription) batch() *batch {
 // hasEvents reports whether there are events to return.
 func (s *Subscription) hasEvents() bool { return s.out != nil && len(s.out.events) > 0 }
 
-// releaseDelivery frees the events returned last, so that a waiting subscription holds no buffer.
+// releaseDelivery frees the most recently returned events, so a waiting subscription holds no
+// buffer.
 func (s *Subscription) releaseDelivery() {
 	s.registry.putBatch(s.out)
 	s.out = nil
@@ -301,8 +302,8 @@ func (s *Subscription) sent() (cursor log.Position, delivered int64) {
 	return s.mu.sent, s.mu.delivered
 }
 
-// lastDelivery returns the last event if the subscriber still has to be told why the subscription
-// ended, else why.
+// lastDelivery returns the final event if the subscriber has not yet been told why the subscription
+// ended. Otherwise it returns the error why.
 func (s *Subscription) lastDelivery(why error) (*Delivery, error) {
 	s.mu.Lock()
 	notice := s.mu.notice
@@ -317,7 +318,7 @@ func (s *Subscription) lastDelivery(why error) (*Delivery, error) {
 	return s.deliver(), nil
 }
 
-// beginNext marks Next as running. If the subscription has ended it returns why.
+// beginNext marks Next as running. If the subscription has ended, it returns the cause.
 func (s *Subscription) beginNext() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -350,8 +351,8 @@ func (s *Subscription) work(ctx context.Context) error {
 	return err
 }
 
-// endNext marks Next as returned. If the subscription has ended meanwhile it frees its resources
-// and returns why.
+// endNext marks Next as no longer running. If the subscription has ended in the meantime, it frees
+// the resources and returns the cause.
 func (s *Subscription) endNext() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -362,8 +363,8 @@ func (s *Subscription) endNext() error {
 	return s.mu.ended
 }
 
-// end ends the subscription because of why. The next Next returns notice as the last event, if
-// there is one. Only the first call counts.
+// end ends the subscription with the cause why. If notice is not nil, the following call of Next
+// returns it as the final event. Only the first call of end has an effect.
 func (s *Subscription) end(why error, notice *problem.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -375,7 +376,7 @@ func (s *Subscription) end(why error, notice *problem.Error) {
 	if s.mu.cancel != nil {
 		s.mu.cancel(why)
 	}
-	if !s.mu.running { // else Next does it when it returns
+	if !s.mu.running { // otherwise Next releases it on return
 		s.release()
 	}
 }
@@ -388,21 +389,21 @@ func errDroppedTable(name string) *problem.Error {
 	return problem.New(problem.UnknownTable, "table %s was dropped", name)
 }
 
-// endWithNotice ends the subscription and tells its subscriber.
+// endWithNotice ends the subscription and notifies its subscriber.
 func (s *Subscription) endWithNotice(notice *problem.Error) { s.end(notice, notice) }
 
-// Close ends the subscription and frees its resources. A running Next returns at once and frees
-// them. Close is idempotent.
+// Close ends the subscription and frees its resources. If Next is running, it returns immediately
+// and frees them. Close is idempotent.
 func (s *Subscription) Close() { s.end(errClosed, nil) }
 
-// release frees everything and removes s from the registry. It is called once.
+// release frees all resources and removes s from the registry. It is called once.
 func (s *Subscription) release() {
 	s.closeAll()
 	s.stopWatching()
 	s.registry.remove(s)
 }
 
-// closeAll closes what s has open.
+// closeAll closes all open resources of s.
 func (s *Subscription) closeAll() {
 	s.leaveCaller()
 	if vs := s.visibility.Swap(nil); vs != nil {

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// tableRows reads all rows of a keyed table, in the order of their keys within each partition.
+// tableRows reads all rows of a keyed table, in key order within each partition.
 type tableRows struct{ scan *tableScan }
 
 func (s *tableRows) read(ctx context.Context, b *batch, maxBytes int) (bool, error) {

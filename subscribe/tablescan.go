@@ -12,12 +12,12 @@ import (
 	"kalamlog.dev/kalam/query/predicate"
 )
 
-// tableScan reads the current rows of a keyed table in steps, one partition after the other.
+// tableScan reads the current rows of a keyed table in steps, one partition at a time.
 type tableScan struct {
 	view       *materializer.View
 	query      *liveQuery
-	partitions []log.PartitionID // still to be read, the present one first
-	keys       storage.Range     // range of keys to read in each
+	partitions []log.PartitionID // still to be read, the current one first
+	keys       storage.Range     // key range to read in each partition
 	next       []byte            // next key to read; nil: keys.Start
 }
 
@@ -49,7 +49,7 @@ func (s *tableScan) limitToUser(user expr.Value) error {
 	s.keys = storage.Range{Start: prefix, End: predicate.After(prefix)}
 	key := make([]expr.Value, len(s.query.table.Schema().Key))
 	key[0] = user
-	s.partitions = allPartitions(s.query.table) // if it takes more of the key to choose one
+	s.partitions = allPartitions(s.query.table) // in case the partition depends on more of the key
 	if p, err := s.query.table.PartitionOf(key); err == nil {
 		s.partitions = []log.PartitionID{p}
 	}

@@ -15,14 +15,15 @@ import (
 
 // fingerprint is a hash of everything that determines the rows of a query at a position, except the
 // cluster: the table, the expressions with their parameters, the columns that they read, and the
-// condition that makes rows visible. Clients and system.live_queries keep tags that are derived
-// from it, so a change in what is hashed resets every live query once.
+// visibility condition. Clients and system.live_queries store tags that are derived from it, so
+// changing what is hashed resets every live query once.
 type fingerprint [sha256.Size]byte
 
-// voidTag is the tag of no query. A subscriber that resumes at a position with it gets a reset.
+// voidTag matches no query. A subscriber that resumes at a position with this tag gets a reset.
 const voidTag = log.MinTag
 
-// tagIn returns the tag of the query's positions in a cluster. Its last digits are left for a mark.
+// tagIn returns the tag of the query's positions in a cluster. Its last digits are reserved for a
+// mark.
 func (f fingerprint) tagIn(cluster string) log.Tag {
 	sum := sha256.Sum256(append(f[:], cluster...))
 	return voidTag + markRange*(1+log.Tag(binary.BigEndian.Uint64(sum[:]))%((log.MaxTag-voidTag)/markRange))
@@ -31,7 +32,7 @@ func (f fingerprint) tagIn(cluster string) log.Tag {
 // tagged returns p as a position of q.
 func (q *liveQuery) tagged(p log.Position) log.Position { return p.WithTag(q.tag) }
 
-// fingerprint returns the fingerprint of the query over a schema version of t.
+// fingerprint returns the fingerprint of the query for one schema version of t.
 func (sh boundQuery) fingerprint(t *materializer.Table, schema *materializer.Schema) fingerprint {
 	h := hasher{hash: sha256.New(), schema: schema}
 	h.add(t.ID, t.Created, sh.owner, len(sh.items))
@@ -66,7 +67,7 @@ type hasher struct {
 	schema *materializer.Schema
 }
 
-// add adds numbers, booleans and texts.
+// add adds numbers, booleans and strings.
 func (h hasher) add(values ...any) {
 	for _, v := range values {
 		text := fmt.Sprint(v)
@@ -85,8 +86,8 @@ func (h hasher) addNode(n expr.Node) {
 	})
 }
 
-// addColumn adds the identity and type of the column with a name. It leaves out the parts of a type
-// that can be altered without a change to any value.
+// addColumn adds the ID and type of the named column. It omits the parts of a type that can be
+// altered without changing any value.
 func (h hasher) addColumn(name string) {
 	i, ok := h.schema.Column(name)
 	if !ok {

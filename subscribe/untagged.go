@@ -10,14 +10,15 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// rulesChanged reports whether g's caller was under other conditions than now at any moment since a
-// position without a tag.
+// rulesChanged reports whether the conditions for the caller of vs differed from the current ones
+// at any time since an untagged position.
 func (r *Registry) rulesChanged(vs *visibilityState, t *materializer.Table, from log.Position) bool {
 	if vs.caller.Name == rights.Root && vs.caller.AllRows && !vs.caller.Login.Foreign {
 		return false
 	}
-	// A position that does not name the catalog's group stands for the catalog's whole history. For
-	// a caller without policies, only what came after the rows counts.
+	// A position that does not include the catalog's group represents the catalog's whole history.
+	// For a caller without policies, only changes after the table's last change at that position
+	// matter.
 	since := int64(0)
 	if vs.policy == nil && from.Part(r.options.Log.GroupOf(log.Partition{Table: materializer.SystemPolicies})).Index == 0 {
 		since = r.lastChangeTime(t, from)
@@ -26,7 +27,7 @@ func (r *Registry) rulesChanged(vs *visibilityState, t *materializer.Table, from
 	if _, differed, err := r.rulesAt(now, vs.tables, from, since); err == nil {
 		return differed
 	}
-	// the log does not reach back so far
+	// The log has been trimmed past the position.
 	changed := func(id log.TableID) bool {
 		return r.changedSince(now.catalog.TableByID(id), from, func(row materializer.Row) bool {
 			return id != materializer.SystemPolicies || log.TableID(row.Column(0).Int()) == t.ID
@@ -39,7 +40,8 @@ func (r *Registry) rulesChanged(vs *visibilityState, t *materializer.Table, from
 	return (secured || t.Kind == materializer.User) && (changed(materializer.SystemRoles) || changed(materializer.SystemRoleMembers))
 }
 
-// lastChangeTime returns the time of the last change of t up to a position, or 0 if the log has none.
+// lastChangeTime returns the time of the last change of t up to a position, or 0 if the log has no
+// such change.
 func (r *Registry) lastChangeTime(t *materializer.Table, p log.Position) int64 {
 	ends, err := r.options.Log.EndsAt(t.ID, t.Partitions, p)
 	if err != nil {
@@ -63,13 +65,14 @@ func (r *storedQuery) isUntagged() bool {
 	return r.position != nil && r.position.Tag() == 0
 }
 
-// These match what may be a call of a function that reads the caller's token.
+// These expressions match possible calls of functions that read the caller's token.
 var (
 	readsClaims = regexp.MustCompile(`(?i)\bjwt\b`)
 	readsRole   = regexp.MustCompile(`(?i)\bcurrent_role\b`)
 )
 
-// dependsOnToken reports whether the same user may get other rows of q with another token.
+// dependsOnToken reports whether the same user may get different rows from q with a different
+// token.
 func (r *Registry) dependsOnToken(q *liveQuery, vs *visibilityState) bool {
 	foreign := vs.caller.Login.Foreign // the token names the roles
 	reads := func(sql string) bool { return readsClaims.MatchString(sql) || foreign && readsRole.MatchString(sql) }

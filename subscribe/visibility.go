@@ -6,15 +6,16 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// visibility says which rows of a table a caller may see. Who has the same one can share queries.
+// visibility specifies which rows of a table a caller may see. Callers with the same visibility can
+// share queries.
 type visibility struct {
-	owner      string     // only this user's rows; empty: those of all
-	policy     expr.Node  // what the table's policies ask of a row; nil: nothing
-	text       string     // of policy, as SQL
-	callerInfo callerInfo // not in the visibility of a query
+	owner      string     // only this user's rows; empty: all rows
+	policy     expr.Node  // row condition of the table's policies; nil: none
+	text       string     // policy as SQL
+	callerInfo callerInfo // zero in the visibility of a query
 }
 
-// shared returns v without what concerns a single caller.
+// shared returns v without the information that is specific to one caller.
 func (v visibility) shared() visibility {
 	v.callerInfo = callerInfo{}
 	return v
@@ -28,7 +29,7 @@ func ownerOf(t *materializer.Table, caller identity.Caller) string {
 	return ""
 }
 
-// conditions returns the conditions that a row must fulfil to be seen.
+// conditions returns the conditions that a row must satisfy to be visible.
 func (v visibility) conditions() []expr.Node {
 	var nodes []expr.Node
 	if v.owner != "" {

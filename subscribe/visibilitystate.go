@@ -14,27 +14,28 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 )
 
-// sight is what a subscription may see of its table, and what tells when that may have changed. It
-// is immutable until it is closed, except for checked.
+// visibilityState describes what a subscription may see of its table, and holds the watches that
+// signal when that may have changed. It is immutable until it is closed, except for checked.
 type visibilityState struct {
 	visibility
 	caller identity.Caller
-	rules  []*rights.Policy      // those that are about the caller
-	sets   []policy.Set          // what the rules have read from other tables
-	tables []*materializer.Table // the subscription's table and those of sets, as they were defined
-	// one for each of sets: it gets an event when the set changes
+	rules  []*rights.Policy      // the policies that apply to the caller
+	sets   []policy.Set          // results of the policies' subqueries
+	tables []*materializer.Table // definitions of the subscribed table and those of sets
+	// watches has one receiver for each of sets, which gets an event when that set changes.
 	watches []*receiver
-	// version of the catalog that has the policies of the tables of sets; 0 if there are no sets
+	// catalog is the catalog version that supplied the policies for the tables of sets, or 0 if
+	// there are no sets.
 	catalog uint64
-	// sets were read between checked and readBy. They are right from checked on, for as long as the
-	// log has no later change of them. checked belongs to Next, which moves it forward.
+	// The sets were read between checked and readBy. They are valid from checked onward, as long as
+	// the log contains no later change to them. checked belongs to Next, which advances it.
 	checked, readBy log.Position
 }
 
-// look returns what a caller may see of t. alarm is called when that may have changed, by whoever
-// makes the change: it must be quick and take no lock of a feed or a subscription. before is what the
-// subscription has seen until now, or nil; the new sight keeps its watches if it needs the same, and
-// the caller calls replace.
+// evaluateVisibility returns what a caller may see of t. When that may have changed, the goroutine
+// that makes the change calls alarm, which must be fast and must not take a lock of a feed or a
+// subscription. before is the subscription's previous state, or nil. The new state reuses its
+// watches if it needs the same ones, and the calling code must call replace.
 func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Caller, t *materializer.Table, before *visibilityState, alarm func()) (*visibilityState, error) {
 	vs := &visibilityState{caller: caller}
 	vs.owner = ownerOf(t, caller)
@@ -62,7 +63,7 @@ func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Calle
 		if len(bound.Sets) > 0 {
 			vs.catalog = catalog.Version()
 		}
-		// a set must be watched before it is read, or a change in between would be missed
+		// A set must be watched before it is read, or a change in between would be missed.
 		if slices.EqualFunc(vs.sets, bound.Sets, sameSet) {
 			if bound.Limited {
 				vs.policy, vs.text = bound.Using, expr.SQL(bound.Using)
@@ -84,7 +85,7 @@ func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Calle
 	}
 }
 
-// sameSet reports whether the same change concerns both.
+// sameSet reports whether the same changes affect both sets.
 func sameSet(a, b policy.Set) bool {
 	return a.Table.ID == b.Table.ID && textOf(a.Where) == textOf(b.Where) && slices.EqualFunc(a.Columns, b.Columns, func(a, b expr.Node) bool { return textOf(a) == textOf(b) })
 }
@@ -96,8 +97,8 @@ func textOf(n expr.Node) string {
 	return expr.SQL(n)
 }
 
-// watch follows the tables of sets with a live query for each. The feed of such a table finds those
-// that a change concerns as it finds any others: by an index over their conditions.
+// watch attaches a watch query for each set to the feed of the set's table. The feed finds the
+// watch queries that a change affects like any others, through the index of their conditions.
 func (vs *visibilityState) watch(r *Registry, sets []policy.Set, alarm func()) error {
 	vs.sets = sets
 	for _, set := range sets {
@@ -114,7 +115,7 @@ func (vs *visibilityState) watch(r *Registry, sets []policy.Set, alarm func()) e
 	return nil
 }
 
-// watchQuery returns the query that has an event whenever a set changes.
+// watchQuery returns a query that emits an event whenever set changes.
 func watchQuery(set policy.Set) (*liveQuery, error) {
 	b := boundQuery{where: set.Where, watches: true}
 	for i, c := range set.Columns {
@@ -123,7 +124,8 @@ func watchQuery(set policy.Set) (*liveQuery, error) {
 	return b.compile("", set.Table)
 }
 
-// catchUp takes what the watches have been told. It reports whether they still watch.
+// catchUp discards the pending messages of the watches. It reports whether all of them are still
+// attached.
 func (vs *visibilityState) catchUp() bool {
 	for _, rc := range vs.watches {
 		for m := rc.next(); m != nil; m = rc.next() {
@@ -136,14 +138,14 @@ func (vs *visibilityState) catchUp() bool {
 	return true
 }
 
-// replace closes the sight before g, except for the watches that g has kept.
+// replace closes the previous state, unless vs has reused its watches.
 func (vs *visibilityState) replace(before *visibilityState) {
 	if !slices.Equal(vs.watches, before.watches) {
 		before.close()
 	}
 }
 
-// isBehind reports whether a watched table has changes of which the watches may not have told.
+// isBehind reports whether a watched table has changes that the watches may not have reported yet.
 func (vs *visibilityState) isBehind() bool {
 	return slices.ContainsFunc(vs.watches, func(rc *receiver) bool { return rc.feed.isBehind() })
 }
@@ -156,8 +158,8 @@ func (vs *visibilityState) close() {
 	vs.watches, vs.sets = nil, nil
 }
 
-// isAltered reports whether c has a later definition of a table that g depends on. It may be called
-// after close.
+// isAltered reports whether c has a newer definition of a table that vs depends on. It may be
+// called after close.
 func (vs *visibilityState) isAltered(c *materializer.Catalog) bool {
 	return slices.ContainsFunc(vs.tables, func(t *materializer.Table) bool {
 		now := c.TableByID(t.ID)
@@ -165,8 +167,8 @@ func (vs *visibilityState) isAltered(c *materializer.Catalog) bool {
 	})
 }
 
-// holds reports whether, with other rights or another caller, the same rules are about the rows and
-// columns of t. What these rules read is watched.
+// isValidFor reports whether the same rules apply to the rows and columns of t with the given
+// catalog and caller. The data that these rules read is covered by the watches.
 func (vs *visibilityState) isValidFor(c *materializer.Catalog, caller identity.Caller, t *materializer.Table) bool {
 	rules, limited := c.PoliciesFor(caller, t, identity.Select)
 	return vs.callerInfo.hasColumns(c.StreamedColumns(caller, t)) && vs.owner == ownerOf(t, caller) && limited == (vs.policy != nil) && slices.Equal(vs.rules, rules) &&

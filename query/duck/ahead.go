@@ -17,27 +17,28 @@ import (
 )
 
 const (
-	// aheadTick is the time between two looks at how much was written.
+	// aheadTick is the interval between checks of the write volume.
 	aheadTick = 100 * time.Millisecond
-	// aheadSoon is that time while much is written: a query has to read what came after the last look.
+	// aheadSoon is that interval during heavy writes, because a query must itself read whatever was
+	// written after the last check.
 	aheadSoon = 20 * time.Millisecond
-	// aheadChanges is how many new changes, of all tables or of one, are worth a look at them.
+	// aheadChanges is the number of new changes, in all tables or in one, that triggers read-ahead.
 	aheadChanges = 4096
-	// aheadOffsets is how many changes of a partition are worth a batch.
+	// aheadOffsets is the minimum number of changes of a partition for a batch.
 	aheadOffsets = 8192
-	// aheadWidth is how many bytes a row takes at most in columns that are read ahead. Long texts cost
-	// most, and few aggregates ask for them.
+	// aheadWidth is the maximum number of bytes per row in a column that is read ahead. Long
+	// strings are the most expensive, and few aggregates use them.
 	aheadWidth = 24
-	// stockTicks is how long the stock of a table is kept that gets fewer changes.
+	// cacheTicks is how long a table's cache is kept after its write rate has dropped.
 	cacheTicks = int(5 * time.Second / aheadTick)
 
-	// firstQuery is like those that follow a load. DuckDB takes 15 ms longer for the first one of a
-	// process, whatever it reads.
+	// firstQuery resembles the queries that follow a load. DuckDB takes 15 ms longer for the first
+	// query of a process, regardless of what it reads.
 	firstQuery = "SELECT (i % 7)::TEXT AS kind, count(*) FROM range(5000) r(i) GROUP BY kind ORDER BY kind"
 )
 
-// ahead keeps batches of changes that are not flushed. It makes them while a table gets many changes,
-// before a query asks for them: so the first query after a load finds nearly all rows in memory. It
+// ahead caches batches of unflushed changes. It builds them while a table receives many changes,
+// before a query requests them, so the first query after a load finds nearly all rows in memory. It
 // is safe for concurrent use.
 type ahead struct {
 	db      *DB
@@ -50,7 +51,8 @@ type ahead struct {
 	mu     sync.Mutex
 	caches map[log.TableID]*readAheadCache
 
-	// These are the goroutine's: how much was written when it last looked at all tables, and at each.
+	// These fields belong to the goroutine. They hold the write counts at the last check, in total
+	// and for each table.
 	written   uint64
 	writtenTo map[log.TableID]uint64
 	warm      bool // firstQuery was tried
@@ -63,7 +65,7 @@ func newAhead(db *DB, l Log, s State, logger *slog.Logger) *ahead {
 	return a
 }
 
-// close ends the reading ahead and waits for it.
+// close stops the read-ahead goroutine and waits for it.
 func (a *ahead) close() {
 	a.stop()
 	a.running.Wait()
@@ -89,14 +91,14 @@ func (a *ahead) run(ctx context.Context) {
 				a.warmUp(ctx)
 			}
 			if err := a.readBusyTables(ctx); err != nil && ctx.Err() == nil {
-				// Queries read the changes by themselves then.
+				// Queries then read the changes themselves.
 				a.logger.Debug("reading ahead failed", "error", err)
 			}
 		}
 	}
 }
 
-// warmUp has DuckDB parse and run its first query before a user does.
+// warmUp makes DuckDB parse and run its first query before a user sends one.
 func (a *ahead) warmUp(ctx context.Context) {
 	_, err := a.db.SyntaxTree(ctx, firstQuery)
 	if err == nil {
@@ -110,7 +112,7 @@ func (a *ahead) warmUp(ctx context.Context) {
 	}
 }
 
-// rest gives up the stocks of tables that have not got many changes for long.
+// evictIdle drops the caches of tables that have not had many changes for cacheTicks.
 func (a *ahead) evictIdle() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -121,7 +123,7 @@ func (a *ahead) evictIdle() {
 	}
 }
 
-// drop gives up the stock of a table. The caller holds mu.
+// drop releases the cache of a table. The caller holds mu.
 func (a *ahead) drop(id log.TableID) {
 	if s := a.caches[id]; s != nil {
 		for _, list := range s.batches {
@@ -131,7 +133,7 @@ func (a *ahead) drop(id log.TableID) {
 	}
 }
 
-// look reads ahead in the tables that have got many changes since they were last looked at.
+// readBusyTables reads ahead in the tables that have had many changes since they were last read.
 func (a *ahead) readBusyTables(ctx context.Context) error {
 	v, err := a.state.View()
 	if err != nil {
@@ -141,7 +143,7 @@ func (a *ahead) readBusyTables(ctx context.Context) error {
 	a.writtenTo = map[log.TableID]uint64{}
 	for _, t := range v.Catalog().AllTables() {
 		if t.ID < materializer.FirstUserTable || t.Topic != nil {
-			continue // unpacking the batches of Kafka's producers costs more than writing them
+			continue // decoding the batches of Kafka producers costs more than writing them
 		}
 		now := a.log.WrittenTo(t.ID)
 		if last := before[t.ID]; now-last < aheadChanges {
@@ -154,7 +156,7 @@ func (a *ahead) readBusyTables(ctx context.Context) error {
 	return errors.Join(err, v.Close())
 }
 
-// read makes batches of what a table has got, but for a few changes of each partition.
+// read builds batches from a table's new changes, except for the last few of each partition.
 func (a *ahead) read(ctx context.Context, v *materializer.View, t *materializer.Table) error {
 	flushed, err := manifest.Ends(v, t)
 	if err != nil {
@@ -186,7 +188,7 @@ func (a *ahead) read(ctx context.Context, v *materializer.View, t *materializer.
 	return nil
 }
 
-// narrow leaves out of the next batches the columns that are wide in b, which nobody else has yet.
+// narrow excludes the columns that are wide in b from subsequent batches. b must not be shared yet.
 func (a *ahead) narrow(b *batch, columns []int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -197,8 +199,8 @@ func (a *ahead) narrow(b *batch, columns []int) {
 	}
 }
 
-// next returns where the next batch of a partition begins, and which columns it is to have. It gives
-// up the batches with flushed changes.
+// next returns the start offset and the columns of a partition's next batch. It releases the
+// batches that contain flushed changes.
 func (a *ahead) next(t *materializer.Table, p log.PartitionID, flushed log.Offset) (log.Offset, []int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -209,7 +211,7 @@ func (a *ahead) next(t *materializer.Table, p log.PartitionID, flushed log.Offse
 	return max(flushed, s.end(p)), s.columns
 }
 
-// stock returns the stock of a table. A stock for an older schema is replaced. The caller holds mu.
+// cacheOf returns the cache of a table, replacing a cache for an older schema. The caller holds mu.
 func (a *ahead) cacheOf(t *materializer.Table) *readAheadCache {
 	s := a.caches[t.ID]
 	if s == nil || len(s.table.Versions) < len(t.Versions) {
@@ -220,7 +222,8 @@ func (a *ahead) cacheOf(t *materializer.Table) *readAheadCache {
 	return s
 }
 
-// keep adds a batch to the stock of its table, unless that has some of the changes or a newer schema.
+// keep adds a batch to its table's cache, unless the cache already has some of the changes or has a
+// newer schema.
 func (a *ahead) keep(b *batch) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -232,7 +235,7 @@ func (a *ahead) keep(b *batch) bool {
 	return kept
 }
 
-// find returns the batches in stock that lie within a range of offsets of a partition.
+// find returns the cached batches of a partition that lie within a range of offsets.
 func (a *ahead) find(t *materializer.Table, p log.PartitionID, from, end log.Offset) []*batch {
 	a.mu.Lock()
 	defer a.mu.Unlock()

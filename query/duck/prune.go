@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// picture is the state of a mirror in which a snapshot shows it.
+// mirrorSnapshot is the state of a mirror as a snapshot sees it.
 type mirrorSnapshot struct {
 	step
 	bounds map[string][]datafile.Bounds // bounds of the row groups of each data file
@@ -18,13 +18,13 @@ type mirrorSnapshot struct {
 // Pruned counts the data files and row groups of a table, and how many of them a query has to read.
 type Pruned struct {
 	Files, AllFiles   int
-	Groups, AllGroups int // row groups; Groups counts those that may hold a row of the answer
+	Groups, AllGroups int // row groups; Groups counts those that may contain a result row
 }
 
-// Prune finds out which data files of a table a query has to read: those with at least one row
-// group for whose bounds match returns true. source is a subquery to use instead of the table's
-// view, or instead of its full view if full is set. It is empty if no file can be left out, and
-// valid until the snapshot is closed.
+// Prune determines which data files of a table a query must read: those with at least one row group
+// for whose bounds match returns true. source is a subquery to use instead of the table's view, or
+// instead of its full view if full is set. It is empty if no file can be skipped, and is valid
+// until the snapshot is closed.
 func (s *Snapshot) Prune(table log.TableID, full bool, match func(datafile.Bounds) bool) (source string, p Pruned) {
 	i := slices.IndexFunc(s.mirrorSnapshots, func(p mirrorSnapshot) bool { return p.next.table != nil && p.next.table.ID == table })
 	if i < 0 || s.mirrorSnapshots[i].next.manifest == nil {

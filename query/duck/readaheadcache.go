@@ -8,19 +8,19 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// stock has batches of a table's changes that are not flushed, for the next query that needs them.
+// readAheadCache holds batches of a table's unflushed changes for the next query that needs them.
 type readAheadCache struct {
 	table     *materializer.Table
-	columns   []int                        // that are read ahead
+	columns   []int                        // columns that are read ahead
 	batches   map[log.PartitionID][]*batch // in order, without overlaps
-	idleTicks int                          // ticks since many changes came
+	idleTicks int                          // ticks since the table last had many changes
 }
 
 func newReadAheadCache(t *materializer.Table) *readAheadCache {
 	return &readAheadCache{table: t, columns: mentioned(t, "SELECT *"), batches: map[log.PartitionID][]*batch{}}
 }
 
-// fits reports whether the stock's batches have the columns of t.
+// fits reports whether the cached batches have the columns of t.
 func (s *readAheadCache) fits(t *materializer.Table) bool {
 	return len(s.table.Versions) == len(t.Versions)
 }
@@ -38,7 +38,7 @@ func (s *readAheadCache) find(p log.PartitionID, from, end log.Offset) []*batch 
 
 func startOf(b *batch, at log.Offset) int { return cmp.Compare(b.from, at) }
 
-// add adds a batch, unless it overlaps with another one.
+// add adds a batch, unless it overlaps another one.
 func (s *readAheadCache) add(b *batch) bool {
 	list := s.batches[b.partition.ID]
 	i, found := slices.BinarySearchFunc(list, b.from, startOf)
@@ -56,7 +56,7 @@ func (s *readAheadCache) cut(p log.PartitionID, before log.Offset) (removed []*b
 	return removed
 }
 
-// end returns where the last batch of a partition ends, 0 if there is none.
+// end returns the end offset of a partition's last batch, or 0 if there is none.
 func (s *readAheadCache) end(p log.PartitionID) log.Offset {
 	if n := len(s.batches[p]); n > 0 {
 		return s.batches[p][n-1].end

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/query/duck"
 )
 
-// CodeOf maps DuckDB's kinds of errors to ours.
+// CodeOf returns Kalam's error code for a DuckDB error.
 func CodeOf(e *duck.Error) problem.Code {
 	switch e.Subtype {
 	case "SYNTAX_ERROR":

@@ -10,15 +10,15 @@ import (
 	"kalamlog.dev/kalam/query/duck"
 )
 
-// phrase says in Kalam's words what DuckDB says in its own. $1 is what the first group of match
-// has found.
+// phrase maps a DuckDB error message to a Kalam error. In message and hint, $1 expands to the first
+// capture group of match.
 type phrase struct {
 	match         *regexp.Regexp
 	code          problem.Code
 	message, hint string
 }
 
-// phrases are looked through in order.
+// phrases are tried in order.
 var phrases = []phrase{
 	{
 		regexp.MustCompile(`^Ambiguous reference to (?:column name|table) "(.+?)" \(use: ["'](.+?)["'] or ["'](.+?)["']`), problem.Ambiguous,
@@ -86,8 +86,7 @@ var phrases = []phrase{
 	{regexp.MustCompile(`(?i)^Type with name "?(.+?)"? does not exist`), problem.UnknownType, `type "$1" does not exist`, ""},
 }
 
-// Reword returns the error that Kalam gives in place of a message from DuckDB. It returns nil if
-// Kalam has no words of its own for it.
+// Reword returns the Kalam error that replaces a DuckDB message, or nil if there is no translation.
 func Reword(message string) *problem.Error {
 	for _, w := range phrases {
 		m := w.match.FindStringSubmatchIndex(message)
@@ -114,7 +113,7 @@ func isDay(typeName string) bool {
 	return typeName == "DATE" || strings.HasPrefix(typeName, "TIMESTAMP")
 }
 
-// meantType is the hint for a type that does not exist.
+// meantType returns the hint for a type that does not exist.
 func meantType(name string) string {
 	if near := suggest.Closest(name, expr.TypeNames()); near != "" {
 		return "did you mean " + strings.ToUpper(near) + "?"
@@ -122,15 +121,15 @@ func meantType(name string) string {
 	return ""
 }
 
-// NoFunction returns the error about a function or an operator that does not take arguments of
-// these types.
+// NoFunction returns the error for a function or operator that does not accept the given argument
+// types.
 func NoFunction(message, candidates string) *problem.Error {
 	call := strings.TrimSuffix(strings.TrimPrefix(message, "No function matches the given name and argument types '"), "'")
 	return notTaking(call, candidates)
 }
 
-// NoChoice returns the error about a call that DuckDB finds ambiguous, mostly because its arguments
-// are texts.
+// NoChoice returns the error for a call that DuckDB considers ambiguous, usually because its
+// arguments are strings.
 func NoChoice(message, candidates string) *problem.Error {
 	_, rest, _ := strings.Cut(message, `function call "`)
 	call, _, _ := strings.Cut(rest, `". In order`)
@@ -164,8 +163,8 @@ func notTaking(call, candidates string) *problem.Error {
 	return p.WithHint("it takes %s", strings.Join(takes, " or "))
 }
 
-// parameterTypes leaves the names of parameters out of a signature, and the slash behind those that
-// have none.
+// parameterTypes removes from a signature the parameter names and the slash that follows
+// positional-only parameters.
 func parameterTypes(signature string) string {
 	var types []string
 	for p := range strings.SplitSeq(signature, ", ") {
@@ -183,11 +182,11 @@ func isOperator(name string) bool { return strings.Trim(name, operatorLetters) =
 
 const operatorLetters = "+-*/<>=~!@#%^&|?"
 
-// filePath finds the names of data files.
+// filePath matches the paths of data files.
 var filePath = regexp.MustCompile(`["']?(?:[\w.-]*/)+[^\s"']*\.parquet["']?`)
 
-// Clean replaces DuckDB's names of types in a message by Kalam's, and removes the names of data
-// files and internal views.
+// Clean replaces DuckDB's type names in a message with Kalam's, and removes the names of data files
+// and internal views.
 func Clean(m string) string {
 	m = filePath.ReplaceAllString(m, "a data file")
 	return engineWords.Replace(m)

@@ -8,22 +8,24 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// Column is what a condition leaves of one column, in encoded keys.
+// Column describes the constraints that a condition places on one column. Ranges are expressed as
+// encoded keys.
 type Column struct {
-	Place int // in the schema
+	Place int // index in the schema
 	Type  expr.Type
 
-	// the column has one of Values; if there are none no row fulfils the condition
+	// Listed reports that the column must equal one of Values. If Values is empty, no row satisfies
+	// the condition.
 	Listed bool
-	Values []expr.Value // of the column's type, ascending, each once
+	Values []expr.Value // of the column's type, ascending and distinct
 
-	Ranged bool   // Low or High says something
-	Low    []byte // encodings from Low on
-	High   []byte // and before High; nil: no end
+	Ranged bool   // Low or High is set
+	Low    []byte // inclusive lower bound
+	High   []byte // exclusive upper bound; nil: unbounded
 }
 
-// take applies the limit of one condition. It reports whether exactly the rows with Values fulfil
-// that condition.
+// take applies the limit of one condition. It reports whether the condition is true for exactly the
+// rows that have one of Values.
 func (c *Column) take(l *expr.Limit) (whole bool) {
 	switch {
 	case l.None:
@@ -41,7 +43,7 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 		if l.Above {
 			low = After(low)
 		}
-		if low == nil { // nothing comes after it
+		if low == nil { // no key is greater
 			c.keep(nil)
 		} else {
 			c.from(low)
@@ -56,8 +58,8 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 	return false
 }
 
-// list leaves the values of a limit. Several values of a REAL may equal one of them, so they are
-// not listed.
+// list restricts the column to the values of a limit. A REAL column is not restricted, because
+// several of its values may equal one listed value.
 func (c *Column) list(values []expr.Value) (whole bool) {
 	if c.Type.Kind == expr.Real || !materializer.CanBeKey(c.Type.Kind) {
 		return false
@@ -67,7 +69,7 @@ func (c *Column) list(values []expr.Value) (whole bool) {
 		if v.Kind() != c.Type.Kind || v.Kind() == expr.Decimal {
 			var err error
 			if v, err = expr.CastValue(v, c.Type); err != nil {
-				continue // the column cannot hold it
+				continue // the column cannot hold this value
 			}
 		}
 		own = append(own, v)
@@ -83,14 +85,14 @@ func (c *Column) from(key []byte) {
 	}
 }
 
-// until excludes key and what follows; nil excludes nothing.
+// until excludes key and all greater keys. A nil key excludes nothing.
 func (c *Column) until(key []byte) {
 	if key != nil && (c.High == nil || bytes.Compare(key, c.High) < 0) {
 		c.Ranged, c.High = true, key
 	}
 }
 
-// keep leaves those of values that were possible before.
+// keep intersects the column's possible values with values.
 func (c *Column) keep(values []expr.Value) {
 	slices.SortFunc(values, expr.Compare)
 	values = slices.CompactFunc(values, func(a, b expr.Value) bool { return expr.Compare(a, b) == 0 })
@@ -103,7 +105,7 @@ func (c *Column) keep(values []expr.Value) {
 	c.Listed, c.Values = true, values
 }
 
-// After returns the first key that does not begin with prefix, nil if there is none.
+// After returns the first key after prefix that does not begin with it, or nil if there is none.
 func After(prefix []byte) []byte {
 	end := bytes.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {

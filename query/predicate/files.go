@@ -9,14 +9,14 @@ import (
 	"kalamlog.dev/kalam/materializer/datafile"
 )
 
-// Filter selects the row groups of data files that may hold rows which fulfil a condition.
+// Filter selects the row groups of data files that may contain rows that satisfy a condition.
 type Filter []bounded
 
-// bounded is a column with something to compare the bounds of row groups with.
+// bounded is a constrained column that can be compared with the bounds of row groups.
 type bounded struct {
 	Column
-	id   uint32   // of the column
-	keys [][]byte // of Values, ascending
+	id   uint32   // column ID
+	keys [][]byte // encoded Values, ascending
 }
 
 // Filter returns a filter for the row groups of the table's data files.
@@ -39,7 +39,7 @@ func (r *Rows) Filter() Filter {
 	return out
 }
 
-// Match reports whether a row group may hold a row that fulfils the condition.
+// Match reports whether a row group may contain a row that satisfies the condition.
 func (f Filter) Match(group datafile.Bounds) bool {
 	for i := range f {
 		r, known := group[f[i].id]
@@ -50,10 +50,10 @@ func (f Filter) Match(group datafile.Bounds) bool {
 	return true
 }
 
-// meets reports whether a value in the range is left.
+// meets reports whether the range contains a value that the constraints allow.
 func (b *bounded) meets(r datafile.Range) bool {
 	if r.Empty {
-		return false // no comparison is true of NULL
+		return false // no comparison with NULL is true
 	}
 	if b.Listed {
 		first := sort.Search(len(b.keys), func(i int) bool { return bytes.Compare(b.keys[i], r.Low) >= 0 })

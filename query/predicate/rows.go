@@ -8,27 +8,27 @@ import (
 	"kalamlog.dev/kalam/materializer"
 )
 
-// MaxKeys bounds how many keys, or beginnings of keys, a condition may name for the rows to be
-// addressed rather than searched.
+// MaxKeys is the maximum number of keys or key prefixes that are looked up directly. If a condition
+// lists more, the rows are scanned.
 const MaxKeys = 1000
 
-// Rows describes the rows of a table that a condition leaves. A row outside of them does not fulfil
-// the condition. A row among them may fulfil it, so the condition is still evaluated.
+// Rows describes the candidate rows of a table for a condition. No other row satisfies the
+// condition. A candidate does not necessarily satisfy it, so the condition must still be evaluated.
 type Rows struct {
 	Table   *materializer.Table
 	schema  *materializer.Schema
-	columns []Column // those that the condition says something about
+	columns []Column // the columns that the condition constrains
 	beyond  bool
 	user    string
 }
 
-// User returns the user whose rows of a user table are left, "" if those of all are.
+// User returns the user to whom the rows of a user table are restricted, or "" for all users.
 func (r *Rows) User() string { return r.user }
 
-// Of returns the rows that where leaves of t. A nil where leaves all rows; its parameters are
-// bound. A conjunct that expr does not know leaves all rows too, and so does day = '1/2/24', which
-// DuckDB refuses when it looks at a row. If user is not empty, only that user's rows of a user table
-// are left.
+// Of returns the candidate rows of t for where, whose parameters must be bound. A nil where selects
+// all rows. A conjunct that expr cannot compile excludes no rows. Neither does one such as day =
+// '1/2/24', which DuckDB rejects when it evaluates a row. If user is not empty, a user table is
+// restricted to that user's rows.
 func Of(t *materializer.Table, where expr.Node, user string) *Rows {
 	var known expr.Filter
 	conjuncts, fields, budget := expr.Conjuncts(where), t.Schema().Fields(), expr.DefaultBudget()
@@ -42,7 +42,7 @@ func Of(t *materializer.Table, where expr.Node, user string) *Rows {
 	return r
 }
 
-// Filtered is Of for a WHERE clause that was compiled with the columns of t.
+// Filtered is like Of, for a WHERE clause that was compiled with the columns of t.
 func Filtered(t *materializer.Table, where expr.Filter, user string) *Rows {
 	r := &Rows{Table: t, schema: t.Schema()}
 	if t.Kind == materializer.User && user != "" {
@@ -57,8 +57,8 @@ func Filtered(t *materializer.Table, where expr.Filter, user string) *Rows {
 	return r
 }
 
-// Column returns what the condition leaves of the column at a place in the schema. It returns nil
-// if the condition says nothing about the column.
+// Column returns the constraints on the column at an index in the schema, or nil if the condition
+// does not constrain it.
 func (r *Rows) Column(place int) *Column {
 	for i := range r.columns {
 		if r.columns[i].Place == place {
@@ -68,12 +68,11 @@ func (r *Rows) Column(place int) *Column {
 	return nil
 }
 
-// Columns returns the columns that the condition says something about.
+// Columns returns the columns that the condition constrains.
 func (r *Rows) Columns() []Column { return r.columns }
 
-// Keys returns the keys that the rows can have, each with one value for each column of the key. ok
-// is false if the condition does not fix every column of the key, or if there are more than
-// MaxKeys.
+// Keys returns the keys that the rows can have, each with one value per key column. ok is false if
+// the condition does not fix every key column, or if there are more than MaxKeys keys.
 func (r *Rows) Keys() (keys [][]expr.Value, ok bool) {
 	if r.Table.Kind == materializer.Stream || len(r.schema.Key) == 0 {
 		return nil, false
@@ -98,7 +97,7 @@ func (r *Rows) Keys() (keys [][]expr.Value, ok bool) {
 // SaysMore reports whether a row that has one of the keys may still fail the condition.
 func (r *Rows) SaysMore() bool { return r.beyond }
 
-// Partitions returns the partitions that can hold the rows.
+// Partitions returns the partitions that can contain the rows.
 func (r *Rows) Partitions() []log.PartitionID {
 	columns := make([][]expr.Value, len(r.schema.Key))
 	for i, place := range r.schema.Key {
@@ -115,7 +114,8 @@ func (r *Rows) isFloat(place int) bool {
 	return k == expr.Real || k == expr.Double
 }
 
-// column returns the entry of a column, which it makes if there is none. The next call may move it.
+// column returns the entry of a column, creating it if necessary. The next call may invalidate the
+// pointer.
 func (r *Rows) column(place int) *Column {
 	if c := r.Column(place); c != nil {
 		return c

@@ -15,18 +15,18 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 )
 
-// sight has what row policies leave to the caller of the tables of a query. A table of which the
-// caller sees all rows, or all of its own in a user table, is not in it.
+// boundPolicies holds the row policies of a query's tables, bound to the caller. It omits a table
+// if the caller can see all of its rows or, in a user table, all of the caller's own rows.
 type boundPolicies map[policyKey]*policy.Bound
 
-// sightKey says whose policies on a table are bound.
+// policyKey identifies a table and the user whose policies on it are bound.
 type policyKey struct {
 	table log.TableID
 	owner string // of a view that reads the table; empty: the caller
 }
 
-// sight binds the policies of a plan's tables to the caller: the caller's own, and those of the
-// owners of the views that read them.
+// bindPolicies binds the policies of a plan's tables to the caller. These are the caller's own
+// policies and those of the owners of the views that read the tables.
 func (e *Engine) bindPolicies(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (boundPolicies, error) {
 	var s boundPolicies
 	bind := func(policies *policy.Engine, t *materializer.Table, owner string) error {
@@ -56,7 +56,7 @@ func (e *Engine) bindPolicies(ctx context.Context, c *call.Call, p *Plan, change
 	return s, nil
 }
 
-// condition returns what the policies require of the rows of a scan, nil if none apply.
+// condition returns the condition that the policies impose on a scan, or nil if none apply.
 func (s boundPolicies) condition(of scan) (using expr.Node) {
 	if b := s[policyKey{table: of.table.ID}]; b != nil {
 		using = b.Using
@@ -78,19 +78,20 @@ func (e *Engine) isCurrent(s boundPolicies) bool {
 	return true
 }
 
-// snapshot is a Snapshot with the rows that the caller sees in it.
+// snapshot is a duck.Snapshot with the policies that determine which rows the caller can see.
 type snapshot struct {
 	*duck.Snapshot
 	policies boundPolicies
-	catalog  *materializer.Catalog // has the caller's rights
-	shared   bool                  // the queries of pivots read its views too
+	catalog  *materializer.Catalog // holds the caller's privileges
+	shared   bool                  // pivot queries also read its views
 }
 
-// reopened is how often a snapshot is taken again because a table that policies read has changed
-// meanwhile. After that the policies are bound once more: they are then newer than the rows.
+// maxReopens is the maximum number of times that a snapshot is reopened because a table that the
+// policies read has changed. After that, the policies are bound once more and are newer than the
+// rows.
 const maxReopens = 3
 
-// openSeen opens a snapshot, so that the policies are those of its moment.
+// openWithPolicies opens a snapshot and binds the policies as of the same moment.
 func (e *Engine) openWithPolicies(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending, open func() (*duck.Snapshot, error)) (*snapshot, error) {
 	for attempt := 0; ; attempt++ {
 		s, err := e.bindPolicies(ctx, c, p, changes)
@@ -120,16 +121,16 @@ func hidesOtherUsers(c *call.Call, t *materializer.Table) bool {
 	return t.Kind == materializer.User && c.Restricted() != ""
 }
 
-// wholeTables returns those tables of a plan that the caller may read without a view, and with all
-// rows. What is known of the others, such as their size, is not for the caller.
+// wholeTables returns the tables of a plan whose rows the caller may all read without a view.
+// Information about the other tables, such as their size, must not be shown to the caller.
 func (p *Plan) wholeTables(c *materializer.Catalog, caller identity.Caller) []*materializer.Table {
 	return slices.DeleteFunc(slices.Clone(p.Tables), func(t *materializer.Table) bool {
 		return !c.ShowsAllRows(caller, t) || !readsDirectly(c, caller, []reading{{table: t}})
 	})
 }
 
-// behind returns the SQL that reads source, which is what the scan reads, for the caller: those rows
-// alone that the caller sees exist for the query.
+// filteredSource returns SQL that restricts source, the input of the scan, to the rows that are
+// visible to the caller. Other rows do not exist for the query.
 func (p *Plan) filteredSource(ctx context.Context, c *call.Call, snap *snapshot, s scan, source string) (string, error) {
 	using := snap.policies.condition(s)
 	if using == nil && !hidesOtherUsers(c, s.table) {
@@ -159,8 +160,8 @@ func (p *Plan) filteredSource(ctx context.Context, c *call.Call, snap *snapshot,
 	return sql, nil
 }
 
-// harmless returns the conditions of a scan that cannot fail, for rows of others neither. DuckDB may
-// evaluate these first, which lets it skip row groups.
+// safeConditions returns the conditions of a scan that cannot fail, even on hidden rows. DuckDB may
+// evaluate them first, which lets it skip row groups.
 func (p *Plan) safeConditions(c *call.Call, s scan) []string {
 	where, known := p.withLiterals(s.where)
 	where, err := c.Fix(c.Widen(where, s.table.Fields()))

@@ -7,11 +7,11 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// DuckDB uses the arrow of x -> x + 1 for j->'a' too, where it then binds more weakly than all
-// other operators: j->'a' = '1' is j->('a' = '1'). In PostgreSQL, and in what Kalam evaluates by
-// itself, it binds as ->> does.
+// DuckDB parses the arrow in j->'a' like the lambda arrow in x -> x + 1, which has the lowest
+// precedence of all operators: j->'a' = '1' means j->('a' = '1'). In PostgreSQL and in Kalam's own
+// evaluator, it has the precedence of ->>.
 
-// lambdas marks the arguments of a function that are lambdas.
+// lambdas marks the arguments of a function that accepts lambdas.
 func lambdas(call map[string]any) {
 	name, _ := call["function_name"].(string)
 	if !slices.Contains(lambdaFunctions(), strings.ToLower(name)) {
@@ -28,7 +28,7 @@ func lambdaFunctions() []string {
 	}
 }
 
-// arrow notes an arrow that is no lambda's if DuckDB takes more for its right operand than is.
+// arrow records a JSON arrow if DuckDB has parsed too much as its right operand.
 func (w *walker) arrow(n map[string]any) {
 	right := member(n, "expr")
 	if n["is_lambda"] == true || slices.Contains([]any{"CONSTANT", "PARAMETER", "COLUMN_REF", "CAST"}, right["class"]) {
@@ -37,7 +37,8 @@ func (w *walker) arrow(n map[string]any) {
 	if w.allArrows == nil {
 		w.allArrows = parse.Arrows(w.Text)
 	}
-	// The arrows before it in a chain must bind as tightly, or they would take it into their operand.
+	// The preceding arrows of a chain need the same precedence, or this arrow would become part of
+	// their operand.
 	for ; n["class"] == "LAMBDA"; n = member(n, "lhs") {
 		if behind, _ := slices.BinarySearch(w.allArrows, firstPlace(member(n, "expr"))); behind > 0 {
 			w.Arrows = append(w.Arrows, w.allArrows[behind-1])

@@ -10,22 +10,22 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// In a subquery DuckDB and PostgreSQL may resolve one name to different things. Policies follow
-// PostgreSQL. A correlation that is lost this way turns a condition into one that holds for all rows
-// or none, so such names are refused.
+// In a subquery, DuckDB and PostgreSQL may resolve the same name differently. Policies follow
+// PostgreSQL. If a correlation is lost this way, the condition becomes true for all rows or for
+// none, so such names are rejected.
 
-// Catalog describes the tables and views that a query names.
+// Catalog describes the tables and views that a query references.
 type Catalog struct {
-	Schema string // of tables that are named without one
-	// Columns returns the columns that * shows, nil if they are not known.
+	Schema string // default schema of unqualified table names
+	// Columns returns the columns that * expands to, or nil if they are unknown.
 	Columns func(*Table) []string
 	// HasFields reports whether a column is JSON, a struct or a map, or a list of these.
 	HasFields func(t *Table, column string) bool
-	// Key returns the columns of the primary key, nil if there is none.
+	// Key returns the columns of the primary key, or nil if there is none.
 	Key func(*Table) []string
 }
 
-// CheckNames returns an error if DuckDB would resolve a name to something else than PostgreSQL.
+// CheckNames returns an error if DuckDB and PostgreSQL would resolve a name differently.
 func (s *Shape) CheckNames(catalog Catalog) error {
 	c := &nameChecker{Shape: s, origins: newOrigins(catalog)}
 	var first *problem.Error
@@ -47,7 +47,7 @@ func (s *Shape) CheckNames(catalog Catalog) error {
 type nameChecker struct {
 	*Shape
 	*origins
-	quoted    map[string]bool // names that the text has in quotes, once they are needed
+	quoted    map[string]bool // quoted names in the text; computed lazily
 	uses      map[string]int  // see mayBeColumn
 	documents *bool           // see hasDocuments
 }
@@ -73,7 +73,7 @@ func (c *nameChecker) isCalled(t *Table, names []string) bool {
 	return t != nil && strings.EqualFold(t.Name, names[1]) && strings.EqualFold(cmp.Or(t.Schema, c.Schema), names[0])
 }
 
-// isNearest reports whether the table of schema.table.column is the nearest one of its name.
+// isNearest reports whether the table in schema.table.column is the innermost table with that name.
 func (c *nameChecker) isNearest(r reference) bool {
 	in, _ := nearest(r.in, r.names[1])
 	return slices.ContainsFunc(in.sources, func(s *source) bool {
@@ -81,7 +81,7 @@ func (c *nameChecker) isNearest(r reference) bool {
 	})
 }
 
-// nearest returns the innermost source with an alias, and its level.
+// nearest returns the innermost source that has the given alias, and its level.
 func nearest(in *level, alias string) (*level, *source) {
 	for ; in != nil; in = in.outer {
 		if i := slices.IndexFunc(in.sources, func(s *source) bool { return strings.EqualFold(s.alias, alias) }); i >= 0 {
@@ -91,9 +91,9 @@ func nearest(in *level, alias string) (*level, *source) {
 	return nil, nil
 }
 
-// checkBare checks a name without a table. PostgreSQL takes the innermost column of that name. DuckDB
-// also stops at the alias of a table or of a select list and at a source that is not lateral, and the
-// two give different names to some columns.
+// checkBare checks an unqualified name. PostgreSQL resolves it to the innermost column with that
+// name. DuckDB also stops at a table alias, at a select-list alias and at a source that is not
+// lateral. The two also name some columns differently.
 func (c *nameChecker) checkBare(name string, in *level) *problem.Error {
 	if in != nil && len(in.sources) > 1 && c.among(in.sources, name).presence == present &&
 		slices.ContainsFunc(in.sources, func(s *source) bool { return c.of(s, name).presence == derived }) {
@@ -123,8 +123,9 @@ func (c *nameChecker) checkBare(name string, in *level) *problem.Error {
 	return nil
 }
 
-// checkQualified checks table.column. PostgreSQL takes the innermost table of that name. DuckDB
-// prefers a field of a nearer column, ignores case, and goes on if the table lacks the column.
+// checkQualified checks table.column. PostgreSQL uses the innermost table with that name. DuckDB
+// prefers a field of a nearer column, ignores case, and continues outward if the table lacks the
+// column.
 func (c *nameChecker) checkQualified(table, column string, from *level) *problem.Error {
 	in, s := nearest(from, table)
 	if s == nil {
@@ -163,7 +164,8 @@ func (c *nameChecker) checkQualified(table, column string, from *level) *problem
 	return nil
 }
 
-// isSpelledAlike reports whether PostgreSQL takes two names for the same, where DuckDB does.
+// isSpelledAlike reports whether two names that DuckDB considers equal are also equal in
+// PostgreSQL.
 func (c *nameChecker) isSpelledAlike(a, b string) bool {
 	if a == b {
 		return true
@@ -179,7 +181,7 @@ func (c *nameChecker) isSpelledAlike(a, b string) bool {
 	return (!c.quoted[a] || a == parse.LowerASCII(a)) && (!c.quoted[b] || b == parse.LowerASCII(b))
 }
 
-// hasFields reports whether sources may have a column of a name that is JSON, a struct or a map.
+// hasFields reports whether sources may have a JSON, struct or map column with the given name.
 func (c *nameChecker) hasFields(sources []*source, name string) bool {
 	return slices.ContainsFunc(sources, func(s *source) bool {
 		o := c.of(s, name)
@@ -187,7 +189,7 @@ func (c *nameChecker) hasFields(sources []*source, name string) bool {
 	})
 }
 
-// hasFieldsBeside is hasFields for all sources that a level sees, except one.
+// hasFieldsBeside applies hasFields to all sources that are visible at a level, except one.
 func (c *nameChecker) hasFieldsBeside(in *level, except *source, name string) bool {
 	for ; in != nil; in = in.outer {
 		if c.hasFields(slices.DeleteFunc(slices.Clone(in.sources), func(s *source) bool { return s == except }), name) {
@@ -197,8 +199,8 @@ func (c *nameChecker) hasFieldsBeside(in *level, except *source, name string) bo
 	return false
 }
 
-// mayBeColumn reports whether the query has a name other than as that of a table or as a qualifier.
-// Only then can COLUMNS, PIVOT and the like give it to a column.
+// mayBeColumn reports whether the query uses name other than as a table name or a qualifier. Only
+// then can COLUMNS, PIVOT and similar constructs give that name to a column.
 func (c *nameChecker) mayBeColumn(name string) bool {
 	if c.uses == nil {
 		c.uses = map[string]int{}

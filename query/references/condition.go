@@ -10,14 +10,14 @@ import (
 )
 
 // Conjunct is a condition of a WHERE clause that compares one column with constants. Its literals
-// are parameters with negative numbers, where -1 is the first of Shape.Literals. So a plan fits a
-// text that has other literals.
+// are replaced by parameters with negative numbers, where -1 is the first of Shape.Literals. A plan
+// can therefore be reused for a text with different literals.
 type Conjunct struct {
 	Column []string  // as written: [table.]column
-	node   expr.Node // with a column that has no name yet
+	node   expr.Node // its column is not named yet
 }
 
-// On returns the condition with the column's name in the table.
+// On returns the condition with name as the name of its column.
 func (c Conjunct) On(name string) expr.Node {
 	return expr.Rewrite(c.node, func(n expr.Node) expr.Node {
 		if _, ok := n.(expr.Column); ok {
@@ -27,7 +27,7 @@ func (c Conjunct) On(name string) expr.Node {
 	})
 }
 
-// conjuncts reads a WHERE clause of DuckDB's syntax tree.
+// conjuncts converts a WHERE clause of DuckDB's syntax tree.
 func (w *walker) conjuncts(node any) []Conjunct {
 	n, _ := node.(map[string]any)
 	if n["type"] == "CONJUNCTION_AND" {
@@ -44,7 +44,7 @@ func (w *walker) conjuncts(node any) []Conjunct {
 	return []Conjunct{c}
 }
 
-// condition reads what is true or false of one column, nil if it is not understood.
+// condition converts a predicate on one column. It returns nil if the form is not supported.
 func (w *walker) condition(c *Conjunct, n map[string]any) expr.Node {
 	switch n["class"] {
 	case "COMPARISON":
@@ -82,7 +82,8 @@ func comparisons() map[any]string {
 	}
 }
 
-// operands reads constants and one column, which it notes; nil if there is anything else.
+// operands converts constants and one column, which it records in c. It returns nil if there is any
+// other operand.
 func (w *walker) operands(c *Conjunct, nodes ...map[string]any) []expr.Node {
 	out := make([]expr.Node, len(nodes))
 	column := c.Column
@@ -101,7 +102,8 @@ func (w *walker) operands(c *Conjunct, nodes ...map[string]any) []expr.Node {
 	return out
 }
 
-// timed reads column > now() - INTERVAL '1 hour', and other comparisons of a column with a moment.
+// timed converts a comparison of a column with a time relative to the current time, such as column
+// > now() - INTERVAL '1 hour'.
 func (w *walker) timed(c *Conjunct, op string, n map[string]any) expr.Node {
 	var sides [2]expr.Node
 	for i, side := range []map[string]any{member(n, "left"), member(n, "right")} {
@@ -119,7 +121,7 @@ func (w *walker) timed(c *Conjunct, op string, n map[string]any) expr.Node {
 	return expr.Binary{Op: op, L: sides[0], R: sides[1]}
 }
 
-// moment reads now() and now() - INTERVAL '1 hour'.
+// moment converts expressions such as now() and now() - INTERVAL '1 hour'.
 func (w *walker) moment(n map[string]any) (expr.Node, bool) {
 	name, _ := n["function_name"].(string)
 	if names, ok := columnNames(n); ok && len(names) == 1 && strings.HasPrefix(strings.ToLower(names[0]), "current_") {
@@ -137,7 +139,7 @@ func (w *walker) moment(n map[string]any) (expr.Node, bool) {
 	return expr.Binary{Op: "-", L: now, R: back}, ok && isBack
 }
 
-// interval reads INTERVAL '1 hour'.
+// interval converts an expression such as INTERVAL '1 hour'.
 func (w *walker) interval(n map[string]any) (expr.Node, bool) {
 	if n["class"] != "CAST" || castType(n) != "INTERVAL" {
 		return nil, false
@@ -147,7 +149,7 @@ func (w *walker) interval(n map[string]any) (expr.Node, bool) {
 	return expr.Call{Name: "interval", Args: []expr.Node{text}}, ok
 }
 
-// constant reads a literal, a parameter, or one of them that is cast.
+// constant converts a literal or a parameter, with or without a cast.
 func (w *walker) constant(n map[string]any) (expr.Node, bool) {
 	switch n["class"] {
 	case "CONSTANT":
@@ -177,7 +179,7 @@ func (w *walker) castConstant(n map[string]any) (expr.Node, bool) {
 	return expr.Cast{X: x, Type: t}, ok && err == nil
 }
 
-// castType returns the name of the type that a cast names, "" if there is more to it than a name.
+// castType returns the name of a cast's target type, or "" if the type is more than a simple name.
 func castType(cast map[string]any) string {
 	to, _ := cast["type_expr"].(map[string]any)
 	if len(objects(to["children"])) > 0 || len(texts(member(to, "qualified_name")["path"])) != 1 {
@@ -187,8 +189,8 @@ func castType(cast map[string]any) string {
 	return strings.ToUpper(name)
 }
 
-// filter notes for the tables of a SELECT what its WHERE says of their rows. direct are those that
-// it names in FROM.
+// filter attaches the WHERE conditions of a SELECT to its tables. direct lists the tables that its
+// FROM clause names.
 func (w *walker) filter(n map[string]any, direct []*Table) {
 	places := filtered(n["from_table"])
 	if n["where_clause"] == nil || n["sample"] != nil || len(places) == 0 {
@@ -202,10 +204,10 @@ func (w *walker) filter(n map[string]any, direct []*Table) {
 	}
 }
 
-// filtered returns the places of the tables in a FROM clause of which rows that do not fulfil the
-// WHERE may be left out before they are joined: the comparisons that are looked at are never true
-// of the NULLs of an outer join. It is otherwise where another row then takes the place of the one
-// that is left out.
+// filtered returns the locations of the tables in a FROM clause to which the WHERE conditions can
+// be applied before the join. This is safe for outer joins, because the supported comparisons are
+// never true for the NULLs that they add. It is not safe for joins in which another row would
+// replace the removed one.
 func filtered(from any) []int {
 	n, _ := from.(map[string]any)
 	if n["sample"] != nil {

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// derivedName returns the name that PostgreSQL gives to an item of a select list, "" if it has none.
+// derivedName returns the name that PostgreSQL gives to a select-list item, or "" if it has none.
 func derivedName(item map[string]any) string {
 	if alias, _ := item["alias"].(string); alias != "" {
 		return alias
@@ -51,7 +51,8 @@ func derivedName(item map[string]any) string {
 	return ""
 }
 
-// isExpressionOf reports whether a column of a view is named after an expression that has name.
+// isExpressionOf reports whether a view's column is named after the text of an expression that
+// contains name.
 func isExpressionOf(column, name string) bool {
 	if !strings.ContainsAny(column, "([") && !strings.Contains(column, " COLLATE ") {
 		return false

@@ -21,19 +21,19 @@ func (w *walker) tableFunction(n map[string]any) {
 	w.fail(problem.New(problem.Forbidden, "table function %s is not allowed", name).WithHint("%s", hint).At(w.Position(place(n))))
 }
 
-// tableFunctions are the table functions that reach nothing but their arguments.
+// tableFunctions lists the table functions that access nothing but their arguments.
 func tableFunctions() []string {
 	return []string{"range", "generate_series", "unnest", "json_each", "json_tree", "repeat", "repeat_row"}
 }
 
-// scalarFunction lets a query call what reaches nothing but its arguments: not the server's
-// settings, files or other sessions' state.
+// scalarFunction allows only functions that access nothing but their arguments. Server settings,
+// files and the state of other sessions must stay inaccessible.
 func (w *walker) scalarFunction(n map[string]any) {
 	name, _ := n["function_name"].(string)
-	if strings.Contains(name, "`") { // DuckDB takes it for an operator
+	if strings.Contains(name, "`") { // DuckDB parses it as an operator
 		w.fail(problem.New(problem.SyntaxError, "syntax error at or near \"`\"").At(w.Position(strings.IndexByte(w.Text, '`'))).WithHint("names are quoted like \"this\""))
 	}
-	// the call of a table function holds one of this class
+	// The call of a table function contains a node of this class.
 	if slices.Contains(tableFunctions(), strings.ToLower(name)) {
 		return
 	}

@@ -8,18 +8,19 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// In HAVING, DuckDB prefers an alias of the select list to a column that is not grouped by itself. So
-// in SELECT n * 2 AS n ... GROUP BY n * 2 HAVING n * 2 > 1 it would apply the expression twice.
+// In HAVING, DuckDB prefers a select-list alias to a column that is not itself a grouping key. In
+// SELECT n * 2 AS n ... GROUP BY n * 2 HAVING n * 2 > 1, it would therefore apply the expression
+// twice.
 
-// GroupedColumn is a name in HAVING that PostgreSQL takes for a column and DuckDB for an alias.
+// GroupedColumn is a name in HAVING that PostgreSQL resolves to a column and DuckDB to an alias.
 type GroupedColumn struct {
 	At    int
 	Name  string
-	Table string // the alias of the source with which it means the column; "" if there is none
+	Table string // source alias that qualifies it as the column; "" if there is none
 }
 
-// GroupedColumns returns the aliases in HAVING that are valid as columns too: within a repeated
-// expression of GROUP BY, or because the key of their table is grouped.
+// GroupedColumns returns the aliases in HAVING that are also valid as columns, either within a
+// repeated GROUP BY expression or because the key of their table is grouped.
 func (s *Shape) GroupedColumns(catalog Catalog) []GroupedColumn {
 	var found []GroupedColumn
 	o := newOrigins(catalog)
@@ -41,7 +42,7 @@ type having struct {
 	found       []GroupedColumn
 }
 
-// part examines a part of the clause, and reports whether its parts have to be examined too.
+// part examines one node of the clause, and reports whether its children must be examined too.
 func (h *having) part(n map[string]any) bool {
 	if name, s := h.shadowed(n); s != nil {
 		if !h.isGrouped(s, name) && h.isKeyGrouped(s, s, name) {
@@ -62,8 +63,8 @@ func (h *having) part(n map[string]any) bool {
 	return n["type"] != "SELECT_NODE" && expr.FunctionKindOf(function) != expr.Aggregate
 }
 
-// shadowed returns the name and the source of a column that n names, if an alias gives that name to
-// something else. Of the columns of USING it returns the first.
+// shadowed returns the name and source of the column that n references, if an alias gives the same
+// name to another expression. For a USING column it returns the first source.
 func (h *having) shadowed(n map[string]any) (string, *source) {
 	names, _ := columnNames(n)
 	if len(names) != 1 || place(n) < 0 {
@@ -80,7 +81,7 @@ func (h *having) shadowed(n map[string]any) (string, *source) {
 	return "", nil
 }
 
-// isGrouped reports whether a column of a source is in GROUP BY by itself.
+// isGrouped reports whether a column of a source is itself a grouping key.
 func (h *having) isGrouped(s *source, column string) bool {
 	return slices.ContainsFunc(h.keys, func(key map[string]any) bool {
 		names, ok := columnNames(key)
@@ -88,8 +89,8 @@ func (h *having) isGrouped(s *source, column string) bool {
 	})
 }
 
-// isKeyGrouped reports whether each group has one row of the table that has a column. The table is
-// s or a part of it; the query knows its columns as those of outermost.
+// isKeyGrouped reports whether each group contains one row of the table that has the given column.
+// The table is s or a part of s. The query references its columns through outermost.
 func (h *having) isKeyGrouped(outermost, s *source, column string) bool {
 	if parts := joinedSources(s); parts != nil {
 		return len(s.names) > 0 && s.names[0] != "" || // a column list may rename any of the keys
@@ -109,8 +110,8 @@ func (h *having) isKeyGrouped(outermost, s *source, column string) bool {
 	})
 }
 
-// joinedSources returns the parts of a join that has an alias, and nil for any other source. DuckDB
-// parses such a join as a subquery whose star has no place in the text.
+// joinedSources returns the parts of a join that has an alias, or nil for any other source. DuckDB
+// parses such a join as a subquery whose star has no location in the text.
 func joinedSources(s *source) []*source {
 	if len(s.branches) != 1 || member(s.branches[0], "from_table")["type"] != "JOIN" {
 		return nil
@@ -123,7 +124,7 @@ func joinedSources(s *source) []*source {
 	return in.sources
 }
 
-// groupingExpressions returns what a SELECT groups by.
+// groupingExpressions returns the grouping keys of a SELECT.
 func groupingExpressions(query map[string]any, isColumn func(string) bool) []map[string]any {
 	items, keys := objects(query["select_list"]), objects(query["group_expressions"])
 	for i, key := range keys {
@@ -148,7 +149,7 @@ func isConstant(n map[string]any) bool {
 	return n["class"] == "CONSTANT" || n["class"] == "PARAMETER"
 }
 
-// aliased returns the item of a select list that has an alias, or nil.
+// aliased returns the select-list item with the given alias, or nil.
 func aliased(items []map[string]any, name string) map[string]any {
 	for _, item := range items {
 		if alias, _ := item["alias"].(string); strings.EqualFold(alias, name) {
@@ -158,7 +159,7 @@ func aliased(items []map[string]any, name string) map[string]any {
 	return nil
 }
 
-// visit calls f for the objects of a tree, and for their members as long as it returns true.
+// visit calls f for each object of a tree. It descends into an object only if f returns true.
 func visit(node any, f func(map[string]any) bool) {
 	switch n := node.(type) {
 	case []any:
@@ -174,8 +175,8 @@ func visit(node any, f func(map[string]any) bool) {
 	}
 }
 
-// sameExpression compares two trees, apart from places, aliases and the tables of columns. It also
-// ignores the values of constants, because a plan serves all texts that differ only in these.
+// sameExpression compares two trees, ignoring locations, aliases and column qualifiers. It also
+// ignores the values of constants, because one plan serves all texts that differ only in constants.
 func sameExpression(a, b any) bool {
 	switch a := a.(type) {
 	case []any:

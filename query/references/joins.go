@@ -9,10 +9,10 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// ByteJoins returns the places of each || whose result becomes a BLOB, in ascending order: see
-// expr.JoinBytes. A result becomes a BLOB by a cast, or because it is one of the columns stored.
-// The columns of subqueries and common table expressions are followed by their names. ByteJoins
-// can be called once: it releases the syntax tree, which a cached plan must not keep.
+// ByteJoins returns, in ascending order, the location of each || whose result becomes a BLOB (see
+// expr.JoinBytes). A result becomes a BLOB through a cast, or because it is one of the columns in
+// stored. Columns of subqueries and common table expressions are traced by name. ByteJoins can be
+// called only once: it releases the syntax tree, which a cached plan must not retain.
 func (s *Shape) ByteJoins(stored parse.ResultColumns) []int {
 	if s.root == nil {
 		return nil
@@ -36,12 +36,12 @@ func (s *Shape) ByteJoins(stored parse.ResultColumns) []int {
 	return slices.Sorted(maps.Keys(f.found))
 }
 
-// byteFlow follows values that become a BLOB back to the expressions that yield them.
+// byteFlow traces values that become a BLOB back to the expressions that produce them.
 type byteFlow struct {
-	joins  []int                     // every || of the text
+	joins  []int                     // location of every || in the text
 	casts  []map[string]any          // the operands of casts to BLOB
-	common map[string]map[string]any // the queries of common table expressions, by lower-case name
-	named  map[string][]func()       // follow the values that have a lower-case name
+	common map[string]map[string]any // CTE queries, by lower-case name
+	named  map[string][]func()       // trace the values of each lower-case name
 	seen   map[flowStep]bool
 	found  map[int]bool
 }
@@ -52,7 +52,7 @@ type flowStep struct {
 	column int
 }
 
-// collect notes the casts and the definitions of names.
+// collect records the casts and the definitions of names.
 func (f *byteFlow) collect(node any) {
 	if list, ok := node.([]any); ok {
 		for _, child := range list {
@@ -90,7 +90,7 @@ func (f *byteFlow) define(name string, follow func()) {
 	f.named[name] = append(f.named[name], follow)
 }
 
-// name follows the values that have a name, once.
+// name traces the values with the given name, at most once.
 func (f *byteFlow) name(name string) {
 	name = strings.ToLower(name)
 	all := f.named[name]
@@ -100,7 +100,7 @@ func (f *byteFlow) name(name string) {
 	}
 }
 
-// value follows an expression.
+// value traces an expression.
 func (f *byteFlow) value(n map[string]any) {
 	var operands []map[string]any
 	function, _ := n["function_name"].(string)
@@ -129,7 +129,7 @@ func (f *byteFlow) value(n map[string]any) {
 	}
 }
 
-// column follows the column of a query that has the index i.
+// column traces column i of a query.
 func (f *byteFlow) column(query map[string]any, i int) {
 	for _, part := range append(objects(query["children"]), member(query, "left"), member(query, "right")) {
 		if part != nil {
@@ -144,7 +144,7 @@ func (f *byteFlow) column(query map[string]any, i int) {
 	}
 }
 
-// source follows the column of a subquery or an item of FROM that has the index i.
+// source traces column i of a subquery or a FROM item.
 func (f *byteFlow) source(n map[string]any, i int) {
 	rows, _ := n["values"].([]any)
 	for _, row := range rows {

@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// Null is a column of a result that is NULL in every row and whose type follows from nothing else,
-// such as NULL or name || NULL. DuckDB calls it an INTEGER, PostgreSQL a text.
+// Null is a result column that is always NULL and whose type cannot be inferred, such as NULL or
+// name || NULL. DuckDB gives it the type INTEGER, and PostgreSQL the type text.
 type Null struct {
-	Place  int      // among the columns of the result; those behind a * count from the end: -1 is the last
-	Joined []string // column that || or an arithmetic operator joins with NULL, as written
-	Number bool     // the operator is arithmetic, and gives a value of the column's or number's type
-	Digits string   // the number that it joins with NULL, if that is no column
-	List   bool     // it is a list of NULLs
+	Place  int      // index in the result; after a *, counted from the end (-1 is the last)
+	Joined []string // column, as written, that || or arithmetic combines with NULL
+	Number bool     // the operator is arithmetic, so the type is that of the other operand
+	Digits string   // the other operand, if it is a number and not a column
+	List   bool     // the value is a list of NULLs
 }
 
-// Index returns the column's index among the n columns of the result, -1 if it is none of them.
+// Index returns the column's index in a result with n columns, or -1 if it is out of range.
 func (c Null) Index(n int) int {
 	i := c.Place
 	if i < 0 {
@@ -27,7 +27,7 @@ func (c Null) Index(n int) int {
 	return max(i, -1)
 }
 
-// nullsOf returns those columns of a query that DuckDB's syntax tree shows to be NULL.
+// nullsOf returns the columns of a query that are always NULL according to the syntax tree.
 func nullsOf(query map[string]any, in nullScope) []Null {
 	in = in.withTables(member(query, "cte_map"))
 	switch query["type"] {
@@ -60,7 +60,7 @@ func nullsIn(items []map[string]any, in nullScope) []Null {
 	for i, n := range items {
 		if first >= 0 && i > first {
 			if slices.ContainsFunc(items[i:], spread) {
-				continue // it is not known how many columns are on either side
+				continue // the number of columns is unknown on both sides
 			}
 			i -= len(items)
 		}
@@ -72,13 +72,13 @@ func nullsIn(items []map[string]any, in nullScope) []Null {
 	return out
 }
 
-// isWhole reports whether an item is a * that leaves out no column.
+// isWhole reports whether an item is a * that omits no column.
 func isWhole(n map[string]any) bool {
 	replaced, _ := n["replace_list"].([]any)
 	return n["class"] == "STAR" && n["columns"] != true && len(texts(n["exclude_list"])) == 0 && len(replaced) == 0
 }
 
-// spreads reports whether an item of a select list may be several columns, as * and unnest are.
+// spreads reports whether a select-list item may expand to several columns, as * and unnest do.
 func spreads(node any) bool {
 	switch n := node.(type) {
 	case []any:
@@ -96,7 +96,7 @@ func spreads(node any) bool {
 	return false
 }
 
-// alwaysNull reports whether an expression is NULL without a type.
+// alwaysNull reports whether an expression is an untyped NULL.
 func alwaysNull(n map[string]any, in nullScope) (of Null, ok bool) {
 	name, _ := n["function_name"].(string)
 	args := arguments(n)
@@ -140,7 +140,7 @@ func isList(n map[string]any) bool {
 	return n["function_name"] == "list_value" || n["type"] == "ARRAY_CONSTRUCTOR"
 }
 
-// allNull is alwaysNull for an expression that has the value of one of ns.
+// allNull implements alwaysNull for an expression whose value is one of ns.
 func allNull(ns []map[string]any, in nullScope) (of Null, ok bool) {
 	for i, n := range ns {
 		next, ok := alwaysNull(n, in)
@@ -154,7 +154,7 @@ func allNull(ns []map[string]any, in nullScope) (of Null, ok bool) {
 	return of, len(ns) > 0
 }
 
-// joinedNull is alwaysNull for a || b.
+// joinedNull implements alwaysNull for a || b.
 func joinedNull(a, b map[string]any, in nullScope) (of Null, ok bool) {
 	ofA, nullA := alwaysNull(a, in)
 	ofB, nullB := alwaysNull(b, in)
@@ -172,7 +172,8 @@ func joinedNull(a, b map[string]any, in nullScope) (of Null, ok bool) {
 	return of, nullA || nullB
 }
 
-// sumNull is alwaysNull for a + b where one of them is a column or a number with a point.
+// sumNull implements alwaysNull for a + b, where one operand is a column or a number with a decimal
+// point.
 func sumNull(a, b map[string]any, in nullScope) (of Null, ok bool) {
 	for _, n := range [][2]map[string]any{{a, b}, {b, a}} {
 		_, null := alwaysNull(n[0], in)
@@ -187,20 +188,20 @@ func sumNull(a, b map[string]any, in nullScope) (of Null, ok bool) {
 	return Null{}, false
 }
 
-// nullScope is what a part of a query can name that may be NULL.
+// nullScope holds the untyped NULL columns that are visible in a part of a query.
 type nullScope struct {
-	tables map[string]nullTable // those of WITH, by name in lower case
-	source nullTable            // what FROM consists of, if it is one subquery or table of WITH
+	tables map[string]nullTable // common table expressions, by lower-case name
+	source nullTable            // the FROM clause, if it is a single subquery or CTE
 }
 
-// nullTable is a query as it is seen in FROM.
+// nullTable is a query that is used as a FROM item.
 type nullTable struct {
 	name    string
 	nulls   []Null
-	columns []string // the name of each of nulls, "" if it is not known
+	columns []string // name of each of nulls; "" if unknown
 }
 
-// nullTableOf returns a query as a table. columns are the names that follow that of the table.
+// nullTableOf returns a query as a table. columns is the column list after the table's name.
 func nullTableOf(query map[string]any, columns []string, in nullScope) nullTable {
 	items := objects(query["select_list"])
 	known := len(columns) == 0 && !slices.ContainsFunc(items, func(n map[string]any) bool { return spreads(n) })
@@ -217,11 +218,11 @@ func nullTableOf(query map[string]any, columns []string, in nullScope) nullTable
 	return t
 }
 
-// withTables adds the tables of a WITH.
+// withTables adds the common table expressions of a WITH clause.
 func (s nullScope) withTables(ctes map[string]any) nullScope {
 	s.source = nullTable{}
 	entries := objects(ctes["map"])
-	if len(s.tables)+len(entries) > maxCommonTables { // the walker refuses the query
+	if len(s.tables)+len(entries) > maxCommonTables { // the walker rejects the query
 		return s
 	}
 	for _, entry := range entries {
@@ -238,7 +239,7 @@ func (s nullScope) withTables(ctes map[string]any) nullScope {
 	return s
 }
 
-// from returns the scope of a SELECT with a FROM clause.
+// from returns the scope of a SELECT with the given FROM clause.
 func (s nullScope) from(clause map[string]any) nullScope {
 	columns := texts(clause["column_name_alias"])
 	name, _ := clause["table_name"].(string)
@@ -256,7 +257,7 @@ func (s nullScope) from(clause map[string]any) nullScope {
 	return s
 }
 
-// named is alwaysNull for a column.
+// named implements alwaysNull for a column reference.
 func (t nullTable) named(names []string) (Null, bool) {
 	last := len(names) - 1
 	for i, n := range t.nulls {

@@ -6,24 +6,24 @@ import (
 	"strings"
 )
 
-// presence says whether a source has a column.
+// presence describes whether a source has a column.
 type presence uint8
 
 const (
 	absent   presence = iota
 	derived           // only in PostgreSQL, which derives the name from an expression such as id::int
 	extra             // only in DuckDB
-	possible          // not known
+	possible          // unknown
 	present
 )
 
 // origin describes a column of a source.
 type origin struct {
 	presence presence
-	scalar   bool // it certainly has no fields
+	scalar   bool // the column is known to have no fields
 }
 
-// origins follows columns through the select lists of subqueries and common table expressions.
+// origins traces columns through the select lists of subqueries and common table expressions.
 type origins struct {
 	Catalog
 	columns map[*Table][]string
@@ -40,7 +40,7 @@ func newOrigins(catalog Catalog) *origins {
 	return &origins{Catalog: catalog, columns: map[*Table][]string{}, lists: map[*level]*selectList{}, known: map[originKey]origin{}}
 }
 
-// among returns the origin of a name in the first of the sources that has it.
+// among returns the origin of a name in the first source that has it.
 func (o *origins) among(sources []*source, name string) origin {
 	var best origin
 	for _, s := range sources {
@@ -72,11 +72,11 @@ func (o *origins) of(s *source, name string) origin {
 	return found
 }
 
-// selectList has what is needed of a SELECT for each name that is looked up in it.
+// selectList caches the properties of a SELECT that every name lookup needs.
 type selectList struct {
 	items     []map[string]any
-	names     []string // by item: see derivedName
-	open      []bool   // by item: it may have other names than that
+	names     []string // for each item; see derivedName
+	open      []bool   // for each item: it may also have other names
 	firstStar int      // len(items) if there is none
 }
 
@@ -99,8 +99,8 @@ func (o *origins) listOf(in *level, query map[string]any) *selectList {
 	return list
 }
 
-// inSelect returns the origin of a column in one SELECT of a source. place is the index of name
-// among the source's names, or -1.
+// inSelect returns the origin of a column in one SELECT of a source. place is the index of name in
+// s.names, or -1.
 func (o *origins) inSelect(s *source, query map[string]any, name string, place int) origin {
 	in, _ := query[levelMember].(*level)
 	switch {
@@ -135,7 +135,7 @@ func (o *origins) inSelect(s *source, query map[string]any, name string, place i
 	return best
 }
 
-// derives reports whether PostgreSQL gives a name to an item of a select list.
+// derives reports whether PostgreSQL gives the name to a select-list item.
 func (o *origins) derives(item map[string]any, name string) bool {
 	if item["subquery_type"] == "SCALAR" {
 		query := branchesOf(member(member(item, "subquery"), "node"))[0]
@@ -147,8 +147,8 @@ func (o *origins) derives(item map[string]any, name string) bool {
 	return strings.EqualFold(derivedName(item), name)
 }
 
-// inFunction returns the origin of a column of a source that is no table or query. name is in lower
-// case, and not in the column list of the alias.
+// inFunction returns the origin of a column of a source that is neither a table nor a query. name
+// must be in lower case, and must not be in the alias's column list.
 func inFunction(s *source, name string) origin {
 	switch s.kind {
 	case "EMPTY":
@@ -202,9 +202,9 @@ func (o *origins) inTable(s *source, name string, place int) origin {
 
 func isNull(n map[string]any) bool { return member(n, "literal")["kind"] == "NULL_LITERAL" }
 
-// isScalar reports whether an expression certainly has no fields.
+// isScalar reports whether an expression is known to have no fields.
 func (o *origins) isScalar(in *level, n map[string]any) bool {
-	var inputs []map[string]any // the expression has fields only if one of these has
+	var inputs []map[string]any // the expression has fields only if one of these does
 	switch n["class"] {
 	case "COMPARISON", "CONJUNCTION", "BETWEEN", "CONSTANT":
 	case "CAST":
@@ -252,7 +252,7 @@ func typeName(t map[string]any) string {
 	return strings.Join(names, " ")
 }
 
-// inStar returns the origin of a name among the columns that an item shows if it is a star.
+// inStar returns the origin of a name among the columns that item expands to, if it is a star.
 func (o *origins) inStar(in *level, item map[string]any, name string) origin {
 	table, _ := item["relation_name"].(string)
 	switch {
@@ -273,8 +273,8 @@ func (o *origins) inStar(in *level, item map[string]any, name string) origin {
 	return origin{presence: possible}
 }
 
-// cached calls among once for each name and each level or source. Otherwise the work would
-// double with each common table expression that reads the previous one twice.
+// cached calls among once per name and level or source. Otherwise the work would double with each
+// common table expression that reads the previous one twice.
 func (o *origins) cached(of any, sources []*source, name string) origin {
 	key := originKey{of, strings.ToLower(name)}
 	found, known := o.known[key]

@@ -8,10 +8,11 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// DuckDB takes PIVOT t ON state in two statements: one makes an ENUM of the states, the other is
-// PIVOT t ON state IN that type. Its parser gets the text with the name of that type.
+// DuckDB executes PIVOT t ON state as two statements: the first creates an ENUM of the states, and
+// the second is PIVOT t ON state IN that type. Its parser is therefore given a text that includes
+// the name of the type.
 
-// EnumOf returns the name of the type whose values are the columns of a pivot. The same values have
+// EnumOf returns the name of the type whose values are the columns of a pivot. Equal values produce
 // the same name.
 func EnumOf(p parse.Pivot) string {
 	h := fnv.New64a()
@@ -23,7 +24,7 @@ func EnumOf(p parse.Pivot) string {
 // parenthesis is inserted before it.
 func BehindPivot(p parse.Pivot) string { return ") IN " + EnumOf(p) }
 
-// named returns the text with the types of the pivots' values.
+// named returns text with the name of each pivot's type inserted.
 func named(text string, pivots []parse.Pivot) string {
 	var b strings.Builder
 	last := 0
@@ -34,7 +35,7 @@ func named(text string, pivots []parse.Pivot) string {
 	return b.String() + text[last:]
 }
 
-// unnamed turns a byte of the text that named returns into one of the text without the types.
+// unnamed converts a byte offset in the result of named to an offset in the original text.
 func unnamed(at int, pivots []parse.Pivot) int {
 	for _, p := range pivots {
 		if at > p.Start {
@@ -47,7 +48,7 @@ func unnamed(at int, pivots []parse.Pivot) int {
 	return at
 }
 
-// relocate does the same for the places in a syntax tree.
+// relocate applies unnamed to all locations in a syntax tree.
 func relocate(node any, pivots []parse.Pivot) {
 	if len(pivots) == 0 {
 		return

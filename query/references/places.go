@@ -7,11 +7,12 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// DuckDB's syntax tree does not tell where the table of TABLE t, DESCRIBE t and SUMMARIZE t is
-// named, nor the * that FROM t stands for, nor the text of DATE '2024-01-01'. They are looked for
-// in the text.
+// DuckDB's syntax tree has no location for the table in TABLE t, DESCRIBE t and SUMMARIZE t, for
+// the implicit * of FROM t, or for the string in DATE '2024-01-01'. The functions in this file
+// search the text for them.
 
-// placeOf returns where a table without a place is named, -1 if nowhere. Each place is given once.
+// placeOf returns the location of a table that has none in the tree, or -1 if it is not found. Each
+// location is returned only once.
 func (w *walker) placeOf(r *Table) int {
 	if w.unplaced == nil {
 		w.unplaced = map[string][]int{}
@@ -34,7 +35,7 @@ func (w *walker) placeOf(r *Table) int {
 	return places[0]
 }
 
-// fromOf returns where the FROM of a clause begins, -1 if it is not there.
+// fromOf returns the location of a clause's FROM keyword, or -1 if it is not found.
 func (w *walker) fromOf(clause any) int {
 	if w.froms == nil {
 		w.froms = parse.Keywords(w.Text, "from")
@@ -47,7 +48,7 @@ func (w *walker) fromOf(clause any) int {
 	return w.froms[behind-1].Start
 }
 
-// placeTyped gives the text of DATE '2024-01-01' its place, which is behind the type's.
+// placeTyped sets the location of the string in DATE '2024-01-01', which follows the type name.
 func (w *walker) placeTyped(cast map[string]any) {
 	child, of := member(cast, "child"), member(cast, "type_expr")
 	length, _ := of["query_location_length"].(float64)
@@ -57,7 +58,7 @@ func (w *walker) placeTyped(cast map[string]any) {
 	}
 }
 
-// firstPlace returns the first place in a part of a syntax tree, -1 if there is none.
+// firstPlace returns the lowest location in a subtree, or -1 if there is none.
 func firstPlace(node any) int {
 	first := -1
 	see := func(at int) {

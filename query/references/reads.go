@@ -8,25 +8,25 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// Read is a place where a query reads a column of a table.
+// Read is a location at which a query reads a column of a table.
 type Read struct {
 	Table  *Table
 	Column string
-	At     int // byte in the text, -1 if unknown
-	// Shadowed says that a nearer source has the name too. The name is not ASCII, so it depends on
-	// its spelling whether DuckDB finds it there.
+	At     int // byte offset in the text; -1 if unknown
+	// Shadowed reports that a nearer source also has the name. The name is not ASCII, so its
+	// spelling determines whether DuckDB resolves it to that source.
 	Shadowed bool
 }
 
-// SameName reports whether DuckDB takes two names for the same: it ignores only the case of ASCII
-// letters.
+// SameName reports whether DuckDB considers two names equal. It ignores the case of ASCII letters
+// only.
 func SameName(a, b string) bool {
 	return len(a) == len(b) && parse.LowerASCII(a) == parse.LowerASCII(b)
 }
 
 // Reads resolves the names and stars of a query as DuckDB does, and returns the columns that they
-// stand for. columnsOf returns the columns that * shows of a table or view, nil if they are not
-// known. Where the syntax does not decide, Reads returns every column that may be meant.
+// refer to. columnsOf returns the columns that * expands to for a table or view, or nil if they are
+// unknown. If the syntax is ambiguous, Reads returns every candidate column.
 func (s *Shape) Reads(columnsOf func(*Table) []string) []Read {
 	r := &resolver{columns: map[*Table][]string{}, seen: map[readKey]bool{}}
 	for _, t := range s.Tables {
@@ -45,8 +45,8 @@ func (s *Shape) Reads(columnsOf func(*Table) []string) []Read {
 	return r.reads
 }
 
-// Mentions reports whether a name outside of the places in except could stand for a column of t, or
-// for its whole row. Unlike Reads it ignores scopes, so it does not depend on how DuckDB resolves
+// Mentions reports whether a name at a location not in except could refer to the given column of t,
+// or to its whole row. Unlike Reads it ignores scopes, so it does not depend on how DuckDB resolves
 // them.
 func (s *Shape) Mentions(t *Table, column string, except []int) bool {
 	alias := cmp.Or(t.Alias, t.Name)
@@ -61,11 +61,11 @@ func (s *Shape) Mentions(t *Table, column string, except []int) bool {
 	})
 }
 
-// resolver finds the columns of one reference after the other.
+// resolver resolves references to columns, one reference at a time.
 type resolver struct {
 	*reference
 	columns map[*Table][]string
-	seen    map[readKey]bool // columns that a star has read already
+	seen    map[readKey]bool // columns that a star has already read
 	reads   []Read
 
 	shadowed bool // see Read
@@ -76,7 +76,7 @@ type readKey struct {
 	column int
 }
 
-// namesOf returns the names that the query knows the columns of a source by.
+// namesOf returns the names under which a source's columns are visible in the query.
 func (r *resolver) namesOf(s *source) []string {
 	columns := r.columns[s.table]
 	if len(s.names) == 0 {
@@ -85,7 +85,7 @@ func (r *resolver) namesOf(s *source) []string {
 	return slices.Concat(s.names, columns[min(len(s.names), len(columns)):])
 }
 
-// read notes the columns of a source that have a name, and reports whether there are any.
+// read records the columns of a source that have the given name, and reports whether there are any.
 func (r *resolver) read(s *source, name string) (found bool) {
 	for i, n := range r.namesOf(s) {
 		if !strings.EqualFold(n, name) {
@@ -98,7 +98,7 @@ func (r *resolver) read(s *source, name string) (found bool) {
 	return found
 }
 
-// readRow notes all columns of a source that the reference does not leave out.
+// readRow records all columns of a source that the reference does not exclude.
 func (r *resolver) readRow(s *source) {
 	names := r.namesOf(s)
 	for i, column := range r.columns[s.table] {
@@ -110,7 +110,7 @@ func (r *resolver) readRow(s *source) {
 	}
 }
 
-// isCommon reports whether the other side of a NATURAL JOIN may have a column.
+// isCommon reports whether the other side of a NATURAL JOIN may have the named column.
 func (r *resolver) isCommon(name string) bool {
 	return slices.ContainsFunc(r.common, func(s *source) bool {
 		return !s.complete && r.columns[s.table] == nil || hasName(r.namesOf(s), name)
@@ -134,8 +134,8 @@ func (r *resolver) resolveStar() {
 	}
 }
 
-// resolveName looks for a name from the innermost query outwards. At each level it may be a column,
-// with a table before it or fields after it, or else the whole row of a table.
+// resolveName looks up a name from the innermost query outward. At each level it may be a column,
+// optionally preceded by a table or followed by fields, or else the whole row of a table.
 func (r *resolver) resolveName() {
 	last := len(r.names) - 1
 	for in := r.in; in != nil; in = in.outer {

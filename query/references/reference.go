@@ -9,47 +9,48 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// tableMember is the member in which the walker leaves the *Table of a BASE_TABLE node.
+// tableMember is the key under which the walker stores the *Table of a BASE_TABLE node.
 const tableMember = "kalam_table"
 
-// levelMember is the member in which the collector leaves the *level of a SELECT_NODE.
+// levelMember is the key under which the collector stores the *level of a SELECT_NODE.
 const levelMember = "kalam_level"
 
-// byNameMember marks the first SELECT of a UNION BY NAME, whose result may have further columns.
+// byNameMember marks the first SELECT of a UNION BY NAME, whose result may have additional columns.
 const byNameMember = "kalam_by_name"
 
 // source is one item of a FROM clause.
 type source struct {
 	table    *Table // nil: a subquery, a common table expression or a function
 	alias    string
-	names    []string // of its first columns; "" where the name is not known
-	complete bool     // names has all columns
+	names    []string // of its leading columns; "" if unknown
+	complete bool     // names lists all columns
 
-	branches []map[string]any // the SELECTs of a subquery or a common table expression
-	kind     string           // of another source: the name of its function, or the type of its node
+	branches []map[string]any // the SELECTs of a subquery or CTE
+	kind     string           // for other sources: the function name or node type
 }
 
-// level has the sources that a part of a query sees, before those of the queries around it.
+// level holds the sources that are visible in a part of a query. They take precedence over those of
+// enclosing queries.
 type level struct {
 	sources []*source
 	outer   *level
-	lateral bool // the sources may or may not be visible, so they hide none of the outer ones
-	hidden  bool // DuckDB sees the sources, but PostgreSQL does not, because LATERAL is missing
+	lateral bool // the sources may be invisible, so they do not hide outer ones
+	hidden  bool // LATERAL is missing: the sources are visible only in DuckDB
 
-	aliases []string // of the select list, where DuckDB prefers them to columns of outer queries
-	derived []string // names that only PostgreSQL gives to the select list, where they can be used
+	aliases []string // select-list aliases that DuckDB prefers to outer columns
+	derived []string // select-list names that only PostgreSQL derives, where usable
 }
 
-// reference is a place where a query reads columns.
+// reference is a location at which a query reads columns.
 type reference struct {
-	at     int // byte in the text, -1 if unknown
+	at     int // byte offset in the text; -1 if unknown
 	in     *level
-	names  []string  // of a column as written; of a star, its table if it has one
+	names  []string  // the column as written, or the qualifier of a star
 	star   bool      // all columns
-	except []string  // that a star excludes
-	common []*source // NATURAL JOIN: a star only reads the columns that these may have too
+	except []string  // columns that a star excludes
+	common []*source // NATURAL JOIN: a star reads only columns that these may also have
 
-	item     bool // it is an item of a select list, without an alias
+	item     bool // it is a select-list item without an alias
 	inLambda bool // it may be the parameter of a lambda
 }
 
@@ -57,11 +58,11 @@ type reference struct {
 type collector struct {
 	shape  *Shape
 	text   string             // in lower case
-	common map[string]*source // common table expressions that are in scope, by lower-case name
+	common map[string]*source // CTEs in scope, by lower-case name
 	found  []reference
 
-	lateral  bool // the text has that keyword
-	inLambda bool // the walk is within a lambda
+	lateral  bool // the text contains LATERAL
+	inLambda bool // the current node is inside a lambda
 }
 
 // collect finds the references and the names of sources in the syntax tree.
@@ -83,7 +84,7 @@ func (c *collector) walk(node any, in *level) {
 	}
 }
 
-// members walks the members of n except some.
+// members walks all members of n that are not listed in except.
 func (c *collector) members(n map[string]any, in *level, except ...string) {
 	for k, v := range n {
 		if !slices.Contains(except, k) {
@@ -102,7 +103,7 @@ func (c *collector) object(n map[string]any, in *level) {
 	case "SELECT_NODE":
 		c.selectNode(n, in)
 		return
-	case "BASE_TABLE": // in a kind of node that is not known here
+	case "BASE_TABLE": // inside an unknown kind of node
 		c.readAll(c.from(n, in))
 		return
 	}
@@ -129,7 +130,7 @@ func (c *collector) commonTables(entries []map[string]any, in *level) {
 	}
 }
 
-// expression notes the reference that n itself is.
+// expression records n if n itself is a reference.
 func (c *collector) expression(n map[string]any, in *level) {
 	r := reference{at: place(n), in: in, inLambda: c.inLambda}
 	switch n["class"] {
@@ -173,7 +174,7 @@ func (c *collector) selectNode(n map[string]any, outer *level) {
 		}
 	}
 	c.walk(n["where_clause"], &level{sources: in.sources, outer: outer, aliases: aliases})
-	key := func(by map[string]any) { // only a name by itself may mean an item of the select list
+	key := func(by map[string]any) { // only a bare name can refer to a select-list item
 		if _, isName := columnNames(by); isName {
 			c.walk(by, &level{sources: in.sources, outer: outer, derived: derived})
 		} else {
@@ -252,7 +253,8 @@ func (c *collector) join(n map[string]any, outer *level) []*source {
 	return both
 }
 
-// pivot notes what PIVOT and UNPIVOT read. Without GROUP BY they read all columns of their source.
+// pivot records the columns that PIVOT and UNPIVOT read. Without GROUP BY they read all columns of
+// their source.
 func (c *collector) pivot(n map[string]any, outer *level) {
 	in := &level{sources: c.from(member(n, "source"), outer), outer: outer}
 	c.members(n, in, "source")
@@ -269,7 +271,7 @@ func (c *collector) readAll(sources []*source) {
 	c.found = append(c.found, reference{at: -1, in: &level{sources: sources}, star: true})
 }
 
-// resultOf returns the result of a query as a source whose first columns are renamed.
+// resultOf returns the result of a query as a source whose leading columns are renamed.
 func resultOf(query map[string]any, renamed []string) *source {
 	s := &source{branches: branchesOf(query)}
 	query = s.branches[0]
@@ -305,9 +307,9 @@ func branchesOf(query map[string]any) []map[string]any {
 	return all
 }
 
-// renamed returns a copy of s whose first columns have other names.
+// renamed returns a copy of s whose leading columns are renamed.
 func (s source) renamed(names []string) *source {
-	if len(names) > 0 && !s.complete { // a star may stand for any number of them
+	if len(names) > 0 && !s.complete { // a star may expand to any number of columns
 		return &source{names: names, branches: s.branches}
 	}
 	s.names = slices.Concat(names, s.names[min(len(names), len(s.names)):])

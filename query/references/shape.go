@@ -14,40 +14,40 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// Shape describes what a query names. It is read from DuckDB's own syntax tree, so it misses
-// nothing that DuckDB would run.
+// Shape describes what a query references. It is derived from DuckDB's own syntax tree, so it
+// includes everything that DuckDB would execute.
 type Shape struct {
 	Text      string // without the clauses in AsOf
 	Tables    []*Table
 	Stars     []*Star
 	Columns   []Column
-	Natural   bool          // it has a NATURAL JOIN
-	Literals  []int         // where those begin that the tables' conditions compare with
+	Natural   bool          // the query has a NATURAL JOIN
+	Literals  []int         // offsets of the literals in the tables' conditions
 	AsOf      []parse.AsOf  // the time travel clauses of its tables
-	Nulls     []Null        // columns of the result that are NULL and have no type
-	Pivots    []parse.Pivot // whose columns are to be found before the query runs
-	Questions int           // parameters that are written ?
-	Arrows    []int         // that have to bind more tightly than DuckDB has them
-	Clock     bool          // it may ask for the time
+	Nulls     []Null        // result columns that are untyped NULLs
+	Pivots    []parse.Pivot // their columns must be determined before the query runs
+	Questions int           // number of ? parameters
+	Arrows    []int         // offsets of arrows that need a higher precedence
+	Clock     bool          // the query may read the current time
 
 	references []reference      // see Reads
 	havings    []map[string]any // the SELECTs that have HAVING
-	names      map[string]bool  // of all sources and common table expressions, in lower case
+	names      map[string]bool  // of all sources and CTEs, in lower case
 	root       map[string]any   // the syntax tree if the text has ||, for ByteJoins
 }
 
-// Table is one place where a query names a table.
+// Table is one reference to a table in a query.
 type Table struct {
-	Schema, Name string // as DuckDB's parser read them
+	Schema, Name string // as parsed by DuckDB
 	Alias        string
-	Renamed      int        // how many of its first columns the alias renames
-	At           int        // byte in the text, -1 if unknown
-	CTE          bool       // it names a common table expression
-	Listed       bool       // within a select list: DuckDB names the column after the whole text
-	Where        []Conjunct // that rows of the answer fulfil, as far as they are understood
+	Renamed      int        // number of leading columns that the alias renames
+	At           int        // byte offset in the text; -1 if unknown
+	CTE          bool       // it refers to a common table expression
+	Listed       bool       // inside a select list, where DuckDB names the column after the text
+	Where        []Conjunct // the supported conditions that result rows satisfy
 }
 
-// Star is one * of a select list, with the tables that it may show directly.
+// Star is one * in a select list, with the tables whose columns it may expand to directly.
 type Star struct {
 	At      int
 	Tables  []*Table
@@ -55,13 +55,13 @@ type Star struct {
 	Columns bool     // COLUMNS(...)
 }
 
-// Column is one place where a query names a column.
+// Column is one reference to a column in a query.
 type Column struct {
 	Names []string
 	At    int
 }
 
-// syntaxTree is DuckDB's answer to json_serialize_sql.
+// syntaxTree is the result of DuckDB's json_serialize_sql.
 type syntaxTree struct {
 	Error      bool              `json:"error"`
 	Type       string            `json:"error_type"`
@@ -70,7 +70,7 @@ type syntaxTree struct {
 	Statements []json.RawMessage `json:"statements"`
 }
 
-// Of lets DuckDB parse a query and returns its shape. It refuses a query that is not a SELECT, and
+// Of parses a query with DuckDB and returns its Shape. It rejects a query that is not a SELECT, and
 // functions and tables that no caller may use.
 func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
 	pivots := parse.Pivots(text)
@@ -123,7 +123,7 @@ func (t *syntaxTree) problem(text string, pivots []parse.Pivot) error {
 	}
 	if t.Type != "parser" && t.Type != "syntax" {
 		p := problem.New(problem.Unsupported, "only queries that are one SELECT are supported here").At(1)
-		// which DuckDB takes in two steps, unless it names the values
+		// DuckDB executes a PIVOT as two statements unless it lists its values.
 		if len(parse.Keywords(text, "pivot")) > 0 {
 			p = p.WithHint("name the values that become columns: SELECT * FROM t PIVOT (count(*) FOR state IN ('new', 'paid') GROUP BY country)")
 		}
@@ -146,7 +146,8 @@ func (t *syntaxTree) problem(text string, pivots []parse.Pivot) error {
 	return parse.ExplainSyntax(text, p.At(parse.CharPosition(text, unnamed(at, pivots))))
 }
 
-// isBehindLimit reports whether text ends with LIMIT and one token: MySQL's LIMIT 5, 10 goes on so.
+// isBehindLimit reports whether text ends with LIMIT and one token, like the part of MySQL's LIMIT
+// 5, 10 before the comma.
 func isBehindLimit(text string) bool {
 	var last, before parse.Token
 	for t := range parse.Tokens(text) {
@@ -155,7 +156,7 @@ func isBehindLimit(text string) bool {
 	return last.Kind != parse.TokenEnd && before.Is("limit")
 }
 
-// Position turns a byte offset into a character position, 0 if unknown.
+// Position converts a byte offset to a character position. It returns 0 if the offset is unknown.
 func (s *Shape) Position(at int) int {
 	if at < 0 {
 		return 0

@@ -1,8 +1,9 @@
 package references
 
-// DuckDB's syntax tree is JSON: these read the parts of its objects.
+// DuckDB's syntax tree is JSON. The functions in this file access the members of its objects.
 
-// place reads a node's query_location; DuckDB gives the largest index if it has none.
+// place returns a node's query_location, or -1 if it has none, which DuckDB encodes as the largest
+// index.
 func place(n map[string]any) int {
 	at, ok := n["query_location"].(float64)
 	if !ok || at > 1<<40 {
@@ -27,7 +28,7 @@ func member(n map[string]any, name string) map[string]any {
 	return m
 }
 
-// arguments returns those of a function or an operator.
+// arguments returns the arguments of a function or an operator.
 func arguments(call map[string]any) []map[string]any {
 	out := objects(call["arguments"])
 	for i, a := range out {

@@ -9,16 +9,16 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// maxCommonTables bounds the common table expressions that a part of a query sees. DuckDB nests
-// each in the one before it, and refuses a deeper query.
+// maxCommonTables limits the number of common table expressions that are visible in a part of a
+// query. DuckDB nests each one in the previous one, and rejects a deeper query.
 const maxCommonTables = 1000
 
-// scope holds the names of the common table expressions that a part of a query sees.
+// scope holds the names of the common table expressions that are visible in a part of a query.
 type scope struct {
 	names  map[string]bool
-	direct *[]*Table // tables of the FROM clause that stars of this select list show
-	from   any       // that clause
-	listed bool      // within a select list
+	direct *[]*Table // tables of the FROM clause that this select list's stars expand
+	from   any       // that FROM clause
+	listed bool      // inside a select list
 }
 
 func (s scope) with(name string) scope {
@@ -30,14 +30,14 @@ func (s scope) with(name string) scope {
 	return s
 }
 
-// walker visits a syntax tree. The first error sticks.
+// walker visits a syntax tree. It keeps the first error.
 type walker struct {
 	*Shape
 	err      error
-	unplaced map[string][]int // where tables are named that the tree has no places of, by name
-	froms    []parse.Part     // every FROM of the text, once it is asked for
+	unplaced map[string][]int // offsets of tables that have no location in the tree, by name
+	froms    []parse.Part     // every FROM in the text; computed lazily
 
-	allArrows []int // every -> of the text, once it is asked for
+	allArrows []int // every -> in the text; computed lazily
 }
 
 func (w *walker) fail(err error) {
@@ -103,8 +103,8 @@ func (w *walker) object(n map[string]any, in scope) {
 	w.children(n, in)
 }
 
-// readingNodes are the queries that only read. DuckDB serializes INSERT, UPDATE and DELETE too
-// where they stand within WITH.
+// readingNodes lists the node types of read-only queries. DuckDB also serializes INSERT, UPDATE and
+// DELETE when they appear in WITH.
 func readingNodes() []string {
 	return []string{"SELECT_NODE", "SET_OPERATION_NODE", "RECURSIVE_CTE_NODE", "CTE_NODE"}
 }
@@ -123,7 +123,7 @@ func (w *walker) children(n map[string]any, in scope) {
 	}
 }
 
-// selectNode visits FROM before the select list, whose stars show what is in it.
+// selectNode visits FROM before the select list, because stars expand to the tables in FROM.
 func (w *walker) selectNode(n map[string]any, in scope) {
 	var direct []*Table
 	in.direct = &direct
@@ -140,8 +140,8 @@ func (w *walker) selectNode(n map[string]any, in scope) {
 	w.walk(n["select_list"], in)
 }
 
-// commonTables visits the WITH clause of a node: each entry sees those before it, and itself if it
-// is recursive.
+// commonTables visits the WITH clause of a node. Each entry can reference the preceding entries,
+// and itself if it is recursive.
 func (w *walker) commonTables(ctes map[string]any, in scope) scope {
 	entries, _ := ctes["map"].([]any)
 	if len(in.names)+len(entries) > maxCommonTables {

@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// WholeRow is a place where the name of a table stands for its row.
+// WholeRow is a location at which a table name refers to the table's whole row.
 type WholeRow struct {
 	At      int
 	Table   *Table
-	Columns []string // as the query knows them
-	Item    bool     // it is an item of a select list, without an alias
+	Columns []string // under the names that the query uses
+	Item    bool     // it is a select-list item without an alias
 }
 
-// WholeRows returns the names that stand for the row of a table. columnsOf is as for Reads.
+// WholeRows returns the names that refer to the whole row of a table. See Reads for columnsOf.
 func (s *Shape) WholeRows(columnsOf func(*Table) []string) []WholeRow {
 	var rows []WholeRow
 	o := newOrigins(Catalog{Columns: columnsOf})

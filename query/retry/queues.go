@@ -1,4 +1,4 @@
-// Package retry repeats writes that lose a race with others, one at a time.
+// Package retry retries writes that conflict with concurrent writes, one at a time for each table.
 package retry
 
 import (
@@ -8,15 +8,15 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// These are how often a statement and a transaction are tried before they fail. A transaction gets
-// more attempts because in a cluster it competes with one from each other node.
+// The maximum number of attempts for a statement and for a transaction. A transaction gets more
+// attempts because in a cluster it competes with one transaction from each other node.
 const (
 	maxAttempts            = 20
 	maxTransactionAttempts = 100
 )
 
-// Queues has a queue for each table, which tables may share. In it wait the writes that begin again
-// because a row had changed between their reading and their writing.
+// Queues has a queue for each table; several tables may share one. A write waits in the queue
+// before it is retried because a row changed after the write had read it.
 type Queues [64]chan struct{}
 
 // New returns empty queues.
@@ -28,11 +28,12 @@ func New() *Queues {
 	return q
 }
 
-// Repeat calls attempt until it has not lost against other writes. Only one write at a time repeats
-// its attempts on a table. Others wait for their turn if they have lost once, or if they begin while
-// another repeats. Without that, writes of the same rows would make each other lose again and again.
+// Repeat calls attempt until it completes without a conflict. Only one write at a time retries on a
+// table. Other writes wait in the queue if they have had a conflict, or if they begin while another
+// write is retrying. Otherwise, writes to the same rows would invalidate each other repeatedly.
 //
-// The error is that of the last attempt, or a *problem.Error Serialization if each has lost.
+// Repeat returns the error of the last attempt, or a *problem.Error with code Serialization if
+// every attempt had a conflict.
 func (q *Queues) Repeat(ctx context.Context, table log.TableID, attempt func() (lost bool, err error)) error {
 	queue := q.of(table)
 	var err error
@@ -55,8 +56,8 @@ func (q *Queues) Repeat(ctx context.Context, table log.TableID, attempt func() (
 	return exhausted("statement", maxAttempts, err)
 }
 
-// Retry is Repeat for a transaction that has lost once. If it has called attempt, it calls done
-// before the next write gets its turn.
+// Retry is like Repeat, for a transaction that has already had one conflict. If it has called
+// attempt, it calls done before it admits the next write.
 func (q *Queues) Retry(ctx context.Context, table log.TableID, attempt func() (lost bool, err error), done func()) error {
 	queue := q.of(table)
 	select {

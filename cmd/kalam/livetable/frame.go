@@ -8,19 +8,19 @@ import (
 )
 
 const (
-	around    = 5 // lines of a picture that are no rows: three borders, the header, the state
-	narrowest = 6 // what a column is cut to before whole columns are left out
+	around    = 5 // lines of a frame other than rows: three borders, the header, the status
+	narrowest = 6 // minimum column width before whole columns are omitted
 )
 
-// picture is a table as it is drawn.
+// frame is a rendered table.
 type frame struct {
 	lines   []string
-	summary string // how many rows there are, and how many of them are not in the picture
-	first   int    // index of the first row in it
+	summary string // the number of rows, and how many of them are not shown
+	first   int    // index of the first row shown
 }
 
-// picture draws as much of the table as fits into the window: the first rows of a list that has an
-// order, else the newest ones.
+// render draws as much of the table as fits in the window: the first rows of an ordered result, or
+// else the newest rows.
 func (s *screen) render(now time.Time) frame {
 	t := s.table
 	room := max(s.rows-around, 1)
@@ -73,7 +73,7 @@ func count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// line draws a row. Without colours a sign at its begin says what has happened to it.
+// line draws a row. Without colours, a leading symbol shows how the row has changed.
 func (s *screen) line(texts []string, widths []int, m mark, colour string) string {
 	var b strings.Builder
 	end := plain
@@ -96,7 +96,7 @@ func (s *screen) line(texts []string, widths []int, m mark, colour string) strin
 		b.WriteString(" " + colour + shown + end)
 		at += w + 3
 		if !simple(shown) {
-			fmt.Fprintf(&b, "\x1b[%dG", at-2) // terminals do not agree on the width of all characters
+			fmt.Fprintf(&b, "\x1b[%dG", at-2) // terminals disagree on some character widths
 		}
 		b.WriteString(" │")
 	}
@@ -111,7 +111,7 @@ func border(widths []int, left, between, right string) string {
 	return left + strings.Join(parts, between) + right
 }
 
-// fit returns the widths of the columns that fit into a window. The widest are cut first.
+// fit returns the widths of the columns that fit in a window. The widest are truncated first.
 func fit(texts [][]string, window int) []int {
 	widths := make([]int, len(texts[0]))
 	for _, row := range texts {
@@ -132,7 +132,7 @@ func fit(texts [][]string, window int) []int {
 	return widths
 }
 
-// total returns the width of a table whose columns are cut at a limit.
+// total returns the width of a table whose columns are truncated to limit.
 func total(widths []int, limit int) int {
 	sum := 1
 	for _, w := range widths {

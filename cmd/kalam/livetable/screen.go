@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// What a terminal is told. Between hold and release it shows nothing new, so that no half picture is
-// seen; terminals that do not know that ignore it.
+// Terminal escape sequences. The terminal defers its updates between hold and release, so a partial
+// frame is never shown. Terminals that do not support this ignore it.
 const (
-	openScreen  = "\x1b[?1049h\x1b[?25l" // the alternate one, without a cursor
+	openScreen  = "\x1b[?1049h\x1b[?25l" // alternate screen, cursor hidden
 	closeScreen = "\x1b[?25h\x1b[?1049l"
 	hold        = "\x1b[?2026h\x1b[H"
 	release     = "\x1b[J\x1b[?2026l"
-	clearLine   = "\x1b[K" // before its text: after a text as wide as the window it would take the last letter
+	clearLine   = "\x1b[K" // precedes the text; after a full-width line it would erase a character
 	plain       = "\x1b[0m"
 	bold        = "\x1b[1m"
 	green       = "\x1b[32m"
@@ -27,15 +27,15 @@ type screen struct {
 	size          func() (columns, rows int)
 	colour        bool
 	table         *table
-	columns, rows int  // of the window in the last picture
-	marks         bool // the last picture has marked rows
-	open          bool // there was a picture
+	columns, rows int  // window size at the last frame
+	marks         bool // the last frame has marked rows
+	open          bool // a frame has been drawn
 }
 
-// close brings back what the terminal showed before, and leaves the last rows below it.
+// close restores the previous contents of the terminal, and prints the last rows below them.
 func (s *screen) close() error {
 	if s.table.columns == nil {
-		return nil // the query has not begun
+		return nil // the query has not started
 	}
 	back := closeScreen
 	if !s.open {
@@ -49,7 +49,7 @@ func (s *screen) close() error {
 func (s *screen) window() (columns, rows int) {
 	columns, rows = s.size()
 	if columns <= 0 || rows <= 0 {
-		return 80, 24 // a terminal that does not know
+		return 80, 24 // the terminal does not report its size
 	}
 	return columns, rows
 }
@@ -87,7 +87,7 @@ func (s *screen) refresh(now time.Time) error {
 	return s.write(b.String())
 }
 
-// state is the last line of a picture.
+// state returns the status line at the bottom of a frame.
 func (s *screen) state(summary string) string {
 	switch {
 	case s.table.lost != "":

@@ -23,8 +23,9 @@ const Lost = "lost"
 const frameInterval = 50 * time.Millisecond
 
 // Show follows a live query on a terminal until ctx or the query ends. It returns the error that
-// has ended the query, or nil after ctx. The terminal is left alone until the query has begun. size is asked for the window before each picture. Colours
-// are left out if NO_COLOR is set.
+// ended the query, or nil if ctx ended. It does not write to the terminal until the query has
+// started. It calls size for the window size before each frame. Colours are omitted if NO_COLOR is
+// set.
 func Show(ctx context.Context, source Source, out io.Writer, size func() (columns, rows int)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	events := follow(ctx, source)
