@@ -7,13 +7,13 @@ import (
 	"maps"
 	"strings"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 // plan is what a flush will write: the changes [From[p], To[p]) of each partition.

@@ -7,9 +7,9 @@ import (
 	"iter"
 	"slices"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 // rows yields the partition's rows of all files in offset order. The files of one flush are merged;

@@ -11,12 +11,12 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 const dataDir = "kalam-data"

@@ -13,11 +13,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )

@@ -11,10 +11,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/flusher"
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 // withFlusher gives the stack a real flusher, whose jobs run only when they are asked for.
