@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/process"
 )
 
@@ -31,7 +32,7 @@ type network struct {
 func newNetwork(t *testing.T) *network {
 	t.Helper()
 	return &network{
-		t: t, binary: kalam(t), prefix: fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), rand.IntN(250)),
+		t: t, binary: fixture.Binary(t), prefix: fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), rand.IntN(250)),
 		hosts: make(map[string]string), files: make(map[string]string),
 	}
 }

@@ -1,55 +1,27 @@
 package deployments
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		os.RemoveAll(buildDir)
+		fixture.RemoveBinary()
 		os.Exit(code)
 	}))
 }
 
-// buildDir holds the binary that build makes.
-var buildDir string
-
-// build makes the server once for all tests.
-var build = sync.OnceValues(func() (path string, err error) {
-	if buildDir, err = os.MkdirTemp("", "deployments-"); err != nil {
-		return "", err
-	}
-	path = filepath.Join(buildDir, "kalam")
-	if out, err := exec.Command("go", "build", "-o", path, "kalamlog.dev/kalam/cmd/kalam").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return path, nil
-})
-
 // patience is how long anything may take that comes by itself, on a busy machine too.
 const patience = 3 * time.Minute
-
-// kalam returns the path of the server under test: KALAM_BINARY, or one that is built.
-func kalam(t *testing.T) string {
-	t.Helper()
-	if path := os.Getenv("KALAM_BINARY"); path != "" {
-		return path
-	}
-	path, err := build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // tool returns the path of a program that reads deployment files. "make test" installs all of them
 // in DEPLOYMENT_TOOLS or where they are found anyway, and then none may be missing.
@@ -72,7 +44,7 @@ func tool(t *testing.T, name string) string {
 // commands begins a script in which kalam is the server under test, as that is installed.
 func commands(t *testing.T) string {
 	t.Helper()
-	return "set -euo pipefail\nkalam() { " + kalam(t) + ` "$@"; }` + "\n"
+	return "set -euo pipefail\nkalam() { " + fixture.Binary(t) + ` "$@"; }` + "\n"
 }
 
 // run returns what a command prints on its standard output.

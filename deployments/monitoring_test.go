@@ -12,8 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/test/fixture"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // TestAlerts runs the cases of the alert rules, and asks for one of each.
@@ -40,7 +41,7 @@ var (
 // tells. Prometheus itself adds job and instance.
 func TestMetricsExist(t *testing.T) {
 	t.Parallel()
-	dir, binary := t.TempDir(), kalam(t)
+	dir, binary := t.TempDir(), fixture.Binary(t)
 	run(t, nil, binary, "cert", "ca", "--dir", dir)
 	run(t, nil, binary, "cert", "node", "localhost", "127.0.0.1", "--dir", dir, "--name", "node")
 	s, err := process.Start(t.Context(), process.Options{Binary: binary, Data: filepath.Join(dir, "data"), Env: []string{

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/manual/page"
 	"kalamlog.dev/kalam/test/process"
 )
@@ -18,7 +19,7 @@ func TestSystemdUnit(t *testing.T) {
 	analyze := tool(t, "systemd-analyze")
 	unit := filepath.Join(t.TempDir(), "kalam.service")
 	text := read(t, "systemd/kalam.service")
-	here := strings.Replace(text, "/usr/local/bin/kalam", kalam(t), 1)
+	here := strings.Replace(text, "/usr/local/bin/kalam", fixture.Binary(t), 1)
 	if here == text {
 		t.Fatal("the unit runs another program")
 	}
@@ -64,7 +65,7 @@ func TestSystemdInstallation(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, b := range page.RunBy(t, "..", "docs/deployment.md") {
-		script := "set -euo pipefail\nmake() { [ " + kalam(t) + " -ef bin/kalam ] || install -D " + kalam(t) + " bin/kalam; }\n" + offline + b.Text // another test runs make build
+		script := "set -euo pipefail\nmake() { [ " + fixture.Binary(t) + " -ef bin/kalam ] || install -D " + fixture.Binary(t) + " bin/kalam; }\n" + offline + b.Text // another test runs make build
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		s, err := process.Start(ctx, process.Options{Binary: tool(t, "unshare"), Start: func(cmd *exec.Cmd) error {

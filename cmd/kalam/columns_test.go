@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 const profiles = `CREATE USER ann PASSWORD 'ann'; CREATE SCHEMA app;
@@ -113,7 +114,7 @@ func (m *matrix) testColumnsOverKafka() {
 	client := m.kafkaUser(scram.Auth{User: "ann", Pass: "ann"}.AsSha256Mechanism())
 	produce := func(topic, value string, want error) {
 		m.t.Helper()
-		ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+		ctx, cancel := context.WithTimeout(m.t.Context(), fixture.Patience)
 		defer cancel()
 		if err := client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr(); !errors.Is(err, want) {
 			m.t.Errorf("produce %s to %s: %v, want %v", value, topic, err, want)
@@ -211,7 +212,7 @@ func (m *matrix) testDefaultsFromTokens() {
 func (m *matrix) testDefaultsOverKafka(token string) {
 	m.must(`CREATE TABLE app.events (id INT, tenant TEXT DEFAULT jwt('org.name')) WITH (type = 'stream');
 		GRANT INSERT (id), SELECT ON app.events TO authenticated`)
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), fixture.Patience)
 	defer cancel()
 	mechanism := oauth.Auth{Token: token}.AsMechanism()
 	if err := m.kafkaUser(mechanism).ProduceSync(ctx, &kgo.Record{Topic: "app.events", Value: []byte(`{"id": 1}`)}).FirstErr(); err != nil {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // shownBy names the tests that show what a decision is for, where that takes a server that is
@@ -28,7 +30,7 @@ func shownBy() map[string]string {
 // decision needs a case here, or a test of its own.
 func TestDecisions(t *testing.T) {
 	t.Parallel()
-	peers := freeAddress(t)
+	peers := fixture.FreeAddress(t)
 	s := startWith(t, []setting{{"cluster.peers", `["1=` + peers + `"]`, nil}})
 	s.sql(`CREATE TABLE items (id BIGINT PRIMARY KEY, n BIGINT, CHECK (n < 1000)); INSERT INTO items SELECT i, i FROM range(10) AS r(i)`)
 	checks := map[string]func(){
@@ -42,7 +44,7 @@ func TestDecisions(t *testing.T) {
 		"0018": s.showsSearches, "0019": s.showsConstraints, "0021": s.showsFeeds, "0022": s.showsLiveResults, "0024": s.showsStreams,
 		"0026": s.showsPrunedFiles, "0027": s.showsQueryMemory, "0028": s.showsFewFiles,
 	}
-	tests := namesOfTests(t, ".", "../../test/linktest")
+	tests := namesOfTests(t, ".", "../../test/system", "../../test/linktest")
 	files, err := filepath.Glob("../../docs/decisions/[0-9]*.md")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no decisions: %v", err)

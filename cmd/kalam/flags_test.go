@@ -17,6 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // flagCase is a command line and what it prints only if its flag counts.
@@ -183,7 +185,7 @@ func offlineFlags(t *testing.T, s *served, backup string) map[string]flagCase {
 // counted.
 func serveFlags(t *testing.T) map[string]bool {
 	t.Helper()
-	dir, address := t.TempDir(), freeAddress(t)
+	dir, address := t.TempDir(), fixture.FreeAddress(t)
 	file := filepath.Join(dir, "kalam.toml")
 	if err := os.WriteFile(file, []byte("query_cache.max_plans = 5\nserver.http = \"127.0.0.1:1\"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -217,5 +219,24 @@ func serveFlags(t *testing.T) map[string]bool {
 	return map[string]bool{
 		"kalam serve --config": true, "kalam serve --data": true, "kalam serve --http": true, "kalam serve --kafka": true, "kalam serve --log-level": true,
 		"kalam serve --insecure": true,
+	}
+}
+
+// localClusterFlags restores a backup, to recover from it.
+func localClusterFlags(t *testing.T, backup string) map[string]flagCase {
+	t.Helper()
+	dir := t.TempDir()
+	empty, file := filepath.Join(dir, "empty"), filepath.Join(dir, "kalam.toml")
+	must(t, os.WriteFile(file, []byte("cluster.node_id = 9\nserver.data = "+strconv.Quote(empty)+"\n"), 0o600))
+	data := filepath.Join(dir, "data")
+	checkFlag(t, "kalam restore", flagCase{[]string{"restore", backup, "--data", data}, "as node 1 "})
+	return map[string]flagCase{
+		"kalam cluster init --data":                {[]string{"cluster", "init", "--data", empty}, "node 1 in " + empty},
+		"kalam cluster init --config":              {[]string{"cluster", "init", "--config", file}, "node 9 in "},
+		"kalam cluster init --log-level":           {[]string{"cluster", "init", "--data", empty, "--log-level", "loud"}, "log.level"},
+		"kalam cluster recover --data":             {[]string{"cluster", "recover", "--data", data}, "recovering from node 1 gives up"},
+		"kalam cluster recover --config":           {[]string{"cluster", "recover", "--config", file}, empty + " is not a data directory"},
+		"kalam cluster recover --log-level":        {[]string{"cluster", "recover", "--data", data, "--log-level", "loud"}, "log.level"},
+		"kalam cluster recover --accept-data-loss": {[]string{"cluster", "recover", "--data", data, "--accept-data-loss"}, "recovered position"},
 	}
 }

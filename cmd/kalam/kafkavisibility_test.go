@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/link"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // A retry succeeds and is not written again, even if the table no longer accepts its rows.
@@ -48,7 +49,7 @@ func TestKafkaTransactionsAreWholeInLiveQueriesAndFiles(t *testing.T) {
 	c := testConfig(t.TempDir())
 	s := start(t, c)
 	s.sql(`CREATE SCHEMA app; CREATE TABLE app.parts (id BIGINT PRIMARY KEY, n BIGINT) WITH (partitions = 4)`)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), fixture.Patience)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()

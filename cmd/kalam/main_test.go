@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // atOnce is how many tests run at a time unless -parallel says so: most of them wait for servers,
@@ -27,7 +29,14 @@ func TestMain(m *testing.M) {
 	loadStateDir = func() string { return journals }
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
 		_ = os.RemoveAll(journals)
-		_ = os.RemoveAll(buildDir)
+		fixture.RemoveBinary()
 		os.Exit(code)
 	}))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

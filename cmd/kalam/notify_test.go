@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // The service manager learns when a server takes requests, and when it begins to end.
@@ -15,7 +17,7 @@ func TestServiceManagerIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer manager.Close()
-	if err := manager.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := manager.SetReadDeadline(time.Now().Add(fixture.Patience)); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("NOTIFY_SOCKET", socket)

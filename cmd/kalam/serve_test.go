@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 func TestServeStopsStartsAndVerifies(t *testing.T) {
@@ -97,7 +99,7 @@ func TestTakenPortIsFoundBeforeAnythingIsOpened(t *testing.T) {
 func TestShutdownEndsLiveQueries(t *testing.T) {
 	c := testConfig(t.TempDir())
 	// what is waited for until then, stop does not wait for
-	c.Server.ShutdownTimeout = 10 * patience
+	c.Server.ShutdownTimeout = 10 * fixture.Patience
 	s := start(t, c)
 	s.sql(`CREATE TABLE items (id BIGINT PRIMARY KEY)`)
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+"/v1/subscribe?sql=SELECT+id+FROM+items", http.NoBody)
@@ -144,7 +146,7 @@ func TestSmallCommands(t *testing.T) {
 func TestSignalDuringTheStartIsNoFailure(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t.TempDir())
-	c.Cluster.Peers = strings.Split(fmt.Sprintf("1=%s,2=%s", freeAddress(t), freeAddress(t)), ",")
+	c.Cluster.Peers = strings.Split(fmt.Sprintf("1=%s,2=%s", fixture.FreeAddress(t), fixture.FreeAddress(t)), ",")
 	signals, out, ended := make(chan os.Signal, 1), &output{}, make(chan error, 1)
 	go func() { ended <- serve(t.Context(), c, out, signals) }()
 	(&served{t: t}).until("the start begins", func() bool { return strings.Contains(out.String(), "starting") })

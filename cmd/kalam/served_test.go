@@ -16,6 +16,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // served is a server in the test's process.
@@ -78,7 +79,7 @@ func start(t *testing.T, c config.Config) *served {
 		s.url, s.kafka = "http://"+m[1], m[2]
 	case <-s.done:
 		t.Fatalf("the server ended: %v\n%s", s.err, s.output)
-	case <-time.After(patience):
+	case <-time.After(fixture.Patience):
 		t.Fatalf("the server is not ready\n%s", s.output)
 	}
 	return s
@@ -93,7 +94,7 @@ func (s *served) stop() {
 		if s.err != nil {
 			s.t.Fatalf("the server ended with %v\n%s", s.err, s.output)
 		}
-	case <-time.After(patience):
+	case <-time.After(fixture.Patience):
 		s.t.Fatalf("the server does not end\n%s", s.output)
 	}
 }
@@ -144,7 +145,7 @@ func (s *served) awaitMetric(line string) {
 // until waits for what another goroutine or the server brings about.
 func (s *served) until(what string, holds func() bool) {
 	s.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(fixture.Patience)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for !holds() {

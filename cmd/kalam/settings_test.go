@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,10 +22,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/coder/websocket"
 
+	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // setting is one key of the configuration and what a server does by it that it does not do by
@@ -71,7 +74,7 @@ func TestSettings(t *testing.T) {
 			}},
 		},
 		"budget": {
-			{"server.data", strconv.Quote(unpack(t, "fatal-entry")), nil},
+			{"server.data", strconv.Quote(fixture.Unpack(t, "fatal-entry")), nil},
 			{"storage.budget_from", `["1:8"]`, func(s *served) { s.want(s.cell(`SELECT n FROM t`), "20000000") }},
 			{"limits.expression_steps", "100000", func(s *served) {
 				s.want(s.statement(`UPDATE t SET n = strlen(repeat(body, 100000)) WHERE id = 1`), `"code":"too_expensive"`)
@@ -134,7 +137,7 @@ func startWith(t *testing.T, settings []setting) *served {
 }
 
 func doorSettings(t *testing.T) []setting {
-	data, address, profiler := filepath.Join(t.TempDir(), "elsewhere"), freeAddress(t), freeAddress(t)
+	data, address, profiler := filepath.Join(t.TempDir(), "elsewhere"), fixture.FreeAddress(t), fixture.FreeAddress(t)
 	return []setting{
 		{"server.data", strconv.Quote(data), func(s *served) {
 			if _, err := os.Stat(filepath.Join(data, "segments")); err != nil {
@@ -534,7 +537,7 @@ func redisSettings(t *testing.T) []setting {
 }
 
 func groupSettings(t *testing.T) []setting {
-	known, listens := freeAddress(t), freeAddress(t)
+	known, listens := fixture.FreeAddress(t), fixture.FreeAddress(t)
 	return []setting{
 		{"cluster.peers", `["1=` + known + `"]`, func(s *served) { s.want(s.body(http.MethodGet, "/v1/cluster", ""), `"raft":"`+known) }},
 		{"cluster.raft", strconv.Quote(listens), func(s *served) {
@@ -545,7 +548,7 @@ func groupSettings(t *testing.T) []setting {
 			conn.Close()
 		}},
 		{"server.kafka", `"127.0.0.1:0"`, nil},
-		{"cluster.rack", `"east"`, func(s *served) { s.want(racksOf(s.t, s.kafka), "1=east") }},
+		{"cluster.rack", `"east"`, func(s *served) { s.want(fixture.Racks(s.t, s.kafka), "1=east") }},
 		{"cluster.groups", "2", func(s *served) { s.want(s.body(http.MethodGet, "/v1/cluster", ""), `"group":2`) }},
 		{"cluster.max_feature_version", "1", func(s *served) {
 			s.want(s.cell(`SELECT value FROM system.cluster WHERE name = 'feature_version'`), "1")
@@ -556,12 +559,12 @@ func groupSettings(t *testing.T) []setting {
 // joinSettings are those of a node that adds itself to another, which runs alone.
 func joinSettings(t *testing.T) []setting {
 	alone := testConfig(t.TempDir())
-	alone.Cluster.Raft = freeAddress(t)
+	alone.Cluster.Raft = fixture.FreeAddress(t)
 	start(t, alone)
 	return []setting{
 		{"cluster.node_id", "2", nil},
 		{"cluster.peers", `["1=` + alone.Cluster.Raft + `"]`, nil},
-		{"cluster.raft", strconv.Quote(freeAddress(t)), nil},
+		{"cluster.raft", strconv.Quote(fixture.FreeAddress(t)), nil},
 		{"cluster.join", "true", func(s *served) {
 			s.until("both nodes vote", func() bool { return strings.Contains(s.body(http.MethodGet, "/v1/cluster", ""), `"role":"follower"`) })
 		}},
@@ -659,4 +662,46 @@ func diskSettings(t *testing.T) []setting {
 			s.t.Errorf("err = %v", err)
 		}
 	}}}
+}
+
+// initSettings are those of a node that is founded by hand. On another directory it waits for that.
+func initSettings(t *testing.T) []setting {
+	data := t.TempDir()
+	must(t, cluster.Init(data))
+	return []setting{{"server.data", strconv.Quote(data), nil}, {"cluster.auto_init", "false", func(s *served) {
+		c := testConfig(s.t.TempDir())
+		c.Server.HTTP, c.Cluster.AutoInit = fixture.FreeAddress(s.t), false
+		ctx, cancel := context.WithCancel(s.t.Context())
+		printed := new(output)
+		var serving sync.WaitGroup
+		defer serving.Wait()
+		defer cancel()
+		serving.Go(func() { _ = serve(ctx, c, printed, nil) })
+		s.until("/ready asks for kalam cluster init", func() bool {
+			return isNotReady(ctx, c.Server.HTTP, "kalam cluster init")
+		})
+		if strings.Contains(printed.String(), "kalam ready ") {
+			s.t.Errorf("the node has not waited\n%s", printed)
+		}
+	}}}
+}
+
+// isNotReady reports whether a server listens at address and fails /ready with the given reason.
+func isNotReady(ctx context.Context, address, reason string) bool {
+	r, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/ready", http.NoBody)
+	reply, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return false
+	}
+	defer reply.Body.Close()
+	body, _ := io.ReadAll(reply.Body)
+	return reply.StatusCode == http.StatusServiceUnavailable && strings.Contains(string(body), reason)
+}
+
+// readReplicaSettings are those of a node that adds itself to another as a read replica.
+func readReplicaSettings(t *testing.T) []setting {
+	settings := slices.DeleteFunc(joinSettings(t), func(s setting) bool { return s.check != nil })
+	return append(settings, setting{"cluster.join", "true", nil}, setting{"cluster.read_replica", "true", func(s *served) {
+		s.want(s.cell(`SELECT state FROM system.nodes WHERE node_id = 2`), "running read replica")
+	}})
 }

@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/cmd/kalam/shell/typist"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // TestShell sits down at a terminal.
 func TestShell(t *testing.T) {
 	t.Parallel()
 	s := startWith(t, nil)
-	cmd := exec.CommandContext(t.Context(), kalamBinary(t), "sql", "--url", s.url)
+	cmd := exec.CommandContext(t.Context(), fixture.Binary(t), "sql", "--url", s.url)
 	term := typist.Start(t, cmd, t.TempDir())
 	term.Sees("as root", "kalam=> ")
 	term.Types("CREATE TABLE messages (id BIGINT PRIMARY KEY,\rbody TEXT);\r")

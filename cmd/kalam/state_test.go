@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/materializer/storage/redis/redistest"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // TestBackendsServe writes, restarts and verifies with each backend.
@@ -93,7 +94,7 @@ func TestRedisGoesAway(t *testing.T) {
 		if s.err == nil || !strings.Contains(s.err.Error(), "the log failed") || !strings.Contains(s.err.Error(), "connect") {
 			t.Errorf("the server ended with %v", s.err)
 		}
-	case <-time.After(patience):
+	case <-time.After(fixture.Patience):
 		t.Fatalf("the server goes on\n%s", s.output)
 	}
 	redis.Restart()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/cmd/kalam/livetable/tty"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // subscribeFlags follows app.live of s with every flag.
@@ -75,7 +76,7 @@ func TestSubscribeOnATerminal(t *testing.T) {
 		if c != 0 {
 			t.Errorf("exit code %d", c)
 		}
-	case <-time.After(patience):
+	case <-time.After(fixture.Patience):
 		t.Fatal("the command does not end")
 	}
 	shows("│ eve    │     8 │\n└────────┴───────┘\n(2 rows)")
@@ -97,7 +98,7 @@ func TestTokenFile(t *testing.T) {
 	const life = 15 * time.Second // the server looks every five
 	renew("15 seconds")
 	ended := time.After(life + 1500*time.Millisecond)
-	cmd := exec.CommandContext(t.Context(), kalamBinary(t), "subscribe", "SELECT * FROM t", "--url", s.url, "--format", "csv", "--count", "2", "--timeout", "1m")
+	cmd := exec.CommandContext(t.Context(), fixture.Binary(t), "subscribe", "SELECT * FROM t", "--url", s.url, "--format", "csv", "--count", "2", "--timeout", "1m")
 	cmd.Env = append(os.Environ(), "KALAM_TOKEN_FILE="+file)
 	var out, errs strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &errs

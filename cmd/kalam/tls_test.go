@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/certificate"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // authority is a certificate authority in a test's folder.
@@ -97,7 +98,7 @@ func greet(t *testing.T, address string, c *tls.Config) error {
 }
 
 func tlsSettings(t *testing.T) []setting {
-	a, nodes, raft := newAuthority(t), newAuthority(t), freeAddress(t)
+	a, nodes, raft := newAuthority(t), newAuthority(t), fixture.FreeAddress(t)
 	cert, key := a.issue("web", time.Hour)
 	peerCert, peerKey := nodes.issue("node", time.Hour)
 	answers := func(s *served) {

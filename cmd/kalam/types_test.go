@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/link"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // columnValues are values of a column type, as JSON has them.
@@ -396,7 +397,7 @@ func (r *typeRig) records(suffix string, n int) (all []*kgo.Record) {
 		r.t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), fixture.Patience)
 	defer cancel()
 	for len(all) < n {
 		fetches := client.PollFetches(ctx)

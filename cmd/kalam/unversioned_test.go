@@ -1,9 +1,8 @@
 package main
 
 import (
-	"bytes"
+	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -13,7 +12,9 @@ import (
 	"sync"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 func wantUnversioned(t *testing.T, dir string) {
@@ -23,22 +24,9 @@ func wantUnversioned(t *testing.T, dir string) {
 	}
 }
 
-// makeUnversioned gives a stopped node the identity file of a release without feature versions.
-func makeUnversioned(t *testing.T, dir string) {
-	t.Helper()
-	path := filepath.Join(dir, "node")
-	identity, err := os.ReadFile(path)
-	if err == nil {
-		err = os.WriteFile(path, bytes.Replace(identity, []byte("kalam node 2 "), []byte("kalam node 1 "), 1), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestVerifyDoesNotUpgrade(t *testing.T) {
 	t.Parallel()
-	dir := unpack(t, "compressed-records")
+	dir := fixture.Unpack(t, "compressed-records")
 	if out, errs, code := command(t, "", "verify", "--data", dir); code != 0 || !strings.Contains(out, "not upgraded") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
@@ -62,63 +50,44 @@ func TestVerifyNamesAServerThatIsTooOld(t *testing.T) {
 	}
 }
 
-// Nodes 2 and 3 list only node 1, which has not been upgraded yet.
-func TestUpgradedNodesFindEachOtherInTheirData(t *testing.T) {
+// A node that only meets a release without feature versions names it, and leaves its directory as
+// that release needs it.
+func TestUpgradeBesideAReleaseWithoutVersions(t *testing.T) {
 	t.Parallel()
-	first := newMember(t, 1, unpack(t, "compressed-records"))
-	first.start()
-	joined := []*member{newMember(t, 2, t.TempDir(), first), newMember(t, 3, t.TempDir(), first)}
-	for _, m := range joined {
-		m.join(first)
+	address := fixture.FreeAddress(t)
+	listen := func() net.Listener {
+		l, err := net.Listen("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return l
 	}
-	for _, m := range joined {
-		m.latest()
-	}
-	for _, m := range joined {
-		m.halt()
-		makeUnversioned(t, m.options.Data)
-	}
-	first.server.Kill()
-	defer serveAsOldRelease(t, first.raft).Close()
-	var starting sync.WaitGroup
-	for _, m := range joined {
-		starting.Go(m.start)
-	}
-	starting.Wait()
-	joined[0].sees(map[string]string{`SELECT count(*) FROM kafka.texts`: `[[40]]`})
-}
+	old := fixture.ServeAsOldRelease(t, address)
+	defer old.Close()
+	c := testConfig(fixture.Unpack(t, "compressed-records"))
+	c.Server.HTTP, c.Cluster.Peers = fixture.FreeAddress(t), []string{"1=" + fixture.FreeAddress(t), "2=" + address}
 
-// The last checkpoint of node 1 still lists node 2.
-func TestUpgradeOfAClusterThatWasShrunkToOneNode(t *testing.T) {
-	t.Parallel()
-	first := newMember(t, 1, unpack(t, "compressed-records"))
-	first.start()
-	second := newMember(t, 2, t.TempDir(), first)
-	second.join(first)
-	first.halt()
-	if id, err := log.ReadIdentity(first.options.Data); err != nil {
-		t.Fatal(err)
-	} else if sole, err := log.IsSoleVoter(first.options.Data, id, slog.New(slog.DiscardHandler)); err != nil || sole {
-		t.Errorf("one of two nodes is the sole voter: %t, %v", sole, err)
-	}
-	first.start()
-	first.mustKalam("cluster", "remove", "2", "--url", first.server.URL)
-	first.sql(`CREATE TABLE late (id BIGINT PRIMARY KEY); INSERT INTO late VALUES (1)`)
-	first.server.Kill()
-	second.server.Kill()
-	makeUnversioned(t, first.options.Data)
-	first.start()
-	first.sees(map[string]string{`SELECT id FROM late`: `[[1]]`})
-}
+	s := &served{t: t, url: "http://" + c.Server.HTTP, output: new(output)}
+	ctx, cancel := context.WithCancel(t.Context())
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer cancel()
+	serving.Go(func() { s.err = serve(ctx, c, s.output, nil) })
+	const refusal = "node-2 runs a release without feature versions"
+	s.until("the log names the old node", func() bool { return strings.Contains(s.output.String(), refusal) })
+	s.until("/ready names the old node", func() bool {
+		return strings.Contains(s.body(http.MethodGet, "/ready", ""), "can still use the data directory; "+refusal)
+	})
+	wantUnversioned(t, c.Server.Data)
 
-// serveAsOldRelease answers at the address for peers without a feature version.
-func serveAsOldRelease(t *testing.T, address string) *httptest.Server {
-	t.Helper()
-	l, err := net.Listen("tcp", address)
+	old.Close()
+	upgraded, err := peer.Open(peer.Options{Listener: listen(), Self: log.TargetOf(2), Book: peer.NewBook()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.NotFoundHandler()}}
-	old.Start()
-	return old
+	defer upgraded.Close()
+	s.until("the node starts", func() bool { return strings.Contains(s.output.String(), "kalam ready") })
+	if identity, err := os.ReadFile(filepath.Join(c.Server.Data, "node")); err != nil || !strings.HasPrefix(string(identity), "kalam node 2 ") {
+		t.Errorf("older releases would not refuse %q: %v", identity, err)
+	}
 }

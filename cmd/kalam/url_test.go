@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // Every client command says within a second that no server answers, and what to do about it.
 func TestNoServer(t *testing.T) {
 	t.Parallel()
-	address := "http://" + freeAddress(t)
+	address := "http://" + fixture.FreeAddress(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "people.csv")
 	if err := os.WriteFile(file, []byte("id,name\n1,ann\n"), 0o600); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam"
 	"kalamlog.dev/kalam/api/timekeeper"
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 const clockYear = 365 * 24 * time.Hour
@@ -40,7 +41,7 @@ func newClockedNode(t *testing.T, settings map[string]string) *clockedNode {
 func (n *clockedNode) open(offset time.Duration) (err error) {
 	n.close()
 	n.offset.Store(int64(offset))
-	n.server, err = kalam.Start(within(n.t, patience), kalam.Options{
+	n.server, err = kalam.Start(fixture.Within(n.t, fixture.Patience), kalam.Options{
 		Settings: n.settings, Logger: slog.New(slog.NewTextHandler(n.output, nil)),
 		Now: func() time.Time { return time.Now().Add(time.Duration(n.offset.Load())) },
 	})
@@ -74,7 +75,7 @@ func openAll(t *testing.T, nodes []*clockedNode, offsets ...time.Duration) {
 }
 
 func newClockedCluster(t *testing.T) (nodes []*clockedNode) {
-	peers := fmt.Sprintf("1=%s,2=%s,3=%s", freeAddress(t), freeAddress(t), freeAddress(t))
+	peers := fmt.Sprintf("1=%s,2=%s,3=%s", fixture.FreeAddress(t), fixture.FreeAddress(t), fixture.FreeAddress(t))
 	for id := range 3 {
 		nodes = append(nodes, newClockedNode(t, map[string]string{
 			"cluster.node_id": strconv.Itoa(id + 1), "cluster.peers": peers,

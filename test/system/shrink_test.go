@@ -1,0 +1,47 @@
+package system
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// A cluster of three becomes one node, whoever leads: each node that is removed ends by itself, and
+// the last one takes writes, also after a restart.
+func TestClusterBecomesOneNode(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.start(1, 2, 3)
+	c.sql(1, "CREATE SCHEMA app; CREATE TABLE app.m (id BIGINT PRIMARY KEY, v TEXT)")
+	leader := c.leader(1)
+	one, last := leader%3+1, (leader+1)%3+1
+	c.insert(one, 0, 10)
+	c.leave(one, last)
+	c.insert(leader, 10, 20)
+	c.leave(leader, last) // the leader of two: the other cannot be elected without its vote
+	c.insert(last, 20, 30)
+	if err := c.servers[last].Stop(c.ctx); err != nil {
+		t.Error(err)
+	}
+	c.start(last)
+	c.insert(last, 30, 40)
+	if got := c.rows(last, "SELECT count(*), sum(id) FROM app.m"); got != "[[40 780]]" {
+		t.Errorf("the last node has %s", got)
+	}
+}
+
+// leave removes a node, by asking another, and waits for the end of its process.
+func (c *clusterRig) leave(node, at int) {
+	c.t.Helper()
+	s := c.servers[node]
+	c.mustCommand(at, "remove", strconv.Itoa(node))
+	select {
+	case <-s.Exited():
+		if !strings.Contains(s.Output(), "removed from its cluster") {
+			c.t.Errorf("node %d ends and says\n%s", node, s.Output())
+		}
+	case <-c.ctx.Done():
+		c.t.Fatalf("node %d goes on after it was removed\n%s", node, s.Output())
+	}
+	delete(c.servers, node)
+}
