@@ -121,8 +121,9 @@ IMAGES := $(CURDIR)/.cache/images
 deployments: build deployment-tools ## build the image without Docker, and test all of deployments; needs root, the first time takes minutes
 	$(call need,debootstrap,debootstrap)
 	cd deployments/tools && $(GO) vet ./... && $(GO) build -o $(CURDIR)/.tools/ ./...
+	cd test/dockerfile && $(GO) vet . && $(GO) build -o $(CURDIR)/.tools/ .
 	.tools/dashboard | diff - deployments/grafana/kalam.json
-	deployments/tools/dockerfile/roots.sh $(IMAGES)
+	test/dockerfile/roots.sh $(IMAGES)
 	rm -rf $(IMAGES)/kalam && mkdir -p $(IMAGES)/kalam
 	unshare -m .tools/dockerfile -out $(IMAGES)/kalam -build-arg VERSION=$(VERSION) -build-arg COMMIT=$(COMMIT) \
 	  -image "$$(sed -n 's/^ARG BUILDER=//p' deployments/Dockerfile)=$(IMAGES)/builder" -build-arg RUNTIME=mirror.example/cc-debian12:nonroot -image mirror.example/cc-debian12:nonroot=$(IMAGES)/runtime \

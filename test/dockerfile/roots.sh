@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# roots.sh DIR makes two folders in DIR that have the files of the base images of ../Dockerfile: builder and runtime, with how they are run in builder.json and
+# roots.sh DIR makes two folders in DIR that have the files of the base images of deployments/Dockerfile: builder and runtime, with how they are run in builder.json and
 # runtime.json. The packages are those of golang:*-bookworm, as far as a build needs them, and of distroless/cc-debian12. Needs root and debootstrap.
 set -euo pipefail
 mkdir -p "$1"
