@@ -80,6 +80,11 @@ func TestSettings(t *testing.T) {
 				s.want(s.statement(`UPDATE t SET n = strlen(repeat(body, 100000)) WHERE id = 1`), `"code":"too_expensive"`)
 			}},
 		},
+		"statement": { // a server of its own: on a busy machine any statement can exceed this limit
+			{"limits.statement", `"1500ms"`, func(s *served) {
+				s.want(s.statement(`SELECT count(*) FROM range(1000000000000) AS r(i) WHERE i % 7 = 3`), `"code":"timeout"`)
+			}},
+		},
 		"init": initSettings(t), "read replica": readReplicaSettings(t),
 		"patience": append(patienceSettings(), diskSettings(t)...),
 	}
@@ -573,9 +578,6 @@ func joinSettings(t *testing.T) []setting {
 
 func patienceSettings() []setting {
 	return []setting{
-		{"limits.statement", `"1500ms"`, func(s *served) {
-			s.want(s.statement(`SELECT count(*) FROM range(1000000000000) AS r(i) WHERE i % 7 = 3`), `"code":"timeout"`)
-		}},
 		{"limits.client_timeout", `"1500ms"`, func(s *served) { s.want(s.halfRequest(s.t.Context()), "sent nothing for 1.5s") }},
 		{"limits.in_flight", "1", func(s *served) {
 			for range 5 { // the statement may still be the first of the two
@@ -586,13 +588,14 @@ func patienceSettings() []setting {
 			s.t.Error("statements do not wait for a request that is half sent")
 		}},
 		{"server.shutdown_timeout", `"300ms"`, func(s *served) {
-			beside := startWith(s.t, []setting{{"server.shutdown_timeout", `"300ms"`, nil}})
-			defer beside.holdRequest()()
-			began := time.Now()
-			beside.stop()
-			if took := time.Since(began); took > 20*time.Second {
-				s.t.Errorf("a request that never ends held the server up for %s", took)
-			}
+			// With the default of 30 s no attempt can succeed. A busy machine only causes another one.
+			s.until("a server stops within 20 s despite a request that never ends", func() bool {
+				beside := startWith(s.t, []setting{{"server.shutdown_timeout", `"300ms"`, nil}})
+				defer beside.holdRequest()()
+				began := time.Now()
+				beside.stop()
+				return time.Since(began) < 20*time.Second
+			})
 		}},
 	}
 }

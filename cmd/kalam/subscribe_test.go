@@ -19,7 +19,7 @@ func subscribeFlags(s *served) map[string]flagCase {
 	s.sql(`CREATE TABLE app.live (id BIGINT PRIMARY KEY, n INTEGER); INSERT INTO app.live VALUES (1, 10)`)
 	s.sql(`INSERT INTO app.live VALUES (2, 20); CREATE TABLE app.events (n INTEGER) WITH (type = 'stream')`)
 	subscribe := func(sql string, more ...string) []string {
-		return append([]string{"subscribe", sql, "--url", s.url, "--timeout", "30s", "--count", "1"}, more...)
+		return append([]string{"subscribe", sql, "--url", s.url, "--timeout", fixture.Patience.String(), "--count", "1"}, more...)
 	}
 	const all = `SELECT * FROM app.live`
 	for _, name := range []string{"flagged", "replaced"} {
@@ -95,10 +95,11 @@ func TestTokenFile(t *testing.T) {
 			t.Fatalf("the token is %q: %v", token, err)
 		}
 	}
+	binary := fixture.Binary(t)   // a build can take longer than the token lasts
 	const life = 15 * time.Second // the server looks every five
 	renew("15 seconds")
 	ended := time.After(life + 1500*time.Millisecond)
-	cmd := exec.CommandContext(t.Context(), fixture.Binary(t), "subscribe", "SELECT * FROM t", "--url", s.url, "--format", "csv", "--count", "2", "--timeout", "1m")
+	cmd := exec.CommandContext(t.Context(), binary, "subscribe", "SELECT * FROM t", "--url", s.url, "--format", "csv", "--count", "2", "--timeout", "1m")
 	cmd.Env = append(os.Environ(), "KALAM_TOKEN_FILE="+file)
 	var out, errs strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &errs

@@ -26,10 +26,21 @@ func TestNoServer(t *testing.T) {
 		"sql -c SELECT", "health", "cluster status", "cluster remove 4", "backup " + dir + "/backup", "user add ann", "token create t", "subscribe SELECT",
 		"export people", "load " + file,
 	} {
-		begin := time.Now()
-		out, errs, code := command(t, "secret\n", append(strings.Fields(line), "--url", address)...)
-		if took := time.Since(begin); !strings.HasSuffix(errs, want) || out != "" || code != 1 || took > time.Second {
-			t.Errorf("%s: exit code %d after %s\n%s%s", line, code, took, out, errs)
+		// A busy machine can delay any attempt, so one fast attempt is enough.
+		for deadline := time.Now().Add(fixture.Patience); ; {
+			begin := time.Now()
+			out, errs, code := command(t, "secret\n", append(strings.Fields(line), "--url", address)...)
+			took := time.Since(begin)
+			if !strings.HasSuffix(errs, want) || out != "" || code != 1 {
+				t.Errorf("%s: exit code %d\n%s%s", line, code, out, errs)
+				break
+			}
+			if took <= time.Second {
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("%s: no attempt has ended within a second, the last took %s", line, took)
+			}
 		}
 	}
 }

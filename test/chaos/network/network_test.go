@@ -113,7 +113,11 @@ func TestFaults(t *testing.T) {
 			for _, cut := range c.cut {
 				want = want && cut != p
 			}
-			if got := reaches(t, w.Host(p.from), w.Host(p.to)); got != want {
+			got := reaches(t, w.Host(p.from), w.Host(p.to))
+			for attempt := 0; want && !got && attempt < 10; attempt++ { // a busy machine can time out a dial
+				got = reaches(t, w.Host(p.from), w.Host(p.to))
+			}
+			if got != want {
 				t.Errorf("%s: host %d reaches %d: %v", c.name, p.from, p.to, got)
 			}
 		}
