@@ -1,9 +1,11 @@
-# Kalam. `make help` lists the targets. Everything a target needs beyond Go, make and git it installs itself:
-# a C/C++ compiler (for DuckDB and the SQL parser), kcat, strace, redis-server, PostgreSQL, Node and Chromium with apt when they are missing and one is root.
+# Kalam. `make help` lists the targets. `make test` needs only Go, git, make, gcc and g++, and installs nothing but Go modules.
+# The other targets install the programs that they need: with apt if a program is missing and the user is root.
 
 SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
+# Prerequisites run in the order in which they are listed, also with -j.
+.NOTPARALLEL:
 
 GO      ?= go
 JOBS    ?= 2
@@ -22,17 +24,18 @@ DATA         := .cache/vega-datasets-$(DATA_VERSION)
 
 JUDGES := .cache/kafka-judges
 
-# need installs Debian packages when a command is missing: $(call need,command,packages)
+# need installs Debian packages when a command is missing: $(call need,command,packages). With MAY_INSTALL=no it fails instead.
+MAY_INSTALL := yes
 define need
 	@command -v $(1) >/dev/null || { \
-	  if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
+	  if [ $(MAY_INSTALL) = yes ] && [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 	    echo "installing $(2)"; apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq $(2) >/dev/null; \
 	  else echo "$(1) is missing: install $(2)" >&2; exit 1; fi; }
 endef
 
 .PHONY: help
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: compiler
 compiler:
@@ -84,6 +87,18 @@ deployment-tools: ## install the programs that read deployment files
 .PHONY: strace
 strace:
 	$(call need,strace,strace)
+
+.PHONY: curl
+curl:
+	$(call need,curl,curl)
+
+# Only root can run the tests of network faults.
+.PHONY: network-tools
+network-tools:
+ifeq ($(shell id -u),0)
+	$(call need,ip,iproute2)
+	$(call need,nft,nftables)
+endif
 
 .PHONY: node
 node:
@@ -150,10 +165,36 @@ $(SBOM):
 demo: build data ## run the main job on real data, check every count, stop
 	$(GO) run ./cmd/kalam-demo -binary $(BIN) -dataset $(DATA)/package/data
 
+# The tests have two parts, and each test is in exactly one. `make test` leaves out these packages, which are slow or need
+# other programs, and the single tests in test/suite/full.txt.
+FULL_PACKAGES := ./test/... ./deployments ./internal/pgtest ./materializer/storage/redis
+# How many packages are tested at once. Tests spend part of their time waiting, so this can exceed the number of cores.
+TEST_JOBS ?= 3
+# make lint runs vet.
+TEST_FLAGS = -p $(TEST_JOBS) -vet=off -timeout 25m
+SUITE      = GO=$(GO) FULL_PACKAGES='$(FULL_PACKAGES)' KALAM_BINARY=$(CURDIR)/$(BIN) test/suite/run.sh
+
+# The packages that test and test-rest name are the slowest of their part, and start first.
 .PHONY: test
-test: linker build kcat redis postgres newer-redis deployment-tools strace node python $(SBOM) chromium ## run all tests
+test: MAY_INSTALL := no
+test: build ## run the quick tests, which need neither root nor other programs
+	$(SUITE) quick $(TEST_FLAGS) ./query ./cmd/kalam ./log
+	@[ -e $(COMPILER_PATH)/ld ] || echo "install the linker mold to save about half a minute for each package that links DuckDB"
+	@$(SUITE) report
+
+.PHONY: test-all
+test-all: test-tools test test-rest ## install what all tests need, and run them
+
+.PHONY: test-tools
+test-tools: compiler linker kcat curl redis postgres newer-redis deployment-tools strace network-tools node python $(SBOM) chromium
+
+.PHONY: test-rest
+test-rest: test-tools build ## run only the tests that make test leaves out
 	@npm ping --fetch-retries=0 >/dev/null 2>&1 || echo "npm's registry cannot be reached: unless TypeScript is cached the types of link/js are NOT checked" >&2
-	KALAM_BINARY=$(CURDIR)/$(BIN) NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) $(GO) test -p $(JOBS) -vet=off -timeout 25m ./query ./cmd/kalam ./... # the longest first; make lint runs vet
+	NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) \
+	  $(SUITE) rest $(TEST_FLAGS) ./test/system ./test/linktest ./test/install
+	@[ "$$(id -u)" = 0 ] || echo "NOT RUN: the tests of full disks, network faults and the installation with systemd need root" >&2
+	@[ "$$(id -u)" = 0 ] && [ -e /dev/fuse ] || echo "NOT RUN: the tests of test/chaos/faultfs need root and /dev/fuse" >&2
 
 MINUTES ?= 5
 

@@ -20,8 +20,8 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/test/manual/page"
 	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/test/manual/page"
 )
 
 // controlPlane is a real one without machines: etcd, the API server and the controller that makes

@@ -23,8 +23,8 @@ func TestMain(m *testing.M) {
 // patience is how long anything may take that comes by itself, on a busy machine too.
 const patience = 3 * time.Minute
 
-// tool returns the path of a program that reads deployment files. "make test" installs all of them
-// in DEPLOYMENT_TOOLS or where they are found anyway, and then none may be missing.
+// tool returns the path of a program that reads deployment files. "make test-all" installs all of
+// them in DEPLOYMENT_TOOLS or on the PATH, and then none may be missing.
 func tool(t *testing.T, name string) string {
 	t.Helper()
 	dir := os.Getenv("DEPLOYMENT_TOOLS")

@@ -44,7 +44,7 @@ type setting struct {
 func TestSettings(t *testing.T) {
 	servers := map[string][]setting{
 		"doors": doorSettings(t), "tables": tableSettings(t), "limits": limitSettings(), "flush": flushSettings(), "retention": retentionSettings(),
-		"memory": memorySettings(), "queries": querySettings(), "bbolt": bboltSettings(), "redis": redisSettings(t), "groups": groupSettings(t), "join": joinSettings(t), "tls": tlsSettings(t),
+		"memory": memorySettings(), "queries": querySettings(), "bbolt": bboltSettings(), "groups": groupSettings(t), "join": joinSettings(t), "tls": tlsSettings(t),
 		"kafka": kafkaSettings(),
 		"password": {
 			{"auth.root_password", `"secret"`, openTable},
@@ -89,6 +89,9 @@ func TestSettings(t *testing.T) {
 		"patience": append(patienceSettings(), diskSettings(t)...),
 	}
 	shown := map[string]bool{}
+	for _, c := range redisSettings("", nil) { // TestRedisSettings runs them
+		shown[c.name] = c.check != nil
+	}
 	for _, settings := range servers {
 		for _, c := range settings {
 			shown[c.name] = shown[c.name] || c.check != nil
@@ -102,20 +105,33 @@ func TestSettings(t *testing.T) {
 	for name, settings := range servers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := startWith(t, settings)
-			for _, c := range settings {
-				if c.check == nil {
-					continue
-				}
-				t.Run(c.name, func(t *testing.T) {
-					s.t = t
-					c.check(s)
-				})
-			}
-			s.t = t
-			s.stop()
+			checkSettings(t, settings)
 		})
 	}
+}
+
+// TestRedisSettings is the part of TestSettings that needs redis-server.
+func TestRedisSettings(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t, redistest.Durable...)
+	checkSettings(t, redisSettings(server.URL(), server))
+}
+
+// checkSettings starts a server with the settings and runs their checks in order.
+func checkSettings(t *testing.T, settings []setting) {
+	t.Helper()
+	s := startWith(t, settings)
+	for _, c := range settings {
+		if c.check == nil {
+			continue
+		}
+		t.Run(c.name, func(t *testing.T) {
+			s.t = t
+			c.check(s)
+		})
+	}
+	s.t = t
+	s.stop()
 }
 
 // startWith serves by a configuration file with the settings.
@@ -532,11 +548,10 @@ func (s *served) breaksOff(path string) bool {
 	return err != nil || reply.StatusCode != http.StatusOK
 }
 
-func redisSettings(t *testing.T) []setting {
-	server := redistest.Start(t, redistest.Durable...)
+func redisSettings(address string, server *redistest.Server) []setting {
 	return []setting{
 		{"storage.backend", `"redis"`, nil},
-		{"storage.redis", strconv.Quote(server.URL()), func(s *served) { s.await(`SELECT kind FROM system.storages WHERE name = 'state'`, "redis") }},
+		{"storage.redis", strconv.Quote(address), func(s *served) { s.await(`SELECT kind FROM system.storages WHERE name = 'state'`, "redis") }},
 		{"storage.redis_prefix", `"mine"`, func(s *served) { s.want(fmt.Sprint(server.Do("KEYS", "*")), "mine/1") }},
 	}
 }

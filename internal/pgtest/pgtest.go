@@ -5,7 +5,7 @@
 //	result, err := pg.Exec("SELECT id + $1 FROM t", "1") // pgtest.SQLState(err) is its error code
 //
 // Starting a server takes about a second, so a test starts one and uses it for all of its cases.
-// 'make test' installs PostgreSQL.
+// 'make test-all' installs PostgreSQL. 'make test' must not need it: see test/suite/full.txt.
 package pgtest
 
 import (
@@ -34,6 +34,9 @@ type Server struct{ dir string }
 // Start starts a server and returns when it accepts connections.
 func Start(t testing.TB) *Server {
 	t.Helper()
+	if os.Getenv("QUICK_TESTS") != "" {
+		t.Fatal("a test that needs PostgreSQL belongs in test/suite/full.txt")
+	}
 	dir, err := os.MkdirTemp("", "pg") //nolint:usetesting // the name of a test can exceed the length of a socket's path
 	if err != nil {
 		t.Fatal(err)

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/test/process"
 )
 
 const topic = "app.m"

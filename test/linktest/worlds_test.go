@@ -116,7 +116,7 @@ func TestNode(t *testing.T) {
 }
 
 // The tests of the JavaScript client pass in Node, and its types are those of its code. Where
-// TypeScript cannot be fetched the types are not checked, which make test says.
+// TypeScript cannot be fetched the types are not checked, which make test-all reports.
 func TestJavaScript(t *testing.T) {
 	t.Parallel()
 	dependOn(t, jsDir, filepath.Join(jsDir, "test"))

@@ -12,9 +12,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/test/manual/page"
 	"kalamlog.dev/kalam/test/process"
-	"kalamlog.dev/kalam/internal/config"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

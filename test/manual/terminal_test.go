@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/cmd/kalam/livetable/tty"
-	"kalamlog.dev/kalam/test/manual/page"
 	"kalamlog.dev/kalam/cmd/kalam/shell/typist"
+	"kalamlog.dev/kalam/test/manual/page"
 )
 
 // prompt is what the shell says before each line that somebody types.

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/server"
 )
 
 const (

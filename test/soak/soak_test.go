@@ -31,7 +31,7 @@ func TestVerdict(t *testing.T) {
 func TestShortRun(t *testing.T) {
 	binary := os.Getenv("KALAM_BINARY")
 	if binary == "" {
-		t.Skip(`"make test" builds the server`)
+		t.Skip(`"make test-all" builds the server`)
 	}
 	series, err := run(t.Context(), options{binary: binary, nodes: 1, duration: 2 * time.Second, rate: 50}, io.Discard)
 	if err != nil {
