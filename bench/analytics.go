@@ -66,8 +66,7 @@ func postAll(url string, bodies [][]byte) error {
 	return g.Wait()
 }
 
-// flightBodies returns the bodies of the bulk load. They are made before the clock starts, like the
-// CSV file for PostgreSQL.
+// flightBodies returns the bodies of the bulk load. They are built before timing starts.
 func (b *bench) flightBodies() (bodies [][]byte, rows int, err error) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)

@@ -18,8 +18,8 @@ import (
 	"syscall"
 	"time"
 
-	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/dataset"
+	"kalamlog.dev/kalam/test/process"
 )
 
 const usage = `Usage: go run ./bench [flags]
@@ -137,8 +137,6 @@ func (b *bench) measurements() []measurement {
 		{"live-socket", "pipelined writes and key reads on one WebSocket", b.liveSocket},
 		{"kafka", "producers and consumers, beside Apache Kafka", b.kafka},
 		{"bulk", "keyed bulk load of the flights", b.bulk},
-		{"postgres", "PostgreSQL: COPY of the flights", b.postgres},
-		{"pgreads", "PostgreSQL: prepared select of a row by its key", b.postgresReads},
 		{"flush", "flush to Parquet, beside DuckDB's COPY", b.flush},
 		{"queries", "five analytic queries, beside DuckDB on the same files", b.queries},
 		{"plans", "a small query with a cached and with a new plan", b.plans},

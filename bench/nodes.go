@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/test/process"
 )
 
 // whenTold disables the automatic flushes of a server.

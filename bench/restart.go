@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -194,4 +195,10 @@ func processorSeconds(pid int) (float64, error) {
 	}
 	const hertz = 100 // of the kernel's clock ticks, on every Linux of today
 	return float64(number(fields[11])+number(fields[12])) / hertz, nil
+}
+
+// number parses an integer that the kernel or this program has formatted. It returns 0 on error.
+func number(s string) int {
+	n, _ := strconv.Atoi(s)
+	return n
 }
