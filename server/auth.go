@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// openAuth begins to sign callers in. From then on root has the password of the settings.
+// openAuth starts the authentication service and sets root's password to the configured one.
 func (s *Server) openAuth(ctx context.Context) (err error) {
 	password, err := rootPassword(s.config.Auth)
 	if err != nil {
@@ -51,7 +51,7 @@ func (s *Server) openAuth(ctx context.Context) (err error) {
 	return nil
 }
 
-// rootPassword returns root's password in the settings, "" if there is none.
+// rootPassword returns root's configured password, or "" if there is none.
 func rootPassword(c config.Auth) (string, error) {
 	if c.RootPasswordFile == "" {
 		return c.RootPassword, nil
@@ -67,7 +67,8 @@ func rootPassword(c config.Auth) (string, error) {
 	return password, nil
 }
 
-// setLater sets root's password as soon as the log takes writes, which a full disk prevents.
+// setLater retries setting root's password until the log accepts writes. A full disk, for example,
+// delays this.
 func (s *Server) setLater(ctx context.Context, password string) {
 	const pause = time.Second
 	ctx, cancel := context.WithCancel(ctx)

@@ -11,13 +11,13 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 )
 
-// certificates are those of the node, nil if it has none.
+// certificates holds the node's TLS certificates. A field is nil if it is not configured.
 type certificates struct {
-	clients *certificate.Store // of the HTTP and Kafka listeners
-	peers   *certificate.Store // for the other nodes
+	clients *certificate.Store // for the HTTP and Kafka listeners
+	peers   *certificate.Store // for connections between nodes
 }
 
-// openCertificates reads the files of [tls] and puts TLS on the listeners for clients.
+// openCertificates loads the files named in [tls] and enables TLS on the client listeners.
 func (s *Server) openCertificates(context.Context) (err error) {
 	t := s.config.TLS
 	if s.certified.clients, err = s.openCertificate(certificate.Files{Name: "tls.cert", Cert: t.Cert, Key: t.Key}); err != nil {
@@ -38,7 +38,8 @@ func (s *Server) openCertificates(context.Context) (err error) {
 	return nil
 }
 
-// warnOfPlainText says that others may read what clients send, unless somebody has seen to that.
+// warnOfPlainText warns that client traffic is unencrypted, unless the listener is on loopback, a
+// trusted proxy is configured, or server.insecure is set.
 func (s *Server) warnOfPlainText() {
 	c := s.config.Server
 	if !config.Loopback(c.HTTP) && !c.Insecure && len(c.TrustedProxies) == 0 {
@@ -46,11 +47,11 @@ func (s *Server) warnOfPlainText() {
 	}
 }
 
-// openCertificate reads a certificate, shows in metrics when it expires, and follows its files
-// until the server ends.
+// openCertificate loads a certificate, exports its expiry time as a metric, and watches its files
+// for changes until the server stops.
 func (s *Server) openCertificate(f certificate.Files) (*certificate.Store, error) {
 	if f.Cert == "" {
-		return nil, nil //nolint:nilnil // there is none
+		return nil, nil //nolint:nilnil // no certificate is configured
 	}
 	store, err := certificate.Open(f, s.logger.With("part", "tls"))
 	if err != nil {

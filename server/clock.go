@@ -7,7 +7,8 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// openClock replaces the server's clock by a checked one. The checks begin when the log is open.
+// openClock replaces the server's clock with one that the timekeeper checks. The checks start once
+// the log is open.
 func (s *Server) openClock(context.Context) error {
 	s.timekeeper = timekeeper.New(timekeeper.Options{
 		System:     s.clock,

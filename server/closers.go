@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// closers are functions that close calls in the reverse of the order in which they were added.
+// closers is a list of cleanup functions. Its close method calls them in reverse order.
 type closers []func() error
 
 func (c *closers) add(f func() error) { *c = append(*c, f) }

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/api/cluster"
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 func (s *Server) openCluster(ctx context.Context) (err error) {
@@ -42,9 +42,9 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 	return nil
 }
 
-// advertised returns the address at which clients and other nodes reach l. Its host is that of
-// server.advertise, or else, if l listens on all addresses of the machine, that of the node's own
-// entry in cluster.peers.
+// advertised returns the address at which clients and other nodes reach l. The host is
+// server.advertise if that is set. Otherwise, if l listens on all interfaces, the host is taken
+// from this node's entry in cluster.peers.
 func advertised(l net.Listener, c config.Config) string {
 	if l == nil {
 		return ""

@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/descriptors"
 )
 
-// connectionLimits has the largest number of connections of each listener, 0 for one that is not
-// configured. Together they fit the limit of open files.
+// connectionLimits holds the maximum number of connections for each listener, or 0 if the listener
+// is not configured. The sum fits within the open file limit.
 type connectionLimits struct{ http, kafka, raft, pprof int }
 
 func (l *listeners) limits() (limits connectionLimits) {
@@ -28,7 +28,7 @@ func (l *listeners) limits() (limits connectionLimits) {
 	return limits
 }
 
-// limitConnections keeps connections from taking the file descriptors that storage needs.
+// limitConnections prevents connections from using up the file descriptors that storage needs.
 func (s *Server) limitConnections(context.Context) error {
 	limit := func(setting string, l *net.Listener, n int) {
 		if *l != nil {
@@ -47,8 +47,8 @@ func (s *Server) limitConnections(context.Context) error {
 	return nil
 }
 
-// httpConnections returns the number of HTTP connections beyond which API requests are refused. The
-// listener accepts some more, for those refusals and for health checks.
+// httpConnections returns the number of HTTP connections above which API requests are rejected. The
+// listener accepts additional connections to send these rejections and to serve health checks.
 func (s *Server) httpConnections() int {
 	accepted := s.listeners.limits().http
 	allowed := accepted - min(accepted/8, 1024)

@@ -17,8 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 )
 
-// core is the log and the state that is computed from it. Both the server and the offline tools
-// open it.
+// core holds the log and the state derived from it. Both the server and the offline tools open it.
 type core struct {
 	materializer *materializer.Materializer
 	log          *log.Log
@@ -43,9 +42,9 @@ func (s *Server) openCore(ctx context.Context) (err error) {
 	return nil
 }
 
-// openCore opens the data directory of settings and locks it, so that a second process cannot open
-// it. On return every write that was ever acknowledged is applied. If a node of a cluster is opened
-// without its peers, only the writes up to its last checkpoint are.
+// openCore opens the data directory named in settings and locks it against other processes. On
+// return, every acknowledged write has been applied. If a cluster node is opened without its peers,
+// only the writes up to its last checkpoint are applied.
 func openCore(ctx context.Context, settings config.Config, p *peers, now clock.Clock, logger *slog.Logger, r prometheus.Registerer) (*core, error) {
 	state := stateOptions(settings, p.identity.Replica, p.identity.GroupCount(), logger)
 	state.Clock, state.Registerer, state.Features = now, r, p.features
@@ -110,8 +109,8 @@ func recall(m *materializer.Materializer, p *peers, logger *slog.Logger) func(*m
 	}
 }
 
-// followDrops removes the segments of dropped tables. It removes those that a crash has left before
-// it returns, and those of other tables when they are dropped.
+// followDrops removes the segments of dropped tables. Segments left behind by a crash are removed
+// before it returns. Those of other tables are removed when the table is dropped.
 func (c *core) followDrops(logger *slog.Logger) error {
 	c.materializer.OnDrop(func(t log.TableID) {
 		if err := c.log.Drop(t); err != nil {
@@ -130,11 +129,11 @@ func (c *core) followDrops(logger *slog.Logger) error {
 	return err
 }
 
-// copyTimeout is the longest time that finishCopies takes.
+// copyTimeout limits the duration of finishCopies.
 const copyTimeout = 2 * time.Second
 
-// finishCopies brings the Raft groups' copies of the catalog up to date. They are out of date if a
-// node has stopped after it had changed the catalog and before it had changed the copies.
+// finishCopies updates each Raft group's copy of the catalog. The copies are out of date if a node
+// stopped after changing the catalog but before changing the copies.
 func (c *core) finishCopies(logger *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), copyTimeout)
 	defer cancel()
@@ -143,7 +142,7 @@ func (c *core) finishCopies(logger *slog.Logger) {
 	}
 }
 
-// close makes a checkpoint and closes the log and the state.
+// close takes a checkpoint and closes the log and the state.
 func (c *core) close() error {
 	if err := c.log.Close(); err != nil {
 		return fmt.Errorf("close log: %w", err)

@@ -46,7 +46,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 	return nil
 }
 
-// spillLimit returns the limit in the form of query.Options.SpillLimit, "" for no limit.
+// spillLimit formats a limit for query.Options.SpillLimit. It returns "" for no limit.
 func spillLimit(bytes size.Bytes) string {
 	if bytes == 0 {
 		return ""

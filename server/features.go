@@ -20,13 +20,13 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// openFeatures refuses a data directory whose feature version this node does not support. It must
-// be called before anything in the directory is changed.
+// openFeatures rejects a data directory whose feature version this node does not support. It must
+// be called before anything in the directory is modified.
 func openFeatures(c config.Config) (*feature.State, error) {
 	return log.OpenFeatures(c.Server.Data, feature.Version(c.Cluster.MaxFeatureVersion))
 }
 
-// registerFeatureMetrics lets monitoring see an upgrade that was not completed.
+// registerFeatureMetrics registers the metrics that reveal an incomplete upgrade.
 func registerFeatureMetrics(r prometheus.Registerer, features *feature.State) {
 	r.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -45,17 +45,17 @@ const (
 	probeTimeout = 2 * time.Second
 )
 
-// probed is what the other nodes have answered in one round.
+// probed summarizes the responses of the other nodes to one round of probes.
 type probed struct {
-	compatible bool               // at least one has a version in common with this node
-	refused    bool               // at least one has none
-	behind     *peer.VersionError // not nil if this node supports less than the cluster has
+	compatible bool               // at least one node shares a version with this node
+	refused    bool               // at least one node shares no version
+	behind     *peer.VersionError // set if the cluster's version is too new for this node
 }
 
-// versionsReason is the key of the reason of /ready that names the refused nodes.
+// versionsReason is the key of the /ready reason that lists the incompatible nodes.
 const versionsReason = "versions"
 
-// probe asks all nodes for their versions, and reports the refusals in /ready.
+// probe requests the supported versions of all nodes and reports incompatible nodes in /ready.
 func (p *peers) probe(ctx context.Context) (found probed) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -84,8 +84,8 @@ func (p *peers) probe(ctx context.Context) (found probed) {
 	return found
 }
 
-// whileProbing runs a step of the start that waits for other nodes. Meanwhile /ready names the
-// nodes that are refused. The step is cancelled if the cluster is too new for this node.
+// whileProbing runs a startup step that waits for other nodes. While it runs, /ready lists the
+// incompatible nodes. The step is cancelled if the cluster is too new for this node.
 func (p *peers) whileProbing(ctx context.Context, step func(context.Context) error) error {
 	if p.net == nil {
 		return step(ctx)
@@ -109,16 +109,17 @@ func (p *peers) whileProbing(ctx context.Context, step func(context.Context) err
 	return err
 }
 
-// awaitUpgradedPeer delays the start on a directory of a release without feature versions until
-// another node has been upgraded too, unless this one is the only voter. Without a majority it could
-// do nothing, and starting Raft would keep the older release out of the directory for good.
+// awaitUpgradedPeer delays startup until another node has also been upgraded, if the data directory
+// is from a release without feature versions and this node is not the only voter. The node could do
+// nothing without a majority, and starting Raft would permanently prevent the older release from
+// opening the directory.
 func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *slog.Logger) error {
 	unversioned, err := log.IsUnversioned(c.Server.Data)
 	if err != nil || !unversioned || p.net == nil {
 		return err
 	}
 	defer p.notReady.Clear(versionsReason)
-	if err := p.loadAddresses(ctx, c, logger); err != nil { // such as during an interrupted installation
+	if err := p.loadAddresses(ctx, c, logger); err != nil { // e.g. after an interrupted installation
 		logger.Warn("the list of nodes cannot be read, so only cluster.peers are asked for their release", "error", err)
 	}
 	found := p.probe(ctx)
@@ -142,8 +143,8 @@ func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *
 	return nil
 }
 
-// loadAddresses adds the addresses of the members at the last checkpoint to the book, since the
-// configuration need not list them.
+// loadAddresses adds the members' addresses as of the last checkpoint to the address book, because
+// the configuration need not list them.
 func (p *peers) loadAddresses(ctx context.Context, c config.Config, logger *slog.Logger) error {
 	core, err := openCore(ctx, c, &peers{identity: p.identity, absent: true}, clock.System{}, logger, nil)
 	if err != nil {

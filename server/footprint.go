@@ -5,20 +5,21 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// storedBytes returns log.Options.StoredBytes. It is an estimate: what cannot be read counts as 0.
+// storedBytes returns the function for log.Options.StoredBytes. Its result is an estimate, in which
+// unreadable files count as 0.
 func storedBytes(data string) func(log.GroupID) int64 {
 	return func(group log.GroupID) int64 {
 		return folderBytes(filepath.Join(log.GroupDir(vfs.Default, data, group), stateFolder))
 	}
 }
 
-// compacted returns log.Options.Compacted.
+// compacted returns the function for log.Options.Compacted.
 func compacted(m *materializer.Materializer) func(log.Partition) bool {
 	return func(p log.Partition) bool {
 		t := m.Catalog().TableByID(p.Table)
@@ -26,7 +27,7 @@ func compacted(m *materializer.Materializer) func(log.Partition) bool {
 	}
 }
 
-// dataFiles implements log.DataFiles with the Parquet files.
+// dataFiles implements log.DataFiles for the Parquet files.
 type dataFiles struct {
 	objstore.Store
 

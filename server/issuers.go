@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// openIssuers begins to read the keys of the issuers whose tokens are accepted. The server does not
-// wait for them.
+// openIssuers starts loading the keys of the trusted token issuers. Startup does not wait for the
+// keys.
 func (s *Server) openIssuers(context.Context) (err error) {
 	s.issuers, err = jwt.New(s.config.Issuers, jwt.Options{
 		Clock: s.clock, Logger: s.logger.With("part", "auth"), IsRole: s.isGroup, KeysWithdrawn: s.recheckCallers,
@@ -21,17 +21,17 @@ func (s *Server) openIssuers(context.Context) (err error) {
 	return nil
 }
 
-// recheckCallers ends the streams whose credentials are no longer valid.
+// recheckCallers closes the streams whose credentials are no longer valid.
 func (s *Server) recheckCallers() {
 	if w := s.callers.Load(); w != nil {
 		w.Recheck()
 	}
 }
 
-// isGroup reports whether the token of an issuer may give its bearer a role: one that was created
-// and is not a user, not even one who is locked out. A role that bypasses row policies must be listed
-// in the issuer's settings. The predefined roles that may do something are left out, since an issuer
-// can have roles of the same names that mean less.
+// isGroup reports whether an issuer's token may grant the named role to its bearer. The role must
+// have been created and must not be a user, even a locked-out one. A role that bypasses row
+// policies must be listed in the issuer's settings. Predefined roles that carry privileges are
+// excluded, because an issuer may use the same names for less privileged roles.
 func (s *Server) isGroup(name string, listed bool) bool {
 	all := s.core.materializer.Catalog().Rights()
 	role := all.Role(name)

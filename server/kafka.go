@@ -16,7 +16,7 @@ func (s *Server) openKafka(context.Context) error {
 	if err != nil {
 		return err
 	}
-	address := "" // the one that each client has connected to
+	address := "" // empty: advertise the address that each client connected to
 	if s.config.Server.Advertise != "" {
 		address = advertised(s.listeners.kafka, s.config)
 	}
@@ -53,7 +53,7 @@ func (s *Server) openKafka(context.Context) error {
 	return err
 }
 
-// unseen is a sink for the results of statements that have none worth reading.
+// unseen is a result sink that discards the results of statements.
 type unseen struct{}
 
 func (unseen) Begin([]query.Column) error { return nil }

@@ -14,22 +14,23 @@ import (
 )
 
 const (
-	// silenceGrace is how long a new connection may be silent before another one can displace it.
+	// silenceGrace is how long a new connection may stay silent before another one can displace it.
 	// A client that opens hundreds of connections at once may take a second to write to the first.
 	silenceGrace = 2 * time.Second
-	// fullWarningInterval is the least time between two warnings of one listener.
+	// fullWarningInterval is the minimum interval between two warnings from one listener.
 	fullWarningInterval = time.Minute
 )
 
-// limitedListener bounds the number of open TCP connections. At the limit a new connection
-// displaces the oldest one that has sent nothing yet. If there is none, it waits until one is
-// closed, and later ones wait in the kernel's backlog, where they need no file descriptor.
+// limitedListener limits the number of open TCP connections. At the limit, a new connection
+// displaces the oldest connection that has not sent any data. If there is none, the new connection
+// waits until another is closed. Later connections wait in the kernel's backlog, where they need no
+// file descriptor.
 type limitedListener struct {
 	net.Listener
 	limit  int
 	logger *slog.Logger
 
-	freed   chan struct{} // receives when a connection was closed
+	freed   chan struct{} // signalled when a connection is closed
 	closed  chan struct{}
 	closing sync.Once
 
@@ -50,7 +51,7 @@ func newLimitedListener(l net.Listener, limit int, logger *slog.Logger) *limited
 func (l *limitedListener) Accept() (net.Conn, error) {
 	accepted, err := l.Listener.Accept()
 	tcp, ok := accepted.(*net.TCPConn)
-	if !ok { // an error, or a connection of an embedding program, whose type may matter
+	if !ok { // an error, or an embedding program's connection, whose type must be preserved
 		return accepted, err
 	}
 	c := &limitedConn{TCPConn: tcp, listener: l}
@@ -87,8 +88,8 @@ func (l *limitedListener) admit(c *limitedConn) bool {
 	return false
 }
 
-// displace takes the oldest connection whose grace has ended off the silent list, closes it unless
-// it has unread input, and reports whether there was one.
+// displace removes the oldest connection from the silent list if its grace period has ended, and
+// closes it unless it has unread input. It reports whether it removed a connection.
 func (l *limitedListener) displace() bool {
 	var oldest *limitedConn
 	l.mu.Lock()
@@ -99,7 +100,7 @@ func (l *limitedListener) displace() bool {
 	if oldest == nil || (clock.System{}).Now().Sub(oldest.admitted) < silenceGrace {
 		return false
 	}
-	if oldest.hasInput() { // the server is behind, not the client
+	if oldest.hasInput() { // the client has sent data that the server has not read yet
 		oldest.markHeard()
 	} else {
 		_ = oldest.Close()
@@ -113,8 +114,8 @@ func (l *limitedListener) Close() error {
 	return l.Listener.Close()
 }
 
-// limitedConn is a connection of a limitedListener. It embeds the concrete type, so that vectored
-// writes and access to the socket keep working.
+// limitedConn is a connection accepted by a limitedListener. It embeds the concrete type so that
+// vectored writes and raw socket access keep working.
 type limitedConn struct {
 	*net.TCPConn
 	listener *limitedListener
@@ -140,7 +141,7 @@ func (c *limitedConn) markHeard() {
 	c.listener.silent.Remove(c.element)
 }
 
-// hasInput reports whether the client has sent anything, without consuming it.
+// hasInput reports whether the client has sent any data. It does not consume the data.
 func (c *limitedConn) hasInput() bool {
 	n := 0
 	if raw, err := c.SyscallConn(); err == nil {

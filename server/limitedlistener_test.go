@@ -50,7 +50,7 @@ func TestListenerAtItsLimit(t *testing.T) {
 	speak(oldest, served)
 
 	served.Close()
-	served.Close() // frees one place only
+	served.Close() // a second Close must not free another slot
 	speak(dial(), accept())
 	dial()
 	time.AfterFunc(silenceGrace/4, func() { l.Close() })

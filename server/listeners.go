@@ -7,11 +7,12 @@ import (
 	"net"
 )
 
-// listeners has the server's listeners, nil for those that are not configured. They are opened
-// before all other parts, so that a port that is in use is reported at once.
+// listeners holds the server's listeners. A field is nil if its listener is not configured. The
+// listeners are opened before the other components, so that a port conflict is reported
+// immediately.
 type listeners struct{ http, kafka, raft, pprof net.Listener }
 
-// listen opens the listeners that are configured, except those that Options has provided.
+// listen opens the configured listeners, except those that were passed in Options.
 func (s *Server) listen(ctx context.Context) error {
 	var config net.ListenConfig
 	for _, l := range []struct {

@@ -17,18 +17,19 @@ type Options struct {
 	Strategies *shard.Registry
 	Clock      clock.Clock
 	Logger     *slog.Logger
-	Version    string // of the program, shown in metrics and backups and to other nodes
+	Version    string // program version, reported in metrics, in backups and to other nodes
 
 	// HTTP and Kafka are listeners to use instead of the addresses in Config. The server closes
 	// them, even if Start fails.
 	HTTP, Kafka net.Listener
 
-	// FileCommand reads Parquet and Arrow files for the server, see api.FileProgram.
+	// FileCommand is the command that reads Parquet and Arrow files for the server. See FileProgram
+	// in package api/http.
 	FileCommand []string
 }
 
-// withAbsoluteData returns c with an absolute path as data directory. Messages show it, and the
-// query engine needs it.
+// withAbsoluteData returns c with the data directory as an absolute path. The query engine requires
+// an absolute path, and messages display it.
 func withAbsoluteData(c config.Config) (config.Config, error) {
 	abs, err := filepath.Abs(c.Server.Data)
 	if err != nil {

@@ -20,19 +20,20 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// peers is the part of a node that knows and reaches the other nodes. It is opened before the log.
+// peers holds the node's identity and its connections to the other nodes. It is opened before the
+// log.
 type peers struct {
 	identity log.Identity
 	features *feature.State
 	book     *peer.Book
-	net      *peer.Net         // nil if the node is alone
-	contacts *cluster.Contacts // nil if net is
-	full     atomic.Bool       // a majority of the nodes is short of disk space
-	// absent means that the node has peers although net is nil. The log is then opened offline,
-	// because there is no majority.
+	net      *peer.Net         // nil on a single node
+	contacts *cluster.Contacts // nil if net is nil
+	full     atomic.Bool       // a majority of the nodes is low on disk space
+	// absent is set if the node has peers although net is nil. The log is then opened offline,
+	// because no majority is reachable.
 	absent bool
 
-	// checkClock runs before the first proposal; nil in the offline tools
+	// checkClock runs before the first proposal. It is nil in the offline tools.
 	checkClock func(context.Context, *log.Log) error
 
 	notReady *readiness.Reasons // nil in the offline tools
@@ -56,9 +57,9 @@ func (s *Server) openPeers(ctx context.Context) (err error) {
 	return nil
 }
 
-// openPeers begins to accept connections from peers, if l is not nil, and finds out the identity of
-// this node in the cluster. It takes ownership of l. Without certificates whoever reaches l is a
-// peer.
+// openPeers starts accepting peer connections if l is not nil, and determines this node's identity
+// in the cluster. It takes ownership of l. Without certificates, any client that can connect to l
+// is treated as a peer.
 func openPeers(ctx context.Context, c config.Config, l net.Listener, certificates *certificate.Store, notReady *readiness.Reasons, logger *slog.Logger) (*peers, error) {
 	features, err := openFeatures(c)
 	if err != nil {
@@ -101,7 +102,7 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 	return p, nil
 }
 
-// ownTarget returns the name of this node in Raft. It reads the name from the data directory if
+// ownTarget returns this node's name in Raft. It uses the name stored in the data directory if
 // there is one, because the first release gave every node the same name.
 func ownTarget(dir string, node log.NodeID) (string, error) {
 	id, err := log.ReadIdentity(dir)

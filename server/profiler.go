@@ -10,10 +10,10 @@ import (
 
 const profiles = "/debug/pprof/"
 
-// openProfiler prepares a server for Go's profiles, with a listener of its own that is always on
-// loopback. It returns an error unless the program has imported net/http/pprof. This package does
-// not import it, because the import adds the profiles to http.DefaultServeMux, which a program may
-// serve to everybody.
+// openProfiler prepares the pprof server, which has its own listener on loopback. It returns an
+// error unless the program imports net/http/pprof. This package does not import it, because the
+// import registers the profiles with http.DefaultServeMux, which an embedding program may expose
+// publicly.
 func (s *Server) openProfiler(ctx context.Context) error {
 	if s.listeners.pprof == nil {
 		return nil
@@ -25,6 +25,6 @@ func (s *Server) openProfiler(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle(profiles, http.DefaultServeMux)
 	s.profiler = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
-	s.profiler.SetKeepAlivesEnabled(false) // it has few connections
+	s.profiler.SetKeepAlivesEnabled(false) // the listener allows only a few connections
 	return nil
 }

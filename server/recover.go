@@ -12,13 +12,13 @@ import (
 
 	"kalamlog.dev/kalam/api/backup"
 	"kalamlog.dev/kalam/api/cluster"
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/certificate"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/overlay"
 )
@@ -27,13 +27,13 @@ import (
 type Recovered struct {
 	backup.Restored
 	Node         log.NodeID
-	MissingFiles string // describes the data files that are missing or damaged, "" if none
+	MissingFiles string // describes missing or damaged data files; "" if there are none
 }
 
-// Recover makes the stopped node of c the only member of a new cluster. It refuses while another
-// node of its cluster runs, and if the node's data cannot form a cluster. Unless acceptLoss is set,
-// it returns an error that names what would be lost. After any of these errors the node can still
-// return to its cluster.
+// Recover makes the stopped node configured by c the only member of a new cluster. It fails if
+// another node of the cluster is running, or if the node's data cannot form a cluster. Unless
+// acceptLoss is set, it returns an error that describes what would be lost. After any of these
+// errors, the node can still rejoin its cluster.
 func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLoss bool) (done Recovered, err error) {
 	if c, err = withAbsoluteData(c); err != nil {
 		return done, err
@@ -50,7 +50,7 @@ func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLo
 		return done, err
 	}
 	defer func() { err = errors.Join(err, s.log.Close()) }()
-	if err := s.checkAlone(ctx); err != nil { // the check of the files may have taken long
+	if err := s.checkAlone(ctx); err != nil { // checking the files may have taken a long time
 		return done, err
 	}
 	replayed, err := s.log.Replay()
@@ -62,8 +62,8 @@ func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLo
 	return done, err
 }
 
-// checkSurvivor computes in memory the state that Recover would store, and checks it. missing
-// describes the data files that are missing or damaged.
+// checkSurvivor computes and checks, in memory, the state that Recover would store. The result
+// missing describes the data files that are missing or damaged.
 func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (id log.Identity, missing string, err error) {
 	s, err := openSurvivor(c, logger, true)
 	if err != nil {
@@ -76,14 +76,14 @@ func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (i
 		}
 		return id, "", fmt.Errorf("%w; nothing was changed: recover from another node, or restore a backup", err)
 	}
-	if err := s.checkAlone(ctx); err != nil { // with the addresses in the raft log
+	if err := s.checkAlone(ctx); err != nil { // now including the addresses in the Raft log
 		return id, "", err
 	}
 	missing, err = cluster.MissingFiles(ctx, s.state, objstore.NewDir(vfs.Default, c.Server.Data))
 	return s.id, missing, err
 }
 
-// describeLoss returns the error of a Recover that may not lose anything.
+// describeLoss returns the error that Recover reports if acceptLoss is not set.
 func describeLoss(id log.Identity, missing string) error {
 	if missing != "" {
 		missing = ", and " + missing + " of which it has no intact copy"
@@ -95,7 +95,7 @@ func describeLoss(id log.Identity, missing string) error {
 	return fmt.Errorf("recovering from node %d gives up the other nodes, the acknowledged writes that this node has not received%s: %s", id.Node, missing, advice)
 }
 
-// survivor is the open data directory of Recover.
+// survivor is the data directory that Recover has opened.
 type survivor struct {
 	config   config.Config
 	logger   *slog.Logger
@@ -105,7 +105,7 @@ type survivor struct {
 	log      *log.Survivor
 }
 
-// openSurvivor opens the data directory of c. With inMemory, changes of the state are not stored.
+// openSurvivor opens the data directory of c. If inMemory is set, state changes are not persisted.
 func openSurvivor(c config.Config, logger *slog.Logger, inMemory bool) (s *survivor, err error) {
 	s = &survivor{config: c, logger: logger}
 	if s.features, err = openFeatures(c); err != nil {
@@ -132,8 +132,8 @@ func openSurvivor(c config.Config, logger *slog.Logger, inMemory bool) (s *survi
 	return s, err
 }
 
-// survivorIdentity reads the identity in the data directory of c, and refuses the settings of
-// another node. Defaults are accepted, so that the directory alone is enough.
+// survivorIdentity reads the identity from the data directory of c and rejects settings that belong
+// to another node. Default settings are accepted, so that the directory alone is sufficient.
 func survivorIdentity(c config.Config) (log.Identity, error) {
 	dir, defaults := c.Server.Data, config.Default().Cluster
 	id, err := log.ReadIdentity(dir)
@@ -167,7 +167,7 @@ func overlaid(open materializer.Opener) materializer.Opener {
 	}
 }
 
-// preview applies the Raft logs to a state in memory, and refuses data that are damaged or cannot
+// preview applies the Raft logs to an in-memory state. It rejects data that is damaged or cannot
 // form a cluster.
 func (s *survivor) preview(ctx context.Context) error {
 	if err := cluster.CheckStored(ctx, s.state, s.log.Check, s.logger); err != nil {
@@ -179,7 +179,7 @@ func (s *survivor) preview(ctx context.Context) error {
 	return s.state.CheckCopies()
 }
 
-// checkAlone refuses while other nodes of the cluster answer.
+// checkAlone returns an error if any other node of the cluster responds.
 func (s *survivor) checkAlone(ctx context.Context) error {
 	running, err := s.runningPeers(ctx)
 	if err != nil || len(running) == 0 {
@@ -189,7 +189,7 @@ func (s *survivor) checkAlone(ctx context.Context) error {
 		running, s.id.Node)
 }
 
-// runningPeers returns the other nodes of the cluster that answer.
+// runningPeers returns the other nodes of the cluster that respond.
 func (s *survivor) runningPeers(ctx context.Context) (nodes []log.NodeID, err error) {
 	o := peer.Options{Self: s.id.Target, Book: peer.NewBook(), Features: s.features, Logger: s.logger}
 	for node, address := range s.config.Cluster.Members() {
@@ -205,7 +205,7 @@ func (s *survivor) runningPeers(ctx context.Context) (nodes []log.NodeID, err er
 		}
 		defer func() { _ = o.Certificates.Close() }()
 	}
-	if o.Listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil { // a Net needs one; nobody calls it
+	if o.Listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil { // required by Net, never dialed
 		return nil, err
 	}
 	n, err := peer.Open(o)

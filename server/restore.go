@@ -12,7 +12,7 @@ import (
 )
 
 // Restore restores the backup in dir to the data directory of c, which must be empty. A server can
-// then be started there. Restore reports its progress to progress.
+// then be started on that directory. Restore updates progress as it runs.
 func Restore(ctx context.Context, dir string, c config.Config, logger *slog.Logger, progress *backup.Progress) (backup.Restored, error) {
 	c, err := withAbsoluteData(c)
 	if err != nil {

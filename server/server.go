@@ -14,16 +14,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	httpapi "kalamlog.dev/kalam/api/http"
 	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/auth/jwt"
 	"kalamlog.dev/kalam/api/backup"
 	"kalamlog.dev/kalam/api/cluster"
+	httpapi "kalamlog.dev/kalam/api/http"
 	"kalamlog.dev/kalam/api/kafka"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/timekeeper"
 	"kalamlog.dev/kalam/flusher"
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
@@ -32,6 +31,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
 )
@@ -58,7 +58,7 @@ type Server struct {
 	strategies  *shard.Registry
 	flusher     *flusher.Flusher
 	registry    *subscribe.Registry
-	callers     atomic.Pointer[callers.Watcher] // of registry; issuers use it as soon as it is there
+	callers     atomic.Pointer[callers.Watcher] // from registry; issuers use it once it is set
 	issuers     *jwt.Verifier
 	auth        *auth.Service
 	schemas     *schemaregistry.Registry
@@ -66,17 +66,17 @@ type Server struct {
 	kafka       *kafka.Server // nil without a listener
 	profiler    *http.Server  // nil without a listener
 	listeners   listeners
-	stores      closers // close the parts that hold data, in the order of opening
+	stores      closers // closers of the components that hold data, in opening order
 
 	doors  sync.WaitGroup // goroutines that accept connections
-	failed chan error     // their errors
+	failed chan error     // errors from these goroutines
 	stop   context.CancelFunc
 	done   chan struct{}
 	err    error // valid once done is closed
 }
 
-// Start starts a server. On return the server accepts requests. It runs until ctx is done, Close is
-// called, or a fault stops it.
+// Start starts a server. On return, the server accepts requests. It runs until ctx is done, Close
+// is called, or a fatal error occurs.
 func Start(ctx context.Context, o Options) (*Server, error) {
 	s := &Server{
 		config: o.Config, clock: o.Clock, logger: o.Logger, version: o.Version, fileCommand: o.FileCommand, strategies: o.Strategies, metrics: prometheus.NewRegistry(),
@@ -100,7 +100,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 // HTTPAddr returns the address of the HTTP listener.
 func (s *Server) HTTPAddr() net.Addr { return s.listeners.http.Addr() }
 
-// KafkaAddr returns the address of the Kafka listener, nil if there is none.
+// KafkaAddr returns the address of the Kafka listener, or nil if there is none.
 func (s *Server) KafkaAddr() net.Addr {
 	if s.listeners.kafka == nil {
 		return nil
@@ -108,25 +108,24 @@ func (s *Server) KafkaAddr() net.Addr {
 	return s.listeners.kafka.Addr()
 }
 
-// SetupToken returns the token that gives root its first password, "" if nobody needs one. It is
-// not logged: whoever has it owns the server.
+// SetupToken returns the token for setting root's first password, or "" if none is needed. The
+// token is not logged, because it gives full control of the server.
 func (s *Server) SetupToken() string { return s.auth.SetupToken() }
 
-// Close shuts the server down and returns the error that Wait returns.
+// Close shuts the server down and returns the same error as Wait.
 func (s *Server) Close() error {
 	s.stop()
 	return s.Wait()
 }
 
-// Wait blocks until the server has ended. It returns the fault that stopped the server and the
-// errors of the shutdown, or nil if there were none.
+// Wait blocks until the server has stopped. It returns the fatal error that stopped the server,
+// joined with any shutdown errors, or nil if there were none.
 func (s *Server) Wait() error {
 	<-s.done
 	return s.err
 }
 
-// open opens all parts in the order in which they need each other. The server refuses requests
-// until serve.
+// open opens all components in dependency order. The server rejects requests until serve is called.
 func (s *Server) open(ctx context.Context) (err error) {
 	if s.config, err = withAbsoluteData(s.config); err != nil {
 		return err
@@ -147,7 +146,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 	)
 }
 
-// inOrder runs steps until one fails.
+// inOrder runs the steps in order and stops at the first error.
 func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -157,7 +156,7 @@ func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
 	return nil
 }
 
-// serve begins to accept connections.
+// serve starts accepting connections.
 func (s *Server) serve() {
 	s.doors.Go(func() { s.failed <- s.http.Serve(s.listeners.http) })
 	if s.kafka != nil {
@@ -168,7 +167,7 @@ func (s *Server) serve() {
 	}
 }
 
-// run waits until ctx is done or a fault stops the server, and shuts it down.
+// run waits until ctx is done or a fatal error occurs, and then shuts the server down.
 func (s *Server) run(ctx context.Context) {
 	defer close(s.done)
 	defer s.stop()
@@ -181,8 +180,7 @@ func (s *Server) run(ctx context.Context) {
 	}
 }
 
-// failure blocks until ctx is done, and then returns nil, or until a fault stops the server, and
-// returns that.
+// failure blocks until a fatal error occurs and returns it. It returns nil if ctx is done first.
 func (s *Server) failure(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -199,12 +197,12 @@ func (s *Server) failure(ctx context.Context) error {
 	}
 }
 
-// errRemoved ends a node that is no longer a member.
+// errRemoved stops a node that is no longer a cluster member.
 var errRemoved = fmt.Errorf("%w; keep its data directory until the other nodes have restarted or a new backup has passed \"kalam backup verify\"",
 	log.ErrRemoved)
 
-// shutdown refuses new requests, ends subscriptions, and waits for requests in progress for up to
-// Server.ShutdownTimeout. Then it makes a checkpoint and closes the parts that hold data.
+// shutdown rejects new requests, closes subscriptions, and waits up to Server.ShutdownTimeout for
+// requests in progress. It then takes a checkpoint and closes the components that hold data.
 func (s *Server) shutdown() error {
 	s.http.Drain()
 	ctx, cancel := context.WithTimeout(context.Background(), s.config.Server.ShutdownTimeout)
@@ -227,7 +225,7 @@ func (s *Server) shutdown() error {
 		s.logger.Warn("requests were broken off", "error", err)
 	}
 	if s.profiler != nil {
-		_ = s.profiler.Close() // a profile that is cut off does no harm
+		_ = s.profiler.Close() // interrupting a profile is harmless
 	}
 	others.Wait()
 	s.doors.Wait()

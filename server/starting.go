@@ -13,13 +13,13 @@ import (
 	httpapi "kalamlog.dev/kalam/api/http"
 )
 
-// startGrace is how long connections wait in the backlog for the start to finish. Most starts are
-// shorter, so their clients see no refusal. It is below the 1 s timeout of a Kubernetes probe.
+// startGrace is how long connections wait in the backlog for startup to finish. Startup is usually
+// faster, so clients are not rejected. The value is below the 1 s timeout of a Kubernetes probe.
 const startGrace = 700 * time.Millisecond
 
-// answerWhileStarting refuses HTTP requests with the reason until the returned function is called.
-// Kafka connections stay in the backlog: clients retry after a timeout, but franz-go fails its
-// records if a broker closes a new connection.
+// answerWhileStarting rejects HTTP requests, stating the reason, until the returned function is
+// called. Kafka connections stay in the backlog: clients retry after a timeout, whereas franz-go
+// fails its records if a broker closes a new connection.
 func (s *Server) answerWhileStarting() (finish func()) {
 	starting := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "kalam_node_starting", Help: "1 until the node accepts requests.",
@@ -42,7 +42,7 @@ func (s *Server) answerWhileStarting() (finish func()) {
 	serving.Go(func() {
 		select {
 		case <-time.After(startGrace):
-			_ = server.Serve(borrowedListener{shared, ctx.Done()}) // it ends with ctx
+			_ = server.Serve(borrowedListener{shared, ctx.Done()}) // returns when ctx is done
 		case <-ctx.Done():
 		}
 	})
@@ -58,8 +58,8 @@ func (s *Server) answerWhileStarting() (finish func()) {
 	}
 }
 
-// sharedListener has two users, one after the other. A call of Accept cannot be cancelled, so the
-// second user receives the result of the call that the first one has left pending.
+// sharedListener is a listener that two servers use in succession. A call to Accept cannot be
+// cancelled, so the second server receives the result of the call that the first left pending.
 type sharedListener struct {
 	net.Listener
 	pending chan accepted // nil if no call is pending
@@ -70,7 +70,7 @@ type accepted struct {
 	err  error
 }
 
-// Accept implements net.Listener for the second user. Calls must not be concurrent.
+// Accept implements net.Listener for the second server. Calls must not be concurrent.
 func (l *sharedListener) Accept() (net.Conn, error) {
 	if l.pending == nil {
 		return l.Listener.Accept()
@@ -80,7 +80,8 @@ func (l *sharedListener) Accept() (net.Conn, error) {
 	return a.conn, a.err
 }
 
-// borrowedListener is the first user's view of a sharedListener. It ends when done is closed.
+// borrowedListener is the first server's view of a sharedListener. It stops accepting connections
+// when done is closed.
 type borrowedListener struct {
 	*sharedListener
 	done <-chan struct{}

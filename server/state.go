@@ -24,23 +24,23 @@ import (
 	"kalamlog.dev/kalam/materializer/storage/synccount"
 )
 
-// stateFolder is the directory of the current rows in the data directory. With the backend redis it
-// has only the files that tie it to its keys in Redis.
+// stateFolder is the subdirectory of the data directory that holds the current rows. With the Redis
+// backend, it contains only the files that associate it with its keys in Redis.
 const stateFolder = "state"
 
-// backendName is the file in stateFolder that has the name of the backend. It is missing in old
-// data directories, whose backend is always Pebble.
+// backendName is the file in stateFolder that records the name of the backend. Old data directories
+// lack it and always use Pebble.
 const backendName = "BACKEND"
 
-// leastCache is the smallest part of storage.cache that each Raft group gets, in bytes.
+// leastCache is the minimum share of storage.cache for each Raft group, in bytes.
 const leastCache = 8 << 20
 
-// stateOptions returns the options that open the state of a replica. Each of its Raft groups has a
-// store of its own.
+// stateOptions returns the options for opening the state of a replica. Each Raft group has its own
+// store.
 func stateOptions(settings config.Config, replica log.ReplicaID, groups int, logger *slog.Logger) materializer.Options {
 	settings.Storage.Cache = max(settings.Storage.Cache/size.Bytes(groups), min(settings.Storage.Cache, leastCache))
 	o := materializer.Options{Backend: openState(settings, replica, 1, groups, logger), Logger: logger.With("part", "materializer")}
-	entries, _ := settings.Storage.BudgetEntries() // the settings are validated
+	entries, _ := settings.Storage.BudgetEntries() // the settings have been validated
 	o.ExpressionSteps, o.BudgetFrom = int64(settings.Limits.ExpressionSteps), map[log.GroupID]log.Index{}
 	for group, index := range entries {
 		o.BudgetFrom[log.GroupID(group)] = log.Index(index)
@@ -51,9 +51,8 @@ func stateOptions(settings config.Config, replica log.ReplicaID, groups int, log
 	return o
 }
 
-// openState returns a function that opens the backend of settings with the state of a replica of
-// one Raft group. In Redis the keys contain the number of the replica, so a node that is replaced
-// leaves its old keys there.
+// openState returns a function that opens the configured backend for one Raft group of a replica.
+// Redis keys contain the replica ID, so a replaced node leaves its old keys in Redis.
 func openState(settings config.Config, replica log.ReplicaID, group log.GroupID, groups int, logger *slog.Logger) materializer.Opener {
 	dir, logger := filepath.Join(log.GroupDir(vfs.Default, settings.Server.Data, group), stateFolder), logger.With("part", "state")
 	prefix := fmt.Sprintf("%s/%d", settings.Storage.RedisPrefix, replica)
@@ -93,8 +92,8 @@ func openState(settings config.Config, replica log.ReplicaID, group log.GroupID,
 	}
 }
 
-// adoptBackend creates dir and records in it that its state is in backend. It returns an error if
-// the state is in another backend: backend would be empty, and the rows whose changes are no longer
+// adoptBackend creates dir and records that backend holds its state. It returns an error if another
+// backend holds the state. The new backend would start empty, and rows whose changes are no longer
 // in the log would be missing.
 func adoptBackend(dir, backend string) error {
 	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {
@@ -117,7 +116,8 @@ func adoptBackend(dir, backend string) error {
 	return nil
 }
 
-// backendOf returns the name of the backend that has the state in dir, "" if there is no state yet.
+// backendOf returns the name of the backend that holds the state in dir, or "" if there is no state
+// yet.
 func backendOf(dir string) (string, error) {
 	raw, err := os.ReadFile(filepath.Join(dir, backendName))
 	if err == nil {

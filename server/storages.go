@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/query"
 )
 
-// storagesOf returns the places in which a node keeps its data, with the space that the data takes.
-// groups is the number of Raft groups. The size of data in Redis is not measured.
+// storagesOf returns the locations in which a node stores data, with the space used in each. The
+// argument groups is the number of Raft groups. Data in Redis is not measured.
 func storagesOf(c config.Config, groups int) []query.Storage {
 	data := c.Server.Data
 	free := int64(-1)
@@ -34,8 +34,8 @@ func storagesOf(c config.Config, groups int) []query.Storage {
 	return []query.Storage{state, written, files}
 }
 
-// folderBytes returns the total size of the files below dir. Files that are removed meanwhile, or
-// cannot be read, count as 0.
+// folderBytes returns the total size of the files under dir. Files that are unreadable or removed
+// concurrently count as 0.
 func folderBytes(dir string) (sum int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

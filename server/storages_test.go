@@ -7,8 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 )
 
-// TestStorageInRedis: the address is shown without its password, and the data in Redis are not
-// measured.
+// TestStorageInRedis checks that the Redis address is shown without its password, and that data in
+// Redis is not measured.
 func TestStorageInRedis(t *testing.T) {
 	t.Parallel()
 	c := config.Default()

@@ -32,8 +32,8 @@ func (s *Server) openSubscriptions(context.Context) error {
 	return nil
 }
 
-// subscriptions returns the stored live queries as rows of system.subscriptions. It returns none
-// before openSubscriptions.
+// subscriptions returns the stored live queries as rows of system.subscriptions. It returns nil
+// until openSubscriptions has run.
 func (s *Server) subscriptions() []query.Subscription {
 	if s.registry == nil {
 		return nil

@@ -15,14 +15,15 @@ import (
 	"kalamlog.dev/kalam/api/compare"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/flusher"
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// missingFileHint applies, for example, to a follower that was killed just after a flush.
+// missingFileHint explains a missing data file, for example on a follower that was killed just
+// after a flush.
 const missingFileHint = "a member of a cluster fetches missing data files from the other nodes when it starts"
 
 // Verified is the result of Verify.
@@ -32,10 +33,9 @@ type Verified struct {
 	Differences []materializer.Difference
 }
 
-// Verify opens the data directory of a server that is not running, computes the state from its log
-// again, and compares it with the stored state. It writes a line for each table to progress. The
-// error says why it could not compare them, or that the stored state is damaged. Differences are
-// not an error.
+// Verify opens the data directory of a stopped server, recomputes the state from the log, and
+// compares it with the stored state. It writes one line per table to progress. It returns an error
+// if the comparison is not possible or the stored state is damaged. Differences are not errors.
 func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress io.Writer) (v Verified, err error) {
 	if c, err = withAbsoluteData(c); err != nil {
 		return v, err
@@ -63,8 +63,9 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	return v, err
 }
 
-// openOffline opens the data directory of a node without connecting to its peers. Raft runs only on
-// a node that has none, and only if that does not keep an earlier release out of the directory.
+// openOffline opens a node's data directory without connecting to its peers. Raft is started only
+// if the node has no peers, and only if that would not prevent an earlier release from opening the
+// directory.
 func openOffline(ctx context.Context, c config.Config, logger *slog.Logger, progress io.Writer) (*core, error) {
 	features, err := openFeatures(c)
 	if err != nil {
@@ -92,7 +93,7 @@ func openOffline(ctx context.Context, c config.Config, logger *slog.Logger, prog
 	return openCore(ctx, c, p, clock.System{}, logger, nil)
 }
 
-// hasOthers reports whether the node has peers. It reads the list of nodes in the state, as of the
+// hasOthers reports whether the node has peers. It reads the node list from the state as of the
 // last checkpoint, because peers may have joined after the identity was written.
 func hasOthers(ctx context.Context, c config.Config, id log.Identity, logger *slog.Logger) (others bool, err error) {
 	core, err := openCore(ctx, c, &peers{identity: id, absent: true}, clock.System{}, logger, nil)
@@ -113,7 +114,7 @@ type clusterVerifier struct {
 	cluster  *cluster.Cluster
 }
 
-// Compare compares the replicas, and then has the nodes that took part check their files.
+// Compare compares the replicas, and then asks the participating nodes to check their files.
 func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
 	result, err := v.replicas.Compare(ctx)
 	if err != nil {
