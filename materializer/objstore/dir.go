@@ -17,25 +17,25 @@ import (
 	"kalamlog.dev/kalam/internal/descriptors"
 )
 
-// leftover is the suffix of objects not committed yet.
+// leftover is the file name suffix of uncommitted objects.
 const leftover = ".tmp"
 
-// Dir is a Store in a folder of a file system. An object is written beside its place, synced,
-// renamed and its folder synced.
+// Dir is a Store in a file system directory. An object is written to a temporary file in its target
+// directory. Commit syncs and renames the file, and then syncs the directory.
 type Dir struct {
 	fs   vfs.FS
 	root string
 
-	// folders is held while a folder is made and gets its first file, and while empty ones are
-	// removed: a folder must not go between the two.
+	// folders is held while a directory and its first file are created, and while empty directories
+	// are removed. This prevents a new directory from being removed before it has a file.
 	folders sync.Mutex
 	holds   holds
 
-	open     atomic.Int64 // objects and readers that keep a descriptor
+	open     atomic.Int64 // number of objects and readers that hold a file descriptor
 	mostOpen int64
 }
 
-// NewDir returns the Store of a folder, which must exist.
+// NewDir returns a Store in the directory root, which must exist.
 func NewDir(fs vfs.FS, root string) *Dir {
 	return &Dir{fs: fs, root: root, mostOpen: int64(descriptors.OfProcess().DataFiles())}
 }
@@ -44,7 +44,7 @@ func (d *Dir) place(name string) string {
 	return d.fs.PathJoin(append([]string{d.root}, strings.Split(name, "/")...)...)
 }
 
-// check refuses paths that could lead out of the folder.
+// check rejects paths that could escape the root directory.
 func check(name string) error {
 	if name == "" || name != path.Clean(name) || path.IsAbs(name) || name == ".." || strings.HasPrefix(name, "../") {
 		return fmt.Errorf("objstore: path %q is not clean", name)
@@ -52,7 +52,7 @@ func check(name string) error {
 	return nil
 }
 
-// Create starts an object.
+// Create starts writing an object.
 func (d *Dir) Create(name string) (Object, error) {
 	if err := check(name); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (d *Dir) Create(name string) (Object, error) {
 	return &dirObject{dir: d, name: name, file: kept, buffer: bufio.NewWriterSize(kept, 256<<10)}, nil
 }
 
-// makeFolder creates a folder and its parents, and makes their entries durable.
+// makeFolder creates a directory and its parents, and makes their entries durable.
 func (d *Dir) makeFolder(name string) error {
 	if name == "." {
 		return nil
@@ -103,7 +103,7 @@ func (d *Dir) syncFolder(name string) error {
 	return nil
 }
 
-// Open reads an object.
+// Open opens an object for reading.
 func (d *Dir) Open(name string) (Reader, error) {
 	if err := check(name); err != nil {
 		return nil, err
@@ -119,8 +119,8 @@ func (d *Dir) Open(name string) (Reader, error) {
 	return dirReader{file: d.keep(f, d.place(name)), size: info.Size()}, nil
 }
 
-// List returns the paths below prefix. It leaves out symbolic links and subfolders that the process
-// may not read, such as lost+found: neither belongs to the store.
+// List returns the paths under prefix. It skips symbolic links and subdirectories that the process
+// may not read, such as lost+found, because they do not belong to the store.
 func (d *Dir) List(prefix string) ([]string, error) {
 	var paths []string
 	if err := d.list(path.Clean(prefix), &paths); err != nil {
@@ -161,7 +161,8 @@ func (d *Dir) list(folder string, paths *[]string) error {
 	return nil
 }
 
-// Delete removes an object and the folders that are empty without it, while there is a Hold later.
+// Delete removes an object and any directories that become empty. While a Hold is active, the
+// removal is deferred.
 func (d *Dir) Delete(name string) error {
 	if err := check(name); err != nil {
 		return err
@@ -183,8 +184,8 @@ func (d *Dir) remove(name string) error {
 	return nil
 }
 
-// removeEmpty removes a folder if it is empty and reports whether it did. An empty folder that
-// stays does no harm.
+// removeEmpty removes a directory if it is empty and reports whether it did. Errors are ignored,
+// because a remaining empty directory is harmless.
 func (d *Dir) removeEmpty(folder string) bool {
 	names, err := d.fs.List(d.place(folder))
 	return err == nil && len(names) == 0 && d.fs.Remove(d.place(folder)) == nil

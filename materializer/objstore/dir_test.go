@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// stores are a folder of the machine and one in memory.
+// stores returns one store on disk and one in memory.
 func stores(t *testing.T) map[string]*objstore.Dir {
 	t.Helper()
 	mem := vfs.NewMem()

@@ -1,8 +1,8 @@
 package objstore
 
-// Guarded returns a Store like s that asks room before it starts an object and before each write,
-// and fails with its error: what is written in the background stops while there is still space for
-// what must go on. Reads and deletions pass.
+// Guarded wraps s so that it calls room before creating an object and before each write, and fails
+// if room returns an error. Background writes therefore stop while there is still space for
+// essential writes. Reads and deletions are not affected.
 func Guarded(s Store, room func() error) Store { return &guarded{Store: s, room: room} }
 
 type guarded struct {
@@ -10,7 +10,7 @@ type guarded struct {
 	room func() error
 }
 
-// Create starts an object if there is room.
+// Create starts writing an object if there is enough space.
 func (g *guarded) Create(path string) (Object, error) {
 	if err := g.room(); err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ type guardedObject struct {
 	room func() error
 }
 
-// Write writes p if there is room.
+// Write writes p if there is enough space.
 func (o *guardedObject) Write(p []byte) (int, error) {
 	if err := o.room(); err != nil {
 		return 0, err

@@ -6,16 +6,16 @@ import (
 	"sync"
 )
 
-// holds delays deletions while a backup needs every object.
+// holds defers deletions while a backup needs all objects.
 type holds struct {
 	mu      sync.Mutex
 	count   int
-	pending map[string]struct{} // deleted meanwhile
+	pending map[string]struct{} // objects whose deletion is deferred
 }
 
-// Hold keeps every object until release is called, which then deletes what was deleted meanwhile.
-// If the process ends before, the next start finds the files that no manifest names, as after any
-// crash. release may be called more than once.
+// Hold defers all deletions until release is called, which then performs them. If the process exits
+// first, the next startup finds the files that no manifest references, as after any crash. It is
+// safe to call release more than once.
 func (d *Dir) Hold() (release func() error) {
 	d.holds.mu.Lock()
 	defer d.holds.mu.Unlock()
@@ -38,7 +38,8 @@ func (d *Dir) release() error {
 	return errors.Join(errs...)
 }
 
-// putOff reports whether the deletion of name has to wait. Left-overs never do.
+// putOff defers the deletion of name if a hold is active, and reports whether it did. The deletion
+// of uncommitted objects is never deferred.
 func (d *Dir) putOff(name string) bool {
 	d.holds.mu.Lock()
 	defer d.holds.mu.Unlock()

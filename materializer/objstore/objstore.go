@@ -2,26 +2,26 @@ package objstore
 
 import "io"
 
-// Store keeps objects. Implementations are safe for concurrent use.
+// Store is a collection of objects. Implementations are safe for concurrent use.
 type Store interface {
-	// Create starts an object. Nothing under path changes before its Commit.
+	// Create starts writing an object. The content at path is unchanged until Commit.
 	Create(path string) (Object, error)
-	// Open reads an object. The error wraps fs.ErrNotExist if there is none.
+	// Open opens an object for reading. The error wraps fs.ErrNotExist if it does not exist.
 	Open(path string) (Reader, error)
-	// List returns the paths below the folder prefix ("" for all), sorted, left-overs of objects
-	// that were never committed included.
+	// List returns the sorted paths under the directory prefix, or all paths if prefix is "". It
+	// includes the temporary files of uncommitted objects.
 	List(prefix string) ([]string, error)
-	// Delete removes an object or left-over. It is no error if there is none.
+	// Delete removes an object or a temporary file. A missing object is not an error.
 	Delete(path string) error
 }
 
-// Object is an object being written, by one goroutine.
+// Object is an object that is being written. It is not safe for concurrent use.
 type Object interface {
 	io.Writer
-	// Commit makes the object visible under its path; it survives a power loss once Commit has
-	// returned nil. After an error it may or may not exist.
+	// Commit makes the object visible at its path. Once Commit returns nil, the object survives a
+	// power loss. After an error, the object may or may not exist.
 	Commit() error
-	// Abort gives up the object and removes what was written. It does nothing after Commit.
+	// Abort discards the object and removes the written data. It does nothing after Commit.
 	Abort() error
 }
 

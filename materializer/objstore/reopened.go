@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// file is what objects and readers use of a file.
+// file is the subset of file operations that objects and readers use.
 type file interface {
 	io.Writer
 	io.ReaderAt
@@ -16,8 +16,8 @@ type file interface {
 	Sync() error
 }
 
-// keep returns f, which is open at path. If too many files are open, as in a flush to thousands of
-// shards, it closes f and returns a file that has a descriptor only during a read or write.
+// keep wraps f, which is open at path. If too many files are open, as in a flush to thousands of
+// shards, it closes f and returns a file that is reopened for each read or write.
 func (d *Dir) keep(f vfs.File, path string) file {
 	if d.open.Add(1) <= d.mostOpen {
 		return countedFile{File: f, release: sync.OnceFunc(func() { d.open.Add(-1) })}
@@ -43,7 +43,7 @@ type reopenedFile struct {
 	written int64
 }
 
-// Write syncs before it closes the file: a sync through another descriptor may miss an error.
+// Write syncs the file before closing it, because a sync on another descriptor may miss an error.
 func (r *reopenedFile) Write(p []byte) (int, error) {
 	f, err := r.fs.OpenReadWrite(r.path, vfs.WriteCategoryUnspecified)
 	if err != nil {
