@@ -12,13 +12,14 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// Client talks to a server over HTTP. Safe for concurrent use.
+// Client sends HTTP requests to a server. It is safe for concurrent use.
 type Client struct {
 	URL  string       // http://host:port
 	HTTP *http.Client // nil: http.DefaultClient
 }
 
-// SQL runs a batch over HTTP and returns its results; an error reply becomes a *RefusedError.
+// SQL runs a batch of statements and returns the results. An error response is returned as a
+// *RefusedError.
 func (c *Client) SQL(ctx context.Context, sql string, params ...any) ([]wire.Result, error) {
 	body, err := json.Marshal(map[string]any{"sql": sql, "params": params})
 	if err != nil {
@@ -31,7 +32,8 @@ func (c *Client) SQL(ctx context.Context, sql string, params ...any) ([]wire.Res
 	return reply.Results, nil
 }
 
-// Call sends one request and decodes the JSON reply into out (nil: not read).
+// Call sends one request and decodes the JSON response into out. If out is nil, the response body
+// is discarded.
 func (c *Client) Call(ctx context.Context, method, path, contentType string, body io.Reader, header http.Header, out any) error {
 	req, err := http.NewRequestWithContext(ctx, method, c.URL+path, body)
 	if err != nil {
@@ -70,9 +72,9 @@ func decodeError(res *http.Response) error {
 	return &RefusedError{Status: res.StatusCode, Reply: reply.Error}
 }
 
-// RefusedError is an error reply of the server.
+// RefusedError is an error response from the server.
 type RefusedError struct {
-	Status int // HTTP
+	Status int // HTTP status code
 	Reply  wire.Error
 }
 

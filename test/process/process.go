@@ -1,5 +1,5 @@
-// Package process runs the kalam binary as a child: for the demo, the process-level tests and the
-// benchmarks. It is not part of the server.
+// Package process runs the kalam binary as a child process for the demo, the process-level tests
+// and the benchmarks. It is not part of the server.
 package process
 
 import (
@@ -16,37 +16,37 @@ import (
 	"time"
 )
 
-// Options say what to run.
+// Options configures the server process.
 type Options struct {
-	Binary string    // path of kalam
+	Binary string    // path of the kalam binary
 	Data   string    // data directory
-	Args   []string  // further arguments of serve
-	Env    []string  // further variables, KEY=value
-	HTTP   string    // address, default a free loopback port
-	Kafka  string    // likewise
-	Log    io.Writer // receives the child's standard error; nil: kept for Output only
+	Args   []string  // additional arguments for kalam serve
+	Env    []string  // additional environment variables, as KEY=value
+	HTTP   string    // HTTP listen address; default: a free loopback port
+	Kafka  string    // Kafka listen address; default: a free loopback port
+	Log    io.Writer // receives a copy of the child's output; may be nil
 
-	Start func(*exec.Cmd) error // starts the child, in another network namespace say; nil: here
+	Start func(*exec.Cmd) error // starts the child, e.g. in a network namespace; nil: Cmd.Start
 }
 
-// Server is a running `kalam serve`. Its methods may be called from several goroutines.
+// Server is a running `kalam serve` process. It is safe for concurrent use.
 type Server struct {
 	Client
 	Kafka string // host:port
 
 	cmd    *exec.Cmd
 	exited chan struct{}
-	err    error // of Wait, valid once exited is closed
+	err    error // result of Wait, valid once exited is closed
 	output *tail
 }
 
-// Start runs kalam serve and returns when it prints that it is ready. The error holds the end of
-// its output.
+// Start runs kalam serve and returns when the server reports that it is ready. If the server does
+// not become ready, the error includes its most recent output.
 func Start(ctx context.Context, o Options) (*Server, error) {
 	ready := make(chan string, 1)
 	s := &Server{exited: make(chan struct{}), output: &tail{ready: ready, copy: o.Log}}
 	args := append([]string{"serve", "--data", o.Data, "--http", address(o.HTTP), "--kafka", address(o.Kafka)}, o.Args...)
-	s.cmd = exec.Command(o.Binary, args...) //nolint:noctx // it outlives Start's context
+	s.cmd = exec.Command(o.Binary, args...) //nolint:noctx // the process outlives ctx
 	s.cmd.Env = append(os.Environ(), o.Env...)
 	s.cmd.Stderr = s.output
 	s.cmd.Stdout = s.output
@@ -71,7 +71,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	case <-ctx.Done():
 		err := fmt.Errorf("kalam was not ready in time: %w\n%s", context.Cause(ctx), s.Output())
 		if o.Log != nil && errors.Is(err, context.DeadlineExceeded) {
-			s.Signal(syscall.SIGQUIT) // its stacks in the log tell a hang from a slow start
+			s.Signal(syscall.SIGQUIT) // the stack dump distinguishes a hang from a slow start
 			select {
 			case <-s.exited:
 			case <-time.After(5 * time.Second):
@@ -100,17 +100,17 @@ func (s *Server) addresses(line string) {
 	}
 }
 
-// Signal sends a signal, SIGSTOP say, to the child if it runs.
+// Signal sends a signal, such as SIGSTOP, to the child if it is running.
 func (s *Server) Signal(signal syscall.Signal) { _ = s.cmd.Process.Signal(signal) }
 
-// Kill sends SIGKILL and waits for the end.
+// Kill sends SIGKILL and waits for the child to exit.
 func (s *Server) Kill() {
-	_ = s.cmd.Process.Kill() // it may be gone already
+	_ = s.cmd.Process.Kill() // the child may have exited already
 	<-s.exited
 }
 
-// Stop sends SIGTERM and waits; the error says if the exit was not clean or took longer than ctx
-// allows (then it is killed).
+// Stop sends SIGTERM and waits for the child to exit. It returns an error if the exit is not clean.
+// If ctx is done first, Stop kills the child and returns an error.
 func (s *Server) Stop(ctx context.Context) error {
 	_ = s.cmd.Process.Signal(syscall.SIGTERM)
 	select {
@@ -128,17 +128,17 @@ func (s *Server) Stop(ctx context.Context) error {
 // PID returns the child's process id.
 func (s *Server) PID() int { return s.cmd.Process.Pid }
 
-// Exited is closed when the child has ended.
+// Exited returns a channel that is closed when the child has exited.
 func (s *Server) Exited() <-chan struct{} { return s.exited }
 
-// Output returns the end of what the child printed.
+// Output returns the child's most recent output.
 func (s *Server) Output() string { return s.output.String() }
 
-// tail keeps the last output of the child and watches for the ready line.
+// tail keeps the child's most recent output and watches it for the ready line.
 type tail struct {
 	mu    sync.Mutex
 	buf   []byte
-	ready chan<- string // nil once told
+	ready chan<- string // nil once the ready line has been sent
 	copy  io.Writer
 }
 

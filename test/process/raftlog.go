@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// RecyclesRaftLog reports whether the newest Raft log of some group in a data directory is written
-// over an older one.
+// RecyclesRaftLog reports whether the newest Raft log file of any group in a data directory is a
+// recycled file, which overwrites an older one.
 func RecyclesRaftLog(data string) bool {
-	groups, _ := filepath.Glob(filepath.Join(data, "raft", "*", "*", "tandb", "node-*")) // the pattern is sound
+	groups, _ := filepath.Glob(filepath.Join(data, "raft", "*", "*", "tandb", "node-*")) // the pattern is valid
 	return slices.ContainsFunc(groups, func(group string) bool {
 		logs, _ := filepath.Glob(filepath.Join(group, "*.log"))
 		return len(logs) > 0 && isRecycled(slices.Max(logs))
