@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/link"
+	"kalamlog.dev/kalam/test/process"
 )
 
 const (
@@ -21,13 +21,13 @@ const (
 	rooms  = 50
 )
 
-// load is the clients of one node.
+// load holds the clients of one node.
 type load struct {
 	client *link.Client
 	kafka  *kgo.Client
 }
 
-// runLoad runs every kind of client until ctx ends or a request fails.
+// runLoad runs every kind of client until ctx is done or a request fails.
 func runLoad(ctx context.Context, s *process.Server, rate int) (err error) {
 	var l load
 	if l.client, err = link.New(s.URL); err != nil {
@@ -86,7 +86,7 @@ func (l *load) produce(ctx context.Context, _ int) error {
 
 func (l *load) consume(ctx context.Context, _ int) error { return l.kafka.PollFetches(ctx).Err() }
 
-// subscribe follows a live query with a new text for a few seconds.
+// subscribe runs a live query for a few seconds, with different SQL text on each call.
 func (l *load) subscribe(ctx context.Context, n int) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -1,6 +1,6 @@
 // Command kalam-soak runs servers under a steady load on a bounded set of keys, and checks that
-// their memory, goroutines and file descriptors level off. It prints samples and a verdict, and
-// exits with 1 if something grows or a request fails.
+// their memory, goroutine and file descriptor usage levels off. It prints the samples and a
+// verdict, and exits with status 1 if usage keeps growing or a request fails.
 package main
 
 import (
@@ -19,11 +19,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/port"
+	"kalamlog.dev/kalam/test/process"
 )
 
-// samples is the number of samples of each node, whatever the duration.
+// samples is the number of samples taken from each node, regardless of the duration.
 const samples = 120
 
 type options struct {
@@ -52,7 +52,7 @@ func main() {
 	}
 }
 
-// run returns the samples of each node.
+// run runs the soak test and returns the samples of each node.
 func run(ctx context.Context, o options, out io.Writer) (series [][]sample, err error) {
 	if o.nodes < 1 || o.rate < 1 || o.duration < time.Second {
 		return nil, errors.New("-nodes, -rate and -duration must be positive")
@@ -81,7 +81,7 @@ func run(ctx context.Context, o options, out io.Writer) (series [][]sample, err 
 	return series, errors.Join(clients.Wait(), err)
 }
 
-// startServers starts the nodes together. The caller calls stop even after an error.
+// startServers starts the nodes concurrently. The caller must call stop even after an error.
 func startServers(ctx context.Context, o options, dir string) (_ []*process.Server, stop func(), _ error) {
 	servers, releases := make([]*process.Server, o.nodes), []func(){}
 	stop = func() {
@@ -106,7 +106,7 @@ func startServers(ctx context.Context, o options, dir string) (_ []*process.Serv
 	for i := range servers {
 		id := strconv.Itoa(i + 1)
 		starting.Go(func() (err error) {
-			// By default keys and changes are kept for longer than a run lasts.
+			// The default retention of idempotency keys and changes exceeds the length of a run.
 			servers[i], err = process.Start(ctx, process.Options{Binary: o.binary, Data: filepath.Join(dir, id), Env: []string{
 				"KALAM_CLUSTER_NODE_ID=" + id, "KALAM_CLUSTER_PEERS=" + strings.Join(peers, ","),
 				"KALAM_LIMITS_IDEMPOTENCY_AGE=10m", "KALAM_RETENTION_AGE=15m",

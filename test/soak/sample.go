@@ -15,15 +15,15 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// measure is a value that must level off.
+// measure is a metric that must level off.
 type measure struct {
 	name   string
-	prefix string  // of its line in /metrics or /proc/PID/status
-	unit   float64 // by which that number is divided
-	slack  float64 // growth that counts as noise, in addition to maxGrowth
+	prefix string  // prefix of the metric's line in /metrics or /proc/PID/status
+	unit   float64 // divisor for the value on that line
+	slack  float64 // growth that is tolerated as noise, in addition to maxGrowth
 }
 
-// Resident memory leaves out the pages of the program's file, which the kernel drops as it likes.
+// Resident memory excludes the pages of the executable, which the kernel may evict at any time.
 var measures = [...]measure{
 	{"resident MiB", "RssAnon:", 1 << 10, 4},
 	{"Go heap MiB", "go_memstats_next_gc_bytes ", 1 << 20, 4},
@@ -31,10 +31,10 @@ var measures = [...]measure{
 	{"descriptors", "process_open_fds ", 1, 5},
 }
 
-// maxGrowth is the allowed growth from the second third of a run to the last.
+// maxGrowth is the allowed relative growth from the second third of a run to the last third.
 const maxGrowth = 0.1
 
-// sample has one value for each of measures.
+// sample holds one value for each element of measures.
 type sample [len(measures)]float64
 
 // watch samples the servers for the given time and prints the values.
@@ -99,9 +99,9 @@ func sampleOf(ctx context.Context, s *process.Server) (values sample, err error)
 	return values, nil
 }
 
-// verdict compares the second third of each series with the last. The first third is the warm-up.
-// It takes the lower quartile, because Raft's index and the memtables grow and shrink in cycles,
-// while a leak also raises the low points.
+// verdict compares the second third of each series with the last third. The first third is the
+// warm-up. It compares lower quartiles, because the Raft index and the memtables grow and shrink in
+// cycles, whereas a leak also raises the low points.
 func verdict(series [][]sample, out io.Writer) error {
 	var grown []error
 	for node, all := range series {
