@@ -1,7 +1,8 @@
-// Command kalam-chaos runs real servers on hosts and disks that fail, one fault at a time under
-// load, and judges what clients were told: nothing acknowledged is lost, nothing is applied twice,
-// every reader sees everything once and in order. It prints a table of faults and exits with 1 if a
-// promise was broken. It needs root, iproute2, nftables and /dev/fuse.
+// Command kalam-chaos runs real servers under load and injects host and disk faults, one at a time.
+// It then checks the responses that clients received: no acknowledged write is lost, no write is
+// applied twice, and every reader receives every change once and in order. It prints a table of the
+// faults and exits with status 1 if a guarantee was violated. It requires root, iproute2, nftables
+// and /dev/fuse.
 package main
 
 import (
@@ -15,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"kalamlog.dev/kalam/test/chaos/faults"
 	"kalamlog.dev/kalam/test/chaos/faultfs"
+	"kalamlog.dev/kalam/test/chaos/faults"
 	"kalamlog.dev/kalam/test/chaos/network"
 )
 
@@ -60,7 +61,7 @@ func run() (code int, err error) {
 	return inside(o, *out)
 }
 
-// inside does the run in the sandbox.
+// inside performs the run inside the sandbox.
 func inside(o faults.Options, out string) (code int, err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -7,9 +7,9 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// Produced checks the topic Source, of which each record was acknowledged to an idempotent producer
-// or has an unknown outcome, as Log does. No producer may have been refused: faults are for its
-// client to bridge.
+// Produced checks the topic Source in the same way as Log. Each record must either have been
+// acknowledged to an idempotent producer or have an unknown outcome. No producer may have been
+// rejected, because the Kafka client is expected to recover from faults.
 func Produced(ops []history.Op, source history.Records) []Violation {
 	var f findings
 	log, dense := source.Log()
@@ -24,14 +24,14 @@ func Produced(ops []history.Op, source history.Records) []Violation {
 	return append(f.done(), Log(history.Source, ops, log)...)
 }
 
-// Refused is the code of records that a client has given up although it was not closed.
+// Refused is the error code of records that a client failed although it had not been closed.
 const Refused = "refused"
 
-// Copied checks the topic Sink, to which transactions have copied Source: each record once, in the
-// order of its partition, by a transaction that has committed.
+// Copied checks the topic Sink, to which transactions have copied Source. Each record must have
+// been copied once, in partition order, by a committed transaction.
 func Copied(ops []history.Op, source, sink history.Records) []Violation {
 	var f findings
-	seen := map[string]int{} // records by transaction
+	seen := map[string]int{} // number of records by transaction
 	for _, p := range slices.Sorted(maps.Keys(source)) {
 		f.copied(p, source[p], sink[p])
 		for _, r := range sink[p] {
@@ -85,8 +85,8 @@ func (f *findings) copied(p int32, source, sink []history.Record) {
 	}
 }
 
-// Consumed checks what a consumer of committed records was given against what the topic has: all of
-// it, once, in order.
+// Consumed checks that a read-committed consumer received every record of the topic once and in
+// order.
 func Consumed(t *history.Trail, records history.Records) []Violation {
 	var f findings
 	given := map[int32]int{}
@@ -111,8 +111,8 @@ func Consumed(t *history.Trail, records history.Records) []Violation {
 	return f.done()
 }
 
-// SameRecords checks that records that were read in another way or from another node are the same.
-// Rows of SQL have offsets of their own.
+// SameRecords checks that records read through another interface or from another node are
+// identical. Offsets are compared only if offsets is set, because SQL rows have their own offsets.
 func SameRecords(what string, records, other history.Records, offsets bool) []Violation {
 	var f findings
 	for _, p := range slices.Sorted(maps.Keys(records)) {

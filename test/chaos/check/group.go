@@ -8,9 +8,9 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// Groups checks that the committed offset of a consumer group never goes back: every fetch sees at
-// least the commits acknowledged and the offsets fetched before it began. Key is the name of the
-// group. Only one consumer commits in it, with ascending offsets.
+// Groups checks that the committed offset of a consumer group never decreases. Every fetch must
+// return at least the offsets that were acknowledged or fetched before it began. Op.Key is the
+// group name. Only one consumer commits in each group, with ascending offsets.
 func Groups(ops []history.Op) []Violation {
 	type of struct {
 		group     string

@@ -12,14 +12,14 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// searchTime is how long the search for an order of one history may take. A search without a result
-// counts as a violation.
+// searchTime limits the search for a linearization of one history. A search that times out counts
+// as a violation.
 const searchTime = 3 * time.Minute
 
-// Registers checks that the operations on each row of the table of registers are linearizable:
-// fresh reads, unconditional writes, and writes with an expected version. It first looks up writes
-// of unknown outcome in the log: one that is not there had no effect, as Log has checked, and of
-// one that is there the version is known. Log checks the reads that may be stale.
+// Registers checks that the operations on each row of the registers table are linearizable. It
+// covers fresh reads, unconditional writes, and writes with an expected version. Writes with an
+// unknown outcome are first looked up in the log. If such a write is absent, it had no effect, as
+// Log has checked. If it is present, its version is known. Log checks the reads that may be stale.
 func Registers(ops []history.Op, log history.Log) []Violation {
 	where := map[string]int64{}
 	for _, changes := range log {
@@ -54,10 +54,11 @@ type register struct {
 // registerInput is an operation with its result.
 type registerInput struct {
 	op      *history.Op
-	version int64 // after a write
+	version int64 // row version after a write
 }
 
-// registerOp returns the input for an operation, and false for one without an effect or answer.
+// registerOp returns the model input for an operation. It returns false if the operation had no
+// effect or no response.
 func registerOp(op *history.Op, where map[string]int64) (registerInput, bool) {
 	in := registerInput{op: op}
 	version, written := where[op.Value]
@@ -67,13 +68,13 @@ func registerOp(op *history.Op, where map[string]int64) (registerInput, bool) {
 	case op.Outcome == history.Fail:
 		return in, op.Kind == history.CAS && op.Code == codeConflict
 	case !written:
-		return in, op.Outcome == history.OK // acknowledged and lost: no order explains it
+		return in, op.Outcome == history.OK // acknowledged but lost: not linearizable
 	}
 	in.version = version
 	return in, true
 }
 
-// codeConflict is the error for a write whose expected version is not that of the row.
+// codeConflict is the error code of a write whose expected version does not match the row.
 const codeConflict = "version_conflict"
 
 var registerModel = porcupine.Model{
@@ -94,8 +95,8 @@ var registerModel = porcupine.Model{
 	DescribeOperation: describe,
 }
 
-// Appends checks that each partition of the table of events is a linearizable log: an append
-// returns the length before it, and a count the present length.
+// Appends checks that each partition of the events table is a linearizable log. An append returns
+// the previous length, and a count returns the current length.
 func Appends(ops []history.Op, log history.Log) []Violation {
 	where := map[string]place{}
 	for p, changes := range log {
@@ -117,7 +118,7 @@ func Appends(ops []history.Op, log history.Log) []Violation {
 			byPartition[op.Partition] = append(byPartition[op.Partition], operation(op, appendInput{op, op.Offset}))
 		case op.Kind == history.Insert && written:
 			byPartition[at.partition] = append(byPartition[at.partition], operation(op, appendInput{op, at.offset}))
-		case op.Kind == history.Produce && written: // its position is not told, so who counts may not see it at once
+		case op.Kind == history.Produce && written: // no position is returned, so a count may lag
 			late := operation(op, appendInput{op, at.offset})
 			late.Return = history.Never
 			byPartition[at.partition] = append(byPartition[at.partition], late)
@@ -132,7 +133,7 @@ func Appends(ops []history.Op, log history.Log) []Violation {
 
 type appendInput struct {
 	op     *history.Op
-	length int64 // before an append; as counted
+	length int64 // length before an append, or the result of a count
 }
 
 var appendModel = porcupine.Model{
@@ -162,10 +163,10 @@ func describe(input, _ any) string {
 	return ""
 }
 
-// search looks for an order of the operations that the model allows.
+// search looks for a linearization of the operations under the model.
 func search(f *findings, rule, what string, model porcupine.Model, ops []porcupine.Operation) {
 	for i := range ops {
-		// a client whose operation is of unknown outcome goes on: each one stands for itself
+		// Each operation gets its own ID, because a client continues after an unknown outcome.
 		ops[i].ClientId = i
 	}
 	result, info := porcupine.CheckOperationsVerbose(model, ops, searchTime)
@@ -178,7 +179,7 @@ func search(f *findings, rule, what string, model porcupine.Model, ops []porcupi
 	}
 }
 
-// blocked describes the first operation that the longest order leaves out.
+// blocked describes the first operation that is missing from the longest partial linearization.
 func blocked(model porcupine.Model, info porcupine.LinearizationInfo, ops []porcupine.Operation) string {
 	var longest []int
 	for _, partial := range info.PartialLinearizations()[0] {

@@ -8,22 +8,22 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// Limits are the longest allowed pauses of writes.
+// Limits holds the maximum allowed write pauses.
 type Limits struct {
-	Failover time.Duration // during a fault that leaves a majority
+	Failover time.Duration // during a fault that leaves a majority available
 	Heal     time.Duration // after the end of any fault
 }
 
-// Fault is the time of a fault. Times are nanoseconds on the clock of the history.
+// Fault is the time interval of a fault. Times are nanoseconds on the history's clock.
 type Fault struct {
 	Name     string `json:"name"`
 	Began    int64  `json:"began"`
 	Ended    int64  `json:"ended"`
-	Majority bool   `json:"majority"` // a majority could serve all the time
+	Majority bool   `json:"majority"` // a majority was available throughout
 }
 
-// Resumed returns how long after a moment each of the tables has acknowledged a write that began
-// after it. Tables that never did are in missing.
+// Resumed returns the time from after until every table had acknowledged a write that began at or
+// after that time. Tables that acknowledged no such write are returned in missing.
 func Resumed(ops []history.Op, after int64, tables ...string) (took time.Duration, missing []string) {
 	for _, table := range tables {
 		first := int64(history.Never)
@@ -42,9 +42,9 @@ func Resumed(ops []history.Op, after int64, tables ...string) (took time.Duratio
 	return took, missing
 }
 
-// LongestPause returns the longest time between two moments in which one of the tables has
-// acknowledged no write, and the table. A pause begins only when a write to the table is pending,
-// because the writers choose their tables at random.
+// LongestPause returns the longest interval between from and to in which one of the tables
+// acknowledged no write, and the name of that table. A pause begins only when a write to the table
+// is pending, because the writers choose their tables at random.
 func LongestPause(ops []history.Op, from, to int64, tables ...string) (pause time.Duration, where string) {
 	for _, table := range tables {
 		moments := []int64{from, to}
@@ -83,7 +83,8 @@ func firstPending(ops []history.Op, table string, from, to int64) int64 {
 	return max(first, from)
 }
 
-// Liveness checks the pauses of writes: during a fault that leaves a majority, and after the fault.
+// Liveness checks the write pauses during a fault that leaves a majority available, and after any
+// fault.
 func Liveness(ops []history.Op, fault Fault, most Limits, tables ...string) []Violation {
 	var f findings
 	if pause, table := LongestPause(ops, fault.Began, fault.Ended, tables...); fault.Majority && pause > most.Failover {
@@ -98,7 +99,7 @@ func Liveness(ops []history.Op, fault Fault, most Limits, tables ...string) []Vi
 	return f.done()
 }
 
-// Usage is the resources that a server process holds.
+// Usage describes the resources that a server process holds.
 type Usage struct {
 	Files      int   `json:"files"`
 	Goroutines int   `json:"goroutines"`
@@ -109,15 +110,15 @@ func (u Usage) String() string {
 	return fmt.Sprintf("%d files, %d goroutines, %d MiB", u.Files, u.Goroutines, u.Resident>>20)
 }
 
-// What a server may hold more than before, when it is idle again: it keeps up to 256 files of
-// segments open, and Go gives memory back late.
+// The allowed growth in the resources of a server that is idle again. The server keeps up to 256
+// segment files open, and the Go runtime releases memory with a delay.
 const (
 	moreFiles      = 300
 	moreGoroutines = 100
 	moreResident   = 512 << 20
 )
 
-// Resources checks that an idle server holds about as much as before the load.
+// Resources checks that an idle server holds about the same resources as before the load.
 func Resources(node int, before, after Usage) []Violation {
 	var f findings
 	if after.Files > before.Files+moreFiles || after.Goroutines > before.Goroutines+moreGoroutines || after.Resident > before.Resident+moreResident {

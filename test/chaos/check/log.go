@@ -16,11 +16,11 @@ type place struct {
 	offset    int64
 }
 
-// Log compares what writers were told with the log of the table at the end. Every acknowledged
-// write must be there, at the offset that the writer was told. There must be no write that has
-// failed or was never sent, and none twice. The writes of one client must be in order, and so must
-// two writes of which one was acknowledged before the other began. Every value that was read must
-// be in the log at its offset. The values of writes must be unique.
+// Log compares the responses that writers received with the final log of the table. Every
+// acknowledged write must be in the log at the offset that was returned. The log must contain no
+// duplicates and no write that failed or was never sent. The writes of one client must be in order,
+// and so must two writes if one was acknowledged before the other began. Every value that was read
+// must be in the log at its offset. Written values must be unique.
 func Log(table string, ops []history.Op, log history.Log) []Violation {
 	c := &logCheck{log: log, where: map[string]place{}, tried: map[string]*history.Op{}}
 	for p, changes := range log {
@@ -49,7 +49,7 @@ func Log(table string, ops []history.Op, log history.Log) []Violation {
 type logCheck struct {
 	findings
 	log   history.Log
-	where map[string]place // of values
+	where map[string]place // location of each value
 	tried map[string]*history.Op
 }
 
@@ -98,7 +98,7 @@ func (c *logCheck) untried() {
 	}
 }
 
-// clientOrder checks that the writes of one client are in their order in each partition.
+// clientOrder checks that each partition contains a client's writes in the order they were sent.
 func (c *logCheck) clientOrder(writes []*history.Op) {
 	type of struct {
 		client    string
@@ -122,7 +122,7 @@ func (c *logCheck) clientOrder(writes []*history.Op) {
 	}
 }
 
-// realTime checks that a write which was acknowledged before another began has the smaller offset.
+// realTime checks that a write that was acknowledged before another began has the smaller offset.
 func (c *logCheck) realTime(writes []*history.Op) {
 	byOffset := map[int32][]*history.Op{}
 	for _, op := range writes {
@@ -132,7 +132,7 @@ func (c *logCheck) realTime(writes []*history.Op) {
 	}
 	for p, list := range byOffset {
 		slices.SortFunc(list, func(a, b *history.Op) int { return cmp.Compare(c.where[a.Value].offset, c.where[b.Value].offset) })
-		latest := list[0] // of the ones before, the last to begin
+		latest := list[0] // the preceding write that began last
 		for _, op := range list {
 			if op.Return < latest.Invoke {
 				c.add("real-time order", "partition %d: %s returned before %s began, and has the larger offset", p, name(op), name(latest))
@@ -144,9 +144,9 @@ func (c *logCheck) realTime(writes []*history.Op) {
 	}
 }
 
-// Counters checks the log of the table of counters. Each change must add one. Each row must have
-// one change for every acknowledged operation, and at most one for every operation of unknown
-// outcome.
+// Counters checks the log of the counters table. Each change must increment its row by one. Each
+// row must have one change for every acknowledged operation, and at most one for every operation
+// with an unknown outcome.
 func Counters(ops []history.Op, log history.Log) []Violation {
 	var f findings
 	value := map[string]int64{}
@@ -177,7 +177,7 @@ func Counters(ops []history.Op, log history.Log) []Violation {
 	return f.done()
 }
 
-// SameLog checks that a log that was read in another way or from another node is the same.
+// SameLog checks that a log read through another interface or from another node is identical.
 func SameLog(what string, log, other history.Log) []Violation {
 	var f findings
 	for _, p := range slices.Sorted(maps.Keys(log)) {
@@ -198,7 +198,7 @@ func SameLog(what string, log, other history.Log) []Violation {
 	return f.done()
 }
 
-// SameRows checks that the rows of a node are the fold of the log.
+// SameRows checks that a node's rows equal the result of replaying the log.
 func SameRows(what string, log history.Log, rows map[string]string) []Violation {
 	var f findings
 	fold := log.Fold()

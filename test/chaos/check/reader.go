@@ -4,18 +4,18 @@ import (
 	"maps"
 	"slices"
 
-	"kalamlog.dev/kalam/test/chaos/history"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// Trail checks what one reader was shown against the log of its table. A reader that has come to
-// its end has seen everything.
+// Trail checks the events that one reader received against the log of its table. A reader that has
+// finished must have received every change.
 //
-//	Ordered     the offsets of a partition ascend, over all connections of a reader that resumes
-//	Unique      nothing is shown twice
-//	Reliable    nothing is left out, from the start to the end of the log
-//	Resumable   the same holds across every cut, whichever node is asked next, without a reset
-//	Bookmarked  after progress or ready at a position comes nothing of before it
+//	Ordered     offsets ascend within a partition, across all connections of a resuming reader
+//	Unique      no event is received twice
+//	Reliable    no change is skipped between the start and the end of the log
+//	Resumable   the same holds across disconnects, on any node, without a reset
+//	Bookmarked  no change before the position of a progress or ready event follows that event
 //	Initial     initial rows and the changes after them leave no gap and do not overlap
 func Trail(t *history.Trail, l history.Log) []Violation {
 	c := &trailCheck{trail: t, log: l}
@@ -31,7 +31,7 @@ type trailCheck struct {
 	findings
 	trail    *history.Trail
 	log      history.Log
-	next     map[int32]int64 // by partition: the next offset; absent until the first change
+	next     map[int32]int64 // next offset by partition; absent until the first change
 	rows     map[string]string
 	initial  map[int32]map[int64]bool // offsets seen: true for initial rows, false for changes
 	ready    bool
@@ -80,7 +80,7 @@ func (c *trailCheck) see(s *history.Seen) {
 	}
 }
 
-// matchesLog checks that the log has the same change at that offset.
+// matchesLog checks that the log contains the same change at the event's offset.
 func (c *trailCheck) matchesLog(s *history.Seen) {
 	changes := c.log[s.Partition]
 	if s.Offset < 0 || s.Offset >= int64(len(changes)) {
@@ -115,7 +115,7 @@ func (c *trailCheck) mark(s *history.Seen, row bool) {
 func (c *trailCheck) change(s *history.Seen) {
 	due, known := c.next[s.Partition]
 	switch {
-	case !known: // the first one after initial rows: Initial and the folded rows tell of a gap
+	case !known: // first change after initial rows: Initial and the final rows detect a gap
 	case s.Offset < due:
 		c.add("unique", "%s was shown partition %d offset %d again by node %d, %d was due", c.trail.Name, s.Partition, s.Offset, s.Node, due)
 	case s.Offset > due:
@@ -153,7 +153,7 @@ func (c *trailCheck) bookmarked(s *history.Seen) {
 	c.bookmark = c.bookmark.Max(at)
 }
 
-// end checks that a reader that was waited for has seen the whole log.
+// end checks that a reader that was allowed to catch up has received the whole log.
 func (c *trailCheck) end() {
 	for _, p := range slices.Sorted(maps.Keys(c.log)) {
 		if due, known := c.next[p]; known && due < int64(len(c.log[p])) {
@@ -174,8 +174,8 @@ func (c *trailCheck) end() {
 	}
 }
 
-// snapshotSession checks one connection to a table that has only inserts: its rows and changes must
-// have every offset from 0 on.
+// snapshotSession checks one connection to an insert-only table. Its initial rows and changes must
+// together cover every offset from 0.
 func (c *trailCheck) snapshotSession(session int) {
 	if c.trail.Table != history.Events {
 		return

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// Violation is a promise that was broken.
+// Violation describes a guarantee that was not met.
 type Violation struct {
 	Check string `json:"check"` // name of the rule
 	What  string `json:"what"`
@@ -14,7 +14,7 @@ type Violation struct {
 
 func (v Violation) String() string { return v.Check + ": " + v.What }
 
-// maxOfOne is how many violations of one rule are listed, because one fault of the server may break
+// maxOfOne is the maximum number of violations listed per rule, because one server bug may violate
 // a rule many times.
 const maxOfOne = 10
 
@@ -33,7 +33,7 @@ func (f *findings) add(rule, format string, args ...any) {
 	}
 }
 
-// done returns the violations, with a line for each rule that was broken more often than listed.
+// done returns the violations, plus a summary for each rule that has unlisted violations.
 func (f *findings) done() []Violation {
 	for rule, n := range f.count {
 		if n > maxOfOne {

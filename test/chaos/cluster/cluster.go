@@ -15,29 +15,29 @@ import (
 	"kalamlog.dev/kalam/test/chaos/network"
 )
 
-// Options say what to run.
+// Options configures a cluster.
 type Options struct {
-	Binary   string // path of kalam
+	Binary   string // path of the kalam binary
 	Previous string // path of the previous release
-	Dir      string // for data, configuration and logs; must exist
+	Dir      string // directory for data, configuration and logs; must exist
 	Nodes    int
-	Groups   int  // Raft groups; 0: 1
-	Flush    bool // move changes to Parquet every few seconds
+	Groups   int  // number of Raft groups; 0 means 1
+	Flush    bool // flush changes to Parquet every few seconds
 }
 
-// Cluster is the servers of a run with their network and disks.
+// Cluster holds the servers of a run, with their network and disks.
 type Cluster struct {
 	Network *network.Network
 	options Options
 	nodes   []*Node
-	lastID  int // of a node
+	lastID  int // highest node ID assigned so far
 }
 
-// answerTime is how long a node may take to start, or to do what it is asked. That includes repairing a
-// log and waiting for a leader.
+// answerTime is how long a node may take to start or to respond to a request. It includes the time
+// to repair a log and to wait for a leader.
 const answerTime = 60 * time.Second
 
-// commandTime is how long a command of kalam may take. Some read all the data of several nodes.
+// commandTime is the timeout for a kalam command. Some commands read all data of several nodes.
 const commandTime = 5 * time.Minute
 
 // New creates the network and the disks, but starts no server. The process must be inside a
@@ -61,10 +61,10 @@ func New(o Options) (*Cluster, error) {
 // Nodes returns all nodes.
 func (c *Cluster) Nodes() []*Node { return c.nodes }
 
-// Node returns the node in a place, from 1. Its number in the cluster may be another one.
+// Node returns the node in the given slot, numbered from 1. The node's ID may differ from its slot.
 func (c *Cluster) Node(place int) *Node { return c.nodes[place-1] }
 
-// Each calls do for several nodes at once.
+// Each calls do concurrently for each node.
 func Each(nodes []*Node, do func(*Node) error) error {
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
@@ -80,12 +80,12 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return Each(c.nodes, func(n *Node) error { return n.Start(ctx) })
 }
 
-// Stop ends all nodes with SIGTERM.
+// Stop stops all nodes with SIGTERM.
 func (c *Cluster) Stop(ctx context.Context) error {
 	return Each(c.nodes, func(n *Node) error { return n.Stop(ctx) })
 }
 
-// Close kills all servers and removes the mounts of the disks.
+// Close kills all servers and unmounts their disks.
 func (c *Cluster) Close() error {
 	return Each(c.nodes, func(n *Node) error {
 		n.Kill()
@@ -93,7 +93,7 @@ func (c *Cluster) Close() error {
 	})
 }
 
-// Leader returns the place of the node that leads the first group.
+// Leader returns the slot of the node that leads the first Raft group.
 func (c *Cluster) Leader(ctx context.Context) (int, error) {
 	if len(c.nodes) == 1 {
 		return 1, nil
@@ -128,7 +128,7 @@ func (c *Cluster) placeOf(id int) int {
 	return 0
 }
 
-// leader asks the node who leads.
+// leader asks the node for the ID of the current leader.
 func (n *Node) leader(ctx context.Context) (int, error) {
 	out, err := n.tool(ctx, "cluster", "status", "--url", n.Client.URL, "--json")
 	if err != nil {
@@ -154,7 +154,8 @@ func (c *Cluster) config(n *Node) (string, error) {
 	if n.Setup.FeatureVersion > 0 && !n.Setup.Previous {
 		fmt.Fprintf(&b, "max_feature_version = %d\n", n.Setup.FeatureVersion)
 	}
-	// Small segments, frequent flushes: their moments are where crashes hurt.
+	// Use small segments and frequent flushes, because crashes are most dangerous during segment
+	// rollover and flushing.
 	b.WriteString("[storage]\nsegment_bytes = \"1MiB\"\n[flush]\n")
 	if c.options.Flush {
 		b.WriteString("interval = \"7s\"\n")

@@ -12,8 +12,9 @@ import (
 	"strings"
 )
 
-// Damage changes a file of a stopped node and returns a description. Kind is a part of the path in
-// the data directory. The file and the place in it are random.
+// Damage corrupts a file of a stopped node and returns a description of the damage. The file is
+// chosen at random among those whose path in the data directory contains kind. The location in the
+// file is also random.
 func (n *Node) Damage(kind string, rnd *rand.Rand, do func(*os.File, *rand.Rand) (string, error)) (string, error) {
 	files, err := n.files(kind)
 	if err != nil {
@@ -32,8 +33,9 @@ func (n *Node) Damage(kind string, rnd *rand.Rand, do func(*os.File, *rand.Rand)
 	return what + " of " + rel, errors.Join(err, f.Sync(), f.Close())
 }
 
-// DamageSegment flips a bit in the last sealed segment of a table while the node runs, and returns
-// a description. Nothing of the segment is in memory.
+// DamageSegment flips a bit in the first segment of the newest table while the node is running, and
+// returns a description of the damage. The segment is sealed, and no part of it is cached in
+// memory.
 func (n *Node) DamageSegment(rnd *rand.Rand) (string, error) {
 	files, err := n.files("segments")
 	if err != nil {
@@ -58,8 +60,8 @@ func (n *Node) DamageSegment(rnd *rand.Rand) (string, error) {
 	return what + " of " + rel, errors.Join(err, f.Sync(), f.Close())
 }
 
-// files returns the files with data whose path contains kind, in a fixed order. The node may run:
-// files that are deleted in the meantime are left out.
+// files returns the sorted paths of the files that hold data and whose path contains kind. The node
+// may be running. Files that are deleted concurrently are omitted.
 func (n *Node) files(kind string) (files []string, err error) {
 	err = filepath.WalkDir(n.data(), func(path string, e fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -84,7 +86,8 @@ func (n *Node) files(kind string) (files []string, err error) {
 	return files, err
 }
 
-// FlipBit inverts one bit of a byte that is not zero, because preallocated space has no data.
+// FlipBit inverts one bit of a nonzero byte. It avoids zero bytes, because preallocated space holds
+// no data.
 func FlipBit(f *os.File, rnd *rand.Rand) (string, error) {
 	st, err := f.Stat()
 	if err != nil {
@@ -107,7 +110,7 @@ func FlipBit(f *os.File, rnd *rand.Rand) (string, error) {
 	return fmt.Sprintf("bit %d of byte %d flipped", bit, at), err
 }
 
-// CutOff removes the end of a file.
+// CutOff truncates a file to a random length.
 func CutOff(f *os.File, rnd *rand.Rand) (string, error) {
 	st, err := f.Stat()
 	if err != nil {
@@ -117,12 +120,12 @@ func CutOff(f *os.File, rnd *rand.Rand) (string, error) {
 	return fmt.Sprintf("cut from %d to %d bytes", st.Size(), size), f.Truncate(size)
 }
 
-// Backup copies the data of a stopped node, for Restore.
+// Backup copies the data of a stopped node for a later Restore.
 func (n *Node) Backup() error {
 	return errors.Join(n.DropBackup(), os.CopyFS(n.backup(), os.DirFS(n.data())))
 }
 
-// Restore replaces the data by the copy that Backup has made.
+// Restore replaces the node's data with the copy made by Backup.
 func (n *Node) Restore() error {
 	if err := n.Wipe(); err != nil {
 		return err
@@ -130,7 +133,7 @@ func (n *Node) Restore() error {
 	return errors.Join(os.CopyFS(n.data(), os.DirFS(n.backup())), n.DropBackup())
 }
 
-// DropBackup removes the copy.
+// DropBackup removes the copy made by Backup.
 func (n *Node) DropBackup() error { return os.RemoveAll(n.backup()) }
 
 func (n *Node) backup() string { return filepath.Join(n.dir, "backup") }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Replace replaces the data of a node as an operator does: it tells the cluster, then starts the
-// node empty, and the node gets everything from the others.
+// Replace replaces a node as an operator would. It notifies the cluster and starts the node with an
+// empty data directory. The node then receives all data from the other nodes.
 func (c *Cluster) Replace(ctx context.Context, n *Node) error {
 	n.Kill()
 	if err := n.Wipe(); err != nil {
@@ -21,7 +21,7 @@ func (c *Cluster) Replace(ctx context.Context, n *Node) error {
 	return n.join(ctx)
 }
 
-// Remove removes a node from the cluster for good and waits until its process has ended.
+// Remove permanently removes a node from the cluster and waits for its process to exit.
 func (c *Cluster) Remove(ctx context.Context, n *Node) error {
 	if err := c.command(ctx, n, "remove", strconv.Itoa(n.ID)); err != nil {
 		return err
@@ -29,10 +29,10 @@ func (c *Cluster) Remove(ctx context.Context, n *Node) error {
 	return n.AwaitExit(ctx, removeTime)
 }
 
-// removeTime is how long a node may take to learn that it was removed, and to end.
+// removeTime is how long a node may take to detect its removal and exit.
 const removeTime = time.Minute
 
-// Add starts an empty node in the place of a removed one, with a new number.
+// Add starts an empty node with a new ID in the slot of a removed node.
 func (c *Cluster) Add(ctx context.Context, n *Node) error {
 	if err := n.Wipe(); err != nil {
 		return err
@@ -45,13 +45,14 @@ func (c *Cluster) Add(ctx context.Context, n *Node) error {
 	return n.join(ctx)
 }
 
-// Transfer makes a node the leader. It does not wait for that, and may have to be called again.
+// Transfer requests that a node become the leader. It does not wait for the transfer, and may have
+// to be called again.
 func (c *Cluster) Transfer(ctx context.Context, n *Node) error {
 	return c.command(ctx, nil, "transfer", strconv.Itoa(n.ID))
 }
 
-// command runs a verb of kalam cluster against a running node other than `about`. It tries again
-// while there is no leader.
+// command runs a kalam cluster subcommand against a running node other than about. It retries while
+// there is no leader.
 func (c *Cluster) command(ctx context.Context, about *Node, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTime)
 	defer cancel()

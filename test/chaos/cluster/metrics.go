@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// buffer takes the output of a command.
+// buffer collects the output of a command.
 type buffer struct {
 	bytes.Buffer
 	errors bytes.Buffer
 }
 
-// metrics reads the server's metrics that have no labels, by name.
+// metrics returns the server's unlabelled metrics by name.
 func (n *Node) metrics(ctx context.Context) (map[string]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()

@@ -22,26 +22,26 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// The ports of every node, on its own host.
+// The ports on which every node listens, each on its own host.
 const (
 	httpPort  = "2900"
 	kafkaPort = "9092"
 	raftPort  = "7000"
 )
 
-// Node is a server with its host and disk. Only one goroutine at a time may start and end it.
+// Node is a server with its host and disk. Only one goroutine at a time may start or stop it.
 type Node struct {
-	ID     int // in the cluster; a replaced node has a new one
-	Place  int // from 1: its host and directory
+	ID     int // node ID in the cluster; a replacement node gets a new one
+	Place  int // slot, from 1, which selects the host and directory
 	Client *process.Client
-	Kafka  string // address
+	Kafka  string // address of the Kafka listener
 	Disk   *faultfs.FS
 	Setup  Setup // takes effect at the next start
 
 	cluster *Cluster
 	host    *network.Host
 	dir     string
-	clock   time.Duration // how far its clock is off at the next start
+	clock   time.Duration // clock offset for the next start
 
 	mu     sync.Mutex
 	server *process.Server // nil before the first start
@@ -53,7 +53,7 @@ func newNode(c *Cluster, place int) (*Node, error) {
 	}
 	n.Client = &process.Client{URL: "http://" + n.address(httpPort), HTTP: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}}
 	n.Kafka = n.address(kafkaPort)
-	// The data directory itself is made here: its name is durable.
+	// The data directory is created before mounting, so that its directory entry is durable.
 	if err := os.MkdirAll(filepath.Join(n.dir, "below", "data"), 0o700); err != nil {
 		return nil, err
 	}
@@ -70,17 +70,17 @@ func (n *Node) data() string               { return filepath.Join(n.mount(), "da
 func (n *Node) address(port string) string { return net.JoinHostPort(n.host.Address, port) }
 func (n *Node) raft() string               { return n.address(raftPort) }
 
-// LogPath returns the path of the server's log, which has all starts.
+// LogPath returns the path of the server's log file, which covers all restarts.
 func (n *Node) LogPath() string { return filepath.Join(n.dir, "server.log") }
 
-// Start starts the server and returns when it is ready. It does nothing if the server runs.
+// Start starts the server and returns when it is ready. It does nothing if the server is running.
 func (n *Node) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	return n.start(ctx)
 }
 
-// join starts a node that has to get everything from the others.
+// join starts a node that must receive all data from the other nodes.
 func (n *Node) join(ctx context.Context) error {
 	ctx, cancel := n.WhileItChanges(ctx)
 	defer cancel()
@@ -115,7 +115,7 @@ func (n *Node) environment() []string {
 	return []string{"KALAM_CLOCK_OFFSET=" + n.clock.String()}
 }
 
-// appender appends to a file and opens it for each write.
+// appender appends to a file, which it reopens for each write.
 type appender struct{ path string }
 
 func (a *appender) Write(p []byte) (int, error) {
@@ -133,7 +133,7 @@ func (n *Node) current() *process.Server {
 	return n.server
 }
 
-// Running reports whether the process runs.
+// Running reports whether the process is running.
 func (n *Node) Running() bool {
 	s := n.current()
 	if s == nil {
@@ -147,7 +147,7 @@ func (n *Node) Running() bool {
 	}
 }
 
-// Output returns the end of the server's output since its last start.
+// Output returns the server's most recent output since its last start.
 func (n *Node) Output() string {
 	if s := n.current(); s != nil {
 		return s.Output()
@@ -155,7 +155,7 @@ func (n *Node) Output() string {
 	return ""
 }
 
-// Kill sends SIGKILL and waits for the process to end.
+// Kill sends SIGKILL and waits for the process to exit.
 func (n *Node) Kill() {
 	if s := n.current(); s != nil {
 		s.Kill()
@@ -172,7 +172,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	return n.current().Stop(ctx)
 }
 
-// AwaitExit waits until the server ends by itself.
+// AwaitExit waits for the server to exit on its own.
 func (n *Node) AwaitExit(ctx context.Context, within time.Duration) error {
 	select {
 	case <-n.current().Exited():
@@ -184,20 +184,20 @@ func (n *Node) AwaitExit(ctx context.Context, within time.Duration) error {
 	}
 }
 
-// Pause stops the process until Resume, without its knowledge.
+// Pause suspends the process with SIGSTOP until Resume is called.
 func (n *Node) Pause() { n.current().Signal(syscall.SIGSTOP) }
 
 // Resume continues a paused process.
 func (n *Node) Resume() { n.current().Signal(syscall.SIGCONT) }
 
-// LosePower ends the node like a loss of power. About keep percent of the unsynced data survive.
+// LosePower simulates a power loss on the node. About keep percent of the unsynced data survives.
 func (n *Node) LosePower(keep int, rnd *rand.Rand) error {
 	n.Disk.PowerOff()
 	n.Kill()
 	return n.Disk.PowerOn(keep, rnd)
 }
 
-// SetClock sets by how much the node's clock is wrong from its next start on.
+// SetClock sets the node's clock offset, which takes effect at the next start.
 func (n *Node) SetClock(off time.Duration) { n.clock = off }
 
 // Wipe removes all data of a stopped node.
@@ -215,7 +215,7 @@ func (n *Node) Verify(ctx context.Context) error {
 	return err
 }
 
-// tool runs a command of the binary on the node's host and returns its output.
+// tool runs a kalam command on the node's host and returns its output.
 func (n *Node) tool(ctx context.Context, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTime)
 	defer cancel()
@@ -232,13 +232,14 @@ func (n *Node) tool(ctx context.Context, args ...string) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// Copies returns how many whole replicas the node has received since it started.
+// Copies returns the number of full replicas that the node has received since it started.
 func (n *Node) Copies(ctx context.Context) (int, error) {
 	metrics, err := n.metrics(ctx)
 	return int(metrics["kalam_log_replicas_received_total"]), err
 }
 
-// AwaitCheckpoints waits until the node, which takes writes, has made n more checkpoints.
+// AwaitCheckpoints waits until the node has taken the given number of additional checkpoints. The
+// node must be receiving writes.
 func (n *Node) AwaitCheckpoints(ctx context.Context, more int) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
@@ -262,22 +263,22 @@ func (n *Node) AwaitCheckpoints(ctx context.Context, more int) error {
 	}
 }
 
-// Taking reports whether the node is receiving a replica: its old segments are gone, and the new
-// state is not complete.
+// Taking reports whether the node is receiving a replica, which means that its old segments have
+// been removed and the new state is incomplete.
 func (n *Node) Taking() bool {
 	marks, err := filepath.Glob(filepath.Join(n.data(), "segments.taking"))
 	more, errMore := filepath.Glob(filepath.Join(n.data(), "groups", "*", "segments.taking"))
 	return err == nil && errMore == nil && len(marks)+len(more) > 0
 }
 
-// Recycles reports whether the newest Raft log of some group is written over an older one.
+// Recycles reports whether the newest Raft log file of any group is a recycled file.
 func (n *Node) Recycles() bool { return process.RecyclesRaftLog(n.data()) }
 
-// size returns the size of all files of the node.
+// size returns the total size of the node's files.
 func (n *Node) size() (size int64) {
 	_ = filepath.WalkDir(n.data(), func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
-			return nil //nolint:nilerr // files come and go while the node runs
+			return nil //nolint:nilerr // a running node creates and removes files
 		}
 		if info, err := e.Info(); err == nil {
 			size += info.Size()
@@ -288,15 +289,15 @@ func (n *Node) size() (size int64) {
 }
 
 const (
-	// stuckTime is how long a node that gets a replica may leave all its files as they are. How long it
-	// takes altogether depends on the machine, and on how much there is to get.
+	// stuckTime is how long a node that is receiving a replica may leave its files unchanged. The
+	// total transfer time depends on the machine and on the amount of data.
 	stuckTime = time.Minute
-	// catchUpTime is how long it may take in any case.
+	// catchUpTime limits the total transfer time.
 	catchUpTime = 10 * time.Minute
 )
 
-// WhileItChanges returns a context that ends when nothing of the node has changed for stuckTime, or
-// after catchUpTime. The caller calls cancel in any case.
+// WhileItChanges returns a context that is cancelled when the node's files have not changed for
+// stuckTime, or after catchUpTime. The caller must always call cancel.
 func (n *Node) WhileItChanges(parent context.Context) (ctx context.Context, cancel func()) {
 	parent, release := context.WithTimeout(parent, catchUpTime)
 	ctx, end := context.WithCancelCause(parent)

@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// Setup is how an operator has installed a node. The zero value is the current release with the
-// usual configuration.
+// Setup describes how an operator has installed a node. The zero value is the current release with
+// the default configuration.
 type Setup struct {
 	Previous       bool // run the previous release
 	FeatureVersion int  // cluster.max_feature_version; 0: no limit
-	Alone          bool // cluster.peers names only the node itself, as before the cluster grew
+	Alone          bool // cluster.peers lists only this node, as before the cluster grew
 }
 
 func (n *Node) binary() string {
@@ -28,14 +28,14 @@ func (n *Node) binary() string {
 	return n.cluster.options.Binary
 }
 
-// Run runs a command of kalam against the node, on its host, and returns the output.
+// Run runs a kalam command against the node, on the node's host, and returns the output.
 func (n *Node) Run(ctx context.Context, args ...string) (string, error) {
 	out, err := n.tool(ctx, append(args, "--url", n.Client.URL)...)
 	return string(out), err
 }
 
-// Checksum returns a checksum of the names, contents and modification times of the files in the data
-// directory of a stopped node.
+// Checksum returns a checksum of the names, contents and modification times of the files in the
+// data directory of a stopped node.
 func (n *Node) Checksum() (string, error) {
 	sum := sha256.New()
 	err := filepath.WalkDir(n.data(), func(path string, e fs.DirEntry, err error) error {
@@ -53,7 +53,7 @@ func (n *Node) Checksum() (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// TakeBackup runs kalam backup against the node. The function that it returns removes the backup.
+// TakeBackup runs kalam backup against the node. The returned function removes the backup.
 func (n *Node) TakeBackup(ctx context.Context) (remove func() error, err error) {
 	dir := filepath.Join(n.dir, "online-backup")
 	remove = func() error { return os.RemoveAll(dir) }
@@ -63,7 +63,8 @@ func (n *Node) TakeBackup(ctx context.Context) (remove func() error, err error) 
 	return remove, nil
 }
 
-// ClockOffset returns how far the node finds its system clock ahead of the cluster's time.
+// ClockOffset returns how far the node's system clock is ahead of the cluster time, as reported by
+// the node.
 func (n *Node) ClockOffset(ctx context.Context) (time.Duration, error) {
 	metrics, err := n.metrics(ctx)
 	return time.Duration(metrics["kalam_clock_offset_seconds"] * float64(time.Second)), err

@@ -7,63 +7,63 @@ import (
 	"time"
 )
 
-// unlimited says that there is no limit but the disk below.
+// unlimited means that only the underlying disk limits the available space.
 const unlimited = -1
 
-// faults are the present faults of the file system. FS.mu guards them.
+// faults holds the active faults of the file system. It is guarded by FS.mu.
 type faults struct {
 	off      bool          // the power is off
 	failSync int           // number of the sync that fails, counted from now; 0: none
-	failIn   []string      // names of the folders whose syncs are counted; nil: all syncs
+	failIn   []string      // directory names whose syncs are counted; nil: all syncs
 	failed   string        // path of the last sync that failed
-	delay    time.Duration // of each sync
-	lies     bool          // syncs succeed and make nothing durable
-	room     int64         // bytes that files may still grow by, or unlimited
+	delay    time.Duration // added to each sync
+	lies     bool          // syncs succeed without making data durable
+	room     int64         // free space in bytes, or unlimited
 }
 
-// FailSync makes the nth fsync or fdatasync from now fail with EIO, once; 1 is the next one. If
-// folder names are given, only syncs of or below folders with these names are counted.
+// FailSync makes the nth fsync or fdatasync from now fail once with EIO, where 1 is the next call.
+// If directory names are given, only syncs of or under directories with these names are counted.
 func (f *FS) FailSync(n int, folders ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.faults.failSync, f.faults.failIn, f.faults.failed = n, folders, ""
 }
 
-// FailedSync returns the path whose sync has failed since FailSync was called, or "".
+// FailedSync returns the path whose sync failed after the last call to FailSync, or "".
 func (f *FS) FailedSync() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.faults.failed
 }
 
-// DelaySync delays every sync by d; 0 ends it.
+// DelaySync delays every sync by d. A value of 0 removes the delay.
 func (f *FS) DelaySync(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.faults.delay = d
 }
 
-// Lie makes every sync succeed without making anything durable, like a disk that ignores flushes.
-// PowerOn ends it.
+// Lie makes every sync succeed without making data durable, like a disk that ignores cache flushes.
+// PowerOn clears this fault.
 func (f *FS) Lie() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.faults.lies = true
 }
 
-// LimitSpace leaves n bytes free. Files that need more get ENOSPC, and statfs reports it. Deleted
-// and truncated files free space. FreeSpace ends the limit.
+// LimitSpace limits the free space to n bytes and reports it in statfs. Operations that need more
+// fail with ENOSPC. Deleting or truncating a file frees space. FreeSpace removes the limit.
 func (f *FS) LimitSpace(n int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.faults.room = n
 }
 
-// FreeSpace ends LimitSpace.
+// FreeSpace removes the limit set by LimitSpace.
 func (f *FS) FreeSpace() { f.LimitSpace(unlimited) }
 
-// Slowest returns the longest time since the last call for which the disk below has kept a change
-// waiting. DelaySync does not count.
+// Slowest returns the longest time that a modification has waited for the underlying disk since the
+// previous call. Delays from DelaySync are not included.
 func (f *FS) Slowest() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,7 +72,7 @@ func (f *FS) Slowest() time.Duration {
 	return slowest
 }
 
-// change runs an operation that changes something, if the power is on.
+// change runs a modifying operation. It fails with EIO if the power is off.
 func (f *FS) change(op func() syscall.Errno) syscall.Errno {
 	began := time.Now()
 	f.mu.Lock()
@@ -113,7 +113,8 @@ func (f *FS) sync(path string, op func()) syscall.Errno {
 	})
 }
 
-// take uses up room for growth bytes, negative ones give room back. FS.mu is held.
+// takeLocked reserves growth bytes of free space, or releases space if growth is negative. The
+// caller holds FS.mu.
 func (f *FS) takeLocked(growth int64) syscall.Errno {
 	if f.faults.room == unlimited {
 		return 0

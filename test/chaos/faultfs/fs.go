@@ -13,26 +13,26 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// ErrUnavailable reports that this process cannot mount: it is not root, or the kernel has no FUSE.
+// ErrUnavailable reports that this process cannot mount the file system, because it is not root or
+// the kernel does not support FUSE.
 var ErrUnavailable = errors.New("faultfs: needs root and /dev/fuse")
 
-// cacheFor is how long the kernel may cache names and attributes. Nothing else changes the
-// directory below.
+// cacheFor is how long the kernel may cache names and attributes. Caching is safe because nothing
+// else modifies the backing directory.
 const cacheFor = time.Minute
 
-// FS is a mounted directory. Its methods may be called from several goroutines, except PowerOn and
-// Unmount.
+// FS is a mounted file system. Its methods are safe for concurrent use, except PowerOn and Unmount.
 type FS struct {
 	mount, backing string
 	server         *fuse.Server
 
-	mu      sync.Mutex // held for every operation that changes something
+	mu      sync.Mutex // held during every modifying operation
 	journal *journal
 	faults  faults
-	slowest time.Duration // of those, since Slowest was called
+	slowest time.Duration // longest modifying operation since the last call to Slowest
 }
 
-// Available returns nil if Mount can work here, else the reason why not.
+// Available returns nil if Mount can work on this machine, or an error that explains why not.
 func Available() error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("%w: not root", ErrUnavailable)
@@ -44,9 +44,9 @@ func Available() error {
 	return f.Close()
 }
 
-// Mount mounts the directory backing at mount; both must exist. Everything in backing counts as
-// synced. The directory backing + ".lost" has deleted files for as long as a loss of power could
-// bring them back.
+// Mount mounts the directory backing at mount. Both directories must exist. The existing contents
+// of backing count as synced. The directory backing + ".lost" keeps deleted files for as long as a
+// power loss could restore them.
 func Mount(mount, backing string) (*FS, error) {
 	if err := Available(); err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (f *FS) serve() error {
 	return nil
 }
 
-// PowerOff cuts the power: from now on nothing reaches the disk, and every write and sync fails.
+// PowerOff simulates a power loss. No more data reaches the disk, and every write and sync fails.
 // Kill the processes that use the file system, then call PowerOn.
 func (f *FS) PowerOff() {
 	f.mu.Lock()
@@ -94,8 +94,8 @@ func (f *FS) PowerOff() {
 	f.faults.off = true
 }
 
-// PowerOn drops all data that were not synced when the power went, except about keep percent, and
-// mounts the rest. No process may have a file open.
+// PowerOn discards the data that was unsynced at the power loss, except for about keep percent, and
+// remounts the file system. No process may have a file open.
 func (f *FS) PowerOn(keep int, rnd *rand.Rand) error {
 	if err := f.unmount(); err != nil {
 		return err
@@ -110,20 +110,20 @@ func (f *FS) PowerOn(keep int, rnd *rand.Rand) error {
 	return f.serve()
 }
 
-// Unsynced returns how many pages and names a loss of power could remove now.
+// Unsynced returns the number of pages and directory operations that a power loss could discard.
 func (f *FS) Unsynced() (pages, names int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.journal.size()
 }
 
-// Unmount ends the file system. The directory below has everything that was written, synced or not.
+// Unmount unmounts the file system. The backing directory keeps all written data, synced or not.
 func (f *FS) Unmount() error {
 	return errors.Join(f.unmount(), f.journal.close())
 }
 
-// unmount waits a little for processes that have just been killed; a mount that is still used then
-// is detached and ends with its last user.
+// unmount waits briefly for processes that were just killed. If the mount is still busy, it is
+// detached and disappears when its last user exits.
 func (f *FS) unmount() error {
 	err := syscall.Unmount(f.mount, 0)
 	for wait := time.Millisecond; errors.Is(err, syscall.EBUSY) && wait < time.Second; wait *= 2 {

@@ -10,11 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// handle is an open file. It does not offer the kernel its descriptor, which would write past us.
+// handle is an open file. It does not pass its descriptor to the kernel, because writes would then
+// bypass this file system.
 type handle struct {
 	fs     *FS
 	file   *os.File
-	synced bool // every write is durable at once
+	synced bool // every write is immediately durable
 }
 
 var (
@@ -52,7 +53,7 @@ func (h *handle) Write(_ context.Context, data []byte, off int64) (uint32, sysca
 	return uint32(n), errno
 }
 
-// growLocked takes room for a file that will reach to.
+// growLocked reserves the space for extending the file to the given size.
 func (h *handle) growLocked(to int64) syscall.Errno {
 	st, err := h.file.Stat()
 	if err != nil {
@@ -72,7 +73,7 @@ func (h *handle) saveLocked(from, to int64) error {
 	return p.save(from, to)
 }
 
-// resize cuts the file or lets it grow by zeros.
+// resize truncates the file or extends it with zeros.
 func (h *handle) resize(size int64) syscall.Errno {
 	return h.fs.change(func() syscall.Errno {
 		st, err := h.file.Stat()
@@ -97,7 +98,7 @@ func (h *handle) sync() syscall.Errno {
 	return fs.ToErrno(err)
 }
 
-// Allocate reserves space. Modes that change content or move it are refused.
+// Allocate reserves space. It rejects modes that modify or move file content.
 func (h *handle) Allocate(_ context.Context, off, size uint64, mode uint32) syscall.Errno {
 	if mode&^unix.FALLOC_FL_KEEP_SIZE != 0 {
 		return syscall.ENOTSUP
@@ -108,7 +109,7 @@ func (h *handle) Allocate(_ context.Context, off, size uint64, mode uint32) sysc
 				return errno
 			}
 		}
-		if err := h.saveLocked(0, 0); err != nil { // remembers the size
+		if err := h.saveLocked(0, 0); err != nil { // records the synced size
 			return fs.ToErrno(err)
 		}
 		return fs.ToErrno(unix.Fallocate(int(h.file.Fd()), mode, int64(off), int64(size)))
@@ -129,10 +130,10 @@ func (h *handle) Lseek(_ context.Context, off uint64, whence uint32) (uint64, sy
 	return uint64(n), fs.ToErrno(err)
 }
 
-// Flush has nothing to do: a close makes nothing durable.
+// Flush does nothing, because closing a file does not make it durable.
 func (h *handle) Flush(context.Context) syscall.Errno { return 0 }
 
-// Release closes the file when its last descriptor is gone.
+// Release closes the file when its last descriptor is closed.
 func (h *handle) Release(context.Context) syscall.Errno { return fs.ToErrno(h.file.Close()) }
 
 // dirHandle is an open directory.
@@ -148,7 +149,7 @@ var (
 	_ fs.FileFsyncdirer   = (*dirHandle)(nil)
 )
 
-// Readdirent returns the next entry, nil after the last.
+// Readdirent returns the next entry, or nil after the last one.
 func (d *dirHandle) Readdirent(context.Context) (*fuse.DirEntry, syscall.Errno) {
 	if !d.HasNext() {
 		return nil, 0
@@ -160,7 +161,7 @@ func (d *dirHandle) Readdirent(context.Context) (*fuse.DirEntry, syscall.Errno) 
 // Releasedir closes the directory.
 func (d *dirHandle) Releasedir(context.Context, uint32) { d.Close() }
 
-// Seekdir goes to an entry that was read before.
+// Seekdir seeks to a previously read entry.
 func (d *dirHandle) Seekdir(ctx context.Context, off uint64) syscall.Errno {
 	s, ok := d.DirStream.(fs.FileSeekdirer)
 	if !ok {
@@ -169,5 +170,5 @@ func (d *dirHandle) Seekdir(ctx context.Context, off uint64) syscall.Errno {
 	return s.Seekdir(ctx, off)
 }
 
-// Fsyncdir makes the names in the directory durable.
+// Fsyncdir makes the directory's entries durable.
 func (d *dirHandle) Fsyncdir(context.Context, uint32) syscall.Errno { return d.node.syncDir() }

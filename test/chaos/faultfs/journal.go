@@ -8,13 +8,13 @@ import (
 	"syscall"
 )
 
-// fileID tells a file or directory below apart, whatever its name.
+// fileID identifies a backing file or directory independently of its name.
 type fileID struct{ dev, ino uint64 }
 
-// journal remembers how to undo what was not synced: the old content of pages, and the operations
-// on names. Its owner locks.
+// journal is an undo log for unsynced changes. It holds the old content of pages and the operations
+// on directory entries. The caller is responsible for locking.
 type journal struct {
-	lost  string // directory of deleted files
+	lost  string // directory that keeps deleted files
 	files map[fileID]*pages
 	dirs  map[fileID]*names
 	seq   int
@@ -30,7 +30,7 @@ func newJournal(lost string) (*journal, error) {
 	return &journal{lost: lost, files: map[fileID]*pages{}, dirs: map[fileID]*names{}}, nil
 }
 
-// idOf returns the id and size of an open file.
+// idOf returns the ID and size of an open file.
 func idOf(f *os.File) (fileID, int64, error) {
 	var st syscall.Stat_t
 	if err := syscall.Fstat(int(f.Fd()), &st); err != nil {
@@ -39,8 +39,8 @@ func idOf(f *os.File) (fileID, int64, error) {
 	return fileID{st.Dev, st.Ino}, st.Size, nil
 }
 
-// file returns the record of an open file, made when it has none, which then counts as synced as it
-// is.
+// file returns the undo record of an open file. If there is none, it creates one, and the file's
+// current content counts as synced.
 func (j *journal) file(f *os.File) (*pages, error) {
 	id, size, err := idOf(f)
 	if err != nil {
@@ -49,7 +49,7 @@ func (j *journal) file(f *os.File) (*pages, error) {
 	if p := j.files[id]; p != nil {
 		return p, nil
 	}
-	// A descriptor of our own: it reads even if the writer's does not, and outlives it.
+	// Open a separate descriptor, which is always readable and outlives the writer's descriptor.
 	own, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
@@ -82,7 +82,8 @@ func (j *journal) size() (pages, names int) {
 	return pages, names
 }
 
-// rollBack brings the directory below to a state that a loss of power may leave, and forgets.
+// rollBack reverts the backing directory to a state that a power loss could leave, and clears the
+// journal.
 func (j *journal) rollBack(keep int, rnd *rand.Rand) error {
 	var errs []error
 	for _, p := range sortedFiles(j.files) {

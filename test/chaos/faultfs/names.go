@@ -13,23 +13,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// names is what was done to the names of one directory since it was synced.
+// names holds the operations on a directory's entries since its last sync.
 type names struct {
 	dir  *os.File
 	ops  []nameOp
 	gone bool // the directory was removed
 }
 
-// nameOp is a name made, taken away or moved. Moves count as operations of the directory they go
-// to.
+// nameOp is the creation, removal or rename of a directory entry. A rename belongs to its target
+// directory.
 type nameOp struct {
 	seq   int
 	kind  nameKind
-	name  string // made, removed, or the new name of a move
-	from  *names // of a move
-	old   string // its name there
-	spare string // path of a second link to the file that name stood for before; empty if none
-	isDir bool   // what was removed was a directory, which was empty
+	name  string // entry that was created or removed, or the target of a rename
+	from  *names // source directory of a rename
+	old   string // source name of a rename
+	spare string // path of a hard link to the file that name referred to before; empty if none
+	isDir bool   // the removed entry was an empty directory
 }
 
 type nameKind int
@@ -40,7 +40,7 @@ const (
 	moved
 )
 
-// dir returns the record of the directory at path.
+// dir returns the undo record of the directory at path.
 func (j *journal) dir(path string) (*names, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -58,26 +58,26 @@ func (j *journal) dir(path string) (*names, error) {
 	return n, nil
 }
 
-// note adds an operation that has been done.
+// note records a completed operation.
 func (j *journal) note(n *names, op nameOp) {
 	j.seq++
 	op.seq = j.seq
 	n.ops = append(n.ops, op)
 }
 
-// spareLink makes a second link to the file at path before its name goes. It returns "" if there is
-// no such file.
+// spareLink creates a hard link to the file at path before its entry is removed. It returns "" if
+// there is no such file.
 func (j *journal) spareLink(path string) (string, error) {
 	st, err := os.Lstat(path)
 	if err != nil || st.IsDir() {
-		return "", nil //nolint:nilerr // what does not exist needs no second link
+		return "", nil //nolint:nilerr // a missing file needs no link
 	}
 	j.seq++
 	spare := filepath.Join(j.lost, strconv.Itoa(j.seq))
 	return spare, os.Link(path, spare)
 }
 
-// syncDir makes the names in the directory at path durable, and what was moved away from it.
+// syncDir makes the entries of the directory at path durable, including renames out of it.
 func (j *journal) syncDir(path string) error {
 	n, err := j.dir(path)
 	if err != nil {
@@ -96,8 +96,8 @@ func (j *journal) syncDir(path string) error {
 	return errors.Join(errs...)
 }
 
-// rollBackNames undoes the operations on names, the newest first, and keeps of each directory's a
-// random prefix of about keep percent.
+// rollBackNames undoes directory operations, newest first. For each directory, it keeps a random
+// prefix of about keep percent of the operations.
 func (j *journal) rollBackNames(keep int, rnd *rand.Rand) error {
 	type undo struct {
 		dir *names
@@ -126,7 +126,7 @@ func (j *journal) rollBackNames(keep int, rnd *rand.Rand) error {
 	return errors.Join(errs...)
 }
 
-// kept draws how many of n operations stay: none, all, or a prefix of any length.
+// kept chooses how many of n operations survive: none, all, or a prefix of random length.
 func kept(n, keep int, rnd *rand.Rand) int {
 	switch {
 	case keep <= 0:
@@ -137,7 +137,8 @@ func kept(n, keep int, rnd *rand.Rand) int {
 	return rnd.IntN(n + 1)
 }
 
-// sortedDirs returns the directories by their first operation, so that a seed repeats.
+// sortedDirs returns the directories ordered by their first operation, so that a seed reproduces
+// the same result.
 func (j *journal) sortedDirs() []*names {
 	var all []*names
 	for _, n := range j.dirs {
@@ -149,8 +150,8 @@ func (j *journal) sortedDirs() []*names {
 	return all
 }
 
-// forget drops the record of a directory that was removed. If the removal is undone the directory
-// comes back empty: what was in it was removed before, and may have been for good.
+// forget discards the undo record of a removed directory. If the removal is undone, the directory
+// is restored empty, because its entries were removed earlier and those removals may be durable.
 func (j *journal) forget(path string) error {
 	n, err := j.dir(path)
 	if err != nil {
@@ -171,8 +172,8 @@ func (j *journal) forget(path string) error {
 	return errors.Join(errs...)
 }
 
-// undo takes back one operation. A name below a directory that has been undone itself is gone
-// already.
+// undo reverts one operation. If the creation of the parent directory has been undone, the entry no
+// longer exists.
 func (n *names) undo(op nameOp) error {
 	switch op.kind {
 	case made:
@@ -196,7 +197,8 @@ func (n *names) undo(op nameOp) error {
 	return nil
 }
 
-// path names an entry through the directory's descriptor, whatever the directory is called by now.
+// path returns a path to an entry through the directory's descriptor, which stays valid if the
+// directory is renamed.
 func (n *names) path(name string) string {
 	return fmt.Sprintf("/proc/self/fd/%d/%s", n.dir.Fd(), name)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// node is a file or directory. What it does not override passes through: lookups, reads of
-// directories, links to read.
+// node is a file or directory. Operations that it does not override, such as lookups and reads of
+// directories and symbolic links, pass through to the backing directory.
 type node struct {
 	fs.LoopbackNode
 	fs *FS
@@ -35,17 +35,17 @@ var (
 	_ fs.NodeCopyFileRanger = (*node)(nil)
 )
 
-// WrapChild makes every node below one of ours.
+// WrapChild wraps each child in a node, so that faults also apply to it.
 func (n *node) WrapChild(_ context.Context, _ fs.InodeEmbedder) fs.InodeEmbedder {
 	return &node{LoopbackNode: fs.LoopbackNode{RootData: n.RootData}, fs: n.fs}
 }
 
-// path returns where the node, or an entry of it, is below.
+// path returns the backing path of the node or of one of its entries.
 func (n *node) path(name ...string) string {
 	return filepath.Join(append([]string{n.RootData.Path, n.Path(n.Root())}, name...)...)
 }
 
-// make runs an operation that makes a name in this directory.
+// make runs an operation that creates an entry in this directory.
 func (n *node) make(name string, op func() syscall.Errno) syscall.Errno {
 	return n.fs.change(func() syscall.Errno {
 		if n.fs.faults.room == 0 {
@@ -65,8 +65,8 @@ func (n *node) make(name string, op func() syscall.Errno) syscall.Errno {
 
 func (n *node) Create(ctx context.Context, name string, flags, mode uint32, out *fuse.EntryOut) (child *fs.Inode, h fs.FileHandle, _ uint32, errno syscall.Errno) {
 	errno = n.make(name, func() syscall.Errno {
-		// The kernel creates what it knows not to exist; nobody else makes files below. Our
-		// descriptor reads too.
+		// The kernel calls Create only for files that do not exist, and no other process creates
+		// backing files. The descriptor is also opened for reading.
 		f, err := os.OpenFile(n.path(name), os.O_RDWR|os.O_CREATE|os.O_EXCL, os.FileMode(mode&0o7777))
 		if err != nil {
 			return fs.ToErrno(err)
@@ -157,7 +157,7 @@ func (n *node) Unlink(_ context.Context, name string) syscall.Errno {
 			return fs.ToErrno(err)
 		}
 		if st, err := os.Lstat(n.path(name)); err == nil {
-			_ = n.fs.takeLocked(-st.Size()) // giving back cannot fail
+			_ = n.fs.takeLocked(-st.Size()) // releasing space cannot fail
 		}
 		if err := syscall.Unlink(n.path(name)); err != nil {
 			return fs.ToErrno(err)
@@ -194,7 +194,7 @@ func (n *node) Rmdir(ctx context.Context, name string) syscall.Errno {
 func (n *node) Rename(_ context.Context, name string, parent fs.InodeEmbedder, newName string, flags uint32) syscall.Errno {
 	to, ok := parent.(*node)
 	if !ok || flags != 0 {
-		return syscall.EINVAL // renameat2's exchanges are not known here
+		return syscall.EINVAL // the flags of renameat2 are not supported
 	}
 	return n.fs.change(func() syscall.Errno {
 		from, err := n.fs.journal.dir(n.path())
@@ -262,7 +262,8 @@ func (n *node) Statfs(ctx context.Context, out *fuse.StatfsOut) syscall.Errno {
 	return 0
 }
 
-// CopyFileRange is refused: the kernel reads and writes instead, which is seen here.
+// CopyFileRange is not supported. The kernel falls back to reads and writes, which this file system
+// tracks.
 func (n *node) CopyFileRange(context.Context, fs.FileHandle, uint64, *fs.Inode, fs.FileHandle, uint64, uint64, uint64) (uint32, syscall.Errno) {
 	return 0, syscall.ENOTSUP
 }

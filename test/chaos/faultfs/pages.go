@@ -10,14 +10,15 @@ import (
 	"slices"
 )
 
-// pageSize is what a disk keeps or loses as one, in bytes.
+// pageSize is the unit in which a disk keeps or loses data, in bytes.
 const pageSize = 4096
 
-// pages is what a file has that is not synced.
+// pages holds the undo record for a file's unsynced changes.
 type pages struct {
 	file   *os.File
 	synced int64 // size at the last sync
-	// by page number: the synced content of each page changed since; empty beyond synced
+	// old holds the synced content of each page modified since the last sync, by page number. Pages
+	// beyond the synced size are empty.
 	old map[int64][]byte
 }
 
@@ -30,14 +31,15 @@ func sortedFiles(m map[fileID]*pages) []*pages {
 	return files
 }
 
-// save keeps the content of the bytes [from, to) before they change.
+// save records the content of the bytes [from, to) before they are modified.
 func (p *pages) save(from, to int64) error {
 	for n := from / pageSize; n*pageSize < to; n++ {
 		if _, saved := p.old[n]; saved {
 			continue
 		}
 		page := make([]byte, max(0, min(pageSize, p.synced-n*pageSize)))
-		// The file may have been cut below its synced size since; what was cut was saved then.
+		// The file may have been truncated below its synced size. The removed pages were saved at
+		// that time.
 		if _, err := p.file.ReadAt(page, n*pageSize); err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
@@ -46,14 +48,15 @@ func (p *pages) save(from, to int64) error {
 	return nil
 }
 
-// rollBack keeps about keep percent of the changed pages and gives the others their synced content.
+// rollBack keeps about keep percent of the modified pages and reverts the others to their synced
+// content.
 func (p *pages) rollBack(keep int, rnd *rand.Rand) error {
 	st, err := p.file.Stat()
 	if err != nil {
 		return err
 	}
 	now := st.Size()
-	if now < p.synced { // a cut is one change of the inode: it came through or not
+	if now < p.synced { // truncation is one inode update, which survives entirely or not at all
 		if rnd.IntN(100) < keep {
 			return nil
 		}
@@ -65,7 +68,7 @@ func (p *pages) rollBack(keep int, rnd *rand.Rand) error {
 			size = max(size, min(now, (n+1)*pageSize))
 			continue
 		}
-		// a page that was not written below a later one reads as zeros
+		// A lost page reads as zeros if a later page survives.
 		page := make([]byte, pageSize)
 		copy(page, p.old[n])
 		if _, err := p.file.WriteAt(page, n*pageSize); err != nil {

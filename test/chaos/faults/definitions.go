@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/test/chaos/cluster"
 )
 
-// definitions is a client that creates and alters tables at all nodes in turn. Each table gets one row
-// with its own number.
+// definitions is a client that creates and alters tables through each node in turn. Each table gets
+// one row that contains the table's number.
 type definitions struct {
 	*scene
 	prefix       string
@@ -22,7 +22,7 @@ type definitions struct {
 	done         chan struct{}
 }
 
-// createTables starts that client. The caller must end it with check.
+// createTables starts a definitions client. The caller must stop it by calling check.
 func (s *scene) createTables(ctx context.Context) *definitions {
 	d := &definitions{scene: s, prefix: fmt.Sprintf("defined%d_", s.rnd.Uint32()), done: make(chan struct{})}
 	ctx, d.stop = context.WithCancel(ctx)
@@ -42,7 +42,7 @@ func (s *scene) createTables(ctx context.Context) *definitions {
 	return d
 }
 
-// check ends the client, and verifies that every node has each acknowledged table with its row.
+// check stops the client and verifies that every node has each acknowledged table and its row.
 func (d *definitions) check(ctx context.Context) error {
 	d.stop()
 	<-d.done

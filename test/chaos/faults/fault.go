@@ -9,39 +9,39 @@ import (
 	"kalamlog.dev/kalam/test/chaos/load"
 )
 
-// fault is one way to break a cluster.
+// fault describes one kind of failure that can be injected into a cluster.
 type fault struct {
 	name     string
-	nodes    int           // at least so many nodes are needed
-	majority bool          // writes go on if there are three nodes, but for an election
-	single   bool          // writes go on even with a single node
-	short    bool          // part of the short form
+	nodes    int           // minimum number of nodes
+	majority bool          // with three nodes, writes continue except during an election
+	single   bool          // writes continue even with a single node
+	short    bool          // included in short runs
 	previous bool          // runs the previous release
-	teeth    bool          // breaks promises, to test the checks; runs only if it is named
-	setup    cluster.Setup // what the nodes must have had since their first start
+	teeth    bool          // violates guarantees to test the checkers; runs only if named
+	setup    cluster.Setup // setup that the nodes must have from their first start
 	inject   func(context.Context, *scene) (heal func(context.Context) error, err error)
 }
 
-// keepsMajority reports whether writes must go on during the fault.
+// keepsMajority reports whether writes must continue during the fault.
 func (f *fault) keepsMajority(nodes int) bool { return f.single || f.majority && nodes >= 3 }
 
-// scene is what a fault works with.
+// scene is the environment in which a fault is injected.
 type scene struct {
 	*cluster.Cluster
 	load *load.Load
 	rnd  *rand.Rand
-	// how long the fault lasts
+	// hold is the duration of the fault.
 	hold time.Duration
-	// call it when the fault begins; default: when it is injected
+	// strike marks the start of the fault. By default, the fault starts when it is injected.
 	strike func()
 	note   func(format string, args ...any)
-	// a node runs on damaged data that were not found yet
+	// suspect records that a node is running with damage that has not been detected yet.
 	suspect func(n *cluster.Node, what string)
-	// a promise was broken during the fault
+	// violation records that a guarantee was violated during the fault.
 	violation func(rule, format string, args ...any)
 }
 
-// leader returns the node that leads.
+// leader returns the current leader.
 func (s *scene) leader(ctx context.Context) (*cluster.Node, error) {
 	place, err := s.Leader(ctx)
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *scene) leader(ctx context.Context) (*cluster.Node, error) {
 	return s.Node(place), nil
 }
 
-// others returns all nodes but one, in a random order.
+// others returns all nodes except n, in random order.
 func (s *scene) others(n *cluster.Node) []*cluster.Node {
 	var others []*cluster.Node
 	for _, i := range s.rnd.Perm(len(s.Nodes())) {

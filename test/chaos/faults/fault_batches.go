@@ -14,11 +14,12 @@ import (
 
 const (
 	batchesLosses = 3
-	batchesTime   = 2 * time.Minute // to produce what is left, and again to read all of it
+	batchesTime   = 2 * time.Minute // timeout for producing the remainder, and for reading all records
 )
 
-// powerLossInBatches cuts the power of all disks several times while one producer sends large batches,
-// which a node without peers writes only once. The producer sends again what has no answer.
+// powerLossInBatches cuts the power to all disks several times while one producer sends large
+// batches, which a node without peers writes only once. The producer retries unacknowledged
+// batches.
 func powerLossInBatches(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	b := &batches{topic: fmt.Sprintf("batches%d", s.rnd.Uint32())}
 	for _, n := range s.Nodes() {
@@ -52,7 +53,7 @@ func powerLossInBatches(ctx context.Context, s *scene) (func(context.Context) er
 	return nothing, nil
 }
 
-// batches is a topic of large records, and some small ones, that no other client uses.
+// batches is a topic with mostly large records that no other client uses.
 type batches struct {
 	brokers      []string
 	topic        string
@@ -66,7 +67,7 @@ func batchValue(n int64) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "%9d ", n), 20_000+int(n%5)*1000)
 }
 
-// produce sends records until ctx is done, and waits for their answers.
+// produce sends records until ctx is done, and then waits for the outstanding responses.
 func (b *batches) produce(ctx context.Context) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.DefaultProduceTopic(b.topic), kgo.AllowAutoTopicCreation(),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(260_000),
@@ -94,7 +95,7 @@ func (b *batches) produce(ctx context.Context) error {
 	return *refused.Load()
 }
 
-// awaitMore returns when so many more records are acknowledged.
+// awaitMore waits until n more records have been acknowledged.
 func (b *batches) awaitMore(ctx context.Context, n int64) error {
 	ctx, cancel := context.WithTimeout(ctx, batchesTime)
 	defer cancel()
@@ -106,7 +107,7 @@ func (b *batches) awaitMore(ctx context.Context, n int64) error {
 	return nil
 }
 
-// check reads the topic, which must have the records that were acknowledged, in order, and no others.
+// check reads the topic and verifies that it contains exactly the acknowledged records, in order.
 func (b *batches) check(ctx context.Context) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.ConsumeTopics(b.topic))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/test/chaos/cluster"
 )
 
-// exitTime is how long a node may take to end after its disk has failed.
+// exitTime is how long a node may take to exit after a disk failure.
 const exitTime = 30 * time.Second
 
 func diskFaults() []*fault {
@@ -52,7 +52,7 @@ func lyingDisks(ctx context.Context, s *scene) (func(context.Context) error, err
 	return s.start, errors.Join(errs...)
 }
 
-// keepSome draws how many percent of the unsynced data survive.
+// keepSome randomly chooses the percentage of unsynced data that survives.
 func (s *scene) keepSome() int { return []int{0, 50, 100}[s.rnd.IntN(3)] }
 
 func powerLossOne(ctx context.Context, s *scene) (func(context.Context) error, error) {
@@ -71,7 +71,7 @@ func (s *scene) losePower(n *cluster.Node) error {
 	return n.LosePower(keep, s.rnd)
 }
 
-// powerLossAll cuts the power of all disks at the same moment.
+// powerLossAll cuts the power to all disks simultaneously.
 func powerLossAll(_ context.Context, s *scene) (func(context.Context) error, error) {
 	for _, n := range s.Nodes() {
 		n.Disk.PowerOff()
@@ -83,8 +83,8 @@ func powerLossAll(_ context.Context, s *scene) (func(context.Context) error, err
 	return s.start, errors.Join(errs...)
 }
 
-// powerLossInAFlood cuts the power of all disks while large rows are written, and all Raft logs are
-// written over older ones.
+// powerLossInAFlood cuts the power to all disks while large rows are being written and every node
+// is writing to a recycled Raft log file.
 func powerLossInAFlood(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	leader, f, err := s.flood(ctx)
 	if err != nil {
@@ -100,7 +100,7 @@ func powerLossInAFlood(ctx context.Context, s *scene) (func(context.Context) err
 	}
 	flooding, stop := context.WithCancel(ctx)
 	var writer sync.WaitGroup
-	writer.Go(func() { _ = f.write(flooding, leader, floodRows) }) // until the power is gone
+	writer.Go(func() { _ = f.write(flooding, leader, floodRows) }) // until the power loss
 	wait(ctx, time.Duration(s.rnd.Int64N(int64(time.Second))))
 	s.strike()
 	start, err := powerLossAll(ctx, s)
@@ -115,22 +115,22 @@ func powerLossInAFlood(ctx context.Context, s *scene) (func(context.Context) err
 	}, err
 }
 
-// keptFlood looks whether all rows of f are there.
+// keptFlood checks that all rows of f have survived.
 func (s *scene) keptFlood(ctx context.Context, f *flood) error {
 	leader, err := s.leader(ctx)
 	if err != nil {
 		return err
 	}
-	if err := f.write(ctx, leader, 1); err != nil { // the one whose outcome is unknown, again
+	if err := f.write(ctx, leader, 1); err != nil { // retry the row whose outcome is unknown
 		return err
 	}
-	if n, err := f.countWithin(ctx, leader, time.Minute); err != nil || n != f.rows { // none is in memory
+	if n, err := f.countWithin(ctx, leader, time.Minute); err != nil || n != f.rows { // no row is cached
 		s.violation("no acknowledged row is lost", "node %d has %d of %d large rows: %v", leader.ID, n, f.rows, err)
 	}
 	return nil
 }
 
-// pausePowerLoss pauses a majority while the rest loses power, then the other way round.
+// pausePowerLoss pauses a majority while the remaining node loses power, and then swaps the roles.
 func pausePowerLoss(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n, err := s.leader(ctx)
 	if err != nil {
@@ -155,8 +155,8 @@ func pausePowerLoss(ctx context.Context, s *scene) (func(context.Context) error,
 	return s.start, errors.Join(errs...)
 }
 
-// syncError makes one sync of the log or the state fail. The node must end, and must not acknowledge
-// anything after it. Data files are exempt: after a failed sync they are written again.
+// syncError makes one sync of the log or the state fail. The node must exit without acknowledging
+// any later write. Data files are exempt, because they are rewritten after a failed sync.
 func syncError(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n, err := s.leader(ctx)
 	if err != nil {
@@ -171,7 +171,7 @@ func syncError(ctx context.Context, s *scene) (func(context.Context) error, erro
 		}
 		s.violation("a failed sync ends the node", "sync of %s: %v", failed, err)
 	}
-	return s.start, s.losePower(n) // what was not synced cannot be trusted: the pages are gone
+	return s.start, s.losePower(n) // unsynced pages may be lost after a failed sync
 }
 
 func slowSync(ctx context.Context, s *scene) (func(context.Context) error, error) {
@@ -187,8 +187,8 @@ func slowSync(ctx context.Context, s *scene) (func(context.Context) error, error
 	}, nil
 }
 
-// fullDisk leaves the leader little space, which its writes use up. It must refuse writes, keep
-// running, and recover by itself.
+// fullDisk limits the leader's free space, so that its writes fill the disk. The leader must reject
+// writes, keep running, and recover automatically.
 func fullDisk(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n, err := s.leader(ctx)
 	if err != nil {
@@ -206,9 +206,9 @@ func fullDisk(ctx context.Context, s *scene) (func(context.Context) error, error
 	}, nil
 }
 
-// damage changes a file of a stopped node. Either the node does not start or kalam verify finds the
-// damage, and the node is replaced, or the checks of the round and of the end must find identical
-// data.
+// damage corrupts a file of a stopped node. If the node fails to start or kalam verify detects the
+// damage, the node is replaced. Otherwise, the checks after the round and at the end of the run
+// must find identical data on all nodes.
 func damage(kind string, do func(*os.File, *rand.Rand) (string, error)) func(context.Context, *scene) (func(context.Context) error, error) {
 	return func(ctx context.Context, s *scene) (func(context.Context) error, error) {
 		n, err := s.follower(ctx)
@@ -251,7 +251,7 @@ func (s *scene) afterDamage(ctx context.Context, n *cluster.Node, what string) e
 	return s.replace(ctx, n)
 }
 
-// lastLine returns the last line of an error, shortened.
+// lastLine returns the last line of an error message, truncated.
 func lastLine(err error) string {
 	why := ""
 	for line := range strings.Lines(err.Error()) {

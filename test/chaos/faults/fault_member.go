@@ -31,7 +31,7 @@ func wipe(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	return func(ctx context.Context) error { return s.Replace(ctx, n) }, nil
 }
 
-// lag cuts a follower off until it has missed a number of rows.
+// lag isolates a follower until it has missed a number of rows.
 func lag(write writing) func(context.Context, *scene) (func(context.Context) error, error) {
 	return func(ctx context.Context, s *scene) (func(context.Context) error, error) { return s.lag(ctx, write) }
 }
@@ -52,7 +52,7 @@ func (s *scene) lag(ctx context.Context, write writing) (func(context.Context) e
 	return s.heal, nil
 }
 
-// changeMembers removes a follower for good and adds an empty node on its host with a new number.
+// changeMembers permanently removes a follower and adds an empty node with a new ID on its host.
 func changeMembers(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n, err := s.follower(ctx)
 	if err != nil {
@@ -65,7 +65,7 @@ func changeMembers(ctx context.Context, s *scene) (func(context.Context) error, 
 	return func(ctx context.Context) error { return s.Add(ctx, n) }, nil
 }
 
-// transfer moves the leadership from node to node with kalam cluster transfer.
+// transfer moves leadership from node to node with kalam cluster transfer.
 func transfer(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	moves := 0
 	for until := time.Now().Add(s.hold); time.Now().Before(until) && ctx.Err() == nil; moves++ {
@@ -85,8 +85,8 @@ func transfer(ctx context.Context, s *scene) (func(context.Context) error, error
 	return nothing, nil
 }
 
-// replace brings back a node whose data are damaged. A single node cannot copy them from another
-// one: it gets its backup.
+// replace recovers a node whose data is damaged. A single node has no peer to copy data from, so it
+// is restored from its backup.
 func (s *scene) replace(ctx context.Context, n *cluster.Node) error {
 	if len(s.Nodes()) == 1 {
 		n.Kill()

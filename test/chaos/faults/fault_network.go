@@ -48,7 +48,7 @@ func muteLeader(ctx context.Context, s *scene) (func(context.Context) error, err
 	return s.cutLeader(ctx, s.Network.CutOneWay)
 }
 
-// cutLeader cuts the leader from each of the others, as cut does for one of them.
+// cutLeader calls cut for the link between the leader and each other node.
 func (s *scene) cutLeader(ctx context.Context, cut func(leader, other int) error) (func(context.Context) error, error) {
 	n, err := s.leader(ctx)
 	if err != nil {
@@ -62,8 +62,8 @@ func (s *scene) cutLeader(ctx context.Context, cut func(leader, other int) error
 	return s.heal, errors.Join(errs...)
 }
 
-// majorityRing cuts the leader off from one other node. Both still reach a majority through the
-// third.
+// majorityRing cuts the link between the leader and one other node. Each of the two can still form
+// a majority with the third node.
 func majorityRing(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n, err := s.leader(ctx)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/test/chaos/load"
 )
 
-// operatorFaults are mistakes of people, and of the programs that they run.
+// operatorFaults returns the faults that simulate mistakes by operators and their programs.
 func operatorFaults() []*fault {
 	return []*fault{
 		{name: "old-binary", nodes: 1, majority: true, previous: true, inject: oldBinary},
@@ -24,7 +24,7 @@ func operatorFaults() []*fault {
 	}
 }
 
-// replaceWrongNode loses one node, and tries to replace and to remove another one.
+// replaceWrongNode kills one node, and then tries to replace and to remove a different one.
 func replaceWrongNode(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	nodes := s.others(nil)
 	lost, healthy, asked := nodes[0], nodes[1], nodes[2]
@@ -32,7 +32,7 @@ func replaceWrongNode(ctx context.Context, s *scene) (func(context.Context) erro
 	lost.Kill()
 	for verb, reason := range map[string]string{"replace": "is running", "remove": "without a majority"} {
 		err := errors.New("not tried")
-		for tries := 0; tries < 10 && err != nil && !strings.Contains(err.Error(), reason); tries++ { // an election may be under way
+		for tries := 0; tries < 10 && err != nil && !strings.Contains(err.Error(), reason); tries++ { // an election may be in progress
 			wait(ctx, time.Second)
 			_, err = asked.Run(ctx, "cluster", verb, strconv.Itoa(healthy.ID))
 		}
@@ -43,8 +43,8 @@ func replaceWrongNode(ctx context.Context, s *scene) (func(context.Context) erro
 	return s.start, nil
 }
 
-// wipeFirstNode starts the first node empty, with the configuration that it had before the cluster
-// grew. It must not found another cluster.
+// wipeFirstNode starts the first node with an empty data directory and the configuration that it
+// had before the cluster grew. The node must not bootstrap a second cluster.
 func wipeFirstNode(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n := s.Node(1)
 	s.strike()
@@ -62,7 +62,8 @@ func wipeFirstNode(ctx context.Context, s *scene) (func(context.Context) error, 
 	}, nil
 }
 
-// backUpCutOffNode asks a follower for a backup while it misses writes, and again afterwards.
+// backUpCutOffNode requests a backup from a follower while it is isolated and missing writes, and
+// again after it has reconnected.
 func backUpCutOffNode(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n, err := s.follower(ctx)
 	if err != nil {
@@ -89,7 +90,7 @@ func backUpCutOffNode(ctx context.Context, s *scene) (func(context.Context) erro
 	}, nil
 }
 
-// zombieTime is how long the workers of zombieWorker may take together.
+// zombieTime limits the total running time of the workers in zombieWorker.
 const zombieTime = 2 * time.Minute
 
 // zombieWorker stalls a transactional worker until another one has done its work, kills the group
@@ -125,7 +126,7 @@ func zombieWorker(ctx context.Context, s *scene) (func(context.Context) error, e
 	return nothing, nil
 }
 
-// skewClock restarts a node with a wrong clock.
+// skewClock restarts a node with a skewed clock.
 func skewClock(off time.Duration) func(context.Context, *scene) (func(context.Context) error, error) {
 	return func(ctx context.Context, s *scene) (func(context.Context) error, error) {
 		n, err := s.leader(ctx)
@@ -141,7 +142,7 @@ func skewClock(off time.Duration) func(context.Context, *scene) (func(context.Co
 		if err != nil {
 			return nil, err
 		}
-		if (got - off).Abs() > time.Minute { // the fault would test nothing
+		if (got - off).Abs() > time.Minute { // without the skew, the fault would test nothing
 			return nil, fmt.Errorf("node %d reports a clock offset of %v instead of %v", n.ID, got, off)
 		}
 		return func(ctx context.Context) error {
@@ -151,7 +152,7 @@ func skewClock(off time.Duration) func(context.Context, *scene) (func(context.Co
 	}
 }
 
-// checkTime writes a row at a node, and verifies that the log gives it the right time.
+// checkTime writes a row through a node and verifies that the log assigns it the correct time.
 func (s *scene) checkTime(ctx context.Context, n *cluster.Node) error {
 	table := fmt.Sprintf("clock%d", s.rnd.Uint32())
 	got, err := latest(ctx, n, fmt.Sprintf(`CREATE TABLE %[1]s (id INT PRIMARY KEY); INSERT INTO %[1]s VALUES (1);

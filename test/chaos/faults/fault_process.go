@@ -46,8 +46,8 @@ func killAll(_ context.Context, s *scene) (func(context.Context) error, error) {
 	})
 }
 
-// pauseLeader stops the leader until another one is elected, and lets it continue while it still
-// believes that it leads.
+// pauseLeader suspends the leader until another is elected, and then resumes it while it still
+// considers itself the leader.
 func pauseLeader(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n, err := s.leader(ctx)
 	if err != nil {
@@ -60,7 +60,7 @@ func pauseLeader(ctx context.Context, s *scene) (func(context.Context) error, er
 	return nothing, nil
 }
 
-// rollingRestart restarts the nodes one after the other, as an upgrade does.
+// rollingRestart restarts the nodes one at a time, as in an upgrade.
 func rollingRestart(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	for _, n := range s.others(nil) {
 		if err := restart(ctx, n); err != nil {
@@ -71,8 +71,9 @@ func rollingRestart(ctx context.Context, s *scene) (func(context.Context) error,
 	return nothing, nil
 }
 
-// stopInTurn stops the nodes one after the other while the others take writes, and starts them
-// together. The first ones have missed a few writes, which the others still have in their logs.
+// stopInTurn stops the nodes one at a time while the others accept writes, and then starts them all
+// together. The nodes that stopped first have missed a few writes, which are still in the logs of
+// the other nodes.
 func stopInTurn(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	for i, n := range s.others(nil) {
 		if i > 0 {

@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/test/chaos/cluster"
 )
 
-// damageSource damages a segment of the leader that nobody reads, then adds an empty node. The
-// leader cannot send this segment and must keep running; another node must send it.
+// damageSource corrupts a segment on the leader that no client reads, and then adds an empty node.
+// The leader cannot send this segment but must keep running. Another node must send it instead.
 func damageSource(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	leader, f, err := s.flood(ctx)
 	if err != nil {
@@ -43,8 +43,8 @@ func damageSource(ctx context.Context, s *scene) (func(context.Context) error, e
 	return func(ctx context.Context) error { return s.Replace(ctx, leader) }, nil
 }
 
-// connectDuringSnapshot lets clients start to read a table at a follower while a snapshot replaces
-// its data. The table was not used there since the node started.
+// connectDuringSnapshot has clients start reading a table on a follower while a snapshot replaces
+// the follower's data. The follower has not accessed the table since it started.
 func connectDuringSnapshot(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	leader, f, err := s.flood(ctx)
 	if err != nil {
@@ -68,11 +68,11 @@ func connectDuringSnapshot(ctx context.Context, s *scene) (func(context.Context)
 		if err := s.connectUntilWhole(ctx, n, f); err != nil {
 			return err
 		}
-		return f.write(ctx, leader, 1) // which n has to append to what it took up
+		return f.write(ctx, leader, 1) // n must append this row to the replica that it received
 	}, nil
 }
 
-// connectUntilWhole lets clients connect again and again until n has all rows of f.
+// connectUntilWhole connects clients repeatedly until n has all rows of f.
 func (s *scene) connectUntilWhole(ctx context.Context, n *cluster.Node, f *flood) error {
 	v, err := f.visitor(n)
 	if err != nil {

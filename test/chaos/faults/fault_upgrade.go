@@ -10,7 +10,8 @@ import (
 	"kalamlog.dev/kalam/test/chaos/cluster"
 )
 
-// upgradeFaults need a cluster that has not been upgraded yet, so they come before all others.
+// upgradeFaults returns the faults that need a cluster that has not been upgraded yet. They run
+// before all other faults.
 func upgradeFaults() []*fault {
 	return []*fault{
 		{name: "upgrade-from-previous", nodes: 1, previous: true, setup: cluster.Setup{Previous: true}, inject: upgradeFromPrevious},
@@ -18,8 +19,9 @@ func upgradeFaults() []*fault {
 	}
 }
 
-// upgradeFromPrevious replaces the previous release node by node. The releases refuse each other,
-// so the upgraded nodes become ready only when they are a majority.
+// upgradeFromPrevious upgrades from the previous release one node at a time. The two releases
+// reject each other's connections, so the upgraded nodes become ready only once they are a
+// majority.
 func upgradeFromPrevious(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	tables := s.createTables(ctx)
 	started := make(chan error, len(s.Nodes()))
@@ -37,8 +39,9 @@ func upgradeFromPrevious(ctx context.Context, s *scene) (func(context.Context) e
 	return nothing, errors.Join(append(errs, tables.check(ctx))...)
 }
 
-// rollingUpgrade lifts the limit on the feature version node by node. What needs the new version must
-// be refused, with the name of a node that has the limit, until the last one is upgraded.
+// rollingUpgrade removes the feature version limit one node at a time. Until the last node is
+// upgraded, operations that need the new version must be rejected with an error that names a node
+// that still has the limit.
 func rollingUpgrade(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	tables := s.createTables(ctx)
 	nodes := s.others(nil)

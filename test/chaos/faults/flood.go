@@ -17,11 +17,11 @@ import (
 	"kalamlog.dev/kalam/test/chaos/cluster"
 )
 
-// Rows that are written while a follower is away.
+// The number and size of the rows that are written while a follower is unavailable.
 const (
-	lateRows  = 120       // the Raft log still has all of them
-	floodRows = 720       // nearly twice what the Raft log keeps: a whole replica is needed
-	floodSize = 256 << 10 // bytes of a row
+	lateRows  = 120       // few enough that the Raft log retains all of them
+	floodRows = 720       // nearly twice what the Raft log retains; requires a full replica
+	floodSize = 256 << 10 // row size in bytes
 )
 
 // flood is a table of large rows that no other client uses.
@@ -30,7 +30,7 @@ type flood struct {
 	rows  int
 }
 
-// flood makes a table of large rows at the leader, and returns both.
+// flood creates a table for large rows through the leader, and returns the leader and the table.
 func (s *scene) flood(ctx context.Context) (leader *cluster.Node, f *flood, err error) {
 	if leader, err = s.leader(ctx); err != nil {
 		return nil, nil, err
@@ -61,7 +61,7 @@ func (f *flood) write(ctx context.Context, at *cluster.Node, n int) error {
 	return nil
 }
 
-// putTime is how long a row is sent again, because the table's group may have just lost its leader.
+// putTime is how long a write is retried, because the table's group may have just lost its leader.
 const putTime = 30 * time.Second
 
 func (f *flood) put(ctx context.Context, at *cluster.Node, row string) error {
@@ -74,22 +74,22 @@ func (f *flood) put(ctx context.Context, at *cluster.Node, row string) error {
 	}
 }
 
-// writing is a way to write to a flood at the leader.
+// writing is a function that writes rows to a flood table through the leader.
 type writing func(f *flood, ctx context.Context, at *cluster.Node) error
 
-// keep writes as much as the Raft log keeps.
+// keep writes only as many rows as the Raft log retains.
 func (f *flood) keep(ctx context.Context, at *cluster.Node) error { return f.write(ctx, at, lateRows) }
 
-// forget writes floodRows rows and waits until the Raft log of the leader no longer has the first
-// of them. A follower that has missed them needs a whole replica.
+// forget writes floodRows rows and waits until the leader's Raft log no longer contains the first
+// of them. A follower that has missed them needs a full replica.
 func (f *flood) forget(ctx context.Context, at *cluster.Node) error {
 	if err := f.write(ctx, at, floodRows); err != nil {
 		return err
 	}
-	return at.AwaitCheckpoints(ctx, 2) // the first may be under way, and the log is cut behind it
+	return at.AwaitCheckpoints(ctx, 2) // the first may be in progress, and compaction follows it
 }
 
-// count returns the number of rows that a node has.
+// count returns the number of rows on a node.
 func (f *flood) count(ctx context.Context, at *cluster.Node) (int, error) {
 	return f.countWithin(ctx, at, 5*time.Second)
 }
@@ -104,7 +104,7 @@ func (f *flood) countWithin(ctx context.Context, at *cluster.Node, limit time.Du
 	return n, json.Unmarshal(results[0].Rows[0][0], &n)
 }
 
-// visitor reads the table at one node in the way in which live queries and Kafka consumers start.
+// visitor reads the table from one node, as newly started live queries and Kafka consumers do.
 type visitor struct {
 	flood *flood
 	at    *cluster.Node
@@ -112,12 +112,13 @@ type visitor struct {
 }
 
 func (f *flood) visitor(at *cluster.Node) (*visitor, error) {
-	// later ones know topics by their ids
+	// Later protocol versions identify topics by ID.
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(at.Kafka), kgo.MaxVersions(kversion.V2_8_0()))
 	return &visitor{f, at, kafka}, err
 }
 
-// come reads the log of the table from its beginning. The node may refuse this while it has no log.
+// come reads the table's log from the beginning. The node may reject the requests while it has no
+// log.
 func (v *visitor) come(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()

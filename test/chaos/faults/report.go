@@ -25,11 +25,11 @@ type Result struct {
 	Fault      string
 	Ops        int
 	Outcomes   map[history.Outcome]int
-	Codes      map[string]int // of operations that were not ok
-	Retried    map[string]int // why operations were sent again, the last time
-	Changes    int            // in the logs
-	Paused     time.Duration  // the longest pause of writes on a table while it lasted
-	Healed     time.Duration  // until every table took a write that began after its end
+	Codes      map[string]int // error codes of the operations that did not succeed
+	Retried    map[string]int // last errors of the operations that were retried
+	Changes    int            // number of changes in the logs
+	Paused     time.Duration  // longest write pause on any table during the fault
+	Healed     time.Duration  // from the end of the fault until every table took a new write
 	Violations []check.Violation
 	Notes      []string
 }
@@ -63,7 +63,7 @@ func (r *Result) measure(ops []history.Op, window check.Fault, logs map[string]h
 	r.Healed, _ = check.Resumed(ops, window.Ended, load.Tables()...)
 }
 
-// line returns the result in a few lines, for the progress.
+// line formats the result as a few lines of progress output.
 func (r *Result) line() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d operations: %d ok, %d failed, %d unknown; %d changes; longest pause %s, first write after the end %s; %d violations",
@@ -107,7 +107,8 @@ func (r *Report) Violations() (n int) {
 	return n
 }
 
-// WriteMarkdown writes the table at the end of a run. docs/reliability.md has the pauses of one.
+// WriteMarkdown writes the summary table of a run. docs/reliability.md lists the pauses measured in
+// one run.
 func (r *Report) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Nodes: %d. Seed: %d.\n\n", r.Nodes, r.Seed)

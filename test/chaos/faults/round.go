@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/test/chaos/load"
 )
 
-// round is one fault under one load. It has tables of its own.
+// round is the injection of one fault under load. Each round has its own tables.
 type round struct {
 	run      *run
 	fault    *fault
@@ -48,7 +48,7 @@ func (r *run) newRound(number int, f *fault) (*round, error) {
 	return x, nil
 }
 
-// play runs the round. Its error says why the round could not be completed.
+// play runs the round. It returns an error if the round could not be completed.
 func (x *round) play(ctx context.Context) (err error) {
 	t := x.run.times()
 	x.run.say("== %s", x.fault.name)
@@ -87,8 +87,9 @@ func (x *round) play(ctx context.Context) (err error) {
 	return nil
 }
 
-// slowestChange returns the longest time that a node has waited for its disk, without any fault of ours,
-// since the last call. It tells a pause of the machine from one of the servers.
+// slowestChange returns the longest time that a node has waited for its disk since the previous
+// call, excluding injected faults. It distinguishes stalls of the machine from stalls of the
+// servers.
 func (x *round) slowestChange() (slowest time.Duration) {
 	for _, n := range x.run.cluster.Nodes() {
 		slowest = max(slowest, n.Disk.Slowest())
@@ -96,7 +97,7 @@ func (x *round) slowestChange() (slowest time.Duration) {
 	return slowest
 }
 
-// strike causes the fault, waits, and repairs it.
+// strike injects the fault, waits, and then heals it.
 func (x *round) strike(ctx context.Context, hold time.Duration) error {
 	x.window.Began = x.recorder.Now()
 	began := time.Now()
@@ -112,7 +113,7 @@ func (x *round) strike(ctx context.Context, hold time.Duration) error {
 	return nil
 }
 
-// settle lets the load continue until every table has taken a write, and at least for calm.
+// settle lets the load run for at least calm, and until every table has accepted a write.
 func (x *round) settle(ctx context.Context, calm time.Duration) {
 	wait(ctx, calm)
 	deadline := time.Now().Add(x.run.times().limits.Heal)
@@ -121,17 +122,18 @@ func (x *round) settle(ctx context.Context, calm time.Duration) {
 	}
 }
 
-// end is what the nodes have at the end of a round.
+// end holds the data read from the nodes at the end of a round.
 type end struct {
 	ends map[string]map[int32]int64
-	rows []map[string]load.Rows   // by node, table
-	logs []map[string]history.Log // likewise
+	rows []map[string]load.Rows   // by node and table
+	logs []map[string]history.Log // by node and table
 
-	// of the topics that producers write, read by Kafka's protocol and by SQL, likewise
+	// The contents of the producers' topics by node and topic, read through the Kafka protocol and
+	// through SQL.
 	records, topicRows []map[string]history.Records
 }
 
-// made counts the records of the topics that producers write.
+// made returns the number of records in each of the producers' topics.
 func (e *end) made() map[string]int {
 	n := map[string]int{}
 	for topic, records := range e.records[0] {
@@ -140,7 +142,7 @@ func (e *end) made() map[string]int {
 	return n
 }
 
-// readBack reads everything from every node after the last change.
+// readBack reads all data from every node after the last change.
 func (x *round) readBack(ctx context.Context) (*end, error) {
 	rows, err := x.stableRows(ctx)
 	if err != nil {
@@ -165,7 +167,7 @@ func (x *round) readBack(ctx context.Context) (*end, error) {
 	return e, nil
 }
 
-// readTopics reads what producers have written.
+// readTopics reads the producers' topics from one node.
 func (x *round) readTopics(ctx context.Context, node int, e *end) (err error) {
 	records, rows := map[string]history.Records{}, map[string]history.Records{}
 	for _, topic := range load.Topics() {
@@ -180,12 +182,12 @@ func (x *round) readTopics(ctx context.Context, node int, e *end) (err error) {
 	return nil
 }
 
-// stableTime is how long writes of unknown outcome may still take effect after the last client has
-// given up, and how long a node may take to catch up.
+// stableTime is how long writes with an unknown outcome may still take effect after the last client
+// has given up. It is also how long a node may take to catch up.
 const stableTime = time.Minute
 
-// stableRows reads all tables from all nodes until two readings in a row are equal on all nodes. If
-// the nodes never agree the checks will find it.
+// stableRows reads all tables from all nodes until two consecutive reads are equal on all nodes. If
+// the nodes never agree, the checkers report the difference.
 func (x *round) stableRows(ctx context.Context) ([]map[string]load.Rows, error) {
 	deadline := time.Now().Add(stableTime)
 	var before []map[string]load.Rows
@@ -198,7 +200,7 @@ func (x *round) stableRows(ctx context.Context) ([]map[string]load.Rows, error) 
 			return now, errors.Join(err, ctx.Err())
 		} else if late {
 			x.result.violate("what was acknowledged can be read", "%v", err)
-			x.load.ForgetPosition() // the judges may find more in what is left
+			x.load.ForgetPosition() // the checkers may find more violations in the remaining data
 			return x.allRows(ctx)
 		}
 		before = now
@@ -228,7 +230,7 @@ func (x *round) allRows(ctx context.Context) (all []map[string]load.Rows, err er
 	return all, nil
 }
 
-// judge runs all checks.
+// judge runs all checkers.
 func (x *round) judge(e *end) {
 	ops := x.recorder.Snapshot()
 	logs := e.logs[0]

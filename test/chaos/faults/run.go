@@ -17,19 +17,19 @@ import (
 	"kalamlog.dev/kalam/test/chaos/load"
 )
 
-// Options say what to run.
+// Options configures a run.
 type Options struct {
-	Binary   string    // path of kalam
+	Binary   string    // path of the kalam binary
 	Previous string    // path of the previous release, for the faults that run it
-	Dir      string    // an empty directory for everything; kept when something is violated
+	Dir      string    // empty directory for all files; kept if there are violations
 	Nodes    int       // 1 or 3
-	Groups   int       // Raft groups
-	Seed     uint64    // of what is drawn
-	Only     []string  // names of faults; empty: all that make sense
-	Short    bool      // fewer faults, for less time
-	Flush    bool      // move changes to Parquet every few seconds
-	Rate     int       // operations a second, of all clients together
-	Out      io.Writer // progress and report
+	Groups   int       // number of Raft groups
+	Seed     uint64    // seed for all random choices
+	Only     []string  // names of the faults to run; empty: all that apply
+	Short    bool      // run fewer faults, each for a shorter time
+	Flush    bool      // flush changes to Parquet every few seconds
+	Rate     int       // operations per second, across all clients
+	Out      io.Writer // receives progress output and the report
 }
 
 // Names returns the names of all faults.
@@ -64,7 +64,7 @@ func (o *Options) choose() ([]*fault, error) {
 	return chosen, nil
 }
 
-// Faults returns the names of the faults that Run causes with these options.
+// Faults returns the names of the faults that Run injects with these options.
 func (o *Options) Faults() ([]string, error) {
 	chosen, err := o.choose()
 	var names []string
@@ -74,7 +74,7 @@ func (o *Options) Faults() ([]string, error) {
 	return names, err
 }
 
-// times are the durations of the parts of a round, and of the longest allowed pause of writes.
+// times holds the durations of the phases of a round, and the limits on write pauses.
 type times struct {
 	quiet, hold, calm time.Duration
 	limits            check.Limits
@@ -82,15 +82,15 @@ type times struct {
 
 func (o *Options) times() times {
 	if o.Short {
-		// It judges each change of the code, on machines that are busy with others: what is
-		// promised in time is judged by the long form.
+		// Short runs test every code change on shared machines, so their limits are generous. Long
+		// runs check the timing guarantees.
 		return times{quiet: 2 * time.Second, hold: 6 * time.Second, calm: time.Second, limits: check.Limits{Failover: 20 * time.Second, Heal: 40 * time.Second}}
 	}
 	return times{quiet: 5 * time.Second, hold: 20 * time.Second, calm: 5 * time.Second, limits: check.Limits{Failover: 5 * time.Second, Heal: 10 * time.Second}}
 }
 
-// Run causes all faults in turn and writes the report. Its error says why the run could not be
-// completed; violations are in the report. The process must be inside a network sandbox.
+// Run injects the faults one at a time and returns the report, which includes any violations. It
+// returns an error if the run could not be completed. The process must be inside a network sandbox.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	chosen, err := o.choose()
 	if err != nil {
@@ -116,7 +116,7 @@ type run struct {
 	cluster  *cluster.Cluster
 	suspects suspects
 	report   *Report
-	loads    []*load.Load // of the finished rounds whose tables exist
+	loads    []*load.Load // loads of the finished rounds whose tables still exist
 }
 
 func (r *run) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
@@ -155,7 +155,7 @@ func (r *run) all(ctx context.Context, chosen []*fault) error {
 				return fmt.Errorf("go on after %s: %w", f.name, err)
 			}
 		}
-		if before == nil { // the first load has filled what is filled once
+		if before == nil { // take the baseline after the first round has warmed up the servers
 			if before, err = r.usage(ctx); err != nil {
 				return err
 			}
@@ -168,8 +168,8 @@ func (r *run) all(ctx context.Context, chosen []*fault) error {
 // adds files that every replacement of a node must copy, check and sync on the slow test disks.
 const keptRounds = 2
 
-// dropOld drops the tables of earlier rounds. Those of the first round remain, because the previous
-// release has written them.
+// dropOld drops the tables of earlier rounds. It keeps those of the first round, because they were
+// written by the previous release.
 func (r *run) dropOld(ctx context.Context) error {
 	for len(r.loads) > 1+keptRounds {
 		old := r.loads[1]
@@ -181,7 +181,7 @@ func (r *run) dropOld(ctx context.Context) error {
 	return nil
 }
 
-// mend repairs everything for the next round.
+// mend clears all faults and starts all nodes for the next round.
 func (r *run) mend(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -197,7 +197,7 @@ func (r *run) mend(ctx context.Context) error {
 	return errors.Join(r.cluster.Network.Heal(), r.cluster.Start(ctx))
 }
 
-// usage asks every node for the resources that it holds.
+// usage returns the resource usage of every node.
 func (r *run) usage(ctx context.Context) ([]check.Usage, error) {
 	var all []check.Usage
 	for _, n := range r.cluster.Nodes() {
@@ -210,11 +210,11 @@ func (r *run) usage(ctx context.Context) ([]check.Usage, error) {
 	return all, nil
 }
 
-// idleTime is how long servers may take to free what clients have used.
+// idleTime is how long servers may take to release the resources that clients used.
 const idleTime = 20 * time.Second
 
-// finish checks the servers themselves: the resources that they hold when idle, that they end
-// cleanly, and that their state is the fold of their log.
+// finish checks the servers themselves. They must release their resources when idle and exit
+// cleanly, and their state must equal the result of replaying their log.
 func (r *run) finish(ctx context.Context, before []check.Usage) error {
 	result := Result{Fault: "(the end)"}
 	defer func() {

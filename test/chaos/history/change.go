@@ -1,13 +1,13 @@
 package history
 
-// Change is a change in the log of a table, read at the end.
+// Change is a change in a table's log, as read at the end of a round.
 type Change struct {
 	Key   string
 	Value string
-	Gone  bool // a delete
+	Gone  bool // the change is a delete
 }
 
-// Log is the changes of a table by partition. The index is the offset.
+// Log holds the changes of a table by partition, indexed by offset.
 type Log map[int32][]Change
 
 // Fold returns the rows after the last change, by key.

@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// Load reads what a Recorder has written to dir, to check a run again.
+// Load reads the history that a Recorder wrote to dir, so that a run can be checked again.
 func Load(dir string) (ops []Op, trails []*Trail, err error) {
 	paths, err := filepath.Glob(filepath.Join(dir, "*.jsonl"))
 	if err != nil {
@@ -30,10 +30,10 @@ func Load(dir string) (ops []Op, trails []*Trail, err error) {
 	return ops, trails, nil
 }
 
-// loader reads one file, of a client or of a reader.
+// loader reads the history file of one client or reader.
 type loader struct {
 	ops   []Op
-	open  map[int]int // index in ops by id
+	open  map[int]int // index into ops by operation ID
 	trail *Trail
 }
 

@@ -7,19 +7,19 @@ type Kind string
 
 // The kinds of operations.
 const (
-	Insert  Kind = "insert"  // a new row of the table Events
-	Upsert  Kind = "upsert"  // a row of Registers, whatever is there
-	CAS     Kind = "cas"     // the same if the version is Expect
-	Add     Kind = "add"     // one more on a row of Counters, by SQL
-	Read    Kind = "read"    // a row of Registers by key
-	Count   Kind = "count"   // the number of changes of a partition of Events
-	Commit  Kind = "commit"  // the offset of a consumer group
-	Fetched Kind = "fetched" // what a consumer group has committed
-	Produce Kind = "produce" // a record of Source, or a row of Events, by an idempotent producer
-	Copy    Kind = "copy"    // a transaction that copies records of Source to Sink; Value is its name
+	Insert  Kind = "insert"  // insert a row into Events
+	Upsert  Kind = "upsert"  // write a row of Registers unconditionally
+	CAS     Kind = "cas"     // write a row of Registers if its version is Expect
+	Add     Kind = "add"     // increment a row of Counters with SQL
+	Read    Kind = "read"    // read a row of Registers by key
+	Count   Kind = "count"   // count the changes in a partition of Events
+	Commit  Kind = "commit"  // commit the offset of a consumer group
+	Fetched Kind = "fetched" // fetch the committed offset of a consumer group
+	Produce Kind = "produce" // write a record to Source or a row to Events, idempotently
+	Copy    Kind = "copy"    // copy records from Source to Sink in the transaction named Value
 )
 
-// Writes reports whether operations of the kind make changes.
+// Writes reports whether operations of this kind modify data.
 func (k Kind) Writes() bool {
 	return k == Insert || k == Upsert || k == CAS || k == Add || k == Produce || k == Copy
 }
@@ -29,51 +29,51 @@ type Outcome string
 
 // The outcomes.
 const (
-	OK   Outcome = "ok"   // it took effect
-	Fail Outcome = "fail" // it did not and will not
-	Info Outcome = "info" // unknown: it may have, or may yet
+	OK   Outcome = "ok"   // the operation took effect
+	Fail Outcome = "fail" // the operation did not and will not take effect
+	Info Outcome = "info" // the operation may have taken effect, or may do so later
 )
 
 // The tables that the clients use.
 const (
-	Events    = "events"    // inserts only: id and v, two partitions
-	Registers = "registers" // a few rows that are replaced
-	Counters  = "counters"  // a few rows that count up
+	Events    = "events"    // insert-only, with columns id and v and two partitions
+	Registers = "registers" // a few rows that are overwritten
+	Counters  = "counters"  // a few rows that are incremented
 )
 
-// The topics that producers write. Kafka clients have made them.
+// The topics that producers write to. They are created by Kafka clients.
 const (
-	Source = "source" // each record has a value of its own
-	Sink   = "sink"   // the key is the value of a record of Source, the value the name of a transaction
+	Source = "source" // each record has a unique value
+	Sink   = "sink"   // key: the value of a Source record; value: the transaction's name
 )
 
 // Never is the return time of an operation whose outcome is unknown.
 const Never = math.MaxInt64
 
-// Op is one operation of a client. Times are nanoseconds on one monotonic clock since the start of
-// the run.
+// Op is one client operation. Times are nanoseconds since the start of the run, on a single
+// monotonic clock.
 type Op struct {
 	Client string `json:"client"`
 	ID     int    `json:"id"` // ascending for each client
 	Kind   Kind   `json:"kind"`
-	Node   int    `json:"node"` // asked last
+	Node   int    `json:"node"` // node of the last attempt
 	Table  string `json:"table,omitempty"`
 	Key    string `json:"key,omitempty"`
 	Value  string `json:"value,omitempty"`  // written or read; unique among writes except Add
-	Expect int64  `json:"expect,omitempty"` // version of a CAS
-	Fresh  bool   `json:"fresh,omitempty"`  // the read includes everything acknowledged before
-	Latest bool   `json:"latest,omitempty"` // asked with at_least=latest, not with a position
-	Count  int    `json:"count,omitempty"`  // of the records in a transaction
+	Expect int64  `json:"expect,omitempty"` // expected version of a CAS
+	Fresh  bool   `json:"fresh,omitempty"`  // the read must see all acknowledged writes
+	Latest bool   `json:"latest,omitempty"` // uses at_least=latest instead of a position
+	Count  int    `json:"count,omitempty"`  // number of records in a transaction
 
 	Invoke   int64   `json:"invoke"`
 	Return   int64   `json:"return,omitempty"`
 	Outcome  Outcome `json:"outcome,omitempty"`
-	Attempts int     `json:"attempts,omitempty"` // with the same idempotency key
+	Attempts int     `json:"attempts,omitempty"` // all use the same idempotency key
 
 	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"` // of the change or the row; -1: not known, or no row
+	Offset    int64  `json:"offset"` // of the change or row; -1: unknown, or no row
 	Position  string `json:"position,omitempty"`
 	Retried   string `json:"retried,omitempty"` // code of the last error that was retried
-	Code      string `json:"code,omitempty"`    // of an error
+	Code      string `json:"code,omitempty"`    // error code
 	Error     string `json:"error,omitempty"`
 }

@@ -1,14 +1,14 @@
 package history
 
-// Record is a record of a topic that producers write.
+// Record is a record in a topic that producers write to.
 type Record struct {
 	Offset int64
 	Key    string
 	Value  string
 }
 
-// Records are what a topic has for those who read committed records, by partition and in order.
-// Offsets have gaps where transactions ended or were aborted.
+// Records holds the committed records of a topic, by partition and in order. Offsets have gaps
+// where transactions ended or were aborted.
 type Records map[int32][]Record
 
 // Len returns the number of records.
@@ -19,8 +19,8 @@ func (r Records) Len() (n int) {
 	return n
 }
 
-// Log returns the records of a topic that knows no transactions: the index is the offset. ok is
-// false if offsets are missing.
+// Log converts the records of a topic without transactions to a Log, which is indexed by offset.
+// The result ok is false if offsets are missing.
 func (r Records) Log() (log Log, ok bool) {
 	log, ok = Log{}, true
 	for p, records := range r {

@@ -22,8 +22,8 @@ type Recorder struct {
 	files  map[string]*file
 	ops    []*Op
 	trails []*Trail
-	acked  map[string]int64 // by table, when the latest acknowledged write began
-	err    error            // the first one
+	acked  map[string]int64 // start time of the latest acknowledged write, by table
+	err    error            // first error
 }
 
 type file struct {
@@ -31,7 +31,8 @@ type file struct {
 	w *bufio.Writer
 }
 
-// NewRecorder records to files in dir, which must exist. The clock of the run starts now.
+// NewRecorder returns a Recorder that writes to files in dir, which must exist. It starts the clock
+// of the run.
 func NewRecorder(dir string) *Recorder {
 	return &Recorder{dir: dir, began: time.Now(), files: map[string]*file{}, acked: map[string]int64{}}
 }
@@ -39,7 +40,7 @@ func NewRecorder(dir string) *Recorder {
 // Now returns the nanoseconds since the start of the run.
 func (r *Recorder) Now() int64 { return int64(time.Since(r.began)) }
 
-// Invoke records that op begins now.
+// Invoke records the start of op at the current time.
 func (r *Recorder) Invoke(op *Op) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,7 +52,7 @@ func (r *Recorder) Invoke(op *Op) {
 	}{"invoke", op})
 }
 
-// Return records that op ends now, with its outcome.
+// Return records the end of op at the current time, with its outcome.
 func (r *Recorder) Return(op *Op, outcome Outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,7 +69,7 @@ func (r *Recorder) Return(op *Op, outcome Outcome) {
 	}
 }
 
-// AckedSince reports whether each of the tables has acknowledged a write that began after a moment.
+// AckedSince reports whether every table has acknowledged a write that began at or after moment.
 func (r *Recorder) AckedSince(moment int64, tables ...string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,7 +89,7 @@ func (r *Recorder) Start(t *Trail) {
 	r.writeLocked(t.Name, t)
 }
 
-// See records that a reader has received something now.
+// See records that a reader received an event at the current time.
 func (r *Recorder) See(t *Trail, s Seen) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -110,7 +111,7 @@ func (r *Recorder) writeLocked(name string, line any) {
 	}
 }
 
-// Log returns where a client may write what it does.
+// Log returns a writer for a client's diagnostic log.
 func (r *Recorder) Log(name string) io.Writer { return &clientLog{r, name + ".log"} }
 
 type clientLog struct {
@@ -118,7 +119,7 @@ type clientLog struct {
 	name     string
 }
 
-// Write begins each line with the time of the run.
+// Write prefixes each line with the time since the start of the run.
 func (l *clientLog) Write(p []byte) (int, error) {
 	l.recorder.mu.Lock()
 	defer l.recorder.mu.Unlock()
@@ -142,8 +143,8 @@ func (r *Recorder) fileLocked(name string) (*file, error) {
 	return r.files[name], nil
 }
 
-// Snapshot returns copies of the operations. Those that have not returned have an unknown outcome.
-// Call it after the clients have ended.
+// Snapshot returns copies of the operations. Operations that have not returned have an unknown
+// outcome. Call it after the clients have stopped.
 func (r *Recorder) Snapshot() []Op {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -157,14 +158,15 @@ func (r *Recorder) Snapshot() []Op {
 	return ops
 }
 
-// Trails returns the readers. Call it after they have ended.
+// Trails returns the trails of all readers. Call it after the readers have stopped.
 func (r *Recorder) Trails() []*Trail {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.trails
 }
 
-// Close writes everything to the files. It returns the first error of all.
+// Close flushes and closes the files. It returns the first recording error, joined with any errors
+// from closing.
 func (r *Recorder) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// committedReader consumes committed records of a topic that producers write, from its start. Every
-// few seconds another client goes on.
+// committedReader consumes the committed records of a producers' topic from the beginning. Every
+// few seconds, a new client takes over.
 type committedReader struct {
 	load    *Load
 	trail   *history.Trail

@@ -12,9 +12,9 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// copier is a member of a group that copies Source to Sink. Each transaction has some records and
-// the offsets behind them. Some are aborted on purpose, and some are left open by a client that
-// vanishes.
+// copier is a consumer group member that copies Source to Sink. Each transaction contains some
+// records and the offsets that follow them. Some transactions are aborted deliberately, and some
+// are left open by a client that disappears.
 type copier struct {
 	load *Load
 	name string
@@ -28,10 +28,10 @@ func (l *Load) newCopier(name string) *copier {
 }
 
 const (
-	// transactionTime is how long a transaction may take. Shorter than many faults, so that some are
-	// aborted by the coordinator.
+	// transactionTime is the transaction timeout. It is shorter than many faults, so that the
+	// coordinator aborts some transactions.
 	transactionTime = 10 * time.Second
-	// copyRecords is the most records of a transaction.
+	// copyRecords is the maximum number of records in a transaction.
 	copyRecords = 50
 )
 
@@ -45,7 +45,7 @@ func (c *copier) run(ctx context.Context) {
 	}
 }
 
-// session copies with one client.
+// session copies records for the lifetime of one client.
 func (c *copier) session(ctx context.Context) error {
 	ns := c.load.options.Namespace
 	s, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(c.load.brokers(c.node)...), kgo.TransactionalID(ns+"-"+c.name), kgo.TransactionTimeout(transactionTime),
@@ -72,7 +72,7 @@ func (c *copier) session(ctx context.Context) error {
 	return nil
 }
 
-// errVanished ends a session whose client vanishes.
+// errVanished ends a session whose client disappears during a transaction.
 var errVanished = errors.New("the client vanishes in a transaction")
 
 // transact copies records in one transaction.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Drop removes the tables and topics that Prepare has created.
+// Drop removes the tables and topics that Prepare created.
 func (l *Load) Drop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareTime)
 	defer cancel()

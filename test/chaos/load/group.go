@@ -14,7 +14,7 @@ import (
 )
 
 // group is a consumer group with one member at a time, which commits the records that it has
-// processed, and a watcher that fetches the committed offsets.
+// processed. A separate watcher fetches the committed offsets.
 type group struct {
 	load *Load
 	name string
@@ -22,7 +22,7 @@ type group struct {
 	seq  int
 	node int
 
-	protocol kgo.GroupOpt // nil: the classic one
+	protocol kgo.GroupOpt // nil: the classic protocol
 }
 
 func (l *Load) newGroup() *group {
@@ -33,7 +33,7 @@ func (l *Load) newGroup() *group {
 	return g
 }
 
-// run runs one member after the other, each of which starts at another node.
+// run runs one member at a time. Each member connects to a different node than the previous one.
 func (g *group) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := g.member(ctx); err != nil {
@@ -74,7 +74,7 @@ func (g *group) member(ctx context.Context) error {
 	return nil
 }
 
-// commit commits a record and adds that to the history.
+// commit commits a record's offset and records the operation in the history.
 func (g *group) commit(client *kgo.Client, node int, rec *kgo.Record) {
 	ctx, cancel := context.WithTimeout(context.Background(), callTime)
 	defer cancel()
@@ -126,7 +126,7 @@ func (g *group) fetch(client *kgo.Client, partition int32) (int64, error) {
 	topic := kmsg.NewOffsetFetchRequestTopic()
 	topic.Topic, topic.Partitions = g.load.table(history.Events), []int32{partition}
 	req.Topics = append(req.Topics, topic)
-	inGroup := kmsg.NewOffsetFetchRequestGroup() // newer versions ask by group
+	inGroup := kmsg.NewOffsetFetchRequestGroup() // newer versions use a list of groups
 	inGroup.Group = g.name
 	groupTopic := kmsg.NewOffsetFetchRequestGroupTopic()
 	groupTopic.Topic, groupTopic.Partitions = topic.Topic, topic.Partitions

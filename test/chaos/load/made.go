@@ -17,13 +17,13 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// Topics returns the names of the topics that producers write.
+// Topics returns the names of the topics that producers write to.
 func Topics() []string { return []string{history.Source, history.Sink} }
 
-// topic is the name that one of them has at the servers.
+// topic returns the full name of a topic on the servers.
 func (l *Load) topic(name string) string { return l.options.Namespace + "-" + name }
 
-// makeTopics creates the topics as Kafka clients do.
+// makeTopics creates the topics through the Kafka protocol.
 func (l *Load) makeTopics(ctx context.Context, names ...string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(l.brokers(0)...), kgo.DialTimeout(time.Second))
 	if err != nil {
@@ -60,7 +60,7 @@ func created(r *kmsg.CreateTopicsResponse, err error) error {
 	return nil
 }
 
-// Copied waits until everything in Source is in Sink, at most for within.
+// Copied waits until all records of Source have been copied to Sink, but no longer than within.
 func (l *Load) Copied(ctx context.Context, within time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -94,7 +94,7 @@ func (l *Load) ReadRecords(ctx context.Context, node int, name string) (history.
 	return records, nil
 }
 
-// readPartition reads to where the partition ends now. It waits for transactions that are open.
+// readPartition reads up to the current end of the partition. It waits for open transactions.
 func (l *Load) readPartition(ctx context.Context, broker *kgo.Broker, topic string, p int32) ([]history.Record, error) {
 	end, err := endOf(ctx, broker, topic, p)
 	if err != nil {
@@ -125,7 +125,7 @@ func (l *Load) readPartition(ctx context.Context, broker *kgo.Broker, topic stri
 	return records, nil
 }
 
-// endOf asks a node where a partition ends, open transactions included.
+// endOf returns the end offset of a partition on a node, including open transactions.
 func endOf(ctx context.Context, broker *kgo.Broker, topic string, p int32) (int64, error) {
 	q := kmsg.NewPtrListOffsetsRequest()
 	part := kmsg.NewListOffsetsRequestTopicPartition()
@@ -164,7 +164,7 @@ func (l *Load) ReadTopicRows(ctx context.Context, node int, name string) (histor
 	return records, nil
 }
 
-// recordOf reads a row: partition, offset, key, value.
+// recordOf decodes a row with the columns partition, offset, key and value.
 func recordOf(row []json.RawMessage) (partition int32, r history.Record, err error) {
 	var key, value []byte
 	for i, to := range []any{&partition, &r.Offset, &key, &value} {

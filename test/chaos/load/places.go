@@ -6,15 +6,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// places are where the clients of a reader, one after the other, have come to in a topic. They are
-// safe for concurrent use.
+// places holds a reader's positions in a topic across its successive clients. It is safe for
+// concurrent use.
 type places struct {
 	mu    sync.Mutex
 	next  map[int32]int64
-	count int // of the records so far
+	count int // number of records received
 }
 
-// newPlaces begins at the start of every partition.
+// newPlaces returns positions at the start of every partition.
 func newPlaces() *places {
 	p := &places{next: map[int32]int64{}}
 	for partition := range int32(partitions) {
@@ -23,7 +23,7 @@ func newPlaces() *places {
 	return p
 }
 
-// in returns where the next client of the topic has to begin.
+// in returns the offsets at which the topic's next client must start.
 func (p *places) in(topic string) map[string]map[int32]kgo.Offset {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -41,7 +41,7 @@ func (p *places) pass(rec *kgo.Record) {
 	p.count++
 }
 
-// counted reports whether so many records have come.
+// counted reports whether at least count records have been received.
 func (p *places) counted(count int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// producer writes records to the topic Source, or rows to a table, with an idempotent client, without waiting for one
-// before it sends the next.
+// producer writes records to the topic Source, or rows to a table, with an idempotent client. It
+// does not wait for a response before sending the next record.
 type producer struct {
 	load *Load
 	name string
@@ -23,20 +23,21 @@ type producer struct {
 	node int
 	seq  int
 
-	// has one client all the time; else clients come and go, some in the middle of their work
+	// patient makes the producer use a single client. Otherwise clients are replaced periodically,
+	// sometimes with records in flight.
 	patient bool
 
-	rows bool // it writes rows of the table Events instead
+	rows bool // write rows to the table Events instead of Source
 }
 
 func (l *Load) newProducer(name string) *producer {
 	return &producer{load: l, name: name, rnd: l.random(name)}
 }
 
-// flushTime is how long a client that is to end waits for its last answers.
+// flushTime is how long a closing client waits for its outstanding responses.
 const flushTime = time.Minute
 
-// run produces about rate records a second until ctx is done.
+// run produces about rate records per second until ctx is done.
 func (p *producer) run(ctx context.Context, rate int) {
 	for ctx.Err() == nil {
 		if err := p.client(ctx, rate); err != nil {
@@ -46,7 +47,7 @@ func (p *producer) run(ctx context.Context, rate int) {
 	}
 }
 
-// client produces with one client.
+// client produces records for the lifetime of one client.
 func (p *producer) client(ctx context.Context, rate int) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(p.load.brokers(p.node)...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.StopProducerOnDataLossDetected(), kgo.DialTimeout(time.Second), kgo.MetadataMinAge(200*time.Millisecond),
@@ -57,7 +58,7 @@ func (p *producer) client(ctx context.Context, rate int) error {
 	}
 	var answers sync.WaitGroup
 	defer answers.Wait()
-	defer client.Close() // which answers what is open
+	defer client.Close() // fails all outstanding records
 	life, done := context.WithCancel(ctx)
 	if !p.patient {
 		life, done = context.WithTimeout(ctx, time.Duration(2000+p.rnd.IntN(5000))*time.Millisecond)
@@ -89,7 +90,7 @@ func (p *producer) produce(client *kgo.Client, answers *sync.WaitGroup) {
 	}
 	record := &kgo.Record{Topic: p.load.topic(op.Table), Partition: op.Partition, Key: []byte(op.Key), Value: []byte(op.Value)}
 	if p.rows {
-		op.Table, op.Key, op.Partition = history.Events, op.Value, 0 // of the topic: in one its rows are in order
+		op.Table, op.Key, op.Partition = history.Events, op.Value, 0 // one topic partition keeps the rows in order
 		record = &kgo.Record{Topic: p.load.table(op.Table), Value: marshal(row{op.Key, op.Value})}
 	}
 	p.load.options.Recorder.Invoke(op)
@@ -98,7 +99,7 @@ func (p *producer) produce(client *kgo.Client, answers *sync.WaitGroup) {
 		defer answers.Done()
 		if err == nil {
 			op.Offset = r.Offset
-			if p.rows { // whose partitions the table has chosen, so the client counts offsets in vain
+			if p.rows { // the table chooses the partition, so the client's offsets are meaningless
 				op.Offset = -1
 			}
 			p.load.options.Recorder.Return(op, history.OK)
@@ -112,7 +113,7 @@ func (p *producer) produce(client *kgo.Client, answers *sync.WaitGroup) {
 	})
 }
 
-// brokers returns the addresses of all nodes, beginning with one of them.
+// brokers returns the addresses of all nodes, starting at the index first.
 func (l *Load) brokers(first int) []string {
 	var all []string
 	for i := range l.targets {

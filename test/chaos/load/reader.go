@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// reader follows a live query. Its connection is closed every few seconds, and it resumes at
+// reader follows a live query. Its connection is closed every few seconds, and it resumes on
 // another node.
 type reader struct {
 	load   *Load
@@ -28,9 +28,9 @@ type reader struct {
 
 	mu      sync.Mutex
 	session int
-	cursor  string          // the last id
-	next    map[int32]int64 // by partition, the offset after the last one shown
-	ready   bool            // all initial rows were shown
+	cursor  string          // ID of the last event
+	next    map[int32]int64 // offset after the last one received, by partition
+	ready   bool            // all initial rows were received
 }
 
 // startReaders starts all readers.
@@ -69,10 +69,10 @@ func (l *Load) follow(ctx context.Context, r *reader) {
 	l.reading.Go(func() { r.run(ctx) })
 }
 
-// maxBranches is how many readers may start at the cursor of another one.
+// maxBranches is the maximum number of readers that start at another reader's cursor.
 const maxBranches = 3
 
-// branches starts readers at random cursors of the tail.
+// branches starts readers at random cursors of the tail reader.
 func (l *Load) branches(ctx context.Context, tail *reader) {
 	rnd := l.random("branches")
 	for i := range maxBranches {
@@ -94,7 +94,7 @@ func (l *Load) branches(ctx context.Context, tail *reader) {
 	}
 }
 
-// run connects again and again until ctx is done.
+// run reconnects repeatedly until ctx is done.
 func (r *reader) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := r.connection(ctx); err != nil && ctx.Err() == nil {
@@ -104,7 +104,7 @@ func (r *reader) run(ctx context.Context) {
 	}
 }
 
-// connection reads one connection to its end.
+// connection reads events from one connection until it closes.
 func (r *reader) connection(ctx context.Context) error {
 	ctx, cancel := r.cutter(ctx)
 	defer cancel()
@@ -135,7 +135,8 @@ func (r *reader) connection(ctx context.Context) error {
 	return nil
 }
 
-// cutter returns a context that ends at a random moment, unless readers are no longer disconnected.
+// cutter returns a context that is cancelled at a random time, unless readers are no longer being
+// disconnected.
 func (r *reader) cutter(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	after := time.Duration(r.rnd.Int64N(int64(r.cutMax))) + 200*time.Millisecond
@@ -175,14 +176,14 @@ func (r *reader) request(ctx context.Context, t *target) (req *http.Request, res
 	return req, "", nil
 }
 
-// open records a new connection. Without a cursor it starts from the beginning.
+// open records a new connection. Without a cursor, the reader starts from the beginning.
 func (r *reader) open(node int, resume string) {
 	r.mu.Lock()
 	r.session++
 	if resume == "" {
 		r.ready = false
 		clear(r.next)
-		maps.Copy(r.next, r.trail.Starts) // what comes before is not shown
+		maps.Copy(r.next, r.trail.Starts) // earlier offsets are not sent
 	}
 	r.mu.Unlock()
 	r.see(history.Seen{Node: node, Kind: history.Opened, Cursor: resume})
@@ -203,7 +204,7 @@ type event struct {
 	Error         struct{ Code, Message string }
 }
 
-// take records an event. It returns the error of an error event.
+// take records an event. For an error event, it returns the error.
 func (r *reader) take(node int, e *sse.Event) error {
 	var p event
 	if err := json.Unmarshal([]byte(e.Data), &p); err != nil {
@@ -260,8 +261,8 @@ func cells(row map[string]any) (key, value string) {
 	return key, value
 }
 
-// reached reports whether the reader has received everything before the ends, including its initial
-// rows.
+// reached reports whether the reader has received its initial rows and all changes before the end
+// offsets.
 func (r *reader) reached(ends map[int32]int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,13 +12,13 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// Rows are the rows of a table on one node.
+// Rows holds the rows of a table on one node.
 type Rows struct {
 	Values map[string]string // by key
-	Ends   map[int32]int64   // by partition: the offset after its last change
+	Ends   map[int32]int64   // offset after the last change, by partition
 }
 
-// ReadTable reads all rows from one node, at a position that covers everything acknowledged.
+// ReadTable reads all rows from one node, at a position that covers all acknowledged writes.
 func (l *Load) ReadTable(ctx context.Context, node int, table string) (Rows, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
@@ -42,7 +42,7 @@ func (l *Load) ReadTable(ctx context.Context, node int, table string) (Rows, err
 	return rows, nil
 }
 
-// add adds a row: id, value, partition, offset.
+// add adds a row with the columns ID, value, partition and offset.
 func (r *Rows) add(row []json.RawMessage) error {
 	key, value := text(row[0]), text(row[1])
 	if _, twice := r.Values[key]; twice {
@@ -61,8 +61,7 @@ func (r *Rows) add(row []json.RawMessage) error {
 	return nil
 }
 
-// text returns a JSON value as the history has it: strings without quotes, numbers as they are
-// written.
+// text formats a JSON value for the history. Strings are unquoted, and numbers are unchanged.
 func text(raw json.RawMessage) string {
 	var s string
 	if json.Unmarshal(raw, &s) == nil {

@@ -13,8 +13,8 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// topicReader consumes a table as a Kafka topic from offset 0. Every few seconds another client
-// continues at another node.
+// topicReader consumes a table as a Kafka topic from offset 0. Every few seconds, a new client
+// takes over on another node.
 type topicReader struct {
 	load    *Load
 	trail   *history.Trail
@@ -85,7 +85,7 @@ func (r *topicReader) take(node int, rec *kgo.Record) error {
 	return nil
 }
 
-// changeOf reads a record of a table's topic.
+// changeOf decodes a record of a table's topic.
 func changeOf(rec *kgo.Record) (history.Change, error) {
 	var c history.Change
 	if err := json.Unmarshal(rec.Key, &c.Key); err != nil {
@@ -103,10 +103,10 @@ func changeOf(rec *kgo.Record) (history.Change, error) {
 	return c, nil
 }
 
-// readTime is how long reading a whole table or topic from one node may take.
+// readTime is the timeout for reading a whole table or topic from one node.
 const readTime = time.Minute
 
-// ReadTopic reads the topic of a table from offset 0 to the given ends, from one node.
+// ReadTopic reads a table's topic from one node, from offset 0 to the given end offsets.
 func (l *Load) ReadTopic(ctx context.Context, node int, table string, ends map[int32]int64) (history.Log, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()

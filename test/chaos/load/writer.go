@@ -9,21 +9,21 @@ import (
 	"syscall"
 	"time"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/test/chaos/history"
 	"kalamlog.dev/kalam/test/process"
-	"kalamlog.dev/kalam/internal/problem"
 )
 
-// writer is a client that does one operation at a time.
+// writer is a client that performs one operation at a time.
 type writer struct {
 	load *Load
 	name string
 	rnd  *rand.Rand
-	node int // it talks to, an index of targets
+	node int // index into targets of the current node
 	seq  int
-	seen map[string]int64 // versions of registers that it knows of
+	seen map[string]int64 // last known version of each register
 
-	pipelined bool // it shares a WebSocket with others
+	pipelined bool // shares a WebSocket with other writers
 }
 
 func (l *Load) newWriter(name string) *writer {
@@ -33,11 +33,11 @@ func (l *Load) newWriter(name string) *writer {
 	return w
 }
 
-// retryFor is how long a write of unknown outcome is repeated with the same idempotency key.
+// retryFor is how long a write with an unknown outcome is retried with the same idempotency key.
 const retryFor = 15 * time.Second
 
-// run does about rate operations per second until ctx is done. It completes the operation that is
-// running then.
+// run performs about rate operations per second until ctx is done. It completes the operation in
+// progress before it returns.
 func (w *writer) run(ctx context.Context, rate int) {
 	tick := time.NewTicker(time.Second / time.Duration(max(1, rate)))
 	defer tick.Stop()
@@ -51,7 +51,7 @@ func (w *writer) run(ctx context.Context, rate int) {
 	}
 }
 
-// step does one operation.
+// step performs one operation.
 func (w *writer) step(ctx context.Context) {
 	if w.rnd.IntN(20) == 0 {
 		w.moveOn()
@@ -87,15 +87,15 @@ func (w *writer) begin(op *history.Op) *history.Op {
 	return op
 }
 
-// end records the outcome.
+// end records the outcome of an operation.
 func (w *writer) end(op *history.Op, outcome history.Outcome, err error) *history.Op {
 	op.Code, op.Error = errorOf(err)
-	w.load.board.post(op.Position) // before the end is recorded: who begins later reads it
+	w.load.board.post(op.Position) // before Return, so that later operations see the position
 	w.load.options.Recorder.Return(op, outcome)
 	return op
 }
 
-// write writes a row. Three of four writes have an idempotency key and are repeated at other nodes
+// write writes a row. Three in four writes have an idempotency key and are retried on other nodes
 // until their outcome is known.
 func (w *writer) write(ctx context.Context, kind history.Kind, key string) *history.Op {
 	op := &history.Op{Kind: kind, Key: key}
@@ -120,8 +120,8 @@ func (w *writer) write(ctx context.Context, kind history.Kind, key string) *hist
 				delete(w.seen, op.Key)
 				return w.end(op, history.Fail, err)
 			}
-			// net/http sends a request with a key again by itself when its connection breaks: what
-			// was refused may be the second try.
+			// net/http automatically retries a request with an idempotency key if its connection
+			// breaks, so the rejected attempt may have been the second one.
 			unknown = unknown || idempotent
 		case history.Info:
 			unknown = true
@@ -143,14 +143,15 @@ func verdict(err error) history.Outcome {
 	switch {
 	case err == nil:
 		return history.OK
-	case refused(err), errors.Is(err, syscall.ECONNREFUSED): // never sent
+	case refused(err), errors.Is(err, syscall.ECONNREFUSED): // the request was not applied
 		return history.Fail
 	}
 	return history.Info
 }
 
-// refused reports whether the server has refused the request itself and will not apply it. After
-// any other error the outcome is unknown: the server may be ending, or cut off from the others.
+// refused reports whether the server rejected the request itself and will not apply it. After any
+// other error the outcome is unknown, because the server may be shutting down or partitioned from
+// the other nodes.
 func refused(err error) bool {
 	r, ok := errors.AsType[*process.RefusedError](err)
 	if !ok {
@@ -159,14 +160,14 @@ func refused(err error) bool {
 	return slices.Contains(judged, problem.Code(r.Reply.Code))
 }
 
-// judged are the codes of such refusals.
+// judged lists the error codes of such rejections.
 var judged = []problem.Code{
 	problem.VersionConflict, problem.DuplicateKey, problem.KeyNotFound, problem.IdempotencyMismatch, problem.NotNull, problem.BadRequest, problem.BadJSON,
 	problem.SyntaxError, problem.UnknownTable, problem.UnknownNamespace, problem.UnknownColumn, problem.Forbidden, problem.InvalidValue,
 	problem.TypeMismatch, problem.Unsupported,
 }
 
-// errorOf returns the code and text of an error, which may be of the server or of the connection.
+// errorOf returns the code and message of a server error or a connection error.
 func errorOf(err error) (code, text string) {
 	switch r, ok := errors.AsType[*process.RefusedError](err); {
 	case err == nil:

@@ -19,16 +19,16 @@ const (
 	ZombieRecords = 5
 )
 
-// Zombie is a transactional worker that has written its output and then stalls until its group has
-// forgotten it.
+// Zombie is a transactional worker that writes its output and then stalls until its group has
+// evicted it.
 type Zombie struct {
 	load   *Load
 	client *kgo.Client
 	member *kmsg.JoinGroupResponse
 }
 
-// StartZombie writes the input, joins the group and copies the input in a transaction that stays
-// open. The caller must close the Zombie.
+// StartZombie writes the input, joins the group, and copies the input in a transaction that it
+// leaves open. The caller must close the Zombie.
 func (l *Load) StartZombie(ctx context.Context) (*Zombie, error) {
 	if err := l.makeTopics(ctx, zombieInput, zombieOutput); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (l *Load) StartZombie(ctx context.Context) (*Zombie, error) {
 	return z, nil
 }
 
-// Close closes the connections of the worker.
+// Close closes the worker's connections.
 func (z *Zombie) Close() { z.client.Close() }
 
 func (z *Zombie) group() string { return z.load.topic("workers") }
@@ -128,8 +128,9 @@ func (z *Zombie) Succeed(ctx context.Context) error {
 	return nil
 }
 
-// Wake has the first worker commit its offsets. It commits its transaction if they are accepted, and
-// aborts it otherwise. Wake returns the refusal, and how many committed records the output has.
+// Wake has the first worker commit its offsets. The worker commits its transaction if the offsets
+// are accepted, and aborts it otherwise. Wake returns the rejection and the number of committed
+// records in the output.
 func (z *Zombie) Wake(ctx context.Context) (refusal string, output int, err error) {
 	answer, err := z.commitOffsets(ctx)
 	for ctx.Err() == nil && (err != nil || kerr.IsRetriable(answer) || errors.Is(answer, kerr.ConcurrentTransactions)) {
@@ -142,7 +143,8 @@ func (z *Zombie) Wake(ctx context.Context) (refusal string, output int, err erro
 	if err := z.client.EndTransaction(ctx, kgo.TransactionEndTry(answer == nil)); err != nil {
 		return "", 0, fmt.Errorf("end the transaction of the first worker: %w", err)
 	}
-	// A node that has not applied the end yet shows nothing, because the first worker wrote first.
+	// A node that has not applied the end of the transaction returns no records, because the first
+	// worker's records come first.
 	for output == 0 && ctx.Err() == nil {
 		pause(ctx, 200*time.Millisecond)
 		records, err := z.load.ReadRecords(ctx, 0, zombieOutput)
@@ -153,7 +155,8 @@ func (z *Zombie) Wake(ctx context.Context) (refusal string, output int, err erro
 	return fmt.Sprint(answer), output, nil
 }
 
-// commitOffsets adds the offsets behind the input to the transaction, and returns the broker's error.
+// commitOffsets adds the end offsets of the input to the transaction, and returns the broker's
+// error.
 func (z *Zombie) commitOffsets(ctx context.Context) (answer, err error) {
 	id, epoch, err := z.client.ProducerID(ctx)
 	if err != nil {

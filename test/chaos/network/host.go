@@ -38,7 +38,7 @@ func newHost(number int) (*Host, error) {
 
 // Start starts a process on the host.
 func (h *Host) Start(cmd *exec.Cmd) error {
-	// A child inherits the namespace of the thread that makes it.
+	// A child process inherits the network namespace of the thread that creates it.
 	runtime.LockOSThread()
 	here, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
@@ -58,19 +58,19 @@ func (h *Host) Start(cmd *exec.Cmd) error {
 	}
 	err = cmd.Start()
 	if back := unix.Setns(int(here.Fd()), unix.CLONE_NEWNET); back != nil {
-		// the thread stays locked and ends with its goroutine
+		// The thread stays locked, so it terminates with its goroutine.
 		return fmt.Errorf("leave network namespace: %w", back)
 	}
 	runtime.UnlockOSThread()
 	return err
 }
 
-// filter adds a rule for the packets that the host receives.
+// filter adds a rule for the host's incoming packets.
 func (h *Host) filter(rule string) error {
 	return run(h.Start, "add rule inet chaos input "+rule+"\n", "nft", "-f", "-")
 }
 
-// Heal removes all rules of the host.
+// Heal removes all of the host's filter rules.
 func (h *Host) Heal() error {
 	return run(h.Start, `table inet chaos
 delete table inet chaos

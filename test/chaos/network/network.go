@@ -10,8 +10,8 @@ const (
 	namesDir = "/run/netns"
 	bridge   = "kalam0"
 	subnet   = "10.77.0."
-	// hubAddress is where this process sits on the bridge: it reaches every host, whatever is cut
-	// between them.
+	// hubAddress is this process's address on the bridge. It can reach every host, regardless of
+	// partitions between hosts.
 	hubAddress = subnet + "254"
 	maxHosts   = 200
 )
@@ -54,10 +54,10 @@ func New(n int) (*Network, error) {
 	return w, nil
 }
 
-// Host returns the host with a number, from 1.
+// Host returns the host with the given number, starting at 1.
 func (w *Network) Host(number int) *Host { return w.hosts[number-1] }
 
-// Heal ends all faults of the network.
+// Heal removes all network faults.
 func (w *Network) Heal() error {
 	var errs []error
 	for _, h := range w.hosts {
@@ -66,8 +66,8 @@ func (w *Network) Heal() error {
 	return errors.Join(errs...)
 }
 
-// Isolate cuts a group of hosts off from all others, in both directions. This process still reaches
-// them.
+// Isolate partitions a group of hosts from all other hosts, in both directions. This process can
+// still reach them.
 func (w *Network) Isolate(group ...int) error {
 	inside := map[int]bool{}
 	for _, n := range group {
@@ -89,19 +89,19 @@ func (w *Network) CutOneWay(from, to int) error {
 	return w.Host(to).filter("ip saddr " + w.Host(from).Address + " drop")
 }
 
-// Lose drops about percent, 1 to 100, of all packets between hosts.
+// Lose drops about the given percentage (1 to 100) of the packets between hosts.
 func (w *Network) Lose(percent int) error {
 	return w.between("numgen random mod 100 <= " + strconv.Itoa(percent-1) + " drop")
 }
 
-// Reset answers about percent, 1 to 100, of all TCP packets between hosts with a reset, which
-// breaks their connections.
+// Reset responds to about the given percentage (1 to 100) of the TCP packets between hosts with a
+// reset, which breaks the connection.
 func (w *Network) Reset(percent int) error {
 	return w.between("meta l4proto tcp numgen random mod 100 <= " + strconv.Itoa(percent-1) + " reject with tcp reset")
 }
 
-// Slow limits what each host receives from the others to so many kilobytes per second. Other
-// packets are dropped.
+// Slow limits the traffic that each host receives from other hosts to the given number of kilobytes
+// per second. Excess packets are dropped.
 func (w *Network) Slow(kilobytes int) error {
 	return w.between(fmt.Sprintf("limit rate over %d kbytes/second burst %d kbytes drop", kilobytes, kilobytes/4+1))
 }

@@ -14,13 +14,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// envInside marks a process inside the sandbox.
+// envInside is the environment variable that marks a process as being inside the sandbox.
 const envInside = "CHAOS_SANDBOX"
 
 // Inside reports whether this process is inside a sandbox.
 func Inside() bool { return os.Getenv(envInside) != "" }
 
-// Missing returns nil if this machine can create a sandbox, else what it lacks.
+// Missing returns nil if this machine can create a sandbox, or an error that lists the missing
+// prerequisites.
 func Missing() error {
 	var errs []error
 	if os.Geteuid() != 0 {
@@ -34,10 +35,10 @@ func Missing() error {
 	return errors.Join(errs...)
 }
 
-// Enter runs this program again with the arguments, inside a new sandbox, and returns its exit
-// code. It passes on SIGINT and SIGTERM.
+// Enter re-executes this program with args inside a new sandbox and returns its exit code. It
+// forwards SIGINT and SIGTERM.
 func Enter(args ...string) (code int, err error) {
-	inner := exec.Command("/proc/self/exe", args...) //nolint:noctx // it ends by the signals passed on
+	inner := exec.Command("/proc/self/exe", args...) //nolint:noctx // stopped by the forwarded signals
 	inner.Stdin, inner.Stdout, inner.Stderr = os.Stdin, os.Stdout, os.Stderr
 	inner.Env = append(os.Environ(), envInside+"=1")
 	inner.SysProcAttr = &syscall.SysProcAttr{
@@ -55,7 +56,7 @@ func Enter(args ...string) (code int, err error) {
 	for {
 		select {
 		case s := <-signals:
-			_ = inner.Process.Signal(s) // it may have ended
+			_ = inner.Process.Signal(s) // the process may have exited
 		case err := <-ended:
 			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 				return exit.ExitCode(), nil
@@ -65,8 +66,8 @@ func Enter(args ...string) (code int, err error) {
 	}
 }
 
-// furnish creates the mounts of the sandbox: they are not visible outside, /proc shows only
-// processes of the sandbox, and the names of network namespaces are its own.
+// furnish sets up the sandbox's mounts, which are not visible outside it. The sandbox gets a /proc
+// that shows only its own processes, and a private directory of network namespace names.
 func furnish() error {
 	if err := unix.Mount("none", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
@@ -80,10 +81,11 @@ func furnish() error {
 	return os.Mkdir(namesDir, 0o755)
 }
 
-// commandTime is how long a command of ip or nft may take.
+// commandTime is the timeout for an ip or nft command.
 const commandTime = time.Minute
 
-// run runs a command to its end. start starts it; nil: on this host.
+// run runs a command to completion. It starts the command with start, or on this host if start is
+// nil.
 func run(start func(*exec.Cmd) error, stdin string, command ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), commandTime)
 	defer cancel()
