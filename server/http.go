@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	httpapi "kalamlog.dev/kalam/api/http"
 	"kalamlog.dev/kalam/api/compare"
+	httpapi "kalamlog.dev/kalam/api/http"
 	"kalamlog.dev/kalam/internal/remote"
 	"kalamlog.dev/kalam/materializer/rights"
 )
