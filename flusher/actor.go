@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Why a job's context is cancelled.
@@ -51,7 +51,7 @@ func (a *actor) loop(life context.Context) {
 
 // startJob asks for a flush of a table; the reply is its job, or the one that is active already.
 type startJob struct {
-	table *materializer.Table
+	table *catalog.Table
 	aside bool // nobody waits for it
 	slice bounds
 	reply chan<- *job
@@ -68,7 +68,7 @@ func (m startJob) handle(a *actor) {
 	m.reply <- j
 }
 
-func (a *actor) start(t *materializer.Table, slice bounds) *job {
+func (a *actor) start(t *catalog.Table, slice bounds) *job {
 	f := a.flusher
 	ctx, cancel := context.WithCancelCause(context.Background())
 	if f.life.Err() != nil {

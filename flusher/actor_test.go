@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -240,7 +240,7 @@ func TestInterruptedJobIsRedone(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), nil)
 	table := r.createTable(people(1))
 	r.mustWrite(person(r, table, "ada", 1))
-	jobs := r.m.Catalog().TableByID(materializer.SystemJobs)
+	jobs := r.m.Catalog().TableByID(catalog.SystemJobs)
 	for _, s := range []Status{
 		{ID: "flush-1", Kind: kindFlush, Namespace: "default", Table: "people", State: Running, Created: 1, Started: 2, Node: 1},
 		{ID: "flush-2", Kind: kindFlush, Namespace: "default", Table: "gone", State: Created, Created: 1, Node: 1},
@@ -311,7 +311,7 @@ func TestEndedJobsAreForgottenButStored(t *testing.T) {
 func TestOldJobsArePruned(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, vfs.NewMem(), func(o *Options) { o.KeepJobs = 3 })
-	jobs := r.m.Catalog().TableByID(materializer.SystemJobs)
+	jobs := r.m.Catalog().TableByID(catalog.SystemJobs)
 	for i := range 8 {
 		s := Status{ID: fmt.Sprint("flush-", i), Kind: kindFlush, Namespace: "default", Table: "gone", State: Completed, Node: 1}
 		if i == 2 {
@@ -354,7 +354,7 @@ func TestOldEntriesArePruned(t *testing.T) {
 		<-f.recovered
 		v := r.view()
 		var left []string
-		for row, err := range v.Scan(r.m.Catalog().TableByID(materializer.SystemAuditLog), 0, storage.Range{}) {
+		for row, err := range v.Scan(r.m.Catalog().TableByID(catalog.SystemAuditLog), 0, storage.Range{}) {
 			if err != nil {
 				t.Fatal(err)
 			}

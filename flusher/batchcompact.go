@@ -12,7 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // A topic that is compact keeps the newest record of each key. Each node removes the others from its
@@ -31,7 +32,7 @@ const (
 // compactionDelay returns the age at which the records of t are flushed, sealed and released by
 // their rows, so that they are compacted within max.compaction.lag.ms. It is half of that setting,
 // because the newest record of a segment ages only after the segment is sealed.
-func compactionDelay(t *materializer.Table) time.Duration {
+func compactionDelay(t *catalog.Table) time.Duration {
 	if t.Topic == nil || !t.Topic.Compacts() {
 		return noLimit
 	}
@@ -100,7 +101,7 @@ func (r *topicCompactor) compactAll(ctx context.Context) (err error) {
 }
 
 // compact removes superseded records from the batches of t.
-func (r *topicCompactor) compact(ctx context.Context, t *materializer.Table) error {
+func (r *topicCompactor) compact(ctx context.Context, t *catalog.Table) error {
 	for number := range t.Topic.Partitions {
 		p := t.BatchPartition(int32(number))
 		if err := r.compactPartition(ctx, t, p); gone(err) != nil && !errors.Is(err, log.ErrPostponed) {
@@ -111,7 +112,7 @@ func (r *topicCompactor) compact(ctx context.Context, t *materializer.Table) err
 }
 
 // unreferenced returns the offset before which no kept row refers to a batch.
-func (r *retention) unreferenced(t *materializer.Table, p log.Partition) (log.Offset, error) {
+func (r *retention) unreferenced(t *catalog.Table, p log.Partition) (log.Offset, error) {
 	rows, err := r.flusher.options.State.RowsStart(t.RowsOf(p))
 	if err != nil || rows.Index == 0 {
 		return 0, err
@@ -129,7 +130,7 @@ func (r *retention) unreferenced(t *materializer.Table, p log.Partition) (log.Of
 
 // released is unreferenced, but includes batches that follow the last row and will never be rows:
 // those of aborted transactions, and markers.
-func (r *topicCompactor) released(t *materializer.Table, p log.Partition) (_ log.Offset, err error) {
+func (r *topicCompactor) released(t *catalog.Table, p log.Partition) (_ log.Offset, err error) {
 	o, rows := &r.flusher.options, t.RowsOf(p)
 	before, err := r.unreferenced(t, p)
 	if err != nil {
@@ -164,7 +165,7 @@ func (r *topicCompactor) olderThan(p log.Partition, age time.Duration) (log.Offs
 }
 
 // compactable returns the offset before which batches may be rewritten.
-func (r *topicCompactor) compactable(t *materializer.Table, p log.Partition) (log.Offset, error) {
+func (r *topicCompactor) compactable(t *catalog.Table, p log.Partition) (log.Offset, error) {
 	end, err := r.released(t, p)
 	least, _ := t.Topic.CompactionLag()
 	if err != nil || least == 0 {
@@ -176,7 +177,7 @@ func (r *topicCompactor) compactable(t *materializer.Table, p log.Partition) (lo
 
 // due returns the offset up to which a pass should compact p, or 0. A pass is due if there are as
 // many new bytes as are clean, or if a new record has waited too long.
-func (r *topicCompactor) due(t *materializer.Table, p log.Partition) (log.Offset, error) {
+func (r *topicCompactor) due(t *catalog.Table, p log.Partition) (log.Offset, error) {
 	done, l := r.done[p], r.flusher.options.Log
 	overdue, err := r.olderThan(p, compactionDelay(t))
 	urgent := overdue > max(done.clean, l.Start(p))
@@ -204,7 +205,7 @@ func (r *topicCompactor) due(t *materializer.Table, p log.Partition) (log.Offset
 }
 
 // compactPartition makes a pass if one is due.
-func (r *topicCompactor) compactPartition(ctx context.Context, t *materializer.Table, p log.Partition) error {
+func (r *topicCompactor) compactPartition(ctx context.Context, t *catalog.Table, p log.Partition) error {
 	last, err := r.due(t, p)
 	if err != nil || last == 0 {
 		return err
@@ -247,17 +248,17 @@ func sumOf(key []byte) keySum {
 type compactor struct {
 	*retention
 
-	table     *materializer.Table
+	table     *catalog.Table
 	partition log.Partition
 	newest    map[keySum]log.Offset // of the keys in the part that was dirty
-	aborted   []materializer.EndedTransaction
+	aborted   []kafkastate.EndedTransaction
 	end       log.Offset // of that part
 }
 
 // learn notes where the newest record of each key lies from an offset on. It returns how far it has
 // come: to last, unless there are too many keys.
 func (c *compactor) learn(ctx context.Context, from, last log.Offset) (log.Offset, error) {
-	note := func(e materializer.EndedTransaction) { c.aborted = append(c.aborted, e) }
+	note := func(e kafkastate.EndedTransaction) { c.aborted = append(c.aborted, e) }
 	if err := c.flusher.options.State.Aborted(c.partition, 0, note); err != nil {
 		return 0, err
 	}
@@ -278,7 +279,7 @@ func (c *compactor) learn(ctx context.Context, from, last log.Offset) (log.Offse
 			if h.Control || c.wasAborted(&h, records[i].Offset) {
 				continue
 			}
-			err = recordbatch.Each(records[i].Data, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
+			err = recordbatch.Each(records[i].Data, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 				if r.Key != nil {
 					c.newest[sumOf(r.Key)] = records[i].Offset + log.Offset(r.Delta)
 				}
@@ -314,7 +315,7 @@ func (c *compactor) rewrite(first log.Offset, batch []byte) ([]byte, error) {
 	}
 	aborted := c.wasAborted(&h, first)
 	seen := time.Duration(c.now())*time.Microsecond - c.table.Topic.KeepsTombstones()
-	return recordbatch.Filter(batch, materializer.MaxUnpacked, func(r *recordbatch.Record) bool {
+	return recordbatch.Filter(batch, catalog.MaxUnpacked, func(r *recordbatch.Record) bool {
 		if aborted {
 			return false
 		}

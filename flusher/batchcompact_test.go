@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // keyed makes a batch of records "key=value"; one without "=" is a tombstone.
@@ -73,13 +73,13 @@ func TestCompactTopic(t *testing.T) {
 	dir := t.TempDir()
 	small := func(o *log.Options) { o.SegmentBytes = 300 }
 	n := openNode(t, dir, small)
-	ms, err := n.m.Catalog().CreateNamespace(materializer.TopicNamespace, 1)
+	ms, err := n.m.Catalog().CreateNamespace(catalog.TopicNamespace, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.write(ms...)
-	topic, ms, err := n.m.Catalog().CreateTable(materializer.NewTopicTable("changelog", materializer.Topic{
-		Partitions: 1, Config: map[string]string{materializer.CleanupPolicy: "compact"},
+	topic, ms, err := n.m.Catalog().CreateTable(catalog.NewTopicTable("changelog", catalog.Topic{
+		Partitions: 1, Config: map[string]string{catalog.CleanupPolicy: "compact"},
 	}), 1)
 	if err != nil {
 		t.Fatal(err)
@@ -134,20 +134,20 @@ func TestCompactTopic(t *testing.T) {
 // compactedTopic is a compacted topic on its own node.
 type compactedTopic struct {
 	*node
-	table     *materializer.Table
+	table     *catalog.Table
 	compactor *topicCompactor
 	ahead     time.Duration
 }
 
 func newCompactedTopic(t *testing.T, config map[string]string, o func(*log.Options)) *compactedTopic {
 	n := openNode(t, t.TempDir(), o)
-	ms, err := n.m.Catalog().CreateNamespace(materializer.TopicNamespace, 1)
+	ms, err := n.m.Catalog().CreateNamespace(catalog.TopicNamespace, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.write(ms...)
-	config[materializer.CleanupPolicy] = "compact"
-	table, ms, err := n.m.Catalog().CreateTable(materializer.NewTopicTable("lagged", materializer.Topic{Partitions: 1, Config: config}), 1)
+	config[catalog.CleanupPolicy] = "compact"
+	table, ms, err := n.m.Catalog().CreateTable(catalog.NewTopicTable("lagged", catalog.Topic{Partitions: 1, Config: config}), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func (c *compactedTopic) after(d time.Duration, records ...string) string {
 
 func TestMaxCompactionLag(t *testing.T) {
 	t.Parallel()
-	c := newCompactedTopic(t, map[string]string{materializer.MaxCompactionLag: "1200000"}, func(*log.Options) {})
+	c := newCompactedTopic(t, map[string]string{catalog.MaxCompactionLag: "1200000"}, func(*log.Options) {})
 	if got := c.after(0, "a=1", "b=1", "a=2"); got != "0 a=1, 1 b=1, 2 a=2" {
 		t.Errorf("at once: %s", got)
 	}
@@ -201,7 +201,7 @@ func TestMaxCompactionLag(t *testing.T) {
 func TestCompactionAfterAbortedTransaction(t *testing.T) {
 	t.Parallel()
 	for want, records := range map[string][]string{"": nil, "1 a=2": {"a=1", "a=2"}} {
-		c := newCompactedTopic(t, map[string]string{materializer.MaxCompactionLag: "1200000"}, func(*log.Options) {})
+		c := newCompactedTopic(t, map[string]string{catalog.MaxCompactionLag: "1200000"}, func(*log.Options) {})
 		c.after(0, records...)
 		c.write(c.table.PublishBatch(0, keyed(5, 0, "a=aborted")))
 		if got := c.after(20 * time.Minute); !strings.HasSuffix(got, "a=aborted") {
@@ -216,7 +216,7 @@ func TestCompactionAfterAbortedTransaction(t *testing.T) {
 
 func TestMinCompactionLag(t *testing.T) {
 	t.Parallel()
-	c := newCompactedTopic(t, map[string]string{materializer.MinCompactionLag: "86400000"}, func(o *log.Options) { o.SegmentBytes = 1 })
+	c := newCompactedTopic(t, map[string]string{catalog.MinCompactionLag: "86400000"}, func(o *log.Options) { o.SegmentBytes = 1 })
 	if got := c.after(23*time.Hour, "a=1", "a=2", "b=1"); got != "0 a=1, 1 a=2, 2 b=1" {
 		t.Errorf("before the lag: %s", got)
 	}

@@ -9,6 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -16,12 +18,12 @@ import (
 const forgetAtOnce = 10_000
 
 // forgetProducers removes what a table of SQL knows of producers that send no rows any more.
-func (r *retention) forgetProducers(ctx context.Context, t *materializer.Table) error {
-	forget, err := r.flusher.options.State.Forget(t, r.now()-materializer.IdleProducers.Microseconds(), forgetAtOnce)
+func (r *retention) forgetProducers(ctx context.Context, t *catalog.Table) error {
+	forget, err := r.flusher.options.State.Forget(t, r.now()-kafkastate.IdleProducers.Microseconds(), forgetAtOnce)
 	if err != nil || len(forget) == 0 {
 		return err
 	}
-	_, err = r.flusher.options.Writer.Write(ctx, &materializer.Batch{Mutations: forget})
+	_, err = r.flusher.options.Writer.Write(ctx, &catalog.Batch{Mutations: forget})
 	if problem.Is(err, problem.UnknownTable) {
 		return nil
 	}
@@ -30,7 +32,7 @@ func (r *retention) forgetProducers(ctx context.Context, t *materializer.Table) 
 
 // moveBatches plans where the batches of a topic are to begin: behind those whose records are rows
 // that have left the log, since what is left of the rows refers to them.
-func (r *retention) moveBatches(v *materializer.View, t *materializer.Table) (*materializer.Batch, func(), error) {
+func (r *retention) moveBatches(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
 	starts := map[log.PartitionID]log.Start{}
 	for number := range t.Topic.Partitions {
 		p := t.BatchPartition(int32(number))
@@ -56,7 +58,7 @@ func (r *retention) moveBatches(v *materializer.View, t *materializer.Table) (*m
 			return nil, nil, gone(err)
 		}
 	}
-	forget, err := r.flusher.options.State.Forget(t, r.now()-materializer.IdleProducers.Microseconds(), forgetAtOnce)
+	forget, err := r.flusher.options.State.Forget(t, r.now()-kafkastate.IdleProducers.Microseconds(), forgetAtOnce)
 	if err != nil || len(starts)+len(forget) == 0 {
 		return nil, nil, err
 	}
@@ -69,7 +71,7 @@ func (r *retention) moveBatches(v *materializer.View, t *materializer.Table) (*m
 }
 
 // unneeded returns the offset before which no batch of a partition is needed any more.
-func (r *retention) unneeded(t *materializer.Table, p log.Partition) (log.Offset, error) {
+func (r *retention) unneeded(t *catalog.Table, p log.Partition) (log.Offset, error) {
 	if t.Topic.Staging { // what has ended has been written, or never will be
 		return r.flusher.options.State.Needed(p, r.flusher.options.Log.End(p))
 	}
@@ -78,7 +80,7 @@ func (r *retention) unneeded(t *materializer.Table, p log.Partition) (log.Offset
 
 // oldBatches returns the offset before which the batches of a topic that is compact, and not only
 // that, are too old. It lies before most. Clients delete batches of any topic.
-func (r *retention) oldBatches(t *materializer.Table, p log.Partition, most log.Offset) (log.Offset, error) {
+func (r *retention) oldBatches(t *catalog.Table, p log.Partition, most log.Offset) (log.Offset, error) {
 	deleted, err := r.flusher.options.State.Deleted(p)
 	age := t.Options.Retention.Or(r.flusher.options.Retention).Age
 	if err != nil || !t.Topic.Deletes() || age == limit.Unlimited {
@@ -101,7 +103,7 @@ func (r *retention) lastRemoved(p log.Partition, start log.Start) (log.Index, er
 // shortenTopic plans to remove the rows of batches that clients have deleted, and of the oldest ones
 // of partitions with more than most bytes, as Kafka does: nobody else needs the batches. Partitions
 // whose rows lie together give them up together.
-func (r *retention) shortenTopic(t *materializer.Table, logs []*partitionLog, most limit.Bytes) error {
+func (r *retention) shortenTopic(t *catalog.Table, logs []*partitionLog, most limit.Bytes) error {
 	removable := map[*partitionLog]log.Index{}
 	for number := range t.Topic.Partitions {
 		p := t.BatchPartition(int32(number))

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // recordOf makes a batch of one record, which a producer sends in a transaction if it has an id.
@@ -29,12 +29,12 @@ func recordOf(producer int64, value string) []byte {
 func TestBatchesLeaveTheLog(t *testing.T) {
 	t.Parallel()
 	n := openNode(t, t.TempDir())
-	ms, err := n.m.Catalog().CreateNamespace(materializer.TopicNamespace, 1)
+	ms, err := n.m.Catalog().CreateNamespace(catalog.TopicNamespace, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.write(ms...)
-	def := materializer.NewTopicTable("events", materializer.Topic{Partitions: 1})
+	def := catalog.NewTopicTable("events", catalog.Topic{Partitions: 1})
 	def.Options.Age = limit.Duration(1)
 	topic, ms, err := n.m.Catalog().CreateTable(def, 1)
 	if err != nil {

@@ -13,21 +13,22 @@ import (
 	_ "github.com/duckdb/duckdb-go/v2"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 const benchRows = 500_000
 
 // flights is a table with the columns of the public flights data set.
-func flights() *materializer.Table {
+func flights() *catalog.Table {
 	kinds := []expr.Kind{expr.Text, expr.Timestamp, expr.Integer, expr.Integer, expr.Text, expr.Text}
-	s := &materializer.Schema{Version: 1, Key: []int{0}}
+	s := &row.Schema{Version: 1, Key: []int{0}}
 	for i, name := range []string{"id", "date", "delay", "distance", "origin", "destination"} {
-		s.Columns = append(s.Columns, materializer.Column{Name: name, Type: expr.Type{Kind: kinds[i]}, NotNull: i == 0})
+		s.Columns = append(s.Columns, row.Column{Name: name, Type: expr.Type{Kind: kinds[i]}, NotNull: i == 0})
 	}
-	return &materializer.Table{Name: "flights", Partitions: 4, Versions: []*materializer.Schema{s}}
+	return &catalog.Table{Name: "flights", Partitions: 4, Versions: []*row.Schema{s}}
 }
 
 func flight(i int) []expr.Value {
@@ -64,13 +65,13 @@ func BenchmarkFlush(b *testing.B) {
 			b.StopTimer()
 			n := openNode(b, b.TempDir())
 			def := flights()
-			def.Namespace = materializer.DefaultNamespace
+			def.Namespace = catalog.DefaultNamespace
 			table, ms, err := n.m.Catalog().CreateTable(def, 1)
 			if err != nil {
 				b.Fatal(err)
 			}
 			n.write(ms...)
-			eachBatch(b, table, func(ms []materializer.Mutation) { n.write(ms...) })
+			eachBatch(b, table, func(ms []catalog.Mutation) { n.write(ms...) })
 			runtime.GC()
 			b.StartTimer()
 			before := processorTime(b)
@@ -125,21 +126,21 @@ func processorTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-func loadFlights(b *testing.B) (*rig, *materializer.Table, string) {
+func loadFlights(b *testing.B) (*rig, *catalog.Table, string) {
 	b.Helper()
 	dir := b.TempDir()
 	r := newRig(b, vfs.NewMem(), func(o *Options) { o.Store, o.FileRows = objstore.NewDir(vfs.Default, dir), 0 })
 	table := r.createTable(flights())
-	eachBatch(b, table, func(ms []materializer.Mutation) { r.mustWrite(ms...) })
+	eachBatch(b, table, func(ms []catalog.Mutation) { r.mustWrite(ms...) })
 	return r, table, dir
 }
 
 // eachBatch gives write all flights, 5000 at a time.
-func eachBatch(b *testing.B, table *materializer.Table, write func(ms []materializer.Mutation)) {
+func eachBatch(b *testing.B, table *catalog.Table, write func(ms []catalog.Mutation)) {
 	b.Helper()
-	ms := make([]materializer.Mutation, 0, 5000)
+	ms := make([]catalog.Mutation, 0, 5000)
 	for i := range benchRows {
-		m, err := table.RowMutation(materializer.Insert, flight(i))
+		m, err := table.RowMutation(catalog.Insert, flight(i))
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // joiningRig takes over the rows of three flushes of fewer than 200 rows.
@@ -69,7 +69,7 @@ func TestOldSchemasAreNotJoined(t *testing.T) {
 			if i == 3 {
 				next := *r.table("people").Schema()
 				next.Version = 2
-				next.Columns = append(slices.Clone(next.Columns), materializer.Column{ID: 4, Name: "more", Type: expr.Type{Kind: expr.BigInt}})
+				next.Columns = append(slices.Clone(next.Columns), row.Column{ID: 4, Name: "more", Type: expr.Type{Kind: expr.BigInt}})
 				table = r.alter(table, &next)
 			}
 			r.mustWrite(person(r, table, "ada", int64(i)))

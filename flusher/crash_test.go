@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -136,7 +136,7 @@ func TestLateCommitIsFenced(t *testing.T) {
 	r.withFlusher(func(f *Flusher) { r.flush(f, table) })
 	r.mustWrite(person(r, table, "ada", 2), person(r, table, "bob", 1))
 
-	var late []*materializer.Batch
+	var late []*catalog.Batch
 	holding := r.options()
 	holding.Writer = &holdingWriter{Writer: r.writer(), held: &late}
 	f, err := New(holding)
@@ -195,7 +195,7 @@ func TestCommitInDoubtKeepsItsFiles(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), nil)
 	table := r.createTable(people(2))
 	r.mustWrite(person(r, table, "ada", 1), person(r, table, "bob", 1))
-	var late []*materializer.Batch
+	var late []*catalog.Batch
 	o := r.options()
 	o.Writer = &holdingWriter{Writer: r.writer(), held: &late, once: true}
 	f, err := New(o)
@@ -252,7 +252,7 @@ func (r *rig) jobs() []Status {
 	r.t.Helper()
 	v := r.view()
 	var all []Status
-	for row, err := range v.Scan(v.Catalog().TableByID(materializer.SystemJobs), 0, storage.Range{}) {
+	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemJobs), 0, storage.Range{}) {
 		if err != nil {
 			r.t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 var errInjected = errors.New("injected")
@@ -60,7 +61,7 @@ type faultyWriter struct {
 	fault *fault
 }
 
-func (w faultyWriter) Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (w faultyWriter) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 	if err := w.fault.step(); err != nil {
 		return materializer.WriteReceipt{}, err
 	}
@@ -75,11 +76,11 @@ func (w faultyWriter) Write(ctx context.Context, b *materializer.Batch) (materia
 // leader does.
 type holdingWriter struct {
 	Writer
-	held *[]*materializer.Batch
+	held *[]*catalog.Batch
 	once bool // only those of the first job
 }
 
-func (w *holdingWriter) Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (w *holdingWriter) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 	if !namesFiles(b) || w.once && len(*w.held) > 0 && (*w.held)[0].IdempotencyKey != b.IdempotencyKey {
 		return w.Writer.Write(ctx, b)
 	}
@@ -87,9 +88,9 @@ func (w *holdingWriter) Write(ctx context.Context, b *materializer.Batch) (mater
 	return materializer.WriteReceipt{}, errInjected
 }
 
-func namesFiles(b *materializer.Batch) bool {
+func namesFiles(b *catalog.Batch) bool {
 	for _, m := range b.Mutations {
-		if m.Partition.Table == materializer.SystemDataFiles {
+		if m.Partition.Table == catalog.SystemDataFiles {
 			return true
 		}
 	}

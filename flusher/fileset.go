@@ -15,10 +15,10 @@ import (
 
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // fileSet writes the files of one flush, as its division says. add collects rows in batches;
@@ -65,7 +65,7 @@ type batch struct {
 	file  *file
 	start int64 // fileSet.read at the first row
 	metas []datafile.Meta
-	rows  []materializer.Row
+	rows  []row.Row
 	taken []datafile.Row // taken over from files; then there are no others
 }
 
@@ -105,7 +105,7 @@ func newFileSet(ctx context.Context, f *Flusher, p *plan) *fileSet {
 }
 
 // add puts one row into the file of a shard. It keeps row.
-func (w *fileSet) add(key string, m datafile.Meta, row materializer.Row) error {
+func (w *fileSet) add(key string, m datafile.Meta, row row.Row) error {
 	f, err := w.fileOf(key, false)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -18,7 +18,7 @@ import (
 
 // plan is what a flush will write: the changes [From[p], To[p]) of each partition.
 type plan struct {
-	table    *materializer.Table
+	table    *catalog.Table
 	store    objstore.Store // that the files are written to
 	layout   *datafile.Layout
 	strategy shard.Strategy
@@ -213,7 +213,7 @@ func (r *runner) commit(ctx context.Context, p *plan, c *manifest.Commit) error 
 // since p. recorded tells whether it ends the job too: not if the table lives in another Raft group
 // than system.jobs. Should the node stop between the two, the job is redone and finds nothing to
 // do.
-func (f *Flusher) commitBatches(p *plan, c *manifest.Commit, done *Status) (batches []*materializer.Batch, recorded bool, err error) {
+func (f *Flusher) commitBatches(p *plan, c *manifest.Commit, done *Status) (batches []*catalog.Batch, recorded bool, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, false, fmt.Errorf("open view: %w", err)
@@ -229,7 +229,7 @@ func (f *Flusher) commitBatches(p *plan, c *manifest.Commit, done *Status) (batc
 	if batches, err = c.Batches(v, manifest.DefaultBatchBytes); err != nil {
 		return nil, false, err
 	}
-	m, err := done.mutation(v.Catalog().TableByID(materializer.SystemJobs))
+	m, err := done.mutation(v.Catalog().TableByID(catalog.SystemJobs))
 	if err != nil {
 		return nil, false, err
 	}

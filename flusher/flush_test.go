@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func TestFlushWritesEachChangeOnce(t *testing.T) {
@@ -57,7 +57,7 @@ func TestSystemTablesAreNotFlushed(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, vfs.NewMem(), nil)
 	r.withFlusher(func(f *Flusher) {
-		_, err := f.Flush(t.Context(), r.m.Catalog().TableByID(materializer.SystemJobs))
+		_, err := f.Flush(t.Context(), r.m.Catalog().TableByID(catalog.SystemJobs))
 		if !problem.Is(err, problem.Unsupported) {
 			t.Errorf("flush of a system table: %v", err)
 		}

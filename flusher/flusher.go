@@ -9,7 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Flusher runs flush jobs. It is safe for concurrent use.
@@ -67,13 +68,13 @@ func (f *Flusher) Close() error {
 
 // Flush starts a flush of t, or answers with the one that is active. It returns the job's id once
 // the job is in system.jobs.
-func (f *Flusher) Flush(ctx context.Context, t *materializer.Table) (string, error) {
+func (f *Flusher) Flush(ctx context.Context, t *catalog.Table) (string, error) {
 	return f.start(ctx, t, false)
 }
 
 // start starts a flush, one that nobody waits for if it is aside.
-func (f *Flusher) start(ctx context.Context, t *materializer.Table, aside bool) (string, error) {
-	if t.ID < materializer.FirstUserTable {
+func (f *Flusher) start(ctx context.Context, t *catalog.Table, aside bool) (string, error) {
+	if t.ID < catalog.FirstUserTable {
 		return "", problem.New(problem.Unsupported, "%s is a system table: it is not flushed", t.QualifiedName())
 	}
 	if err := f.options.Room(); err != nil {
@@ -147,11 +148,11 @@ func (f *Flusher) storedStatus(id string) (s Status, err error) {
 		return Status{}, fmt.Errorf("open view: %w", err)
 	}
 	defer closeView(v, &err)
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
 	if err != nil {
 		return Status{}, fmt.Errorf("encode job id: %w", err)
 	}
-	row, err := v.Row(v.Catalog().TableByID(materializer.SystemJobs), 0, key)
+	row, err := v.Row(v.Catalog().TableByID(catalog.SystemJobs), 0, key)
 	if problem.Is(err, problem.KeyNotFound) {
 		return Status{}, unknownJob(id)
 	}

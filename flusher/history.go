@@ -13,9 +13,11 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // HistoryLog is what a History reads of the log.
@@ -48,16 +50,16 @@ func NewHistory(v *materializer.View, l HistoryLog, s objstore.Store) *History {
 
 // Changes yields the changes before until of a partition in order, from offset 0 or from what has
 // expired of a stream on. An error, which names the file or offset, ends it.
-func (h *History) Changes(ctx context.Context, t *materializer.Table, p log.PartitionID, until log.Offset) iter.Seq2[materializer.Change, error] {
-	return func(yield func(materializer.Change, error) bool) {
+func (h *History) Changes(ctx context.Context, t *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error] {
+	return func(yield func(row.Change, error) bool) {
 		m, err := manifest.Read(h.view, t)
 		if err != nil {
-			yield(materializer.Change{}, err)
+			yield(row.Change{}, err)
 			return
 		}
 		r := &historyReader{history: h, ctx: ctx, table: t, partition: log.Partition{Table: t.ID, ID: p}, manifest: m}
-		if err := r.read(until, func(c materializer.Change) bool { return yield(c, nil) }); err != nil {
-			yield(materializer.Change{}, fmt.Errorf("history of %s, partition %d: %w", t.QualifiedName(), p, err))
+		if err := r.read(until, func(c row.Change) bool { return yield(c, nil) }); err != nil {
+			yield(row.Change{}, fmt.Errorf("history of %s, partition %d: %w", t.QualifiedName(), p, err))
 		}
 	}
 }
@@ -66,7 +68,7 @@ func (h *History) Changes(ctx context.Context, t *materializer.Table, p log.Part
 type historyReader struct {
 	history   *History
 	ctx       context.Context // of the iteration
-	table     *materializer.Table
+	table     *catalog.Table
 	partition log.Partition
 	manifest  *manifest.Manifest
 
@@ -75,7 +77,7 @@ type historyReader struct {
 	old     map[log.Offset][]byte // rows read from Parquet that a later change there replaces
 }
 
-func (r *historyReader) read(until log.Offset, yield func(materializer.Change) bool) error {
+func (r *historyReader) read(until log.Offset, yield func(row.Change) bool) error {
 	r.old = map[log.Offset][]byte{}
 	flushed := min(r.manifest.Flushed[r.partition.ID], until)
 	kept, err := r.history.view.Start(r.partition)
@@ -120,29 +122,29 @@ func (r *historyReader) read(until log.Offset, yield func(materializer.Change) b
 }
 
 // flushed returns the change in a row.
-func (r *historyReader) flushed(row *flushedRow, inLog bool) (materializer.Change, error) {
+func (r *historyReader) flushed(rw *flushedRow, inLog bool) (row.Change, error) {
 	switch {
-	case row.Offset < r.next:
-		return materializer.Change{}, fmt.Errorf("offset %d is in two data files or twice in %s", row.Offset, row.file.Path)
-	case row.Offset > r.next:
-		return materializer.Change{}, fmt.Errorf("offset %d is in no data file: %s goes on with %d", r.next, row.file.Path, row.Offset)
+	case rw.Offset < r.next:
+		return row.Change{}, fmt.Errorf("offset %d is in two data files or twice in %s", rw.Offset, rw.file.Path)
+	case rw.Offset > r.next:
+		return row.Change{}, fmt.Errorf("offset %d is in no data file: %s goes on with %d", r.next, rw.file.Path, rw.Offset)
 	case !inLog:
-		return r.fromParquet(row)
+		return r.fromParquet(rw)
 	}
 	c, err := r.logged()
 	if err != nil {
 		return c, err
 	}
-	if err := row.compare(r.table, &c); err != nil {
-		return c, fmt.Errorf("offset %d in %s: %w", row.Offset, row.file.Path, err)
+	if err := rw.compare(r.table, &c); err != nil {
+		return c, fmt.Errorf("offset %d in %s: %w", rw.Offset, rw.file.Path, err)
 	}
 	return c, nil
 }
 
 // logged returns the change at next from the log.
-func (r *historyReader) logged() (materializer.Change, error) {
+func (r *historyReader) logged() (row.Change, error) {
 	if err := r.ctx.Err(); err != nil {
-		return materializer.Change{}, err
+		return row.Change{}, err
 	}
 	for len(r.records) > 0 && r.records[0].Offset < r.next {
 		r.records = r.records[1:]
@@ -150,41 +152,41 @@ func (r *historyReader) logged() (materializer.Change, error) {
 	if len(r.records) == 0 {
 		var err error
 		if r.records, err = r.history.log.Read(r.partition, r.next, chunkBytes); err != nil {
-			return materializer.Change{}, fmt.Errorf("read log from offset %d: %w", r.next, err)
+			return row.Change{}, fmt.Errorf("read log from offset %d: %w", r.next, err)
 		}
 	}
 	if len(r.records) == 0 || r.records[0].Offset != r.next {
-		return materializer.Change{}, fmt.Errorf("offset %d is not in the log", r.next)
+		return row.Change{}, fmt.Errorf("offset %d is not in the log", r.next)
 	}
-	return materializer.DecodeChange(r.records[0])
+	return row.DecodeChange(r.records[0])
 }
 
 // fromParquet builds a change from its row alone.
-func (r *historyReader) fromParquet(row *flushedRow) (c materializer.Change, err error) {
-	s := row.schema
-	c = materializer.Change{
-		Op: row.Op, Partition: r.partition, Offset: row.Offset, Timestamp: row.Timestamp, Schema: s.Version, OldSchema: s.Version,
-		Previous: row.Previous, HasPrevious: row.HasPrevious,
+func (r *historyReader) fromParquet(rw *flushedRow) (c row.Change, err error) {
+	s := rw.schema
+	c = row.Change{
+		Op: rw.Op, Partition: r.partition, Offset: rw.Offset, Timestamp: rw.Timestamp, Schema: s.Version, OldSchema: s.Version,
+		Previous: rw.Previous, HasPrevious: rw.HasPrevious,
 	}
 	key := make([]expr.Value, len(s.Key))
 	for i, k := range s.Key {
-		key[i] = row.Values[k]
+		key[i] = rw.Values[k]
 	}
-	if c.Key, err = materializer.EncodeKey(nil, key); err != nil {
-		return c, fmt.Errorf("encode key at offset %d: %w", row.Offset, err)
+	if c.Key, err = row.EncodeKey(nil, key); err != nil {
+		return c, fmt.Errorf("encode key at offset %d: %w", rw.Offset, err)
 	}
-	if row.HasPrevious {
-		c.Old = r.old[row.Previous]
-		delete(r.old, row.Previous)
+	if rw.HasPrevious {
+		c.Old = r.old[rw.Previous]
+		delete(r.old, rw.Previous)
 	}
-	if row.Op == materializer.RowDeleted {
+	if rw.Op == row.Deleted {
 		return c, nil
 	}
-	if c.New, err = materializer.EncodeRow(nil, s, row.Values); err != nil {
-		return c, fmt.Errorf("encode row at offset %d: %w", row.Offset, err)
+	if c.New, err = row.Encode(nil, s, rw.Values); err != nil {
+		return c, fmt.Errorf("encode row at offset %d: %w", rw.Offset, err)
 	}
-	if set := r.manifest.Superseded[r.partition.ID]; set != nil && set.Contains(uint64(row.Offset)) {
-		r.old[row.Offset] = c.New
+	if set := r.manifest.Superseded[r.partition.ID]; set != nil && set.Contains(uint64(rw.Offset)) {
+		r.old[rw.Offset] = c.New
 	}
 	return c, nil
 }
@@ -193,11 +195,11 @@ func (r *historyReader) fromParquet(row *flushedRow) (c materializer.Change, err
 type flushedRow struct {
 	datafile.Row
 	file   *manifest.File
-	schema *materializer.Schema
+	schema *row.Schema
 }
 
 // compare reports how the row differs from the change that it should hold.
-func (r *flushedRow) compare(t *materializer.Table, c *materializer.Change) error {
+func (r *flushedRow) compare(t *catalog.Table, c *row.Change) error {
 	want := datafile.Meta{
 		Op: c.Op, Partition: c.Partition.ID, Offset: c.Offset, Timestamp: c.Timestamp, Previous: c.Previous, HasPrevious: c.HasPrevious,
 	}
@@ -205,16 +207,16 @@ func (r *flushedRow) compare(t *materializer.Table, c *materializer.Change) erro
 		return fmt.Errorf("it holds %+v, the log %+v", r.Meta, want)
 	}
 	raw := c.New
-	if c.Op == materializer.RowDeleted {
+	if c.Op == row.Deleted {
 		raw = c.Old
 	}
-	row, err := t.DecodeRow(raw)
+	rw, err := t.DecodeRow(raw)
 	if err != nil {
 		return err
 	}
 	for i, column := range t.Schema().Columns {
 		place := r.schemaPlace(column.ID)
-		if place < 0 || c.Op == materializer.RowDeleted && !slices.Contains(r.schema.Key, place) {
+		if place < 0 || c.Op == row.Deleted && !slices.Contains(r.schema.Key, place) {
 			continue
 		}
 		got := r.Values[place]
@@ -223,7 +225,7 @@ func (r *flushedRow) compare(t *materializer.Table, c *materializer.Change) erro
 				return err
 			}
 		}
-		if want := row.Column(i); expr.Compare(got, want) != 0 {
+		if want := rw.Column(i); expr.Compare(got, want) != 0 {
 			return fmt.Errorf("column %q is %s, in the log %s", column.Name, got, want)
 		}
 	}

@@ -11,11 +11,13 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // flushedRig has a table with two flushes and a tail.
-func flushedRig(t *testing.T) (*rig, *materializer.Table) {
+func flushedRig(t *testing.T) (*rig, *catalog.Table) {
 	t.Helper()
 	r := newRig(t, vfs.NewMem(), nil)
 	table := r.createTable(people(2))
@@ -74,7 +76,7 @@ func TestHistoryFindsChangesInTwoFilesOrNone(t *testing.T) {
 	read := func(m *manifest.Manifest) error {
 		for p := range table.Partitions {
 			hr := &historyReader{history: h, ctx: t.Context(), table: table, partition: log.Partition{Table: table.ID, ID: log.PartitionID(p)}, manifest: m}
-			if err := hr.read(m.Flushed[log.PartitionID(p)], func(materializer.Change) bool { return true }); err != nil {
+			if err := hr.read(m.Flushed[log.PartitionID(p)], func(row.Change) bool { return true }); err != nil {
 				return err
 			}
 		}
@@ -95,7 +97,7 @@ func TestHistoryFindsChangesInTwoFilesOrNone(t *testing.T) {
 	}
 }
 
-func (r *rig) readAll(t *materializer.Table) error {
+func (r *rig) readAll(t *catalog.Table) error {
 	v := r.view()
 	h := NewHistory(v, r.ledger, r.store())
 	for p := range t.Partitions {

@@ -9,7 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // JobState is where a job stands.
@@ -97,8 +98,8 @@ const (
 )
 
 // mutation puts s into system.jobs.
-func (s *Status) mutation(jobs *materializer.Table) (materializer.Mutation, error) {
-	m, err := jobs.RowMutation(materializer.Upsert, []expr.Value{
+func (s *Status) mutation(jobs *catalog.Table) (catalog.Mutation, error) {
+	m, err := jobs.RowMutation(catalog.Upsert, []expr.Value{
 		jobID: expr.TextOf(s.ID), jobKind: expr.TextOf(s.Kind), jobNamespace: expr.TextOf(s.Namespace), jobTable: expr.TextOf(s.Table),
 		jobState: expr.TextOf(string(s.State)), jobProgress: expr.FloatOf(expr.Double, s.Progress), jobRows: expr.IntOf(expr.BigInt, s.Rows),
 		jobLocation: textOrNull(s.Location), jobError: textOrNull(s.Error),
@@ -126,7 +127,7 @@ func timeOrNull(micros int64) expr.Value {
 }
 
 // decodeStatus reads a row of system.jobs.
-func decodeStatus(r materializer.Row) Status {
+func decodeStatus(r row.Row) Status {
 	text := func(i int) string {
 		if v := r.Column(i); !v.IsNull() {
 			return string([]byte(v.Str()))

@@ -14,7 +14,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // shards gives "shard: rows" of a manifest's files.
@@ -33,14 +35,14 @@ func shards(m *manifest.Manifest) string {
 func TestUserTableIsShardedByUser(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, vfs.NewMem(), nil)
-	table := r.createTable(&materializer.Table{Name: "notes", Kind: materializer.User, Partitions: 2, Options: materializer.TableOptions{Sharding: "alphabetic"}, Versions: []*materializer.Schema{{
-		Version: 1, Key: []int{0, 1}, Columns: []materializer.Column{
-			{Name: materializer.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true},
+	table := r.createTable(&catalog.Table{Name: "notes", Kind: catalog.User, Partitions: 2, Options: catalog.TableOptions{Sharding: "alphabetic"}, Versions: []*row.Schema{{
+		Version: 1, Key: []int{0, 1}, Columns: []row.Column{
+			{Name: catalog.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true},
 			{Name: "id", Type: expr.Type{Kind: expr.BigInt}, NotNull: true},
 		},
 	}}})
 	for i, user := range []string{"ada", "Bob", "ann", "7of9", "ada"} {
-		m, err := table.RowMutation(materializer.Insert, []expr.Value{expr.TextOf(user), expr.IntOf(expr.BigInt, int64(i))})
+		m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.TextOf(user), expr.IntOf(expr.BigInt, int64(i))})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,14 +60,14 @@ func TestStreamWithoutKeyIsShardedByPartition(t *testing.T) {
 	t.Parallel()
 	for sharding, want := range map[string]string{"numeric": "0:10 1:10 2:10", "alphabetic": "z:30"} {
 		r := newRig(t, vfs.NewMem(), nil)
-		table := r.createTable(&materializer.Table{
-			Name: "events", Kind: materializer.Stream, Partitions: 3, Options: materializer.TableOptions{Sharding: sharding},
-			Versions: []*materializer.Schema{{Version: 1, Columns: []materializer.Column{
+		table := r.createTable(&catalog.Table{
+			Name: "events", Kind: catalog.Stream, Partitions: 3, Options: catalog.TableOptions{Sharding: sharding},
+			Versions: []*row.Schema{{Version: 1, Columns: []row.Column{
 				{Name: "text", Type: expr.Type{Kind: expr.Text}, NotNull: true}, {Name: "blob", Type: expr.Type{Kind: expr.Blob}},
 			}}},
 		})
 		for i := range 30 {
-			m, err := table.RowMutation(materializer.Insert, []expr.Value{expr.TextOf(fmt.Sprint("event ", i)), {}})
+			m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.TextOf(fmt.Sprint("event ", i)), {}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -156,7 +158,7 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 	table := r.createTable(old)
 	put := func(values ...expr.Value) {
 		t.Helper()
-		m, err := table.RowMutation(materializer.Upsert, values)
+		m, err := table.RowMutation(catalog.Upsert, values)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -172,9 +174,9 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 		next.Version, next.Columns = 2, slices.Clone(next.Columns)
 		next.Columns[1].Type.Kind = expr.BigInt
 		next.Columns[2].Name = "remark"
-		next.Columns = append(next.Columns, materializer.Column{
+		next.Columns = append(next.Columns, row.Column{
 			ID: 4, Name: "extra", Type: expr.Type{Kind: expr.Integer},
-			Default: &materializer.Default{Literal: expr.AppendValue(nil, expr.IntOf(expr.Integer, 7))},
+			Default: &row.Default{Literal: expr.AppendValue(nil, expr.IntOf(expr.Integer, 7))},
 		})
 		table = r.alter(table, &next)
 		put(expr.TextOf("cyd"), expr.IntOf(expr.BigInt, 3), expr.TextOf("z"), expr.IntOf(expr.Integer, 8))
@@ -204,7 +206,7 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 }
 
 // alter adds a schema version.
-func (r *rig) alter(t *materializer.Table, s *materializer.Schema) *materializer.Table {
+func (r *rig) alter(t *catalog.Table, s *row.Schema) *catalog.Table {
 	r.t.Helper()
 	def := *t
 	def.Versions = append(slices.Clone(t.Versions), s)
@@ -218,7 +220,7 @@ func (r *rig) alter(t *materializer.Table, s *materializer.Schema) *materializer
 
 // text gives a line for each row of the files, sorted: the schema version, the values and the
 // operation.
-func (r *rig) text(t *materializer.Table, m *manifest.Manifest) string {
+func (r *rig) text(t *catalog.Table, m *manifest.Manifest) string {
 	r.t.Helper()
 	h := NewHistory(r.view(), r.ledger, r.store())
 	hr := &historyReader{history: h, ctx: r.t.Context(), table: t, partition: log.Partition{Table: t.ID}, manifest: m}
@@ -267,7 +269,7 @@ func TestDroppedTableIsForgotten(t *testing.T) {
 	})
 }
 
-func (r *rig) drop(t *materializer.Table) {
+func (r *rig) drop(t *catalog.Table) {
 	r.t.Helper()
 	ms, err := r.m.Catalog().DropTable(t)
 	if err != nil {

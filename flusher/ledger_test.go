@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -132,7 +133,7 @@ func (l *ledger) Start(p log.Partition) log.Offset {
 }
 
 func (l *ledger) startLocked(p log.Partition) log.Offset {
-	if p.Table < materializer.FirstUserTable {
+	if p.Table < catalog.FirstUserTable {
 		return l.mu.starts[p]
 	}
 	return max(l.mu.starts[p], min(l.mu.trimmed, log.Offset(len(l.mu.records[p]))))
@@ -147,12 +148,12 @@ func (l *ledger) trim(before log.Offset) {
 
 func (l *ledger) writer() *materializer.Writer { return materializer.NewWriter(l) }
 
-func (l *ledger) write(ms ...materializer.Mutation) error {
-	_, err := l.writer().Write(context.Background(), &materializer.Batch{Mutations: ms})
+func (l *ledger) write(ms ...catalog.Mutation) error {
+	_, err := l.writer().Write(context.Background(), &catalog.Batch{Mutations: ms})
 	return err
 }
 
-func (l *ledger) mustWrite(ms ...materializer.Mutation) {
+func (l *ledger) mustWrite(ms ...catalog.Mutation) {
 	l.t.Helper()
 	if err := l.write(ms...); err != nil {
 		l.t.Fatal(err)
@@ -175,9 +176,9 @@ func (l *ledger) view() *materializer.View {
 }
 
 // createTable makes a table in namespace "default".
-func (l *ledger) createTable(def *materializer.Table) *materializer.Table {
+func (l *ledger) createTable(def *catalog.Table) *catalog.Table {
 	l.t.Helper()
-	def.Namespace = materializer.DefaultNamespace
+	def.Namespace = catalog.DefaultNamespace
 	t, ms, err := l.m.Catalog().CreateTable(def, 1)
 	if err != nil {
 		l.t.Fatal(err)
@@ -186,9 +187,9 @@ func (l *ledger) createTable(def *materializer.Table) *materializer.Table {
 	return l.table(t.Name)
 }
 
-func (l *ledger) table(name string) *materializer.Table {
+func (l *ledger) table(name string) *catalog.Table {
 	l.t.Helper()
-	t, err := l.m.Catalog().Table(materializer.DefaultNamespace, name)
+	t, err := l.m.Catalog().Table(catalog.DefaultNamespace, name)
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -100,7 +100,7 @@ func TestManifestRefusesTheSecondOfTwoCommits(t *testing.T) {
 	table := r.createTable(people(4))
 	for flush := range int64(3) {
 		v := r.view()
-		build := func(p log.PartitionID, path string) *materializer.Batch {
+		build := func(p log.PartitionID, path string) *catalog.Batch {
 			t.Helper()
 			c := &manifest.Commit{Table: table, Flush: flush + 1, Now: 1, Files: []manifest.File{{Path: path}}, Flushed: map[log.PartitionID]log.Offset{p: log.Offset(flush + 1)}}
 			bs, err := c.Batches(v, manifest.DefaultBatchBytes)

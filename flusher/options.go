@@ -13,6 +13,8 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
@@ -47,18 +49,18 @@ type State interface {
 	// RowsStart returns where a partition begins in the log.
 	RowsStart(p log.Partition) (log.Start, error)
 	// Aborted calls f for the aborted transactions of a topic's partition, from an offset on.
-	Aborted(p log.Partition, from log.Offset, f func(materializer.EndedTransaction)) error
+	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error
 	// Deleted returns the offset before which the records of a topic's partition were deleted.
 	Deleted(p log.Partition) (log.Offset, error)
 	// Forget returns the mutations that take from a topic's state what nobody needs.
-	Forget(t *materializer.Table, since int64, most int) ([]materializer.Mutation, error)
+	Forget(t *catalog.Table, since int64, most int) ([]catalog.Mutation, error)
 	View() (*materializer.View, error)
 }
 
 // Writer applies batches. An error that is no refusal of the batch leaves open whether it was
 // applied.
 type Writer interface {
-	Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
 }
 
 // Options configures a Flusher. Zero means default.

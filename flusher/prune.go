@@ -12,19 +12,21 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // prune removes the oldest ended flush jobs from system.jobs until o.KeepJobs are left, and the
 // entries of the audit log that are too old or too many.
 func (f *Flusher) prune(ctx context.Context) error {
-	return errors.Join(f.remove(ctx, materializer.SystemJobs, f.isOldJob()), f.remove(ctx, materializer.SystemAuditLog, f.isOldEntry()))
+	return errors.Join(f.remove(ctx, catalog.SystemJobs, f.isOldJob()), f.remove(ctx, catalog.SystemAuditLog, f.isOldEntry()))
 }
 
 // isOldJob returns a function that is asked for each job, the newest first.
-func (f *Flusher) isOldJob() func(materializer.Row) bool {
+func (f *Flusher) isOldJob() func(row.Row) bool {
 	kept := 0
-	return func(r materializer.Row) bool {
+	return func(r row.Row) bool {
 		s := decodeStatus(r)
 		if s.Kind != kindFlush || !s.State.Ended() {
 			return false
@@ -36,11 +38,11 @@ func (f *Flusher) isOldJob() func(materializer.Row) bool {
 
 // isOldEntry returns a function that is asked for each entry of the audit log, the newest first.
 // What was refused is counted by itself: whoever guesses passwords pushes nothing else out.
-func (f *Flusher) isOldEntry() func(materializer.Row) bool {
+func (f *Flusher) isOldEntry() func(row.Row) bool {
 	const at, outcome = 1, 6
 	var done, refused int64
 	oldest := f.options.Clock.Now().Add(-time.Duration(f.options.AuditAge)).UnixMicro()
-	return func(r materializer.Row) bool {
+	return func(r row.Row) bool {
 		kept := &done
 		if r.Column(outcome).Str() == audit.Refused {
 			kept = &refused
@@ -54,18 +56,18 @@ func (f *Flusher) isOldEntry() func(materializer.Row) bool {
 const maxPruned = 10_000
 
 // remove removes the old rows of a system table whose ids sort by time.
-func (f *Flusher) remove(ctx context.Context, table log.TableID, isOld func(materializer.Row) bool) error {
+func (f *Flusher) remove(ctx context.Context, table log.TableID, isOld func(row.Row) bool) error {
 	ms, err := f.old(table, isOld)
 	if err != nil || len(ms) == 0 {
 		return err
 	}
-	if _, err := f.options.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: ms}); err != nil {
+	if _, err := f.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms}); err != nil {
 		return fmt.Errorf("remove old rows of a system table: %w", err)
 	}
 	return nil
 }
 
-func (f *Flusher) old(table log.TableID, isOld func(materializer.Row) bool) (ms []materializer.Mutation, err error) {
+func (f *Flusher) old(table log.TableID, isOld func(row.Row) bool) (ms []catalog.Mutation, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -79,11 +81,11 @@ func (f *Flusher) old(table log.TableID, isOld func(materializer.Row) bool) (ms 
 		if !isOld(r.Row) || len(ms) == maxPruned {
 			continue
 		}
-		m, err := t.KeyMutation(materializer.Remove, []expr.Value{expr.TextOf(r.Row.Column(0).Str())})
+		m, err := t.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(r.Row.Column(0).Str())})
 		if err != nil {
 			return nil, fmt.Errorf("encode the key of a row of %s: %w", t.QualifiedName(), err)
 		}
-		m.Miss = materializer.Skip
+		m.Miss = catalog.Skip
 		ms = append(ms, m)
 	}
 	return ms, nil
@@ -91,7 +93,7 @@ func (f *Flusher) old(table log.TableID, isOld func(materializer.Row) bool) (ms 
 
 // newestFirst returns the rows of t in descending order of ids. Rows with a time in the future come
 // last: they precede a reset of the time, and must not displace the rows after it.
-func (f *Flusher) newestFirst(v *materializer.View, t *materializer.Table) iter.Seq2[materializer.KeyedRow, error] {
+func (f *Flusher) newestFirst(v *materializer.View, t *catalog.Table) iter.Seq2[materializer.KeyedRow, error] {
 	return func(yield func(materializer.KeyedRow, error) bool) {
 		for _, future := range []bool{false, true} {
 			skipped := false

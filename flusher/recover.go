@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -120,14 +120,14 @@ func (f *Flusher) fence(ctx context.Context, id log.TableID) error {
 	return nil
 }
 
-func (f *Flusher) fenceBatch(id log.TableID) (b *materializer.Batch, err error) {
+func (f *Flusher) fenceBatch(id log.TableID) (b *catalog.Batch, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
 	}
 	defer closeView(v, &err)
 	t := v.Catalog().TableByID(id)
-	if t == nil || id < materializer.FirstUserTable {
+	if t == nil || id < catalog.FirstUserTable {
 		return nil, nil //nolint:nilnil // nothing to fence
 	}
 	return manifest.Fence(v, t)
@@ -147,7 +147,7 @@ func (f *Flusher) forgetDropped(ctx context.Context) error {
 	return f.removeFiles(ctx, paths)
 }
 
-func (f *Flusher) dropped() (batches []*materializer.Batch, paths []string, err error) {
+func (f *Flusher) dropped() (batches []*catalog.Batch, paths []string, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, nil, fmt.Errorf("open view: %w", err)
@@ -202,13 +202,13 @@ func (f *Flusher) redoJobs(ctx context.Context) error {
 }
 
 // interrupted lists the jobs that system.jobs has as active although the actor does not know them.
-func (f *Flusher) interrupted() (list []Status, c *materializer.Catalog, err error) {
+func (f *Flusher) interrupted() (list []Status, c *catalog.Catalog, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, nil, fmt.Errorf("open view: %w", err)
 	}
 	defer closeView(v, &err)
-	for r, err := range v.Scan(v.Catalog().TableByID(materializer.SystemJobs), 0, storage.Range{}) {
+	for r, err := range v.Scan(v.Catalog().TableByID(catalog.SystemJobs), 0, storage.Range{}) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("read system.jobs: %w", err)
 		}

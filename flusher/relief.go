@@ -12,7 +12,9 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Changes leave the log only after a flush, and a full disk has no room for a whole flush. So the
@@ -28,8 +30,8 @@ type bounds map[log.PartitionID]log.Offset
 
 // relief is the next step that frees space of a table.
 type relief struct {
-	discard *materializer.Batch // removes records of a topic without a flush; nil: none
-	records int64               // that discard removes
+	discard *catalog.Batch // removes records of a topic without a flush; nil: none
+	records int64          // that discard removes
 
 	slice bounds
 	more  bool // retention wants to remove more than slice
@@ -41,7 +43,7 @@ func (r *retention) relieve(ctx context.Context) (more bool, err error) {
 	tables, err := r.tables()
 	errs := []error{err, r.flusher.removeObsolete()}
 	for _, t := range tables {
-		if t.ID >= materializer.FirstUserTable {
+		if t.ID >= catalog.FirstUserTable {
 			again, err := r.relieveTable(ctx, t)
 			more, errs = more || again, append(errs, err)
 		}
@@ -52,10 +54,10 @@ func (r *retention) relieve(ctx context.Context) (more bool, err error) {
 	return more, errors.Join(errs...)
 }
 
-func (r *retention) relieveTable(ctx context.Context, t *materializer.Table) (more bool, err error) {
+func (r *retention) relieveTable(ctx context.Context, t *catalog.Table) (more bool, err error) {
 	f := r.flusher
 	var step relief
-	err = r.write(ctx, t, func(v *materializer.View, t *materializer.Table) (_ *materializer.Batch, _ func(), err error) {
+	err = r.write(ctx, t, func(v *materializer.View, t *catalog.Table) (_ *catalog.Batch, _ func(), err error) {
 		step, err = r.planRelief(v, t)
 		return step.discard, func() {
 			f.options.Logger.Warn("the disk is full: deleted records of a topic were removed without a flush", "table", t.QualifiedName(), "records", step.records)
@@ -71,7 +73,7 @@ func (r *retention) relieveTable(ctx context.Context, t *materializer.Table) (mo
 	return step.more, f.await(ctx, j)
 }
 
-func (r *retention) planRelief(v *materializer.View, t *materializer.Table) (relief, error) {
+func (r *retention) planRelief(v *materializer.View, t *catalog.Table) (relief, error) {
 	if t.Topic != nil && (!t.Topic.Deletes() || t.Topic.Staging) {
 		return relief{}, nil // a flush frees none of its batches
 	}
@@ -103,7 +105,7 @@ func (r *retention) planRelief(v *materializer.View, t *materializer.Table) (rel
 
 // overdue returns the partitions of t in which limits would remove unflushed changes: those from
 // flushed to before to.
-func (r *retention) overdue(v *materializer.View, t *materializer.Table, limits limit.Retention) ([]*partitionLog, error) {
+func (r *retention) overdue(v *materializer.View, t *catalog.Table, limits limit.Retention) ([]*partitionLog, error) {
 	logs, err := r.logs(v, t)
 	if err != nil {
 		return nil, err
@@ -159,7 +161,7 @@ func (r *retention) rowBytes(l *partitionLog) (raw, compressed int64, err error)
 }
 
 // loggedBytes estimates how much of the log a record of a topic takes.
-func (r *retention) loggedBytes(t *materializer.Table) (int64, error) {
+func (r *retention) loggedBytes(t *catalog.Table) (int64, error) {
 	bytes, records := int64(0), int64(0)
 	for _, p := range t.LogPartitions() {
 		segments, err := r.flusher.options.Log.Segments(p)
@@ -178,7 +180,7 @@ func (r *retention) loggedBytes(t *materializer.Table) (int64, error) {
 // planDiscard removes unflushed records of a topic that a client has deleted. It removes those
 // beyond the retention only if the topic was altered after its last write: a full disk alone must
 // not cost rows.
-func (r *retention) planDiscard(v *materializer.View, t *materializer.Table) (relief, error) {
+func (r *retention) planDiscard(v *materializer.View, t *catalog.Table) (relief, error) {
 	limits := limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}
 	altered, err := r.alteredLast(v, t)
 	if err != nil {
@@ -204,12 +206,12 @@ func (r *retention) planDiscard(v *materializer.View, t *materializer.Table) (re
 }
 
 // alteredLast reports whether the definition of t is newer than all of its changes.
-func (r *retention) alteredLast(v *materializer.View, t *materializer.Table) (bool, error) {
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
+func (r *retention) alteredLast(v *materializer.View, t *catalog.Table) (bool, error) {
+	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(t.Namespace), expr.TextOf(t.Name)})
 	if err != nil {
 		return false, err
 	}
-	definition, err := v.Row(v.Catalog().TableByID(materializer.SystemTables), 0, key)
+	definition, err := v.Row(v.Catalog().TableByID(catalog.SystemTables), 0, key)
 	if err != nil {
 		return false, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -33,7 +34,7 @@ func (d *fillingDisk) room() error {
 	return problem.New(problem.DiskFull, "full")
 }
 
-func (d *fillingDisk) Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (d *fillingDisk) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 	if d.exhausted.Load() || d.asked.Load() >= 2 && !b.Propose.FreesSpace {
 		return materializer.WriteReceipt{}, problem.New(problem.DiskFull, "full")
 	}
@@ -56,7 +57,7 @@ func TestJobThatRunsOutOfSpaceIsRecordedAsFailed(t *testing.T) {
 				newScheduler(f).tick(t.Context())
 			}
 			v := r.view()
-			for row, err := range v.Scan(v.Catalog().TableByID(materializer.SystemJobs), 0, storage.Range{}) {
+			for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemJobs), 0, storage.Range{}) {
 				if err != nil || decodeStatus(row.Row).State != Failed {
 					t.Errorf("system.jobs has %+v, %v", decodeStatus(row.Row), err)
 				}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -53,7 +54,7 @@ func (r *retention) run(ctx context.Context) error {
 }
 
 // tables lists the tables whose turn it is, and forgets dropped ones.
-func (r *retention) tables() (due []*materializer.Table, err error) {
+func (r *retention) tables() (due []*catalog.Table, err error) {
 	v, err := r.flusher.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -62,7 +63,7 @@ func (r *retention) tables() (due []*materializer.Table, err error) {
 	now := r.flusher.options.Clock.Now()
 	seen := map[log.TableID]time.Time{}
 	for _, t := range v.Catalog().AllTables() {
-		if t.ID < materializer.FirstUserTable && materializer.KeepsLog(t.ID) {
+		if t.ID < catalog.FirstUserTable && catalog.KeepsLog(t.ID) {
 			continue
 		}
 		seen[t.ID] = r.next[t.ID]
@@ -82,14 +83,14 @@ func (r *retention) tables() (due []*materializer.Table, err error) {
 }
 
 // isDue reports whether t's turn has come, or the clock was set back since its last turn.
-func (r *retention) isDue(t *materializer.Table, now time.Time) bool {
+func (r *retention) isDue(t *catalog.Table, now time.Time) bool {
 	wait := r.next[t.ID].Sub(now)
 	return wait <= 0 || wait > r.flusher.options.RetentionInterval+clock.MaxSkew
 }
 
 // interval is how often t is looked at: often enough that its starts lag by a tenth of its age at
 // most.
-func (r *retention) interval(t *materializer.Table) time.Duration {
+func (r *retention) interval(t *catalog.Table) time.Duration {
 	return min(time.Duration(r.limits(t).Age/10), r.flusher.options.RetentionInterval)
 }
 
@@ -101,8 +102,8 @@ func unflushedLimits() limit.Retention {
 
 // limits returns what t may keep of its flushed changes in the log. The rows of a stream leave the
 // log with their TTL at the latest.
-func (r *retention) limits(t *materializer.Table) limit.Retention {
-	if !materializer.KeepsLog(t.ID) {
+func (r *retention) limits(t *catalog.Table) limit.Retention {
+	if !catalog.KeepsLog(t.ID) {
 		return unflushedLimits()
 	}
 	own := t.Options.Retention
@@ -115,14 +116,14 @@ func (r *retention) limits(t *materializer.Table) limit.Retention {
 }
 
 // ttl is how long the rows of t live.
-func ttl(t *materializer.Table) limit.Duration {
-	if t.Kind != materializer.Stream {
+func ttl(t *catalog.Table) limit.Duration {
+	if t.Kind != catalog.Stream {
 		return limit.Unlimited
 	}
 	return cmp.Or(t.Options.TTL, limit.Unlimited)
 }
 
-func (r *retention) table(ctx context.Context, t *materializer.Table) error {
+func (r *retention) table(ctx context.Context, t *catalog.Table) error {
 	if t.Topic != nil || r.limits(t) != (limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}) {
 		if err := r.write(ctx, t, r.moveStarts); err != nil {
 			return err
@@ -133,7 +134,7 @@ func (r *retention) table(ctx context.Context, t *materializer.Table) error {
 			return err
 		}
 	}
-	if t.Topic == nil && t.ID >= materializer.FirstUserTable {
+	if t.Topic == nil && t.ID >= catalog.FirstUserTable {
 		if err := r.forgetProducers(ctx, t); err != nil {
 			return err
 		}
@@ -146,11 +147,11 @@ func (r *retention) table(ctx context.Context, t *materializer.Table) error {
 
 // planner makes a batch, nil if there is nothing to do, and tells what to do once it is applied,
 // nil for nothing.
-type planner func(*materializer.View, *materializer.Table) (b *materializer.Batch, done func(), err error)
+type planner func(*materializer.View, *catalog.Table) (b *catalog.Batch, done func(), err error)
 
 // write applies the batch that plan makes of a fresh view. It is no error if somebody else was
 // faster.
-func (r *retention) write(ctx context.Context, t *materializer.Table, plan planner) error {
+func (r *retention) write(ctx context.Context, t *catalog.Table, plan planner) error {
 	b, done, err := r.plan(t, plan)
 	if b == nil || err != nil {
 		return err
@@ -167,7 +168,7 @@ func (r *retention) write(ctx context.Context, t *materializer.Table, plan plann
 	return nil
 }
 
-func (r *retention) plan(t *materializer.Table, plan planner) (b *materializer.Batch, done func(), err error) {
+func (r *retention) plan(t *catalog.Table, plan planner) (b *catalog.Batch, done func(), err error) {
 	v, err := r.flusher.options.State.View()
 	if err != nil {
 		return nil, nil, fmt.Errorf("open view: %w", err)
@@ -180,7 +181,7 @@ func (r *retention) plan(t *materializer.Table, plan planner) (b *materializer.B
 }
 
 // moveStarts plans where the log of t is to begin.
-func (r *retention) moveStarts(v *materializer.View, t *materializer.Table) (*materializer.Batch, func(), error) {
+func (r *retention) moveStarts(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
 	logs, err := r.logs(v, t)
 	if err != nil {
 		return nil, nil, err
@@ -209,7 +210,7 @@ func (r *retention) moveStarts(v *materializer.View, t *materializer.Table) (*ma
 }
 
 // enforce moves partitionLog.to past what limits remove, and what clients have deleted of a topic.
-func (r *retention) enforce(t *materializer.Table, logs []*partitionLog, limits limit.Retention) error {
+func (r *retention) enforce(t *catalog.Table, logs []*partitionLog, limits limit.Retention) error {
 	if t.Topic != nil {
 		if err := r.shortenTopic(t, logs, limits.Bytes); err != nil {
 			return err
@@ -236,7 +237,7 @@ type partitionLog struct {
 	from, to, flushed log.Offset
 }
 
-func (r *retention) logs(v *materializer.View, t *materializer.Table) ([]*partitionLog, error) {
+func (r *retention) logs(v *materializer.View, t *catalog.Table) ([]*partitionLog, error) {
 	ends, err := manifest.Ends(v, t)
 	if err != nil {
 		return nil, err
@@ -249,7 +250,7 @@ func (r *retention) logs(v *materializer.View, t *materializer.Table) ([]*partit
 			return nil, err
 		}
 		l := &partitionLog{id: id, from: start.Offset, to: start.Offset, flushed: ends[id.ID]}
-		if !materializer.KeepsLog(t.ID) {
+		if !catalog.KeepsLog(t.ID) {
 			if l.flushed, err = v.End(id); err != nil {
 				return nil, fmt.Errorf("read end of %s: %w", t.QualifiedName(), err)
 			}
@@ -368,13 +369,13 @@ func (r *retention) byBytes(logs []*partitionLog, most int64) error {
 }
 
 // redate plans to correct the times of the data files that were written before a reset of the time.
-func (r *retention) redate(v *materializer.View, t *materializer.Table) (*materializer.Batch, func(), error) {
+func (r *retention) redate(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
 	b, err := manifest.Redate(v, t, r.flusher.options.Log.Corrected)
 	return b, nil, err
 }
 
 // expire plans which data files of a stream go.
-func (r *retention) expire(v *materializer.View, t *materializer.Table) (*materializer.Batch, func(), error) {
+func (r *retention) expire(v *materializer.View, t *catalog.Table) (*catalog.Batch, func(), error) {
 	now := r.now()
 	b, files, err := manifest.Expire(v, t, now-time.Duration(ttl(t)).Microseconds(), now)
 	if b == nil || err != nil {

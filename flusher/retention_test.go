@@ -19,6 +19,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // retentionRig has a clock and a Flusher whose scheduler is driven by hand.
@@ -57,7 +59,7 @@ func (r *retentionRig) look() {
 	}
 }
 
-func (r *retentionRig) starts(t *materializer.Table) (starts []log.Offset) {
+func (r *retentionRig) starts(t *catalog.Table) (starts []log.Offset) {
 	for p := range t.Partitions {
 		starts = append(starts, r.Start(log.Partition{Table: t.ID, ID: log.PartitionID(p)}))
 	}
@@ -115,20 +117,20 @@ func TestRetentionOptions(t *testing.T) {
 	unlimited := limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}
 	for _, c := range []struct {
 		name    string
-		options materializer.TableOptions
-		kind    materializer.TableKind
+		options catalog.TableOptions
+		kind    catalog.TableKind
 		want    limit.Retention
 	}{
-		{"the server's", materializer.TableOptions{}, materializer.Shared, ofServer},
-		{"the table's", materializer.TableOptions{Retention: limit.Retention{Age: 60e9, Bytes: 7}}, materializer.Shared, limit.Retention{Age: 60e9, Bytes: 7}},
-		{"unlimited", materializer.TableOptions{Retention: unlimited}, materializer.Shared, unlimited},
-		{"a TTL", materializer.TableOptions{TTL: 1e9}, materializer.Stream, limit.Retention{Age: 1e9, Bytes: 5000}},
-		{"a long TTL", materializer.TableOptions{TTL: 2 * hour}, materializer.Stream, ofServer},
-		{"a TTL, else unlimited", materializer.TableOptions{TTL: 2 * hour, Retention: unlimited}, materializer.Stream, limit.Retention{Age: 2 * hour, Bytes: limit.Unlimited}},
-		{"a TTL of no stream", materializer.TableOptions{TTL: 1e9}, materializer.Shared, ofServer},
+		{"the server's", catalog.TableOptions{}, catalog.Shared, ofServer},
+		{"the table's", catalog.TableOptions{Retention: limit.Retention{Age: 60e9, Bytes: 7}}, catalog.Shared, limit.Retention{Age: 60e9, Bytes: 7}},
+		{"unlimited", catalog.TableOptions{Retention: unlimited}, catalog.Shared, unlimited},
+		{"a TTL", catalog.TableOptions{TTL: 1e9}, catalog.Stream, limit.Retention{Age: 1e9, Bytes: 5000}},
+		{"a long TTL", catalog.TableOptions{TTL: 2 * hour}, catalog.Stream, ofServer},
+		{"a TTL, else unlimited", catalog.TableOptions{TTL: 2 * hour, Retention: unlimited}, catalog.Stream, limit.Retention{Age: 2 * hour, Bytes: limit.Unlimited}},
+		{"a TTL of no stream", catalog.TableOptions{TTL: 1e9}, catalog.Shared, ofServer},
 	} {
 		r := retention{flusher: &Flusher{options: Options{Retention: ofServer}}}
-		table := &materializer.Table{ID: materializer.FirstUserTable, Kind: c.kind, Options: c.options}
+		table := &catalog.Table{ID: catalog.FirstUserTable, Kind: c.kind, Options: c.options}
 		if got := r.limits(table); got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
 		}
@@ -173,7 +175,7 @@ func TestEveryRetentionLimitIsChecked(t *testing.T) {
 			t.Errorf("internal/config/validate.go accepts %+v", negative)
 		}
 		if table.Options.Retention = negative; table.Validate() == nil {
-			t.Errorf("materializer/validate.go accepts %+v", negative)
+			t.Errorf("materializer/catalog/validate.go accepts %+v", negative)
 		}
 	}
 }
@@ -226,13 +228,13 @@ func TestRetentionByBytes(t *testing.T) {
 func TestStreamsExpire(t *testing.T) {
 	t.Parallel()
 	r := newRetentionRig(t, func(o *Options) { o.FileGrace = time.Minute })
-	table := r.createTable(&materializer.Table{
-		Name: "events", Kind: materializer.Stream, Partitions: 2, Options: materializer.TableOptions{TTL: limit.Duration(time.Hour)},
-		Versions: []*materializer.Schema{{Version: 1, Columns: []materializer.Column{{Name: "n", Type: expr.Type{Kind: expr.BigInt}}}}},
+	table := r.createTable(&catalog.Table{
+		Name: "events", Kind: catalog.Stream, Partitions: 2, Options: catalog.TableOptions{TTL: limit.Duration(time.Hour)},
+		Versions: []*row.Schema{{Version: 1, Columns: []row.Column{{Name: "n", Type: expr.Type{Kind: expr.BigInt}}}}},
 	})
 	write := func(n int) {
 		for i := range n {
-			m, err := table.RowMutation(materializer.Insert, []expr.Value{expr.IntOf(expr.BigInt, int64(i))})
+			m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.BigInt, int64(i))})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -298,11 +300,11 @@ func TestStreamsExpire(t *testing.T) {
 func TestExpiryFencesFlushes(t *testing.T) {
 	t.Parallel()
 	r := newRetentionRig(t, nil)
-	table := r.createTable(&materializer.Table{
-		Name: "events", Kind: materializer.Stream, Partitions: 1, Options: materializer.TableOptions{TTL: limit.Duration(time.Hour)},
-		Versions: []*materializer.Schema{{Version: 1, Columns: []materializer.Column{{Name: "n", Type: expr.Type{Kind: expr.BigInt}}}}},
+	table := r.createTable(&catalog.Table{
+		Name: "events", Kind: catalog.Stream, Partitions: 1, Options: catalog.TableOptions{TTL: limit.Duration(time.Hour)},
+		Versions: []*row.Schema{{Version: 1, Columns: []row.Column{{Name: "n", Type: expr.Type{Kind: expr.BigInt}}}}},
 	})
-	m, err := table.RowMutation(materializer.Insert, []expr.Value{expr.IntOf(expr.BigInt, 1)})
+	m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.BigInt, 1)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -348,7 +350,7 @@ func TestSystemTablesLeaveTheLog(t *testing.T) {
 	r := newRetentionRig(t, nil)
 	table := r.createTable(people(1))
 	rng := rand.New(rand.NewPCG(1, 2))
-	jobs := r.m.Catalog().TableByID(materializer.SystemJobs)
+	jobs := r.m.Catalog().TableByID(catalog.SystemJobs)
 	r.scribble(rng, table, 10)
 	r.flush(r.f, table)
 	r.clock.Move(23 * time.Hour)
@@ -362,7 +364,7 @@ func TestSystemTablesLeaveTheLog(t *testing.T) {
 	if r.look(); r.starts(jobs)[0] == 0 {
 		t.Error("the log of system.jobs has all there ever was")
 	}
-	if start := r.starts(r.m.Catalog().TableByID(materializer.SystemTables))[0]; start != 0 {
+	if start := r.starts(r.m.Catalog().TableByID(catalog.SystemTables))[0]; start != 0 {
 		t.Errorf("the catalog's log starts at %d", start)
 	}
 	if n := len(r.jobs()); n != before || n == 0 {

@@ -14,9 +14,10 @@ import (
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 const dataDir = "kalam-data"
@@ -75,7 +76,7 @@ func (r *rig) withFlusher(do func(f *Flusher)) {
 }
 
 // flush flushes t and expects it to complete.
-func (r *rig) flush(f *Flusher, t *materializer.Table) Status {
+func (r *rig) flush(f *Flusher, t *catalog.Table) Status {
 	r.t.Helper()
 	s, err := flushAndWait(r.t, f, t)
 	if err != nil {
@@ -87,7 +88,7 @@ func (r *rig) flush(f *Flusher, t *materializer.Table) Status {
 	return s
 }
 
-func flushAndWait(t testing.TB, f *Flusher, table *materializer.Table) (Status, error) {
+func flushAndWait(t testing.TB, f *Flusher, table *catalog.Table) (Status, error) {
 	ctx := shortContext(t)
 	id, err := f.Flush(ctx, table)
 	if err != nil {
@@ -122,7 +123,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-func (r *rig) manifest(t *materializer.Table) *manifest.Manifest {
+func (r *rig) manifest(t *catalog.Table) *manifest.Manifest {
 	r.t.Helper()
 	v := r.view()
 	m, err := manifest.Read(v, t)
@@ -137,9 +138,9 @@ func (r *rig) manifest(t *materializer.Table) *manifest.Manifest {
 }
 
 // people is a keyed table: name TEXT PRIMARY KEY, n BIGINT, note TEXT.
-func people(partitions int) *materializer.Table {
-	return &materializer.Table{Name: "people", Partitions: partitions, Versions: []*materializer.Schema{{
-		Version: 1, Key: []int{0}, Columns: []materializer.Column{
+func people(partitions int) *catalog.Table {
+	return &catalog.Table{Name: "people", Partitions: partitions, Versions: []*row.Schema{{
+		Version: 1, Key: []int{0}, Columns: []row.Column{
 			{Name: "name", Type: expr.Type{Kind: expr.Text}, NotNull: true},
 			{Name: "n", Type: expr.Type{Kind: expr.BigInt}},
 			{Name: "note", Type: expr.Type{Kind: expr.Text}},
@@ -147,31 +148,31 @@ func people(partitions int) *materializer.Table {
 	}}}
 }
 
-func person(r *rig, t *materializer.Table, name string, n int64) materializer.Mutation {
+func person(r *rig, t *catalog.Table, name string, n int64) catalog.Mutation {
 	r.t.Helper()
 	values := []expr.Value{expr.TextOf(name), expr.IntOf(expr.BigInt, n), expr.TextOf(fmt.Sprintf("note %d of %s", n, name))}
 	for len(values) < len(t.Schema().Columns) {
 		values = append(values, expr.Value{})
 	}
-	m, err := t.RowMutation(materializer.Upsert, values)
+	m, err := t.RowMutation(catalog.Upsert, values)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	return m
 }
 
-func removal(r *rig, t *materializer.Table, name string) materializer.Mutation {
+func removal(r *rig, t *catalog.Table, name string) catalog.Mutation {
 	r.t.Helper()
-	m, err := t.KeyMutation(materializer.Remove, []expr.Value{expr.TextOf(name)})
+	m, err := t.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(name)})
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	m.Miss = materializer.Skip
+	m.Miss = catalog.Skip
 	return m
 }
 
 // scribble writes n random upserts and removals over few keys.
-func (r *rig) scribble(rng *rand.Rand, t *materializer.Table, n int) {
+func (r *rig) scribble(rng *rand.Rand, t *catalog.Table, n int) {
 	r.t.Helper()
 	for range n {
 		name := fmt.Sprintf("%c%d", rune('a'+rng.IntN(r.letters)), rng.IntN(20))
@@ -186,7 +187,7 @@ func (r *rig) scribble(rng *rand.Rand, t *materializer.Table, n int) {
 // check proves what a table's manifest promises: every flushed change is in exactly one file and
 // equal to the log's, the files' ranges and checksums hold, the superseded offsets are those of a
 // model, and the store has no other files.
-func (r *rig) check(t *materializer.Table) *manifest.Manifest {
+func (r *rig) check(t *catalog.Table) *manifest.Manifest {
 	r.t.Helper()
 	v := r.view()
 	m := r.manifest(t)
@@ -223,14 +224,14 @@ func (r *rig) checkSuperseded(m *manifest.Manifest, p log.Partition) {
 	records := r.mu.records[p][:m.Flushed[p.ID]]
 	r.mu.Unlock()
 	for _, rec := range records {
-		c, err := materializer.DecodeChange(rec)
+		c, err := row.DecodeChange(rec)
 		if err != nil {
 			r.t.Fatal(err)
 		}
 		if c.HasPrevious {
 			want.Add(uint64(c.Previous))
 		}
-		if c.Op == materializer.RowDeleted {
+		if c.Op == row.Deleted {
 			want.Add(uint64(c.Offset))
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // router decodes changes and sends each to the file of its shard.
@@ -42,11 +42,11 @@ func (r *router) records(rs []log.Record, end log.Offset) (int, error) {
 }
 
 func (r *router) record(rec *log.Record) error {
-	c, err := materializer.DecodeChange(*rec)
+	c, err := row.DecodeChange(*rec)
 	if err != nil {
 		return fmt.Errorf("decode change: %w", err)
 	}
-	if c.Op == materializer.RowDeleted {
+	if c.Op == row.Deleted {
 		r.superseded.add(c.Partition.ID, c.Offset)
 	}
 	if c.HasPrevious {
@@ -63,8 +63,8 @@ func (r *router) record(rec *log.Record) error {
 }
 
 // imageOf returns the row that a file has of a change: of a deleted one that which was.
-func imageOf(c *materializer.Change) []byte {
-	if c.Op == materializer.RowDeleted {
+func imageOf(c *row.Change) []byte {
+	if c.Op == row.Deleted {
 		return c.Old
 	}
 	return c.New
@@ -78,7 +78,7 @@ type sharder struct {
 
 // shard returns the shard of a row, by its first key column, or by the partition for a stream
 // without key. It may be valid until the next call only.
-func (r *sharder) shard(row materializer.Row, p log.PartitionID) string {
+func (r *sharder) shard(row row.Row, p log.PartitionID) string {
 	if key := r.plan.table.Schema().Key; len(key) > 0 {
 		return r.plan.strategy.ShardKey(r.text(row.Column(key[0])))
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // progressInterval is how often a job writes its progress to system.jobs.
@@ -75,19 +76,19 @@ func (r *runner) tell() { r.flusher.actor.mailbox <- jobStatus{job: r.job, statu
 func (f *Flusher) record(ctx context.Context, s *Status) error {
 	m, err := f.statusMutation(s)
 	if err == nil {
-		_, err = f.options.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: []materializer.Mutation{m}})
+		_, err = f.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
 	}
 	return err
 }
 
 // statusMutation puts s into system.jobs.
-func (f *Flusher) statusMutation(s *Status) (m materializer.Mutation, err error) {
+func (f *Flusher) statusMutation(s *Status) (m catalog.Mutation, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return m, fmt.Errorf("open view: %w", err)
 	}
 	defer closeView(v, &err)
-	return s.mutation(v.Catalog().TableByID(materializer.SystemJobs))
+	return s.mutation(v.Catalog().TableByID(catalog.SystemJobs))
 }
 
 // progress notes how far the job is. It writes to system.jobs at most every progressInterval; that

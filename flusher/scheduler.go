@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -91,7 +92,7 @@ func (s *scheduler) check(ctx context.Context) error {
 func (f *Flusher) full() bool { return f.options.Room() != nil }
 
 // due lists the tables to flush and tells the catalog's version.
-func (s *scheduler) due() (due []*materializer.Table, catalog uint64, err error) {
+func (s *scheduler) due() (due []*catalog.Table, cat uint64, err error) {
 	v, err := s.flusher.options.State.View()
 	if err != nil {
 		return nil, 0, fmt.Errorf("open view: %w", err)
@@ -100,7 +101,7 @@ func (s *scheduler) due() (due []*materializer.Table, catalog uint64, err error)
 	seen, before := map[log.TableID]time.Time{}, s.idle
 	s.idle = map[log.TableID]log.Offset{}
 	for _, t := range v.Catalog().AllTables() {
-		if t.ID < materializer.FirstUserTable {
+		if t.ID < catalog.FirstUserTable {
 			continue
 		}
 		if end, ok := before[t.ID]; ok && end == s.end(t) {
@@ -120,14 +121,14 @@ func (s *scheduler) due() (due []*materializer.Table, catalog uint64, err error)
 }
 
 // end adds up where the partitions of t end in the log.
-func (s *scheduler) end(t *materializer.Table) (sum log.Offset) {
+func (s *scheduler) end(t *catalog.Table) (sum log.Offset) {
 	for i := range t.Partitions {
 		sum += s.flusher.options.Log.End(log.Partition{Table: t.ID, ID: log.PartitionID(i)})
 	}
 	return sum
 }
 
-func (s *scheduler) isDue(v *materializer.View, t *materializer.Table, seen map[log.TableID]time.Time) (bool, error) {
+func (s *scheduler) isDue(v *materializer.View, t *catalog.Table, seen map[log.TableID]time.Time) (bool, error) {
 	u, err := s.unflushed(v, t)
 	if err == nil && u.rows == 0 {
 		s.idle[t.ID] = u.end
@@ -161,7 +162,7 @@ type unflushed struct {
 	from  log.Offset
 }
 
-func (s *scheduler) unflushed(v *materializer.View, t *materializer.Table) (unflushed, error) {
+func (s *scheduler) unflushed(v *materializer.View, t *catalog.Table) (unflushed, error) {
 	var u unflushed
 	ends, err := manifest.Ends(v, t)
 	if err != nil {

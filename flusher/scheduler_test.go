@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/limit"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func newManualClock() *clock.Manual { return clock.NewManual(time.Unix(1_700_000_000, 0)) }
@@ -129,7 +129,7 @@ func TestSchedulerFlushesAndForgets(t *testing.T) {
 	})
 }
 
-func flushNumber(t *testing.T, r *rig, table *materializer.Table) int64 {
+func flushNumber(t *testing.T, r *rig, table *catalog.Table) int64 {
 	t.Helper()
 	jobs := r.jobs()
 	for _, s := range jobs {

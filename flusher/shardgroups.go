@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // shardGroups says which shards share a file. If the table names a strategy, each shard has its own
@@ -83,7 +83,7 @@ func (f *Flusher) sample(p *plan) (map[string]int, error) {
 				return nil, fmt.Errorf("look into the log of partition %d: %w", id, err)
 			}
 			for _, r := range records {
-				c, err := materializer.DecodeChange(r)
+				c, err := row.DecodeChange(r)
 				if err != nil {
 					return nil, fmt.Errorf("decode change: %w", err)
 				}

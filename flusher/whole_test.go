@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -72,9 +73,9 @@ func (n *node) close() {
 	}
 }
 
-func (n *node) write(ms ...materializer.Mutation) {
+func (n *node) write(ms ...catalog.Mutation) {
 	n.t.Helper()
-	if _, err := n.writer.Write(n.t.Context(), &materializer.Batch{Mutations: ms}); err != nil {
+	if _, err := n.writer.Write(n.t.Context(), &catalog.Batch{Mutations: ms}); err != nil {
 		n.t.Error(err)
 	}
 }
@@ -86,7 +87,7 @@ func TestWholeWay(t *testing.T) {
 	dir := t.TempDir()
 	n := openNode(t, dir)
 	def := people(3)
-	def.Namespace = materializer.DefaultNamespace
+	def.Namespace = catalog.DefaultNamespace
 	created, ms, err := n.m.Catalog().CreateTable(def, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -126,18 +127,18 @@ func TestWholeWay(t *testing.T) {
 }
 
 // churn writes batches of random changes.
-func (n *node) churn(t *materializer.Table, rng *rand.Rand, batches int) {
+func (n *node) churn(t *catalog.Table, rng *rand.Rand, batches int) {
 	for range batches {
-		var ms []materializer.Mutation
+		var ms []catalog.Mutation
 		for range 20 {
 			name := fmt.Sprintf("%c%d", rune('a'+rng.IntN(26)), rng.IntN(10))
-			var m materializer.Mutation
+			var m catalog.Mutation
 			var err error
 			if rng.IntN(4) == 0 {
-				m, err = t.KeyMutation(materializer.Remove, []expr.Value{expr.TextOf(name)})
-				m.Miss = materializer.Skip
+				m, err = t.KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(name)})
+				m.Miss = catalog.Skip
 			} else {
-				m, err = t.RowMutation(materializer.Upsert, []expr.Value{expr.TextOf(name), expr.IntOf(expr.BigInt, rng.Int64()), expr.TextOf("x")})
+				m, err = t.RowMutation(catalog.Upsert, []expr.Value{expr.TextOf(name), expr.IntOf(expr.BigInt, rng.Int64()), expr.TextOf("x")})
 			}
 			if err != nil {
 				n.t.Error(err)
@@ -148,7 +149,7 @@ func (n *node) churn(t *materializer.Table, rng *rand.Rand, batches int) {
 	}
 }
 
-func (n *node) currentRows(v *materializer.View, t *materializer.Table) []string {
+func (n *node) currentRows(v *materializer.View, t *catalog.Table) []string {
 	n.t.Helper()
 	var rows []string
 	for p := range t.Partitions {

@@ -40,10 +40,10 @@ func MakeDataDir(dir string) error {
 // The node would take itself for a new one, and would remove or overwrite them.
 func (g *group) refuseBareSegments() error {
 	o := &g.log.options
-	if _, err := o.FS.Stat(o.FS.PathJoin(g.dir, "floor")); !oserror.IsNotExist(err) {
+	if _, err := o.FS.Stat(o.FS.PathJoin(g.dir, progressFileName)); !oserror.IsNotExist(err) {
 		return nil // openProgress reports any other error
 	}
-	if raft, _ := os.ReadDir(filepath.Join(o.Dir, "raft")); len(raft) > 0 {
+	if raft, _ := os.ReadDir(filepath.Join(o.Dir, raftDir)); len(raft) > 0 {
 		return nil
 	}
 	partitions, err := g.store.listPartitions()

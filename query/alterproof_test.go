@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 const alteredTable = `CREATE TABLE u (id INT PRIMARY KEY, a INT, b TEXT, qty INT CONSTRAINT q CHECK (qty > 0 AND length(qty::TEXT) < 3));
@@ -90,13 +90,13 @@ func TestGuardsOfAnEndedStatementAreRemoved(t *testing.T) {
 	table, err := c.Table("default", "u")
 	s.must(err)
 	a := table.Alter()
-	s.must(a.AddCheck(materializer.Constraint{
+	s.must(a.AddCheck(catalog.Constraint{
 		Name: "_a0", Expr: expr.Encode(expr.Literal{Value: expr.BoolOf(false)}), Unproven: true,
-		Guard: &materializer.Guard{Node: s.log.Node(), Statement: "_a", Name: "q"},
+		Guard: &catalog.Guard{Node: s.log.Node(), Statement: "_a", Name: "q"},
 	}))
 	guard, err := c.ReplaceTable(a.Table(), 0)
 	s.must(err)
-	_, err = s.writer.Write(as("root"), &materializer.Batch{Caller: "root", Mutations: guard})
+	_, err = s.writer.Write(as("root"), &catalog.Batch{Caller: "root", Mutations: guard})
 	s.must(err)
 	s.eventually(func() bool {
 		return s.Run(as("root"), Request{SQL: "INSERT INTO u VALUES (1)"}, drop{}) == nil

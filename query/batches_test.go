@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )
 
@@ -169,10 +169,10 @@ func (s *stack) mirrored(name string) (read func(aggregate string, between ...fu
 	s.must(err)
 	mirrors := duck.NewMirrors(db, s.log, s.state, slog.New(slog.DiscardHandler))
 	read = func(aggregate string, between ...func()) (string, error) {
-		catalog := s.state.Catalog()
-		table, err := catalog.Table("default", name)
+		cat := s.state.Catalog()
+		table, err := cat.Table("default", name)
 		s.must(err)
-		snap, err := mirrors.Open(s.Context(), duck.Read{Tables: []*materializer.Table{table}, Caller: identity.Root, Catalog: catalog.Version(), Text: "k"})
+		snap, err := mirrors.Open(s.Context(), duck.Read{Tables: []*catalog.Table{table}, Caller: identity.Root, Catalog: cat.Version(), Text: "k"})
 		s.must(err)
 		defer snap.Close()
 		for _, f := range between {

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -35,7 +35,7 @@ func (s *stack) interrupted(sql, other string) (rows string, runs int, err error
 	s.must(err)
 	ctx := as("u")
 	x := transaction{
-		call: &call.Call{Caller: identity.Caller{Name: "u"}, Namespace: materializer.DefaultNamespace, IDs: s.IDs}, pieces: pieces, last: 2,
+		call: &call.Call{Caller: identity.Caller{Name: "u"}, Namespace: catalog.DefaultNamespace, IDs: s.IDs}, pieces: pieces, last: 2,
 	}
 	var out collect
 	err = s.writes.Transact(ctx, write.Script{

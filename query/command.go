@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -57,7 +57,7 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 		return nil
 	}
 	unknown := problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("SELECT * FROM system.jobs lists all jobs")
-	t := e.Materializer.Catalog().TableByID(materializer.SystemJobs)
+	t := e.Materializer.Catalog().TableByID(catalog.SystemJobs)
 	partition, key, err := access.AddressOf(t, []expr.Value{expr.TextOf(id)})
 	if err != nil {
 		return unknown

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/define"
@@ -31,7 +32,7 @@ import (
 // Jobs is what the engine needs of the flusher.
 type Jobs interface {
 	// Flush starts a flush of t, or answers with the one that runs. It returns the job's id.
-	Flush(ctx context.Context, t *materializer.Table) (string, error)
+	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	// Kill cancels a job; *problem.Error UnknownJob.
 	Kill(ctx context.Context, id string) error
 }
@@ -42,7 +43,7 @@ type Options struct {
 	Materializer *materializer.Materializer // required
 	Writer       *materializer.Writer       // required
 	// for generated ids; one generator a node, default that of node 1
-	IDs *materializer.IDs
+	IDs *catalog.IDs
 	// may be set later by SetJobs, if the flusher is made after the engine
 	Jobs Jobs
 	// required: data files' paths are relative to it
@@ -85,7 +86,7 @@ type Options struct {
 	Storages func() []Storage
 	// of system.subscriptions; likewise
 	Subscriptions func() []Subscription
-	// of CREATE TABLE, default materializer.DefaultPartitions
+	// of CREATE TABLE, default catalog.DefaultPartitions
 	DefaultPartitions int
 	// why a table cannot have it; default it can have any
 	CheckSharding func(strategy string) error
@@ -93,7 +94,7 @@ type Options struct {
 
 func (o *Options) setDefaults() {
 	if o.IDs == nil {
-		o.IDs = materializer.NewIDs(1)
+		o.IDs = catalog.NewIDs(1)
 	}
 	if o.Clock == nil {
 		o.Clock = clock.System{}
@@ -111,7 +112,7 @@ func (o *Options) setDefaults() {
 		o.RegistrationTTL = 30 * time.Minute
 	}
 	if o.DefaultPartitions <= 0 {
-		o.DefaultPartitions = materializer.DefaultPartitions
+		o.DefaultPartitions = catalog.DefaultPartitions
 	}
 }
 
@@ -196,7 +197,7 @@ func (e *Engine) Policies() *policy.Engine { return e.policies }
 
 // Write writes rows for the caller of ctx as the row policies of their tables allow it. It does what
 // materializer.Writer.Write does for callers who are not subject to policies.
-func (e *Engine) Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (e *Engine) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return materializer.WriteReceipt{}, problem.New(problem.Forbidden, "the request has no caller")
@@ -207,7 +208,7 @@ func (e *Engine) Write(ctx context.Context, b *materializer.Batch) (materializer
 
 // WriteAll does for batches of one table what Write does for one batch, and
 // materializer.Writer.WriteAll for callers who are not subject to policies.
-func (e *Engine) WriteAll(ctx context.Context, batches []*materializer.Batch, o log.ProposeOptions) ([]materializer.Written, error) {
+func (e *Engine) WriteAll(ctx context.Context, batches []*catalog.Batch, o log.ProposeOptions) ([]materializer.Written, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return nil, problem.New(problem.Forbidden, "the request has no caller")

@@ -13,7 +13,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 func integerParam(n int) expr.Value { return expr.IntOf(expr.Integer, int64(n)) }
@@ -230,15 +231,15 @@ func TestFilesOfOlderSchemas(t *testing.T) {
 	s.must(err)
 	next := *table
 	old := table.Schema()
-	next.Versions = append(append([]*materializer.Schema{}, table.Versions...), &materializer.Schema{Version: 2, Key: []int{0}, Columns: []materializer.Column{
+	next.Versions = append(append([]*row.Schema{}, table.Versions...), &row.Schema{Version: 2, Key: []int{0}, Columns: []row.Column{
 		old.Columns[0],
 		{ID: 2, Name: "wide", Type: expr.Type{Kind: expr.BigInt}},
-		{ID: 9, Name: "added", Type: expr.Type{Kind: expr.Text}, Default: &materializer.Default{Literal: expr.AppendValue(nil, expr.TextOf("d"))}},
+		{ID: 9, Name: "added", Type: expr.Type{Kind: expr.Text}, Default: &row.Default{Literal: expr.AppendValue(nil, expr.TextOf("d"))}},
 		{ID: 10, Name: "b", Type: expr.Type{Kind: expr.Integer}},
 	}})
 	ms, err := s.state.Catalog().ReplaceTable(&next, 1)
 	s.must(err)
-	_, err = s.writer.Write(as("root"), &materializer.Batch{Mutations: ms})
+	_, err = s.writer.Write(as("root"), &catalog.Batch{Mutations: ms})
 	s.must(err)
 	s.exec("INSERT INTO t VALUES (4, 5000000000, 'new', 7)")
 	const want = "1 | 10 | d | NULL\n2 | 20 | d | NULL\n3 | 30 | d | NULL\n4 | 5000000000 | new | 7\n"

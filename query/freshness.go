@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -73,8 +73,8 @@ func (e *Engine) outdatesWrites(statement parse.Statement) bool {
 }
 
 // restrictsRoles reports whether a restrictive policy names a role. A new member of that role loses rows.
-func restrictsRoles(c *materializer.Catalog) bool {
-	return slices.ContainsFunc(c.Tables(), func(t *materializer.Table) bool {
+func restrictsRoles(c *catalog.Catalog) bool {
+	return slices.ContainsFunc(c.Tables(), func(t *catalog.Table) bool {
 		return slices.ContainsFunc(c.Rights().Policies(t.ID), func(p *rights.Policy) bool {
 			return p.Restrictive && len(p.To) > 0
 		})

@@ -8,18 +8,20 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // cutOff changes the catalog and tells no other Raft group, as if the node had stopped in between.
-func (s *stack) cutOff(ms []materializer.Mutation, err error) {
+func (s *stack) cutOff(ms []catalog.Mutation, err error) {
 	s.Helper()
 	s.must(err)
-	_, err = materializer.NewWriter(s.log).Write(context.Background(), &materializer.Batch{Mutations: ms})
+	_, err = materializer.NewWriter(s.log).Write(context.Background(), &catalog.Batch{Mutations: ms})
 	s.must(err)
 }
 
 // table returns a table that does not live in the first group.
-func (s *stack) table(name string) *materializer.Table {
+func (s *stack) table(name string) *catalog.Table {
 	s.Helper()
 	t, err := s.state.Catalog().Table("default", name)
 	s.must(err)
@@ -51,8 +53,8 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 	s.exec("INSERT INTO u VALUES (1, 'one')")
 
 	wider := *u
-	added := materializer.Column{ID: 3, Name: "n", Type: expr.Type{Kind: expr.BigInt}}
-	wider.Versions = append(wider.Versions[:1:1], &materializer.Schema{Version: 2, Columns: append(u.Schema().Columns[:2:2], added), Key: u.Schema().Key})
+	added := row.Column{ID: 3, Name: "n", Type: expr.Type{Kind: expr.BigInt}}
+	wider.Versions = append(wider.Versions[:1:1], &row.Schema{Version: 2, Columns: append(u.Schema().Columns[:2:2], added), Key: u.Schema().Key})
 	ms, err = s.state.Catalog().ReplaceTable(&wider, 2)
 	s.cutOff(ms, err)
 	s.exec("INSERT INTO u VALUES (2, 'two', 22)")
@@ -60,7 +62,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 		t.Errorf("after a column was added:\n%s", got)
 	}
 
-	late, err := u.RowMutation(materializer.Insert, []expr.Value{expr.IntOf(expr.BigInt, 3), expr.TextOf("late")})
+	late, err := u.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.BigInt, 3), expr.TextOf("late")})
 	s.must(err)
 	ms, err = s.state.Catalog().DropTable(s.table("u"))
 	s.cutOff(ms, err)
@@ -73,7 +75,7 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 	if !dropped || s.state.Exists(u.ID) {
 		t.Error("its group keeps it")
 	}
-	if _, err := s.writer.Write(context.Background(), &materializer.Batch{Mutations: []materializer.Mutation{late}}); !problem.Is(err, problem.UnknownTable) {
+	if _, err := s.writer.Write(context.Background(), &catalog.Batch{Mutations: []catalog.Mutation{late}}); !problem.Is(err, problem.UnknownTable) {
 		t.Errorf("a write that comes late: %v", err)
 	}
 }
@@ -82,15 +84,15 @@ func TestChangesOfTheCatalogCutOffBetweenGroups(t *testing.T) {
 func TestWritesToTablesOfSeveralGroups(t *testing.T) {
 	s := openGroups(t, 2)
 	s.exec("CREATE TABLE a (id BIGINT PRIMARY KEY); CREATE TABLE b (id BIGINT PRIMARY KEY); CREATE TABLE c (id BIGINT PRIMARY KEY)")
-	row := func(name string, id int64) materializer.Mutation {
+	row := func(name string, id int64) catalog.Mutation {
 		table, err := s.state.Catalog().Table("default", name)
 		s.must(err)
-		m, err := table.RowMutation(materializer.Insert, []expr.Value{expr.IntOf(expr.BigInt, id)})
+		m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.BigInt, id)})
 		s.must(err)
 		return m
 	}
-	write := func(ms ...materializer.Mutation) error {
-		_, err := s.writer.Write(context.Background(), &materializer.Batch{Mutations: ms})
+	write := func(ms ...catalog.Mutation) error {
+		_, err := s.writer.Write(context.Background(), &catalog.Batch{Mutations: ms})
 		return err
 	}
 	if err := write(row("a", 1), row("b", 1)); !problem.Is(err, problem.NotAtomic) || problem.As(err).Hint == "" {

@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -74,7 +74,7 @@ func newIsolated(t *testing.T) *isolated {
 		s.shrink()
 		w := newTempered(s, temper{name: hot})
 		p.worlds[i] = w
-		s.grant(rights.Everybody, materializer.DefaultNamespace, identity.Select|identity.Write|identity.Subscribe)
+		s.grant(rights.Everybody, catalog.DefaultNamespace, identity.Select|identity.Write|identity.Subscribe)
 		s.exec(`CREATE TABLE u (k INTEGER PRIMARY KEY, n INTEGER, body TEXT, room INTEGER) WITH (type = 'user', partitions = 1);
 			CREATE TABLE d (k INTEGER PRIMARY KEY, n INTEGER, body TEXT, room INTEGER, owner TEXT DEFAULT current_user_id());
 			CREATE TABLE members (member TEXT, room INTEGER, PRIMARY KEY (member, room));
@@ -199,7 +199,7 @@ func (p *isolated) readKeys(t *testing.T) {
 			for _, table := range []string{"u", "d"} {
 				var told [2]string
 				for i, w := range p.worlds {
-					row, err := w.Lookup(as("ann"), materializer.DefaultNamespace, table, key, log.Position{})
+					row, err := w.Lookup(as("ann"), catalog.DefaultNamespace, table, key, log.Position{})
 					if told[i] = fmt.Sprint(row.Values); err != nil {
 						told[i] = printError(err)
 					}

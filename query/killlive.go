@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define"
@@ -26,16 +26,16 @@ func (e *Engine) killLiveQuery(ctx context.Context, st call.Statement, once writ
 	if err != nil {
 		return Summary{}, err
 	}
-	m, err := e.Materializer.Catalog().TableByID(materializer.SystemLiveQueries).KeyMutation(materializer.Remove, []expr.Value{expr.TextOf(key)})
+	m, err := e.Materializer.Catalog().TableByID(catalog.SystemLiveQueries).KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(key)})
 	if err != nil {
 		return Summary{}, err
 	}
-	m.Miss = materializer.Skip
+	m.Miss = catalog.Skip
 	if !st.Caller.Admin {
 		m.Where = expr.Binary{Op: "=", L: expr.Column{Name: "owner"}, R: expr.Literal{Value: expr.TextOf(st.Caller.Name)}}
 	}
 	b := once.Batch(st.Call)
-	b.Mutations = []materializer.Mutation{m}
+	b.Mutations = []catalog.Mutation{m}
 	receipt, err := e.Writer.Write(ctx, &b)
 	if err != nil {
 		return Summary{}, err

@@ -2,7 +2,7 @@ package query
 
 import (
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -10,7 +10,7 @@ import (
 // mayKnow returns an error if a definition is about something that the caller may not know of. It
 // comes before all others, which would tell whether that exists. Statements that make something new
 // ask for CREATE on its schema first.
-func mayKnow(c *materializer.Catalog, st call.Statement, statement parse.Statement) error {
+func mayKnow(c *catalog.Catalog, st call.Statement, statement parse.Statement) error {
 	if st.Caller.Admin {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -15,7 +16,7 @@ import (
 // Table returns a table of the newest catalog on which the caller of ctx has each of the rights in
 // a. If it is not there, a node that lags first catches up with everything that was acknowledged.
 // The error is a *problem.Error.
-func (e *Engine) Table(ctx context.Context, a identity.Access, namespace, table string) (*materializer.Table, error) {
+func (e *Engine) Table(ctx context.Context, a identity.Access, namespace, table string) (*catalog.Table, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return nil, problem.New(problem.Forbidden, "the request has no caller")
@@ -29,7 +30,7 @@ func (e *Engine) Table(ctx context.Context, a identity.Access, namespace, table 
 
 // TableColumns is Table for code that checks each column with the result: the caller may have the
 // rights on some columns only.
-func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace, table string) (*materializer.Table, *materializer.ColumnRights, error) {
+func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace, table string) (*catalog.Table, *catalog.ColumnRights, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return nil, nil, problem.New(problem.Forbidden, "the request has no caller")
@@ -39,7 +40,7 @@ func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace,
 }
 
 // Writable is TableColumns for a write, which must check the permit before each batch.
-func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*materializer.Table, *materializer.ColumnRights, *policy.Permit, error) {
+func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Table, *catalog.ColumnRights, *policy.Permit, error) {
 	if err := e.refreshCatalog(ctx, &caller); err != nil {
 		return nil, nil, nil, err
 	}
@@ -51,9 +52,9 @@ func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identit
 }
 
 // tableFor is TableColumns, and also returns the catalog that has decided.
-func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*materializer.Catalog, *materializer.Table, *materializer.ColumnRights, error) {
+func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Catalog, *catalog.Table, *catalog.ColumnRights, error) {
 	for caughtUp := false; ; caughtUp = true {
-		var may *materializer.ColumnRights
+		var may *catalog.ColumnRights
 		c := e.Materializer.Catalog()
 		t, err := c.Table(namespace, table)
 		if err != nil {
@@ -83,13 +84,13 @@ func (e *Engine) Lookup(ctx context.Context, namespace, table string, key []expr
 
 // LookupIn is Lookup in a table that TableColumns has returned for Select. The caller must be allowed
 // to read the key, and the row has the columns that it may read.
-func (e *Engine) LookupIn(ctx context.Context, t *materializer.Table, may *materializer.ColumnRights, key []expr.Value) (Row, error) {
+func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *catalog.ColumnRights, key []expr.Value) (Row, error) {
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return Row{}, problem.New(problem.Forbidden, "the request has no caller")
 	}
 	var err error
-	if t.Kind == materializer.Stream {
+	if t.Kind == catalog.Stream {
 		return Row{}, problem.New(problem.Unsupported, "%s is a stream: its rows cannot be read by key", t.QualifiedName())
 	}
 	for _, k := range t.Schema().Key {
@@ -113,9 +114,9 @@ func (e *Engine) LookupIn(ctx context.Context, t *materializer.Table, may *mater
 }
 
 // completeKey casts the key's values and puts the caller before a user table's own columns.
-func completeKey(caller identity.Caller, t *materializer.Table, key []expr.Value) ([]expr.Value, error) {
+func completeKey(caller identity.Caller, t *catalog.Table, key []expr.Value) ([]expr.Value, error) {
 	s := t.Schema()
-	if t.Kind == materializer.User && len(key) == len(s.Key)-1 {
+	if t.Kind == catalog.User && len(key) == len(s.Key)-1 {
 		key = append([]expr.Value{expr.TextOf(caller.Name)}, key...)
 	}
 	if len(key) != len(s.Key) {
@@ -133,14 +134,14 @@ func completeKey(caller identity.Caller, t *materializer.Table, key []expr.Value
 		}
 		out[i] = w
 	}
-	if t.Kind == materializer.User && !caller.AllRows && out[0].Str() != caller.Name {
+	if t.Kind == catalog.User && !caller.AllRows && out[0].Str() != caller.Name {
 		return nil, problem.New(problem.Forbidden, "these are the rows of another user")
 	}
 	return out, nil
 }
 
 // row reads a row that the caller may see by its key.
-func (e *Engine) row(t *materializer.Table, may *materializer.ColumnRights, key []expr.Value, seen *policy.Bound) (Row, error) {
+func (e *Engine) row(t *catalog.Table, may *catalog.ColumnRights, key []expr.Value, seen *policy.Bound) (Row, error) {
 	p, raw, err := access.AddressOf(t, key)
 	if err != nil {
 		return Row{}, err

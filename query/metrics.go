@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/describe"
 )
@@ -38,7 +38,7 @@ func (e *Engine) countBatched(ahead bool, changes int) {
 }
 
 // caches gives the rows of system.caches.
-func (e *Engine) caches(c *materializer.Catalog) []describe.Cache {
+func (e *Engine) caches(c *catalog.Catalog) []describe.Cache {
 	return []describe.Cache{
 		{Name: "plans", Entries: e.reads.Plans.Len(), Capacity: e.MaxPlans, Counts: &e.reads.Plans.Counts},
 		{Name: "past results", Counts: &past},

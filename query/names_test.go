@@ -7,7 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Earlier releases allowed two columns whose names differ only in case. Each keeps its exact name.
@@ -15,14 +16,14 @@ func TestColumnsThatDifferOnlyInCase(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)
 	integer := expr.Type{Kind: expr.Integer}
-	_, create, err := s.state.Catalog().CreateTable(&materializer.Table{
-		Namespace: materializer.DefaultNamespace, Name: "t", Versions: []*materializer.Schema{{
+	_, create, err := s.state.Catalog().CreateTable(&catalog.Table{
+		Namespace: catalog.DefaultNamespace, Name: "t", Versions: []*row.Schema{{
 			Version: 1, Key: []int{0},
-			Columns: []materializer.Column{{Name: "id", Type: integer}, {Name: "A", Type: integer}, {Name: "a", Type: integer}},
+			Columns: []row.Column{{Name: "id", Type: integer}, {Name: "A", Type: integer}, {Name: "a", Type: integer}},
 		}},
 	}, 0)
 	s.must(err)
-	_, err = s.writer.Write(context.Background(), &materializer.Batch{Mutations: create})
+	_, err = s.writer.Write(context.Background(), &catalog.Batch{Mutations: create})
 	s.must(err)
 
 	s.exec(`INSERT INTO t (id, a, "A") VALUES (1, 2, 3); UPDATE t SET a = a * 10, "A" = "A" * 100 WHERE id = 1`)

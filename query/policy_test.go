@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // openChat has rooms, who is in them, and messages in them.
@@ -145,25 +145,25 @@ func TestRowsKeepToPolicies(t *testing.T) {
 	s.exec("CREATE POLICY p ON messages USING (author = current_user_id())")
 	table, err := s.state.Catalog().Table("default", "messages")
 	s.must(err)
-	draft := func(op materializer.MutationOp, id int64, author string) materializer.Mutation {
-		m, _, err := materializer.NewDrafter(table, identity.Caller{Name: "ann"}, 0, materializer.NewIDs(1)).
+	draft := func(op catalog.MutationOp, id int64, author string) catalog.Mutation {
+		m, _, err := catalog.NewDrafter(table, identity.Caller{Name: "ann"}, 0, catalog.NewIDs(1)).
 			Put(op, []expr.Value{expr.IntOf(expr.BigInt, id), {}, expr.TextOf(author), expr.TextOf("new")}, []bool{true, true, true, true})
 		s.must(err)
 		return m
 	}
 	for _, c := range []struct {
 		name      string
-		mutations []materializer.Mutation
+		mutations []catalog.Mutation
 		code      problem.Code
 	}{
-		{"an own row replaces an own row", []materializer.Mutation{draft(materializer.Upsert, 1, "ann")}, ""},
-		{"a new row", []materializer.Mutation{draft(materializer.Upsert, 10, "ann"), draft(materializer.Upsert, 10, "ann"), draft(materializer.Insert, 11, "ann")}, ""},
-		{"a row of eve's is replaced", []materializer.Mutation{draft(materializer.Upsert, 2, "ann")}, problem.Forbidden},
-		{"a row for eve", []materializer.Mutation{draft(materializer.Insert, 12, "ann"), draft(materializer.Insert, 13, "eve")}, problem.Forbidden},
-		{"a row becomes eve's", []materializer.Mutation{draft(materializer.Upsert, 1, "eve")}, problem.Forbidden},
-		{"eve has the key", []materializer.Mutation{draft(materializer.Insert, 3, "ann")}, problem.DuplicateKey},
+		{"an own row replaces an own row", []catalog.Mutation{draft(catalog.Upsert, 1, "ann")}, ""},
+		{"a new row", []catalog.Mutation{draft(catalog.Upsert, 10, "ann"), draft(catalog.Upsert, 10, "ann"), draft(catalog.Insert, 11, "ann")}, ""},
+		{"a row of eve's is replaced", []catalog.Mutation{draft(catalog.Upsert, 2, "ann")}, problem.Forbidden},
+		{"a row for eve", []catalog.Mutation{draft(catalog.Insert, 12, "ann"), draft(catalog.Insert, 13, "eve")}, problem.Forbidden},
+		{"a row becomes eve's", []catalog.Mutation{draft(catalog.Upsert, 1, "eve")}, problem.Forbidden},
+		{"eve has the key", []catalog.Mutation{draft(catalog.Insert, 3, "ann")}, problem.DuplicateKey},
 	} {
-		_, err := s.Write(as("ann"), &materializer.Batch{Caller: "ann", Mutations: c.mutations})
+		_, err := s.Write(as("ann"), &catalog.Batch{Caller: "ann", Mutations: c.mutations})
 		if c.code == "" && err != nil || c.code != "" && !problem.Is(err, c.code) {
 			t.Errorf("%s: %v", c.name, err)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -24,9 +24,9 @@ func (s *stack) storeLegacyPolicy(table, name, using string) {
 	}
 	row, err := p.Row()
 	s.must(err)
-	m, err := c.TableByID(materializer.SystemPolicies).RowMutation(materializer.Insert, row)
+	m, err := c.TableByID(catalog.SystemPolicies).RowMutation(catalog.Insert, row)
 	s.must(err)
-	_, err = s.writer.Write(as("root"), &materializer.Batch{Mutations: []materializer.Mutation{m}})
+	_, err = s.writer.Write(as("root"), &catalog.Batch{Mutations: []catalog.Mutation{m}})
 	s.must(err)
 }
 

@@ -11,7 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/indexing"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // rangeColumn is a column of the random table and constants to compare it with.
@@ -211,7 +213,7 @@ func TestIndexStatements(t *testing.T) {
 	if got := c.results[0].lines(); got != "43\n33\n" {
 		t.Errorf("ann sees %q", got)
 	}
-	if table, _ := s.state.Catalog().Table("default", "notes"); len(table.Indexes) != 1 || !table.Indexes[0].Ready || table.Kind != materializer.User {
+	if table, _ := s.state.Catalog().Table("default", "notes"); len(table.Indexes) != 1 || !table.Indexes[0].Ready || table.Kind != catalog.User {
 		t.Errorf("indexes %+v", table.Indexes)
 	}
 }
@@ -226,16 +228,16 @@ func TestIndexBuildGoesOn(t *testing.T) {
 	c := s.state.Catalog()
 	table, err := c.Table("default", "long")
 	s.must(err)
-	write := func(ms ...materializer.Mutation) {
-		_, err := s.writer.Write(t.Context(), &materializer.Batch{Mutations: ms})
+	write := func(ms ...catalog.Mutation) {
+		_, err := s.writer.Write(t.Context(), &catalog.Batch{Mutations: ms})
 		s.must(err)
 	}
 	ms, err := c.CreateIndex(table, "by_n", []string{"n"}, 1)
 	s.must(err)
 	write(ms...)
-	half, err := materializer.EncodeKey(nil, []expr.Value{integerParam(4000)})
+	half, err := row.EncodeKey(nil, []expr.Value{integerParam(4000)})
 	s.must(err)
-	write(materializer.IndexRange{Index: 1, Partition: log.Partition{Table: table.ID, ID: 1}, To: half, Rows: 1000}.Mutation())
+	write(indexing.Range{Index: 1, Partition: log.Partition{Table: table.ID, ID: 1}, To: half, Rows: 1000}.Mutation())
 	s.openEngine()
 	s.exec("UPDATE long SET n = 200 WHERE id IN (1, 2, 3, 4500, 8999)")
 	s.exec("DELETE FROM long WHERE id = 5")
@@ -251,7 +253,7 @@ func TestIndexBuildGoesOn(t *testing.T) {
 // awaitIndex returns when an index can be used.
 func (s *stack) awaitIndex(name string) {
 	changed := make(chan struct{}, 1)
-	s.state.OnCatalogChange(func(*materializer.Catalog) {
+	s.state.OnCatalogChange(func(*catalog.Catalog) {
 		select {
 		case changed <- struct{}{}:
 		default:

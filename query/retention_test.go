@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -17,7 +17,7 @@ func (s *stack) retain(name string) {
 	v, err := s.state.View()
 	s.must(err)
 	defer v.Close()
-	table, err := v.Catalog().Table(materializer.DefaultNamespace, name)
+	table, err := v.Catalog().Table(catalog.DefaultNamespace, name)
 	s.must(err)
 	ends, err := manifest.Ends(v, table)
 	s.must(err)
@@ -104,7 +104,7 @@ func TestRetentionOptionsOfATable(t *testing.T) {
 	s.exec("CREATE TABLE a (k BIGINT PRIMARY KEY) WITH (retention = '7 days', retention_bytes = '10GB')")
 	s.exec("CREATE TABLE b (k BIGINT PRIMARY KEY) WITH (retention = 'unlimited', retention_bytes = 'Unlimited')")
 	s.exec("CREATE TABLE c (k BIGINT PRIMARY KEY) WITH (retention_bytes = 1000)")
-	for name, want := range map[string]materializer.TableOptions{
+	for name, want := range map[string]catalog.TableOptions{
 		"a": {Retention: limit.Retention{Age: 7 * 24 * 3600e9, Bytes: 10e9}},
 		"b": {Retention: limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}},
 		"c": {Retention: limit.Retention{Bytes: 1000}},

@@ -15,7 +15,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // secret returns what system.credentials has under a name, which no statement can read.
@@ -24,9 +25,9 @@ func (s *stack) secret(kind credential.Kind, name string) string {
 	v, err := s.state.View()
 	s.must(err)
 	defer v.Close()
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(string(kind)), expr.TextOf(name)})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(string(kind)), expr.TextOf(name)})
 	s.must(err)
-	row, err := v.Row(v.Catalog().TableByID(materializer.SystemCredentials), 0, key)
+	row, err := v.Row(v.Catalog().TableByID(catalog.SystemCredentials), 0, key)
 	if problem.Is(err, problem.KeyNotFound) {
 		return ""
 	}

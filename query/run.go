@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -28,7 +28,7 @@ func (e *Engine) Run(ctx context.Context, r Request, out Sink) error {
 		return problem.New(problem.Forbidden, "the request has no user")
 	}
 	if r.Namespace == "" {
-		r.Namespace = materializer.DefaultNamespace
+		r.Namespace = catalog.DefaultNamespace
 	}
 	if r.Timeout <= 0 || e.StatementTimeout > 0 && r.Timeout > e.StatementTimeout {
 		r.Timeout = e.StatementTimeout
@@ -189,7 +189,7 @@ func (e *Engine) elsewhere(caller identity.Caller, text string, err error) error
 	}
 	c := e.Materializer.Catalog()
 	for _, t := range c.Tables() {
-		if t.ID >= materializer.FirstUserTable && c.Sees(caller, t) && strings.EqualFold(t.Name, names[len(names)-1]) {
+		if t.ID >= catalog.FirstUserTable && c.Sees(caller, t) && strings.EqualFold(t.Name, names[len(names)-1]) {
 			return p.WithHint("did you mean %s?", t.QualifiedName())
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -60,7 +61,7 @@ func openGroups(t testing.TB, groups int) *stack {
 	s.log, err = log.Open(ctx, log.Options{Dir: s.dir, Fold: s.state, Others: s.state.Others(), Logger: quiet})
 	s.must(err)
 	s.writer = s.state.Writer(s.log)
-	s.grant(rights.Everybody, materializer.DefaultNamespace, ordinary)
+	s.grant(rights.Everybody, catalog.DefaultNamespace, ordinary)
 	s.openEngine()
 	t.Cleanup(func() {
 		s.must(s.Close())
@@ -77,9 +78,9 @@ func (s *stack) grant(role, schema string, a identity.Access) {
 	s.Helper()
 	row, err := (&rights.Grant{Role: role, Schema: schema, Access: a, By: rights.Root}).Row()
 	s.must(err)
-	m, err := s.state.Catalog().TableByID(materializer.SystemGrants).RowMutation(materializer.Upsert, row)
+	m, err := s.state.Catalog().TableByID(catalog.SystemGrants).RowMutation(catalog.Upsert, row)
 	s.must(err)
-	_, err = s.writer.Write(context.Background(), &materializer.Batch{Mutations: []materializer.Mutation{m}})
+	_, err = s.writer.Write(context.Background(), &catalog.Batch{Mutations: []catalog.Mutation{m}})
 	s.must(err)
 }
 

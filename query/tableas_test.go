@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // TestTableAsIsUnseen: nobody finds a table that CREATE TABLE AS still fills, whatever ends the
@@ -29,7 +29,7 @@ func TestTableAsIsUnseen(t *testing.T) {
 			go func() {
 				ended <- s.Run(ctx, Request{SQL: "CREATE TABLE shop.big (PRIMARY KEY (id)) AS SELECT i AS id FROM range(10000000000) t(i)"}, &collect{})
 			}()
-			var unseen *materializer.Table
+			var unseen *catalog.Table
 			s.eventually(func() bool { unseen = unseenTable(s.state.Catalog()); return unseen != nil })
 			for _, name := range []string{"shop.big", unseen.QualifiedName()} {
 				if err := s.Run(as("root"), Request{SQL: "SELECT * FROM " + name}, &collect{}); !problem.Is(err, problem.UnknownTable) {
@@ -80,14 +80,14 @@ func TestTableOfARemovedNode(t *testing.T) {
 	items, err := s.state.Catalog().Table("default", "items")
 	s.must(err)
 	const gone = 7
-	_, ms, err := s.state.Catalog().CreateHidden(&materializer.Table{Namespace: "default", Name: "copy", Kind: materializer.Shared, Partitions: 1, Versions: items.Versions}, gone, "_left", 1)
+	_, ms, err := s.state.Catalog().CreateHidden(&catalog.Table{Namespace: "default", Name: "copy", Kind: catalog.Shared, Partitions: 1, Versions: items.Versions}, gone, "_left", 1)
 	s.must(err)
-	_, err = s.writer.Write(as("root"), &materializer.Batch{Mutations: ms})
+	_, err = s.writer.Write(as("root"), &catalog.Batch{Mutations: ms})
 	s.must(err)
 	s.eventually(func() bool { return unseenTable(s.state.Catalog()) == nil })
 }
 
-func unseenTable(c *materializer.Catalog) *materializer.Table {
+func unseenTable(c *catalog.Catalog) *catalog.Table {
 	for _, t := range c.AllTables() {
 		if t.FilledBy != 0 {
 			return t

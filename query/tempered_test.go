@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/duck"
 )
@@ -136,7 +137,7 @@ func (r *tempered) flushAll() {
 	r.must(err)
 	defer v.Close()
 	for _, t := range v.Catalog().Tables() {
-		if t.ID < materializer.FirstUserTable {
+		if t.ID < catalog.FirstUserTable {
 			continue
 		}
 		ends := map[log.Partition]log.Offset{}
@@ -160,10 +161,10 @@ func (r *tempered) touch(namespace string) {
 	r.must(err)
 	defer v.Close()
 	for _, t := range v.Catalog().Tables() {
-		if t.Namespace != namespace || t.Kind == materializer.Stream {
+		if t.Namespace != namespace || t.Kind == catalog.Stream {
 			continue
 		}
-		b := &materializer.Batch{}
+		b := &catalog.Batch{}
 		for p := range t.Partitions {
 			touch := false
 			for row, err := range v.Scan(t, log.PartitionID(p), storage.Range{}) {
@@ -181,12 +182,12 @@ func (r *tempered) touch(namespace string) {
 }
 
 // again writes a row as it is.
-func (r *tempered) again(t *materializer.Table, row materializer.KeyedRow) materializer.Mutation {
+func (r *tempered) again(t *catalog.Table, row materializer.KeyedRow) catalog.Mutation {
 	values := make([]expr.Value, len(t.Schema().Columns))
 	for i := range values {
 		values[i] = row.Row.Column(i)
 	}
-	m, err := t.RowMutation(materializer.Upsert, values)
+	m, err := t.RowMutation(catalog.Upsert, values)
 	r.must(err)
 	return m
 }

@@ -5,13 +5,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 )
 
 // CreateTopic makes a topic for the caller of ctx, who owns it. The errors of this and the next
 // methods are *problem.Error.
-func (e *Engine) CreateTopic(ctx context.Context, t materializer.TopicChange) error {
+func (e *Engine) CreateTopic(ctx context.Context, t catalog.TopicChange) error {
 	st, err := e.topicStatement(ctx, "CREATE TOPIC "+t.Name)
 	if err != nil {
 		return err
@@ -20,7 +20,7 @@ func (e *Engine) CreateTopic(ctx context.Context, t materializer.TopicChange) er
 }
 
 // AlterTopic changes a topic that the caller of ctx owns.
-func (e *Engine) AlterTopic(ctx context.Context, name string, dryRun bool, change func(*materializer.TopicChange) error) error {
+func (e *Engine) AlterTopic(ctx context.Context, name string, dryRun bool, change func(*catalog.TopicChange) error) error {
 	st, err := e.topicStatement(ctx, "ALTER TOPIC "+name)
 	if err != nil {
 		return err

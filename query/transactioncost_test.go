@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
 )
@@ -61,13 +61,13 @@ func TestQueriesGetTheChangesWithinTheirConditions(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY, v INT); CREATE INDEX ON t (v)")
-	table, err := s.state.Catalog().Table(materializer.DefaultNamespace, "t")
+	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
-	pending := access.NewPending(&materializer.Batch{}, s.state, 0)
+	pending := access.NewPending(&catalog.Batch{}, s.state, 0)
 	for i := range 100 {
-		m, err := table.RowMutation(materializer.Insert, []expr.Value{integerParam(i), integerParam(i)})
+		m, err := table.RowMutation(catalog.Insert, []expr.Value{integerParam(i), integerParam(i)})
 		s.must(err)
-		pending.Add([]materializer.Mutation{m})
+		pending.Add([]catalog.Mutation{m})
 	}
 	for _, c := range []struct {
 		column, op string

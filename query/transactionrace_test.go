@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // hookedLog calls a function once, before the next proposal.
@@ -189,18 +190,18 @@ func TestTransactionsReserveRowsOnOtherNodes(t *testing.T) {
 	t.Parallel()
 	s, hook := openHooked(t)
 	s.exec("CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 0)")
-	table, err := s.state.Catalog().Table(materializer.DefaultNamespace, "t")
+	table, err := s.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	s.must(err)
-	overwrite, err := table.RowMutation(materializer.Upsert, []expr.Value{integerParam(1), integerParam(10)})
+	overwrite, err := table.RowMutation(catalog.Upsert, []expr.Value{integerParam(1), integerParam(10)})
 	s.must(err)
 	remote := materializer.NewWriter(s.log) // which ignores the reservations of this node
 	var other func() error
 	other = func() error {
-		if b, err := materializer.DecodeBatch(hook.batch); err != nil || b.Mutations[0].Op == materializer.Check {
+		if b, err := catalog.DecodeBatch(hook.batch); err != nil || b.Mutations[0].Op == catalog.Check {
 			return err // the other node stops
 		}
 		hook.before.Store(&other)
-		_, err := remote.Write(t.Context(), &materializer.Batch{Mutations: []materializer.Mutation{overwrite}})
+		_, err := remote.Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{overwrite}})
 		return err
 	}
 	hook.before.Store(&other)

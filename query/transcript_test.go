@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -54,7 +54,7 @@ func (s *stack) transcript(t *testing.T, d *datadriven.TestData) string {
 		return ""
 	}
 	if d.Cmd == "topic" {
-		change := materializer.TopicChange{Name: strings.TrimSpace(d.Input), Topic: materializer.Topic{Partitions: 1}}
+		change := catalog.TopicChange{Name: strings.TrimSpace(d.Input), Topic: catalog.Topic{Partitions: 1}}
 		if err := s.CreateTopic(as(""), change); err != nil {
 			d.Fatalf(t, "create the topic: %v", err)
 		}

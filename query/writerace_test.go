@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -59,7 +60,7 @@ func TestTransactionsRunAgainWhenTheirPoliciesChange(t *testing.T) {
 		s.must(err)
 		ctx, runs := as("u"), 0
 		x := transaction{
-			call: &call.Call{Caller: identity.Caller{Name: "u"}, Namespace: materializer.DefaultNamespace, IDs: s.IDs}, pieces: pieces, last: 2,
+			call: &call.Call{Caller: identity.Caller{Name: "u"}, Namespace: catalog.DefaultNamespace, IDs: s.IDs}, pieces: pieces, last: 2,
 		}
 		var out collect
 		err = s.writes.Transact(ctx, write.Script{
@@ -169,7 +170,7 @@ func openPair(t *testing.T) (first, second *stack, fold *pausedFold) {
 		s.writer = s.state.Writer(s.log)
 		s.openEngine()
 	}
-	stacks[0].grant(rights.Everybody, materializer.DefaultNamespace, ordinary)
+	stacks[0].grant(rights.Everybody, catalog.DefaultNamespace, ordinary)
 	return stacks[0], stacks[1], fold
 }
 
@@ -181,13 +182,13 @@ func TestWritesOnALaggingNodeSeeAcknowledgedWrites(t *testing.T) {
 		CREATE TABLE own (id INT PRIMARY KEY, n INT); CREATE POLICY p ON own USING (n > 0)`)
 	_, err := lagging.log.Barrier(t.Context())
 	lagging.must(err)
-	table, err := lagging.state.Catalog().Table(materializer.DefaultNamespace, "t")
+	table, err := lagging.state.Catalog().Table(catalog.DefaultNamespace, "t")
 	lagging.must(err)
 	writes := map[string]func(context.Context) (int64, error){
 		"row": func(ctx context.Context) (int64, error) {
-			m, err := table.RowMutation(materializer.Insert, []expr.Value{expr.IntOf(expr.Integer, 3), expr.IntOf(expr.Integer, 2), {}, {}})
+			m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.IntOf(expr.Integer, 3), expr.IntOf(expr.Integer, 2), {}, {}})
 			if err == nil {
-				_, err = lagging.Write(ctx, &materializer.Batch{Mutations: []materializer.Mutation{m}})
+				_, err = lagging.Write(ctx, &catalog.Batch{Mutations: []catalog.Mutation{m}})
 			}
 			return 1, err
 		},

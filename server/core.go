@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // core holds the log and the state derived from it. Both the server and the offline tools open it.
@@ -77,7 +78,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 	if err != nil {
 		return nil, err
 	}
-	writer := m.Writer(l).WithIdempotencyLimits(materializer.IdempotencyLimits{Keys: settings.Limits.IdempotencyMax, Age: settings.Limits.IdempotencyAge})
+	writer := m.Writer(l).WithIdempotencyLimits(catalog.IdempotencyLimits{Keys: settings.Limits.IdempotencyMax, Age: settings.Limits.IdempotencyAge})
 	c := &core{materializer: m, log: l, writer: writer}
 	if o.Offline {
 		return c, nil
@@ -96,9 +97,9 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 
 // recall returns a function that adds the last known addresses of the other nodes to p. The
 // materializer calls it as soon as the state is open.
-func recall(m *materializer.Materializer, p *peers, logger *slog.Logger) func(*materializer.Catalog) {
+func recall(m *materializer.Materializer, p *peers, logger *slog.Logger) func(*catalog.Catalog) {
 	done := false
-	return func(*materializer.Catalog) {
+	return func(*catalog.Catalog) {
 		if done {
 			return
 		}

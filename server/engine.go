@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/size"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 )
 
 func (s *Server) openEngine(context.Context) (err error) {
-	s.ids = materializer.NewIDs(uint64(s.config.Cluster.NodeID))
+	s.ids = catalog.NewIDs(uint64(s.config.Cluster.NodeID))
 	s.engine, err = query.New(query.Options{
 		Clock:             s.clock,
 		Audit:             s.audit,

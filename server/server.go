@@ -28,9 +28,9 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
@@ -53,7 +53,7 @@ type Server struct {
 	store       *objstore.Dir // the data files
 	backups     *backup.Server
 	cluster     *cluster.Cluster
-	ids         *materializer.IDs
+	ids         *catalog.IDs
 	engine      *query.Engine
 	strategies  *shard.Registry
 	flusher     *flusher.Flusher

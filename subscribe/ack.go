@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Ack acknowledges all events up to a position for the named live query. The acknowledgment is
@@ -84,7 +84,7 @@ func advances(at, stored log.Position, group log.GroupID) bool {
 
 // tagAt returns the tag that a stored query had for its owner at an untagged position, or 0 if it
 // is unknown. The tag ensures that a later request with different claims gets a reset.
-func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request, t *materializer.Table, at log.Position, row *storedQuery) log.Tag {
+func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request, t *catalog.Table, at log.Position, row *storedQuery) log.Tag {
 	statement, err := r.queries.parse(q.SQL)
 	if err != nil {
 		return 0
@@ -111,8 +111,8 @@ func (r *Registry) tagAt(ctx context.Context, owner identity.Caller, q *Request,
 
 // patch updates columns of a named query's row. It returns errConflict if the row has changed since
 // it was read.
-func (s *store) patch(ctx context.Context, row *storedQuery, set ...materializer.Assignment) error {
-	m, err := s.table.KeyMutation(materializer.Patch, []expr.Value{expr.TextOf(row.key)})
+func (s *store) patch(ctx context.Context, row *storedQuery, set ...catalog.Assignment) error {
+	m, err := s.table.KeyMutation(catalog.Patch, []expr.Value{expr.TextOf(row.key)})
 	if err != nil {
 		return err
 	}

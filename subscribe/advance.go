@@ -8,7 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // advance runs the steps of the subscription in order: reset, initial rows, attaching to the feed,
@@ -133,7 +134,7 @@ func (s *Subscription) startOver(ctx context.Context) error {
 }
 
 // recompile compiles the query for the table's definition in c.
-func (s *Subscription) recompile(c *materializer.Catalog) error {
+func (s *Subscription) recompile(c *catalog.Catalog) error {
 	table := c.TableByID(s.table)
 	if table == nil {
 		return errDroppedTable(s.tableName)
@@ -282,7 +283,7 @@ func (s *Subscription) emitPending() error {
 
 // emitChange appends the event of a change.
 func (s *Subscription) emitChange(r log.Record) error {
-	c, err := materializer.DecodeChange(r)
+	c, err := row.DecodeChange(r)
 	if err != nil {
 		return fmt.Errorf("decode change %d of partition %d of %s: %w", r.Offset, r.Partition.ID, s.tableName, err)
 	}

@@ -13,12 +13,12 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // fill writes n rows of about 100 bytes in batches; another round changes each of them.
-func (r *rig) fill(t *materializer.Table, n, round int) {
-	var batch []materializer.Mutation
+func (r *rig) fill(t *catalog.Table, n, round int) {
+	var batch []catalog.Mutation
 	for i := range n {
 		batch = append(batch, r.put(t, i, i%100, "earthquake near the coast of somewhere far away", float64(i+round)/7))
 		if len(batch) == 1000 {
@@ -41,7 +41,7 @@ func BenchmarkCatchUp(b *testing.B) {
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			r := newRig(b, Options{Progress: 20 * time.Millisecond})
-			table := r.create("t", materializer.Shared, 4, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+			table := r.create("t", catalog.Shared, 4, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 			from := r.log.Position()
 			const rows = 20_000
 			r.fill(table, rows, 0)
@@ -73,7 +73,7 @@ func BenchmarkFanOut(b *testing.B) {
 	for _, n := range []int{1, 100, 1000} {
 		b.Run(strconv.Itoa(n), func(b *testing.B) {
 			r := newRig(b, Options{Progress: time.Hour})
-			table := r.create("t", materializer.Shared, 4, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+			table := r.create("t", catalog.Shared, 4, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 			var told atomic.Int64
 			all := make(chan struct{}, n)
 			const changes = 50
@@ -133,7 +133,7 @@ func BenchmarkFilters(b *testing.B) {
 		for _, n := range []int{100, 10_000, 100_000} {
 			b.Run(kind.name+"/"+strconv.Itoa(n), func(b *testing.B) {
 				r := newRig(b, Options{Progress: time.Hour})
-				table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+				table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 				seats := make([]*receiver, n)
 				for i := range seats {
 					seats[i] = r.attach(b, table, Request{SQL: "SELECT id, a, b, c FROM t WHERE " + kind.where, Params: kind.params(i)})
@@ -169,7 +169,7 @@ func BenchmarkFilters(b *testing.B) {
 }
 
 // attach attaches a receiver without a subscription.
-func (r *rig) attach(b *testing.B, t *materializer.Table, q Request) *receiver {
+func (r *rig) attach(b *testing.B, t *catalog.Table, q Request) *receiver {
 	statement, err := r.registry.queries.parse(q.SQL)
 	if err != nil {
 		b.Fatal(err)
@@ -187,10 +187,10 @@ func (r *rig) attach(b *testing.B, t *materializer.Table, q Request) *receiver {
 
 // changesFor returns changes from the log, each of which concerns one of n filters, and which one.
 // Nobody follows the table that they are written to.
-func (r *rig) changesFor(b *testing.B, t *materializer.Table, n int) (records []log.Record, concerned []int) {
+func (r *rig) changesFor(b *testing.B, t *catalog.Table, n int) (records []log.Record, concerned []int) {
 	const changes = 4096
-	twin := r.create("twin", materializer.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
-	var batch []materializer.Mutation
+	twin := r.create("twin", catalog.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+	var batch []catalog.Mutation
 	for i := range changes {
 		at := rand.IntN(n)
 		concerned = append(concerned, at)
@@ -213,7 +213,7 @@ func (r *rig) changesFor(b *testing.B, t *materializer.Table, n int) (records []
 // BenchmarkRecompile compiles 1,000 different queries, as after a restart.
 func BenchmarkRecompile(b *testing.B) {
 	r := newRig(b, Options{})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	for b.Loop() {
 		var qs queryCache
 		for i := range 1000 {
@@ -232,13 +232,13 @@ func BenchmarkRecompile(b *testing.B) {
 // BenchmarkLatency is the time from the call of a write to its event.
 func BenchmarkLatency(b *testing.B) {
 	r := newRig(b, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 4, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+	table := r.create("t", catalog.Shared, 4, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	s := r.subscribe(testContext(b), Request{SQL: "SELECT * FROM t WHERE a >= 0"})
 	if _, err := s.Next(testContext(b)); err != nil {
 		b.Fatal(err)
 	}
 	ctx := testContext(b)
-	m := []materializer.Mutation{r.put(table, 1, 1, "x", 1), r.put(table, 1, 2, "x", 1)}
+	m := []catalog.Mutation{r.put(table, 1, 1, "x", 1), r.put(table, 1, 2, "x", 1)}
 	var acknowledged, heard time.Duration
 	for i := range b.N {
 		start := time.Now()
@@ -257,7 +257,7 @@ func BenchmarkLatency(b *testing.B) {
 // BenchmarkIdle opens b.N subscriptions that wait, and reports the memory of one.
 func BenchmarkIdle(b *testing.B) {
 	r := newRig(b, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 4, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+	table := r.create("t", catalog.Shared, 4, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	r.fill(table, 1000, 0)
 	before := heapBytes()
 	ctx := testContext(b)

@@ -6,15 +6,15 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // callerInfo holds what a query needs to know about one caller, other than the visible rows.
 // Queries are shared, so they do not retain it.
 type callerInfo struct {
-	columns *materializer.ColumnRights // nil: all
-	caller  *identity.Caller           // for current_user_id(), current_role() and jwt()
+	columns *catalog.ColumnRights // nil: all
+	caller  *identity.Caller      // for current_user_id(), current_role() and jwt()
 }
 
 // mayRead returns an error if q reads a column that the caller may not read. Columns that policies
@@ -35,7 +35,7 @@ func (r callerInfo) mayRead(q *liveQuery) error {
 }
 
 // hasColumns reports whether other allows reading the same columns as the caller's privileges.
-func (r callerInfo) hasColumns(other *materializer.ColumnRights) bool {
+func (r callerInfo) hasColumns(other *catalog.ColumnRights) bool {
 	if r.columns == nil || other == nil {
 		return r.columns == other
 	}
@@ -83,7 +83,7 @@ func mapParts(s *parse.SimpleSelect, f func(expr.Node) expr.Node) *parse.SimpleS
 
 // followClaims starts over if the query's caller functions return different results because the
 // caller has renewed its token. It reports whether it started over.
-func (s *Subscription) followClaims(t *materializer.Table) (bool, error) {
+func (s *Subscription) followClaims(t *catalog.Table) (bool, error) {
 	if s.query.key.caller == "" {
 		return false, nil
 	}

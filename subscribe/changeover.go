@@ -9,6 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 )
 
@@ -48,7 +50,7 @@ func (s *Subscription) canChangeOver(query *liveQuery) bool {
 	resumesByName := s.resumed && s.request.Name != "" && s.request.Since == nil
 	return s.resetReason == "" && s.initial == nil && (!s.readyDue || resumesByName) &&
 		(s.changeover == nil || !s.changeover.begun) && !s.request.Coalesce &&
-		(s.query.table.Kind != materializer.Stream || s.request.Name != "") && s.query.bound.owner == query.bound.owner
+		(s.query.table.Kind != catalog.Stream || s.request.Name != "") && s.query.bound.owner == query.bound.owner
 }
 
 // startChangeover starts a changeover of s to another query on the same table.
@@ -83,7 +85,7 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 	}
 	c.interim = slices.DeleteFunc(c.interim, func(q *liveQuery) bool { return q.bound.text == c.before.bound.text })
 	s.checkVisibility()
-	if t.Kind != materializer.Stream {
+	if t.Kind != catalog.Stream {
 		c.rows = newDifference(view, t, c.before, c.now, len(c.interim) > 0)
 	} else if c.streamRows, err = newStreamRows(newStreamSource(&s.registry.options, view, t.ID), c.now); err != nil {
 		return err
@@ -134,7 +136,7 @@ func (c *changeover) readChanges(b *batch, maxBytes int) error {
 }
 
 func (c *changeover) emitChange(b *batch, r log.Record) error {
-	change, err := materializer.DecodeChange(r)
+	change, err := row.DecodeChange(r)
 	if err != nil {
 		return fmt.Errorf("decode change %d of partition %d: %w", r.Offset, r.Partition.ID, err)
 	}

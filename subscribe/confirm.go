@@ -2,7 +2,7 @@ package subscribe
 
 import (
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Confirm records that the subscriber has received all events that Next returned, so a stored query
@@ -20,7 +20,7 @@ func (s *Subscription) confirmLocked() {
 	due := s.mu.unstored || s.request.Name != "" && distance(s.mu.stored, s.mu.confirmed) > maxRescan
 	s.mu.unstored = false
 	// A subscription to system.live_queries must not cause changes to that table.
-	if due && s.table != materializer.SystemLiveQueries && !s.dirty.Swap(true) {
+	if due && s.table != catalog.SystemLiveQueries && !s.dirty.Swap(true) {
 		s.mu.stored = s.mu.confirmed
 		s.markDirty()
 	}

@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func TestExpensiveQueriesEndAlone(t *testing.T) {
 	r := newRig(t, Options{})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "body TEXT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "body TEXT")
 	ctx := testContext(t)
 	modest := r.subscribe(ctx, Request{SQL: "SELECT id FROM t"})
 	until(t, modest, isReady)

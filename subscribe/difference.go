@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
@@ -28,7 +29,7 @@ type differencePart struct {
 
 // newDifference returns the difference of two queries on t, a table in the view's catalog. If
 // allOfNow is set, it also looks for entered rows among those that both queries match.
-func newDifference(v *materializer.View, t *materializer.Table, before, now *liveQuery, allOfNow bool) *difference {
+func newDifference(v *materializer.View, t *catalog.Table, before, now *liveQuery, allOfNow bool) *difference {
 	d := &difference{view: v}
 	shown, shows := expr.Conjuncts(before.bound.policy), expr.Conjuncts(now.bound.policy)
 	left, entered := pathTo(t, before, without(shown, shows)), pathTo(t, now, without(shows, shown))
@@ -48,7 +49,7 @@ func newDifference(v *materializer.View, t *materializer.Table, before, now *liv
 
 // pathTo returns the access path to the rows of q that also satisfy conditions, or nil if there are
 // no such rows.
-func pathTo(t *materializer.Table, q *liveQuery, conditions []expr.Node) *access.Path {
+func pathTo(t *catalog.Table, q *liveQuery, conditions []expr.Node) *access.Path {
 	where := q.bound.where
 	for _, n := range conditions {
 		switch {

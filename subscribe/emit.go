@@ -6,17 +6,18 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // rowChange is a change with its rows decoded for one schema version of the table.
 type rowChange struct {
-	materializer.Change
+	row.Change
 	before, after expr.Row // nil: no row
 }
 
 // decodeRows decodes the rows of c.
-func decodeRows(t *materializer.Table, c materializer.Change) (*rowChange, error) {
+func decodeRows(t *catalog.Table, c row.Change) (*rowChange, error) {
 	r := &rowChange{Change: c}
 	for _, side := range [...]struct {
 		raw []byte
@@ -87,15 +88,15 @@ type rowEvent struct {
 
 // eventOf returns the event of a change, given whether the filter matches the old row and the new
 // row. A row that does not exist does not match.
-func eventOf(op materializer.ChangeOp, oldMatch, newMatch bool) rowEvent {
+func eventOf(op row.ChangeOp, oldMatch, newMatch bool) rowEvent {
 	switch {
 	case oldMatch && newMatch:
 		return rowEvent{typ: Updated}
-	case newMatch && op == materializer.RowInserted:
+	case newMatch && op == row.Inserted:
 		return rowEvent{typ: Inserted, transition: transitionInsert}
 	case newMatch:
 		return rowEvent{typ: Inserted, transition: transitionEnter}
-	case oldMatch && op == materializer.RowDeleted:
+	case oldMatch && op == row.Deleted:
 		return rowEvent{typ: Deleted, transition: transitionDelete}
 	case oldMatch:
 		return rowEvent{typ: Deleted, transition: transitionLeave}

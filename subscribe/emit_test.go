@@ -3,15 +3,15 @@ package subscribe
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 func TestEventOf(t *testing.T) {
 	t.Parallel()
-	const ins, upd, del = materializer.RowInserted, materializer.RowUpdated, materializer.RowDeleted
+	const ins, upd, del = row.Inserted, row.Updated, row.Deleted
 	for _, c := range []struct {
 		name     string
-		op       materializer.ChangeOp
+		op       row.ChangeOp
 		old, new bool
 		event    EventType
 		how      string

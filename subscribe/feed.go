@@ -8,7 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // feed reads the changes of one table once, for all subscribers that keep up. It evaluates each
@@ -17,7 +18,7 @@ import (
 // see receiver.
 type feed struct {
 	registry *Registry
-	table    *materializer.Table // definition when the feed started
+	table    *catalog.Table // definition when the feed started
 	group    log.GroupID
 
 	changes    *changeReader // set when the feed starts, then used only by run
@@ -147,7 +148,7 @@ func (f *feed) read(ctx context.Context) error {
 
 // evaluate adds the events of one change to the queries that it affects.
 func (f *feed) evaluate(r log.Record) error {
-	c, err := materializer.DecodeChange(r)
+	c, err := row.DecodeChange(r)
 	if err != nil {
 		return fmt.Errorf("decode change %d of partition %d: %w", r.Offset, r.Partition.ID, err)
 	}

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // next returns the next delivery.
@@ -47,7 +47,7 @@ func (r *rig) gauge(name string) float64 {
 func TestSameQueryIsShared(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "room TEXT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "room TEXT")
 	same := func(room string) Request {
 		return Request{SQL: "SELECT id FROM t WHERE room = $1", Params: []expr.Value{expr.TextOf(room)}}
 	}
@@ -85,7 +85,7 @@ func TestSameQueryIsShared(t *testing.T) {
 func TestUsersDoNotShareRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("notes", materializer.User, 2, 1, "id BIGINT")
+	table := r.create("notes", catalog.User, 2, 1, "id BIGINT")
 	ann := r.subscribe(as(testContext(t), "ann"), Request{SQL: "SELECT id FROM notes"})
 	bob := r.subscribe(as(testContext(t), "bob"), Request{SQL: "SELECT id FROM notes"})
 	until(t, ann, isReady)
@@ -102,7 +102,7 @@ func TestUsersDoNotShareRows(t *testing.T) {
 func TestFeedEndsWithItsLastSubscriber(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	expectAttached := func(feeds int, receivers float64) {
 		t.Helper()
 		if got := len(r.registry.allFeeds()); got != feeds || r.gauge("kalam_subscribe_attached") != receivers {
@@ -134,7 +134,7 @@ func TestSlowSubscriberIsDetached(t *testing.T) {
 	t.Parallel()
 	const budget = 32 << 10
 	r := newRig(t, Options{Progress: time.Hour, BufferBytes: budget})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v TEXT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v TEXT")
 	slow := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t"})
 	quick := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t"})
 	until(t, slow, isReady)
@@ -179,8 +179,8 @@ func TestTotalBudget(t *testing.T) {
 	t.Parallel()
 	const total = 200 << 10
 	r := newRig(t, Options{Progress: time.Hour, TotalBytes: total})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v TEXT")
-	other := r.create("u", materializer.Shared, 2, 1, "id BIGINT", "v TEXT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v TEXT")
+	other := r.create("u", catalog.Shared, 2, 1, "id BIGINT", "v TEXT")
 	var asleep []*Subscription
 	for i := range 20 {
 		from := []string{"t", "u"}[i%2]
@@ -214,7 +214,7 @@ func TestTotalBudget(t *testing.T) {
 func TestSubscriberResumedAfterFailure(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "n BIGINT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "n BIGINT")
 	const sql = "SELECT id FROM t WHERE n + 9223372036854775800 > 0"
 	before := r.subscribe(testContext(t), Request{SQL: sql})
 	until(t, before, isReady)
@@ -236,10 +236,10 @@ func TestSubscriberResumedAfterFailure(t *testing.T) {
 func TestResumeInsideAnEntry(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 3, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 3, 1, "id BIGINT")
 	watcher := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t"})
 	until(t, watcher, isReady)
-	var entry []materializer.Mutation
+	var entry []catalog.Mutation
 	for i := range 9 {
 		entry = append(entry, r.put(table, i))
 	}
@@ -261,7 +261,7 @@ func TestResumeInsideAnEntry(t *testing.T) {
 func TestProgressOfIdleSubscribers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: 10 * time.Millisecond})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 	var idle []*Subscription
 	for range 3 {
 		s := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t WHERE id < 0"})
@@ -322,7 +322,7 @@ func TestCoalesce(t *testing.T) {
 	t.Parallel()
 	rnd := seed.Rand(t)
 	r := newRig(t, Options{Progress: 5 * time.Millisecond, BufferBytes: 4000})
-	table := r.create("t", materializer.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+	table := r.create("t", catalog.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	writers := startLoad(r, table, rnd, 2, 20)
 	var end atomic.Pointer[log.Position]
 	var clients []*testClient
@@ -358,7 +358,7 @@ func TestCoalesce(t *testing.T) {
 func TestNetChange(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "v BIGINT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "v BIGINT")
 	r.write(r.put(table, 1, 1), r.put(table, 2, 1), r.put(table, 3, 1), r.put(table, 6, -1))
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t WHERE v > 0", Coalesce: true})
 	until(t, s, isReady)

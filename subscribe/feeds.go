@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // attach attaches a subscriber of q to the feed of its table, starting the feed if necessary. It
@@ -25,7 +25,7 @@ func (r *Registry) attach(q *liveQuery, owner *Subscription, alarm func()) (*rec
 }
 
 // feedOf returns the feed of t, creating it if necessary.
-func (r *Registry) feedOf(t *materializer.Table) (*feed, error) {
+func (r *Registry) feedOf(t *catalog.Table) (*feed, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.closed {

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -23,13 +23,13 @@ func (r *rig) setRole(role rights.Role) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.set(materializer.SystemRoles, row)
+	r.set(catalog.SystemRoles, row)
 }
 
 // unset removes a row of a system table.
 func (r *rig) unset(table log.TableID, key ...expr.Value) {
 	r.t.Helper()
-	m, err := r.state.Catalog().TableByID(table).KeyMutation(materializer.Remove, key)
+	m, err := r.state.Catalog().TableByID(table).KeyMutation(catalog.Remove, key)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -53,12 +53,12 @@ func endOf(t *testing.T, s *Subscription) *problem.Error {
 }
 
 // keepWriting writes rows until the test ends.
-func (r *rig) keepWriting(table *materializer.Table) {
+func (r *rig) keepWriting(table *catalog.Table) {
 	var writing sync.WaitGroup
 	var done atomic.Bool
 	writing.Go(func() {
 		for i := 0; !done.Load(); i++ {
-			b := &materializer.Batch{Mutations: []materializer.Mutation{r.put(table, i%100, i)}}
+			b := &catalog.Batch{Mutations: []catalog.Mutation{r.put(table, i%100, i)}}
 			if _, err := r.writer.Write(context.Background(), b); err != nil {
 				r.t.Errorf("write: %v", err)
 				return
@@ -95,7 +95,7 @@ func TestEndsWithTheRightsOfItsCaller(t *testing.T) {
 		"locked": {take: func(r *rig, _ *clock.Manual) { r.setRole(rights.Role{Name: "ann"}) }, code: problem.Unauthorized},
 		"token revoked": {
 			login: identity.Login{Token: "t"}, code: problem.Unauthorized,
-			take: func(r *rig, _ *clock.Manual) { r.unset(materializer.SystemTokens, expr.TextOf("t")) },
+			take: func(r *rig, _ *clock.Manual) { r.unset(catalog.SystemTokens, expr.TextOf("t")) },
 		},
 		"token expired": {
 			login: identity.Login{Expires: later}, code: problem.Unauthorized,
@@ -113,7 +113,7 @@ func TestEndsWithTheRightsOfItsCaller(t *testing.T) {
 			now := clock.NewManual(start)
 			r := newRig(t, Options{Clock: now, Progress: time.Millisecond})
 			r.grant(rights.Everybody, "default", identity.Insert)
-			table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "n BIGINT")
+			table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "n BIGINT")
 			for _, user := range []string{"ann", "bob"} {
 				r.setRole(rights.Role{Name: user, CanLogin: true})
 				r.grant(user, "default", identity.Subscribe)
@@ -122,7 +122,7 @@ func TestEndsWithTheRightsOfItsCaller(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.set(materializer.SystemTokens, token)
+			r.set(catalog.SystemTokens, token)
 			r.keepWriting(table)
 			ann := identity.NewContext(testContext(t), identity.Caller{Name: "ann", Login: c.login})
 			queries := []string{"SELECT * FROM t", "SELECT * FROM t WHERE id < 0", "SELECT n % 3 AS k, count(*) AS n FROM t GROUP BY n % 3"}

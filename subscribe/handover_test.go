@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // TestStreamWithoutGaps subscribes to a stream to which one writer appends consecutive numbers. No
@@ -18,7 +18,7 @@ import (
 func TestStreamWithoutGaps(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour, BufferBytes: 400})
-	table := r.create("s", materializer.Stream, 3, 1, "id BIGINT")
+	table := r.create("s", catalog.Stream, 3, 1, "id BIGINT")
 	ctx, stop := context.WithCancel(testContext(t))
 	var writer, readers sync.WaitGroup
 	writer.Go(func() {
@@ -80,9 +80,9 @@ func TestTableWithoutGaps(t *testing.T) {
 	t.Parallel()
 	rnd := seed.Rand(t)
 	r := newRig(t, Options{Progress: 5 * time.Millisecond, BufferBytes: 2000})
-	table := r.create("t", materializer.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+	table := r.create("t", catalog.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	const keys = 300 // some hundred calls of Next for the initial rows
-	var rows []materializer.Mutation
+	var rows []catalog.Mutation
 	for id := range keys {
 		rows = append(rows, r.put(table, id, id%10, "5", 0.5))
 	}

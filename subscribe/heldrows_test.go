@@ -8,7 +8,8 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // heldRows are the rows that a subscriber has, by id. An event that does not fit them is an error.
@@ -112,11 +113,11 @@ func (f *heldRows) take(row json.RawMessage) error {
 
 // changes are a table's changes, read from the log in the simplest way.
 type changes struct {
-	table *materializer.Table
-	all   []materializer.Change // in order
+	table *catalog.Table
+	all   []row.Change // in order
 }
 
-func readChanges(t testing.TB, r *rig, table *materializer.Table) *changes {
+func readChanges(t testing.TB, r *rig, table *catalog.Table) *changes {
 	t.Helper()
 	c := &changes{table: table}
 	for i := range table.Partitions {
@@ -127,7 +128,7 @@ func readChanges(t testing.TB, r *rig, table *materializer.Table) *changes {
 				t.Fatal(err)
 			}
 			for _, record := range records {
-				change, err := materializer.DecodeChange(record)
+				change, err := row.DecodeChange(record)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -136,16 +137,16 @@ func readChanges(t testing.TB, r *rig, table *materializer.Table) *changes {
 			at += log.Offset(len(records))
 		}
 	}
-	slices.SortFunc(c.all, func(a, b materializer.Change) int {
+	slices.SortFunc(c.all, func(a, b row.Change) int {
 		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Partition.ID, b.Partition.ID), cmp.Compare(a.Offset, b.Offset))
 	})
 	return c
 }
 
 // rowsAt returns the rows at cursor by key.
-func (c *changes) rowsAt(t testing.TB, cursor log.Position) map[string]materializer.Row {
+func (c *changes) rowsAt(t testing.TB, cursor log.Position) map[string]row.Row {
 	t.Helper()
-	state := map[string]materializer.Row{}
+	state := map[string]row.Row{}
 	index, seen := log.Index(0), uint32(0)
 	for _, change := range c.all {
 		if change.Index != index {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // initialRows reads the rows that a subscription starts with.
@@ -17,7 +18,7 @@ type initialRows interface {
 // newInitialRows returns a reader of the rows at v. The rows of a keyed table come from its current
 // state, those of a stream from the log and the data files.
 func newInitialRows(o *Options, v *materializer.View, q *liveQuery, lastRows int) (initialRows, error) {
-	stream := q.table.Kind == materializer.Stream
+	stream := q.table.Kind == catalog.Stream
 	switch {
 	case stream && lastRows > 0:
 		return newLastStreamRows(newStreamSource(o, v, q.table.ID), q, lastRows)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // isolationQueries are about rows of which those of bob's make the expressions fail.
@@ -45,7 +45,7 @@ func TestIsolationOfEvents(t *testing.T) {
 func eventsBesideBob(t *testing.T, world int) []string {
 	t.Helper()
 	c := newChat(t, Options{Progress: time.Hour})
-	notes := c.create("notes", materializer.User, 2, 1, "id BIGINT", "n BIGINT", "body TEXT")
+	notes := c.create("notes", catalog.User, 2, 1, "id BIGINT", "n BIGINT", "body TEXT")
 	c.join("ann", "lobby")
 	c.join("bob", "attic")
 	// write lets ann write rows from one id on, and bob between them.

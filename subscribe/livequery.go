@@ -7,7 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/subscribe/result"
 )
@@ -17,7 +18,7 @@ import (
 // that they can share events.
 type liveQuery struct {
 	sql        string
-	table      *materializer.Table
+	table      *catalog.Table
 	bound      boundQuery          // the same query, not tied to a schema version
 	conditions []*expr.Program     // a row must match all of them; evaluated in this order
 	cost       *queryCost          // of all its expressions
@@ -45,7 +46,7 @@ type output struct {
 
 // newLiveQuery compiles s, whose parameters are bound, for callers with visibility v. Its errors
 // are of type *problem.Error.
-func newLiveQuery(sql string, s *parse.SimpleSelect, t *materializer.Table, v visibility) (*liveQuery, error) {
+func newLiveQuery(sql string, s *parse.SimpleSelect, t *catalog.Table, v visibility) (*liveQuery, error) {
 	sh := boundQuery{where: s.Where, visibility: v, result: s.Result}
 	var err error
 	if sh.items, err = expandItems(s.Items, t.Schema()); err != nil {
@@ -67,7 +68,7 @@ type boundQuery struct {
 }
 
 // expandItems replaces * with the visible columns and checks that each column has a unique name.
-func expandItems(items []parse.SelectItem, schema *materializer.Schema) ([]parse.SelectItem, error) {
+func expandItems(items []parse.SelectItem, schema *row.Schema) ([]parse.SelectItem, error) {
 	var all []parse.SelectItem
 	stars := 0
 	for _, item := range items {
@@ -104,7 +105,7 @@ func expandItems(items []parse.SelectItem, schema *materializer.Schema) ([]parse
 }
 
 // compile compiles the query for t's newest schema version.
-func (sh boundQuery) compile(sql string, t *materializer.Table) (*liveQuery, error) {
+func (sh boundQuery) compile(sql string, t *catalog.Table) (*liveQuery, error) {
 	q := &liveQuery{sql: sql, table: t, bound: sh, versions: new(versions)}
 	if !sh.watches {
 		q.fingerprint = sh.fingerprint(t, t.Schema())
@@ -212,7 +213,7 @@ var errAltered = problem.New(problem.Serialization, "the table was altered").Wit
 
 // recompile returns q compiled for the schema version of t, a newer definition of its table, or
 // errAltered.
-func (q *liveQuery) recompile(t *materializer.Table) (*liveQuery, error) {
+func (q *liveQuery) recompile(t *catalog.Table) (*liveQuery, error) {
 	version := t.Schema().Version
 	if version == q.table.Schema().Version {
 		return q, nil
@@ -236,7 +237,7 @@ func (q *liveQuery) recompile(t *materializer.Table) (*liveQuery, error) {
 
 // liveTable returns the named table if the caller may subscribe to it. It returns a specific error
 // if the name refers to a view.
-func liveTable(c *materializer.Catalog, caller identity.Caller, namespace, name string) (*materializer.Table, error) {
+func liveTable(c *catalog.Catalog, caller identity.Caller, namespace, name string) (*catalog.Table, error) {
 	t, err := c.TableFor(caller, identity.Subscribe, namespace, name)
 	if v := c.StoredView(namespace, name); v != nil && c.RequireOnView(caller, identity.OnTables, v) == nil {
 		return nil, problem.New(problem.Unsupported, "%s.%s is a view: a live query reads a table", namespace, name).

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
@@ -134,15 +134,15 @@ func (r *liveResult) apply(records []log.Record) error {
 	return nil
 }
 
-func (r *liveResult) decode(record log.Record) (materializer.Change, error) {
-	c, err := materializer.DecodeChange(record)
+func (r *liveResult) decode(record log.Record) (row.Change, error) {
+	c, err := row.DecodeChange(record)
 	if err != nil {
 		return c, fmt.Errorf("decode change %d of partition %d of %s: %w", record.Offset, record.Partition.ID, r.query.table.QualifiedName(), err)
 	}
 	return c, nil
 }
 
-func (r *liveResult) applyChange(c materializer.Change) error {
+func (r *liveResult) applyChange(c row.Change) error {
 	id := identityOf(c.Key, c.Partition.ID)
 	before, was, err := r.decodeMatch(c.Old)
 	if err != nil {
@@ -170,9 +170,9 @@ func (r *liveResult) add(id string, row expr.Row) error {
 }
 
 // decodeMatch decodes a row and reports whether it matches. A nil row does not match.
-func (r *liveResult) decodeMatch(raw []byte) (materializer.Row, bool, error) {
+func (r *liveResult) decodeMatch(raw []byte) (row.Row, bool, error) {
 	if raw == nil {
-		return materializer.Row{}, false, nil
+		return row.Row{}, false, nil
 	}
 	row, err := r.query.table.DecodeRow(raw)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -29,7 +29,7 @@ type modelQuery struct {
 }
 
 // randomQuery makes a query over (id BIGINT, a BIGINT, b TEXT, c DOUBLE).
-func randomQuery(t testing.TB, rnd *rand.Rand, table *materializer.Table) modelQuery {
+func randomQuery(t testing.TB, rnd *rand.Rand, table *catalog.Table) modelQuery {
 	t.Helper()
 	where := randomCondition(rnd, 2)
 	node, err := parse.Expr(where)
@@ -86,13 +86,13 @@ func randomCondition(rnd *rand.Rand, depth int) string {
 // load writes random batches from several goroutines until stop is closed.
 type load struct {
 	rig   *rig
-	table *materializer.Table
+	table *catalog.Table
 	keys  int
 	wg    sync.WaitGroup
 	stop  chan struct{}
 }
 
-func startLoad(r *rig, table *materializer.Table, rnd *rand.Rand, writers, keys int) *load {
+func startLoad(r *rig, table *catalog.Table, rnd *rand.Rand, writers, keys int) *load {
 	l := &load{rig: r, table: table, keys: keys, stop: make(chan struct{})}
 	for range writers {
 		own := rand.New(rand.NewPCG(rnd.Uint64(), 2))
@@ -112,8 +112,8 @@ func (l *load) run(rnd *rand.Rand) {
 	}
 }
 
-func (l *load) batch(rnd *rand.Rand) []materializer.Mutation {
-	var batch []materializer.Mutation
+func (l *load) batch(rnd *rand.Rand) []catalog.Mutation {
+	var batch []catalog.Mutation
 	for range 1 + rnd.IntN(12) {
 		id := rnd.IntN(l.keys)
 		if rnd.IntN(4) == 0 {
@@ -276,7 +276,7 @@ func TestModel(t *testing.T) {
 	t.Parallel()
 	rnd := seed.Rand(t)
 	r := newStoringRig(t, Options{Progress: 5 * time.Millisecond, BufferBytes: 2000, StoreInterval: 10 * time.Millisecond})
-	table := r.create("t", materializer.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+	table := r.create("t", catalog.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	ctx := testContext(t)
 	var clients []*testClient
 	for range 12 {
@@ -313,7 +313,7 @@ type rounds struct{ writers, keys, changes int }
 // registry closes, and the node restarts.
 func runRounds[C interface {
 	run(ctx context.Context, r *rig, rnd *rand.Rand)
-}](t *testing.T, r *rig, table *materializer.Table, rnd *rand.Rand, load rounds, clients []C) {
+}](t *testing.T, r *rig, table *catalog.Table, rnd *rand.Rand, load rounds, clients []C) {
 	t.Helper()
 	for round := range 4 {
 		writers := startLoad(r, table, rnd, load.writers, load.keys)
@@ -336,7 +336,7 @@ func runRounds[C interface {
 	}
 }
 
-func waitForChanges(t testing.TB, r *rig, table *materializer.Table, n int) {
+func waitForChanges(t testing.TB, r *rig, table *catalog.Table, n int) {
 	t.Helper()
 	deadline := time.Now().Add(4 * time.Minute)
 	for {

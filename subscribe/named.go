@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
 )
 
@@ -69,7 +70,7 @@ func (s *store) checkScope(caller identity.Caller, row *storedQuery) error {
 	if err != nil {
 		return livequery.CheckScope(caller, "")
 	}
-	return livequery.CheckScope(caller, cmp.Or(statement.Table.Namespace, row.options.Namespace, materializer.DefaultNamespace))
+	return livequery.CheckScope(caller, cmp.Or(statement.Table.Namespace, row.options.Namespace, catalog.DefaultNamespace))
 }
 
 func errNotStored(id string) error {
@@ -120,21 +121,21 @@ func (s *store) claim(ctx context.Context, sub *Subscription, row *storedQuery) 
 	if s == nil || q.ID+q.Name == "" {
 		return nil
 	}
-	var m materializer.Mutation
+	var m catalog.Mutation
 	var err error
 	options := optionsOf(*q, s.registry.options.Node)
 	switch {
 	case row == nil:
-		m, err = s.newRow(materializer.Insert, sub)
+		m, err = s.newRow(catalog.Insert, sub)
 	case q.Replace:
-		m, err = s.newRow(materializer.Upsert, sub)
+		m, err = s.newRow(catalog.Upsert, sub)
 		m.Version = row.version
 	case !row.mayChange && reflect.DeepEqual(options, row.options):
 		s.markStored(sub, row.delivered, row.version)
 		return nil
 	default:
-		m, err = s.table.KeyMutation(materializer.Patch, []expr.Value{expr.TextOf(sub.id)})
-		m.Set = []materializer.Assignment{assignOptions(options)}
+		m, err = s.table.KeyMutation(catalog.Patch, []expr.Value{expr.TextOf(sub.id)})
+		m.Set = []catalog.Assignment{assignOptions(options)}
 		m.Version = row.version
 	}
 	if err != nil {
@@ -168,9 +169,9 @@ func (s *store) markStored(sub *Subscription, delivered, version int64) {
 
 // writeRow writes one row, waits until this node has applied the write, and returns the row's new
 // version. It returns errConflict if the row had changed.
-func (s *store) writeRow(ctx context.Context, m materializer.Mutation) (int64, error) {
-	m.Miss = materializer.Skip
-	r, err := s.registry.options.Writer.Write(ctx, &materializer.Batch{Mutations: []materializer.Mutation{m}})
+func (s *store) writeRow(ctx context.Context, m catalog.Mutation) (int64, error) {
+	m.Miss = catalog.Skip
+	r, err := s.registry.options.Writer.Write(ctx, &catalog.Batch{Mutations: []catalog.Mutation{m}})
 	if err != nil {
 		return 0, fmt.Errorf("write row of a live query: %w", err)
 	}

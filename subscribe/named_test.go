@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // named starts or resumes the live query "orders" and returns its first events.
@@ -33,7 +33,7 @@ func byClient(q *Request) { q.Ack = AckClient }
 func TestNamedQueryResumesAfterDeliveredEvents(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond, ResumeWithin: time.Millisecond})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	r.write(r.put(table, 1))
 	s, first := r.named(nil)
 	if len(first) != 3 {
@@ -80,7 +80,7 @@ func mustPosition(t *testing.T, r *Registry, id string) string {
 func TestNamedQueryResumesAfterAcknowledgedEvents(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	s, first := r.named(byClient)
 	ctx := testContext(t)
 	ack := func(at log.Position) {
@@ -120,7 +120,7 @@ func TestNamedQueryResumesAfterAcknowledgedEvents(t *testing.T) {
 func TestNamedQueryHasOneSubscriber(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	before, _ := r.named(nil)
 	told := make(chan []received, 1)
 	go func() { told <- until(t, before, isFailed) }()
@@ -171,7 +171,7 @@ func TestNamedQueryHasOneSubscriber(t *testing.T) {
 func TestNamedQueryMovesToAnotherNode(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	there := New(Options{Log: r.log, Materializer: r.state, Writer: r.writer, Node: 2, Progress: time.Hour, StoreInterval: time.Millisecond})
 	defer there.Close()
 	here, _ := r.named(nil)
@@ -207,7 +207,7 @@ func isFailed(e received) bool { return e.Type == Failed }
 func TestNamedQueryResumedByManyAtOnce(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	const changes, takers = 100, 4
 	seen := make(chan string, changes*takers)
 	// from here on nothing is missed
@@ -302,7 +302,7 @@ func FuzzStoredOptions(f *testing.F) {
 func TestTransientIsConfirmedOnlyByConfirm(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t", Name: "n", Transient: true})
 	until(t, s, isReady)
 	first := r.write(r.put(table, 1)).Position

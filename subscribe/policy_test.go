@@ -14,24 +14,24 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // setPolicy creates or changes a policy for SELECT.
-func (r *rig) setPolicy(t *materializer.Table, name, using string, to ...string) {
+func (r *rig) setPolicy(t *catalog.Table, name, using string, to ...string) {
 	r.t.Helper()
 	row, err := (&rights.Policy{Table: t.ID, Name: name, For: identity.Select, To: to, Using: using, Schema: "default"}).Row()
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.set(materializer.SystemPolicies, row)
+	r.set(catalog.SystemPolicies, row)
 }
 
 // chat has rooms whose messages only their members see.
 type chat struct {
 	*rig
-	messages, members *materializer.Table
+	messages, members *catalog.Table
 }
 
 func newChat(t testing.TB, o Options) chat {
@@ -42,8 +42,8 @@ func newChat(t testing.TB, o Options) chat {
 func chatOn(r *rig) chat {
 	r.t.Helper()
 	c := chat{rig: r}
-	c.messages = c.create("messages", materializer.Shared, 2, 1, "id BIGINT", "room TEXT", "body TEXT")
-	c.members = c.create("members", materializer.Shared, 1, 2, "member TEXT", "room TEXT")
+	c.messages = c.create("messages", catalog.Shared, 2, 1, "id BIGINT", "room TEXT", "body TEXT")
+	c.members = c.create("members", catalog.Shared, 1, 2, "member TEXT", "room TEXT")
 	c.setPolicy(c.messages, "members", "room IN (SELECT room FROM members WHERE member = current_user_id())")
 	return c
 }
@@ -52,11 +52,11 @@ func chatOn(r *rig) chat {
 func (c chat) indexRooms() {
 	c.t.Helper()
 	now := clock.Micros(clock.System{})
-	for _, step := range []func(*materializer.Catalog, *materializer.Table) ([]materializer.Mutation, error){
-		func(all *materializer.Catalog, t *materializer.Table) ([]materializer.Mutation, error) {
+	for _, step := range []func(*catalog.Catalog, *catalog.Table) ([]catalog.Mutation, error){
+		func(all *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation, error) {
 			return all.CreateIndex(t, "rooms", []string{"room"}, now)
 		},
-		func(all *materializer.Catalog, t *materializer.Table) ([]materializer.Mutation, error) {
+		func(all *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation, error) {
 			return all.IndexBuilt(t, t.Index("rooms"), now)
 		},
 	} {
@@ -193,12 +193,12 @@ func TestChangedPolicies(t *testing.T) {
 	}{
 		{"a policy for staff", func() {
 			c.setPolicy(c.messages, "staff", "true", "staff")
-			c.set(materializer.SystemRoleMembers, []expr.Value{expr.TextOf("staff"), expr.TextOf("ann"), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 0)})
+			c.set(catalog.SystemRoleMembers, []expr.Value{expr.TextOf("staff"), expr.TextOf("ann"), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 0)})
 		}, "insert old"},
-		{"no longer staff", func() { c.unset(materializer.SystemRoleMembers, expr.TextOf("staff"), expr.TextOf("ann")) }, "delete old"},
+		{"no longer staff", func() { c.unset(catalog.SystemRoleMembers, expr.TextOf("staff"), expr.TextOf("ann")) }, "delete old"},
 		{"no policies", func() {
-			c.unset(materializer.SystemPolicies, expr.IntOf(expr.BigInt, int64(c.messages.ID)), expr.TextOf("staff"))
-			c.unset(materializer.SystemPolicies, expr.IntOf(expr.BigInt, int64(c.messages.ID)), expr.TextOf("members"))
+			c.unset(catalog.SystemPolicies, expr.IntOf(expr.BigInt, int64(c.messages.ID)), expr.TextOf("staff"))
+			c.unset(catalog.SystemPolicies, expr.IntOf(expr.BigInt, int64(c.messages.ID)), expr.TextOf("members"))
 		}, "insert old"},
 	} {
 		step.change()

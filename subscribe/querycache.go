@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -69,8 +69,8 @@ type queryKey struct {
 }
 
 // compile returns the live query of r for callers with visibility v. s is the parsed text of r.
-func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, v visibility) (*liveQuery, error) {
-	if r.Coalesce && t.Kind == materializer.Stream {
+func (c *queryCache) compile(r *Request, s *parsedQuery, t *catalog.Table, v visibility) (*liveQuery, error) {
+	if r.Coalesce && t.Kind == catalog.Stream {
 		return nil, problem.New(problem.Unsupported, "the rows of stream %s do not change: there is nothing to coalesce", t.QualifiedName()).
 			WithHint("leave out coalesce")
 	}
@@ -121,7 +121,7 @@ func (c *queryCache) compile(r *Request, s *parsedQuery, t *materializer.Table, 
 
 // withVisibility returns the same query as q for callers with another visibility. t is the current
 // definition of its table.
-func (c *queryCache) withVisibility(q *liveQuery, t *materializer.Table, v visibility) (*liveQuery, error) {
+func (c *queryCache) withVisibility(q *liveQuery, t *catalog.Table, v visibility) (*liveQuery, error) {
 	key := q.key
 	key.owner, key.policy = v.owner, v.text
 	return c.compiled.get(key, func() (*liveQuery, error) {

@@ -1,7 +1,7 @@
 package subscribe
 
 import (
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/subscribe/filterindex"
 )
 
@@ -9,13 +9,13 @@ import (
 // version of the table. A feed has several indexes only until it reaches the first change of a new
 // version.
 type queryIndex struct {
-	table      *materializer.Table
+	table      *catalog.Table
 	filters    filterindex.Index[*broadcast]
 	broadcasts map[*liveQuery]*broadcast
 }
 
 // indexOfLocked returns the index for t's schema version, creating it if necessary.
-func (f *feed) indexOfLocked(t *materializer.Table) *queryIndex {
+func (f *feed) indexOfLocked(t *catalog.Table) *queryIndex {
 	for _, ix := range f.mu.indexes {
 		if ix.table.Schema().Version == t.Schema().Version {
 			return ix

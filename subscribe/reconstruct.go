@@ -6,7 +6,8 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -37,7 +38,7 @@ func (r *Registry) reconstructQuery(ctx context.Context, q *liveQuery, vs *visib
 		}
 		past := policy.Past{Position: m.position, Time: since, Rights: m.rules.catalog.Rights()}
 		bound, err := r.policies.Earlier(ctx, m.rules.caller, q.table, past)
-		if err != nil || slices.ContainsFunc(bound.Sets, func(s policy.Set) bool { return !m.rules.sameFor(now, []*materializer.Table{s.Table}) }) {
+		if err != nil || slices.ContainsFunc(bound.Sets, func(s policy.Set) bool { return !m.rules.sameFor(now, []*catalog.Table{s.Table}) }) {
 			continue
 		}
 		before, err := r.queries.withVisibility(q, q.table, visibility{owner: vs.owner, policy: bound.Using, text: textOf(bound.Using)})
@@ -52,11 +53,11 @@ func (r *Registry) reconstructQuery(ctx context.Context, q *liveQuery, vs *visib
 // Raft groups of the catalog and of all tables that the policies read, or if row security has been
 // enabled or disabled since.
 func (r *Registry) pastStateAt(now rules, vs *visibilityState, p log.Position, since int64) []pastState {
-	unnamed := func(t *materializer.Table) bool {
+	unnamed := func(t *catalog.Table) bool {
 		return p.Part(r.options.Log.GroupOf(log.Partition{Table: t.ID})).Index == 0
 	}
 	before, _, err := r.rulesAt(now, vs.tables, p, since)
-	if err != nil || unnamed(now.catalog.TableByID(materializer.SystemPolicies)) || slices.ContainsFunc(vs.tables, unnamed) ||
+	if err != nil || unnamed(now.catalog.TableByID(catalog.SystemPolicies)) || slices.ContainsFunc(vs.tables, unnamed) ||
 		slices.ContainsFunc(vs.tables, before.isSwitched) {
 		return nil
 	}
@@ -103,10 +104,10 @@ func withPart(p log.Position, part log.Part) log.Position {
 // visibilityChanges returns the changes that may have affected what the caller of vs can see, and
 // that were made both after p and since the given time. They are ordered by time. Changes that the
 // log no longer retains are omitted.
-func (r *Registry) visibilityChanges(c *materializer.Catalog, vs *visibilityState, p log.Position, since int64) ([]materializer.Change, error) {
+func (r *Registry) visibilityChanges(c *catalog.Catalog, vs *visibilityState, p log.Position, since int64) ([]row.Change, error) {
 	l := r.options.Log
-	var all []materializer.Change
-	add := func(t *materializer.Table, concerns func(materializer.Row) bool) error {
+	var all []row.Change
+	add := func(t *catalog.Table, concerns func(row.Row) bool) error {
 		kept, err := l.Earliest(t.ID, t.Partitions)
 		if err != nil {
 			return err
@@ -115,7 +116,7 @@ func (r *Registry) visibilityChanges(c *materializer.Catalog, vs *visibilityStat
 		if err != nil {
 			return err
 		}
-		return r.eachChange(t, start.Max(kept).Max(p), func(c materializer.Change) bool {
+		return r.eachChange(t, start.Max(kept).Max(p), func(c row.Change) bool {
 			if touches(t, c, concerns) {
 				all = append(all, c)
 			}
@@ -123,7 +124,7 @@ func (r *Registry) visibilityChanges(c *materializer.Catalog, vs *visibilityStat
 		})
 	}
 	for _, id := range ruleTables {
-		if err := add(c.TableByID(id), func(materializer.Row) bool { return true }); err != nil {
+		if err := add(c.TableByID(id), func(row.Row) bool { return true }); err != nil {
 			return nil, err
 		}
 	}
@@ -132,7 +133,7 @@ func (r *Registry) visibilityChanges(c *materializer.Catalog, vs *visibilityStat
 			return nil, err
 		}
 	}
-	slices.SortStableFunc(all, func(a, b materializer.Change) int {
+	slices.SortStableFunc(all, func(a, b row.Change) int {
 		return cmp.Or(cmp.Compare(a.Timestamp, b.Timestamp), cmp.Compare(a.Index, b.Index))
 	})
 	return all, nil

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 var errStale = errors.New("subscribe: the caller may see other rows than before")
@@ -63,7 +63,7 @@ func (s *Subscription) refreshVisibility(ctx context.Context) error {
 
 // followVisibility brings the subscriber's rows in line with the current visibility state. t is the
 // current definition of the table. If ctx ends, the next refreshVisibility repeats the attempt.
-func (s *Subscription) followVisibility(ctx context.Context, t *materializer.Table) error {
+func (s *Subscription) followVisibility(ctx context.Context, t *catalog.Table) error {
 	vs, query := s.visibility.Load(), s.query
 	if s.changeover != nil {
 		query = s.changeover.now
@@ -172,7 +172,7 @@ func (s *Subscription) startOverBecause(reason string) {
 
 // visibilityDiffers reports whether a caller with these privileges may see different rows from
 // those that s shows.
-func (s *Subscription) visibilityDiffers(c *materializer.Catalog, caller identity.Caller, t *materializer.Table) bool {
+func (s *Subscription) visibilityDiffers(c *catalog.Catalog, caller identity.Caller, t *catalog.Table) bool {
 	vs := s.visibility.Load()
 	return vs != nil && !vs.isValidFor(c, caller, t)
 }

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -100,8 +100,8 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err := r.reach(ctx, &q); err != nil {
 		return nil, err
 	}
-	find := func(c *materializer.Catalog) (*materializer.Table, error) {
-		return liveTable(c, caller, cmp.Or(statement.Table.Namespace, q.Namespace, materializer.DefaultNamespace), statement.Table.Name)
+	find := func(c *catalog.Catalog) (*catalog.Table, error) {
+		return liveTable(c, caller, cmp.Or(statement.Table.Namespace, q.Namespace, catalog.DefaultNamespace), statement.Table.Name)
 	}
 	if err := r.resolveStart(&q, find); err != nil {
 		return nil, err
@@ -113,10 +113,10 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err := r.openVisibility(ctx, s, caller, find); err != nil {
 		return nil, err
 	}
-	s.compile = func(t *materializer.Table) (*liveQuery, error) {
+	s.compile = func(t *catalog.Table) (*liveQuery, error) {
 		return r.queries.compile(&s.request, statement, t, s.visibility.Load().visibility)
 	}
-	compile := func(c *materializer.Catalog) (*liveQuery, error) {
+	compile := func(c *catalog.Catalog) (*liveQuery, error) {
 		table, err := find(c)
 		if err != nil {
 			return nil, err
@@ -152,7 +152,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 }
 
 // openVisibility determines which rows of its table the caller of a new subscription may see.
-func (r *Registry) openVisibility(ctx context.Context, s *Subscription, caller identity.Caller, find func(*materializer.Catalog) (*materializer.Table, error)) error {
+func (r *Registry) openVisibility(ctx context.Context, s *Subscription, caller identity.Caller, find func(*catalog.Catalog) (*catalog.Table, error)) error {
 	t, err := find(r.options.Materializer.Catalog())
 	if err != nil {
 		return err
@@ -231,7 +231,7 @@ func (r *Registry) remove(s *Subscription) {
 }
 
 // followCatalog notifies all subscriptions that the catalog has changed.
-func (r *Registry) followCatalog(c *materializer.Catalog) {
+func (r *Registry) followCatalog(c *catalog.Catalog) {
 	r.mu.Lock()
 	r.dropIdleResultsLocked(c)
 	r.mu.Unlock()
@@ -242,7 +242,7 @@ func (r *Registry) followCatalog(c *materializer.Catalog) {
 
 // followCatalog ends s if its table was dropped. If the table was altered or replaced, it makes s
 // re-evaluate its visibility.
-func (s *Subscription) followCatalog(c *materializer.Catalog) {
+func (s *Subscription) followCatalog(c *catalog.Catalog) {
 	switch table, vs := s.currentTable(), s.visibility.Load(); {
 	case s.isReplaced(c, table):
 		s.alarm()

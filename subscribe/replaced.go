@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // currentTable returns s.table, for goroutines other than that of Next.
@@ -16,7 +16,7 @@ func (s *Subscription) currentTable() log.TableID {
 
 // isReplaced reports whether the table name in the query of s now refers to a table other than
 // current. While no table has that name, s continues to follow its renamed table.
-func (s *Subscription) isReplaced(c *materializer.Catalog, current log.TableID) bool {
+func (s *Subscription) isReplaced(c *catalog.Catalog, current log.TableID) bool {
 	if t := c.TableByID(current); t != nil && t.Name == s.first.Name && t.Namespace == s.first.Namespace {
 		return false
 	}
@@ -26,7 +26,7 @@ func (s *Subscription) isReplaced(c *materializer.Catalog, current log.TableID) 
 
 // followName moves s to the table that has taken the name of its table. The subscriber receives the
 // new columns, a reset and the current rows.
-func (s *Subscription) followName(ctx context.Context, c *materializer.Catalog) error {
+func (s *Subscription) followName(ctx context.Context, c *catalog.Catalog) error {
 	caller := s.caller.Caller()
 	t, err := liveTable(c, caller, s.first.Namespace, s.first.Name)
 	if err != nil {

@@ -7,14 +7,16 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // retain deletes all changes of t so far from the log, as retention does once they are flushed.
-func (r *rig) retain(t *materializer.Table) {
+func (r *rig) retain(t *catalog.Table) {
 	r.t.Helper()
-	flushed, starts := r.state.Catalog().TableByID(materializer.SystemFlushed), r.state.Catalog().TableByID(materializer.SystemLogStarts)
-	var mutations []materializer.Mutation
+	flushed, starts := r.state.Catalog().TableByID(catalog.SystemFlushed), r.state.Catalog().TableByID(catalog.SystemLogStarts)
+	var mutations []catalog.Mutation
 	for i := range t.Partitions {
 		p := log.Partition{Table: t.ID, ID: log.PartitionID(i)}
 		end := r.log.End(p)
@@ -25,9 +27,9 @@ func (r *rig) retain(t *materializer.Table) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		start := materializer.LogStart{Start: log.Start{Offset: end, Index: last[0].Index}}
+		start := logstart.Record{Start: log.Start{Offset: end, Index: last[0].Index}}
 		mutations = append(mutations, r.put(flushed, t.ID, i, end, 1))
-		m, err := starts.RowMutation(materializer.Upsert, materializer.LogStartRow(p, start, 1))
+		m, err := starts.RowMutation(catalog.Upsert, logstart.Row(p, start, 1))
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -41,7 +43,7 @@ func (r *rig) retain(t *materializer.Table) {
 func TestReset(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour, BufferBytes: 1}) // nothing may wait in memory
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v BIGINT")
 	old := r.write(r.put(table, 1, 1)).Position
 	following := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t"})
 	until(t, following, isReady)
@@ -82,7 +84,7 @@ func TestReset(t *testing.T) {
 func TestRetentionDuringInitialRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("s", materializer.Stream, 1, 0, "id BIGINT")
+	table := r.create("s", catalog.Stream, 1, 0, "id BIGINT")
 	r.write(r.put(table, 1), r.put(table, 2))
 	all := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM s", Snapshot: true})
 	last := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM s", Snapshot: true, LastRows: 1})
@@ -98,7 +100,7 @@ func TestRetentionDuringInitialRows(t *testing.T) {
 func TestPositionOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+	r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 	resumeIn := func(cluster string, from *log.Position) []received {
 		r.options.Cluster, r.options.Origin = cluster, "origin"
 		r.restart()
@@ -117,7 +119,7 @@ func TestPositionOfAnotherCluster(t *testing.T) {
 func TestResetOfAStream(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("s", materializer.Stream, 1, 0, "id BIGINT")
+	table := r.create("s", catalog.Stream, 1, 0, "id BIGINT")
 	old := r.write(r.put(table, 1)).Position
 	r.write(r.put(table, 2))
 	r.retain(table)
@@ -132,7 +134,7 @@ func TestResetOfAStream(t *testing.T) {
 func TestSchemaChanges(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v BIGINT", "w BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v BIGINT", "w BIGINT")
 	goesOn := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t WHERE v > 0"})
 	until(t, goesOn, isReady)
 	usesW := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE w > 0"})
@@ -141,10 +143,10 @@ func TestSchemaChanges(t *testing.T) {
 	exactly(t, goesOn, 1)
 	exactly(t, usesW, 1)
 
-	table = r.alter(table, func(s *materializer.Schema) { s.Columns = append(s.Columns, numbered(column(t, "x TEXT"), 10)) })
+	table = r.alter(table, func(s *row.Schema) { s.Columns = append(s.Columns, numbered(column(t, "x TEXT"), 10)) })
 	r.write(r.put(table, 1, 1, 2, "new"))
 	expect(t, exactly(t, goesOn, 1), `update {"old":{"id":1,"v":1,"w":1},"new":{"id":1,"v":1,"w":2},"partition":`+r.partitionOf(table, 1)+`,"offset":1,"timestamp":T}`)
-	table = r.alter(table, func(s *materializer.Schema) { s.Columns = append(s.Columns[:2:2], s.Columns[3:]...) })
+	table = r.alter(table, func(s *row.Schema) { s.Columns = append(s.Columns[:2:2], s.Columns[3:]...) })
 	r.write(r.put(table, 2, 2, "only v"))
 	if got := exactly(t, usesW, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, `"unknown_column"`) {
 		t.Errorf("the query that names the dropped column got %v", got)
@@ -155,20 +157,20 @@ func TestSchemaChanges(t *testing.T) {
 	}
 }
 
-func numbered(c materializer.Column, id uint32) materializer.Column {
+func numbered(c row.Column, id uint32) row.Column {
 	c.ID = id
 	return c
 }
 
 // alter adds a schema version.
-func (r *rig) alter(t *materializer.Table, change func(*materializer.Schema)) *materializer.Table {
+func (r *rig) alter(t *catalog.Table, change func(*row.Schema)) *catalog.Table {
 	r.t.Helper()
 	next := *t.Schema()
 	next.Version++
-	next.Columns = append([]materializer.Column(nil), next.Columns...)
+	next.Columns = append([]row.Column(nil), next.Columns...)
 	change(&next)
 	altered := *t
-	altered.Versions = append(append([]*materializer.Schema(nil), t.Versions...), &next)
+	altered.Versions = append(append([]*row.Schema(nil), t.Versions...), &next)
 	mutations, err := r.state.Catalog().ReplaceTable(&altered, 1)
 	if err != nil {
 		r.t.Fatal(err)
@@ -183,13 +185,13 @@ func TestBudget(t *testing.T) {
 	t.Parallel()
 	const budget = 64 << 10
 	r := newRig(t, Options{BufferBytes: budget, Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v TEXT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v TEXT")
 	text := strings.Repeat("x", 1000)
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t"})
 	until(t, s, isReady)
 	const batches, size = 100, 50
 	for b := range batches {
-		var batch []materializer.Mutation
+		var batch []catalog.Mutation
 		for i := range size {
 			batch = append(batch, r.put(table, b*size+i, text))
 		}

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 func TestResultEvents(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "room TEXT", "score BIGINT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "room TEXT", "score BIGINT")
 	r.write(r.put(table, 1, "a", 10), r.put(table, 2, "b", 30), r.put(table, 3, "a", 20))
 	rooms := r.subscribe(testContext(t), Request{SQL: "SELECT room, count(*) AS n, sum(score) FROM t GROUP BY room", Snapshot: true})
 	best := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t ORDER BY score DESC LIMIT $1", Params: r.values(table, []any{2}), Snapshot: true})
@@ -48,7 +49,7 @@ func expectResult(t *testing.T, s *Subscription, want ...string) {
 func TestResultOfEmptyTable(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v DOUBLE")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v DOUBLE")
 	all := r.subscribe(testContext(t), Request{SQL: "SELECT count(*) AS n, sum(v) AS total, max(id) AS last FROM t", Snapshot: true})
 	expectResult(t, all, `row {"row":{"n":0,"total":null,"last":null}}`)
 	r.write(r.put(table, 1, 0.1), r.put(table, 2, 0.2), r.put(table, 3, 1e300))
@@ -62,7 +63,7 @@ func TestResultOfEmptyTable(t *testing.T) {
 func TestResultIsShared(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	const sql = "SELECT count(*) AS n FROM t"
 	var all []*Subscription
 	for range 5 {
@@ -116,7 +117,7 @@ func TestResultIsShared(t *testing.T) {
 func TestResultOfOwnRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("notes", materializer.User, 4, 1, "id BIGINT", "n BIGINT")
+	table := r.create("notes", catalog.User, 4, 1, "id BIGINT", "n BIGINT")
 	r.write(r.put(table, "ann", 1, 1), r.put(table, "bob", 1, 2), r.put(table, "bob", 2, 5))
 	const sql = "SELECT sum(n) AS n FROM notes"
 	ann := r.subscribe(as(testContext(t), "ann"), Request{SQL: sql, Snapshot: true})
@@ -134,17 +135,17 @@ func TestResultOfOwnRows(t *testing.T) {
 func TestResultAfterAlter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v BIGINT", "w BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v BIGINT", "w BIGINT")
 	r.write(r.put(table, 1, 1, 1))
 	ofV := r.subscribe(testContext(t), Request{SQL: "SELECT sum(v) AS v FROM t", Snapshot: true})
 	ofW := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t ORDER BY w LIMIT 1", Snapshot: true})
 	expectResult(t, ofV, `row {"row":{"v":1}}`)
 	expectResult(t, ofW, `row {"row":{"id":1},"index":0}`)
-	table = r.alter(table, func(s *materializer.Schema) { s.Columns = append(s.Columns, numbered(column(t, "x TEXT"), 10)) })
+	table = r.alter(table, func(s *row.Schema) { s.Columns = append(s.Columns, numbered(column(t, "x TEXT"), 10)) })
 	r.write(r.put(table, 2, 5, 0, "new"))
 	expectResult(t, ofV, `update {"old":{"v":1},"new":{"v":6}}`)
 	expectResult(t, ofW, `delete {"row":{"id":1},"index":0}`, `insert {"row":{"id":2},"index":0}`)
-	table = r.alter(table, func(s *materializer.Schema) { s.Columns = append(s.Columns[:2:2], s.Columns[3:]...) })
+	table = r.alter(table, func(s *row.Schema) { s.Columns = append(s.Columns[:2:2], s.Columns[3:]...) })
 	r.write(r.put(table, 3, 1, "without w"))
 	expectResult(t, ofV, `update {"old":{"v":6},"new":{"v":7}}`)
 	if got := exactly(t, ofW, 1); got[0].Type != Failed || !strings.Contains(got[0].Data, `"unknown_column"`) {
@@ -171,7 +172,7 @@ func TestResultAfterAlter(t *testing.T) {
 func TestResultReset(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour, ResultBytes: 20_000, BufferBytes: 2000})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v TEXT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v TEXT")
 	old := r.write(r.put(table, 1, "x")).Position
 	r.write(r.put(table, 2, "y"))
 	r.retain(table)
@@ -183,7 +184,7 @@ func TestResultReset(t *testing.T) {
 	}
 	before := r.log.Position()
 	for i := range 20 {
-		var batch []materializer.Mutation
+		var batch []catalog.Mutation
 		for j := range 50 {
 			batch = append(batch, r.put(table, 100+i*50+j, "z"))
 		}
@@ -200,13 +201,13 @@ func TestResultReset(t *testing.T) {
 func TestResultMemory(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour, ResultBytes: 30_000})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "v TEXT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "v TEXT")
 	groups := r.subscribe(testContext(t), Request{SQL: "SELECT v, count(*) AS n FROM t GROUP BY v", Snapshot: true})
 	first := r.subscribe(testContext(t), Request{SQL: "SELECT v FROM t ORDER BY id DESC LIMIT 5", Snapshot: true})
 	until(t, groups, isReady)
 	until(t, first, isReady)
 	for i := range 10 {
-		var batch []materializer.Mutation
+		var batch []catalog.Mutation
 		for j := range 100 {
 			batch = append(batch, r.put(table, i*100+j, strconv.Itoa(i*100+j)))
 		}
@@ -235,9 +236,9 @@ func TestResultMemory(t *testing.T) {
 func TestResultOfAQueue(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	const rows = 400
-	var batch []materializer.Mutation
+	var batch []catalog.Mutation
 	for i := range rows {
 		batch = append(batch, r.put(table, i))
 	}
@@ -256,8 +257,8 @@ func TestResultOfAQueue(t *testing.T) {
 func TestResultRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{})
-	r.create("t", materializer.Shared, 1, 1, "id BIGINT", "name TEXT", "day DATE")
-	r.create("s", materializer.Stream, 1, 0, "id BIGINT")
+	r.create("t", catalog.Shared, 1, 1, "id BIGINT", "name TEXT", "day DATE")
+	r.create("s", catalog.Stream, 1, 0, "id BIGINT")
 	for sql, want := range map[string]string{
 		"SELECT * FROM t ORDER BY id":                                 "ORDER BY without LIMIT",
 		"SELECT * FROM t LIMIT 5":                                     "LIMIT without ORDER BY",

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // BenchmarkResult updates the result over a table of 10,000 rows with one change and sends it to
@@ -23,9 +23,9 @@ func BenchmarkResult(b *testing.B) {
 
 func benchmarkResult(b *testing.B, sql string, subscribers int) {
 	r := newRig(b, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "room TEXT", "score BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "room TEXT", "score BIGINT")
 	const rows = 10_000
-	var batch []materializer.Mutation
+	var batch []catalog.Mutation
 	for i := range rows {
 		batch = append(batch, r.put(table, i, strconv.Itoa(i%100), i))
 	}

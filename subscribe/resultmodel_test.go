@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -109,7 +109,7 @@ func modelAggregates() []term {
 }
 
 // randomResult makes a query with aggregates, with an order, or with both.
-func randomResult(t testing.TB, rnd *rand.Rand, table *materializer.Table) resultModel {
+func randomResult(t testing.TB, rnd *rand.Rand, table *catalog.Table) resultModel {
 	t.Helper()
 	where := randomCondition(rnd, 2)
 	node, err := parse.Expr(where)
@@ -450,7 +450,7 @@ func TestResultModel(t *testing.T) {
 	t.Parallel()
 	rnd := seed.Rand(t)
 	r := newStoringRig(t, Options{Progress: 5 * time.Millisecond, BufferBytes: 2000, StoreInterval: 10 * time.Millisecond})
-	table := r.create("t", materializer.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
+	table := r.create("t", catalog.Shared, 3, 1, "id BIGINT", "a BIGINT", "b TEXT", "c DOUBLE")
 	ctx := testContext(t)
 	var clients []*resultClient
 	for range 10 {

@@ -2,7 +2,7 @@ package subscribe
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
@@ -15,7 +15,7 @@ func (q *liveQuery) compileResult(s scope) (err error) {
 	if r.Limit.N < 0 || r.Offset.N < 0 || r.Limit.N > maxResultRows || r.Offset.N > maxResultRows-r.Limit.N {
 		return problem.New(problem.OutOfRange, "LIMIT and OFFSET of a live query are from 0 to %d together", maxResultRows)
 	}
-	if q.table.Kind == materializer.Stream {
+	if q.table.Kind == catalog.Stream {
 		return problem.New(problem.Unsupported, "%s is a stream: its rows expire without a change, so a live result of them would be wrong", q.table.QualifiedName()).
 			WithHint("subscribe to the rows, last_rows=n begins with the newest n, or keep the result in a table with a primary key")
 	}

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 
@@ -27,7 +27,7 @@ type resultReader struct {
 }
 
 // startResult is the equivalent of start for queries with aggregates or ORDER BY.
-func (s *Subscription) startResult(q Request, compile func(*materializer.Catalog) (*liveQuery, error)) error {
+func (s *Subscription) startResult(q Request, compile func(*catalog.Catalog) (*liveQuery, error)) error {
 	if q.LastRows > 0 {
 		return problem.New(problem.BadRequest, "last_rows is for queries whose rows are those of the table").WithHint("use ORDER BY and LIMIT")
 	}

@@ -3,7 +3,7 @@ package subscribe
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // acquireResult returns the result of q, which all subscribers of q share. The caller must release
@@ -42,7 +42,7 @@ func (r *Registry) releaseResult(s *sharedResult) {
 
 // dropIdleResultsLocked evicts results without subscribers. It evicts those whose table is not in
 // c, and the oldest ones while the total exceeds twice ResultBytes.
-func (r *Registry) dropIdleResultsLocked(c *materializer.Catalog) {
+func (r *Registry) dropIdleResultsLocked(c *catalog.Catalog) {
 	bytes := 0
 	for i, s := range slices.Backward(r.mu.idle) {
 		if bytes += s.result.output.Memory() + sharedResultBytes; bytes > 2*r.options.ResultBytes || c.TableByID(s.result.query.table.ID) == nil {

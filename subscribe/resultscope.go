@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/subscribe/result"
 )
@@ -157,7 +157,7 @@ func (s *resultScope) overGroup(n expr.Node) (expr.Node, error) {
 }
 
 // output compiles a selected column.
-func (s *resultScope) output(item parse.SelectItem, schema *materializer.Schema) (output, error) {
+func (s *resultScope) output(item parse.SelectItem, schema *row.Schema) (output, error) {
 	if s.keys == nil {
 		return s.scope.output(item, schema)
 	}

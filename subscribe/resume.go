@@ -6,7 +6,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -118,8 +119,8 @@ const (
 )
 
 // wasReplaced reports whether another table has had the name of t after a position.
-func (r *Registry) wasReplaced(t *materializer.Table, from log.Position) bool {
-	return r.catalogChanged(materializer.SystemTables, from, func(row materializer.Row) bool {
+func (r *Registry) wasReplaced(t *catalog.Table, from log.Position) bool {
+	return r.catalogChanged(catalog.SystemTables, from, func(row row.Row) bool {
 		return row.Column(tablesID).Int() != int64(t.ID) && row.Column(tablesName).Str() == t.Name && row.Column(tablesNamespace).Str() == t.Namespace
 	})
 }
@@ -127,7 +128,7 @@ func (r *Registry) wasReplaced(t *materializer.Table, from log.Position) bool {
 // wasAltered reports whether a column that q reads was added, changed or dropped after a position.
 func (r *Registry) wasAltered(q *liveQuery, from log.Position) bool {
 	t := q.table
-	return len(t.Versions) > 1 && r.catalogChanged(materializer.SystemSchemaHistory, from, func(row materializer.Row) bool {
+	return len(t.Versions) > 1 && r.catalogChanged(catalog.SystemSchemaHistory, from, func(row row.Row) bool {
 		added := int(row.Column(historyVersion).Int())
 		return row.Column(historyTable).Int() == int64(t.ID) && added > 1 && added <= len(t.Versions) &&
 			q.differsIn(t.Versions[added-2])
@@ -135,7 +136,7 @@ func (r *Registry) wasAltered(q *liveQuery, from log.Position) bool {
 }
 
 // differsIn reports whether the text of q reads different columns in an earlier schema version.
-func (q *liveQuery) differsIn(schema *materializer.Schema) bool {
+func (q *liveQuery) differsIn(schema *row.Schema) bool {
 	items, err := expandItems(q.statement.Items, schema) // * may have had more columns
 	return q.bound.fingerprint(q.table, schema) != q.fingerprint ||
 		slices.ContainsFunc(q.statement.Items, func(item parse.SelectItem) bool { return item.Star }) &&
@@ -144,7 +145,7 @@ func (q *liveQuery) differsIn(schema *materializer.Schema) bool {
 
 // catalogChanged calls changedSince for a catalog table. It returns false for a position that does
 // not include the catalog's group.
-func (r *Registry) catalogChanged(id log.TableID, from log.Position, concerns func(materializer.Row) bool) bool {
+func (r *Registry) catalogChanged(id log.TableID, from log.Position, concerns func(row.Row) bool) bool {
 	l := r.options.Log
 	if from.Part(l.GroupOf(log.Partition{Table: id})).Index == 0 || l.Lost(from) != nil {
 		return false
@@ -161,16 +162,16 @@ func (r *Registry) setsChanged(vs *visibilityState, from log.Position) bool {
 }
 
 // mayMatch reports whether q matches a row, or fails on it.
-func (q *liveQuery) mayMatch(row materializer.Row) bool {
+func (q *liveQuery) mayMatch(row row.Row) bool {
 	ok, err := q.match(row)
 	return ok || err != nil
 }
 
 // changedSince reports whether a row for which concerns is true may have been written or removed
 // after a position.
-func (r *Registry) changedSince(t *materializer.Table, from log.Position, concerns func(materializer.Row) bool) bool {
+func (r *Registry) changedSince(t *catalog.Table, from log.Position, concerns func(row.Row) bool) bool {
 	changed := false
-	err := r.eachChange(t, from, func(c materializer.Change) bool {
+	err := r.eachChange(t, from, func(c row.Change) bool {
 		changed = touches(t, c, concerns)
 		return !changed
 	})
@@ -178,7 +179,7 @@ func (r *Registry) changedSince(t *materializer.Table, from log.Position, concer
 }
 
 // touches reports whether a change may have written or removed a row for which concerns is true.
-func touches(t *materializer.Table, c materializer.Change, concerns func(materializer.Row) bool) bool {
+func touches(t *catalog.Table, c row.Change, concerns func(row.Row) bool) bool {
 	return slices.ContainsFunc([][]byte{c.Old, c.New}, func(raw []byte) bool {
 		if raw == nil {
 			return false
@@ -189,7 +190,7 @@ func touches(t *materializer.Table, c materializer.Change, concerns func(materia
 }
 
 // eachChange calls f for each change of t after a position, until f returns false.
-func (r *Registry) eachChange(t *materializer.Table, from log.Position, f func(materializer.Change) bool) error {
+func (r *Registry) eachChange(t *catalog.Table, from log.Position, f func(row.Change) bool) error {
 	tail, err := r.options.Log.Tail(t.ID, t.Partitions, from)
 	if err != nil {
 		return err
@@ -201,7 +202,7 @@ func (r *Registry) eachChange(t *materializer.Table, from log.Position, f func(m
 			return err
 		}
 		for _, record := range records {
-			if c, err := materializer.DecodeChange(record); err != nil || !f(c) {
+			if c, err := row.DecodeChange(record); err != nil || !f(c) {
 				return err
 			}
 		}

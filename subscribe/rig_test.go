@@ -19,7 +19,9 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -60,7 +62,7 @@ func newStoringRig(t testing.TB, o Options) *rig {
 // addUsers creates the users that tests subscribe as.
 func (r *rig) addUsers() {
 	r.t.Helper()
-	r.grant(rights.Everybody, materializer.DefaultNamespace, identity.Subscribe)
+	r.grant(rights.Everybody, catalog.DefaultNamespace, identity.Subscribe)
 	for _, user := range []string{"ann", "bob", "eve"} {
 		r.setRole(rights.Role{Name: user, CanLogin: true})
 	}
@@ -122,11 +124,11 @@ func as(ctx context.Context, name string) context.Context {
 
 // create makes a table of columns written as "name TYPE"; the first keys of them are the primary
 // key.
-func (r *rig) create(name string, kind materializer.TableKind, partitions, keys int, columns ...string) *materializer.Table {
+func (r *rig) create(name string, kind catalog.TableKind, partitions, keys int, columns ...string) *catalog.Table {
 	r.t.Helper()
-	s := &materializer.Schema{Version: 1}
-	if kind == materializer.User {
-		s.Columns = append(s.Columns, materializer.Column{Name: materializer.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true})
+	s := &row.Schema{Version: 1}
+	if kind == catalog.User {
+		s.Columns = append(s.Columns, row.Column{Name: catalog.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true})
 		keys++
 	}
 	for _, c := range columns {
@@ -136,7 +138,7 @@ func (r *rig) create(name string, kind materializer.TableKind, partitions, keys 
 		s.Key = append(s.Key, i)
 		s.Columns[i].NotNull = true
 	}
-	def := &materializer.Table{Namespace: "default", Name: name, Kind: kind, Partitions: partitions, Versions: []*materializer.Schema{s}}
+	def := &catalog.Table{Namespace: "default", Name: name, Kind: kind, Partitions: partitions, Versions: []*row.Schema{s}}
 	t, mutations, err := r.state.Catalog().CreateTable(def, clock.Micros(clock.System{}))
 	if err != nil {
 		r.t.Fatal(err)
@@ -145,7 +147,7 @@ func (r *rig) create(name string, kind materializer.TableKind, partitions, keys 
 	return t
 }
 
-func column(t testing.TB, text string) materializer.Column {
+func column(t testing.TB, text string) row.Column {
 	t.Helper()
 	var name, typ string
 	if _, err := fmt.Sscan(text, &name, &typ); err != nil {
@@ -155,7 +157,7 @@ func column(t testing.TB, text string) materializer.Column {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return materializer.Column{Name: name, Type: parsed}
+	return row.Column{Name: name, Type: parsed}
 }
 
 // grant gives a role rights on a schema; 0 takes them away.
@@ -165,13 +167,13 @@ func (r *rig) grant(role, schema string, a identity.Access) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.set(materializer.SystemGrants, row)
+	r.set(catalog.SystemGrants, row)
 }
 
 // set writes a row of a system table.
 func (r *rig) set(table log.TableID, row []expr.Value) {
 	r.t.Helper()
-	m, err := r.state.Catalog().TableByID(table).RowMutation(materializer.Upsert, row)
+	m, err := r.state.Catalog().TableByID(table).RowMutation(catalog.Upsert, row)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -179,9 +181,9 @@ func (r *rig) set(table log.TableID, row []expr.Value) {
 }
 
 // write proposes mutations as one batch.
-func (r *rig) write(mutations ...materializer.Mutation) materializer.WriteReceipt {
+func (r *rig) write(mutations ...catalog.Mutation) materializer.WriteReceipt {
 	r.t.Helper()
-	receipt, err := r.writer.Write(testContext(r.t), &materializer.Batch{Caller: "root", Mutations: mutations})
+	receipt, err := r.writer.Write(testContext(r.t), &catalog.Batch{Caller: "root", Mutations: mutations})
 	if err != nil {
 		r.t.Fatalf("write: %v", err)
 	}
@@ -189,11 +191,11 @@ func (r *rig) write(mutations ...materializer.Mutation) materializer.WriteReceip
 }
 
 // put is an upsert of a row given as Go values; nil is NULL.
-func (r *rig) put(t *materializer.Table, values ...any) materializer.Mutation {
+func (r *rig) put(t *catalog.Table, values ...any) catalog.Mutation {
 	r.t.Helper()
-	op := materializer.Upsert
-	if t.Kind == materializer.Stream {
-		op = materializer.Insert
+	op := catalog.Upsert
+	if t.Kind == catalog.Stream {
+		op = catalog.Insert
 	}
 	m, err := t.RowMutation(op, r.values(t, values))
 	if err != nil {
@@ -203,17 +205,17 @@ func (r *rig) put(t *materializer.Table, values ...any) materializer.Mutation {
 }
 
 // remove is a delete by key.
-func (r *rig) remove(t *materializer.Table, key ...any) materializer.Mutation {
+func (r *rig) remove(t *catalog.Table, key ...any) catalog.Mutation {
 	r.t.Helper()
-	m, err := t.KeyMutation(materializer.Remove, r.values(t, key))
+	m, err := t.KeyMutation(catalog.Remove, r.values(t, key))
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	m.Miss = materializer.Skip
+	m.Miss = catalog.Skip
 	return m
 }
 
-func (r *rig) values(t *materializer.Table, values []any) []expr.Value {
+func (r *rig) values(t *catalog.Table, values []any) []expr.Value {
 	r.t.Helper()
 	out := make([]expr.Value, len(values))
 	for i, v := range values {
@@ -229,7 +231,7 @@ func (r *rig) values(t *materializer.Table, values []any) []expr.Value {
 }
 
 // partitionOf returns the partition of a key, as an event shows it.
-func (r *rig) partitionOf(t *materializer.Table, key ...any) string {
+func (r *rig) partitionOf(t *catalog.Table, key ...any) string {
 	r.t.Helper()
 	p, err := t.PartitionOf(r.values(t, key))
 	if err != nil {

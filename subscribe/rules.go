@@ -9,20 +9,21 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // ruleTables are the system tables that decide which policies apply to a caller.
-var ruleTables = []log.TableID{materializer.SystemRoles, materializer.SystemRoleMembers, materializer.SystemGrants, materializer.SystemPolicies}
+var ruleTables = []log.TableID{catalog.SystemRoles, catalog.SystemRoleMembers, catalog.SystemGrants, catalog.SystemPolicies}
 
 // rules holds the roles, grants and policies at one point in time, and the caller at that time.
 type rules struct {
-	catalog *materializer.Catalog
+	catalog *catalog.Catalog
 	caller  identity.Caller
 	// security holds the settings of tables that were altered later. catalog has their current
 	// definitions.
-	security map[log.TableID]materializer.RowSecurity
+	security map[log.TableID]catalog.RowSecurity
 }
 
 // rulesNow returns the current rules for the caller of vs.
@@ -33,7 +34,7 @@ func (r *Registry) rulesNow(vs *visibilityState) rules {
 // rulesAt starts with now and undoes the changes that were made both after from and since the given
 // time. It also reports whether the conditions on tables differed from the current ones at any
 // point in that interval.
-func (r *Registry) rulesAt(now rules, tables []*materializer.Table, from log.Position, since int64) (before rules, differed bool, err error) {
+func (r *Registry) rulesAt(now rules, tables []*catalog.Table, from log.Position, since int64) (before rules, differed bool, err error) {
 	changes, err := r.ruleChanges(now.catalog, tables, from, since)
 	if err != nil {
 		return now, false, err
@@ -52,20 +53,20 @@ func (r *Registry) rulesAt(now rules, tables []*materializer.Table, from log.Pos
 
 // ruleChanges returns, in log order, the changes to the ruleTables and to the definitions of tables
 // that were made both after from and since the given time.
-func (r *Registry) ruleChanges(catalog *materializer.Catalog, tables []*materializer.Table, from log.Position, since int64) ([]materializer.Change, error) {
+func (r *Registry) ruleChanges(cat *catalog.Catalog, tables []*catalog.Table, from log.Position, since int64) ([]row.Change, error) {
 	ids := ruleTables
 	// a setting is never removed, so a table without one has never had one
-	if slices.ContainsFunc(tables, func(t *materializer.Table) bool { return t.RowSecurity != "" }) {
-		ids = append(slices.Clip(ids), materializer.SystemTables)
+	if slices.ContainsFunc(tables, func(t *catalog.Table) bool { return t.RowSecurity != "" }) {
+		ids = append(slices.Clip(ids), catalog.SystemTables)
 	}
-	defines := func(row materializer.Row) bool {
-		return slices.ContainsFunc(tables, func(t *materializer.Table) bool { return int64(t.ID) == row.Column(tablesID).Int() })
+	defines := func(row row.Row) bool {
+		return slices.ContainsFunc(tables, func(t *catalog.Table) bool { return int64(t.ID) == row.Column(tablesID).Int() })
 	}
-	var changes []materializer.Change
+	var changes []row.Change
 	for _, id := range ids {
-		system := catalog.TableByID(id)
-		err := r.eachChange(system, from, func(c materializer.Change) bool {
-			if c.Timestamp >= since && (id != materializer.SystemTables || c.Old != nil && touches(system, c, defines)) {
+		system := cat.TableByID(id)
+		err := r.eachChange(system, from, func(c row.Change) bool {
+			if c.Timestamp >= since && (id != catalog.SystemTables || c.Old != nil && touches(system, c, defines)) {
 				changes = append(changes, c)
 			}
 			return true
@@ -74,13 +75,13 @@ func (r *Registry) ruleChanges(catalog *materializer.Catalog, tables []*material
 			return nil, err
 		}
 	}
-	slices.SortStableFunc(changes, func(a, b materializer.Change) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortStableFunc(changes, func(a, b row.Change) int { return cmp.Compare(a.Index, b.Index) })
 	return changes, nil
 }
 
 // undo returns the rules before a change to one of the ruleTables, or to the definition of a table.
-func (u rules) undo(c materializer.Change) (rules, error) {
-	if c.Partition.Table == materializer.SystemTables {
+func (u rules) undo(c row.Change) (rules, error) {
+	if c.Partition.Table == catalog.SystemTables {
 		return u.undoDefinition(c)
 	}
 	catalog, err := u.catalog.UndoRights(c)
@@ -95,50 +96,50 @@ func (u rules) undo(c materializer.Change) (rules, error) {
 }
 
 // undoDefinition returns the rules before a row of system.tables was replaced or removed.
-func (u rules) undoDefinition(c materializer.Change) (rules, error) {
-	row, err := u.catalog.TableByID(materializer.SystemTables).DecodeRow(c.Old)
+func (u rules) undoDefinition(c row.Change) (rules, error) {
+	row, err := u.catalog.TableByID(catalog.SystemTables).DecodeRow(c.Old)
 	if err != nil {
 		return u, err
 	}
-	var old materializer.Table
+	var old catalog.Table
 	if err := json.Unmarshal([]byte(row.Column(tablesDefinition).Str()), &old); err != nil {
 		return u, fmt.Errorf("decode an earlier table definition: %w", err)
 	}
-	security := map[log.TableID]materializer.RowSecurity{}
+	security := map[log.TableID]catalog.RowSecurity{}
 	maps.Copy(security, u.security)
 	security[old.ID] = old.RowSecurity
 	return rules{u.catalog, u.caller, security}, nil
 }
 
 // policies returns the SELECT policies of t for the caller, and whether they limit its rows.
-func (u rules) policies(t *materializer.Table) (mine []*rights.Policy, limited bool) {
+func (u rules) policies(t *catalog.Table) (mine []*rights.Policy, limited bool) {
 	setting, altered := u.security[t.ID]
 	if !altered {
 		return u.catalog.PoliciesFor(u.caller, t, identity.Select)
 	}
-	if setting == materializer.RowSecurityDisabled {
+	if setting == catalog.RowSecurityDisabled {
 		return nil, false
 	}
 	all := u.catalog.Rights()
 	mine, limited = all.PoliciesFor(&u.caller, t.Namespace, t.ID, identity.Select)
-	return mine, limited || setting == materializer.RowSecurityEnabled && all.IsSubject(&u.caller, t.Namespace, t.ID)
+	return mine, limited || setting == catalog.RowSecurityEnabled && all.IsSubject(&u.caller, t.Namespace, t.ID)
 }
 
 // isSwitched reports whether u and the current definition of t disagree on whether policies limit
 // the caller.
-func (u rules) isSwitched(t *materializer.Table) bool {
+func (u rules) isSwitched(t *catalog.Table) bool {
 	_, limited := u.policies(t)
 	return limited != u.catalog.HasPoliciesFor(u.caller, t)
 }
 
 // sameFor reports whether u and other impose the same conditions on the rows of tables.
-func (u rules) sameFor(other rules, tables []*materializer.Table) bool {
-	return !slices.ContainsFunc(tables, func(t *materializer.Table) bool { return !u.within(other, t) || !other.within(u, t) })
+func (u rules) sameFor(other rules, tables []*catalog.Table) bool {
+	return !slices.ContainsFunc(tables, func(t *catalog.Table) bool { return !u.within(other, t) || !other.within(u, t) })
 }
 
 // within reports whether other is guaranteed to show every row of t that u shows, given the same
 // subquery results.
-func (u rules) within(other rules, t *materializer.Table) bool {
+func (u rules) within(other rules, t *catalog.Table) bool {
 	mine, limited := u.policies(t)
 	theirs, otherLimited := other.policies(t)
 	return ownerOf(t, u.caller) == ownerOf(t, other.caller) &&

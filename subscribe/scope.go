@@ -6,20 +6,20 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // scope resolves the column names of a live query. It includes the system columns only to reject
 // them with an explanation: the old row of a change has no offset and no timestamp.
 type scope struct {
-	schema  *materializer.Schema
+	schema  *row.Schema
 	fields  []expr.Field // columns of the table, then system columns
 	columns int          // number of columns of the table
 	cost    *queryCost
 }
 
-func newScope(s *materializer.Schema) scope {
+func newScope(s *row.Schema) scope {
 	own := s.Fields()
 	fields := slices.Clip(own)
 	for _, f := range systemFields() {
@@ -54,7 +54,7 @@ func (s scope) isColumn(n expr.Node) bool {
 }
 
 // output compiles a selected column.
-func (s scope) output(item parse.SelectItem, schema *materializer.Schema) (output, error) {
+func (s scope) output(item parse.SelectItem, schema *row.Schema) (output, error) {
 	o := output{name: item.Alias, member: append(appendString(nil, item.Alias), ':')}
 	p, err := s.cost.compiling.Compile(item.Expr, s.fields)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -58,7 +59,7 @@ func (r *Registry) setChanges(q *liveQuery, from log.Position, limit int) ([]set
 	group, scratch := r.options.Log.GroupOf(log.Partition{Table: q.table.ID}), r.getBatch()
 	defer r.putBatch(scratch)
 	var found []setChange
-	err := r.eachChange(q.table, from, func(c materializer.Change) bool {
+	err := r.eachChange(q.table, from, func(c row.Change) bool {
 		if len(found) > 0 && found[len(found)-1].part.Index == c.Index {
 			return true
 		}
@@ -77,7 +78,7 @@ func (r *Registry) setChanges(q *liveQuery, from log.Position, limit int) ([]set
 
 // setChangesSince returns, in order, the changes to sets that are not earlier than first, a change
 // of another table. Entries of different Raft groups are ordered by their timestamps.
-func (r *Registry) setChangesSince(sets []policy.Set, first materializer.Change) ([]setChange, error) {
+func (r *Registry) setChangesSince(sets []policy.Set, first row.Change) ([]setChange, error) {
 	l := r.options.Log
 	var all []setChange
 	for _, set := range sets {
@@ -112,11 +113,11 @@ func (r *Registry) setChangesSince(sets []policy.Set, first materializer.Change)
 // while one of those forms hid it. Stream rows are never overwritten, so a stream has no interim
 // queries.
 func (r *Registry) interimQueries(ctx context.Context, vs *visibilityState, now *liveQuery, from log.Position) ([]*liveQuery, error) {
-	if len(vs.watches) == 0 || now.table.Kind == materializer.Stream {
+	if len(vs.watches) == 0 || now.table.Kind == catalog.Stream {
 		return nil, nil
 	}
-	var first *materializer.Change
-	if err := r.eachChange(now.table, from, func(c materializer.Change) bool { first = &c; return false }); err != nil || first == nil {
+	var first *row.Change
+	if err := r.eachChange(now.table, from, func(c row.Change) bool { first = &c; return false }); err != nil || first == nil {
 		return nil, err
 	}
 	past := policy.Past{Position: r.options.Log.Position(), Rights: r.options.Materializer.Catalog().Rights()}
@@ -151,7 +152,7 @@ func (r *Registry) interimQueries(ctx context.Context, vs *visibilityState, now 
 
 // missesChanges reports whether an earlier set that vs does not have has changed since first. Such
 // sets exist because the condition of a nested subquery depends on the values of other sets.
-func (r *Registry) missesChanges(vs *visibilityState, earlier []policy.Set, first materializer.Change) bool {
+func (r *Registry) missesChanges(vs *visibilityState, earlier []policy.Set, first row.Change) bool {
 	others := slices.DeleteFunc(slices.Clone(earlier), func(set policy.Set) bool {
 		return slices.ContainsFunc(vs.sets, func(own policy.Set) bool { return sameSet(own, set) })
 	})

@@ -14,7 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/seed"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 const (
@@ -77,7 +77,7 @@ func TestValueBetweenMemberships(t *testing.T) {
 func TestValueHiddenByNestedSet(t *testing.T) {
 	t.Parallel()
 	c := newChat(t, Options{Progress: time.Hour})
-	bans := c.create("bans", materializer.Shared, 1, 1, "room TEXT")
+	bans := c.create("bans", catalog.Shared, 1, 1, "room TEXT")
 	c.setPolicy(bans, "members", "room IN (SELECT room FROM members WHERE member = current_user_id())")
 	c.setPolicy(c.messages, "members", "room NOT IN (SELECT room FROM bans)")
 	c.say(1, "lobby", "old")
@@ -145,7 +145,7 @@ type versionModel struct {
 
 // step writes one transaction of random changes to messages and memberships.
 func (m *versionModel) step(number int) {
-	var mutations []materializer.Mutation
+	var mutations []catalog.Mutation
 	room := func() string { return []string{"lobby", "attic"}[m.random.IntN(2)] }
 	if id := m.random.IntN(5); id < 3 {
 		m.rooms[id], m.bodies[id] = room(), fmt.Sprint("v", number)

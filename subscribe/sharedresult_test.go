@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // TestResultLeftDuringBuild closes the last subscriber while the result is built, for the first
@@ -13,7 +13,7 @@ import (
 func TestResultLeftDuringBuild(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "room TEXT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "room TEXT")
 	for _, c := range []struct{ sql, initial, change string }{
 		{
 			"SELECT room, count(*) AS n FROM t GROUP BY room",
@@ -56,7 +56,7 @@ func TestResultThatChangedBack(t *testing.T) {
 		"SELECT id FROM t ORDER BY id LIMIT 5": `delete {"row":{"id":1},"index":0}`,
 	} {
 		r := newRig(t, Options{Progress: time.Hour})
-		table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+		table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 		first := r.subscribe(testContext(t), Request{SQL: sql})
 		expectResult(t, first)
 		for _, rebuilt := range []bool{false, true} {
@@ -86,8 +86,8 @@ func TestResultFromPositionOfSeveralGroups(t *testing.T) {
 	r := &rig{t: t, dir: t.TempDir(), options: Options{Progress: time.Hour}, others: 1}
 	r.start()
 	t.Cleanup(r.stop)
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT")
-	r.write(r.put(r.create("other", materializer.Shared, 1, 1, "id BIGINT"), 1))
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT")
+	r.write(r.put(r.create("other", catalog.Shared, 1, 1, "id BIGINT"), 1))
 	from := r.log.Position()
 	if len(from.Parts()) != 2 {
 		t.Fatalf("the position is %s", from)
@@ -103,7 +103,7 @@ func TestResultFromPositionOfSeveralGroups(t *testing.T) {
 func TestResultFailureIsFinal(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "v TEXT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "v TEXT")
 	request := Request{SQL: "SELECT sum(CAST(v AS BIGINT)) AS n FROM t", Snapshot: true}
 	s := r.subscribe(testContext(t), request)
 	expectResult(t, s, `row {"row":{"n":null}}`)
@@ -128,7 +128,7 @@ func TestResultFailureIsFinal(t *testing.T) {
 func TestResumeSkipsOutdatedResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 	const sql = "SELECT count(*) AS n FROM t"
 	from := r.log.Position()
 	other := r.subscribe(testContext(t), Request{SQL: sql})

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // StartTime is the time of the first change to send, in microseconds UTC, or Earliest or Latest.
@@ -45,7 +45,7 @@ func (q *Request) StartAt(text string) error {
 
 // resolveStart sets q.From to the position that corresponds to q.Since in the log of the table that
 // find returns.
-func (r *Registry) resolveStart(q *Request, find func(*materializer.Catalog) (*materializer.Table, error)) error {
+func (r *Registry) resolveStart(q *Request, find func(*catalog.Catalog) (*catalog.Table, error)) error {
 	if q.Since == nil {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // from starts a live query at a position that a user writes.
@@ -24,7 +24,7 @@ func (r *rig) from(text string) *Subscription {
 
 func TestStartAt(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []materializer.TableKind{materializer.Shared, materializer.Stream} {
+	for _, kind := range []catalog.TableKind{catalog.Shared, catalog.Stream} {
 		t.Run(fmt.Sprint(kind), func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, Options{Progress: time.Hour})
@@ -67,7 +67,7 @@ func TestStartAt(t *testing.T) {
 func TestInvalidStarts(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+	r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 	for _, text := range []string{"yesterday", "1:", "1:0", ""} {
 		if err := new(Request).StartAt(text); !problem.Is(err, problem.PositionInvalid) {
 			t.Errorf("%q: %v", text, err)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // store writes the SQL text, options and position of each open subscription to the table
@@ -14,7 +14,7 @@ import (
 // also watches the table, and ends subscriptions whose row was deleted.
 type store struct {
 	registry *Registry
-	table    *materializer.Table
+	table    *catalog.Table
 	wake     chan struct{} // some row is dirty; capacity 1
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
@@ -32,7 +32,7 @@ type store struct {
 
 func newStore(r *Registry) *store {
 	s := &store{registry: r, wake: make(chan struct{}, 1)}
-	s.table = r.options.Materializer.Catalog().TableByID(materializer.SystemLiveQueries)
+	s.table = r.options.Materializer.Catalog().TableByID(catalog.SystemLiveQueries)
 	s.mu.dirty, s.mu.removed = map[string]bool{}, map[string]bool{}
 	s.mu.versions, s.mu.ended = map[string]int64{}, map[string]*Subscription{}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -8,19 +8,20 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // storedRows returns system.live_queries by id.
-func (r *rig) storedRows() map[string]materializer.Row {
+func (r *rig) storedRows() map[string]row.Row {
 	r.t.Helper()
 	view, err := r.state.View()
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	defer view.Close()
-	rows := map[string]materializer.Row{}
+	rows := map[string]row.Row{}
 	for row, err := range view.Scan(r.liveQueries(), 0, storage.Range{}) {
 		if err != nil {
 			r.t.Fatal(err)
@@ -30,8 +31,8 @@ func (r *rig) storedRows() map[string]materializer.Row {
 	return rows
 }
 
-func (r *rig) liveQueries() *materializer.Table {
-	return r.state.Catalog().TableByID(materializer.SystemLiveQueries)
+func (r *rig) liveQueries() *catalog.Table {
+	return r.state.Catalog().TableByID(catalog.SystemLiveQueries)
 }
 
 // eventually waits until holds returns true. It checks when the log has moved, and every few
@@ -52,7 +53,7 @@ func (r *rig) eventually(what string, holds func() bool) {
 func TestStoredWhileOpen(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	ctx := as(testContext(t), "ann")
 	q := Request{SQL: "SELECT id FROM t WHERE id > $1", Params: []expr.Value{expr.IntOf(expr.BigInt, 0)}, Snapshot: true}
 	s := r.subscribe(ctx, q)
@@ -60,7 +61,7 @@ func TestStoredWhileOpen(t *testing.T) {
 	r.write(r.put(table, 1))
 	told := exactly(t, s, 1)[0]
 	s.Confirm()
-	var row materializer.Row
+	var row row.Row
 	r.eventually("stored with its position", func() bool {
 		var ok bool
 		row, ok = r.storedRows()[s.ID()]
@@ -79,7 +80,7 @@ func TestStoredWhileOpen(t *testing.T) {
 func TestKilledByDeletingTheRow(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
-	r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t"})
 	until(t, s, isReady)
 	r.eventually("stored", func() bool { return len(r.storedRows()) == 1 })
@@ -95,7 +96,7 @@ func TestKilledByDeletingTheRow(t *testing.T) {
 func TestStoredQueryIsResumedAfterRestart(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "name TEXT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "name TEXT")
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE name = $1", Params: []expr.Value{expr.TextOf("it's")}, Snapshot: true})
 	until(t, s, isReady)
 	r.write(r.put(table, 1, "it's"))
@@ -140,7 +141,7 @@ func TestStoredQueryIsResumedAfterRestart(t *testing.T) {
 func TestStoredQueryIsRemovedIfNotResumed(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
-	r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	until(t, r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t"}), isReady)
 	r.eventually("stored", func() bool { return len(r.storedRows()) == 1 })
 	r.options.ResumeWithin = time.Millisecond

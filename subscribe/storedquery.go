@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
 )
 
@@ -103,7 +104,7 @@ type storedOptions struct {
 
 func optionsOf(q Request, node uint64) storedOptions {
 	o := storedOptions{
-		Node: node, Namespace: cmp.Or(q.Namespace, materializer.DefaultNamespace),
+		Node: node, Namespace: cmp.Or(q.Namespace, catalog.DefaultNamespace),
 		Snapshot: q.Snapshot, LastRows: q.LastRows, Coalesce: q.Coalesce, Named: q.Name != "", Ack: q.Ack, Mark: q.mark,
 	}
 	for _, v := range q.Params {
@@ -151,7 +152,7 @@ func (o *storedOptions) restore(q *Request) error {
 }
 
 // tableOf returns the table of a stored query.
-func (r *Registry) tableOf(q *storedQuery) (*materializer.Table, error) {
+func (r *Registry) tableOf(q *storedQuery) (*catalog.Table, error) {
 	statement, err := r.queries.parse(q.sql)
 	if err != nil {
 		return nil, err

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // watch ends subscriptions whose row was deleted (KILL LIVE QUERY) or taken over by another node.
@@ -38,11 +38,11 @@ func (s *store) follow(ctx context.Context, from log.Position) error {
 
 // handleChange ends the subscription whose row was deleted or taken over by another node.
 func (s *store) handleChange(r log.Record) error {
-	c, err := materializer.DecodeChange(r)
+	c, err := row.DecodeChange(r)
 	if err != nil {
 		return err
 	}
-	if c.Op != materializer.RowDeleted {
+	if c.Op != row.Deleted {
 		return s.handleTakeover(c)
 	}
 	old, err := s.table.DecodeRow(c.Old)
@@ -56,13 +56,13 @@ func (s *store) handleChange(r log.Record) error {
 }
 
 // isOutdated reports whether this node has written the row of id after the change c.
-func (s *store) isOutdated(id string, c materializer.Change) bool {
+func (s *store) isOutdated(id string, c row.Change) bool {
 	version, ok := s.version(id)
 	return ok && version > int64(c.Offset)
 }
 
 // handleTakeover ends the subscription if c shows that another node now serves it.
-func (s *store) handleTakeover(c materializer.Change) error {
+func (s *store) handleTakeover(c row.Change) error {
 	row, err := s.table.DecodeRow(c.New)
 	if err != nil {
 		return err

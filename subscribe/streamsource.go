@@ -11,6 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -20,8 +22,8 @@ import (
 type streamSource struct {
 	options *Options
 	view    *materializer.View
-	table   *materializer.Table // definition in view
-	window  log.Offset          // number of offsets that the next SELECT requests
+	table   *catalog.Table // definition in view
+	window  log.Offset     // number of offsets that the next SELECT requests
 }
 
 // streamRecord is a row of a stream.
@@ -165,11 +167,11 @@ func (r *streamRecord) before(o *streamRecord) bool {
 }
 
 // row returns the row in the newest schema version of t.
-func (r *streamRecord) row(t *materializer.Table) (expr.Row, error) {
+func (r *streamRecord) row(t *catalog.Table) (expr.Row, error) {
 	if r.values != nil {
 		return r.values, nil
 	}
-	c, err := materializer.DecodeChange(r.Record)
+	c, err := row.DecodeChange(r.Record)
 	if err != nil {
 		return nil, fmt.Errorf("decode change %d of partition %d: %w", r.Offset, r.Partition.ID, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
 )
 
@@ -22,9 +23,9 @@ type Subscription struct {
 	request      Request
 	owner        string
 	caller       *callers.Caller
-	callerIsOwn  bool                // caller is not shared with other subscriptions
-	table        log.TableID         // changed by Next while it holds mu
-	first        *materializer.Table // as resolved by the request; the query follows its name
+	callerIsOwn  bool           // caller is not shared with other subscriptions
+	table        log.TableID    // changed by Next while it holds mu
+	first        *catalog.Table // as resolved by the request; the query follows its name
 	tableName    string
 	stopWatching func() bool // stops watching the context of Subscribe
 	resumed      bool        // it started from a requested position
@@ -34,8 +35,8 @@ type Subscription struct {
 	// The following fields belong to the running Next. While Next is not running, mu guards them.
 
 	query         *liveQuery
-	compile       func(*materializer.Table) (*liveQuery, error) // recompiles the request's text
-	subscribedDue bool                                          // Subscribed is still to be sent
+	compile       func(*catalog.Table) (*liveQuery, error) // recompiles the request's text
+	subscribedDue bool                                     // Subscribed is still to be sent
 	// result replaces the fields below for queries with aggregates or ORDER BY.
 	result *resultReader
 	out    *batch // events being collected, or last returned; nil: none
@@ -87,7 +88,7 @@ func (s *Subscription) ID() string { return livequery.Name(s.id) }
 
 // start opens the resources for the first call of Next, so that Subscribe can return their errors.
 // After an error, the caller must release s.
-func (s *Subscription) start(ctx context.Context, q Request, compile func(*materializer.Catalog) (*liveQuery, error)) error {
+func (s *Subscription) start(ctx context.Context, q Request, compile func(*catalog.Catalog) (*liveQuery, error)) error {
 	m, l := s.registry.options.Materializer, s.registry.options.Log
 	s.subscribedDue, s.readyDue = true, true
 	if q.From == nil && q.Snapshot {

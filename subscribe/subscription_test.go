@@ -13,7 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // transcript shows events on a line each, without what differs from run to run.
@@ -48,7 +48,7 @@ func exactly(t testing.TB, s *Subscription, n int) []received {
 func TestEventsOfARow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	quakes := r.create("quakes", materializer.Shared, 1, 1, "id TEXT", "mag DOUBLE", "place TEXT")
+	quakes := r.create("quakes", catalog.Shared, 1, 1, "id TEXT", "mag DOUBLE", "place TEXT")
 	r.write(r.put(quakes, "a", 5.5, "Chile"), r.put(quakes, "b", 2.0, "Iran"))
 
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id, mag FROM quakes WHERE mag >= 5", Snapshot: true})
@@ -76,12 +76,12 @@ func TestEventsOfARow(t *testing.T) {
 func TestResumeInTheMiddleOfAnEntry(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 4, 1, "id BIGINT", "v BIGINT")
-	other := r.create("other", materializer.Shared, 4, 1, "id BIGINT", "v BIGINT")
+	table := r.create("t", catalog.Shared, 4, 1, "id BIGINT", "v BIGINT")
+	other := r.create("other", catalog.Shared, 4, 1, "id BIGINT", "v BIGINT")
 	first := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t WHERE v % 2 = 0"})
 	until(t, first, isReady)
 
-	var batch []materializer.Mutation
+	var batch []catalog.Mutation
 	for i := range 40 {
 		batch = append(batch, r.put(table, i, i), r.put(other, i, i))
 	}
@@ -118,7 +118,7 @@ func (r *rig) restartNow(now bool) {
 func TestProgressOfAQuietFilter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: 10 * time.Millisecond})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t WHERE id < 0"})
 	until(t, s, isReady)
 	written := r.write(r.put(table, 1)).Position
@@ -141,7 +141,7 @@ func TestProgressOfAQuietFilter(t *testing.T) {
 func TestWithoutInitialRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
 	r.write(r.put(table, 1))
 	s := r.subscribe(testContext(t), Request{SQL: "SUBSCRIBE TO SELECT id FROM t"})
 	r.write(r.put(table, 2))
@@ -159,7 +159,7 @@ func TestWithoutInitialRows(t *testing.T) {
 func TestLastRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{BufferBytes: 1})
-	for _, kind := range []materializer.TableKind{materializer.Shared, materializer.Stream} {
+	for _, kind := range []catalog.TableKind{catalog.Shared, catalog.Stream} {
 		name := string(kind)
 		table := r.create(name, kind, 4, 1, "id BIGINT", "v BIGINT")
 		for i := range 50 {
@@ -210,7 +210,7 @@ func initialIDs(t *testing.T, s *Subscription) []float64 {
 func TestStreamStartsWithRetainedRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{BufferBytes: 64})
-	table := r.create("s", materializer.Stream, 4, 1, "id BIGINT")
+	table := r.create("s", catalog.Stream, 4, 1, "id BIGINT")
 	for i := range 100 {
 		r.write(r.put(table, i))
 	}
@@ -223,7 +223,7 @@ func TestStreamStartsWithRetainedRows(t *testing.T) {
 func TestUserSeesOnlyOwnRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("notes", materializer.User, 4, 1, "id BIGINT", "n BIGINT")
+	table := r.create("notes", catalog.User, 4, 1, "id BIGINT", "n BIGINT")
 	r.write(r.put(table, "ann", 1, 1), r.put(table, "bob", 1, 2), r.put(table, "anna", 1, 3))
 	// Of another's row not even an error of the filter is seen.
 	sql := "SELECT * FROM notes WHERE n + 9223372036854775800 > 0"
@@ -257,7 +257,7 @@ func TestUserSeesOnlyOwnRows(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{})
-	r.create("t", materializer.Shared, 1, 1, "id BIGINT", "name TEXT")
+	r.create("t", catalog.Shared, 1, 1, "id BIGINT", "name TEXT")
 	future := log.PositionOf(log.Part{Group: 1, Index: 1 << 40})
 	for _, c := range []struct {
 		name string
@@ -302,7 +302,7 @@ func TestRefusals(t *testing.T) {
 func TestEnds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 2, 1, "id BIGINT", "n BIGINT")
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT", "n BIGINT")
 	bystander := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM t"})
 	until(t, bystander, isReady)
 
@@ -369,7 +369,7 @@ func TestEnds(t *testing.T) {
 		}
 	})
 	t.Run("registry", func(t *testing.T) {
-		r.create("u", materializer.Shared, 2, 1, "id BIGINT")
+		r.create("u", catalog.Shared, 2, 1, "id BIGINT")
 		s := r.subscribe(testContext(t), Request{SQL: "SELECT * FROM u"})
 		until(t, s, isReady)
 		r.subscribe(testContext(t), Request{SQL: "SELECT * FROM u", Snapshot: true}) // never asked

@@ -8,6 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/predicate"
 )
@@ -31,7 +33,7 @@ func newTableScan(v *materializer.View, q *liveQuery) (*tableScan, error) {
 	return s, nil
 }
 
-func allPartitions(t *materializer.Table) []log.PartitionID {
+func allPartitions(t *catalog.Table) []log.PartitionID {
 	all := make([]log.PartitionID, t.Partitions)
 	for p := range all {
 		all[p] = log.PartitionID(p)
@@ -42,7 +44,7 @@ func allPartitions(t *materializer.Table) []log.PartitionID {
 // limitToUser limits the scan to the rows of one user. The user is the first column of the key, and
 // determines the partition.
 func (s *tableScan) limitToUser(user expr.Value) error {
-	prefix, err := materializer.EncodeKey(nil, []expr.Value{user})
+	prefix, err := row.EncodeKey(nil, []expr.Value{user})
 	if err != nil {
 		return fmt.Errorf("encode user: %w", err)
 	}

@@ -10,7 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // fingerprint is a hash of everything that determines the rows of a query at a position, except the
@@ -33,7 +34,7 @@ func (f fingerprint) tagIn(cluster string) log.Tag {
 func (q *liveQuery) tagged(p log.Position) log.Position { return p.WithTag(q.tag) }
 
 // fingerprint returns the fingerprint of the query for one schema version of t.
-func (sh boundQuery) fingerprint(t *materializer.Table, schema *materializer.Schema) fingerprint {
+func (sh boundQuery) fingerprint(t *catalog.Table, schema *row.Schema) fingerprint {
 	h := hasher{hash: sha256.New(), schema: schema}
 	h.add(t.ID, t.Created, sh.owner, len(sh.items))
 	h.addNode(sh.policy)
@@ -64,7 +65,7 @@ func (sh boundQuery) fingerprint(t *materializer.Table, schema *materializer.Sch
 // hasher computes a fingerprint.
 type hasher struct {
 	hash   hash.Hash
-	schema *materializer.Schema
+	schema *row.Schema
 }
 
 // add adds numbers, booleans and strings.
@@ -91,7 +92,7 @@ func (h hasher) addNode(n expr.Node) {
 func (h hasher) addColumn(name string) {
 	i, ok := h.schema.Column(name)
 	if !ok {
-		i = slices.IndexFunc(h.schema.Columns, func(c materializer.Column) bool { return strings.EqualFold(c.Name, name) })
+		i = slices.IndexFunc(h.schema.Columns, func(c row.Column) bool { return strings.EqualFold(c.Name, name) })
 	}
 	if i < 0 {
 		return // an alias or an aggregate

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // mailbox is a Taker with room for some deliveries.
@@ -28,7 +28,7 @@ func (m mailbox) Take(d *Delivery) bool {
 func TestTaker(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "n BIGINT")
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "n BIGINT")
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE n + 9223372036854775800 > 0"})
 	until(t, s, isReady)
 	taken := make(mailbox, 2)
@@ -78,7 +78,7 @@ func TestTaker(t *testing.T) {
 func TestTakerAtTheEnd(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
-	r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+	r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 	for name, end := range map[string]func(s *Subscription, cancel context.CancelFunc){
 		"closed":   func(s *Subscription, _ context.CancelFunc) { s.Close() },
 		"context":  func(_ *Subscription, cancel context.CancelFunc) { cancel() },

@@ -6,13 +6,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // rulesChanged reports whether the conditions for the caller of vs differed from the current ones
 // at any time since an untagged position.
-func (r *Registry) rulesChanged(vs *visibilityState, t *materializer.Table, from log.Position) bool {
+func (r *Registry) rulesChanged(vs *visibilityState, t *catalog.Table, from log.Position) bool {
 	if vs.caller.Name == rights.Root && vs.caller.AllRows && !vs.caller.Login.Foreign {
 		return false
 	}
@@ -20,7 +21,7 @@ func (r *Registry) rulesChanged(vs *visibilityState, t *materializer.Table, from
 	// For a caller without policies, only changes after the table's last change at that position
 	// matter.
 	since := int64(0)
-	if vs.policy == nil && from.Part(r.options.Log.GroupOf(log.Partition{Table: materializer.SystemPolicies})).Index == 0 {
+	if vs.policy == nil && from.Part(r.options.Log.GroupOf(log.Partition{Table: catalog.SystemPolicies})).Index == 0 {
 		since = r.lastChangeTime(t, from)
 	}
 	now := r.rulesNow(vs)
@@ -29,20 +30,20 @@ func (r *Registry) rulesChanged(vs *visibilityState, t *materializer.Table, from
 	}
 	// The log has been trimmed past the position.
 	changed := func(id log.TableID) bool {
-		return r.changedSince(now.catalog.TableByID(id), from, func(row materializer.Row) bool {
-			return id != materializer.SystemPolicies || log.TableID(row.Column(0).Int()) == t.ID
+		return r.changedSince(now.catalog.TableByID(id), from, func(row row.Row) bool {
+			return id != catalog.SystemPolicies || log.TableID(row.Column(0).Int()) == t.ID
 		})
 	}
 	secured := t.RowSecurity != "" || now.catalog.HasRowSecurity(t)
-	if !vs.caller.AllRows && (secured || changed(materializer.SystemPolicies)) {
+	if !vs.caller.AllRows && (secured || changed(catalog.SystemPolicies)) {
 		return true
 	}
-	return (secured || t.Kind == materializer.User) && (changed(materializer.SystemRoles) || changed(materializer.SystemRoleMembers))
+	return (secured || t.Kind == catalog.User) && (changed(catalog.SystemRoles) || changed(catalog.SystemRoleMembers))
 }
 
 // lastChangeTime returns the time of the last change of t up to a position, or 0 if the log has no
 // such change.
-func (r *Registry) lastChangeTime(t *materializer.Table, p log.Position) int64 {
+func (r *Registry) lastChangeTime(t *catalog.Table, p log.Position) int64 {
 	ends, err := r.options.Log.EndsAt(t.ID, t.Partitions, p)
 	if err != nil {
 		return 0
@@ -82,7 +83,7 @@ func (r *Registry) dependsOnToken(q *liveQuery, vs *visibilityState) bool {
 	c := r.options.Materializer.Catalog()
 	isChosen := func(role string) bool { return role != rights.Everybody && role != rights.Authenticated }
 	byRole := func(p *rights.Policy) bool { return p.For&identity.Select != 0 && slices.ContainsFunc(p.To, isChosen) }
-	return slices.ContainsFunc(vs.tables, func(t *materializer.Table) bool {
+	return slices.ContainsFunc(vs.tables, func(t *catalog.Table) bool {
 		mine, limited := c.PoliciesFor(vs.caller, t, identity.Select)
 		if foreign && c.HasRowSecurity(t) && (!limited || slices.ContainsFunc(c.Rights().Policies(t.ID), byRole)) {
 			return true // a role exempts the caller from the policies, or selects them

@@ -9,11 +9,12 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
-func (r *rig) setRowSecurity(t *materializer.Table, to materializer.RowSecurity) {
+func (r *rig) setRowSecurity(t *catalog.Table, to catalog.RowSecurity) {
 	r.t.Helper()
 	c := r.state.Catalog()
 	altered := *c.TableByID(t.ID)
@@ -50,12 +51,12 @@ func (r *rig) getsReset(ctx context.Context, q Request) bool {
 
 func TestResumeWithoutTagAfterRulesChange(t *testing.T) {
 	t.Parallel()
-	type step func(*rig, *materializer.Table)
-	enable := func(r *rig, t *materializer.Table) { r.setRowSecurity(t, materializer.RowSecurityEnabled) }
-	disable := func(r *rig, t *materializer.Table) { r.setRowSecurity(t, materializer.RowSecurityDisabled) }
-	policy := func(r *rig, t *materializer.Table) { r.setPolicy(t, "p", "id > 1") }
-	own := func(r *rig, _ *materializer.Table) { r.grant("bob", materializer.DefaultNamespace, identity.Own) }
-	bypass := func(r *rig, _ *materializer.Table) {
+	type step func(*rig, *catalog.Table)
+	enable := func(r *rig, t *catalog.Table) { r.setRowSecurity(t, catalog.RowSecurityEnabled) }
+	disable := func(r *rig, t *catalog.Table) { r.setRowSecurity(t, catalog.RowSecurityDisabled) }
+	policy := func(r *rig, t *catalog.Table) { r.setPolicy(t, "p", "id > 1") }
+	own := func(r *rig, _ *catalog.Table) { r.grant("bob", catalog.DefaultNamespace, identity.Own) }
+	bypass := func(r *rig, _ *catalog.Table) {
 		r.setRole(rights.Role{Name: "bob", CanLogin: true, AllRows: true})
 	}
 	for name, c := range map[string]struct {
@@ -79,9 +80,9 @@ func TestResumeWithoutTagAfterRulesChange(t *testing.T) {
 				r.start()
 				t.Cleanup(r.stop)
 				r.addUsers()
-				table := r.create("t", materializer.Shared, 1, 1, "id BIGINT")
-				if groups > 1 && r.log.GroupOf(log.Partition{Table: table.ID}) == r.log.GroupOf(log.Partition{Table: materializer.SystemTables}) {
-					table = r.create("u", materializer.Shared, 1, 1, "id BIGINT")
+				table := r.create("t", catalog.Shared, 1, 1, "id BIGINT")
+				if groups > 1 && r.log.GroupOf(log.Partition{Table: table.ID}) == r.log.GroupOf(log.Partition{Table: catalog.SystemTables}) {
+					table = r.create("u", catalog.Shared, 1, 1, "id BIGINT")
 				}
 				for _, do := range c.before {
 					do(r, table)
@@ -124,7 +125,7 @@ func TestNameWithoutTagAndClaims(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newStoringRig(t, Options{Progress: time.Hour})
-			table := r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+			table := r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 			r.setPolicy(table, "p", c.using, c.to...)
 			r.write(r.put(table, 1))
 			with := func(claims string) context.Context {
@@ -145,7 +146,7 @@ func TestNameWithoutTagAndClaims(t *testing.T) {
 func TestAckOfAPositionFromAnotherLog(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour})
-	r.create("t", materializer.Shared, 1, 1, "id BIGINT")
+	r.create("t", catalog.Shared, 1, 1, "id BIGINT")
 	_, events := r.named(byClient)
 	ready, m := cutMark(events[len(events)-1].Cursor)
 	future := log.PositionOf(log.Part{Group: 1, Index: 1 << 40}).WithTag(ready.Tag())
@@ -169,10 +170,10 @@ func TestResumeWithoutTagAfterDropColumn(t *testing.T) {
 		t.Run(sql, func(t *testing.T) {
 			t.Parallel()
 			r := newStoringRig(t, Options{Progress: time.Hour})
-			table := r.create("t", materializer.Shared, 1, 1, "id BIGINT", "v BIGINT", "w BIGINT")
+			table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "v BIGINT", "w BIGINT")
 			r.write(r.put(table, 1, 1, 1))
 			at := r.storeUntagged(testContext(t), Request{SQL: sql, Name: "n", Snapshot: true, Ack: AckClient})
-			r.alter(table, func(s *materializer.Schema) { s.Columns = slices.Delete(s.Columns, 1, 2) })
+			r.alter(table, func(s *row.Schema) { s.Columns = slices.Delete(s.Columns, 1, 2) })
 			if got := r.getsReset(testContext(t), Request{SQL: sql, From: &at}); got != reset {
 				t.Errorf("from a position: reset is %t", got)
 			}

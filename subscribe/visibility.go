@@ -3,7 +3,7 @@ package subscribe
 import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // visibility specifies which rows of a table a caller may see. Callers with the same visibility can
@@ -22,8 +22,8 @@ func (v visibility) shared() visibility {
 }
 
 // ownerOf returns the user whose rows of t the caller may see; empty means all rows.
-func ownerOf(t *materializer.Table, caller identity.Caller) string {
-	if t.Kind == materializer.User && !caller.AllRows {
+func ownerOf(t *catalog.Table, caller identity.Caller) string {
+	if t.Kind == catalog.User && !caller.AllRows {
 		return caller.Name
 	}
 	return ""
@@ -33,7 +33,7 @@ func ownerOf(t *materializer.Table, caller identity.Caller) string {
 func (v visibility) conditions() []expr.Node {
 	var nodes []expr.Node
 	if v.owner != "" {
-		nodes = append(nodes, expr.Binary{Op: "=", L: expr.Column{Name: materializer.UserColumn}, R: expr.Literal{Value: expr.TextOf(v.owner)}})
+		nodes = append(nodes, expr.Binary{Op: "=", L: expr.Column{Name: catalog.UserColumn}, R: expr.Literal{Value: expr.TextOf(v.owner)}})
 	}
 	return append(nodes, expr.Conjuncts(v.policy)...)
 }

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -19,9 +19,9 @@ import (
 type visibilityState struct {
 	visibility
 	caller identity.Caller
-	rules  []*rights.Policy      // the policies that apply to the caller
-	sets   []policy.Set          // results of the policies' subqueries
-	tables []*materializer.Table // definitions of the subscribed table and those of sets
+	rules  []*rights.Policy // the policies that apply to the caller
+	sets   []policy.Set     // results of the policies' subqueries
+	tables []*catalog.Table // definitions of the subscribed table and those of sets
 	// watches has one receiver for each of sets, which gets an event when that set changes.
 	watches []*receiver
 	// catalog is the catalog version that supplied the policies for the tables of sets, or 0 if
@@ -36,7 +36,7 @@ type visibilityState struct {
 // that makes the change calls alarm, which must be fast and must not take a lock of a feed or a
 // subscription. before is the subscription's previous state, or nil. The new state reuses its
 // watches if it needs the same ones, and the calling code must call replace.
-func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Caller, t *materializer.Table, before *visibilityState, alarm func()) (*visibilityState, error) {
+func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Caller, t *catalog.Table, before *visibilityState, alarm func()) (*visibilityState, error) {
 	vs := &visibilityState{caller: caller}
 	vs.owner = ownerOf(t, caller)
 	vs.callerInfo = callerInfo{r.options.Materializer.Catalog().StreamedColumns(caller, t), &vs.caller}
@@ -45,8 +45,8 @@ func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Calle
 		vs.sets, vs.watches = before.sets, before.watches
 	}
 	for {
-		catalog := r.options.Materializer.Catalog()
-		vs.rules, _ = catalog.PoliciesFor(caller, t, identity.Select)
+		cat := r.options.Materializer.Catalog()
+		vs.rules, _ = cat.PoliciesFor(caller, t, identity.Select)
 		if len(vs.watches) > 0 {
 			vs.checked = r.options.Log.Position()
 		}
@@ -61,14 +61,14 @@ func (r *Registry) evaluateVisibility(ctx context.Context, caller identity.Calle
 			return nil, err
 		}
 		if len(bound.Sets) > 0 {
-			vs.catalog = catalog.Version()
+			vs.catalog = cat.Version()
 		}
 		// A set must be watched before it is read, or a change in between would be missed.
 		if slices.EqualFunc(vs.sets, bound.Sets, sameSet) {
 			if bound.Limited {
 				vs.policy, vs.text = bound.Using, expr.SQL(bound.Using)
 			}
-			vs.sets, vs.tables = bound.Sets, []*materializer.Table{t}
+			vs.sets, vs.tables = bound.Sets, []*catalog.Table{t}
 			for _, set := range bound.Sets {
 				vs.tables = append(vs.tables, set.Table)
 			}
@@ -160,8 +160,8 @@ func (vs *visibilityState) close() {
 
 // isAltered reports whether c has a newer definition of a table that vs depends on. It may be
 // called after close.
-func (vs *visibilityState) isAltered(c *materializer.Catalog) bool {
-	return slices.ContainsFunc(vs.tables, func(t *materializer.Table) bool {
+func (vs *visibilityState) isAltered(c *catalog.Catalog) bool {
+	return slices.ContainsFunc(vs.tables, func(t *catalog.Table) bool {
 		now := c.TableByID(t.ID)
 		return now != nil && now.Revision != t.Revision
 	})
@@ -169,7 +169,7 @@ func (vs *visibilityState) isAltered(c *materializer.Catalog) bool {
 
 // isValidFor reports whether the same rules apply to the rows and columns of t with the given
 // catalog and caller. The data that these rules read is covered by the watches.
-func (vs *visibilityState) isValidFor(c *materializer.Catalog, caller identity.Caller, t *materializer.Table) bool {
+func (vs *visibilityState) isValidFor(c *catalog.Catalog, caller identity.Caller, t *catalog.Table) bool {
 	rules, limited := c.PoliciesFor(caller, t, identity.Select)
 	return vs.callerInfo.hasColumns(c.StreamedColumns(caller, t)) && vs.owner == ownerOf(t, caller) && limited == (vs.policy != nil) && slices.Equal(vs.rules, rules) &&
 		(vs.catalog == 0 || vs.catalog == c.Version()) &&

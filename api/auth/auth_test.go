@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -48,8 +48,8 @@ func TestWhoSendsARequest(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	token, id, hash := credential.NewToken()
-	r.put(materializer.SystemTokens, &rights.Token{ID: id, Owner: "ann", Scope: identity.Scope{Schemas: []string{"app"}}, Expires: r.Now().Add(time.Hour).UnixMicro()})
-	r.write(materializer.SystemCredentials, expr.TextOf(tokenKind), expr.TextOf(id), expr.TextOf(hash))
+	r.put(catalog.SystemTokens, &rights.Token{ID: id, Owner: "ann", Scope: identity.Scope{Schemas: []string{"app"}}, Expires: r.Now().Add(time.Hour).UnixMicro()})
+	r.write(catalog.SystemCredentials, expr.TextOf(tokenKind), expr.TextOf(id), expr.TextOf(hash))
 	s := r.service(func(o *Options) { o.Verifier = provider{} })
 	for _, c := range []struct {
 		header, name string
@@ -102,7 +102,7 @@ func TestChangesTakeEffectAtOnce(t *testing.T) {
 	if _, err := s.Renew(ann); err != nil {
 		t.Error(err)
 	}
-	r.remove(materializer.SystemRoles, "ann")
+	r.remove(catalog.SystemRoles, "ann")
 	if _, err := s.Renew(ann); !problem.Is(err, problem.Unauthorized) {
 		t.Errorf("a user that was dropped: %v", err)
 	}
@@ -124,7 +124,7 @@ func TestOpenServer(t *testing.T) {
 	if _, err := s.FromRequest(request(basic("eve", "x"), "/")); !problem.Is(err, problem.Unauthorized) {
 		t.Errorf("a wrong user on a server that has users: %v", err)
 	}
-	r.remove(materializer.SystemRoles, "ann")
+	r.remove(catalog.SystemRoles, "ann")
 	if got, err := s.FromRequest(request(basic("eve", "x"), "/")); err != nil || !got.Admin {
 		t.Errorf("a user of the proxy before a server without users: %+v, %v", got, err)
 	}
@@ -148,7 +148,7 @@ func TestOpenServer(t *testing.T) {
 	if got, err := s.FromRequest(request(basic("root", "secret"), "/")); err != nil || !got.Admin {
 		t.Errorf("root is %+v, %v", got, err)
 	}
-	r.put(materializer.SystemRoles, &rights.Role{Name: rights.Anonymous})
+	r.put(catalog.SystemRoles, &rights.Role{Name: rights.Anonymous})
 	if got, err := s.FromRequest(request("", "/")); err != nil || got.Name != rights.Anonymous {
 		t.Errorf("nobody is %+v, %v", got, err)
 	}
@@ -175,7 +175,7 @@ func TestSetup(t *testing.T) {
 func TestTokensForOthers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.put(materializer.SystemRoles, &rights.Role{Name: "member"})
+	r.put(catalog.SystemRoles, &rights.Role{Name: "member"})
 	s, other := r.service(nil), r.service(nil) // as on two nodes
 	ann, err := s.Password(t.Context(), "ann", "secret", "")
 	must(t, err)
@@ -224,8 +224,8 @@ func TestTokensForOthers(t *testing.T) {
 func TestTokensEndWithTheServices(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.put(materializer.SystemTokens, &rights.Token{ID: "t1", Owner: "ann"})
-	r.write(materializer.SystemRoleMembers, expr.TextOf(rights.Impersonator), expr.TextOf("ann"), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 1))
+	r.put(catalog.SystemTokens, &rights.Token{ID: "t1", Owner: "ann"})
+	r.write(catalog.SystemRoleMembers, expr.TextOf(rights.Impersonator), expr.TextOf("ann"), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 1))
 	s := r.service(nil)
 	service, err := s.caller("ann", identity.Login{Token: "t1"})
 	must(t, err)
@@ -240,14 +240,14 @@ func TestTokensEndWithTheServices(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	r.remove(materializer.SystemTokens, "t1")
+	r.remove(catalog.SystemTokens, "t1")
 	if _, err := s.FromRequest(request("Bearer "+token, "/")); !problem.Is(err, problem.Unauthorized) {
 		t.Errorf("err = %v", err)
 	}
 	if _, err := s.FromRequest(request("Bearer "+byPassword, "/")); err != nil {
 		t.Error(err)
 	}
-	r.remove(materializer.SystemRoleMembers, rights.Impersonator, "ann")
+	r.remove(catalog.SystemRoleMembers, rights.Impersonator, "ann")
 	if _, err := s.FromRequest(request("Bearer "+byPassword, "/")); !problem.Is(err, problem.Unauthorized) {
 		t.Errorf("the service may not act for others any more: %v", err)
 	}
@@ -258,15 +258,15 @@ func TestTokensEndWithTheServices(t *testing.T) {
 func TestNamesThatAreGivenAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.put(materializer.SystemRoles, &rights.Role{Name: "kim", CanLogin: true, Created: 1})
+	r.put(catalog.SystemRoles, &rights.Role{Name: "kim", CanLogin: true, Created: 1})
 	r.password("kim", "first")
 	s := r.service(nil)
 	kim, err := s.Password(t.Context(), "kim", "first", "")
 	must(t, err)
 	ticket, _, err := s.Ticket(t.Context(), &kim)
 	must(t, err)
-	r.remove(materializer.SystemRoles, "kim")
-	r.put(materializer.SystemRoles, &rights.Role{Name: "kim", CanLogin: true, Created: 2})
+	r.remove(catalog.SystemRoles, "kim")
+	r.put(catalog.SystemRoles, &rights.Role{Name: "kim", CanLogin: true, Created: 2})
 	r.password("kim", "second")
 	if _, err := s.Renew(kim); !problem.Is(err, problem.Unauthorized) {
 		t.Errorf("a connection of the first kim: %v", err)
@@ -306,7 +306,7 @@ func TestTickets(t *testing.T) {
 func TestGuessing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.put(materializer.SystemRoles, &rights.Role{Name: "bob", CanLogin: true})
+	r.put(catalog.SystemRoles, &rights.Role{Name: "bob", CanLogin: true})
 	r.password("bob", "hidden")
 	g := newGuesses(r)
 	const attacker, office = "203.0.113.9", "198.51.100.1"
@@ -389,8 +389,8 @@ func BenchmarkFromRequest(b *testing.B) {
 	token, _, err := s.Mint(b.Context(), &identity.Root, Grant{User: "u17", Claims: []byte(`{"org": 7}`)})
 	must(b, err)
 	api, id, hash := credential.NewToken()
-	r.put(materializer.SystemTokens, &rights.Token{ID: id, Owner: "ann"})
-	r.write(materializer.SystemCredentials, expr.TextOf(tokenKind), expr.TextOf(id), expr.TextOf(hash))
+	r.put(catalog.SystemTokens, &rights.Token{ID: id, Owner: "ann"})
+	r.write(catalog.SystemCredentials, expr.TextOf(tokenKind), expr.TextOf(id), expr.TextOf(hash))
 	for name, header := range map[string]string{
 		"nobody": "", "password": basic("ann", "secret"), "minted": "Bearer " + token, "API token": "Bearer " + api,
 	} {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -39,7 +40,7 @@ func newRig(t testing.TB) *rig {
 	t.Cleanup(func() { must(t, l.Close()) })
 	r := &rig{t: t, now: time.UnixMicro(1_800_000_000_000_000)}
 	r.options = Options{Log: l, Materializer: m, Writer: materializer.NewWriter(l), Clock: r}
-	r.put(materializer.SystemRoles, &rights.Role{Name: "ann", CanLogin: true})
+	r.put(catalog.SystemRoles, &rights.Role{Name: "ann", CanLogin: true})
 	r.password("ann", "secret")
 	return r
 }
@@ -86,12 +87,12 @@ func (r *rig) put(table log.TableID, of interface{ Row() ([]expr.Value, error) }
 
 func (r *rig) password(name, password string) {
 	r.t.Helper()
-	r.write(materializer.SystemCredentials, expr.TextOf(passwordKind), expr.TextOf(name), expr.TextOf(credential.HashPassword(password)))
+	r.write(catalog.SystemCredentials, expr.TextOf(passwordKind), expr.TextOf(name), expr.TextOf(credential.HashPassword(password)))
 }
 
 func (r *rig) write(table log.TableID, row ...expr.Value) {
 	r.t.Helper()
-	m, err := r.options.Materializer.Catalog().TableByID(table).RowMutation(materializer.Upsert, row)
+	m, err := r.options.Materializer.Catalog().TableByID(table).RowMutation(catalog.Upsert, row)
 	must(r.t, err)
 	r.propose(m)
 }
@@ -103,14 +104,14 @@ func (r *rig) remove(table log.TableID, key ...string) {
 	for _, k := range key {
 		values = append(values, expr.TextOf(k))
 	}
-	m, err := r.options.Materializer.Catalog().TableByID(table).KeyMutation(materializer.Remove, values)
+	m, err := r.options.Materializer.Catalog().TableByID(table).KeyMutation(catalog.Remove, values)
 	must(r.t, err)
 	r.propose(m)
 }
 
-func (r *rig) propose(m materializer.Mutation) {
+func (r *rig) propose(m catalog.Mutation) {
 	r.t.Helper()
-	receipt, err := r.options.Writer.Write(r.t.Context(), &materializer.Batch{Caller: identity.Root.Name, Mutations: []materializer.Mutation{m}})
+	receipt, err := r.options.Writer.Write(r.t.Context(), &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
 	must(r.t, err)
 	must(r.t, r.options.Log.Wait(r.t.Context(), receipt.Position))
 }

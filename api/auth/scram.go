@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/remote"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // exchange is one sign-in by SCRAM (RFC 5802), by which a client proves to know a password without
@@ -134,9 +134,9 @@ func (s *Service) keepVerifiers(ctx context.Context, name, hash, password string
 	_, _, _ = s.keeping.Do(name, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), longestKeep)
 		defer cancel()
-		op := materializer.Upsert
+		op := catalog.Upsert
 		if p.Verifiers == "" {
-			op = materializer.Insert // a password that is set meanwhile has its own
+			op = catalog.Insert // a password that is set meanwhile has its own
 		}
 		err := s.write(ctx, op, scramKind, name, credential.VerifiersOf(hash, password))
 		if err != nil && !problem.Is(err, problem.DuplicateKey) {

@@ -11,14 +11,14 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // create makes a user whose password is set as by CREATE USER.
 func (r *rig) create(name, password string) {
 	r.t.Helper()
-	r.put(materializer.SystemRoles, &rights.Role{Name: name, CanLogin: true})
+	r.put(catalog.SystemRoles, &rights.Role{Name: name, CanLogin: true})
 	all, err := r.options.Materializer.Catalog().SetPassword(name, credential.Store(password))
 	must(r.t, err)
 	for _, m := range all {
@@ -64,7 +64,7 @@ func TestSCRAM(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	s := r.service(nil)
-	long := strings.Repeat("n", materializer.MaxNameBytes)
+	long := strings.Repeat("n", catalog.MaxNameBytes)
 	for name, password := range map[string]string{
 		"bob": "secret", "a,b=c": "=2C,", "Ægir Ångström": "pä\u00a0ss", "日本": "Ⅸ ﬁsh", "עברית": "12סוד", long: strings.Repeat("p", 5000),
 	} {
@@ -130,7 +130,7 @@ func TestVerifiersOfOldPasswords(t *testing.T) {
 	if _, err := bySCRAM(t, s, credential.SCRAMSHA512, "ann", "secret", false); !problem.Is(err, problem.Unauthorized) {
 		t.Fatalf("without a verifier: %v", err)
 	}
-	end := func() log.Offset { return r.options.Log.End(log.Partition{Table: materializer.SystemCredentials}) }
+	end := func() log.Offset { return r.options.Log.End(log.Partition{Table: catalog.SystemCredentials}) }
 	before := end()
 	for range 3 {
 		_, err := s.Password(t.Context(), "ann", "secret", "")
@@ -218,7 +218,7 @@ func TestGivenVerifiers(t *testing.T) {
 	r := newRig(t)
 	s := r.service(nil)
 	given := credential.FormatVerifiers(credential.Stored{Verifiers: credential.VerifiersOf("", "other")}.For(credential.SCRAMSHA512)[:1])
-	r.write(materializer.SystemCredentials, expr.TextOf(passwordKind), expr.TextOf("ann"), expr.TextOf(given))
+	r.write(catalog.SystemCredentials, expr.TextOf(passwordKind), expr.TextOf("ann"), expr.TextOf(given))
 	if _, err := bySCRAM(t, s, credential.SCRAMSHA512, "ann", "other", true); err != nil {
 		t.Error(err)
 	}

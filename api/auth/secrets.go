@@ -9,6 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // The kinds of rows in system.credentials.
@@ -37,7 +39,7 @@ type secrets struct {
 type secretKey struct{ kind, name string }
 
 func newSecrets(l *log.Log, m *materializer.Materializer) *secrets {
-	return &secrets{log: l, state: m, partition: log.Partition{Table: materializer.SystemCredentials}, known: make(map[secretKey]string)}
+	return &secrets{log: l, state: m, partition: log.Partition{Table: catalog.SystemCredentials}, known: make(map[secretKey]string)}
 }
 
 // now returns the end of the table's log, which tells whether it has changed.
@@ -75,11 +77,11 @@ func (s *secrets) get(kind, name string) (string, error) {
 }
 
 func (s *secrets) read(key secretKey) (string, error) {
-	encoded, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(key.kind), expr.TextOf(key.name)})
+	encoded, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(key.kind), expr.TextOf(key.name)})
 	if err != nil {
 		return "", fmt.Errorf("look for credentials: %w", err)
 	}
-	t := s.state.Catalog().TableByID(materializer.SystemCredentials)
+	t := s.state.Catalog().TableByID(catalog.SystemCredentials)
 	row, _, err := s.state.Row(t, s.partition.ID, encoded)
 	if problem.Is(err, problem.KeyNotFound) {
 		return "", nil

@@ -7,19 +7,19 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
 func (r *rig) join(role, member string) {
 	r.t.Helper()
-	r.write(materializer.SystemRoleMembers, expr.TextOf(role), expr.TextOf(member), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 1))
+	r.write(catalog.SystemRoleMembers, expr.TextOf(role), expr.TextOf(member), expr.TextOf("root"), expr.IntOf(expr.TimestampTZ, 1))
 }
 
 func TestForwardedRequestsAreNotRoot(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.remove(materializer.SystemRoles, "ann")
+	r.remove(catalog.SystemRoles, "ann")
 	local := r.service(func(o *Options) { o.Open = true })
 	insecure := r.service(func(o *Options) { o.Open, o.Insecure = true, true })
 	for _, c := range []struct {
@@ -48,7 +48,7 @@ func TestForwardedRequestsAreNotRoot(t *testing.T) {
 		}
 	}
 
-	r.put(materializer.SystemRoles, &rights.Role{Name: rights.Anonymous})
+	r.put(catalog.SystemRoles, &rights.Role{Name: rights.Anonymous})
 	q := request("", "/")
 	q.Header.Set("X-Forwarded-For", "198.51.100.1")
 	visitor, err := local.FromRequest(q)
@@ -69,16 +69,16 @@ func TestMintedTokensDependOnTheirService(t *testing.T) {
 		login   identity.Login
 		change  func(r *rig)
 	}{
-		"the user loses a role":              {"shop", user, func(r *rig) { r.remove(materializer.SystemRoleMembers, "editor", "backend") }},
-		"the user is created again":          {"shop", user, func(r *rig) { r.put(materializer.SystemRoles, &rights.Role{Name: "shop", CanLogin: true, Created: 2}) }},
-		"the foreign user loses a role":      {"svc", foreign, func(r *rig) { r.remove(materializer.SystemRoleMembers, "editor", "backend") }},
-		"the foreign user loses its mandate": {"svc", foreign, func(r *rig) { r.remove(materializer.SystemRoleMembers, rights.Impersonator, "backend") }},
+		"the user loses a role":              {"shop", user, func(r *rig) { r.remove(catalog.SystemRoleMembers, "editor", "backend") }},
+		"the user is created again":          {"shop", user, func(r *rig) { r.put(catalog.SystemRoles, &rights.Role{Name: "shop", CanLogin: true, Created: 2}) }},
+		"the foreign user loses a role":      {"svc", foreign, func(r *rig) { r.remove(catalog.SystemRoleMembers, "editor", "backend") }},
+		"the foreign user loses its mandate": {"svc", foreign, func(r *rig) { r.remove(catalog.SystemRoleMembers, rights.Impersonator, "backend") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			r.put(materializer.SystemRoles, &rights.Role{Name: "shop", CanLogin: true, Created: 1})
+			r.put(catalog.SystemRoles, &rights.Role{Name: "shop", CanLogin: true, Created: 1})
 			for _, role := range []string{"backend", "viewer", "editor"} {
-				r.put(materializer.SystemRoles, &rights.Role{Name: role})
+				r.put(catalog.SystemRoles, &rights.Role{Name: role})
 			}
 			for _, role := range []string{rights.Impersonator, "viewer", "editor"} {
 				r.join(role, "backend")
@@ -105,7 +105,7 @@ func TestATokenCannotOutliveTheOneThatMadeIt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	end := r.Now().Add(time.Minute)
-	r.put(materializer.SystemTokens, &rights.Token{ID: "t1", Owner: "ann", Expires: end.UnixMicro()})
+	r.put(catalog.SystemTokens, &rights.Token{ID: "t1", Owner: "ann", Expires: end.UnixMicro()})
 	r.join(rights.Impersonator, "ann")
 	s := r.service(nil)
 	service, err := s.caller("ann", identity.Login{Token: "t1", Expires: end.UnixMicro()})
@@ -118,7 +118,7 @@ func TestATokenCannotOutliveTheOneThatMadeIt(t *testing.T) {
 func TestALockedOutUserKeepsTheName(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.put(materializer.SystemRoles, &rights.Role{Name: "ann"})
+	r.put(catalog.SystemRoles, &rights.Role{Name: "ann"})
 	s := r.service(func(o *Options) { o.Verifier = provider{} })
 	if got, err := s.Bearer(t.Context(), "ann", ""); !problem.Is(err, problem.Unauthorized) {
 		t.Errorf("a provider's token is for %+v, %v", got, err)

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -33,7 +33,7 @@ func (s *Service) SetUp(ctx context.Context, token, password string) error {
 	case password == "":
 		return problem.New(problem.BadRequest, "the password is empty")
 	}
-	err := s.setRootPassword(ctx, materializer.Insert, password)
+	err := s.setRootPassword(ctx, catalog.Insert, password)
 	if problem.Is(err, problem.DuplicateKey) {
 		return problem.New(problem.Forbidden, "root has a password already").WithHint("root changes it with ALTER USER root PASSWORD '...'")
 	}
@@ -50,10 +50,10 @@ func (s *Service) SetRootPassword(ctx context.Context, password string) error {
 		s.keepVerifiers(ctx, rights.Root, hash, password)
 		return nil
 	}
-	return s.setRootPassword(ctx, materializer.Upsert, password)
+	return s.setRootPassword(ctx, catalog.Upsert, password)
 }
 
-func (s *Service) setRootPassword(ctx context.Context, op materializer.MutationOp, password string) error {
+func (s *Service) setRootPassword(ctx context.Context, op catalog.MutationOp, password string) error {
 	all, err := s.materializer.Catalog().SetPassword(rights.Root, credential.Store(password))
 	if err != nil {
 		return err
@@ -63,18 +63,18 @@ func (s *Service) setRootPassword(ctx context.Context, op materializer.MutationO
 }
 
 // write makes a row of system.credentials, and waits until it is readable here.
-func (s *Service) write(ctx context.Context, op materializer.MutationOp, kind, name, secret string) error {
-	t := s.materializer.Catalog().TableByID(materializer.SystemCredentials)
+func (s *Service) write(ctx context.Context, op catalog.MutationOp, kind, name, secret string) error {
+	t := s.materializer.Catalog().TableByID(catalog.SystemCredentials)
 	m, err := t.RowMutation(op, []expr.Value{expr.TextOf(kind), expr.TextOf(name), expr.TextOf(secret)})
 	if err != nil {
 		return fmt.Errorf("write credentials: %w", err)
 	}
-	return s.propose(ctx, []materializer.Mutation{m})
+	return s.propose(ctx, []catalog.Mutation{m})
 }
 
 // propose writes rows of system.credentials, and waits until they are readable here.
-func (s *Service) propose(ctx context.Context, all []materializer.Mutation) error {
-	receipt, err := s.writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: all})
+func (s *Service) propose(ctx context.Context, all []catalog.Mutation) error {
+	receipt, err := s.writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: all})
 	if err != nil {
 		return fmt.Errorf("write credentials: %w", err)
 	}

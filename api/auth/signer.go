@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // signedPrefix begins every token that the server has signed itself.
@@ -88,7 +88,7 @@ func (s *Service) key(ctx context.Context, purpose string) (string, error) {
 	if err != nil || key != "" {
 		return key, err
 	}
-	err = s.write(ctx, materializer.Insert, keyKind, purpose, rand.Text()+rand.Text())
+	err = s.write(ctx, catalog.Insert, keyKind, purpose, rand.Text()+rand.Text())
 	if err != nil && !problem.Is(err, problem.DuplicateKey) { // another node was quicker
 		return "", err
 	}

@@ -16,14 +16,15 @@ import (
 	"kalamlog.dev/kalam/api/kafka"
 	"kalamlog.dev/kalam/api/timekeeper"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -200,7 +201,7 @@ func partitionOfRun(name string) (p log.Partition, err error) {
 // newCluster checks that the log has all that the state speaks of, and returns the batches that
 // make a new cluster of it, one for each group: it has another id and none of the nodes, and knows
 // where the backup ended.
-func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*materializer.Batch, err error) {
+func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*catalog.Batch, err error) {
 	v, err := r.state.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -216,13 +217,13 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*mater
 			}
 		}
 	}
-	settings := v.Catalog().TableByID(materializer.SystemCluster)
+	settings := v.Catalog().TableByID(catalog.SystemCluster)
 	for i, gap := range gaps {
-		m, err := settings.RowMutation(materializer.Upsert, materializer.GapRow(log.GroupID(i+1), gap))
+		m, err := settings.RowMutation(catalog.Upsert, materializer.GapRow(log.GroupID(i+1), gap))
 		if err != nil {
 			return nil, err
 		}
-		batches = append(batches, &materializer.Batch{Caller: identity.Root.Name, Mutations: []materializer.Mutation{m}})
+		batches = append(batches, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
 	}
 	others, err := r.rename(v)
 	if err != nil {
@@ -235,24 +236,24 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*mater
 }
 
 // rename gives the cluster its new id, notes the first one that it had, and forgets its nodes.
-func (r *restore) rename(v *materializer.View) ([]materializer.Mutation, error) {
-	settings := v.Catalog().TableByID(materializer.SystemCluster)
-	m, err := settings.RowMutation(materializer.Upsert, []expr.Value{expr.TextOf(materializer.ClusterProperty), expr.TextOf(r.identity.Cluster)})
+func (r *restore) rename(v *materializer.View) ([]catalog.Mutation, error) {
+	settings := v.Catalog().TableByID(catalog.SystemCluster)
+	m, err := settings.RowMutation(catalog.Upsert, []expr.Value{expr.TextOf(catalog.ClusterProperty), expr.TextOf(r.identity.Cluster)})
 	if err != nil {
 		return nil, err
 	}
-	origin, err := settings.RowMutation(materializer.Insert, []expr.Value{expr.TextOf(materializer.OriginProperty), expr.TextOf(r.backup.Cluster)})
+	origin, err := settings.RowMutation(catalog.Insert, []expr.Value{expr.TextOf(catalog.OriginProperty), expr.TextOf(r.backup.Cluster)})
 	if err != nil {
 		return nil, err
 	}
-	origin.Miss = materializer.Skip // an earlier restore has noted it
-	all := []materializer.Mutation{m, origin}
-	nodes := v.Catalog().TableByID(materializer.SystemNodes)
+	origin.Miss = catalog.Skip // an earlier restore has noted it
+	all := []catalog.Mutation{m, origin}
+	nodes := v.Catalog().TableByID(catalog.SystemNodes)
 	for row, err := range v.Scan(nodes, 0, storage.Range{}) {
 		if err != nil {
 			return nil, err
 		}
-		m, err := nodes.KeyMutation(materializer.Remove, []expr.Value{row.Row.Column(0)})
+		m, err := nodes.KeyMutation(catalog.Remove, []expr.Value{row.Row.Column(0)})
 		if err != nil {
 			return nil, err
 		}

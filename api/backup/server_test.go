@@ -14,11 +14,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/bbolt"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
@@ -52,7 +53,7 @@ func newServerOver(t *testing.T, dir string, c *clock.Manual, idle time.Duration
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := materializer.NewWriter(l).Write(t.Context(), &materializer.Batch{Caller: "root", Mutations: mutations}); err != nil {
+	if _, err := materializer.NewWriter(l).Write(t.Context(), &catalog.Batch{Caller: "root", Mutations: mutations}); err != nil {
 		t.Fatal(err)
 	}
 	store := objstore.NewDir(vfs.Default, dir)
@@ -195,7 +196,7 @@ func TestLostViewsAreSaid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := writer.Write(t.Context(), &materializer.Batch{Caller: "root", Mutations: mutations}); err != nil {
+		if _, err := writer.Write(t.Context(), &catalog.Batch{Caller: "root", Mutations: mutations}); err != nil {
 			t.Fatal(err)
 		}
 	}

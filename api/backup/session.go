@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -106,7 +107,7 @@ func (s *session) pin(ctx context.Context) (err error) {
 }
 
 // addLog adds the changes of a table that are in the log.
-func (s *session) addLog(t *materializer.Table) error {
+func (s *session) addLog(t *catalog.Table) error {
 	for _, id := range t.LogPartitions() {
 		start, err := s.view.Start(id)
 		if err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
@@ -20,6 +19,9 @@ import (
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Log is what the cluster needs of the log: *log.Log.
@@ -44,14 +46,14 @@ type Log interface {
 
 // Tables is what the cluster needs of the state: *materializer.Materializer.
 type Tables interface {
-	Catalog() *materializer.Catalog
+	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
 	CheckStore(ctx context.Context) error
 }
 
 // Writer applies batches: *materializer.Writer.
 type Writer interface {
-	Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
 }
 
 // Options configures a Cluster.
@@ -157,7 +159,7 @@ func (c *Cluster) ID() string { return *c.id.Load() }
 // Origin returns the id of the cluster that the tables were made in: another one than ID after a
 // restore.
 func (c *Cluster) Origin() (string, error) {
-	origin, err := c.property(materializer.OriginProperty)
+	origin, err := c.property(catalog.OriginProperty)
 	if err != nil || origin != "" {
 		return origin, err
 	}
@@ -179,7 +181,7 @@ func (c *Cluster) Close() error {
 
 // identify learns the id of the cluster, or gives it one, and remembers it.
 func (c *Cluster) identify(ctx context.Context) error {
-	id, err := c.property(materializer.ClusterProperty)
+	id, err := c.property(catalog.ClusterProperty)
 	if err != nil {
 		return err
 	}
@@ -207,16 +209,16 @@ func (c *Cluster) identify(ctx context.Context) error {
 
 // name proposes an id. Of several nodes that do the first wins.
 func (c *Cluster) name(ctx context.Context) (string, error) {
-	m, err := c.table(materializer.SystemCluster).RowMutation(materializer.Insert,
-		[]expr.Value{expr.TextOf(materializer.ClusterProperty), expr.TextOf(uuid.NewString())})
+	m, err := c.table(catalog.SystemCluster).RowMutation(catalog.Insert,
+		[]expr.Value{expr.TextOf(catalog.ClusterProperty), expr.TextOf(uuid.NewString())})
 	if err == nil {
-		m.Miss = materializer.Skip
+		m.Miss = catalog.Skip
 		err = c.writeWithFirstVersion(ctx, m)
 	}
 	if err != nil {
 		return "", fmt.Errorf("name the cluster: %w", err)
 	}
-	return c.property(materializer.ClusterProperty)
+	return c.property(catalog.ClusterProperty)
 }
 
 // property returns a value of system.cluster, "" if it is not set.
@@ -226,11 +228,11 @@ func (c *Cluster) property(name string) (value string, err error) {
 		return "", fmt.Errorf("open view: %w", err)
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(name)})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(name)})
 	if err != nil {
 		return "", err
 	}
-	row, err := v.Row(v.Catalog().TableByID(materializer.SystemCluster), 0, key)
+	row, err := v.Row(v.Catalog().TableByID(catalog.SystemCluster), 0, key)
 	if problem.Is(err, problem.KeyNotFound) {
 		return "", nil
 	}

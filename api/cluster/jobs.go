@@ -7,12 +7,12 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Flusher runs flush jobs on this node: *flusher.Flusher.
 type Flusher interface {
-	Flush(ctx context.Context, t *materializer.Table) (string, error)
+	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	Kill(ctx context.Context, id string) error
 }
 
@@ -38,7 +38,7 @@ type jobRequest struct {
 }
 
 // Flush starts a flush of t, or answers with the one that is active, and returns the job's id.
-func (j *Jobs) Flush(ctx context.Context, t *materializer.Table) (string, error) {
+func (j *Jobs) Flush(ctx context.Context, t *catalog.Table) (string, error) {
 	var id string
 	err := j.onLeader(ctx, func() (err error) {
 		id, err = j.local.Flush(ctx, t)

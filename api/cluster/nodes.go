@@ -13,7 +13,8 @@ import (
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -52,7 +53,7 @@ func (n Node) values() []expr.Value {
 	}
 }
 
-func nodeOf(r materializer.Row) Node {
+func nodeOf(r row.Row) Node {
 	state, readReplica := strings.CutSuffix(r.Column(2).Str(), readReplicaSuffix)
 	return Node{
 		ID: log.NodeID(r.Column(0).Int()), Replica: log.ReplicaID(r.Column(1).Int()), State: state, ReadReplica: readReplica, Target: r.Column(3).Str(),
@@ -61,7 +62,7 @@ func nodeOf(r materializer.Row) Node {
 }
 
 // nodesPartition is where the rows of system.nodes are.
-func nodesPartition() log.Partition { return log.Partition{Table: materializer.SystemNodes} }
+func nodesPartition() log.Partition { return log.Partition{Table: catalog.SystemNodes} }
 
 // Nodes returns the rows of system.nodes as applied on this node, in the order of their numbers.
 func (c *Cluster) Nodes() ([]Node, error) { return Nodes(c.o.State) }
@@ -90,7 +91,7 @@ func Nodes(t Tables) (nodes []Node, err error) {
 		return nil, fmt.Errorf("open view: %w", err)
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	for row, err := range v.Scan(v.Catalog().TableByID(materializer.SystemNodes), 0, storage.Range{}) {
+	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemNodes), 0, storage.Range{}) {
 		if err != nil {
 			return nil, fmt.Errorf("read system.nodes: %w", err)
 		}
@@ -116,13 +117,13 @@ var useReserve = log.ProposeOptions{FreesSpace: true}
 
 // write proposes mutations of system tables until their outcome is known: each of ours may be
 // applied twice.
-func (c *Cluster) write(ctx context.Context, m ...materializer.Mutation) error {
+func (c *Cluster) write(ctx context.Context, m ...catalog.Mutation) error {
 	return c.writeWith(ctx, log.ProposeOptions{}, m...)
 }
 
-func (c *Cluster) writeWith(ctx context.Context, o log.ProposeOptions, m ...materializer.Mutation) error {
+func (c *Cluster) writeWith(ctx context.Context, o log.ProposeOptions, m ...catalog.Mutation) error {
 	for {
-		_, err := c.o.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: m, Propose: o})
+		_, err := c.o.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: m, Propose: o})
 		if err == nil || ctx.Err() != nil || !problem.Is(err, problem.Timeout) && !problem.Is(err, problem.Overloaded) {
 			return err
 		}
@@ -134,11 +135,11 @@ func (c *Cluster) writeWith(ctx context.Context, o log.ProposeOptions, m ...mate
 	}
 }
 
-func (c *Cluster) table(id log.TableID) *materializer.Table { return c.o.State.Catalog().TableByID(id) }
+func (c *Cluster) table(id log.TableID) *catalog.Table { return c.o.State.Catalog().TableByID(id) }
 
 // put makes n a row of system.nodes.
 func (c *Cluster) put(ctx context.Context, n Node, o log.ProposeOptions) error {
-	m, err := c.table(materializer.SystemNodes).RowMutation(materializer.Upsert, n.values())
+	m, err := c.table(catalog.SystemNodes).RowMutation(catalog.Upsert, n.values())
 	if err == nil {
 		err = c.writeWith(ctx, o, m)
 	}
@@ -150,9 +151,9 @@ func (c *Cluster) put(ctx context.Context, n Node, o log.ProposeOptions) error {
 
 // drop removes a node's row.
 func (c *Cluster) drop(ctx context.Context, id log.NodeID) error {
-	m, err := c.table(materializer.SystemNodes).KeyMutation(materializer.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(id))})
+	m, err := c.table(catalog.SystemNodes).KeyMutation(catalog.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(id))})
 	if err == nil {
-		m.Miss = materializer.Skip
+		m.Miss = catalog.Skip
 		err = c.writeWith(ctx, useReserve, m)
 	}
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -70,8 +70,8 @@ func (f *Files) tidy(ctx context.Context) {
 // for each of its partitions, one in each Raft group.
 func (f *Files) commits() map[log.Partition]log.Offset {
 	ends := map[log.Partition]log.Offset{}
-	for i := range f.cluster.table(materializer.SystemFlushed).Partitions {
-		p := log.Partition{Table: materializer.SystemFlushed, ID: log.PartitionID(i)}
+	for i := range f.cluster.table(catalog.SystemFlushed).Partitions {
+		p := log.Partition{Table: catalog.SystemFlushed, ID: log.PartitionID(i)}
 		ends[p] = f.cluster.o.Log.End(p)
 	}
 	return ends

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Options configures a Comparer. Everything but Net is required.
@@ -125,7 +126,7 @@ func (c *Comparer) compareGroup(ctx context.Context, group log.GroupID, r *repor
 	if err != nil {
 		return err
 	}
-	receipt, err := c.o.Writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: []materializer.Mutation{marker}})
+	receipt, err := c.o.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{marker}})
 	if err != nil {
 		return fmt.Errorf("mark the position to compare: %w", err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // These limit the differences that are listed. All are counted.
@@ -24,7 +24,7 @@ type report struct {
 	position log.Position
 	members  []log.Member   // those that are still compared
 	listed   map[string]int // differences by table
-	catalog  func() *materializer.Catalog
+	catalog  func() *catalog.Catalog
 }
 
 func (r *report) exclude(node log.NodeID, why error) {
@@ -73,12 +73,12 @@ func (r *report) merge(replicas []*replica) {
 	}
 }
 
-func order(a, b materializer.Digest) int {
+func order(a, b catalog.Digest) int {
 	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Key, b.Key))
 }
 
 // first returns the lowest digest that any replica has left.
-func first(replicas []*replica) (lowest materializer.Digest, found bool) {
+func first(replicas []*replica) (lowest catalog.Digest, found bool) {
 	for _, one := range replicas {
 		if d, ok := one.head(); ok && (!found || order(d, lowest) < 0) {
 			lowest, found = d, true
@@ -87,7 +87,7 @@ func first(replicas []*replica) (lowest materializer.Digest, found bool) {
 	return lowest, found
 }
 
-func (r *report) differs(key materializer.Digest, nodes []log.NodeID, values []value) {
+func (r *report) differs(key catalog.Digest, nodes []log.NodeID, values []value) {
 	r.result.DifferenceCount++
 	if len(r.result.Differences) >= maxListed {
 		return
@@ -99,7 +99,7 @@ func (r *report) differs(key materializer.Digest, nodes []log.NodeID, values []v
 }
 
 // detail says which nodes agree with each other.
-func detail(key materializer.Digest, nodes []log.NodeID, values []value) string {
+func detail(key catalog.Digest, nodes []log.NodeID, values []value) string {
 	var parts []string
 	label := "one value"
 	for i, v := range values {

@@ -8,11 +8,12 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // sending returns a replica that sends each digest in a chunk of its own, and then ends with err.
-func sending(node log.NodeID, err error, digests ...materializer.Digest) *replica {
+func sending(node log.NodeID, err error, digests ...catalog.Digest) *replica {
 	return &replica{node: node, next: func() (chunk, error) {
 		if len(digests) == 0 {
 			return chunk{Last: true}, err
@@ -28,15 +29,15 @@ func TestMerge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	role := func(name string, sum uint64) materializer.Digest {
-		return materializer.Digest{Partition: "t/14/0", Key: name + "\x00\x01", Sum: sum}
+	role := func(name string, sum uint64) catalog.Digest {
+		return catalog.Digest{Partition: "t/14/0", Key: name + "\x00\x01", Sum: sum}
 	}
-	end := func(offset uint64) materializer.Digest {
-		return materializer.Digest{Partition: "meta", Key: "e\x00\x00\x00\x0e\x00\x00", Sum: offset}
+	end := func(offset uint64) catalog.Digest {
+		return catalog.Digest{Partition: "meta", Key: "e\x00\x00\x00\x0e\x00\x00", Sum: offset}
 	}
-	extra := []materializer.Digest{end(3), role("ann", 1), role("bob", 1), role("eve", 1)}
+	extra := []catalog.Digest{end(3), role("ann", 1), role("bob", 1), role("eve", 1)}
 	for i := range 20 {
-		extra = append(extra, materializer.Digest{Partition: "t/2000/0", Key: string(rune('a' + i))})
+		extra = append(extra, catalog.Digest{Partition: "t/2000/0", Key: string(rune('a' + i))})
 	}
 	r := &report{members: []log.Member{{Replica: 1}, {Replica: 2}, {Replica: 3}, {Replica: 4}}, listed: map[string]int{}, catalog: m.Catalog}
 	r.merge([]*replica{

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // pathDigests takes the parameters group and id. Its header is sent when the node expects the
@@ -31,7 +32,7 @@ const (
 // chunk is a piece of one replica's digests.
 type chunk struct {
 	Index   log.Index // of the capture
-	Digests []materializer.Digest
+	Digests []catalog.Digest
 	Last    bool
 	Error   string // ends the stream
 }
@@ -111,14 +112,14 @@ type replica struct {
 }
 
 // head returns the first digest that has not been consumed, or false at the end or after an error.
-func (r *replica) head() (materializer.Digest, bool) {
+func (r *replica) head() (catalog.Digest, bool) {
 	for r.err == nil && len(r.chunk.Digests) == 0 && !r.chunk.Last {
 		if r.chunk, r.err = r.next(); r.err == nil && r.chunk.Error != "" {
 			r.err = errors.New(r.chunk.Error)
 		}
 	}
 	if r.err != nil || len(r.chunk.Digests) == 0 {
-		return materializer.Digest{}, false
+		return catalog.Digest{}, false
 	}
 	return r.chunk.Digests[0], true
 }

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // failedWrite describes a write of rows that has failed.
@@ -29,7 +30,7 @@ func (s *Server) failedRequest(c echo.Context, in *ingest.Loader) failedWrite {
 }
 
 func failedMessage(m *wire.SocketRequest, in *ingest.Loader, catchUp *log.CatchUp) failedWrite {
-	return failedWrite{cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table, m.IdempotencyKey, in, catchUp}
+	return failedWrite{cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table, m.IdempotencyKey, in, catchUp}
 }
 
 // withAlreadyAppliedCheck passes the errors of a handler that writes rows through

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -124,10 +124,10 @@ func splitRowPath(u *url.URL) (namespace, table string, key []string, err error)
 
 // parseKey converts the segments of a key to the types of t's key columns. The user column of a
 // user table may be omitted, in which case Lookup uses the caller.
-func parseKey(t *materializer.Table, segments []string, inBase64 bool) ([]expr.Value, error) {
+func parseKey(t *catalog.Table, segments []string, inBase64 bool) ([]expr.Value, error) {
 	s := t.Schema()
 	columns := s.Key
-	if t.Kind == materializer.User && len(segments) == len(columns)-1 {
+	if t.Kind == catalog.User && len(segments) == len(columns)-1 {
 		columns = columns[1:]
 	}
 	if len(columns) == 0 {

@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // headerOption is the prefix of query parameters that set a column to the value of a request
@@ -116,7 +116,7 @@ func (f *rowFormat) set(name, value string, header http.Header) error {
 
 // rowsOf returns a reader for the rows of a body that is written to t. buf is its initial buffer.
 // done releases the reader.
-func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf []byte, t *materializer.Table) (rows tabular.Reader, done func(), err error) {
+func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf []byte, t *catalog.Table) (rows tabular.Reader, done func(), err error) {
 	o := &f.options
 	done = func() {}
 	switch f.format {
@@ -155,7 +155,7 @@ func (s *Server) rowsOf(ctx context.Context, f *rowFormat, body io.Reader, buf [
 
 // kindOfCell returns the kind of the column of t that receives the named field, or Null if there is
 // none.
-func kindOfCell(name string, o *tabular.Options, t *materializer.Table) expr.Kind {
+func kindOfCell(name string, o *tabular.Options, t *catalog.Table) expr.Kind {
 	if i := slices.IndexFunc(o.Shape.Paths, func(p tabular.Path) bool { return p.Path == name }); i >= 0 {
 		name = o.Shape.Paths[i].Column
 	}
@@ -169,7 +169,7 @@ func kindOfCell(name string, o *tabular.Options, t *materializer.Table) expr.Kin
 }
 
 // textColumns returns the names under which a file may have values for the TEXT columns of t.
-func textColumns(o *tabular.Options, t *materializer.Table) []string {
+func textColumns(o *tabular.Options, t *catalog.Table) []string {
 	var names []string
 	for _, c := range t.Schema().Columns {
 		if tabular.Element(c.Type).Kind != expr.Text {
@@ -186,7 +186,7 @@ func textColumns(o *tabular.Options, t *materializer.Table) []string {
 
 // checkHeader rejects a CSV whose first line names no column of t. That line is a title or a row,
 // and with ignore_unknown every row would be stored without its values.
-func checkHeader(csv *tabular.CSV, t *materializer.Table) error {
+func checkHeader(csv *tabular.CSV, t *catalog.Table) error {
 	names, err := csv.Columns()
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -204,7 +204,7 @@ func checkHeader(csv *tabular.CSV, t *materializer.Table) error {
 }
 
 // checkLoneHeader rejects a single-line CSV unless the line names columns, because it may be a row.
-func checkLoneHeader(names []string, o *tabular.Options, t *materializer.Table) error {
+func checkLoneHeader(names []string, o *tabular.Options, t *catalog.Table) error {
 	unknown := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return name == rowjson.VersionMember || kindOfCell(name, o, t) != expr.Null
 	})
@@ -215,7 +215,7 @@ func checkLoneHeader(names []string, o *tabular.Options, t *materializer.Table) 
 		WithHint("send header=false if the line is a row")
 }
 
-func visibleColumns(t *materializer.Table) []string {
+func visibleColumns(t *catalog.Table) []string {
 	var names []string
 	for _, c := range t.Schema().Columns {
 		if !c.Hidden {

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -138,7 +139,7 @@ func (s *Server) newLoader(c echo.Context) (in *ingest.Loader, done func(), err 
 }
 
 // rejectsOf opens the rejects table that a request names. It returns nil if the request names none.
-func (s *Server) rejectsOf(ctx context.Context, caller identity.Caller, name, firstRow string, target *materializer.Table) (*ingest.Rejects, error) {
+func (s *Server) rejectsOf(ctx context.Context, caller identity.Caller, name, firstRow string, target *catalog.Table) (*ingest.Rejects, error) {
 	if name == "" {
 		return nil, nil //nolint:nilnil // most requests have none
 	}
@@ -188,7 +189,7 @@ func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespa
 	if err != nil {
 		return nil, nil, err
 	}
-	if t.ID < materializer.FirstUserTable {
+	if t.ID < catalog.FirstUserTable {
 		return nil, nil, problem.New(problem.Forbidden, "%s is a system table: it is changed by statements alone", t.QualifiedName())
 	}
 	d := rowjson.NewDrafter(t, caller, clock.Micros(s.clock), s.ids, mode, cond)
@@ -198,8 +199,8 @@ func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespa
 
 // writeWith returns a function that writes batches for as long as the caller retains the rights of
 // permit.
-func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *materializer.Batch) (materializer.WriteReceipt, error) {
-	return func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *catalog.Batch) (materializer.WriteReceipt, error) {
+	return func(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 		end, err := permit.Admit(ctx)
 		if err != nil {
 			return materializer.WriteReceipt{}, err

@@ -28,6 +28,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
@@ -40,7 +41,7 @@ type Options struct {
 	Log          *log.Log                   // required
 	Materializer *materializer.Materializer // required
 	Writer       *materializer.Writer       // required
-	IDs          *materializer.IDs          // required: the node's generator, for column defaults
+	IDs          *catalog.IDs               // required: the node's generator, for column defaults
 	Auth         *auth.Service              // required: authenticates callers
 	Audit        *audit.Log                 // records administrative actions; may be nil
 	Clock        clock.Clock                // default: the system clock
@@ -131,7 +132,7 @@ type Server struct {
 	log          *log.Log
 	materializer *materializer.Materializer
 	writer       *materializer.Writer
-	ids          *materializer.IDs
+	ids          *catalog.IDs
 	auth         *auth.Service
 	schemas      *schemaregistry.Registry
 	audit        *audit.Log

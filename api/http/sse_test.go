@@ -27,6 +27,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query"
@@ -75,7 +77,7 @@ func (r *liveRig) start() {
 	must(err)
 	r.server, err = New(Options{
 		Auth: signIn, Engine: new(query.Engine), Registry: r.registry, Log: r.log, Materializer: r.state, Writer: r.writer,
-		IDs: materializer.NewIDs(1), Schemas: newSchemas(r.t, r.log, r.state, r.writer),
+		IDs: catalog.NewIDs(1), Schemas: newSchemas(r.t, r.log, r.state, r.writer),
 	})
 	must(err)
 	r.http = httptest.NewServer(r.server)
@@ -93,8 +95,8 @@ func (r *liveRig) stop() {
 
 func (r *liveRig) createTable() {
 	r.t.Helper()
-	def := &materializer.Table{Namespace: "default", Name: "t", Partitions: 2, Versions: []*materializer.Schema{{
-		Version: 1, Key: []int{0}, Columns: []materializer.Column{
+	def := &catalog.Table{Namespace: "default", Name: "t", Partitions: 2, Versions: []*row.Schema{{
+		Version: 1, Key: []int{0}, Columns: []row.Column{
 			{Name: "id", Type: expr.Type{Kind: expr.BigInt}, NotNull: true},
 			{Name: "name", Type: expr.Type{Kind: expr.Text}},
 			{Name: "doc", Type: expr.Type{Kind: expr.JSON}},
@@ -107,22 +109,22 @@ func (r *liveRig) createTable() {
 	r.write(mutations...)
 }
 
-func (r *liveRig) write(mutations ...materializer.Mutation) log.Position {
+func (r *liveRig) write(mutations ...catalog.Mutation) log.Position {
 	r.t.Helper()
-	receipt, err := r.writer.Write(context.Background(), &materializer.Batch{Mutations: mutations})
+	receipt, err := r.writer.Write(context.Background(), &catalog.Batch{Mutations: mutations})
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	return receipt.Position
 }
 
-func (r *liveRig) row(id int64, name string) materializer.Mutation {
+func (r *liveRig) row(id int64, name string) catalog.Mutation {
 	r.t.Helper()
 	t, err := r.state.Catalog().Table("default", "t")
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	m, err := t.RowMutation(materializer.Upsert, []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf(name), expr.JSONOf("{\n\"a\":\r\n[1,\r2]}")})
+	m, err := t.RowMutation(catalog.Upsert, []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf(name), expr.JSONOf("{\n\"a\":\r\n[1,\r2]}")})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -296,7 +298,7 @@ func TestSameStreamForAll(t *testing.T) {
 	}
 	latest := r.stream(r.get(nil, "sql", "SELECT id, name FROM t", "coalesce", "key"))
 	latest.until("ready")
-	var rows []materializer.Mutation
+	var rows []catalog.Mutation
 	for i := range 40 {
 		rows = append(rows, r.row(int64(i), strings.Repeat("x", 5000)))
 	}
@@ -432,7 +434,7 @@ func TestSlowClient(t *testing.T) {
 	const batches, size = 40, 50
 	text := strings.Repeat("x", 5000) // 10 MB in all: more than any socket buffer
 	for b := range batches {
-		var batch []materializer.Mutation
+		var batch []catalog.Mutation
 		for i := range size {
 			batch = append(batch, r.row(int64(b*size+i), text))
 		}

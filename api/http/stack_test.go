@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query"
@@ -64,7 +65,7 @@ func stackOver(t testing.TB, dir string, l *log.Log, m *materializer.Materialize
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
 	w := m.Writer(l)
-	ids := materializer.NewIDs(node)
+	ids := catalog.NewIDs(node)
 	metrics := prometheus.NewRegistry()
 	engine, err := query.New(query.Options{IDs: ids, Log: l, Materializer: m, Writer: w, DataDir: dir, Logger: quiet, Registerer: metrics})
 	must(t, err)

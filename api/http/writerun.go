@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Limits of a run.
@@ -139,13 +139,13 @@ func (s *Server) write(r *writeRun) error {
 	if err != nil {
 		return err
 	}
-	drafter, permit, err := s.newDrafter(r.ctx, caller, cmp.Or(r.namespace, materializer.DefaultNamespace), r.table, mode, rowjson.AnyRow())
+	drafter, permit, err := s.newDrafter(r.ctx, caller, cmp.Or(r.namespace, catalog.DefaultNamespace), r.table, mode, rowjson.AnyRow())
 	if err != nil {
 		return err
 	}
 	buf := s.buffers.Get().(*[]byte)
 	defer s.buffers.Put(buf)
-	var batches []*materializer.Batch
+	var batches []*catalog.Batch
 	var chunks []*runWrite
 	for i := range r.writes {
 		w := &r.writes[i]
@@ -213,7 +213,7 @@ func (k *socket) underPolicy(ctx context.Context, m *wire.SocketRequest) bool {
 		return false
 	}
 	caller, _ := identity.FromContext(ctx)
-	catalog := k.server.materializer.Catalog()
-	t, err := catalog.Table(cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table)
-	return err == nil && catalog.HasPoliciesFor(caller, t)
+	cat := k.server.materializer.Catalog()
+	t, err := cat.Table(cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table)
+	return err == nil && cat.HasPoliciesFor(caller, t)
 }

@@ -18,7 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -165,7 +165,7 @@ func readsOnly(body []byte) bool {
 }
 
 func tablePath(m *wire.SocketRequest) string {
-	return rowsPrefix + url.PathEscape(cmp.Or(m.Namespace, materializer.DefaultNamespace)) + "/" + url.PathEscape(m.Table) + "/rows"
+	return rowsPrefix + url.PathEscape(cmp.Or(m.Namespace, catalog.DefaultNamespace)) + "/" + url.PathEscape(m.Table) + "/rows"
 }
 
 // rowsPath returns the path and query of the HTTP request that writes the rows of m.

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // readRow serves a key read. Most reads take no longer than a handoff to another goroutine, so it
@@ -55,7 +55,7 @@ func (k *socket) appendRow(ctx context.Context, dst []byte, m *wire.SocketReques
 	if _, err := k.server.position(ctx, m.AtLeast); err != nil {
 		return dst, err
 	}
-	row, err := k.server.findRow(ctx, cmp.Or(m.Namespace, materializer.DefaultNamespace), m.Table, key, false)
+	row, err := k.server.findRow(ctx, cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table, key, false)
 	if err != nil {
 		return dst, err
 	}

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Loader writes the rows of one input in order, one chunk at a time. Each chunk is applied
@@ -28,7 +29,7 @@ type Loader struct {
 	CSV     *tabular.CSV // the reader underlying Rows, for its warnings; nil for other formats
 	Drafter *rowjson.Drafter
 	// Write writes a batch and waits until it is applied. It must not retain b. Only Run uses it.
-	Write   func(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	Write   func(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
 	Key     string // idempotency key of the input, or empty; see ChunkKey
 	Scope   string // scope of Key
 	Caller  string
@@ -99,7 +100,7 @@ func (in *Loader) Prepare() (err error) {
 }
 
 // Batch returns the batch that Prepare has drafted, or nil if the input has no rows.
-func (in *Loader) Batch() *materializer.Batch {
+func (in *Loader) Batch() *catalog.Batch {
 	if in.last.chunk == nil {
 		return nil
 	}
@@ -140,7 +141,7 @@ func (in *Loader) onlyChunk() (*chunk, error) {
 // (io.EOF). It also returns the first row of the next chunk. If the input fails in the middle of a
 // chunk, no chunk is returned.
 func (in *Loader) nextChunk(raw []byte) (*chunk, []byte, error) {
-	c := &chunk{batch: &materializer.Batch{Caller: in.Caller}, first: in.Rows.Rows()}
+	c := &chunk{batch: &catalog.Batch{Caller: in.Caller}, first: in.Rows.Rows()}
 	if in.Rejects != nil {
 		c.rejected = make(map[int]bool)
 	}
@@ -210,7 +211,7 @@ func (in *Loader) draft(c *chunk, raw []byte) error {
 }
 
 // add appends a mutation to a chunk. size is the length of its row in the input.
-func (in *Loader) add(c *chunk, m materializer.Mutation, conditional bool, size int) {
+func (in *Loader) add(c *chunk, m catalog.Mutation, conditional bool, size int) {
 	if conditional && c.conditional == nil {
 		c.conditional = make([]bool, len(c.batch.Mutations), len(c.batch.Mutations)+1)
 	}
@@ -304,7 +305,7 @@ func (in *Loader) chunkError(w outcome) error {
 	if in.Atomic && p.Code == problem.BodyTooLarge {
 		return notAtomic().Because(p)
 	}
-	var r *materializer.Refusal
+	var r *catalog.Refusal
 	if p.Conflict == nil || !errors.As(w.err, &r) {
 		return w.err
 	}

@@ -17,6 +17,8 @@ import (
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -24,14 +26,14 @@ import (
 // numbered failAt.
 type recorder struct {
 	mu      sync.Mutex
-	batches []*materializer.Batch
+	batches []*catalog.Batch
 	running int
 	failAt  int // from 1; 0: never
 	fault   error
 	next    log.Offset
 }
 
-func (r *recorder) write(_ context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (r *recorder) write(_ context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.running++; r.running > 1 {
@@ -45,26 +47,26 @@ func (r *recorder) write(_ context.Context, b *materializer.Batch) (materializer
 	var w materializer.WriteReceipt
 	w.Position = log.PositionOf(log.Part{Group: 1, Index: log.Index(len(r.batches))})
 	for range b.Mutations {
-		w.Applied = append(w.Applied, materializer.Applied{Done: true, Offset: r.next})
+		w.Applied = append(w.Applied, catalog.Applied{Done: true, Offset: r.next})
 		r.next++
 	}
 	return w, nil
 }
 
 // quakes is a table of earthquakes.
-func quakes(t *testing.T) *materializer.Table {
+func quakes(t *testing.T) *catalog.Table {
 	t.Helper()
 	m, err := materializer.New(materializer.Options{Backend: func(func() error) (storage.Backend, error) { return nil, errors.ErrUnsupported }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	columns := []materializer.Column{
+	columns := []row.Column{
 		{ID: 1, Name: "id", Type: expr.Type{Kind: expr.Text}, NotNull: true},
 		{ID: 2, Name: "felt", Type: expr.Type{Kind: expr.Integer}},
 		{ID: 3, Name: "place", Type: expr.Type{Kind: expr.Text}},
 	}
-	table, _, err := m.Catalog().CreateTable(&materializer.Table{
-		Namespace: "default", Name: "quakes", Versions: []*materializer.Schema{{Version: 1, Columns: columns, Key: []int{0}}},
+	table, _, err := m.Catalog().CreateTable(&catalog.Table{
+		Namespace: "default", Name: "quakes", Versions: []*row.Schema{{Version: 1, Columns: columns, Key: []int{0}}},
 	}, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +76,7 @@ func quakes(t *testing.T) *materializer.Table {
 
 func (r *recorder) loader(t *testing.T, body io.Reader, key string, cond rowjson.Precondition) *Loader {
 	t.Helper()
-	d := rowjson.NewDrafter(quakes(t), identity.Root, 0, materializer.NewIDs(1), rowjson.Upsert, cond)
+	d := rowjson.NewDrafter(quakes(t), identity.Root, 0, catalog.NewIDs(1), rowjson.Upsert, cond)
 	return &Loader{Rows: tabular.NewJSON(body, nil, 1<<20), Drafter: d, Write: r.write, Key: key, Caller: "root"}
 }
 
@@ -225,7 +227,7 @@ func TestConditionsAreForOneRow(t *testing.T) {
 	if err := r.loader(t, strings.NewReader(rowsBody(1)), "", rowjson.Precondition{Version: 7}).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if m := r.batches[0].Mutations[0]; m.Version != 7 || m.Op != materializer.Upsert {
+	if m := r.batches[0].Mutations[0]; m.Version != 7 || m.Op != catalog.Upsert {
 		t.Errorf("mutation %+v", m)
 	}
 }

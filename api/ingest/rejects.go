@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Rejects is a table that receives the invalid rows of an input, each with its reason, so that the
@@ -25,7 +26,7 @@ type Rejects struct {
 // NewRejects returns a Rejects that stores in t the invalid rows of an input for target. firstRow
 // is the number, from 1, of the input's first row in the file that it is part of. caller, now and
 // ids are as for rowjson.NewDrafter.
-func NewRejects(t, target *materializer.Table, caller identity.Caller, now int64, ids *materializer.IDs, firstRow int64) *Rejects {
+func NewRejects(t, target *catalog.Table, caller identity.Caller, now int64, ids *catalog.IDs, firstRow int64) *Rejects {
 	r := &Rejects{
 		drafter: rowjson.NewDrafter(t, caller, now, ids, rowjson.Insert, rowjson.AnyRow()),
 		target:  target.QualifiedName(),
@@ -36,7 +37,7 @@ func NewRejects(t, target *materializer.Table, caller identity.Caller, now int64
 }
 
 // mutation returns the mutation that stores the text of invalid row number n.
-func (r *Rejects) mutation(n int64, text []byte, reason *problem.Error) (materializer.Mutation, error) {
+func (r *Rejects) mutation(n int64, text []byte, reason *problem.Error) (catalog.Mutation, error) {
 	message := strings.TrimPrefix(reason.Message, tabular.RowPrefix(n)) // the number has its own column
 	if reason.Hint != "" {
 		message += " (" + reason.Hint + ")"
@@ -91,7 +92,7 @@ func (in *Loader) commit(ctx context.Context, c *chunk) (materializer.WriteRecei
 // exceeded budget applies to the whole chunk, so it is not attributed to a row.
 func (in *Loader) rejectRefused(c *chunk, refused error) bool {
 	reason := problem.As(refused)
-	var r *materializer.Refusal
+	var r *catalog.Refusal
 	if reason == nil || reason.Code == problem.TooExpensive || !errors.As(refused, &r) || r.Mutation >= len(c.texts) || c.rejected[r.Mutation] {
 		return false
 	}

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 func (s *Server) listOffsetsKey() (apiKey, error) {
@@ -134,6 +134,6 @@ func (s *Server) newest(at log.Partition) (offset, timestamp int64, err error) {
 	if err != nil || len(records) == 0 {
 		return -1, -1, err
 	}
-	c, err := materializer.DecodeChange(records[0])
+	c, err := row.DecodeChange(records[0])
 	return int64(end - 1), floorMillis(c.Timestamp), err
 }

@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func (s *Server) metadataKey() (apiKey, error) {
@@ -77,14 +77,14 @@ func (s *Server) createMissing(ctx context.Context, access identity.Access, q *k
 		if name == nil || topics.topic(*name) != nil || s.o.Definitions == nil || inSchema(topics.catalog, *name) {
 			continue
 		}
-		if materializer.CheckTopicName(*name) != nil {
+		if catalog.CheckTopicName(*name) != nil {
 			impossible = append(impossible, i)
 			continue
 		}
 		if s.o.NoAutoCreation {
 			continue
 		}
-		t := materializer.TopicChange{Name: *name, Topic: materializer.Topic{Partitions: s.o.DefaultPartitions, Found: true}}
+		t := catalog.TopicChange{Name: *name, Topic: catalog.Topic{Partitions: s.o.DefaultPartitions, Found: true}}
 		if err := s.o.Definitions.CreateTopic(ctx, t); err != nil {
 			s.o.Logger.Debug("kafka: a topic that a client asked for is not made", "topic", *name, "error", err)
 		}
@@ -93,7 +93,7 @@ func (s *Server) createMissing(ctx context.Context, access identity.Access, q *k
 }
 
 // inSchema reports whether a topic's name begins with that of a schema.
-func inSchema(c *materializer.Catalog, topic string) bool {
+func inSchema(c *catalog.Catalog, topic string) bool {
 	for i := range topic {
 		if topic[i] == '.' && c.HasNamespace(topic[:i]) {
 			return true

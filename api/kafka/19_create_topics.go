@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func (s *Server) createTopicsKey() (apiKey, error) {
@@ -47,8 +47,8 @@ func (s *Server) serveCreateTopics(ctx context.Context, p *peer, q *kmsg.CreateT
 }
 
 // topicOf reads what a client wants. Every node has every record, so replicas are not up to it.
-func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicChange, error) {
-	t := materializer.TopicChange{Name: q.Topic}
+func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (catalog.TopicChange, error) {
+	t := catalog.TopicChange{Name: q.Topic}
 	t.Partitions = int(q.NumPartitions)
 	if len(q.ReplicaAssignment) > 0 {
 		if q.NumPartitions != -1 || q.ReplicationFactor != -1 {
@@ -59,13 +59,13 @@ func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicCh
 	if t.Partitions == -1 {
 		t.Partitions = s.o.DefaultPartitions
 	}
-	if t.Partitions < 1 || t.Partitions > materializer.MaxTopicPartitions {
+	if t.Partitions < 1 || t.Partitions > catalog.MaxTopicPartitions {
 		return t, errcode.New(errcode.InvalidPartitions, "the number of partitions is out of range")
 	}
 	if q.ReplicationFactor == 0 || q.ReplicationFactor < -1 {
 		return t, errcode.New(errcode.InvalidReplicationFactor, "the replication factor must be larger than 0")
 	}
-	if err := materializer.CheckTopicName(q.Topic); err != nil {
+	if err := catalog.CheckTopicName(q.Topic); err != nil {
 		_, why := refusalOf(err)
 		return t, errcode.New(errcode.InvalidTopic, *why)
 	}
@@ -78,7 +78,7 @@ func (s *Server) topicOf(q *kmsg.CreateTopicsRequestTopic) (materializer.TopicCh
 }
 
 // createTopic makes a topic, unless there is one of the name: a table has one too.
-func (s *Server) createTopic(ctx context.Context, t materializer.TopicChange) error {
+func (s *Server) createTopic(ctx context.Context, t catalog.TopicChange) error {
 	if s.o.Definitions == nil {
 		return errcode.New(errcode.PolicyViolation, "topics cannot be made here")
 	}
@@ -94,14 +94,14 @@ func (s *Server) knowsTopic(ctx context.Context, name string) bool {
 	o := s.topicsFor(ctx, identity.Consume|identity.Produce|identity.Own)
 	t := o.topic(name)
 	return t != nil &&
-		(o.may(t) || o.catalog.RequireOnSchema(o.caller, identity.Create, materializer.TopicNamespace) == nil)
+		(o.may(t) || o.catalog.RequireOnSchema(o.caller, identity.Create, catalog.TopicNamespace) == nil)
 }
 
 // describeCreated enters what a topic that was just made has, or after a dry run would have. The Java
 // client fails on a successful response without settings.
-func (s *Server) describeCreated(ctx context.Context, p *peer, change *materializer.TopicChange, r *kmsg.CreateTopicsResponseTopic) {
+func (s *Server) describeCreated(ctx context.Context, p *peer, change *catalog.TopicChange, r *kmsg.CreateTopicsResponseTopic) {
 	r.ReplicationFactor = int16(min(len(s.brokers(p)), 1<<15-1))
-	table := materializer.NewTopicTable(change.Name, change.Topic)
+	table := catalog.NewTopicTable(change.Name, change.Topic)
 	table.Options = change.Options
 	t, code := s.topicsFor(ctx, identity.Consume|identity.Produce|identity.Own).find(r.Topic)
 	if code == errcode.None && t.made() && !change.DryRun {

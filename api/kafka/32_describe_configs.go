@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/limit"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func (s *Server) describeConfigsKey() (apiKey, error) {
@@ -65,7 +65,7 @@ func (s *Server) describeSettings(t *topic) []kmsg.DescribeConfigsResponseResour
 // settingInForce returns the value of a setting, and whether it is the topic's own. Retention comes
 // from the options of the table, which both Kafka clients and SQL set, or else from the server. The
 // TTL is not shown: a client that writes the settings back would make it the retention.
-func (s *Server) settingInForce(t *materializer.Table, setting *topicSetting) (value string, own bool) {
+func (s *Server) settingInForce(t *catalog.Table, setting *topicSetting) (value string, own bool) {
 	var config map[string]string
 	if t.Topic != nil {
 		config = t.Topic.Config
@@ -123,7 +123,7 @@ func (s *Server) describeBroker(p *peer) []kmsg.DescribeConfigsResponseResourceC
 // orInvalid returns the code with which a topic was not found, or says that none can be made with its
 // name.
 func orInvalid(code errcode.Code, name string) errcode.Code {
-	if code == errcode.UnknownTopicOrPartition && materializer.CheckTopicName(name) != nil {
+	if code == errcode.UnknownTopicOrPartition && catalog.CheckTopicName(name) != nil {
 		return errcode.InvalidTopic
 	}
 	return code

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func (s *Server) alterConfigsKey() (apiKey, error) {
@@ -22,7 +22,7 @@ func (s *Server) serveAlterConfigs(ctx context.Context, _ *peer, q *kmsg.AlterCo
 		asked := &q.Resources[i]
 		a := kmsg.NewAlterConfigsResponseResource()
 		a.ResourceType, a.ResourceName = asked.ResourceType, asked.ResourceName
-		a.ErrorCode, a.ErrorMessage = s.alterConfig(ctx, asked.ResourceType, asked.ResourceName, q.ValidateOnly, func(t *materializer.TopicChange) error {
+		a.ErrorCode, a.ErrorMessage = s.alterConfig(ctx, asked.ResourceType, asked.ResourceName, q.ValidateOnly, func(t *catalog.TopicChange) error {
 			clear(t.Config)
 			for _, c := range asked.Configs {
 				if err := setTopic(t, c.Name, c.Value); err != nil {

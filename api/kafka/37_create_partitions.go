@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func (s *Server) createPartitionsKey() (apiKey, error) {
@@ -33,9 +33,9 @@ func (s *Server) growTopic(ctx context.Context, q *kmsg.CreatePartitionsRequestT
 	if code != errcode.None {
 		return code, nil
 	}
-	err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, func(c *materializer.TopicChange) error {
-		if int(q.Count) <= c.Partitions || q.Count > materializer.MaxTopicPartitions {
-			return errcode.New(errcode.InvalidPartitions, fmt.Sprintf("the topic has %d partitions, and can get up to %d", c.Partitions, materializer.MaxTopicPartitions))
+	err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, func(c *catalog.TopicChange) error {
+		if int(q.Count) <= c.Partitions || q.Count > catalog.MaxTopicPartitions {
+			return errcode.New(errcode.InvalidPartitions, fmt.Sprintf("the topic has %d partitions, and can get up to %d", c.Partitions, catalog.MaxTopicPartitions))
 		}
 		c.Partitions = int(q.Count)
 		return nil

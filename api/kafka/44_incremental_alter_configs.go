@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func (s *Server) incrementalAlterConfigsKey() (apiKey, error) {
@@ -23,7 +23,7 @@ func (s *Server) serveIncrementalAlterConfigs(ctx context.Context, _ *peer, q *k
 		asked := &q.Resources[i]
 		a := kmsg.NewIncrementalAlterConfigsResponseResource()
 		a.ResourceType, a.ResourceName = asked.ResourceType, asked.ResourceName
-		a.ErrorCode, a.ErrorMessage = s.alterConfig(ctx, asked.ResourceType, asked.ResourceName, q.ValidateOnly, func(t *materializer.TopicChange) error {
+		a.ErrorCode, a.ErrorMessage = s.alterConfig(ctx, asked.ResourceType, asked.ResourceName, q.ValidateOnly, func(t *catalog.TopicChange) error {
 			for j := range asked.Configs {
 				c := &asked.Configs[j]
 				value, err := alteredValue(t, c)
@@ -42,7 +42,7 @@ func (s *Server) serveIncrementalAlterConfigs(ctx context.Context, _ *peer, q *k
 }
 
 // alteredValue is what a setting becomes, nil for its default.
-func alteredValue(t *materializer.TopicChange, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) (*string, error) {
+func alteredValue(t *catalog.TopicChange, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) (*string, error) {
 	if c.Op == kmsg.IncrementalAlterConfigOpDelete {
 		return nil, nil //nolint:nilnil // no value is the default
 	}
@@ -85,7 +85,7 @@ func without(list []string, one string) []string {
 
 // alterConfig changes the settings of a topic; nothing else has any that clients may change.
 func (s *Server) alterConfig(
-	ctx context.Context, kind kmsg.ConfigResourceType, name string, dryRun bool, change func(*materializer.TopicChange) error,
+	ctx context.Context, kind kmsg.ConfigResourceType, name string, dryRun bool, change func(*catalog.TopicChange) error,
 ) (errcode.Code, *string) {
 	if kind != kmsg.ConfigResourceTypeTopic {
 		return errcode.InvalidRequest, new("only topics have settings that clients can change")
@@ -94,7 +94,7 @@ func (s *Server) alterConfig(
 	if code != errcode.None {
 		return orInvalid(code, name), nil
 	}
-	err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, func(t *materializer.TopicChange) error {
+	err := s.o.Definitions.AlterTopic(ctx, t.name, dryRun, func(t *catalog.TopicChange) error {
 		if err := change(t); err != nil {
 			return err
 		}

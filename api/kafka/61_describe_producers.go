@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 func (s *Server) describeProducersKey() (apiKey, error) {
@@ -32,7 +32,7 @@ func (s *Server) serveDescribeProducers(ctx context.Context, _ *peer, q *kmsg.De
 				p.ErrorCode = errcode.UnknownTopicOrPartition
 			}
 			if p.ErrorCode == errcode.None && found.made() {
-				err := s.o.Materializer.Producers(found.partition(number), func(of materializer.Producer) {
+				err := s.o.Materializer.Producers(found.partition(number), func(of kafkastate.Producer) {
 					p.ActiveProducers = append(p.ActiveProducers, describeProducer(of))
 				})
 				if err != nil {
@@ -46,7 +46,7 @@ func (s *Server) serveDescribeProducers(ctx context.Context, _ *peer, q *kmsg.De
 	return r, nil
 }
 
-func describeProducer(of materializer.Producer) kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
+func describeProducer(of kafkastate.Producer) kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
 	p := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 	p.ProducerID, p.ProducerEpoch, p.LastSequence = of.ID, int32(of.Epoch), of.LastSequence
 	p.LastTimestamp, p.CoordinatorEpoch, p.CurrentTxnStartOffset = of.Used/1000, -1, -1

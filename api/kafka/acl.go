@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -51,7 +51,7 @@ func (s *Server) aclsOf(caller *identity.Caller) []acl {
 	}
 	var all []acl
 	for _, role := range roles {
-		own := materializer.Watches(*caller) || r.IsMember(caller, role)
+		own := catalog.Watches(*caller) || r.IsMember(caller, role)
 		for _, a := range r.ACLsOf(role) {
 			if own {
 				all = append(all, aclOfStored(a))
@@ -79,7 +79,7 @@ func aclsOfGrant(g *rights.Grant, topics *topics) []acl {
 			return nil
 		}
 		a.name, a.pattern = t.name, kmsg.ACLResourcePatternTypeLiteral
-	case g.Schema == materializer.TopicNamespace:
+	case g.Schema == catalog.TopicNamespace:
 		a.name, a.pattern = anything, kmsg.ACLResourcePatternTypeLiteral
 	}
 	if g.Access&identity.Own != 0 {
@@ -123,7 +123,7 @@ func (s *Server) revoke(ctx context.Context, a acl) error {
 	}
 	on := s.objectOf(a)
 	if isStored(a) {
-		return s.changeStored(ctx, a, role, "REVOKE", (*materializer.Catalog).RemoveACL)
+		return s.changeStored(ctx, a, role, "REVOKE", (*catalog.Catalog).RemoveACL)
 	}
 	for _, o := range operations {
 		if o.operation == a.operation {
@@ -158,7 +158,7 @@ func (s *Server) grant(ctx context.Context, a acl) error {
 	}
 	switch {
 	case isStored(a):
-		return s.changeStored(ctx, a, role, "GRANT", (*materializer.Catalog).AddACL)
+		return s.changeStored(ctx, a, role, "GRANT", (*catalog.Catalog).AddACL)
 	case a.resource == kmsg.ACLResourceTypeCluster && a.operation == kmsg.ACLOperationIdempotentWrite:
 		return nil // which comes with WRITE
 	case a.resource != kmsg.ACLResourceTypeTopic:
@@ -189,14 +189,14 @@ func schemaOf(a acl) (string, bool) {
 	if a.pattern == kmsg.ACLResourcePatternTypePrefixed {
 		return strings.CutSuffix(a.name, ".")
 	}
-	return materializer.TopicNamespace, a.name == anything
+	return catalog.TopicNamespace, a.name == anything
 }
 
 // grantable finds what an entry is about: a table, or a schema if its name is a prefix.
 func (s *Server) grantable(ctx context.Context, a acl) (rights.Object, error) {
 	if schema, ok := schemaOf(a); ok {
 		err := s.o.Materializer.Catalog().CheckNamespace(schema)
-		if err != nil && schema == materializer.TopicNamespace { // rights are often given before there are topics
+		if err != nil && schema == catalog.TopicNamespace { // rights are often given before there are topics
 			err = s.o.SQL(ctx, "CREATE SCHEMA IF NOT EXISTS "+identifier(schema))
 		}
 		return rights.Object{Schema: schema}, err

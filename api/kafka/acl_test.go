@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -22,7 +22,7 @@ func aclStack(t *testing.T) *stack {
 	k := closedStack(t)
 	sensors := k.sensors(1)
 	k.createTable("hidden", "other", 1, 1, column("id", expr.BigInt))
-	k.createTable(materializer.TopicNamespace, "made", 1, 1, column("id", expr.BigInt))
+	k.createTable(catalog.TopicNamespace, "made", 1, 1, column("id", expr.BigInt))
 	for _, g := range []struct {
 		role   string
 		on     rights.Object
@@ -198,7 +198,7 @@ func TestDeletedACLsAreRevoked(t *testing.T) {
 func TestACLFiltersResolveNames(t *testing.T) {
 	t.Parallel()
 	k := aclStack(t)
-	notes := k.createTable(materializer.DefaultNamespace, "notes", 1, 1, column("id", expr.BigInt))
+	notes := k.createTable(catalog.DefaultNamespace, "notes", 1, 1, column("id", expr.BigInt))
 	k.write(must(k.state.Catalog().CreateRole(&rights.Role{Name: "eve"}))(t))
 	grant := func(role string, on rights.Object, access identity.Access) {
 		k.write(must(k.state.Catalog().Grant(role, on, access, rights.Root, 0))(t))

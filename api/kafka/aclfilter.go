@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // clusterName is the name of the only resource of the type CLUSTER.
@@ -66,24 +66,24 @@ func (s *Server) matchingACLs(ctx context.Context, f *aclFilter) iter.Seq2[acl, 
 }
 
 // tableOfFilter returns the table of the topic that f names, or nil if the caller knows of none.
-func (s *Server) tableOfFilter(caller *identity.Caller, f *aclFilter) *materializer.Table {
+func (s *Server) tableOfFilter(caller *identity.Caller, f *aclFilter) *catalog.Table {
 	if f.name == nil {
 		return nil
 	}
 	t, r := s.currentTopics().topic(*f.name), s.o.Materializer.Catalog().Rights()
-	if t == nil || !materializer.Watches(*caller) && r.OnObject(caller, t.table.Object()) == 0 {
+	if t == nil || !catalog.Watches(*caller) && r.OnObject(caller, t.table.Object()) == 0 {
 		return nil
 	}
 	return t.table
 }
 
 // find reports whether f finds an entry, and under which name. table is that of f's name, or nil.
-func (f *aclFilter) find(a acl, table *materializer.Table) (acl, bool) {
+func (f *aclFilter) find(a acl, table *catalog.Table) (acl, bool) {
 	if a.resource != kmsg.ACLResourceTypeTopic {
 		return a, f.matches(a)
 	}
 	schema, onSchema := schemaOf(a)
-	allTopics := onSchema && schema == materializer.TopicNamespace
+	allTopics := onSchema && schema == catalog.TopicNamespace
 	switch {
 	case f.resource == kmsg.ACLResourceTypeCluster:
 		if allTopics && a.operation == kmsg.ACLOperationCreate {

@@ -15,11 +15,11 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // flights makes a table like those that analytics reads, with n rows in one partition.
-func (k *stack) flights(n int64) *materializer.Table {
+func (k *stack) flights(n int64) *catalog.Table {
 	k.t.Helper()
 	t := k.createTable("air", "flights", 1, 1,
 		column("id", expr.BigInt), column("carrier", expr.Text), column("origin", expr.Text), column("destination", expr.Text),
@@ -49,14 +49,14 @@ func (k *stack) events(n int64) {
 }
 
 // load writes n rows.
-func (k *stack) load(t *materializer.Table, n int64, row func(int64) []expr.Value) {
+func (k *stack) load(t *catalog.Table, n int64, row func(int64) []expr.Value) {
 	k.t.Helper()
 	d := k.drafter(t)
 	for i := int64(0); i < n; {
-		var mutations []materializer.Mutation
+		var mutations []catalog.Mutation
 		for end := min(n, i+1000); i < end; i++ {
 			values := row(i)
-			m, _, err := d.Put(materializer.Insert, values, slices.Repeat([]bool{true}, len(values)))
+			m, _, err := d.Put(catalog.Insert, values, slices.Repeat([]bool{true}, len(values)))
 			if err != nil {
 				k.t.Fatal(err)
 			}

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Auth says who clients are: *auth.Service. The address is the client's, without its port.
@@ -78,7 +78,7 @@ func (s *Server) count(p *peer, caller identity.Caller) error {
 // alone.
 type ownTopics struct {
 	*topics
-	catalog *materializer.Catalog
+	catalog *catalog.Catalog
 	caller  identity.Caller
 	access  identity.Access // what the caller needs on a topic
 }
@@ -146,14 +146,14 @@ func mayUseTransactions(ctx context.Context, user string) bool {
 // sees reports whether the caller may know that there is no topic of a name: because of a right on
 // all tables of its schema, or the right to create it. Names of schemas may contain dots.
 func (o *ownTopics) sees(name string) bool {
-	if o.catalog.RequireOnSchema(o.caller, identity.Create, materializer.TopicNamespace) == nil && !inSchema(o.catalog, name) {
+	if o.catalog.RequireOnSchema(o.caller, identity.Create, catalog.TopicNamespace) == nil && !inSchema(o.catalog, name) {
 		return true
 	}
 	if !strings.Contains(name, ".") {
-		return o.seesTablesOf(materializer.DefaultNamespace)
+		return o.seesTablesOf(catalog.DefaultNamespace)
 	}
 	for i, c := range name {
-		if c == '.' && name[:i] != materializer.SystemNamespace && o.seesTablesOf(name[:i]) {
+		if c == '.' && name[:i] != catalog.SystemNamespace && o.seesTablesOf(name[:i]) {
 			return true
 		}
 	}
@@ -167,7 +167,7 @@ func (o *ownTopics) seesTablesOf(schema string) bool {
 // conceals reports whether t must look like a missing table of the default schema: it is a client's
 // topic whose name could be that of such a table, and the caller has no right on it or its schema.
 func (o *ownTopics) conceals(t *topic) bool {
-	return t.made() && !o.catalog.SeesSchema(o.caller, materializer.TopicNamespace) &&
+	return t.made() && !o.catalog.SeesSchema(o.caller, catalog.TopicNamespace) &&
 		!strings.Contains(t.name, ".") && o.catalog.Rights().On(&o.caller, t.table.Namespace, t.table.ID) == 0 && !o.may(t)
 }
 
@@ -197,7 +197,7 @@ func (s *Server) mayUseGroups(ctx context.Context, q kmsg.Request) bool {
 	caller, _ := identity.FromContext(ctx)
 	switch q.(type) {
 	case *kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest:
-		if materializer.Watches(caller) {
+		if catalog.Watches(caller) {
 			return true
 		}
 	}

@@ -17,11 +17,11 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // entriesOf returns the index of the log entry of each change of the tables.
-func (k *stack) entriesOf(tables ...*materializer.Table) (all []log.Index) {
+func (k *stack) entriesOf(tables ...*catalog.Table) (all []log.Index) {
 	k.t.Helper()
 	for _, t := range tables {
 		for number := range log.PartitionID(t.Partitions) {
@@ -37,12 +37,12 @@ func (k *stack) entriesOf(tables ...*materializer.Table) (all []log.Index) {
 }
 
 // requirePositive adds CHECK (n > 0) to a table.
-func (k *stack) requirePositive(t *materializer.Table, deadLetters bool) {
+func (k *stack) requirePositive(t *catalog.Table, deadLetters bool) {
 	k.t.Helper()
 	a := k.state.Catalog().TableByID(t.ID).Alter()
 	a.Options().DeadLetters = deadLetters
 	positive := expr.Binary{Op: ">", L: expr.Column{Name: "n"}, R: expr.Literal{Value: expr.IntOf(expr.BigInt, 0)}}
-	if err := a.AddCheck(materializer.Constraint{Name: "positive", Expr: expr.Encode(positive)}); err != nil {
+	if err := a.AddCheck(catalog.Constraint{Name: "positive", Expr: expr.Encode(positive)}); err != nil {
 		k.t.Fatal(err)
 	}
 	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(k.t))
@@ -50,7 +50,7 @@ func (k *stack) requirePositive(t *materializer.Table, deadLetters bool) {
 
 // transfer begins a transaction with two batches for two partitions of iot.a, one for iot.b and one
 // for a topic. It returns these tables and the fields that name the producer.
-func (k *stack) transfer() (tables []*materializer.Table, producer string) {
+func (k *stack) transfer() (tables []*catalog.Table, producer string) {
 	k.t.Helper()
 	a := k.createTable("iot", "a", 2, 0, column("n", expr.BigInt))
 	b := k.createTable("iot", "b", 1, 1, column("n", expr.BigInt))
@@ -63,7 +63,7 @@ Produce v12 Topic=iot.a Partition=1 TransactionID=id Records={ProducerID=$p Tran
 Produce v12 Topic=plain TransactionID=id Records={ProducerID=$p Transactional=true Values=v}
 TxnOffsetCommit v5 TransactionalID=id ProducerID=$p ProducerEpoch=0 Group=g Topic=plain Offset=1
 Produce v12 Topic=iot.a Records={ProducerID=$p FirstSequence=1 Values="{\"n\":9}"} -> Error=INVALID_TXN_STATE`)
-	tables = []*materializer.Table{a, b, k.server.currentTopics().topic("plain").table}
+	tables = []*catalog.Table{a, b, k.server.currentTopics().topic("plain").table}
 	return tables, fmt.Sprintf("TransactionalID=id ProducerID=%d ProducerEpoch=0", k.known("id").ProducerID)
 }
 
@@ -136,7 +136,7 @@ func TestTablesDecideATransactionOnce(t *testing.T) {
 				k.requirePositive(tables[0], false)
 			} else {
 				abort := recordbatch.Marker(stopped.ProducerID, stopped.Epoch, false, k.server.epoch(), time.Now().UnixMilli())
-				k.write([]materializer.Mutation{
+				k.write([]catalog.Mutation{
 					tables[0].PublishOutcome(abort, stopped.History.Number),
 					tables[1].PublishOutcome(abort, stopped.History.Number),
 				})

@@ -12,7 +12,8 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // consumer is a franz-go client of the stack.
@@ -111,21 +112,21 @@ func TestKeysAndHiddenColumns(t *testing.T) {
 	k := startStack(t, nil)
 	composite := k.createTable("shop", "stock", 1, 2,
 		column("shelf", expr.Text), column("slot", expr.Integer), column("n", expr.Integer))
-	m, _, err := k.drafter(composite).Put(materializer.Upsert,
+	m, _, err := k.drafter(composite).Put(catalog.Upsert,
 		[]expr.Value{expr.TextOf("a"), expr.IntOf(expr.Integer, 3), {}}, []bool{true, true, true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.write([]materializer.Mutation{m})
+	k.write([]catalog.Mutation{m})
 	r := poll(t, k.consumer(kgo.ConsumeTopics("shop.stock")), 1)[0]
 	if string(r.Key) != `["a",3]` || string(r.Value) != `{"shelf":"a","slot":3,"n":null}` {
 		t.Errorf("composite key: %s %s", r.Key, r.Value)
 	}
 	stream := k.createTable("shop", "clicks", 1, 0, column("page", expr.Text))
-	if m, _, err = k.drafter(stream).Put(materializer.Insert, []expr.Value{expr.TextOf("/")}, []bool{true}); err != nil {
+	if m, _, err = k.drafter(stream).Put(catalog.Insert, []expr.Value{expr.TextOf("/")}, []bool{true}); err != nil {
 		t.Fatal(err)
 	}
-	k.write([]materializer.Mutation{m})
+	k.write([]catalog.Mutation{m})
 	r = poll(t, k.consumer(kgo.ConsumeTopics("shop.clicks")), 1)[0]
 	if r.Key != nil || string(r.Value) != `{"page":"/"}` {
 		t.Errorf("stream without key: %s %s", r.Key, r.Value)
@@ -135,23 +136,23 @@ func TestKeysAndHiddenColumns(t *testing.T) {
 func TestUserTablesHideTheUserColumn(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	notes := k.createAs(&materializer.Table{
-		Namespace: "app", Name: "notes", Kind: materializer.User, Partitions: 1,
-		Versions: []*materializer.Schema{{
+	notes := k.createAs(&catalog.Table{
+		Namespace: "app", Name: "notes", Kind: catalog.User, Partitions: 1,
+		Versions: []*row.Schema{{
 			Version: 1, Key: []int{0, 1},
-			Columns: []materializer.Column{
-				{Name: materializer.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true},
+			Columns: []row.Column{
+				{Name: catalog.UserColumn, Type: expr.Type{Kind: expr.Text}, NotNull: true, Hidden: true},
 				{Name: "id", Type: expr.Type{Kind: expr.Integer}, NotNull: true},
 				column("text", expr.Text),
 			},
 		}},
 	})
-	m, _, err := k.drafter(notes).Put(materializer.Upsert,
+	m, _, err := k.drafter(notes).Put(catalog.Upsert,
 		[]expr.Value{{}, expr.IntOf(expr.Integer, 5), expr.TextOf("hi")}, []bool{false, true, true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.write([]materializer.Mutation{m})
+	k.write([]catalog.Mutation{m})
 	r := poll(t, k.consumer(kgo.ConsumeTopics("app.notes")), 1)[0]
 	if string(r.Key) != `["root",5]` || string(r.Value) != `{"id":5,"text":"hi"}` {
 		t.Errorf("%s %s", r.Key, r.Value)
@@ -215,7 +216,7 @@ func TestConsumeFromTimestamp(t *testing.T) {
 }
 
 // timestampOf reads the time of an offset of partition 0.
-func (k *stack) timestampOf(table *materializer.Table, offset int64) time.Time {
+func (k *stack) timestampOf(table *catalog.Table, offset int64) time.Time {
 	k.t.Helper()
 	r := poll(k.t, k.consumer(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 		table.QualifiedName(): {0: kgo.NewOffset().At(offset)},
@@ -381,7 +382,7 @@ func TestAddedColumn(t *testing.T) {
 	wider := *sensors
 	added := *sensors.Schema()
 	added.Version = 2
-	added.Columns = append(slices.Clone(added.Columns), materializer.Column{ID: 4, Name: "place", Type: expr.Type{Kind: expr.Text}})
+	added.Columns = append(slices.Clone(added.Columns), row.Column{ID: 4, Name: "place", Type: expr.Type{Kind: expr.Text}})
 	wider.Versions = append(slices.Clone(sensors.Versions), &added)
 	k.write(must(k.state.Catalog().ReplaceTable(&wider, time.Now().UnixMicro()))(t))
 	r := poll(t, k.consumer(kgo.ConsumeTopics("iot.sensors")), 1)[0]

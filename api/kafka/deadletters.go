@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // A table may want the bad records of producers aside instead of refusing their batches. They go to
@@ -38,7 +38,7 @@ func (w *rowWrite) bury(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b := &materializer.Batch{Mutations: []materializer.Mutation{to.table.PublishBatch(0, letters)}}
+	b := &catalog.Batch{Mutations: []catalog.Mutation{to.table.PublishBatch(0, letters)}}
 	if h := &w.header; h.ProducerID >= 0 { // a batch that comes again finds its letters there
 		digest := fnv.New64a() // a retry may have other bad records than the first attempt
 		if h.Transactional {   // batches for different names can have equal sequence numbers
@@ -69,7 +69,7 @@ func (w *rowWrite) letters(bad []badRecord) ([]byte, error) {
 	}
 	var all []recordbatch.Record
 	place := -1
-	err := recordbatch.Each(w.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
+	err := recordbatch.Each(w.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++
 		reason, ok := reasons[place]
 		if !ok {
@@ -88,7 +88,7 @@ func (w *rowWrite) letters(bad []badRecord) ([]byte, error) {
 
 // deadLettersOf returns the topic for the bad records of a table. The first of them makes it, for
 // the table's owner.
-func (s *Server) deadLettersOf(ctx context.Context, t *materializer.Table) (*topic, error) {
+func (s *Server) deadLettersOf(ctx context.Context, t *catalog.Table) (*topic, error) {
 	name := t.DeadLetterTopic()
 	found := s.currentTopics().topic(name)
 	if found == nil || !found.made() {
@@ -108,13 +108,13 @@ func (s *Server) deadLettersOf(ctx context.Context, t *materializer.Table) (*top
 }
 
 // createDeadLetters creates the dead-letter topic of t, unless another node has.
-func (s *Server) createDeadLetters(ctx context.Context, t *materializer.Table) error {
+func (s *Server) createDeadLetters(ctx context.Context, t *catalog.Table) error {
 	if s.o.Definitions == nil {
 		return errcode.New(errcode.PolicyViolation, "topics cannot be made here")
 	}
 	name := t.DeadLetterTopic()
 	owner := identity.Caller{Name: s.o.Materializer.Catalog().OwnerOf(t.Object()), Admin: true, AllRows: true}
-	change := materializer.TopicChange{Name: name, Topic: materializer.Topic{Partitions: 1}}
+	change := catalog.TopicChange{Name: name, Topic: catalog.Topic{Partitions: 1}}
 	err := s.o.Definitions.CreateTopic(identity.NewContext(context.WithoutCancel(ctx), owner), change)
 	if err != nil && !problem.Is(err, problem.DuplicateTable) {
 		return fmt.Errorf("make topic %s: %w", name, err)

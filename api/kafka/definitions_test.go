@@ -3,33 +3,33 @@ package kafka
 import (
 	"context"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // definitions changes topics of a stack, without asking who does.
 type definitions struct{ stack *stack }
 
-func (d definitions) CreateTopic(ctx context.Context, t materializer.TopicChange) error {
+func (d definitions) CreateTopic(ctx context.Context, t catalog.TopicChange) error {
 	c := d.stack.state.Catalog()
-	if !c.HasNamespace(materializer.TopicNamespace) {
-		all, err := c.CreateNamespace(materializer.TopicNamespace, 1)
+	if !c.HasNamespace(catalog.TopicNamespace) {
+		all, err := c.CreateNamespace(catalog.TopicNamespace, 1)
 		if err := d.write(ctx, false, all, err); err != nil {
 			return err
 		}
 	}
-	def := materializer.NewTopicTable(t.Name, t.Topic)
+	def := catalog.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
 	_, all, err := d.stack.state.Catalog().CreateTable(def, 1)
 	return d.write(ctx, t.DryRun, all, err)
 }
 
-func (d definitions) AlterTopic(ctx context.Context, name string, dryRun bool, change func(*materializer.TopicChange) error) error {
+func (d definitions) AlterTopic(ctx context.Context, name string, dryRun bool, change func(*catalog.TopicChange) error) error {
 	c := d.stack.state.Catalog()
-	t, err := c.Table(materializer.TopicNamespace, name)
+	t, err := c.Table(catalog.TopicNamespace, name)
 	if err != nil {
 		return err
 	}
-	next := materializer.TopicChange{Name: name, Options: t.Options, Topic: t.Topic.Clone()}
+	next := catalog.TopicChange{Name: name, Options: t.Options, Topic: t.Topic.Clone()}
 	if err := change(&next); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (d definitions) AlterTopic(ctx context.Context, name string, dryRun bool, c
 
 func (d definitions) DropTopic(ctx context.Context, name string) error {
 	c := d.stack.state.Catalog()
-	t, err := c.Table(materializer.TopicNamespace, name)
+	t, err := c.Table(catalog.TopicNamespace, name)
 	if err != nil {
 		return err
 	}
@@ -49,10 +49,10 @@ func (d definitions) DropTopic(ctx context.Context, name string) error {
 	return d.write(ctx, false, all, err)
 }
 
-func (d definitions) write(ctx context.Context, dryRun bool, all []materializer.Mutation, err error) error {
+func (d definitions) write(ctx context.Context, dryRun bool, all []catalog.Mutation, err error) error {
 	if err != nil || dryRun {
 		return err
 	}
-	_, err = d.stack.writer.Write(ctx, &materializer.Batch{Mutations: all})
+	_, err = d.stack.writer.Write(ctx, &catalog.Batch{Mutations: all})
 	return err
 }

@@ -8,13 +8,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	create := func(name string) *materializer.Table {
+	create := func(name string) *catalog.Table {
 		return k.createTable("app", name, 1, 1, column("id", expr.BigInt))
 	}
 	create("kept")
@@ -38,7 +38,7 @@ func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
 
 	k.rename(renamed, "other")
 	k.write(must(k.state.Catalog().DropTable(dropped))(t))
-	again := &materializer.Table{
+	again := &catalog.Table{
 		Namespace: "app", Name: "dropped", Kind: dropped.Kind, Partitions: 1, Versions: dropped.Versions,
 	}
 	_, mutations, err := k.state.Catalog().CreateTable(again, k.server.o.Clock.Now().UnixMicro())
@@ -51,7 +51,7 @@ func TestOffsetsOfDroppedTopicsDoNotCount(t *testing.T) {
 	}
 	eventually(t, "the rows of the dropped topic alone to be removed", func() bool {
 		const columnTopic = 1
-		left := k.systemColumn(materializer.SystemConsumerGroups, columnTopic)
+		left := k.systemColumn(catalog.SystemConsumerGroups, columnTopic)
 		return slices.Equal(left, []string{"app.kept", "app.renamed", "app.renamed.changes"})
 	})
 }

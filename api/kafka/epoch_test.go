@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // setting is a Cluster as a test wants it.
@@ -132,9 +133,9 @@ func TestEpochsOfBeforeARestore(t *testing.T) {
 	k.put(sensors, 1, 2, 3)
 	for range 2 {
 		at := k.log.Position().Part(1).Index
-		row, err := k.state.Catalog().TableByID(materializer.SystemCluster).
-			RowMutation(materializer.Upsert, materializer.GapRow(1, log.Gap{After: at, To: at + 1}))
-		k.write([]materializer.Mutation{must(row, err)(t)})
+		row, err := k.state.Catalog().TableByID(catalog.SystemCluster).
+			RowMutation(catalog.Upsert, materializer.GapRow(1, log.Gap{After: at, To: at + 1}))
+		k.write([]catalog.Mutation{must(row, err)(t)})
 		k.put(sensors, 4, 5)
 		c.term = TermAfterRestore(c.term) + 3
 	}

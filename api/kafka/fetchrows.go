@@ -4,7 +4,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // fillRows makes records of the changes of a table, or takes those that were made for others.
@@ -87,7 +87,7 @@ func (f *fetcher) addShared(p *fetchPartition, b *rowBatches, key batchKey) bool
 func (f *fetcher) encodeRows(t *topic, p *fetchPartition, b *rowBatches, records []log.Record) error {
 	records = records[:min(len(records), batchOffsets)]
 	b.reserve(min(max(0, f.room(p)), jsonGrowth*bytesOf(records)))
-	var c materializer.Change
+	var c row.Change
 	for i := range records {
 		if err := c.Decode(&records[i]); err != nil {
 			return err

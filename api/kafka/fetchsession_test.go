@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // sessionRequest lists the first partitions of the topic "wide".
@@ -31,7 +31,7 @@ func sessionRequest(id, epoch int32, partitions int) *kmsg.FetchRequest {
 
 func (k *stack) createWide(partitions int) {
 	k.t.Helper()
-	change := materializer.TopicChange{Name: "wide", Topic: materializer.Topic{Partitions: partitions}}
+	change := catalog.TopicChange{Name: "wide", Topic: catalog.Topic{Partitions: partitions}}
 	if err := (definitions{k}).CreateTopic(k.t.Context(), change); err != nil {
 		k.t.Fatal(err)
 	}

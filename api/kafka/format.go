@@ -8,19 +8,20 @@ import (
 	"kalamlog.dev/kalam/api/kafka/rowrecord"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Schemas knows the schemas of tables, and writes and reads records with them:
 // *schemaregistry.Registry.
 type Schemas interface {
 	rowrecord.Payloads
-	Writer(ctx context.Context, t *materializer.Table, as schema.Type) (*schemaregistry.RecordWriter, error)
+	Writer(ctx context.Context, t *catalog.Table, as schema.Type) (*schemaregistry.RecordWriter, error)
 }
 
 // addFormats adds the topics that have a table's rows in the formats of the schema registry. It
 // comes after addRows and addChanges, whose names go before.
-func (t *topics) addFormats(m *materializer.Table, origin string) {
+func (t *topics) addFormats(m *catalog.Table, origin string) {
 	if m.Topic != nil {
 		return
 	}
@@ -62,7 +63,7 @@ func (s *Server) useSchemas(e *recordEncoder, t *topic) (err error) {
 }
 
 // encodeAs is encode for a topic in a format of the schema registry.
-func (e *recordEncoder) encodeAs(t *topic, c *materializer.Change) (key, value []byte, err error) {
+func (e *recordEncoder) encodeAs(t *topic, c *row.Change) (key, value []byte, err error) {
 	if e.key, err = e.writer.AppendKey(e.key[:0], c.Key); err != nil || c.New == nil {
 		return present(e.key), nil, err
 	}

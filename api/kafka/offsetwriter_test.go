@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // A client that does not wait gets its answers in order, and whoever asks next for the offsets is told
@@ -52,9 +53,9 @@ func TestCommitsWithoutWaiting(t *testing.T) {
 // fullDisk takes no offsets.
 type fullDisk struct{ Writer }
 
-func (d fullDisk) Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (d fullDisk) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 	for i := range b.Mutations {
-		if b.Mutations[i].Partition.Table == materializer.SystemConsumerGroups {
+		if b.Mutations[i].Partition.Table == catalog.SystemConsumerGroups {
 			return materializer.WriteReceipt{}, problem.New(problem.DiskFull, "the disk is full")
 		}
 	}

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // gathered is what a Fetch has of one partition: record batches from an offset on.
@@ -102,7 +102,7 @@ func (f *fetcher) aborted(p *fetchPartition) ([]kmsg.FetchResponseTopicPartition
 		return all, nil
 	}
 	at, end := p.topic.partition(p.request.Partition), p.batch.ahead()
-	err := f.s.o.Materializer.Aborted(at, log.Offset(p.request.FetchOffset), func(t materializer.EndedTransaction) {
+	err := f.s.o.Materializer.Aborted(at, log.Offset(p.request.FetchOffset), func(t kafkastate.EndedTransaction) {
 		if t.First < end {
 			a := kmsg.NewFetchResponseTopicPartitionAbortedTransaction()
 			a.ProducerID, a.FirstOffset = t.Producer, int64(t.First)

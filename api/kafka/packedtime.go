@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // readBytes is how much is read of the log at a time.
@@ -86,7 +86,7 @@ func (s *Server) eachLater(at log.Partition, from log.Offset, least *int64, f fu
 		if h.Control || h.MaxTimestamp < *least {
 			return nil
 		}
-		return recordbatch.Each(batch, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
+		return recordbatch.Each(batch, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 			if offset := base + log.Offset(r.Delta); offset >= from && r.Timestamp >= *least {
 				return f(foundTime{int64(offset), r.Timestamp})
 			}

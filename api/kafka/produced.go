@@ -14,6 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // produced is a batch that a client has sent for a partition.
@@ -79,7 +81,7 @@ func (p *produced) append(ctx context.Context) (int64, error) {
 func (p *produced) at() topicPartition { return topicPartition{p.sentTo, p.part.Partition} }
 
 // publish appends the batch to a topic and returns its offset.
-func (p *produced) publish(ctx context.Context, to *materializer.Table) (int64, error) {
+func (p *produced) publish(ctx context.Context, to *catalog.Table) (int64, error) {
 	receipt, err := p.propose(ctx, to)
 	if err != nil {
 		return p.verifyRetry(ctx, to, err)
@@ -88,9 +90,9 @@ func (p *produced) publish(ctx context.Context, to *materializer.Table) (int64, 
 }
 
 // propose writes the batch to the log, behind those that came before it on the connection.
-func (p *produced) propose(ctx context.Context, to *materializer.Table) (materializer.WriteReceipt, error) {
+func (p *produced) propose(ctx context.Context, to *catalog.Table) (materializer.WriteReceipt, error) {
 	m := to.PublishBatch(p.part.Partition, p.part.Records)
-	b := &materializer.Batch{Mutations: []materializer.Mutation{m}}
+	b := &catalog.Batch{Mutations: []catalog.Mutation{m}}
 	write := func() (materializer.WriteReceipt, error) {
 		switch {
 		case p.header.Transactional:
@@ -105,7 +107,7 @@ func (p *produced) propose(ctx context.Context, to *materializer.Table) (materia
 		return p.server.publishBatch(ctx, b)
 	}
 	receipt, err := p.ahead(b, write)
-	if !p.header.Transactional || !problem.Is(err, materializer.OutsideTransaction) {
+	if !p.header.Transactional || !problem.Is(err, kafkastate.OutsideTransaction) {
 		return receipt, err
 	}
 	if code := p.server.catchUp(ctx); code != errcode.None { // this node may have read an earlier transaction
@@ -116,7 +118,7 @@ func (p *produced) propose(ctx context.Context, to *materializer.Table) (materia
 
 // ahead writes b behind the batches that came before on the connection, while these and later ones may
 // be on their way too.
-func (p *produced) ahead(b *materializer.Batch, write func() (materializer.WriteReceipt, error)) (materializer.WriteReceipt, error) {
+func (p *produced) ahead(b *catalog.Batch, write func() (materializer.WriteReceipt, error)) (materializer.WriteReceipt, error) {
 	p.turn.waitInLine()
 	queued := p.queued
 	if p.header.BaseSequence == 0 {
@@ -126,7 +128,7 @@ func (p *produced) ahead(b *materializer.Batch, write func() (materializer.Write
 	}
 	b.Propose = log.ProposeOptions{Queued: queued}
 	receipt, err := write()
-	if problem.Is(err, materializer.OutOfSequence) && p.turn.waitBefore() { // it may have overtaken the one before
+	if problem.Is(err, kafkastate.OutOfSequence) && p.turn.waitBefore() { // it may have overtaken the one before
 		return write()
 	}
 	return receipt, err
@@ -137,7 +139,7 @@ const storeTimeout = 10 * time.Second
 
 // publishBatch writes to topics and system tables. A write is not canceled when its connection
 // closes, because that would needlessly leave its outcome unknown.
-func (s *Server) publishBatch(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (s *Server) publishBatch(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer cancel()
 	return s.o.Writer.Write(ctx, b)
@@ -169,7 +171,7 @@ func (p *produced) check() (recordbatch.Header, error) {
 	keyed, latest := p.topic.table.Topic.Compacts(), p.latest()
 	earliest := p.topic.table.Topic.EarliestTimestamp(clock.Micros(p.server.o.Clock) / 1000)
 	newest := int64(math.MinInt64)
-	err = recordbatch.Each(p.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
+	err = recordbatch.Each(p.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 		if keyed && r.Key == nil {
 			return errcode.New(errcode.InvalidRecord, "records of a compacted topic need a key")
 		}
@@ -231,13 +233,13 @@ func refusalOf(err error) (errcode.Code, *string) {
 // where that may help.
 func codeOfProblem(p *problem.Error) errcode.Code {
 	switch p.Code {
-	case materializer.ProducerFenced:
+	case kafkastate.ProducerFenced:
 		return errcode.InvalidProducerEpoch
-	case materializer.OutOfSequence, materializer.DuplicateSequence:
+	case kafkastate.OutOfSequence, kafkastate.DuplicateSequence:
 		return errcode.OutOfOrderSequence // clients report DUPLICATE_SEQUENCE_NUMBER as success
-	case materializer.UnverifiedRetry:
+	case kafkastate.UnverifiedRetry:
 		return errcode.UnknownServer // after OUT_OF_ORDER_SEQUENCE_NUMBER a client may write the batch again
-	case materializer.OutsideTransaction:
+	case kafkastate.OutsideTransaction:
 		return errcode.InvalidTransactionState
 	case problem.UnknownTable, problem.UnknownNamespace:
 		return errcode.UnknownTopicOrPartition

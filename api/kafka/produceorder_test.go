@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/recordbatch"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Positions in the header of a batch.
@@ -39,7 +39,7 @@ func oneRecord(producer int64, sequence int32) []byte {
 func TestProducersSendAhead(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	if err := (definitions{k}).CreateTopic(t.Context(), materializer.TopicChange{Name: "ahead", Topic: materializer.Topic{Partitions: 1}}); err != nil {
+	if err := (definitions{k}).CreateTopic(t.Context(), catalog.TopicChange{Name: "ahead", Topic: catalog.Topic{Partitions: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	offset := int64(0)

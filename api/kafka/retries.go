@@ -13,7 +13,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // A batch is the retry of a written one only if it has the same topic name, sequence numbers and
@@ -51,13 +52,13 @@ func (d *recordsDigest) mix(n uint64) {
 func (d *recordsDigest) sum() uint32 { return max(uint32(*d>>32), 1) }
 
 // origin describes the batch to its partition. transaction is 0 outside a transaction.
-func (p *produced) origin(transaction uint64) materializer.Origin {
+func (p *produced) origin(transaction uint64) catalog.Origin {
 	name := sha256.Sum256([]byte(p.sentTo))
-	return materializer.Origin{
+	return catalog.Origin{
 		Transaction: transaction,
 		Resumes:     p.memory.resumes(p.at(), &p.header),
 		Digest:      p.digest.sum(),
-		Name: materializer.SentName{
+		Name: catalog.SentName{
 			Hash:     binary.BigEndian.Uint64(name[:]) | 1,
 			Since:    p.topic.table.NamedAt(),
 			Checksum: recordbatch.StoredChecksum(p.part.Records),
@@ -67,9 +68,9 @@ func (p *produced) origin(transaction uint64) materializer.Origin {
 
 // verifyRetry resolves an UnverifiedRetry: it returns the offset of the batch that an older release
 // wrote to the topic, if that has the same checksum. In every other case it returns failure.
-func (p *produced) verifyRetry(ctx context.Context, to *materializer.Table, failure error) (int64, error) {
-	r, ok := errors.AsType[*materializer.Refusal](failure)
-	if !ok || !problem.Is(failure, materializer.UnverifiedRetry) {
+func (p *produced) verifyRetry(ctx context.Context, to *catalog.Table, failure error) (int64, error) {
+	r, ok := errors.AsType[*catalog.Refusal](failure)
+	if !ok || !problem.Is(failure, kafkastate.UnverifiedRetry) {
 		return 0, failure
 	}
 	if code := p.server.catchUp(ctx); code != errcode.None {

@@ -7,22 +7,23 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // rowShape is what is the same for every row of a table written as JSON. Immutable.
 type rowShape struct {
-	table   *materializer.Table
-	schema  *materializer.Schema
+	table   *catalog.Table
+	schema  *row.Schema
 	group   log.GroupID // that the table lives in
 	source  []byte      // the JSON of the table's name
-	objects *materializer.RowObjects
+	objects *row.Objects
 }
 
-func newRowShape(t *materializer.Table, group log.GroupID) *rowShape {
+func newRowShape(t *catalog.Table, group log.GroupID) *rowShape {
 	return &rowShape{
 		table: t, schema: t.Schema(), group: group,
-		source: expr.AppendJSONString(nil, t.QualifiedName()), objects: materializer.NewRowObjects(t),
+		source: expr.AppendJSONString(nil, t.QualifiedName()), objects: catalog.NewRowObjects(t),
 	}
 }
 
@@ -41,7 +42,7 @@ func (s *rowShape) appendKey(dst, key []byte) ([]byte, error) {
 	if len(key) == 0 {
 		return dst, nil
 	}
-	values, err := materializer.DecodeKey(s.schema, key)
+	values, err := row.DecodeKey(s.schema, key)
 	if err != nil {
 		return dst, fmt.Errorf("decode key of %s: %w", s.table.QualifiedName(), err)
 	}
@@ -59,7 +60,7 @@ func (s *rowShape) appendKey(dst, key []byte) ([]byte, error) {
 }
 
 // appendEnvelope appends the whole change, as the topic of changes carries it.
-func (s *rowShape) appendEnvelope(dst []byte, c *materializer.Change) ([]byte, error) {
+func (s *rowShape) appendEnvelope(dst []byte, c *row.Change) ([]byte, error) {
 	dst, err := s.appendRow(append(dst, `{"before":`...), c.Old)
 	if err != nil {
 		return dst, err
@@ -78,13 +79,13 @@ func (s *rowShape) appendEnvelope(dst []byte, c *materializer.Change) ([]byte, e
 }
 
 // opLetter is the envelope's name for an operation.
-func opLetter(op materializer.ChangeOp) byte {
+func opLetter(op row.ChangeOp) byte {
 	switch op {
-	case materializer.RowInserted:
+	case row.Inserted:
 		return 'c'
-	case materializer.RowDeleted:
+	case row.Deleted:
 		return 'd'
-	case materializer.RowUpdated:
+	case row.Updated:
 	}
 	return 'u'
 }
@@ -97,7 +98,7 @@ type recordEncoder struct {
 }
 
 // encode returns the key and value of a record, each nil for null and valid until the next call.
-func (e *recordEncoder) encode(t *topic, c *materializer.Change) (key, value []byte, err error) {
+func (e *recordEncoder) encode(t *topic, c *row.Change) (key, value []byte, err error) {
 	if t.as != "" {
 		return e.encodeAs(t, c)
 	}

@@ -16,12 +16,14 @@ import (
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // RowWriter writes rows for the caller in ctx, as the row policies of their tables allow it:
 // *query.Engine.
 type RowWriter interface {
-	Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
 }
 
 // rowWrite is a batch of a producer whose records are rows of a table of SQL. All of them are written
@@ -29,7 +31,7 @@ type RowWriter interface {
 type rowWrite struct {
 	*produced
 
-	batch   materializer.Batch
+	batch   catalog.Batch
 	records []int // by mutation, the place of its record; the first may have none, which is -1
 	bad     badRecords
 	buried  int  // of the bad records, those that the topic of dead letters has
@@ -84,26 +86,26 @@ func (w *rowWrite) checkRetry(ctx context.Context) error {
 	if code := w.server.catchUp(ctx); code != errcode.None { // it may have been written through another node
 		return errcode.New(code, "")
 	}
-	b := &materializer.Batch{Mutations: []materializer.Mutation{w.sequences()}}
+	b := &catalog.Batch{Mutations: []catalog.Mutation{w.sequences()}}
 	_, err := w.server.o.Materializer.Preview(b, clock.Micros(w.server.o.Clock))
-	repeats := problem.Is(err, materializer.SentBefore) || problem.Is(err, materializer.UnverifiedRetry)
-	if _, refused := errors.AsType[*materializer.Refusal](err); refused && !repeats {
+	repeats := problem.Is(err, kafkastate.SentBefore) || problem.Is(err, kafkastate.UnverifiedRetry)
+	if _, refused := errors.AsType[*catalog.Refusal](err); refused && !repeats {
 		return nil // the batch may follow one that is still being written
 	}
 	return err
 }
 
 // sequences returns the mutation that checks and records the producer's sequence numbers.
-func (w *rowWrite) sequences() materializer.Mutation {
+func (w *rowWrite) sequences() catalog.Mutation {
 	return w.topic.table.RowsSent(w.part.Partition, w.part.Records).WithOrigin(w.origin(0))
 }
 
 // firstOffset turns the refusal of a batch that was written before into the answer that it got then.
 // A batch with dead letters has no offset, because its rows are not at the places of its records.
 func (w *rowWrite) firstOffset(err error) (int64, error) {
-	first, ok := errors.AsType[*materializer.Refusal](err)
+	first, ok := errors.AsType[*catalog.Refusal](err)
 	switch {
-	case !ok || !problem.Is(err, materializer.SentBefore):
+	case !ok || !problem.Is(err, kafkastate.SentBefore):
 		return -1, err
 	case len(w.bad) > 0 && w.topic.table.Options.DeadLetters:
 		return -1, nil
@@ -117,7 +119,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	s, t := w.server, w.topic.table
 	w.batch.Caller = caller.Name
 	if w.header.ProducerID >= 0 && !w.header.Transactional {
-		w.add(-1, materializer.Mutation{}) // commit puts the sequence numbers here
+		w.add(-1, catalog.Mutation{}) // commit puts the sequence numbers here
 	}
 	d := rowrecord.NewDrafter(ctx, t, w.part.Partition, caller, clock.Micros(s.o.Clock), s.o.IDs, s.o.Schemas)
 	may, err := s.o.Materializer.Catalog().RequireProduce(caller, identity.Insert, t)
@@ -126,7 +128,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	}
 	d.Limit(may)
 	place := -1
-	err = recordbatch.Each(w.part.Records, materializer.MaxUnpacked, func(r *recordbatch.Record) error {
+	err = recordbatch.Each(w.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++
 		if w.header.ProducerID >= 0 {
 			w.digest.add(r)
@@ -146,7 +148,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		return err
 	}
 	also := identity.Access(0)
-	if t.Kind != materializer.Stream {
+	if t.Kind != catalog.Stream {
 		also = identity.Update
 	}
 	if d.Deletes() {
@@ -158,7 +160,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	return nil
 }
 
-func (w *rowWrite) add(place int, m materializer.Mutation) {
+func (w *rowWrite) add(place int, m catalog.Mutation) {
 	w.records = append(w.records, place)
 	w.batch.Mutations = append(w.batch.Mutations, m)
 }
@@ -190,7 +192,7 @@ func (w *rowWrite) commit(ctx context.Context) (int64, error) {
 	if w.records[0] < 0 {
 		applied = applied[1:]
 	}
-	return int64(materializer.OffsetIn(w.topic.partition(w.part.Partition), applied)), nil
+	return int64(kafkastate.OffsetIn(w.topic.partition(w.part.Partition), applied)), nil
 }
 
 // once reports whether the batch is written or refused at the first attempt. If it may take several,
@@ -203,7 +205,7 @@ func (w *rowWrite) once(ctx context.Context) bool {
 // blames reports whether the rows were refused because of one record, which then is a bad one.
 func (w *rowWrite) blames(err error) bool {
 	p := problem.As(err)
-	r, ok := errors.AsType[*materializer.Refusal](err)
+	r, ok := errors.AsType[*catalog.Refusal](err)
 	if p == nil || !ok || r.Mutation >= len(w.records) || w.records[r.Mutation] < 0 {
 		return false
 	}

@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // rowBatch is a batch with the numbers of an idempotent producer; values are records without a key.
@@ -202,7 +202,7 @@ func TestDeadLetters(t *testing.T) {
 	if end := k.log.End(log.Partition{Table: def.ID}); end != 3 {
 		t.Errorf("%d rows", end)
 	}
-	topic := must(k.state.Catalog().Table(materializer.TopicNamespace, "iot.sensors.dead_letters"))(t)
+	topic := must(k.state.Catalog().Table(catalog.TopicNamespace, "iot.sensors.dead_letters"))(t)
 	if end := k.log.End(topic.BatchPartition(0)); end != 3 {
 		t.Errorf("%d dead letters", end)
 	}

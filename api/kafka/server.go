@@ -20,6 +20,8 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // Log is what the server needs of the log: *log.Log.
@@ -42,28 +44,28 @@ type Log interface {
 
 // Materializer is what the server needs of the materializer: *materializer.Materializer.
 type Materializer interface {
-	Catalog() *materializer.Catalog
+	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
-	Row(t *materializer.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
+	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
 	StableEnd(p log.Partition) (log.Offset, error)
-	OpenTransactions(p log.Partition, f func(materializer.Producer)) error
+	OpenTransactions(p log.Partition, f func(kafkastate.Producer)) error
 	Deleted(p log.Partition) (log.Offset, error)
-	Producers(p log.Partition, f func(materializer.Producer)) error
+	Producers(p log.Partition, f func(kafkastate.Producer)) error
 	Held(p log.Partition, producer int64, f func(log.BatchAt)) error
-	Preview(b *materializer.Batch, now int64) (*materializer.Preview, error)
-	Aborted(p log.Partition, from log.Offset, f func(materializer.EndedTransaction)) error
+	Preview(b *catalog.Batch, now int64) (*materializer.Preview, error)
+	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error
 }
 
 // Definitions changes topics on behalf of the caller in ctx: *query.Engine.
 type Definitions interface {
-	CreateTopic(ctx context.Context, t materializer.TopicChange) error
-	AlterTopic(ctx context.Context, name string, dryRun bool, change func(*materializer.TopicChange) error) error
+	CreateTopic(ctx context.Context, t catalog.TopicChange) error
+	AlterTopic(ctx context.Context, name string, dryRun bool, change func(*catalog.TopicChange) error) error
 	DropTopic(ctx context.Context, name string) error
 }
 
 // Writer stores committed offsets: *materializer.Writer.
 type Writer interface {
-	Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
 }
 
 // Options configures a Server. Zero means the default.
@@ -74,7 +76,7 @@ type Options struct {
 	Definitions  Definitions                          // nil: topics cannot be made or changed
 	Schemas      Schemas                              // required: those of tables
 	Rows         RowWriter                            // of tables; default Writer, which knows no row policies
-	IDs          *materializer.IDs                    // of producers; default those of NodeID
+	IDs          *catalog.IDs                         // of producers; default those of NodeID
 	Cluster      Cluster                              // required, also of one node
 	Auth         Auth                                 // signs clients in; nil: everybody is root
 	SQL          func(context.Context, string) error  // required: runs a statement for the caller of the context
@@ -102,7 +104,7 @@ type Options struct {
 	DrainTimeout  time.Duration // for requests in progress on Close, default 5 seconds
 
 	// MaxTransactionTimeout limits what producers may ask for, default 15 minutes. It must be less than
-	// materializer.IdleProducers.
+	// kafkastate.IdleProducers.
 	MaxTransactionTimeout time.Duration
 
 	NoAutoCreation    bool // a Metadata request does not create the topics that it names
@@ -120,7 +122,7 @@ func (o *Options) setDefaults() {
 	o.Retention = o.Retention.Or(limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited})
 	setDefault(&o.ClusterID, "kalam")
 	setDefault(&o.Origin, o.ClusterID)
-	setDefault(&o.IDs, materializer.NewIDs(uint64(o.NodeID)))
+	setDefault(&o.IDs, catalog.NewIDs(uint64(o.NodeID)))
 	setDefault(&o.MaxFrameBytes, 1<<20)
 	setDefault(&o.MaxProduceBytes, 32<<20)
 	setDefault(&o.MaxFetchBytes, 8<<20)

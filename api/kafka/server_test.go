@@ -19,7 +19,8 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/logstart"
 )
 
 // wire is a bare connection to the server.
@@ -603,17 +604,17 @@ func TestOptionsAreChecked(t *testing.T) {
 
 // retain deletes what lies before offset from partition 0 of a table, as retention does once it is
 // flushed.
-func (k *stack) retain(t *materializer.Table, offset log.Offset) {
+func (k *stack) retain(t *catalog.Table, offset log.Offset) {
 	k.t.Helper()
 	p := log.Partition{Table: t.ID}
 	last := must(k.log.Read(p, offset-1, 1))(k.t)
-	flushed, starts := k.state.Catalog().TableByID(materializer.SystemFlushed), k.state.Catalog().TableByID(materializer.SystemLogStarts)
+	flushed, starts := k.state.Catalog().TableByID(catalog.SystemFlushed), k.state.Catalog().TableByID(catalog.SystemLogStarts)
 	one := expr.IntOf(expr.BigInt, 1)
-	k.write([]materializer.Mutation{
-		must(flushed.RowMutation(materializer.Upsert, []expr.Value{
+	k.write([]catalog.Mutation{
+		must(flushed.RowMutation(catalog.Upsert, []expr.Value{
 			expr.IntOf(expr.BigInt, int64(t.ID)), expr.IntOf(expr.Integer, 0), expr.IntOf(expr.BigInt, int64(offset)), one,
 		}))(k.t),
-		must(starts.RowMutation(materializer.Upsert, materializer.LogStartRow(p, materializer.LogStart{
+		must(starts.RowMutation(catalog.Upsert, logstart.Row(p, logstart.Record{
 			Start: log.Start{Offset: offset, Index: last[0].Index},
 		}, 1)))(k.t),
 	})

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 func TestStartWarnsOfTopicsThatHideTables(t *testing.T) {
@@ -15,7 +15,7 @@ func TestStartWarnsOfTopicsThatHideTables(t *testing.T) {
 	d := definitions{k}
 	all, err := k.state.Catalog().CreateNamespace("shop", 1)
 	must(all, d.write(t.Context(), false, all, err))(t)
-	table := materializer.NewTopicTable("hidden", materializer.Topic{Partitions: 1})
+	table := catalog.NewTopicTable("hidden", catalog.Topic{Partitions: 1})
 	table.Namespace, table.Topic = "shop", nil
 	_, all, err = k.state.Catalog().CreateTable(table, 1)
 	must(all, d.write(t.Context(), false, all, err))(t)

@@ -18,6 +18,8 @@ import (
 	"kalamlog.dev/kalam/internal/port"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -165,10 +167,10 @@ func must[T any](v T, err error) func(testing.TB) T {
 	}
 }
 
-func (k *stack) write(mutations []materializer.Mutation) materializer.WriteReceipt {
+func (k *stack) write(mutations []catalog.Mutation) materializer.WriteReceipt {
 	k.t.Helper()
 	ctx := identity.NewContext(context.Background(), identity.Root)
-	return must(k.writer.Write(ctx, &materializer.Batch{Caller: identity.Root.Name, Mutations: mutations}))(k.t)
+	return must(k.writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: mutations}))(k.t)
 }
 
 // systemColumn returns a text column of all rows of a system table, in key order.
@@ -183,26 +185,26 @@ func (k *stack) systemColumn(id log.TableID, column int) (all []string) {
 }
 
 // column is one column of a test table.
-func column(name string, kind expr.Kind) materializer.Column {
-	return materializer.Column{Name: name, Type: expr.Type{Kind: kind}}
+func column(name string, kind expr.Kind) row.Column {
+	return row.Column{Name: name, Type: expr.Type{Kind: kind}}
 }
 
 // createTable makes a table whose first key columns are its primary key.
-func (k *stack) createTable(namespace, name string, partitions, key int, columns ...materializer.Column) *materializer.Table {
+func (k *stack) createTable(namespace, name string, partitions, key int, columns ...row.Column) *catalog.Table {
 	k.t.Helper()
-	schema := &materializer.Schema{Version: 1, Columns: columns}
-	kind := materializer.Stream
+	schema := &row.Schema{Version: 1, Columns: columns}
+	kind := catalog.Stream
 	for i := range key {
 		schema.Key = append(schema.Key, i)
 		schema.Columns[i].NotNull = true
-		kind = materializer.Shared
+		kind = catalog.Shared
 	}
-	return k.createAs(&materializer.Table{
-		Namespace: namespace, Name: name, Kind: kind, Partitions: partitions, Versions: []*materializer.Schema{schema},
+	return k.createAs(&catalog.Table{
+		Namespace: namespace, Name: name, Kind: kind, Partitions: partitions, Versions: []*row.Schema{schema},
 	})
 }
 
-func (k *stack) createAs(def *materializer.Table) *materializer.Table {
+func (k *stack) createAs(def *catalog.Table) *catalog.Table {
 	k.t.Helper()
 	now := time.Now().UnixMicro()
 	if !k.state.Catalog().HasNamespace(def.Namespace) {
@@ -217,18 +219,18 @@ func (k *stack) createAs(def *materializer.Table) *materializer.Table {
 }
 
 // sensors makes the table that most tests use: id BIGINT PRIMARY KEY, name TEXT, heat DOUBLE.
-func (k *stack) sensors(partitions int) *materializer.Table {
+func (k *stack) sensors(partitions int) *catalog.Table {
 	k.t.Helper()
 	return k.createTable("iot", "sensors", partitions, 1,
 		column("id", expr.BigInt), column("name", expr.Text), column("heat", expr.Double))
 }
 
-func (k *stack) drafter(t *materializer.Table) *materializer.Drafter {
-	return materializer.NewDrafter(t, identity.Root, time.Now().UnixMicro(), materializer.NewIDs(1))
+func (k *stack) drafter(t *catalog.Table) *catalog.Drafter {
+	return catalog.NewDrafter(t, identity.Root, time.Now().UnixMicro(), catalog.NewIDs(1))
 }
 
 // put upserts rows of a table of sensors' shape, one batch a row, and returns where each change is.
-func (k *stack) put(t *materializer.Table, ids ...int64) []log.Partition {
+func (k *stack) put(t *catalog.Table, ids ...int64) []log.Partition {
 	k.t.Helper()
 	var at []log.Partition
 	for _, id := range ids {
@@ -237,31 +239,31 @@ func (k *stack) put(t *materializer.Table, ids ...int64) []log.Partition {
 	return at
 }
 
-func (k *stack) putRow(t *materializer.Table, id int64, name string) log.Partition {
+func (k *stack) putRow(t *catalog.Table, id int64, name string) log.Partition {
 	k.t.Helper()
 	values := []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf(name), expr.FloatOf(expr.Double, float64(id)/2)}
-	m, _, err := k.drafter(t).Put(materializer.Upsert, values, []bool{true, true, true})
+	m, _, err := k.drafter(t).Put(catalog.Upsert, values, []bool{true, true, true})
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	k.write([]materializer.Mutation{m})
+	k.write([]catalog.Mutation{m})
 	return m.Partition
 }
 
-func (k *stack) remove(t *materializer.Table, id int64) {
+func (k *stack) remove(t *catalog.Table, id int64) {
 	k.t.Helper()
 	m := must(k.drafter(t).Remove([]expr.Value{expr.IntOf(expr.BigInt, id), {}, {}}, []bool{true, false, false}))(k.t)
-	k.write([]materializer.Mutation{m})
+	k.write([]catalog.Mutation{m})
 }
 
 // putBatch writes n rows of sensors' shape in one batch; their ids begin at first.
-func (k *stack) putBatch(t *materializer.Table, first, n int64) {
+func (k *stack) putBatch(t *catalog.Table, first, n int64) {
 	k.t.Helper()
 	d := k.drafter(t)
-	var mutations []materializer.Mutation
+	var mutations []catalog.Mutation
 	for id := first; id < first+n; id++ {
 		values := []expr.Value{expr.IntOf(expr.BigInt, id), expr.TextOf("batch"), expr.FloatOf(expr.Double, 0.5)}
-		m, _, err := d.Put(materializer.Upsert, values, []bool{true, true, true})
+		m, _, err := d.Put(catalog.Upsert, values, []bool{true, true, true})
 		if err != nil {
 			k.t.Fatal(err)
 		}

@@ -8,19 +8,19 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // stagedRows implements txn.Rows: it converts the batches that a transaction has staged to rows.
 type stagedRows struct{ s *Server }
 
 // Mutations returns the rows of t, and writes its dead letters.
-func (r stagedRows) Mutations(ctx context.Context, t *txn.Transaction) ([]materializer.Mutation, error) {
+func (r stagedRows) Mutations(ctx context.Context, t *txn.Transaction) ([]catalog.Mutation, error) {
 	writes, err := r.draft(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	var all []materializer.Mutation
+	var all []catalog.Mutation
 	for _, w := range writes {
 		if err := w.bury(ctx); err != nil {
 			return nil, err
@@ -36,7 +36,7 @@ func (stagedRows) Rejected(err error) bool {
 		return r.Code != errcode.NotLeaderOrFollower
 	}
 	_, bad := errors.AsType[badRecords](err)
-	_, refused := errors.AsType[*materializer.Refusal](err)
+	_, refused := errors.AsType[*catalog.Refusal](err)
 	return bad || refused && !problem.Is(err, problem.UnknownTable) ||
 		problem.Is(err, problem.NotAtomic) || problem.Is(err, problem.BodyTooLarge) || problem.Is(err, problem.TooExpensive)
 }

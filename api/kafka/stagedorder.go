@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Batches for different partitions can write the same key of a table, so a commit applies them in
@@ -96,7 +96,7 @@ func (s *Server) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldBa
 }
 
 // held returns where the batches are that t has staged for a partition of a table.
-func (s *Server) held(t *txn.Transaction, table *materializer.Table, number int32) (at log.Partition, held []log.Offset, err error) {
+func (s *Server) held(t *txn.Transaction, table *catalog.Table, number int32) (at log.Partition, held []log.Offset, err error) {
 	staging := s.o.Materializer.Catalog().StagingOf(table)
 	if staging == nil {
 		return at, nil, nil

@@ -11,6 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // The rows that a transaction writes to a table wait in a hidden topic, in the producer's batches.
@@ -26,7 +28,7 @@ const (
 // rowsSize is how much of a log entry some rows take.
 type rowsSize struct{ rows, bytes int }
 
-func sizeOf(mutations []materializer.Mutation) rowsSize {
+func sizeOf(mutations []catalog.Mutation) rowsSize {
 	const framing = 8 // bytes of a mutation beside its key and row
 	size := rowsSize{rows: len(mutations)}
 	for i := range mutations {
@@ -125,7 +127,7 @@ func (w *rowWrite) try(earlier *materializer.Preview) (err error) {
 		if err = earlier.Add(&w.batch); err == nil {
 			break
 		}
-		if r, ok := errors.AsType[*materializer.Refusal](err); ok {
+		if r, ok := errors.AsType[*catalog.Refusal](err); ok {
 			r.Mutation -= len(earlier.Applied)
 		}
 		if !w.blames(err) {
@@ -139,7 +141,7 @@ func (w *rowWrite) try(earlier *materializer.Preview) (err error) {
 }
 
 func (s *Server) newPreview() (*materializer.Preview, error) {
-	return s.o.Materializer.Preview(new(materializer.Batch), clock.Micros(s.o.Clock))
+	return s.o.Materializer.Preview(new(catalog.Batch), clock.Micros(s.o.Clock))
 }
 
 // checkNoTransaction refuses a plain batch of a producer that has staged rows for the partition.
@@ -153,7 +155,7 @@ func (w *rowWrite) checkNoTransaction() error {
 		return nil
 	}
 	open := false
-	err := state.OpenTransactions(staging.BatchPartition(w.part.Partition), func(p materializer.Producer) {
+	err := state.OpenTransactions(staging.BatchPartition(w.part.Partition), func(p kafkastate.Producer) {
 		open = open || p.ID == w.header.ProducerID
 	})
 	if open {

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -58,7 +58,7 @@ func aclOfStored(a *rights.ACL) acl {
 }
 
 // changeStored keeps an entry, or removes it. Only administrators may: it says what others may not.
-func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, change func(*materializer.Catalog, *rights.ACL) ([]materializer.Mutation, error)) error {
+func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, change func(*catalog.Catalog, *rights.ACL) ([]catalog.Mutation, error)) error {
 	caller, _ := identity.FromContext(ctx)
 	if !caller.Admin {
 		p := problem.New(problem.Forbidden, "only an administrator may say who uses a %s", a.resource)
@@ -72,8 +72,8 @@ func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, cha
 	if !coordinator.ValidGroupID(a.name) {
 		return problem.New(problem.BadRequest, "names have 1 to %d bytes in UTF-8", coordinator.MaxGroupID)
 	}
-	now, catalog := clock.Micros(s.o.Clock), s.o.Materializer.Catalog()
-	mutations, err := change(catalog, &rights.ACL{
+	now, cat := clock.Micros(s.o.Clock), s.o.Materializer.Catalog()
+	mutations, err := change(cat, &rights.ACL{
 		ACLResource: rights.ACLResource{Type: a.resource.String(), Name: a.name, Pattern: a.pattern.String()},
 		Role:        role, Operation: a.operation.String(), By: caller.Name, Created: now,
 	})
@@ -83,11 +83,11 @@ func (s *Server) changeStored(ctx context.Context, a acl, role, verb string, cha
 	e := audit.By(&caller, verb, role)
 	e.At, e.Node = now, uint64(s.o.NodeID)
 	e.Detail = fmt.Sprintf("%s on %s %s (%s)", a.operation, a.resource, a.name, a.pattern)
-	m, err := e.Mutation(catalog)
+	m, err := e.Mutation(cat)
 	if err != nil {
 		return err
 	}
-	if _, err := s.publishBatch(ctx, &materializer.Batch{Caller: caller.Name, Mutations: append(mutations, m)}); err != nil {
+	if _, err := s.publishBatch(ctx, &catalog.Batch{Caller: caller.Name, Mutations: append(mutations, m)}); err != nil {
 		return err
 	}
 	s.o.Log.AwaitLeases(ctx) // a new ACL withdraws rights too, from those whom it does not name

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Members of the classic protocol do not notice that another node coordinates: they keep their
@@ -43,7 +43,7 @@ func TestClassicGroupOutlivesItsCoordinator(t *testing.T) {
 	}
 	c.Close()
 	eventually(t, "the group to be forgotten", func() bool {
-		return len(k.systemColumn(materializer.SystemGroupMembers, 0)) == 0
+		return len(k.systemColumn(catalog.SystemGroupMembers, 0)) == 0
 	})
 }
 

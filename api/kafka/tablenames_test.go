@@ -10,10 +10,10 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-func (k *stack) rename(t *materializer.Table, name string) {
+func (k *stack) rename(t *catalog.Table, name string) {
 	k.t.Helper()
 	c := k.state.Catalog()
 	k.write(must(c.RenameTable(c.TableByID(t.ID), name, time.Now().UnixMicro()))(k.t))

@@ -10,15 +10,16 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // faultyWriter calls before with each batch, and fails with its error.
 type faultyWriter struct {
 	Writer
-	before func(*materializer.Batch) error
+	before func(*catalog.Batch) error
 }
 
-func (w faultyWriter) Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error) {
+func (w faultyWriter) Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
 	if err := w.before(b); err != nil {
 		return materializer.WriteReceipt{}, err
 	}
@@ -30,9 +31,9 @@ func TestAssignmentIsStoredBeforeItIsUsed(t *testing.T) {
 	t.Parallel()
 	var failed atomic.Bool
 	k := startStack(t, func(o *Options) {
-		o.Writer = faultyWriter{o.Writer, func(b *materializer.Batch) error {
-			stores := slices.ContainsFunc(b.Mutations, func(m materializer.Mutation) bool {
-				return m.Partition.Table == materializer.SystemGroupMembers
+		o.Writer = faultyWriter{o.Writer, func(b *catalog.Batch) error {
+			stores := slices.ContainsFunc(b.Mutations, func(m catalog.Mutation) bool {
+				return m.Partition.Table == catalog.SystemGroupMembers
 			})
 			if stores && !failed.Swap(true) {
 				return problem.New(problem.Overloaded, "injected")
@@ -55,8 +56,8 @@ func TestMemberIsReplacedWhileItsOffsetsAreWritten(t *testing.T) {
 	t.Parallel()
 	var server atomic.Pointer[Server]
 	k := startStack(t, func(o *Options) {
-		o.Writer = faultyWriter{o.Writer, func(b *materializer.Batch) error {
-			if last := b.Mutations[len(b.Mutations)-1]; last.Op == materializer.Upsert && last.Partition.Table == materializer.SystemPendingOffsets {
+		o.Writer = faultyWriter{o.Writer, func(b *catalog.Batch) error {
+			if last := b.Mutations[len(b.Mutations)-1]; last.Op == catalog.Upsert && last.Partition.Table == catalog.SystemPendingOffsets {
 				server.Load().groups.Leave(asRoot(t), &kmsg.LeaveGroupRequest{Group: "g", MemberID: "m"})
 			}
 			return nil

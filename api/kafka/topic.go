@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/cow"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // changesSuffix ends the name of the topic that carries whole changes.
@@ -26,7 +26,7 @@ type topicID = [16]byte
 type topic struct {
 	name    string // as listed: namespace.table, namespace.table.changes, or the name it was made with
 	id      topicID
-	table   *materializer.Table
+	table   *catalog.Table
 	changes bool // whole changes, not new rows
 	rows    *rowShape
 	as      schema.Type // the format of the rows; empty: JSON without a schema
@@ -81,7 +81,7 @@ func (s *Server) currentTopics() *topics {
 }
 
 // neverWritten reports whether a topic that a client has made never had a record.
-func (s *Server) neverWritten(m *materializer.Table) bool {
+func (s *Server) neverWritten(m *catalog.Table) bool {
 	for p := range m.Topic.Partitions {
 		if s.o.Log.End(m.BatchPartition(int32(p))) > 0 {
 			return false
@@ -92,7 +92,7 @@ func (s *Server) neverWritten(m *materializer.Table) bool {
 
 // follow returns the topics of another catalog. Making them costs much more than seeing which
 // tables are the same, so those of the others alone are made.
-func (t *topics) follow(catalog *materializer.Catalog, origin string, empty func(*materializer.Table) bool) *topics {
+func (t *topics) follow(catalog *catalog.Catalog, origin string, empty func(*catalog.Table) bool) *topics {
 	if t == nil || t.shadowed {
 		return newTopics(catalog, origin, empty)
 	}
@@ -117,28 +117,28 @@ func (t *topics) follow(catalog *materializer.Catalog, origin string, empty func
 }
 
 // isHidden reports whether clients do not see a table as a topic.
-func isHidden(m *materializer.Table) bool {
-	return m.Namespace == materializer.SystemNamespace || m.Topic != nil && m.Topic.Staging
+func isHidden(m *catalog.Table) bool {
+	return m.Namespace == catalog.SystemNamespace || m.Topic != nil && m.Topic.Staging
 }
 
-func newTopics(catalog *materializer.Catalog, origin string, empty func(*materializer.Table) bool) *topics {
-	t := &topics{version: catalog.Version()}
-	tables := catalog.Tables()
+func newTopics(cat *catalog.Catalog, origin string, empty func(*catalog.Table) bool) *topics {
+	t := &topics{version: cat.Version()}
+	tables := cat.Tables()
 	// Older releases allowed names to collide. The older table has such a name, and rows go before
 	// changes.
-	slices.SortFunc(tables, func(a, b *materializer.Table) int { return cmp.Compare(a.ID, b.ID) })
-	tables = slices.DeleteFunc(tables, func(m *materializer.Table) bool {
+	slices.SortFunc(tables, func(a, b *catalog.Table) int { return cmp.Compare(a.ID, b.ID) })
+	tables = slices.DeleteFunc(tables, func(m *catalog.Table) bool {
 		if isHidden(m) {
 			return true
 		}
 		// Older releases kept an unused topic when a table took its name.
-		yields := m.Topic != nil && m.Topic.Found && contested(catalog, m) && empty(m)
+		yields := m.Topic != nil && m.Topic.Found && contested(cat, m) && empty(m)
 		t.shadowed = t.shadowed || yields
 		return yields
 	})
 	t.addInternal(origin)
 	for _, m := range tables {
-		t.addRows(m, catalog, origin)
+		t.addRows(m, cat, origin)
 	}
 	for _, m := range tables {
 		t.addChanges(m, origin)
@@ -150,14 +150,14 @@ func newTopics(catalog *materializer.Catalog, origin string, empty func(*materia
 }
 
 // contested reports whether m is one of a SQL table and a client's topic that share a name.
-func contested(c *materializer.Catalog, m *materializer.Table) bool {
+func contested(c *catalog.Catalog, m *catalog.Table) bool {
 	if m.Topic != nil {
 		return c.IsTopicOfTable(m.Name)
 	}
 	return slices.ContainsFunc(m.TopicNames(), func(name string) bool { return c.TopicNamed(name) != nil })
 }
 
-func (t *topics) addRows(m *materializer.Table, catalog *materializer.Catalog, origin string) {
+func (t *topics) addRows(m *catalog.Table, catalog *catalog.Catalog, origin string) {
 	rows := &topic{name: topicName(m), id: newTopicID(origin, m, ""), table: m}
 	if !rows.made() {
 		rows.rows = newRowShape(m, catalog.GroupOf(log.Partition{Table: m.ID}))
@@ -167,7 +167,7 @@ func (t *topics) addRows(m *materializer.Table, catalog *materializer.Catalog, o
 }
 
 // topicName is the name under which the rows of a table are listed.
-func topicName(m *materializer.Table) string {
+func topicName(m *catalog.Table) string {
 	if m.Topic != nil {
 		return m.Name
 	}
@@ -175,7 +175,7 @@ func topicName(m *materializer.Table) string {
 }
 
 // addChanges comes after addRows.
-func (t *topics) addChanges(m *materializer.Table, origin string) {
+func (t *topics) addChanges(m *catalog.Table, origin string) {
 	if m.Topic != nil {
 		return
 	}
@@ -218,7 +218,7 @@ func (t *topics) withID(id topicID) *topic {
 func (t *topics) topic(name string) *topic {
 	found, ok := t.byName.Get(name)
 	if !ok && !strings.Contains(withoutSuffix(name), ".") {
-		found, _ = t.byName.Get(materializer.DefaultNamespace + "." + name)
+		found, _ = t.byName.Get(catalog.DefaultNamespace + "." + name)
 	}
 	return found
 }
@@ -227,7 +227,7 @@ func (t *topics) topic(name string) *topic {
 // restore, and differs between clusters. Table ids are never reused, so a topic made anew under an
 // old name has a new one. So has a renamed table: the Java client fails if two names have one id.
 // suffix tells the topics of a table apart.
-func newTopicID(origin string, table *materializer.Table, suffix string) topicID {
+func newTopicID(origin string, table *catalog.Table, suffix string) topicID {
 	seed := binary.BigEndian.AppendUint32([]byte("kalam topic\x00"+origin+"\x00"), uint32(table.ID))
 	if !table.HasFirstName() {
 		suffix += "\x00" + table.Name

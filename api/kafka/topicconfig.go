@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/limit"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // The settings of topics that mean something here.
@@ -61,7 +61,7 @@ var topicSettings = []topicSetting{
 	{name: configCleanup, value: "delete", kind: choicesSetting, choices: []string{"delete", "compact"}},
 	{name: "compression.gzip.level", value: "-1", least: 1, most: 9, choices: []string{"-1"}},
 	{name: "compression.lz4.level", value: "9", least: 1, most: 17},
-	{name: materializer.TopicCompression, value: "producer", kind: choiceSetting, choices: []string{"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"}},
+	{name: catalog.TopicCompression, value: "producer", kind: choiceSetting, choices: []string{"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"}},
 	{name: "compression.zstd.level", value: "3", least: -131072, most: 22},
 	{name: "delete.retention.ms", value: "86400000"},
 	{name: "file.delete.delay.ms", value: "60000"},
@@ -72,16 +72,16 @@ var topicSettings = []topicSetting{
 	{name: "leader.replication.throttled.replicas", kind: choicesSetting},
 	{name: "local.retention.bytes", value: "-2", least: -2},
 	{name: "local.retention.ms", value: "-2", least: -2},
-	{name: materializer.MaxCompactionLag, value: maxLong, least: 1},
+	{name: catalog.MaxCompactionLag, value: maxLong, least: 1},
 	{name: configMaxBytes, value: "1048588", most: maxInt},
 	{name: "message.downconversion.enable", value: "true", kind: boolSetting},
 	{name: "message.format.version", value: "3.0-IV1", kind: choiceSetting},
 	{name: configTimestampAhead, value: "3600000"},
-	{name: materializer.TimestampBehind, value: maxLong},
+	{name: catalog.TimestampBehind, value: maxLong},
 	{name: "message.timestamp.difference.max.ms", value: maxLong},
 	{name: configTimestampType, value: "CreateTime", kind: choiceSetting, choices: []string{"CreateTime", appendTime}},
 	{name: "min.cleanable.dirty.ratio", value: "0.5", kind: fractionSetting, most: 1},
-	{name: materializer.MinCompactionLag, value: "0"},
+	{name: catalog.MinCompactionLag, value: "0"},
 	{name: "min.insync.replicas", value: "1", least: 1, most: maxInt},
 	{name: "preallocate", value: "false", kind: boolSetting},
 	{name: "remote.log.copy.disable", value: "false", kind: boolSetting},
@@ -155,12 +155,12 @@ func splitList(value string) []string {
 }
 
 // checkSettings refuses settings that are valid one by one, but not together or not here.
-func checkSettings(t *materializer.TopicChange) error {
+func checkSettings(t *catalog.TopicChange) error {
 	if t.Config[configRemoteStorage] == "true" {
 		return errcode.New(errcode.InvalidConfig, configRemoteStorage+" must be false: Kafka's tiered storage is not supported")
 	}
 	if least, most := t.CompactionLag(); least > most {
-		return errcode.New(errcode.InvalidConfig, materializer.MinCompactionLag+" must not exceed "+materializer.MaxCompactionLag)
+		return errcode.New(errcode.InvalidConfig, catalog.MinCompactionLag+" must not exceed "+catalog.MaxCompactionLag)
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (t *topic) number(name string) int64 {
 }
 
 // setTopic gives a topic a setting, or its default back with nil.
-func setTopic(t *materializer.TopicChange, name string, value *string) error {
+func setTopic(t *catalog.TopicChange, name string, value *string) error {
 	s := settingNamed(name)
 	if s == nil {
 		return errcode.New(errcode.InvalidConfig, "unknown topic config name: "+name)

@@ -7,7 +7,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // readers are the rights with which schemas are read: any on a table.
@@ -18,7 +18,7 @@ const readers = identity.OnTables
 // the table that it was stored for.
 type access struct {
 	caller  identity.Caller
-	catalog *materializer.Catalog
+	catalog *catalog.Catalog
 }
 
 func (r *Registry) access(c echo.Context) access {

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // decoder is what Decode keeps of a schema.
@@ -15,7 +15,7 @@ type decoder = payload.Decoder
 // decoderKey identifies a decoder: it is compiled for one schema and one version of a table's columns.
 type decoderKey struct {
 	id      int32
-	columns *materializer.Schema
+	columns *row.Schema
 }
 
 // IsPayload reports whether a record's value begins like the payloads of producers that use a schema
@@ -28,7 +28,7 @@ func IsPayload(value []byte) bool {
 // Decode returns the JSON text of what a producer has written with a registered schema, as the rows
 // endpoint takes it: of a value the row, of a key its columns. payload.Decoder.Append says how
 // values are written. The error is a *problem.Error if the payload is at fault.
-func (r *Registry) Decode(ctx context.Context, value []byte, columns *materializer.Schema) ([]byte, error) {
+func (r *Registry) Decode(ctx context.Context, value []byte, columns *row.Schema) ([]byte, error) {
 	id, body, ok := payload.Split(value)
 	if !ok {
 		return nil, problem.New(problem.InvalidValue, "the payload does not begin with a zero byte and the id of a schema")
@@ -45,7 +45,7 @@ func (r *Registry) Decode(ctx context.Context, value []byte, columns *materializ
 	return d.Append(nil, body)
 }
 
-func (r *Registry) newDecoder(ctx context.Context, id int32, columns *materializer.Schema) (*decoder, error) {
+func (r *Registry) newDecoder(ctx context.Context, id int32, columns *row.Schema) (*decoder, error) {
 	p, err := r.view()
 	if err == nil && p.entries[id] == nil { // it may have been registered through another node
 		p, err = r.catchUp(ctx)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // deleteSubject deletes all versions of a subject, so that they are not listed any more, or, for
@@ -33,7 +33,7 @@ func (r *Registry) deleteSubject(ctx context.Context, s subject, permanent bool)
 			numbers = append(numbers, v.number)
 		}
 		if _, own := e.settings[s.name]; own && permanent && s.name != "" {
-			e.remove(materializer.SystemSchemaSettings, expr.TextOf(s.name))
+			e.remove(catalog.SystemSchemaSettings, expr.TextOf(s.name))
 		}
 		return nil
 	})
@@ -83,10 +83,10 @@ func (e *edit) deleteVersion(s subject, v *version, permanent bool, with []*vers
 	if !permanent {
 		n := *v
 		n.deleted = true
-		e.write(materializer.SystemSchemaVersions, materializer.Upsert, n.row())
+		e.write(catalog.SystemSchemaVersions, catalog.Upsert, n.row())
 		return nil
 	}
-	e.remove(materializer.SystemSchemaVersions, expr.TextOf(v.subject), expr.IntOf(expr.Integer, int64(v.number)))
+	e.remove(catalog.SystemSchemaVersions, expr.TextOf(v.subject), expr.IntOf(expr.Integer, int64(v.number)))
 	e.forget(v)
 	return nil
 }
@@ -110,7 +110,7 @@ func (e *edit) forget(gone *version) {
 		e.err = err
 		return
 	}
-	e.write(materializer.SystemSchemas, materializer.Upsert, row)
+	e.write(catalog.SystemSchemas, catalog.Upsert, row)
 }
 
 // versionsOf returns the versions that have a schema, ordered by subject and number.

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // edit is a pending change to the registry: a view that includes the change, and the mutations that
@@ -21,7 +21,7 @@ type edit struct {
 	r         *Registry
 	access    access
 	now       int64
-	mutations []materializer.Mutation
+	mutations []catalog.Mutation
 	changed   bool  // the global settings have changed, even if there are no mutations
 	err       error // the first error from building a mutation
 }
@@ -51,7 +51,7 @@ func (r *Registry) change(ctx context.Context, edited func(*edit) error) error {
 		if e.err != nil {
 			return e.err
 		}
-		_, err = r.o.Writer.Write(ctx, &materializer.Batch{Caller: caller.Name, Mutations: e.mutations})
+		_, err = r.o.Writer.Write(ctx, &catalog.Batch{Caller: caller.Name, Mutations: e.mutations})
 		if !problem.Is(err, problem.DuplicateKey) && !problem.Is(err, problem.VersionConflict) && !problem.Is(err, problem.KeyNotFound) {
 			return err
 		}
@@ -70,23 +70,23 @@ func (e *edit) storePinned() {
 			e.err = err
 			return
 		}
-		e.write(materializer.SystemSchemas, materializer.Upsert, row)
+		e.write(catalog.SystemSchemas, catalog.Upsert, row)
 	}
 }
 
 // requireUnchanged adds a mutation that fails if another change was made since the view was read.
 func (e *edit) requireUnchanged() {
-	op := materializer.Upsert
+	op := catalog.Upsert
 	if e.revision < 0 {
-		op = materializer.Insert
+		op = catalog.Insert
 	}
-	e.write(materializer.SystemSchemaSettings, op, e.settings[""].row("", e.now))
+	e.write(catalog.SystemSchemaSettings, op, e.settings[""].row("", e.now))
 	if e.revision >= 0 {
 		e.mutations[len(e.mutations)-1].Version = e.revision
 	}
 }
 
-func (e *edit) write(table log.TableID, op materializer.MutationOp, row []expr.Value) {
+func (e *edit) write(table log.TableID, op catalog.MutationOp, row []expr.Value) {
 	t := e.r.o.Materializer.Catalog().TableByID(table)
 	m, err := t.RowMutation(op, row)
 	e.add(t, m, err)
@@ -94,11 +94,11 @@ func (e *edit) write(table log.TableID, op materializer.MutationOp, row []expr.V
 
 func (e *edit) remove(table log.TableID, key ...expr.Value) {
 	t := e.r.o.Materializer.Catalog().TableByID(table)
-	m, err := t.KeyMutation(materializer.Remove, key)
+	m, err := t.KeyMutation(catalog.Remove, key)
 	e.add(t, m, err)
 }
 
-func (e *edit) add(t *materializer.Table, m materializer.Mutation, err error) {
+func (e *edit) add(t *catalog.Table, m catalog.Mutation, err error) {
 	if err != nil && e.err == nil {
 		e.err = fmt.Errorf("write to %s: %w", t.QualifiedName(), err)
 	}
@@ -125,7 +125,7 @@ func (e *edit) keep(wanted *entry) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.write(materializer.SystemSchemas, materializer.Insert, row)
+	e.write(catalog.SystemSchemas, catalog.Insert, row)
 	e.entries[n.id], e.last = &n, max(e.last, n.id)
 	e.equal[n.key] = append(slices.Clip(e.equal[n.key]), &n)
 	return &n, nil
@@ -150,6 +150,6 @@ func (e *edit) addVersion(s subject, v *version) {
 		v.owner = s.table.ID
 	}
 	v.created = e.now
-	e.write(materializer.SystemSchemaVersions, materializer.Insert, v.row())
+	e.write(catalog.SystemSchemaVersions, catalog.Insert, v.row())
 	e.subjects[v.subject] = append(e.subjects[v.subject], v)
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Prefix begins the paths of the registry: the URL that its clients are given ends with it.
@@ -154,7 +154,7 @@ func (r *Registry) subjects(c echo.Context, p *registryView) []string {
 		}
 	}
 	for _, t := range a.catalog.Tables() {
-		if t.ID < materializer.FirstUserTable || only || !a.catalog.Sees(a.caller, t) {
+		if t.ID < catalog.FirstUserTable || only || !a.catalog.Sees(a.caller, t) {
 			continue
 		}
 		for _, s := range subjectsOfTable(t) {

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -67,11 +67,11 @@ func TestSchemasOfEarlierReleases(t *testing.T) {
 func TestSettingsOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	table := *r.state.Catalog().TableByID(materializer.SystemSchemaSettings)
+	table := *r.state.Catalog().TableByID(catalog.SystemSchemaSettings)
 	table.Versions = table.Versions[:1]
-	m, err := table.RowMutation(materializer.Insert, []expr.Value{expr.TextOf(""), expr.TextOf("FULL"), {}, {}})
+	m, err := table.RowMutation(catalog.Insert, []expr.Value{expr.TextOf(""), expr.TextOf("FULL"), {}, {}})
 	r.must(err)
-	_, err = r.o.Writer.Write(t.Context(), &materializer.Batch{Mutations: []materializer.Mutation{m}})
+	_, err = r.o.Writer.Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{m}})
 	r.must(err)
 	for version := range uint32(2) {
 		r.restart()

@@ -9,13 +9,14 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/tableschema"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // RecordWriter writes the keys and values of a table's records in a format, each with the id of its
 // schema. Immutable, and safe for concurrent use.
 type RecordWriter struct {
-	columns      *materializer.Schema
+	columns      *row.Schema
 	keys, values recordPart
 }
 
@@ -36,7 +37,7 @@ type writerKey struct {
 
 // Writer returns what writes the records of a table's newest columns. If their schemas have no ids
 // yet they get them, which is a write.
-func (r *Registry) Writer(ctx context.Context, t *materializer.Table, as schema.Type) (*RecordWriter, error) {
+func (r *Registry) Writer(ctx context.Context, t *catalog.Table, as schema.Type) (*RecordWriter, error) {
 	key := writerKey{t.ID, t.QualifiedName(), t.Schema().Version, t.Revision, as}
 	if w, ok := r.writers.Get(key); ok {
 		return w, nil
@@ -81,7 +82,7 @@ func (w *RecordWriter) AppendKey(dst, key []byte) ([]byte, error) {
 	if len(key) == 0 || w.keys.encoder == nil {
 		return dst, nil
 	}
-	values, err := materializer.DecodeKey(w.columns, key)
+	values, err := row.DecodeKey(w.columns, key)
 	if err != nil {
 		return dst, fmt.Errorf("decode key: %w", err)
 	}

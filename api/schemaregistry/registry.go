@@ -35,7 +35,7 @@ type Registry struct {
 	newest   atomic.Pointer[registryView]
 	decoders *lru.Cache[decoderKey, *decoder]
 	writers  *lru.Cache[writerKey, *RecordWriter]
-	made     sync.Map // by subject the *materializer.Table whose versions are registered
+	made     sync.Map // by subject the *catalog.Table whose versions are registered
 }
 
 // cached is how many schemas are kept ready, to read and to write.

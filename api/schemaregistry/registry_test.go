@@ -16,6 +16,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 )
@@ -185,14 +187,14 @@ func TestReferences(t *testing.T) {
 }
 
 // createTable makes a table of the default namespace, or gives it other columns.
-func (r *rig) createTable(name string, columns ...materializer.Column) *materializer.Table {
+func (r *rig) createTable(name string, columns ...row.Column) *catalog.Table {
 	r.t.Helper()
 	for i := range columns {
 		columns[i].ID = uint32(i + 1)
 	}
 	columns[0].NotNull = true
-	s := &materializer.Schema{Version: 1, Columns: columns, Key: []int{0}}
-	var mutations []materializer.Mutation
+	s := &row.Schema{Version: 1, Columns: columns, Key: []int{0}}
+	var mutations []catalog.Mutation
 	old, err := r.state.Catalog().Table("default", name)
 	if err == nil {
 		n := *old
@@ -200,19 +202,19 @@ func (r *rig) createTable(name string, columns ...materializer.Column) *material
 		n.Versions = append(slices.Clip(old.Versions), s)
 		mutations, err = r.state.Catalog().ReplaceTable(&n, 1)
 	} else {
-		def := &materializer.Table{Namespace: "default", Name: name, Partitions: 1, Versions: []*materializer.Schema{s}}
+		def := &catalog.Table{Namespace: "default", Name: name, Partitions: 1, Versions: []*row.Schema{s}}
 		_, mutations, err = r.state.Catalog().CreateTable(def, 1)
 	}
 	r.must(err)
-	_, err = r.o.Writer.Write(r.t.Context(), &materializer.Batch{Mutations: mutations})
+	_, err = r.o.Writer.Write(r.t.Context(), &catalog.Batch{Mutations: mutations})
 	r.must(err)
 	t, err := r.state.Catalog().Table("default", name)
 	r.must(err)
 	return t
 }
 
-func column(name string, k expr.Kind) materializer.Column {
-	return materializer.Column{Name: name, Type: expr.Type{Kind: k}}
+func column(name string, k expr.Kind) row.Column {
+	return row.Column{Name: name, Type: expr.Type{Kind: k}}
 }
 
 // TestTableHasItsSchemas looks at the subjects of a table before and after its columns change, and at
@@ -270,7 +272,7 @@ func TestRecords(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	table := r.createTable("notes", column("id", expr.BigInt), column("body", expr.Text))
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, 7)})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, 7)})
 	r.must(err)
 	for _, as := range schema.Types() {
 		w, err := r.Writer(t.Context(), table, as)

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // The settings without a subject in their path are the server's own, which apply to each subject
@@ -125,9 +125,9 @@ func (r *Registry) set(c echo.Context, change func(*settings)) (before settings,
 		case subject == "":
 			e.changed = true // each change writes this row
 		case after == settings{}:
-			e.remove(materializer.SystemSchemaSettings, expr.TextOf(subject))
+			e.remove(catalog.SystemSchemaSettings, expr.TextOf(subject))
 		default:
-			e.write(materializer.SystemSchemaSettings, materializer.Upsert, after.row(subject, e.now))
+			e.write(catalog.SystemSchemaSettings, catalog.Upsert, after.row(subject, e.now))
 		}
 		return nil
 	})

@@ -6,15 +6,16 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/api/schemaregistry/tableschema"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // subject is a name under which schemas are registered. Those of a topic's values and keys are named
 // after it, as the clients' serializers do.
 type subject struct {
-	name  string              // under which its versions are stored
-	topic *materializer.Table // that has its topic: who may use one may use the other; nil if there is none
-	table *materializer.Table // the same if the subject describes its rows or keys, and not what producers like
+	name  string         // under which its versions are stored
+	topic *catalog.Table // that has its topic: who may use one may use the other; nil if there is none
+	table *catalog.Table // the same if the subject describes its rows or keys, and not what producers like
 	keys  bool
 	as    schema.Type // of the table's schemas
 }
@@ -33,7 +34,7 @@ func TopicSuffix(as schema.Type) string { return formatSuffixes[as] }
 
 // subjectOf finds out what a name stands for. A topic's schema that is Avro, the oldest format, has
 // the topic's plain name, and that of its format too.
-func subjectOf(c *materializer.Catalog, name string) subject {
+func subjectOf(c *catalog.Catalog, name string) subject {
 	topic, keys := strings.CutSuffix(name, keySuffix)
 	if !keys {
 		var values bool
@@ -56,7 +57,7 @@ func subjectOf(c *materializer.Catalog, name string) subject {
 	return subject{name: name}
 }
 
-func subjectOfTable(t *materializer.Table, keys bool, as schema.Type) subject {
+func subjectOfTable(t *catalog.Table, keys bool, as schema.Type) subject {
 	s := subject{name: t.QualifiedName(), topic: t, table: t, keys: keys, as: as}
 	if as != schema.Avro {
 		s.name += formatSuffixes[as]
@@ -70,7 +71,7 @@ func subjectOfTable(t *materializer.Table, keys bool, as schema.Type) subject {
 }
 
 // subjectsOfTable returns the subjects that a table has by itself.
-func subjectsOfTable(t *materializer.Table) (all []subject) {
+func subjectsOfTable(t *catalog.Table) (all []subject) {
 	if t.Topic != nil {
 		return nil
 	}
@@ -86,13 +87,13 @@ func subjectsOfTable(t *materializer.Table) (all []subject) {
 // tableOf returns the table that a topic shows, or that has the records of one that a Kafka client has
 // made, nil if there is none. Names may contain dots; of two
 // tables the older one has the topic.
-func tableOf(c *materializer.Catalog, topic string) (found *materializer.Table) {
+func tableOf(c *catalog.Catalog, topic string) (found *catalog.Table) {
 	look := func(namespace, name string) {
 		if !c.HasTable(namespace, name) { // looking for what is missing takes longer
 			return
 		}
 		t, err := c.Table(namespace, name)
-		if err == nil && t.ID >= materializer.FirstUserTable && (found == nil || t.ID < found.ID) {
+		if err == nil && t.ID >= catalog.FirstUserTable && (found == nil || t.ID < found.ID) {
 			found = t
 		}
 	}
@@ -101,16 +102,16 @@ func tableOf(c *materializer.Catalog, topic string) (found *materializer.Table) 
 			look(topic[:i], topic[i+1:])
 		}
 	}
-	look(materializer.TopicNamespace, topic)
+	look(catalog.TopicNamespace, topic)
 	if found == nil {
-		look(materializer.DefaultNamespace, topic)
+		look(catalog.DefaultNamespace, topic)
 	}
 	return found
 }
 
 // encoder returns what writes the rows or keys of a version of the table's columns, nil if they have
 // no schema.
-func (s *subject) encoder(columns *materializer.Schema) *tableschema.Encoder {
+func (s *subject) encoder(columns *row.Schema) *tableschema.Encoder {
 	if s.keys {
 		return tableschema.OfKeys(s.table, columns, s.as)
 	}

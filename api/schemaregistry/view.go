@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -80,7 +81,7 @@ func (p *registryView) clone() *registryView {
 }
 
 // registryTables are the tables from which a view is read.
-var registryTables = [3]log.TableID{materializer.SystemSchemas, materializer.SystemSchemaVersions, materializer.SystemSchemaSettings}
+var registryTables = [3]log.TableID{catalog.SystemSchemas, catalog.SystemSchemaVersions, catalog.SystemSchemaSettings}
 
 // view returns this node's current view of the registry. Registrations are rare, so the tables are
 // read again after each one.

@@ -9,7 +9,7 @@ import (
 	kafkascript "kalamlog.dev/kalam/api/kafka/script"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // script runs raw Kafka requests; see the package script.
@@ -78,7 +78,7 @@ func TestTablesDoNotShareTopicNames(t *testing.T) {
 }
 
 func TestTopicNamesIncludeEveryFormat(t *testing.T) {
-	names := (&materializer.Table{Namespace: "a", Name: "b"}).TopicNames()
+	names := (&catalog.Table{Namespace: "a", Name: "b"}).TopicNames()
 	for _, as := range schema.Types() {
 		if name := "a.b" + schemaregistry.TopicSuffix(as); !slices.Contains(names, name) {
 			t.Errorf("%s is not among %q", name, names)

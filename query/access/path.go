@@ -5,17 +5,17 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/predicate"
 )
 
 // Path is the way to a statement's rows in the state: keys, or ranges of the key or of an index.
 type Path struct {
-	Table *materializer.Table
+	Table *catalog.Table
 	Keys  [][]expr.Value // the rows have these keys, or fewer exist
 	// unless there are keys: what ranges are of; nil: the rows by their key
-	Index      *materializer.Index
+	Index      *catalog.Index
 	Ranges     []storage.Range   // in the order to read them
 	Partitions []log.PartitionID // that hold the ranges
 	Ordered    bool              // rows come in the order asked for

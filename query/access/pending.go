@@ -8,6 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Pending holds the changes of a transaction that is not committed yet. Only the statements of that
@@ -17,42 +19,42 @@ import (
 // evaluates it at once, and pins its row. The batch is refused if a pinned row has changed, so the
 // transaction commits exactly what it has read.
 type Pending struct {
-	Batch *materializer.Batch
+	Batch *catalog.Batch
 	Memo  map[any]any // what readers have derived from the changes, under keys of their own types
 
 	state   *materializer.Materializer
 	preview *materializer.Preview // of the mutations that are settled
 	refused error                 // why the others cannot be settled
 	tables  map[log.TableID]*written
-	pins    map[materializer.Address]int64 // expected versions, problem.NoVersion for no row
+	pins    map[catalog.Address]int64 // expected versions, problem.NoVersion for no row
 }
 
 // NewPending returns a Pending without changes. Those that Add takes get the time now, in
 // microseconds.
-func NewPending(b *materializer.Batch, state *materializer.Materializer, now int64) *Pending {
+func NewPending(b *catalog.Batch, state *materializer.Materializer, now int64) *Pending {
 	return &Pending{
 		Batch: b, Memo: map[any]any{}, state: state, preview: state.NewPreview(now),
-		tables: map[log.TableID]*written{}, pins: map[materializer.Address]int64{},
+		tables: map[log.TableID]*written{}, pins: map[catalog.Address]int64{},
 	}
 }
 
 // Add appends the changes of a statement.
-func (p *Pending) Add(mutations []materializer.Mutation) {
+func (p *Pending) Add(mutations []catalog.Mutation) {
 	p.Batch.Mutations = append(p.Batch.Mutations, mutations...)
 	for i := range mutations {
 		id := mutations[i].Partition.Table
 		if p.tables[id] == nil {
-			p.tables[id] = &written{rows: map[materializer.Address]*writtenRow{}}
+			p.tables[id] = &written{rows: map[catalog.Address]*writtenRow{}}
 		}
 		p.tables[id].mutations++
 	}
 }
 
 // Has reports whether the transaction has written to a table.
-func (p *Pending) Has(t *materializer.Table) bool { return p.Count(t) > 0 }
+func (p *Pending) Has(t *catalog.Table) bool { return p.Count(t) > 0 }
 
 // Count returns the number of the transaction's mutations of a table.
-func (p *Pending) Count(t *materializer.Table) int {
+func (p *Pending) Count(t *catalog.Table) int {
 	if p == nil || p.tables[t.ID] == nil {
 		return 0
 	}
@@ -60,7 +62,7 @@ func (p *Pending) Count(t *materializer.Table) int {
 }
 
 // Changed reports whether a settled mutation has changed the row at an address.
-func (p *Pending) Changed(at materializer.Address) bool {
+func (p *Pending) Changed(at catalog.Address) bool {
 	return p != nil && p.tables[at.Partition.Table] != nil && p.tables[at.Partition.Table].rows[at] != nil
 }
 
@@ -68,7 +70,7 @@ func (p *Pending) Changed(at materializer.Address) bool {
 // they have the same effect when they are applied, or are refused. A statement calls it before it
 // reads any table. The rows that the transaction has changed then behave as if they were locked.
 //
-// The error has a *materializer.Refusal if the mutations cannot be applied.
+// The error has a *catalog.Refusal if the mutations cannot be applied.
 func (p *Pending) Settle() error {
 	if p == nil {
 		return nil
@@ -93,18 +95,18 @@ func (p *Pending) Settle() error {
 }
 
 // settleDone pins the row of a mutation that makes a change, unless an earlier one has changed it.
-func (p *Pending) settleDone(m *materializer.Mutation, c materializer.Change) {
+func (p *Pending) settleDone(m *catalog.Mutation, c row.Change) {
 	w, at := p.tables[m.Partition.Table], m.Address()
-	if t := p.state.Catalog().TableByID(at.Partition.Table); t != nil && t.Kind == materializer.Stream {
+	if t := p.state.Catalog().TableByID(at.Partition.Table); t != nil && t.Kind == catalog.Stream {
 		w.all = append(w.all, &writtenRow{last: c})
 		return
 	}
 	if w.rows[at] == nil {
-		m.Miss = materializer.Refuse
+		m.Miss = catalog.Refuse
 		if c.HasPrevious {
 			m.Version = int64(c.Previous)
 		} else {
-			m.Op = materializer.Insert
+			m.Op = catalog.Insert
 		}
 		p.Pin(m)
 	}
@@ -112,24 +114,24 @@ func (p *Pending) settleDone(m *materializer.Mutation, c materializer.Change) {
 }
 
 // settleSkipped replaces a mutation that changes nothing now by one that never does.
-func (p *Pending) settleSkipped(m *materializer.Mutation) {
-	if at := m.Address(); m.Op == materializer.Remove && m.Where == nil && !p.Changed(at) {
+func (p *Pending) settleSkipped(m *catalog.Mutation) {
+	if at := m.Address(); m.Op == catalog.Remove && m.Where == nil && !p.Changed(at) {
 		p.pins[at] = problem.NoVersion // a later INSERT relies on the key being free
 	}
-	*m = materializer.Mutation{
-		Op: materializer.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
-		Version: materializer.AnyVersion, Miss: materializer.Skip,
+	*m = catalog.Mutation{
+		Op: catalog.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
+		Version: catalog.AnyVersion, Miss: catalog.Skip,
 	}
 }
 
 // Pin records that m expects its row as the transaction has read it: in a version, or absent for an
 // Insert. If the transaction has changed the row itself, Pin removes the version from m instead.
 // That version is only an estimate, and the row is pinned already.
-func (p *Pending) Pin(m *materializer.Mutation) {
+func (p *Pending) Pin(m *catalog.Mutation) {
 	switch at := m.Address(); {
 	case p.Changed(at):
-		m.Version = materializer.AnyVersion
-	case m.Op == materializer.Insert:
+		m.Version = catalog.AnyVersion
+	case m.Op == catalog.Insert:
 		p.pins[at] = problem.NoVersion
 	default:
 		p.pins[at] = m.Version
@@ -137,11 +139,11 @@ func (p *Pending) Pin(m *materializer.Mutation) {
 }
 
 // Pins yields the addresses of the pinned rows.
-func (p *Pending) Pins() iter.Seq[materializer.Address] { return maps.Keys(p.pins) }
+func (p *Pending) Pins() iter.Seq[catalog.Address] { return maps.Keys(p.pins) }
 
 // Lost reports whether err refuses the batch at a pinned row that another client has changed.
-func (p *Pending) Lost(err error) (at materializer.Address, lost bool) {
-	refusal, ok := errors.AsType[*materializer.Refusal](err)
+func (p *Pending) Lost(err error) (at catalog.Address, lost bool) {
+	refusal, ok := errors.AsType[*catalog.Refusal](err)
 	if !ok || refusal.Mutation >= len(p.Batch.Mutations) {
 		return at, false
 	}
@@ -152,7 +154,7 @@ func (p *Pending) Lost(err error) (at materializer.Address, lost bool) {
 }
 
 // Stale looks for a pinned row that another client has changed.
-func (p *Pending) Stale() (at materializer.Address, stale bool) {
+func (p *Pending) Stale() (at catalog.Address, stale bool) {
 	for at, version := range p.pins {
 		if now, err := p.state.VersionAt(at); err == nil && now != version {
 			return at, true

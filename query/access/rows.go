@@ -9,6 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -66,12 +68,12 @@ func (p *Path) byKey(v *materializer.View) Rows {
 }
 
 // AddressOf returns the partition and the encoded key of a row.
-func AddressOf(t *materializer.Table, key []expr.Value) (log.PartitionID, []byte, error) {
+func AddressOf(t *catalog.Table, key []expr.Value) (log.PartitionID, []byte, error) {
 	p, err := t.PartitionOf(key)
 	if err != nil {
 		return 0, nil, err
 	}
-	raw, err := materializer.EncodeKey(nil, key)
+	raw, err := row.EncodeKey(nil, key)
 	return p, raw, err
 }
 

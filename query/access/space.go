@@ -5,16 +5,17 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/predicate"
 )
 
 // space is an ordered collection of rows: the state by the table's key, or an index.
 type space struct {
-	schema  *materializer.Schema
-	columns []int               // places of what it is ordered by
-	index   *materializer.Index // nil: the key
+	schema  *row.Schema
+	columns []int          // places of what it is ordered by
+	index   *catalog.Index // nil: the key
 }
 
 // path works out which ranges of the space are within the limits, and whether they give the
@@ -58,9 +59,9 @@ func (sp *space) extend(prefixes [][]byte, values []expr.Value) [][]byte {
 			var key []byte
 			var err error
 			if sp.index != nil {
-				key, err = materializer.AppendIndexed(slices.Clip(p), v)
+				key, err = catalog.AppendIndexed(slices.Clip(p), v)
 			} else {
-				key, err = materializer.EncodeKey(slices.Clip(p), []expr.Value{v})
+				key, err = row.EncodeKey(slices.Clip(p), []expr.Value{v})
 			}
 			if err == nil { // limits hold values of the columns' types alone
 				out = append(out, key)
@@ -81,12 +82,12 @@ func (sp *space) within(prefix []byte, l *predicate.Column, nullsApart bool) []s
 		}
 		return []storage.Range{r}
 	}
-	values, nulls := materializer.IndexedValues(prefix), materializer.IndexedNulls(prefix)
+	values, nulls := catalog.IndexedValues(prefix), catalog.IndexedNulls(prefix)
 	switch {
 	case limited:
 		short := *l
 		// of longer texts the index holds no more
-		short.Low = l.Low[:min(len(l.Low), materializer.MaxIndexedText)]
+		short.Low = l.Low[:min(len(l.Low), catalog.MaxIndexedText)]
 		return []storage.Range{between(values, &short)}
 	case nullsApart:
 		return []storage.Range{{Start: nulls, End: predicate.After(nulls)}, {Start: values, End: predicate.After(values)}}

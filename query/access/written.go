@@ -10,25 +10,27 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // written has the rows of one table that a transaction has changed.
 type written struct {
 	mutations int
-	rows      map[materializer.Address]*writtenRow // empty for a stream
-	all       []*writtenRow                        // in the order of their first changes
-	history   []*writtenRow                        // one for each change
-	orders    map[uint32]*writtenOrder             // by the ID of an index, 0 for the key
+	rows      map[catalog.Address]*writtenRow // empty for a stream
+	all       []*writtenRow                   // in the order of their first changes
+	history   []*writtenRow                   // one for each change
+	orders    map[uint32]*writtenOrder        // by the ID of an index, 0 for the key
 }
 
 // writtenRow is a row that a transaction has changed.
 type writtenRow struct {
 	committed []byte // the row before the transaction, nil if there was none
-	last      materializer.Change
+	last      row.Change
 }
 
-func (w *written) add(at materializer.Address, c materializer.Change) {
+func (w *written) add(at catalog.Address, c row.Change) {
 	row := w.rows[at]
 	if row == nil {
 		row = &writtenRow{committed: c.Old}
@@ -125,7 +127,7 @@ func (o *writtenOrder) within(r storage.Range) iter.Seq2[string, *placed] {
 }
 
 // current yields the rows of a range that exist after the transaction.
-func (o *writtenOrder) current(t *materializer.Table, r storage.Range) Rows {
+func (o *writtenOrder) current(t *catalog.Table, r storage.Range) Rows {
 	return func(yield func(Row, error) bool) {
 		for entry, p := range o.within(r) {
 			if entry != p.after {
@@ -140,7 +142,7 @@ func (o *writtenOrder) current(t *materializer.Table, r storage.Range) Rows {
 	}
 }
 
-func (w *writtenRow) row(t *materializer.Table) (out Row, err error) {
+func (w *writtenRow) row(t *catalog.Table) (out Row, err error) {
 	c := &w.last
 	out.Partition, out.Key, out.Raw, out.Version, out.Timestamp = c.Partition.ID, c.Key, c.New, c.Offset, c.Timestamp
 	out.Row, err = t.DecodeRow(c.New)
@@ -148,8 +150,8 @@ func (w *writtenRow) row(t *materializer.Table) (out Row, err error) {
 }
 
 // find returns the changed row with an encoded key, or nil.
-func (w *written) find(t *materializer.Table, p log.PartitionID, key []byte) *writtenRow {
-	return w.rows[materializer.Address{Partition: log.Partition{Table: t.ID, ID: p}, Key: string(key)}]
+func (w *written) find(t *catalog.Table, p log.PartitionID, key []byte) *writtenRow {
+	return w.rows[catalog.Address{Partition: log.Partition{Table: t.ID, ID: p}, Key: string(key)}]
 }
 
 // Rows yields what path.Rows does, but as the transaction has left the table. The cost does not
@@ -194,18 +196,18 @@ func (w *written) byKey(path *Path, v *materializer.View) Rows {
 }
 
 // read returns the row with a key, or a *problem.Error KeyNotFound.
-func (w *written) read(t *materializer.Table, v *materializer.View, key []expr.Value) (row Row, err error) {
+func (w *written) read(t *catalog.Table, v *materializer.View, key []expr.Value) (r Row, err error) {
 	partition, raw, err := AddressOf(t, key)
 	if err != nil {
-		return row, err
+		return r, err
 	}
 	switch changed := w.find(t, partition, raw); {
 	case changed == nil:
-		row.Partition = partition
-		row.KeyedRow, err = v.Row(t, partition, raw)
-		return row, err
-	case changed.last.Op == materializer.RowDeleted:
-		return row, materializer.NoSuchKey(t, raw)
+		r.Partition = partition
+		r.KeyedRow, err = v.Row(t, partition, raw)
+		return r, err
+	case changed.last.Op == row.Deleted:
+		return r, materializer.NoSuchKey(t, raw)
 	default:
 		return changed.row(t)
 	}
@@ -248,12 +250,12 @@ func interleave(a, b Rows, reverse bool, yield func(Row, error) bool) bool {
 
 // Changes returns the last change of each row of t that the transaction has changed and that lies
 // on one of the paths, before or after the change. Of a stream it returns all changes.
-func (p *Pending) Changes(t *materializer.Table, paths []*Path) (iter.Seq[materializer.Change], error) {
+func (p *Pending) Changes(t *catalog.Table, paths []*Path) (iter.Seq[row.Change], error) {
 	if err := p.Settle(); err != nil {
 		return nil, err
 	}
 	rows, err := p.tables[t.ID].on(paths)
-	return func(yield func(materializer.Change) bool) {
+	return func(yield func(row.Change) bool) {
 		for _, row := range rows {
 			if !yield(row.last) {
 				return
@@ -272,7 +274,7 @@ func (w *written) on(paths []*Path) ([]*writtenRow, error) {
 		}
 	}
 	for _, path := range paths {
-		if path.Table.Kind == materializer.Stream || !path.Limited() {
+		if path.Table.Kind == catalog.Stream || !path.Limited() {
 			return w.all, nil
 		}
 		for _, key := range path.Keys {

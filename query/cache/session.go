@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Sessions holds the sessions of all clients. A session remembers registrations, the tables that
@@ -50,7 +50,7 @@ type Session struct {
 type tableName struct{ namespace, name string }
 
 type registration struct {
-	table *materializer.Table
+	table *catalog.Table
 	used  int64 // microseconds
 }
 
@@ -90,20 +90,20 @@ func (s *Session) Sent(user string, statements int, now int64) {
 // first.
 type Tables struct {
 	session *Session
-	catalog *materializer.Catalog
+	catalog *catalog.Catalog
 	now     int64
 }
 
 // Tables returns the tables of a catalog, as the session remembers them.
-func (s *Session) Tables(c *materializer.Catalog, now int64) Tables { return Tables{s, c, now} }
+func (s *Session) Tables(c *catalog.Catalog, now int64) Tables { return Tables{s, c, now} }
 
 // StoredView finds a view in the catalog, nil if there is none.
-func (t Tables) StoredView(namespace, name string) *materializer.StoredView {
+func (t Tables) StoredView(namespace, name string) *catalog.StoredView {
 	return t.catalog.StoredView(namespace, name)
 }
 
 // Table resolves a name by the session's registration, which it makes or renews.
-func (t Tables) Table(namespace, name string) (*materializer.Table, error) {
+func (t Tables) Table(namespace, name string) (*catalog.Table, error) {
 	s := t.session
 	if s == nil {
 		return t.catalog.Table(namespace, name)
@@ -142,7 +142,7 @@ func (s *Session) register(key tableName, r *registration) {
 
 // refresh drops the registrations that were idle for too long and, if the catalog has moved, those
 // of tables that are not as they were. The caller holds mu.
-func (s *Session) refresh(c *materializer.Catalog, now int64) {
+func (s *Session) refresh(c *catalog.Catalog, now int64) {
 	if s.registrations == nil {
 		return
 	}
@@ -167,7 +167,7 @@ func (s *Session) refresh(c *materializer.Catalog, now int64) {
 }
 
 // Len refreshes all sessions and counts their registrations.
-func (a *Sessions) Len(c *materializer.Catalog, now int64) (n int) {
+func (a *Sessions) Len(c *catalog.Catalog, now int64) (n int) {
 	a.each(func(s *Session) {
 		if s.refresh(c, now); s.registrations != nil {
 			n += s.registrations.Len()

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -23,7 +23,7 @@ type Call struct {
 	Namespace string         // of names without one
 	Session   *cache.Session // of the client's connection; nil: there is none
 	Quota     duck.Quota     // of each query
-	IDs       *materializer.IDs
+	IDs       *catalog.IDs
 	CatchUp   *log.CatchUp // a write waits for it before it reads any table
 	// Actor is who runs the statement for Caller with EXECUTE AS, or nil.
 	Actor *identity.Caller
@@ -56,13 +56,13 @@ func (c *Call) NamespaceOf(name parse.TableName) string {
 }
 
 // Tables returns the tables of a catalog, as the client's session remembers them.
-func (c *Call) Tables(catalog *materializer.Catalog) cache.Tables {
+func (c *Call) Tables(catalog *catalog.Catalog) cache.Tables {
 	return c.Session.Tables(catalog, c.Now)
 }
 
 // Table resolves a name against a catalog for a caller who needs each of the rights in a on the
 // table. The error does not tell whether there is a table that the caller may not know of.
-func (c *Call) Table(catalog *materializer.Catalog, name parse.TableName, a identity.Access) (*materializer.Table, error) {
+func (c *Call) Table(catalog *catalog.Catalog, name parse.TableName, a identity.Access) (*catalog.Table, error) {
 	t, err := c.Tables(catalog).Table(c.NamespaceOf(name), name.Name)
 	if err == nil {
 		err = catalog.RequireEach(c.Caller, a, t)
@@ -77,23 +77,23 @@ func (c *Call) Table(catalog *materializer.Catalog, name parse.TableName, a iden
 
 // Known resolves the name of a table whose definition is asked for: any right on the table will do.
 // The definitions of the server's own tables are no secret.
-func (c *Call) Known(catalog *materializer.Catalog, name parse.TableName) (*materializer.Table, error) {
-	t, err := c.Tables(catalog).Table(c.NamespaceOf(name), name.Name)
-	if err != nil || t.ID >= materializer.FirstUserTable && !catalog.Sees(c.Caller, t) {
-		return nil, placed(catalog.Missing(c.Caller, identity.Select, c.NamespaceOf(name), name.Name, err), name.Position)
+func (c *Call) Known(cat *catalog.Catalog, name parse.TableName) (*catalog.Table, error) {
+	t, err := c.Tables(cat).Table(c.NamespaceOf(name), name.Name)
+	if err != nil || t.ID >= catalog.FirstUserTable && !cat.Sees(c.Caller, t) {
+		return nil, placed(cat.Missing(c.Caller, identity.Select, c.NamespaceOf(name), name.Name, err), name.Position)
 	}
 	return t, nil
 }
 
 // Writable resolves the table of a statement that changes rows, for which the caller needs each of
 // the rights in a, on the table or on some columns. The statement must check its columns.
-func (c *Call) Writable(catalog *materializer.Catalog, name parse.TableName, a identity.Access) (*materializer.Table, *materializer.ColumnRights, error) {
-	t, err := c.Tables(catalog).Table(c.NamespaceOf(name), name.Name)
+func (c *Call) Writable(cat *catalog.Catalog, name parse.TableName, a identity.Access) (*catalog.Table, *catalog.ColumnRights, error) {
+	t, err := c.Tables(cat).Table(c.NamespaceOf(name), name.Name)
 	if err != nil {
-		return nil, nil, placed(catalog.Missing(c.Caller, a, c.NamespaceOf(name), name.Name, err), name.Position)
+		return nil, nil, placed(cat.Missing(c.Caller, a, c.NamespaceOf(name), name.Name, err), name.Position)
 	}
-	may, err := catalog.RequireSome(c.Caller, a, t)
-	if err == nil && t.Namespace == materializer.SystemNamespace {
+	may, err := cat.RequireSome(c.Caller, a, t)
+	if err == nil && t.Namespace == catalog.SystemNamespace {
 		err = problem.New(problem.Forbidden, "%s belongs to the server and cannot be written", t.QualifiedName())
 	}
 	return t, may, placed(err, name.Position)

@@ -10,7 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -24,7 +25,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 	s := &statement{e, of, once}
 	p := &proofs{statement: s}
 	var warnings []string
-	alter := s.audited(func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	alter := s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
 		if st.IfExists && isUnknownTable(err) {
 			return nil, nil
@@ -65,7 +66,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 
 // applyAll returns the mutations that apply actions to t. It returns errUnproven if they are valid,
 // but p has yet to check the existing rows.
-func (a *alteration) applyAll(ctx context.Context, c *materializer.Catalog, t *materializer.Table, actions []parse.Alteration, p *proofs) ([]materializer.Mutation, error) {
+func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalog.Table, actions []parse.Alteration, p *proofs) ([]catalog.Mutation, error) {
 	a.DropGuards(p.owns)
 	for _, action := range actions {
 		if err := checkPolicies(c, t, action); err != nil {
@@ -82,7 +83,7 @@ func (a *alteration) applyAll(ctx context.Context, c *materializer.Catalog, t *m
 	if err := a.checkTableChange(ctx, c, t, a.Schema()); err != nil {
 		return nil, err
 	}
-	var claims []materializer.Mutation
+	var claims []catalog.Mutation
 	if !t.Options.DeadLetters {
 		var err error
 		if claims, err = a.claimDeadLetters(ctx, c, a.Table(), c.OwnerOf(t.Object())); err != nil {
@@ -98,7 +99,7 @@ func (a *alteration) applyAll(ctx context.Context, c *materializer.Catalog, t *m
 
 // recheckRetyped has the proven constraints of t checked again if a column that they name gets
 // another type. Those that the caller may not prove become NOT VALID.
-func (a *alteration) recheckRetyped(c *materializer.Catalog, t *materializer.Table) {
+func (a *alteration) recheckRetyped(c *catalog.Catalog, t *catalog.Table) {
 	for _, k := range a.Table().Checks {
 		if k.Unproven || k.NotNull != "" {
 			continue
@@ -115,15 +116,15 @@ func (a *alteration) recheckRetyped(c *materializer.Catalog, t *materializer.Tab
 }
 
 // renameWarnings says what stays behind when t is renamed.
-func renameWarnings(c *materializer.Catalog, t *materializer.Table) []string {
-	if _, err := c.Table(materializer.TopicNamespace, t.DeadLetterTopic()); err == nil {
+func renameWarnings(c *catalog.Catalog, t *catalog.Table) []string {
+	if _, err := c.Table(catalog.TopicNamespace, t.DeadLetterTopic()); err == nil {
 		return []string{"the topic " + t.DeadLetterTopic() + " keeps its name and its records; later policies of the table do not protect it"}
 	}
 	return nil
 }
 
 // checkPolicies returns an error if a policy would not mean the same after an action.
-func checkPolicies(c *materializer.Catalog, t *materializer.Table, action parse.Alteration) error {
+func checkPolicies(c *catalog.Catalog, t *catalog.Table, action parse.Alteration) error {
 	switch action.Kind {
 	case parse.AddColumn:
 		return policy.CheckColumn(c, t, action.Name, true)
@@ -146,7 +147,7 @@ func isUnknownTable(err error) bool {
 // alteration applies the actions of an ALTER TABLE to a definition.
 type alteration struct {
 	*statement
-	*materializer.Alteration
+	*catalog.Alteration
 	unproven []string // constraints whose existing rows are to be looked at
 	warnings []string
 }
@@ -199,7 +200,7 @@ func (a *alteration) applyToTable(action parse.Alteration) error {
 		}
 		return err
 	case parse.SetRowSecurity:
-		a.SetRowSecurity(materializer.RowSecurity(action.To))
+		a.SetRowSecurity(catalog.RowSecurity(action.To))
 		return nil
 	case parse.SetOptions, parse.ResetOptions:
 		return a.setOptions(action)
@@ -218,7 +219,7 @@ func (a *alteration) addColumn(action parse.Alteration) error {
 	if err != nil {
 		return err
 	}
-	if err := a.AddColumn(materializer.Column{Name: c.Name, Type: c.Type, NotNull: c.NotNull, Default: first}); err != nil {
+	if err := a.AddColumn(row.Column{Name: c.Name, Type: c.Type, NotNull: c.NotNull, Default: first}); err != nil {
 		return err
 	}
 	if def != nil && !bytes.Equal(first.Literal, def.Literal) { // a wider type may hold all of it later
@@ -240,7 +241,7 @@ func (a *alteration) addColumn(action parse.Alteration) error {
 
 // fitted returns the default of an added column as a write would store it, because existing rows
 // get it without one.
-func (a *alteration) fitted(def *materializer.Default, c parse.ColumnDef) (*materializer.Default, error) {
+func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, error) {
 	if def == nil {
 		return def, nil
 	}
@@ -255,7 +256,7 @@ func (a *alteration) fitted(def *materializer.Default, c parse.ColumnDef) (*mate
 	if err != nil {
 		return nil, expr.InColumn(c.Name, err)
 	}
-	return &materializer.Default{Literal: expr.AppendValue(nil, v)}, nil
+	return &row.Default{Literal: expr.AppendValue(nil, v)}, nil
 }
 
 // maxAddedBytes bounds addedBytes. Older rows do not store these defaults, so no limit on writes has
@@ -263,9 +264,9 @@ func (a *alteration) fitted(def *materializer.Default, c parse.ColumnDef) (*mate
 const maxAddedBytes = 8 << 10
 
 // addedBytes returns the size of the defaults with which the columns of s were added to t.
-func addedBytes(t *materializer.Table, s *materializer.Schema) (sum int) {
+func addedBytes(t *catalog.Table, s *row.Schema) (sum int) {
 	for _, c := range s.Columns {
-		same := func(o materializer.Column) bool { return o.ID == c.ID }
+		same := func(o row.Column) bool { return o.ID == c.ID }
 		if slices.ContainsFunc(t.Versions[0].Columns, same) {
 			continue
 		}
@@ -339,7 +340,7 @@ func (a *alteration) addCheck(c parse.Check) error {
 }
 
 func (a *alteration) setOptions(action parse.Alteration) error {
-	changed := materializer.Table{Options: *a.Options()}
+	changed := catalog.Table{Options: *a.Options()}
 	for _, o := range action.Options {
 		if o.Name == "type" || o.Name == "partitions" || o.Name == "partition_by" {
 			return problem.New(problem.Unsupported, "option %s is fixed when a table is created", o.Name)

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -16,10 +17,10 @@ import (
 // the changes of columns that would give that text another meaning.
 
 // checkTableChange returns an error if a view or policy forbids that t gets the columns of next.
-func (s *statement) checkTableChange(ctx context.Context, c *materializer.Catalog, t *materializer.Table, next *materializer.Schema) error {
+func (s *statement) checkTableChange(ctx context.Context, c *catalog.Catalog, t *catalog.Table, next *row.Schema) error {
 	var retyped []string
 	for _, old := range t.Schema().Columns {
-		i := slices.IndexFunc(next.Columns, func(o materializer.Column) bool { return o.ID == old.ID })
+		i := slices.IndexFunc(next.Columns, func(o row.Column) bool { return o.ID == old.ID })
 		if i < 0 || keepsMeaning(old.Type, next.Columns[i].Type) {
 			continue
 		}
@@ -36,9 +37,9 @@ func (s *statement) checkTableChange(ctx context.Context, c *materializer.Catalo
 }
 
 // columnsNotIn returns the names of the columns of s that other lacks or has under another name.
-func columnsNotIn(s, other *materializer.Schema) (names []string) {
+func columnsNotIn(s, other *row.Schema) (names []string) {
 	for _, c := range s.Columns {
-		if !slices.ContainsFunc(other.Columns, func(o materializer.Column) bool { return o.ID == c.ID && o.Name == c.Name }) {
+		if !slices.ContainsFunc(other.Columns, func(o row.Column) bool { return o.ID == c.ID && o.Name == c.Name }) {
 			names = append(names, c.Name)
 		}
 	}
@@ -47,7 +48,7 @@ func columnsNotIn(s, other *materializer.Schema) (names []string) {
 
 // checkViewChange returns an error if another view forbids that next replaces old. retyped is the
 // result of retypedColumns. Policies cannot read views.
-func (s *statement) checkViewChange(ctx context.Context, c *materializer.Catalog, old, next *materializer.StoredView, retyped []string) error {
+func (s *statement) checkViewChange(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView, retyped []string) error {
 	if err := s.Reads.CheckColumnChange(ctx, c, old.Namespace, old.Name, movedColumns(old, next)); err != nil {
 		return err
 	}
@@ -58,7 +59,7 @@ func (s *statement) checkViewChange(ctx context.Context, c *materializer.Catalog
 }
 
 // movedColumns returns the columns of both definitions of a view, from the first that differs.
-func movedColumns(old, next *materializer.StoredView) []string {
+func movedColumns(old, next *catalog.StoredView) []string {
 	before, after := old.ColumnNames(), next.ColumnNames()
 	for len(before) > 0 && len(after) > 0 && before[0] == after[0] {
 		before, after = before[1:], after[1:]
@@ -67,7 +68,7 @@ func movedColumns(old, next *materializer.StoredView) []string {
 }
 
 // retypedColumns returns the columns of old that have a type with another meaning in next.
-func (s *statement) retypedColumns(ctx context.Context, c *materializer.Catalog, old, next *materializer.StoredView) (names []string) {
+func (s *statement) retypedColumns(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView) (names []string) {
 	special := old.Query != next.Query && (hasSpecialTexts(c, old) || hasSpecialTexts(c, next))
 	for _, before := range s.currentColumns(ctx, c, old) {
 		i := slices.Index(next.ColumnNames(), before.Name)
@@ -89,9 +90,9 @@ func (s *statement) retypedColumns(ctx context.Context, c *materializer.Catalog,
 
 // hasSpecialTexts reports whether the texts of v may have a collation or be an ENUM, which the types
 // of its columns do not show.
-func hasSpecialTexts(c *materializer.Catalog, v *materializer.StoredView) bool {
-	seen := map[*materializer.StoredView]bool{}
-	for open := []*materializer.StoredView{v}; len(open) > 0; open = open[1:] {
+func hasSpecialTexts(c *catalog.Catalog, v *catalog.StoredView) bool {
+	seen := map[*catalog.StoredView]bool{}
+	for open := []*catalog.StoredView{v}; len(open) > 0; open = open[1:] {
 		if len(parse.Keywords(open[0].Query, "collate", "enum")) > 0 {
 			return true
 		}
@@ -115,7 +116,7 @@ func viewColumnType(name string) (expr.Type, error) {
 
 // currentColumns returns the columns of v with the types that they have now. The stored types may be
 // out of date, and are used only if the view cannot be read.
-func (s *statement) currentColumns(ctx context.Context, c *materializer.Catalog, v *materializer.StoredView) []materializer.ViewColumn {
+func (s *statement) currentColumns(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView) []catalog.ViewColumn {
 	batch, err := parse.Batch("SELECT * FROM " + duck.Ident(v.Namespace) + "." + duck.Ident(v.Name))
 	if err != nil {
 		return v.Columns

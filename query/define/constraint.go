@@ -9,7 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -18,8 +19,8 @@ import (
 
 // constraint makes a definition's constraint of a CHECK. If it has no name it gets the one that
 // PostgreSQL would give it.
-func (s *statement) constraint(t *materializer.Table, schema *materializer.Schema, c parse.Check) (materializer.Constraint, error) {
-	k := materializer.Constraint{Name: c.Name}
+func (s *statement) constraint(t *catalog.Table, schema *row.Schema, c parse.Check) (catalog.Constraint, error) {
+	k := catalog.Constraint{Name: c.Name}
 	program, err := expr.Compile(c.Expr, schema.Fields())
 	if err == nil {
 		err = program.Misread()
@@ -46,7 +47,7 @@ func (s *statement) constraint(t *materializer.Table, schema *materializer.Schem
 
 // mayProve returns an error if the result would tell the caller about rows that it may not see: those
 // of other users in a user table, of which it is the owner. That some column is NULL may be told.
-func (s *statement) mayProve(t *materializer.Table, c materializer.Constraint) error {
+func (s *statement) mayProve(t *catalog.Table, c catalog.Constraint) error {
 	if c.NotNull != "" || s.Materializer.Catalog().ShowsAllRows(s.Caller, t) {
 		return nil
 	}
@@ -60,7 +61,7 @@ var errBroken = errors.New("a row breaks the constraint")
 // breaks reports whether a row of t breaks a constraint, also one that the caller may not see. The
 // condition is evaluated as it is for new rows: DuckDB would turn n * 2 > 0 into n > 0, which does not
 // fail where the product overflows.
-func (s *statement) breaks(ctx context.Context, t *materializer.Table, c materializer.Constraint) (bool, error) {
+func (s *statement) breaks(ctx context.Context, t *catalog.Table, c catalog.Constraint) (bool, error) {
 	all := *s.Call
 	all.Caller = identity.Root
 	st := call.Statement{Call: &all, Text: s.Text}
@@ -89,7 +90,7 @@ func (s *statement) breaks(ctx context.Context, t *materializer.Table, c materia
 }
 
 // proofQuery returns the query for the columns of a constraint, and its condition for rows of that query.
-func proofQuery(t *materializer.Table, c materializer.Constraint) (string, *expr.Program, error) {
+func proofQuery(t *catalog.Table, c catalog.Constraint) (string, *expr.Program, error) {
 	n, err := c.Node()
 	if err != nil {
 		return "", nil, err

@@ -8,7 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -21,7 +22,7 @@ import (
 // with CASCADE, which drops them too.
 func (e *Engine) DropTable(ctx context.Context, of call.Statement, once write.Once, st parse.DropTable) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)
 		if st.IfExists && isUnknownTable(err) {
 			return nil, nil
@@ -66,32 +67,32 @@ func some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-func removeLiveQueries(c *materializer.Catalog, ids []string) (all []materializer.Mutation, err error) {
+func removeLiveQueries(c *catalog.Catalog, ids []string) (all []catalog.Mutation, err error) {
 	for _, id := range ids {
-		m, err := c.TableByID(materializer.SystemLiveQueries).KeyMutation(materializer.Remove, []expr.Value{expr.TextOf(id)})
+		m, err := c.TableByID(catalog.SystemLiveQueries).KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(id)})
 		if err != nil {
 			return nil, err
 		}
-		m.Miss = materializer.Skip
+		m.Miss = catalog.Skip
 		all = append(all, m)
 	}
 	return all, nil
 }
 
 // liveQueriesOf returns the ids of the stored live queries that read t.
-func (s *statement) liveQueriesOf(t *materializer.Table) ([]string, error) {
-	return s.liveQueries(func(row materializer.Row) bool { return readsTable(row.Column(1).Str(), row.Column(2).Str(), t) })
+func (s *statement) liveQueriesOf(t *catalog.Table) ([]string, error) {
+	return s.liveQueries(func(row row.Row) bool { return readsTable(row.Column(1).Str(), row.Column(2).Str(), t) })
 }
 
 // liveQueries returns the ids of the stored live queries that are wanted.
-func (s *statement) liveQueries(wanted func(materializer.Row) bool) ([]string, error) {
+func (s *statement) liveQueries(wanted func(row.Row) bool) ([]string, error) {
 	v, err := s.Materializer.View()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
 	var ids []string
-	for row, err := range v.Scan(v.Catalog().TableByID(materializer.SystemLiveQueries), 0, storage.Range{}) {
+	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemLiveQueries), 0, storage.Range{}) {
 		if err != nil {
 			return nil, err
 		}
@@ -103,7 +104,7 @@ func (s *statement) liveQueries(wanted func(materializer.Row) bool) ([]string, e
 }
 
 // readsTable reports whether a stored live query, with its options, reads t.
-func readsTable(sql, options string, t *materializer.Table) bool {
+func readsTable(sql, options string, t *catalog.Table) bool {
 	if !strings.Contains(strings.ToLower(sql), strings.ToLower(t.Name)) {
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -25,7 +26,7 @@ type Options struct {
 	// judges the queries of views, and looks whether rows break constraints
 	Reads  *read.Engine
 	Writes *write.Engine // fills the tables of CREATE TABLE AS
-	IDs    *materializer.IDs
+	IDs    *catalog.IDs
 	Clock  clock.Clock
 	Logger *slog.Logger
 	// of CREATE TABLE
@@ -65,7 +66,7 @@ type statement struct {
 
 // change makes mutations of the newest catalog, once it has asked whether the caller may. None mean
 // that there is nothing to do.
-type change = func(c *materializer.Catalog) ([]materializer.Mutation, error)
+type change = func(c *catalog.Catalog) ([]catalog.Mutation, error)
 
 // alter changes the catalog.
 func (s *statement) alter(ctx context.Context, f change) (result.Summary, error) {
@@ -132,16 +133,16 @@ func overtaken(err error) bool {
 // repeated answers a statement that is refused now. With an idempotency key it may have been done
 // before, as when a user exists that it was to create. Only the log knows: it is asked with a
 // mutation that is refused if not.
-func (s *statement) repeated(ctx context.Context, b *materializer.Batch, refused error) (none materializer.WriteReceipt, err error) {
+func (s *statement) repeated(ctx context.Context, b *catalog.Batch, refused error) (none materializer.WriteReceipt, err error) {
 	if b.IdempotencyKey == "" {
 		return none, refused
 	}
-	m, err := s.Materializer.Catalog().TableByID(materializer.SystemTokens).KeyMutation(materializer.Remove, []expr.Value{expr.TextOf("")})
+	m, err := s.Materializer.Catalog().TableByID(catalog.SystemTokens).KeyMutation(catalog.Remove, []expr.Value{expr.TextOf("")})
 	if err != nil {
 		return none, refused
 	}
-	m.Version, m.Miss = math.MaxInt64, materializer.Refuse
-	b.Mutations = []materializer.Mutation{m}
+	m.Version, m.Miss = math.MaxInt64, catalog.Refuse
+	b.Mutations = []catalog.Mutation{m}
 	if receipt, err := s.Writer.Write(ctx, b); err == nil || problem.Is(err, problem.IdempotencyMismatch) {
 		return receipt, err
 	}

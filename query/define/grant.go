@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -19,13 +19,13 @@ import (
 // Grant runs GRANT and REVOKE of privileges. Owners and administrators may.
 func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, st parse.Grant) (result.Summary, error) {
 	s := &statement{e, of, once}
-	if !st.Revoke && slices.Contains(st.Schemas, materializer.TopicNamespace) { // there may be no topic yet
+	if !st.Revoke && slices.Contains(st.Schemas, catalog.TopicNamespace) { // there may be no topic yet
 		if err := s.createTopicSchema(ctx); err != nil {
 			return result.Summary{}, err
 		}
 	}
 	var objects []rights.Object
-	sum, err := s.alter(ctx, func(c *materializer.Catalog) (all []materializer.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
 		if objects, err = s.grantable(c, st); err != nil {
 			return nil, err
 		}
@@ -58,7 +58,7 @@ func (e *Engine) Grant(ctx context.Context, of call.Statement, once write.Once, 
 
 // keptPrivileges warns if a role can still read or write through live queries or Kafka what a
 // REVOKE has just closed to its SQL statements.
-func keptPrivileges(c *materializer.Catalog, role string, on rights.Object, st parse.Grant) (warnings []string) {
+func keptPrivileges(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) (warnings []string) {
 	caller := &identity.Caller{Name: role}
 	if role == rights.Everybody {
 		caller.Name = ""
@@ -95,7 +95,7 @@ type privilege struct {
 
 // columnPrivileges looks up the columns of a statement in the table on. It also returns the union of
 // their privileges.
-func columnPrivileges(c *materializer.Catalog, on rights.Object, st parse.Grant) (all []privilege, union identity.Access, err error) {
+func columnPrivileges(c *catalog.Catalog, on rights.Object, st parse.Grant) (all []privilege, union identity.Access, err error) {
 	for _, column := range st.Columns {
 		t := c.TableByID(on.Table)
 		if t == nil {
@@ -118,7 +118,7 @@ func columnPrivileges(c *materializer.Catalog, on rights.Object, st parse.Grant)
 }
 
 // grant gives rights to a role.
-func (s *statement) grant(c *materializer.Catalog, role string, on rights.Object, st parse.Grant) (all []materializer.Mutation, err error) {
+func (s *statement) grant(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) (all []catalog.Mutation, err error) {
 	privileges, union, err := columnPrivileges(c, on, st)
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (s *statement) grant(c *materializer.Catalog, role string, on rights.Object
 }
 
 // grantable returns what the statement names, if the caller may grant rights on it.
-func (s *statement) grantable(c *materializer.Catalog, st parse.Grant) ([]rights.Object, error) {
+func (s *statement) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Object, error) {
 	var objects []rights.Object
 	for _, name := range st.Schemas {
 		if err := c.CheckNamespace(name); err != nil {
@@ -156,7 +156,7 @@ func (s *statement) grantable(c *materializer.Catalog, st parse.Grant) ([]rights
 		if slices.Contains(objects[:i], o) {
 			return nil, problem.New(problem.InvalidDefinition, "%s.%s is named twice", o.Schema, o.View)
 		}
-		if o.Schema == materializer.SystemNamespace {
+		if o.Schema == catalog.SystemNamespace {
 			return nil, problem.New(problem.Unsupported, "nobody is granted rights on the tables of the server").WithHint("GRANT monitor TO ... lets a role read them")
 		}
 		if err := c.RequireOwner(s.Caller, o); err != nil {
@@ -169,7 +169,7 @@ func (s *statement) grantable(c *materializer.Catalog, st parse.Grant) ([]rights
 // revoke takes rights from a role. As in PostgreSQL, a right that is revoked on a table is revoked on
 // its columns too, and ON ALL TABLES IN SCHEMA reaches the grants on single tables and views. Only
 // REVOKE ALL removes the role's rights.ColumnMarker.
-func (s *statement) revoke(c *materializer.Catalog, role string, on rights.Object, st parse.Grant) ([]materializer.Mutation, error) {
+func (s *statement) revoke(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) ([]catalog.Mutation, error) {
 	columns, union, err := columnPrivileges(c, on, st)
 	if err != nil {
 		return nil, err
@@ -198,7 +198,7 @@ func (s *statement) revoke(c *materializer.Catalog, role string, on rights.Objec
 // checkRevocable refuses to revoke rights on a table or on its columns that the role would keep
 // as the owner of the schema, or through a grant on the schema or on the table. The statement would
 // seem to have worked.
-func checkRevocable(c *materializer.Catalog, role string, on rights.Object, onTable, onColumns identity.Access) error {
+func checkRevocable(c *catalog.Catalog, role string, on rights.Object, onTable, onColumns identity.Access) error {
 	schema := rights.Object{Schema: on.Schema}
 	if g := c.Rights().GrantOf(role, schema); g != nil && on != schema && g.Access&identity.Own != 0 {
 		return problem.New(problem.Unsupported, "%s is the owner of schema %s and has all privileges in it", role, on.Schema).
@@ -223,7 +223,7 @@ func (e *Engine) GrantRole(ctx context.Context, of call.Statement, once write.On
 	if err := s.requireAdmin("grant roles"); err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *materializer.Catalog) (all []materializer.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
 		for _, role := range st.Roles {
 			for _, member := range st.Members {
 				if st.Revoke {

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -17,7 +17,7 @@ import (
 func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.Once, st parse.CreateIndex) (result.Summary, error) {
 	s := &statement{e, of, once}
 	exists := false
-	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, s.audited(func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	position, err := s.propose(ctx, s.once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, err := s.ownTable(c, st.Table)
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
@@ -39,7 +39,7 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 // DropIndex runs DROP INDEX.
 func (e *Engine) DropIndex(ctx context.Context, of call.Statement, once write.Once, st parse.DropIndex) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		namespace := s.NamespaceOf(st.Index)
 		t, ix := c.Index(namespace, st.Index.Name)
 		switch {

@@ -11,6 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/indexing"
 )
 
 // How much of a table one entry of the log adds to an index. Apply does it in one go, and other
@@ -38,7 +40,7 @@ type indexBuilder struct {
 
 func newIndexBuilder(e *Engine) *indexBuilder {
 	b := &indexBuilder{Engine: e, changed: make(chan struct{})}
-	e.Materializer.OnCatalogChange(func(*materializer.Catalog) {
+	e.Materializer.OnCatalogChange(func(*catalog.Catalog) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		close(b.changed)
@@ -85,7 +87,7 @@ func (b *indexBuilder) step(ctx context.Context) (ok bool) {
 }
 
 // unbuilt returns an index that readers cannot use yet, nil if there is none.
-func unbuilt(c *materializer.Catalog) (*materializer.Table, *materializer.Index) {
+func unbuilt(c *catalog.Catalog) (*catalog.Table, *catalog.Index) {
 	for _, t := range c.Unfinished() {
 		for _, ix := range t.Indexes {
 			if t.FilledBy == 0 && !ix.Ready {
@@ -98,7 +100,7 @@ func unbuilt(c *materializer.Catalog) (*materializer.Table, *materializer.Index)
 
 // build adds what is missing and opens the index to readers. It returns early, without error, if
 // the index is dropped.
-func (b *indexBuilder) build(ctx context.Context, t *materializer.Table, ix *materializer.Index) error {
+func (b *indexBuilder) build(ctx context.Context, t *catalog.Table, ix *catalog.Index) error {
 	for {
 		ranges, err := b.next(t, ix)
 		if err != nil {
@@ -107,7 +109,7 @@ func (b *indexBuilder) build(ctx context.Context, t *materializer.Table, ix *mat
 		if len(ranges) == 0 {
 			return b.finish(ctx, t, ix)
 		}
-		if _, err := b.Writer.Write(ctx, &materializer.Batch{Mutations: ranges}); err != nil {
+		if _, err := b.Writer.Write(ctx, &catalog.Batch{Mutations: ranges}); err != nil {
 			return fmt.Errorf("add rows: %w", err)
 		}
 	}
@@ -115,7 +117,7 @@ func (b *indexBuilder) build(ctx context.Context, t *materializer.Table, ix *mat
 
 // next returns the ranges that the next entry of the log adds, of as many partitions as fit: a
 // small table takes one entry. There are none if all are added or the index is gone.
-func (b *indexBuilder) next(t *materializer.Table, ix *materializer.Index) (ranges []materializer.Mutation, err error) {
+func (b *indexBuilder) next(t *catalog.Table, ix *catalog.Index) (ranges []catalog.Mutation, err error) {
 	v, err := b.Materializer.View()
 	if err != nil {
 		return nil, err
@@ -133,7 +135,7 @@ func (b *indexBuilder) next(t *materializer.Table, ix *materializer.Index) (rang
 		if progress.Done {
 			continue
 		}
-		r := materializer.IndexRange{Index: ix.ID, Partition: log.Partition{Table: t.ID, ID: log.PartitionID(p)}, From: progress.Next, Rows: progress.Rows}
+		r := indexing.Range{Index: ix.ID, Partition: log.Partition{Table: t.ID, ID: log.PartitionID(p)}, From: progress.Next, Rows: progress.Rows}
 		if err := room.fill(v, t, &r); err != nil {
 			return nil, err
 		}
@@ -149,7 +151,7 @@ func (b *indexBuilder) next(t *materializer.Table, ix *materializer.Index) (rang
 type entryRoom struct{ rows, bytes int }
 
 // fill extends r over the rows that there is room for. r.To stays nil if those are all.
-func (e *entryRoom) fill(v *materializer.View, t *materializer.Table, r *materializer.IndexRange) error {
+func (e *entryRoom) fill(v *materializer.View, t *catalog.Table, r *indexing.Range) error {
 	for row, err := range v.Keys(t, r.Partition.ID, r.From) {
 		if err != nil {
 			return err
@@ -165,7 +167,7 @@ func (e *entryRoom) fill(v *materializer.View, t *materializer.Table, r *materia
 }
 
 // finish marks the index as ready.
-func (b *indexBuilder) finish(ctx context.Context, t *materializer.Table, ix *materializer.Index) error {
+func (b *indexBuilder) finish(ctx context.Context, t *catalog.Table, ix *catalog.Index) error {
 	select {
 	case b.turn <- struct{}{}:
 		defer func() { <-b.turn }()
@@ -181,7 +183,7 @@ func (b *indexBuilder) finish(ctx context.Context, t *materializer.Table, ix *ma
 	if err != nil {
 		return err
 	}
-	_, err = b.Writer.Write(ctx, &materializer.Batch{Mutations: ms})
+	_, err = b.Writer.Write(ctx, &catalog.Batch{Mutations: ms})
 	return err
 }
 

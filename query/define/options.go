@@ -8,15 +8,15 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/size"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // setOption applies one option of WITH (...) to a definition.
-func (e *Engine) setOption(def *materializer.Table, o parse.Option) (err error) {
+func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 	switch o.Name {
 	case "type":
-		def.Kind = materializer.TableKind(strings.ToLower(o.Value))
+		def.Kind = catalog.TableKind(strings.ToLower(o.Value))
 	case "partitions":
 		if def.Partitions, err = strconv.Atoi(o.Value); err != nil || def.Partitions < 1 {
 			return invalidOption(o, "a number of at least 1")

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -18,7 +18,7 @@ func TestEveryRetentionLimitIsAnOption(t *testing.T) {
 	limits := reflect.TypeFor[limit.Retention]()
 	for i := range limits.NumField() {
 		name, _, _ := strings.Cut(limits.Field(i).Tag.Get("json"), ",")
-		var def materializer.Table
+		var def catalog.Table
 		if err := new(Engine).setOption(&def, parse.Option{Name: name, Value: unlimited}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -17,7 +17,7 @@ import (
 func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Once, st parse.SetOwner) (result.Summary, error) {
 	s := &statement{e, of, once}
 	owner := s.role(st.Owner)
-	return s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		on, err := s.ownedObject(c, st)
 		if st.IfExists && isUnknownTable(err) {
 			return nil, nil
@@ -48,7 +48,7 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 }
 
 // ownedObject finds what the statement is about, if it belongs to the caller.
-func (s *statement) ownedObject(c *materializer.Catalog, st parse.SetOwner) (rights.Object, error) {
+func (s *statement) ownedObject(c *catalog.Catalog, st parse.SetOwner) (rights.Object, error) {
 	on := rights.Object{Schema: st.Schema}
 	err := c.CheckNamespace(st.Schema)
 	if st.Schema == "" {
@@ -57,14 +57,14 @@ func (s *statement) ownedObject(c *materializer.Catalog, st parse.SetOwner) (rig
 	if err != nil {
 		return on, err
 	}
-	if on.Schema == materializer.SystemNamespace {
+	if on.Schema == catalog.SystemNamespace {
 		return on, problem.New(problem.Forbidden, "the schema %q belongs to the server", on.Schema)
 	}
 	return on, c.RequireOwner(s.Caller, on)
 }
 
 // mayOwn decides whether the caller may give something to a role.
-func (s *statement) mayOwn(c *materializer.Catalog, role string) error {
+func (s *statement) mayOwn(c *catalog.Catalog, role string) error {
 	if err := c.CheckRole(role); err != nil {
 		return err
 	}

@@ -3,7 +3,7 @@ package define
 import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -45,7 +45,7 @@ func (s *statement) owner() (string, error) {
 }
 
 // ownedByCaller adds to mutations that create something those that make the caller its owner.
-func (s *statement) ownedByCaller(c *materializer.Catalog, o rights.Object, create []materializer.Mutation) ([]materializer.Mutation, error) {
+func (s *statement) ownedByCaller(c *catalog.Catalog, o rights.Object, create []catalog.Mutation) ([]catalog.Mutation, error) {
 	owner, err := s.owner()
 	if err != nil {
 		return nil, err
@@ -56,8 +56,8 @@ func (s *statement) ownedByCaller(c *materializer.Catalog, o rights.Object, crea
 
 // mayReadAs decides whether the caller may make a view that reads with the rights of a role: who owns
 // the schema alone, or has a token for a part of what a user may do, would see more than it may.
-func (s *statement) mayReadAs(c *materializer.Catalog, owner string) error {
-	as := c.ViewOwner(&materializer.StoredView{Owner: owner})
+func (s *statement) mayReadAs(c *catalog.Catalog, owner string) error {
+	as := c.ViewOwner(&catalog.StoredView{Owner: owner})
 	if s.Caller.Admin || !as.Admin && c.Rights().IsMember(&s.Caller, owner) {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (s *statement) mayReadAs(c *materializer.Catalog, owner string) error {
 }
 
 // object finds the table or view that a name stands for.
-func (s *statement) object(c *materializer.Catalog, name parse.TableName) (rights.Object, error) {
+func (s *statement) object(c *catalog.Catalog, name parse.TableName) (rights.Object, error) {
 	namespace := s.NamespaceOf(name)
 	if v := c.StoredView(namespace, name.Name); v != nil {
 		return v.Object(), nil
@@ -79,7 +79,7 @@ func (s *statement) object(c *materializer.Catalog, name parse.TableName) (right
 }
 
 // ownTable returns a table if the caller owns it.
-func (s *statement) ownTable(c *materializer.Catalog, name parse.TableName) (*materializer.Table, error) {
+func (s *statement) ownTable(c *catalog.Catalog, name parse.TableName) (*catalog.Table, error) {
 	t, err := c.Table(s.NamespaceOf(name), name.Name)
 	if err != nil {
 		return nil, err
@@ -88,6 +88,6 @@ func (s *statement) ownTable(c *materializer.Catalog, name parse.TableName) (*ma
 }
 
 // mayCreateIn returns an error if the caller may not create tables and views in a schema.
-func (s *statement) mayCreateIn(c *materializer.Catalog, schema string) error {
+func (s *statement) mayCreateIn(c *catalog.Catalog, schema string) error {
 	return c.RequireOnSchema(s.Caller, identity.Create, schema)
 }

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -20,7 +20,7 @@ import (
 // CreatePolicy runs CREATE POLICY.
 func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write.Once, st parse.CreatePolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, err := s.owned(c, st.Table)
 		if err != nil {
 			return nil, err
@@ -28,7 +28,7 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 		if policyOf(c, t, st.Name) != nil {
 			return nil, problem.New(problem.DuplicatePolicy, "policy %q for table %q already exists", st.Name, t.Name)
 		}
-		return s.statePolicy(c, materializer.Insert, &rights.Policy{
+		return s.statePolicy(c, catalog.Insert, &rights.Policy{
 			Table: t.ID, Name: st.Name, Restrictive: st.Restrictive, For: st.For, To: s.roles(st.To), Using: st.Using.Of(s.Text), Check: st.Check.Of(s.Text),
 			Schema: s.Namespace,
 		}, st.Using, st.Check)
@@ -38,7 +38,7 @@ func (e *Engine) CreatePolicy(ctx context.Context, of call.Statement, once write
 // AlterPolicy runs ALTER POLICY.
 func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.Once, st parse.AlterPolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, old, err := s.policy(c, st.Table, st.Name)
 		if err != nil {
 			return nil, err
@@ -53,7 +53,7 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 			if err != nil {
 				return nil, err
 			}
-			ms, err := s.putPolicy(c, materializer.Insert, &p, parse.Part{}, parse.Part{})
+			ms, err := s.putPolicy(c, catalog.Insert, &p, parse.Part{}, parse.Part{})
 			return append(ms, gone), err
 		}
 		if st.HasTo {
@@ -66,16 +66,16 @@ func (e *Engine) AlterPolicy(ctx context.Context, of call.Statement, once write.
 			p.Check = st.Check.Of(s.Text)
 		}
 		if st.Using.Empty() && st.Check.Empty() {
-			return s.putPolicy(c, materializer.Upsert, &p, st.Using, st.Check)
+			return s.putPolicy(c, catalog.Upsert, &p, st.Using, st.Check)
 		}
-		return s.statePolicy(c, materializer.Upsert, &p, st.Using, st.Check)
+		return s.statePolicy(c, catalog.Upsert, &p, st.Using, st.Check)
 	})
 }
 
 // DropPolicy runs DROP POLICY.
 func (e *Engine) DropPolicy(ctx context.Context, of call.Statement, once write.Once, st parse.DropPolicy) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, p, err := s.policy(c, st.Table, st.Name)
 		if st.IfExists && (isUnknownTable(err) || problem.Is(err, problem.UnknownPolicy)) {
 			return nil, nil
@@ -94,12 +94,12 @@ func (e *Engine) DropPolicy(ctx context.Context, of call.Statement, once write.O
 
 // secure returns the mutations that enable row security on t, unless it was disabled, so that it
 // outlasts the last policy. since is the table's PoliciesSince after them.
-func (s *statement) secure(c *materializer.Catalog, t *materializer.Table) (ms []materializer.Mutation, since int64, err error) {
+func (s *statement) secure(c *catalog.Catalog, t *catalog.Table) (ms []catalog.Mutation, since int64, err error) {
 	if t.PoliciesSince != 0 {
 		return nil, t.PoliciesSince, nil
 	}
 	next := t.Alter().Table()
-	next.RowSecurity = cmp.Or(t.RowSecurity, materializer.RowSecurityEnabled)
+	next.RowSecurity = cmp.Or(t.RowSecurity, catalog.RowSecurityEnabled)
 	next.PoliciesSince = max(s.Now, 1)
 	for _, p := range c.Rights().Policies(t.ID) { // the clock may have gone back
 		next.PoliciesSince = max(next.PoliciesSince, p.Created+1)
@@ -109,7 +109,7 @@ func (s *statement) secure(c *materializer.Catalog, t *materializer.Table) (ms [
 }
 
 // statePolicy is putPolicy for a policy that gets new conditions.
-func (s *statement) statePolicy(c *materializer.Catalog, op materializer.MutationOp, p *rights.Policy, using, check parse.Part) ([]materializer.Mutation, error) {
+func (s *statement) statePolicy(c *catalog.Catalog, op catalog.MutationOp, p *rights.Policy, using, check parse.Part) ([]catalog.Mutation, error) {
 	ms, since, err := s.secure(c, c.TableByID(p.Table))
 	if err != nil {
 		return nil, err
@@ -123,9 +123,9 @@ func (s *statement) statePolicy(c *materializer.Catalog, op materializer.Mutatio
 }
 
 // owned finds a table whose policies the caller may change.
-func (s *statement) owned(c *materializer.Catalog, name parse.TableName) (*materializer.Table, error) {
+func (s *statement) owned(c *catalog.Catalog, name parse.TableName) (*catalog.Table, error) {
 	t, err := c.Table(s.NamespaceOf(name), name.Name)
-	if err == nil && t.ID < materializer.FirstUserTable {
+	if err == nil && t.ID < catalog.FirstUserTable {
 		err = problem.New(problem.Forbidden, "%s belongs to the server", t.QualifiedName())
 	}
 	if err == nil {
@@ -134,7 +134,7 @@ func (s *statement) owned(c *materializer.Catalog, name parse.TableName) (*mater
 	return t, call.At(err, name.Position)
 }
 
-func (s *statement) policy(c *materializer.Catalog, table parse.TableName, name string) (*materializer.Table, *rights.Policy, error) {
+func (s *statement) policy(c *catalog.Catalog, table parse.TableName, name string) (*catalog.Table, *rights.Policy, error) {
 	t, err := s.owned(c, table)
 	if err != nil {
 		return nil, nil, err
@@ -146,7 +146,7 @@ func (s *statement) policy(c *materializer.Catalog, table parse.TableName, name 
 	return t, p, nil
 }
 
-func policyOf(c *materializer.Catalog, t *materializer.Table, name string) *rights.Policy {
+func policyOf(c *catalog.Catalog, t *catalog.Table, name string) *rights.Policy {
 	all := c.Rights().Policies(t.ID)
 	if i := slices.IndexFunc(all, func(p *rights.Policy) bool { return p.Name == name }); i >= 0 {
 		return all[i]
@@ -156,7 +156,7 @@ func policyOf(c *materializer.Catalog, t *materializer.Table, name string) *righ
 
 // putPolicy checks a policy and returns the mutation that stores it. using and check are the parts
 // of the statement that its conditions stand in.
-func (s *statement) putPolicy(c *materializer.Catalog, op materializer.MutationOp, p *rights.Policy, using, check parse.Part) ([]materializer.Mutation, error) {
+func (s *statement) putPolicy(c *catalog.Catalog, op catalog.MutationOp, p *rights.Policy, using, check parse.Part) ([]catalog.Mutation, error) {
 	for _, role := range p.To {
 		if !c.Rights().Exists(role) {
 			return nil, problem.New(problem.UnknownRole, "role %q does not exist", role)
@@ -180,11 +180,11 @@ func (s *statement) putPolicy(c *materializer.Catalog, op materializer.MutationO
 	if err != nil {
 		return nil, err
 	}
-	m, err := c.TableByID(materializer.SystemPolicies).RowMutation(op, row)
-	return []materializer.Mutation{m}, err
+	m, err := c.TableByID(catalog.SystemPolicies).RowMutation(op, row)
+	return []catalog.Mutation{m}, err
 }
 
-func dropPolicyRow(c *materializer.Catalog, p *rights.Policy) (materializer.Mutation, error) {
-	return c.TableByID(materializer.SystemPolicies).
-		KeyMutation(materializer.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.TextOf(p.Name)})
+func dropPolicyRow(c *catalog.Catalog, p *rights.Policy) (catalog.Mutation, error) {
+	return c.TableByID(catalog.SystemPolicies).
+		KeyMutation(catalog.Remove, []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table)), expr.TextOf(p.Name)})
 }

@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -29,7 +29,7 @@ const unguardTimeout = 10 * time.Second
 
 // guarded is a constraint of the altered table, and its condition over the unaltered one.
 type guarded struct {
-	materializer.Constraint
+	catalog.Constraint
 	unaltered []byte
 }
 
@@ -43,13 +43,13 @@ type proofs struct {
 }
 
 // owns reports whether the statement has added a guard.
-func (p *proofs) owns(g *materializer.Guard) bool {
+func (p *proofs) owns(g *catalog.Guard) bool {
 	return g.Node == p.Log.Node() && g.Statement == p.id
 }
 
 // settle marks the named constraints of an alteration of t as proven. It returns errUnproven if the
 // existing rows have not been checked yet.
-func (p *proofs) settle(t *materializer.Table, a *materializer.Alteration, names []string) error {
+func (p *proofs) settle(t *catalog.Table, a *catalog.Alteration, names []string) error {
 	var all []guarded
 	for _, name := range names {
 		c, err := a.FindCheck(name)
@@ -80,16 +80,16 @@ func (p *proofs) settle(t *materializer.Table, a *materializer.Alteration, names
 }
 
 // enforces reports whether a constraint of t or a guard of the statement has the condition of g.
-func (p *proofs) enforces(t *materializer.Table, g guarded) bool {
-	return slices.ContainsFunc(t.Checks, func(k materializer.Constraint) bool {
+func (p *proofs) enforces(t *catalog.Table, g guarded) bool {
+	return slices.ContainsFunc(t.Checks, func(k catalog.Constraint) bool {
 		return bytes.Equal(k.Expr, g.unaltered) && (k.Guard == nil || p.owns(k.Guard))
 	})
 }
 
 // prove adds the guards, and returns an error if an existing row breaks one of them.
 func (p *proofs) prove(ctx context.Context) error {
-	var t *materializer.Table
-	_, err := p.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	var t *catalog.Table
+	_, err := p.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		if t = c.TableByID(p.table); t == nil {
 			return nil, problem.New(problem.UnknownTable, "the table was dropped while it was being altered")
 		}
@@ -99,7 +99,7 @@ func (p *proofs) prove(ctx context.Context) error {
 		return err
 	}
 	for _, w := range p.wanted {
-		c := materializer.Constraint{Expr: w.unaltered}
+		c := catalog.Constraint{Expr: w.unaltered}
 		if bytes.Equal(w.unaltered, w.Expr) {
 			c.NotNull = w.NotNull // which is found faster
 		}
@@ -116,14 +116,14 @@ func (p *proofs) prove(ctx context.Context) error {
 }
 
 // guard returns the mutations that give t the guards that it lacks.
-func (p *proofs) guard(c *materializer.Catalog, t *materializer.Table) ([]materializer.Mutation, error) {
+func (p *proofs) guard(c *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation, error) {
 	a := t.Alter()
 	for i, w := range p.wanted {
 		if p.enforces(a.Table(), w) {
 			continue
 		}
-		guard := &materializer.Guard{Node: p.Log.Node(), Statement: p.id, Name: w.Name, NotNull: w.NotNull}
-		if err := a.AddCheck(materializer.Constraint{Name: p.id + strconv.Itoa(i), Expr: w.unaltered, Unproven: true, Guard: guard}); err != nil {
+		guard := &catalog.Guard{Node: p.Log.Node(), Statement: p.id, Name: w.Name, NotNull: w.NotNull}
+		if err := a.AddCheck(catalog.Constraint{Name: p.id + strconv.Itoa(i), Expr: w.unaltered, Unproven: true, Guard: guard}); err != nil {
 			return nil, err
 		}
 	}
@@ -135,7 +135,7 @@ func (p *proofs) guard(c *materializer.Catalog, t *materializer.Table) ([]materi
 func (p *proofs) unguard(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unguardTimeout)
 	defer cancel()
-	_, _ = p.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	_, _ = p.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t := c.TableByID(p.table)
 		if t == nil {
 			return nil, nil
@@ -145,7 +145,7 @@ func (p *proofs) unguard(ctx context.Context) {
 }
 
 // dropGuards returns the mutations that remove unwanted guards of t, none if it has none.
-func dropGuards(c *materializer.Catalog, t *materializer.Table, unwanted func(*materializer.Guard) bool, now int64) ([]materializer.Mutation, error) {
+func dropGuards(c *catalog.Catalog, t *catalog.Table, unwanted func(*catalog.Guard) bool, now int64) ([]catalog.Mutation, error) {
 	a := t.Alter()
 	if !a.DropGuards(unwanted) {
 		return nil, nil
@@ -154,7 +154,7 @@ func dropGuards(c *materializer.Catalog, t *materializer.Table, unwanted func(*m
 }
 
 // brokenBy returns the error for existing rows that break a constraint.
-func brokenBy(t *materializer.Table, c materializer.Constraint) error {
+func brokenBy(t *catalog.Table, c catalog.Constraint) error {
 	if c.NotNull != "" {
 		return problem.New(problem.NotNull, "column %q of %s holds NULL in rows that exist", c.NotNull, t.QualifiedName())
 	}

@@ -8,8 +8,9 @@ import (
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -33,7 +34,7 @@ func (e *Engine) CreateRole(ctx context.Context, of call.Statement, once write.O
 		return result.Summary{}, err
 	}
 	var warnings []string
-	sum, err := s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		if st.IfNotExists && c.Rights().Exists(st.Name) {
 			return nil, nil
 		}
@@ -58,7 +59,7 @@ func (e *Engine) CreateRole(ctx context.Context, of call.Statement, once write.O
 
 // checkInheritedRows concerns the rows that a user of an identity provider has under the name of a
 // new role. A new user gets them, with a warning. Any other role would only lock their owner out.
-func (s *statement) checkInheritedRows(c *materializer.Catalog, r *rights.Role) (warnings []string, err error) {
+func (s *statement) checkInheritedRows(c *catalog.Catalog, r *rights.Role) (warnings []string, err error) {
 	t, err := s.tableWithRowsOf(c, r.Name)
 	switch {
 	case t == nil:
@@ -71,8 +72,8 @@ func (s *statement) checkInheritedRows(c *materializer.Catalog, r *rights.Role) 
 }
 
 // join returns a function that adds mutations to all.
-func join(all []materializer.Mutation) func([]materializer.Mutation, error) ([]materializer.Mutation, error) {
-	return func(more []materializer.Mutation, err error) ([]materializer.Mutation, error) {
+func join(all []catalog.Mutation) func([]catalog.Mutation, error) ([]catalog.Mutation, error) {
+	return func(more []catalog.Mutation, err error) ([]catalog.Mutation, error) {
 		return append(all, more...), err
 	}
 }
@@ -89,7 +90,7 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 	if err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *materializer.Catalog) (all []materializer.Mutation, err error) {
+	return s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
 		if name == rights.Root && onlyPassword(st.Options) {
 			return c.SetPassword(name, password)
 		}
@@ -185,7 +186,7 @@ func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Onc
 	if err := s.requireAdmin("drop roles"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.drop(ctx, func(c *materializer.Catalog) (all []materializer.Mutation, err error) {
+	return s.drop(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
 		for _, name := range st.Names {
 			if st.IfExists && !c.Rights().Exists(name) {
 				continue
@@ -206,7 +207,7 @@ func (e *Engine) DropRole(ctx context.Context, of call.Statement, once write.Onc
 
 // leave returns the mutations that remove the live queries of a user who is dropped. It refuses to
 // leave rows behind in user tables: the next user of that name would have them.
-func (s *statement) leave(c *materializer.Catalog, user string) ([]materializer.Mutation, error) {
+func (s *statement) leave(c *catalog.Catalog, user string) ([]catalog.Mutation, error) {
 	t, err := s.tableWithRowsOf(c, user)
 	if err != nil {
 		return nil, err
@@ -214,10 +215,10 @@ func (s *statement) leave(c *materializer.Catalog, user string) ([]materializer.
 	if t != nil {
 		return nil, problem.New(problem.DependentObjects, "role %q cannot be dropped: it has rows in %s", user, t.QualifiedName()).
 			WithHint("DELETE FROM %s WHERE %s = %s removes them; ALTER ROLE ... NOLOGIN keeps them and lets nobody in",
-				t.QualifiedName(), materializer.UserColumn, expr.SQL(expr.Literal{Value: expr.TextOf(user)}))
+				t.QualifiedName(), catalog.UserColumn, expr.SQL(expr.Literal{Value: expr.TextOf(user)}))
 	}
 	const owner = 3
-	ids, err := s.liveQueries(func(row materializer.Row) bool { return row.Column(owner).Str() == user })
+	ids, err := s.liveQueries(func(row row.Row) bool { return row.Column(owner).Str() == user })
 	if err != nil {
 		return nil, err
 	}
@@ -225,14 +226,14 @@ func (s *statement) leave(c *materializer.Catalog, user string) ([]materializer.
 }
 
 // tableWithRowsOf returns a user table in which a user has rows, nil if there is none.
-func (s *statement) tableWithRowsOf(c *materializer.Catalog, user string) (*materializer.Table, error) {
+func (s *statement) tableWithRowsOf(c *catalog.Catalog, user string) (*catalog.Table, error) {
 	v, err := s.Materializer.View()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
 	for _, t := range c.Tables() {
-		if t.Kind != materializer.User {
+		if t.Kind != catalog.User {
 			continue
 		}
 		for _, err := range access.To(predicate.Of(t, nil, user), nil).Rows(v, false) {

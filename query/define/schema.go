@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -21,7 +21,7 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 	if err := s.requireAdmin("create schemas"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		if st.IfNotExists && c.HasNamespace(st.Name) {
 			return nil, nil
 		}
@@ -39,7 +39,7 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 // DropSchema runs DROP SCHEMA.
 func (e *Engine) DropSchema(ctx context.Context, of call.Statement, once write.Once, st parse.DropSchema) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		if st.IfExists && !c.HasNamespace(st.Name) {
 			return nil, nil
 		}
@@ -54,8 +54,8 @@ func (e *Engine) DropSchema(ctx context.Context, of call.Statement, once write.O
 }
 
 // checkPoliciesOn returns an error if policies in other schemas read tables of one that is dropped.
-func checkPoliciesOn(c *materializer.Catalog, schema string) error {
-	var tables []*materializer.Table
+func checkPoliciesOn(c *catalog.Catalog, schema string) error {
+	var tables []*catalog.Table
 	var dropped []log.TableID
 	for _, t := range c.AllTables() {
 		if t.Namespace == schema {

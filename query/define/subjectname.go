@@ -8,15 +8,15 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // subjectAliases returns the other names that the schema registry accepts for the subjects of t.
 // They hide the versions that were stored under them before t had its name.
-func subjectAliases(t *materializer.Table) []string {
+func subjectAliases(t *catalog.Table) []string {
 	topics := []string{t.QualifiedName() + ".avro"}
-	if t.Namespace == materializer.DefaultNamespace || t.Namespace == materializer.TopicNamespace {
+	if t.Namespace == catalog.DefaultNamespace || t.Namespace == catalog.TopicNamespace {
 		topics = append(topics, t.Name, t.Name+".avro", t.Name+".protobuf", t.Name+".jsonschema")
 	}
 	var aliases []string
@@ -28,8 +28,8 @@ func subjectAliases(t *materializer.Table) []string {
 
 // checkSubjects refuses the name of a new or renamed table if it would hide a version that a schema
 // in the registry refers to. Clients would resolve that reference to the table's schema.
-func (s *statement) checkSubjects(ctx context.Context, t *materializer.Table) error {
-	if s.Log.End(log.Partition{Table: materializer.SystemSchemas}) == 0 {
+func (s *statement) checkSubjects(ctx context.Context, t *catalog.Table) error {
+	if s.Log.End(log.Partition{Table: catalog.SystemSchemas}) == 0 {
 		return nil
 	}
 	if _, err := s.Log.Barrier(ctx); err != nil { // another node may have acknowledged a reference
@@ -41,7 +41,7 @@ func (s *statement) checkSubjects(ctx context.Context, t *materializer.Table) er
 	}
 	defer v.Close()
 	aliases := subjectAliases(t)
-	for row, err := range v.Scan(v.Catalog().TableByID(materializer.SystemSchemas), 0, storage.Range{}) {
+	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemSchemas), 0, storage.Range{}) {
 		if err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (s *statement) checkSubjects(ctx context.Context, t *materializer.Table) er
 	return nil
 }
 
-func hiddenSubject(t *materializer.Table, subject string, referrer int64) error {
+func hiddenSubject(t *catalog.Table, subject string, referrer int64) error {
 	return problem.New(problem.DependentObjects,
 		"table %s would hide the subject %q of the schema registry, which the schema with id %d refers to",
 		t.QualifiedName(), subject, referrer).

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/leader"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // sweeper removes what statements have left behind: the hidden tables that CREATE TABLE AS fills,
@@ -26,7 +26,7 @@ type sweeper struct {
 
 func newSweeper(e *Engine) *sweeper {
 	u := &sweeper{Engine: e, wakeup: make(chan struct{}, 1), running: map[string]bool{}}
-	e.Materializer.OnCatalogChange(func(*materializer.Catalog) { u.wake() })
+	e.Materializer.OnCatalogChange(func(*catalog.Catalog) { u.wake() })
 	u.wake() // a crash may have left some
 	// The loop has no Leads: every node cleans up after its own statements. See ended.
 	loop := leader.Loop{Await: leader.Receive(u.wakeup), Step: u.step}
@@ -93,11 +93,11 @@ func (u *sweeper) drop(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b := &materializer.Batch{Caller: identity.Root.Name, Propose: log.ProposeOptions{FreesSpace: true}}
+	b := &catalog.Batch{Caller: identity.Root.Name, Propose: log.ProposeOptions{FreesSpace: true}}
 	for _, t := range unfinished {
-		var ms []materializer.Mutation
+		var ms []catalog.Mutation
 		if t.FilledBy == 0 {
-			ms, err = dropGuards(c, t, func(g *materializer.Guard) bool { return ended(g.Node, g.Statement) }, clock.Micros(u.Clock))
+			ms, err = dropGuards(c, t, func(g *catalog.Guard) bool { return ended(g.Node, g.Statement) }, clock.Micros(u.Clock))
 		} else if ended(t.FilledBy, t.Name) {
 			ms, err = c.DropTable(t)
 		}

@@ -7,7 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -21,7 +22,7 @@ func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.
 	if err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) {
 			return nil, nil
 		}
@@ -32,15 +33,15 @@ func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.
 }
 
 // warningsOf returns what a definition probably does not do as its author expects.
-func warningsOf(def *materializer.Table) []string {
-	if def.Kind != materializer.Stream || len(def.Schema().Key) == 0 {
+func warningsOf(def *catalog.Table) []string {
+	if def.Kind != catalog.Stream || len(def.Schema().Key) == 0 {
 		return nil
 	}
 	return []string{"the primary key of the stream " + def.QualifiedName() + " is not unique: it only chooses the partition of a row"}
 }
 
 // create makes the mutations that create a table, which belongs to the caller.
-func (s *statement) create(ctx context.Context, c *materializer.Catalog, def *materializer.Table, name parse.TableName) ([]materializer.Mutation, error) {
+func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog.Table, name parse.TableName) ([]catalog.Mutation, error) {
 	if err := s.mayCreateIn(c, def.Namespace); err != nil {
 		return nil, err
 	}
@@ -60,9 +61,9 @@ func (s *statement) create(ctx context.Context, c *materializer.Catalog, def *ma
 }
 
 // definition makes a table's definition of a CREATE TABLE.
-func (s *statement) definition(st parse.CreateTable) (*materializer.Table, error) {
-	def := &materializer.Table{
-		Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name, Kind: materializer.Shared, Partitions: s.Partitions,
+func (s *statement) definition(st parse.CreateTable) (*catalog.Table, error) {
+	def := &catalog.Table{
+		Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name, Kind: catalog.Shared, Partitions: s.Partitions,
 	}
 	for _, o := range st.Options {
 		if err := s.setOption(def, o); err != nil {
@@ -73,13 +74,13 @@ func (s *statement) definition(st parse.CreateTable) (*materializer.Table, error
 	if err != nil {
 		return nil, err
 	}
-	if def.Kind == materializer.User {
-		schema = materializer.WithUserColumn(schema)
+	if def.Kind == catalog.User {
+		schema = catalog.WithUserColumn(schema)
 	}
 	for i, name := range def.Options.PartitionBy {
 		def.Options.PartitionBy[i] = schema.Spelling(name)
 	}
-	def.Versions = []*materializer.Schema{schema}
+	def.Versions = []*row.Schema{schema}
 	a := def.Alter()
 	for _, check := range st.Checks {
 		c, err := s.constraint(def, schema, check)
@@ -96,8 +97,8 @@ func (s *statement) definition(st parse.CreateTable) (*materializer.Table, error
 	return a.Table(), nil
 }
 
-func (s *statement) schema(st parse.CreateTable) (*materializer.Schema, error) {
-	schema := &materializer.Schema{Version: 1}
+func (s *statement) schema(st parse.CreateTable) (*row.Schema, error) {
+	schema := &row.Schema{Version: 1}
 	for i, c := range st.Columns {
 		if slices.ContainsFunc(st.Columns[:i], func(o parse.ColumnDef) bool { return strings.EqualFold(o.Name, c.Name) }) {
 			return nil, problem.New(problem.DuplicateColumn, "column %q appears twice", c.Name).At(c.Position)
@@ -106,7 +107,7 @@ func (s *statement) schema(st parse.CreateTable) (*materializer.Schema, error) {
 		if err != nil {
 			return nil, call.At(err, c.Position)
 		}
-		schema.Columns = append(schema.Columns, materializer.Column{
+		schema.Columns = append(schema.Columns, row.Column{
 			ID: uint32(i + 1), Name: c.Name, Type: c.Type, NotNull: c.NotNull, Default: def,
 		})
 	}
@@ -122,7 +123,7 @@ func (s *statement) schema(st parse.CreateTable) (*materializer.Schema, error) {
 
 // columnDefault reads a DEFAULT: a constant expression, or one of the functions that the proposer
 // calls for each row.
-func (s *statement) columnDefault(c parse.ColumnDef) (*materializer.Default, error) {
+func (s *statement) columnDefault(c parse.ColumnDef) (*row.Default, error) {
 	if c.Default == nil {
 		return nil, nil //nolint:nilnil // no default is not an error
 	}
@@ -147,12 +148,12 @@ func (s *statement) columnDefault(c parse.ColumnDef) (*materializer.Default, err
 	if v.IsNull() {
 		return nil, nil //nolint:nilnil // DEFAULT NULL is none
 	}
-	return &materializer.Default{Literal: expr.AppendValue(nil, v)}, nil
+	return &row.Default{Literal: expr.AppendValue(nil, v)}, nil
 }
 
 // functionDefault returns the default of a column if it is a function, else nil. A function of the
 // caller may be cast to the type of the column: jwt('tenant')::UUID.
-func functionDefault(c parse.ColumnDef) *materializer.Default {
+func functionDefault(c parse.ColumnDef) *row.Default {
 	n := c.Default
 	cast, isCast := n.(expr.Cast)
 	if isCast && !cast.Try && cast.Type.Equal(c.Type.Plain()) {
@@ -165,10 +166,10 @@ func functionDefault(c parse.ColumnDef) *materializer.Default {
 	switch f := expr.DefaultFunction(call.Name); {
 	case f == expr.ClaimFunction && len(call.Args) == 1:
 		if path, err := expr.Constant(call.Args[0]); err == nil && path.Kind() == expr.Text {
-			return &materializer.Default{Func: f, Claim: path.Str()}
+			return &row.Default{Func: f, Claim: path.Str()}
 		}
 	case f != "" && f != expr.ClaimFunction && len(call.Args) == 0:
-		return &materializer.Default{Func: f}
+		return &row.Default{Func: f}
 	}
 	return nil
 }

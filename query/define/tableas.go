@@ -7,7 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
@@ -22,24 +23,24 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 	if err := s.mayCreateIn(s.Materializer.Catalog(), s.NamespaceOf(st.Table.Table)); err != nil {
 		return result.Summary{}, err
 	}
-	catalog, none := s.Materializer.Catalog(), result.Summary{Position: s.Log.Position()}
-	if st.Table.IfNotExists && catalog.HasTable(s.NamespaceOf(st.Table.Table), st.Table.Table.Name) {
+	cat, none := s.Materializer.Catalog(), result.Summary{Position: s.Log.Position()}
+	if st.Table.IfNotExists && cat.HasTable(s.NamespaceOf(st.Table.Table), st.Table.Table.Name) {
 		return none, nil
 	}
-	if err := s.columnsAs(ctx, catalog, &st); err != nil {
+	if err := s.columnsAs(ctx, cat, &st); err != nil {
 		return none, err
 	}
 	def, err := s.definition(st.Table)
 	if err != nil {
 		return none, err
 	}
-	if len(st.Table.Key) == 0 && def.Kind != materializer.Stream {
+	if len(st.Table.Key) == 0 && def.Kind != catalog.Stream {
 		return none, problem.New(problem.InvalidDefinition, "table %s has no primary key", def.Name).At(st.Table.Table.Position).
 			WithHint("write CREATE TABLE %s (PRIMARY KEY (...)) AS ..., or WITH (type = 'stream') for an append-only table", def.Name)
 	}
 	var sum result.Summary
 	if st.Empty {
-		sum, err = s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+		sum, err = s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 			return s.create(ctx, c, def, st.Table.Table)
 		})
 	} else {
@@ -51,11 +52,11 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 
 // fill makes the table unseen, inserts the rows of the query in steps, and shows it. It takes no
 // idempotency key: a second request finds the table or begins again.
-func (s *statement) fill(ctx context.Context, def *materializer.Table, st parse.CreateTableAs) (sum result.Summary, err error) {
+func (s *statement) fill(ctx context.Context, def *catalog.Table, st parse.CreateTableAs) (sum result.Summary, err error) {
 	name := s.sweeper.begin()
 	defer s.sweeper.end(name)
-	var t *materializer.Table
-	_, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *materializer.Catalog) (all []materializer.Mutation, err error) {
+	var t *catalog.Table
+	_, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
 		if err := s.mayCreateIn(c, def.Namespace); err != nil {
 			return nil, err
 		}
@@ -77,7 +78,7 @@ func (s *statement) fill(ctx context.Context, def *materializer.Table, st parse.
 	if sum, err = s.Writes.Fill(ctx, s.Statement, t, parse.Insert{Table: st.Table.Table, Select: st.Query}); err != nil {
 		return sum, asNamed(err, t, def)
 	}
-	sum.Position, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, s.audited(func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	sum.Position, err = s.propose(ctx, write.Once{}, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		if c.TableByID(t.ID) == nil {
 			return nil, problem.New(problem.UnknownNamespace, "schema %q was dropped meanwhile", def.Namespace)
 		}
@@ -88,7 +89,7 @@ func (s *statement) fill(ctx context.Context, def *materializer.Table, st parse.
 }
 
 // asNamed rewords a problem with a table that is still unseen. None of its rows are kept.
-func asNamed(err error, unseen, def *materializer.Table) error {
+func asNamed(err error, unseen, def *catalog.Table) error {
 	p := problem.As(err)
 	if p == nil {
 		return err
@@ -99,7 +100,7 @@ func asNamed(err error, unseen, def *materializer.Table) error {
 }
 
 // columnsAs gives the table the columns that the query returns.
-func (s *statement) columnsAs(ctx context.Context, c *materializer.Catalog, st *parse.CreateTableAs) error {
+func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse.CreateTableAs) error {
 	text := st.Query.Of(s.Text)
 	plan, err := s.Reads.Plan(ctx, s.Call, c, parse.Select{Text: text})
 	if err != nil {
@@ -156,7 +157,7 @@ func keepLengths(columns []parse.ColumnDef, plan *read.Plan) {
 
 // typesOf returns the declared types of the columns that an item of a select list stands for; that
 // of an expression is the zero Type.
-func typesOf(item parse.SelectItem, schema *materializer.Schema) []expr.Type {
+func typesOf(item parse.SelectItem, schema *row.Schema) []expr.Type {
 	if !item.Star {
 		if c, ok := item.Expr.(expr.Column); ok {
 			if place, ok := schema.Column(c.Name); ok {

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -30,7 +30,7 @@ func (e *Engine) CreateToken(ctx context.Context, of call.Statement, once write.
 	if err := s.setToken(token, st.Options); err != nil {
 		return t, sum, err
 	}
-	receipt, err := s.write(ctx, once, log.ProposeOptions{}, s.audited(func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	receipt, err := s.write(ctx, once, log.ProposeOptions{}, s.audited(func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		if err := s.mayMakeToken(c, token.Owner); err != nil {
 			return nil, err
 		}
@@ -63,7 +63,7 @@ func (e *Engine) CreateToken(ctx context.Context, of call.Statement, once write.
 
 // mayMakeToken decides who may make a token for a user. A token that is limited, or ends, or was
 // given to somebody else, makes no token that is not.
-func (s *statement) mayMakeToken(c *materializer.Catalog, owner string) error {
+func (s *statement) mayMakeToken(c *catalog.Catalog, owner string) error {
 	r := c.Rights().Role(owner)
 	if r == nil {
 		return c.CheckRole(owner)
@@ -124,7 +124,7 @@ func (e *Engine) DropToken(ctx context.Context, of call.Statement, once write.On
 		return result.Summary{}, problem.New(problem.InvalidValue, "a token is revoked by its id, not by its whole text").
 			WithHint("the id of this token is %s", id)
 	}
-	return s.drop(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t := c.Rights().Token(st.ID)
 		if t != nil && !s.Caller.Admin && (s.Caller.Login.Foreign || t.Owner != s.Caller.Name) {
 			t = nil // as if there were none
@@ -147,7 +147,7 @@ func (e *Engine) RotateTokenKey(ctx context.Context, of call.Statement, once wri
 	if err := s.requireAdmin("change the key of tokens"); err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(*materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.alter(ctx, func(*catalog.Catalog) ([]catalog.Mutation, error) {
 		return s.Materializer.RotateSigningKey(s.Now, st.Revoke)
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -13,39 +13,39 @@ import (
 )
 
 // CreateTopic makes a topic, which belongs to the caller.
-func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t materializer.TopicChange) error {
+func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t catalog.TopicChange) error {
 	s := &statement{e, of, write.Once{}}
 	if err := s.createTopicSchema(ctx); err != nil {
 		return err
 	}
-	def := materializer.NewTopicTable(t.Name, t.Topic)
+	def := catalog.NewTopicTable(t.Name, t.Topic)
 	def.Options = t.Options
-	return s.changeTopic(ctx, t.DryRun, s.alter, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.changeTopic(ctx, t.DryRun, s.alter, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		return s.create(ctx, c, def, parse.TableName{})
 	})
 }
 
 // createTopicSchema creates the schema of topics if it is missing and the caller is an administrator.
 func (s *statement) createTopicSchema(ctx context.Context) error {
-	if !s.Caller.Admin || s.Materializer.Catalog().HasNamespace(materializer.TopicNamespace) {
+	if !s.Caller.Admin || s.Materializer.Catalog().HasNamespace(catalog.TopicNamespace) {
 		return nil
 	}
-	st := parse.CreateSchema{Name: materializer.TopicNamespace, IfNotExists: true}
+	st := parse.CreateSchema{Name: catalog.TopicNamespace, IfNotExists: true}
 	_, err := s.CreateSchema(ctx, s.Statement, write.Once{}, st)
 	return err
 }
 
 // AlterTopic gives a topic of the caller other settings or more partitions: what change makes of
 // what it has.
-func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string, dryRun bool, change func(*materializer.TopicChange) error) error {
+func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string, dryRun bool, change func(*catalog.TopicChange) error) error {
 	s := &statement{e, of, write.Once{}}
 	// A full disk takes it like a drop, because a lower retention frees space.
-	return s.changeTopic(ctx, dryRun, s.drop, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.changeTopic(ctx, dryRun, s.drop, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, err := s.ownTopic(c, name)
 		if err != nil {
 			return nil, err
 		}
-		next := materializer.TopicChange{Name: name, Options: t.Options, Topic: t.Topic.Clone()}
+		next := catalog.TopicChange{Name: name, Options: t.Options, Topic: t.Topic.Clone()}
 		if err := change(&next); err != nil {
 			return nil, err
 		}
@@ -58,7 +58,7 @@ func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string,
 // DropTopic removes a topic of the caller with all its records.
 func (e *Engine) DropTopic(ctx context.Context, of call.Statement, name string) error {
 	s := &statement{e, of, write.Once{}}
-	_, err := s.drop(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	_, err := s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, err := s.ownTopic(c, name)
 		if err != nil {
 			return nil, err
@@ -71,8 +71,8 @@ func (e *Engine) DropTopic(ctx context.Context, of call.Statement, name string) 
 	return err
 }
 
-func (s *statement) ownTopic(c *materializer.Catalog, name string) (*materializer.Table, error) {
-	t, err := c.Table(materializer.TopicNamespace, name)
+func (s *statement) ownTopic(c *catalog.Catalog, name string) (*catalog.Table, error) {
+	t, err := c.Table(catalog.TopicNamespace, name)
 	if err != nil {
 		return nil, err
 	}

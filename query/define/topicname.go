@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -14,9 +14,9 @@ import (
 // claimTopicNames checks that the names by which Kafka clients reach a new or renamed table of owner
 // are free. It returns the mutations that drop unused topics of those names, which consumers may have
 // created by waiting for the table.
-func (s *statement) claimTopicNames(ctx context.Context, c *materializer.Catalog, t *materializer.Table, owner string) ([]materializer.Mutation, error) {
+func (s *statement) claimTopicNames(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]catalog.Mutation, error) {
 	for _, name := range t.TopicNames() {
-		if slices.Contains(materializer.InternalTopics, name) {
+		if slices.Contains(catalog.InternalTopics, name) {
 			return nil, problem.New(problem.DuplicateTable, "topic %q already exists: it is an internal topic of Kafka", name).
 				WithHint("choose another name")
 		}
@@ -44,7 +44,7 @@ func (s *statement) claimTopicNames(ctx context.Context, c *materializer.Catalog
 			continue
 		}
 		inUse := problem.New(problem.DuplicateTable, "the Kafka topic %q already exists, and its records would not reach table %s", name, t.QualifiedName()).
-			WithHint(`choose another name, or delete the topic: DROP TABLE %s.%q`, materializer.TopicNamespace, name)
+			WithHint(`choose another name, or delete the topic: DROP TABLE %s.%q`, catalog.TopicNamespace, name)
 		if all, err = join(all)(s.dropUnused(ctx, c, topic, inUse)); err != nil {
 			return nil, err
 		}
@@ -54,7 +54,7 @@ func (s *statement) claimTopicNames(ctx context.Context, c *materializer.Catalog
 
 // claimDeadLetters checks that the dead letters of t, a table of owner, will not go to another role's
 // topic. It returns the mutations that drop such a topic if it is unused.
-func (s *statement) claimDeadLetters(ctx context.Context, c *materializer.Catalog, t *materializer.Table, owner string) ([]materializer.Mutation, error) {
+func (s *statement) claimDeadLetters(ctx context.Context, c *catalog.Catalog, t *catalog.Table, owner string) ([]catalog.Mutation, error) {
 	if !t.Options.DeadLetters {
 		return nil, nil
 	}
@@ -66,7 +66,7 @@ func (s *statement) claimDeadLetters(ctx context.Context, c *materializer.Catalo
 
 // moveDeadLetters returns the mutations that give the dead-letter topic of t to the table's new owner,
 // if it belongs to the previous owner, who could not keep it.
-func (s *statement) moveDeadLetters(c *materializer.Catalog, t *materializer.Table, owner string) ([]materializer.Mutation, error) {
+func (s *statement) moveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner string) ([]catalog.Mutation, error) {
 	topic := c.TopicNamed(t.DeadLetterTopic())
 	if topic == nil || !t.Options.DeadLetters {
 		return nil, nil
@@ -80,7 +80,7 @@ func (s *statement) moveDeadLetters(c *materializer.Catalog, t *materializer.Tab
 
 // dropUnused returns the mutations that drop a topic, or inUse if the topic is in use or the caller
 // may not drop it.
-func (s *statement) dropUnused(ctx context.Context, c *materializer.Catalog, topic *materializer.Table, inUse error) ([]materializer.Mutation, error) {
+func (s *statement) dropUnused(ctx context.Context, c *catalog.Catalog, topic *catalog.Table, inUse error) ([]catalog.Mutation, error) {
 	if c.RequireOwner(s.Caller, topic.Object()) != nil || isConfigured(c, topic) {
 		return nil, inUse
 	}
@@ -99,14 +99,14 @@ func (s *statement) dropUnused(ctx context.Context, c *materializer.Catalog, top
 }
 
 // isConfigured reports whether a topic was altered or renamed, or has grants or policies.
-func isConfigured(c *materializer.Catalog, topic *materializer.Table) bool {
+func isConfigured(c *catalog.Catalog, topic *catalog.Table) bool {
 	granted := func(g *rights.Grant) bool { return g.Access&identity.Own == 0 }
 	return topic.Revision > 0 || len(c.Rights().Policies(topic.ID)) > 0 ||
 		slices.ContainsFunc(c.Rights().GrantsOn(topic.Object()), granted)
 }
 
 // markAltered returns the mutations that make isConfigured true for an automatically created topic.
-func (s *statement) markAltered(c *materializer.Catalog, t *materializer.Table) ([]materializer.Mutation, error) {
+func (s *statement) markAltered(c *catalog.Catalog, t *catalog.Table) ([]catalog.Mutation, error) {
 	if t.Topic == nil || !t.Topic.Found || t.Revision > 0 {
 		return nil, nil
 	}
@@ -115,7 +115,7 @@ func (s *statement) markAltered(c *materializer.Catalog, t *materializer.Table) 
 
 // isUnused reports whether a topic was created automatically, never had a record, and is not read by a
 // stored live query.
-func (s *statement) isUnused(ctx context.Context, topic *materializer.Table) (bool, error) {
+func (s *statement) isUnused(ctx context.Context, topic *catalog.Table) (bool, error) {
 	if !topic.Topic.Found {
 		return false, nil
 	}
@@ -132,7 +132,7 @@ func (s *statement) isUnused(ctx context.Context, topic *materializer.Table) (bo
 }
 
 // rename returns the mutations that give t another name.
-func (s *statement) rename(ctx context.Context, c *materializer.Catalog, t *materializer.Table, name string) ([]materializer.Mutation, error) {
+func (s *statement) rename(ctx context.Context, c *catalog.Catalog, t *catalog.Table, name string) ([]catalog.Mutation, error) {
 	all, err := c.RenameTable(t, name, s.Now)
 	if err != nil {
 		return nil, err

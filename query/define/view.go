@@ -7,7 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -18,23 +19,23 @@ import (
 // CreateView checks the query as if it ran now, and stores its text.
 func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.Once, st parse.CreateView) (result.Summary, error) {
 	s := &statement{e, of, once}
-	catalog, home := s.Materializer.Catalog(), s.NamespaceOf(st.View)
-	if err := s.mayCreateIn(catalog, home); err != nil {
+	cat, home := s.Materializer.Catalog(), s.NamespaceOf(st.View)
+	if err := s.mayCreateIn(cat, home); err != nil {
 		return result.Summary{}, err
 	}
-	if st.IfNotExists && catalog.StoredView(home, st.View.Name) != nil {
+	if st.IfNotExists && cat.StoredView(home, st.View.Name) != nil {
 		return result.Summary{Position: s.Log.Position()}, nil
 	}
-	def, err := s.viewDefinition(ctx, catalog, st)
+	def, err := s.viewDefinition(ctx, cat, st)
 	if err != nil {
 		return result.Summary{}, s.Inner(err, st.Query.Text)
 	}
 	var retyped []string
-	if old := catalog.StoredView(home, st.View.Name); old != nil && st.Replace && catalog.RequireOwner(s.Caller, old.Object()) == nil {
-		retyped = s.retypedColumns(ctx, catalog, old, def)
+	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && cat.RequireOwner(s.Caller, old.Object()) == nil {
+		retyped = s.retypedColumns(ctx, cat, old, def)
 	}
-	return s.alter(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
-		if c.Version() != catalog.Version() {
+	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		if c.Version() != cat.Version() {
 			return nil, duck.ErrCatalogChanged
 		}
 		old := c.StoredView(def.Namespace, def.Name)
@@ -58,7 +59,7 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 	})
 }
 
-func (s *statement) viewDefinition(ctx context.Context, c *materializer.Catalog, st parse.CreateView) (*materializer.StoredView, error) {
+func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st parse.CreateView) (*catalog.StoredView, error) {
 	plan, err := s.Reads.Plan(ctx, s.Call, c, st.Query)
 	if err != nil {
 		return nil, err
@@ -93,7 +94,7 @@ func (s *statement) viewDefinition(ctx context.Context, c *materializer.Catalog,
 	if err != nil {
 		return nil, err
 	}
-	return &materializer.StoredView{
+	return &catalog.StoredView{
 		Namespace: s.NamespaceOf(st.View), Name: st.View.Name, Query: st.Query.Text, Home: s.Namespace,
 		Columns: columns, Uses: plan.Uses, Owner: owner,
 	}, nil
@@ -101,7 +102,7 @@ func (s *statement) viewDefinition(ctx context.Context, c *materializer.Catalog,
 
 // keepDeclared gives those columns of a query that are plain columns of its table the types that
 // they are declared with there: VARCHAR(5), not TEXT.
-func keepDeclared(shown []materializer.ViewColumn, items []parse.SelectItem, s *materializer.Schema) {
+func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.Schema) {
 	var types []expr.Type
 	for _, item := range items {
 		if item.Star {
@@ -128,7 +129,7 @@ func keepDeclared(shown []materializer.ViewColumn, items []parse.SelectItem, s *
 }
 
 // viewColumns gives the columns of a query the names of the view's list, which may be shorter.
-func viewColumns(shown []materializer.ViewColumn, names []string) ([]materializer.ViewColumn, error) {
+func viewColumns(shown []catalog.ViewColumn, names []string) ([]catalog.ViewColumn, error) {
 	if len(names) > len(shown) {
 		return nil, problem.New(problem.InvalidDefinition, "the view names %d columns and its query has %d", len(names), len(shown))
 	}
@@ -136,7 +137,7 @@ func viewColumns(shown []materializer.ViewColumn, names []string) ([]materialize
 		if i < len(names) {
 			shown[i].Name = names[i]
 		}
-		if slices.ContainsFunc(shown[:i], func(o materializer.ViewColumn) bool { return strings.EqualFold(o.Name, shown[i].Name) }) {
+		if slices.ContainsFunc(shown[:i], func(o catalog.ViewColumn) bool { return strings.EqualFold(o.Name, shown[i].Name) }) {
 			return nil, problem.New(problem.DuplicateColumn, "column %q appears twice", shown[i].Name)
 		}
 	}
@@ -146,7 +147,7 @@ func viewColumns(shown []materializer.ViewColumn, names []string) ([]materialize
 // DropView runs DROP VIEW.
 func (e *Engine) DropView(ctx context.Context, of call.Statement, once write.Once, st parse.DropView) (result.Summary, error) {
 	s := &statement{e, of, once}
-	return s.drop(ctx, func(c *materializer.Catalog) ([]materializer.Mutation, error) {
+	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		namespace := s.NamespaceOf(st.View)
 		if v := c.StoredView(namespace, st.View.Name); v != nil {
 			if err := c.RequireOwner(s.Caller, v.Object()); err != nil {

@@ -5,20 +5,21 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 )
 
 // grantedColumn returns the column that a grant names with its table. The column is nil if there is
 // none.
-func grantedColumn(c *materializer.Catalog, g *rights.Grant) (*materializer.Table, *materializer.Column) {
+func grantedColumn(c *catalog.Catalog, g *rights.Grant) (*catalog.Table, *row.Column) {
 	t := c.TableByID(g.Table)
 	if t == nil {
 		return nil, nil
 	}
 	columns := t.Schema().Columns
-	if i := slices.IndexFunc(columns, func(column materializer.Column) bool { return column.ID == g.Column }); i >= 0 {
+	if i := slices.IndexFunc(columns, func(column row.Column) bool { return column.ID == g.Column }); i >= 0 {
 		return t, &columns[i]
 	}
 	return t, nil
@@ -26,7 +27,7 @@ func grantedColumn(c *materializer.Catalog, g *rights.Grant) (*materializer.Tabl
 
 // columnPrivileges returns the rows of information_schema.column_privileges: one for each privilege
 // that a role was granted on a column, directly or on its table or schema.
-func columnPrivileges(c *materializer.Catalog) (rows [][]expr.Value) {
+func columnPrivileges(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
 		grants := slices.Concat(c.Rights().GrantsOn(t.Object()), c.Rights().GrantsOn(rights.Object{Schema: t.Namespace}))
 		for _, column := range t.Schema().Columns {
@@ -53,14 +54,14 @@ func columnPrivileges(c *materializer.Catalog) (rows [][]expr.Value) {
 }
 
 // showsColumnPrivilege shows a privilege to the members of its grantee and to the table's owners.
-func showsColumnPrivilege(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+func showsColumnPrivilege(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 	t, err := c.Table(row[3].Str(), row[4].Str())
 	return err == nil && c.Sees(caller, t) && (c.Rights().IsMember(&caller, row[1].Str()) || c.RequireOwner(caller, t.Object()) == nil)
 }
 
 // showsColumn decides for information_schema.columns. As in PostgreSQL, a caller with column
 // privileges sees the columns on which it has one.
-func showsColumn(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+func showsColumn(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 	if !c.SeesName(caller, row[1].Str(), row[2].Str()) {
 		return false
 	}

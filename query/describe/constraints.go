@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // checksText lists the constraints that name a column, NULL if there are none.
-func checksText(t *materializer.Table, column string) expr.Value {
+func checksText(t *catalog.Table, column string) expr.Value {
 	var all []string
 	for _, c := range t.Checks {
 		if c.NotNull != "" || c.Guard != nil || !slices.Contains(c.Columns(t.Schema()), column) {
@@ -28,7 +29,7 @@ func checksText(t *materializer.Table, column string) expr.Value {
 }
 
 // defaultText prints a column's default as SQL, NULL if it has none.
-func defaultText(c materializer.Column) expr.Value {
+func defaultText(c row.Column) expr.Value {
 	switch {
 	case c.Default == nil:
 		return expr.Value{}
@@ -45,7 +46,7 @@ func defaultText(c materializer.Column) expr.Value {
 }
 
 // Condition prints the condition of a constraint as SQL.
-func Condition(c materializer.Constraint) string {
+func Condition(c catalog.Constraint) string {
 	n, err := c.Node()
 	if err != nil {
 		return c.Name

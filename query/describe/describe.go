@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -52,14 +52,14 @@ func (e *Engine) showTables(caller identity.Caller, namespace string) (result.Ta
 	if namespace != "" && !c.SeesPartOf(caller, namespace) {
 		return result.Table{}, c.RequireOnSchema(caller, identity.OnSchemas, namespace)
 	}
-	if err := c.CheckNamespace(cmp.Or(namespace, materializer.DefaultNamespace)); err != nil {
+	if err := c.CheckNamespace(cmp.Or(namespace, catalog.DefaultNamespace)); err != nil {
 		return result.Table{}, err
 	}
 	for _, t := range c.Tables() {
 		if !c.Sees(caller, t) {
 			continue
 		}
-		if t.Namespace == namespace || namespace == "" && t.Namespace != materializer.SystemNamespace {
+		if t.Namespace == namespace || namespace == "" && t.Namespace != catalog.SystemNamespace {
 			rows = append(rows, textsOf(t.Namespace, t.Name, string(t.Kind)))
 		}
 	}
@@ -87,7 +87,7 @@ func (e *Engine) showIndexes(st call.Statement, name parse.TableName) (result.Ta
 	return result.Table{Columns: textColumns("name", "columns", "state"), Rows: rows}, nil
 }
 
-func indexState(ix *materializer.Index) string {
+func indexState(ix *catalog.Index) string {
 	if ix.Ready {
 		return "ready"
 	}
@@ -95,7 +95,7 @@ func indexState(ix *materializer.Index) string {
 }
 
 // indexedColumns lists the columns of an index that users know of.
-func indexedColumns(t *materializer.Table, ix *materializer.Index) string {
+func indexedColumns(t *catalog.Table, ix *catalog.Index) string {
 	var names []string
 	for _, place := range t.IndexedColumns(ix) {
 		if c := t.Schema().Columns[place]; !c.Hidden {

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/read"
 )
@@ -25,5 +26,5 @@ type System struct {
 	Settings      []Setting
 	Storages      func() []Storage      // called for each query of them; nil: there are none
 	Subscriptions func() []Subscription // likewise
-	Caches        func(*materializer.Catalog) []Cache
+	Caches        func(*catalog.Catalog) []Cache
 }

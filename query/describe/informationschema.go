@@ -2,18 +2,18 @@ package describe
 
 import (
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )
 
-func schemata(c *materializer.Catalog) (rows [][]expr.Value) {
+func schemata(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, n := range append(c.Namespaces(), "information_schema") {
 		rows = append(rows, textsOf(duck.Catalog, n))
 	}
 	return rows
 }
 
-func schemaTables(c *materializer.Catalog) (rows [][]expr.Value) {
+func schemaTables(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
 		rows = append(rows, textsOf(duck.Catalog, t.Namespace, t.Name, "BASE TABLE"))
 	}
@@ -23,14 +23,14 @@ func schemaTables(c *materializer.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func schemaViews(c *materializer.Catalog) (rows [][]expr.Value) {
+func schemaViews(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, v := range c.StoredViews() {
 		rows = append(rows, textsOf(duck.Catalog, v.Namespace, v.Name, v.Query, "NONE", "NO"))
 	}
 	return rows
 }
 
-func schemaColumns(c *materializer.Catalog) (rows [][]expr.Value) {
+func schemaColumns(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
 		place := 0
 		for i, col := range t.Schema().Columns {
@@ -61,9 +61,9 @@ func schemaColumns(c *materializer.Catalog) (rows [][]expr.Value) {
 }
 
 // primaryKey is the name of a table's constraint, as PostgreSQL would give it.
-func primaryKey(t *materializer.Table) string { return t.Name + "_pkey" }
+func primaryKey(t *catalog.Table) string { return t.Name + "_pkey" }
 
-func tableConstraints(c *materializer.Catalog) (rows [][]expr.Value) {
+func tableConstraints(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
 		if len(t.Schema().Key) > 0 {
 			rows = append(rows, textsOf(duck.Catalog, t.Namespace, primaryKey(t), duck.Catalog, t.Namespace, t.Name, "PRIMARY KEY"))
@@ -72,7 +72,7 @@ func tableConstraints(c *materializer.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func keyColumns(c *materializer.Catalog) (rows [][]expr.Value) {
+func keyColumns(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
 		place := 0
 		for _, k := range t.Schema().Key {

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -15,7 +15,7 @@ import (
 )
 
 // users lists the roles that may log in.
-func users(c *materializer.Catalog) (rows [][]expr.Value) {
+func users(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, r := range allRoles(c) {
 		if r.CanLogin {
 			rows = append(rows, []expr.Value{expr.TextOf(r.Name), expr.BoolOf(r.Superuser)})
@@ -25,7 +25,7 @@ func users(c *materializer.Catalog) (rows [][]expr.Value) {
 }
 
 // allRoles returns root and the roles that were created, sorted by name.
-func allRoles(c *materializer.Catalog) []*rights.Role {
+func allRoles(c *catalog.Catalog) []*rights.Role {
 	all := append(c.Rights().Roles(), c.Rights().Role(rights.Root))
 	slices.SortFunc(all, func(a, b *rights.Role) int { return strings.Compare(a.Name, b.Name) })
 	return all
@@ -35,7 +35,7 @@ func allRoles(c *materializer.Catalog) []*rights.Role {
 func (e *Engine) showRoles(st call.Statement, usersOnly bool) (result.Table, error) {
 	c := e.Materializer.Catalog()
 	out := result.Table{Columns: textColumns("name", "attributes", "member_of")}
-	if err := c.Require(st.Caller, identity.Select, c.TableByID(materializer.SystemRoles)); err != nil {
+	if err := c.Require(st.Caller, identity.Select, c.TableByID(catalog.SystemRoles)); err != nil {
 		return out, err
 	}
 	for _, r := range allRoles(c) {
@@ -74,7 +74,7 @@ func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error
 	} else if err := c.CheckRole(role); err != nil {
 		return out, err
 	} else if !slices.Contains(c.Rights().RolesOf(&st.Caller), role) {
-		if err := c.Require(st.Caller, identity.Select, c.TableByID(materializer.SystemGrants)); err != nil {
+		if err := c.Require(st.Caller, identity.Select, c.TableByID(catalog.SystemGrants)); err != nil {
 			return out, err
 		}
 	}

@@ -5,7 +5,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -20,12 +21,12 @@ func (e *Engine) showSchemaHistory(st call.Statement, name parse.TableName) (res
 	if err != nil {
 		return result.Table{}, err
 	}
-	history := e.Materializer.Catalog().TableByID(materializer.SystemSchemaHistory)
+	history := e.Materializer.Catalog().TableByID(catalog.SystemSchemaHistory)
 	var rows [][]expr.Value
-	before := &materializer.Schema{}
+	before := &row.Schema{}
 	for _, v := range t.Versions {
 		created := expr.IntOf(expr.TimestampTZ, t.Created)
-		if t.ID >= materializer.FirstUserTable { // the server's own tables have no history
+		if t.ID >= catalog.FirstUserTable { // the server's own tables have no history
 			partition, key, err := access.AddressOf(history, []expr.Value{bigint(int64(t.ID)), integer(int(v.Version))})
 			if err != nil {
 				return result.Table{}, err
@@ -43,9 +44,9 @@ func (e *Engine) showSchemaHistory(st call.Statement, name parse.TableName) (res
 }
 
 // schemaChanges says what ALTER TABLE would, to come from one version to the next.
-func schemaChanges(from, to *materializer.Schema) (changes []string) {
+func schemaChanges(from, to *row.Schema) (changes []string) {
 	for _, c := range from.Columns {
-		if !slices.ContainsFunc(to.Columns, func(d materializer.Column) bool { return d.ID == c.ID }) {
+		if !slices.ContainsFunc(to.Columns, func(d row.Column) bool { return d.ID == c.ID }) {
 			changes = append(changes, "DROP "+duck.Ident(c.Name))
 		}
 	}
@@ -53,7 +54,7 @@ func schemaChanges(from, to *materializer.Schema) (changes []string) {
 		if c.Hidden {
 			continue
 		}
-		i := slices.IndexFunc(from.Columns, func(d materializer.Column) bool { return d.ID == c.ID })
+		i := slices.IndexFunc(from.Columns, func(d row.Column) bool { return d.ID == c.ID })
 		if i < 0 {
 			changes = append(changes, "ADD "+columnText(c))
 			continue
@@ -63,7 +64,7 @@ func schemaChanges(from, to *materializer.Schema) (changes []string) {
 	return changes
 }
 
-func columnText(c materializer.Column) string {
+func columnText(c row.Column) string {
 	text := duck.Ident(c.Name) + " " + c.Type.Declared()
 	if c.NotNull {
 		text += " NOT NULL"
@@ -74,7 +75,7 @@ func columnText(c materializer.Column) string {
 	return text
 }
 
-func columnChanges(from, to materializer.Column) (changes []string) {
+func columnChanges(from, to row.Column) (changes []string) {
 	name := duck.Ident(to.Name)
 	if from.Name != to.Name {
 		changes = append(changes, "RENAME "+duck.Ident(from.Name)+" TO "+name)

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 )
 
@@ -28,14 +28,14 @@ type Subscription struct {
 	Behind           int64  // changes, negative: unknown
 }
 
-func (s *System) settings(*materializer.Catalog) (rows [][]expr.Value) {
+func (s *System) settings(*catalog.Catalog) (rows [][]expr.Value) {
 	for _, one := range s.Settings {
 		rows = append(rows, textsOf(one.Name, one.Value, one.Default, one.Description))
 	}
 	return rows
 }
 
-func (s *System) storages(*materializer.Catalog) (rows [][]expr.Value) {
+func (s *System) storages(*catalog.Catalog) (rows [][]expr.Value) {
 	if s.Storages == nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (s *System) storages(*materializer.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func (s *System) subscriptions(*materializer.Catalog) (rows [][]expr.Value) {
+func (s *System) subscriptions(*catalog.Catalog) (rows [][]expr.Value) {
 	if s.Subscriptions == nil {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (s *System) subscriptions(*materializer.Catalog) (rows [][]expr.Value) {
 
 // clientSessions lists the sessions of this node in the order of their beginning. One that has not
 // run a statement yet has no user.
-func (s *System) clientSessions(*materializer.Catalog) (rows [][]expr.Value) {
+func (s *System) clientSessions(*catalog.Catalog) (rows [][]expr.Value) {
 	for _, one := range s.Sessions.All() {
 		user, used := expr.Value{}, expr.Value{}
 		if one.Statements > 0 {
@@ -88,7 +88,7 @@ type Cache struct {
 	*cache.Counts
 }
 
-func (s *System) caches(c *materializer.Catalog) (rows [][]expr.Value) {
+func (s *System) caches(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, one := range s.Caches(c) {
 		values := []expr.Value{expr.TextOf(one.Name), bigint(int64(one.Entries)), bigint(int64(one.Capacity))}
 		for _, n := range []*atomic.Int64{&one.Hits, &one.Misses, &one.Full, &one.Schema, &one.Idle, &one.Cleared} {

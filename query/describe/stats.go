@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -75,7 +76,7 @@ func (p *partitionStats) values() []expr.Value {
 }
 
 // statsOf gives all but the rows, for each partition and for the table.
-func (e *Engine) statsOf(view *materializer.View, t *materializer.Table) (parts []partitionStats, all partitionStats, err error) {
+func (e *Engine) statsOf(view *materializer.View, t *catalog.Table) (parts []partitionStats, all partitionStats, err error) {
 	files, err := manifest.Files(view, t.ID)
 	if err != nil {
 		return nil, all, err
@@ -120,7 +121,7 @@ func (e *Engine) statsOf(view *materializer.View, t *materializer.Table) (parts 
 
 // countRows returns how many rows each partition has. DuckDB counts them: it reads one column of
 // the data files, where the state would go through every row.
-func (e *Engine) countRows(ctx context.Context, st call.Statement, t *materializer.Table, changes *access.Pending) (map[log.PartitionID]int64, error) {
+func (e *Engine) countRows(ctx context.Context, st call.Statement, t *catalog.Table, changes *access.Pending) (map[log.PartitionID]int64, error) {
 	text := "SELECT _partition, count(*) FROM " + duck.Ident(t.Namespace) + "." + duck.Ident(t.Name) + " GROUP BY _partition"
 	plan, err := e.Reads.Plan(ctx, st.Call, e.Materializer.Catalog(), parse.Select{Text: text})
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/duck"
@@ -12,22 +12,22 @@ import (
 )
 
 // shows decides whether an ordinary user sees a row of a table of the server.
-type shows = func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool
+type shows = func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool
 
 // storedTables returns the tables of the server that ordinary users read too, each the rows that
 // concern them. They read none of the others.
 func (s *System) storedTables() (all []*duck.Computed) {
 	for id, see := range map[log.TableID]shows{
-		materializer.SystemNamespaces:  aboutSchema(0),
-		materializer.SystemTables:      aboutTable(0, 1),
-		materializer.SystemViews:       ofOwner(0, 1),
-		materializer.SystemJobs:        ofFlusher(2, 3),
-		materializer.SystemLiveQueries: ofUser(3),
-		materializer.SystemRoles:       aboutRole(0),
-		materializer.SystemRoleMembers: aboutRole(1),
-		materializer.SystemGrants:      aboutRole(0),
-		materializer.SystemTokens:      aboutUser(1),
-		materializer.SystemACLs:        aboutRole(3),
+		catalog.SystemNamespaces:  aboutSchema(0),
+		catalog.SystemTables:      aboutTable(0, 1),
+		catalog.SystemViews:       ofOwner(0, 1),
+		catalog.SystemJobs:        ofFlusher(2, 3),
+		catalog.SystemLiveQueries: ofUser(3),
+		catalog.SystemRoles:       aboutRole(0),
+		catalog.SystemRoleMembers: aboutRole(1),
+		catalog.SystemGrants:      aboutRole(0),
+		catalog.SystemTokens:      aboutUser(1),
+		catalog.SystemACLs:        aboutRole(3),
 	} {
 		t := s.Materializer.Catalog().TableByID(id)
 		all = append(all, &duck.Computed{
@@ -39,8 +39,8 @@ func (s *System) storedTables() (all []*duck.Computed) {
 
 // rowsOf returns the function that reads the rows of a table of the server. One that cannot be read
 // is empty, and the log of the server says why.
-func (s *System) rowsOf(t *materializer.Table) func(*materializer.Catalog) [][]expr.Value {
-	return func(*materializer.Catalog) [][]expr.Value {
+func (s *System) rowsOf(t *catalog.Table) func(*catalog.Catalog) [][]expr.Value {
+	return func(*catalog.Catalog) [][]expr.Value {
 		rows, err := s.read(t)
 		if err != nil {
 			s.Logger.Error("a table of the server cannot be read", "table", t.QualifiedName(), "error", err)
@@ -49,7 +49,7 @@ func (s *System) rowsOf(t *materializer.Table) func(*materializer.Catalog) [][]e
 	}
 }
 
-func (s *System) read(t *materializer.Table) (rows [][]expr.Value, err error) {
+func (s *System) read(t *catalog.Table) (rows [][]expr.Value, err error) {
 	v, err := s.Materializer.View()
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (s *System) read(t *materializer.Table) (rows [][]expr.Value, err error) {
 		for i := range values {
 			values[i] = row.Row.Column(i)
 		}
-		if t.ID == materializer.SystemLiveQueries {
+		if t.ID == catalog.SystemLiveQueries {
 			values[0] = expr.TextOf(livequery.Name(values[0].Str()))
 		}
 		if values, err = result.Keep(values); err != nil {
@@ -77,19 +77,19 @@ func (s *System) read(t *materializer.Table) (rows [][]expr.Value, err error) {
 // The functions below return rules by the places of the columns that name what a row is about.
 
 func aboutTable(schema, table int) shows {
-	return func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 		return c.SeesName(caller, row[schema].Str(), row[table].Str())
 	}
 }
 
 func aboutSchema(schema int) shows {
-	return func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 		return c.SeesPartOf(caller, row[schema].Str())
 	}
 }
 
 func aboutUser(name int) shows {
-	return func(_ *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(_ *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 		return !row[name].IsNull() && row[name].Str() == caller.Name
 	}
 }
@@ -98,28 +98,28 @@ func aboutUser(name int) shows {
 // all have the same name.
 func ofUser(name int) shows {
 	own := aboutUser(name)
-	return func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 		return !livequery.IsAnonymous(caller) && own(c, caller, row)
 	}
 }
 
 // aboutRole shows what concerns the roles that the caller acts through.
 func aboutRole(role int) shows {
-	return func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 		return c.Rights().IsMember(&caller, row[role].Str())
 	}
 }
 
 // ofOwner shows the definitions of views to their owners.
 func ofOwner(schema, view int) shows {
-	return func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 		return c.Rights().OnView(&caller, row[schema].Str(), row[view].Str())&identity.Own != 0
 	}
 }
 
 // ofFlusher shows jobs to those who may start them.
 func ofFlusher(schema, table int) shows {
-	return func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool {
+	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 		_, err := c.TableFor(caller, identity.Flush, row[schema].Str(), row[table].Str())
 		return err == nil
 	}

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )
 
@@ -57,7 +57,7 @@ func (s *System) Tables() []*duck.Computed {
 	)
 }
 
-func systemColumns(c *materializer.Catalog) (rows [][]expr.Value) {
+func systemColumns(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
 		s := t.Schema()
 		for i, col := range s.Columns {
@@ -74,7 +74,7 @@ func systemColumns(c *materializer.Catalog) (rows [][]expr.Value) {
 	return rows
 }
 
-func systemIndexes(c *materializer.Catalog) (rows [][]expr.Value) {
+func systemIndexes(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
 		for _, ix := range t.Indexes {
 			rows = append(rows, append(textsOf(t.Namespace, t.Name, ix.Name, indexedColumns(t, ix), indexState(ix)), expr.IntOf(expr.TimestampTZ, ix.Created)))
@@ -85,7 +85,7 @@ func systemIndexes(c *materializer.Catalog) (rows [][]expr.Value) {
 
 // segments lists the segments of the log on this node. A partition whose files cannot be read is
 // left out. The batches of a topic have segments of their own, by Kafka partition and offset.
-func (s *System) segments(c *materializer.Catalog) (rows [][]expr.Value) {
+func (s *System) segments(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
 		for _, at := range t.LogPartitions() {
 			p := int(at.ID % log.FirstBatches)
@@ -106,7 +106,7 @@ func (s *System) segments(c *materializer.Catalog) (rows [][]expr.Value) {
 
 // raftGroups lists the Raft groups as this node knows them: the node that leads each, NULL while
 // there is none, and how far it is applied here.
-func (s *System) raftGroups(*materializer.Catalog) (rows [][]expr.Value) {
+func (s *System) raftGroups(*catalog.Catalog) (rows [][]expr.Value) {
 	at := s.Log.Position()
 	for i, l := range s.Log.Leaders() {
 		leader := expr.Value{}

@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -142,7 +143,7 @@ func (a *ahead) readBusyTables(ctx context.Context) error {
 	before := a.writtenTo
 	a.writtenTo = map[log.TableID]uint64{}
 	for _, t := range v.Catalog().AllTables() {
-		if t.ID < materializer.FirstUserTable || t.Topic != nil {
+		if t.ID < catalog.FirstUserTable || t.Topic != nil {
 			continue // decoding the batches of Kafka producers costs more than writing them
 		}
 		now := a.log.WrittenTo(t.ID)
@@ -157,7 +158,7 @@ func (a *ahead) readBusyTables(ctx context.Context) error {
 }
 
 // read builds batches from a table's new changes, except for the last few of each partition.
-func (a *ahead) read(ctx context.Context, v *materializer.View, t *materializer.Table) error {
+func (a *ahead) read(ctx context.Context, v *materializer.View, t *catalog.Table) error {
 	flushed, err := manifest.Ends(v, t)
 	if err != nil {
 		return err
@@ -201,7 +202,7 @@ func (a *ahead) narrow(b *batch, columns []int) {
 
 // next returns the start offset and the columns of a partition's next batch. It releases the
 // batches that contain flushed changes.
-func (a *ahead) next(t *materializer.Table, p log.PartitionID, flushed log.Offset) (log.Offset, []int) {
+func (a *ahead) next(t *catalog.Table, p log.PartitionID, flushed log.Offset) (log.Offset, []int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := a.cacheOf(t)
@@ -212,7 +213,7 @@ func (a *ahead) next(t *materializer.Table, p log.PartitionID, flushed log.Offse
 }
 
 // cacheOf returns the cache of a table, replacing a cache for an older schema. The caller holds mu.
-func (a *ahead) cacheOf(t *materializer.Table) *readAheadCache {
+func (a *ahead) cacheOf(t *catalog.Table) *readAheadCache {
 	s := a.caches[t.ID]
 	if s == nil || len(s.table.Versions) < len(t.Versions) {
 		a.drop(t.ID)
@@ -236,7 +237,7 @@ func (a *ahead) keep(b *batch) bool {
 }
 
 // find returns the cached batches of a partition that lie within a range of offsets.
-func (a *ahead) find(t *materializer.Table, p log.PartitionID, from, end log.Offset) []*batch {
+func (a *ahead) find(t *catalog.Table, p log.PartitionID, from, end log.Offset) []*batch {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if s := a.caches[t.ID]; s != nil && s.fits(t) {

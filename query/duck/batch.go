@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // A batch covers at most batchOffsets changes, and few more than batchBytes of the log.
@@ -19,7 +19,7 @@ const (
 // from the log when a query first needs it, and may be dropped at any time.
 type batch struct {
 	log       Log
-	table     *materializer.Table // in whose newest schema the rows are read
+	table     *catalog.Table // in whose newest schema the rows are read
 	partition log.Partition
 	from, end log.Offset
 	rows      int     // changes other than deletes
@@ -38,7 +38,7 @@ type batch struct {
 
 // readBatch reads the changes of a partition from an offset on, up to end or as many as a batch
 // takes.
-func readBatch(ctx context.Context, l Log, t *materializer.Table, p log.Partition, from, end log.Offset, columns []int) (*batch, error) {
+func readBatch(ctx context.Context, l Log, t *catalog.Table, p log.Partition, from, end log.Offset, columns []int) (*batch, error) {
 	b := &batch{
 		log: l, table: t, partition: p, from: from, end: end, replaced: offsets{},
 		columns: make([]column, len(t.Schema().Columns)+systemColumns),

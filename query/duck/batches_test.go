@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // TestRoomForLoads reads a table ahead while columns of others fill the memory: those that no query
@@ -23,7 +23,7 @@ func TestRoomForLoads(t *testing.T) {
 	resting := hold(1001, false)
 	s.tick = restingTicks
 	used, ahead, own := hold(1002, false), hold(1003, true), hold(1004, true)
-	loaded := &readAheadCache{table: &materializer.Table{ID: 1004}, columns: []int{0}, batches: map[log.PartitionID][]*batch{0: {own}}}
+	loaded := &readAheadCache{table: &catalog.Table{ID: 1004}, columns: []int{0}, batches: map[log.PartitionID][]*batch{0: {own}}}
 	room := func() []int {
 		s.mu.Unlock()
 		defer s.mu.Lock()

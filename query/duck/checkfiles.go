@@ -15,16 +15,17 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // checkFiles compares each data file of a manifest with its checksum, once in the life of the
 // mirror. DuckDB does not check the checksums of Parquet pages, so it would return a row that a
 // flipped bit has changed. checkFiles also keeps the bounds of the columns from the files' footers.
 // The caller holds the lock.
-func (m *mirror) checkFiles(ctx context.Context, db *DB, t *materializer.Table, files []manifest.File) error {
+func (m *mirror) checkFiles(ctx context.Context, db *DB, t *catalog.Table, files []manifest.File) error {
 	bounds := make([][]datafile.Bounds, len(files))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(runtime.GOMAXPROCS(0))
@@ -53,7 +54,7 @@ func (m *mirror) checkFiles(ctx context.Context, db *DB, t *materializer.Table, 
 
 // boundsOf reads the smallest and the largest value of each column in each row group of a data
 // file.
-func (d *DB) boundsOf(f *manifest.File, schema *materializer.Schema) ([]datafile.Bounds, error) {
+func (d *DB) boundsOf(f *manifest.File, schema *row.Schema) ([]datafile.Bounds, error) {
 	layout, err := datafile.NewLayout(schema)
 	if err != nil {
 		return nil, err

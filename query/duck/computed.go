@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Computed is a table whose rows are computed from the catalog, such as system.columns, or from
@@ -17,11 +17,11 @@ import (
 type Computed struct {
 	Namespace, Name string
 	Columns         []expr.Field
-	Rows            func(c *materializer.Catalog) [][]expr.Value
+	Rows            func(c *catalog.Catalog) [][]expr.Value
 	Live            bool // Rows is called for every read, not only when the catalog has changed
 	// Shows reports whether a row exists for a caller who does not watch over the server. If it is
 	// nil, only those who do may read the table.
-	Shows func(c *materializer.Catalog, caller identity.Caller, row []expr.Value) bool
+	Shows func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool
 	// Stored says that there is a table of that name, which those who watch over the server read
 	// instead.
 	Stored bool
@@ -34,7 +34,7 @@ type Computed struct {
 }
 
 // refresh fills the table with the rows of catalog c, unless it holds them already.
-func (t *Computed) refresh(ctx context.Context, db *DB, c *materializer.Catalog) error {
+func (t *Computed) refresh(ctx context.Context, db *DB, c *catalog.Catalog) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.filled && t.mu.catalog == c.Version() && !t.Live {
@@ -64,12 +64,12 @@ func (t *Computed) Source(whole bool) string {
 }
 
 // fill puts all rows into the table that queries share.
-func (t *Computed) fill(ctx context.Context, conn *Conn, c *materializer.Catalog) error {
+func (t *Computed) fill(ctx context.Context, conn *Conn, c *catalog.Catalog) error {
 	return t.put(ctx, conn, Catalog, Internal, t.Rows(c))
 }
 
 // fillFor puts the rows that a caller sees into a table of the connection's transaction.
-func (t *Computed) fillFor(ctx context.Context, conn *Conn, c *materializer.Catalog, caller identity.Caller) error {
+func (t *Computed) fillFor(ctx context.Context, conn *Conn, c *catalog.Catalog, caller identity.Caller) error {
 	rows := slices.DeleteFunc(t.Rows(c), func(row []expr.Value) bool { return !t.Shows(c, caller, row) })
 	return t.put(ctx, conn, "temp", "main", rows)
 }

@@ -10,7 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // systemColumns is the number of a batch's columns before those of the schema. The first one is
@@ -19,7 +20,7 @@ const systemColumns = 4
 
 // batchColumns returns the names and types of a batch's columns: the system columns, then those of
 // the schema.
-func batchColumns(s *materializer.Schema) (names []string, types []expr.Type) {
+func batchColumns(s *row.Schema) (names []string, types []expr.Type) {
 	all := tailTypes(s)
 	n := len(s.Columns)
 	names, types = SystemColumns(), append(all[n:n:n], all[n:]...)
@@ -45,7 +46,7 @@ func columnType(t expr.Type) capi.LogicalType {
 
 // filler turns changes into vectors of DuckDB's, column by column.
 type filler struct {
-	table     *materializer.Table
+	table     *catalog.Table
 	partition log.Partition
 	columns   []filled
 	rows      []changedRow // that are in no vector yet, up to fillRows
@@ -91,15 +92,15 @@ func (c *column) drop() {
 
 // changedRow is a row with what system columns tell of its change.
 type changedRow struct {
-	materializer.Row
+	row.Row
 	partition log.PartitionID
-	op        materializer.ChangeOp
+	op        row.ChangeOp
 	offset    log.Offset
 	timestamp int64
 }
 
 // newFiller returns a filler for some of the columns that batchColumns lists.
-func newFiller(t *materializer.Table, p log.Partition, columns []int) *filler {
+func newFiller(t *catalog.Table, p log.Partition, columns []int) *filler {
 	f := &filler{table: t, partition: p, columns: make([]filled, len(columns)), rows: make([]changedRow, 0, fillRows)}
 	_, types := batchColumns(t.Schema())
 	for i, c := range columns {
@@ -126,7 +127,7 @@ func (f *filler) add(records []log.Record, replaced offsets) error {
 // decode sets f.rows to the rows of changes.
 func (f *filler) decode(records []log.Record, replaced offsets) error {
 	f.rows = f.rows[:0]
-	var c materializer.Change
+	var c row.Change
 	for i := range records {
 		if err := c.Decode(&records[i]); err != nil {
 			return fmt.Errorf("decode change: %w", err)
@@ -134,7 +135,7 @@ func (f *filler) decode(records []log.Record, replaced offsets) error {
 		if c.HasPrevious && replaced != nil {
 			replaced.add(c.Partition.ID, c.Previous)
 		}
-		if c.Op == materializer.RowDeleted {
+		if c.Op == row.Deleted {
 			continue
 		}
 		f.total++
@@ -213,9 +214,9 @@ func fillSystem(column int) func(*filled, []changedRow, int) {
 	case 2:
 		return fillNumbers(func(r *changedRow) (int64, bool) { return r.timestamp, true })
 	}
-	names := make([][]byte, materializer.RowDeleted+1)
+	names := make([][]byte, row.Deleted+1)
 	for op := range names {
-		names[op] = []byte(OpName(materializer.ChangeOp(op)))
+		names[op] = []byte(OpName(row.ChangeOp(op)))
 	}
 	return fillTexts(func(r *changedRow) ([]byte, bool) { return names[r.op], true })
 }

@@ -9,15 +9,16 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Past is a table as it was at a moment. Every change is kept, in a data file or in the log, with
 // the offset of the change that it replaced. So the rows as of a moment are the changes up to it,
 // less those that another of these changes replaced.
 type Past struct {
-	Table    *materializer.Table
+	Table    *catalog.Table
 	Position log.Position // the moment, unless ByTime
 	ByTime   bool
 	Time     int64 // microseconds since 1970; changes of exactly this time are included
@@ -62,7 +63,7 @@ func (o *opening) showPast(ctx context.Context) error {
 }
 
 func (p *past) show(ctx context.Context) (err error) {
-	if p.Table.ID < materializer.FirstUserTable {
+	if p.Table.ID < catalog.FirstUserTable {
 		return problem.New(problem.Unsupported, "%s has no past that could be read", p.Table.QualifiedName()).
 			WithHint("only tables that users make keep all of their changes")
 	}
@@ -117,10 +118,10 @@ func (p *past) setEnds() error {
 // checkExpired returns an error if rows of a stream have expired since the moment, because some of
 // them may have been part of the table then.
 func (p *past) checkExpired() error {
-	starts := p.view.Catalog().TableByID(materializer.SystemLogStarts)
+	starts := p.view.Catalog().TableByID(catalog.SystemLogStarts)
 	for id := range p.ends {
 		key := []expr.Value{expr.IntOf(expr.BigInt, int64(p.Table.ID)), expr.IntOf(expr.Integer, int64(id))}
-		raw, err := materializer.EncodeKey(nil, key)
+		raw, err := row.EncodeKey(nil, key)
 		if err != nil {
 			return err
 		}
@@ -221,7 +222,7 @@ func (p *past) changes(columns []string) string {
 func (p *past) definition() string {
 	columns := append(allColumns(p.Table), SystemColumns()...)
 	sql := "CREATE TEMP VIEW " + strings.TrimPrefix(PastName(p.number), "temp.main.") + " AS SELECT " + IdentList(columns) + " FROM (" + p.changes(columns) + ") c"
-	if p.Table.Kind != materializer.Stream {
+	if p.Table.Kind != catalog.Stream {
 		sql += " ANTI JOIN (SELECT _partition AS p, " + previousColumn + " AS o FROM (" +
 			p.changes(slices.Concat([]string{previousColumn}, SystemColumns())) + ") WHERE " + previousColumn + " IS NOT NULL) r ON c._partition = r.p AND c._offset = r.o"
 	}

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // waiting returns the number of changes that are neither flushed nor in a batch.
@@ -120,12 +120,12 @@ var everyColumn = regexp.MustCompile(`(?i)(\b(select|distinct|all)|[.,])\s*\*`)
 
 // mentioned returns the numbers of a batch's columns that a query with this text seems to need: those
 // that it names, and those by which views leave out rows. It may err: what is missing is read later.
-func mentioned(t *materializer.Table, text string) []int {
+func mentioned(t *catalog.Table, text string) []int {
 	every, words := everyColumn.MatchString(text), map[string]bool{}
 	for word := range strings.FieldsFuncSeq(strings.ToLower(text), func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
 		words[word] = true
 	}
-	words[materializer.UserColumn] = t.Kind == materializer.User
+	words[catalog.UserColumn] = t.Kind == catalog.User
 	columns := []int{0, 1}
 	for i, c := range t.Schema().Columns {
 		if every && !c.Hidden || words[strings.ToLower(c.Name)] {

@@ -8,6 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // locateAfter is the number of reads with the same dead set after which its rows are located: a
@@ -22,9 +24,9 @@ func (m *mirror) worthLocating() bool {
 
 // hidesPlaces reports whether a table has a column named file_index or file_row_number. Such a
 // column hides the one in which DuckDB tells where a row lies.
-func hidesPlaces(t *materializer.Table) bool {
-	return slices.ContainsFunc(t.Versions, func(s *materializer.Schema) bool {
-		return slices.ContainsFunc(s.Columns, func(c materializer.Column) bool {
+func hidesPlaces(t *catalog.Table) bool {
+	return slices.ContainsFunc(t.Versions, func(s *row.Schema) bool {
+		return slices.ContainsFunc(s.Columns, func(c row.Column) bool {
 			return strings.EqualFold(c.Name, "file_index") || strings.EqualFold(c.Name, "file_row_number")
 		})
 	})

@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
@@ -52,9 +53,9 @@ const alone = 1 << 30
 
 // state is what a mirror shows. It is replaced as a whole when a step has been committed.
 type state struct {
-	table      *materializer.Table // nil until the first step
-	generation int                 // number in the name of the tail
-	position   log.Position        // position of the view that the mirror shows
+	table      *catalog.Table // nil until the first step
+	generation int            // number in the name of the tail
+	position   log.Position   // position of the view that the mirror shows
 	ends       map[log.PartitionID]log.Offset
 	manifest   *manifest.Manifest
 	// replaced has the offsets that changes of the tail have replaced, in the tail or in data
@@ -91,7 +92,7 @@ type step struct {
 
 // advance brings the mirror of t to the view. The caller holds the lock exclusively.
 // text is that of the query for which this is done.
-func (m *mirror) advance(ctx context.Context, ms *Mirrors, v *materializer.View, t *materializer.Table, text string) error {
+func (m *mirror) advance(ctx context.Context, ms *Mirrors, v *materializer.View, t *catalog.Table, text string) error {
 	ends, err := endsOf(v, t)
 	if err != nil {
 		return err
@@ -158,7 +159,7 @@ func (s *step) release(of, other *state, set, batches func(number int64)) {
 	}
 }
 
-func endsOf(v *materializer.View, t *materializer.Table) (map[log.PartitionID]log.Offset, error) {
+func endsOf(v *materializer.View, t *catalog.Table) (map[log.PartitionID]log.Offset, error) {
 	ends := make(map[log.PartitionID]log.Offset, t.Partitions)
 	for i := range t.Partitions {
 		end, err := v.End(log.Partition{Table: t.ID, ID: log.PartitionID(i)})

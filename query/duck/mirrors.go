@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/share"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // State returns views of the tables.
@@ -91,7 +92,7 @@ func (s *Snapshot) release() {
 
 // Read tells Open what a read needs.
 type Read struct {
-	Tables   []*materializer.Table
+	Tables   []*catalog.Table
 	Past     []Past      // shown under PastName(i); their tables must be in Tables too
 	Computed []*Computed // with all rows
 	Own      []*Computed // with the rows that Caller sees
@@ -112,7 +113,7 @@ func (m *Mirrors) mirror(id log.TableID) *mirror {
 }
 
 // prune removes the mirrors of dropped tables. A mirror that is in use stays until a later call.
-func (m *Mirrors) prune(ctx context.Context, c *materializer.Catalog) error {
+func (m *Mirrors) prune(ctx context.Context, c *catalog.Catalog) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if c.Version() <= m.mu.catalog {

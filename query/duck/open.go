@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -17,8 +18,8 @@ import (
 type opening struct {
 	*Mirrors
 	Read
-	tables  []*materializer.Table // sorted by id
-	mirrors []*mirror             // mirrors of tables, in the same order
+	tables  []*catalog.Table // sorted by id
+	mirrors []*mirror        // mirrors of tables, in the same order
 	// conn is the connection to read with. Open waits for it before it takes any lock, because
 	// other reads may keep their connections for long.
 	conn *Conn
@@ -45,7 +46,7 @@ func (m *Mirrors) Open(ctx context.Context, r Read) (*Snapshot, error) {
 
 func (m *Mirrors) openAdmitted(ctx context.Context, r Read) (*Snapshot, error) {
 	o := &opening{Mirrors: m, Read: r}
-	o.tables = slices.SortedFunc(slices.Values(r.Tables), func(a, b *materializer.Table) int { return cmp.Compare(a.ID, b.ID) })
+	o.tables = slices.SortedFunc(slices.Values(r.Tables), func(a, b *catalog.Table) int { return cmp.Compare(a.ID, b.ID) })
 	o.tables = slices.Compact(o.tables)
 	for _, t := range o.tables {
 		o.mirrors = append(o.mirrors, m.mirror(t.ID))
@@ -172,7 +173,7 @@ func (o *opening) join(ctx context.Context, v *materializer.View, found func()) 
 
 // compare reports whether the mirror shows t as of v, or as of a later view. The caller holds the
 // lock, at least shared.
-func (m *mirror) compare(v *materializer.View, t *materializer.Table) (same, newer bool, err error) {
+func (m *mirror) compare(v *materializer.View, t *catalog.Table) (same, newer bool, err error) {
 	if m.table == nil || len(m.table.Versions) != len(t.Versions) || m.worthLocating() {
 		return false, false, nil
 	}
@@ -188,7 +189,7 @@ func (m *mirror) compare(v *materializer.View, t *materializer.Table) (same, new
 		}
 		same = same && mine == end
 	}
-	if t.ID < materializer.FirstUserTable {
+	if t.ID < catalog.FirstUserTable {
 		return same, !same, nil
 	}
 	flush, err := manifest.Version(v, t.ID)
@@ -229,7 +230,7 @@ func (o *opening) moveNow(ctx context.Context) (*Snapshot, error) {
 		return nil, err
 	}
 	for i, t := range o.tables {
-		if t.ID < materializer.FirstUserTable {
+		if t.ID < catalog.FirstUserTable {
 			err = o.mirrors[i].reload(ctx, o.Mirrors, v, t)
 		} else {
 			err = o.mirrors[i].advance(ctx, o.Mirrors, v, t, o.Text)

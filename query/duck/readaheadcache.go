@@ -5,23 +5,23 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // readAheadCache holds batches of a table's unflushed changes for the next query that needs them.
 type readAheadCache struct {
-	table     *materializer.Table
+	table     *catalog.Table
 	columns   []int                        // columns that are read ahead
 	batches   map[log.PartitionID][]*batch // in order, without overlaps
 	idleTicks int                          // ticks since the table last had many changes
 }
 
-func newReadAheadCache(t *materializer.Table) *readAheadCache {
+func newReadAheadCache(t *catalog.Table) *readAheadCache {
 	return &readAheadCache{table: t, columns: mentioned(t, "SELECT *"), batches: map[log.PartitionID][]*batch{}}
 }
 
 // fits reports whether the cached batches have the columns of t.
-func (s *readAheadCache) fits(t *materializer.Table) bool {
+func (s *readAheadCache) fits(t *catalog.Table) bool {
 	return len(s.table.Versions) == len(t.Versions)
 }
 

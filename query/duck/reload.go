@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -15,7 +16,7 @@ import (
 // reload brings the mirror of a system table to the view. System tables are small and never
 // flushed, so all of their rows are copied again whenever one has changed. The caller holds the
 // lock exclusively.
-func (m *mirror) reload(ctx context.Context, ms *Mirrors, v *materializer.View, t *materializer.Table) error {
+func (m *mirror) reload(ctx context.Context, ms *Mirrors, v *materializer.View, t *catalog.Table) error {
 	ends, err := endsOf(v, t)
 	if err != nil {
 		return err

@@ -10,7 +10,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // offsets is a set of offsets for each partition.
@@ -71,7 +72,7 @@ func (o offsets) split(at map[log.PartitionID]log.Offset) (below, above offsets)
 
 // tailTypes returns the types of a tail table's columns: those of the schema, then the system
 // columns.
-func tailTypes(s *materializer.Schema) []expr.Type {
+func tailTypes(s *row.Schema) []expr.Type {
 	types := make([]expr.Type, 0, len(s.Columns)+4)
 	for _, c := range s.Columns {
 		types = append(types, c.Type)
@@ -81,11 +82,11 @@ func tailTypes(s *materializer.Schema) []expr.Type {
 }
 
 // createTail returns the statement that creates a tail table.
-func createTail(name string, s *materializer.Schema) string {
+func createTail(name string, s *row.Schema) string {
 	return "CREATE TABLE " + internal(name) + " (" + tailColumns(s) + ")"
 }
 
-func tailColumns(s *materializer.Schema) string {
+func tailColumns(s *row.Schema) string {
 	columns := make([]string, 0, len(s.Columns)+4)
 	for _, c := range s.Columns {
 		columns = append(columns, Ident(c.Name)+" "+c.Type.String())
@@ -99,7 +100,7 @@ func internal(name string) string { return Catalog + "." + Internal + "." + name
 
 // tailWriter appends changes to a tail table and records which offsets they replace.
 type tailWriter struct {
-	table    *materializer.Table
+	table    *catalog.Table
 	app      *appender
 	values   []expr.Value
 	rows     int
@@ -107,7 +108,7 @@ type tailWriter struct {
 	history  bool // the table also has deletes, and in a last column replaced offsets
 }
 
-func newTailWriter(c *Conn, name string, t *materializer.Table) (*tailWriter, error) {
+func newTailWriter(c *Conn, name string, t *catalog.Table) (*tailWriter, error) {
 	types := tailTypes(t.Schema())
 	app, err := newAppender(c, name, types)
 	if err != nil {
@@ -148,7 +149,7 @@ func eachRecords(ctx context.Context, l Log, p log.Partition, from, end log.Offs
 }
 
 func (w *tailWriter) add(r log.Record) error {
-	c, err := materializer.DecodeChange(r)
+	c, err := row.DecodeChange(r)
 	if err != nil {
 		return fmt.Errorf("decode change: %w", err)
 	}
@@ -158,7 +159,7 @@ func (w *tailWriter) add(r log.Record) error {
 	if c.HasPrevious {
 		w.replaced.add(c.Partition.ID, c.Previous)
 	}
-	if c.Op == materializer.RowDeleted {
+	if c.Op == row.Deleted {
 		return nil
 	}
 	row, err := w.table.DecodeRow(c.New)
@@ -176,9 +177,9 @@ func (w *tailWriter) add(r log.Record) error {
 
 // addHistory appends a change with the columns that it has in a data file. For a delete these are
 // the old values of the row, which tell whose row it was.
-func (w *tailWriter) addHistory(c materializer.Change) error {
+func (w *tailWriter) addHistory(c row.Change) error {
 	raw := c.New
-	if c.Op == materializer.RowDeleted {
+	if c.Op == row.Deleted {
 		raw = c.Old
 	}
 	row, err := w.table.DecodeRow(raw)
@@ -197,7 +198,7 @@ func (w *tailWriter) addHistory(c materializer.Change) error {
 	return w.app.append(w.values)
 }
 
-func (w *tailWriter) system(n int, c materializer.Change) {
+func (w *tailWriter) system(n int, c row.Change) {
 	w.values[n] = expr.IntOf(expr.Integer, int64(c.Partition.ID))
 	w.values[n+1] = expr.IntOf(expr.BigInt, int64(c.Offset))
 	w.values[n+2] = expr.IntOf(expr.TimestampTZ, c.Timestamp)
@@ -205,13 +206,13 @@ func (w *tailWriter) system(n int, c materializer.Change) {
 }
 
 // OpName returns the value of the column _op for a change.
-func OpName(op materializer.ChangeOp) string {
+func OpName(op row.ChangeOp) string {
 	switch op {
-	case materializer.RowInserted:
+	case row.Inserted:
 		return "insert"
-	case materializer.RowUpdated:
+	case row.Updated:
 		return "update"
-	case materializer.RowDeleted:
+	case row.Deleted:
 	}
 	return "delete"
 }

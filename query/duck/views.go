@@ -10,8 +10,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // ViewName returns the name of the view that shows a table's visible columns. The view is in the
@@ -32,10 +33,10 @@ func (s *step) defineViews(ctx context.Context) error {
 }
 
 // FullColumns returns the names of a full view's columns.
-func FullColumns(t *materializer.Table) []string { return append(allColumns(t), SystemColumns()...) }
+func FullColumns(t *catalog.Table) []string { return append(allColumns(t), SystemColumns()...) }
 
 // VisibleColumns returns the names of the columns that SELECT * shows.
-func VisibleColumns(t *materializer.Table) []string {
+func VisibleColumns(t *catalog.Table) []string {
 	var names []string
 	for _, c := range t.Schema().Columns {
 		if !c.Hidden {
@@ -45,7 +46,7 @@ func VisibleColumns(t *materializer.Table) []string {
 	return names
 }
 
-func allColumns(t *materializer.Table) []string {
+func allColumns(t *catalog.Table) []string {
 	var names []string
 	for _, c := range t.Schema().Columns {
 		names = append(names, c.Name)
@@ -76,8 +77,8 @@ func (s *step) rows(columns []string, files []filePart) string {
 // where returns a WHERE clause of the conditions and, for a user table, of the one that hides other
 // users' rows.
 func (s *step) where(conditions []string) string {
-	if s.next.table.Kind == materializer.User {
-		conditions = append(conditions, ownRows(materializer.UserColumn))
+	if s.next.table.Kind == catalog.User {
+		conditions = append(conditions, ownRows(catalog.UserColumn))
 	}
 	if len(conditions) == 0 {
 		return ""
@@ -171,7 +172,7 @@ func (s *step) filesPart(columns []string, p *filePart) string {
 	return "SELECT " + strings.Join(items, ", ") + " FROM " + s.source(p) + s.where(conditions)
 }
 
-func (s *step) fileColumn(then *materializer.Schema, version uint32, name string) string {
+func (s *step) fileColumn(then *row.Schema, version uint32, name string) string {
 	now := s.next.table.Schema()
 	i, ok := now.Column(name)
 	if !ok {

@@ -8,14 +8,15 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Show creates a view that shows a table as a transaction that is not applied yet will leave it.
 // find returns the last change of each key that the transaction writes; it is called once for each
 // table. Show returns the name of the view, which exists until the snapshot is closed. With full,
 // the view has the system and hidden columns too.
-func (s *Snapshot) Show(ctx context.Context, t *materializer.Table, full bool, find func() (iter.Seq[materializer.Change], error)) (string, error) {
+func (s *Snapshot) Show(ctx context.Context, t *catalog.Table, full bool, find func() (iter.Seq[row.Change], error)) (string, error) {
 	names := map[bool]string{false: writtenView(ViewName(t.ID)), true: writtenView(FullViewName(t.ID))}
 	if !slices.Contains(s.shown, t.ID) {
 		changes, err := find()
@@ -34,7 +35,7 @@ func (s *Snapshot) Show(ctx context.Context, t *materializer.Table, full bool, f
 // changes applied.
 func writtenView(name string) string { return "temp.main.written_" + name }
 
-func (s *Snapshot) show(ctx context.Context, t *materializer.Table, names map[bool]string, changes iter.Seq[materializer.Change]) error {
+func (s *Snapshot) show(ctx context.Context, t *catalog.Table, names map[bool]string, changes iter.Seq[row.Change]) error {
 	table := "written_" + fmt.Sprint(t.ID)
 	if err := s.Exec(ctx, "CREATE TEMP TABLE "+table+" ("+tailColumns(t.Schema())+", "+previousColumn+" BIGINT)"); err != nil {
 		return err
@@ -43,8 +44,8 @@ func (s *Snapshot) show(ctx context.Context, t *materializer.Table, names map[bo
 		return err
 	}
 	own := ""
-	if t.Kind == materializer.User {
-		own = " AND " + ownRows(materializer.UserColumn)
+	if t.Kind == catalog.User {
+		own = " AND " + ownRows(catalog.UserColumn)
 	}
 	for full, columns := range map[bool][]string{false: VisibleColumns(t), true: FullColumns(t)} {
 		list := IdentList(columns)
@@ -59,8 +60,8 @@ func (s *Snapshot) show(ctx context.Context, t *materializer.Table, names map[bo
 
 // sameKey returns a join that leaves out the rows whose keys are in a table of changes. It is empty
 // for a stream, whose keys are not unique.
-func sameKey(t *materializer.Table, changes string) string {
-	if t.Kind == materializer.Stream {
+func sameKey(t *catalog.Table, changes string) string {
+	if t.Kind == catalog.Stream {
 		return ""
 	}
 	var same []string
@@ -72,7 +73,7 @@ func sameKey(t *materializer.Table, changes string) string {
 }
 
 // fillChanges appends changes to a temporary table.
-func fillChanges(c *Conn, name string, t *materializer.Table, changes iter.Seq[materializer.Change]) error {
+func fillChanges(c *Conn, name string, t *catalog.Table, changes iter.Seq[row.Change]) error {
 	types := append(tailTypes(t.Schema()), expr.Type{Kind: expr.BigInt})
 	app, err := newAppenderIn(c, "temp", "main", name, types)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // A write binds its policies first and reads its rows afterwards. It may use these rows only if the
@@ -54,7 +54,7 @@ func (e *Engine) Valid(ctx context.Context, sets []Set) bool {
 		if err != nil {
 			return false
 		}
-		harmless := func(c materializer.Change) bool { return s.read.survives(&c, strict) }
+		harmless := func(c row.Change) bool { return s.read.survives(&c, strict) }
 		for i, end := range ends {
 			if !b.eachChange(log.Partition{Table: s.Table.ID, ID: log.PartitionID(i)}, s.ends[i], end, harmless) {
 				return false
@@ -65,7 +65,7 @@ func (e *Engine) Valid(ctx context.Context, sets []Set) bool {
 }
 
 // survives reports whether a change removes no value from the result of q and, if strict, adds none.
-func (q *subquery) survives(c *materializer.Change, strict bool) bool {
+func (q *subquery) survives(c *row.Change, strict bool) bool {
 	before, after := *q, *q
 	before.found, after.found = found{}, found{}
 	if !before.change(c.Old, 1) || !after.change(c.New, 1) {

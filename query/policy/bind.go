@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -19,7 +20,7 @@ type binding struct {
 	*Engine
 	ctx     context.Context //nolint:containedctx // a binding lives as long as its call
 	view    *materializer.View
-	catalog *materializer.Catalog // of the view
+	catalog *catalog.Catalog // of the view
 	caller  *identity.Caller
 	policy  *rights.Policy // the one that is being bound
 	sets    []Set
@@ -75,12 +76,12 @@ func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.Ta
 
 // withOwner replaces the column _user of a user table by the caller, who sees no other rows. A query
 // may read the table without that column, and DuckDB would then look for the name in the query.
-func (b *binding) withOwner(t *materializer.Table, n expr.Node) expr.Node {
-	if t.Kind != materializer.User {
+func (b *binding) withOwner(t *catalog.Table, n expr.Node) expr.Node {
+	if t.Kind != catalog.User {
 		return n
 	}
 	return safe(t, expr.Rewrite(n, func(n expr.Node) expr.Node {
-		if c, ok := n.(expr.Column); ok && strings.EqualFold(c.Name, materializer.UserColumn) {
+		if c, ok := n.(expr.Column); ok && strings.EqualFold(c.Name, catalog.UserColumn) {
 			return expr.Cast{X: expr.Literal{Value: expr.TextOf(b.caller.Name)}, Type: expr.Type{Kind: expr.Text}}
 		}
 		return n
@@ -90,7 +91,7 @@ func (b *binding) withOwner(t *materializer.Table, n expr.Node) expr.Node {
 // command joins the policies for one right: one permissive policy and all restrictive ones must
 // hold. The new rows of a statement that reads must be visible too, so what Select checks is its
 // Using.
-func (b *binding) command(t *materializer.Table, a identity.Access) (using, check expr.Node, err error) {
+func (b *binding) command(t *catalog.Table, a identity.Access) (using, check expr.Node, err error) {
 	defer func(outer *rights.Policy) { b.policy = outer }(b.policy)
 	policies, _ := b.catalog.PoliciesFor(b.subject(b.caller), t, a)
 	var anyUsing, anyCheck, allUsing, allCheck []expr.Node
@@ -113,7 +114,7 @@ func (b *binding) command(t *materializer.Table, a identity.Access) (using, chec
 }
 
 // explain says which policy an error is about.
-func explain(err error, t *materializer.Table, p *rights.Policy) error {
+func explain(err error, t *catalog.Table, p *rights.Policy) error {
 	q := problem.As(err)
 	if q == nil || errors.Is(err, errTooManyQueries) {
 		return err
@@ -123,7 +124,7 @@ func explain(err error, t *materializer.Table, p *rights.Policy) error {
 
 // one binds one policy. A missing condition has no effect: a permissive policy then adds no row, and
 // a restrictive one removes none.
-func (b *binding) one(t *materializer.Table, p *rights.Policy) (using, check expr.Node, err error) {
+func (b *binding) one(t *catalog.Table, p *rights.Policy) (using, check expr.Node, err error) {
 	read, err := b.parsedOf(p)
 	if err != nil {
 		return nil, nil, err
@@ -161,7 +162,7 @@ func (b *binding) parsedOf(p *rights.Policy) (*parsed, error) {
 
 // condition binds a condition over the rows of t. Its result is true, not nil, if there is none.
 // strict says that it is the WHERE of a strict subquery.
-func (b *binding) condition(t *materializer.Table, c parse.Condition, strict bool) (expr.Node, error) {
+func (b *binding) condition(t *catalog.Table, c parse.Condition, strict bool) (expr.Node, error) {
 	if c.Node == nil {
 		return truth(true), nil
 	}

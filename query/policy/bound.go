@@ -3,7 +3,7 @@ package policy
 import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Bound is what the policies of a table leave to one caller. It is immutable.
@@ -27,7 +27,7 @@ type Bound struct {
 // Set is what the subquery of a policy has read: the values that Columns have in the rows of Table
 // which fulfil Where. All of them are over a row of Table.
 type Set struct {
-	Table   *materializer.Table
+	Table   *catalog.Table
 	Columns []expr.Node // empty: it was only asked whether there is such a row
 	Where   expr.Node   // nil: all rows
 

@@ -4,14 +4,14 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // Check returns an error if a condition over the rows of t cannot be that of a policy, or if caller,
 // who makes the policy, may not read the tables in its subqueries as a whole. Tables without a
 // schema are in the one called namespace.
-func Check(c *materializer.Catalog, caller identity.Caller, t *materializer.Table, namespace, sql string) error {
+func Check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table, namespace, sql string) error {
 	read, err := Condition(c, t, namespace, sql, false)
 	if err != nil {
 		return err
@@ -20,14 +20,14 @@ func Check(c *materializer.Catalog, caller identity.Caller, t *materializer.Tabl
 }
 
 type checker struct {
-	catalog   *materializer.Catalog
+	catalog   *catalog.Catalog
 	caller    identity.Caller
 	namespace string
 }
 
 // condition compiles a condition over the rows of t in which everything that is bound later is a
 // NULL of its type.
-func (k *checker) condition(t *materializer.Table, c parse.Condition) error {
+func (k *checker) condition(t *catalog.Table, c parse.Condition) error {
 	if c.Node == nil {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (k *checker) condition(t *materializer.Table, c parse.Condition) error {
 func unknown(t expr.Type) expr.Node { return expr.Cast{X: expr.Literal{}, Type: t} }
 
 // member checks a subquery and returns the type of its result.
-func (k *checker) member(t *materializer.Table, m parse.Membership, values []expr.Node) (expr.Type, error) {
+func (k *checker) member(t *catalog.Table, m parse.Membership, values []expr.Node) (expr.Type, error) {
 	result := expr.Type{Kind: expr.Bool}
 	of, err := tableOf(k.catalog, k.namespace, m.Table)
 	if err != nil {
@@ -92,7 +92,7 @@ func (k *checker) member(t *materializer.Table, m parse.Membership, values []exp
 }
 
 // checkComparable returns an error if a column cannot be compared with an expression over t.
-func checkComparable(column expr.Type, t *materializer.Table, value expr.Node) error {
+func checkComparable(column expr.Type, t *catalog.Table, value expr.Node) error {
 	p, err := expr.Compile(value, t.Fields())
 	if err != nil || p.Type().Kind == expr.Null {
 		return err
@@ -103,11 +103,11 @@ func checkComparable(column expr.Type, t *materializer.Table, value expr.Node) e
 
 // mayReadAll refuses tables of which the maker of the policy does not see all rows: the policy
 // would tell about the others.
-func (k *checker) mayReadAll(t *materializer.Table) error {
+func (k *checker) mayReadAll(t *catalog.Table) error {
 	if err := k.catalog.Require(k.caller, identity.Select, t); err != nil {
 		return err
 	}
-	if t.Kind == materializer.Stream {
+	if t.Kind == catalog.Stream {
 		return problem.New(problem.Unsupported, "%s is a stream: it has no current rows", t.QualifiedName())
 	}
 	if !k.catalog.ShowsAllRows(k.caller, t) {

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/retry"
@@ -71,7 +72,7 @@ func New(m *materializer.Materializer, l *log.Log) *Engine {
 // the way. The subqueries of policies need no grant, and see the rows that the caller sees.
 //
 // The error is a *problem.Error if a policy cannot be evaluated any more, or reads too many rows.
-func (e *Engine) For(ctx context.Context, caller identity.Caller, t *materializer.Table, a identity.Access) (Bound, error) {
+func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Table, a identity.Access) (Bound, error) {
 	c := e.state.Catalog()
 	if !c.HasPoliciesFor(e.subject(&caller), t) {
 		return Bound{}, nil
@@ -101,7 +102,7 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *materialize
 
 // Through returns the engine for the tables that a view reads. As in PostgreSQL, its For applies the
 // policies of the view's owner, also in subqueries, and evaluates them with the caller's identity.
-func (e *Engine) Through(v *materializer.StoredView) *Engine {
+func (e *Engine) Through(v *catalog.StoredView) *Engine {
 	owner := e.state.Catalog().PolicySubject(v)
 	return &Engine{shared: e.shared, changes: e.changes, owner: &owner}
 }

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -83,7 +83,7 @@ func (b *binding) follow(q *subquery, from, to []log.Offset) bool {
 		}
 	}
 	q.found.groups = slices.Clone(q.found.groups) // the old ones are in use
-	apply := func(c materializer.Change) bool { return q.change(c.Old, -1) && q.change(c.New, 1) }
+	apply := func(c row.Change) bool { return q.change(c.Old, -1) && q.change(c.New, 1) }
 	for i := range to {
 		if !b.eachChange(log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, from[i], to[i], apply) {
 			return false
@@ -94,7 +94,7 @@ func (b *binding) follow(q *subquery, from, to []log.Offset) bool {
 
 // eachChange calls apply for the changes of a partition between two offsets. It reports whether the
 // log has all of them and apply has accepted each.
-func (b *binding) eachChange(p log.Partition, from, to log.Offset, apply func(materializer.Change) bool) bool {
+func (b *binding) eachChange(p log.Partition, from, to log.Offset, apply func(row.Change) bool) bool {
 	const readBytes = 64 << 10
 	for from < to {
 		records, err := b.log.Read(p, from, readBytes)
@@ -109,7 +109,7 @@ func (b *binding) eachChange(p log.Partition, from, to log.Offset, apply func(ma
 				return false
 			}
 			from++
-			change, err := materializer.DecodeChange(r)
+			change, err := row.DecodeChange(r)
 			if err != nil || !apply(change) {
 				return false
 			}

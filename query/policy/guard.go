@@ -10,12 +10,14 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Guarded is a batch that does what the policies allow, whatever others write before it is applied:
 // its mutations expect the rows that were looked at.
 type Guarded struct {
-	Mutations []materializer.Mutation
+	Mutations []catalog.Mutation
 	pinned    []bool // mutations that expect more than the caller did
 }
 
@@ -25,7 +27,7 @@ func (g *Guarded) Pinned(place int) bool { return g != nil && place < len(g.pinn
 
 // Lost reports whether a batch was refused only because a row has changed since it was guarded.
 func (g *Guarded) Lost(err error) bool {
-	refusal, ok := errors.AsType[*materializer.Refusal](err)
+	refusal, ok := errors.AsType[*catalog.Refusal](err)
 	return ok && g.Pinned(refusal.Mutation) && (problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateKey) || problem.Is(err, problem.KeyNotFound))
 }
 
@@ -44,7 +46,7 @@ type Kind struct {
 //
 // The error is a *problem.Error Forbidden if a new row violates the policies, or what the batch is
 // refused for anyway.
-func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *materializer.Batch, kind Kind, now int64) (*Guarded, error) {
+func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *catalog.Batch, kind Kind, now int64) (*Guarded, error) {
 	limited, reads := limitedIn(e.state.Catalog(), caller, b.Mutations)
 	if !limited {
 		return nil, nil //nolint:nilnil // nothing to guard is not an error
@@ -57,11 +59,11 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *materiali
 	var out *Guarded
 	var refused error
 	err := Repeat(ctx, func() bool {
-		g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*materializer.Table]*bounds{}}
+		g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*catalog.Table]*bounds{}}
 		g.alone = reads && len(b.Mutations) == 1 && e.changes == nil
 		catalog := e.state.Catalog()
 		out, refused = g.run(catalog, b, reads, now)
-		if errors.Is(refused, materializer.ErrDamaged) && catalog != e.state.Catalog() {
+		if errors.Is(refused, row.ErrDamaged) && catalog != e.state.Catalog() {
 			return false // a row may have a schema version that catalog lacks
 		}
 		if e.changes != nil { // checked when the transaction ends
@@ -77,7 +79,7 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *materiali
 }
 
 // run is the work of Guard once it is known that policies apply.
-func (g *guard) run(catalog *materializer.Catalog, b *materializer.Batch, reads bool, now int64) (*Guarded, error) {
+func (g *guard) run(catalog *catalog.Catalog, b *catalog.Batch, reads bool, now int64) (*Guarded, error) {
 	g.out = &Guarded{Mutations: b.Mutations}
 	if reads { // else none is changed
 		g.out.Mutations, g.out.pinned = slices.Clone(g.out.Mutations), make([]bool, len(b.Mutations))
@@ -109,7 +111,7 @@ func (g *guard) run(catalog *materializer.Catalog, b *materializer.Batch, reads 
 
 // limitedIn reports whether the caller is subject to policies of the tables that mutations change, and
 // whether what these do depends on the rows that are there.
-func limitedIn(c *materializer.Catalog, caller identity.Caller, ms []materializer.Mutation) (limited, reads bool) {
+func limitedIn(c *catalog.Catalog, caller identity.Caller, ms []catalog.Mutation) (limited, reads bool) {
 	var table log.TableID
 	applies := false
 	for i := range ms {
@@ -120,15 +122,15 @@ func limitedIn(c *materializer.Catalog, caller identity.Caller, ms []materialize
 			applies = t != nil && c.HasPoliciesFor(caller, t)
 		}
 		limited = limited || applies
-		reads = reads || applies && (m.Op != materializer.Insert || m.Miss == materializer.Skip)
+		reads = reads || applies && (m.Op != catalog.Insert || m.Miss == catalog.Skip)
 	}
 	return limited, reads
 }
 
 // insertsRead reports whether the policies for a batch of plain inserts have subqueries, or fail,
 // which a subquery may have caused.
-func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *materializer.Batch, kind Kind) bool {
-	g := &guard{Engine: e.In(nil), ctx: ctx, caller: caller, kind: kind, tables: map[*materializer.Table]*bounds{}}
+func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *catalog.Batch, kind Kind) bool {
+	g := &guard{Engine: e.In(nil), ctx: ctx, caller: caller, kind: kind, tables: map[*catalog.Table]*bounds{}}
 	catalog := e.state.Catalog()
 	for i := range b.Mutations {
 		if t := catalog.TableByID(b.Mutations[i].Partition.Table); t != nil {
@@ -146,7 +148,7 @@ type guard struct {
 	ctx    context.Context //nolint:containedctx // a guard lives as long as its call
 	caller identity.Caller
 	kind   Kind
-	tables map[*materializer.Table]*bounds
+	tables map[*catalog.Table]*bounds
 	out    *Guarded
 	sets   []Set // of all bounds
 
@@ -164,7 +166,7 @@ func (b *bounds) limited() bool {
 	return slices.ContainsFunc([]*Bound{b.insert, b.update, b.remove}, func(b *Bound) bool { return b != nil && b.Limited })
 }
 
-func (g *guard) boundsOf(t *materializer.Table) *bounds {
+func (g *guard) boundsOf(t *catalog.Table) *bounds {
 	b := g.tables[t]
 	if b == nil {
 		b = new(bounds)
@@ -173,7 +175,7 @@ func (g *guard) boundsOf(t *materializer.Table) *bounds {
 	return b
 }
 
-func (g *guard) inserts(t *materializer.Table) (*Bound, error) {
+func (g *guard) inserts(t *catalog.Table) (*Bound, error) {
 	a := identity.Insert
 	switch {
 	case g.kind.Moves:
@@ -184,11 +186,11 @@ func (g *guard) inserts(t *materializer.Table) (*Bound, error) {
 	return g.bound(&g.boundsOf(t).insert, t, a)
 }
 
-func (g *guard) updates(t *materializer.Table) (*Bound, error) {
+func (g *guard) updates(t *catalog.Table) (*Bound, error) {
 	return g.bound(&g.boundsOf(t).update, t, identity.Update|identity.Select)
 }
 
-func (g *guard) removes(t *materializer.Table) (*Bound, error) {
+func (g *guard) removes(t *catalog.Table) (*Bound, error) {
 	if g.kind.Moves {
 		return g.updates(t)
 	}
@@ -196,7 +198,7 @@ func (g *guard) removes(t *materializer.Table) (*Bound, error) {
 }
 
 // bound works out what the policies leave for a right, once.
-func (g *guard) bound(known **Bound, t *materializer.Table, a identity.Access) (*Bound, error) {
+func (g *guard) bound(known **Bound, t *catalog.Table, a identity.Access) (*Bound, error) {
 	if *known != nil {
 		return *known, nil
 	}
@@ -211,13 +213,13 @@ func (g *guard) bound(known **Bound, t *materializer.Table, a identity.Access) (
 // propose checks the row that a mutation brings, and makes rows that the caller does not see be no
 // match for it. They are left out before anything else is evaluated over them: an error would tell
 // what is in them.
-func (g *guard) propose(c *materializer.Catalog, m *materializer.Mutation) error {
+func (g *guard) propose(c *catalog.Catalog, m *catalog.Mutation) error {
 	t := c.TableByID(m.Partition.Table)
 	if t == nil {
 		return nil
 	}
 	switch m.Op {
-	case materializer.Insert, materializer.Upsert:
+	case catalog.Insert, catalog.Upsert:
 		b, err := g.inserts(t)
 		if err != nil || !b.Limited {
 			return err
@@ -229,7 +231,7 @@ func (g *guard) propose(c *materializer.Catalog, m *materializer.Mutation) error
 		if !b.Admits(&row) {
 			return violation(t)
 		}
-		if m.Op == materializer.Upsert && m.Version >= 0 { // a hidden row has no version to guess
+		if m.Op == catalog.Upsert && m.Version >= 0 { // a hidden row has no version to guess
 			seen, err := g.bound(&g.boundsOf(t).seen, t, identity.Select)
 			if err != nil {
 				return err
@@ -238,13 +240,13 @@ func (g *guard) propose(c *materializer.Catalog, m *materializer.Mutation) error
 				m.Where = g.visible(t, seen, m)
 			}
 		}
-	case materializer.Patch:
+	case catalog.Patch:
 		b, err := g.updates(t)
 		if err != nil || !b.Limited {
 			return err
 		}
 		m.Where = g.visible(t, b, m)
-	case materializer.Remove:
+	case catalog.Remove:
 		b, err := g.removes(t)
 		if err != nil || !b.Limited {
 			return err
@@ -256,7 +258,7 @@ func (g *guard) propose(c *materializer.Catalog, m *materializer.Mutation) error
 }
 
 // visible returns the condition of a mutation for the rows that the caller sees.
-func (g *guard) visible(t *materializer.Table, b *Bound, m *materializer.Mutation) expr.Node {
+func (g *guard) visible(t *catalog.Table, b *Bound, m *catalog.Mutation) expr.Node {
 	if g.alone {
 		if row, _, err := g.state.Row(t, m.Partition.ID, m.Key); err == nil && b.Shows(&row.Row) {
 			g.seen = &row.Version
@@ -271,20 +273,20 @@ func (g *guard) visible(t *materializer.Table, b *Bound, m *materializer.Mutatio
 	return expr.Binary{Op: "AND", L: expr.Unary{Op: "IS TRUE", X: using}, R: m.Where}
 }
 
-func violation(t *materializer.Table) error {
+func violation(t *catalog.Table) error {
 	return problem.New(problem.Forbidden, "new row violates row-level security policy for table %q", t.Name)
 }
 
 // settle looks at what the mutations would do now, and makes them do that or be refused.
-func (g *guard) settle(c *materializer.Catalog, b *materializer.Batch, p *materializer.Preview) error {
-	touched := map[materializer.Address]bool{}
+func (g *guard) settle(c *catalog.Catalog, b *catalog.Batch, p *materializer.Preview) error {
+	touched := map[catalog.Address]bool{}
 	for i, a := range p.Applied {
 		m := &b.Mutations[i]
 		id := m.Address()
 		again := touched[id] || g.changes.Changed(id)
 		touched[id] = touched[id] || a.Done
 		t := c.TableByID(m.Partition.Table)
-		if t == nil || t.Kind == materializer.Stream || !g.boundsOf(t).limited() {
+		if t == nil || t.Kind == catalog.Stream || !g.boundsOf(t).limited() {
 			continue
 		}
 		var err error
@@ -302,9 +304,9 @@ func (g *guard) settle(c *materializer.Catalog, b *materializer.Batch, p *materi
 
 // done pins a mutation to the row that it would change. again says that the batch or its
 // transaction has made that row, which is then the same when it is applied.
-func (g *guard) done(t *materializer.Table, place int, asked *materializer.Mutation, change materializer.Change, again bool) error {
+func (g *guard) done(t *catalog.Table, place int, asked *catalog.Mutation, change row.Change, again bool) error {
 	m := &g.out.Mutations[place]
-	if change.Op != materializer.RowDeleted && change.HasPrevious {
+	if change.Op != row.Deleted && change.HasPrevious {
 		if err := g.updated(t, asked, &change); err != nil {
 			return err
 		}
@@ -313,15 +315,15 @@ func (g *guard) done(t *materializer.Table, place int, asked *materializer.Mutat
 	switch {
 	case again:
 	case change.HasPrevious:
-		m.Version, m.Miss, m.Where, g.out.pinned[place] = int64(change.Previous), materializer.Refuse, nil, true
-	case m.Op == materializer.Upsert, m.Op == materializer.Insert && m.Miss == materializer.Skip && g.replaces(place):
-		m.Op, m.Miss, g.out.pinned[place] = materializer.Insert, materializer.Refuse, true
+		m.Version, m.Miss, m.Where, g.out.pinned[place] = int64(change.Previous), catalog.Refuse, nil, true
+	case m.Op == catalog.Upsert, m.Op == catalog.Insert && m.Miss == catalog.Skip && g.replaces(place):
+		m.Op, m.Miss, g.out.pinned[place] = catalog.Insert, catalog.Refuse, true
 	}
 	return nil
 }
 
 // updated refuses the change of an existing row that the policies do not allow.
-func (g *guard) updated(t *materializer.Table, asked *materializer.Mutation, change *materializer.Change) error {
+func (g *guard) updated(t *catalog.Table, asked *catalog.Mutation, change *row.Change) error {
 	b, err := g.updates(t)
 	if err != nil {
 		return err
@@ -333,7 +335,7 @@ func (g *guard) updated(t *materializer.Table, asked *materializer.Mutation, cha
 	if !b.Admits(&row) {
 		return violation(t)
 	}
-	if asked.Op != materializer.Upsert {
+	if asked.Op != catalog.Upsert {
 		return nil
 	}
 	old, err := t.DecodeRow(change.Old)
@@ -353,20 +355,20 @@ func (g *guard) replaces(place int) bool {
 		return false
 	}
 	before, m := &g.out.Mutations[place-1], &g.out.Mutations[place]
-	return before.Op == materializer.Patch && before.Partition == m.Partition && slices.Equal(before.Key, m.Key)
+	return before.Op == catalog.Patch && before.Partition == m.Partition && slices.Equal(before.Key, m.Key)
 }
 
 // skipped keeps a mutation that does nothing now from doing something later. A row that the caller
 // does not see can neither be changed nor inserted by ON CONFLICT DO UPDATE.
-func (g *guard) skipped(t *materializer.Table, place int, p *materializer.Preview) error {
+func (g *guard) skipped(t *catalog.Table, place int, p *materializer.Preview) error {
 	m := &g.out.Mutations[place]
 	switch m.Op {
-	case materializer.Patch, materializer.Remove:
-		m.Where, m.Version, m.Miss = truth(false), materializer.AnyVersion, materializer.Skip
-		if m.Op == materializer.Patch {
+	case catalog.Patch, catalog.Remove:
+		m.Where, m.Version, m.Miss = truth(false), catalog.AnyVersion, catalog.Skip
+		if m.Op == catalog.Patch {
 			m.Set = nil
 		}
-	case materializer.Insert:
+	case catalog.Insert:
 		if !g.replaces(place) || p.Applied[place-1].Done {
 			return nil
 		}
@@ -392,14 +394,14 @@ func (g *guard) skipped(t *materializer.Table, place int, p *materializer.Previe
 	return nil
 }
 
-func hiddenRow(t *materializer.Table) error {
+func hiddenRow(t *catalog.Table) error {
 	return problem.New(problem.Forbidden, "new row violates row-level security policy (USING expression) for table %q", t.Name)
 }
 
 // Hide removes from the error of a refused batch what it tells about a row that the caller does not
 // see: that row is not there, except for the key, which cannot be taken.
-func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *materializer.Batch, err error) error {
-	refusal, ok := errors.AsType[*materializer.Refusal](err)
+func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *catalog.Batch, err error) error {
+	refusal, ok := errors.AsType[*catalog.Refusal](err)
 	about := problem.Is(err, problem.DuplicateKey) || problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.KeyNotFound)
 	if !ok || !about || refusal.Version == problem.NoVersion || refusal.Mutation >= len(b.Mutations) {
 		return err

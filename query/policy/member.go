@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
@@ -25,7 +25,7 @@ var errTooManyQueries = problem.New(problem.Unsupported,
 	"the policies of the table and of the tables that they read have more than %d subqueries", maxQueries)
 
 // member replaces a subquery by an expression over the row of t alone.
-func (b *binding) member(t *materializer.Table, m parse.Membership, values []expr.Node, strict bool) (expr.Node, error) {
+func (b *binding) member(t *catalog.Table, m parse.Membership, values []expr.Node, strict bool) (expr.Node, error) {
 	of, err := tableOf(b.catalog, b.policy.Schema, m.Table)
 	if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (b *binding) member(t *materializer.Table, m parse.Membership, values []exp
 
 // subquery looks for the values of columns in the rows of a table.
 type subquery struct {
-	of      *materializer.Table
+	of      *catalog.Table
 	where   expr.Node
 	exists  bool
 	scalar  bool        // it gives the value of its only column; there are no values
@@ -124,7 +124,7 @@ func (q *subquery) matches(row expr.Row) (bool, error) {
 
 // compile checks the expressions, and moves values that are the same for all rows into the
 // condition of the subquery: these are better looked for than read.
-func (q *subquery) compile(t *materializer.Table) error {
+func (q *subquery) compile(t *catalog.Table) error {
 	for i := 0; i < len(q.columns); i++ {
 		p, err := expr.Compile(q.columns[i], q.of.Fields())
 		if err != nil {
@@ -191,7 +191,7 @@ func (b *binding) collect(q *subquery) error {
 }
 
 // ends returns where the partitions of a table end in the view.
-func (b *binding) ends(t *materializer.Table) ([]log.Offset, error) {
+func (b *binding) ends(t *catalog.Table) ([]log.Offset, error) {
 	ends := make([]log.Offset, t.Partitions)
 	for i := range ends {
 		var err error
@@ -296,7 +296,7 @@ func (q *subquery) value() (expr.Node, error) {
 }
 
 // condition says that the values of a row of t were found.
-func (q *subquery) condition(t *materializer.Table) expr.Node {
+func (q *subquery) condition(t *catalog.Table) expr.Node {
 	switch {
 	case len(q.values) == 0:
 		return truth(len(q.found.groups) > 0)

@@ -8,21 +8,21 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // visibleIn returns the condition for the rows of t that a subquery of the current policy sees.
 // These are the rows that the caller would see with a grant on t.
-func (b *binding) visibleIn(t *materializer.Table) (expr.Node, error) {
+func (b *binding) visibleIn(t *catalog.Table) (expr.Node, error) {
 	if b.catalog.ShowsAllRows(b.subject(b.caller), t) || readsWhole(b.catalog, b.policy, t) {
 		return truth(true), nil
 	}
 	var parts []expr.Node
-	if t.Kind == materializer.User {
+	if t.Kind == catalog.User {
 		name := expr.Literal{Value: expr.TextOf(b.caller.Name)}
-		parts = append(parts, expr.Binary{Op: "=", L: expr.Column{Name: materializer.UserColumn}, R: name})
+		parts = append(parts, expr.Binary{Op: "=", L: expr.Column{Name: catalog.UserColumn}, R: name})
 	}
 	if b.catalog.HasPoliciesFor(b.subject(b.caller), t) {
 		using, _, err := b.command(t, identity.Select)
@@ -35,7 +35,7 @@ func (b *binding) visibleIn(t *materializer.Table) (expr.Node, error) {
 }
 
 // isLegacy reports whether a policy was stored by a release whose subqueries ignored row security.
-func isLegacy(c *materializer.Catalog, p *rights.Policy) bool {
+func isLegacy(c *catalog.Catalog, p *rights.Policy) bool {
 	since := c.TableByID(p.Table).PoliciesSince
 	return since == 0 || p.Created < since
 }
@@ -44,14 +44,14 @@ func isLegacy(c *materializer.Catalog, p *rights.Policy) bool {
 // that meaning, because another one could hide rows that an application needs, or show more through
 // NOT EXISTS. It ends when p is stated again, or when t has been given policies and has no legacy
 // policy left.
-func readsWhole(c *materializer.Catalog, p *rights.Policy, t *materializer.Table) bool {
+func readsWhole(c *catalog.Catalog, p *rights.Policy, t *catalog.Table) bool {
 	legacy := func(p *rights.Policy) bool { return isLegacy(c, p) }
 	return legacy(p) && (t.PoliciesSince == 0 || slices.ContainsFunc(c.Rights().Policies(t.ID), legacy))
 }
 
 // Restated returns p with conditions that mean today what they meant when p was stored. In a legacy
 // policy ~ matches the whole text: a match anywhere could show rows of other users.
-func Restated(c *materializer.Catalog, p *rights.Policy) *rights.Policy {
+func Restated(c *catalog.Catalog, p *rights.Policy) *rights.Policy {
 	q := *p
 	if isLegacy(c, p) {
 		q.Using, q.Check = parse.WholeMatches(p.Using), parse.WholeMatches(p.Check)
@@ -61,7 +61,7 @@ func Restated(c *materializer.Catalog, p *rights.Policy) *rights.Policy {
 
 // WarnOfLegacy logs a warning for each policy with a subquery that ignores the row security of its
 // table, and for each whose text would match other rows if it were stated again.
-func WarnOfLegacy(c *materializer.Catalog, logger *slog.Logger) {
+func WarnOfLegacy(c *catalog.Catalog, logger *slog.Logger) {
 	for _, t := range c.AllTables() {
 		for _, p := range c.Rights().Policies(t.ID) {
 			if q := Restated(c, p); q.Using != p.Using || q.Check != p.Check {
@@ -69,7 +69,7 @@ func WarnOfLegacy(c *materializer.Catalog, logger *slog.Logger) {
 					"policy", p.Name, "table", t.QualifiedName(), "hint", "state the condition again with SIMILAR TO")
 			}
 			for _, inner := range tablesIn(c, p, p.Using, p.Check) {
-				if (inner.Kind == materializer.User || c.HasRowSecurity(inner)) && readsWhole(c, p, inner) {
+				if (inner.Kind == catalog.User || c.HasRowSecurity(inner)) && readsWhole(c, p, inner) {
 					logger.Warn("the subquery of a policy from an earlier release also reads rows that are hidden from the user",
 						"policy", p.Name, "table", t.QualifiedName(), "reads", inner.QualifiedName(),
 						"hint", "to apply row security in the subquery, state the condition again with ALTER POLICY")
@@ -80,7 +80,7 @@ func WarnOfLegacy(c *materializer.Catalog, logger *slog.Logger) {
 }
 
 // tablesIn returns the tables that conditions of p read. One that does not parse reads none.
-func tablesIn(c *materializer.Catalog, p *rights.Policy, conditions ...string) (tables []*materializer.Table) {
+func tablesIn(c *catalog.Catalog, p *rights.Policy, conditions ...string) (tables []*catalog.Table) {
 	for _, sql := range conditions {
 		if sql == "" {
 			continue
@@ -100,14 +100,14 @@ func tablesIn(c *materializer.Catalog, p *rights.Policy, conditions ...string) (
 
 // CheckRecursion returns an error if p would have to be applied to one of its own subqueries. Roles
 // and disabled row security are not considered, because they may change.
-func CheckRecursion(c *materializer.Catalog, p *rights.Policy) error {
+func CheckRecursion(c *catalog.Catalog, p *rights.Policy) error {
 	visited := map[log.TableID]bool{}
 	var leadsBack func(q *rights.Policy) bool
 	leadsBack = func(q *rights.Policy) bool {
 		if q.For&identity.Select == 0 {
 			return false
 		}
-		return slices.ContainsFunc(tablesIn(c, q, q.Using), func(t *materializer.Table) bool {
+		return slices.ContainsFunc(tablesIn(c, q, q.Using), func(t *catalog.Table) bool {
 			if visited[t.ID] {
 				return false
 			}

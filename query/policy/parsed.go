@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -14,7 +14,7 @@ import (
 type parsed struct{ using, check parse.Condition }
 
 // read parses the expressions of a policy.
-func read(c *materializer.Catalog, p *rights.Policy) (*parsed, error) {
+func read(c *catalog.Catalog, p *rights.Policy) (*parsed, error) {
 	t := c.TableByID(p.Table)
 	if t == nil {
 		return nil, problem.New(problem.UnknownTable, "the table of policy %q does not exist any more", p.Name)
@@ -35,7 +35,7 @@ func read(c *materializer.Catalog, p *rights.Policy) (*parsed, error) {
 
 // Condition parses a condition over the rows of t. Tables without a schema are in the one called
 // namespace. stored says that it is that of a policy which exists.
-func Condition(c *materializer.Catalog, t *materializer.Table, namespace, sql string, stored bool) (parse.Condition, error) {
+func Condition(c *catalog.Catalog, t *catalog.Table, namespace, sql string, stored bool) (parse.Condition, error) {
 	of := parse.TableName{Namespace: t.Namespace, Name: t.Name}
 	return parse.ParseCondition(sql, of, stored, func(name parse.TableName) (func(string) bool, error) {
 		found, err := tableOf(c, namespace, name)
@@ -47,7 +47,7 @@ func Condition(c *materializer.Catalog, t *materializer.Table, namespace, sql st
 }
 
 // tableOf resolves the name of a table in a policy.
-func tableOf(c *materializer.Catalog, namespace string, name parse.TableName) (*materializer.Table, error) {
+func tableOf(c *catalog.Catalog, namespace string, name parse.TableName) (*catalog.Table, error) {
 	if name.Namespace != "" {
 		namespace = name.Namespace
 	}
@@ -55,7 +55,7 @@ func tableOf(c *materializer.Catalog, namespace string, name parse.TableName) (*
 }
 
 // columnOf finds a column as package expr does: in exactly this spelling, else in any letter case.
-func columnOf(t *materializer.Table, name string) (string, bool) {
+func columnOf(t *catalog.Table, name string) (string, bool) {
 	s := t.Schema()
 	if _, ok := s.Column(name); ok {
 		return name, true

@@ -6,8 +6,9 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Past is a moment in the history of the tables that policies read: the later one of a position and
@@ -21,7 +22,7 @@ type Past struct {
 
 // Earlier returns what the SELECT policies of t left to a caller at an earlier moment. The error is
 // a *problem.Error Trimmed if the log does not reach back that far.
-func (e *Engine) Earlier(ctx context.Context, caller identity.Caller, t *materializer.Table, at Past) (Bound, error) {
+func (e *Engine) Earlier(ctx context.Context, caller identity.Caller, t *catalog.Table, at Past) (Bound, error) {
 	b, err := (&Engine{shared: e.shared, past: &at}).bind(ctx, &caller, t.ID, identity.Select, nil)
 	if err != nil {
 		return Bound{}, err
@@ -37,9 +38,9 @@ func (b *binding) rewind(q *subquery, ends []log.Offset) error {
 		return err
 	}
 	// old rows are added before new ones are removed, so that no count becomes negative
-	for _, undo := range []func(materializer.Change) bool{
-		func(c materializer.Change) bool { return c.Timestamp < b.past.Time || q.change(c.Old, 1) },
-		func(c materializer.Change) bool { return c.Timestamp < b.past.Time || q.change(c.New, -1) },
+	for _, undo := range []func(row.Change) bool{
+		func(c row.Change) bool { return c.Timestamp < b.past.Time || q.change(c.Old, 1) },
+		func(c row.Change) bool { return c.Timestamp < b.past.Time || q.change(c.New, -1) },
 	} {
 		for i, end := range ends {
 			if starts[i] > end || !b.eachChange(log.Partition{Table: q.of.ID, ID: log.PartitionID(i)}, starts[i], end, undo) {

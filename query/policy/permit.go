@@ -8,8 +8,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Apply does not check rights. So a write compares the catalog that has authorized it with the newest
@@ -20,14 +21,14 @@ import (
 // administrator is nil, which allows everything.
 type Permit struct {
 	engine  *Engine
-	catalog *materializer.Catalog
+	catalog *catalog.Catalog
 	caller  identity.Caller
-	table   *materializer.Table
+	table   *catalog.Table
 	access  identity.Access
 }
 
 // Permit returns the permit of a caller who has the rights in a on t according to c.
-func (e *Engine) Permit(c *materializer.Catalog, caller identity.Caller, t *materializer.Table, a identity.Access) *Permit {
+func (e *Engine) Permit(c *catalog.Catalog, caller identity.Caller, t *catalog.Table, a identity.Access) *Permit {
 	if caller.Admin {
 		return nil
 	}
@@ -71,7 +72,7 @@ func (p *Permit) regranted(now *rights.Rights) bool {
 }
 
 // lost reports whether c withholds a right that the write may need, on the table or on a column.
-func (p *Permit) lost(c *materializer.Catalog) bool {
+func (p *Permit) lost(c *catalog.Catalog) bool {
 	t := c.TableByID(p.table.ID)
 	if t == nil || c.Version() == p.catalog.Version() {
 		return false
@@ -83,13 +84,13 @@ func (p *Permit) lost(c *materializer.Catalog) bool {
 	}
 	had, _ := before.OnColumns(&p.caller, p.table.Namespace, t.ID)
 	has, _ := now.OnColumns(&p.caller, t.Namespace, t.ID)
-	return slices.ContainsFunc(t.Schema().Columns, func(column materializer.Column) bool {
+	return slices.ContainsFunc(t.Schema().Columns, func(column row.Column) bool {
 		return had[column.ID]&missing&^has[column.ID] != 0
 	})
 }
 
 // newlyLimited reports whether c subjects the caller to row policies that did not apply before.
-func (p *Permit) newlyLimited(c *materializer.Catalog) bool {
+func (p *Permit) newlyLimited(c *catalog.Catalog) bool {
 	return c.HasPoliciesFor(p.caller, p.table) && !p.catalog.HasPoliciesFor(p.caller, p.table)
 }
 

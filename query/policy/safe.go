@@ -5,12 +5,12 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // safe returns a condition over the rows of t that is not true where n would fail. It is false if n
 // always does, as where a number is compared with the name of a user that is none.
-func safe(t *materializer.Table, n expr.Node) expr.Node {
+func safe(t *catalog.Table, n expr.Node) expr.Node {
 	if alwaysFails(t, n) {
 		return truth(false)
 	}
@@ -23,7 +23,7 @@ func safe(t *materializer.Table, n expr.Node) expr.Node {
 
 // attempted makes each operand of AND, OR and NOT unknown where it fails. The result then does not
 // depend on the order of evaluation, which differs between DuckDB and package expr.
-func attempted(t *materializer.Table, n expr.Node) expr.Node {
+func attempted(t *catalog.Table, n expr.Node) expr.Node {
 	if b, ok := n.(expr.Binary); ok && (b.Op == "AND" || b.Op == "OR") {
 		b.L, b.R = attempted(t, b.L), attempted(t, b.R)
 		return b
@@ -40,7 +40,7 @@ func attempted(t *materializer.Table, n expr.Node) expr.Node {
 
 // assumed returns a condition in which each operand of AND, OR and NOT that fails has the value that
 // favors the result want.
-func assumed(t *materializer.Table, n expr.Node, want bool) expr.Node {
+func assumed(t *catalog.Table, n expr.Node, want bool) expr.Node {
 	if b, ok := n.(expr.Binary); ok && (b.Op == "AND" || b.Op == "OR") {
 		b.L, b.R = assumed(t, b.L, want), assumed(t, b.R, want)
 		return b
@@ -57,14 +57,14 @@ func assumed(t *materializer.Table, n expr.Node, want bool) expr.Node {
 }
 
 // alwaysFails reports whether a condition has a constant that cannot be converted.
-func alwaysFails(t *materializer.Table, n expr.Node) bool {
+func alwaysFails(t *catalog.Table, n expr.Node) bool {
 	_, err := expr.CompileFilter(n, t.Fields())
 	return problem.Is(err, problem.InvalidValue) || problem.Is(err, problem.OutOfRange)
 }
 
 // mayFail reports whether an expression has anything but columns and constants that are compared
 // without a conversion.
-func mayFail(t *materializer.Table, n expr.Node) bool {
+func mayFail(t *catalog.Table, n expr.Node) bool {
 	may := false
 	expr.Rewrite(n, func(n expr.Node) expr.Node {
 		may = may || operatorMayFail(t, n)
@@ -74,7 +74,7 @@ func mayFail(t *materializer.Table, n expr.Node) bool {
 }
 
 // operatorMayFail is mayFail for the root of n alone.
-func operatorMayFail(t *materializer.Table, n expr.Node) bool {
+func operatorMayFail(t *catalog.Table, n expr.Node) bool {
 	switch n := n.(type) {
 	case expr.Column, expr.Literal:
 		return false
@@ -100,7 +100,7 @@ func operatorMayFail(t *materializer.Table, n expr.Node) bool {
 
 // converts reports whether comparing x with others may cast a value of the row in a way that can
 // fail, as from a text to a number.
-func converts(t *materializer.Table, x expr.Node, others ...expr.Node) bool {
+func converts(t *catalog.Table, x expr.Node, others ...expr.Node) bool {
 	a := operandOf(t, x)
 	return slices.ContainsFunc(others, func(other expr.Node) bool {
 		b := operandOf(t, other)
@@ -117,7 +117,7 @@ type operand struct {
 
 // operandOf describes an expression for which operatorMayFail is false. Any other is taken for a
 // condition, because mayFail is true of it anyway.
-func operandOf(t *materializer.Table, n expr.Node) operand {
+func operandOf(t *catalog.Table, n expr.Node) operand {
 	switch n := n.(type) {
 	case expr.Literal:
 		return operand{Type: expr.TypeOf(n.Value), constant: true, adapts: n.Value.IsNull() || n.Value.Kind() == expr.Text}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/remote"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -116,7 +117,7 @@ func (p *claimPaths) addFrom(sql string) {
 }
 
 // claimsOf returns the claims that policies, views and defaults read.
-func (e *Engine) claimsOf(c *materializer.Catalog) claimPaths {
+func (e *Engine) claimsOf(c *catalog.Catalog) claimPaths {
 	e.mu.RLock()
 	known, version := e.claims, e.version
 	e.mu.RUnlock()

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 )
 
@@ -20,7 +21,7 @@ func (e *Engine) In(changes *access.Pending) *Engine {
 
 // inTransaction is For in a transaction. If the transaction has written to a table that the
 // policies read, they are bound for it alone, and again whenever it writes to such a table.
-func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *materializer.Table, key boundKey) (Bound, error) {
+func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *catalog.Table, key boundKey) (Bound, error) {
 	changed := func(s Set) bool { return e.changes.Count(s.Table) != s.changes }
 	own, _ := e.changes.Memo[key].(*Bound)
 	if own == nil {
@@ -43,7 +44,7 @@ func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *m
 }
 
 // preview works out what a batch would do after the changes of the transaction, if there is one.
-func (e *Engine) preview(b *materializer.Batch, now int64) (*materializer.Preview, error) {
+func (e *Engine) preview(b *catalog.Batch, now int64) (*materializer.Preview, error) {
 	if e.changes == nil {
 		return e.state.Preview(b, now)
 	}

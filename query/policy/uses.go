@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -21,7 +21,7 @@ type use struct {
 }
 
 // uses returns what the policies need of a table. A policy that does not parse needs nothing.
-func uses(c *materializer.Catalog, table log.TableID) []use {
+func uses(c *catalog.Catalog, table log.TableID) []use {
 	var out []use
 	for _, t := range c.AllTables() {
 		for _, p := range c.Rights().Policies(t.ID) {
@@ -52,7 +52,7 @@ func uses(c *materializer.Catalog, table log.TableID) []use {
 
 // CheckColumn returns an error if a policy forbids that a column of t is dropped or gets another
 // name or type, or, with added, that t gets it.
-func CheckColumn(c *materializer.Catalog, t *materializer.Table, column string, added bool) error {
+func CheckColumn(c *catalog.Catalog, t *catalog.Table, column string, added bool) error {
 	for _, u := range uses(c, t.ID) {
 		if u.free != added || !strings.EqualFold(u.column, column) {
 			continue
@@ -67,7 +67,7 @@ func CheckColumn(c *materializer.Catalog, t *materializer.Table, column string, 
 
 // CheckTable returns an error if the policies of other tables read t, which is about to be dropped.
 // dropped are the tables that go with it.
-func CheckTable(c *materializer.Catalog, t *materializer.Table, dropped ...log.TableID) error {
+func CheckTable(c *catalog.Catalog, t *catalog.Table, dropped ...log.TableID) error {
 	for _, u := range uses(c, t.ID) {
 		if u.policy.Table != t.ID && !slices.Contains(dropped, u.policy.Table) {
 			return depends(c, u.policy, "it reads %s", t.QualifiedName())
@@ -78,7 +78,7 @@ func CheckTable(c *materializer.Catalog, t *materializer.Table, dropped ...log.T
 
 // CheckRename returns an error if a subquery of a policy reads t, even one of its own policies. The
 // subquery would read the next table that gets the name.
-func CheckRename(c *materializer.Catalog, t *materializer.Table) error {
+func CheckRename(c *catalog.Catalog, t *catalog.Table) error {
 	for _, u := range uses(c, t.ID) {
 		if u.column == "" {
 			return depends(c, u.policy, "it reads %s", t.QualifiedName())
@@ -87,7 +87,7 @@ func CheckRename(c *materializer.Catalog, t *materializer.Table) error {
 	return nil
 }
 
-func depends(c *materializer.Catalog, p *rights.Policy, format string, args ...any) *problem.Error {
+func depends(c *catalog.Catalog, p *rights.Policy, format string, args ...any) *problem.Error {
 	of := c.TableByID(p.Table)
 	return problem.New(problem.DependentObjects, "policy %q of %s depends on it: "+format, append([]any{p.Name, of.QualifiedName()}, args...)...).
 		WithHint("drop or alter the policy first")

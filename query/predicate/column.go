@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Column describes the constraints that a condition places on one column. Ranges are expressed as
@@ -34,12 +34,12 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 	case len(l.Values) > 0:
 		return c.list(l.Values)
 	case l.Prefix != "":
-		key := materializer.EncodeTextPrefix(l.Prefix)
+		key := row.EncodeTextPrefix(l.Prefix)
 		c.from(key)
 		c.until(After(key))
 		return false
 	}
-	if low, err := materializer.EncodeKey(nil, []expr.Value{l.Low}); err == nil {
+	if low, err := row.EncodeKey(nil, []expr.Value{l.Low}); err == nil {
 		if l.Above {
 			low = After(low)
 		}
@@ -49,7 +49,7 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 			c.from(low)
 		}
 	}
-	if high, err := materializer.EncodeKey(nil, []expr.Value{l.High}); err == nil {
+	if high, err := row.EncodeKey(nil, []expr.Value{l.High}); err == nil {
 		if !l.Below {
 			high = After(high)
 		}
@@ -61,7 +61,7 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 // list restricts the column to the values of a limit. A REAL column is not restricted, because
 // several of its values may equal one listed value.
 func (c *Column) list(values []expr.Value) (whole bool) {
-	if c.Type.Kind == expr.Real || !materializer.CanBeKey(c.Type.Kind) {
+	if c.Type.Kind == expr.Real || !row.CanBeKey(c.Type.Kind) {
 		return false
 	}
 	own := make([]expr.Value, 0, len(values))

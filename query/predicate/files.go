@@ -5,8 +5,9 @@ import (
 	"sort"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Filter selects the row groups of data files that may contain rows that satisfy a condition.
@@ -28,7 +29,7 @@ func (r *Rows) Filter() Filter {
 		}
 		b := bounded{Column: c, id: r.schema.Columns[c.Place].ID}
 		for _, v := range c.Values {
-			key, err := materializer.EncodeKey(nil, []expr.Value{v})
+			key, err := row.EncodeKey(nil, []expr.Value{v})
 			if err != nil {
 				return nil
 			}
@@ -43,7 +44,7 @@ func (r *Rows) Filter() Filter {
 func (f Filter) Match(group datafile.Bounds) bool {
 	for i := range f {
 		r, known := group[f[i].id]
-		if known && materializer.KeepsKeys(r.Type, f[i].Type) && !f[i].meets(r) {
+		if known && catalog.KeepsKeys(r.Type, f[i].Type) && !f[i].meets(r) {
 			return false
 		}
 	}

@@ -5,7 +5,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // MaxKeys is the maximum number of keys or key prefixes that are looked up directly. If a condition
@@ -15,8 +16,8 @@ const MaxKeys = 1000
 // Rows describes the candidate rows of a table for a condition. No other row satisfies the
 // condition. A candidate does not necessarily satisfy it, so the condition must still be evaluated.
 type Rows struct {
-	Table   *materializer.Table
-	schema  *materializer.Schema
+	Table   *catalog.Table
+	schema  *row.Schema
 	columns []Column // the columns that the condition constrains
 	beyond  bool
 	user    string
@@ -29,7 +30,7 @@ func (r *Rows) User() string { return r.user }
 // all rows. A conjunct that expr cannot compile excludes no rows. Neither does one such as day =
 // '1/2/24', which DuckDB rejects when it evaluates a row. If user is not empty, a user table is
 // restricted to that user's rows.
-func Of(t *materializer.Table, where expr.Node, user string) *Rows {
+func Of(t *catalog.Table, where expr.Node, user string) *Rows {
 	var known expr.Filter
 	conjuncts, fields, budget := expr.Conjuncts(where), t.Schema().Fields(), expr.DefaultBudget()
 	for _, n := range conjuncts {
@@ -43,9 +44,9 @@ func Of(t *materializer.Table, where expr.Node, user string) *Rows {
 }
 
 // Filtered is like Of, for a WHERE clause that was compiled with the columns of t.
-func Filtered(t *materializer.Table, where expr.Filter, user string) *Rows {
+func Filtered(t *catalog.Table, where expr.Filter, user string) *Rows {
 	r := &Rows{Table: t, schema: t.Schema()}
-	if t.Kind == materializer.User && user != "" {
+	if t.Kind == catalog.User && user != "" {
 		r.user = user
 		r.column(r.schema.Key[0]).keep([]expr.Value{expr.TextOf(user)})
 	}
@@ -74,7 +75,7 @@ func (r *Rows) Columns() []Column { return r.columns }
 // Keys returns the keys that the rows can have, each with one value per key column. ok is false if
 // the condition does not fix every key column, or if there are more than MaxKeys keys.
 func (r *Rows) Keys() (keys [][]expr.Value, ok bool) {
-	if r.Table.Kind == materializer.Stream || len(r.schema.Key) == 0 {
+	if r.Table.Kind == catalog.Stream || len(r.schema.Key) == 0 {
 		return nil, false
 	}
 	keys = [][]expr.Value{nil}

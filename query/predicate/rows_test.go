@@ -6,20 +6,21 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
 
-func notes() *materializer.Table {
+func notes() *catalog.Table {
 	kinds := []struct {
 		name string
 		kind expr.Kind
 	}{{"room", expr.Text}, {"id", expr.Integer}, {"price", expr.Double}, {"seen", expr.TimestampTZ}}
-	s := &materializer.Schema{Version: 1, Key: []int{0, 1}}
+	s := &row.Schema{Version: 1, Key: []int{0, 1}}
 	for i, c := range kinds {
-		s.Columns = append(s.Columns, materializer.Column{ID: uint32(i + 1), Name: c.name, Type: expr.Type{Kind: c.kind}})
+		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: c.name, Type: expr.Type{Kind: c.kind}})
 	}
-	return &materializer.Table{Name: "notes", Kind: materializer.Shared, Partitions: 1, Versions: []*materializer.Schema{s}}
+	return &catalog.Table{Name: "notes", Kind: catalog.Shared, Partitions: 1, Versions: []*row.Schema{s}}
 }
 
 // TestOf reads conditions: what is left of each column, the keys if they are fixed, and whether the

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -22,12 +22,12 @@ type barrier struct {
 	readings []reading // of the view, and of the views in it
 	text     string
 	// past is the view if all of its tables, of which it has several, are read at an earlier moment
-	past *materializer.StoredView
+	past *catalog.StoredView
 }
 
 // barriers returns the scans that mark the beginning and the end of the view v, which r refers to
 // and whose plan is in. The closing one has the query's conditions on the view's plain columns.
-func barriers(r *references.Table, v *materializer.StoredView, in *Plan) (opening, closing scan) {
+func barriers(r *references.Table, v *catalog.StoredView, in *Plan) (opening, closing scan) {
 	opening.barrier = &barrier{readings: in.readings, text: duck.Barrier(v.ColumnNames())}
 	closing.barrier = &barrier{readings: in.readings, text: ")"}
 	scans := slices.DeleteFunc(in.scans(false), func(s scan) bool { return s.barrier != nil })
@@ -49,7 +49,7 @@ func barriers(r *references.Table, v *materializer.StoredView, in *Plan) (openin
 
 // plainColumns returns the columns of a view over one table that are columns of that table under
 // the same name. A condition on any other would make DuckDB compute it for rows that the view hides.
-func plainColumns(v *materializer.StoredView) (names []string) {
+func plainColumns(v *catalog.StoredView) (names []string) {
 	pieces, err := parse.Split(v.Query)
 	if err != nil || len(pieces) != 1 {
 		return nil
@@ -74,7 +74,7 @@ func plainColumns(v *materializer.StoredView) (names []string) {
 
 // checkPast refuses the past of a view that may decide by one table which rows of another one the
 // caller gets. It would restore a membership that has ended.
-func (b *barrier) checkPast(c *materializer.Catalog, caller identity.Caller) error {
+func (b *barrier) checkPast(c *catalog.Catalog, caller identity.Caller) error {
 	if b.past == nil || readsDirectly(c, caller, b.readings) {
 		return nil
 	}
@@ -107,6 +107,6 @@ func (p *Plan) barrierText(c *call.Call, snap *snapshot, s scan) string {
 }
 
 // readsDirectly reports whether the caller's own rights allow all readings, also those within views.
-func readsDirectly(c *materializer.Catalog, caller identity.Caller, readings []reading) bool {
+func readsDirectly(c *catalog.Catalog, caller identity.Caller, readings []reading) bool {
 	return !slices.ContainsFunc(readings, func(r reading) bool { return r.check(c, caller) != nil })
 }

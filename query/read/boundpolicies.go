@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -29,7 +29,7 @@ type policyKey struct {
 // policies and those of the owners of the views that read the tables.
 func (e *Engine) bindPolicies(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (boundPolicies, error) {
 	var s boundPolicies
-	bind := func(policies *policy.Engine, t *materializer.Table, owner string) error {
+	bind := func(policies *policy.Engine, t *catalog.Table, owner string) error {
 		b, err := policies.For(ctx, c.Caller, t, identity.Select)
 		if err == nil && b.Limited {
 			if s == nil {
@@ -82,8 +82,8 @@ func (e *Engine) isCurrent(s boundPolicies) bool {
 type snapshot struct {
 	*duck.Snapshot
 	policies boundPolicies
-	catalog  *materializer.Catalog // holds the caller's privileges
-	shared   bool                  // pivot queries also read its views
+	catalog  *catalog.Catalog // holds the caller's privileges
+	shared   bool             // pivot queries also read its views
 }
 
 // maxReopens is the maximum number of times that a snapshot is reopened because a table that the
@@ -117,14 +117,14 @@ func (e *Engine) openWithPolicies(ctx context.Context, c *call.Call, p *Plan, ch
 }
 
 // hidesOtherUsers reports whether t is a user table of which the caller sees only its own rows.
-func hidesOtherUsers(c *call.Call, t *materializer.Table) bool {
-	return t.Kind == materializer.User && c.Restricted() != ""
+func hidesOtherUsers(c *call.Call, t *catalog.Table) bool {
+	return t.Kind == catalog.User && c.Restricted() != ""
 }
 
 // wholeTables returns the tables of a plan whose rows the caller may all read without a view.
 // Information about the other tables, such as their size, must not be shown to the caller.
-func (p *Plan) wholeTables(c *materializer.Catalog, caller identity.Caller) []*materializer.Table {
-	return slices.DeleteFunc(slices.Clone(p.Tables), func(t *materializer.Table) bool {
+func (p *Plan) wholeTables(c *catalog.Catalog, caller identity.Caller) []*catalog.Table {
+	return slices.DeleteFunc(slices.Clone(p.Tables), func(t *catalog.Table) bool {
 		return !c.ShowsAllRows(caller, t) || !readsDirectly(c, caller, []reading{{table: t}})
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/references"
@@ -20,9 +20,9 @@ import (
 
 // columnReads has the columns that a query reads at one place where it names a table.
 type columnReads struct {
-	named    []string                 // by the user, who needs SELECT on them
-	internal []string                 // by text that the server has added
-	within   *materializer.StoredView // whose owner reads them; nil: the caller does
+	named    []string            // by the user, who needs SELECT on them
+	internal []string            // by text that the server has added
+	within   *catalog.StoredView // whose owner reads them; nil: the caller does
 }
 
 // findColumns returns the columns that the query reads of each of its tables.
@@ -70,7 +70,7 @@ func (p *planner) allColumnNames(namespace, name string) []string {
 }
 
 // check returns an error if the caller may not read the columns of t.
-func (r *columnReads) check(c *materializer.Catalog, caller identity.Caller, t *materializer.Table) error {
+func (r *columnReads) check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table) error {
 	may, err := c.RequireSome(caller, identity.Select, t)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (s *scan) masked(ctx context.Context, c *call.Call, snap *snapshot, source 
 	if v := s.reads.within; v != nil {
 		reader = snap.catalog.ViewOwner(v)
 	}
-	if s.table.ID < materializer.FirstUserTable || snap.catalog.Require(reader, identity.Select, s.table) == nil {
+	if s.table.ID < catalog.FirstUserTable || snap.catalog.Require(reader, identity.Select, s.table) == nil {
 		return source, nil
 	}
 	visible := duck.VisibleColumns(s.table)

@@ -8,7 +8,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -103,19 +104,19 @@ func (x *Explanation) Path(p *access.Path, sorted bool) {
 
 // explainFiles adds the number of data files and flushed rows of each table that is not a system
 // table.
-func (e *Engine) explainFiles(x *Explanation, tables []*materializer.Table) error {
+func (e *Engine) explainFiles(x *Explanation, tables []*catalog.Table) error {
 	v, err := e.Materializer.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	files := v.Catalog().TableByID(materializer.SystemDataFiles)
+	files := v.Catalog().TableByID(catalog.SystemDataFiles)
 	rows, _ := files.Schema().Column("rows")
 	for _, t := range tables {
-		if t.ID < materializer.FirstUserTable {
+		if t.ID < catalog.FirstUserTable {
 			continue
 		}
-		of, err := materializer.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, int64(t.ID))})
+		of, err := row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, int64(t.ID))})
 		if err != nil {
 			return fmt.Errorf("explain: %w", err)
 		}

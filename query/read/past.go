@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -23,7 +23,7 @@ type moment struct {
 
 // pastRead is a table that a query reads as of a moment in the past.
 type pastRead struct {
-	table *materializer.Table
+	table *catalog.Table
 	*moment
 }
 
@@ -45,7 +45,7 @@ func (p *planner) momentAt(end int) (*moment, error) {
 }
 
 // readPast returns the SQL that reads a table as of a moment, and the scan in it.
-func (p *planner) readPast(r *references.Table, t *materializer.Table, at *moment) (string, []scan) {
+func (p *planner) readPast(r *references.Table, t *catalog.Table, at *moment) (string, []scan) {
 	p.plan.past = append(p.plan.past, pastRead{table: t, moment: at})
 	name := duck.PastName(len(p.plan.past) - 1)
 	s := p.scanOf(r, t, name)

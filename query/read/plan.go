@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -16,24 +16,24 @@ type Plan struct {
 	Text     string // as the user wrote it
 	sql      string // Text for DuckDB, with the names of the tables' views
 	edits    []edit // changes that make sql of Text, in order
-	Tables   []*materializer.Table
+	Tables   []*catalog.Table
 	readings []reading
 	catalog  uint64
 	reader   *reader
 	// params has the numbers of the request's parameters that sql calls $1, $2 and so on. Nil means
 	// that sql has all parameters under their own numbers.
 	params       []int
-	capturesUser bool                       // see CheckCallerWords
-	lists        map[int]expr.Type          // by the number of a parameter, see listParameters
-	shared       []int                      // parameters that are JSON in some of their places
-	state        *statePlan                 // plan for the state, nil if it cannot answer the query
-	planner      *planner                   // makes plans for texts with other literals
-	Views        []*materializer.StoredView // views that the query reads, each as often as it is used
-	Uses         []materializer.ViewUse     // tables and views that Text itself names
-	past         []pastRead                 // tables that are read as of a moment
-	literals     []int                      // where in Text the literals in conditions begin
-	pivots       []pivotValues              // pivots whose columns must be found first
-	clock        bool                       // the query may ask for the time
+	capturesUser bool                  // see CheckCallerWords
+	lists        map[int]expr.Type     // by the number of a parameter, see listParameters
+	shared       []int                 // parameters that are JSON in some of their places
+	state        *statePlan            // plan for the state, nil if it cannot answer the query
+	planner      *planner              // makes plans for texts with other literals
+	Views        []*catalog.StoredView // views that the query reads, each as often as it is used
+	Uses         []catalog.ViewUse     // tables and views that Text itself names
+	past         []pastRead            // tables that are read as of a moment
+	literals     []int                 // where in Text the literals in conditions begin
+	pivots       []pivotValues         // pivots whose columns must be found first
+	clock        bool                  // the query may ask for the time
 }
 
 // edit replaces Text[at:end] by with.
@@ -104,7 +104,7 @@ func (p *Plan) FindsColumns() bool { return len(p.pivots) > 0 }
 
 // OnlyTable returns the table of a query that reads a single table, without views and without AS
 // OF. For other queries it returns nil.
-func (p *Plan) OnlyTable() *materializer.Table {
+func (p *Plan) OnlyTable() *catalog.Table {
 	if len(p.Tables) != 1 || len(p.Views) > 0 || len(p.past) > 0 {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -40,7 +40,7 @@ type Prepared struct {
 type spot struct{ at, end int }
 
 func keyOf(r *reader, c *call.Call, piece parse.Piece) (planKey, parse.NormalForm) {
-	k := planKey{text: piece.Text(), namespace: c.Namespace, watches: materializer.Watches(c.Caller), reader: r}
+	k := planKey{text: piece.Text(), namespace: c.Namespace, watches: catalog.Watches(c.Caller), reader: r}
 	n, ok := piece.Normalize()
 	if ok {
 		k.text = n.Key
@@ -89,10 +89,10 @@ func (p *Prepared) current(tables cache.Tables) bool {
 	if p.Query == nil {
 		return true
 	}
-	return !slices.ContainsFunc(p.Query.Tables, func(t *materializer.Table) bool {
+	return !slices.ContainsFunc(p.Query.Tables, func(t *catalog.Table) bool {
 		now, err := tables.Table(t.Namespace, t.Name)
 		return err != nil || now != t
-	}) && !slices.ContainsFunc(p.Query.Views, func(v *materializer.StoredView) bool { return tables.StoredView(v.Namespace, v.Name) != v })
+	}) && !slices.ContainsFunc(p.Query.Views, func(v *catalog.StoredView) bool { return tables.StoredView(v.Namespace, v.Name) != v })
 }
 
 // Len returns the number of plans in the cache.

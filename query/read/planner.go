@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -18,9 +18,9 @@ import (
 // planner makes the Plan of a query.
 type planner struct {
 	*reader
-	catalog   *materializer.Catalog
-	caller    identity.Caller          // whose rights the query is read with
-	within    *materializer.StoredView // the view whose query this is; nil: the user's own
+	catalog   *catalog.Catalog
+	caller    identity.Caller     // whose rights the query is read with
+	within    *catalog.StoredView // the view whose query this is; nil: the user's own
 	namespace string
 	*references.Shape
 	full bool    // the query uses a column that only full views have
@@ -65,7 +65,7 @@ func (p *planner) namesHidden() bool {
 
 func isHidden(column string) bool {
 	folded := strings.ToLower(column)
-	return folded == materializer.UserColumn || slices.Contains(duck.SystemColumns(), folded)
+	return folded == catalog.UserColumn || slices.Contains(duck.SystemColumns(), folded)
 }
 
 // rewrite replaces the names of tables by those of their views. If it uses full views, it also
@@ -161,7 +161,7 @@ func (p *planner) replace(ctx context.Context, r *references.Table) error {
 func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, namespace, name string) (string, []scan, error) {
 	internal := duck.Catalog + "." + duck.Internal + "."
 	if c := p.computedTable(namespace, name); c != nil {
-		whole := materializer.Watches(p.caller)
+		whole := catalog.Watches(p.caller)
 		return c.Source(whole), nil, p.need(reading{computed: c, whole: whole})
 	}
 	if v := p.catalog.StoredView(namespace, name); v != nil {
@@ -196,7 +196,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 // computedTable returns the computed table of a name, nil if there is none for the caller.
 func (p *planner) computedTable(namespace, name string) *duck.Computed {
 	c := p.computed[namespace+"."+name]
-	if c != nil && c.Stored && materializer.Watches(p.caller) {
+	if c != nil && c.Stored && catalog.Watches(p.caller) {
 		return nil
 	}
 	return c

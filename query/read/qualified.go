@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
@@ -65,7 +65,7 @@ func (p *planner) hasFields(r *references.Table, column string) bool {
 	names, _, _ := p.tableName(r)
 	namespace, name := p.inNamespace(names)
 	if v := p.catalog.StoredView(namespace, name); v != nil {
-		return slices.ContainsFunc(v.Columns, func(c materializer.ViewColumn) bool {
+		return slices.ContainsFunc(v.Columns, func(c catalog.ViewColumn) bool {
 			return c.Name == column &&
 				(strings.HasPrefix(c.Type, "JSON") || strings.HasPrefix(c.Type, "STRUCT") || strings.HasPrefix(c.Type, "MAP"))
 		})

@@ -5,19 +5,19 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 )
 
 // reading is a table or view that a query names, or the query of a view that it reads. One of
 // table, view and computed is set.
 type reading struct {
-	table    *materializer.Table
+	table    *catalog.Table
 	columns  *columnReads // of table; nil: the whole table
-	view     *materializer.StoredView
+	view     *catalog.StoredView
 	computed *duck.Computed
-	whole    bool                     // all rows of computed, not only those that the caller sees
-	within   *materializer.StoredView // the view that names it; nil: the query itself does
+	whole    bool                // all rows of computed, not only those that the caller sees
+	within   *catalog.StoredView // the view that names it; nil: the query itself does
 }
 
 // need notes what the query reads, and returns an error if the caller may not. A plan cannot lack
@@ -31,7 +31,7 @@ func (p *planner) need(r reading) error {
 }
 
 // check returns an error if the caller may not read what r names.
-func (r *reading) check(c *materializer.Catalog, caller identity.Caller) error {
+func (r *reading) check(c *catalog.Catalog, caller identity.Caller) error {
 	switch {
 	case r.table != nil && r.columns == nil:
 		return c.Require(caller, identity.Select, r.table)
@@ -39,8 +39,8 @@ func (r *reading) check(c *materializer.Catalog, caller identity.Caller) error {
 		return r.columns.check(c, caller, r.table)
 	case r.view != nil:
 		return c.RequireOnView(caller, identity.Select, r.view)
-	case r.whole && !materializer.Watches(caller), !r.whole && r.computed.Shows == nil:
-		return materializer.DeniedSystem(r.computed.Namespace + "." + r.computed.Name)
+	case r.whole && !catalog.Watches(caller), !r.whole && r.computed.Shows == nil:
+		return catalog.DeniedSystem(r.computed.Namespace + "." + r.computed.Name)
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func (e *Engine) CheckRights(caller identity.Caller, p *Plan) error {
 
 // ownerDenied says that a view cannot be read any more because of its owner's rights. It does not
 // name what the view reads.
-func ownerDenied(v *materializer.StoredView, err error) error {
+func ownerDenied(v *catalog.StoredView, err error) error {
 	return problem.New(problem.Forbidden, "permission denied for view %s", v.QualifiedName()).
 		WithHint("its owner %q may not read everything that the view reads", v.Owner).Because(err)
 }

@@ -7,8 +7,9 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -20,7 +21,7 @@ import (
 // scan is a use of a table's view in a query. Data files whose bounds show that no row fulfils the
 // condition need not be read.
 type scan struct {
-	table *materializer.Table
+	table *catalog.Table
 	view  string // name of the view
 	at    int    // byte in the edit's text at which the name begins
 	full  bool   // the view has the system columns too
@@ -35,7 +36,7 @@ type scan struct {
 }
 
 // scanOf returns the scan for the reference r to table t, which the query reads from view.
-func (p *planner) scanOf(r *references.Table, t *materializer.Table, view string) scan {
+func (p *planner) scanOf(r *references.Table, t *catalog.Table, view string) scan {
 	s := scan{table: t, view: view, full: p.full, listed: r.Listed, reads: p.reads[r]}
 	for _, c := range r.Where {
 		if name, ok := columnIn(r, t, c.Column); ok {
@@ -86,7 +87,7 @@ func both(a, b expr.Node) expr.Node {
 
 // columnIn returns the column of t, which r refers to, with a name as written in the query. ok is
 // false if the name is not that of a column of t.
-func columnIn(r *references.Table, t *materializer.Table, written []string) (string, bool) {
+func columnIn(r *references.Table, t *catalog.Table, written []string) (string, bool) {
 	last := len(written) - 1
 	if last > 0 {
 		known := r.Alias
@@ -107,7 +108,7 @@ func columnIn(r *references.Table, t *materializer.Table, written []string) (str
 
 // scanned says how many of a table's data files a scan reads.
 type scanned struct {
-	table *materializer.Table
+	table *catalog.Table
 	duck.Pruned
 }
 
@@ -140,7 +141,7 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 				if source, err = p.showChanges(ctx, c, snap, s, changes); err != nil {
 					return nil, nil, err
 				}
-			} else if s.table.ID >= materializer.FirstUserTable {
+			} else if s.table.ID >= catalog.FirstUserTable {
 				match := p.filter(c, snap.policies, s).Match
 				if s.listed {
 					match = func(datafile.Bounds) bool { return true }
@@ -191,7 +192,7 @@ func (p *Plan) condition(c *call.Call, s scan) expr.Node {
 // showChanges returns the view that shows the table of a scan with the changes of a transaction. It
 // leaves out the changes of rows that the conditions of all scans of the table rule out.
 func (p *Plan) showChanges(ctx context.Context, c *call.Call, snap *snapshot, of scan, changes *access.Pending) (string, error) {
-	return snap.Show(ctx, of.table, of.full, func() (iter.Seq[materializer.Change], error) {
+	return snap.Show(ctx, of.table, of.full, func() (iter.Seq[row.Change], error) {
 		var paths []*access.Path
 		for _, e := range p.edits {
 			for _, s := range e.scans {
@@ -215,7 +216,7 @@ func (p *Plan) hidesTime(where expr.Node) bool {
 	hides := false
 	expr.Rewrite(where, func(n expr.Node) expr.Node {
 		if call, ok := n.(expr.Call); ok && len(call.Args) == 0 {
-			hides = hides || slices.ContainsFunc(p.Tables, func(t *materializer.Table) bool {
+			hides = hides || slices.ContainsFunc(p.Tables, func(t *catalog.Table) bool {
 				_, ok := t.Schema().Column(call.Name)
 				return ok
 			})

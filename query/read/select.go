@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -73,7 +73,7 @@ func QueryOf(st parse.Statement) (parse.Select, bool) {
 // Plan looks up the tables of a query in a catalog and makes its plan. The error is a
 // *problem.Error if the query is at fault: SyntaxError, UnknownTable, Forbidden or Unsupported.
 // Columns and types are only checked when the query runs.
-func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *materializer.Catalog, sel parse.Select) (*Plan, error) {
+func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *catalog.Catalog, sel parse.Select) (*Plan, error) {
 	r, err := e.reader()
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -252,7 +253,7 @@ func (r *stateRead) runOne(m *materializer.Materializer, catalog uint64) error {
 }
 
 // take adds a row to the result if it fulfils the condition.
-func (r *stateRead) take(row *materializer.Row) error {
+func (r *stateRead) take(row *row.Row) error {
 	if shown, err := r.seen.Evaluate(row); err != nil {
 		return errLeave // over budget: DuckDB decides, as it does in a scan
 	} else if !shown {

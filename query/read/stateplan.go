@@ -4,7 +4,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -14,7 +15,7 @@ import (
 // [WHERE ...] [ORDER BY columns] [LIMIT n] [OFFSET n]. There is only one if DuckDB would return the
 // same result. Whether the state is also faster depends on the parameters, which state.go decides.
 type statePlan struct {
-	table   *materializer.Table
+	table   *catalog.Table
 	items   []expr.Node     // columns, or expressions with an alias
 	columns []result.Column // columns of the result; only plain columns have types yet
 	places  []int           // index of the table's column for each item, -1 for expressions
@@ -32,11 +33,11 @@ func (p *planner) statePlan(sel parse.Select) *statePlan {
 		return nil
 	}
 	t := p.plan.Tables[0]
-	if t.Kind == materializer.Stream || !sameInBoth(q.Where, 1) {
+	if t.Kind == catalog.Stream || !sameInBoth(q.Where, 1) {
 		return nil
 	}
 	k := &statePlan{table: t, where: q.Where, count: q.Count, limit: q.Limit, offset: q.Offset}
-	if k.where == nil && !k.limit.Given && t.Kind != materializer.User {
+	if k.where == nil && !k.limit.Given && t.Kind != catalog.User {
 		return nil // DuckDB is faster for a whole table
 	}
 	if k.count {
@@ -111,7 +112,7 @@ func (k *statePlan) addColumn(name string, place int) {
 func (k *statePlan) sort(o parse.OrderColumn) bool {
 	s := k.table.Schema()
 	place, known := s.Column(o.Name)
-	if !known || s.Columns[place].Hidden || !materializer.CanBeKey(s.Columns[place].Type.Kind) {
+	if !known || s.Columns[place].Hidden || !row.CanBeKey(s.Columns[place].Type.Kind) {
 		return false
 	}
 	for i, c := range k.columns {

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -21,7 +21,7 @@ const maxViews = 64
 
 // expand returns a view as a subquery, and the scans in it. The view's query is checked again for
 // each query that uses it. It reads its tables with the rights of the view's owner.
-func (p *planner) expand(ctx context.Context, r *references.Table, v *materializer.StoredView, at *moment) (string, []scan, error) {
+func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.StoredView, at *moment) (string, []scan, error) {
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
 	}
@@ -51,8 +51,8 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *materializ
 // queryOf returns the query of a view as DuckDB is to read it. An earlier release may have stored
 // it with fewer replacements. They would change the name that DuckDB gives to an expression, so a
 // view with a *, whose columns are found by name, stays as it is if it has such a column.
-func queryOf(v *materializer.StoredView) string {
-	unnamed := func(c materializer.ViewColumn) bool { return strings.ContainsAny(c.Source, "('.") }
+func queryOf(v *catalog.StoredView) string {
+	unnamed := func(c catalog.ViewColumn) bool { return strings.ContainsAny(c.Source, "('.") }
 	if strings.Contains(v.Query, "*") && slices.ContainsFunc(v.Columns, unnamed) {
 		return v.Query
 	}
@@ -63,7 +63,7 @@ func queryOf(v *materializer.StoredView) string {
 // The columns are named by their order, so that DuckDB may change the name that it gives to an
 // expression. If the query has a *, they are found by name, because a view under the * may have
 // been replaced by one that has them in another order.
-func subquery(v *materializer.StoredView, star bool) (before, behind string) {
+func subquery(v *catalog.StoredView, star bool) (before, behind string) {
 	columns := make([]string, len(v.Columns))
 	for i, c := range v.Columns {
 		columns[i] = duck.Ident(c.Name)
@@ -80,7 +80,7 @@ func subquery(v *materializer.StoredView, star bool) (before, behind string) {
 
 // typedNulls returns the casts, joined by commas, that give columns without a type of their own the
 // types that the view was created with.
-func typedNulls(v *materializer.StoredView, nulls []references.Null) string {
+func typedNulls(v *catalog.StoredView, nulls []references.Null) string {
 	var casts []string
 	for _, n := range nulls {
 		if i := n.Index(len(v.Columns)); i >= 0 && v.Columns[i].Type != expr.Integer.String() {
@@ -92,7 +92,7 @@ func typedNulls(v *materializer.StoredView, nulls []references.Null) string {
 }
 
 // inView adds to a problem that it is in the view's query, and removes the position.
-func inView(err error, v *materializer.StoredView) error {
+func inView(err error, v *catalog.StoredView) error {
 	p := problem.As(err)
 	if p == nil {
 		return err
@@ -105,10 +105,10 @@ func inView(err error, v *materializer.StoredView) error {
 // use records which columns of a table or view the query reads. If the query becomes a view, this
 // is stored with it.
 func (p *planner) use(r *references.Table, namespace, name string, columns []string) {
-	at := slices.IndexFunc(p.plan.Uses, func(u materializer.ViewUse) bool { return u.Namespace == namespace && u.Name == name })
+	at := slices.IndexFunc(p.plan.Uses, func(u catalog.ViewUse) bool { return u.Namespace == namespace && u.Name == name })
 	if at < 0 {
 		at = len(p.plan.Uses)
-		p.plan.Uses = append(p.plan.Uses, materializer.ViewUse{Namespace: namespace, Name: name})
+		p.plan.Uses = append(p.plan.Uses, catalog.ViewUse{Namespace: namespace, Name: name})
 	}
 	u := &p.plan.Uses[at]
 	for _, c := range columns {
@@ -159,7 +159,7 @@ func (p *Plan) include(in *Plan) {
 
 // Columns returns the columns that a query has as a subquery. There DuckDB gives different names to
 // columns that have the same name in the query.
-func (e *Engine) Columns(ctx context.Context, c *call.Call, p *Plan) ([]materializer.ViewColumn, error) {
+func (e *Engine) Columns(ctx context.Context, c *call.Call, p *Plan) ([]catalog.ViewColumn, error) {
 	if err := p.misread(c); err != nil {
 		return nil, err
 	}
@@ -177,9 +177,9 @@ func (e *Engine) Columns(ctx context.Context, c *call.Call, p *Plan) ([]material
 	}
 	defer rows.Close()
 	shown := rows.Columns()
-	columns := make([]materializer.ViewColumn, len(shown))
+	columns := make([]catalog.ViewColumn, len(shown))
 	for i, column := range p.columnsOf(shown) {
-		columns[i] = materializer.ViewColumn{Name: column.Name, Source: shown[i].Name, Type: column.Type}
+		columns[i] = catalog.ViewColumn{Name: column.Name, Source: shown[i].Name, Type: column.Type}
 	}
 	return columns, nil
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/references"
 )
@@ -20,7 +20,7 @@ func (p *planner) laterColumns(r *references.Table, namespace, name string, colu
 	if p.within == nil {
 		return nil
 	}
-	i := slices.IndexFunc(p.within.Uses, func(u materializer.ViewUse) bool { return u.Namespace == namespace && u.Name == name })
+	i := slices.IndexFunc(p.within.Uses, func(u catalog.ViewUse) bool { return u.Namespace == namespace && u.Name == name })
 	if i < 0 {
 		return nil
 	}
@@ -53,8 +53,8 @@ func (p *planner) resolveAsCreated(ctx context.Context, r *references.Table, at 
 
 // hasChangedName reports whether DuckDB may now give a column of v another name than when v was
 // created. It names a subquery after its text, which has the lists of later columns.
-func (p *planner) hasChangedName(v *materializer.StoredView) bool {
-	return slices.ContainsFunc(v.Columns, func(c materializer.ViewColumn) bool {
+func (p *planner) hasChangedName(v *catalog.StoredView) bool {
+	return slices.ContainsFunc(v.Columns, func(c catalog.ViewColumn) bool {
 		return strings.Contains(c.Source, "(SELECT ") && (p.narrowed || strings.Contains(c.Source, "* EXCLUDE ("))
 	})
 }
@@ -62,11 +62,11 @@ func (p *planner) hasChangedName(v *materializer.StoredView) bool {
 // CheckColumnChange returns an error if columns cannot be added to a table or view, or removed from
 // it, because a view would read them in a way that its Uses do not record: by #2, t(a, b),
 // name.upper(), or PIVOT without GROUP BY. Such columns cannot be told from later ones.
-func (e *Engine) CheckColumnChange(ctx context.Context, c *materializer.Catalog, namespace, name string, columns []string) error {
+func (e *Engine) CheckColumnChange(ctx context.Context, c *catalog.Catalog, namespace, name string, columns []string) error {
 	if len(columns) == 0 {
 		return nil
 	}
-	return e.eachViewOf(ctx, c, namespace, name, func(p *planner, _ materializer.ViewUse) error {
+	return e.eachViewOf(ctx, c, namespace, name, func(p *planner, _ catalog.ViewUse) error {
 		column := p.unrecordedRead(namespace, name, columns, columns)
 		if column == "" {
 			return nil
@@ -78,11 +78,11 @@ func (e *Engine) CheckColumnChange(ctx context.Context, c *materializer.Catalog,
 
 // CheckTypeChange returns an error if a view reads one of the columns of a table or view, which are
 // about to get types with another meaning.
-func (e *Engine) CheckTypeChange(ctx context.Context, c *materializer.Catalog, namespace, name string, columns []string) error {
+func (e *Engine) CheckTypeChange(ctx context.Context, c *catalog.Catalog, namespace, name string, columns []string) error {
 	if len(columns) == 0 {
 		return nil
 	}
-	return e.eachViewOf(ctx, c, namespace, name, func(p *planner, use materializer.ViewUse) error {
+	return e.eachViewOf(ctx, c, namespace, name, func(p *planner, use catalog.ViewUse) error {
 		for _, column := range columns {
 			if slices.Contains(use.Columns, column) || p.unrecordedRead(namespace, name, []string{column}, nil) != "" {
 				return problem.New(problem.DependentObjects, "view %s depends on the type of column %q of %s.%s", p.within.QualifiedName(), column, namespace, name).
@@ -95,9 +95,9 @@ func (e *Engine) CheckTypeChange(ctx context.Context, c *materializer.Catalog, n
 
 // CheckColumnOrder returns an error if next cannot replace old, because another view has a * that
 // would get the same columns in another order.
-func (e *Engine) CheckColumnOrder(ctx context.Context, c *materializer.Catalog, old, next *materializer.StoredView) error {
+func (e *Engine) CheckColumnOrder(ctx context.Context, c *catalog.Catalog, old, next *catalog.StoredView) error {
 	before, after := old.ColumnNames(), next.ColumnNames()
-	return e.eachViewOf(ctx, c, old.Namespace, old.Name, func(p *planner, use materializer.ViewUse) error {
+	return e.eachViewOf(ctx, c, old.Namespace, old.Name, func(p *planner, use catalog.ViewUse) error {
 		unused := func(column string) bool {
 			return !slices.Contains(use.Columns, column) || !slices.Contains(after, column)
 		}
@@ -114,9 +114,9 @@ func (e *Engine) CheckColumnOrder(ctx context.Context, c *materializer.Catalog, 
 }
 
 // eachViewOf calls f with a planner for the query of each view that reads a table or view.
-func (e *Engine) eachViewOf(ctx context.Context, c *materializer.Catalog, namespace, name string, f func(*planner, materializer.ViewUse) error) error {
+func (e *Engine) eachViewOf(ctx context.Context, c *catalog.Catalog, namespace, name string, f func(*planner, catalog.ViewUse) error) error {
 	for _, v := range c.StoredViews() {
-		i := slices.IndexFunc(v.Uses, func(u materializer.ViewUse) bool { return u.Namespace == namespace && u.Name == name })
+		i := slices.IndexFunc(v.Uses, func(u catalog.ViewUse) bool { return u.Namespace == namespace && u.Name == name })
 		if i < 0 {
 			continue
 		}

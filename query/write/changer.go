@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
@@ -22,12 +23,12 @@ const maxExpressionBytes = 16 << 20
 // changer proposes a mutation for each row that a condition selects.
 type changer struct {
 	*statement
-	table     *materializer.Table
+	table     *catalog.Table
 	where     expr.Node   // part of the mutations, and evaluated again when they are applied
 	filter    expr.Filter // where in compiled form
 	expect    expectation
 	returning *returning
-	mutation  func(address materializer.Mutation) (materializer.Mutation, error)
+	mutation  func(address catalog.Mutation) (catalog.Mutation, error)
 
 	batch *proposal
 	bytes int
@@ -54,7 +55,7 @@ func (c *changer) run(ctx context.Context) error {
 // byKey proposes the mutations of all keys at once, without reading the rows.
 func (c *changer) byKey(ctx context.Context, keys [][]expr.Value, evaluate bool) error {
 	for _, key := range keys {
-		m, err := c.table.KeyMutation(materializer.Patch, key)
+		m, err := c.table.KeyMutation(catalog.Patch, key)
 		if err != nil {
 			return err
 		}
@@ -65,8 +66,8 @@ func (c *changer) byKey(ctx context.Context, keys [][]expr.Value, evaluate bool)
 	return c.propose(ctx, c.table, c.batch, c.returning)
 }
 
-func (c *changer) add(address materializer.Mutation, evaluate bool) error {
-	address.Miss = materializer.Skip
+func (c *changer) add(address catalog.Mutation, evaluate bool) error {
+	address.Miss = catalog.Skip
 	m, err := c.mutation(address)
 	if err != nil {
 		return err
@@ -149,8 +150,8 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 	if ok, err := c.filter.Match(c.search.Over(&row.Row)); err != nil || !ok {
 		return err
 	}
-	address := materializer.Mutation{
-		Op: materializer.Patch, Schema: c.table.Schema().Version, Version: materializer.AnyVersion,
+	address := catalog.Mutation{
+		Op: catalog.Patch, Schema: c.table.Schema().Version, Version: catalog.AnyVersion,
 		Partition: log.Partition{Table: c.table.ID, ID: p}, Key: row.Key,
 	}
 	if err := c.add(address, c.where != nil); err != nil {

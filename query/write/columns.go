@@ -6,7 +6,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -14,12 +15,12 @@ import (
 // PostgreSQL's rules. Expressions that only DuckDB evaluates are missing: they are checked as part of
 // their query.
 type columnNeeds struct {
-	schema                 *materializer.Schema
+	schema                 *row.Schema
 	read, inserted, update []string
 }
 
 // requireColumns returns an error if a caller with column privileges may not run a statement.
-func requireColumns(may *materializer.ColumnRights, schema *materializer.Schema, st parse.Statement) error {
+func requireColumns(may *catalog.ColumnRights, schema *row.Schema, st parse.Statement) error {
 	if may == nil {
 		return nil
 	}
@@ -40,7 +41,7 @@ func requireColumns(may *materializer.ColumnRights, schema *materializer.Schema,
 	return n.require(may)
 }
 
-func (n *columnNeeds) require(may *materializer.ColumnRights) error {
+func (n *columnNeeds) require(may *catalog.ColumnRights) error {
 	for i, names := range [][]string{n.inserted, n.update, n.read} {
 		if len(names) == 0 {
 			continue
@@ -71,7 +72,7 @@ func (n *columnNeeds) ofInsert(st *parse.Insert) {
 func (n *columnNeeds) replaces(columns []string) {
 	key := keyNames(n.schema)
 	n.update = slices.DeleteFunc(slices.Clone(columns), func(name string) bool {
-		return name == materializer.UserColumn || slices.Contains(key, n.schema.Spelling(name))
+		return name == catalog.UserColumn || slices.Contains(key, n.schema.Spelling(name))
 	})
 }
 

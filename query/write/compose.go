@@ -6,7 +6,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -41,7 +42,7 @@ func (c *composed) column(table, name string) {
 
 // value appends a part of the statement that is the value for a column. What the query returns for
 // it must go through quotients.resolve.
-func (c *composed) value(p parse.Part, column materializer.Column) quotient {
+func (c *composed) value(p parse.Part, column row.Column) quotient {
 	exact := quotientOf(c.statement, p, column)
 	c.WriteString("(")
 	exact.write(c, p)
@@ -51,7 +52,7 @@ func (c *composed) value(p parse.Part, column materializer.Column) quotient {
 
 // cast returns the cast that a value for a column needs within the query, or "": see
 // expr.JoinBytes.
-func (c *composed) cast(column materializer.Column) string {
+func (c *composed) cast(column row.Column) string {
 	if column.Type.Kind == expr.Blob && strings.Contains(c.statement, "||") {
 		return "::BLOB"
 	}
@@ -60,7 +61,7 @@ func (c *composed) cast(column materializer.Column) string {
 
 // target appends the table that the statement changes, with its alias. It adds the namespace if
 // there is none, so that the name does not mean a table of WITH.
-func (c *composed) target(t *materializer.Table, p parse.Part) {
+func (c *composed) target(t *catalog.Table, p parse.Part) {
 	if names, _, _ := parse.QualifiedName(c.statement, p.Start); len(names) == 1 {
 		c.WriteString(duck.Ident(t.Namespace) + ".")
 	}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -97,8 +98,8 @@ func (o Once) key() string {
 }
 
 // Batch returns an empty batch for the statement.
-func (o Once) Batch(c *call.Call) materializer.Batch {
-	return materializer.Batch{Caller: c.Caller.Name, IdempotencyKey: o.key(), Fingerprint: o.Fingerprint}
+func (o Once) Batch(c *call.Call) catalog.Batch {
+	return catalog.Batch{Caller: c.Caller.Name, IdempotencyKey: o.key(), Fingerprint: o.Fingerprint}
 }
 
 // statement is a running statement. It is immutable once its table is resolved.
@@ -117,7 +118,7 @@ func (e *Engine) start(st call.Statement, terms Terms, out result.Sink) *stateme
 // proposal is the batch of a statement. Its first mutations, silent in number, do not count as
 // rows, because each only prepares another mutation of the batch.
 type proposal struct {
-	materializer.Batch
+	catalog.Batch
 	silent int
 	moves  bool // rows get other keys: they are removed and inserted
 	found  bool // the rows were looked for, not named by the statement
@@ -134,7 +135,7 @@ func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.C
 
 // writable returns the table that a statement changes, or an error if the caller lacks one of the
 // rights that the statement needs on it or on its columns.
-func (s *statement) writable(name parse.TableName, st parse.Statement) (*materializer.Table, *materializer.ColumnRights, error) {
+func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog.Table, *catalog.ColumnRights, error) {
 	catalog, needs := s.Materializer.Catalog(), Needs(st)
 	t, may, err := s.Writable(catalog, name, needs)
 	if err != nil {
@@ -148,9 +149,9 @@ func (s *statement) writable(name parse.TableName, st parse.Statement) (*materia
 
 // keyedTable does what writable does, and returns an error if the table is a stream. verb is the
 // statement, which streams do not support.
-func (s *statement) keyedTable(name parse.TableName, st parse.Statement, verb string) (*materializer.Table, error) {
+func (s *statement) keyedTable(name parse.TableName, st parse.Statement, verb string) (*catalog.Table, error) {
 	t, _, err := s.writable(name, st)
-	if err == nil && t.Kind == materializer.Stream {
+	if err == nil && t.Kind == catalog.Stream {
 		return nil, problem.New(problem.Unsupported, "%s is a stream: %s is not possible", t.QualifiedName(), verb).At(name.Position)
 	}
 	return t, err

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // offsetColumn is the system column that holds a row's version: the offset of its last change.
@@ -88,9 +88,9 @@ func mentionsOffset(n expr.Node) bool {
 }
 
 // expect returns m with the expected version, if there is one.
-func (e expectation) expect(m materializer.Mutation) materializer.Mutation {
+func (e expectation) expect(m catalog.Mutation) catalog.Mutation {
 	if e.given {
-		m.Version, m.Miss = e.version, materializer.Refuse
+		m.Version, m.Miss = e.version, catalog.Refuse
 	}
 	return m
 }

@@ -4,12 +4,13 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/policy"
 )
 
 // isHidden reports whether the row that a query has found in a version is one that the caller may not
 // change. at has its address. A row that has another version by now is not: the write will find out.
-func (s *statement) isHidden(t *materializer.Table, at *materializer.Mutation, version int64, may *policy.Bound) (bool, error) {
+func (s *statement) isHidden(t *catalog.Table, at *catalog.Mutation, version int64, may *policy.Bound) (bool, error) {
 	if !may.Limited {
 		return false, nil
 	}

@@ -8,7 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duckerror"
 	"kalamlog.dev/kalam/query/parse"
@@ -19,31 +20,31 @@ import (
 type inserter struct {
 	*statement
 	parse.Insert
-	table   *materializer.Table
-	schema  *materializer.Schema
-	may     *materializer.ColumnRights
+	table   *catalog.Table
+	schema  *row.Schema
+	may     *catalog.ColumnRights
 	places  []int // indexes of the columns that the rows have values for
-	drafter *materializer.Drafter
+	drafter *catalog.Drafter
 	values  []expr.Value
 	set     []bool
 	batch   *proposal
-	update  *patcher                    // makes the changes of ON CONFLICT DO UPDATE, else nil
-	refused error                       // why a row of the query cannot be inserted
-	bytes   int                         // size of the batch's rows
-	records *materializer.RecordDrafter // of a topic, else nil
-	steps   *writing                    // not nil if the rows may be inserted in several steps
+	update  *patcher               // makes the changes of ON CONFLICT DO UPDATE, else nil
+	refused error                  // why a row of the query cannot be inserted
+	bytes   int                    // size of the batch's rows
+	records *catalog.RecordDrafter // of a topic, else nil
+	steps   *writing               // not nil if the rows may be inserted in several steps
 	step    func() error
 }
 
-func newInserter(s *statement, t *materializer.Table, st parse.Insert) (*inserter, error) {
+func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, error) {
 	in := &inserter{statement: s, Insert: st, table: t, schema: t.Schema(), batch: s.batch()}
-	in.drafter = materializer.NewDrafter(t, s.Caller, s.Now, s.IDs)
+	in.drafter = catalog.NewDrafter(t, s.Caller, s.Now, s.IDs)
 	in.values, in.set = make([]expr.Value, len(in.schema.Columns)), make([]bool, len(in.schema.Columns))
 	if t.Topic != nil {
 		if err := in.checkTopic(); err != nil {
 			return nil, err
 		}
-		in.records = materializer.NewRecordDrafter(t, s.Now)
+		in.records = catalog.NewRecordDrafter(t, s.Now)
 	}
 	return in, in.resolve()
 }
@@ -89,7 +90,7 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 
 // Fill inserts the rows of a query in several steps. It is only for a new table that others cannot
 // see yet.
-func (e *Engine) Fill(ctx context.Context, st call.Statement, t *materializer.Table, insert parse.Insert) (result.Summary, error) {
+func (e *Engine) Fill(ctx context.Context, st call.Statement, t *catalog.Table, insert parse.Insert) (result.Summary, error) {
 	s := &statement{Engine: e, Statement: st}
 	w := &writing{statement: s, table: t}
 	in, err := newInserter(s, t, insert)
@@ -168,7 +169,7 @@ func (in *inserter) resolveConflict() error {
 	if in.OnConflict == parse.ConflictError {
 		return nil
 	}
-	if in.table.Kind == materializer.Stream {
+	if in.table.Kind == catalog.Stream {
 		return problem.New(problem.Unsupported, "%s is a stream: its rows cannot conflict", in.table.QualifiedName())
 	}
 	if len(in.ConflictKey) > 0 && !in.isKey(in.ConflictKey) {
@@ -187,7 +188,7 @@ func (in *inserter) resolveConflict() error {
 }
 
 // keyNames returns the visible columns of the primary key.
-func keyNames(s *materializer.Schema) []string {
+func keyNames(s *row.Schema) []string {
 	var names []string
 	for _, k := range s.Key {
 		if c := s.Columns[k]; !c.Hidden {
@@ -247,7 +248,7 @@ func (in *inserter) draft(ctx context.Context) error {
 			if needsQuery(err) {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				if in.records != nil {
-					in.records = materializer.NewRecordDrafter(in.table, in.Now)
+					in.records = catalog.NewRecordDrafter(in.table, in.Now)
 				}
 				return in.draftQuery(ctx)
 			}
@@ -273,7 +274,7 @@ func (in *inserter) add(row []expr.Value) error {
 			continue
 		}
 		in.values[place] = row[i]
-		if in.schema.Columns[place].Name == materializer.UserColumn {
+		if in.schema.Columns[place].Name == catalog.UserColumn {
 			if err := in.checkOwner(in.table, row[i]); err != nil {
 				return err
 			}
@@ -284,12 +285,12 @@ func (in *inserter) add(row []expr.Value) error {
 		in.bytes += size
 		return err
 	}
-	m, complete, err := in.drafter.Put(materializer.Insert, in.values, in.set)
+	m, complete, err := in.drafter.Put(catalog.Insert, in.values, in.set)
 	if err != nil {
 		return err
 	}
 	if in.OnConflict != parse.ConflictError {
-		m.Miss, in.batch.probes = materializer.Skip, len(in.ConflictKey) > 0
+		m.Miss, in.batch.probes = catalog.Skip, len(in.ConflictKey) > 0
 	}
 	if in.update != nil {
 		patch, err := in.update.patch(m, complete)

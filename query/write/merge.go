@@ -9,7 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -24,11 +25,11 @@ import (
 type merger struct {
 	*statement
 	parse.Merge
-	table   *materializer.Table
-	schema  *materializer.Schema
+	table   *catalog.Table
+	schema  *row.Schema
 	places  [][]int // indexes of the columns that each action sets
 	first   []int   // index at which the values of each action begin in those of all actions
-	drafter *materializer.Drafter
+	drafter *catalog.Drafter
 	row     []expr.Value
 	set     []bool
 	batch   *proposal
@@ -53,7 +54,7 @@ func (s *statement) merge(ctx context.Context, st parse.Merge) error {
 	return s.repeat(ctx, t, func() error {
 		n := len(t.Schema().Columns)
 		m := &merger{
-			statement: s, Merge: st, table: t, schema: t.Schema(), drafter: materializer.NewDrafter(t, s.Caller, s.Now, s.IDs),
+			statement: s, Merge: st, table: t, schema: t.Schema(), drafter: catalog.NewDrafter(t, s.Caller, s.Now, s.IDs),
 			row: make([]expr.Value, n), set: make([]bool, n), batch: s.batch(), seen: map[string]bool{},
 		}
 		return m.run(ctx)
@@ -190,7 +191,7 @@ func (m *merger) text() *composed {
 
 // isDocument reports whether a value is a parameter that was sent as a JSON array, and is meant for a
 // JSON column.
-func (m *merger) isDocument(value parse.Part, column materializer.Column) bool {
+func (m *merger) isDocument(value parse.Part, column row.Column) bool {
 	number, isParam := strings.CutPrefix(value.Of(m.Text), "$")
 	n, err := strconv.Atoi(number)
 	if column.Type.Kind != expr.JSON || !isParam || err != nil || n < 1 || n > len(m.Params) {
@@ -261,15 +262,15 @@ func (m *merger) take(values []expr.Value) error {
 
 // draft returns the mutation for one row of the query. values begins with the values of the action
 // due.
-func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (materializer.Mutation, error) {
+func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (catalog.Mutation, error) {
 	a := m.Actions[due]
 	if a.Do == parse.MergeInsert {
 		return m.insertion(due, values)
 	}
 	if err := m.checkOwner(m.table, key[0]); err != nil {
-		return materializer.Mutation{}, err
+		return catalog.Mutation{}, err
 	}
-	out, err := m.table.KeyMutation(materializer.Patch, key)
+	out, err := m.table.KeyMutation(catalog.Patch, key)
 	if err != nil {
 		return out, err
 	}
@@ -282,9 +283,9 @@ func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (m
 	} else if hidden {
 		return out, problem.New(problem.Forbidden, "target row violates row-level security policy (USING expression) for table %q", m.table.Name)
 	}
-	out.Version, out.Miss = version.Int(), materializer.Refuse
+	out.Version, out.Miss = version.Int(), catalog.Refuse
 	if a.Do == parse.MergeDelete {
-		out.Op = materializer.Remove
+		out.Op = catalog.Remove
 		return out, nil
 	}
 	for i, place := range m.places[due] {
@@ -301,29 +302,29 @@ func (m *merger) draft(due int, version expr.Value, key, values []expr.Value) (m
 		if n, err = m.FixCalls(n); err != nil {
 			return out, err
 		}
-		out.Set = append(out.Set, materializer.Assignment{Column: place, Expr: n})
+		out.Set = append(out.Set, catalog.Assignment{Column: place, Expr: n})
 	}
 	return out, nil
 }
 
 // valueFor casts a value that the query has computed to the type of its column, and copies it.
-func (m *merger) valueFor(c materializer.Column, v expr.Value) (expr.Value, error) {
+func (m *merger) valueFor(c row.Column, v expr.Value) (expr.Value, error) {
 	return (&searcher{statement: m.statement, table: m.table}).computedValue(c, v)
 }
 
-func (m *merger) insertion(due int, values []expr.Value) (materializer.Mutation, error) {
+func (m *merger) insertion(due int, values []expr.Value) (catalog.Mutation, error) {
 	clear(m.set)
 	for i, place := range m.places[due] {
 		if m.Actions[due].Sets[i].Value.Empty() {
 			continue
 		}
 		m.row[place], m.set[place], values = values[0], true, values[1:]
-		if m.schema.Columns[place].Name == materializer.UserColumn {
+		if m.schema.Columns[place].Name == catalog.UserColumn {
 			if err := m.checkOwner(m.table, m.row[place]); err != nil {
-				return materializer.Mutation{}, err
+				return catalog.Mutation{}, err
 			}
 		}
 	}
-	mutation, _, err := m.drafter.Put(materializer.Insert, m.row, m.set)
+	mutation, _, err := m.drafter.Put(catalog.Insert, m.row, m.set)
 	return mutation, err
 }

@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
 )
@@ -15,18 +16,18 @@ import (
 // so the query returns them.
 type mover struct {
 	*statement
-	drafter *materializer.Drafter
-	schema  *materializer.Schema
+	drafter *catalog.Drafter
+	schema  *row.Schema
 	given   map[int]expr.Node // values that use no columns; nil for the default
 	row     []expr.Value
 	set     []bool
-	left    []materializer.Mutation // remove the rows from their old keys
+	left    []catalog.Mutation // remove the rows from their old keys
 }
 
-func newMover(s *statement, t *materializer.Table) *mover {
+func newMover(s *statement, t *catalog.Table) *mover {
 	n := len(t.Schema().Columns)
 	return &mover{
-		statement: s, drafter: materializer.NewDrafter(t, s.Caller, s.Now, s.IDs), schema: t.Schema(),
+		statement: s, drafter: catalog.NewDrafter(t, s.Caller, s.Now, s.IDs), schema: t.Schema(),
 		given: map[int]expr.Node{}, row: make([]expr.Value, n), set: make([]bool, n),
 	}
 }
@@ -74,7 +75,7 @@ func (s *searcher) kept() []int {
 
 // moved returns the mutation that writes the changed row. old is the mutation that removes the row
 // from its old key, if the row still has the version that was read.
-func (s *searcher) moved(old materializer.Mutation, key, values []expr.Value) (materializer.Mutation, error) {
+func (s *searcher) moved(old catalog.Mutation, key, values []expr.Value) (catalog.Mutation, error) {
 	m := s.mover
 	for i := range m.set {
 		m.set[i] = true
@@ -106,13 +107,13 @@ func (s *searcher) moved(old materializer.Mutation, key, values []expr.Value) (m
 }
 
 // draft returns the mutation that writes the row. If the row gets another key it adds old to left.
-func (m *mover) draft(old materializer.Mutation) (materializer.Mutation, error) {
-	next, _, err := m.drafter.Put(materializer.Insert, m.row, m.set)
+func (m *mover) draft(old catalog.Mutation) (catalog.Mutation, error) {
+	next, _, err := m.drafter.Put(catalog.Insert, m.row, m.set)
 	if err != nil {
 		return next, err
 	}
 	if next.Partition == old.Partition && slices.Equal(next.Key, old.Key) {
-		next.Op, next.Version, next.Miss = materializer.Upsert, old.Version, old.Miss
+		next.Op, next.Version, next.Miss = catalog.Upsert, old.Version, old.Miss
 		return next, nil
 	}
 	m.left = append(m.left, old)
@@ -120,20 +121,20 @@ func (m *mover) draft(old materializer.Mutation) (materializer.Mutation, error) 
 }
 
 // leaving returns the removals, sorted by partition and key like the state.
-func (m *mover) leaving() []materializer.Mutation {
+func (m *mover) leaving() []catalog.Mutation {
 	slices.SortFunc(m.left, compareKeys)
 	return m.left
 }
 
 // compareKeys orders mutations by partition and key, as the state orders rows.
-func compareKeys(a, b materializer.Mutation) int {
+func compareKeys(a, b catalog.Mutation) int {
 	return cmp.Or(cmp.Compare(a.Partition.ID, b.Partition.ID), slices.Compare(a.Key, b.Key))
 }
 
 // setsKey reports whether an UPDATE may change the keys of rows of t. Many clients set every column
 // that they have read, including those of the key, to the values that the condition requires. Such
 // assignments change nothing, and setsKey removes them from st.
-func (s *statement) setsKey(t *materializer.Table, st *parse.Update) bool {
+func (s *statement) setsKey(t *catalog.Table, st *parse.Update) bool {
 	schema := t.Schema()
 	isKey := func(set parse.Set) bool {
 		place, ok := schema.Column(set.Column)

@@ -8,6 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -46,7 +48,7 @@ func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.W
 // withhold returns an error that replaces the outcome of a write if that may show rows which the
 // caller has lost the right to see, else nil. err is that of the write.
 func withhold(ctx context.Context, err error, returning bool, permits ...*policy.Permit) error {
-	_, refused := errors.AsType[*materializer.Refusal](err)
+	_, refused := errors.AsType[*catalog.Refusal](err)
 	if !refused && (err != nil || !returning) {
 		return nil //nolint:nilerr // such an outcome shows no row, so it stays
 	}
@@ -68,7 +70,7 @@ func withhold(ctx context.Context, err error, returning bool, permits ...*policy
 }
 
 // altered reports whether c has another schema version of t than the one that was planned with.
-func altered(c *materializer.Catalog, t *materializer.Table) bool {
+func altered(c *catalog.Catalog, t *catalog.Table) bool {
 	now := c.TableByID(t.ID)
 	return now != nil && now.Schema().Version != t.Schema().Version
 }
@@ -84,7 +86,7 @@ func (x *Transaction) admit(ctx context.Context, failed error) (valid bool, err 
 		}
 		x.end = end
 	}
-	c, undecoded := x.state.Catalog(), errors.Is(failed, materializer.ErrDamaged)
+	c, undecoded := x.state.Catalog(), errors.Is(failed, row.ErrDamaged)
 	misplanned := func(r heldResult) bool { return r.write && (undecoded || r.returning != nil) && altered(c, r.table) }
 	valid = !slices.ContainsFunc(x.permits, (*policy.Permit).Outdated) && !slices.ContainsFunc(x.results, misplanned) &&
 		x.policies.In(x.changes).TransactionValid(ctx)
@@ -98,24 +100,24 @@ func (x *Transaction) admit(ctx context.Context, failed error) (valid bool, err 
 // schema, so the row may be of a later version. Columns that were dropped since are then NULL.
 func (w *writing) decodeChanged(raw []byte) (expr.Row, error) {
 	t := w.table
-	row, err := t.DecodeRow(raw)
+	r, err := t.DecodeRow(raw)
 	if err == nil {
-		return &row, nil
+		return &r, nil
 	}
 	now := w.Materializer.Catalog().TableByID(t.ID)
 	if now == nil {
 		return nil, problem.New(problem.UnknownTable, "table %s was dropped after the write", t.QualifiedName())
 	}
-	if row, err = now.DecodeRow(raw); err != nil {
+	if r, err = now.DecodeRow(raw); err != nil {
 		return nil, err
 	}
 	values := make(valueRow, len(t.Schema().Columns))
 	for i, c := range t.Schema().Columns {
-		place := slices.IndexFunc(now.Schema().Columns, func(n materializer.Column) bool { return n.ID == c.ID })
+		place := slices.IndexFunc(now.Schema().Columns, func(n row.Column) bool { return n.ID == c.ID })
 		if place < 0 {
 			continue
 		}
-		if values[i] = row.Column(place); values[i].IsNull() || now.Schema().Columns[place].Type.Equal(c.Type) {
+		if values[i] = r.Column(place); values[i].IsNull() || now.Schema().Columns[place].Type.Equal(c.Type) {
 			continue
 		}
 		if values[i], err = expr.CastValue(values[i], c.Type); err != nil {

@@ -6,7 +6,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -18,7 +19,7 @@ const excludedPrefix = "excluded."
 // patcher makes the Patch mutations for a SET clause.
 type patcher struct {
 	*statement
-	table    *materializer.Table
+	table    *catalog.Table
 	places   []int           // indexes of the columns that are set
 	values   []expr.Node     // their values, with parameters bound
 	programs []*expr.Program // values, compiled
@@ -30,7 +31,7 @@ type patcher struct {
 
 // newPatcher checks a SET clause and a condition for a table. With excluded, expressions may use
 // excluded.column.
-func newPatcher(s *statement, t *materializer.Table, sets []parse.Set, where expr.Node, excluded bool) (*patcher, error) {
+func newPatcher(s *statement, t *catalog.Table, sets []parse.Set, where expr.Node, excluded bool) (*patcher, error) {
 	p := &patcher{statement: s, table: t}
 	for _, set := range sets {
 		if err := p.add(set, excluded); err != nil {
@@ -107,7 +108,7 @@ func readsDay(from, to expr.Type) bool {
 
 // check compiles an assignment, and evaluates it if it is constant, so that errors are found before
 // anything is proposed.
-func (p *patcher) check(s *materializer.Schema, place int, n expr.Node, excluded bool, position int) (*expr.Program, error) {
+func (p *patcher) check(s *row.Schema, place int, n expr.Node, excluded bool, position int) (*expr.Program, error) {
 	fixed, err := p.FixCalls(n)
 	if err != nil {
 		return nil, err
@@ -137,7 +138,7 @@ func (p *patcher) check(s *materializer.Schema, place int, n expr.Node, excluded
 }
 
 // fieldsOf returns the columns that expressions for a table may use.
-func fieldsOf(s *materializer.Schema, excluded bool) []expr.Field {
+func fieldsOf(s *row.Schema, excluded bool) []expr.Field {
 	fields := s.Fields()
 	if excluded {
 		for _, c := range s.Columns {
@@ -148,7 +149,7 @@ func fieldsOf(s *materializer.Schema, excluded bool) []expr.Field {
 }
 
 // defaultNode returns the expression that DEFAULT means for a column.
-func defaultNode(c materializer.Column) expr.Node {
+func defaultNode(c row.Column) expr.Node {
 	switch {
 	case c.Default == nil:
 		return expr.Literal{}
@@ -165,7 +166,7 @@ func defaultNode(c materializer.Column) expr.Node {
 }
 
 // condition binds the parameters of a WHERE clause and compiles it.
-func (s *statement) condition(t *materializer.Table, where expr.Node, excluded bool) (expr.Node, expr.Filter, error) {
+func (s *statement) condition(t *catalog.Table, where expr.Node, excluded bool) (expr.Node, expr.Filter, error) {
 	fields := fieldsOf(t.Schema(), excluded)
 	fixed, err := s.Fix(s.Widen(where, fields))
 	if err != nil {
@@ -180,17 +181,17 @@ func (s *statement) condition(t *materializer.Table, where expr.Node, excluded b
 
 // patch returns the mutation that applies the SET clause to the row with the key of m. row has the
 // values for excluded.column, and is nil if there are none.
-func (p *patcher) patch(m materializer.Mutation, row []expr.Value) (materializer.Mutation, error) {
-	out := materializer.Mutation{
-		Op: materializer.Patch, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
-		Version: materializer.AnyVersion, Miss: materializer.Skip,
+func (p *patcher) patch(m catalog.Mutation, row []expr.Value) (catalog.Mutation, error) {
+	out := catalog.Mutation{
+		Op: catalog.Patch, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
+		Version: catalog.AnyVersion, Miss: catalog.Skip,
 	}
 	for i, place := range p.places {
 		n, err := p.FixCalls(p.replaceExcluded(p.values[i], row))
 		if err != nil {
 			return out, err
 		}
-		out.Set = append(out.Set, materializer.Assignment{Column: place, Expr: p.programs[i].ToStore(n)})
+		out.Set = append(out.Set, catalog.Assignment{Column: place, Expr: p.programs[i].ToStore(n)})
 	}
 	if p.where != nil {
 		out.Where = p.filter.ToStore(p.replaceExcluded(p.where, row))

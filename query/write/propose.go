@@ -7,7 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -15,7 +16,7 @@ import (
 // writing is a statement that writes one or more batches and returns one result for all of them.
 type writing struct {
 	*statement
-	table     *materializer.Table
+	table     *catalog.Table
 	returning *returning
 	begun     bool
 	sum       result.Summary
@@ -26,7 +27,7 @@ type writing struct {
 
 // propose writes the only batch of a statement and sends the result. In a transaction it adds the
 // batch to that instead.
-func (s *statement) propose(ctx context.Context, t *materializer.Table, b *proposal, ret *returning) error {
+func (s *statement) propose(ctx context.Context, t *catalog.Table, b *proposal, ret *returning) error {
 	if s.Transaction != nil {
 		return s.Transaction.add(ctx, s, t, b, ret, false)
 	}
@@ -42,8 +43,8 @@ func (s *statement) propose(ctx context.Context, t *materializer.Table, b *propo
 // checkOwner returns an error if the caller may not change the rows of owner. The queries that find
 // rows hide those of other users already. This check is needed too, because a part of their text
 // comes from the caller.
-func (s *statement) checkOwner(t *materializer.Table, owner expr.Value) error {
-	if t.Kind != materializer.User || s.Caller.AllRows || owner.String() == s.Caller.Name {
+func (s *statement) checkOwner(t *catalog.Table, owner expr.Value) error {
+	if t.Kind != catalog.User || s.Caller.AllRows || owner.String() == s.Caller.Name {
 		return nil
 	}
 	return problem.New(problem.Forbidden, "these are the rows of another user")
@@ -96,7 +97,7 @@ func (w *writing) step(ctx context.Context, b *proposal) error {
 
 // applied counts the rows that a batch has changed, and sends them to the client if there is a
 // RETURNING clause.
-func (w *writing) applied(ctx context.Context, applied []materializer.Applied) error {
+func (w *writing) applied(ctx context.Context, applied []catalog.Applied) error {
 	atOnce := 1
 	if len(applied) > 1 {
 		atOnce = readAhead
@@ -126,7 +127,7 @@ func (w *writing) applied(ctx context.Context, applied []materializer.Applied) e
 
 // changed counts the change that the mutation at place has made, and sends the row to the client if
 // there is a RETURNING clause.
-func (w *writing) changed(ctx context.Context, c materializer.Change, place int) error {
+func (w *writing) changed(ctx context.Context, c row.Change, place int) error {
 	w.sum.RowCount++
 	if w.returning == nil {
 		return nil
@@ -144,7 +145,7 @@ func (w *writing) changed(ctx context.Context, c materializer.Change, place int)
 		return err
 	}
 	raw := c.New
-	if c.Op == materializer.RowDeleted {
+	if c.Op == row.Deleted {
 		raw = c.Old
 	}
 	row, err := w.decodeChanged(raw)
@@ -186,7 +187,7 @@ const readAhead = 256 << 10
 
 // read reads a change from the log. The change may have been applied by an earlier request with the
 // same idempotency key.
-func (w *writing) read(a materializer.Applied, atOnce int) (materializer.Change, error) {
+func (w *writing) read(a catalog.Applied, atOnce int) (row.Change, error) {
 	records := w.ahead[a.Partition]
 	for len(records) > 0 && records[0].Offset < a.Offset {
 		records = records[1:]
@@ -194,15 +195,15 @@ func (w *writing) read(a materializer.Applied, atOnce int) (materializer.Change,
 	if len(records) == 0 || records[0].Offset != a.Offset {
 		var err error
 		if records, err = w.Log.Read(a.Partition, a.Offset, atOnce); err != nil {
-			return materializer.Change{}, err
+			return row.Change{}, err
 		}
 	}
 	if len(records) == 0 {
-		return materializer.Change{}, problem.New(problem.Internal, "a change at offset %d cannot be read", a.Offset)
+		return row.Change{}, problem.New(problem.Internal, "a change at offset %d cannot be read", a.Offset)
 	}
 	if w.ahead == nil {
 		w.ahead = map[log.Partition][]log.Record{}
 	}
 	w.ahead[a.Partition] = records[1:]
-	return materializer.DecodeChange(records[0])
+	return row.DecodeChange(records[0])
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -18,7 +18,7 @@ import (
 type quotient []*parse.Formula
 
 // quotientOf returns the formulas of a value if it divides and its column holds exact numbers.
-func quotientOf(text string, value parse.Part, column materializer.Column) quotient {
+func quotientOf(text string, value parse.Part, column row.Column) quotient {
 	// Operands are repeated, which a parameter ? cannot be.
 	if written := value.Of(text); !expr.IsExactColumn(column.Type) || !strings.Contains(written, "/") || strings.Contains(written, "?") {
 		return nil
@@ -85,11 +85,11 @@ type quotients []quotientColumn
 type quotientColumn struct {
 	quotient
 	index  int
-	column materializer.Column
+	column row.Column
 }
 
 // note adds the column of the query with an index, unless it is the value itself.
-func (qs *quotients) note(index int, q quotient, column materializer.Column) {
+func (qs *quotients) note(index int, q quotient, column row.Column) {
 	if q != nil {
 		*qs = append(*qs, quotientColumn{q, index, column})
 	}

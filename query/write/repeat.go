@@ -7,13 +7,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 )
 
 // repeat calls attempt until no other write changes the rows between its reading and its writing.
-func (s *statement) repeat(ctx context.Context, t *materializer.Table, attempt func() error) error {
+func (s *statement) repeat(ctx context.Context, t *catalog.Table, attempt func() error) error {
 	if err := s.CatchUp.Wait(ctx); err != nil {
 		return err
 	}
@@ -153,8 +154,8 @@ func (e *Engine) recall(ctx context.Context, s Script, x *Transaction, failed er
 		return x, failed
 	}
 	m := probe.Mutations[0]
-	probe.Mutations = []materializer.Mutation{{
-		Op: materializer.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64,
+	probe.Mutations = []catalog.Mutation{{
+		Op: catalog.Check, Partition: m.Partition, Schema: m.Schema, Key: m.Key, Version: math.MaxInt64,
 	}}
 	receipt, err := e.Writer.Write(ctx, &probe)
 	if err != nil || !receipt.Replayed {

@@ -8,13 +8,14 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
 
 // withholds reports whether the row of a change that an earlier request has made is hidden from the
 // caller now. The result then gets a warning.
-func (w *writing) withholds(ctx context.Context, c materializer.Change) (bool, error) {
+func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 	if w.replayTo == nil {
 		return false, nil
 	}
@@ -22,7 +23,7 @@ func (w *writing) withholds(ctx context.Context, c materializer.Change) (bool, e
 	if t == nil {
 		return true, nil
 	}
-	if c.Op == materializer.RowDeleted {
+	if c.Op == row.Deleted {
 		raw = c.Old
 	}
 	seen, err := w.Policies.For(ctx, *w.replayTo, t, identity.Select)
@@ -39,7 +40,7 @@ func (w *writing) withholds(ctx context.Context, c materializer.Change) (bool, e
 
 // checkReplayedColumns returns an error if RETURNING means other columns now than when an earlier
 // request made the change c.
-func (w *writing) checkReplayedColumns(c materializer.Change) error {
+func (w *writing) checkReplayedColumns(c row.Change) error {
 	if w.replayTo == nil {
 		return nil
 	}
@@ -52,16 +53,16 @@ func (w *writing) checkReplayedColumns(c materializer.Change) error {
 		return nil
 	}
 	// A deleted row may be older than the schema under which it was deleted.
-	if c.Op == materializer.RowDeleted && !w.Materializer.ChangedSince(w.table.ID, c.Timestamp) {
+	if c.Op == row.Deleted && !w.Materializer.ChangedSince(w.table.ID, c.Timestamp) {
 		return nil
 	}
 	return problem.New(problem.AlreadyApplied, "the columns of %s have changed since the write", w.table.QualifiedName())
 }
 
 // meansOtherColumns reports whether an item of RETURNING refers to different columns in two schemas.
-func meansOtherColumns(item parse.SelectItem, then, now *materializer.Schema) bool {
+func meansOtherColumns(item parse.SelectItem, then, now *row.Schema) bool {
 	if item.Star {
-		return !slices.EqualFunc(then.Columns, now.Columns, func(a, b materializer.Column) bool { return a.ID == b.ID && a.Name == b.Name })
+		return !slices.EqualFunc(then.Columns, now.Columns, func(a, b row.Column) bool { return a.ID == b.ID && a.Name == b.Name })
 	}
 	return slices.ContainsFunc(columnsIn(item.Expr), func(name string) bool {
 		if _, ok := now.Column(name); !ok {
@@ -84,7 +85,7 @@ func (w *writing) changedElsewhere(table log.TableID) {
 }
 
 // movedBefore sends the result of an UPDATE of keys that an earlier request has applied.
-func (w *writing) movedBefore(ctx context.Context, applied []materializer.Applied) error {
+func (w *writing) movedBefore(ctx context.Context, applied []catalog.Applied) error {
 	applied, err := w.withoutRemovals(applied)
 	if err != nil {
 		return err
@@ -94,7 +95,7 @@ func (w *writing) movedBefore(ctx context.Context, applied []materializer.Applie
 
 // withoutRemovals drops the changes that remove the rows of an UPDATE from their old keys. They come
 // first. The repetition may find other rows, so only the log tells how many they are.
-func (w *writing) withoutRemovals(applied []materializer.Applied) ([]materializer.Applied, error) {
+func (w *writing) withoutRemovals(applied []catalog.Applied) ([]catalog.Applied, error) {
 	defer func() { w.ahead = nil }()
 	for i, a := range applied {
 		if !a.Done {
@@ -103,7 +104,7 @@ func (w *writing) withoutRemovals(applied []materializer.Applied) ([]materialize
 		if w.Materializer.Catalog().TableByID(a.Partition.Table) == nil {
 			return nil, problem.New(problem.UnknownTable, "the table was dropped after the write")
 		}
-		if c, err := w.read(a, readAhead); err != nil || c.Op != materializer.RowDeleted {
+		if c, err := w.read(a, readAhead); err != nil || c.Op != row.Deleted {
 			return applied[i:], err
 		}
 	}
@@ -120,7 +121,7 @@ func (w *writing) warn(text string) {
 // remembers one result for each mutation, and a statement that looks for its rows may find another
 // number of them now. The assignment is exact if there is one such statement, or if each is
 // followed by a write to another table. Otherwise rows may be counted for a neighbouring statement.
-func realign(results []heldResult, applied []materializer.Applied) {
+func realign(results []heldResult, applied []catalog.Applied) {
 	var writes []*heldResult
 	fixed := 0 // mutations of the statements that name their rows and are not assigned yet
 	for i := range results {
@@ -155,8 +156,8 @@ func realign(results []heldResult, applied []materializer.Applied) {
 }
 
 // leading returns how many of the first results are changes of t or were skipped.
-func leading(applied []materializer.Applied, t *materializer.Table) int {
-	n := slices.IndexFunc(applied, func(a materializer.Applied) bool { return a.Done && a.Partition.Table != t.ID })
+func leading(applied []catalog.Applied, t *catalog.Table) int {
+	n := slices.IndexFunc(applied, func(a catalog.Applied) bool { return a.Done && a.Partition.Table != t.ID })
 	if n < 0 {
 		return len(applied)
 	}

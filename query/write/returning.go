@@ -6,7 +6,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/size"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
@@ -25,13 +26,13 @@ type returning struct {
 }
 
 // returning compiles a RETURNING clause. It returns nil if there is none.
-func (s *statement) returning(t *materializer.Table, items []parse.SelectItem) (*returning, error) {
+func (s *statement) returning(t *catalog.Table, items []parse.SelectItem) (*returning, error) {
 	return s.returningWith(t, items, nil)
 }
 
 // returningWith compiles a RETURNING clause that may also use others, which are columns of other
 // tables.
-func (s *statement) returningWith(t *materializer.Table, items []parse.SelectItem, others []expr.Field) (*returning, error) {
+func (s *statement) returningWith(t *catalog.Table, items []parse.SelectItem, others []expr.Field) (*returning, error) {
 	if len(items) == 0 {
 		return nil, nil //nolint:nilnil // no clause is not an error
 	}
@@ -77,7 +78,7 @@ func (r *returning) add(s *statement, n expr.Node, alias string) error {
 
 // changeFields returns the columns that RETURNING may use: those of the table, _partition, _offset
 // and _timestamp. _offset is the new version of the row.
-func changeFields(s *materializer.Schema) []expr.Field {
+func changeFields(s *row.Schema) []expr.Field {
 	return append(s.Fields(),
 		expr.Field{Name: "_partition", Type: expr.Type{Kind: expr.Integer}},
 		expr.Field{Name: offsetColumn, Type: expr.Type{Kind: expr.BigInt}},
@@ -89,7 +90,7 @@ func changeFields(s *materializer.Schema) []expr.Field {
 type changedRow struct {
 	expr.Row
 	columns int
-	change  materializer.Change
+	change  row.Change
 	others  []expr.Value
 }
 

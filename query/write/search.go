@@ -9,7 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -43,7 +44,7 @@ func needsQuery(err error) bool {
 type searcher struct {
 	*statement
 	search
-	table    *materializer.Table
+	table    *catalog.Table
 	patch    *patcher     // for values that package expr evaluates
 	computed []int        // columns whose values the query computes, in the order of the query
 	others   []string     // columns of other tables that RETURNING uses
@@ -61,11 +62,11 @@ type searcher struct {
 
 // foundRow is the change of one row, with the values that RETURNING uses from other tables.
 type foundRow struct {
-	materializer.Mutation
+	catalog.Mutation
 	others []expr.Value
 }
 
-func (s *statement) search(ctx context.Context, t *materializer.Table, st search) error {
+func (s *statement) search(ctx context.Context, t *catalog.Table, st search) error {
 	return s.repeat(ctx, t, func() error {
 		return (&searcher{statement: s, search: st, table: t, seen: map[string]bool{}}).run(ctx)
 	})
@@ -345,7 +346,7 @@ func (s *searcher) found(values []expr.Value) error {
 	if err := s.checkOwner(s.table, key[0]); err != nil {
 		return err
 	}
-	m, err := s.table.KeyMutation(materializer.Remove, key)
+	m, err := s.table.KeyMutation(catalog.Remove, key)
 	if err != nil {
 		return err
 	}
@@ -358,7 +359,7 @@ func (s *searcher) found(values []expr.Value) error {
 	if hidden, err := s.isHidden(s.table, &m, version.Int(), &s.may); hidden || err != nil {
 		return err
 	}
-	m.Version, m.Miss = version.Int(), materializer.Refuse
+	m.Version, m.Miss = version.Int(), catalog.Refuse
 	if s.mover != nil {
 		if m, err = s.moved(m, key, values); err != nil {
 			return err
@@ -367,13 +368,13 @@ func (s *searcher) found(values []expr.Value) error {
 		if m, err = s.patch.patch(m, nil); err != nil {
 			return err
 		}
-		m.Version, m.Miss = version.Int(), materializer.Refuse
+		m.Version, m.Miss = version.Int(), catalog.Refuse
 		for i, place := range s.computed {
 			v, err := s.computedValue(schema.Columns[place], values[i])
 			if err != nil {
 				return err
 			}
-			m.Set = append(m.Set, materializer.Assignment{Column: place, Expr: expr.Literal{Value: v}})
+			m.Set = append(m.Set, catalog.Assignment{Column: place, Expr: expr.Literal{Value: v}})
 			s.bytes += v.Size()
 		}
 	}
@@ -391,7 +392,7 @@ func (s *searcher) found(values []expr.Value) error {
 	return nil
 }
 
-func (s *searcher) computedValue(c materializer.Column, v expr.Value) (expr.Value, error) {
+func (s *searcher) computedValue(c row.Column, v expr.Value) (expr.Value, error) {
 	v, err := expr.CastInput(v, c.Type)
 	if p := problem.As(err); p != nil {
 		q := *p

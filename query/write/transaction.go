@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -33,7 +34,7 @@ type Transaction struct {
 	permits []*policy.Permit // of its statements
 	end     func()           // set by admit
 
-	lost    *materializer.Address     // a pinned row that another client has changed, or nil
+	lost    *catalog.Address          // a pinned row that another client has changed, or nil
 	receipt materializer.WriteReceipt // of COMMIT; if it is Replayed, the statements only read
 	preview *materializer.Preview     // of ROLLBACK
 }
@@ -63,7 +64,7 @@ type heldResult struct {
 	summary result.Summary
 
 	write     bool
-	table     *materializer.Table
+	table     *catalog.Table
 	returning *returning
 	from, to  int  // range of its mutations in the batch
 	silent    int  // as in proposal
@@ -106,7 +107,7 @@ func (x *Transaction) End(s result.Summary) error {
 
 // add adds the changes of a statement as the row policies allow them. searched says that they
 // expect the versions that a query has read.
-func (x *Transaction) add(ctx context.Context, s *statement, t *materializer.Table, b *proposal, ret *returning, searched bool) error {
+func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning, searched bool) error {
 	for i := range b.Mutations {
 		x.written += b.Mutations[i].Size()
 	}
@@ -133,7 +134,7 @@ func (x *Transaction) add(ctx context.Context, s *statement, t *materializer.Tab
 // policies have read.
 func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, returning, searched bool) error {
 	for i := range b.Mutations {
-		if m := &b.Mutations[i]; searched && m.Version != materializer.AnyVersion {
+		if m := &b.Mutations[i]; searched && m.Version != catalog.AnyVersion {
 			x.changes.Pin(m)
 		}
 	}
@@ -149,7 +150,7 @@ func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, retu
 		if earlier := x.changes.Settle(); earlier != nil {
 			return earlier
 		}
-		if refusal, ok := errors.AsType[*materializer.Refusal](err); ok {
+		if refusal, ok := errors.AsType[*catalog.Refusal](err); ok {
 			refusal.Mutation += len(x.changes.Batch.Mutations)
 		}
 		return err
@@ -174,7 +175,7 @@ func (x *Transaction) Blame(ctx context.Context, err error) error {
 	}
 	err = x.policies.Hide(ctx, x.caller, x.changes.Batch, err)
 	err = x.state.Catalog().Redact(x.caller, x.changes.Batch, err)
-	refusal, ok := errors.AsType[*materializer.Refusal](err)
+	refusal, ok := errors.AsType[*catalog.Refusal](err)
 	if !ok {
 		return err
 	}

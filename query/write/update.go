@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
@@ -57,7 +57,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 		return err
 	}
 	c := &changer{statement: s, table: t, where: p.where, filter: p.filter, expect: e, returning: ret}
-	c.mutation = func(m materializer.Mutation) (materializer.Mutation, error) { return p.patch(m, nil) }
+	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) { return p.patch(m, nil) }
 	return c.run(ctx)
 }
 
@@ -91,8 +91,8 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 		return err
 	}
 	c := &changer{statement: s, table: t, where: where, filter: filter, expect: e, returning: ret}
-	c.mutation = func(m materializer.Mutation) (materializer.Mutation, error) {
-		m.Op, m.Where = materializer.Remove, filter.ToStore(where)
+	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) {
+		m.Op, m.Where = catalog.Remove, filter.ToStore(where)
 		return m, nil
 	}
 	return c.run(ctx)
@@ -105,7 +105,7 @@ const maxCarriedNodes = 500
 // isHeavy reports whether a condition is too long to be stored with each of many mutations, for
 // example a list of thousands of keys. A query then finds the rows, and the mutations have their
 // versions instead of the condition.
-func (s *statement) isHeavy(t *materializer.Table, where expr.Node, e expectation) bool {
+func (s *statement) isHeavy(t *catalog.Table, where expr.Node, e expectation) bool {
 	nodes := 0
 	expr.Rewrite(where, func(n expr.Node) expr.Node {
 		nodes++
@@ -128,7 +128,7 @@ func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, t
 	if err != nil {
 		return err
 	}
-	if t.Kind == materializer.Stream {
+	if t.Kind == catalog.Stream {
 		return problem.New(problem.Unsupported, "%s is a stream: its changes are its rows, and cannot be truncated", t.QualifiedName()).At(truncate.Table.Position).
 			WithHint("let them expire with ALTER TABLE ... SET (ttl = ...), or drop the table")
 	}
@@ -147,10 +147,10 @@ func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, t
 }
 
 // removeAll deletes the rows of a table that the caller may delete.
-func (s *statement) removeAll(ctx context.Context, t *materializer.Table) error {
+func (s *statement) removeAll(ctx context.Context, t *catalog.Table) error {
 	c := &changer{statement: s, table: t}
-	c.mutation = func(m materializer.Mutation) (materializer.Mutation, error) {
-		m.Op = materializer.Remove
+	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) {
+		m.Op = catalog.Remove
 		return m, nil
 	}
 	return c.run(ctx)

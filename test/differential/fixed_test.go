@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // plans checks that the statements of the paths are answered as their names say.
@@ -100,13 +100,13 @@ func (c *comparer) undefined(t *testing.T) {
 // olderView reads a view whose text is stored as it was typed, as earlier releases did.
 func (c *comparer) olderView(t *testing.T) {
 	c.exec("CREATE VIEW older AS SELECT id, s AS v FROM fresh WHERE i > 0")
-	catalog := c.engine.Materializer.Catalog()
-	view := *catalog.StoredView(materializer.DefaultNamespace, "older")
+	cat := c.engine.Materializer.Catalog()
+	view := *cat.StoredView(catalog.DefaultNamespace, "older")
 	view.Query = `SELECT id, E'\u00e4' AS v FROM fresh WHERE (i, id) > (0, 0) AND id <= 2
 		AND E'C:\users' = 'C:users' AND id::numeric * id::numeric * id::numeric * id::numeric > 0`
-	mutations, err := catalog.CreateView(&view, true, view.Created)
+	mutations, err := cat.CreateView(&view, true, view.Created)
 	c.must(err)
-	_, err = c.writer.Write(c.ctx, &materializer.Batch{Caller: "root", Mutations: mutations})
+	_, err = c.writer.Write(c.ctx, &catalog.Batch{Caller: "root", Mutations: mutations})
 	c.must(err)
 	if got, want := answerOf("text", c.exec("SELECT * FROM older").rows), (answer{"2": `"ä"`}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -115,7 +115,7 @@ func (c *comparer) olderView(t *testing.T) {
 
 // topic reads records of which only some are JSON, or UTF-8 at all.
 func (c *comparer) topic(t *testing.T) {
-	c.must(c.engine.CreateTopic(c.ctx, materializer.TopicChange{Name: "events", Topic: materializer.Topic{Partitions: 1}}))
+	c.must(c.engine.CreateTopic(c.ctx, catalog.TopicChange{Name: "events", Topic: catalog.Topic{Partitions: 1}}))
 	c.exec(`INSERT INTO kafka.events (key, value) VALUES ('1', '{"a": "x"}'), ('2', X'ff'), ('3', 'text'), ('4', '{"a": "€"}')`)
 	want := answer{"1": `"x"`, "2": null, "3": null, "4": `"€"`}
 	for _, text := range []string{

@@ -17,7 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/manual/page"
@@ -174,7 +174,7 @@ func (c *clusterRig) verifyFails(node int, want ...string) {
 // loseRow deletes a row of the first table from the state of a stopped node.
 func loseRow(t *testing.T, dir string, id int64) {
 	t.Helper()
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, id)})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.IntOf(expr.BigInt, id)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/tabular"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // BenchmarkDraftCells is BenchmarkDraft for CSV.
@@ -31,7 +31,7 @@ func BenchmarkDraftCells(b *testing.B) {
 	b.ReportAllocs()
 	buf := make([]byte, 0, 64<<10)
 	for b.Loop() {
-		d := NewDrafter(table, identity.Root, 0, materializer.NewIDs(1), Upsert, AnyRow())
+		d := NewDrafter(table, identity.Root, 0, catalog.NewIDs(1), Upsert, AnyRow())
 		r := tabular.NewCSV(strings.NewReader(body.String()), buf, 1<<20, tabular.CSVOptions{Separator: ',', Names: names})
 		r.Take = d.Cells
 		for {

@@ -9,14 +9,15 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/suggest"
 	"kalamlog.dev/kalam/internal/tabular"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // decoder converts the JSON objects of one request to column values. It avoids maps and boxed
 // values, because bulk loads spend most of their time here. It is not safe for concurrent use.
 type decoder struct {
-	table   *materializer.Table
-	columns []materializer.Column
+	table   *catalog.Table
+	columns []row.Column
 	hidden  bool           // the caller may set hidden columns
 	places  map[string]int // see named
 	// guess lists the columns of the last row's members in order, which usually predicts the next
@@ -36,7 +37,7 @@ type decoder struct {
 
 // newDecoder returns a decoder for the latest schema of t. Rows may set hidden columns only if
 // hidden is true.
-func newDecoder(t *materializer.Table, hidden bool) *decoder {
+func newDecoder(t *catalog.Table, hidden bool) *decoder {
 	columns := t.Schema().Columns
 	d := &decoder{
 		table: t, columns: columns, hidden: hidden, guess: make([]int, 0, len(columns)),

@@ -14,11 +14,13 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // quakes is a table of the usual types.
-func quakes(t testing.TB) *materializer.Table {
+func quakes(t testing.TB) *catalog.Table {
 	t.Helper()
 	return tableOf(t, "quakes", []field{
 		{"id", "TEXT"},
@@ -35,7 +37,7 @@ func quakes(t testing.TB) *materializer.Table {
 }
 
 // wide returns a table of 20 columns.
-func wide(t testing.TB) *materializer.Table {
+func wide(t testing.TB) *catalog.Table {
 	t.Helper()
 	fields := []field{{"code", "BIGINT"}, {"country", "TEXT"}, {"amount", "DOUBLE"}, {"placed", "TIMESTAMP"}}
 	for i := range 8 {
@@ -47,22 +49,22 @@ func wide(t testing.TB) *materializer.Table {
 type field struct{ name, kind string }
 
 // tableOf returns a table whose first column is the key.
-func tableOf(t testing.TB, name string, fields []field) *materializer.Table {
+func tableOf(t testing.TB, name string, fields []field) *catalog.Table {
 	t.Helper()
-	columns := []materializer.Column{}
+	columns := []row.Column{}
 	for i, c := range fields {
 		typ, err := expr.ParseType(c.kind)
 		if err != nil {
 			t.Fatal(err)
 		}
-		columns = append(columns, materializer.Column{ID: uint32(i + 1), Name: c.name, Type: typ, NotNull: i == 0})
+		columns = append(columns, row.Column{ID: uint32(i + 1), Name: c.name, Type: typ, NotNull: i == 0})
 	}
 	m, err := materializer.New(materializer.Options{Backend: func(func() error) (storage.Backend, error) { return nil, errors.ErrUnsupported }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	table, _, err := m.Catalog().CreateTable(&materializer.Table{
-		Namespace: "default", Name: name, Versions: []*materializer.Schema{{Version: 1, Columns: columns, Key: []int{0}}},
+	table, _, err := m.Catalog().CreateTable(&catalog.Table{
+		Namespace: "default", Name: name, Versions: []*row.Schema{{Version: 1, Columns: columns, Key: []int{0}}},
 	}, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +181,7 @@ func FuzzBody(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		checkScan(t, body, newDecoder(table, false))
 		s := tabular.NewJSON(bytes.NewReader(body), nil, 4<<10)
-		d := NewDrafter(table, identity.Root, 0, materializer.NewIDs(1), Upsert, AnyRow())
+		d := NewDrafter(table, identity.Root, 0, catalog.NewIDs(1), Upsert, AnyRow())
 		for {
 			row, err := s.Next()
 			if err == nil {
@@ -220,7 +222,7 @@ func checkMembers(t *testing.T, row []byte, d *decoder) {
 func BenchmarkDraft(b *testing.B) {
 	for _, c := range []struct {
 		name  string
-		table *materializer.Table
+		table *catalog.Table
 		row   func(i int) string
 	}{
 		{"quakes", quakes(b), quakeRow},
@@ -239,7 +241,7 @@ func BenchmarkDraft(b *testing.B) {
 	}
 }
 
-func benchmarkDraft(b *testing.B, table *materializer.Table, row func(i int) string) {
+func benchmarkDraft(b *testing.B, table *catalog.Table, row func(i int) string) {
 	b.Helper()
 	var body strings.Builder
 	const rows = 1000
@@ -252,7 +254,7 @@ func benchmarkDraft(b *testing.B, table *materializer.Table, row func(i int) str
 	buf := make([]byte, 0, 64<<10)
 	for b.Loop() {
 		s := tabular.NewJSON(strings.NewReader(body.String()), buf, 1<<20)
-		d := NewDrafter(table, identity.Root, 0, materializer.NewIDs(1), Upsert, AnyRow())
+		d := NewDrafter(table, identity.Root, 0, catalog.NewIDs(1), Upsert, AnyRow())
 		s.End = d.End
 		for range rows {
 			row, err := s.Next()

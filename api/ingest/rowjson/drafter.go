@@ -11,7 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/suggest"
 	"kalamlog.dev/kalam/internal/tabular"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Mode is the operation that is applied to each row.
@@ -51,7 +52,7 @@ func ParseMode(s string) (Mode, error) {
 
 // Drafter converts the JSON rows of one request to mutations. It is not safe for concurrent use.
 type Drafter struct {
-	Table *materializer.Table
+	Table *catalog.Table
 	Mode  Mode
 	Cond  Precondition // applies to each row
 
@@ -61,17 +62,17 @@ type Drafter struct {
 
 	// Columns restricts the columns that rows may write. It is nil if the caller's privileges cover
 	// the whole table.
-	Columns *materializer.ColumnRights
+	Columns *catalog.ColumnRights
 
 	decoder *decoder
-	drafter *materializer.Drafter
+	drafter *catalog.Drafter
 }
 
 // NewDrafter returns a Drafter that writes to t on behalf of caller. now is the value of now() in
 // column defaults, in microseconds.
-func NewDrafter(t *materializer.Table, caller identity.Caller, now int64, ids *materializer.IDs, mode Mode, cond Precondition) *Drafter {
+func NewDrafter(t *catalog.Table, caller identity.Caller, now int64, ids *catalog.IDs, mode Mode, cond Precondition) *Drafter {
 	return &Drafter{
-		Table: t, Mode: mode, Cond: cond, decoder: newDecoder(t, caller.AllRows), drafter: materializer.NewDrafter(t, caller, now, ids),
+		Table: t, Mode: mode, Cond: cond, decoder: newDecoder(t, caller.AllRows), drafter: catalog.NewDrafter(t, caller, now, ids),
 	}
 }
 
@@ -108,7 +109,7 @@ func (d *Drafter) End(text []byte) int {
 
 // Draft returns the mutation for one JSON row. conditional reports whether the row or the request
 // has a precondition.
-func (d *Drafter) Draft(raw []byte) (m materializer.Mutation, conditional bool, err error) {
+func (d *Drafter) Draft(raw []byte) (m catalog.Mutation, conditional bool, err error) {
 	if err := d.decoder.decode(raw); err != nil {
 		return m, false, err
 	}
@@ -119,7 +120,7 @@ func (d *Drafter) Draft(raw []byte) (m materializer.Mutation, conditional bool, 
 	if err != nil {
 		return m, false, err
 	}
-	if cond.Given() && d.Table.Kind == materializer.Stream {
+	if cond.Given() && d.Table.Kind == catalog.Stream {
 		return m, false, problem.New(problem.Unsupported, "%s is a stream: its keys are not unique, so a precondition cannot be checked", d.Table.QualifiedName()).
 			WithHint("an Idempotency-Key keeps a repeated request from adding rows twice; a shared table has unique keys")
 	}
@@ -127,7 +128,7 @@ func (d *Drafter) Draft(raw []byte) (m materializer.Mutation, conditional bool, 
 		return m, false, err
 	}
 	if m, err = d.mutation(cond); err != nil {
-		return materializer.Mutation{}, false, err
+		return catalog.Mutation{}, false, err
 	}
 	m.Version = cond.Version
 	return m, cond.Given(), nil
@@ -179,7 +180,7 @@ func (d *Drafter) checkColumns(cond Precondition) error {
 	return nil
 }
 
-func (d *Drafter) mutation(cond Precondition) (materializer.Mutation, error) {
+func (d *Drafter) mutation(cond Precondition) (catalog.Mutation, error) {
 	values, set := d.decoder.values, d.decoder.set
 	switch d.Mode {
 	case Patch:
@@ -187,7 +188,7 @@ func (d *Drafter) mutation(cond Precondition) (materializer.Mutation, error) {
 		return d.drafter.Patch(values, set)
 	case Delete:
 		if err := d.keyOnly(); err != nil {
-			return materializer.Mutation{}, err
+			return catalog.Mutation{}, err
 		}
 		return d.drafter.Remove(values, set)
 	case Insert, Upsert:
@@ -195,10 +196,10 @@ func (d *Drafter) mutation(cond Precondition) (materializer.Mutation, error) {
 	return d.put(cond, values, set)
 }
 
-func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (materializer.Mutation, error) {
-	op := materializer.Upsert
+func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (catalog.Mutation, error) {
+	op := catalog.Upsert
 	if d.Mode == Insert || cond.Absent {
-		op = materializer.Insert
+		op = catalog.Insert
 	}
 	m, row, err := d.drafter.Put(op, values, set)
 	if err == nil && cond.Exists {
@@ -209,16 +210,16 @@ func (d *Drafter) put(cond Precondition, values []expr.Value, set []bool) (mater
 
 // replacement converts the upsert of a row to a patch of all its columns, which requires the row to
 // exist.
-func (d *Drafter) replacement(m materializer.Mutation, row []expr.Value) materializer.Mutation {
+func (d *Drafter) replacement(m catalog.Mutation, row []expr.Value) catalog.Mutation {
 	schema := d.Table.Schema()
 	key := make(map[int]bool, len(schema.Key))
 	for _, i := range schema.Key {
 		key[i] = true
 	}
-	m.Op, m.Row = materializer.Patch, nil
+	m.Op, m.Row = catalog.Patch, nil
 	for i := range schema.Columns {
 		if !key[i] {
-			m.Set = append(m.Set, materializer.Assignment{Column: i, Expr: expr.Literal{Value: row[i].Clone()}})
+			m.Set = append(m.Set, catalog.Assignment{Column: i, Expr: expr.Literal{Value: row[i].Clone()}})
 		}
 	}
 	return m
@@ -239,7 +240,7 @@ func (d *Drafter) keyOnly() error {
 	return nil
 }
 
-func keyPlace(s *materializer.Schema, column int) (int, bool) {
+func keyPlace(s *row.Schema, column int) (int, bool) {
 	for place, i := range s.Key {
 		if i == column {
 			return place, true

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // VersionMember is the member of a row that holds its precondition. It cannot clash with a column,
@@ -16,13 +16,13 @@ const VersionMember = "_version"
 // Precondition is a condition that a row must satisfy before it is written. It comes from If-Match
 // or If-None-Match for a single row, or from the _version member of each row.
 type Precondition struct {
-	Version int64 // the expected version, or materializer.AnyVersion
+	Version int64 // the expected version, or catalog.AnyVersion
 	Exists  bool  // If-Match: *, "_version": "*"
 	Absent  bool  // If-None-Match: *, "_version": null
 }
 
 // AnyRow returns the precondition that always holds.
-func AnyRow() Precondition { return Precondition{Version: materializer.AnyVersion} }
+func AnyRow() Precondition { return Precondition{Version: catalog.AnyVersion} }
 
 // Given reports whether p imposes any condition.
 func (p Precondition) Given() bool { return p.Version >= 0 || p.Exists || p.Absent }

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/tabular"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // plainRows are such that scan reads them. Their values are written in many ways.
@@ -166,11 +166,11 @@ func TestDraftAfterEnd(t *testing.T) {
 func draftAll(t *testing.T, body string, mode Mode, ahead bool) []string {
 	t.Helper()
 	rows := tabular.NewJSON(iotest.HalfReader(strings.NewReader(body)), make([]byte, 64), 1<<20)
-	d := NewDrafter(quakes(t), identity.Root, 0, materializer.NewIDs(1), mode, AnyRow())
+	d := NewDrafter(quakes(t), identity.Root, 0, catalog.NewIDs(1), mode, AnyRow())
 	if ahead {
 		rows.End = d.End
 	}
-	var all []materializer.Mutation
+	var all []catalog.Mutation
 	for {
 		row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
@@ -187,7 +187,7 @@ func draftAll(t *testing.T, body string, mode Mode, ahead bool) []string {
 	}
 	var encoded []string
 	for i := range all {
-		encoded = append(encoded, string(materializer.EncodeBatch(&materializer.Batch{Mutations: all[i : i+1]})))
+		encoded = append(encoded, string(catalog.EncodeBatch(&catalog.Batch{Mutations: all[i : i+1]})))
 	}
 	return encoded
 }

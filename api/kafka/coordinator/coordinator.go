@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Node is the Kafka server on which the coordinator runs.
@@ -24,7 +25,7 @@ type Node interface {
 	CatchUp(ctx context.Context) errcode.Code
 	// Write writes b to the log. It has its own timeout and ignores the cancellation of ctx, which
 	// would leave the outcome unknown.
-	Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
 	// Topics returns the current topics.
 	Topics() Topics
 	// CallerTopics returns the current topics with the privileges of the caller in ctx.
@@ -40,9 +41,9 @@ type Log interface {
 
 // Materializer is the part of *materializer.Materializer that the coordinator uses.
 type Materializer interface {
-	Catalog() *materializer.Catalog
+	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
-	Row(t *materializer.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
+	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
 }
 
 // Options configures a Coordinator. All fields are required.

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Delete serves a DeleteGroups request for one group. It removes the offsets of a group that has no
@@ -89,7 +89,7 @@ func (c *Coordinator) removeOffsets(ctx context.Context, group string, filter fu
 	}
 	fences := len(mutations)
 	for _, from := range []struct {
-		table            *materializer.Table
+		table            *catalog.Table
 		topic, partition int // column positions
 	}{{c.groupsTable(), columnTopic, columnPartition}, {c.pendingTable(), pendingTopic, pendingPartition}} {
 		for row, err := range c.scanSystem(from.table.ID, expr.TextOf(group)) {
@@ -99,9 +99,9 @@ func (c *Coordinator) removeOffsets(ctx context.Context, group string, filter fu
 			if !filter(topicPartition{row.Row.Column(from.topic).Str(), int32(row.Row.Column(from.partition).Int())}) {
 				continue
 			}
-			mutations = append(mutations, materializer.Mutation{
-				Op: materializer.Remove, Partition: log.Partition{Table: from.table.ID}, Schema: from.table.Schema().Version,
-				Key: row.Key, Version: materializer.AnyVersion, Miss: materializer.Skip,
+			mutations = append(mutations, catalog.Mutation{
+				Op: catalog.Remove, Partition: log.Partition{Table: from.table.ID}, Schema: from.table.Schema().Version,
+				Key: row.Key, Version: catalog.AnyVersion, Miss: catalog.Skip,
 			})
 		}
 	}

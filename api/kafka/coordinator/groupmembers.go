@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Group members are stored in system.group_members, so the next coordinator can take over without a
@@ -26,8 +26,8 @@ const (
 	memberColumns
 )
 
-func (c *Coordinator) membersTable() *materializer.Table {
-	return c.o.Materializer.Catalog().TableByID(materializer.SystemGroupMembers)
+func (c *Coordinator) membersTable() *catalog.Table {
+	return c.o.Materializer.Catalog().TableByID(catalog.SystemGroupMembers)
 }
 
 // saveMembers stores the changed members of a group, and removes the group if it has no members.
@@ -36,7 +36,7 @@ func (c *Coordinator) saveMembers(ctx context.Context, g *consumerGroup) errcode
 	defer g.saving.Unlock()
 	term := c.currentTerm()
 	var changed map[string]*consumergroup.Member
-	var mutations []materializer.Mutation
+	var mutations []catalog.Mutation
 	var epoch int32
 	var err error
 	g.do(func(state *consumergroup.Group) {
@@ -45,7 +45,7 @@ func (c *Coordinator) saveMembers(ctx context.Context, g *consumerGroup) errcode
 			epoch, _ = state.Epoch()
 		}
 	})
-	if err == nil && slices.ContainsFunc(mutations, func(m materializer.Mutation) bool { return m.Op == materializer.Remove }) {
+	if err == nil && slices.ContainsFunc(mutations, func(m catalog.Mutation) bool { return m.Op == catalog.Remove }) {
 		err = c.raiseEpochFloor(ctx, term, epoch)
 	}
 	if err == nil && len(mutations) > 0 {
@@ -62,18 +62,18 @@ func (c *Coordinator) saveMembers(ctx context.Context, g *consumerGroup) errcode
 }
 
 // memberMutations returns the mutations that store the members, or remove those that are nil.
-func (c *Coordinator) memberMutations(group string, members map[string]*consumergroup.Member) ([]materializer.Mutation, error) {
+func (c *Coordinator) memberMutations(group string, members map[string]*consumergroup.Member) ([]catalog.Mutation, error) {
 	t := c.membersTable()
-	var mutations []materializer.Mutation
+	var mutations []catalog.Mutation
 	for id, m := range members {
 		values := make([]expr.Value, memberColumns)
 		values[memberGroup], values[memberID] = expr.TextOf(group), expr.TextOf(id)
 		if m == nil {
-			remove, err := t.KeyMutation(materializer.Remove, values[:memberDefinition])
+			remove, err := t.KeyMutation(catalog.Remove, values[:memberDefinition])
 			if err != nil {
 				return nil, fmt.Errorf("remove member of a group: %w", err)
 			}
-			remove.Miss = materializer.Skip
+			remove.Miss = catalog.Skip
 			mutations = append(mutations, remove)
 			continue
 		}
@@ -82,7 +82,7 @@ func (c *Coordinator) memberMutations(group string, members map[string]*consumer
 			return nil, fmt.Errorf("encode member of a group: %w", err)
 		}
 		values[memberDefinition], values[memberUpdated] = expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, clock.Micros(c.o.Clock))
-		put, err := t.RowMutation(materializer.Upsert, values)
+		put, err := t.RowMutation(catalog.Upsert, values)
 		if err != nil {
 			return nil, fmt.Errorf("store member of a group: %w", err)
 		}
@@ -92,14 +92,14 @@ func (c *Coordinator) memberMutations(group string, members map[string]*consumer
 }
 
 // memberRemovals returns the mutations that remove all members of all groups.
-func (c *Coordinator) memberRemovals() ([]materializer.Mutation, error) {
+func (c *Coordinator) memberRemovals() ([]catalog.Mutation, error) {
 	t := c.membersTable()
-	var mutations []materializer.Mutation
-	for row, err := range c.scanSystem(materializer.SystemGroupMembers) {
+	var mutations []catalog.Mutation
+	for row, err := range c.scanSystem(catalog.SystemGroupMembers) {
 		if err != nil {
 			return nil, err
 		}
-		m, err := t.KeyMutation(materializer.Remove, row.Row.Values()[:memberDefinition])
+		m, err := t.KeyMutation(catalog.Remove, row.Row.Values()[:memberDefinition])
 		if err != nil {
 			return nil, fmt.Errorf("remove member of a group: %w", err)
 		}
@@ -112,7 +112,7 @@ func (c *Coordinator) memberRemovals() ([]materializer.Mutation, error) {
 func (c *Coordinator) restoreMembers() (classic map[string]*storedGroup, consumer map[string]*consumerGroup, err error) {
 	classic, consumer = make(map[string]*storedGroup), make(map[string]*consumerGroup)
 	members := make(map[string][]*consumergroup.Member)
-	for row, err := range c.scanSystem(materializer.SystemGroupMembers) {
+	for row, err := range c.scanSystem(catalog.SystemGroupMembers) {
 		if err != nil {
 			return nil, nil, err
 		}

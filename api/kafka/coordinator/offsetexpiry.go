@@ -12,6 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -73,7 +75,7 @@ func (c *Coordinator) ExpireOffsets(ctx context.Context, after string) (last str
 		return "", fmt.Errorf("coordinate groups: code %d", code)
 	}
 	term := c.currentTerm()
-	var changes []materializer.Mutation
+	var changes []catalog.Mutation
 	for i := range groups {
 		ofGroup, err := c.redateOffsets(groups[i].rows)
 		if err == nil && len(ofGroup) == 0 {
@@ -105,7 +107,7 @@ func (c *Coordinator) commitsAfter(after string) (groups []groupCommits, more bo
 		r.Start = seen.End
 	}
 	read := 0
-	for row, err := range c.scanRange(materializer.SystemConsumerGroups, r) {
+	for row, err := range c.scanRange(catalog.SystemConsumerGroups, r) {
 		if err != nil {
 			return nil, false, err
 		}
@@ -125,7 +127,7 @@ func (c *Coordinator) commitsAfter(after string) (groups []groupCommits, more bo
 
 // expireGroup returns the mutations that mark an unused group as empty or remove its offsets. Each
 // mutation is skipped if its row has changed in the meantime.
-func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]materializer.Mutation, error) {
+func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]catalog.Mutation, error) {
 	if code := c.expireMembers(ctx, g.id); code != errcode.None {
 		return nil, fmt.Errorf("look for members of a group: code %d", code)
 	}
@@ -136,14 +138,14 @@ func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]mater
 	oldest := clock.Micros(c.o.Clock) - OffsetsRetention.Microseconds()
 	switch hasMembers := c.groups.hasMembers(g.id); {
 	case hasMembers && unused != nil:
-		return []materializer.Mutation{removal(c.membersTable(), unused)}, nil
+		return []catalog.Mutation{removal(c.membersTable(), unused)}, nil
 	case hasMembers:
 		return nil, nil
 	case unused == nil:
 		m, err := c.groupMutation(g.id, new(storedGroup))
-		m.Op, m.Miss = materializer.Insert, materializer.Skip
+		m.Op, m.Miss = catalog.Insert, catalog.Skip
 		c.stored.set(g.id, true) // so that the first member removes the marker
-		return []materializer.Mutation{m}, err
+		return []catalog.Mutation{m}, err
 	case g.newest > oldest || c.o.Log.Corrected(unused.Row.Column(memberUpdated).Int()) > oldest:
 		return nil, nil
 	}
@@ -151,7 +153,7 @@ func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]mater
 		return nil, err
 	}
 	c.o.Logger.Info("kafka: the offsets of a group that nobody uses are forgotten", "group", g.id, "offsets", len(g.rows))
-	all := []materializer.Mutation{removal(c.membersTable(), unused)}
+	all := []catalog.Mutation{removal(c.membersTable(), unused)}
 	for i := range g.rows {
 		all = append(all, removal(c.groupsTable(), &g.rows[i]))
 	}
@@ -160,7 +162,7 @@ func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]mater
 
 // emptySince returns the marker that records since when a group has had no members, or nil.
 func (c *Coordinator) emptySince(id string) (*materializer.KeyedRow, error) {
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(id), expr.TextOf("")})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(id), expr.TextOf("")})
 	if err != nil {
 		return nil, fmt.Errorf("encode group id: %w", err)
 	}

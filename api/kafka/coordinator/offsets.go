@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // topicPartition identifies the partition of a committed offset.
@@ -76,8 +77,8 @@ const (
 	groupColumns
 )
 
-func (c *Coordinator) groupsTable() *materializer.Table {
-	return c.o.Materializer.Catalog().TableByID(materializer.SystemConsumerGroups)
+func (c *Coordinator) groupsTable() *catalog.Table {
+	return c.o.Materializer.Catalog().TableByID(catalog.SystemConsumerGroups)
 }
 
 func offsetRow(group string, o *groupOffset, now int64) []expr.Value {
@@ -144,7 +145,7 @@ func (c *Coordinator) scanOffsets(group string) iter.Seq2[materializer.KeyedRow,
 		prefix = append(prefix, expr.TextOf(group))
 	}
 	return func(yield func(materializer.KeyedRow, error) bool) {
-		for row, err := range c.scanSystem(materializer.SystemConsumerGroups, prefix...) {
+		for row, err := range c.scanSystem(catalog.SystemConsumerGroups, prefix...) {
 			if (err != nil || c.isCurrentOffset(&row)) && !yield(row, err) {
 				return
 			}

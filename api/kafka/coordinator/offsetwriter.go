@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // offsetWriter writes committed offsets in the order in which it receives them. Commits that arrive
@@ -81,7 +81,7 @@ func (w *offsetWriter) store(batch []*offsetWrite) error {
 	places := make(map[string]int) // the index of the mutation for each key
 	for _, commit := range batch {
 		for i := range commit.offsets {
-			m, err := table.RowMutation(materializer.Upsert, offsetRow(commit.group, &commit.offsets[i], now))
+			m, err := table.RowMutation(catalog.Upsert, offsetRow(commit.group, &commit.offsets[i], now))
 			if err != nil {
 				return fmt.Errorf("make the row of a committed offset: %w", err)
 			}
@@ -105,8 +105,8 @@ func (w *offsetWriter) store(batch []*offsetWrite) error {
 }
 
 // superseded returns the mutations that prevent open transactions from overwriting the batch.
-func (w *offsetWriter) superseded(batch []*offsetWrite) (all []materializer.Mutation, _ error) {
-	if w.c.o.Log.End(log.Partition{Table: materializer.SystemPendingOffsets}) == 0 {
+func (w *offsetWriter) superseded(batch []*offsetWrite) (all []catalog.Mutation, _ error) {
+	if w.c.o.Log.End(log.Partition{Table: catalog.SystemPendingOffsets}) == 0 {
 		return nil, nil // no transaction has ever had offsets
 	}
 	groups := map[string]map[topicPartition]log.Offset{}

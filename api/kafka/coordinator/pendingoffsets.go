@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Offsets that are committed in a transaction are pending until it ends. They are stored in
@@ -41,7 +42,7 @@ type Transaction struct {
 
 	// Unchanged returns the condition that the stored transaction has not changed since it was
 	// read. Every write for the transaction includes it.
-	Unchanged func() (materializer.Mutation, error)
+	Unchanged func() (catalog.Mutation, error)
 }
 
 // CommitPending serves a TxnOffsetCommit request. The caller must have checked that t is ongoing
@@ -112,7 +113,7 @@ func (c *Coordinator) storePending(ctx context.Context, group string, t *Transac
 		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, int64(t.Epoch))
 		values[pendingOffset], values[pendingLeaderEpoch] = expr.IntOf(expr.BigInt, o.offset), expr.IntOf(expr.Integer, int64(o.epoch))
 		values[pendingMetadata], values[pendingUpdated] = expr.TextOf(o.metadata), expr.IntOf(expr.TimestampTZ, max(now, o.created))
-		m, failed := c.pendingTable().RowMutation(materializer.Upsert, values)
+		m, failed := c.pendingTable().RowMutation(catalog.Upsert, values)
 		mutations, err = append(mutations, m), errors.Join(err, failed)
 	}
 	if err == nil {
@@ -123,7 +124,7 @@ func (c *Coordinator) storePending(ctx context.Context, group string, t *Transac
 
 // fenceFor returns the conditions of a write for t: this node is the coordinator, and t is
 // unchanged.
-func (c *Coordinator) fenceFor(t *Transaction) ([]materializer.Mutation, error) {
+func (c *Coordinator) fenceFor(t *Transaction) ([]catalog.Mutation, error) {
 	fence, err := c.fence()
 	unchanged, failed := t.Unchanged()
 	return append(fence, unchanged), errors.Join(err, failed)
@@ -150,7 +151,7 @@ func (c *Coordinator) EndPending(ctx context.Context, group string, t *Transacti
 		if err == nil {
 			err = c.write(ctx, append(fence, ends...), log.ProposeOptions{FreesSpace: true})
 		}
-		if r, ok := errors.AsType[*materializer.Refusal](err); !ok || !conflicting(err) || r.Mutation < len(fence) {
+		if r, ok := errors.AsType[*catalog.Refusal](err); !ok || !conflicting(err) || r.Mutation < len(fence) {
 			return c.writeCode(group, err)
 		}
 		// A pending offset was superseded or removed in the meantime, so retry.
@@ -159,15 +160,15 @@ func (c *Coordinator) EndPending(ctx context.Context, group string, t *Transacti
 
 // endMutations returns the mutations for EndPending. They are rejected if the pending offsets have
 // changed in the meantime.
-func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([]materializer.Mutation, error) {
-	var mutations []materializer.Mutation
+func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([]catalog.Mutation, error) {
+	var mutations []catalog.Mutation
 	commits := map[topicPartition]log.Offset{}
-	for row, err := range c.scanSystem(materializer.SystemPendingOffsets, expr.TextOf(group), expr.IntOf(expr.BigInt, t.ProducerID)) {
+	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, expr.TextOf(group), expr.IntOf(expr.BigInt, t.ProducerID)) {
 		if err != nil {
 			return nil, err
 		}
 		values := row.Row.Values()
-		remove, err := c.pendingTable().KeyMutation(materializer.Remove, values[:pendingKeyColumns])
+		remove, err := c.pendingTable().KeyMutation(catalog.Remove, values[:pendingKeyColumns])
 		if err != nil {
 			return nil, fmt.Errorf("end pending offsets: %w", err)
 		}
@@ -178,7 +179,7 @@ func (c *Coordinator) endMutations(group string, t *Transaction, commit bool) ([
 		}
 		offset := committedRow(values)
 		c.redate(offset)
-		put, err := c.groupsTable().RowMutation(materializer.Upsert, offset)
+		put, err := c.groupsTable().RowMutation(catalog.Upsert, offset)
 		if err != nil {
 			return nil, fmt.Errorf("commit pending offsets: %w", err)
 		}
@@ -194,8 +195,8 @@ const supersededEpoch = -1
 
 // supersede returns the mutations that prevent a group's pending offsets from overwriting newer
 // commits. A commit supersedes the rows of its partition whose version is below the given one.
-func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Offset) (all []materializer.Mutation, _ error) {
-	for row, err := range c.scanSystem(materializer.SystemPendingOffsets, expr.TextOf(group)) {
+func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Offset) (all []catalog.Mutation, _ error) {
+	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, expr.TextOf(group)) {
 		if err != nil {
 			return nil, err
 		}
@@ -204,11 +205,11 @@ func (c *Coordinator) supersede(group string, commits map[topicPartition]log.Off
 		}
 		values := row.Row.Values()
 		values[pendingProducerEpoch] = expr.IntOf(expr.Integer, supersededEpoch)
-		m, err := c.pendingTable().RowMutation(materializer.Upsert, values)
+		m, err := c.pendingTable().RowMutation(catalog.Upsert, values)
 		if err != nil {
 			return nil, fmt.Errorf("supersede a pending offset: %w", err)
 		}
-		m.Version, m.Miss = int64(row.Version), materializer.Skip
+		m.Version, m.Miss = int64(row.Version), catalog.Skip
 		all = append(all, m)
 	}
 	return all, nil
@@ -233,7 +234,7 @@ func committedRow(pending []expr.Value) []expr.Value {
 // pendingPartitions returns the partitions for which a group has pending offsets.
 func (c *Coordinator) pendingPartitions(group string) (map[topicPartition]struct{}, error) {
 	found := make(map[topicPartition]struct{})
-	for row, err := range c.scanSystem(materializer.SystemPendingOffsets, expr.TextOf(group)) {
+	for row, err := range c.scanSystem(catalog.SystemPendingOffsets, expr.TextOf(group)) {
 		if err != nil {
 			return nil, err
 		}
@@ -242,6 +243,6 @@ func (c *Coordinator) pendingPartitions(group string) (map[topicPartition]struct
 	return found, nil
 }
 
-func (c *Coordinator) pendingTable() *materializer.Table {
-	return c.o.Materializer.Catalog().TableByID(materializer.SystemPendingOffsets)
+func (c *Coordinator) pendingTable() *catalog.Table {
+	return c.o.Materializer.Catalog().TableByID(catalog.SystemPendingOffsets)
 }

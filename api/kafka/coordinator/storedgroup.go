@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // storedGroup is the stored form of a classic group: the newest generation whose members have
@@ -144,7 +144,7 @@ func (c *Coordinator) saveGroup(ctx context.Context, id string) errcode.Code {
 	}
 	mutation, err := c.groupMutation(id, now)
 	if err == nil {
-		err = c.writeFenced(ctx, term, []materializer.Mutation{mutation})
+		err = c.writeFenced(ctx, term, []catalog.Mutation{mutation})
 	}
 	if err == nil {
 		c.stored.set(id, exists)
@@ -156,21 +156,21 @@ func (c *Coordinator) saveGroup(ctx context.Context, id string) errcode.Code {
 }
 
 // groupMutation returns the mutation that stores a group, or removes it if g is nil.
-func (c *Coordinator) groupMutation(id string, g *storedGroup) (materializer.Mutation, error) {
+func (c *Coordinator) groupMutation(id string, g *storedGroup) (catalog.Mutation, error) {
 	t := c.membersTable()
 	values := make([]expr.Value, memberColumns)
 	values[memberGroup], values[memberID] = expr.TextOf(id), expr.TextOf("")
 	if g == nil {
-		m, err := t.KeyMutation(materializer.Remove, values[:memberDefinition])
-		m.Miss = materializer.Skip
+		m, err := t.KeyMutation(catalog.Remove, values[:memberDefinition])
+		m.Miss = catalog.Skip
 		return m, err
 	}
 	definition, err := json.Marshal(g)
 	if err != nil {
-		return materializer.Mutation{}, fmt.Errorf("encode group: %w", err)
+		return catalog.Mutation{}, fmt.Errorf("encode group: %w", err)
 	}
 	values[memberDefinition], values[memberUpdated] = expr.JSONOf(string(definition)), expr.IntOf(expr.TimestampTZ, clock.Micros(c.o.Clock))
-	return t.RowMutation(materializer.Upsert, values)
+	return t.RowMutation(catalog.Upsert, values)
 }
 
 // removeStoredGroup removes, in the background, the row of a group that has lost its last member.

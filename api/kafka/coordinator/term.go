@@ -12,7 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // coordinatorTerm is the term in which this node coordinates the consumer groups. The term starts
@@ -59,7 +60,7 @@ func (c *Coordinator) takeOver(ctx context.Context, term uint64) error {
 		return err
 	}
 	sameEra := before > 0 && c.o.Node.Era(before) == c.o.Node.Era(term)
-	var removals []materializer.Mutation
+	var removals []catalog.Mutation
 	if !sameEra {
 		if removals, err = c.memberRemovals(); err != nil {
 			return err
@@ -120,11 +121,11 @@ func (c *Coordinator) lastCoordinatorTerm() (term uint64, err error) {
 // scanProperty parses a value of system.cluster. It leaves the targets unchanged if there is no
 // such value.
 func (c *Coordinator) scanProperty(name, format string, targets ...any) error {
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(name)})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(name)})
 	if err != nil {
 		return fmt.Errorf("encode key %s: %w", name, err)
 	}
-	row, _, err := c.o.Materializer.Row(c.o.Materializer.Catalog().TableByID(materializer.SystemCluster), 0, key)
+	row, _, err := c.o.Materializer.Row(c.o.Materializer.Catalog().TableByID(catalog.SystemCluster), 0, key)
 	if problem.Is(err, problem.KeyNotFound) {
 		return nil
 	}
@@ -138,14 +139,14 @@ func (c *Coordinator) scanProperty(name, format string, targets ...any) error {
 }
 
 // setProperty returns the mutation that stores a value in system.cluster.
-func (c *Coordinator) setProperty(name, value string) (materializer.Mutation, error) {
-	t := c.o.Materializer.Catalog().TableByID(materializer.SystemCluster)
-	return t.RowMutation(materializer.Upsert, []expr.Value{expr.TextOf(name), expr.TextOf(value)})
+func (c *Coordinator) setProperty(name, value string) (catalog.Mutation, error) {
+	t := c.o.Materializer.Catalog().TableByID(catalog.SystemCluster)
+	return t.RowMutation(catalog.Upsert, []expr.Value{expr.TextOf(name), expr.TextOf(value)})
 }
 
 // claim records that this node is the coordinator of term, together with other mutations. On
 // return, all earlier writes are readable on this node.
-func (c *Coordinator) claim(ctx context.Context, term uint64, others []materializer.Mutation) error {
+func (c *Coordinator) claim(ctx context.Context, term uint64, others []catalog.Mutation) error {
 	m, err := c.setProperty(propertyCoordinator, coordinatorName(c.o.NodeID, term))
 	if err != nil {
 		return err
@@ -157,26 +158,26 @@ func (c *Coordinator) claim(ctx context.Context, term uint64, others []materiali
 }
 
 // fence returns the condition under which this node may store offsets.
-func (c *Coordinator) fence() ([]materializer.Mutation, error) { return c.fenceOf(c.currentTerm()) }
+func (c *Coordinator) fence() ([]catalog.Mutation, error) { return c.fenceOf(c.currentTerm()) }
 
 // fenceOf returns the condition that this node is still the coordinator of term.
-func (c *Coordinator) fenceOf(term uint64) ([]materializer.Mutation, error) {
-	t := c.o.Materializer.Catalog().TableByID(materializer.SystemCluster)
-	m, err := t.KeyMutation(materializer.Check, []expr.Value{expr.TextOf(propertyCoordinator)})
+func (c *Coordinator) fenceOf(term uint64) ([]catalog.Mutation, error) {
+	t := c.o.Materializer.Catalog().TableByID(catalog.SystemCluster)
+	m, err := t.KeyMutation(catalog.Check, []expr.Value{expr.TextOf(propertyCoordinator)})
 	if err != nil {
 		return nil, err
 	}
-	m.Partition = log.Partition{Table: materializer.SystemCluster}
+	m.Partition = log.Partition{Table: catalog.SystemCluster}
 	m.Where = expr.Binary{
 		Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: expr.TextOf(coordinatorName(c.o.NodeID, term))},
 	}
-	return []materializer.Mutation{m}, nil
+	return []catalog.Mutation{m}, nil
 }
 
 // deposed reports whether err shows that another node is the coordinator: the fence, which is the
 // first mutation of each batch, was rejected.
 func deposed(err error) bool {
-	var r *materializer.Refusal
+	var r *catalog.Refusal
 	return conflicting(err) && errors.As(err, &r) && r.Mutation == 0
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Topic describes a topic to the coordinator.
@@ -13,7 +13,7 @@ type Topic struct {
 	ID         [16]byte
 	Name       string // the canonical name, under which offsets are stored
 	Partitions int32
-	Table      *materializer.Table
+	Table      *catalog.Table
 }
 
 // Topics is an immutable set of the topics of one catalog version.

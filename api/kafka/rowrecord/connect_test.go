@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // What the schemas of Kafka Connect say of numbers and texts is kept.
@@ -35,13 +35,13 @@ func TestTypesOfConnect(t *testing.T) {
 		{"BIGINT", `"type":"int64"`, `5`, "5"},
 		{"DATE", `"name":"io.debezium.time.Date"`, `null`, "NULL"},
 	} {
-		table := tableOf(t, materializer.Shared, 1, "id BIGINT", "v "+c.column)
+		table := tableOf(t, catalog.Shared, 1, "id BIGINT", "v "+c.column)
 		fields := `"fields":[{"field":"id","type":"int64"},{"field":"v",` + c.schema + `}]`
 		for _, value := range []string{
 			`{"schema":{` + fields + `},"payload":{"id":1,"v":` + c.value + `}}`,
 			`{"schema":{"fields":[{"field":"after",` + fields + `}]},"payload":{"before":null,"after":{"id":1,"v":` + c.value + `},"op":"r"}}`,
 		} {
-			d := NewDrafter(t.Context(), table, 0, identity.Root, 0, materializer.NewIDs(1), nil)
+			d := NewDrafter(t.Context(), table, 0, identity.Root, 0, catalog.NewIDs(1), nil)
 			m, err := d.Draft(&recordbatch.Record{Value: []byte(value)})
 			if want, bad := strings.CutPrefix(c.want, "!"); bad {
 				if p := problem.As(err); p == nil || !strings.Contains(p.Message, want) || !strings.Contains(p.Message, `"v"`) {

@@ -8,20 +8,21 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Payloads reads what producers write with a registered schema: *schemaregistry.Registry.
 type Payloads interface {
 	// Decode returns a payload as JSON, as rowjson takes it for the columns. The error is a
 	// *problem.Error if the payload is at fault.
-	Decode(ctx context.Context, payload []byte, columns *materializer.Schema) ([]byte, error)
+	Decode(ctx context.Context, payload []byte, columns *row.Schema) ([]byte, error)
 }
 
 // Drafter turns the records of one batch into mutations. It is used by one goroutine.
 type Drafter struct {
-	table    *materializer.Table
-	schema   *materializer.Schema
+	table    *catalog.Table
+	schema   *row.Schema
 	caller   identity.Caller
 	payloads Payloads // nil: there is no registry
 	put      *rowjson.Drafter
@@ -36,10 +37,10 @@ type Drafter struct {
 
 // NewDrafter drafts for t on behalf of caller. Rows without a key go to the partition that the
 // producer has named. now, in microseconds, is what now() gives in defaults.
-func NewDrafter(ctx context.Context, t *materializer.Table, partition int32, caller identity.Caller, now int64, ids *materializer.IDs, payloads Payloads) *Drafter {
+func NewDrafter(ctx context.Context, t *catalog.Table, partition int32, caller identity.Caller, now int64, ids *catalog.IDs, payloads Payloads) *Drafter {
 	d := &Drafter{ctx: ctx, table: t, schema: t.Schema(), caller: caller, payloads: payloads}
 	mode := rowjson.Upsert
-	if t.Kind == materializer.Stream {
+	if t.Kind == catalog.Stream {
 		mode = rowjson.Insert
 	}
 	d.put = rowjson.NewDrafter(t, caller, now, ids, mode, rowjson.AnyRow())
@@ -50,7 +51,7 @@ func NewDrafter(ctx context.Context, t *materializer.Table, partition int32, cal
 }
 
 // Limit makes d refuse rows that write columns on which the caller lacks the privilege.
-func (d *Drafter) Limit(may *materializer.ColumnRights) { d.put.Columns = may }
+func (d *Drafter) Limit(may *catalog.ColumnRights) { d.put.Columns = may }
 
 // Deletes reports whether a record was to delete a row.
 func (d *Drafter) Deletes() bool { return d.deletes }
@@ -58,16 +59,16 @@ func (d *Drafter) Deletes() bool { return d.deletes }
 // Draft returns the mutation that a record asks for. A row replaces the one that has its key, a null
 // deletes the row that the record's key names, if it is there. The error is a *problem.Error if the
 // record is at fault. It must not be changed while the mutation is in use.
-func (d *Drafter) Draft(r *recordbatch.Record) (materializer.Mutation, error) {
+func (d *Drafter) Draft(r *recordbatch.Record) (catalog.Mutation, error) {
 	d.key = r.Key
 	value, err := d.text(r.Value)
 	if err != nil {
-		return materializer.Mutation{}, err
+		return catalog.Mutation{}, err
 	}
 	c, err := d.changeOf(value)
 	switch {
 	case err != nil:
-		return materializer.Mutation{}, err
+		return catalog.Mutation{}, err
 	case c.row == nil:
 		return d.delete(c.old)
 	}
@@ -101,23 +102,23 @@ func (d *Drafter) text(raw []byte) ([]byte, error) {
 
 // delete drafts the removal of a row that may not be there. old is what the record has of the row,
 // nil for nothing.
-func (d *Drafter) delete(old []byte) (materializer.Mutation, error) {
+func (d *Drafter) delete(old []byte) (catalog.Mutation, error) {
 	d.deletes = true
-	if d.table.Kind == materializer.Stream {
-		return materializer.Mutation{}, problem.New(problem.InvalidValue, "the record deletes a row, and those of %s stay: it is a stream", d.table.QualifiedName())
+	if d.table.Kind == catalog.Stream {
+		return catalog.Mutation{}, problem.New(problem.InvalidValue, "the record deletes a row, and those of %s stay: it is a stream", d.table.QualifiedName())
 	}
 	k := make(keyValues, len(d.schema.Key))
 	if old != nil {
 		d.collect(k, old)
 	}
 	if err := d.readKey(k); err != nil && !k.complete(d.schema) {
-		return materializer.Mutation{}, err
+		return catalog.Mutation{}, err
 	}
 	key, err := d.object(k)
 	if err != nil {
-		return materializer.Mutation{}, err
+		return catalog.Mutation{}, err
 	}
 	m, _, err := d.remove.Draft(key)
-	m.Miss = materializer.Skip
+	m.Miss = catalog.Skip
 	return m, err
 }

@@ -13,15 +13,17 @@ import (
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // tableOf makes a table whose first columns are its key. Columns are names and types.
-func tableOf(t testing.TB, kind materializer.TableKind, key int, columns ...string) *materializer.Table {
+func tableOf(t testing.TB, kind catalog.TableKind, key int, columns ...string) *catalog.Table {
 	t.Helper()
-	s := &materializer.Schema{Version: 1}
-	if kind == materializer.User {
-		columns, key = append([]string{materializer.UserColumn + " TEXT"}, columns...), key+1
+	s := &row.Schema{Version: 1}
+	if kind == catalog.User {
+		columns, key = append([]string{catalog.UserColumn + " TEXT"}, columns...), key+1
 	}
 	for i, c := range columns {
 		name, typ, _ := strings.Cut(c, " ")
@@ -29,7 +31,7 @@ func tableOf(t testing.TB, kind materializer.TableKind, key int, columns ...stri
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Columns = append(s.Columns, materializer.Column{Name: name, Type: parsed, NotNull: i < key, Hidden: name == materializer.UserColumn})
+		s.Columns = append(s.Columns, row.Column{Name: name, Type: parsed, NotNull: i < key, Hidden: name == catalog.UserColumn})
 		if i < key {
 			s.Key = append(s.Key, i)
 		}
@@ -38,7 +40,7 @@ func tableOf(t testing.TB, kind materializer.TableKind, key int, columns ...stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	table, _, err := m.Catalog().CreateTable(&materializer.Table{Namespace: "default", Name: "t", Kind: kind, Versions: []*materializer.Schema{s}}, 0)
+	table, _, err := m.Catalog().CreateTable(&catalog.Table{Namespace: "default", Name: "t", Kind: kind, Versions: []*row.Schema{s}}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,11 +48,11 @@ func tableOf(t testing.TB, kind materializer.TableKind, key int, columns ...stri
 }
 
 // described says what a mutation does.
-func described(t testing.TB, table *materializer.Table, m *materializer.Mutation) string {
+func described(t testing.TB, table *catalog.Table, m *catalog.Mutation) string {
 	t.Helper()
-	if m.Op == materializer.Remove {
-		key, err := materializer.DecodeKey(table.Schema(), m.Key)
-		if err != nil || m.Miss != materializer.Skip {
+	if m.Op == catalog.Remove {
+		key, err := row.DecodeKey(table.Schema(), m.Key)
+		if err != nil || m.Miss != catalog.Skip {
 			t.Errorf("remove %v, %v, miss %d", key, err, m.Miss)
 		}
 		return fmt.Sprint("remove ", key)
@@ -63,27 +65,27 @@ func described(t testing.TB, table *materializer.Table, m *materializer.Mutation
 	for i := range table.Schema().Columns {
 		values = append(values, row.Column(i).String())
 	}
-	return fmt.Sprint(map[materializer.MutationOp]string{materializer.Insert: "insert ", materializer.Upsert: "upsert "}[m.Op], values)
+	return fmt.Sprint(map[catalog.MutationOp]string{catalog.Insert: "insert ", catalog.Upsert: "upsert "}[m.Op], values)
 }
 
 // registry decodes a payload to the text behind its header.
 type registry struct{}
 
-func (registry) Decode(_ context.Context, value []byte, _ *materializer.Schema) ([]byte, error) {
+func (registry) Decode(_ context.Context, value []byte, _ *row.Schema) ([]byte, error) {
 	return value[5:], nil
 }
 
 func TestRecordsOfTables(t *testing.T) {
 	t.Parallel()
-	orders := tableOf(t, materializer.Shared, 1, "id BIGINT", "state TEXT")
-	named := tableOf(t, materializer.Shared, 1, "name TEXT", "n BIGINT")
-	pairs := tableOf(t, materializer.Shared, 2, "a BIGINT", "b TEXT", "n BIGINT")
-	events := tableOf(t, materializer.Stream, 0, "op TEXT", "payload JSON")
-	notes := tableOf(t, materializer.User, 1, "id BIGINT", "text TEXT")
+	orders := tableOf(t, catalog.Shared, 1, "id BIGINT", "state TEXT")
+	named := tableOf(t, catalog.Shared, 1, "name TEXT", "n BIGINT")
+	pairs := tableOf(t, catalog.Shared, 2, "a BIGINT", "b TEXT", "n BIGINT")
+	events := tableOf(t, catalog.Stream, 0, "op TEXT", "payload JSON")
+	notes := tableOf(t, catalog.User, 1, "id BIGINT", "text TEXT")
 	root, ann := identity.Root, identity.Caller{Name: "ann"}
 	null := "\x00null" // a key or value that is none
 	for _, c := range []struct {
-		table      *materializer.Table
+		table      *catalog.Table
 		caller     identity.Caller
 		key, value string
 		want       string // a part of the error if it begins with !
@@ -142,7 +144,7 @@ func TestRecordsOfTables(t *testing.T) {
 			}
 			return []byte(s)
 		}
-		d := NewDrafter(t.Context(), c.table, 0, c.caller, 0, materializer.NewIDs(1), registry{})
+		d := NewDrafter(t.Context(), c.table, 0, c.caller, 0, catalog.NewIDs(1), registry{})
 		m, err := d.Draft(&recordbatch.Record{Key: text(c.key), Value: text(c.value)})
 		if want, bad := strings.CutPrefix(c.want, "!"); bad {
 			if p := problem.As(err); p == nil || !strings.Contains(p.Message, want) {
@@ -157,7 +159,7 @@ func TestRecordsOfTables(t *testing.T) {
 		if got := described(t, c.table, &m); got != c.want {
 			t.Errorf("key %q, value %q: %s, want %s", c.key, c.value, got, c.want)
 		}
-		if d.Deletes() != (m.Op == materializer.Remove) {
+		if d.Deletes() != (m.Op == catalog.Remove) {
 			t.Errorf("key %q, value %q: deletes is %t", c.key, c.value, d.Deletes())
 		}
 	}
@@ -166,9 +168,9 @@ func TestRecordsOfTables(t *testing.T) {
 // Rows without a key go where their producer says.
 func TestPartitionOfStreams(t *testing.T) {
 	t.Parallel()
-	events := tableOf(t, materializer.Stream, 0, "n BIGINT")
+	events := tableOf(t, catalog.Stream, 0, "n BIGINT")
 	for p := range int32(events.Partitions) {
-		d := NewDrafter(t.Context(), events, p, identity.Root, 0, materializer.NewIDs(1), nil)
+		d := NewDrafter(t.Context(), events, p, identity.Root, 0, catalog.NewIDs(1), nil)
 		m, err := d.Draft(&recordbatch.Record{Value: []byte(`{"n":1}`)})
 		if err != nil || m.Partition.ID != log.PartitionID(p) {
 			t.Errorf("partition %d: %+v, %v", p, m.Partition, err)
@@ -182,12 +184,12 @@ func FuzzRecord(f *testing.F) {
 		f.Add([]byte(`[1]`), []byte(v))
 		f.Add([]byte(v), []byte(nil))
 	}
-	tables := []*materializer.Table{
-		tableOf(f, materializer.Shared, 2, "id BIGINT", "name TEXT"), tableOf(f, materializer.User, 1, "id TEXT"), tableOf(f, materializer.Stream, 0, "id JSON"),
+	tables := []*catalog.Table{
+		tableOf(f, catalog.Shared, 2, "id BIGINT", "name TEXT"), tableOf(f, catalog.User, 1, "id TEXT"), tableOf(f, catalog.Stream, 0, "id JSON"),
 	}
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		for _, table := range tables {
-			d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, materializer.NewIDs(1), nil)
+			d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, catalog.NewIDs(1), nil)
 			if _, err := d.Draft(&recordbatch.Record{Key: key, Value: value}); err != nil && problem.As(err) == nil {
 				t.Errorf("%q %q: %v is no problem", key, value, err)
 			}

@@ -8,16 +8,17 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // keyValues has the JSON value of each column of a table's key, nil for one that is not known.
 type keyValues [][]byte
 
 // complete reports whether all columns are known. The user of a row is the caller if none is named.
-func (k keyValues) complete(s *materializer.Schema) bool {
+func (k keyValues) complete(s *row.Schema) bool {
 	for i, v := range k {
-		if v == nil && s.Columns[s.Key[i]].Name != materializer.UserColumn {
+		if v == nil && s.Columns[s.Key[i]].Name != catalog.UserColumn {
 			return false
 		}
 	}
@@ -47,7 +48,7 @@ func (d *Drafter) readKey(k keyValues) error {
 		return err
 	}
 	own := k // without the user that a row belongs to
-	if d.table.Kind == materializer.User {
+	if d.table.Kind == catalog.User {
 		own = k[1:]
 	}
 	switch raw[0] {
@@ -83,7 +84,7 @@ func (d *Drafter) readKey(k keyValues) error {
 // with exactly the record's bytes, unless these are a JSON string, object or array.
 func (d *Drafter) keyJSON() ([]byte, error) {
 	own := d.schema.Key
-	if d.table.Kind == materializer.User {
+	if d.table.Kind == catalog.User {
 		own = own[1:]
 	}
 	if len(own) != 1 || len(d.key) == 0 || d.key[0] == 0 { // 0 begins a payload of the registry
@@ -160,7 +161,7 @@ func (d *Drafter) object(k keyValues) ([]byte, error) {
 	object := []byte{'{'}
 	for i, v := range k {
 		c := &d.schema.Columns[d.schema.Key[i]]
-		if c.Name == materializer.UserColumn && v != nil && !d.caller.AllRows {
+		if c.Name == catalog.UserColumn && v != nil && !d.caller.AllRows {
 			if jsontext.Unquote(v) != d.caller.Name {
 				return nil, problem.New(problem.Forbidden, "the record's key names the row of another user")
 			}

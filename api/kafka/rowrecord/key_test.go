@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // A record and a tombstone with the same key are about the same row.
@@ -23,8 +23,8 @@ func TestTextKeys(t *testing.T) {
 	} {
 		rows[key] = key
 	}
-	check := func(table *materializer.Table, key, row string) {
-		d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, materializer.NewIDs(1), registry{})
+	check := func(table *catalog.Table, key, row string) {
+		d := NewDrafter(t.Context(), table, 0, identity.Caller{Name: "ann"}, 0, catalog.NewIDs(1), registry{})
 		for op, value := range map[string][]byte{"upsert": []byte("{}"), "remove": nil} {
 			m, err := d.Draft(&recordbatch.Record{Key: []byte(key), Value: value})
 			if err != nil {
@@ -34,15 +34,15 @@ func TestTextKeys(t *testing.T) {
 			}
 		}
 	}
-	shared, user := tableOf(t, materializer.Shared, 1, "id TEXT"), tableOf(t, materializer.User, 1, "id TEXT")
+	shared, user := tableOf(t, catalog.Shared, 1, "id TEXT"), tableOf(t, catalog.User, 1, "id TEXT")
 	for key, row := range rows {
 		check(shared, key, row)
 		check(user, key, "ann "+row)
 	}
 	check(user, `["ann","a"]`, "ann a")
-	check(tableOf(t, materializer.Shared, 1, "id BIGINT"), `{"schema":{"type":"int32"},"payload":7}`, "7")
+	check(tableOf(t, catalog.Shared, 1, "id BIGINT"), `{"schema":{"type":"int32"},"payload":7}`, "7")
 	for _, key := range []string{"{}", `{"x":1}`, `["ann","a"]`, `{"schema":{"type":"string"},"payload":null}`} {
-		d := NewDrafter(t.Context(), shared, 0, identity.Root, 0, materializer.NewIDs(1), registry{})
+		d := NewDrafter(t.Context(), shared, 0, identity.Root, 0, catalog.NewIDs(1), registry{})
 		if _, err := d.Draft(&recordbatch.Record{Key: []byte(key)}); !problem.Is(err, problem.InvalidValue) {
 			t.Errorf("a tombstone for %s: %v, want a refusal", key, err)
 		}

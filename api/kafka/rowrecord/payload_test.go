@@ -16,7 +16,8 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // encoded is a payload without its header, and the registry that knows its schema.
@@ -25,7 +26,7 @@ type encoded struct {
 	body   []byte
 }
 
-func (e encoded) Decode(_ context.Context, _ []byte, columns *materializer.Schema) ([]byte, error) {
+func (e encoded) Decode(_ context.Context, _ []byte, columns *row.Schema) ([]byte, error) {
 	d, err := payload.NewDecoder(e.schema, columns)
 	if err != nil {
 		return nil, err
@@ -132,12 +133,12 @@ func TestPayloadValuesInColumns(t *testing.T) {
 		{"BIGINT", connect("MicroTimestamp", 5), "5"},
 	} {
 		typ, options, _ := strings.Cut(c.column, " ")
-		table := tableOf(t, materializer.Shared, 1, "id BIGINT", "v "+typ)
+		table := tableOf(t, catalog.Shared, 1, "id BIGINT", "v "+typ)
 		if v := &table.Schema().Columns[1]; options != "" {
-			v.Default = &materializer.Default{Literal: expr.AppendValue(nil, expr.TextOf("new"))}
+			v.Default = &row.Default{Literal: expr.AppendValue(nil, expr.TextOf("new"))}
 			v.NotNull = strings.HasSuffix(options, "NOT NULL")
 		}
-		d := NewDrafter(t.Context(), table, 0, identity.Root, 0, materializer.NewIDs(1), c.value)
+		d := NewDrafter(t.Context(), table, 0, identity.Root, 0, catalog.NewIDs(1), c.value)
 		m, err := d.Draft(&recordbatch.Record{Key: []byte("1"), Value: []byte{0}})
 		if want, bad := strings.CutPrefix(c.want, "!"); bad {
 			if p := problem.As(err); p == nil || !strings.Contains(p.Message, want) {
@@ -150,8 +151,8 @@ func TestPayloadValuesInColumns(t *testing.T) {
 		}
 	}
 
-	named := tableOf(t, materializer.Shared, 1, "name TEXT")
-	d := NewDrafter(t.Context(), named, 0, identity.Root, 0, materializer.NewIDs(1), inAvro(t, `"bytes"`, "\x06abc"))
+	named := tableOf(t, catalog.Shared, 1, "name TEXT")
+	d := NewDrafter(t.Context(), named, 0, identity.Root, 0, catalog.NewIDs(1), inAvro(t, `"bytes"`, "\x06abc"))
 	if m, err := d.Draft(&recordbatch.Record{Key: []byte{0}}); err != nil || described(t, named, &m) != "remove [abc]" {
 		t.Errorf("a binary key: %q, %v", m.Key, err)
 	}

@@ -11,12 +11,12 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Partition is a partition of a topic or a SQL table to which a transaction writes.
 type Partition struct {
-	Table  *materializer.Table
+	Table  *catalog.Table
 	Topic  string
 	Number int32
 }
@@ -92,7 +92,7 @@ func (c *Coordinator) addGroup(ctx context.Context, t *Transaction, group string
 
 // AddPartition adds a partition to t without storing t. The rows of a transaction are one log
 // entry, so all its SQL tables must be in one Raft group.
-func (t *Transaction) AddPartition(c *materializer.Catalog, p Partition) error {
+func (t *Transaction) AddPartition(c *catalog.Catalog, p Partition) error {
 	if t.has(p.Table.ID, p.Number) {
 		return nil
 	}
@@ -106,7 +106,7 @@ func (t *Transaction) AddPartition(c *materializer.Catalog, p Partition) error {
 }
 
 // tables returns the SQL tables that t writes to and that still exist.
-func (t *Transaction) tables(c *materializer.Catalog) (all []*materializer.Table) {
+func (t *Transaction) tables(c *catalog.Catalog) (all []*catalog.Table) {
 	for _, p := range t.Writes.Partitions {
 		if table := c.TableByID(p.Table); table != nil && table.Topic == nil && !slices.Contains(all, table) {
 			all = append(all, table)
@@ -115,11 +115,11 @@ func (t *Transaction) tables(c *materializer.Catalog) (all []*materializer.Table
 	return all
 }
 
-func groupOfTable(c *materializer.Catalog, t *materializer.Table) log.GroupID {
+func groupOfTable(c *catalog.Catalog, t *catalog.Table) log.GroupID {
 	return c.GroupOf(log.Partition{Table: t.ID})
 }
 
-func checkOneGroup(c *materializer.Catalog, tables []*materializer.Table) error {
+func checkOneGroup(c *catalog.Catalog, tables []*catalog.Table) error {
 	for _, t := range tables {
 		if groupOfTable(c, t) != groupOfTable(c, tables[0]) {
 			return errcode.New(errcode.PolicyViolation, fmt.Sprintf(

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Versions of Produce that KIP-890 introduced.
@@ -57,7 +57,7 @@ func (t *Transaction) accepts(p Partition) bool {
 // ConfirmStaged checks that t was still ongoing when a batch for p was written to the staging
 // topic. A commit that started earlier may have missed the batch, which must then not be
 // acknowledged.
-func (c *Coordinator) ConfirmStaged(ctx context.Context, t *Transaction, p Partition, staging *materializer.Table) error {
+func (c *Coordinator) ConfirmStaged(ctx context.Context, t *Transaction, p Partition, staging *catalog.Table) error {
 	if cat := c.o.Materializer.Catalog(); groupOfTable(cat, staging) != groupOfTable(cat, c.table()) {
 		if code := c.o.Node.CatchUp(ctx); code != errcode.None {
 			return errcode.New(code, "")

@@ -8,7 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // A transaction that has written to tables commits with one log entry. The entry contains the
@@ -40,7 +41,7 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 		return c.o.Rows.WriteEach(ctx, t)
 	}
 	reason := c.writeRows(ctx, t, tables)
-	if reason == nil || problem.Is(reason, materializer.CommittedBefore) {
+	if reason == nil || problem.Is(reason, kafkastate.CommittedBefore) {
 		return nil
 	}
 	if !c.o.Rows.Rejected(reason) {
@@ -48,17 +49,17 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 	}
 	_, err := c.write(ctx, c.outcomes(t, tables, false)...)
 	switch {
-	case problem.Is(err, materializer.CommittedBefore):
+	case problem.Is(err, kafkastate.CommittedBefore):
 		return nil
-	case err != nil && !problem.Is(err, materializer.AbortedBefore):
+	case err != nil && !problem.Is(err, kafkastate.AbortedBefore):
 		return err
 	}
 	return c.failCommit(ctx, t, reason)
 }
 
 // outcomes returns the mutations that record the outcome of t in its tables.
-func (c *Coordinator) outcomes(t *Transaction, tables []*materializer.Table, commit bool) []materializer.Mutation {
-	all := make([]materializer.Mutation, len(tables))
+func (c *Coordinator) outcomes(t *Transaction, tables []*catalog.Table, commit bool) []catalog.Mutation {
+	all := make([]catalog.Mutation, len(tables))
 	for i, table := range tables {
 		all[i] = table.PublishOutcome(c.marker(t.Producer(), commit), t.History.Number)
 	}
@@ -66,8 +67,8 @@ func (c *Coordinator) outcomes(t *Transaction, tables []*materializer.Table, com
 }
 
 // writeRows proposes the entry that commits t.
-func (c *Coordinator) writeRows(ctx context.Context, t *Transaction, tables []*materializer.Table) error {
-	b := &materializer.Batch{Caller: t.User, Mutations: c.outcomes(t, tables, true)}
+func (c *Coordinator) writeRows(ctx context.Context, t *Transaction, tables []*catalog.Table) error {
+	b := &catalog.Batch{Caller: t.User, Mutations: c.outcomes(t, tables, true)}
 	if _, err := c.o.Materializer.Preview(b, clock.Micros(c.o.Clock)); err != nil {
 		return err // an earlier attempt has recorded an outcome
 	}

@@ -12,6 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // Node is the Kafka server on which the coordinator runs.
@@ -22,7 +24,7 @@ type Node interface {
 	CatchUp(ctx context.Context) errcode.Code
 	// Write writes b to the log. It has its own timeout and ignores the cancellation of ctx, which
 	// would leave the outcome unknown.
-	Write(ctx context.Context, b *materializer.Batch) (materializer.WriteReceipt, error)
+	Write(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error)
 	// MayUse reports whether the caller in ctx may use a transactional ID that belongs to owner.
 	MayUse(ctx context.Context, owner string) bool
 }
@@ -38,7 +40,7 @@ type Groups interface {
 type Rows interface {
 	// Mutations validates the rows of t against the current tables, writes its dead letters, and
 	// returns the mutations that write the remaining rows.
-	Mutations(ctx context.Context, t *Transaction) ([]materializer.Mutation, error)
+	Mutations(ctx context.Context, t *Transaction) ([]catalog.Mutation, error)
 	// WriteEach writes each staged batch separately and idempotently. It completes a commit that
 	// an older release started.
 	WriteEach(ctx context.Context, t *Transaction) error
@@ -53,11 +55,11 @@ type Log interface {
 
 // Materializer is the part of *materializer.Materializer that the coordinator uses.
 type Materializer interface {
-	Catalog() *materializer.Catalog
+	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
-	Row(t *materializer.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
-	OpenTransactions(p log.Partition, f func(materializer.Producer)) error
-	Preview(b *materializer.Batch, now int64) (*materializer.Preview, error)
+	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
+	OpenTransactions(p log.Partition, f func(kafkastate.Producer)) error
+	Preview(b *catalog.Batch, now int64) (*materializer.Preview, error)
 }
 
 // Options configures a Coordinator. All fields are required.
@@ -67,8 +69,8 @@ type Options struct {
 	Rows         Rows
 	Log          Log
 	Materializer Materializer
-	IDs          *materializer.IDs // generates producer IDs
-	MaxTimeout   time.Duration     // the longest transaction timeout that a producer may request
+	IDs          *catalog.IDs  // generates producer IDs
+	MaxTimeout   time.Duration // the longest transaction timeout that a producer may request
 	Clock        clock.Clock
 	Logger       *slog.Logger
 }

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Versions of EndTxn that KIP-890 introduced.
@@ -161,9 +161,9 @@ func (c *Coordinator) marker(p Producer, commit bool) []byte {
 }
 
 // markers returns the markers that end t in its partitions, by Raft group.
-func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]materializer.Mutation {
-	all := map[log.GroupID][]materializer.Mutation{}
-	cat, origin := c.o.Materializer.Catalog(), materializer.Origin{Transaction: t.History.Number}
+func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]catalog.Mutation {
+	all := map[log.GroupID][]catalog.Mutation{}
+	cat, origin := c.o.Materializer.Catalog(), catalog.Origin{Transaction: t.History.Number}
 	for _, p := range t.Writes.Partitions {
 		if table, rows := markedTopic(cat, p.Table); table != nil {
 			group := groupOfTable(cat, table)
@@ -176,12 +176,12 @@ func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]materializer.Mut
 
 // publishMarkers writes the markers of one Raft group until all are done, which takes several steps
 // for a large transaction. Topics that are dropped in the meantime need no marker.
-func (c *Coordinator) publishMarkers(ctx context.Context, markers []materializer.Mutation) error {
+func (c *Coordinator) publishMarkers(ctx context.Context, markers []catalog.Mutation) error {
 	for len(markers) > 0 {
 		receipt, err := c.write(ctx, markers...)
 		if problem.Is(err, problem.UnknownTable) {
 			cat, before := c.o.Materializer.Catalog(), len(markers)
-			markers = slices.DeleteFunc(markers, func(m materializer.Mutation) bool {
+			markers = slices.DeleteFunc(markers, func(m catalog.Mutation) bool {
 				return cat.TableByID(m.Partition.Table) == nil
 			})
 			if len(markers) < before { // otherwise this node has not applied the drop yet
@@ -191,7 +191,7 @@ func (c *Coordinator) publishMarkers(ctx context.Context, markers []materializer
 		if err != nil {
 			return err
 		}
-		var rest []materializer.Mutation
+		var rest []catalog.Mutation
 		for i, a := range receipt.Applied {
 			if !a.Done {
 				rest = append(rest, markers[i])
@@ -205,7 +205,7 @@ func (c *Coordinator) publishMarkers(ctx context.Context, markers []materializer
 // markedTopic returns the topic that receives the marker of a transaction that has written to a
 // table: the table itself if it is a topic, otherwise its staging topic. It returns nil if that
 // topic no longer exists.
-func markedTopic(c *materializer.Catalog, id log.TableID) (topic *materializer.Table, rows bool) {
+func markedTopic(c *catalog.Catalog, id log.TableID) (topic *catalog.Table, rows bool) {
 	t := c.TableByID(id)
 	if t == nil || t.Topic != nil {
 		return t, false

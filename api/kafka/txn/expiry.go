@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // finishTimeout is how long the end of a transaction may take before the coordinator completes it.
@@ -77,9 +77,9 @@ func (c *Coordinator) expired(t *Transaction, now int64) bool {
 
 // removeID removes a transactional ID, unless it has been used since t was read.
 func (c *Coordinator) removeID(ctx context.Context, t *Transaction) {
-	m, err := c.table().KeyMutation(materializer.Remove, []expr.Value{expr.TextOf(t.ID)})
+	m, err := c.table().KeyMutation(catalog.Remove, []expr.Value{expr.TextOf(t.ID)})
 	if err == nil {
-		m.Version, m.Miss = t.Version, materializer.Skip
+		m.Version, m.Miss = t.Version, catalog.Skip
 		_, err = c.write(ctx, m)
 	}
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 const (
@@ -20,9 +21,9 @@ const (
 
 // openTransaction is a transaction that is open in a partition.
 type openTransaction struct {
-	topic     *materializer.Table
+	topic     *catalog.Table
 	partition int32
-	materializer.Producer
+	kafkastate.Producer
 }
 
 // AbortHanging aborts transactions that are open in a partition although they have ended. A delayed
@@ -72,7 +73,7 @@ func (c *Coordinator) idleOpen() (open []openTransaction, err error) {
 			continue
 		}
 		for partition := range int32(t.Topic.Partitions) {
-			err := c.o.Materializer.OpenTransactions(t.BatchPartition(partition), func(p materializer.Producer) {
+			err := c.o.Materializer.OpenTransactions(t.BatchPartition(partition), func(p kafkastate.Producer) {
 				if c.o.Log.Corrected(p.Used) < before {
 					open = append(open, openTransaction{t, partition, p})
 				}
@@ -86,7 +87,7 @@ func (c *Coordinator) idleOpen() (open []openTransaction, err error) {
 }
 
 // owns reports whether h belongs to t, and t is ongoing or ending.
-func (t *Transaction) owns(c *materializer.Catalog, h *openTransaction) bool {
+func (t *Transaction) owns(c *catalog.Catalog, h *openTransaction) bool {
 	if t.ProducerID != h.ID || t.State != Ongoing && !t.ending() {
 		return false
 	}
@@ -101,7 +102,7 @@ func (t *Transaction) owns(c *materializer.Catalog, h *openTransaction) bool {
 // abortOpen aborts h. It has no effect on a later transaction of the producer.
 func (c *Coordinator) abortOpen(ctx context.Context, h *openTransaction) error {
 	marker := h.topic.PublishMarker(h.partition, c.marker(Producer{h.ID, h.Epoch}, false))
-	_, err := c.write(ctx, marker.WithOrigin(materializer.Origin{Transaction: h.Transaction}))
+	_, err := c.write(ctx, marker.WithOrigin(catalog.Origin{Transaction: h.Transaction}))
 	if err == nil {
 		c.o.Logger.Warn("kafka: a transaction was aborted that had ended everywhere else",
 			"topic", h.topic.QualifiedName(), "partition", h.partition, "producer", h.ID, "first_offset", h.First)

@@ -10,6 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -27,15 +29,15 @@ const (
 	columnCount
 )
 
-func (c *Coordinator) table() *materializer.Table {
-	return c.o.Materializer.Catalog().TableByID(materializer.SystemTransactions)
+func (c *Coordinator) table() *catalog.Table {
+	return c.o.Materializer.Catalog().TableByID(catalog.SystemTransactions)
 }
 
 // Read returns the state of a transactional ID as this node knows it. If the ID is unknown, the
 // result has the version problem.NoVersion.
 func (c *Coordinator) Read(id string) (*Transaction, error) {
 	table := c.table()
-	key, err := materializer.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
+	key, err := row.EncodeKey(nil, []expr.Value{expr.TextOf(id)})
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +71,7 @@ func (c *Coordinator) List() (all []*Transaction, err error) {
 		return nil, fmt.Errorf("open view of transactions: %w", err)
 	}
 	defer func() { err = errors.Join(err, view.Close()) }()
-	for row, err := range view.Scan(view.Catalog().TableByID(materializer.SystemTransactions), 0, storage.Range{}) {
+	for row, err := range view.Scan(view.Catalog().TableByID(catalog.SystemTransactions), 0, storage.Range{}) {
 		if err != nil {
 			return nil, err
 		}
@@ -95,9 +97,9 @@ func (c *Coordinator) Store(ctx context.Context, t *Transaction) error {
 	values[columnUser], values[columnTimeout] = expr.TextOf(t.User), expr.IntOf(expr.BigInt, t.Timeout)
 	values[columnBegun], values[columnWritten] = expr.IntOf(expr.TimestampTZ, t.Started), expr.JSONOf(string(written))
 	values[columnModified] = expr.IntOf(expr.TimestampTZ, t.updated)
-	op := materializer.Upsert
+	op := catalog.Upsert
 	if t.Version == problem.NoVersion {
-		op = materializer.Insert
+		op = catalog.Insert
 	}
 	m, err := c.table().RowMutation(op, values)
 	if err != nil {
@@ -114,13 +116,13 @@ func (c *Coordinator) Store(ctx context.Context, t *Transaction) error {
 }
 
 // unchanged returns the condition that the stored transaction is still t.
-func (c *Coordinator) unchanged(t *Transaction) (materializer.Mutation, error) {
-	m, err := c.table().KeyMutation(materializer.Check, []expr.Value{expr.TextOf(t.ID)})
+func (c *Coordinator) unchanged(t *Transaction) (catalog.Mutation, error) {
+	m, err := c.table().KeyMutation(catalog.Check, []expr.Value{expr.TextOf(t.ID)})
 	m.Version = t.Version
 	return m, err
 }
 
 // write writes mutations atomically.
-func (c *Coordinator) write(ctx context.Context, mutations ...materializer.Mutation) (materializer.WriteReceipt, error) {
-	return c.o.Node.Write(ctx, &materializer.Batch{Mutations: mutations})
+func (c *Coordinator) write(ctx context.Context, mutations ...catalog.Mutation) (materializer.WriteReceipt, error) {
+	return c.o.Node.Write(ctx, &catalog.Batch{Mutations: mutations})
 }

@@ -11,7 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // JSONProperty and JSONType mark a string that holds JSON text, in the way of Debezium and of Kafka
@@ -33,7 +33,7 @@ type binaryInput struct {
 // avroReader appends the JSON text of one value.
 type avroReader func(dst []byte, in *binaryInput) ([]byte, error)
 
-func newAvroDecoder(root *avro.SchemaNode, columns *materializer.Schema) (*Decoder, error) {
+func newAvroDecoder(root *avro.SchemaNode, columns *row.Schema) (*Decoder, error) {
 	c := &avroCompiler{
 		named:       map[string]*avroNamed{},
 		readers:     map[*avro.SchemaNode]avroReader{},

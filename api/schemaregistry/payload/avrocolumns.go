@@ -4,13 +4,13 @@ import (
 	"github.com/twmb/avro"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // avroBinder adapts the readers of a compiled schema to the columns of a table.
 type avroBinder struct {
 	*avroCompiler
-	columns *materializer.Schema
+	columns *row.Schema
 	rows    map[*avro.SchemaNode]avroReader // of the records inside an envelope
 }
 

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Decoder reads payloads that were written with one schema. It is immutable and safe for concurrent
@@ -18,7 +18,7 @@ type Decoder struct {
 
 // NewDecoder compiles a schema for the columns that its payloads are stored in. With nil, no value is
 // adapted to a column.
-func NewDecoder(s *schema.Schema, columns *materializer.Schema) (*Decoder, error) {
+func NewDecoder(s *schema.Schema, columns *row.Schema) (*Decoder, error) {
 	switch s.Type {
 	case schema.Avro:
 		return newAvroDecoder(s.Avro(), columns)

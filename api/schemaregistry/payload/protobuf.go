@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/jsontext"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // messageType is a type of messages, ready to be read. Messages are read from the bytes right into
@@ -43,7 +43,7 @@ type messageField struct {
 // valueReader appends a message, of which it gets the bytes.
 type valueReader func(dst, message []byte) ([]byte, error)
 
-func newProtobufDecoder(s *schema.Schema, columns *materializer.Schema) (*Decoder, error) {
+func newProtobufDecoder(s *schema.Schema, columns *row.Schema) (*Decoder, error) {
 	file := s.Protobuf()
 	types := protobufCompiler{}
 	for i := range file.Messages().Len() {

@@ -8,12 +8,12 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // bind returns a copy of every message type that decodes it as a row of a table, or as an envelope
 // around one.
-func (c protobufCompiler) bind(columns *materializer.Schema) (protobufCompiler, error) {
+func (c protobufCompiler) bind(columns *row.Schema) (protobufCompiler, error) {
 	rows := make(protobufCompiler, len(c))
 	for name, t := range c {
 		row := *t
@@ -28,7 +28,7 @@ func (c protobufCompiler) bind(columns *materializer.Schema) (protobufCompiler, 
 	return rows, nil
 }
 
-func (t *messageType) bind(columns *materializer.Schema, rows protobufCompiler) (err error) {
+func (t *messageType) bind(columns *row.Schema, rows protobufCompiler) (err error) {
 	defaults := dynamicpb.NewMessage(t.descriptor)
 	for i := range t.fields {
 		f, declared := &t.fields[i], t.descriptor.Fields().Get(i)

@@ -6,18 +6,18 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // target is the column, or the element of a list column, that a value is decoded for. The JSON form
 // of some values depends on it. The zero target stands for no column.
 type target struct {
-	column *materializer.Column
+	column *row.Column
 	typ    *expr.Type
 }
 
 // targetOf returns the target of a row's field.
-func targetOf(columns *materializer.Schema, field string) target {
+func targetOf(columns *row.Schema, field string) target {
 	i, ok := columns.Column(field)
 	if !ok {
 		return target{}
@@ -26,7 +26,7 @@ func targetOf(columns *materializer.Schema, field string) target {
 }
 
 // keyTarget returns the target of a payload that is a single value. Only a record's key can be one.
-func keyTarget(columns *materializer.Schema) target {
+func keyTarget(columns *row.Schema) target {
 	if len(columns.Key) == 0 {
 		return target{}
 	}
@@ -36,7 +36,7 @@ func keyTarget(columns *materializer.Schema) target {
 
 // HoldsRow reports whether a field contains the row before or after a change, as in Debezium's
 // envelope.
-func HoldsRow(columns *materializer.Schema, field string) bool {
+func HoldsRow(columns *row.Schema, field string) bool {
 	if field != "before" && field != "after" {
 		return false
 	}

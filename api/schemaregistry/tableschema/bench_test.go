@@ -6,14 +6,15 @@ import (
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // BenchmarkRow writes and reads one row of ten columns.
 func BenchmarkRow(b *testing.B) {
-	s := &materializer.Schema{Version: 1}
+	s := &row.Schema{Version: 1}
 	add := func(name string, t expr.Type) {
-		s.Columns = append(s.Columns, materializer.Column{ID: uint32(len(s.Columns) + 1), Name: name, Type: t, NotNull: len(s.Columns) < 5})
+		s.Columns = append(s.Columns, row.Column{ID: uint32(len(s.Columns) + 1), Name: name, Type: t, NotNull: len(s.Columns) < 5})
 	}
 	add("id", expr.Type{Kind: expr.BigInt})
 	add("room", expr.Type{Kind: expr.Text})
@@ -25,7 +26,7 @@ func BenchmarkRow(b *testing.B) {
 	add("weight", expr.Type{Kind: expr.Double})
 	add("owner", expr.Type{Kind: expr.UUID})
 	add("note", expr.Type{Kind: expr.Text})
-	table := &materializer.Table{Namespace: "default", Name: "messages", Versions: []*materializer.Schema{s}}
+	table := &catalog.Table{Namespace: "default", Name: "messages", Versions: []*row.Schema{s}}
 	row := expr.Values{
 		expr.IntOf(expr.BigInt, 1234567), expr.TextOf("lobby"), expr.TextOf("hello, how are you today?"), expr.IntOf(expr.TimestampTZ, 1_790_000_000_123_456),
 		expr.DecimalOf(0, 1999, 2), expr.IntOf(expr.Integer, 7), expr.BoolOf(true), expr.FloatOf(expr.Double, 71.25), expr.UUIDOf([16]byte{1, 2, 3}),

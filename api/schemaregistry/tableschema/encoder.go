@@ -5,7 +5,8 @@ import (
 
 	"kalamlog.dev/kalam/api/schemaregistry/schema"
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Encoder writes rows, or keys, of one version of a table's columns. Immutable, and safe for
@@ -22,7 +23,7 @@ type rowWriter func(dst []byte, row expr.Row) []byte
 
 // field is a column as the formats see it.
 type field struct {
-	materializer.Column
+	row.Column
 	name  string // in Avro and Protobuf, whose names have fewer letters
 	place int    // in the row
 }
@@ -31,7 +32,7 @@ type field struct {
 func (f *field) renamed() bool { return f.name != f.Name }
 
 // OfRows returns the encoder of the rows of a table in the version s, without hidden columns.
-func OfRows(t *materializer.Table, s *materializer.Schema, as schema.Type) *Encoder {
+func OfRows(t *catalog.Table, s *row.Schema, as schema.Type) *Encoder {
 	var fields []field
 	for i, c := range s.Columns {
 		if !c.Hidden {
@@ -44,13 +45,13 @@ func OfRows(t *materializer.Table, s *materializer.Schema, as schema.Type) *Enco
 
 // alwaysSet reports whether a column is null in no row, not even in those from before the version s,
 // which a topic still has.
-func alwaysSet(t *materializer.Table, s *materializer.Schema, c *materializer.Column) bool {
+func alwaysSet(t *catalog.Table, s *row.Schema, c *row.Column) bool {
 	added := true
 	for _, v := range t.Versions {
 		if v.Version > s.Version {
 			break
 		}
-		i := slices.IndexFunc(v.Columns, func(o materializer.Column) bool { return o.ID == c.ID })
+		i := slices.IndexFunc(v.Columns, func(o row.Column) bool { return o.ID == c.ID })
 		switch {
 		case i >= 0 && !v.Columns[i].NotNull:
 			return false
@@ -64,7 +65,7 @@ func alwaysSet(t *materializer.Table, s *materializer.Schema, c *materializer.Co
 
 // OfKeys returns the encoder of the keys of a table in the version s. A row of it has the key's
 // columns alone. nil if the table has no key.
-func OfKeys(t *materializer.Table, s *materializer.Schema, as schema.Type) *Encoder {
+func OfKeys(t *catalog.Table, s *row.Schema, as schema.Type) *Encoder {
 	if len(s.Key) == 0 {
 		return nil
 	}

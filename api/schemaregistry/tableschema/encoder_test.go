@@ -12,7 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/jsontext"
 	"kalamlog.dev/kalam/internal/seed"
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // names are those of random columns: some are no names in Avro and Protobuf, or equal there.
@@ -103,20 +104,20 @@ func (r random) value(t expr.Type) expr.Value {
 }
 
 // table makes a table of random columns, the first of which are its key.
-func (r random) table() *materializer.Table {
-	s := &materializer.Schema{Version: 1}
+func (r random) table() *catalog.Table {
+	s := &row.Schema{Version: 1}
 	for i, name := range r.Perm(len(names))[:1+r.IntN(len(names)-1)] {
-		s.Columns = append(s.Columns, materializer.Column{ID: uint32(i + 1), Name: names[name], Type: r.column(), NotNull: r.IntN(2) == 0})
+		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: names[name], Type: r.column(), NotNull: r.IntN(2) == 0})
 	}
 	for i := range s.Columns {
-		if !materializer.CanBeKey(s.Columns[i].Type.Kind) {
+		if !row.CanBeKey(s.Columns[i].Type.Kind) {
 			break
 		}
 		s.Columns[i].NotNull = true
 		s.Key = append(s.Key, i)
 	}
-	return &materializer.Table{
-		ID: 1000, Namespace: []string{"default", "my app"}[r.IntN(2)], Name: names[r.IntN(len(names))], Versions: []*materializer.Schema{s},
+	return &catalog.Table{
+		ID: 1000, Namespace: []string{"default", "my app"}[r.IntN(2)], Name: names[r.IntN(len(names))], Versions: []*row.Schema{s},
 	}
 }
 
@@ -128,19 +129,19 @@ func TestEveryTypeThroughEachFormat(t *testing.T) {
 	for range seed.Count(t, 100) {
 		table := r.table()
 		s := table.Schema()
-		row := make(expr.Values, len(s.Columns))
+		rw := make(expr.Values, len(s.Columns))
 		for i, c := range s.Columns {
 			if c.NotNull || r.IntN(3) > 0 {
-				row[i] = r.value(c.Type)
+				rw[i] = r.value(c.Type)
 			}
 		}
 		key := make(expr.Values, len(s.Key))
-		keyColumns := make([]materializer.Column, len(s.Key))
+		keyColumns := make([]row.Column, len(s.Key))
 		for i, c := range s.Key {
-			key[i], keyColumns[i] = row[c], s.Columns[c]
+			key[i], keyColumns[i] = rw[c], s.Columns[c]
 		}
 		for _, as := range schema.Types() {
-			checkRow(t, OfRows(table, s, as), s.Columns, row)
+			checkRow(t, OfRows(table, s, as), s.Columns, rw)
 			if len(key) > 0 {
 				checkRow(t, OfKeys(table, s, as), keyColumns, key)
 			}
@@ -148,20 +149,20 @@ func TestEveryTypeThroughEachFormat(t *testing.T) {
 	}
 }
 
-func checkRow(t *testing.T, e *Encoder, columns []materializer.Column, row expr.Values) {
+func checkRow(t *testing.T, e *Encoder, columns []row.Column, r expr.Values) {
 	t.Helper()
 	parsed, err := schema.Parse(e.Type, e.Text, nil)
 	if err != nil {
 		t.Fatalf("%s\n%v", e.Text, err)
 	}
-	d, err := payload.NewDecoder(parsed, &materializer.Schema{Columns: columns})
+	d, err := payload.NewDecoder(parsed, &row.Schema{Columns: columns})
 	if err != nil {
 		t.Fatalf("%s\n%v", e.Text, err)
 	}
-	encoded := e.Append(nil, row)
+	encoded := e.Append(nil, r)
 	text, err := d.Append(nil, encoded)
 	if err != nil {
-		t.Fatalf("%s\n%v\n%x: %v", e.Text, row, encoded, err)
+		t.Fatalf("%s\n%v\n%x: %v", e.Text, r, encoded, err)
 	}
 	got := map[string]string{}
 	if _, err := jsontext.Members(text, func(name, value []byte) error {
@@ -173,7 +174,7 @@ func checkRow(t *testing.T, e *Encoder, columns []materializer.Column, row expr.
 	for i, c := range columns {
 		value, found := got[c.Name]
 		if !found {
-			if !row[i].IsNull() {
+			if !r[i].IsNull() {
 				t.Errorf("%s\n%s lacks %q", e.Text, text, c.Name)
 			}
 			continue
@@ -182,8 +183,8 @@ func checkRow(t *testing.T, e *Encoder, columns []materializer.Column, row expr.
 		if err != nil {
 			t.Fatalf("%s\n%q: %s: %v", e.Text, c.Name, value, err)
 		}
-		if v.String() != row[i].String() {
-			t.Errorf("%s\n%q is %s, want %s", e.Text, c.Name, v, row[i])
+		if v.String() != r[i].String() {
+			t.Errorf("%s\n%q is %s, want %s", e.Text, c.Name, v, r[i])
 		}
 		delete(got, c.Name)
 	}

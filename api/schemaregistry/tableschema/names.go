@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // identifier returns a name with nothing but letters, digits and underscores, as Avro and Protobuf
@@ -60,7 +60,7 @@ func (r *record) avroName() string {
 // space returns the namespace of a table's schemas: none in the default namespace, whose name is a
 // reserved word in languages that classes are generated for.
 func (r *record) space() string {
-	if r.namespace == materializer.DefaultNamespace {
+	if r.namespace == catalog.DefaultNamespace {
 		return ""
 	}
 	return identifier(r.namespace)

@@ -1,9 +1,11 @@
 package kafka
 
 import (
+	"context"
 	"time"
 
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/leader"
 )
 
 // maintenanceInterval is how often the coordinators do their periodic work.
@@ -14,16 +16,13 @@ const maintenanceInterval = time.Second
 func (s *Server) maintain() {
 	ticker := time.NewTicker(maintenanceInterval)
 	defer ticker.Stop()
-	ctx := identity.NewContext(s.ctx, identity.Root)
-	for {
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		if s.leads() {
+	leader.Loop{
+		Await: leader.Receive(ticker.C),
+		Leads: s.leads,
+		Step: func(ctx context.Context) bool {
 			s.groups.Step(ctx)
 			s.transactions.Step(ctx)
-		}
-	}
+			return true
+		},
+	}.Run(identity.NewContext(s.ctx, identity.Root))
 }
