@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
-	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/server"
 )
 
 // Options configure a server. The zero value is a server with the default of every setting.

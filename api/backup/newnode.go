@@ -11,9 +11,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 // CheckNewNode refuses to create a node in a directory that contains a backup or files of another

@@ -10,12 +10,12 @@ import (
 	"github.com/google/uuid"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 // State is what a backup needs of the state: *materializer.Materializer.

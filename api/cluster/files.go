@@ -16,10 +16,10 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 // Files makes every node hold every data file. The node that flushes spreads new ones before it

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/objstore"
 )
 
 // filesReason is the key under which a node reports that it is not ready for lack of data files.

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"kalamlog.dev/kalam/test/process"
 	"kalamlog.dev/kalam/internal/dataset"
+	"kalamlog.dev/kalam/test/process"
 )
 
 func main() {

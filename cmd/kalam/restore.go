@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/server"
 )
 
 func restoreCommand() *cobra.Command {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/server"
 )
 
 func verifyCommand() *cobra.Command {
