@@ -39,7 +39,7 @@ type Client struct {
 // server no longer keeps that one, Fetch begins another and takes over the parts that are the same
 // in both. It is an error if dir has a finished backup.
 func (c *Client) Fetch(ctx context.Context, dir string) (b wire.Backup, err error) {
-	if err := checkBackupTarget(dir); err != nil {
+	if err := checkNotInNode(dir); err != nil {
 		return b, err
 	}
 	if err := durable.MkdirAll(vfs.Default, dir, 0o700); err != nil {

@@ -83,12 +83,12 @@ func refuseForeign(dir, command string, own func(name string, e fs.DirEntry) boo
 	})
 }
 
-// checkBackupTarget refuses a directory in one of a node's own folders, where the node deletes the
+// checkNotInNode refuses a directory in one of a node's own folders, where the node deletes the
 // files that it does not know.
-func checkBackupTarget(dir string) error {
+func checkNotInNode(dir string) error {
 	given, err := filepath.Abs(dir)
 	if err != nil {
-		return fmt.Errorf("find backup directory: %w", err)
+		return fmt.Errorf("find target directory: %w", err)
 	}
 	if err := checkOutsideNode(given); err != nil {
 		return err

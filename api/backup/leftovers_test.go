@@ -86,6 +86,10 @@ func TestBackupInTheFoldersOfANode(t *testing.T) {
 			t.Errorf("%s: %v", target, err)
 		}
 	}
+	_, err := Restore(t.Context(), dir+"/backups/monday", Target{Dir: dir + "/tmp/restored"})
+	if err == nil || !strings.Contains(err.Error(), "belongs to a node") {
+		t.Errorf("a restore into a folder of a node returns %v", err)
+	}
 }
 
 func TestOverlappingRestoreIsRefused(t *testing.T) {

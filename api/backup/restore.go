@@ -58,6 +58,9 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
+	if err := checkNotInNode(t.Dir); err != nil {
+		return Restored{}, err
+	}
 	if err := log.MakeDataDir(t.Dir); err != nil {
 		return Restored{}, err
 	}
