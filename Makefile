@@ -255,8 +255,10 @@ $(KEYCLOAK):
 	mv $@.part/keycloak-$(KEYCLOAK_VERSION) $@ && rmdir $@.part
 
 # With -trimpath the linter would open the files of our cgo packages in the folder that compiled them
-# first. A flag without effect that differs by folder prevents that, and dependencies compile only once.
-LINT_FLAGS := $(GOFLAGS) -gcflags=kalamlog.dev/kalam/...=-D=$(firstword $(shell pwd | cksum))
+# first. A flag without effect that differs by folder prevents that. All other packages are compiled
+# once for both the linter and the tests.
+CGO_PACKAGES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlx --include='*.go' 'import "C"' [a-z]*))))
+LINT_FLAGS   = $(GOFLAGS) $(foreach p,$(CGO_PACKAGES),-gcflags=kalamlog.dev/kalam/$(p)=-D=$(firstword $(shell pwd | cksum)))
 .PHONY: lint
 lint: compiler $(LINT) ## run the linters and check that go.mod is tidy
 	GOFLAGS='$(LINT_FLAGS)' $(LINT) run ./...
