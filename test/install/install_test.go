@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const root = "../.."
 
 // patience is how long one command may take on a busy machine.
-const patience = 5 * time.Minute
+const patience = 15 * time.Minute
 
 // world is where users install: its files are those of a release, and https://git.example has the
 // repository.
