@@ -235,10 +235,10 @@ func TestStream(t *testing.T) {
 	other.Partition.ID = 1
 	r := l.mustWrite(m, m, other, m)
 	want := []catalog.Applied{
-		{true, log.Partition{Table: events.ID}, 0},
-		{true, log.Partition{Table: events.ID}, 1},
-		{true, log.Partition{Table: events.ID, ID: 1}, 0},
-		{true, log.Partition{Table: events.ID}, 2},
+		{Done: true, Partition: log.Partition{Table: events.ID}, Offset: 0},
+		{Done: true, Partition: log.Partition{Table: events.ID}, Offset: 1},
+		{Done: true, Partition: log.Partition{Table: events.ID, ID: 1}, Offset: 0},
+		{Done: true, Partition: log.Partition{Table: events.ID}, Offset: 2},
 	}
 	if !slices.Equal(r.Applied, want) {
 		t.Errorf("applied %v, want %v", r.Applied, want)

@@ -26,7 +26,7 @@ func (l *ledger) flushedTo(p log.Partition, end int64) {
 
 func (l *ledger) start(p log.Partition, offset log.Offset, index log.Index, expired log.Offset) catalog.Mutation {
 	l.t.Helper()
-	return l.row(l.m.Catalog().TableByID(catalog.SystemLogStarts), catalog.Upsert, logstart.Row(p, logstart.Record{log.Start{Offset: offset, Index: index}, expired}, l.now)...)
+	return l.row(l.m.Catalog().TableByID(catalog.SystemLogStarts), catalog.Upsert, logstart.Row(p, logstart.Record{Start: log.Start{Offset: offset, Index: index}, Expired: expired}, l.now)...)
 }
 
 func TestLogStart(t *testing.T) {
@@ -59,7 +59,7 @@ func TestLogStart(t *testing.T) {
 	l.mustWrite(l.start(p, 4, 44, 0), l.start(e, 5, 55, 5))
 	l.refused(problem.InvalidValue, l.start(p, 3, 44, 0))
 	l.refused(problem.InvalidValue, l.start(e, 6, 66, 4))
-	for at, want := range map[log.Partition]logstart.Record{p: {log.Start{Offset: 4, Index: 44}, 0}, e: {log.Start{Offset: 5, Index: 55}, 5}, {Table: users.ID}: {}} {
+	for at, want := range map[log.Partition]logstart.Record{p: {Start: log.Start{Offset: 4, Index: 44}, Expired: 0}, e: {Start: log.Start{Offset: 5, Index: 55}, Expired: 5}, {Table: users.ID}: {}} {
 		got, err := l.m.Start(at)
 		if err != nil || got != want.Start || l.starts[at] != want.Start {
 			t.Errorf("%v starts at %+v, the log was told %+v, want %+v, %v", at, got, l.starts[at], want, err)

@@ -9,6 +9,7 @@ import (
 // State is the state of a transactional ID. The values are the names that Kafka uses.
 type State string
 
+// The states of a transactional ID.
 const (
 	Empty          State = "Empty"
 	Ongoing        State = "Ongoing"

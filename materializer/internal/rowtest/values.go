@@ -68,9 +68,9 @@ func DrawValue(t *rapid.T, typ expr.Type) expr.Value {
 			vs = append(vs, drawNullable(t, *typ.Elem))
 		}
 		return expr.ListOf(vs)
-	default:
-		panic("no such type")
+	case expr.PhysicalNull:
 	}
+	panic("no such type")
 }
 
 func drawString(t *rapid.T, k expr.Kind) expr.Value {
