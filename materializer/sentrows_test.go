@@ -101,10 +101,10 @@ func TestOffsetIn(t *testing.T) {
 		want    int64
 	}{
 		{nil, -1},
-		{[]catalog.Applied{{true, here, 4}, {true, here, 5}}, 4},
-		{[]catalog.Applied{{true, here, 4}, {true, there, 5}}, -1},
-		{[]catalog.Applied{{true, there, 4}}, -1},
-		{[]catalog.Applied{{true, here, 4}, {}, {true, here, 5}}, -1},
+		{[]catalog.Applied{{Done: true, Partition: here, Offset: 4}, {Done: true, Partition: here, Offset: 5}}, 4},
+		{[]catalog.Applied{{Done: true, Partition: here, Offset: 4}, {Done: true, Partition: there, Offset: 5}}, -1},
+		{[]catalog.Applied{{Done: true, Partition: there, Offset: 4}}, -1},
+		{[]catalog.Applied{{Done: true, Partition: here, Offset: 4}, {}, {Done: true, Partition: here, Offset: 5}}, -1},
 	} {
 		if got := int64(kafkastate.OffsetIn(here, c.applied)); got != c.want {
 			t.Errorf("case %d: %d, want %d", i, got, c.want)
