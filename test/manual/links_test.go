@@ -62,11 +62,10 @@ func TestPagesNamedInCode(t *testing.T) {
 	}
 }
 
-// TestEveryPageIsListed: who opens README.md finds every page of the manual, and every decision is
-// in the list of decisions.
+// TestEveryPageIsListed checks the tables of contents of the manual and of the decisions.
 func TestEveryPageIsListed(t *testing.T) {
 	t.Parallel()
-	for list, pattern := range map[string]string{"README.md": "docs/*.md", "docs/decisions/README.md": "docs/decisions/0*.md"} {
+	for list, pattern := range map[string]string{"docs/README.md": "docs/[a-z]*.md", "docs/decisions/README.md": "docs/decisions/0*.md"} {
 		pages, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil || len(pages) == 0 {
 			t.Fatalf("no pages %s: %v", pattern, err)

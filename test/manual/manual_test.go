@@ -41,7 +41,7 @@ func TestExamples(t *testing.T) {
 	}
 	defer server.Kill()
 	server.HTTP = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
+	pages, err := filepath.Glob(filepath.Join(root, "docs", "[a-z]*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
