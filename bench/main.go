@@ -154,7 +154,31 @@ func (b *bench) measurements() []measurement {
 	}
 }
 
+// choose returns the measurements that the value of -only names.
+func (b *bench) choose(only string) ([]measurement, error) {
+	all := b.measurements()
+	if only == "" {
+		return all, nil
+	}
+	names := strings.Split(only, ",")
+	for _, name := range names {
+		if !slices.ContainsFunc(all, func(m measurement) bool { return m.matches(name) }) {
+			return nil, fmt.Errorf("-only: there is no measurement %q; -h lists them", name)
+		}
+	}
+	return slices.DeleteFunc(all, func(m measurement) bool { return !slices.ContainsFunc(names, m.matches) }), nil
+}
+
+// matches reports whether name is the name of m or of its family.
+func (m measurement) matches(name string) bool {
+	return m.name == name || strings.HasPrefix(m.name, name+"-")
+}
+
 func (b *bench) run(ctx context.Context, only string) (err error) {
+	chosen, err := b.choose(only)
+	if err != nil {
+		return err
+	}
 	if b.dir, err = os.MkdirTemp(b.parent, "kalam-bench-"); err != nil {
 		return err
 	}
@@ -170,12 +194,7 @@ func (b *bench) run(ctx context.Context, only string) (err error) {
 		return err
 	}
 	defer b.server.Kill()
-	chosen := strings.Split(only, ",")
-	for _, m := range b.measurements() {
-		part, _, _ := strings.Cut(m.name, "-")
-		if only != "" && !slices.Contains(chosen, m.name) && !slices.Contains(chosen, part) {
-			continue
-		}
+	for _, m := range chosen {
 		fmt.Fprintf(b.out, "\n%s\n", m.name)
 		if err := m.run(ctx); err != nil {
 			return fmt.Errorf("%s: %w\n%s", m.name, err, b.server.Output())
