@@ -1,6 +1,7 @@
 package kalam_test
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -10,12 +11,17 @@ import (
 	"kalamlog.dev/kalam"
 )
 
-func startAndClose(t *testing.T, dir string) error {
+func startIn(t *testing.T, dir string) (*kalam.Server, error) {
 	t.Helper()
-	server, err := kalam.Start(t.Context(), kalam.Options{
+	return kalam.Start(t.Context(), kalam.Options{
 		Logger:   slog.New(slog.DiscardHandler),
 		Settings: map[string]string{"server.data": dir, "server.http": "127.0.0.1:0", "server.kafka": ""},
 	})
+}
+
+func startAndClose(t *testing.T, dir string) error {
+	t.Helper()
+	server, err := startIn(t, dir)
 	if err != nil {
 		return err
 	}
@@ -83,5 +89,61 @@ func TestNewNodeRefusesBackupsAndForeignDataFiles(t *testing.T) {
 		if _, err := os.Stat(file); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+func TestStartNamesWhatIsMissing(t *testing.T) {
+	t.Parallel()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, name := range []string{"node", "segments", "raft"} {
+		dir, aside := t.TempDir(), filepath.Join(t.TempDir(), name)
+		check(startAndClose(t, dir))
+		copies := []string{filepath.Join(dir, "segments.old"), filepath.Join(dir, "segments.replaced")}
+		for _, path := range copies {
+			check(os.CopyFS(path, os.DirFS(filepath.Join(dir, "segments"))))
+		}
+		lost := filepath.Join(dir, name)
+		check(os.Rename(lost, aside))
+		for range 2 {
+			if err := startAndClose(t, dir); err == nil || !strings.Contains(err.Error(), lost) {
+				t.Errorf("a start without %s returns %v", name, err)
+			}
+		}
+		for _, path := range copies {
+			if _, err := os.Stat(path); err != nil {
+				t.Errorf("a start without %s has moved or removed a copy: %v", name, err)
+			}
+		}
+		if _, err := os.Stat(lost); err == nil && name != "raft" {
+			t.Errorf("a refused start has created %s", name)
+		}
+
+		check(os.RemoveAll(lost))
+		check(os.Rename(aside, lost))
+		check(startAndClose(t, dir))
+		if _, err := os.Stat(copies[1]); err == nil {
+			t.Error("segments.replaced remains after a successful start")
+		}
+	}
+}
+
+func TestStartFailsWithEmptiedSegments(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	segments := filepath.Join(dir, "segments")
+	if err := errors.Join(startAndClose(t, dir), os.RemoveAll(segments), os.Mkdir(segments, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	server, err := startIn(t, dir)
+	if err == nil {
+		t.Fatalf("the server started, and stopped with %v", server.Close())
+	}
+	if !strings.Contains(err.Error(), segments) {
+		t.Errorf("the error does not name %s: %v", segments, err)
 	}
 }

@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 
-	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/durable"
@@ -34,22 +32,4 @@ func MakeDataDir(dir string) error {
 		_ = os.Chmod(dir, 0o700) // the server warns about a directory that remains open
 	}
 	return nil
-}
-
-// refuseBareSegments refuses segments that have lost both their progress file and their Raft log.
-// The node would take itself for a new one, and would remove or overwrite them.
-func (g *group) refuseBareSegments() error {
-	o := &g.log.options
-	if _, err := o.FS.Stat(o.FS.PathJoin(g.dir, progressFileName)); !oserror.IsNotExist(err) {
-		return nil // openProgress reports any other error
-	}
-	if raft, _ := os.ReadDir(filepath.Join(o.Dir, raftDir)); len(raft) > 0 {
-		return nil
-	}
-	partitions, err := g.store.listPartitions()
-	if err != nil || len(partitions) == 0 {
-		return err
-	}
-	return fmt.Errorf("%s has segments, but the file floor and the Raft log are missing: if this node "+
-		"has peers, replace it with \"kalam cluster replace\", else restore a backup", g.dir)
 }

@@ -109,13 +109,8 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 	if err := makeGroupDir(o.FS, o.Dir, id); err != nil {
 		return fmt.Errorf("make folder of group %d: %w", id, err)
 	}
-	segments := o.FS.PathJoin(g.dir, segmentsDir)
-	err := prepareSegments(o.FS, segments)
+	err := g.openSegmentsDir()
 	if err != nil {
-		return err
-	}
-	g.store = newStore(o.FS, segments, o.SegmentBytes, o.fileLimits(), fold)
-	if err := g.refuseBareSegments(); err != nil {
 		return err
 	}
 	if g.progress, err = openProgress(o.FS, o.FS.PathJoin(g.dir, progressFileName)); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/log/internal/fileio"
+	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // The named integers of a cluster.
@@ -133,10 +134,13 @@ func ReadIdentity(dir string) (Identity, error) {
 }
 
 // firstRelease returns the identity of a directory that the first release made: a node 1 without
-// peers.
+// peers. It refuses a directory of a later release that has lost its identity file.
 func firstRelease(dir string) (Identity, error) {
 	if _, err := os.Stat(filepath.Join(dir, progressFileName)); err != nil {
 		return Identity{}, err
+	}
+	if target := raftstore.LastAddress(filepath.Join(dir, raftDir)); target != "" && target != soloTarget {
+		return Identity{}, fmt.Errorf("the file %s is missing: %s", filepath.Join(dir, IdentityFile), lostFileAdvice)
 	}
 	return Identity{Node: 1, Replica: 1, Target: soloTarget, Voter: true, Members: map[ReplicaID]string{1: soloTarget}}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 
 	"github.com/cockroachdb/errors/oserror"
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
 	"github.com/lni/dragonboat/v4/statemachine"
 
@@ -124,10 +123,6 @@ const (
 	installSuffix = ".taking" // a file: the mark of a snapshot being installed
 )
 
-// formerOldSuffix is the oldSuffix of earlier releases. Operators give their own copies this name
-// too, so such a folder is never removed.
-const formerOldSuffix = ".old"
-
 // installText is what the mark holds.
 const installText = "kalam taking 1\n"
 
@@ -210,43 +205,6 @@ func (s *store) exchange(fresh string) error {
 		return fmt.Errorf("exchange segments: %w", err)
 	}
 	return s.fs.RemoveAll(old)
-}
-
-// prepareSegments makes the folder of segments, and puts right what an exchange left unfinished.
-func prepareSegments(fs vfs.FS, dir string) error {
-	if err := finishExchange(fs, dir); err != nil {
-		return fmt.Errorf("finish exchange of segments: %w", err)
-	}
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("make segment folder: %w", err)
-	}
-	if err := durable.SyncDir(fs, fs.PathDir(dir)); err != nil {
-		return fmt.Errorf("sync data directory: %w", err)
-	}
-	return nil
-}
-
-// finishExchange puts back what an exchange had moved away when the node stopped, and removes what
-// it left over.
-func finishExchange(fs vfs.FS, dir string) error {
-	_, err := fs.Stat(dir)
-	if oserror.IsNotExist(err) {
-		for _, old := range []string{dir + oldSuffix, dir + formerOldSuffix} {
-			if _, err := fs.Stat(old); err == nil {
-				return fs.Rename(old, dir)
-			}
-		}
-		return nil // nothing was moved: the directory is new
-	}
-	if err != nil {
-		return err
-	}
-	for _, left := range []string{dir + oldSuffix, dir + restoreSuffix} {
-		if err := removeAll(fs, left); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // reopen reads the bounds of the new segments and lets readers in.

@@ -51,6 +51,12 @@ func IsRestoredName(name string) bool {
 	return false
 }
 
+// MayHoldSegments reports whether a directory with this name, at the top of a data directory, can
+// hold segments although a restore does not create it.
+func MayHoldSegments(name string) bool {
+	return name == segmentsDir+formerOldSuffix || strings.HasPrefix(name, segmentsDir+incomingSuffix)
+}
+
 // IsTransferName reports whether name is reserved, at the top of a data directory, for the files
 // and directories that the log uses while it receives or installs a replica.
 func IsTransferName(name string) bool { return strings.HasPrefix(name, segmentsDir+".") }

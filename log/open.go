@@ -44,6 +44,11 @@ func (l *Log) open(ctx context.Context) error {
 		return err
 	}
 	for _, g := range l.groups {
+		if err := g.replica.removeReplaced(); err != nil {
+			return err
+		}
+	}
+	for _, g := range l.groups {
 		g.sender = g.newProposer()
 		g.sender.start(l.host.GetNoOPSession(uint64(g.id)))
 	}

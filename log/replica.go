@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -119,7 +120,7 @@ func (r *replica) compare(c Checkpoint) error {
 	}
 	if !installing {
 		return fmt.Errorf("the state is at index %d although index %d was durable: the state directory "+
-			"went back in time; if this node has peers, replace it with \"kalam cluster replace\", else restore a backup", c.Index, least)
+			"went back in time; %s", c.Index, least, lostFileAdvice)
 	}
 	r.required.Store(uint64(least))
 	return nil
@@ -227,10 +228,8 @@ func (r *replica) applyEntry(step Step, index Index, e spooled, c *Checkpoint) (
 	var results []byte
 	for i, batch := range r.entry.batches {
 		result, err := step.Apply(c.meta(r.group, i), batch, r.appender)
-		if err == nil {
-			err = r.appender.err
-		}
-		if err != nil {
+		// A failed append returns offset 0, which makes the Fold fail with a less useful error.
+		if err := cmp.Or(r.appender.err, err); err != nil {
 			return nil, fmt.Errorf("batch %d: %w", i, err)
 		}
 		results = appendBytes(results, result)

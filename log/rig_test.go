@@ -35,7 +35,11 @@ func openRig(fs vfs.FS) (*rig, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := prepareSegments(fs, fs.PathJoin(rigDir, "segments")); err != nil {
+	segments := fs.PathJoin(rigDir, "segments")
+	if err := undoExchange(fs, segments); err != nil {
+		return nil, err
+	}
+	if err := makeSegmentsDir(fs, segments); err != nil {
 		return nil, err
 	}
 	if err := durable.SyncDir(fs, ""); err != nil {
@@ -45,12 +49,12 @@ func openRig(fs vfs.FS) (*rig, error) {
 		return nil, err
 	}
 	r.fold = newMapFold(fs, fs.PathJoin(rigDir, "state.json"))
-	r.store = newStore(fs, fs.PathJoin(rigDir, "segments"), 700, fileLimits{kept: 3, most: 100}, r.fold)
+	r.store = newStore(fs, segments, 700, fileLimits{kept: 3, most: 100}, r.fold)
 	r.replica, err = openReplica(firstGroup, r.store, r.fold, r.progress, newFailure(func(err error) { r.failed = err }), m, clock.System{})
 	if err != nil {
 		return nil, errors.Join(err, r.progress.close())
 	}
-	return r, nil
+	return r, r.replica.removeReplaced()
 }
 
 func (r *rig) close() {

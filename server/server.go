@@ -140,10 +140,14 @@ func (s *Server) open(ctx context.Context) (err error) {
 		return err
 	}
 	defer s.answerWhileStarting()()
-	return inOrder(ctx,
+	err = inOrder(ctx,
 		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openEngine, s.openFlusher, s.openSubscriptions,
 		s.openBackups, s.openAuth, s.openSchemas, s.openHTTP, s.openKafka,
 	)
+	if err != nil {
+		return err
+	}
+	return s.logFailure() // the first writes may have found damaged files
 }
 
 // inOrder runs the steps in order and stops at the first error.
@@ -186,14 +190,23 @@ func (s *Server) failure(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case <-s.core.log.Failed():
-		if errors.Is(s.core.log.Err(), log.ErrRemoved) {
-			return errRemoved
-		}
-		return fmt.Errorf("the log failed, nothing more can be stored: %w", s.core.log.Err())
+		return s.logFailure()
 	case <-s.cluster.Removed():
 		return errRemoved
 	case err := <-s.failed:
 		return fmt.Errorf("a listener failed: %w", err)
+	}
+}
+
+// logFailure returns the fatal error of the log, or nil if it has none.
+func (s *Server) logFailure() error {
+	switch err := s.core.log.Err(); {
+	case err == nil:
+		return nil
+	case errors.Is(err, log.ErrRemoved):
+		return errRemoved
+	default:
+		return fmt.Errorf("the log failed, nothing more can be stored: %w", err)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -34,7 +33,7 @@ func CheckNewNode(dir string) error {
 		return fmt.Errorf("read data directory: %w", err)
 	}
 	for _, e := range entries {
-		if !isRestored(e.Name()) && !strings.HasPrefix(e.Name(), "segments.incoming") && e.Name() != "segments.old" {
+		if !isRestored(e.Name()) && !log.MayHoldSegments(e.Name()) {
 			continue
 		}
 		folder := filepath.Join(dir, e.Name())

@@ -25,6 +25,13 @@ const (
 	flagFile = "dragonboat.ds"
 )
 
+// LastAddress returns the Raft address with which dir was last opened, or "" if it is not known.
+func LastAddress(dir string) string {
+	noted, _ := os.ReadFile(filepath.Join(dir, hostFile))
+	_, address, _ := strings.Cut(string(noted), "\n")
+	return strings.TrimSpace(address)
+}
+
 // adoptHost prepares dir to be opened on this host with the given address. Every step can be
 // repeated after a crash.
 func adoptHost(dir, address string) error {
