@@ -34,50 +34,50 @@ type Config struct {
 
 // Server says where a node keeps its data, where it listens, and who may connect.
 type Server struct {
-	Data            string        `koanf:"data" doc:"The data directory. It is made if it does not exist."`
-	HTTP            string        `koanf:"http" doc:"Where HTTP clients connect: host:port. Port 0 is any free one."`
-	Kafka           string        `koanf:"kafka" doc:"Where Kafka clients connect: host:port. Empty: no Kafka listener."`
-	Advertise       string        `koanf:"advertise" doc:"Host name or IP address at which other nodes and Kafka clients reach this server, if it is not where it listens: for containers. Empty: the host of this node in cluster.peers, or the address that a client has connected to."`
-	Insecure        bool          `koanf:"insecure" doc:"Let everybody who reaches the server do everything, from other machines too, as long as root has no password. Nodes need no TLS between them then."`
-	CORSOrigins     []string      `koanf:"cors_origins" doc:"Sites whose pages may use the server from a browser, such as \"https://app.example\". Its own page always may."`
-	TrustedProxies  []string      `koanf:"trusted_proxies" doc:"Addresses and networks of the proxies whose headers Forwarded and X-Forwarded-* say who the client is, such as \"10.0.0.0/8\"."`
-	ProxyHeaders    string        `koanf:"proxy_headers" doc:"The headers that these proxies set: \"x-forwarded\" or \"forwarded\". The other kind is ignored. Empty: either kind, and of a request with both only what they agree on."`
-	Pprof           string        `koanf:"pprof" doc:"Where Go's profiler listens: host:port, on loopback only. Empty: no profiler."`
-	ShutdownTimeout time.Duration `koanf:"shutdown_timeout" doc:"How long requests may take to end after SIGTERM."`
-	MaxClockJump    time.Duration `koanf:"max_clock_jump" doc:"How far the clock of a single node may jump ahead. The node ignores a larger jump, and refuses to start this long after its last run. 0: no limit. The nodes of a cluster compare their clocks instead."`
-	ConfirmDate     string        `koanf:"confirm_date" doc:"Today's date, as YYYY-MM-DD, to confirm that the clock is right. The node then starts despite max_clock_jump, and takes the log's time back if that is in the future. On other days it has no effect."`
+	Data            string        `koanf:"data" doc:"Path of the data directory. It is created if it does not exist."`
+	HTTP            string        `koanf:"http" doc:"Address of the HTTP listener, as host:port. Port 0 selects any free port."`
+	Kafka           string        `koanf:"kafka" doc:"Address of the Kafka listener, as host:port. Empty: the Kafka listener is disabled."`
+	Advertise       string        `koanf:"advertise" doc:"Host name or IP address that other nodes and Kafka clients use to reach this server. Set it if it differs from the listen address, as in a container. Empty: this node's host in cluster.peers, or the address to which the client connected."`
+	Insecure        bool          `koanf:"insecure" doc:"Whether all clients, including remote ones, have full access while root has no password. This setting also allows nodes to communicate without TLS."`
+	CORSOrigins     []string      `koanf:"cors_origins" doc:"Origins whose pages may access the server from a browser, such as \"https://app.example\". The server's own page is always allowed."`
+	TrustedProxies  []string      `koanf:"trusted_proxies" doc:"Addresses and networks of the proxies whose Forwarded and X-Forwarded-* headers are trusted to identify the client, such as \"10.0.0.0/8\"."`
+	ProxyHeaders    string        `koanf:"proxy_headers" doc:"Kind of header that the trusted proxies set: \"x-forwarded\" or \"forwarded\". The other kind is ignored. Empty: either kind is accepted, and if a request has both, only the values on which they agree are used."`
+	Pprof           string        `koanf:"pprof" doc:"Address of the Go profiler, as host:port. It must be a loopback address. Empty: the profiler is disabled."`
+	ShutdownTimeout time.Duration `koanf:"shutdown_timeout" doc:"Maximum time that running requests have to finish after SIGTERM."`
+	MaxClockJump    time.Duration `koanf:"max_clock_jump" doc:"Maximum forward jump of the clock on a single node. The node ignores a larger jump, and refuses to start if more time than this has passed since its last run. The nodes of a cluster compare their clocks instead. 0: no limit."`
+	ConfirmDate     string        `koanf:"confirm_date" doc:"Today's date, as YYYY-MM-DD, to confirm that the clock is correct. The node then starts regardless of max_clock_jump, and resets the log's time if it is in the future. The setting has no effect on any other day."`
 }
 
 // TLS names the files with a node's certificates and keys. They are PEM files, and are read again
 // when they change.
 type TLS struct {
-	Cert     string `koanf:"cert" doc:"Certificate of the HTTP and Kafka listeners, with those between it and its authority: a PEM file. It is read again when it changes, as are all files of this section. Empty: no TLS."`
-	Key      string `koanf:"key" doc:"The private key of cert, a PEM file."`
-	PeerCert string `koanf:"peer_cert" doc:"Certificate by which the other nodes of the cluster know this one. Empty: no TLS between nodes."`
-	PeerKey  string `koanf:"peer_key" doc:"The private key of peer_cert."`
-	PeerCA   string `koanf:"peer_ca" doc:"The authorities that sign the certificates of nodes. Whoever has one of theirs is a node, so they should sign nothing else."`
+	Cert     string `koanf:"cert" doc:"PEM file with the certificate of the HTTP and Kafka listeners and any intermediate certificates. All files in this section are reloaded when they change. Empty: TLS is disabled."`
+	Key      string `koanf:"key" doc:"PEM file with the private key for cert."`
+	PeerCert string `koanf:"peer_cert" doc:"PEM file with the certificate that identifies this node to the other nodes of the cluster. Empty: TLS between nodes is disabled."`
+	PeerKey  string `koanf:"peer_key" doc:"PEM file with the private key for peer_cert."`
+	PeerCA   string `koanf:"peer_ca" doc:"PEM file with the certificate authorities that sign node certificates. Anyone who holds a certificate from one of them is trusted as a node, so they should sign nothing else."`
 }
 
 // Auth says how the first user signs in. Issuers has the sections [auth.NAME].
 type Auth struct {
-	RootPassword     string `koanf:"root_password" secret:"true" doc:"Password of the administrator root, which it has from this start on. With one everybody signs in, on loopback too."`
-	RootPasswordFile string `koanf:"root_password_file" doc:"A file with that password, such as a secret of a container."`
+	RootPassword     string `koanf:"root_password" secret:"true" doc:"Password of the administrator root. It takes effect at startup. Once root has a password, all clients must authenticate, even on loopback."`
+	RootPasswordFile string `koanf:"root_password_file" doc:"File that contains the root password, such as a container secret."`
 }
 
 // Cluster says which node of a cluster this is, who its peers are, and how many Raft groups there
 // are.
 type Cluster struct {
-	NodeID int      `koanf:"node_id" doc:"The number of this node in its cluster."`
-	Raft   string   `koanf:"raft" doc:"Where the other nodes connect: host:port. Empty: this node's address in peers. Without one the node is alone."`
-	Peers  []string `koanf:"peers" doc:"All nodes of the cluster, this one included, as \"1=host:port\". A node that joins later lists those that exist."`
-	Join   bool     `koanf:"join" doc:"Whether a node that is not in the cluster yet adds itself. Otherwise it waits for \"kalam cluster add\"."`
-	Groups int      `koanf:"groups" doc:"Number of Raft groups. The tables are spread over them, and each has a leader of its own. Fixed when the cluster is made."`
+	NodeID int      `koanf:"node_id" doc:"Number that identifies this node in its cluster."`
+	Raft   string   `koanf:"raft" doc:"Address of the listener for other nodes, as host:port. Empty: this node's address in peers. If there is no such address, the node runs as a single node."`
+	Peers  []string `koanf:"peers" doc:"All nodes of the cluster, including this one, each as \"1=host:port\". A node that joins later lists the existing nodes."`
+	Join   bool     `koanf:"join" doc:"Whether a node that is not yet a member adds itself to the cluster. Otherwise it waits for \"kalam cluster add\"."`
+	Groups int      `koanf:"groups" doc:"Number of Raft groups. Tables are distributed across the groups, and each group has its own leader. The number is fixed when the cluster is created."`
 
-	AutoInit    bool   `koanf:"auto_init" doc:"Whether empty nodes found a cluster by themselves if they see no sign of an existing one. Otherwise they wait for \"kalam cluster init\"."`
+	AutoInit    bool   `koanf:"auto_init" doc:"Whether empty nodes bootstrap a cluster automatically if they detect no existing cluster. Otherwise they wait for \"kalam cluster init\"."`
 	ReadReplica bool   `koanf:"read_replica" doc:"Whether an empty node joins as a read replica, which does not vote."`
-	Rack        string `koanf:"rack" doc:"Kafka consumers whose client.rack is this name fetch from this node instead of the leader."`
+	Rack        string `koanf:"rack" doc:"Rack name of this node. Kafka consumers with a matching client.rack fetch from this node instead of the leader."`
 
-	MaxFeatureVersion int `koanf:"max_feature_version" doc:"The highest feature version that this node announces. The cluster's version stays at or below it, so that nodes can return to an earlier release. 0: the highest of this release."`
+	MaxFeatureVersion int `koanf:"max_feature_version" doc:"Highest feature version that this node announces. The cluster's version does not rise above it, so nodes can be downgraded to an earlier release. 0: the highest version that this release supports."`
 }
 
 // Members returns the addresses of the nodes in Peers, by node number. It leaves out entries for
@@ -94,76 +94,76 @@ func (c Cluster) Members() map[int]string {
 
 // SessionCache limits the tables that a session keeps ready for its queries.
 type SessionCache struct {
-	MaxRegistrationsPerSession int `koanf:"max_registrations_per_session" doc:"Number of tables that a session keeps ready for its queries."`
-	TTLSeconds                 int `koanf:"ttl_seconds" doc:"How many seconds a session keeps a table ready that it does not use."`
+	MaxRegistrationsPerSession int `koanf:"max_registrations_per_session" doc:"Maximum number of resolved tables that a session caches for its queries."`
+	TTLSeconds                 int `koanf:"ttl_seconds" doc:"Number of seconds after which an unused table is evicted from a session's cache."`
 }
 
 // Kafka has the settings of the Kafka broker.
 type Kafka struct {
-	AutoCreateTopics  bool `koanf:"auto_create_topics" doc:"Create a topic when a Kafka client asks for one that does not exist, like auto.create.topics.enable."`
-	DefaultPartitions int  `koanf:"default_partitions" doc:"Partitions of a topic that is created automatically or without a number, like num.partitions."`
+	AutoCreateTopics  bool `koanf:"auto_create_topics" doc:"Whether a topic is created when a Kafka client requests one that does not exist. Corresponds to auto.create.topics.enable."`
+	DefaultPartitions int  `koanf:"default_partitions" doc:"Number of partitions for a topic that is created automatically or without a partition count. Corresponds to num.partitions."`
 
-	MaxTransactionTimeout time.Duration `koanf:"max_transaction_timeout" doc:"Longest transaction.timeout.ms that a producer may ask for, like transaction.max.timeout.ms. At most 12h."`
+	MaxTransactionTimeout time.Duration `koanf:"max_transaction_timeout" doc:"Maximum transaction.timeout.ms that a producer may request, up to 12h. Corresponds to transaction.max.timeout.ms."`
 }
 
 // QueryCache limits the cache of query plans.
 type QueryCache struct {
-	MaxPlans int `koanf:"max_plans" doc:"Number of query plans that are kept."`
+	MaxPlans int `koanf:"max_plans" doc:"Maximum number of cached query plans."`
 }
 
 // Sharding says how the rows of a table are divided into Parquet files, unless the table has
 // options of its own for that.
 type Sharding struct {
-	DefaultStrategy string `koanf:"default_strategy" doc:"How rows are divided into Parquet files, unless their table says otherwise: alphabetic, numeric, hash, or a strategy of the program that the server runs in."`
-	HashShards      int    `koanf:"hash_shards" doc:"Number of shards of the strategy hash."`
+	DefaultStrategy string `koanf:"default_strategy" doc:"Strategy that divides rows among Parquet files, unless the table specifies one: alphabetic, numeric, hash, or a strategy registered by the program that embeds the server."`
+	HashShards      int    `koanf:"hash_shards" doc:"Number of shards for the hash strategy."`
 }
 
 // Flush says when a table's changes are written to Parquet automatically: as soon as they reach one
 // of these limits.
 type Flush struct {
-	Rows     limit.Count    `koanf:"rows" doc:"A table is written to Parquet as soon as this many of its changes wait. 0: never."`
-	Interval limit.Duration `koanf:"interval" doc:"Or as soon as the oldest of them has waited this long. 0: never."`
-	Bytes    limit.Bytes    `koanf:"bytes" doc:"Or as soon as they take about this much space. 0: never."`
+	Rows     limit.Count    `koanf:"rows" doc:"A table is flushed to Parquet when this many changes are pending. 0: this trigger is disabled."`
+	Interval limit.Duration `koanf:"interval" doc:"A table is also flushed when its oldest pending change reaches this age. 0: this trigger is disabled."`
+	Bytes    limit.Bytes    `koanf:"bytes" doc:"A table is also flushed when its pending changes reach approximately this size. 0: this trigger is disabled."`
 }
 
 // Audit says what stays in system.audit_log.
 type Audit struct {
-	Age  limit.Duration `koanf:"age" doc:"How long system.audit_log says who has changed what, and who could not sign in. 0: for ever."`
-	Rows limit.Count    `koanf:"rows" doc:"Number of changes that it keeps at most, and as many refusals. 0: no limit."`
+	Age  limit.Duration `koanf:"age" doc:"How long system.audit_log retains its records of changes and failed sign-ins. 0: no limit."`
+	Rows limit.Count    `koanf:"rows" doc:"Maximum number of changes that system.audit_log retains. The same limit applies separately to rejected attempts. 0: no limit."`
 }
 
 // Limits bounds the memory, disk space, threads and time that one request, and all requests
 // together, may use.
 type Limits struct {
-	Body               size.Bytes    `koanf:"body" doc:"Largest request with statements."`
-	RowsBody           size.Bytes    `koanf:"rows_body" doc:"Largest request with rows. The server writes them while they come. 0: no limit."`
-	Result             size.Bytes    `koanf:"result" doc:"Largest result as one JSON document, which the client holds in memory. 0: no limit."`
-	Row                size.Bytes    `koanf:"row" doc:"Largest row in a request, at most 8MiB."`
-	InFlight           int           `koanf:"in_flight" doc:"Number of statements and writes that run at the same time. More of them wait."`
-	ClientTimeout      time.Duration `koanf:"client_timeout" doc:"How long a client may neither send nor take a byte before it is disconnected."`
-	Connections        int           `koanf:"connections" doc:"Number of HTTP connections at the same time, live queries included. 0: as many as the limit of open files allows."`
-	UserRequests       int           `koanf:"user_requests" doc:"Requests a second of each user who has signed in, unless the user's role has a limit of its own. 0: no limit."`
-	UserConnections    int           `koanf:"user_connections" doc:"WebSockets, event streams and Kafka connections of each user at the same time, likewise."`
-	UserLiveQueries    int           `koanf:"user_live_queries" doc:"Live queries of each user at the same time, likewise."`
-	AddressRequests    int           `koanf:"address_requests" doc:"Requests a second from each address without signing in. 0: no limit."`
-	AddressConnections int           `koanf:"address_connections" doc:"WebSockets, event streams and Kafka connections at the same time from each address without signing in. 0: no limit."`
-	AddressLiveQueries int           `koanf:"address_live_queries" doc:"Live queries at the same time from each address without signing in. 0: no limit."`
-	TotalRequests      int           `koanf:"address_total_requests" doc:"Requests a second from each address, of all who have signed in there and who have not. 0: no limit."`
-	TotalConnections   int           `koanf:"address_total_connections" doc:"WebSockets, event streams and Kafka connections at the same time from each address, likewise."`
-	Statement          time.Duration `koanf:"statement" doc:"How long the statements of one request may take. A request may ask for less. 0: no limit."`
-	ExpressionSteps    int           `koanf:"expression_steps" doc:"Steps, each about a nanosecond, that the expressions of one write may take beyond an allowance for each row. 32 times as many bound the whole write."`
-	Memory             size.Bytes    `koanf:"memory" doc:"Memory that the server should stay within. Below 4GiB it lowers the defaults of query_memory, subscribers, storage.cache and storage.undo_bytes. 0: the limit of the container, or the memory of the machine."`
-	QueryMemory        size.Bytes    `koanf:"query_memory" doc:"Memory of DuckDB for all queries together."`
-	QuerySpill         size.Bytes    `koanf:"query_spill" doc:"Disk space for what does not fit into query_memory. 0: no limit but min_free."`
-	QueryThreads       int           `koanf:"query_threads" doc:"Threads of DuckDB. 0: one per core."`
-	MemoryPerQuery     size.Bytes    `koanf:"memory_per_query" doc:"Memory of each query, which then runs in a DuckDB of its own. 0: what the others leave of query_memory."`
-	ThreadsPerQuery    int           `koanf:"threads_per_query" doc:"Threads of each query, which then runs in a DuckDB of its own. 0: those of query_threads that are idle."`
-	Subscriber         size.Bytes    `koanf:"subscriber" doc:"Memory for events that wait for one live query. One that is further behind reads them from disk."`
-	Subscribers        size.Bytes    `koanf:"subscribers" doc:"Memory for events that wait for all live queries together. When it is full, the slowest read from disk."`
-	LiveResult         size.Bytes    `koanf:"live_result" doc:"Memory of a live query with aggregates or ORDER BY. One that needs more is ended."`
-	MinFree            size.Bytes    `koanf:"min_free" doc:"Free disk space below which writes are refused. At least 96MiB: the Raft log grows by files of 65 MiB."`
-	IdempotencyMax     int           `koanf:"idempotency_max" doc:"Number of idempotency keys that are remembered."`
-	IdempotencyAge     time.Duration `koanf:"idempotency_age" doc:"How long idempotency keys are remembered."`
+	Body               size.Bytes    `koanf:"body" doc:"Maximum size of a request that contains statements."`
+	RowsBody           size.Bytes    `koanf:"rows_body" doc:"Maximum size of a request that contains rows. The server writes the rows as they arrive. 0: no limit."`
+	Result             size.Bytes    `koanf:"result" doc:"Maximum size of a result that is sent as a single JSON document, which the client holds in memory. 0: no limit."`
+	Row                size.Bytes    `koanf:"row" doc:"Maximum size of a row in a request, up to 8MiB."`
+	InFlight           int           `koanf:"in_flight" doc:"Maximum number of concurrent statements and writes. Additional ones wait."`
+	ClientTimeout      time.Duration `koanf:"client_timeout" doc:"Time after which a client that neither sends nor reads data is disconnected."`
+	Connections        int           `koanf:"connections" doc:"Maximum number of concurrent HTTP connections, including live queries. 0: as many as the open file limit allows."`
+	UserRequests       int           `koanf:"user_requests" doc:"Maximum requests per second for each authenticated user, unless the user's role has its own limit. 0: no limit."`
+	UserConnections    int           `koanf:"user_connections" doc:"Maximum number of concurrent WebSockets, event streams and Kafka connections for each authenticated user, unless the user's role has its own limit. 0: no limit."`
+	UserLiveQueries    int           `koanf:"user_live_queries" doc:"Maximum number of concurrent live queries for each authenticated user, unless the user's role has its own limit. 0: no limit."`
+	AddressRequests    int           `koanf:"address_requests" doc:"Maximum unauthenticated requests per second from each address. 0: no limit."`
+	AddressConnections int           `koanf:"address_connections" doc:"Maximum number of concurrent unauthenticated WebSockets, event streams and Kafka connections from each address. 0: no limit."`
+	AddressLiveQueries int           `koanf:"address_live_queries" doc:"Maximum number of concurrent unauthenticated live queries from each address. 0: no limit."`
+	TotalRequests      int           `koanf:"address_total_requests" doc:"Maximum requests per second from each address, whether authenticated or not. 0: no limit."`
+	TotalConnections   int           `koanf:"address_total_connections" doc:"Maximum number of concurrent WebSockets, event streams and Kafka connections from each address, whether authenticated or not. 0: no limit."`
+	Statement          time.Duration `koanf:"statement" doc:"Maximum total time for the statements of one request. A request can specify a lower limit. 0: no limit."`
+	ExpressionSteps    int           `koanf:"expression_steps" doc:"Number of evaluation steps that the expressions of one write may use in addition to a per-row allowance. A step takes about a nanosecond. The total for a write is limited to 32 times this value."`
+	Memory             size.Bytes    `koanf:"memory" doc:"Target for the server's total memory use. A value below 4GiB lowers the defaults of query_memory, subscribers, storage.cache and storage.undo_bytes. 0: the container's memory limit, or the machine's memory."`
+	QueryMemory        size.Bytes    `koanf:"query_memory" doc:"Maximum DuckDB memory for all queries combined."`
+	QuerySpill         size.Bytes    `koanf:"query_spill" doc:"Maximum disk space for query data that does not fit in query_memory. 0: limited only by min_free."`
+	QueryThreads       int           `koanf:"query_threads" doc:"Number of DuckDB threads. 0: one per core."`
+	MemoryPerQuery     size.Bytes    `koanf:"memory_per_query" doc:"Maximum memory for each query. If this is set, each query runs in a dedicated DuckDB instance. 0: the part of query_memory that other queries are not using."`
+	ThreadsPerQuery    int           `koanf:"threads_per_query" doc:"Number of threads for each query. If this is set, each query runs in a dedicated DuckDB instance. 0: the idle threads of query_threads."`
+	Subscriber         size.Bytes    `koanf:"subscriber" doc:"Maximum memory for the pending events of one live query. A live query that lags further behind reads its events from disk."`
+	Subscribers        size.Bytes    `koanf:"subscribers" doc:"Maximum memory for the pending events of all live queries combined. At this limit, the slowest live queries read their events from disk."`
+	LiveResult         size.Bytes    `koanf:"live_result" doc:"Maximum memory for a live query with aggregates or ORDER BY. A query that needs more is terminated."`
+	MinFree            size.Bytes    `koanf:"min_free" doc:"Free disk space below which writes are rejected. The minimum is 96MiB, because the Raft log grows in files of 65 MiB."`
+	IdempotencyMax     int           `koanf:"idempotency_max" doc:"Maximum number of idempotency keys that are retained."`
+	IdempotencyAge     time.Duration `koanf:"idempotency_age" doc:"How long idempotency keys are retained."`
 }
 
 // These are the values of Storage.Backend.
@@ -179,14 +179,14 @@ func Backends() []string { return []string{BackendPebble, BackendBbolt, BackendR
 
 // Storage says how the current rows and the log are stored.
 type Storage struct {
-	Backend           string     `koanf:"backend" doc:"What stores the current rows: pebble, bbolt or redis. A data directory keeps the backend that it was made with."`
+	Backend           string     `koanf:"backend" doc:"Storage backend for the current rows: pebble, bbolt or redis. A data directory keeps the backend with which it was created."`
 	Redis             string     `koanf:"redis" doc:"Address of the Redis server: redis://[user:password@]host:port/db, rediss://... for TLS, or unix:///path."`
-	RedisPrefix       string     `koanf:"redis_prefix" doc:"How keys in Redis begin. Then come a slash and the number of the replica, which is the node_id until the node is replaced."`
-	Cache             size.Bytes `koanf:"cache" doc:"Memory for current rows that were read from disk. Only for the backend pebble."`
-	UndoBytes         size.Bytes `koanf:"undo_bytes" doc:"Memory for replaced rows that long reads still need. When it is full, the oldest read fails. Only for the backends bbolt and redis."`
-	SegmentBytes      size.Bytes `koanf:"segment_bytes" doc:"Size at which a file of the log is closed and the next one begins."`
-	BudgetFrom        []string   `koanf:"budget_from" doc:"For a log with a write of an earlier release that the server cannot get past: the entries, as \"group:index\", from which on such writes are refused if they exceed the default budget. The server logs what to set."`
-	DefaultPartitions int        `koanf:"default_partitions" doc:"Partitions of a table that is made without WITH (partitions = n)."`
+	RedisPrefix       string     `koanf:"redis_prefix" doc:"Prefix of the keys in Redis. It is followed by a slash and the replica number, which equals node_id until the node is replaced."`
+	Cache             size.Bytes `koanf:"cache" doc:"Size of the cache for current rows that were read from disk. Applies only to the pebble backend."`
+	UndoBytes         size.Bytes `koanf:"undo_bytes" doc:"Maximum memory for replaced rows that long-running reads still need. At this limit, the oldest read fails. Applies only to the bbolt and redis backends."`
+	SegmentBytes      size.Bytes `koanf:"segment_bytes" doc:"Size at which a log segment file is closed and a new one is started."`
+	BudgetFrom        []string   `koanf:"budget_from" doc:"Log entries, each as \"group:index\", starting at which writes from earlier releases are rejected if they exceed the default expression budget. Set this if the server cannot replay such a write. The server logs the value to use."`
+	DefaultPartitions int        `koanf:"default_partitions" doc:"Number of partitions for a table that is created without WITH (partitions = n)."`
 }
 
 // BudgetEntries returns the indexes in BudgetFrom by Raft group, or an error if one is malformed.
@@ -206,8 +206,8 @@ func (s Storage) BudgetEntries() (map[uint32]uint64, error) {
 
 // Log says which messages the server writes to standard error, and in what format.
 type Log struct {
-	Level  string `koanf:"level" doc:"Least severe messages that are logged on standard error: debug, info, warn or error."`
-	Format string `koanf:"format" doc:"How they are written: text or json."`
+	Level  string `koanf:"level" doc:"Minimum severity of the messages that are logged to standard error: debug, info, warn or error."`
+	Format string `koanf:"format" doc:"Format of log messages: text or json."`
 }
 
 // Default returns the configuration of a server that is started without a configuration file,

@@ -16,21 +16,21 @@ import (
 // Issuer says whose tokens are accepted, and what they say of their bearers. It is the section
 // [auth.NAME]; there may be several.
 type Issuer struct {
-	Issuer            string        `koanf:"issuer" doc:"The claim iss of the issuer's tokens, exactly. Its keys are found at this URL (OpenID Connect Discovery) unless a key or jwks is set. Empty: tokens without the claim."`
-	Audience          []string      `koanf:"audience" doc:"What the tokens are for, their claim aud: one of these. Empty: tokens without the claim."`
-	AuthorizedParties []string      `koanf:"authorized_parties" doc:"Clients that may have asked for the tokens, their claim azp. Empty: any."`
-	Secret            string        `koanf:"secret" secret:"true" doc:"The secret of tokens that are signed with HS256, HS384 or HS512. At least 32 bytes."`
-	SecretFile        string        `koanf:"secret_file" doc:"A file with the secret."`
-	PublicKey         string        `koanf:"public_key" doc:"Public keys or certificates in PEM."`
-	PublicKeyFile     string        `koanf:"public_key_file" doc:"A file with them."`
-	JWKS              string        `koanf:"jwks" doc:"URL of the issuer's keys: a JWK Set, or a JSON object of certificates. It is read again every ten minutes, and when a token has a new key."`
-	Algorithms        []string      `koanf:"algorithms" doc:"Signatures that are accepted, such as RS256. Empty: all that the keys are for."`
-	UserClaim         string        `koanf:"user_claim" doc:"The claim that names the user, by the path that jwt() takes in SQL."`
-	UserPrefix        string        `koanf:"user_prefix" doc:"What is put before that name. Each issuer needs another one, since its users are others; issuers with the same jwks, secret or public_key may share one."`
-	RoleClaim         string        `koanf:"role_claim" doc:"The claim that names the user's roles, such as realm_access.roles. The user has all of them that exist here."`
-	Roles             []string      `koanf:"roles" doc:"The roles that the issuer's tokens may name. Empty: all except those with BYPASSRLS."`
-	Role              string        `koanf:"role" doc:"The role of users whose tokens name none."`
-	Skew              time.Duration `koanf:"skew" doc:"How far the clocks of the issuer and of this server may be apart."`
+	Issuer            string        `koanf:"issuer" doc:"Exact value of the iss claim in the issuer's tokens. Unless a key or jwks is set, the keys are discovered at this URL (OpenID Connect Discovery). Empty: matches tokens without an iss claim."`
+	Audience          []string      `koanf:"audience" doc:"Accepted audiences. A token's aud claim must name one of them. Empty: matches tokens without an aud claim."`
+	AuthorizedParties []string      `koanf:"authorized_parties" doc:"Accepted values of the azp claim, which names the client that requested the token. Empty: any client is accepted."`
+	Secret            string        `koanf:"secret" secret:"true" doc:"Shared secret for tokens that are signed with HS256, HS384 or HS512. It must be at least 32 bytes long."`
+	SecretFile        string        `koanf:"secret_file" doc:"File that contains the shared secret."`
+	PublicKey         string        `koanf:"public_key" doc:"Public keys or certificates in PEM format."`
+	PublicKeyFile     string        `koanf:"public_key_file" doc:"File that contains the public keys or certificates."`
+	JWKS              string        `koanf:"jwks" doc:"URL of the issuer's keys, which are either a JWK Set or a JSON object of certificates. The keys are reloaded every ten minutes, and when a token uses a new key."`
+	Algorithms        []string      `koanf:"algorithms" doc:"Accepted signature algorithms, such as RS256. Empty: all algorithms for which the keys are intended."`
+	UserClaim         string        `koanf:"user_claim" doc:"Claim that contains the user name, as a path in the syntax of the SQL function jwt()."`
+	UserPrefix        string        `koanf:"user_prefix" doc:"Prefix that is added to the user name. Each issuer needs a different prefix, because its users are distinct from those of other issuers. Issuers with the same jwks, secret or public_key may share a prefix."`
+	RoleClaim         string        `koanf:"role_claim" doc:"Claim that lists the user's roles, such as realm_access.roles. The user has every listed role that exists on this server."`
+	Roles             []string      `koanf:"roles" doc:"Roles that the issuer's tokens may name. Empty: all roles except those with BYPASSRLS."`
+	Role              string        `koanf:"role" doc:"Role of users whose tokens name no role."`
+	Skew              time.Duration `koanf:"skew" doc:"Maximum difference between the clocks of the issuer and this server."`
 }
 
 // DefaultIssuer returns an issuer of which nothing is set.

@@ -23,7 +23,7 @@ func Template() string {
 				b.WriteByte('\n')
 			}
 			if s == issuerSection+exampleIssuer {
-				b.WriteString("# An issuer of tokens, such as an identity provider. The section's name is yours.\n")
+				b.WriteString("# An issuer of tokens, such as an identity provider. You choose the name after the dot.\n")
 			}
 			section = s
 			fmt.Fprintf(&b, "[%s]\n", section)

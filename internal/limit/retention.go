@@ -9,8 +9,8 @@ import "cmp"
 // definition (json); flusher/retention.go enforces it, and query/define/options.go reads the option
 // of WITH that sets it for one table.
 type Retention struct {
-	Age   Duration `koanf:"age" json:"retention,omitempty" doc:"Age at which changes leave the log. They stay in Parquet. 0: never."`
-	Bytes Bytes    `koanf:"bytes" json:"retention_bytes,omitempty" doc:"Size of a table's log above which its oldest changes leave it as well. 0: no limit."`
+	Age   Duration `koanf:"age" json:"retention,omitempty" doc:"Age at which changes are removed from the log. They remain in Parquet. 0: no limit."`
+	Bytes Bytes    `koanf:"bytes" json:"retention_bytes,omitempty" doc:"Size of a table's log above which its oldest changes are removed, regardless of their age. 0: no limit."`
 }
 
 // Or returns r with the limits of next where r gives none.
