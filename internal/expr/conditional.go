@@ -6,27 +6,27 @@ import "kalamlog.dev/kalam/internal/problem"
 func conditionalFunctions() []function {
 	return []function{
 		{
-			call: "coalesce(value, ...)", about: "the first value that is not NULL", gives: "the type of all values", example: "coalesce(NULL, 2, 3)",
+			call: "coalesce(value, ...)", about: "the first value that is not NULL", gives: "the common type of the arguments", example: "coalesce(NULL, 2, 3)",
 			bind: atLeast(1, func(c *compiler, _ string, xs []operand) (operand, error) { return c.coalesce(xs) }),
 		},
 		{
-			call: "ifnull(value, other)", about: "the other value if the first is NULL", gives: "the type of both", example: "ifnull(NULL, 'a')",
+			call: "ifnull(value, other)", about: "`value` if it is not NULL, otherwise `other`", gives: "the common type of the arguments", example: "ifnull(NULL, 'a')",
 			bind: exactly(2, func(c *compiler, _ string, xs []operand) (operand, error) { return c.coalesce(xs) }),
 		},
 		{
-			call: "nullif(value, other)", about: "NULL if both are equal, else the first value", gives: "the type of the first", example: "nullif(1, 2)",
+			call: "nullif(value, other)", about: "NULL if the arguments are equal, otherwise `value`", gives: "the first argument's type", example: "nullif(1, 2)",
 			bind: exactly(2, func(c *compiler, _ string, xs []operand) (operand, error) { return c.nullif(xs[0], xs[1]) }),
 		},
 		{
-			call: "try(value)", about: "the value, or NULL if computing it fails, as `TRY_CAST` for a cast", gives: "the argument's type", example: "try(decode(encode('a')))",
+			call: "try(value)", about: "the value, or NULL if its evaluation fails, like `TRY_CAST` for a cast", gives: "the argument's type", example: "try(decode(encode('a')))",
 			bind: exactly(1, func(_ *compiler, _ string, xs []operand) (operand, error) { return orNull(xs[0]), nil }),
 		},
 		{
-			call: "greatest(value, ...)", about: "the greatest value; NULLs do not count", gives: "the type of all values", example: "greatest(1, 3, NULL)",
+			call: "greatest(value, ...)", about: "the largest value; NULLs are ignored", gives: "the common type of the arguments", example: "greatest(1, 3, NULL)",
 			bind: atLeast(1, func(c *compiler, _ string, xs []operand) (operand, error) { return c.extreme(xs, true) }),
 		},
 		{
-			call: "least(value, ...)", about: "the least value; NULLs do not count", gives: "the type of all values", example: "least('b', 'a')",
+			call: "least(value, ...)", about: "the smallest value; NULLs are ignored", gives: "the common type of the arguments", example: "least('b', 'a')",
 			bind: atLeast(1, func(c *compiler, _ string, xs []operand) (operand, error) { return c.extreme(xs, false) }),
 		},
 	}

@@ -47,7 +47,7 @@ func functionGroups() []group {
 		{"Dates and times", slices.Concat(timeFunctions(), timeMakeFunctions())},
 		{"Lists", listFunctions()},
 		{"JSON", jsonFunctions()},
-		{"NULL and choices", conditionalFunctions()},
+		{"Conditional expressions", conditionalFunctions()},
 		{"Time, ids and the user", volatileFunctions()},
 	}
 }

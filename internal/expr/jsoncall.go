@@ -5,28 +5,28 @@ import "kalamlog.dev/kalam/internal/problem"
 func jsonFunctions() []function {
 	return []function{
 		{
-			call: "json_extract(json, path)", about: "the value at a path or under a name, as `->`", example: `json_extract('{"a": {"b": 1}}', '$.a.b')`,
+			call: "json_extract(json, path)", about: "the value at a path or key; equivalent to `->`", example: `json_extract('{"a": {"b": 1}}', '$.a.b')`,
 			bind: exactly(2, func(c *compiler, _ string, xs []operand) (operand, error) { return c.jsonArrow("->", xs[0], xs[1]) }),
 		},
 		{
-			call: "json_extract_string(json, path)", aliases: "json_extract_path_text", about: "the same as text, as `->>`", example: `json_extract_string('{"a": "b"}', 'a')`,
+			call: "json_extract_string(json, path)", aliases: "json_extract_path_text", about: "the value at a path or key, as text; equivalent to `->>`", example: `json_extract_string('{"a": "b"}', 'a')`,
 			bind: exactly(2, func(c *compiler, _ string, xs []operand) (operand, error) { return c.jsonArrow("->>", xs[0], xs[1]) }),
 		},
 		{
-			call: "json_exists(json, path)", about: "whether there is a value at the path, be it `null`", example: `json_exists('{"a": null}', '$.a')`,
+			call: "json_exists(json, path)", about: "whether a value exists at the path, even if it is `null`", example: `json_exists('{"a": null}', '$.a')`,
 			bind: exactly(2, (*compiler).jsonExists),
 		},
 		{
-			call: "json_type(json)", about: "OBJECT, ARRAY, VARCHAR, BOOLEAN, NULL, UBIGINT, BIGINT or DOUBLE", example: `json_type('[1, 2]')`,
+			call: "json_type(json)", about: "the type of the value: OBJECT, ARRAY, VARCHAR, BOOLEAN, NULL, UBIGINT, BIGINT or DOUBLE", example: `json_type('[1, 2]')`,
 			bind: exactly(1, (*compiler).jsonType),
 		},
 		{
-			call: "json_array_length(json [, path])", about: "the number of elements; 0 of what is no array", example: `json_array_length('[1, 2]')`,
+			call: "json_array_length(json [, path])", about: "the number of elements, or 0 if the value is not an array", example: `json_array_length('[1, 2]')`,
 			bind: (*compiler).jsonParts,
 		},
-		{call: "json_keys(json)", about: "the names in an object", example: `json_keys('{"a": 1, "b": 2}')`, bind: exactly(1, (*compiler).jsonParts)},
+		{call: "json_keys(json)", about: "the keys of an object", example: `json_keys('{"a": 1, "b": 2}')`, bind: exactly(1, (*compiler).jsonParts)},
 		{
-			call: "json_valid(text)", about: "whether the text is JSON", example: `json_valid('{"a"}')`,
+			call: "json_valid(text)", about: "whether the text is valid JSON", example: `json_valid('{"a"}')`,
 			bind: strict(typeOf(Bool), func(v arguments) (Value, error) { return BoolOf(ValidJSON(v[0].str)), nil }, Text),
 		},
 	}

@@ -27,20 +27,20 @@ func listFunctions() []function {
 	return []function{
 		{call: "array_length(list)", about: "the number of elements", example: "array_length([1, 2, 3])", bind: (*compiler).listLength},
 		{
-			call: "list_contains(list, value)", aliases: "array_contains list_has", about: "whether the value is an element", example: "list_contains([1, 2], 2)",
+			call: "list_contains(list, value)", aliases: "array_contains list_has", about: "whether the list contains the value", example: "list_contains([1, 2], 2)",
 			bind: (*compiler).listContains,
 		},
 		{
-			call: "list_has_any(list, other)", aliases: "array_has_any", about: "whether the lists have an element in common, as `&&`", example: "list_has_any([1, 2], [2, 3])",
+			call: "list_has_any(list, other)", aliases: "array_has_any", about: "whether the lists have an element in common; equivalent to `&&`", example: "list_has_any([1, 2], [2, 3])",
 			bind: exactly(2, (*compiler).listOverlap),
 		},
 		{
-			call: "list_has_all(list, other)", aliases: "array_has_all", about: "whether the list has all elements of the other one, as `@>`", example: "list_has_all([1, 2], [2, 3])",
+			call: "list_has_all(list, other)", aliases: "array_has_all", about: "whether the list contains all elements of `other`; equivalent to `@>`", example: "list_has_all([1, 2], [2, 3])",
 			bind: exactly(2, (*compiler).listOverlap),
 		},
 		{
-			call: "list_extract(list, place)", aliases: "array_extract list_element", about: "the element at a place, as `list[place]`: from 1, or from -1 backwards; NULL beyond",
-			gives: "the type of the elements", example: "list_extract(['a', 'b'], -1)", bind: exactly(2, (*compiler).listElement),
+			call: "list_extract(list, place)", aliases: "array_extract list_element", about: "the element at position `place`, where 1 is the first and -1 is the last, or NULL if the position is out of range; equivalent to `list[place]`",
+			gives: "the element type", example: "list_extract(['a', 'b'], -1)", bind: exactly(2, (*compiler).listElement),
 		},
 	}
 }

@@ -9,30 +9,30 @@ import (
 
 func mathFunctions() []function {
 	return []function{
-		{call: "abs(number)", about: "the number without its sign", gives: "the argument's type", example: "abs(-2.5)", bind: exactly(1, (*compiler).abs)},
-		{call: "sign(number)", about: "-1, 0 or 1", example: "sign(-2.5)", bind: exactly(1, (*compiler).sign)},
+		{call: "abs(number)", about: "the absolute value", gives: "the argument's type", example: "abs(-2.5)", bind: exactly(1, (*compiler).abs)},
+		{call: "sign(number)", about: "the sign of the number: -1, 0 or 1", example: "sign(-2.5)", bind: exactly(1, (*compiler).sign)},
 		{
-			call: "round(number [, digits])", about: "the number rounded to digits behind the point, or to whole tens with -1; halves go away from zero",
+			call: "round(number [, digits])", about: "the number rounded to `digits` decimal places, or to tens if `digits` is -1; ties are rounded away from zero",
 			gives: "the argument's type", example: "round(2.345, 2)", bind: (*compiler).round,
 		},
-		{call: "trunc(number [, digits])", about: "the same without rounding", gives: "the argument's type", example: "trunc(-2.7)", bind: (*compiler).round},
-		{call: "floor(number)", about: "the next whole number below", gives: "the argument's type", example: "floor(-2.5)", bind: exactly(1, (*compiler).whole)},
+		{call: "trunc(number [, digits])", about: "the number truncated toward zero to `digits` decimal places, or to tens if `digits` is -1", gives: "the argument's type", example: "trunc(-2.7)", bind: (*compiler).round},
+		{call: "floor(number)", about: "the number rounded down to an integer", gives: "the argument's type", example: "floor(-2.5)", bind: exactly(1, (*compiler).whole)},
 		{
-			call: "ceil(number)", aliases: "ceiling", about: "the next whole number above", gives: "the argument's type", example: "ceil(2.1)",
+			call: "ceil(number)", aliases: "ceiling", about: "the number rounded up to an integer", gives: "the argument's type", example: "ceil(2.1)",
 			bind: exactly(1, (*compiler).whole),
 		},
 		{
-			call: "mod(a, b)", about: "the rest of a division, as `%`; NULL if b is 0", gives: "the type of `a % b`", example: "mod(7, 3)",
+			call: "mod(a, b)", about: "the remainder of the division, or NULL if `b` is 0; equivalent to `%`", gives: "the type of `a % b`", example: "mod(7, 3)",
 			bind: exactly(2, func(c *compiler, _ string, xs []operand) (operand, error) { return c.arithmetic("%", xs[0], xs[1]) }),
 		},
-		{call: "sqrt(number)", about: "the square root; an error for a negative number", example: "sqrt(2)", bind: (*compiler).squareRoot},
+		{call: "sqrt(number)", about: "the square root; a negative number is an error", example: "sqrt(2)", bind: (*compiler).squareRoot},
 		{
-			call: "xor(a, b)", about: "the bits that are set in one of two whole numbers", gives: "the type of the wider one", example: "xor(6, 3)",
+			call: "xor(a, b)", about: "the bitwise exclusive OR of two integers", gives: "the wider argument's type", example: "xor(6, 3)",
 			bind: exactly(2, func(c *compiler, name string, xs []operand) (operand, error) { return c.bitwise(name, xs[0], xs[1]) }),
 		},
-		{call: "isnan(number)", about: "whether it is not a number", example: "isnan('nan'::DOUBLE)", bind: exactly(1, (*compiler).finite)},
+		{call: "isnan(number)", about: "whether the number is NaN", example: "isnan('nan'::DOUBLE)", bind: exactly(1, (*compiler).finite)},
 		{call: "isinf(value)", about: "whether a number, date or timestamp is infinite", example: "isinf('infinity'::DATE)", bind: exactly(1, (*compiler).finite)},
-		{call: "isfinite(value)", about: "whether it is neither infinite nor NaN", example: "isfinite(1.5::DOUBLE)", bind: exactly(1, (*compiler).finite)},
+		{call: "isfinite(value)", about: "whether the value is neither infinite nor NaN", example: "isfinite(1.5::DOUBLE)", bind: exactly(1, (*compiler).finite)},
 	}
 }
 

@@ -13,19 +13,19 @@ import (
 func regexpFunctions() []function {
 	return []function{
 		{
-			call: "regexp_matches(text, pattern [, options])", about: "whether the pattern matches somewhere in the text, as `~` does; the option `i` ignores case, as `~*` does", example: "regexp_matches('kalam', 'A.A', 'i')",
+			call: "regexp_matches(text, pattern [, options])", about: "whether the pattern matches anywhere in the text, like `~`; the option `i` ignores case, like `~*`", example: "regexp_matches('kalam', 'A.A', 'i')",
 			bind: (*compiler).regexpCall,
 		},
 		{
-			call: "regexp_full_match(text, pattern [, options])", about: "whether the pattern matches all of the text, as `SIMILAR TO` does", example: "regexp_full_match('kalam', 'a.a')",
+			call: "regexp_full_match(text, pattern [, options])", about: "whether the pattern matches the entire text, like `SIMILAR TO`", example: "regexp_full_match('kalam', 'a.a')",
 			bind: (*compiler).regexpCall,
 		},
 		{
-			call: "regexp_extract(text, pattern [, group [, options]])", about: "what the pattern matches first, or one of its groups", example: "regexp_extract('ab-12', '([a-z]+)-([0-9]+)', 2)",
+			call: "regexp_extract(text, pattern [, group [, options]])", about: "the first match of the pattern, or the given capture group of that match", example: "regexp_extract('ab-12', '([a-z]+)-([0-9]+)', 2)",
 			bind: (*compiler).regexpCall,
 		},
 		{
-			call: "regexp_replace(text, pattern, other [, options])", about: "the text with other in place of the first match, or of all with the option `g`", example: "regexp_replace('a1b22', '[0-9]+', '#', 'g')",
+			call: "regexp_replace(text, pattern, other [, options])", about: "the text with the first match replaced by `other`; the option `g` replaces all matches", example: "regexp_replace('a1b22', '[0-9]+', '#', 'g')",
 			bind: (*compiler).regexpCall,
 		},
 	}

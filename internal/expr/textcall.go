@@ -25,33 +25,33 @@ func textFunctions() []function {
 			bind: strict(text, func(v arguments) (Value, error) { return TextOf(upperText(v[0].str)), nil }, Text),
 		},
 		{
-			call: "length(value)", aliases: "len char_length character_length", about: "the characters of a text or elements of a list", example: "length('größe')",
+			call: "length(value)", aliases: "len char_length character_length", about: "the number of characters in a string, or of elements in a list", example: "length('größe')",
 			bind: orList((*compiler).listLength, strict(bigint, func(v arguments) (Value, error) {
 				return IntOf(BigInt, int64(utf8.RuneCountInString(v[0].str))), nil
 			}, Text)),
 		},
 		{
-			call: "strlen(text)", about: "the bytes of a text in UTF-8", example: "strlen('größe')",
+			call: "strlen(text)", about: "the length of the text in bytes, in UTF-8", example: "strlen('größe')",
 			bind: strict(bigint, func(v arguments) (Value, error) { return IntOf(BigInt, int64(len(v[0].str))), nil }, Text),
 		},
 		{
-			call: "concat(value, ...)", about: "all values as one text; NULLs are left out", example: "concat('a', 1, NULL)",
+			call: "concat(value, ...)", about: "the values concatenated as text; NULLs are ignored", example: "concat('a', 1, NULL)",
 			bind: atLeast(1, (*compiler).concatAll),
 		},
 		{
-			call: "replace(text, part, other)", about: "the text with other in place of each part", example: "replace('a-b-c', '-', '+')",
+			call: "replace(text, part, other)", about: "the text with every occurrence of `part` replaced by `other`", example: "replace('a-b-c', '-', '+')",
 			bind: priced(text, replacePrice, func(v arguments) (Value, error) { return replaceText(v[0].str, v[1].str, v[2].str) }, Text, Text, Text),
 		},
 		{
-			call: "starts_with(text, part)", aliases: "prefix", about: "whether the text begins with the part", example: "starts_with('kalam', 'ka')",
+			call: "starts_with(text, part)", aliases: "prefix", about: "whether the text starts with `part`", example: "starts_with('kalam', 'ka')",
 			bind: (*compiler).startsWith,
 		},
 		{
-			call: "ends_with(text, part)", aliases: "suffix", about: "whether the text ends with the part", example: "ends_with('kalam', 'am')",
+			call: "ends_with(text, part)", aliases: "suffix", about: "whether the text ends with `part`", example: "ends_with('kalam', 'am')",
 			bind: strict(boolean, func(v arguments) (Value, error) { return BoolOf(strings.HasSuffix(v[0].str, v[1].str)), nil }, Text, Text),
 		},
 		{
-			call: "contains(value, part)", about: "whether the text has the part, or the list the element", example: "contains('kalam', 'ala')",
+			call: "contains(value, part)", about: "whether a string contains the substring `part`, or a list contains the element `part`", example: "contains('kalam', 'ala')",
 			bind: orList((*compiler).listContains, (*compiler).containsText),
 		},
 		{
@@ -59,7 +59,7 @@ func textFunctions() []function {
 			bind: strict(typeOf(Integer), firstRune, Text),
 		},
 		{
-			call: "chr(number)", about: "the character of a code point", example: "chr(65)",
+			call: "chr(number)", about: "the character with the given code point", example: "chr(65)",
 			bind: strict(text, chr, Integer),
 		},
 		likeFunction("like_escape", "'a%' LIKE 'a!%' ESCAPE '!'"),

@@ -15,23 +15,23 @@ func textMakeFunctions() []function {
 	text := typeOf(Text)
 	return []function{
 		{
-			call: "repeat(text, count)", about: "the text so many times", example: "repeat('ab', 3)",
+			call: "repeat(text, count)", about: "the text repeated `count` times", example: "repeat('ab', 3)",
 			bind: (*compiler).repeat,
 		},
 		{
-			call: "lpad(text, size, fill)", about: "the text with so many characters, filled up in front", example: "lpad('7', 3, '0')",
+			call: "lpad(text, size, fill)", about: "the text padded on the left with `fill`, or truncated, to `size` characters", example: "lpad('7', 3, '0')",
 			bind: priced(text, padPrice, func(v arguments) (Value, error) { return padText(v[0].str, v[1].Int(), v[2].str, true) }, Text, Integer, Text),
 		},
 		{
-			call: "rpad(text, size, fill)", about: "the text with so many characters, filled up behind", example: "rpad('ab', 4, '.')",
+			call: "rpad(text, size, fill)", about: "the text padded on the right with `fill`, or truncated, to `size` characters", example: "rpad('ab', 4, '.')",
 			bind: priced(text, padPrice, func(v arguments) (Value, error) { return padText(v[0].str, v[1].Int(), v[2].str, false) }, Text, Integer, Text),
 		},
 		{
-			call: "split_part(text, separator, place)", about: "the part at a place, from 1, or from -1 backwards", example: "split_part('a,b,c', ',', 2)",
+			call: "split_part(text, separator, place)", about: "the field at position `place`, where 1 is the first field and -1 is the last", example: "split_part('a,b,c', ',', 2)",
 			bind: (*compiler).splitPart,
 		},
 		{
-			call: "string_split(text, separator)", aliases: "str_split string_to_array split", about: "the parts as a list", example: "string_split('a,b', ',')",
+			call: "string_split(text, separator)", aliases: "str_split string_to_array split", about: "the text split at each separator, as a list", example: "string_split('a,b', ',')",
 			bind: func(c *compiler, name string, xs []operand) (operand, error) {
 				if err := c.parameters(name, xs, Text, Text); err != nil {
 					return operand{}, err
@@ -40,15 +40,15 @@ func textMakeFunctions() []function {
 			},
 		},
 		{
-			call: "concat_ws(separator, value, ...)", about: "the values joined; NULLs are left out", example: "concat_ws('-', 'a', NULL, 'b')",
+			call: "concat_ws(separator, value, ...)", about: "the values joined with the separator; NULLs are ignored", example: "concat_ws('-', 'a', NULL, 'b')",
 			bind: atLeast(2, (*compiler).concatWith),
 		},
 		{
-			call: "translate(text, from, to)", about: "the text with each character of from replaced by that of to at its place", example: "translate('banana', 'an', 'o')",
+			call: "translate(text, from, to)", about: "the text with each character in `from` replaced by the corresponding character in `to`", example: "translate('banana', 'an', 'o')",
 			bind: priced(text, translatePrice, func(v arguments) (Value, error) { return TextOf(translateText(v[0].str, v[1].str, v[2].str)), nil }, Text, Text, Text),
 		},
 		{
-			call: "decode(blob)", about: "the bytes as text, which must be UTF-8", example: "decode(encode('a'))",
+			call: "decode(blob)", about: "the bytes decoded as text; they must be valid UTF-8", example: "decode(encode('a'))",
 			bind: strict(text, func(v arguments) (Value, error) {
 				if !utf8.ValidString(v[0].str) {
 					return Value{}, problem.New(problem.InvalidValue, "the bytes are no UTF-8 text")
@@ -57,18 +57,18 @@ func textMakeFunctions() []function {
 			}, Blob),
 		},
 		{
-			call: "encode(text)", about: "the UTF-8 bytes of a text", example: "encode('a')",
+			call: "encode(text)", about: "the text encoded as UTF-8 bytes", example: "encode('a')",
 			bind: strict(typeOf(Blob), func(v arguments) (Value, error) { return BlobOf([]byte(v[0].str)), nil }, Text),
 		},
 		{
-			call: "md5(text)", about: "the MD5 sum in hexadecimal digits", example: "md5('a')",
+			call: "md5(text)", about: "the MD5 hash in hexadecimal", example: "md5('a')",
 			bind: strict(text, func(v arguments) (Value, error) {
 				sum := md5.Sum([]byte(v[0].str)) //nolint:gosec // a function of SQL, not a safeguard
 				return TextOf(hex.EncodeToString(sum[:])), nil
 			}, Text),
 		},
 		{
-			call: "sha256(text)", about: "the SHA-256 sum in hexadecimal digits", example: "sha256('a')",
+			call: "sha256(text)", about: "the SHA-256 hash in hexadecimal", example: "sha256('a')",
 			bind: strict(text, func(v arguments) (Value, error) {
 				sum := sha256.Sum256([]byte(v[0].str))
 				return TextOf(hex.EncodeToString(sum[:])), nil

@@ -15,31 +15,31 @@ func textPartFunctions() []function {
 	text := typeOf(Text)
 	return []function{
 		{
-			call: "substr(text, from [, count])", aliases: "substring", about: "the characters from a place on, which is 1 for the first and -1 for the last", example: "substr('kalam', 2, 3)",
+			call: "substr(text, from [, count])", aliases: "substring", about: "the substring that starts at position `from`, where 1 is the first character and -1 is the last", example: "substr('kalam', 2, 3)",
 			bind: (*compiler).substr,
 		},
 		{
-			call: "left(text, count)", about: "the first characters; all but the last ones if count is negative", example: "left('kalam', 2)",
+			call: "left(text, count)", about: "the first `count` characters; a negative count removes that many characters from the end", example: "left('kalam', 2)",
 			bind: strict(text, func(v arguments) (Value, error) { return leftPart(v[0].str, v[1].Int()) }, Text, BigInt),
 		},
 		{
-			call: "right(text, count)", about: "the last characters; all but the first ones if count is negative", example: "right('kalam', 2)",
+			call: "right(text, count)", about: "the last `count` characters; a negative count removes that many characters from the start", example: "right('kalam', 2)",
 			bind: strict(text, func(v arguments) (Value, error) { return rightPart(v[0].str, v[1].Int()) }, Text, BigInt),
 		},
 		{
-			call: "strpos(text, part)", aliases: "instr", grammar: "position", about: "where the part begins, from 1, as `position(part IN text)`; 0 if it is not there", example: "strpos('kalam', 'l')",
+			call: "strpos(text, part)", aliases: "instr", grammar: "position", about: "the 1-based position of `part`, or 0 if it is not found; equivalent to `position(part IN text)`", example: "strpos('kalam', 'l')",
 			bind: strict(typeOf(BigInt), textPlace, Text, Text),
 		},
 		{
-			call: "trim(text [, characters])", grammar: "btrim", about: "the text without spaces, or those characters, at both ends, as `btrim`", example: "trim('--a-', '-')",
+			call: "trim(text [, characters])", grammar: "btrim", about: "the text with spaces, or the given characters, removed from both ends; equivalent to `btrim`", example: "trim('--a-', '-')",
 			bind: trim(true, true),
 		},
 		{
-			call: "ltrim(text [, characters])", about: "the same at the beginning", example: "ltrim('--a-', '-')",
+			call: "ltrim(text [, characters])", about: "the text with spaces, or the given characters, removed from the start", example: "ltrim('--a-', '-')",
 			bind: trim(true, false),
 		},
 		{
-			call: "rtrim(text [, characters])", about: "the same at the end", example: "rtrim('--a-', '-')",
+			call: "rtrim(text [, characters])", about: "the text with spaces, or the given characters, removed from the end", example: "rtrim('--a-', '-')",
 			bind: trim(false, true),
 		},
 	}

@@ -6,23 +6,23 @@ import "kalamlog.dev/kalam/internal/problem"
 func timeFunctions() []function {
 	return append([]function{
 		{
-			call: "date_part(part, time)", aliases: "datepart", grammar: "extract", about: "a part by its name, as `extract(part FROM time)`", gives: "BIGINT, or DOUBLE for `epoch`",
+			call: "date_part(part, time)", aliases: "datepart", grammar: "extract", about: "the named part of a date or time; equivalent to `extract(part FROM time)`", gives: "BIGINT, or DOUBLE for `epoch`",
 			example: "date_part('year', DATE '2026-01-31')", bind: exactly(2, (*compiler).namedPart),
 		},
 		{
-			call: "date_trunc(part, time)", aliases: "datetrunc", about: "the time with all smaller parts at their beginning", gives: "TIMESTAMP or TIMESTAMPTZ",
+			call: "date_trunc(part, time)", aliases: "datetrunc", about: "the time truncated to the precision that `part` names", gives: "TIMESTAMP or TIMESTAMPTZ",
 			example: "date_trunc('month', DATE '2026-01-31')", bind: exactly(2, (*compiler).dateTrunc),
 		},
 		{
-			call: "date_diff(part, from, to)", aliases: "datediff", about: "how many boundaries of a part lie between two times",
+			call: "date_diff(part, from, to)", aliases: "datediff", about: "the number of `part` boundaries between two times",
 			example: "date_diff('day', DATE '2026-01-31', DATE '2026-02-02')", bind: exactly(3, (*compiler).dateDiff),
 		},
 		{
-			call: "epoch_ms(value)", about: "milliseconds since 1970 of a time, or the time of milliseconds", gives: "BIGINT, or TIMESTAMP of a number",
+			call: "epoch_ms(value)", about: "a time converted to milliseconds since 1970, or milliseconds since 1970 converted to a time", gives: "BIGINT, or TIMESTAMP for a number",
 			example: "epoch_ms(TIMESTAMP '2026-01-31 12:00')", bind: exactly(1, (*compiler).epochUnits),
 		},
 		{
-			call: "epoch_us(time)", about: "microseconds since 1970",
+			call: "epoch_us(time)", about: "the number of microseconds since 1970",
 			example: "epoch_us(TIMESTAMP '2026-01-31 12:00')", bind: exactly(1, (*compiler).epochUnits),
 		},
 		{
@@ -42,21 +42,21 @@ func datePartFunctions() []function {
 		{"month", "", "the month"},
 		{"week", "weekofyear", "the ISO week"},
 		{"day", "dayofmonth", "the day of the month"},
-		{"dayofweek", "weekday", "the day of the week, from 0 for Sunday"},
-		{"isodow", "", "the day of the week, from 1 for Monday"},
+		{"dayofweek", "weekday", "the day of the week, where Sunday is 0"},
+		{"isodow", "", "the day of the week, where Monday is 1"},
 		{"dayofyear", "", "the day of the year"},
 		{"hour", "", "the hour"},
 		{"minute", "", "the minute"},
 		{"second", "", "the second"},
-		{"millisecond", "", "the milliseconds since the minute began"},
-		{"microsecond", "", "the microseconds since the minute began"},
+		{"millisecond", "", "the number of milliseconds since the start of the minute"},
+		{"microsecond", "", "the number of microseconds since the start of the minute"},
 		{"decade", "", "the year divided by 10"},
 		{"century", "", "the century"},
 		{"millennium", "", "the millennium"},
 		{"era", "", "1, or 0 before the year 1"},
-		{"isoyear", "", "the year that the ISO week belongs to"},
+		{"isoyear", "", "the year to which the ISO week belongs"},
 		{"yearweek", "", "the ISO year and week as one number"},
-		{"epoch", "", "seconds since 1970, with a fraction"},
+		{"epoch", "", "the number of seconds since 1970, including the fractional part"},
 	} {
 		time := "DATE '2026-01-31'"
 		if part, _ := parseDatePart(p.name); part.clock() {

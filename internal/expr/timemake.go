@@ -14,31 +14,31 @@ import (
 func timeMakeFunctions() []function {
 	return []function{
 		{
-			call: "make_date(year, month, day)", about: "the date of three numbers", example: "make_date(2026, 1, 31)",
+			call: "make_date(year, month, day)", about: "the date with the given year, month and day", example: "make_date(2026, 1, 31)",
 			bind: strict(typeOf(Date), dateOfNumbers, BigInt, BigInt, BigInt),
 		},
 		{
-			call: "to_timestamp(seconds)", about: "the time so many seconds after 1970 began", example: "to_timestamp(1.5)",
+			call: "to_timestamp(seconds)", about: "the time that is the given number of seconds after the start of 1970", example: "to_timestamp(1.5)",
 			bind: strict(typeOf(TimestampTZ), timestampOfSeconds, Double),
 		},
 		{
-			call: "time_bucket(width, time)", about: "the beginning of the bucket that the time lies in", gives: "the type of the time",
+			call: "time_bucket(width, time)", about: "the start of the bucket that contains the time", gives: "the type of `time`",
 			example: "time_bucket(INTERVAL '15 minutes', TIMESTAMP '2026-01-31 12:34')", bind: (*compiler).timeBucket,
 		},
 		{
-			call: "strftime(time, format)", about: "the time as text: `%Y` is the year, `%m` the month, `%d` the day, `%H:%M:%S` the time", example: "strftime(DATE '2026-01-31', '%d.%m.%Y')",
+			call: "strftime(time, format)", about: "the time formatted as text: `%Y` is the year, `%m` the month, `%d` the day, and `%H:%M:%S` the time of day", example: "strftime(DATE '2026-01-31', '%d.%m.%Y')",
 			bind: exactly(2, (*compiler).strftime),
 		},
 		{
-			call: "dayname(time)", about: "the day of the week in English", example: "dayname(DATE '2026-01-31')",
+			call: "dayname(time)", about: "the English name of the day of the week", example: "dayname(DATE '2026-01-31')",
 			bind: exactly(1, (*compiler).nameOfDate),
 		},
 		{
-			call: "monthname(time)", about: "the month in English", example: "monthname(DATE '2026-01-31')",
+			call: "monthname(time)", about: "the English name of the month", example: "monthname(DATE '2026-01-31')",
 			bind: exactly(1, (*compiler).nameOfDate),
 		},
 		{
-			call: "timezone('UTC', time)", about: "`time AT TIME ZONE 'UTC'`: a TIMESTAMP of a TIMESTAMPTZ, and the reverse", gives: "TIMESTAMP or TIMESTAMPTZ",
+			call: "timezone('UTC', time)", about: "a TIMESTAMPTZ converted to a TIMESTAMP, or the reverse; equivalent to `time AT TIME ZONE 'UTC'`", gives: "TIMESTAMP or TIMESTAMPTZ",
 			example: "timezone('UTC', TIMESTAMP '2026-01-31 12:00')", bind: (*compiler).atTimeZone,
 		},
 		{call: "interval(text)", example: "DATE '2026-01-31' + INTERVAL '1 day'", bind: (*compiler).intervalCall},

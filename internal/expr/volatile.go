@@ -77,23 +77,23 @@ func volatileFunctions() []function {
 			volatile: &volatile{kind: Clock, value: now, column: "now", fills: []Kind{Timestamp, TimestampTZ, Date, Time}},
 		},
 		{
-			call: "localtimestamp", aliases: "current_localtimestamp", about: "the same without a time zone, in UTC", gives: "TIMESTAMP",
+			call: "localtimestamp", aliases: "current_localtimestamp", about: "the time of the statement in UTC, without a time zone", gives: "TIMESTAMP",
 			volatile: &volatile{kind: Clock, value: func(s Session) (Value, error) { return IntOf(Timestamp, s.Now), nil }, column: "now"},
 		},
 		{
-			call: "current_date", aliases: "today", about: "the day in UTC", gives: "DATE",
+			call: "current_date", aliases: "today", about: "the current date in UTC", gives: "DATE",
 			volatile: &volatile{kind: Clock, value: func(s Session) (Value, error) { return IntOf(Date, floorDiv(s.Now, microsPerDay)), nil }, column: "now"},
 		},
 		{
-			call: "uuid_v7()", aliases: "uuidv7 gen_random_uuid uuid", about: "a random id that grows with time", gives: "UUID",
+			call: "uuid_v7()", aliases: "uuidv7 gen_random_uuid uuid", about: "a random, time-ordered ID", gives: "UUID",
 			volatile: &volatile{kind: Random, value: func(s Session) (Value, error) { return s.IDs.UUIDv7() }, column: "uuid_v7", fills: []Kind{UUID, Text}},
 		},
 		{
-			call: "ulid()", about: "a random id of 26 letters and digits that grows with time; not in a SELECT", gives: "TEXT",
+			call: "ulid()", about: "a random, time-ordered ID of 26 letters and digits; not available in a SELECT", gives: "TEXT",
 			volatile: &volatile{kind: Random, value: func(s Session) (Value, error) { return s.IDs.ULID(), nil }, column: "ulid", fills: []Kind{Text}},
 		},
 		{
-			call: "snowflake_id()", about: "a number that grows with time, of 41 bits of milliseconds, 10 of the node and 12 of a counter; not in a SELECT", gives: "BIGINT",
+			call: "snowflake_id()", about: "a time-ordered ID with 41 bits for milliseconds, 10 for the node and 12 for a counter; not available in a SELECT", gives: "BIGINT",
 			volatile: &volatile{kind: Random, value: func(s Session) (Value, error) { return IntOf(BigInt, s.IDs.Snowflake(s.Now)), nil }, column: "snowflake_id", fills: []Kind{BigInt}},
 		},
 		{
@@ -101,11 +101,11 @@ func volatileFunctions() []function {
 			volatile: &volatile{kind: Caller, value: func(s Session) (Value, error) { return TextOf(s.User), nil }, column: "current_user_id", fills: []Kind{Text, UUID, SmallInt, Integer, BigInt}},
 		},
 		{
-			call: "current_role()", about: "the role of a user whose token is from elsewhere, else the name of the user", gives: "TEXT",
+			call: "current_role()", about: "the user's role if the token is from an external issuer, otherwise the name of the user", gives: "TEXT",
 			volatile: &volatile{kind: Caller, value: func(s Session) (Value, error) { return TextOf(s.Role), nil }, column: "current_role", fills: []Kind{Text}},
 		},
 		{
-			call: "jwt(path)", about: "a claim of the user's token: `jwt('app.tenant')`; NULL if it has none", gives: "TEXT",
+			call: "jwt(path)", about: "a claim of the user's token, such as `jwt('app.tenant')`, or NULL if there is no such claim", gives: "TEXT",
 			volatile: &volatile{kind: Caller, claim: true, column: ClaimFunction, fills: []Kind{Text, UUID, SmallInt, Integer, BigInt, Bool}},
 		},
 	}
