@@ -1,7 +1,7 @@
-// Command peers drives the same work in turn against Kalam, PostgreSQL, NATS, PocketBase and the
-// smallest server that could do it, which is this program with other arguments. It is started by
-// "go run ./bench -only peers", which starts Kalam, adds DuckDB and prints the table. It is a module
-// of its own, so that the programs and clients of the others are not among Kalam's dependencies.
+// Command peers runs the same workloads, in turn, against Kalam, PostgreSQL, NATS, PocketBase and a
+// minimal reference server, which is this program started with different arguments. It is run by
+// "go run ./bench -only peers", which starts Kalam, adds DuckDB and prints the table. It is a
+// separate module, so that the other systems and their clients are not dependencies of Kalam.
 package main
 
 import (
@@ -25,15 +25,15 @@ func main() {
 		os.Exit(1)
 	}
 	r := run{out: json.NewEncoder(os.Stdout), log: os.Stderr}
-	url := flag.String("kalam", "", "`URL` of a Kalam server that flushes when told")
-	before := flag.String("before", "", "`URL` of such a server of another build; empty: none")
-	bin := flag.String("postgres", "", "`directory` with the programs of PostgreSQL")
-	tools := flag.String("tools", "", "`directory` with nats-server and PocketBase, whose program is called base")
-	flag.StringVar(&r.dir, "dir", "", "`directory` for data, which others may enter")
-	flag.IntVar(&r.rows, "rows", 1_000_000, "`number` of rows of a bulk load")
-	flag.DurationVar(&r.each, "each", 4*time.Second, "`time` of each loop of requests")
-	flag.IntVar(&r.turns, "turns", 3, "`number` of turns that each system has with a work")
-	only := flag.String("only", "", "`names` of works, separated by commas: writes, reads, events, fan-out, loads; empty: all")
+	url := flag.String("kalam", "", "`URL` of a Kalam server that flushes only on request")
+	before := flag.String("before", "", "`URL` of a second such server that runs another build; empty: none")
+	bin := flag.String("postgres", "", "`directory` that contains the PostgreSQL programs")
+	tools := flag.String("tools", "", "`directory` that contains nats-server and the PocketBase program, which is named base")
+	flag.StringVar(&r.dir, "dir", "", "`directory` for data; it must be accessible to other users")
+	flag.IntVar(&r.rows, "rows", 1_000_000, "`number` of rows in a bulk load")
+	flag.DurationVar(&r.each, "each", 4*time.Second, "`duration` of each request loop")
+	flag.IntVar(&r.turns, "turns", 3, "`number` of times that each system runs each workload")
+	only := flag.String("only", "", "`names` of the workloads, separated by commas: writes, reads, events, fan-out, loads; empty: all")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := r.start(ctx, *url, *before, *bin, *tools)
