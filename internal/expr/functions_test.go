@@ -109,23 +109,25 @@ func functionsText(t *testing.T) string {
 	var b strings.Builder
 	b.WriteString(`# Functions
 
-These functions work in every expression: in live queries, in a CHECK, in reads by key and wherever
-else rows are looked at one by one. Queries have all other functions over values that
-[DuckDB](https://duckdb.org/docs/stable/sql/functions/overview) has too, and so have the conditions
-and values of INSERT, UPDATE, DELETE and MERGE, which are then worked out by a query.
+The functions on this page are available in every expression, including live queries, CHECK
+constraints, reads by key and any other context that evaluates rows one at a time. Queries can also
+use all other functions on values that
+[DuckDB](https://duckdb.org/docs/stable/sql/functions/overview) provides. So can the conditions and
+values of INSERT, UPDATE, DELETE and MERGE, which are then evaluated by a query.
 
-A function is NULL if one of its arguments is NULL, unless its line says otherwise.
+A function returns NULL if any argument is NULL, unless its description says otherwise.
 `)
 	for _, g := range expr.FunctionGroups() {
 		fmt.Fprintf(&b, "\n## %s\n\n", g.Title)
 		if g.Functions[0].Volatile {
-			b.WriteString(`The value of these does not follow from a row, so a live query and a CHECK do not have them. They
-work in INSERT, UPDATE, DELETE and reads by key, and as the DEFAULT of a column.
+			b.WriteString(`The results of these functions are not determined by a row, so CHECK constraints cannot use them.
+Live queries can use the three functions that describe the user, but not the others. All are
+available in INSERT, UPDATE, DELETE, reads by key and column defaults.
 
 `)
-			b.WriteString("| function | gives | |\n|---|---|---|\n")
+			b.WriteString("| Function | Return type | Description |\n|---|---|---|\n")
 		} else {
-			b.WriteString("| function | gives | | for example |\n|---|---|---|---|\n")
+			b.WriteString("| Function | Return type | Description | Example |\n|---|---|---|---|\n")
 		}
 		for _, f := range g.Functions {
 			if f.About != "" {
