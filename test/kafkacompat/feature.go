@@ -24,22 +24,22 @@ type feature struct {
 
 func features() []feature {
 	return []feature{
-		{"defaults", "produce, then consume in a group, all by default", defaults},
-		{"create", "first record makes the topic", createByWriting},
+		{"defaults", "produce, then consume in a group, with default settings", defaults},
+		{"create", "automatic topic creation by the first record", createByWriting},
 		{"gzip", "produce with gzip", produceCodec("gzip", 1)},
-		{"snappy", "snappy", produceCodec("snappy", 2)},
-		{"lz4", "lz4", produceCodec("lz4", 3)},
-		{"zstd", "zstd", produceCodec("zstd", 4)},
+		{"snappy", "produce with snappy", produceCodec("snappy", 2)},
+		{"lz4", "produce with lz4", produceCodec("lz4", 3)},
+		{"zstd", "produce with zstd", produceCodec("zstd", 4)},
 		{"acks-0", "`acks=0`", produceWith("acks=0")},
 		{"acks-1", "`acks=1`", produceWith("acks=1")},
 		{"acks-all", "`acks=all`", produceWith("acks=all")},
 		{"idempotent", "idempotent producer", idempotent},
-		{"consume", "consume keys, values, headers, times and nulls unchanged", consume},
-		{"lookup", "find an offset by time", lookup},
-		{"groups", "group: members share, and take over", groups("")},
-		{"groups-848", "the same, KIP-848", groups("consumer")},
-		{"commits", "commit, and go on there", commits},
-		{"admin", "make, widen, configure and delete a topic", administer},
+		{"consume", "consume keys, values, headers, timestamps and nulls unchanged", consume},
+		{"lookup", "look up an offset by timestamp", lookup},
+		{"groups", "group members share and take over partitions", groups("")},
+		{"groups-848", "the same with KIP-848", groups("consumer")},
+		{"commits", "commit an offset and resume from it", commits},
+		{"admin", "create, add partitions to, configure and delete a topic", administer},
 		{"transactions", "transactions: commit and abort", transactions},
 	}
 }

@@ -24,13 +24,13 @@ func frameworks() []framework {
 		{"consumer-groups", "`kafka-consumer-groups`: list, describe, reset, delete", time.Minute, groupsTool},
 		{"configs", "`kafka-configs`: alter, describe", time.Minute, configsTool},
 		{"metadata-quorum", "`kafka-metadata-quorum`: describe", time.Minute, quorumTool},
-		{"suite", "the tests of franz-go, with KIP-848 where it is offered", 5 * time.Minute, suite(nil, "-test.skip", "TestTxnEtl|Share")},
-		{"suite-chaos", "its groups, while connections die", 5 * time.Minute, suite([]string{"KGO_TEST_CHAOS=1"}, "-test.run", "TestGroupETL")},
-		{"suite-transactions", "its transactions", 5 * time.Minute, suite(nil, "-test.run", "TestTxnEtl")},
+		{"suite", "franz-go's test suite, with KIP-848 where it is offered", 5 * time.Minute, suite(nil, "-test.skip", "TestTxnEtl|Share")},
+		{"suite-chaos", "franz-go's group tests, with connection failures", 5 * time.Minute, suite([]string{"KGO_TEST_CHAOS=1"}, "-test.run", "TestGroupETL")},
+		{"suite-transactions", "franz-go's transaction tests", 5 * time.Minute, suite(nil, "-test.run", "TestTxnEtl")},
 		{"streams", "Kafka Streams: `count()` with `exactly_once_v2`, killed once", 3 * time.Minute, streams},
-		{"connect", "Kafka Connect, distributed: from a file to a file, restarted once", 3 * time.Minute, connect},
+		{"connect", "Kafka Connect in distributed mode: file to file, restarted once", 3 * time.Minute, connect},
 		{"debezium", "Debezium: changes of a PostgreSQL table, with heartbeats", 3 * time.Minute, debezium},
-		{"debezium-history", "Debezium's history of schemas", time.Minute, schemaHistory},
+		{"debezium-history", "Debezium: schema history", time.Minute, schemaHistory},
 	}
 }
 
