@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/clock"
 )
 
 // Source starts a live query and returns its events, one for each row, as GET /v1/subscribe sends
@@ -27,6 +28,11 @@ const frameInterval = 50 * time.Millisecond
 // started. It calls size for the window size before each frame. Colours are omitted if NO_COLOR is
 // set.
 func Show(ctx context.Context, source Source, out io.Writer, size func() (columns, rows int)) error {
+	return showWithClock(ctx, clock.System{}, source, out, size)
+}
+
+// showWithClock is Show with the clock that determines how long changed rows stay marked.
+func showWithClock(ctx context.Context, c clock.Clock, source Source, out io.Writer, size func() (columns, rows int)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	events := follow(ctx, source)
 	defer func() {
@@ -35,7 +41,7 @@ func Show(ctx context.Context, source Source, out io.Writer, size func() (column
 		}
 	}()
 	s := &screen{out: out, size: size, colour: os.Getenv("NO_COLOR") == "", table: newTable()}
-	err := s.run(ctx, events)
+	err := s.run(ctx, c, events)
 	if closed := s.close(); err == nil {
 		err = closed
 	}
@@ -65,7 +71,7 @@ func follow(ctx context.Context, source Source) <-chan told {
 }
 
 // run applies the events, and draws what has changed at most once each frame.
-func (s *screen) run(ctx context.Context, events <-chan told) error {
+func (s *screen) run(ctx context.Context, c clock.Clock, events <-chan told) error {
 	tick := time.NewTicker(frameInterval)
 	defer tick.Stop()
 	for {
@@ -73,7 +79,7 @@ func (s *screen) run(ctx context.Context, events <-chan told) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			if err := s.refresh(time.Now()); err != nil {
+			if err := s.refresh(c.Now()); err != nil {
 				return err
 			}
 		case e, ok := <-events:
@@ -83,7 +89,7 @@ func (s *screen) run(ctx context.Context, events <-chan told) error {
 			case e.err != nil:
 				return e.err
 			}
-			if err := s.table.apply(e.event, time.Now()); err != nil {
+			if err := s.table.apply(e.event, c.Now()); err != nil {
 				return fmt.Errorf("read an event of the live query: %w", err)
 			}
 		}

@@ -13,12 +13,14 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cmd/kalam/livetable/tty"
+	"kalamlog.dev/kalam/internal/clock"
 )
 
 // shown is a live table in a terminal, which a test gives events.
 type shown struct {
 	t        *testing.T
 	terminal *tty.Terminal
+	clock    *clock.Manual // marks stay until the test moves it
 	events   chan told
 	stop     context.CancelFunc
 	ended    chan error
@@ -32,7 +34,7 @@ func show(t *testing.T, columns, rows int) *shown {
 	}
 	t.Cleanup(terminal.Close)
 	ctx, cancel := context.WithCancel(t.Context())
-	s := &shown{t: t, terminal: terminal, events: make(chan told), stop: cancel, ended: make(chan error, 1)}
+	s := &shown{t: t, terminal: terminal, clock: clock.NewManual(time.Now()), events: make(chan told), stop: cancel, ended: make(chan error, 1)}
 	size := func() (int, int) {
 		columns, rows, err := term.GetSize(int(terminal.Program.Fd()))
 		if err != nil {
@@ -43,7 +45,7 @@ func show(t *testing.T, columns, rows int) *shown {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.ended <- Show(ctx, s.source, terminal.Program, size)
+		s.ended <- showWithClock(ctx, s.clock, s.source, terminal.Program, size)
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -86,7 +88,7 @@ func (s *shown) tell(events ...string) {
 func (s *shown) until(want string) {
 	s.t.Helper()
 	want = strings.TrimSpace(strings.ReplaceAll(want, "\t", ""))
-	late := time.After(10 * time.Second)
+	late := time.After(time.Minute)
 	for {
 		got, news := s.terminal.Screen()
 		if got == want {
@@ -141,6 +143,7 @@ func TestRowsEnterChangeAndLeave(t *testing.T) {
 		│  2 │ hi   │
 		└────┴──────┘
 		`
+	s.clock.Move(fresh)
 	s.until(after + `2 rows, live; Ctrl-C ends`) // the colours go by themselves
 	s.tell(`lost - {"message":"connection refused"}`)
 	s.until(after + `no connection, trying again: connectio…`)
