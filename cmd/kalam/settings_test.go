@@ -444,8 +444,15 @@ func retentionSettings() []setting {
 			s.wentByBytes("large")
 		}},
 		{"audit.rows", "2", func(s *served) {
-			s.sql(`CREATE SCHEMA one; CREATE SCHEMA two; CREATE SCHEMA three`)
-			s.await(`SELECT string_agg(object, ' ' ORDER BY id) FROM system.audit_log`, "two three")
+			round := 0
+			s.until("the audit log has only the last two entries", func() bool {
+				// On a busy machine audit.age can remove the entries before they are seen.
+				if round == 0 || s.cell(`SELECT count(*) FROM system.audit_log`) == "0" {
+					round++
+					s.sql(fmt.Sprintf(`CREATE SCHEMA one%[1]d; CREATE SCHEMA two%[1]d; CREATE SCHEMA three%[1]d`, round))
+				}
+				return s.cell(`SELECT string_agg(object, ' ' ORDER BY id) FROM system.audit_log`) == fmt.Sprintf("two%[1]d three%[1]d", round)
+			})
 		}},
 		{"audit.age", `"20s"`, func(s *served) { s.await(`SELECT count(*) FROM system.audit_log`, "0") }},
 	}

@@ -86,7 +86,8 @@ func TestSubscribeOnATerminal(t *testing.T) {
 // into the file.
 func TestTokenFile(t *testing.T) {
 	t.Parallel()
-	s := startWith(t, nil)
+	s := newClockedNode(t, map[string]string{"cluster.groups": "1"})
+	openAll(t, []*clockedNode{s}, 0)
 	s.sql(`CREATE TABLE t (id BIGINT PRIMARY KEY); CREATE USER kim; GRANT SUBSCRIBE ON t TO kim`)
 	file := filepath.Join(t.TempDir(), "token")
 	renew := func(life string) {
@@ -95,10 +96,8 @@ func TestTokenFile(t *testing.T) {
 			t.Fatalf("the token is %q: %v", token, err)
 		}
 	}
-	binary := fixture.Binary(t)   // a build can take longer than the token lasts
-	const life = 15 * time.Second // the server looks every five
-	renew("15 seconds")
-	ended := time.After(life + 1500*time.Millisecond)
+	binary := fixture.Binary(t)
+	renew("1 hour")
 	cmd := exec.CommandContext(t.Context(), binary, "subscribe", "SELECT * FROM t", "--url", s.url, "--format", "csv", "--count", "2", "--timeout", "1m")
 	cmd.Env = append(os.Environ(), "KALAM_TOKEN_FILE="+file)
 	var out, errs strings.Builder
@@ -107,9 +106,12 @@ func TestTokenFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.awaitMetric("kalam_subscribe_attached 1")
-	renew("1 hour")
+	renew("30 days")
 	s.sql(`INSERT INTO t VALUES (1)`)
-	<-ended
+	// The first token approaches its expiry only now that the file has the next one.
+	const left = 12 * time.Second // the server checks every five seconds
+	s.offset.Store(int64(time.Hour - left))
+	<-time.After(left + 1500*time.Millisecond)
 	s.sql(`INSERT INTO t VALUES (2)`)
 	if err := cmd.Wait(); err != nil || out.String() != "event,id\ninsert,1\ninsert,2\n" || errs.Len() > 0 {
 		t.Errorf("%v\n%s%s", err, out.String(), errs.String())
