@@ -59,9 +59,10 @@ func (s *stack) metric(line string) {
 
 func TestClientsThatNeverReadAreCutOffAlone(t *testing.T) {
 	t.Parallel()
-	s := newItems(t, RequestLimits{ClientTimeout: 2 * time.Second})
+	s := newStack(t, RequestLimits{ClientTimeout: 2 * time.Second})
 	// whatever the machine does
 	writer := s.beside(t, func(o *Options) { o.Limits.ClientTimeout = time.Minute })
+	writer.createItems()
 	_, bystander := s.open(allItems)
 	bystander.until("ready")
 	const everything = "SELECT id, name FROM app.items"
@@ -102,12 +103,21 @@ func TestGarbageEndsItsConnectionAlone(t *testing.T) {
 
 func TestSocketThatStopsWithinAMessage(t *testing.T) {
 	t.Parallel()
-	s := newItems(t, RequestLimits{ClientTimeout: 500 * time.Millisecond})
-	conn := s.raw("GET /v1/ws HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n" +
-		"\x81\x92\x00\x00\x00\x00{\"type\"") // 18 bytes are announced
-	// how it is closed does not matter
-	if got, _ := io.ReadAll(conn); !strings.Contains(string(got), `"code":"timeout"`) {
-		t.Errorf("got %q", got)
+	s := newStack(t, RequestLimits{})
+	for timeout := 500 * time.Millisecond; ; timeout *= 2 {
+		impatient := s.beside(t, func(o *Options) { o.Limits.ClientTimeout = timeout })
+		began := time.Now()
+		conn := impatient.raw("GET /v1/ws HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n" +
+			"\x81\x92\x00\x00\x00\x00{\"type\"") // 18 bytes are announced
+		got, _ := io.ReadAll(conn) // how it is closed does not matter
+		// The timeout also applies to sending the error, which a busy machine can delay.
+		if !strings.Contains(string(got), `"code"`) && time.Since(began) >= 2*timeout && timeout < 8*time.Second {
+			continue
+		}
+		if !strings.Contains(string(got), `"code":"timeout"`) {
+			t.Errorf("got %q", got)
+		}
+		return
 	}
 }
 

@@ -13,8 +13,10 @@ import (
 	"github.com/coder/websocket"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/subscribe"
 )
 
 // newTeam returns a stack with a table that the users ann and bob may subscribe to, and a listener
@@ -124,8 +126,16 @@ func TestCredentialsAreRenewed(t *testing.T) {
 	t.Parallel()
 	root := newItems(t, RequestLimits{})
 	root.sql("GRANT SUBSCRIBE ON SCHEMA app TO authenticated")
+	// Tokens expire by the registry's clock. It is ahead, so that none expires by the system clock.
+	now := clock.NewManual(time.Now().Add(time.Hour))
+	must(t, root.options.Registry.Close())
+	root = root.beside(t, func(o *Options) {
+		registry := subscribe.New(subscribe.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Logger: o.Logger, Clock: now})
+		t.Cleanup(func() { must(t, registry.Close()) })
+		o.Registry = registry
+	})
 	guest := func(name string, lasts time.Duration) *stack {
-		login := identity.Login{Foreign: true, Expires: time.Now().Add(lasts).UnixMicro()}
+		login := identity.Login{Foreign: true, Expires: now.Now().Add(lasts).UnixMicro()}
 		return root.serveAs(t, identity.Caller{Name: name, Access: identity.Connect | identity.Subscribe, Login: login})
 	}
 	short, long, other := guest("ann", 8*time.Second), guest("ann", time.Hour), guest("bob", time.Hour)
@@ -137,7 +147,7 @@ func TestCredentialsAreRenewed(t *testing.T) {
 	frames := renewed.until(wire.Expiring)
 	var expiry wire.Expiry
 	must(t, json.Unmarshal([]byte(frames[len(frames)-1].data), &expiry))
-	if left := time.Until(expiry.At); left > 8*time.Second {
+	if left := expiry.At.Sub(now.Now()); left > 8*time.Second {
 		t.Errorf("it expires in %s", left)
 	}
 	renew := "/v1/subscriptions/" + opened.ID + "/renew"
@@ -145,6 +155,7 @@ func TestCredentialsAreRenewed(t *testing.T) {
 	if a := long.do(http.MethodPost, renew, http.NoBody); a.status != http.StatusOK {
 		t.Fatalf("renew: %d %s", a.status, a.body)
 	}
+	now.Move(8 * time.Second)
 	frames = forgotten.until("error")
 	if last := frames[len(frames)-1]; !strings.Contains(last.data, string(problem.Unauthorized)) {
 		t.Errorf("the other stream ends with %+v", last)

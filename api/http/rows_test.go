@@ -23,9 +23,14 @@ const itemsPath = "/v1/tables/app/items/rows"
 func newItems(t testing.TB, limits RequestLimits) *stack {
 	t.Helper()
 	s := newStack(t, limits)
+	s.createItems()
+	return s
+}
+
+func (s *stack) createItems() {
+	s.t.Helper()
 	s.sql(`CREATE SCHEMA app;
 		CREATE TABLE app.items (id BIGINT PRIMARY KEY, name TEXT NOT NULL, price DECIMAL(20,4), n INTEGER DEFAULT 5, tags TEXT[], doc JSON)`)
-	return s
 }
 
 // refused sends rows that must be refused with a code, and returns the reply.

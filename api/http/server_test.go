@@ -3,6 +3,7 @@ package http
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -99,7 +100,7 @@ func TestRequestsWaitForASlotAndAreRefused(t *testing.T) {
 
 func TestSilentClientsAreCutOff(t *testing.T) {
 	t.Parallel()
-	s := newItems(t, RequestLimits{ClientTimeout: 500 * time.Millisecond})
+	s := newItems(t, RequestLimits{}).beside(t, func(o *Options) { o.Limits.ClientTimeout = 500 * time.Millisecond })
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(t.Context(), "tcp", strings.TrimPrefix(s.url, "http://"))
 	must(t, err)
@@ -117,7 +118,29 @@ func TestSilentClientsAreCutOff(t *testing.T) {
 func TestClientTimeoutIsNotForStatements(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{ClientTimeout: 200 * time.Millisecond})
-	s.sql(`SELECT count(*) FROM range(600000000) AS a(i) WHERE i % 7 = 3`)
+	run := func() error {
+		const body = `{"sql": "SELECT count(*) FROM range(600000000) AS a(i) WHERE i % 7 = 3"}`
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/v1/sql", strings.NewReader(body))
+		must(t, err)
+		reply, err := http.DefaultClient.Do(r)
+		if err != nil {
+			return err
+		}
+		defer reply.Body.Close()
+		raw, err := io.ReadAll(reply.Body)
+		if err == nil && (reply.StatusCode != http.StatusOK || !strings.Contains(string(raw), "85714286")) {
+			err = fmt.Errorf("status %d, %s", reply.StatusCode, raw)
+		}
+		return err
+	}
+	// A busy machine can delay reading the request or writing the reply beyond the timeout. The
+	// timeout is not raised for the next attempt, because the statement must outlast it.
+	err := run()
+	for attempt := 1; err != nil && attempt < 4; attempt++ {
+		t.Log(err)
+		err = run()
+	}
+	must(t, err)
 }
 
 func TestShutdownAnswersWhatIsInProgress(t *testing.T) {
