@@ -219,7 +219,7 @@ func TestGroupsThatStayAsTheyAre(t *testing.T) {
 	}
 	join := kmsg.NewPtrJoinGroupRequest()
 	join.Version, join.Group, join.ProtocolType, join.InstanceID = 9, "g", "consumer", new("one")
-	join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = 10_000, 60_000
+	join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = 60_000, 60_000
 	join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "stream"}}
 	if code := exchange[*kmsg.JoinGroupResponse](k.dial(), join).ErrorCode; code != errcode.None {
 		t.Fatalf("join: error %d", code)

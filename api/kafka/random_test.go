@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/identity"
@@ -95,7 +96,8 @@ func TestGroupOnDyingConnections(t *testing.T) {
 	const rows, members = 1_000, 2
 	keys := make(chan string, 10*rows)
 	for range members {
-		c := k.consumer(inGroup("tough", "iot.sensors")...)
+		// A member whose join response was lost holds its partitions until its session expires.
+		c := k.consumer(append(inGroup("tough", "iot.sensors"), kgo.SessionTimeout(6*time.Second))...)
 		go func() {
 			defer func() { done <- struct{}{} }()
 			for stop.Err() == nil {

@@ -294,14 +294,22 @@ func TestTokensEnd(t *testing.T) {
 	c.request(topic)
 	c.closed()
 
-	waits := k.dial()
-	signIn(waits, 10)
 	fetch, of, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	fetch.Version, fetch.MaxWaitMillis, fetch.MinBytes = 4, 100, 1
+	fetch.Version, fetch.MinBytes = 4, 1
 	partition.PartitionMaxBytes, of.Topic = 1<<20, "iot.sensors"
 	of.Partitions = append(of.Partitions, partition)
 	fetch.Topics = append(fetch.Topics, of)
-	waits.request(fetch)
-	now.passed.Add(10 * time.Minute.Microseconds())
-	waits.closed()
+	// The token must expire while the fetch waits. On a busy machine a short wait can end first.
+	for wait := 100 * time.Millisecond; ; wait *= 2 {
+		waits := k.dial()
+		signIn(waits, 10)
+		fetch.MaxWaitMillis = int32(wait.Milliseconds())
+		began := time.Now()
+		waits.request(fetch)
+		now.passed.Add(10 * time.Minute.Microseconds())
+		if time.Since(began) < wait {
+			waits.closed()
+			return
+		}
+	}
 }

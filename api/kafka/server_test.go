@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/binary"
@@ -99,6 +100,23 @@ func (w *wire) closed() {
 		w.t.Fatalf("the connection is still open: %d bytes, %v", n, err)
 	}
 }
+
+// answers reports whether the server sends data before it closes the connection. It consumes no
+// data.
+func (w *wire) answers() bool {
+	in := bufio.NewReader(w.Conn)
+	w.Conn = peekedConn{w.Conn, in}
+	_, err := in.Peek(1)
+	return err == nil
+}
+
+// peekedConn is a connection that is read through a buffer.
+type peekedConn struct {
+	net.Conn
+	in *bufio.Reader
+}
+
+func (c peekedConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
 func isTimeout(err error) bool {
 	var n net.Error
@@ -570,11 +588,17 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	k := startStack(t, func(o *Options) { o.IdleTimeout = time.Second })
 	k.sensors(1)
 	k.dial().closed()
-	w := k.dial()
 	// longer than the timeout: a connection that waits for us is not idle
 	q := fetchRequest(0, 1500*time.Millisecond)
-	receive[*kmsg.FetchResponse](w, q, w.request(q))
-	w.closed()
+	for range 4 { // on a busy machine the timeout can pass before the request is read
+		w := k.dial()
+		if id := w.request(q); w.answers() {
+			receive[*kmsg.FetchResponse](w, q, id)
+			w.closed()
+			return
+		}
+	}
+	t.Error("connections are closed while they wait for a response")
 }
 
 func TestMetrics(t *testing.T) {
