@@ -264,7 +264,9 @@ func TestRateLimited(t *testing.T) {
 			t.Errorf("tried again because of %v", err)
 		}
 	}))
-	for range 7 {
+	// A busy machine can keep the requests below the rate for a while.
+	deadline := time.Now().Add(time.Minute)
+	for i := 0; i < 7 || refused.Load() == 0 && time.Now().Before(deadline); i++ {
 		_, err := c.Exec(within(t), "SELECT 1")
 		must(t, err)
 		live := c.Subscribe(within(t), "SELECT * FROM "+name)

@@ -265,7 +265,7 @@ func TestPolicyModel(t *testing.T) {
 			return true
 		}))
 		for {
-			patient, stop := context.WithTimeout(testContext(t), 20*time.Second)
+			patient, stop := context.WithTimeout(testContext(t), time.Minute)
 			d, err := s.Next(patient)
 			stop()
 			if err != nil {

@@ -235,19 +235,30 @@ func TestLeaving(t *testing.T) {
 	}
 }
 
+// manualDeadline is a context whose deadline passes when the embedded context is canceled.
+type manualDeadline struct{ context.Context }
+
+func (c manualDeadline) Err() error {
+	if c.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
 // TestSilence tries another connection after a deadline by which nothing came.
 func TestSilence(t *testing.T) {
 	r := newRig(t)
 	stuck := make(chan struct{})
+	ctx, expire := context.WithCancelCause(t.Context())
+	defer expire(nil)
 	r.answer = func(m string) string {
 		if strings.Contains(m, `"key":"stuck"`) {
+			expire(context.DeadlineExceeded)
 			<-stuck
 		}
 		return m
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	if _, err := r.ask(ctx, "GET", "/v1/tables/a/t/rows/stuck", ""); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := r.ask(manualDeadline{ctx}, "GET", "/v1/tables/a/t/rows/stuck", ""); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
 	if got, err := r.ask(t.Context(), "GET", "/v1/tables/a/t/rows/2", ""); !strings.Contains(got, `"key":"2"`) || err != nil {

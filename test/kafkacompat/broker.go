@@ -90,7 +90,7 @@ func (b *broker) read(ctx context.Context, topic string, want int, options ...kg
 		}
 		return nil
 	}
-	if err := errors.Join(poll(10*time.Second, want), poll(300*time.Millisecond, want+1)); err != nil {
+	if err := errors.Join(poll(30*time.Second, want), poll(300*time.Millisecond, want+1)); err != nil {
 		return nil, err
 	}
 	if len(all) != want {

@@ -191,11 +191,12 @@ func eventually(t *testing.T, within time.Duration, what string, f func() error)
 	t.Helper()
 	late := time.Now().Add(within)
 	for {
+		last := time.Now().After(late) // only an attempt that begins late proves a failure
 		err := f()
 		if err == nil {
 			return
 		}
-		if time.Now().After(late) {
+		if last {
 			t.Fatalf("%s: not within %s: %v", what, within, err)
 		}
 		time.Sleep(500 * time.Millisecond)

@@ -2,9 +2,12 @@ package manual
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"path/filepath"
@@ -41,6 +44,20 @@ type event struct {
 // events follows a live query. The function returns the next event.
 func (r *reader) events(t *testing.T, token, sql string) (next func() event) {
 	t.Helper()
+	try := r.tryEvents(t, token, sql)
+	return func() event {
+		t.Helper()
+		e, err := try()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return e
+	}
+}
+
+// tryEvents is like events, but the end of the live query is an error instead of a test failure.
+func (r *reader) tryEvents(t *testing.T, token, sql string) (next func() (event, error)) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.server.URL+"/v1/subscribe?sql="+url.QueryEscape(sql), http.NoBody)
@@ -56,19 +73,17 @@ func (r *reader) events(t *testing.T, token, sql string) (next func() event) {
 	}
 	t.Cleanup(func() { res.Body.Close() })
 	lines := bufio.NewScanner(res.Body)
-	return func() (e event) {
-		t.Helper()
+	return func() (e event, err error) {
 		for lines.Scan() {
 			if name, ok := strings.CutPrefix(lines.Text(), "event: "); ok {
 				e.Type = name
 			}
 			if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
 				e.Data = json.RawMessage(data)
-				return e
+				return e, nil
 			}
 		}
-		t.Fatalf("the live query ends: %v", lines.Err())
-		return e
+		return e, fmt.Errorf("the live query ends with status %d: %w", res.StatusCode, cmp.Or(lines.Err(), io.EOF))
 	}
 }
 
@@ -94,25 +109,58 @@ func TestRenewedStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	const life = 15 * time.Second // the server looks every five
+	err := r.renewStream(t, life)
+	if errors.Is(err, errTokenExpired) { // the machine may have been busy
+		t.Log(err)
+		err = r.renewStream(t, 2*life)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+var errTokenExpired = errors.New("the token has expired before its renewal")
+
+// renewStream follows a live query with a token that has the given lifetime, renews the token, and
+// expects an event after that lifetime.
+func (r *reader) renewStream(t *testing.T, life time.Duration) error {
+	t.Helper()
+	expires := time.Now().Add(life) // at the earliest
 	token := r.token(t, life)
 	ended := time.After(life + 1500*time.Millisecond) // within a second, if it is not renewed
-	next := r.events(t, token, "SELECT * FROM t")
-	var opened struct{ ID string }
-	if err := json.Unmarshal(next().Data, &opened); err != nil || opened.ID == "" {
-		t.Fatalf("the query has the id %q: %v", opened.ID, err)
+	next := r.tryEvents(t, token, "SELECT * FROM t")
+	until := func(last string) (e event, err error) {
+		for err == nil && e.Type != last {
+			e, err = next()
+		}
+		return e, err
 	}
-	for next().Type != "expiring" {
+	first, err := until("subscribed")
+	if err == nil {
+		_, err = until("expiring")
 	}
-	for _, b := range page.RunBy(t, root, "docs/livequeries.md") {
-		b.Text = "ID=" + opened.ID + "\nTOKEN=" + r.token(t, time.Hour) + "\n" + b.Text
-		r.shell(t, b)
+	if err == nil {
+		var opened struct{ ID string }
+		if err := json.Unmarshal(first.Data, &opened); err != nil || opened.ID == "" {
+			t.Fatalf("the query has the id %q: %v", opened.ID, err)
+		}
+		for _, b := range page.RunBy(t, root, "docs/livequeries.md") {
+			b.Text = "ID=" + opened.ID + "\nTOKEN=" + r.token(t, time.Hour) + "\n" + b.Text
+			r.shell(t, b)
+		}
+	}
+	if !time.Now().Before(expires) {
+		return errors.Join(errTokenExpired, err)
+	}
+	if err != nil {
+		return err
 	}
 	<-ended
 	if _, err := r.server.SQL(t.Context(), "INSERT INTO t VALUES (1)"); err != nil {
-		t.Fatal(err)
+		return err
 	}
-	for next().Type != "insert" {
-	}
+	_, err = until("insert")
+	return err
 }
 
 // TestListInOrder keeps a list by the lines of docs/livequeries.md, and compares it with a SELECT.

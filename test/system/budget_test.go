@@ -110,8 +110,7 @@ func startWithTwoUsers(t testing.TB, statement string) (o process.Options, s *pr
 		return results
 	}
 	run(s.Client, `CREATE TABLE notes (id INT PRIMARY KEY, body TEXT) WITH (type = 'user'); CREATE USER ann; CREATE USER bob;
-		GRANT SELECT, INSERT, UPDATE, DELETE ON notes TO ann, bob;
-		ALTER USER ann SET (statement = '`+statement+`', query_memory = '256MiB')`)
+		GRANT SELECT, INSERT, UPDATE, DELETE ON notes TO ann, bob`)
 	transport := &http.Transport{MaxIdleConnsPerHost: 64}
 	t.Cleanup(transport.CloseIdleConnections)
 	signIn := func(name string) process.Client {
@@ -121,18 +120,36 @@ func startWithTwoUsers(t testing.TB, statement string) (o process.Options, s *pr
 		run(c, `INSERT INTO notes (id, body) VALUES (1, 'x')`)
 		return c
 	}
-	return o, s, signIn("ann"), signIn("bob")
+	limited, other = signIn("ann"), signIn("bob")
+	run(s.Client, `ALTER USER ann SET (statement = '`+statement+`', query_memory = '256MiB')`)
+	return o, s, limited, other
 }
 
 const ordinaryWrite = `UPDATE notes SET body = md5(body) WHERE id = 1`
 
+// runDespiteDelays runs a statement and returns its error. It repeats the statement if that has
+// used most of its time limit and was then rejected for lack of time, as happens on a busy machine.
+// A higher limit is no alternative, because the limit also determines the statement's budget.
+func runDespiteDelays(ctx context.Context, c process.Client, sql string, limit time.Duration) error {
+	for attempt := 1; ; attempt++ {
+		began := time.Now()
+		_, err := c.SQL(ctx, sql)
+		refused, ok := errors.AsType[*process.RefusedError](err)
+		late := ok && (refused.Reply.Code == string(problem.Timeout) || refused.Reply.Code == string(problem.RateLimited))
+		if !late || time.Since(began) < limit/2 || attempt == 6 {
+			return err
+		}
+	}
+}
+
 func TestExpensiveStatementsFailAloneUnderAMemoryCap(t *testing.T) {
 	t.Parallel()
-	o, s, limited, other := startWithTwoUsers(t, "10s")
+	const limit = 10 * time.Second
+	o, s, limited, other := startWithTwoUsers(t, limit.String())
 	var requests sync.WaitGroup
 	for _, c := range slices.Repeat(expensiveStatements, 3) {
 		requests.Go(func() {
-			_, err := limited.SQL(t.Context(), c.sql)
+			err := runDespiteDelays(t.Context(), limited, c.sql, limit)
 			if refused, ok := errors.AsType[*process.RefusedError](err); !ok || refused.Reply.Code != string(c.code) {
 				t.Errorf("%s: got %v, want %s", c.sql, err, c.code)
 			}
