@@ -75,11 +75,11 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 	l.mustWrite(l.mutations(old.Grant("a", users.Object(), identity.Insert, "root", 1))...)
 	l.refused(problem.VersionConflict, l.mutations(old.Revoke("a", users.Object(), identity.Select, "root"))...)
 
-	picture := func() string {
+	summary := func() string {
 		r := l.m.Catalog().Rights()
 		return fmt.Sprint(len(r.Roles()), r.Groups("a"), r.Groups("b"), r.GrantOf("a", users.Object()).Access, len(r.ACLsFor("GROUP", "team-1")), len(r.ACLsFor("GROUP", "team")))
 	}
-	before := picture()
+	before := summary()
 	if want := "3 [b] [c] SELECT, INSERT 1 0"; before != want {
 		t.Errorf("the rights are %s, not %s", before, want)
 	}
@@ -87,7 +87,7 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	l = openLedger(t, fs)
-	if after := picture(); after != before {
+	if after := summary(); after != before {
 		t.Errorf("after a restart the rights are %s, not %s", after, before)
 	}
 	l.mustWrite(l.mutations(l.m.Catalog().DropRole("a"))...)

@@ -156,7 +156,7 @@ func (s *Subscription) storeReset(ctx context.Context) {
 func (s *Subscription) writeReset(ctx context.Context, void log.Position) error {
 	r := s.registry
 	row, err := r.store.read(s.id)
-	if err != nil || row == nil || row.options.Node != r.options.Node || s.isOver() {
+	if err != nil || row == nil || row.options.Node != r.options.Node || s.hasEnded() {
 		return err
 	}
 	if row.options.Mark != 0 {

@@ -28,7 +28,7 @@ type feed struct {
 	spareBatch *batch       // for the next query that has events
 	budget     feedBudget
 
-	due []*Subscription // subscribers with events published since the last give
+	due []*Subscription // subscribers with events published since the last dispatch
 
 	mu struct {
 		sync.Mutex
@@ -112,7 +112,7 @@ func (f *feed) run(ctx context.Context) {
 			return
 		case isEndOf(tick, err):
 			f.emitProgress()
-			f.give()
+			f.dispatch()
 		default:
 			if problem.As(err) == nil { // else the table was dropped, or the log has ended
 				f.registry.options.Logger.Error("the feed of a table's live queries ended", "table", f.table.QualifiedName(), "err", err)
@@ -125,7 +125,7 @@ func (f *feed) run(ctx context.Context) {
 
 // read evaluates changes and publishes events until ctx is done.
 func (f *feed) read(ctx context.Context) error {
-	defer f.give()
+	defer f.dispatch()
 	for ctx.Err() == nil {
 		if err := f.changes.fill(ctx, feedBytes); err != nil {
 			return err
@@ -134,13 +134,13 @@ func (f *feed) read(ctx context.Context) error {
 			if err := f.evaluate(f.changes.take()); err != nil {
 				return err
 			}
-			f.give()
+			f.dispatch()
 			f.registry.detachSlowest()
 		}
 		f.mu.Lock()
 		f.publishLocked(f.changes.position())
 		f.mu.Unlock()
-		f.give()
+		f.dispatch()
 		f.registry.detachSlowest()
 	}
 	return context.Cause(ctx)
@@ -310,7 +310,7 @@ func (f *feed) detachAllLocked(bc *broadcast) {
 		rc := bc.receivers[len(bc.receivers)-1]
 		rc.detachLocked(f.mu.published, true)
 		if rc.owner != nil {
-			rc.owner.nudge()
+			rc.owner.signal()
 		}
 		f.removeReceiverLocked(rc)
 	}

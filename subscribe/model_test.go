@@ -140,14 +140,14 @@ func (l *load) end() {
 // testClient is one subscriber over several connections. It disconnects at random moments and
 // resumes at its cursor.
 type testClient struct {
-	query   modelQuery
-	held    *heldRows
-	started bool
-	states  []clientState
-	err     error
-	lag     bool // sometimes let the log run ahead
-	takes   bool // is a Taker, of most events
-	taken   int
+	query            modelQuery
+	held             *heldRows
+	started          bool
+	states           []clientState
+	err              error
+	lag              bool // sometimes let the log run ahead
+	direct           bool // receive most events through a DirectSink
+	directDeliveries int
 }
 
 // clientState is what a client had at a cursor.
@@ -191,13 +191,13 @@ func (c *testClient) connect(ctx context.Context, r *rig, rnd *rand.Rand, limit 
 		return false, nil
 	}
 	var failed error
-	if c.takes {
-		s.GiveTo(takerFunc(func(d *Delivery) bool {
+	if c.direct {
+		s.SetDirectSink(sinkFunc(func(d *Delivery) bool {
 			last := d.Events[len(d.Events)-1].Cursor
 			if failed != nil || rnd.IntN(4) == 0 || len(d.Events) > limit || done != nil && done(last) {
 				return false // the loop below ends the connection
 			}
-			c.taken++
+			c.directDeliveries++
 			_, failed = apply(d)
 			return true
 		}))
@@ -222,9 +222,9 @@ func (c *testClient) connect(ctx context.Context, r *rig, rnd *rand.Rand, limit 
 	}
 }
 
-type takerFunc func(d *Delivery) bool
+type sinkFunc func(d *Delivery) bool
 
-func (f takerFunc) Take(d *Delivery) bool { return f(d) }
+func (f sinkFunc) TrySend(d *Delivery) bool { return f(d) }
 
 // after returns the position n entries after p.
 func after(p log.Position, n log.Index) log.Position {
@@ -283,7 +283,7 @@ func TestModel(t *testing.T) {
 		clients = append(clients, &testClient{query: randomQuery(t, rnd, table)})
 	}
 	for i := range 12 { // some share a query, and some of these are slow
-		clients = append(clients, &testClient{query: clients[i%4].query, lag: i%2 == 0, takes: i%3 > 0})
+		clients = append(clients, &testClient{query: clients[i%4].query, lag: i%2 == 0, direct: i%3 > 0})
 	}
 	runRounds(t, r, table, rnd, rounds{writers: 3, keys: 50, changes: 1500}, clients)
 	end := r.log.Position()
@@ -294,15 +294,15 @@ func TestModel(t *testing.T) {
 		}
 	}
 	history := readChanges(t, r, table)
-	total, taken := 0, 0
+	total, direct := 0, 0
 	for _, c := range clients {
 		c.check(t, history)
 		total += len(c.states)
-		taken += c.taken
+		direct += c.directDeliveries
 	}
-	t.Logf("%d changes, %d comparisons, %d deliveries taken", len(history.all), total, taken)
-	if taken == 0 {
-		t.Error("no client has taken anything")
+	t.Logf("%d changes, %d comparisons, %d direct deliveries", len(history.all), total, direct)
+	if direct == 0 {
+		t.Error("no client received a direct delivery")
 	}
 }
 

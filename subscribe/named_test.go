@@ -208,14 +208,14 @@ func TestNamedQueryResumedByManyAtOnce(t *testing.T) {
 	t.Parallel()
 	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Millisecond})
 	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
-	const changes, takers = 100, 4
-	seen := make(chan string, changes*takers)
+	const changes, subscribers = 100, 4
+	seen := make(chan string, changes*subscribers)
 	// from here on nothing is missed
 	r.subscribe(testContext(t), Request{Name: "shared", SQL: "SELECT id FROM t"})
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
-	done := make(chan error, takers)
-	for range takers {
+	done := make(chan error, subscribers)
+	for range subscribers {
 		go func() {
 			for ctx.Err() == nil {
 				s, err := r.registry.Subscribe(ctx, Request{Name: "shared", SQL: "SELECT id FROM t"})
@@ -260,7 +260,7 @@ func TestNamedQueryResumedByManyAtOnce(t *testing.T) {
 		}
 	}
 	cancel()
-	for range takers {
+	for range subscribers {
 		if err := <-done; err != nil && !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}

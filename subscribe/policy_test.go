@@ -255,7 +255,7 @@ func TestPolicyModel(t *testing.T) {
 			c.say(100, "lobby", "lobby end")
 		})
 		has := map[int]string{}
-		s.GiveTo(takerFunc(func(d *Delivery) bool {
+		s.SetDirectSink(sinkFunc(func(d *Delivery) bool {
 			if _, done := want.Load("seen"); done || len(d.Events)%2 == 0 {
 				return false
 			}

@@ -24,7 +24,7 @@ func (s *Subscription) wake() {
 	if s.mu.cancel != nil {
 		s.mu.cancel(errStale)
 	}
-	s.nudge()
+	s.signal()
 }
 
 // refreshVisibility re-evaluates what the caller may see. If that has changed, the subscriber

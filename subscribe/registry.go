@@ -109,7 +109,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	r.store.takeOver(&q, row)
 	s := &Subscription{id: cmp.Or(q.key, rand.Text()), registry: r, request: q, owner: caller.Name, resumed: q.From != nil}
 	s.mu.mark = q.mark
-	s.done, s.poke = make(chan struct{}), make(chan struct{}, 1)
+	s.done, s.wakeup = make(chan struct{}), make(chan struct{}, 1)
 	if err := r.openVisibility(ctx, s, caller, find); err != nil {
 		return nil, err
 	}

@@ -168,7 +168,7 @@ func (m *versionModel) step(number int) {
 }
 
 // follow returns the events of q up to the message "end". It reads in one of three ways: at once,
-// with a taker, or by a new subscription for each delivery that ends at a position.
+// with a DirectSink, or by a new subscription for each delivery that ends at a position.
 func (m *versionModel) follow(ctx context.Context, q Request, way int) ([]Event, error) {
 	var events []Event
 	take := func(d *Delivery) (end bool) {
@@ -184,7 +184,7 @@ func (m *versionModel) follow(ctx context.Context, q Request, way int) ([]Event,
 			return nil, err
 		}
 		if way == 1 {
-			s.GiveTo(takerFunc(func(d *Delivery) bool {
+			s.SetDirectSink(sinkFunc(func(d *Delivery) bool {
 				return !slices.ContainsFunc(d.Events, func(e Event) bool { return strings.Contains(string(e.Data), `"end"`) }) && !take(d)
 			}))
 		}

@@ -56,14 +56,14 @@ type Subscription struct {
 
 	visibility atomic.Pointer[visibilityState]
 	stale      atomic.Bool   // visibility may be outdated
-	poke       chan struct{} // wakes a Next that waits for the feed; capacity 1
+	wakeup     chan struct{} // wakes a Next that waits for the feed; capacity 1
 
 	held atomic.Pointer[message] // the events last returned, if they came from receiver
 
-	taker  Taker      // see GiveTo; nil: none
-	acting sync.Mutex // held by a feed that acts for Next; guards the following fields
-	lent   bool       // Next waits, and the feed may act for it
-	left   *Delivery  // events that taker did not accept; nil: none
+	sink   DirectSink // see SetDirectSink; nil: none
+	parkMu sync.Mutex // held while the feed uses the fields of Next; guards the following fields
+	parked bool       // Next is waiting, and the feed may use its fields
+	unsent *Delivery  // events that sink did not send completely; nil: none
 
 	done chan struct{} // closed when the subscription ends
 

@@ -20,8 +20,8 @@ func TestOwnLimits(t *testing.T) {
 	s.sql(`CREATE USER ann PASSWORD 'secret' WITH (connections = 1, live_queries = 2, body = '1KiB', query_memory = '16MiB')`)
 	s.sql(`CREATE USER cid PASSWORD 'secret' WITH (statement = '300ms')`)
 	s.sql(`CREATE USER bob PASSWORD 'secret' WITH (requests = 5); CREATE TABLE t (id BIGINT PRIMARY KEY); GRANT SELECT, SUBSCRIBE ON t TO ann, bob`)
-	standing := clock.NewManual(time.Now()) // so that a slow machine gives no second request
-	s = s.beside(t, func(o *Options) { o.Clock = standing })
+	frozen := clock.NewManual(time.Now()) // the rate limit must not refill on a slow machine
+	s = s.beside(t, func(o *Options) { o.Clock = frozen })
 	as := func(name string) string {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url, http.NoBody)
 		must(t, err)
@@ -71,7 +71,7 @@ func TestOwnLimits(t *testing.T) {
 
 	closed, err := auth.New(auth.Options{Log: s.options.Log, Materializer: s.options.Materializer, Writer: s.options.Writer})
 	must(t, err)
-	public := s.beside(t, func(o *Options) { o.Auth, o.Clock, o.Limits.Address = closed, standing, rights.Limits{Requests: 3} })
+	public := s.beside(t, func(o *Options) { o.Auth, o.Clock, o.Limits.Address = closed, frozen, rights.Limits{Requests: 3} })
 	for i := range 5 {
 		if a := public.do(http.MethodGet, "/health", http.NoBody); (a.status == http.StatusTooManyRequests) != (i >= 3) {
 			t.Errorf("request %d without signing in: %d, %s", i, a.status, a.body)

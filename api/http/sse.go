@@ -89,7 +89,7 @@ func (s *Server) subscribe(c echo.Context) error {
 		return err
 	}
 	if stream.raw != nil {
-		sub.GiveTo(stream)
+		sub.SetDirectSink(stream)
 	}
 	if !s.hijacked.add(stream) { // the server is shutting down
 		stream.close()
@@ -143,7 +143,7 @@ type eventStream struct {
 	began  time.Time
 
 	raw     syscall.RawConn     // underlies conn; nil if non-blocking writes are not possible
-	partial *subscribe.Delivery // the delivery that Take wrote only in part
+	partial *subscribe.Delivery // the delivery that TrySend wrote only in part
 
 	writing   sync.Mutex // guards the following fields
 	lastWrite time.Time  // time of the last successful write

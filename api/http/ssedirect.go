@@ -22,9 +22,9 @@ func rawConn(c net.Conn) syscall.RawConn {
 	return nil
 }
 
-// Take implements subscribe.Taker. It writes as much of the events as fits in the socket buffer.
-// The stream's goroutine, which may block, writes the remainder.
-func (e *eventStream) Take(d *subscribe.Delivery) (all bool) {
+// TrySend implements subscribe.DirectSink. It writes as much of the events as fits in the socket
+// buffer. The stream's goroutine, which may block, writes the remainder.
+func (e *eventStream) TrySend(d *subscribe.Delivery) (all bool) {
 	if !e.writing.TryLock() {
 		return false
 	}
@@ -52,9 +52,9 @@ func (e *eventStream) Take(d *subscribe.Delivery) (all bool) {
 	return e.writeDirect(d, frames, true)
 }
 
-// writeDirect writes the frames of d and reports whether it wrote them all. If frames is borrowed,
-// the unsent remainder is copied.
-func (e *eventStream) writeDirect(d *subscribe.Delivery, frames []byte, borrowed bool) bool {
+// writeDirect writes the frames of d and reports whether it wrote them all. If frames is a pooled
+// buffer, the unsent remainder is copied.
+func (e *eventStream) writeDirect(d *subscribe.Delivery, frames []byte, pooled bool) bool {
 	n := writeNonblocking(e.raw, frames)
 	if n > 0 {
 		e.lastWrite = clock.System{}.Now()
@@ -64,7 +64,7 @@ func (e *eventStream) writeDirect(d *subscribe.Delivery, frames []byte, borrowed
 	}
 	if n > 0 {
 		e.partial, e.unsent = d, frames[n:]
-		if borrowed {
+		if pooled {
 			e.unsent = bytes.Clone(e.unsent)
 		}
 	}

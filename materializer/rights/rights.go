@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// Rights is an immutable picture of who may do what. It is safe for concurrent use. The zero Rights
-// has the predefined roles alone.
+// Rights is an immutable set of roles, privileges and policies. It is safe for concurrent use. The
+// zero value contains only the predefined roles.
 type Rights struct {
 	roles       cow.Map[string, *Role]
 	groups      cow.Map[string, []string] // the roles that a role is a member of

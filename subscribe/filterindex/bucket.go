@@ -1,7 +1,7 @@
 package filterindex
 
-// bucket is a set of entries that are found together. Removed entries are deleted when they are the
-// majority.
+// bucket is a set of entries that a lookup returns together. Removed entries are only marked, and
+// are deleted when they make up more than half of the bucket.
 type bucket[F any] struct {
 	entries []*Entry[F]
 	removed int
@@ -9,7 +9,7 @@ type bucket[F any] struct {
 
 func (b *bucket[F]) add(e *Entry[F]) { b.entries = append(b.entries, e) }
 
-// countRemoved counts a removed entry, and reports whether it was the last one.
+// countRemoved records the removal of an entry and reports whether the bucket is now empty.
 func (b *bucket[F]) countRemoved() (empty bool) {
 	if b.removed++; 2*b.removed > len(b.entries) {
 		kept := make([]*Entry[F], 0, len(b.entries)-b.removed)
@@ -32,7 +32,7 @@ func (b *bucket[F]) appendTo(found []F) []F {
 	return found
 }
 
-// points are buckets by the value that a column must have.
+// points maps each value that a condition requires of a column to a bucket.
 type points[K comparable, F any] map[K]*bucket[F]
 
 func (p points[K, F]) add(k K, e *Entry[F]) {
@@ -44,7 +44,7 @@ func (p points[K, F]) add(k K, e *Entry[F]) {
 	b.add(e)
 }
 
-// countRemoved counts a removed entry in the bucket of k.
+// countRemoved records the removal of an entry from the bucket of k.
 func (p points[K, F]) countRemoved(k K) {
 	if p[k].countRemoved() {
 		delete(p, k)

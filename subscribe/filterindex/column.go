@@ -6,19 +6,19 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// column holds the entries that are filed under one column.
+// column holds the entries that are indexed by one column.
 type column[F any] struct {
 	place   int // index of the column in a row
-	entries int // without the removed ones
+	entries int // number of entries, excluding removed ones
 
 	numbers  points[uint64, F]
 	texts    points[string, F]
-	prefixes []prefixes[F]     // ascending by length
-	spans    ranges[uint64, F] // ranges of numbers
-	stretch  ranges[string, F] // ranges of texts
+	prefixes []prefixes[F]     // sorted by length
+	spans    ranges[uint64, F] // numeric ranges
+	stretch  ranges[string, F] // text ranges
 }
 
-// prefixes are the prefixes of one length.
+// prefixes holds the entries whose prefixes have the same length.
 type prefixes[F any] struct {
 	length int
 	texts  points[string, F]
@@ -52,7 +52,7 @@ func (c *column[F]) add(e *Entry[F]) {
 	}
 }
 
-// remove is the inverse of add. The entry is already marked as removed.
+// remove reverses add. The entry must already be marked as removed.
 func (c *column[F]) remove(e *Entry[F]) {
 	c.entries--
 	switch l := e.limit; {
@@ -76,8 +76,8 @@ func (c *column[F]) remove(e *Entry[F]) {
 	}
 }
 
-// cost returns the number of entries that are filed where one with the limit l would be. l has
-// values or a prefix.
+// cost returns the size of the largest bucket to which an entry with the limit l would be added. l
+// must have values or a prefix.
 func (c *column[F]) cost(l *expr.Limit) int {
 	most := 0
 	switch {
@@ -97,7 +97,7 @@ func (c *column[F]) cost(l *expr.Limit) int {
 	return most
 }
 
-// ofLength returns the index of the prefixes of a length, and whether there are any.
+// ofLength returns the index in c.prefixes for length n, and reports whether that length exists.
 func (c *column[F]) ofLength(n int) (int, bool) {
 	return slices.BinarySearchFunc(c.prefixes, n, func(p prefixes[F], n int) int { return p.length - n })
 }

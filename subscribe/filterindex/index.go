@@ -10,19 +10,19 @@ import (
 // Index is an index of conditions. It is not safe for concurrent use. The zero value is empty and
 // ready to use.
 type Index[F any] struct {
-	columns []*column[F] // columns with conditions, ascending by place
+	columns []*column[F] // columns with conditions, sorted by place
 	rest    bucket[F]    // conditions without a simple conjunct: any row may match
 }
 
-// Entry is a condition in an Index. It should be a field of the filter itself, so that finding it
-// needs no further lookup. It can be added only once.
+// Entry is a condition in an Index. It should be a field of the filter itself, so that a lookup
+// needs no further indirection. An Entry can be added only once.
 type Entry[F any] struct {
 	Filter  F
-	limit   *expr.Limit // the conjunct under which it is filed; nil: none
+	limit   *expr.Limit // the conjunct by which it is indexed; nil: none
 	removed bool
 }
 
-// Add adds e. A row can match only if it is within all limits.
+// Add adds e. The limits are its simple conjuncts: a matching row must satisfy all of them.
 func (x *Index[F]) Add(e *Entry[F], limits []*expr.Limit) {
 	least := 0
 	for _, l := range merged(limits) {
@@ -54,11 +54,12 @@ func (x *Index[F]) Remove(e *Entry[F]) {
 	}
 }
 
-// Find appends the filters that row may match to found, each once and in no order.
+// Find appends the filters that row may match to found. Each filter is appended once, in
+// unspecified order.
 func (x *Index[F]) Find(found []F, row expr.Row) []F {
 	found = x.rest.appendTo(found)
 	for _, c := range x.columns {
-		if v := row.Column(c.place); !v.IsNull() { // NULL fulfils no simple conjunct
+		if v := row.Column(c.place); !v.IsNull() { // NULL satisfies no simple conjunct
 			found = c.find(found, v)
 		}
 	}
@@ -69,13 +70,14 @@ func (x *Index[F]) column(place int) (int, bool) {
 	return slices.BinarySearchFunc(x.columns, place, func(c *column[F], place int) int { return cmp.Compare(c.place, place) })
 }
 
-// Estimated costs of ranges. The true cost depends on how they overlap, which is not known.
+// Estimated costs of ranges. The actual cost depends on their overlap, which is unknown.
 const (
 	costOfRange     = 8
-	costOfHalfRange = 64 // open on one side
+	costOfHalfRange = 64 // unbounded on one side
 )
 
-// cost estimates how many other filters are found for a row within l, if a filter is filed under l.
+// cost estimates how many other filters a lookup returns for a row that satisfies l, if a filter is
+// indexed by l.
 func (x *Index[F]) cost(l *expr.Limit) int {
 	switch {
 	case len(l.Values) == 0 && l.Prefix == "" && (l.Low.IsNull() || l.High.IsNull()):
@@ -89,7 +91,7 @@ func (x *Index[F]) cost(l *expr.Limit) int {
 	return 0
 }
 
-// merged merges pairs of limits that are open on opposite sides of the same column.
+// merged combines each pair of a lower and an upper bound on the same column into one range.
 func merged(limits []*expr.Limit) []*expr.Limit {
 	out := make([]*expr.Limit, 0, len(limits))
 	for _, l := range limits {

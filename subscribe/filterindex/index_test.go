@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// fields are columns of every kind that conditions are filed under, and one that none is.
+// fields returns a column of each indexable kind, and one column that cannot be indexed.
 func fields() []expr.Field {
 	kinds := []expr.Type{
 		{Kind: expr.Bool},
@@ -38,8 +38,8 @@ func fields() []expr.Field {
 	return out
 }
 
-// values are texts of constants, close to each other so that they meet, with what is special about
-// each type.
+// values returns SQL constants of a kind, including its edge cases. They are close together, so
+// that conditions and rows often match.
 func values(k expr.Kind) []string {
 	switch k {
 	case expr.Bool:
@@ -78,7 +78,7 @@ func (g *generator) constant(f expr.Field) string {
 	return all[g.IntN(len(all))]
 }
 
-// condition is one conjunct, mostly a simple one.
+// condition returns a random conjunct, which is usually simple.
 func (g *generator) condition() string {
 	f := g.fields[g.IntN(len(g.fields))]
 	c := func() string { return g.constant(f) }
@@ -115,7 +115,7 @@ func (g *generator) row() expr.Values {
 	return row
 }
 
-// value is one of the constants as the column holds it, or the next number.
+// value returns a random constant, cast to t. The cast may round it.
 func (g *generator) value(t expr.Type) expr.Value {
 	for {
 		all := values(t.Kind)
@@ -134,7 +134,7 @@ func (g *generator) value(t expr.Type) expr.Value {
 	}
 }
 
-// filter is a compiled WHERE, as the index is given it.
+// filter is a compiled WHERE clause with its index entry.
 type filter struct {
 	entry    Entry[*filter]
 	sql      string
@@ -170,7 +170,7 @@ func (f *filter) limits() (out []*expr.Limit) {
 	return out
 }
 
-// matches reports whether all conjuncts hold. Those that say something simple must not fail.
+// matches reports whether row satisfies all conjuncts. Simple conjuncts must not return an error.
 func (f *filter) matches(t testing.TB, row expr.Row) bool {
 	all := true
 	for _, p := range f.programs {
@@ -183,8 +183,8 @@ func (f *filter) matches(t testing.TB, row expr.Row) bool {
 	return all
 }
 
-// TestFindsAllThatMatch adds and removes random conditions and compares what is found for random
-// rows with evaluating every condition.
+// TestFindsAllThatMatch adds and removes random conditions. For random rows, it compares the result
+// of a lookup with that of evaluating every condition.
 func TestFindsAllThatMatch(t *testing.T) {
 	t.Parallel()
 	g := &generator{Rand: seed.Rand(t), fields: fields()}
@@ -216,7 +216,7 @@ func TestFindsAllThatMatch(t *testing.T) {
 			if f.matches(t, row) {
 				matching++
 				if !candidates[f] {
-					t.Fatalf("%s matches %v and is not found (filed under %+v)", f.sql, row, f.entry.limit)
+					t.Fatalf("%s matches %v and is not found (indexed by %+v)", f.sql, row, f.entry.limit)
 				}
 			}
 			delete(candidates, f)
@@ -239,7 +239,8 @@ func TestFindsAllThatMatch(t *testing.T) {
 	}
 }
 
-// TestSelectiveConjunct files conditions that have one conjunct in common.
+// TestSelectiveConjunct checks that conditions with a common conjunct are indexed by their more
+// selective conjunct.
 func TestSelectiveConjunct(t *testing.T) {
 	t.Parallel()
 	var index Index[int]
@@ -288,7 +289,7 @@ func TestOrderOfNumbers(t *testing.T) {
 	}
 }
 
-// BenchmarkFind looks for the one or two of n conditions that a row fulfils.
+// BenchmarkFind looks up the one or two of n conditions that a row satisfies.
 func BenchmarkFind(b *testing.B) {
 	kinds := map[string]func(i int) *expr.Limit{
 		"equality": func(i int) *expr.Limit { return &expr.Limit{Values: []expr.Value{expr.IntOf(expr.BigInt, int64(i))}} },

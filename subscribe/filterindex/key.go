@@ -29,7 +29,7 @@ func numbersOf(values []expr.Value) []uint64 {
 	return slices.Compact(out)
 }
 
-// numberOf returns a number that is the same for equal values.
+// numberOf returns a key for equality lookups. Equal values have the same key.
 func numberOf(v expr.Value) uint64 {
 	if v.Kind() == expr.UUID {
 		u := v.UUIDBytes()
@@ -38,8 +38,8 @@ func numberOf(v expr.Value) uint64 {
 	return orderOf(v)
 }
 
-// orderOf returns a number that orders values of the same type: it is the same for equal values,
-// which include -0 and 0, and all NaNs, and never less for a greater one.
+// orderOf returns an order-preserving key for values of one type: a greater value never has a
+// smaller key. Equal values have the same key; -0 equals 0, and all NaNs are equal.
 func orderOf(v expr.Value) uint64 {
 	switch v.Kind().Physical() {
 	case expr.PhysicalBool:
@@ -68,7 +68,7 @@ func orderOfInt(i int64) uint64 { return uint64(i) ^ signBit }
 func orderOfFloat(f float64) uint64 {
 	switch bits := math.Float64bits(f); {
 	case f != f:
-		return math.MaxUint64 // beyond all numbers
+		return math.MaxUint64 // NaN sorts after all numbers
 	case f == 0:
 		return signBit
 	case bits&signBit != 0:
@@ -78,7 +78,8 @@ func orderOfFloat(f float64) uint64 {
 	}
 }
 
-// orderOfDecimal returns the same number for all decimals beyond 64 bits on one side.
+// orderOfDecimal returns the key of a decimal. Values that exceed 64 bits are clamped to the least
+// or greatest key.
 func orderOfDecimal(hi, lo uint64, _ uint8) uint64 {
 	switch {
 	case hi == uint64(int64(lo)>>63):
@@ -90,7 +91,7 @@ func orderOfDecimal(hi, lo uint64, _ uint8) uint64 {
 	}
 }
 
-// clip is how many bytes of a text count in ranges.
+// clip is the number of leading bytes of a text that range lookups compare.
 const clip = 64
 
 func clipped(s string) string { return s[:min(len(s), clip)] }

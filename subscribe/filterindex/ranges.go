@@ -6,24 +6,24 @@ import (
 )
 
 // ranges finds the entries whose span contains a point. Most spans are in a sorted slice that is
-// searched like a balanced interval tree, which touches far less memory than a tree of nodes. New
-// spans are kept beside it until there are many, or until searching them has cost as much as
-// sorting.
+// searched as an implicit balanced interval tree, which accesses far less memory than a tree of
+// nodes. New spans stay in a separate unsorted slice until there are many of them, or until
+// scanning them has cost as much as sorting would.
 type ranges[K cmp.Ordered, F any] struct {
-	sorted   []span[K, F] // by low
-	unsorted []span[K, F] // new ones
-	removed  int          // number of removed entries in both
+	sorted   []span[K, F] // sorted by low
+	unsorted []span[K, F] // added since the last rebuild
+	removed  int          // number of removed entries in both slices
 	scanned  int          // unsorted spans scanned since the last rebuild
 }
 
-// span is the range of an entry's column, both ends included.
+// span is the closed interval that an entry requires of its column.
 type span[K cmp.Ordered, F any] struct {
 	low, high K
-	reach     K // greatest high in the part of sorted whose middle the span is
+	reach     K // greatest high in the subtree whose root is this span
 	entry     *Entry[F]
 }
 
-// unsortedSpans is a number of unsorted spans that is not worth a rebuild.
+// unsortedSpans is the number of unsorted spans that is too small to justify a rebuild.
 const unsortedSpans = 32
 
 func (r *ranges[K, F]) add(s span[K, F]) {
@@ -33,14 +33,14 @@ func (r *ranges[K, F]) add(s span[K, F]) {
 	}
 }
 
-// countRemoved counts a removed entry.
+// countRemoved records the removal of an entry.
 func (r *ranges[K, F]) countRemoved() {
 	if r.removed++; 2*r.removed > len(r.sorted)+len(r.unsorted) {
 		r.rebuild()
 	}
 }
 
-// rebuild sorts the new spans in and deletes the removed ones.
+// rebuild merges the new spans into the sorted slice and deletes the removed spans.
 func (r *ranges[K, F]) rebuild() {
 	all := append(r.sorted, r.unsorted...)
 	all = slices.DeleteFunc(all, func(s span[K, F]) bool { return s.entry.removed })
@@ -51,8 +51,8 @@ func (r *ranges[K, F]) rebuild() {
 	}
 }
 
-// reach sets the reach of all spans in a part of the sorted slice, which is not empty, and returns
-// that of its middle.
+// reach sets the reach of every span in a subtree, which is a non-empty part of the sorted slice.
+// It returns the reach of the subtree's root, the middle element.
 func reach[K cmp.Ordered, F any](stretch []span[K, F]) K {
 	middle := len(stretch) / 2
 	s := &stretch[middle]
@@ -76,7 +76,7 @@ func (r *ranges[K, F]) find(found []F, k K) []F {
 	return stab(found, r.sorted, k)
 }
 
-// stab appends the entries of a part of the sorted slice whose span contains k.
+// stab appends the entries in a subtree whose span contains k.
 func stab[K cmp.Ordered, F any](found []F, stretch []span[K, F], k K) []F {
 	for len(stretch) > 0 {
 		middle := len(stretch) / 2

@@ -6,17 +6,18 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 )
 
-// accumulator computes one aggregate of one group. It never sees NULL.
+// accumulator computes one aggregate of one group. It is never passed NULL.
 type accumulator interface {
-	// add counts v in (n = 1) or takes it out (n = -1), and returns by about how many bytes the
-	// accumulator has grown.
+	// add adds v (n = 1) or removes it (n = -1). It returns the approximate change in the
+	// accumulator's memory use, in bytes.
 	add(v expr.Value, n int) (grown int)
 	// value returns the aggregate, or ErrRebuild.
 	value() (expr.Value, error)
 }
 
-// ErrRebuild reports that a result cannot be updated, because too many of its first rows, or of the
-// least or greatest values of a group, have gone. The table must be read again.
+// ErrRebuild reports that a result cannot be updated incrementally, because too many of its first
+// rows, or too many of a group's least or greatest values, were removed. The caller must read the
+// table again.
 var ErrRebuild = errors.New("result: it must be built again")
 
 // counter computes count.
@@ -49,8 +50,7 @@ func (s *sum) value() (expr.Value, error) {
 	return s.sum.Total(s.of)
 }
 
-// minMax computes min or max. It holds the values nearest to the end, each with the number of its
-// rows.
+// minMax computes min or max. It holds the least or greatest values, each with its row count.
 type minMax struct{ values topK[counted] }
 
 // counted is a value and the number of rows that have it.
@@ -59,8 +59,8 @@ type counted struct {
 	rows  int64
 }
 
-// newMinMax returns a max if greatest is set, else a min. It can lose at least spare values before
-// it fails with ErrRebuild.
+// newMinMax returns an accumulator for max if greatest is set, and for min otherwise. At least
+// spare values can be removed before it fails with ErrRebuild.
 func newMinMax(greatest bool, spare int) *minMax {
 	sign := 1
 	if greatest {
@@ -101,7 +101,7 @@ func (e *minMax) value() (expr.Value, error) {
 	return e.values.items[0].value, nil
 }
 
-// distinct passes each value on once, however many rows have it.
+// distinct passes each distinct value to another accumulator once, regardless of its row count.
 type distinct struct {
 	of   accumulator
 	rows map[string]int64 // number of rows by encoded value
@@ -124,5 +124,5 @@ func (d *distinct) add(v expr.Value, n int) (grown int) {
 
 func (d *distinct) value() (expr.Value, error) { return d.of.value() }
 
-// mapEntryBytes is about how many bytes a map entry takes beside its key.
+// mapEntryBytes is the approximate size of a map entry, excluding its key.
 const mapEntryBytes = 48

@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// TestMinMax removes random values from a min and a max. Each returns the right value or
-// ErrRebuild.
+// TestMinMax adds and removes random values. The min and max accumulators must return the correct
+// value or ErrRebuild.
 func TestMinMax(t *testing.T) {
 	t.Parallel()
 	rnd := seed.Rand(t)
@@ -57,7 +57,7 @@ func TestMinMax(t *testing.T) {
 	}
 }
 
-// TestMinMaxReserve removes the least value again and again, as from a queue.
+// TestMinMaxReserve repeatedly removes the least value, as the consumer of a queue does.
 func TestMinMaxReserve(t *testing.T) {
 	t.Parallel()
 	const spare = 10

@@ -8,7 +8,7 @@ import (
 
 // Aggregate is a compiled call of an aggregate function.
 type Aggregate struct {
-	Type expr.Type // of the result
+	Type expr.Type // result type
 
 	name     string
 	arg      *expr.Program // nil: count(*)
@@ -16,7 +16,7 @@ type Aggregate struct {
 	filter   *expr.Program // FILTER (WHERE ...); nil: all rows
 }
 
-// NewAggregate compiles name(arg) and refuses arguments of a wrong type.
+// NewAggregate compiles name(arg). It rejects an argument of an unsupported type.
 func NewAggregate(name string, arg, filter *expr.Program, distinct bool) (Aggregate, error) {
 	a := Aggregate{name: name, arg: arg, filter: filter, distinct: distinct}
 	var err error
@@ -28,14 +28,15 @@ func NewAggregate(name string, arg, filter *expr.Program, distinct bool) (Aggreg
 	case "avg":
 		a.Type, err = expr.AverageType(arg.Type())
 	case "min", "max":
-		a.Type, a.distinct = arg.Type(), false // DISTINCT makes no difference
+		a.Type, a.distinct = arg.Type(), false // DISTINCT has no effect
 	default:
 		err = fmt.Errorf("no aggregate %s", name)
 	}
 	return a, err
 }
 
-// newAccumulator returns an accumulator without rows. A min or max can lose at least spare values.
+// newAccumulator returns an empty accumulator. For min and max, at least spare values can be
+// removed before it fails with ErrRebuild.
 func (a *Aggregate) newAccumulator(spare int) accumulator {
 	var acc accumulator
 	switch a.name {
@@ -52,7 +53,7 @@ func (a *Aggregate) newAccumulator(spare int) accumulator {
 	return acc
 }
 
-// accumulate counts row in (n = 1) or takes it out (n = -1).
+// accumulate adds row to acc (n = 1) or removes it (n = -1).
 func (a *Aggregate) accumulate(acc accumulator, row expr.Row, n int) (grown int, err error) {
 	if a.filter != nil {
 		if ok, err := a.filter.Match(row); !ok || err != nil {

@@ -6,16 +6,16 @@ import (
 	"sort"
 )
 
-// diffLists returns the changes that turn the list before into the list after, if they are made one
-// after the other: first deletes, from the last to the first, then inserts, updates and moves, from
-// the first to the last. As few rows as possible move.
+// diffLists returns the changes that transform before into after when they are applied in order.
+// Deletes come first, in descending index order. Inserts, updates and moves follow in ascending
+// order. The number of moves is minimal.
 func diffLists(before, after []*row) []Change {
-	indexes := make(map[string]int, len(before)) // in before, by id
+	indexes := make(map[string]int, len(before)) // index in before, by row ID
 	for i, r := range before {
 		indexes[r.id] = i
 	}
 	kept := make(map[string]bool, len(after))
-	var common []int // indexes in before of the rows that stay, in the order of after
+	var common []int // indexes in before of the retained rows, in the order of after
 	for _, r := range after {
 		if i, ok := indexes[r.id]; ok {
 			kept[r.id] = true
@@ -59,17 +59,16 @@ func diffLists(before, after []*row) []Change {
 	return out
 }
 
-// indexOfRow returns the index in list of the row with the id, which is not before start.
+// indexOfRow returns the index of the row with the given id. The row must be in list[start:].
 func indexOfRow(list []*row, id string, start int) int {
 	return start + slices.IndexFunc(list[start:], func(r *row) bool { return r.id == id })
 }
 
 // longestIncreasing returns a longest increasing subsequence of distinct numbers.
 func longestIncreasing(numbers []int) []int {
-	// by length - 1: the index of the least number that ends an increasing subsequence of that
-	// length
+	// ends[k] is the index of the least number that ends an increasing subsequence of length k+1.
 	var ends []int
-	// index of the number before each, in the subsequence that it ends
+	// previous[i] is the index of the predecessor of numbers[i] in the subsequence that it ends.
 	previous := make([]int, len(numbers))
 	for i, n := range numbers {
 		length := sort.Search(len(ends), func(k int) bool { return numbers[ends[k]] > n })

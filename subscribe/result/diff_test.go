@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// applyChanges makes changes one after the other, as a client with a list does.
+// applyChanges applies changes to a list in order, as a client does.
 func applyChanges(list []string, changes []Change) ([]string, error) {
 	list = slices.Clone(list)
 	for _, c := range changes {
@@ -27,7 +27,7 @@ func applyChanges(list []string, changes []Change) ([]string, error) {
 	return list, nil
 }
 
-// randomRows returns some of ten rows, each in one of two states, in random order.
+// randomRows returns a random subset of ten rows in random order. Each row has one of two values.
 func randomRows(rnd *rand.Rand) (rows []*row, shown []string) {
 	for _, id := range rnd.Perm(10)[:rnd.IntN(11)] {
 		json := fmt.Sprint(id, "/", rnd.IntN(2))

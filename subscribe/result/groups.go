@@ -2,29 +2,29 @@ package result
 
 import "kalamlog.dev/kalam/internal/expr"
 
-// groups is the operator of a query with groups: it holds the aggregates of each group.
+// groups is the operator for a grouped query. It holds the aggregates of each group.
 type groups struct {
 	plan    *Plan
 	output  set
-	reserve int // how many values a min or max may lose
+	reserve int // number of values that can be removed from a min or max
 	byKey   map[string]*group
-	changed []*group // since the last update
-	bytes   int      // memory of all groups
+	changed []*group // changed since the last update
+	bytes   int      // memory use of all groups
 
-	key    []byte       // reused
-	values []expr.Value // reused
+	key    []byte       // scratch buffer
+	values []expr.Value // scratch buffer
 }
 
-// group is one group. It is a row of the result if HAVING is true for it.
+// group is the state of one group. It produces a result row if it satisfies HAVING.
 type group struct {
-	id           string      // its encoded keys
+	id           string      // encoded group keys
 	values       expr.Values // keys, then aggregates
 	rows         int64       // number of rows in the group
 	accumulators []accumulator
-	changed      bool // since the last update
+	changed      bool // changed since the last update
 }
 
-// Estimated memory of a group without its aggregates, and of each aggregate.
+// Estimated sizes of a group, excluding its aggregates, and of one aggregate.
 const (
 	groupBytes       = 200
 	accumulatorBytes = 96
@@ -38,12 +38,12 @@ func newGroups(p *Plan, output set, reserve int) *groups {
 	return g
 }
 
-// add counts a row in, remove takes it out. Groups do not need the id of a row.
+// add adds a row to its group, and remove removes it. Both ignore the row's ID.
 func (g *groups) add(_ string, row expr.Row) error { return g.count(row, 1) }
 
 func (g *groups) remove(_ string, row expr.Row) error { return g.count(row, -1) }
 
-// count adds row to its group n times; n is 1 or -1.
+// count adds row to its group (n = 1) or removes it (n = -1).
 func (g *groups) count(row expr.Row, n int) error {
 	of, err := g.groupOf(row)
 	if err != nil {
@@ -64,7 +64,7 @@ func (g *groups) count(row expr.Row, n int) error {
 	return nil
 }
 
-// groupOf returns the group of row, a new one if there is none.
+// groupOf returns the group of row, and creates it if necessary.
 func (g *groups) groupOf(row expr.Row) (*group, error) {
 	keys := g.plan.Grouping.Keys
 	g.key, g.values = g.key[:0], g.values[:0]
@@ -101,7 +101,7 @@ func (g *groups) newGroup(id string, keys []expr.Value) *group {
 	return n
 }
 
-// markChanged makes the next update look at n.
+// markChanged schedules n for the next update.
 func (g *groups) markChanged(n *group) {
 	if !n.changed {
 		n.changed = true
@@ -111,8 +111,8 @@ func (g *groups) markChanged(n *group) {
 
 func (g *groups) touched() bool { return len(g.changed) > 0 }
 
-// update brings the set up to date with the changed groups, until it takes more than most bytes.
-// It may fail with ErrRebuild.
+// update writes the changed groups to the output set. It stops early if the memory use exceeds most
+// bytes. It may fail with ErrRebuild.
 func (g *groups) update(most int) error {
 	for _, n := range g.changed {
 		n.changed = false
@@ -148,7 +148,7 @@ func (g *groups) updateGroup(n *group) error {
 	return g.plan.put(g.output, n.id, n.values)
 }
 
-// dropGroup removes a group without rows. Its aggregates have already given back their memory.
+// dropGroup removes an empty group. The memory of its aggregates' values was already subtracted.
 func (g *groups) dropGroup(n *group) {
 	delete(g.byKey, n.id)
 	g.bytes -= groupBytes + 2*len(n.id) + accumulatorBytes*len(n.accumulators)

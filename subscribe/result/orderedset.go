@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// orderedSet holds the first rows of a result with an order, and some more in reserve. Of groups it
-// holds all, because they are in memory anyway.
+// orderedSet holds the first rows of an ordered result, followed by a reserve of further rows. For
+// a grouped query it holds all rows, because the groups are already in memory.
 type orderedSet struct {
 	all bool // the rows are groups
 	top topK[*row]
 
 	offset    int // index in top of the first row of the result
-	end       int // index after the last one
+	end       int // index after the last row of the result
 	byID      map[string]*row
 	published orderedRows // returned by rows
 	changed   bool        // a row before end may have changed since the last call of changes
@@ -92,7 +92,7 @@ func (r *orderedSet) rows() Rows { return r.published }
 
 func (r *orderedSet) memory() int { return r.bytes }
 
-// orderedRows are the rows of a result with an order.
+// orderedRows are the rows of an ordered result.
 type orderedRows []*row
 
 func (l orderedRows) Diff(now Rows) []Change { return diffLists(l, now.(orderedRows)) }

@@ -6,8 +6,8 @@ import (
 	"kalamlog.dev/kalam/internal/size"
 )
 
-// MaxRowBytes is the most that a live query makes of one row: as an event, as sort keys, as keys of
-// a group, or in aggregates. Each of them can repeat a large column many times.
+// MaxRowBytes limits the data that a live query derives from one row: an event, sort keys, group
+// keys or aggregate state. Each of these can repeat a large column many times.
 const MaxRowBytes = 128 << 20
 
 // ErrLargeRow reports that a row exceeds MaxRowBytes.
@@ -17,9 +17,9 @@ var ErrLargeRow = problem.New(problem.TooExpensive, "the live query needs more t
 // Plan describes how matching rows are grouped, ordered and limited.
 type Plan struct {
 	Grouping *Grouping  // nil: rows are not grouped
-	Order    []OrderKey // ORDER BY; nil: no order
-	Offset   int        // with an order
-	Limit    int        // with an order
+	Order    []OrderKey // ORDER BY; nil: unordered
+	Offset   int        // used only with Order
+	Limit    int        // used only with Order
 
 	// Encode appends the selected columns as JSON. Its argument is a row of the table or, if there
 	// is a Grouping, the keys and aggregates of a group.
@@ -28,12 +28,12 @@ type Plan struct {
 
 // Grouping describes how rows are grouped and aggregated.
 type Grouping struct {
-	Keys       []*expr.Program // none: all rows are one group, even if there are none
+	Keys       []*expr.Program // empty: a single group, which exists even without rows
 	Aggregates []Aggregate
 	Having     *expr.Program // nil: all groups
 }
 
-// OrderKey is one expression of ORDER BY. Its program reads what Plan.Encode does.
+// OrderKey is one expression of ORDER BY. Its program has the same input as Plan.Encode.
 type OrderKey struct {
 	Program    *expr.Program
 	Desc       bool
@@ -55,7 +55,7 @@ func (k *OrderKey) compare(a, b expr.Value) int {
 	return order
 }
 
-// put adds a row to the set, or replaces the one with the id.
+// put adds a row to the set, or replaces the row that has the same id.
 func (p *Plan) put(to set, id string, in expr.Row) error {
 	r, room := &row{id: id}, MaxRowBytes
 	for i := range p.Order {

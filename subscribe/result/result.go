@@ -2,18 +2,18 @@ package result
 
 import "kalamlog.dev/kalam/internal/expr"
 
-// Result is the result of a query. It is not safe for concurrent use.
+// Result is the incrementally maintained result of a query. It is not safe for concurrent use.
 type Result struct {
 	set      set
 	operator operator
 }
 
-// New returns the empty result of a plan. It must be reset before the first row is added.
+// New returns an empty result for a plan. The caller must call Reset before it adds the first row.
 func New(p *Plan) *Result { return &Result{set: newSet(p)} }
 
-// Reset removes everything before the present rows of the table are added again. p is the plan,
-// which may have been compiled for a new schema of the table. From then on at least reserve rows,
-// or values of a min or max, can be removed from the start before ErrRebuild.
+// Reset removes all rows so that the caller can add the table's current rows. The plan p may have
+// been compiled for a new schema of the table. After these rows are added, at least reserve leading
+// rows, or values of a min or max, can be removed before ErrRebuild occurs.
 func (r *Result) Reset(p *Plan, reserve int) {
 	r.set.reset(reserve)
 	r.operator = ungrouped{plan: p, output: r.set}
@@ -22,28 +22,29 @@ func (r *Result) Reset(p *Plan, reserve int) {
 	}
 }
 
-// Add adds a matching row of the table. No other row has its id.
+// Add adds a matching row of the table. The id must be unique among the rows.
 func (r *Result) Add(id string, row expr.Row) error { return r.operator.add(id, row) }
 
-// Remove removes a row that was added, with the same values.
+// Remove removes a row. The values must be those that were passed to Add.
 func (r *Result) Remove(id string, row expr.Row) error { return r.operator.remove(id, row) }
 
 // Touched reports whether the rows added and removed since the last Update and Changes may have
-// changed the result, if only for a while.
+// changed the result, even temporarily.
 func (r *Result) Touched() bool { return r.operator.touched() }
 
-// Update computes the aggregates that have changed. It may fail with ErrRebuild. It stops if
-// Memory exceeds most by far; the result must not be used then.
+// Update recomputes the aggregates that have changed. It may fail with ErrRebuild. It stops early
+// if Memory exceeds most by more than MaxRowBytes, in which case the result must be discarded.
 func (r *Result) Update(most int) error { return r.operator.update(most + MaxRowBytes) }
 
-// Changes returns how the result has changed since the last call, also over a Reset; at first it
-// was empty. Call Update before. It may fail with ErrRebuild.
+// Changes returns the changes since its previous call, even if Reset was called in between. The
+// first call compares with an empty result. The caller must call Update first. Changes may fail
+// with ErrRebuild.
 func (r *Result) Changes() ([]Change, error) { return r.set.changes() }
 
-// Rows returns the result at the last call of Changes.
+// Rows returns the rows as of the last call of Changes.
 func (r *Result) Rows() Rows { return r.set.rows() }
 
-// Memory returns about how many bytes the result takes.
+// Memory returns the approximate size of the result in bytes.
 func (r *Result) Memory() int {
 	if r.operator == nil {
 		return 0
@@ -51,19 +52,19 @@ func (r *Result) Memory() int {
 	return r.operator.memory()
 }
 
-// operator turns the matching rows of the table into rows of a set.
+// operator converts the matching rows of the table into rows of a set.
 type operator interface {
 	add(id string, row expr.Row) error
 	remove(id string, row expr.Row) error
-	// touched is Result.Touched.
+	// touched implements Result.Touched.
 	touched() bool
-	// update brings the set up to date. It may fail with ErrRebuild.
+	// update applies pending changes to the set. It may fail with ErrRebuild.
 	update(most int) error
-	// memory returns about how many bytes the operator and its set take.
+	// memory returns the approximate size of the operator and its set in bytes.
 	memory() int
 }
 
-// ungrouped is the operator of a query without groups: each matching row is a row of the result.
+// ungrouped is the operator for a query without grouping. Each matching row produces a result row.
 type ungrouped struct {
 	plan   *Plan
 	output set

@@ -6,26 +6,26 @@ import "kalamlog.dev/kalam/internal/expr"
 type set interface {
 	// accepts reports whether put would keep a row with r's id and sort values.
 	accepts(r *row) bool
-	// put adds r, or replaces the row with its id.
+	// put adds r, or replaces the row that has the same id.
 	put(r *row)
-	// remove removes the row with the id, if there is one.
+	// remove removes the row with the given id, if it exists.
 	remove(id string)
-	// reset removes all rows before the present ones are put again. Afterwards at least reserve
-	// rows can be removed from the start before changes fails with ErrRebuild.
+	// reset removes all rows so that the caller can put the current rows. After that, at least
+	// reserve leading rows can be removed before changes fails with ErrRebuild.
 	reset(reserve int)
-	// touched reports whether the rows may have changed since the last call of changes, if only
-	// for a while.
+	// touched reports whether the rows may have changed since the last call of changes, even
+	// temporarily.
 	touched() bool
-	// changes returns how the rows have changed since the last call, at first since there were
-	// none. It may fail with ErrRebuild.
+	// changes returns the changes since its previous call. The first call compares with an empty
+	// set. It may fail with ErrRebuild.
 	changes() ([]Change, error)
-	// rows returns the rows at the last call of changes.
+	// rows returns the rows as of the last call of changes.
 	rows() Rows
-	// memory returns about how many bytes the set takes.
+	// memory returns the approximate size of the set in bytes.
 	memory() int
 }
 
-// newSet returns an empty set for the plan. It must be reset before the first put.
+// newSet returns an empty set for the plan. The caller must call reset before the first put.
 func newSet(p *Plan) set {
 	if p.Order == nil {
 		return &unorderedSet{pending: map[string][]byte{}}
@@ -39,9 +39,9 @@ type Rows interface {
 	Diff(now Rows) []Change
 }
 
-// Change is one change of a result: a row that comes (Old is nil), goes (New is nil) or is
-// different. In a result with an order, From and To are the indexes of the row before and after the
-// change, in the list as it is after the changes before; else they are -1.
+// Change describes a row that is inserted (Old is nil), deleted (New is nil) or updated. In an
+// ordered result, From and To are the row's indexes before and after the change, in the list to
+// which all preceding changes have been applied. In an unordered result, both are -1.
 type Change struct {
 	Old, New []byte // JSON
 	From, To int
@@ -49,12 +49,12 @@ type Change struct {
 
 // row is a row of a result.
 type row struct {
-	id   string       // no other row has it
-	sort []expr.Value // values of ORDER BY; nil: no order
-	json []byte       // as it is sent; immutable
+	id   string       // unique within the result
+	sort []expr.Value // values of ORDER BY; nil: unordered
+	json []byte       // encoded for subscribers; immutable
 }
 
-// memory returns about how many bytes the row takes.
+// memory returns the approximate size of the row in bytes.
 func (r *row) memory() int {
 	n := 2*len(r.id) + len(r.json) + mapEntryBytes + rowBytes
 	for _, v := range r.sort {
@@ -63,5 +63,5 @@ func (r *row) memory() int {
 	return n
 }
 
-// rowBytes is about how many bytes a row takes beside its parts.
+// rowBytes is the approximate size of a row, excluding the data that its fields refer to.
 const rowBytes = 80

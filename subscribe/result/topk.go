@@ -2,26 +2,26 @@ package result
 
 import "slices"
 
-// topK holds the first elements of an ordered collection that may be too large to hold. It keeps
+// topK holds the first elements of an ordered collection that may be too large for memory. It keeps
 // more elements than needed, so some can be removed before the collection must be read again.
 type topK[T any] struct {
 	compare   func(a, b T) int // a total order
-	keep      int              // hold at least this many, if there are as many
-	items     []T              // in order
+	keep      int              // number of elements that an eviction retains
+	items     []T              // sorted by compare
 	truncated bool             // there may be elements after bound that are not in items
-	bound     T                // if truncated: items is complete up to here
+	bound     T                // if truncated, items is complete up to this element
 }
 
-// find returns the index at which x is, or would be inserted, and whether it is there.
+// find returns the index of x, or its insertion point, and reports whether x is present.
 func (k *topK[T]) find(x T) (at int, held bool) {
 	return slices.BinarySearchFunc(k.items, x, k.compare)
 }
 
-// covers reports whether x lies in the part of the collection that is complete.
+// covers reports whether x is in the range for which items is complete.
 func (k *topK[T]) covers(x T) bool { return !k.truncated || k.compare(x, k.bound) <= 0 }
 
-// insert inserts x, which covers must allow, and returns the elements that were dropped to make
-// room.
+// insert inserts x at the given index and returns the elements that were evicted. covers(x) must be
+// true.
 func (k *topK[T]) insert(at int, x T) (dropped []T) {
 	k.items = slices.Insert(k.items, at, x)
 	if len(k.items) <= 2*k.keep {

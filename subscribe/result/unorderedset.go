@@ -6,13 +6,13 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// unorderedSet holds the rows of a result without an order. It returns changes in the order in
-// which the rows were changed first.
+// unorderedSet holds the rows of an unordered result. It returns changes in the order of each row's
+// first modification.
 type unorderedSet struct {
 	published btree.Map[string, []byte] // returned by rows; JSON by id
-	pending   map[string][]byte         // changed since; nil: removed
-	order     []string                  // ids of pending, in the order of their changes
-	bytes     int                       // memory of published and pending
+	pending   map[string][]byte         // unpublished changes; nil: row removed
+	order     []string                  // keys of pending, in order of first modification
+	bytes     int                       // memory use of published and pending
 }
 
 func (s *unorderedSet) accepts(*row) bool { return true }
@@ -72,8 +72,8 @@ func sign(positive bool) int {
 	return -1
 }
 
-// appendRowChange appends the change from the JSON of a row to another, if they differ; nil stands
-// for no row.
+// appendRowChange appends the change from old to after, which are JSON rows, if they differ. A nil
+// value means that the row does not exist.
 func appendRowChange(out []Change, old, after []byte) []Change {
 	switch {
 	case bytes.Equal(old, after):
@@ -90,7 +90,7 @@ func (s *unorderedSet) rows() Rows { return unorderedRows{s.published.Copy()} }
 
 func (s *unorderedSet) memory() int { return s.bytes }
 
-// unorderedRows are the rows of a result without an order, by id.
+// unorderedRows are the rows of an unordered result, by ID.
 type unorderedRows struct{ *btree.Map[string, []byte] }
 
 func (r unorderedRows) Diff(now Rows) []Change {

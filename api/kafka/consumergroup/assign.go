@@ -63,9 +63,9 @@ func assignRanges(target map[string]Partitions, seats []*seat, topics []Topic) {
 	name := func(s *seat) string { return cmp.Or(s.member.Instance, s.member.ID) }
 	slices.SortFunc(seats, func(a, b *seat) int { return cmp.Compare(name(a), name(b)) })
 	for _, t := range topics {
-		takers := takersOf(t.ID, seats)
-		next, each, more := int32(0), t.Partitions/int32(len(takers)), t.Partitions%int32(len(takers))
-		for i, s := range takers {
+		subscribers := subscribersOf(t.ID, seats)
+		next, each, more := int32(0), t.Partitions/int32(len(subscribers)), t.Partitions%int32(len(subscribers))
+		for i, s := range subscribers {
 			end := next + each
 			if int32(i) < more {
 				end++
@@ -77,14 +77,14 @@ func assignRanges(target map[string]Partitions, seats []*seat, topics []Topic) {
 	}
 }
 
-func takersOf(t TopicID, seats []*seat) []*seat {
-	var takers []*seat
+func subscribersOf(t TopicID, seats []*seat) []*seat {
+	var subscribers []*seat
 	for _, s := range seats {
 		if s.wants(t) {
-			takers = append(takers, s)
+			subscribers = append(subscribers, s)
 		}
 	}
-	return takers
+	return subscribers
 }
 
 // assignUniformly leaves partitions where they are, gives the others to who has least, then takes
@@ -100,7 +100,7 @@ func assignUniformly(target map[string]Partitions, seats []*seat, topics []Topic
 	}
 	shares := make([]*share, len(topics))
 	for i, t := range topics {
-		shares[i] = newShare(t, takersOf(t.ID, seats), owners)
+		shares[i] = newShare(t, subscribersOf(t.ID, seats), owners)
 	}
 	for _, s := range shares {
 		for _, n := range s.free {
@@ -121,9 +121,9 @@ func assignUniformly(target map[string]Partitions, seats []*seat, topics []Topic
 		}
 	}
 	for _, s := range shares {
-		for i, taker := range s.takers {
+		for i, subscriber := range s.subscribers {
 			for _, n := range s.held[i] {
-				target[taker.member.ID][Partition{s.topic.ID, n}] = 0
+				target[subscriber.member.ID][Partition{s.topic.ID, n}] = 0
 			}
 		}
 	}
@@ -131,17 +131,17 @@ func assignUniformly(target map[string]Partitions, seats []*seat, topics []Topic
 
 // share is how a topic's partitions are shared out.
 type share struct {
-	topic  Topic
-	takers []*seat
-	held   [][]int32 // what each of them has
-	free   []int32
+	topic       Topic
+	subscribers []*seat
+	held        [][]int32 // what each of them has
+	free        []int32
 }
 
-func newShare(t Topic, takers []*seat, owners map[Partition]*seat) *share {
-	s := &share{topic: t, takers: takers, held: make([][]int32, len(takers))}
-	places := make(map[*seat]int, len(takers))
-	for i, taker := range takers {
-		places[taker] = i
+func newShare(t Topic, subscribers []*seat, owners map[Partition]*seat) *share {
+	s := &share{topic: t, subscribers: subscribers, held: make([][]int32, len(subscribers))}
+	places := make(map[*seat]int, len(subscribers))
+	for i, subscriber := range subscribers {
+		places[subscriber] = i
 	}
 	for n := range t.Partitions {
 		if owner := owners[Partition{t.ID, n}]; owner != nil {
@@ -153,16 +153,16 @@ func newShare(t Topic, takers []*seat, owners map[Partition]*seat) *share {
 	return s
 }
 
-// give gives a partition to the taker at a place.
+// give assigns partition n to the subscriber at index to.
 func (s *share) give(to int, n int32) {
 	s.held[to] = append(s.held[to], n)
-	s.takers[to].has++
+	s.subscribers[to].has++
 }
 
 func (s *share) poorest() int {
 	poor := 0
-	for i, t := range s.takers {
-		if t.has < s.takers[poor].has {
+	for i, t := range s.subscribers {
+		if t.has < s.subscribers[poor].has {
 			poor = i
 		}
 	}
@@ -172,8 +172,8 @@ func (s *share) poorest() int {
 // richest is who has most partitions, of those who have some of this topic; -1 if nobody has.
 func (s *share) richest() int {
 	rich := -1
-	for i, t := range s.takers {
-		if len(s.held[i]) > 0 && (rich < 0 || t.has > s.takers[rich].has) {
+	for i, t := range s.subscribers {
+		if len(s.held[i]) > 0 && (rich < 0 || t.has > s.subscribers[rich].has) {
 			rich = i
 		}
 	}
@@ -185,13 +185,13 @@ func (s *share) richest() int {
 func (s *share) level(gap int) bool {
 	for moved := false; ; moved = true {
 		from, to := s.richest(), s.poorest()
-		if from < 0 || s.takers[from].has < s.takers[to].has+gap {
+		if from < 0 || s.subscribers[from].has < s.subscribers[to].has+gap {
 			return moved
 		}
 		last := len(s.held[from]) - 1
 		n := s.held[from][last]
 		s.held[from] = s.held[from][:last]
-		s.takers[from].has--
+		s.subscribers[from].has--
 		s.give(to, n)
 	}
 }

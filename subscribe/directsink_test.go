@@ -11,28 +11,28 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-// mailbox is a Taker with room for some deliveries.
-type mailbox chan *Delivery
+// channelSink is a DirectSink that accepts deliveries until its buffer is full.
+type channelSink chan *Delivery
 
-func (m mailbox) Take(d *Delivery) bool {
+func (c channelSink) TrySend(d *Delivery) bool {
 	select {
-	case m <- d:
+	case c <- d:
 		return true
 	default:
 		return false
 	}
 }
 
-// TestTaker gives events to a taker while Next waits. What it has no room for, and all that is not
-// an event of the feed, Next returns.
-func TestTaker(t *testing.T) {
+// TestDirectSink checks that the sink receives events while Next is waiting. Next returns the
+// deliveries that the sink rejects and all events that do not come from the feed.
+func TestDirectSink(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
 	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "n BIGINT")
 	s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t WHERE n + 9223372036854775800 > 0"})
 	until(t, s, isReady)
-	taken := make(mailbox, 2)
-	s.GiveTo(taken)
+	sink := make(channelSink, 2)
+	s.SetDirectSink(sink)
 	returned := make(chan []received)
 	go func() {
 		defer close(returned)
@@ -45,21 +45,21 @@ func TestTaker(t *testing.T) {
 		}
 	}()
 	r.eventually("Next waits", func() bool {
-		s.acting.Lock()
-		defer s.acting.Unlock()
-		return s.lent
+		s.parkMu.Lock()
+		defer s.parkMu.Unlock()
+		return s.parked
 	})
 	for id := range 3 {
-		// A feed that is behind would put several rows into one delivery.
-		r.eventually("each row is taken alone", func() bool { return len(taken) == id })
+		// A lagging feed would combine several rows into one delivery.
+		r.eventually("each row is sent separately", func() bool { return len(sink) == id })
 		r.write(r.put(table, id, 0))
 	}
 	if got := <-returned; len(got) != 1 || !strings.Contains(got[0].Data, `{"id":2}`) {
 		t.Errorf("Next returned %v", got)
 	}
 	for _, row := range []string{`{"id":0}`, `{"id":1}`} {
-		if got := copyEvents(<-taken); len(got) != 1 || !strings.Contains(got[0].Data, row) {
-			t.Errorf("taken: %v, want %s", got, row)
+		if got := copyEvents(<-sink); len(got) != 1 || !strings.Contains(got[0].Data, row) {
+			t.Errorf("the sink received %v, want %s", got, row)
 		}
 	}
 	r.write(r.put(table, 3, 9223372036854775807))
@@ -67,15 +67,15 @@ func TestTaker(t *testing.T) {
 		t.Errorf("Next returned %v when the query failed", got)
 	}
 	if got, open := <-returned; open {
-		t.Errorf("behind the end: %v", got)
+		t.Errorf("Next returned %v after the end", got)
 	}
-	if len(taken) > 0 {
-		t.Errorf("taken behind the end: %v", copyEvents(<-taken))
+	if len(sink) > 0 {
+		t.Errorf("the sink received %v after the end", copyEvents(<-sink))
 	}
 }
 
-// TestTakerAtTheEnd ends subscriptions whose Next waits and lets a taker have the events.
-func TestTakerAtTheEnd(t *testing.T) {
+// TestDirectSinkAtTheEnd ends subscriptions that have a sink while Next is waiting.
+func TestDirectSinkAtTheEnd(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
 	r.create("t", catalog.Shared, 1, 1, "id BIGINT")
@@ -86,7 +86,7 @@ func TestTakerAtTheEnd(t *testing.T) {
 	} {
 		s := r.subscribe(testContext(t), Request{SQL: "SELECT id FROM t"})
 		until(t, s, isReady)
-		s.GiveTo(make(mailbox))
+		s.SetDirectSink(make(channelSink))
 		ctx, cancel := context.WithCancel(testContext(t))
 		defer cancel()
 		ended := make(chan error)
@@ -98,9 +98,9 @@ func TestTakerAtTheEnd(t *testing.T) {
 			ended <- err
 		}()
 		r.eventually("Next waits", func() bool {
-			s.acting.Lock()
-			defer s.acting.Unlock()
-			return s.lent
+			s.parkMu.Lock()
+			defer s.parkMu.Unlock()
+			return s.parked
 		})
 		end(s, cancel)
 		if err := <-ended; !errors.Is(err, errClosed) && !errors.Is(err, context.Canceled) && !problem.Is(err, problem.UnknownTable) {
