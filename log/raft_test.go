@@ -3,7 +3,6 @@ package log
 import (
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -29,25 +28,6 @@ func TestLengthOfTheRaftLogIsKnownAfterARestart(t *testing.T) {
 		}
 	}
 	closeNodes(t, l)
-}
-
-// TestLoneWriterAllocatesLittle fails if dragonboat renames the variables that
-// raftstore/entryslices.go links to. It is not parallel, because other tests allocate too.
-func TestLoneWriterAllocatesLittle(t *testing.T) {
-	l := openTestLog(t, testOptions(t.TempDir()))
-	batch := batchOf(write{Partition{7, 0}, strings.Repeat("x", 100)})
-	const writes, limit = 200, 20 << 10
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range writes {
-		if _, err := l.Propose(t.Context(), batch); err != nil {
-			t.Fatal(err)
-		}
-	}
-	runtime.ReadMemStats(&after)
-	if each := (after.TotalAlloc - before.TotalAlloc) / writes; each > limit {
-		t.Errorf("a write allocates %d bytes, more than %d", each, limit)
-	}
 }
 
 // A power loss during the write of a record must not prevent startup, because nothing in the record

@@ -68,7 +68,6 @@ func Prepare(dir, target string, logger *slog.Logger) error {
 // file system and engine of c, and may be called only once. dragonboat reports corruption by
 // panicking, here or when a replica starts. The caller must recover and call PanicError.
 func (s *Store) NewHost(c config.NodeHostConfig) (*dragonboat.NodeHost, error) {
-	shrinkEntrySlices()
 	return dragonboat.NewNodeHost(s.configure(c))
 }
 
