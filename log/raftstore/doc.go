@@ -1,6 +1,5 @@
 // Package raftstore stores the Raft logs of a node. It adapts tan, the log store of the dragonboat
-// library, and the file system below it. The rest of the log does not depend on tan's file formats
-// or on dragonboat's unexported names.
+// library, and the file system below it. The rest of the log does not depend on tan's file formats.
 //
 // A running node calls [Prepare], [New] and [Store.NewHost], in that order. [Options] connects the
 // logs to the node's groups and its free-space check. [Reader] and [IsSoleVoter] read the logs of a

@@ -39,8 +39,7 @@ func (logDBFactory) Name() string { return tan.Factory.Name() }
 // avoids redundant syncs.
 type logDB struct {
 	raftio.ILogDB
-	store   *Store
-	buffers tanBuffers
+	store *Store
 
 	mu        sync.Mutex
 	postponed map[uint64]raftpb.Update  // by group: the last snapshot, not yet reported to tan
@@ -50,7 +49,7 @@ type logDB struct {
 
 func newLogDB(db raftio.ILogDB, s *Store) *logDB {
 	return &logDB{
-		ILogDB: db, store: s, buffers: buffersOf(db),
+		ILogDB: db, store: s,
 		postponed: make(map[uint64]raftpb.Update), saved: make(map[uint64]raftpb.State), recent: make(map[uint64]*recentEntries),
 	}
 }
@@ -114,7 +113,6 @@ func (l *logDB) SaveRaftState(updates []raftpb.Update, worker uint64) error {
 		}
 	}
 	l.mu.Unlock()
-	defer l.buffers.lend(worker, updates)()
 	if err := l.ILogDB.SaveRaftState(updates, worker); err != nil {
 		return err
 	}

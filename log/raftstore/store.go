@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	engineWorkers = 4        // must never change for an existing directory
-	entryBuffer   = 32 << 10 // bytes; see tanBuffers
+	engineWorkers = 4         // must never change for an existing directory
+	entryBuffer   = 256 << 10 // bytes; tan keeps 16 buffers, and allocates one for a larger update
 )
 
 // Store provides the Raft logs of one dragonboat host.
