@@ -94,7 +94,7 @@ func (c Cluster) Members() map[int]string {
 
 // SessionCache limits the tables that a session keeps ready for its queries.
 type SessionCache struct {
-	MaxRegistrationsPerSession int `koanf:"max_registrations_per_session" doc:"Maximum number of resolved tables that a session caches for its queries."`
+	MaxRegistrationsPerSession int `koanf:"max_registrations_per_session" doc:"Maximum number of table definitions that a connection caches for its queries."`
 	TTLSeconds                 int `koanf:"ttl_seconds" doc:"Number of seconds after which an unused table is evicted from a session's cache."`
 }
 
@@ -135,7 +135,7 @@ type Audit struct {
 // Limits bounds the memory, disk space, threads and time that one request, and all requests
 // together, may use.
 type Limits struct {
-	Body               size.Bytes    `koanf:"body" doc:"Maximum size of a request that contains statements."`
+	Body               size.Bytes    `koanf:"body" doc:"Maximum size of a request that contains statements, and of a WebSocket response."`
 	RowsBody           size.Bytes    `koanf:"rows_body" doc:"Maximum size of a request that contains rows. The server writes the rows as they arrive. 0: no limit."`
 	Result             size.Bytes    `koanf:"result" doc:"Maximum size of a result that is sent as a single JSON document, which the client holds in memory. 0: no limit."`
 	Row                size.Bytes    `koanf:"row" doc:"Maximum size of a row in a request, up to 8MiB."`

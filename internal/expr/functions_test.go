@@ -122,7 +122,7 @@ A function returns NULL if any argument is NULL, unless its description says oth
 		if g.Functions[0].Volatile {
 			b.WriteString(`The results of these functions are not determined by a row, so CHECK constraints cannot use them.
 Live queries can use the three functions that describe the user, but not the others. All are
-available in INSERT, UPDATE, DELETE, reads by key and column defaults.
+available in INSERT, UPDATE, DELETE, reads by key and column defaults, unless noted.
 
 `)
 			b.WriteString("| Function | Return type | Description |\n|---|---|---|\n")

@@ -85,7 +85,7 @@ func volatileFunctions() []function {
 			volatile: &volatile{kind: Clock, value: func(s Session) (Value, error) { return IntOf(Date, floorDiv(s.Now, microsPerDay)), nil }, column: "now"},
 		},
 		{
-			call: "uuid_v7()", aliases: "uuidv7 gen_random_uuid uuid", about: "a random, time-ordered ID", gives: "UUID",
+			call: "uuid_v7()", aliases: "uuidv7 gen_random_uuid uuid", about: "a random, time-ordered ID, although the last two aliases are not time-ordered in a query", gives: "UUID",
 			volatile: &volatile{kind: Random, value: func(s Session) (Value, error) { return s.IDs.UUIDv7() }, column: "uuid_v7", fills: []Kind{UUID, Text}},
 		},
 		{
