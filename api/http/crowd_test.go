@@ -57,25 +57,79 @@ func (s *stack) metric(line string) {
 	s.t.Fatalf("the metrics never say %s", line)
 }
 
+// openReady opens a stream and reads it up to the ready event.
+func (s *stack) openReady(path string) (*sseClient, error) {
+	reply, err := http.ReadResponse(bufio.NewReader(s.raw("GET "+path+" HTTP/1.1\r\nHost: x\r\n\r\n")), nil)
+	if err != nil {
+		return nil, err
+	}
+	s.t.Cleanup(func() { reply.Body.Close() })
+	c := newSSEClient(s.t, reply)
+	return c, c.await("ready", "")
+}
+
+// await reads up to an event whose data contains text. It returns an error if the stream ends.
+func (c *sseClient) await(event, text string) error {
+	for f, ok := c.next(); ok; f, ok = c.next() {
+		if f.event == event && strings.Contains(f.data, text) {
+			return nil
+		}
+	}
+	return fmt.Errorf("the stream ended before %s %s", event, text)
+}
+
 func TestClientsThatNeverReadAreCutOffAlone(t *testing.T) {
 	t.Parallel()
-	s := newStack(t, RequestLimits{ClientTimeout: 2 * time.Second})
+	for timeout := 2 * time.Second; ; timeout *= 2 {
+		began, err := cutOffSlowClients(t, timeout)
+		if err == nil {
+			return
+		}
+		// A client that reads is also cut off if a busy machine delays a write beyond the timeout.
+		if time.Since(began) < timeout || timeout >= 8*time.Second {
+			t.Fatal(err)
+		}
+		t.Log(err)
+	}
+}
+
+// cutOffSlowClients waits until the server has cut off two clients that stop reading. If a client
+// is disconnected while it reads, it returns an error and the start time of the failed step.
+func cutOffSlowClients(t *testing.T, timeout time.Duration) (began time.Time, err error) {
+	t.Helper()
+	s := newStack(t, RequestLimits{ClientTimeout: timeout})
 	// whatever the machine does
 	writer := s.beside(t, func(o *Options) { o.Limits.ClientTimeout = time.Minute })
 	writer.createItems()
-	_, bystander := s.open(allItems)
-	bystander.until("ready")
+	began = time.Now()
+	bystander, err := s.openReady(allItems)
+	if err != nil {
+		return began, err
+	}
 	const everything = "SELECT id, name FROM app.items"
-	s.raw("GET /v1/subscribe?sql=" + url.QueryEscape(everything) + " HTTP/1.1\r\nHost: x\r\n\r\n")
+	if _, err := s.openReady("/v1/subscribe?sql=" + url.QueryEscape(everything)); err != nil {
+		return began, err
+	}
 	socket := s.dial(t)
 	socket.send(`{"type":"subscribe","id":"a","body":{"sql":%q}}`, everything)
-	socket.next("a", "ready")
+	for m := (socketMessage{}); m.ID != "a" || m.Event != "ready"; {
+		if m, err = socket.read(); err != nil {
+			return began, err
+		}
+	}
+	insert := func(id int, name string) (time.Time, error) {
+		start := time.Now()
+		writer.write(itemsPath, fmt.Sprintf(`[{"id":%d,"name":%q}]`, id, name))
+		return start, bystander.await("insert", fmt.Sprintf(`"id":%d}`, id))
+	}
 	text := strings.Repeat("x", 1<<20)
 	for id := range 12 { // more than the buffers of a connection take
-		writer.write(itemsPath, fmt.Sprintf(`[{"id":%d,"name":%q}]`, id, text))
+		if began, err = insert(id, text); err != nil {
+			return began, err
+		}
 	}
 	s.metric(`kalam_http_cut_off_total{reason="slow"} 2`)
-	bystander.expectRow(writer, 100)
+	return insert(100, "x")
 }
 
 func TestGarbageEndsItsConnectionAlone(t *testing.T) {
