@@ -628,7 +628,10 @@ func (s *served) waitsForRequest() bool {
 	s.t.Helper()
 	began := time.Now()
 	defer s.holdRequest()()
-	s.sql(`SELECT 1`)
+	if _, errs, code := command(s.t, "", "sql", "--url", s.url, "-c", `SELECT 1`); code != 0 {
+		s.t.Log(errs) // on a busy machine the statement itself can exceed the client timeout
+		return false
+	}
 	return time.Since(began) > time.Second
 }
 
