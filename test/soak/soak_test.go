@@ -33,11 +33,19 @@ func TestShortRun(t *testing.T) {
 	if binary == "" {
 		t.Skip(`"make test-all" builds the server`)
 	}
-	series, err := run(t.Context(), options{binary: binary, nodes: 1, duration: 2 * time.Second, rate: 50}, io.Discard)
-	if err != nil {
-		t.Fatal(err)
+	var taken []sample
+	// A run that is delayed for its whole duration ends before the first sample.
+	for duration := 2 * time.Second; len(taken) == 0; duration *= 2 {
+		if duration > 16*time.Second {
+			t.Fatal("no run has taken a sample")
+		}
+		series, err := run(t.Context(), options{binary: binary, nodes: 1, duration: duration, rate: 50}, io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		taken = series[0]
 	}
-	for i, v := range series[0][0] {
+	for i, v := range taken[0] {
 		if v <= 0 {
 			t.Errorf("%s is %v", measures[i].name, v)
 		}
