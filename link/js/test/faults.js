@@ -288,7 +288,8 @@ export const tests = {
     const slow = async (input) => {
       if (!String(input).includes('/running')) return new Promise((resolve) => (sent++, finish = () => resolve(new Response('{"results":[]}'))));
       if (++asked === 5) finish();
-      return new Response('{"running":true}');
+      // A reply without a stream is read in microtasks, so the timeout cannot expire meanwhile.
+      return /** @type {any} */ ({ ok: true, text: async () => '{"running":true}' });
     };
     await new Client('http://played', { ...eager, timeout: 5, fetch: slow }).exec('SELECT');
     equal(sent, 1, 'attempts');

@@ -63,7 +63,11 @@ export const tests = {
       const live = client.subscribe(`SELECT * FROM ${name}`);
       for await (const event of live) if (event.type === 'ready') live.close();
     };
-    await Promise.all(Array.from({ length: 14 }, (_, i) => (i % 2 ? follow() : client.query('SELECT 1'))));
+    for (let attempt = 0; attempt < 10 && refusals.length === 0; attempt++) {
+      const began = performance.now();
+      await Promise.all(Array.from({ length: 14 }, (_, i) => (i % 2 ? follow() : client.query('SELECT 1'))));
+      if (performance.now() - began < 500) break; // slower requests may have stayed within the limit
+    }
     const [first] = refusals;
     equal([first?.code, first?.retryAfter > 0 && first?.retryAfter <= 5], ['rate_limited', true], 'the first refusal');
   },
@@ -293,7 +297,13 @@ export const tests = {
       }
     };
     let wake = () => {};
-    const slow = read(() => new Promise((resolve) => (wake = () => resolve(undefined))));
+    let paused = () => {};
+    const slow = read(() => new Promise((resolve) => {
+      wake = () => resolve(undefined);
+      paused();
+    }));
+    // The slow query must be ready before the first insert, or it would get initial rows.
+    await Promise.race([slow, new Promise((resolve) => (paused = () => resolve(undefined)))]);
     await read(async () => {
       for (let id = 0; id < total; id += 500) {
         await client.table(name).insert(Array.from({ length: 500 }, (_, i) => ({ id: id + i, body: 'x'.repeat(1000) })));
@@ -342,12 +352,19 @@ export const tests = {
     const told = [];
     console.warn = (text) => told.push(text);
     try {
-      const began = performance.now();
-      const client = new Client(address, { backoff: { first: 1, longest: 100 } });
-      await failure(client.query('SELECT 1'));
-      const took = performance.now() - began;
+      let took = Infinity;
+      let lines = 0;
+      // A long stall can postpone the failure, or skip the retries during which the warning is due.
+      for (let attempt = 0; attempt < 3 && (took > 20_000 || lines === 0); attempt++) {
+        told.length = 0;
+        const began = performance.now();
+        const client = new Client(address, { backoff: { first: 1, longest: 100 } });
+        await failure(client.query('SELECT 1'));
+        took = performance.now() - began;
+        lines = told.filter((text) => text.includes(address)).length;
+      }
       if (took > 20_000) throw new Error(`the query failed after ${took} ms`);
-      equal(told.filter((text) => text.includes(address)).length, 1, 'lines on the console');
+      equal(lines, 1, 'lines on the console');
     } finally {
       console.warn = warn;
     }

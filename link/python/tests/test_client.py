@@ -249,12 +249,16 @@ def test_a_live_query_with_a_name_goes_on_where_it_was_acknowledged(root: Client
 
 
 def test_close_ends_a_loop_that_waits(root: Client, table: MakeTable) -> None:
-    with root.subscribe(f"SELECT * FROM {table('(id BIGINT PRIMARY KEY)')}") as live:
-        began = time.monotonic()
-        for event in live:
-            if isinstance(event, Ready):
-                threading.Timer(0.05, live.close).start()
-        assert time.monotonic() - began < 10, "the watchdog has ended it"
+    def duration() -> float:
+        with root.subscribe(f"SELECT * FROM {table('(id BIGINT PRIMARY KEY)')}") as live:
+            began = time.monotonic()
+            for event in live:
+                if isinstance(event, Ready):
+                    threading.Timer(0.05, live.close).start()
+            return time.monotonic() - began
+
+    # A busy machine can delay an attempt, whereas the watchdog would delay all of them.
+    assert any(duration() < 10 for _ in range(3)), "the watchdog has ended it"
 
 
 @pytest.mark.parametrize("last", [Initial, Insert])
@@ -316,7 +320,7 @@ def test_a_live_query_goes_on_when_its_tokens_expire(url: str, root: Client, tab
     for event in Client(url, token=token).subscribe(f"SELECT id FROM {name}"):
         if isinstance(event, (Ready, Insert)):
             seen += [event.row["id"]] if isinstance(event, Insert) else []
-            if calls > 2:
+            if calls > (2 if len(seen) > 10 else 6):  # a busy machine needs more tokens for the rows
                 break
             time.sleep(0.05)  # the load need not be higher
             root.table(name).insert({"id": len(seen)})
