@@ -77,6 +77,8 @@ func (f *FS) serve() error {
 		MountOptions: fuse.MountOptions{
 			FsName: f.backing, Name: "faultfs", DirectMountStrict: true, DisableXAttrs: true, MaxWrite: 1 << 20,
 			Options: []string{"default_permissions"},
+			// A reply of MaxWrite bytes does not fit in a pipe, and go-fuse would log each one.
+			DisableSplice: true,
 		},
 	})
 	if err != nil {
