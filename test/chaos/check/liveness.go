@@ -101,19 +101,24 @@ func Liveness(ops []history.Op, fault Fault, most Limits, tables ...string) []Vi
 
 // Usage describes the resources that a server process holds.
 type Usage struct {
-	Files      int   `json:"files"`
+	Files      int   `json:"files"`    // descriptors other than those of segments
+	Segments   int   `json:"segments"` // open segment files of the Raft group that has the most
 	Goroutines int   `json:"goroutines"`
 	Resident   int64 `json:"resident"` // bytes
 }
 
 func (u Usage) String() string {
-	return fmt.Sprintf("%d files, %d goroutines, %d MiB", u.Files, u.Goroutines, u.Resident>>20)
+	return fmt.Sprintf("%d files, up to %d segments per group, %d goroutines, %d MiB", u.Files, u.Segments, u.Goroutines, u.Resident>>20)
 }
 
-// The allowed growth in the resources of a server that is idle again. The server keeps up to 256
-// segment files open, and the Go runtime releases memory with a delay.
+// maxSegments limits the open segment files of a Raft group. A group caches 256, and closes any
+// excess gradually.
+const maxSegments = 300
+
+// The allowed growth in the resources of a server that is idle again. The Go runtime releases memory
+// with a delay.
 const (
-	moreFiles      = 300
+	moreFiles      = 200
 	moreGoroutines = 100
 	moreResident   = 512 << 20
 )
@@ -121,7 +126,8 @@ const (
 // Resources checks that an idle server holds about the same resources as before the load.
 func Resources(node int, before, after Usage) []Violation {
 	var f findings
-	if after.Files > before.Files+moreFiles || after.Goroutines > before.Goroutines+moreGoroutines || after.Resident > before.Resident+moreResident {
+	if after.Files > before.Files+moreFiles || after.Segments > maxSegments ||
+		after.Goroutines > before.Goroutines+moreGoroutines || after.Resident > before.Resident+moreResident {
 		f.add("resources", "node %d holds %s, before the load %s", node, after, before)
 	}
 	return f.done()

@@ -163,7 +163,7 @@ func TestLivenessAndResources(t *testing.T) {
 	if got := Resources(1, before, before); len(got) > 0 {
 		t.Error(got)
 	}
-	for _, after := range []Usage{{Files: 500}, {Goroutines: 1000}, {Resident: 2 << 30}} {
+	for _, after := range []Usage{{Files: 300}, {Segments: 400}, {Goroutines: 1000}, {Resident: 2 << 30}} {
 		expectRule(t, after.String(), Resources(1, before, after), "resources")
 	}
 }

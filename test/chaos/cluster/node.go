@@ -16,7 +16,6 @@ import (
 	"syscall"
 	"time"
 
-	"kalamlog.dev/kalam/test/chaos/check"
 	"kalamlog.dev/kalam/test/chaos/faultfs"
 	"kalamlog.dev/kalam/test/chaos/network"
 	"kalamlog.dev/kalam/test/process"
@@ -320,15 +319,4 @@ func (n *Node) WhileItChanges(parent context.Context) (ctx context.Context, canc
 		end(nil)
 		release()
 	}
-}
-
-// Usage returns the resources that the server holds.
-func (n *Node) Usage(ctx context.Context) (check.Usage, error) {
-	metrics, err := n.metrics(ctx)
-	if err != nil {
-		return check.Usage{}, err
-	}
-	return check.Usage{
-		Files: int(metrics["process_open_fds"]), Goroutines: int(metrics["go_goroutines"]), Resident: int64(metrics["process_resident_memory_bytes"]),
-	}, nil
 }

@@ -235,7 +235,9 @@ func (r *run) finish(ctx context.Context, before []check.Usage) error {
 			result.Violations = append(result.Violations, check.Resources(i+1, before[i], after[i])...)
 		}
 		if len(result.Violations) == 0 || time.Now().After(deadline) {
-			result.note("node 1 holds %s, after the first round %s", after[0], before[0])
+			for i := range after {
+				result.note("node %d holds %s, after the first round %s", i+1, after[i], before[i])
+			}
 			break
 		}
 		wait(ctx, time.Second)
