@@ -58,7 +58,8 @@ func (t *sequencer) run(number uint64, propose func()) {
 }
 
 // take waits for proposals and moves as many to b, whose last ones have been answered, as fit an
-// entry, but at least one. It returns false when closed.
+// entry, but at least one. It assigns b its timestamp, number and spool positions. It returns false
+// when closed.
 func (p *proposer) take(b *bundle) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,42 +83,12 @@ func (p *proposer) take(b *bundle) bool {
 	if len(p.mu.waiting) > 0 {
 		p.work.Signal()
 	}
-	p.startLocked(b)
-	return true
-}
-
-// takeAlone makes w the bundle of a lone writer, if the last write was a lone one too and no other is
-// under way. After a writer has given up, senders bound the entries in flight again.
-func (p *proposer) takeAlone(w *proposal) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.mu.lonely || p.mu.flying > 0 || len(p.mu.waiting) > 0 || p.mu.closed || p.failure.err() != nil {
-		return false
-	}
-	p.done.Add(1)
-	p.lone.reset()
-	p.lone.add(w)
-	p.startLocked(&p.lone)
-	return true
-}
-
-// startLocked gives b its time, its turn and its places.
-func (p *proposer) startLocked(b *bundle) {
 	p.mu.taken++
 	b.timestamp, b.number = clock.Micros(p.clock), p.mu.taken // apply keeps timestamps in order
 	if p.spooler != nil {
 		b.spooled = p.spooler.place(b.batches)
 	}
-	p.mu.flying++
-	p.mu.lonely = p.mu.flying == 1 && len(b.proposals) == 1
-}
-
-// land is called once for each bundle, when it has its answer.
-func (p *proposer) land(applied bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.mu.flying--
-	p.mu.lonely = p.mu.lonely && applied
+	return true
 }
 
 // moveLocked moves what may go now from those that wait to b.

@@ -12,14 +12,13 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// deliver proposes b and returns a receipt for each of its batches. caller ends the wait for it.
-func (p *proposer) deliver(caller context.Context, b *bundle) (_ []Receipt, err error) {
-	defer func() { p.land(err == nil) }()
+// deliver proposes b and returns a receipt for each of its batches.
+func (p *proposer) deliver(b *bundle) ([]Receipt, error) {
 	p.metrics.entries.Inc()
 	p.metrics.batches.Observe(float64(len(b.proposals)))
 	p.metrics.proposed.Add(float64(len(b.entry)))
 	start := p.clock.Now()
-	result, err := p.spoolAndCommit(caller, b)
+	result, err := p.spoolAndCommit(b)
 	if err != nil {
 		return nil, err
 	}
@@ -47,16 +46,16 @@ func receiptsOf(group GroupID, result statemachine.Result, count int) ([]Receipt
 }
 
 // spoolAndCommit commits the entry of b, or its stub if it has places.
-func (p *proposer) spoolAndCommit(caller context.Context, b *bundle) (statemachine.Result, error) {
+func (p *proposer) spoolAndCommit(b *bundle) (statemachine.Result, error) {
 	e := b.spooled
 	defer func() { b.command, b.spooled = nil, spooled{} }()
 	if len(e.places) == 0 {
 		b.command = b.entry
-		return p.commit(caller, b)
+		return p.commit(b)
 	}
 	e.entry = b.entry
 	b.command = p.spooler.write(e)
-	result, err := p.commit(caller, b)
+	result, err := p.commit(b)
 	unknown := problem.Is(err, problem.Timeout)
 	if err != nil && !unknown {
 		p.spooler.withdraw(e)
@@ -69,10 +68,10 @@ func (p *proposer) spoolAndCommit(caller context.Context, b *bundle) (statemachi
 
 // commit proposes the command of b. An entry that the group surely did not take, as while it has no leader, is
 // proposed again until the timeout.
-func (p *proposer) commit(caller context.Context, b *bundle) (statemachine.Result, error) {
+func (p *proposer) commit(b *bundle) (statemachine.Result, error) {
 	var late <-chan time.Time
 	for first := true; ; first = false {
-		result, again, err := p.commitOnce(caller, b, first)
+		result, again, err := p.commitOnce(b, first)
 		if !again {
 			return result, err
 		}
@@ -83,8 +82,6 @@ func (p *proposer) commit(caller context.Context, b *bundle) (statemachine.Resul
 		case <-time.After(10 * time.Millisecond):
 		case <-p.failure.done:
 			return result, errFailed(p.failure.err())
-		case <-caller.Done():
-			return result, errNotSent(caller)
 		case <-late:
 			return result, problem.New(problem.Overloaded, "the group did not take the write; nothing was written").
 				WithHint("retry; if it goes on, see whether a majority of the nodes is up").Because(err)
@@ -101,7 +98,7 @@ const (
 )
 
 // commitOnce reports in again that the entry was surely not taken and may be by a further attempt.
-func (p *proposer) commitOnce(caller context.Context, b *bundle, first bool) (_ statemachine.Result, again bool, err error) {
+func (p *proposer) commitOnce(b *bundle, first bool) (_ statemachine.Result, again bool, err error) {
 	elected := p.leader.another() // before the entry is on its way
 	var rs *dragonboat.RequestState
 	propose := func() { rs, err = p.host.Propose(p.session, b.command, proposalTimeout) }
@@ -116,7 +113,7 @@ func (p *proposer) commitOnce(caller context.Context, b *bundle, first bool) (_ 
 	case err != nil:
 		return statemachine.Result{}, dragonboat.IsTempError(err), err
 	}
-	r, err := p.awaitEntry(caller, rs, elected, p.limits.timeout+time.Duration(len(b.entry))*time.Second/sendRate)
+	r, err := p.awaitEntry(rs, elected, p.limits.timeout+time.Duration(len(b.entry))*time.Second/sendRate)
 	if err != nil {
 		return statemachine.Result{}, false, err
 	}
@@ -151,9 +148,9 @@ var (
 // majority. Otherwise the node is busy, possibly with this entry. Once it has applied all entries
 // committed so far, the entry was either among them or lost.
 func (p *proposer) awaitEntry(
-	caller context.Context, rs *dragonboat.RequestState, elected <-chan struct{}, timeout time.Duration,
+	rs *dragonboat.RequestState, elected <-chan struct{}, timeout time.Duration,
 ) (dragonboat.RequestResult, error) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
+	ctx, cancel := context.WithCancel(context.Background())
 	var settling sync.WaitGroup
 	defer settling.Wait()
 	defer cancel()
@@ -176,8 +173,6 @@ func (p *proposer) awaitEntry(
 			return r, nil
 		case <-p.failure.done:
 			return dragonboat.RequestResult{}, errUnknown(p.failure.err())
-		case <-caller.Done():
-			return dragonboat.RequestResult{}, errUnknown(context.Cause(caller))
 		case <-elected:
 			elected, why = nil, errDeposed
 			settle()

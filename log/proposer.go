@@ -15,8 +15,7 @@ import (
 )
 
 // proposer bundles the batches of concurrent writers into Raft entries. A few senders each have one
-// entry in flight, and what arrives while all are busy shares the next entry. A lone writer needs
-// none of them: it proposes its entry itself.
+// entry in flight. Batches that arrive while all senders are busy share the next entry.
 type proposer struct {
 	host    raftHost
 	group   GroupID
@@ -29,8 +28,7 @@ type proposer struct {
 	spooler *spooler                                // nil: entries are proposed whole
 	limits  proposerLimits
 	session *client.Session
-	done    sync.WaitGroup // senders, and a lone writer
-	lone    bundle         // of a lone writer
+	done    sync.WaitGroup // senders
 
 	mu struct {
 		sync.Mutex
@@ -46,10 +44,6 @@ type proposer struct {
 
 		closed bool
 		taken  uint64 // bundles so far
-		flying int    // bundles that have no answer yet
-
-		// the last bundle had one batch and no company, and was applied
-		lonely bool
 	}
 	sequencer sequencer // orders the bundles
 	work      sync.Cond // on mu: waiting is not empty, or closed
@@ -137,9 +131,6 @@ func (p *proposer) propose(ctx context.Context, batch []byte, o ProposeOptions) 
 	w, err := p.newProposal(batch, 0, o)
 	if err != nil {
 		return Receipt{}, err
-	}
-	if o.Queued == nil && o.Pipeline == nil && ctx.Err() == nil && p.takeAlone(w) {
-		return p.sendAlone(ctx)
 	}
 	if err := p.enqueue(ctx, len(batch), w); err != nil {
 		return Receipt{}, err
@@ -297,7 +288,7 @@ func (p *proposer) send() {
 	var b bundle
 	for p.take(&b) {
 		p.encode(&b)
-		receipts, err := p.deliver(context.Background(), &b)
+		receipts, err := p.deliver(&b)
 		if err != nil {
 			p.fail(&b, err)
 			continue
@@ -306,16 +297,4 @@ func (p *proposer) send() {
 			w.answer <- Answer{Receipt: receipts[i]}
 		}
 	}
-}
-
-// sendAlone proposes the bundle of a lone writer. That spares two hand-overs between goroutines, a
-// twenty-fifth of the write's time.
-func (p *proposer) sendAlone(ctx context.Context) (Receipt, error) {
-	defer p.done.Done()
-	p.encode(&p.lone)
-	receipts, err := p.deliver(ctx, &p.lone)
-	if err != nil {
-		return Receipt{}, err
-	}
-	return receipts[0], nil
 }

@@ -72,17 +72,12 @@ func TestCancelledProposals(t *testing.T) {
 	}
 }
 
-// A lone writer proposes by itself. If it gives up, its entry stays in flight, and those that follow
-// wait for a sender: else writers who give up would leave ever more entries behind.
-func TestLoneWriterGivesUp(t *testing.T) {
+// The entry of a cancelled writer occupies its sender until it is answered, and later writers wait.
+// Otherwise cancelled writers could leave any number of entries in flight.
+func TestCancelledEntryOccupiesItsSender(t *testing.T) {
 	t.Parallel()
 	l, _, gate := gatedLog(t, func(*Options) {})
-	p, sender := Partition{1, 0}, l.groups[0].sender
-	go func() { gate <- struct{}{} }()
-	first, err := l.Propose(testContext(t), batchOf(write{p, "first"}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := Partition{1, 0}
 	giveUp := func(data string, when func() bool) error {
 		ctx, cancel := context.WithCancel(testContext(t))
 		answer := make(chan error)
@@ -94,18 +89,8 @@ func TestLoneWriterGivesUp(t *testing.T) {
 		cancel()
 		return <-answer
 	}
-	flying := func() bool {
-		sender.mu.Lock()
-		defer sender.mu.Unlock()
-		return sender.mu.flying == 1
-	}
-	applying := func() bool {
-		return l.groups[0].replica.applying.Load() > uint64(first.Position.Part(l.groups[0].id).Index)
-	}
-	if err := giveUp("alone", applying); !problem.Is(err, problem.Timeout) || flying() {
-		t.Errorf("cancelled in flight: %v; a sender has the entry: %t", err, flying())
-	}
-	if err := giveUp("by a sender", flying); !problem.Is(err, problem.Timeout) {
+	applying := func() bool { return l.groups[0].replica.applying.Load() > 0 }
+	if err := giveUp("by a sender", applying); !problem.Is(err, problem.Timeout) {
 		t.Errorf("cancelled with a sender: %v", err)
 	}
 	if err := giveUp("queued", func() bool { return waitingBatches(l) == 1 }); !problem.Is(err, problem.Cancelled) {
@@ -115,7 +100,7 @@ func TestLoneWriterGivesUp(t *testing.T) {
 	if _, err := l.Propose(testContext(t), batchOf(write{p, "last"})); err != nil {
 		t.Fatal(err)
 	}
-	if got := readAll(t, l, p); !slices.Equal(got, []string{"first", "alone", "by a sender", "last"}) {
+	if got := readAll(t, l, p); !slices.Equal(got, []string{"by a sender", "last"}) {
 		t.Errorf("changes %q", got)
 	}
 }

@@ -241,10 +241,31 @@ func TestSpooledEntryOutlivesItsWriter(t *testing.T) {
 	}
 	fold.mu.Unlock()
 	_, err := l.Propose(ctx, batchOf(write{largeBatches, largeBatch("late")}))
-	kept := l.groups[0].sender.lone.entry
 	close(goOn)
-	if !problem.Is(err, problem.Timeout) || kept != nil {
-		t.Errorf("%v, and %d bytes are kept for the next entry", err, len(kept))
+	if !problem.Is(err, problem.Timeout) {
+		t.Errorf("cancelled in flight: %v", err)
 	}
 	wantBatches(t, l, slices.Concat(want, []string{largeBatch("late")}, writeLarge(t, l, "last", 3)))
+}
+
+// A spooled entry whose outcome is unknown may be applied later from its buffer, so the sender must
+// not encode the next entry there.
+func TestBufferOfAnUnansweredSpooledEntryIsNotReused(t *testing.T) {
+	t.Parallel()
+	l := openTestLog(t, spoolOptions(t.TempDir()))
+	writeLarge(t, l, "first", 3)
+	p := l.groups[0].newProposer()
+	p.host, p.applies = deafHost{make(chan struct{}, 1)}, func(time.Duration) bool { return false }
+	p.limits.timeout, p.limits.senders = time.Millisecond, 0 // the test acts as the sender
+	p.start(nil)
+	w := &proposal{batch: batchOf(write{largeBatches, largeBatch("late")})}
+	if err := p.enqueue(testContext(t), len(w.batch), w); err != nil {
+		t.Fatal(err)
+	}
+	var b bundle
+	p.take(&b)
+	p.encode(&b)
+	if _, err := p.deliver(&b); !problem.Is(err, problem.Timeout) || b.entry != nil {
+		t.Errorf("%v, and %d bytes are kept for the next entry", err, len(b.entry))
+	}
 }
