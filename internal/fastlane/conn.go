@@ -49,7 +49,6 @@ type conn struct {
 	remote string
 	busy   atomic.Bool // a request has begun to arrive and is not answered
 	posted bool        // the last request was a POST
-	like   pattern     // of the last request
 	sent   time.Time   // when the last request was answered; zero: none was
 	idle   time.Time   // from when on the next one is waited for, not more than a second before sent
 	until  time.Time   // the deadline of the next read
@@ -87,22 +86,14 @@ func (c *conn) serve(rest *listener) {
 		case err != nil || c.front.ending.Load():
 			c.close(http.StateClosed)
 			return
-		case head == nil:
+		case head == nil || !plain(head):
 			c.handOver(rest, nil)
 			return
 		}
-		r := c.like.read(head)
-		switch {
-		case r != nil:
-			_, _ = c.in.Discard(len(head)) // it is there
-		case !plain(head):
-			c.handOver(rest, nil)
+		r := c.readRequest()
+		if r == nil {
+			c.handOver(rest, head) // the head is still where it was: nothing was read since
 			return
-		default:
-			if r = c.readFirst(head); r == nil {
-				c.handOver(rest, head) // the head is still where it was: nothing was read since
-				return
-			}
 		}
 		if !c.answer(r) {
 			c.close(http.StateClosed)
@@ -117,16 +108,15 @@ func (c *conn) serve(rest *listener) {
 	}
 }
 
-// readFirst has net/http read the request of a head, which is the first one like it. It returns nil
-// if there is anything wrong with it.
-func (c *conn) readFirst(head []byte) *http.Request {
+// readRequest parses and consumes the head that is buffered in c.in. It returns nil if the head is
+// invalid or the connection cannot be initialized.
+func (c *conn) readRequest() *http.Request {
 	r, err := http.ReadRequest(c.in)
 	if err != nil || c.ctx == nil && c.begin() != nil {
 		return nil
 	}
 	r = r.WithContext(c.ctx)
 	r.RemoteAddr = c.remote
-	c.like.remember(head, r)
 	return r
 }
 

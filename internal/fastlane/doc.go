@@ -9,9 +9,8 @@
 // performance target. This is the reason for having a second HTTP reader.
 //
 // The two readers have little room to disagree. This package serves only requests that cannot be
-// interpreted in more than one way (see plain). It parses them with http.ReadRequest from net/http,
-// unless the header fields repeat those of the previous request (see pattern). When any other
-// request arrives, the connection is handed over permanently to the http.Server, together with the
-// bytes already read. TLS connections are also handed over, because TLS costs more than this
-// package saves. FuzzAnswersAsTheServerDoes compares the responses of both readers.
+// interpreted in more than one way (see plain). It parses them with http.ReadRequest from net/http.
+// When any other request arrives, the connection is handed over permanently to the http.Server,
+// together with the bytes already read. TLS connections are also handed over, because TLS costs
+// more than this package saves. FuzzAnswersAsTheServerDoes compares the responses of both readers.
 package fastlane

@@ -24,9 +24,10 @@ type Front struct {
 }
 
 // New returns a Front of server for requests that begin with one of lines, such as "GET /rows/".
-// Their handlers must reply with bodies that fit in memory: they are sent when the handler returns.
-// They keep nothing of a request or its header, which serve for the next one, and leave nothing behind
-// that waits for the end of the request's context: that is the end of the connection.
+// Their handlers must reply with bodies that fit in memory, because a reply is sent when the
+// handler returns. A handler must not retain the request body or the response header, whose memory
+// is reused for the next request. It must not leave anything waiting for the end of the request's
+// context, which ends only with the connection.
 func New(server *http.Server, lines ...string) *Front {
 	return &Front{server: server, lines: lines, conns: make(map[*conn]struct{})}
 }
