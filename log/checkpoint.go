@@ -185,9 +185,6 @@ func (m *maintenance) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		m.log.space.Refresh()
-		if err := m.log.raftStore.MaintainSpares(maintenanceTick); err != nil {
-			m.log.options.Logger.Warn("a spare Raft log cannot be removed", "error", err)
-		}
 		m.removeFiles()
 		for i, g := range m.log.groups {
 			m.handOverIfUnable(ctx, g)

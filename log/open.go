@@ -211,7 +211,7 @@ func (l *Log) shut() error {
 		errs = append(errs, l.each((*group).closingCheckpoint))
 	}
 	if l.host != nil {
-		errs = append(errs, closeHost(l.host), l.raftStore.RemoveSpares())
+		errs = append(errs, closeHost(l.host))
 	}
 	for _, g := range l.groups {
 		if g.sender != nil {

@@ -1,13 +1,14 @@
 package raftstore
 
 import (
+	"io/fs"
 	"os"
 	"sync/atomic"
 
 	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
-// growingLog is a new file to which tan appends a group's entries. Syncing a file that has grown
+// growingLog is the file to which tan appends a group's entries. Syncing a file that has grown
 // also writes the file system's journal and waits for it. While writes are small, growingLog
 // therefore extends the file with zeros in advance, so that most syncs do not change its length.
 // tan treats zeros as the end of a log, and readers of the open log do not see them.
@@ -60,11 +61,16 @@ func (l *growingLog) Write(b []byte) (int, error) {
 // Sync implements vfs.File.
 func (l *growingLog) Sync() error {
 	l.syncs.Add(1)
-	return syncLog(l.File)
+	if err := fileio.SyncData(l.File); err != nil {
+		return &fs.PathError{Op: "sync", Path: l.Name(), Err: err}
+	}
+	return nil
 }
 
+// length returns the number of bytes that tan has written. The file may be longer.
 func (l *growingLog) length() int64 { return l.written.Load() }
 
+// finish truncates the file after tan's bytes. Nothing may be written afterward.
 func (l *growingLog) finish() error {
 	written := l.written.Load()
 	if l.filled == written && l.reserved <= written {

@@ -11,14 +11,13 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// openTanIn opens tan as a node does. Its first logs overwrite the given spare files.
-func openTanIn(t *testing.T, dir string, spare ...string) raftio.ILogDB {
+// openTanIn opens tan as a node does.
+func openTanIn(t *testing.T, dir string) raftio.ILogDB {
 	t.Helper()
 	if _, err := dropTornTails(filepath.Dir(filepath.Dir(dir))); err != nil {
 		t.Fatal(err)
 	}
 	store := New(Options{Dir: dir})
-	store.fs.spares.names = spare
 	c := config.NodeHostConfig{NodeHostDir: dir, Expert: config.ExpertConfig{FS: store.fs, LogDB: config.GetTinyMemLogDBConfig()}}
 	db, err := logDBFactory{store}.Create(c, nil, []string{dir}, []string{dir})
 	if err != nil {

@@ -3,7 +3,6 @@ package raftstore
 import (
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,15 +25,14 @@ type raftFS struct {
 	deferred        []string // removals that wait for allowRemovals
 	opened          string   // the most recently opened file
 
-	open   map[string]openLog
-	spares spareLogs
-	ahead  readAhead
+	open  map[string]*growingLog // the logs that tan appends to
+	ahead readAhead
 
 	reserving sync.Mutex
 	space     Space // nil means unlimited
 }
 
-func newRaftFS() *raftFS { return &raftFS{FS: vfs.Default, open: make(map[string]openLog)} }
+func newRaftFS() *raftFS { return &raftFS{FS: vfs.Default, open: make(map[string]*growingLog)} }
 
 // Rename implements vfs.FS. tan does not sync every record, but it writes an index that refers to
 // all of them. After a power loss, it would look for the term and vote in a missing record. A log
@@ -106,9 +104,6 @@ func (f *raftFS) Create(name string) (vfs.File, error) {
 		}
 		return logCopy{File: file, remove: func() error { return f.Remove(name) }}, nil
 	}
-	if file, err := f.recycleLog(name); !errors.Is(err, fs.ErrNotExist) {
-		return file, err
-	}
 	file, err := f.FS.Create(name)
 	plain, ok := file.(*os.File)
 	if err != nil || !ok {
@@ -118,51 +113,22 @@ func (f *raftFS) Create(name string) (vfs.File, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return f.register(name, newGrowingLog(plain, reserved, func() { f.closed(name) })), nil
-}
-
-// recycleLog creates a log from a spare file, or returns fs.ErrNotExist if there is none. The file
-// is emptied before it is renamed.
-func (f *raftFS) recycleLog(name string) (vfs.File, error) {
-	spare, ok := f.spares.take()
-	if !ok {
-		return nil, fs.ErrNotExist
-	}
-	s, err := restamp(spare)
-	if err == nil {
-		err = f.FS.Rename(spare, name)
-	}
-	if err != nil {
-		return nil, err
-	}
-	log, err := openRecycledLog(name, s, func() { f.closed(name) })
-	if err != nil {
-		return nil, err
-	}
-	return f.register(name, log), nil
-}
-
-// register records a log that tan will append to.
-func (f *raftFS) register(name string, log openLog) openLog {
+	log := newGrowingLog(plain, reserved, func() { f.closed(name) })
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.open[name] = log
-	return log
+	return log, nil
 }
 
 // closed is called when tan has closed a log that it appended to.
 func (f *raftFS) closed(name string) {
 	f.mu.Lock()
-	log := f.open[name]
+	defer f.mu.Unlock()
 	delete(f.open, name)
-	f.mu.Unlock()
-	if log != nil && log.length() >= tanLogFull {
-		f.spares.filled(name)
-	}
 }
 
 // openLog returns the named log if tan is appending to it, or nil.
-func (f *raftFS) openLog(name string) openLog {
+func (f *raftFS) openLog(name string) *growingLog {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.open[name]
@@ -186,7 +152,7 @@ func (f *raftFS) RemoveAll(name string) error {
 		f.deferred = append(f.deferred, name)
 	}
 	f.mu.Unlock()
-	if hold || f.spares.keep(name) {
+	if hold {
 		return nil
 	}
 	return f.FS.RemoveAll(name)

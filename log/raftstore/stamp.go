@@ -8,9 +8,9 @@ import (
 	"math/bits"
 )
 
-// A Raft log may overwrite a file that tan has released, because a file that does not grow is
-// faster to sync. Sectors that a power loss leaves unwritten would then contain old records with
-// valid checksums. Each sector therefore starts with a stamp, which is defined in the first sector:
+// Earlier releases recycled Raft logs: a new log overwrote a file that tan had released. Such files
+// are still read, but no longer written. Sectors that the new log did not reach contain old records
+// with valid checksums. Each sector therefore starts with a stamp, which the first sector defines:
 //
 //	| "KalamRL1" | stamp u64 | zeros | stamp | 504 bytes of tan's | stamp | 504 bytes of tan's | ...
 //
@@ -32,25 +32,6 @@ type stamp uint64
 func (s stamp) isPrefixOf(b []byte) bool {
 	const flipped = 3
 	return bits.OnesCount64(uint64(s)^binary.LittleEndian.Uint64(b)) <= flipped
-}
-
-// firstSector returns the header sector of a log with stamp s.
-func (s stamp) firstSector() []byte {
-	sector := make([]byte, diskSector)
-	binary.LittleEndian.PutUint64(sector[copy(sector, recycledMagic):], uint64(s))
-	return sector
-}
-
-// appendStamped appends tan's bytes b to sectors, and starts each new sector with the stamp.
-func (s stamp) appendStamped(sectors, b []byte) []byte {
-	for len(b) > 0 {
-		if len(sectors)%diskSector == 0 {
-			sectors = binary.LittleEndian.AppendUint64(sectors, uint64(s))
-		}
-		n := min(len(b), diskSector-len(sectors)%diskSector)
-		sectors, b = append(sectors, b[:n]...), b[n:]
-	}
-	return sectors
 }
 
 // stampOf reports whether a log is recycled, and returns its stamp if so. An ordinary log never

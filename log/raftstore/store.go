@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
@@ -92,17 +91,6 @@ func (s *Store) group(id uint64) *Group {
 	}
 	return &s.options.Groups[id-1]
 }
-
-// MaintainSpares enables the recycling of log files while the disk has room for it, and removes
-// spare files that are no longer needed. It must be called periodically, with the time since the
-// previous call. It is safe to call while the host runs.
-func (s *Store) MaintainSpares(elapsed time.Duration) error {
-	space := s.options.Space
-	return s.fs.spares.maintain(elapsed, space == nil || space.HasRoom(spareMinRoom))
-}
-
-// RemoveSpares removes all spare log files. It is called after the host has been closed.
-func (s *Store) RemoveSpares() error { return s.fs.spares.close() }
 
 // LogSize is the size of a group's Raft log after the snapshot with which it begins.
 type LogSize struct {

@@ -2,37 +2,12 @@ package raftstore
 
 import (
 	"io"
-	"io/fs"
-	"os"
 
 	"github.com/lni/vfs"
-
-	"kalamlog.dev/kalam/log/internal/fileio"
 )
 
-const (
-	// tanLogFull is the length at which tan starts a new log file.
-	tanLogFull = 64 << 20
-	// tanLogSize is the space that tan preallocates for a log file.
-	tanLogSize = tanLogFull + 128<<10
-)
-
-// openLog is a Raft log that tan appends to. Its file may be longer than what tan has written.
-type openLog interface {
-	vfs.File
-	// length returns the number of bytes that tan has written.
-	length() int64
-	// finish truncates the file after those bytes. Nothing may be written afterward.
-	finish() error
-}
-
-// syncLog makes the contents of a log file durable.
-func syncLog(f *os.File) error {
-	if err := fileio.SyncData(f); err != nil {
-		return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
-	}
-	return nil
-}
+// tanLogSize is the space that tan preallocates for a log file. It starts a new file after 64 MiB.
+const tanLogSize = 64<<20 + 128<<10
 
 // tanLog reads the bytes of a Raft log as tan wrote them, whether or not the file is recycled.
 type tanLog struct {

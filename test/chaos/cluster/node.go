@@ -270,9 +270,6 @@ func (n *Node) Taking() bool {
 	return err == nil && errMore == nil && len(marks)+len(more) > 0
 }
 
-// Recycles reports whether the newest Raft log file of any group is a recycled file.
-func (n *Node) Recycles() bool { return process.RecyclesRaftLog(n.data()) }
-
 // size returns the total size of the node's files.
 func (n *Node) size() (size int64) {
 	_ = filepath.WalkDir(n.data(), func(_ string, e fs.DirEntry, err error) error {

@@ -3,10 +3,8 @@ package faults
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -83,20 +81,15 @@ func powerLossAll(_ context.Context, s *scene) (func(context.Context) error, err
 	return s.start, errors.Join(errs...)
 }
 
-// powerLossInAFlood cuts the power to all disks while large rows are being written and every node
-// is writing to a recycled Raft log file.
+// powerLossInAFlood cuts the power to all disks while large rows are being written, after enough
+// of them to fill several Raft log files.
 func powerLossInAFlood(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	leader, f, err := s.flood(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for slices.ContainsFunc(s.Nodes(), func(n *cluster.Node) bool { return !n.Recycles() }) {
-		if f.rows > 4*floodRows {
-			return nil, fmt.Errorf("some node recycles no Raft log after %d rows", f.rows)
-		}
-		if err := f.write(ctx, leader, 10); err != nil {
-			return nil, err
-		}
+	if err := f.write(ctx, leader, floodRows); err != nil {
+		return nil, err
 	}
 	flooding, stop := context.WithCancel(ctx)
 	var writer sync.WaitGroup

@@ -2,57 +2,49 @@ package raftstore
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
-	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// Data written in pieces of any size can be read at any offset, and the previous contents of the
-// file are never returned.
+// recycle returns the contents of a file after an earlier release has overwritten old with a log.
+// Those releases wrote whole pages, and padded the last one with zeros.
+func recycle(old []byte, s stamp, log []byte) []byte {
+	const page = 4096
+	file := make([]byte, diskSector)
+	binary.LittleEndian.PutUint64(file[copy(file, recycledMagic):], uint64(s))
+	for part := range slices.Chunk(log, stampedBytes) {
+		file = append(binary.LittleEndian.AppendUint64(file, uint64(s)), part...)
+	}
+	file = append(file, zeros[:-len(file)&(page-1)]...)
+	return append(file, old[min(len(file), len(old)):]...)
+}
+
+// A recycled log can be read at any offset, and the previous contents of the file are never
+// returned.
 func TestRecycledLogKeepsItsBytes(t *testing.T) {
 	t.Parallel()
 	r, path := rand.New(rand.NewPCG(1, 2)), filepath.Join(t.TempDir(), "000001.log")
-	writeTestFile(t, path, bytes.Repeat([]byte("old "), 100_000))
+	file := bytes.Repeat([]byte("old "), 100_000)
 	for _, total := range []int{300_000, 20 * stampedBytes, 0, 9 * tanBlock, 500_000} { // each overwrites the previous one
-		s, err := restamp(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		l, err := openRecycledLog(path, s, func() {})
-		if err != nil {
-			t.Fatal(err)
-		}
 		want := make([]byte, total)
 		for i := range want {
 			want[i] = byte(1 + r.IntN(255))
 		}
-		for rest := want; len(rest) > 0; {
-			size := tanBlock - (total-len(rest))%tanBlock // as tan does within a record
-			if r.IntN(4) == 0 {
-				size = r.IntN(1 << r.IntN(16))
-			}
-			n, err := l.Write(rest[:min(len(rest), size)])
-			if err != nil {
-				t.Fatal(err)
-			}
-			rest = rest[n:]
-		}
-		if err := l.Sync(); err != nil {
-			t.Fatal(err)
-		}
+		file = recycle(file, stamp(r.Uint64()), want)
+		writeTestFile(t, path, file)
 		if got := tansBytes(t, path); !bytes.HasPrefix(got, want) || !isZero(got[total:]) {
-			t.Errorf("the open log of %d bytes has others", total)
+			t.Errorf("the log of %d bytes has others after a kill", total)
 		}
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
+		writeTestFile(t, path, file[:stampedSize(int64(total))]) // a log was truncated when it was closed
 		if got := tansBytes(t, path); !bytes.Equal(got, want) {
 			t.Errorf("the log of %d bytes has %d, or others", total, len(got))
 		}
@@ -108,36 +100,35 @@ const (
 
 func recycledCommand(term uint64) []byte { return bytes.Repeat([]byte{byte(term)}, 70_000) }
 
-func saveRecycled(t *testing.T, db raftio.ILogDB, term, index uint64) {
+// plainImage saves entries of a term in a new log. It returns an image whose before and after are
+// tan's bytes, without stamps.
+func plainImage(t *testing.T, term, entries uint64) recycledImage {
 	t.Helper()
-	saveRaft(t, db, raftpb.Update{EntriesToSave: []raftpb.Entry{{Index: index, Term: term, Cmd: recycledCommand(term)}}, State: raftpb.State{Term: term}})
-}
-
-func newRecycledImage(t *testing.T) recycledImage {
-	t.Helper()
-	var spare []string
-	for term := uint64(recycledTerm - 2); ; term++ { // a new file, then recycled twice
-		dir := filepath.Join(t.TempDir(), "host", "1")
-		db := openTanIn(t, dir, spare...)
-		for index := range uint64(recycledEntries - 1) {
-			saveRecycled(t, db, term, index+1)
-		}
+	dir := filepath.Join(t.TempDir(), "host", "1")
+	db, _ := openTanIn(t, dir).(*logDB)
+	defer db.Close()
+	image := recycledImage{dir: filepath.Join(t.TempDir(), "host", "1")}
+	for index := uint64(1); index <= entries; index++ {
+		saveRaft(t, db, raftpb.Update{EntriesToSave: []raftpb.Entry{{Index: index, Term: term, Cmd: recycledCommand(term)}}, State: raftpb.State{Term: term}})
 		logs, err := filepath.Glob(filepath.Join(dir, "tandb", "node-*", "*"+raftLogSuffix))
 		if err != nil || len(logs) != 1 {
 			t.Fatalf("logs: %v, %v", logs, err)
 		}
-		image := recycledImage{dir: filepath.Join(t.TempDir(), "host", "1"), log: logs[0][len(dir):], before: readTestFile(t, logs[0])}
-		saveRecycled(t, db, term, recycledEntries)
-		image.after = readTestFile(t, logs[0])
-		copyTree(t, dir, image.dir)
-		saveRecycled(t, db, term, recycledEntries+1)
-		if err := db.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if spare = logs; term == recycledTerm {
-			return image
-		}
+		written := db.store.fs.openLog(logs[0]).length() // zeros may follow
+		image.log, image.before, image.after = logs[0][len(dir):], image.after, readTestFile(t, logs[0])[:written]
 	}
+	copyTree(t, dir, image.dir)
+	return image
+}
+
+func newRecycledImage(t *testing.T) recycledImage {
+	t.Helper()
+	const oldStamp, newStamp = 0x0123456789abcdef, 0xfedcba9876543210
+	old := recycle(nil, oldStamp, plainImage(t, recycledTerm-1, recycledEntries+1).after)
+	image := plainImage(t, recycledTerm, recycledEntries)
+	image.before, image.after = recycle(old, newStamp, image.before), recycle(old, newStamp, image.after)
+	writeTestFile(t, image.dir+image.log, image.after)
+	return image
 }
 
 // entriesWith opens tan on the image with the given log contents, verifies each entry, and returns
