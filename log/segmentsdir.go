@@ -79,6 +79,9 @@ func makeSegmentsDir(fs vfs.FS, dir string) error {
 func (r *replica) removeReplaced() error {
 	r.changing.Lock()
 	defer r.changing.Unlock()
+	if _, err := r.store.fs.Stat(r.store.dir); err != nil {
+		return err // an exchange has just failed, and the next start moves the old segments back
+	}
 	return removeAll(r.store.fs, r.store.dir+oldSuffix)
 }
 
