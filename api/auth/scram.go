@@ -132,13 +132,14 @@ func (s *Service) keepVerifiers(ctx context.Context, name, hash, password string
 		return
 	}
 	_, _, _ = s.keeping.Do(name, func() (any, error) {
+		verifiers := credential.VerifiersOf(hash, password) // slow, so not within the deadline
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), longestKeep)
 		defer cancel()
 		op := catalog.Upsert
 		if p.Verifiers == "" {
 			op = catalog.Insert // a password that is set meanwhile has its own
 		}
-		err := s.write(ctx, op, scramKind, name, credential.VerifiersOf(hash, password))
+		err := s.write(ctx, op, scramKind, name, verifiers)
 		if err != nil && !problem.Is(err, problem.DuplicateKey) {
 			s.keepAfter.Store(clock.Micros(s.clock) + keepPause.Microseconds())
 		}

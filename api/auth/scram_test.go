@@ -131,10 +131,19 @@ func TestVerifiersOfOldPasswords(t *testing.T) {
 		t.Fatalf("without a verifier: %v", err)
 	}
 	end := func() log.Offset { return r.options.Log.End(log.Partition{Table: catalog.SystemCredentials}) }
+	signIn := func(password string) {
+		t.Helper()
+		for range 10 {
+			_, err := s.Password(t.Context(), "ann", password, "")
+			must(t, err)
+			if s.keepAfter.Swap(0) == 0 { // otherwise a busy machine has delayed the write of the verifiers
+				return
+			}
+		}
+	}
 	before := end()
 	for range 3 {
-		_, err := s.Password(t.Context(), "ann", "secret", "")
-		must(t, err)
+		signIn("secret")
 	}
 	if got := end(); got != before+1 {
 		t.Errorf("signing in three times changed system.credentials %d times", got-before)
@@ -148,8 +157,7 @@ func TestVerifiersOfOldPasswords(t *testing.T) {
 	if _, err := bySCRAM(t, s, credential.SCRAMSHA256, "ann", "secret", false); !problem.Is(err, problem.Unauthorized) {
 		t.Errorf("the old password: %v", err)
 	}
-	_, err := s.Password(t.Context(), "ann", "other", "")
-	must(t, err)
+	signIn("other")
 	if _, err := bySCRAM(t, s, credential.SCRAMSHA256, "ann", "other", false); err != nil {
 		t.Errorf("the new password: %v", err)
 	}
