@@ -72,7 +72,7 @@ func (p *partition) recover(end Offset) ([]*segment, []Offset, error) {
 	}
 	plan, err := planTail(bases, p.start.Load().Offset, end)
 	if err != nil {
-		return nil, nil, &CorruptionError{Path: p.dir, Err: err}
+		return nil, nil, &CorruptionError{Path: p.dir, Err: fmt.Errorf("%w; %s", err, lostFileAdvice)}
 	}
 	var segments []*segment
 	for i, base := range plan.keep {

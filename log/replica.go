@@ -120,7 +120,7 @@ func (r *replica) compare(c Checkpoint) error {
 	}
 	if !installing {
 		return fmt.Errorf("the state is at index %d although index %d was durable: the state directory "+
-			"went back in time; %s", c.Index, least, lostFileAdvice)
+			"went back in time or was lost; %s", c.Index, least, lostFileAdvice)
 	}
 	r.required.Store(uint64(least))
 	return nil
