@@ -4,14 +4,15 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// TestSignIn sends requests to a server where everybody signs in.
 func TestWaitingForAPositionChecksTheCallerAgain(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -29,13 +30,16 @@ func TestWaitingForAPositionChecksTheCallerAgain(t *testing.T) {
 	}
 }
 
+// TestSignIn sends requests to a server where everybody signs in.
 func TestSignIn(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE TABLE items (id BIGINT PRIMARY KEY); CREATE USER ann PASSWORD 'secret'; GRANT SELECT ON SCHEMA "default" TO ann; CREATE ROLE member`)
 	closed := s.beside(t, func(o *Options) {
 		var err error
-		o.Auth, err = auth.New(auth.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer})
+		// With a running clock, slow guesses on a busy machine would stay within the permitted rate.
+		frozen := clock.NewManual(time.Now())
+		o.Auth, err = auth.New(auth.Options{Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Clock: frozen})
 		must(t, err)
 	})
 	ann := "Basic YW5uOnNlY3JldA=="
