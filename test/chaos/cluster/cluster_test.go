@@ -97,16 +97,23 @@ func TestBackupIsRestored(t *testing.T) {
 	}
 }
 
-func TestUsageIsReadFromMetrics(t *testing.T) {
+func TestUsageIsReadFromMetricsAndDescriptors(t *testing.T) {
 	t.Parallel()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write([]byte("# HELP x y\ngo_goroutines 57\nprocess_open_fds 49\nprocess_resident_memory_bytes 1.048576e+08\nother{a=\"b\"} 3\n"))
+		_, _ = w.Write([]byte("# HELP x y\ngo_goroutines 57\nprocess_resident_memory_bytes 1.048576e+08\nother{a=\"b\"} 3\n"))
 	}))
 	defer s.Close()
 	n := &Node{Client: &process.Client{URL: s.URL, HTTP: s.Client()}}
-	got, err := n.Usage(t.Context())
+	descriptors := t.TempDir()
+	for name, target := range map[string]string{
+		"3": "socket:[7]", "4": "/d/floor", "5": "/d/segments/1/0/0.log",
+		"6": "/d/groups/2/segments/1001/0/0.log", "7": "/d/groups/2/segments/1001/1/0.log",
+	} {
+		must(t, os.Symlink(target, filepath.Join(descriptors, name)))
+	}
+	got, err := n.usage(t.Context(), descriptors)
 	must(t, err)
-	if got != (check.Usage{Files: 49, Goroutines: 57, Resident: 100 << 20}) {
+	if got != (check.Usage{Files: 2, Segments: 2, Goroutines: 57, Resident: 100 << 20}) {
 		t.Errorf("usage %+v", got)
 	}
 }

@@ -12,12 +12,16 @@ import (
 
 // Usage returns the resources that the server holds.
 func (n *Node) Usage(ctx context.Context) (check.Usage, error) {
+	return n.usage(ctx, fmt.Sprintf("/proc/%d/fd", n.current().PID()))
+}
+
+// usage reads the server's metrics, and the links to its open files in dir.
+func (n *Node) usage(ctx context.Context, dir string) (check.Usage, error) {
 	metrics, err := n.metrics(ctx)
 	if err != nil {
 		return check.Usage{}, err
 	}
 	u := check.Usage{Goroutines: int(metrics["go_goroutines"]), Resident: int64(metrics["process_resident_memory_bytes"])}
-	dir := fmt.Sprintf("/proc/%d/fd", n.current().PID())
 	descriptors, err := os.ReadDir(dir)
 	if err != nil {
 		return check.Usage{}, err
