@@ -44,7 +44,8 @@ func (g *group) openSegmentsDir() error {
 const lostFileAdvice = `if this node has peers, replace it with "kalam cluster replace", else restore a backup`
 
 // undoExchange moves the old segments back if the node stopped between the two renames of
-// store.exchange.
+// store.exchange. Without the installation marker, a directory with an old name may be an outdated
+// copy, so it is left alone.
 func undoExchange(fs vfs.FS, dir string) error {
 	if _, err := fs.Stat(dir); !oserror.IsNotExist(err) {
 		return err
@@ -74,8 +75,9 @@ func makeSegmentsDir(fs vfs.FS, dir string) error {
 	return nil
 }
 
-// removeReplaced removes the old segments that an interrupted exchange has left. It is called after
-// all checks of the data directory, because an operator may need them to repair a damaged node.
+// removeReplaced removes the old segments that an interrupted exchange has left. It is called only
+// after the state and the Raft log have opened, because an operator may need them to repair a node
+// that refuses to start.
 func (r *replica) removeReplaced() error {
 	r.changing.Lock()
 	defer r.changing.Unlock()

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/test/chaos/check"
 )
 
-// Usage returns the resources that the server holds.
+// Usage returns the resources that the server holds. The server must be running.
 func (n *Node) Usage(ctx context.Context) (check.Usage, error) {
 	return n.usage(ctx, fmt.Sprintf("/proc/%d/fd", n.current().PID()))
 }
