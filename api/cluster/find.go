@@ -193,19 +193,22 @@ func (s FindOptions) checkGroups(whose string, groups int) error {
 		s.Groups, whose, groups, groups)
 }
 
-// join takes the place that a member knows of.
+// join takes the place that a member knows of. The replica must be in every Raft group first, or it
+// would wait indefinitely for the leaders of the others.
 func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err error) {
 	place := s.ask(ctx, "")
 	switch {
 	case place == nil:
 		return id, "a cluster exists, but no majority of its nodes answers", nil
-	case !place.Known && s.Join != "":
-		return id, s.addItself(ctx), nil
-	case !place.Known:
-		return id, fmt.Sprintf("run \"kalam cluster add %d=HOST:PORT\" against a member", s.Node), nil
 	case place.Used:
 		return id, "", fmt.Errorf("the cluster has had node %d before, and its data are not in %s: if they are lost, run \"kalam cluster replace %d\" "+
 			"against a member and start this node again", s.Node, s.Dir, s.Node)
+	case (!place.Known || place.Partly) && s.Join != "":
+		return id, s.addItself(ctx), nil
+	case !place.Known:
+		return id, fmt.Sprintf("run \"kalam cluster add %d=HOST:PORT\" against a member", s.Node), nil
+	case place.Partly:
+		return id, "only some Raft groups have this node: repeat the \"kalam cluster\" command that was interrupted", nil
 	case s.ReadReplica && !place.ReadReplica:
 		return id, "", fmt.Errorf("cluster.read_replica is set, but node %d was added as a voter: remove the setting, or remove the node and add it "+
 			"with --read-replica", s.Node)

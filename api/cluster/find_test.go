@@ -139,6 +139,10 @@ func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 			member: &member{state: State{Node: 1, Replica: 1}, place: Place{Known: true, Replica: 3, Voter: true, Used: true}},
 		},
 		{name: "not added yet", member: &member{state: State{Node: 1, Replica: 1}}, says: "deadline"},
+		{
+			name: "added to some groups", says: "deadline",
+			member: &member{state: State{Node: 1, Replica: 1}, place: Place{Known: true, Partly: true, Replica: 1027, Cluster: "c"}},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -174,15 +178,20 @@ func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 
 func TestNodeThatAddsItself(t *testing.T) {
 	t.Parallel()
-	m := &member{state: State{Node: 1, Replica: 1}}
-	s := optionsOf(t, m)
-	s.Join = "db-3:2901"
-	id, err := find(t, s, false)
-	if err != nil || id.Replica != 1027 || id.Voter {
-		t.Errorf("have %+v, %v", id, err)
-	}
-	if n := m.added.Load(); n == nil || *n != (Newcomer{Node: 3, Address: "db-3:2901"}) {
-		t.Errorf("the member was asked to add %+v", n)
+	for name, place := range map[string]Place{
+		"not a member":         {},
+		"added to some groups": {Known: true, Partly: true, Replica: 1027, Cluster: "c"},
+	} {
+		m := &member{state: State{Node: 1, Replica: 1}, place: place}
+		s := optionsOf(t, m)
+		s.Join = "db-3:2901"
+		id, err := find(t, s, false)
+		if err != nil || id.Replica != 1027 || id.Voter {
+			t.Errorf("%s: have %+v, %v", name, id, err)
+		}
+		if n := m.added.Load(); n == nil || *n != (Newcomer{Node: 3, Address: "db-3:2901"}) {
+			t.Errorf("%s: the member was asked to add %+v", name, n)
+		}
 	}
 }
 

@@ -105,7 +105,7 @@ func (c *Cluster) place(ctx context.Context, asker State) (Place, error) {
 	if !ok {
 		return p, nil
 	}
-	p.Known, p.Replica, p.Voter = true, m.Replica, m.Voter
+	p.Known, p.Replica, p.Voter, p.Partly = true, m.Replica, m.Voter, m.Partly
 	row, ok, err := c.node(asker.Node)
 	p.Used = ok && row.Replica == m.Replica && row.State == running
 	p.ReadReplica = ok && row.ReadReplica

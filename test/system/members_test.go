@@ -369,3 +369,16 @@ func TestLoseTheMajority(t *testing.T) {
 	c.start(3)
 	c.verifyAll()
 }
+
+// Nodes that add themselves concurrently can interrupt each other between two Raft groups.
+func TestNodesJoinConcurrently(t *testing.T) {
+	t.Parallel()
+	c, raft := newGrowingRig(t)
+	c.groups, raft[4] = 8, fixture.FreeAddress(t)
+	c.start(1)
+	c.sql(1, createM)
+	c.insert(1, 0, 10)
+	c.start(2, 3, 4)
+	c.awaitRoles(1, "1=voter 2=voter 3=voter 4=voter")
+	c.wantRows(4, "[[10 45]]")
+}
