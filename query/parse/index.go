@@ -32,7 +32,7 @@ func (t *translator) createIndex(s *pg.IndexStmt) (Statement, error) {
 	}
 	switch {
 	case s.Unique:
-		return nil, problem.New(problem.Unsupported, "unique indexes are not supported: a table's partitions are written independently of each other").At(1).
+		return nil, problem.New(problem.Unsupported, "unique indexes are not supported").At(1).
 			WithHint("make the columns the PRIMARY KEY, or keep a second table whose key they are")
 	case s.WhereClause != nil, len(s.IndexIncludingParams) > 0, len(s.Options) > 0, s.AccessMethod != "btree":
 		return nil, problem.New(problem.Unsupported, "an index is CREATE INDEX name ON table (columns): WHERE, INCLUDE, WITH and USING are not supported").At(1)
