@@ -44,6 +44,12 @@ linters:
               desc: dragonboat needs its own old version of it; ours is pebble/v2
             - pkg: io/ioutil
               desc: deprecated
+        raft:
+          files: ["$all", "!**/log/**", "!**/internal/peer/**", "!**/bench/**"]
+          list-mode: lax
+          deny:
+            - pkg: github.com/lni/dragonboat
+              desc: only the log and its transport depend on the Raft library
         clients:
           files: ["**/link/**", "**/api/wire/**"]
           list-mode: lax

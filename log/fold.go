@@ -1,6 +1,18 @@
 package log
 
-import "io"
+import (
+	"io"
+
+	"github.com/lni/dragonboat/v4/statemachine"
+)
+
+// Errors of Fold.Save and Fold.Restore that do not indicate corruption.
+var (
+	// ErrSnapshotStopped reports that the stop channel was closed.
+	ErrSnapshotStopped = statemachine.ErrSnapshotStopped
+	// ErrSnapshotAborted reports that a view is no longer readable. A new view may succeed.
+	ErrSnapshotAborted = statemachine.ErrSnapshotAborted
+)
 
 // Fold turns the batches of committed entries into changes and state. The log drives it from the
 // apply loop of its Raft group; materializer implements it. The log owns the order of things:

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/klauspost/compress/zstd"
-	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/internal/durable"
 	"kalamlog.dev/kalam/log/internal/fileio"
@@ -24,7 +23,7 @@ func (r *replica) restoreSnapshot(in io.Reader, stop <-chan struct{}) error {
 		return err
 	}
 	err := r.restoreAll(bufio.NewReaderSize(in, scanChunk), stop)
-	if err != nil && !errors.Is(err, statemachine.ErrSnapshotStopped) {
+	if err != nil && !errors.Is(err, ErrSnapshotStopped) {
 		r.failure.fail(fmt.Errorf("restore snapshot: %w", err))
 	}
 	return err

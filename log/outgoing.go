@@ -13,8 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/lni/dragonboat/v4/statemachine"
 )
 
 const (
@@ -76,7 +74,7 @@ func (g *group) sendReplica(ctx context.Context, target string, to ReplicaID, in
 		return nil
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
-	case damaged && !errors.Is(err, statemachine.ErrSnapshotAborted): // that one: the view is too old
+	case damaged && !errors.Is(err, ErrSnapshotAborted): // that one: the view is too old
 		g.cannotSend(err)
 	}
 	o.Logger.Warn("the transfer of a replica has ended unfinished", "group", g.id, "to", to.Node(), "error", err)

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/seed"
@@ -392,7 +391,7 @@ func TestFollowerKilledWhileItInstallsASnapshot(t *testing.T) {
 	m.onRestore = func() error {
 		killed = copyOf(t, dirs[2]) // what a kill at this moment leaves
 		cancel()
-		return statemachine.ErrSnapshotStopped
+		return ErrSnapshotStopped
 	}
 	if l, err := Open(ctx, o); err == nil {
 		closeNodes(t, l)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/lni/dragonboat/v4/statemachine"
 )
 
 // A snapshot stream has a whole replica. Backups are restored from one. Between nodes Raft carries
@@ -123,7 +122,7 @@ func (s *store) savePartition(out *bufio.Writer, pr partitionRange, stop <-chan 
 	for {
 		select {
 		case <-stop:
-			return statemachine.ErrSnapshotStopped
+			return ErrSnapshotStopped
 		default:
 		}
 		f, ok, err := rd.nextOf(generation, pr.end)
@@ -168,7 +167,7 @@ func (s *store) receive(in *bufio.Reader, dir string, stop <-chan struct{}) erro
 	for {
 		select {
 		case <-stop:
-			return statemachine.ErrSnapshotStopped
+			return ErrSnapshotStopped
 		default:
 		}
 		more, err := in.ReadByte()

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/internal/seed"
 )
@@ -179,10 +178,10 @@ func TestSnapshotStops(t *testing.T) {
 	}
 	stop := make(chan struct{})
 	close(stop)
-	if err := r.replica.saveSnapshot(view, &bytes.Buffer{}, stop); !errors.Is(err, statemachine.ErrSnapshotStopped) {
+	if err := r.replica.saveSnapshot(view, &bytes.Buffer{}, stop); !errors.Is(err, ErrSnapshotStopped) {
 		t.Errorf("stopped save: %v", err)
 	}
-	if err := r.replica.restoreSnapshot(bytes.NewReader([]byte{snapshotVersion, 0}), stop); !errors.Is(err, statemachine.ErrSnapshotStopped) {
+	if err := r.replica.restoreSnapshot(bytes.NewReader([]byte{snapshotVersion, 0}), stop); !errors.Is(err, ErrSnapshotStopped) {
 		t.Errorf("stopped restore: %v", err)
 	}
 	if err := s.verify(r); err != nil {

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -169,7 +168,7 @@ func TestSnapshotOverrun(t *testing.T) {
 	defer l.m.Release(view)
 	rows := l.view()
 	write()
-	if err := l.m.Save(view, io.Discard, nil); !errors.Is(err, statemachine.ErrSnapshotAborted) {
+	if err := l.m.Save(view, io.Discard, nil); !errors.Is(err, log.ErrSnapshotAborted) {
 		t.Errorf("Save: %v", err)
 	}
 	for _, err := range rows.Scan(users, 0, storage.Range{}) {

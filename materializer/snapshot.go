@@ -8,8 +8,6 @@ import (
 	"hash/crc32"
 	"io"
 
-	"github.com/lni/dragonboat/v4/statemachine"
-
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
@@ -45,8 +43,7 @@ func (m *groupState) Prepare() (any, error) {
 	return m.viewLocked()
 }
 
-// Save implements log.Fold. Called off, it returns statemachine.ErrSnapshotStopped, which the log
-// passes on to Raft as it is.
+// Save implements log.Fold. It returns log.ErrSnapshotStopped if stop is closed.
 func (m *groupState) Save(view any, w io.Writer, stop <-chan struct{}) error {
 	v, ok := view.(*groupView)
 	if !ok {
@@ -54,11 +51,10 @@ func (m *groupState) Save(view any, w io.Writer, stop <-chan struct{}) error {
 	}
 	err := v.save(w, stop)
 	switch {
-	case err == nil || errors.Is(err, statemachine.ErrSnapshotStopped):
+	case err == nil || errors.Is(err, log.ErrSnapshotStopped):
 		return err
 	case errors.Is(err, storage.ErrStale):
-		// the next attempt may be luckier
-		return fmt.Errorf("save snapshot: %w: %w", statemachine.ErrSnapshotAborted, err)
+		return fmt.Errorf("save snapshot: %w: %w", log.ErrSnapshotAborted, err)
 	}
 	return fmt.Errorf("save snapshot: %w", err)
 }
@@ -73,7 +69,7 @@ func (m *groupState) Release(view any) error {
 }
 
 // Save streams the state of a group as Restore reads it. It may be repeated: the bytes are the
-// same. Called off by stop it returns statemachine.ErrSnapshotStopped.
+// same. It returns log.ErrSnapshotStopped if stop is closed.
 func (v *View) Save(group log.GroupID, w io.Writer, stop <-chan struct{}) error {
 	return v.groups[group-1].save(w, stop)
 }
@@ -150,7 +146,7 @@ func (s *snapshotWriter) partition(from storage.Reader, name storage.PartitionNa
 func (s *snapshotWriter) block(kind byte, payload []byte) error {
 	select {
 	case <-s.stop:
-		return statemachine.ErrSnapshotStopped
+		return log.ErrSnapshotStopped
 	default:
 	}
 	var head [9]byte
@@ -183,7 +179,7 @@ func (m *groupState) Restore(r io.Reader, stop <-chan struct{}) (log.Checkpoint,
 		return log.Checkpoint{}, fmt.Errorf("restore: %w", err)
 	}
 	s := &snapshotReader{r: bufio.NewReaderSize(r, blockBytes), stop: stop, into: m.backend}
-	if err := s.run(); errors.Is(err, statemachine.ErrSnapshotStopped) {
+	if err := s.run(); errors.Is(err, log.ErrSnapshotStopped) {
 		return log.Checkpoint{}, err
 	} else if err != nil {
 		return log.Checkpoint{}, fmt.Errorf("restore: %w", err)
@@ -247,7 +243,7 @@ func (s *snapshotReader) run() error {
 func (s *snapshotReader) block() (kind byte, payload []byte, err error) {
 	select {
 	case <-s.stop:
-		return 0, nil, statemachine.ErrSnapshotStopped
+		return 0, nil, log.ErrSnapshotStopped
 	default:
 	}
 	var head [9]byte

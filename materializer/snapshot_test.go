@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -161,7 +160,7 @@ func TestSnapshotStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.m.Release(view)
-	if err := l.m.Save(view, io.Discard, stop); !errors.Is(err, statemachine.ErrSnapshotStopped) {
+	if err := l.m.Save(view, io.Discard, stop); !errors.Is(err, log.ErrSnapshotStopped) {
 		t.Errorf("Save: %v", err)
 	}
 	if _, err := l.m.Restore(bytes.NewReader(nil), stop); err == nil {
