@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/leader"
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -37,7 +37,7 @@ func (c *Cluster) Require(ctx context.Context, v feature.Version, what string) e
 func (c *Cluster) startRaising(ctx, life context.Context) {
 	c.o.Features.SetRaiser(c.raise)
 	attempt := func(ctx context.Context) (done bool) {
-		if r := c.o.Features.Range(); r.Min < r.Max && c.o.Log.Leads() {
+		if r := c.o.Features.Range(); r.Min < r.Max {
 			if _, err := c.raise(ctx, r.Max); err != nil {
 				c.o.Logger.Debug("the feature version was not raised", "error", err)
 			}
@@ -45,16 +45,11 @@ func (c *Cluster) startRaising(ctx, life context.Context) {
 		r := c.o.Features.Range()
 		return r.Min == r.Max
 	}
-	if c.o.Net == nil && attempt(ctx) {
+	if c.o.Net == nil && c.o.Log.Leads() && attempt(ctx) {
 		return
 	}
-	c.owned.Go(func() {
-		for !attempt(life) {
-			if !clock.Sleep(life, raiseEvery) {
-				return
-			}
-		}
-	})
+	loop := leader.Loop{Leads: c.o.Log.Leads, Step: attempt, Interval: -1, RetryInterval: raiseEvery}
+	c.owned.Go(func() { loop.Run(life) })
 }
 
 // raise implements feature.Raiser. It raises the version to the highest one that all members
