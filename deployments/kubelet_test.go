@@ -117,9 +117,11 @@ func (k *kubelet) volumes(p pod) (dirs map[string]string, ok bool) {
 				continue
 			}
 			var claim struct{ Metadata object }
-			if k.call(http.MethodGet, "namespaces/default/persistentvolumeclaims/"+v.PersistentVolumeClaim.ClaimName, "", &claim); claim.Metadata.UID == "" {
+			path := "namespaces/default/persistentvolumeclaims/" + v.PersistentVolumeClaim.ClaimName
+			if k.call(http.MethodGet, path, "", &claim); claim.Metadata.UID == "" {
 				return nil, false
 			}
+			k.call(http.MethodPatch, path+"/status", `{"status": {"phase": "Bound"}}`, nil)
 			dirs[mount.MountPath] = filepath.Join(k.work, claim.Metadata.UID)
 		}
 	}
@@ -219,6 +221,7 @@ func (k *kubelet) script(commands string) string {
 	for i := range 3 {
 		hosts = append(hosts, k.net.host(hostOf(fmt.Sprint("kalam-", i+1))))
 	}
+	commands = strings.ReplaceAll(commands, hostOf("kalam-1"), hosts[0])
 	ctx, cancel := context.WithTimeout(k.t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", fmt.Sprintf(`set -euo pipefail

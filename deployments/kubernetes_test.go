@@ -56,7 +56,7 @@ func newControlPlane(t *testing.T) *controlPlane {
 	ended := c.serve("kube-apiserver", "--etcd-servers", "http://"+etcd, "--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--secure-port", number,
 		"--cert-dir", filepath.Join(c.dir, "certs"), "--token-auth-file", filepath.Join(c.dir, "tokens.csv"), "--authorization-mode", "RBAC",
 		"--service-account-issuer", "https://kubernetes.default.svc", "--service-account-key-file", key,
-		"--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount,StorageObjectInUseProtection",
+		"--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount,StorageObjectInUseProtection,PersistentVolumeClaimResize",
 		"--kubelet-preferred-address-types", "InternalIP", "--feature-gates", "TranslateStreamCloseWebsocketRequests=false") // as kubectl speaks to kubelet
 	eventually(t, "the API server is ready", func() bool {
 		select {
@@ -259,6 +259,10 @@ func TestKubernetes(t *testing.T) {
 				t.Fatalf("node %d after %q: %v", i+1, b.Heading, err)
 			}
 		}
+	}
+	sizes := c.do("get", "pvc", "data-kalam-1", "data-kalam-2", "data-kalam-3", "--output", "jsonpath={.items[*].spec.resources.requests.storage}")
+	if sizes != "40Gi 40Gi 40Gi" {
+		t.Errorf("the enlarged volumes request %s", sizes)
 	}
 	k.script("kubectl exec kalam-1 -- kalam cluster remove 3; kubectl scale statefulset kalam --replicas=2")
 	together(t, k.ready(2))
