@@ -98,6 +98,20 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	}
 }
 
+func TestWriterRequiresAFeatureVersion(t *testing.T) {
+	l := newLedger(t)
+	l.m.features.SetRaiser(func(context.Context, feature.Version) (string, error) { return "node 3 supports only version 1", nil })
+	w := l.m.Writer(new(log.Log))
+	const want = "CREATE QUEUE needs feature version 2, but the cluster has version 1: node 3 supports only version 1"
+	if p := problem.As(w.Require(t.Context(), 2, "CREATE QUEUE")); p == nil || p.Code != problem.Unsupported || p.Message != want {
+		t.Errorf("got %v, want %q", p, want)
+	}
+	l.mustWrite(l.systemRow(catalog.SystemCluster, str(FeatureProperty), str("2")))
+	if err := w.Require(t.Context(), 2, "CREATE QUEUE"); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestFeatureVersionNeverFalls(t *testing.T) {
 	l := newLedger(t)
 	l.mustWrite(l.systemRow(catalog.SystemCluster, str(FeatureProperty), str("2")))
