@@ -21,11 +21,10 @@ import (
 
 const topic = "app.m"
 
-// patience is how long judges may take to come to the end of what was written, with a session of
-// theirs that has to run out.
+// patience is how long the checkers may take to read all records, including one session timeout.
 const patience = 90 * time.Second
 
-// rig is three real nodes, and who reads from them.
+// rig is a cluster of three real nodes, with the keys that its consumers must read.
 type rig struct {
 	t       *testing.T
 	ctx     context.Context
@@ -36,7 +35,7 @@ type rig struct {
 	peers   []string
 	servers map[int]*process.Server
 	written []string // keys that consumers have to read
-	next    int      // row
+	next    int      // number of the next row
 }
 
 func newRig(t *testing.T) *rig {
@@ -78,7 +77,7 @@ func (r *rig) run(name string, args ...string) {
 	}
 }
 
-// start starts nodes at the same time; without peers they are alone.
+// start starts nodes concurrently. Without peers, each node runs standalone.
 func (r *rig) start(data string, peers []string, nodes ...int) {
 	r.t.Helper()
 	var wg sync.WaitGroup
@@ -109,7 +108,7 @@ func (r *rig) kill(node int) {
 	delete(r.servers, node)
 }
 
-// call asks one node after the other until one answers. A write has an idempotency key.
+// call tries each node in turn until the request succeeds. Writes have an idempotency key.
 func (r *rig) call(method, path, body string, reply any) {
 	r.t.Helper()
 	r.next++
@@ -141,7 +140,7 @@ func (r *rig) sql(sql string) [][]json.RawMessage {
 	return reply.Results[len(reply.Results)-1].Rows
 }
 
-// insert writes n rows, each by itself.
+// insert writes n rows, one per request.
 func (r *rig) insert(n int) {
 	r.t.Helper()
 	for range n {
@@ -161,8 +160,8 @@ func (r *rig) leader() int {
 	}
 }
 
-// await returns when every judge has read and committed all that was written.
-func (r *rig) await(b *bench) {
+// await waits until every checker has read and committed all written records.
+func (r *rig) await(b *checkerSet) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.ctx, patience)
 	defer cancel()
@@ -174,13 +173,13 @@ func (r *rig) await(b *bench) {
 			case <-tick.C:
 			case <-ctx.Done():
 				b.report(r.t)
-				r.t.Fatalf("%s has not read and committed all of the %d records: %s", v.judge, len(r.written), v)
+				r.t.Fatalf("%s has not read and committed all of the %d records: %s", v.checker, len(r.written), v)
 			}
 		}
 	}
 }
 
-// leave removes a node for good, whose process has to end.
+// leave permanently removes a node and waits for its process to exit.
 func (r *rig) leave(node int) {
 	r.t.Helper()
 	s := r.servers[node]
@@ -193,12 +192,12 @@ func (r *rig) leave(node int) {
 	}
 }
 
-// restored tells the judges where the log and their groups begin again.
-func (r *rig) restored(b *bench) {
+// restored updates the verdicts with the end offsets and committed offsets after a restore.
+func (r *rig) restored(b *checkerSet) {
 	r.t.Helper()
 	for _, v := range b.verdicts {
 		for _, row := range r.sql(`SELECT partition, committed, ends FROM (SELECT _partition AS p, max(_offset) + 1 AS ends FROM app.m GROUP BY _partition)
-			JOIN (SELECT partition, committed_offset AS committed FROM system.consumer_groups WHERE group_id = '` + v.judge + `') ON p = partition`) {
+			JOIN (SELECT partition, committed_offset AS committed FROM system.consumer_groups WHERE group_id = '` + v.checker + `') ON p = partition`) {
 			var partition int
 			var committed, end int64
 			if _, err := fmt.Sscan(strings.ReplaceAll(fmt.Sprintf("%s %s %s", row[0], row[1], row[2]), `"`, ""), &partition, &committed, &end); err != nil {
@@ -209,15 +208,15 @@ func (r *rig) restored(b *bench) {
 	}
 }
 
-// Consumer groups lose nothing, and repeat nothing but what they had not committed, while the node
-// that leads dies under writes, twice, while the cluster becomes one node, which restarts alone,
-// and when a backup of the cluster is restored in its place.
+// TestConsumersGoOn checks that consumer groups lose no records and reread only uncommitted ones.
+// It kills the leader twice during writes, shrinks the cluster to one node, restarts that node, and
+// finally replaces it with a restored backup of the cluster.
 func TestConsumersGoOn(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.start("node", r.peers, 1, 2, 3)
 	r.sql("CREATE SCHEMA app; CREATE TABLE app.m (id BIGINT PRIMARY KEY, v TEXT) WITH (partitions = 3)")
-	b := convene(t, []string{r.kafka[1], r.kafka[2], r.kafka[3]}, topic)
+	b := startCheckers(t, []string{r.kafka[1], r.kafka[2], r.kafka[3]}, topic)
 	r.insert(50)
 	r.await(b)
 
@@ -239,7 +238,7 @@ func TestConsumersGoOn(t *testing.T) {
 	backup := filepath.Join(r.dir, "backup")
 	r.run(r.binary, "backup", backup, "--url", r.servers[1].URL)
 
-	last := r.leader()%3 + 1 // the leader goes, too
+	last := r.leader()%3 + 1 // the leader is among the removed nodes
 	for n := 1; n <= 3; n++ {
 		if n != last {
 			r.leave(n)
@@ -252,10 +251,10 @@ func TestConsumersGoOn(t *testing.T) {
 	r.await(b)
 	r.kill(last)
 	for _, v := range b.verdicts {
-		v.lose()
+		v.expectRestore()
 	}
 
-	// At the address of the node before it: kafka-python forgets the others.
+	// Reuse the last node's address, because kafka-python has discarded the other addresses.
 	r.run(r.binary, "restore", backup, "--data", filepath.Join(r.dir, fmt.Sprint("restored", last)), "--node-id", strconv.Itoa(last))
 	r.start("restored", nil, last)
 	r.restored(b)

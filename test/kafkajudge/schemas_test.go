@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// TestSchemasInPython runs the program of docs/schemaregistry.md, and lets Confluent's serializers
-// write rows of a table in every format and read them.
+// TestSchemasInPython runs the program in docs/schemaregistry.md, and uses Confluent's serializers
+// to write and read table rows in every format.
 func TestSchemasInPython(t *testing.T) {
 	t.Parallel()
 	binary, judges := os.Getenv("KALAM_BINARY"), os.Getenv("KAFKA_JUDGES")

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// tools has Kafka's own tools as commands of a shell. $1 is the directory of their libraries.
+// tools defines Kafka's command-line tools as shell functions. $1 is their library directory.
 const tools = `set -euo pipefail
 libraries=$1
 tool() { java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$libraries/*" "$@"; }
@@ -22,7 +22,7 @@ kafka-configs.sh() { tool kafka.admin.ConfigCommand "$@"; }
 kafka-acls.sh() { tool org.apache.kafka.tools.AclCommand "$@"; }
 `
 
-// TestToolsOfKafka runs the commands that the manual has for Kafka's own tools.
+// TestToolsOfKafka runs the manual's examples for Kafka's command-line tools.
 func TestToolsOfKafka(t *testing.T) {
 	t.Parallel()
 	binary, judges := os.Getenv("KALAM_BINARY"), os.Getenv("KAFKA_JUDGES")
@@ -41,7 +41,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 		before string // SQL
 		env    []string
 		blocks []page.Block
-		after  string // SQL whose result has shows
+		after  string // SQL whose result must contain shows
 		shows  string
 	}{
 		{
@@ -79,7 +79,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 	}
 }
 
-// root signs requests in.
+// root is an HTTP transport that authenticates requests as the user root.
 type root struct{}
 
 func (root) RoundTrip(r *http.Request) (*http.Response, error) {

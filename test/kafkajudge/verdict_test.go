@@ -8,36 +8,37 @@ import (
 	"testing"
 )
 
-// verdict is what one judge has read so far. Safe for concurrent use.
+// verdict tracks the records that one checker has read. It is safe for concurrent use.
 type verdict struct {
-	judge string
+	checker string
 
-	// mu guards what follows.
+	// mu guards the following fields.
 	mu         sync.Mutex
 	partitions map[int]*progress
-	keys       map[string]int // how often each was read
+	keys       map[string]int // number of reads by key
 	faults     []string
 }
 
-// progress is a judge's place in a partition.
+// progress is a checker's position in a partition.
 type progress struct {
-	next int64 // offset
-	read int64 // everything before it was
-	// where it may go back to: the last commit that was acknowledged, and those tried since
+	next int64 // next expected offset
+	read int64 // all earlier offsets have been read
+	// returns holds the offsets to which the checker may rewind: the last acknowledged commit, and
+	// the commits attempted since.
 	returns []int64
-	resets  bool // it may begin anew
+	resets  bool // the checker may restart at offset 0
 }
 
-func newVerdict(judge string) *verdict {
-	return &verdict{judge: judge, partitions: make(map[int]*progress), keys: make(map[string]int)}
+func newVerdict(checker string) *verdict {
+	return &verdict{checker: checker, partitions: make(map[int]*progress), keys: make(map[string]int)}
 }
 
-// hear takes in a line of the judge.
-func (v *verdict) hear(line string) {
+// observe processes one line of the checker's output.
+func (v *verdict) observe(line string) {
 	var what, key string
 	var partition int
 	var offset int64
-	// only records have a key
+	// Only records have a key.
 	_, _ = fmt.Sscanf(line, "%s %d %d %s", &what, &partition, &offset, &key)
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -57,7 +58,7 @@ func (v *verdict) hear(line string) {
 	case "committed":
 		p.returns = []int64{offset}
 	default:
-		v.faults = append(v.faults, fmt.Sprintf("the judge says %q", line))
+		v.faults = append(v.faults, fmt.Sprintf("the checker says %q", line))
 	}
 }
 
@@ -70,18 +71,18 @@ func (v *verdict) at(partition int) *progress {
 	return p
 }
 
-// lose takes in that the cluster is about to be restored. kafka-python makes no use of epochs: for
-// an offset that is out of range then, also in a late answer, it follows its reset policy.
-func (v *verdict) lose() {
+// expectRestore records that the cluster is about to be restored. kafka-python does not use leader
+// epochs, so it applies its reset policy if an offset is then out of range, even in a late
+// response.
+func (v *verdict) expectRestore() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, p := range v.partitions {
-		p.resets = v.judge == "kafka-python"
+		p.resets = v.checker == "kafka-python"
 	}
 }
 
-// restore takes in that a partition ends at an offset now, where its group had committed another
-// one.
+// restore records a partition's end offset and its group's committed offset after a restore.
 func (v *verdict) restore(partition int, end, committed int64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -117,7 +118,7 @@ func (v *verdict) String() string {
 	return s.String()
 }
 
-// report fails the test with what was wrong.
+// report fails the test if there were violations.
 func (v *verdict) report(t *testing.T) {
 	t.Helper()
 	v.mu.Lock()
@@ -126,9 +127,9 @@ func (v *verdict) report(t *testing.T) {
 	for _, n := range v.keys {
 		again += n - 1
 	}
-	t.Logf("%s: %d records, %d of them again after joining its group again", v.judge, len(v.keys), again)
+	t.Logf("%s: %d records, %d of them again after joining its group again", v.checker, len(v.keys), again)
 	if len(v.faults) > 0 {
-		t.Errorf("%s: %d faults\n%s", v.judge, len(v.faults), strings.Join(v.faults[:min(len(v.faults), 10)], "\n"))
+		t.Errorf("%s: %d faults\n%s", v.checker, len(v.faults), strings.Join(v.faults[:min(len(v.faults), 10)], "\n"))
 	}
 }
 
@@ -143,12 +144,12 @@ func TestVerdict(t *testing.T) {
 		{"record 0 0 a,record 0 2 c", true},
 		{"record 0 0 a,committing 0 1,committed 0 1,record 0 1 b,record 0 1 b", false},
 		{"record 0 0 a,committing 0 1,committed 0 1,record 0 1 b,record 0 0 a", true},
-		// whether the commit was stored is not known
+		// The outcome of the commit is unknown.
 		{"record 0 0 a,committing 0 1,record 0 1 b,record 0 0 a", false},
 	} {
 		v := newVerdict("a test")
 		for line := range strings.SplitSeq(c.lines, ",") {
-			v.hear(line)
+			v.observe(line)
 		}
 		if got := len(v.faults) > 0; got != c.fault {
 			t.Errorf("%s: %v", c.lines, v.faults)

@@ -9,7 +9,7 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
-/** Consumes a topic in a group until it is killed, and prints what it reads and commits: see doc.go. */
+/** Consumes in a group until killed, printing reads and commits: see doc.go. */
 public class Judge {
     public static void main(String[] args) {
         Properties p = new Properties();
@@ -33,7 +33,7 @@ public class Judge {
         }
     }
 
-    /** Commits how far the consumer is. What fails is tried again, in the next membership. */
+    /** Commits the current position. A failed commit is retried after rejoining the group. */
     private static boolean commit(KafkaConsumer<String, String> consumer) {
         Map<TopicPartition, OffsetAndMetadata> next = new HashMap<>();
         try {

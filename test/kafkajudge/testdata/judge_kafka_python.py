@@ -1,4 +1,4 @@
-"""Consumes a topic in a group with kafka-python until it is killed, and prints what it reads and commits: see doc.go."""
+"""Consumes in a group with kafka-python until killed, printing reads and commits: see doc.go."""
 
 import logging
 import sys
@@ -8,7 +8,7 @@ from kafka.errors import KafkaError  # type: ignore[import-untyped]
 
 
 def commit(consumer: KafkaConsumer) -> bool:
-    """Commits how far the consumer is. What fails is tried again, in the next membership."""
+    """Commits the current position. A failed commit is retried after rejoining the group."""
     try:
         offsets = {at.partition: consumer.position(at) for at in consumer.assignment()}
         say("committing", offsets)
@@ -37,7 +37,7 @@ def main(servers: str, topic: str, group: str) -> None:
     )
     committed = True
     while True:
-        # With so short a timeout polls often end while the client is joining, which must do no harm.
+        # With this short timeout, polls often return during a join, which must be harmless.
         for records in consumer.poll(timeout_ms=5).values():
             for record in records:
                 print("record", record.partition, record.offset, record.key.decode(), flush=True)

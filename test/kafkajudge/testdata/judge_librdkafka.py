@@ -1,4 +1,4 @@
-"""Consumes a topic in a group with librdkafka until it is killed, and prints what it reads and commits: see doc.go."""
+"""Consumes in a group with librdkafka until killed, printing reads and commits: see doc.go."""
 
 import sys
 
@@ -6,9 +6,9 @@ from confluent_kafka import Consumer, KafkaException
 
 
 def commit(consumer: Consumer) -> bool:
-    """Commits how far the consumer is. What fails is tried again, in the next membership."""
+    """Commits the current position. A failed commit is retried after rejoining the group."""
     try:
-        # A partition of which nothing was read since it was assigned has no position, and nothing to commit.
+        # A partition that was not read since its assignment has no position to commit.
         offsets = {at.partition: at.offset for at in consumer.position(consumer.assignment()) if at.offset >= 0}
         if not offsets:
             return True

@@ -23,13 +23,13 @@ SERVERS, REGISTRY = sys.argv[1:]
 registry = SchemaRegistryClient({"url": REGISTRY})
 THE_TABLES = {"auto.register.schemas": False, "use.latest.version": True}
 
-# A class of the producer's own, as it would register it by itself.
+# The schema of a producer-defined class, as the producer would register it automatically.
 OWN = """{"type": "record", "name": "com.example.Order", "fields": [
     {"name": "id", "type": "long"}, {"name": "note", "type": ["null", "string"], "default": null}]}"""
 
 
 def message_class():
-    """Makes the class of the table's Protobuf schema, as protoc would."""
+    """Builds the class for the table's Protobuf schema, as protoc would."""
     latest = registry.get_latest_version("app.orders.protobuf-value", "serialized")
     file = descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(latest.schema.schema_str))
     file.name = "orders.proto"
