@@ -11,16 +11,16 @@ import (
 
 const root = "../.."
 
-// list is make where the server is built, and only lists faults. The first call builds the program
-// that does.
+// list is a shell wrapper for make that skips building the server and only lists the faults. Its
+// first call builds the program that lists them.
 const list = `make() {
 	command make -s -o build "GO=${GO:-go}" "$@" LIST=1
 	GO=true
 }
 `
 
-// TestCommands has the commands of docs/reliability.md tell which faults they cause. CI runs one of
-// them.
+// TestCommands lists the faults that the commands in docs/reliability.md inject. CI runs one of
+// these commands.
 func TestCommands(t *testing.T) {
 	t.Parallel()
 	ci, err := os.ReadFile(root + "/.ci/run")

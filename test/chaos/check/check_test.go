@@ -30,8 +30,7 @@ func testSeed(t *testing.T) uint64 {
 	return seed
 }
 
-// world is a correct history: concurrent clients of one table of events and one of registers, as a
-// correct server would answer.
+// world is a valid history of concurrent clients that use an events table and a registers table.
 type world struct {
 	rnd       *rand.Rand
 	ops       []history.Op
@@ -40,8 +39,8 @@ type world struct {
 	counters  history.Log
 }
 
-// newWorld lets clients do operations that overlap. The effect of each is at a random moment
-// between its call and its return.
+// newWorld generates overlapping client operations. Each operation takes effect at a random time
+// between its invocation and its return.
 func newWorld(seed uint64, n int) *world {
 	w := &world{rnd: rand.New(rand.NewPCG(seed, 0)), events: history.Log{}, registers: history.Log{}, counters: history.Log{}}
 	version := map[string]int64{}
@@ -53,11 +52,11 @@ func newWorld(seed uint64, n int) *world {
 	for _, k := range []string{"c0", "c1"} {
 		w.counters[0] = append(w.counters[0], history.Change{Key: k, Value: "0"})
 	}
-	free := make([]int64, 4) // when each client may go on
+	free := make([]int64, 4) // time at which each client becomes idle
 	for i := range n {
 		effect := int64(i+1) * 1000
 		client := w.rnd.IntN(len(free))
-		// the effect of the last one is in the past, so its return can be moved there
+		// Choose a client whose previous operation returned before this one takes effect.
 		for free[client] >= effect {
 			client = (client + 1) % len(free)
 		}
@@ -70,7 +69,7 @@ func newWorld(seed uint64, n int) *world {
 			op.Kind, op.Table, op.Key, op.Partition = history.Insert, history.Events, op.Value, int32(w.rnd.IntN(2))
 			op.Offset = int64(len(w.events[op.Partition]))
 			w.events[op.Partition] = append(w.events[op.Partition], history.Change{Key: op.Key, Value: op.Value})
-			if i < n/2 && w.rnd.IntN(4) == 0 { // a producer, which learns no offset
+			if i < n/2 && w.rnd.IntN(4) == 0 { // a producer, which receives no offset
 				op.Kind, op.Offset = history.Produce, -1
 			}
 		case 2:
@@ -99,7 +98,7 @@ func newWorld(seed uint64, n int) *world {
 				version[op.Key], value[op.Key] = op.Offset, op.Value
 			}
 		}
-		// the answer is lost
+		// Simulate a lost response.
 		if op.Kind.Writes() && op.Outcome == history.OK && w.rnd.IntN(10) == 0 {
 			op.Outcome, op.Return, op.Offset, op.Code = history.Info, history.Never, -1, "timeout"
 		}
@@ -108,7 +107,7 @@ func newWorld(seed uint64, n int) *world {
 	return w
 }
 
-// all runs every check of writers' histories.
+// all runs every checker for the writers' histories.
 func (w *world) all() []Violation {
 	return slices.Concat(
 		Log(history.Events, w.ops, w.events), Log(history.Registers, w.ops, w.registers), Counters(w.ops, w.counters),
@@ -116,7 +115,7 @@ func (w *world) all() []Violation {
 	)
 }
 
-// pick returns a random operation that the condition holds for.
+// pick returns a random operation that satisfies want.
 func (w *world) pick(t *testing.T, want func(*history.Op) bool) *history.Op {
 	t.Helper()
 	start := w.rnd.IntN(len(w.ops))
@@ -165,7 +164,7 @@ func TestBrokenHistoriesAreFound(t *testing.T) {
 		}},
 		{"the last acknowledged insert is lost", "acknowledged is kept", func(t *testing.T, w *world) {
 			op := w.pick(t, func(op *history.Op) bool {
-				return acked(history.Insert)(op) && op.Offset >= int64(len(w.events[op.Partition])-8) // the very last may have lost its answer
+				return acked(history.Insert)(op) && op.Offset >= int64(len(w.events[op.Partition])-8) // the last response may be lost
 			})
 			w.events[op.Partition] = w.events[op.Partition][:op.Offset]
 		}},
@@ -214,7 +213,7 @@ func TestBrokenHistoriesAreFound(t *testing.T) {
 			op := w.pick(t, func(op *history.Op) bool {
 				return acked(history.Read)(op) && op.Offset >= 0 && w.overwritten(op)
 			})
-			for o := op.Offset - 1; o >= 0; o-- { // the value before, long since replaced
+			for o := op.Offset - 1; o >= 0; o-- { // find an earlier, overwritten value
 				if c := w.registers[0][o]; c.Key == op.Key && op.Offset-o > 10 {
 					op.Offset, op.Value = o, c.Value
 					return
@@ -262,7 +261,7 @@ func next(changes []history.Change, key string) (n int64) {
 	return n + 1
 }
 
-// overwritten reports whether the row was written often before op began.
+// overwritten reports whether the row had more than five acknowledged writes before op began.
 func (w *world) overwritten(op *history.Op) bool {
 	n := 0
 	for i := range w.ops {
@@ -273,7 +272,7 @@ func (w *world) overwritten(op *history.Op) bool {
 	return n > 5
 }
 
-// swapSequential swaps two inserts of one client in the log, and what they were told.
+// swapSequential swaps two inserts of one client, both in the log and in their responses.
 func (w *world) swapSequential(t *testing.T) {
 	t.Helper()
 	for i := range w.ops {
@@ -291,7 +290,8 @@ func (w *world) swapSequential(t *testing.T) {
 	t.Fatal("no two such operations")
 }
 
-// falseConflict lets a lone compare-and-set at the right version fail.
+// falseConflict adds a compare-and-set that fails although it expects the correct version and
+// overlaps no other operation.
 func (w *world) falseConflict(t *testing.T) {
 	t.Helper()
 	end := w.ops[len(w.ops)-1].Return
@@ -301,7 +301,7 @@ func (w *world) falseConflict(t *testing.T) {
 		}
 	}
 	w.ops = slices.DeleteFunc(w.ops, func(op history.Op) bool { return op.Outcome == history.Info && op.Table == history.Registers })
-	last := int64(-1) // as the operations that are left know it
+	last := int64(-1) // latest version among the remaining operations
 	for i := range w.ops {
 		if op := &w.ops[i]; op.Table == history.Registers && op.Key == "r0" && op.Kind.Writes() && op.Outcome == history.OK {
 			last = max(last, op.Offset)

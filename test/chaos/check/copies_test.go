@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// copies is a correct history: two partitions with six records each, copied by transactions of
-// three records of which every other one is aborted.
+// copies is a valid history: two partitions with six records each, copied by transactions of three
+// records. Every second transaction is aborted.
 type copies struct {
 	ops          []history.Op
 	source, sink history.Records
@@ -29,7 +29,7 @@ func newCopies() *copies {
 			c.source[p] = append(c.source[p], history.Record{Offset: o, Key: "k", Value: value})
 			add(history.Op{Client: "producer", Kind: history.Produce, Table: history.Source, Key: "k", Value: value, Outcome: history.OK, Partition: p, Offset: o})
 		}
-		end := int64(0) // three records that are aborted, their marker, three that count, their marker
+		end := int64(0) // three aborted records, a marker, three committed records, a marker
 		for i := range 2 {
 			transaction := fmt.Sprintf("t%d-%d", p, i)
 			add(history.Op{Client: "copier", Kind: history.Copy, Table: history.Sink, Value: "aborted " + transaction, Count: 3, Outcome: history.Fail})
@@ -45,7 +45,7 @@ func newCopies() *copies {
 	return c
 }
 
-// op returns the operation that has written a value.
+// op returns the operation that wrote value.
 func (c *copies) op(value string) *history.Op {
 	return &c.ops[slices.IndexFunc(c.ops, func(op history.Op) bool { return op.Value == value })]
 }

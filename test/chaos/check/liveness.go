@@ -68,7 +68,8 @@ func LongestPause(ops []history.Op, from, to int64, tables ...string) (pause tim
 }
 
 // firstPending returns the first moment between from and to at which a write to table was pending,
-// or from if there was none. It ignores writes that the server has answered with a version conflict.
+// or from if there was none. It ignores writes that the server has answered with a version
+// conflict.
 func firstPending(ops []history.Op, table string, from, to int64) int64 {
 	first := to
 	for i := range ops {
@@ -115,8 +116,8 @@ func (u Usage) String() string {
 // excess gradually.
 const maxSegments = 300
 
-// The allowed growth in the resources of a server that is idle again. The Go runtime releases memory
-// with a delay.
+// The allowed growth in the resources of a server that is idle again. The Go runtime releases
+// memory with a delay.
 const (
 	moreFiles      = 200
 	moreGoroutines = 100

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/test/chaos/history"
 )
 
-// eventLog is a table of inserts in two partitions.
+// eventLog returns the log of an insert-only table with two partitions.
 func eventLog(n int) history.Log {
 	l := history.Log{}
 	for i := range n {
@@ -19,8 +19,8 @@ func eventLog(n int) history.Log {
 	return l
 }
 
-// shown makes what a correct reader was shown of the changes [from, to), in the order in which
-// eventLog made them.
+// shown returns the events that a reader should receive for the changes [from, to), in the order in
+// which eventLog generated them.
 func shown(from, to int) []history.Seen {
 	var seen []history.Seen
 	for i := from; i < to; i++ {
@@ -85,7 +85,7 @@ func TestBrokenReadersAreFound(t *testing.T) {
 		{"nothing of the end", "reliable", tailTrail(n), func(t *history.Trail) { t.Seen = t.Seen[:len(t.Seen)-3] }},
 		{"a change twice", "unique", tailTrail(n), func(t *history.Trail) { t.Seen = append(t.Seen, t.Seen[5]) }},
 		{"a change twice after the cut", "unique", tailTrail(n), func(t *history.Trail) {
-			// where the first change after the cut was due, one of before it
+			// Replace the first change after the disconnect with one from before it.
 			t.Seen[n/2+2] = t.Seen[n/2-1]
 		}},
 		{"swapped", "reliable", tailTrail(n), func(t *history.Trail) { t.Seen[5], t.Seen[7] = t.Seen[7], t.Seen[5] }},

@@ -25,7 +25,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// bareNode has a directory and no process.
+// bareNode returns a node that has a directory but no process.
 func bareNode(t *testing.T) *Node {
 	t.Helper()
 	n := &Node{ID: 1, Place: 1, dir: t.TempDir()}

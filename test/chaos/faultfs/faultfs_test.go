@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// disk is a mounted file system in a directory of the test.
+// disk is a file system mounted in a test directory.
 type disk struct {
 	*FS
 	t   *testing.T
@@ -50,7 +50,7 @@ func must(t *testing.T, err error) {
 
 func (d *disk) path(name string) string { return filepath.Join(d.dir, name) }
 
-// write writes content at the end of a file, and syncs it if asked to.
+// write appends content to a file, and syncs the file if sync is set.
 func (d *disk) write(name, content string, sync bool) {
 	d.t.Helper()
 	f, err := os.OpenFile(d.path(name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
@@ -134,7 +134,7 @@ func TestPowerLossRestoresOverwrittenAndCutBytes(t *testing.T) {
 	d.expect("a=012xxxx789 b=0123")
 	d.losePower(0, rnd(1))
 	d.expect("a=0123456789 b=0123456789")
-	must(t, os.WriteFile(d.path("a"), []byte("new"), 0o644)) // cuts and writes
+	must(t, os.WriteFile(d.path("a"), []byte("new"), 0o644)) // truncates, then writes
 	d.expect("a=new b=0123456789")
 	d.losePower(0, rnd(1))
 	d.expect("a=0123456789 b=0123456789")
@@ -198,8 +198,8 @@ func TestPowerLossUndoesNames(t *testing.T) {
 	d.expect("dir/ dir/moved=new")
 }
 
-// A tree that was removed comes back or not, as whole as its directories were synced, and nothing
-// fails over it.
+// TestPowerLossAfterRemovingTree checks that rolling back the removal of a directory tree causes no
+// error. How much of the tree is restored depends on which directories were synced.
 func TestPowerLossAfterRemovingTree(t *testing.T) {
 	d := newDisk(t)
 	for _, sync := range []bool{true, false} {
@@ -224,7 +224,8 @@ func TestPowerLossAfterRemovingTree(t *testing.T) {
 	}
 }
 
-// A prefix of the operations on names stays: never the second without the first.
+// TestPowerLossKeepsPrefixOfNames checks that a directory operation survives only if all earlier
+// ones do.
 func TestPowerLossKeepsPrefixOfNames(t *testing.T) {
 	lengths := map[int]bool{}
 	d := newDisk(t)
@@ -330,7 +331,7 @@ func TestNoSpace(t *testing.T) {
 	if _, err := f.WriteAt(make([]byte, 9000), 10_000); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("a write beyond the space: %v", err)
 	}
-	_, err = f.WriteAt(make([]byte, 9000), 0) // grows nothing
+	_, err = f.WriteAt(make([]byte, 9000), 0) // does not extend the file
 	must(t, err)
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, 100_000); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("fallocate: %v", err)
@@ -393,8 +394,8 @@ func TestMapsLocksAndSyncedDescriptors(t *testing.T) {
 	}
 }
 
-// store writes a byte to mapped memory within a system call. This process also serves the page fault,
-// and a fault in Go code would wait for ever if the garbage collector stopped the server meanwhile.
+// store writes a byte to mapped memory from within a system call. This process also serves the page
+// fault, so a fault in Go code would deadlock if the garbage collector stopped the FUSE server.
 func store(t *testing.T, to []byte, b byte) {
 	t.Helper()
 	r, w, err := os.Pipe()

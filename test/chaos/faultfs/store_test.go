@@ -16,14 +16,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// envStore tells a child of this test binary to be the store, in the directory it names.
+// envStore makes a child of this test binary run the store in the given directory.
 const envStore = "FAULTFS_STORE"
 
-// envKeys lets the child stop after so many keys, leave one unsynced, and wait.
+// envKeys makes the child sync the given number of keys, write one unsynced key, and wait.
 const envKeys = "FAULTFS_KEYS"
 
-// A store that syncs what it promises loses none of it, however often the power goes, and does lose
-// the rest.
+// TestStoreSurvivesPowerLoss checks that a store keeps all synced writes across repeated power
+// losses, and that unsynced writes are lost.
 func TestStoreSurvivesPowerLoss(t *testing.T) {
 	d := newDisk(t)
 	seed := testSeed(t)
@@ -41,17 +41,17 @@ func TestStoreSurvivesPowerLoss(t *testing.T) {
 	t.Logf("%d synced keys", synced)
 }
 
-// runStore lets a child write until it has synced so many keys, takes the power away, and returns
-// whether the child had found the key that its predecessor did not sync. The child itself checks
-// that every synced key is there. With keep = 0 the power goes right after the unsynced key was
-// written, otherwise in the middle of things.
+// runStore runs a child until it has synced the given number of keys, and then cuts the power. It
+// reports whether the child found the key that its predecessor left unsynced. The child itself
+// checks that every synced key exists. If keep is 0, the power is cut immediately after the
+// unsynced key is written. Otherwise it is cut while the child is still writing.
 func (d *disk) runStore(keys, keep int, random *rand.Rand, synced func(int)) (found bool) {
 	d.t.Helper()
 	child := exec.CommandContext(d.t.Context(), os.Args[0], "-test.run=^TestStoreProcess$")
 	child.Env = append(os.Environ(), envStore+"="+d.path("db"))
 	if keep == 0 {
 		child.Env = append(child.Env, envKeys+"="+strconv.Itoa(keys))
-		keys++ // for the line after the last
+		keys++ // also wait for the line after the last synced key
 	}
 	child.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := child.StdoutPipe()
@@ -118,7 +118,7 @@ func TestStoreProcess(t *testing.T) {
 		fmt.Fprintln(os.Stdout, "found")
 	}
 	must(t, db.Flush())
-	limit, _ := strconv.Atoi(os.Getenv(envKeys)) // 0, none, if it is not set
+	limit, _ := strconv.Atoi(os.Getenv(envKeys)) // 0 (no limit) if unset
 	for i := 1; ; i++ {
 		b := db.NewBatch()
 		n++

@@ -61,7 +61,8 @@ func TestMajority(t *testing.T) {
 	}
 }
 
-// A node that ends of its damage must say which: that is found, everything else a violation.
+// TestDamageIsNamed checks that a node that exits because of corruption must identify the damaged
+// file. Any other exit is a violation.
 func TestDamageIsNamed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -127,7 +128,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// A run outside a sandbox must not touch the machine's network.
+// TestRunNeedsSandbox checks that a run outside a sandbox does not modify the machine's network.
 func TestRunNeedsSandbox(t *testing.T) {
 	t.Parallel()
 	if _, err := Run(context.Background(), Options{Nodes: 1, Short: true, Dir: t.TempDir(), Out: &strings.Builder{}}); err == nil || !strings.Contains(err.Error(), "sandbox") {

@@ -28,7 +28,7 @@ func TestLoadGivesBackWhatWasRecorded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// what was learned after the invocation is not recorded without a return
+	// Fields that are set after the invocation are recorded only if the operation returns.
 	want[3].Offset, want[3].Partition = -1, 0
 	if !reflect.DeepEqual(ops, want) {
 		t.Errorf("loaded %+v\nwant %+v", ops, want)

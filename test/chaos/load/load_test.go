@@ -30,7 +30,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// What is taken for failed must be certain: everything else is of unknown outcome.
+// TestVerdicts checks that an operation counts as failed only if it certainly had no effect. After
+// any other error, its outcome is unknown.
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
 	refusal := func(code string) error { return &process.RefusedError{Status: 500, Reply: wire.Error{Code: code}} }

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// inSandbox runs the calling test again inside a sandbox and reports whether this is the run
-// inside.
+// inSandbox reruns the calling test inside a sandbox. It reports whether the caller is the inner
+// run.
 func inSandbox(t *testing.T) bool {
 	t.Helper()
 	if Inside() {
@@ -68,7 +68,7 @@ func peer(h *Host, what string) (*exec.Cmd, error) {
 	return cmd, h.Start(cmd)
 }
 
-// reaches reports whether one host can talk to another.
+// reaches reports whether one host can connect to another.
 func reaches(t *testing.T, from, to *Host) bool {
 	t.Helper()
 	cmd, err := peer(from, "dial "+to.Address+":77")
@@ -96,12 +96,12 @@ func TestFaults(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		fault func() error
-		cut   []pair // what does not get through, of the pairs below
+		cut   []pair // which of the pairs below are blocked
 	}{
 		{"healthy", func() error { return nil }, nil},
 		{"isolated", func() error { return w.Isolate(1) }, []pair{{1, 2}, {2, 1}, {3, 1}}},
 		{"healed", w.Heal, nil},
-		// TCP needs both ways
+		// TCP needs both directions.
 		{"one way", func() error { return w.CutOneWay(1, 2) }, []pair{{1, 2}, {2, 1}}},
 		{"all lost", func() error { return errors.Join(w.Heal(), w.Lose(100)) }, []pair{{1, 2}, {2, 1}, {3, 1}, {2, 3}}},
 		{"all reset", func() error { return errors.Join(w.Heal(), w.Reset(100)) }, []pair{{1, 2}, {2, 1}, {3, 1}, {2, 3}}},
@@ -121,7 +121,7 @@ func TestFaults(t *testing.T) {
 				t.Errorf("%s: host %d reaches %d: %v", c.name, p.from, p.to, got)
 			}
 		}
-		for i := 1; i <= 3; i++ { // the hub always gets through
+		for i := 1; i <= 3; i++ { // the hub can always reach every host
 			awaitListener(t, w.Host(i))
 		}
 	}
@@ -143,7 +143,8 @@ func awaitListener(t *testing.T, h *Host) {
 	}
 }
 
-// Nothing of a sandbox shows outside or is left after it.
+// TestSandboxLeavesNothing checks that a sandbox is invisible from outside and leaves no resources
+// behind.
 func TestSandboxLeavesNothing(t *testing.T) {
 	if Inside() {
 		w, err := New(2)
@@ -151,7 +152,7 @@ func TestSandboxLeavesNothing(t *testing.T) {
 		_, err = peer(w.Host(1), w.Host(1).Address+":77")
 		must(t, err)
 		awaitListener(t, w.Host(1))
-		os.Exit(7) // with everything still there
+		os.Exit(7) // exit without cleaning up
 	}
 	if err := Missing(); err != nil {
 		t.Skip(err)
