@@ -1,5 +1,5 @@
-// Package apachekafka runs a broker of Apache Kafka as a child, for the judges and benchmarks that
-// put Kalam beside it. It is not part of the server.
+// Package apachekafka runs an Apache Kafka broker as a child process, for the tests and benchmarks
+// that compare Kalam with it. It is not part of the server.
 package apachekafka
 
 import (
@@ -17,8 +17,8 @@ import (
 	"kalamlog.dev/kalam/internal/port"
 )
 
-// Broker is a running broker, which is its own controller. Its methods, except Restart, may be
-// called from several goroutines.
+// Broker is a running broker that also acts as its own controller. Its methods are safe for
+// concurrent use, except Restart.
 type Broker struct {
 	Address string // host:port
 
@@ -26,22 +26,22 @@ type Broker struct {
 
 	cmd     *exec.Cmd
 	exited  chan struct{}
-	err     error // of Wait, valid once exited is closed
+	err     error // result of Wait, valid once exited is closed
 	output  *watcher
 	release func()
 }
 
-// Options say what to run.
+// Options configures the broker.
 type Options struct {
-	Jars     string   // directory with the jars of Kafka, as "make kafka-compat" fetches them
-	Dir      string   // for its data; it is made
-	Settings []string // of server.properties, name=value, beside what one broker needs
+	Jars     string   // directory of the Kafka JAR files that "make kafka-compat" downloads
+	Dir      string   // data directory; created by Start
+	Settings []string // additional entries for server.properties, as name=value
 }
 
-// started is what the broker logs when it serves clients.
+// started is the message that the broker logs when it is ready for clients.
 const started = "Kafka Server started"
 
-// Start formats a data directory and starts a broker on it. It returns when the broker serves.
+// Start formats a data directory and starts a broker on it. It returns when the broker is ready.
 func Start(ctx context.Context, o Options) (*Broker, error) {
 	listener, freeListener, err := port.Reserve()
 	if err != nil {
@@ -79,7 +79,7 @@ func (b *Broker) start(ctx context.Context, o Options, controller string) error 
 
 // Restart stops the broker cleanly and starts it again with the same data and address.
 func (b *Broker) Restart(ctx context.Context) error {
-	_ = b.cmd.Process.Signal(syscall.SIGTERM) // it may be gone already
+	_ = b.cmd.Process.Signal(syscall.SIGTERM) // the process may have exited
 	select {
 	case <-b.exited:
 		return b.launch(ctx)
@@ -88,7 +88,7 @@ func (b *Broker) Restart(ctx context.Context) error {
 	}
 }
 
-// launch starts the process and returns when it serves.
+// launch starts the process and waits until it is ready.
 func (b *Broker) launch(ctx context.Context) error {
 	b.exited, b.output = make(chan struct{}), &watcher{word: started, seen: make(chan struct{})}
 	b.cmd = Java(context.WithoutCancel(ctx), b.jars, "kafka.Kafka", b.config)
@@ -107,14 +107,14 @@ func (b *Broker) launch(ctx context.Context) error {
 	case <-b.exited:
 		return fmt.Errorf("Apache Kafka ended before it served: %w\n%s", errors.Join(b.err), b.output) //nolint:staticcheck // a name
 	case <-ctx.Done():
-		_ = b.cmd.Process.Kill() // it may be gone already
+		_ = b.cmd.Process.Kill() // the process may have exited
 		<-b.exited
 		return fmt.Errorf("Apache Kafka did not serve in time: %w\n%s", ctx.Err(), b.output) //nolint:staticcheck // a name
 	}
 }
 
-// properties returns the configuration of a single broker. Its internal topics have one replica,
-// and groups begin without the usual delay of three seconds.
+// properties returns the configuration of a single broker. Internal topics have one replica, and
+// the default three-second delay before a group's first rebalance is disabled.
 func (b *Broker) properties(o Options, controller string) string {
 	return strings.Join(append([]string{
 		"process.roles=broker,controller",
@@ -132,9 +132,9 @@ func (b *Broker) properties(o Options, controller string) string {
 	}, o.Settings...), "\n") + "\n"
 }
 
-// Kill ends the broker with SIGKILL and waits for its end.
+// Kill sends SIGKILL and waits for the broker to exit.
 func (b *Broker) Kill() {
-	_ = b.cmd.Process.Kill() // it may be gone already
+	_ = b.cmd.Process.Kill() // the process may have exited
 	<-b.exited
 	b.release()
 }
@@ -142,11 +142,11 @@ func (b *Broker) Kill() {
 // PID returns the process id of the broker.
 func (b *Broker) PID() int { return b.cmd.Process.Pid }
 
-// Output returns the end of what the broker printed.
+// Output returns the broker's most recent output.
 func (b *Broker) Output() string { return b.output.String() }
 
-// Java returns a command that runs a class of the jars in a directory. It logs on standard error,
-// and dies with this process.
+// Java returns a command that runs a class from the JAR files in a directory. The command logs to
+// standard error and is killed when this process exits.
 func Java(ctx context.Context, jars, class string, args ...string) *exec.Cmd {
 	args = append([]string{"-Xmx1g", "-cp", filepath.Join(jars, "*"), class}, args...)
 	cmd := exec.CommandContext(ctx, "java", args...)
@@ -154,10 +154,10 @@ func Java(ctx context.Context, jars, class string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// watcher keeps the end of an output and waits for a word in it.
+// watcher keeps the most recent output of a process and watches it for a string.
 type watcher struct {
 	word string
-	seen chan struct{} // closed when the word has come
+	seen chan struct{} // closed when the string has appeared
 
 	mu   sync.Mutex
 	text []byte

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/script"
 )
 
-// The scripts that Kalam passes in api/kafka must expect what Apache Kafka answers.
+// TestScripts checks that the scripts that Kalam passes in api/kafka also pass on Apache Kafka.
 func TestScripts(t *testing.T) {
 	judges := os.Getenv("KAFKA_JUDGES")
 	if judges == "" {
@@ -29,7 +29,7 @@ func TestScripts(t *testing.T) {
 	defer b.Kill()
 	restart := func() error { return b.Restart(t.Context()) }
 	broker := script.Broker{Name: "apache", Address: b.Address, Restart: restart}
-	// Apache Kafka creates the topics of its coordinators when a client first looks for them.
+	// Apache Kafka creates the coordinators' internal topics on the first coordinator lookup.
 	err = script.Run(t.Context(), broker, `FindCoordinator v3 CoordinatorKey=x CoordinatorType=0
 FindCoordinator v3 CoordinatorKey=x CoordinatorType=1`)
 	if err != nil {
