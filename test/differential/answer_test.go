@@ -11,13 +11,13 @@ import (
 	"kalamlog.dev/kalam/internal/pgtest"
 )
 
-// answer maps the id of each row of a result to its value in a canonical form, or to "" if the
-// result has only ids.
+// answer maps the ID of each result row to its value in canonical form, or to "" if the result
+// contains only IDs.
 type answer map[string]string
 
 const null = "NULL"
 
-// answerOf returns the answer of Kalam's rows, whose second column is a result of a symbol.
+// answerOf converts Kalam's rows to an answer. The second column has the grammar symbol's type.
 func answerOf(symbol string, rows [][]expr.Value) answer {
 	a := answer{}
 	for _, row := range rows {
@@ -33,7 +33,7 @@ func answerOf(symbol string, rows [][]expr.Value) answer {
 	return a
 }
 
-// add adds a row. A row that appears twice makes the answer differ from every right one.
+// add adds a row. A duplicate row makes the answer differ from every correct answer.
 func (a answer) add(id, value string) {
 	if _, ok := a[id]; ok {
 		id += " again"
@@ -41,7 +41,7 @@ func (a answer) add(id, value string) {
 	a[id] = value
 }
 
-// postgresAnswer is answerOf for a result of PostgreSQL.
+// postgresAnswer is like answerOf, for a PostgreSQL result.
 func postgresAnswer(symbol string, r pgtest.Result) answer {
 	a := answer{}
 	for _, row := range r.Rows {
@@ -52,7 +52,7 @@ func postgresAnswer(symbol string, r pgtest.Result) answer {
 	return a
 }
 
-// where returns the ids of the rows that have a value.
+// where returns the IDs of the rows that have the given value.
 func (a answer) where(value string) answer {
 	ids := answer{}
 	for id, v := range a {
@@ -63,7 +63,7 @@ func (a answer) where(value string) answer {
 	return ids
 }
 
-// postgresText writes a value as PostgreSQL does.
+// postgresText formats a value as PostgreSQL does.
 func postgresText(v expr.Value) string {
 	switch v.Kind() {
 	case expr.Bool:
@@ -80,7 +80,7 @@ func postgresText(v expr.Value) string {
 	return v.String()
 }
 
-// canonical removes what differs between the texts of equal values.
+// canonical normalizes the text of a value, so that equal values have equal text.
 func canonical(symbol, text string) string {
 	switch symbol {
 	case "int", "dec":

@@ -11,7 +11,7 @@ import (
 
 const pricedRows = `INSERT OR REPLACE INTO priced VALUES (1, 3, 18.50, '1.10'), (2, 1, 2.75, 'beta'), (3, 2, 1.10, '1.1')`
 
-// pathsOf returns statements that give the ids of the rows for which a condition holds.
+// pathsOf returns statements that return the IDs of the rows that satisfy a condition.
 func pathsOf(condition string) []string {
 	where := " WHERE (" + condition + ")"
 	return []string{
@@ -78,7 +78,8 @@ func (c *comparer) fractionTexts(t *testing.T) {
 	}
 }
 
-// pgConstant returns what stands for a parameter in PostgreSQL, which gives all its uses one type.
+// pgConstant returns the constant that replaces a parameter in PostgreSQL, where all uses of a
+// parameter have the same type.
 func pgConstant(condition, param string) string {
 	if strings.HasPrefix(condition, "s = ") || strings.Contains(condition, "::TEXT") {
 		return "'" + param + "'"
@@ -86,7 +87,7 @@ func pgConstant(condition, param string) string {
 	return param
 }
 
-// decimalAnswer runs statements, or a live query after the word LIVE.
+// decimalAnswer runs statements, or a live query if sql has the prefix LIVE.
 func (c *comparer) decimalAnswer(sql string, params []expr.Value) (answer, error) {
 	sql, live := strings.CutPrefix(sql, "LIVE ")
 	if !live {

@@ -14,7 +14,7 @@ import (
 // difference is an entry of testdata/differences.txt, which explains the format.
 type difference struct{ name, about, sql, kalam, postgres string }
 
-// The answers that are no values.
+// The outcomes other than a value.
 const (
 	failure = "error"
 	refusal = "refused"
@@ -33,7 +33,7 @@ func readDifferences(t *testing.T) []difference {
 	return all
 }
 
-// differences checks both answers of each difference. Kalam answers by a scan and by a key read.
+// differences checks both results of each difference. In Kalam, it uses a scan and a key lookup.
 func (c *comparer) differences(t *testing.T) {
 	for _, d := range readDifferences(t) {
 		queries := []string{d.sql}
@@ -78,7 +78,8 @@ func (c *comparer) postgresValue(sql string) string {
 	return cmp.Or(*r.Rows[0][0], "''")
 }
 
-// TestExceptionsAreListed checks that only a listed difference keeps a text from PostgreSQL.
+// TestExceptionsAreListed checks that every expression that is exempt from the comparison with
+// PostgreSQL names a listed difference.
 func TestExceptionsAreListed(t *testing.T) {
 	all := readDifferences(t)
 	for _, line := range slices.Concat(readLines(t, "grammar.txt"), readLines(t, "cases.txt")) {

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// TestOneMeaning runs all comparisons in one test, because starting the servers takes long.
+// TestOneMeaning runs all comparisons in one test, because the servers are slow to start.
 func TestOneMeaning(t *testing.T) {
 	rng, g := seed.Rand(t), readGrammar(t)
 	c := newComparer(t, g, rng)
@@ -37,7 +37,7 @@ func TestOneMeaning(t *testing.T) {
 				t.Errorf("%s has no value", e.text)
 			}
 		}
-		// A path that refuses everything would agree with every other.
+		// A path that rejects every expression would pass all comparisons trivially.
 		for _, path := range []string{"live query", "filter of changes", "policy in UPDATE", "CHECK", "RETURNING"} {
 			if c.answers[path] < 5 {
 				t.Errorf("the path %q has answered %d times", path, c.answers[path])
@@ -67,7 +67,7 @@ func TestOneMeaning(t *testing.T) {
 	})
 }
 
-// compare takes an expression along the paths. It returns false if evaluating it fails.
+// compare runs an expression through the execution paths. It returns false if evaluation fails.
 func (c *comparer) compare(e expression, writes bool) bool {
 	t := c.begin(e)
 	if t == nil {

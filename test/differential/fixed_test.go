@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-// plans checks that the statements of the paths are answered as their names say.
+// plans checks that each path's statement uses the plan that the path is named after.
 func (c *comparer) plans(t *testing.T) {
 	params := []expr.Value{expr.TextOf("2024-05-01 10:00:01"), expr.IntOf(expr.BigInt, 3)}
 	for sql, want := range map[string]string{
@@ -69,7 +69,7 @@ func (c *comparer) exactWrites(t *testing.T) {
 	}
 }
 
-// listParameters compares a column with lists of texts and empty lists, by a scan and by keys.
+// listParameters compares a column with text lists and empty lists, in scans and key lookups.
 func (c *comparer) listParameters(t *testing.T) {
 	c.exec("CREATE TABLE listed (id INT PRIMARY KEY, u UUID); INSERT INTO listed VALUES (1, '00000000-0000-0000-0000-00000000000a')")
 	ids := expr.ListOf([]expr.Value{expr.TextOf("00000000-0000-0000-0000-00000000000A")})
@@ -87,7 +87,7 @@ func (c *comparer) listParameters(t *testing.T) {
 	}
 }
 
-// undefined checks the error of functions that have no result for an argument.
+// undefined checks the error for an argument outside a function's domain.
 func (c *comparer) undefined(t *testing.T) {
 	for _, text := range []string{"sqrt(-1)", "sqrt(-f)", "ln(0)", "log(2, -f)"} {
 		_, err := c.run("SELECT " + text + " FROM fresh")
@@ -97,7 +97,7 @@ func (c *comparer) undefined(t *testing.T) {
 	}
 }
 
-// olderView reads a view whose text is stored as it was typed, as earlier releases did.
+// olderView reads a view whose definition is stored verbatim, as in earlier releases.
 func (c *comparer) olderView(t *testing.T) {
 	c.exec("CREATE VIEW older AS SELECT id, s AS v FROM fresh WHERE i > 0")
 	cat := c.engine.Materializer.Catalog()
@@ -113,7 +113,7 @@ func (c *comparer) olderView(t *testing.T) {
 	}
 }
 
-// topic reads records of which only some are JSON, or UTF-8 at all.
+// topic reads a topic in which some records are not valid JSON, or not even valid UTF-8.
 func (c *comparer) topic(t *testing.T) {
 	c.must(c.engine.CreateTopic(c.ctx, catalog.TopicChange{Name: "events", Topic: catalog.Topic{Partitions: 1}}))
 	c.exec(`INSERT INTO kafka.events (key, value) VALUES ('1', '{"a": "x"}'), ('2', X'ff'), ('3', 'text'), ('4', '{"a": "€"}')`)

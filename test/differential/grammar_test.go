@@ -15,12 +15,12 @@ import (
 
 // expression is the input of a comparison.
 type expression struct {
-	symbol     string // of the grammar, which determines the type
+	symbol     string // grammar symbol, which determines the type
 	text       string
 	withParams string // text, with parameters in place of some constants
 	params     []expr.Value
-	difference string // the name of one that the text uses; "" if PostgreSQL gives the same result
-	nullList   bool   // it has ANY or ALL of a list that may be NULL
+	difference string // name of a difference that applies; "" if PostgreSQL agrees
+	nullList   bool   // uses ANY or ALL on a list that may be NULL
 }
 
 // rule is a line of testdata/grammar.txt, which explains the format.
@@ -35,10 +35,10 @@ type grammar map[string][]rule
 
 var (
 	hole = regexp.MustCompile(`\{(\$?)([a-z]+)(?: (\d+))?\}`)
-	// recursive matches the holes for expressions, as opposed to constants and words.
+	// recursive matches the placeholders for expressions, as opposed to constants and keywords.
 	recursive  = regexp.MustCompile(`\{(bool|int|dec|quotient|float|text|blob|date|ts|tz|json|ints)[ }]`)
 	annotation = regexp.MustCompile(` -- ([a-z-]+)$`)
-	// castsToNumeric matches a cast whose scale comes from a literal, which a parameter is not.
+	// castsToNumeric matches a cast that takes its scale from a literal, but not from a parameter.
 	castsToNumeric = regexp.MustCompile(`(?i)^(::| AS )(numeric|decimal)`)
 )
 
@@ -94,7 +94,7 @@ func readCases(t *testing.T) []expression {
 	return cases
 }
 
-// generator draws one expression.
+// generator generates one random expression.
 type generator struct {
 	grammar
 	*rand.Rand
@@ -110,7 +110,7 @@ func (g grammar) draw(rng *rand.Rand, symbol string, depth int) expression {
 	return gen.result
 }
 
-// expand returns a text for a symbol, without and with parameters.
+// expand generates the text for a symbol, both without and with parameters.
 func (g *generator) expand(symbol string, precedence, depth int) (text, withParams string) {
 	r := g.pick(symbol, depth)
 	last := 0
@@ -149,8 +149,8 @@ func (g *generator) pick(symbol string, depth int) rule {
 	}
 }
 
-// parameter returns a parameter for a constant, with the type that it gets when it is sent as JSON.
-// It returns the text itself if that is more than a constant.
+// parameter replaces a constant with a parameter of the type that it would have if sent as JSON.
+// Text that is not a simple constant is returned unchanged.
 func (e *expression) parameter(constant string) string {
 	n, err := parse.Expr(constant)
 	literal, ok := n.(expr.Literal)
@@ -170,7 +170,7 @@ func (e *expression) parameter(constant string) string {
 var typeWords = strings.Fields("bytea date decimal escape float interval numeric time timestamp " +
 	"timestamptz uescape varchar zone")
 
-// withAllParams returns e with a parameter for every integer and every plain string that can be one.
+// withAllParams returns e with parameters in place of all eligible integers and plain strings.
 func (e expression) withAllParams() expression {
 	e.withParams, e.params = "", nil
 	var last parse.Token

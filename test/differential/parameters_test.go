@@ -26,14 +26,15 @@ func texts(values ...string) (params []expr.Value) {
 	return params
 }
 
-// parameters checks values that no literal stands for: the meaning of these depends on their types.
+// parameters checks values that have no equivalent literal, and whose meaning depends on their
+// type.
 func (c *comparer) parameters(t *testing.T) {
 	c.exec(`CREATE TABLE bound (id INT PRIMARY KEY, i INT, b BIGINT, x NUMERIC(38,18), s TEXT, d DATE, j JSONB, o JSONB);` + boundRows)
 	one, _ := expr.ParseNumber("1.0")
 	other, _ := expr.ParseNumber("2.5")
 	array := []expr.Value{expr.ListOf([]expr.Value{one, other}).WithDocument("[1,2.5]")}
 	for _, test := range []struct {
-		id         string // of the one row that matches
+		id         string // ID of the only matching row
 		params     []expr.Value
 		conditions []string
 	}{
@@ -108,7 +109,8 @@ func (c *comparer) decimalTexts(t *testing.T) {
 	}
 }
 
-// ambiguousParameters checks that a parameter is refused where a conversion could change the result.
+// ambiguousParameters checks that a parameter is refused where a conversion could change the
+// result.
 func (c *comparer) ambiguousParameters(t *testing.T) {
 	check := func(sql string, err error, code problem.Code, hint string) {
 		if !problem.Is(err, code) || !strings.Contains(problem.As(err).Hint, hint) {
@@ -149,8 +151,8 @@ func (c *comparer) ambiguousParameters(t *testing.T) {
 	}
 }
 
-// sharedArrays checks that a query refuses an array that DuckDB would convert to other JSON than a
-// write does, and accepts one that is the same JSON as a list.
+// sharedArrays checks that a query rejects an array if DuckDB and a write would convert it to
+// different JSON. An array whose JSON equals that of its list form is accepted.
 func (c *comparer) sharedArrays(t *testing.T, array []expr.Value) {
 	same := array[0].WithDocument("[1.0,2.5]")
 	for _, condition := range []string{
@@ -170,8 +172,8 @@ func (c *comparer) sharedArrays(t *testing.T, array []expr.Value) {
 	}
 }
 
-// intervalParameters checks that a parameter that is cast to INTERVAL works in UPDATE, and that the
-// places without a query say why they refuse it.
+// intervalParameters checks that a parameter cast to INTERVAL works in UPDATE, and that contexts
+// that run no query reject it with an explanation.
 func (c *comparer) intervalParameters(t *testing.T) {
 	day := expr.TextOf("1 day")
 	out, err := c.run("UPDATE bound SET d = d + $1::interval WHERE id = 1 RETURNING d; "+boundRows, day)

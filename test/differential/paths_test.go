@@ -42,7 +42,7 @@ var storedAs = map[string]string{
 	"tz": "TIMESTAMPTZ", "json": "JSONB", "ints": "INTEGER[]",
 }
 
-// Every table has the rows allIDs. The first ones are fixed, for the sake of cases.txt.
+// Every table contains the rows in allIDs. The first rows are fixed, because cases.txt uses them.
 const (
 	rowCount  = 8
 	allIDs    = "(1, 2, 3, 4, 5, 6, 7, 8)"
@@ -116,11 +116,12 @@ func (c *comparer) both(sql string) {
 type trial struct {
 	*comparer
 	expression
-	typ  string // of the expression in Kalam
+	typ  string // type of the expression in Kalam
 	want answer // the value for each row
 }
 
-// begin compares a scan with PostgreSQL. It returns nil if there is no value to compare further.
+// begin compares a scan with PostgreSQL. It returns nil if there is no result to compare the other
+// paths with.
 func (c *comparer) begin(e expression) *trial {
 	t := &trial{comparer: c, expression: e}
 	sql := "SELECT id, " + e.text + " AS v FROM fresh"
@@ -151,7 +152,7 @@ func (c *comparer) begin(e expression) *trial {
 	return t
 }
 
-// expect reports a path whose answer is not the right one.
+// expect fails the test if a path returns an incorrect result.
 func (t *trial) expect(path string, got answer, err error, want answer) {
 	t.t.Helper()
 	if t.answers[path]++; err != nil || !maps.Equal(got, want) {
@@ -166,7 +167,7 @@ func (t *trial) expectSQL(path, sql string, want answer) {
 	t.expect(path, answerOf(t.symbol, out.rows), err, want)
 }
 
-// expectBound is expectSQL, and repeats the statements with parameters.
+// expectBound is like expectSQL, but also runs the statements with parameters.
 func (t *trial) expectBound(path, sql string, want answer) {
 	t.t.Helper()
 	if t.expectSQL(path, sql, want); len(t.params) > 0 {
@@ -175,12 +176,12 @@ func (t *trial) expectBound(path, sql string, want answer) {
 	}
 }
 
-// refused reports whether err says that only a SELECT supports the expression.
+// refused reports whether err indicates that the expression is supported only in SELECT.
 func refused(err error) bool {
 	return problem.Is(err, problem.Unsupported) || problem.Is(err, problem.UnknownFunction)
 }
 
-// reads takes the paths that change nothing.
+// reads tests the read-only paths.
 func (t *trial) reads() {
 	t.expectBound("scan of files", "SELECT id, <e> AS v FROM flushed", t.want)
 	t.expectBound("key read", "SELECT id, <e> AS v FROM fresh WHERE id IN "+allIDs, t.want)
@@ -197,7 +198,7 @@ func (t *trial) reads() {
 	}
 }
 
-// spellings returns the expression, and again with parameters if it has some.
+// spellings returns the text of the expression, and its parameterized form if it has one.
 func (t *trial) spellings() []string {
 	if len(t.params) == 0 {
 		return []string{t.text}
@@ -229,7 +230,7 @@ func (t *trial) liveValues(text string) {
 	t.expect("live query", answerOf(t.symbol, values), err, t.want)
 }
 
-// writes takes the paths that store the expression or its values.
+// writes tests the paths that store the expression or its values.
 func (t *trial) writes() {
 	t.expectSQL("view", "CREATE VIEW v AS SELECT id, <e> AS v FROM flushed; SELECT * FROM v", t.want)
 	t.exec("DROP VIEW IF EXISTS v")
@@ -249,7 +250,7 @@ func (t *trial) writes() {
 	for _, text := range t.spellings() {
 		t.deleteUnderLiveQuery(text, matching)
 	}
-	if !t.nullList { // policies follow PostgreSQL there, unlike the other paths
+	if !t.nullList { // only policies treat a NULL list as PostgreSQL does
 		t.policy(matching)
 	}
 	t.check()
@@ -270,7 +271,7 @@ func (t *trial) storedValues() {
 		"ON CONFLICT (id) DO UPDATE SET "+column+" = excluded."+column+read, want)
 	t.expectBound("stored by MERGE", erase+"MERGE INTO written USING (SELECT id AS n FROM fresh) q ON id = n "+
 		"WHEN MATCHED THEN UPDATE SET "+column+" = <e>"+read, want)
-	if _, err := t.run("SELECT " + t.text); err == nil { // it is constant
+	if _, err := t.run("SELECT " + t.text); err == nil { // the expression is constant
 		t.expectBound("stored by INSERT", "INSERT INTO written (id, "+column+") VALUES (0, <e>); "+
 			"DELETE FROM written WHERE id = 0 RETURNING id, "+column, answer{"0": want["1"]})
 	}

@@ -24,13 +24,13 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// patience bounds the wait for something that must happen.
+// patience is the timeout for an expected event.
 const patience = 2 * time.Minute
 
 // server is Kalam without its network interfaces.
 type server struct {
 	t       *testing.T
-	ctx     context.Context // of the user root
+	ctx     context.Context // authenticated as root
 	writer  *materializer.Writer
 	engine  *query.Engine
 	flusher *flusher.Flusher
@@ -74,7 +74,7 @@ func (s *server) must(err error) {
 
 // table is a Sink that keeps the rows of all results.
 type table struct {
-	columns []query.Column // of the last result that has any
+	columns []query.Column // from the last result that has columns
 	rows    [][]expr.Value
 }
 
@@ -137,7 +137,7 @@ func (s *server) subscribe(sql string, params ...expr.Value) (*subscribe.Subscri
 	return sub, rows, err
 }
 
-// rowsBefore returns the new rows of the events before the first one of a type.
+// rowsBefore returns the new rows of the events that precede the first event of type last.
 func (s *server) rowsBefore(sub *subscribe.Subscription, last subscribe.EventType) ([]liveRow, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
