@@ -15,20 +15,20 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// builder does the steps of a plan. Every state of a stage is the same folder, which the next step
-// changes: a plan that goes on from an older state of a stage is refused.
+// builder executes the steps of a plan. All states of a stage share one directory, which each step
+// modifies in place, so a plan that continues from an earlier state of a stage is rejected.
 type builder struct {
 	context string
 	out     string
 	images  pairs
 	caches  pairs
 
-	work   string            // temporary folder, of which the last stage leaves its upper layer in out
-	states map[string]string // digest of a step: the folder with its result
+	work   string            // temporary directory; the last stage's upper layer is in out
+	states map[string]string // result directory by step digest
 	stages int
 }
 
-// image returns the folder of a base image, whose registry and tag may be left out in the flag.
+// image returns the directory of a base image. The flag may omit the image's registry and tag.
 func (b *builder) image(ref string) (dir string, ok bool) {
 	for name, dir := range b.images {
 		if ref == name || strings.HasSuffix(ref, "/"+name) {
@@ -38,7 +38,7 @@ func (b *builder) image(ref string) (dir string, ok bool) {
 	return "", false
 }
 
-// build does all steps. The one that is last in steps only names the result.
+// build executes all steps. The last element of steps only identifies the result.
 func (b *builder) build(ctx context.Context, steps [][]byte) (err error) {
 	if b.work, err = os.MkdirTemp(filepath.Dir(b.out), "build-"); err != nil {
 		return err
@@ -70,7 +70,7 @@ func (b *builder) build(ctx context.Context, steps [][]byte) (err error) {
 	return nil
 }
 
-// reaches reports whether the result is made from the step id by changing it.
+// reaches reports whether result derives from the step id through a chain of first inputs.
 func reaches(ops []*pb.Op, steps [][]byte, result, id string) bool {
 	for result != id {
 		i := slices.IndexFunc(steps, func(raw []byte) bool { return string(digest.FromBytes(raw)) == result })
@@ -106,8 +106,8 @@ func (b *builder) step(ctx context.Context, op *pb.Op, id string, inputs []strin
 	}
 }
 
-// source returns a folder that has the files of a base image or of the context. What the steps
-// change stays above the base image, for the last stage in out.
+// source returns a directory with the files of a base image or of the build context. Steps write to
+// a layer above the base image. For the last stage, this layer is in out.
 func (b *builder) source(ctx context.Context, s *pb.SourceOp, final bool) (string, error) {
 	if s.Identifier == "local://context" {
 		dir := filepath.Join(b.work, "context")
@@ -141,7 +141,7 @@ func (b *builder) exec(ctx context.Context, e *pb.ExecOp, root string) error {
 	var mounted []string
 	defer func() {
 		for _, dir := range slices.Backward(mounted) {
-			_ = syscall.Unmount(dir, syscall.MNT_DETACH) // clean says if something is left
+			_ = syscall.Unmount(dir, syscall.MNT_DETACH) // clean reports remaining mounts
 		}
 	}()
 	bind := func(from, to string) error {
@@ -171,8 +171,8 @@ func (b *builder) exec(ctx context.Context, e *pb.ExecOp, root string) error {
 	}
 	cmd := exec.CommandContext(ctx, e.Meta.Args[0], e.Meta.Args[1:]...)
 	cmd.Path = e.Meta.Args[0]
-	cmd.Err = nil                                           // the program is looked for in root
-	cmd.Env = append([]string{"HOME=/root"}, e.Meta.Env...) // engines add it, too
+	cmd.Err = nil                                           // the program is resolved inside root
+	cmd.Env = append([]string{"HOME=/root"}, e.Meta.Env...) // as container engines do
 	cmd.Dir, cmd.Stdout, cmd.Stderr = e.Meta.Cwd, os.Stderr, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root}
 	if err := cmd.Run(); err != nil {
@@ -181,7 +181,7 @@ func (b *builder) exec(ctx context.Context, e *pb.ExecOp, root string) error {
 	return nil
 }
 
-// clean removes the temporary folder, once nothing is mounted there any more.
+// clean removes the temporary directory if it contains no mounts.
 func (b *builder) clean() error {
 	for n := range b.stages {
 		if err := syscall.Unmount(filepath.Join(b.work, fmt.Sprint("stage-", n+1), "root"), 0); err != nil {

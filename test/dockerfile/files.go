@@ -15,7 +15,7 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 )
 
-// copyContext copies what the .dockerignore of a folder leaves.
+// copyContext copies the files of a directory that its .dockerignore does not exclude.
 func copyContext(from, to string) error {
 	var patterns []string
 	ignore, err := os.Open(filepath.Join(from, ".dockerignore"))
@@ -61,7 +61,7 @@ func copyContext(from, to string) error {
 	})
 }
 
-// file copies or makes files. inputs are the folders of the step's inputs.
+// file copies or creates files. inputs holds the directories of the step's inputs.
 func (b *builder) file(ctx context.Context, a *pb.FileAction, inputs []string) error {
 	switch do := a.Action.(type) {
 	case *pb.FileAction_Mkdir:
@@ -104,12 +104,12 @@ func copyFiles(ctx context.Context, from, root string, c *pb.FileActionCopy) err
 	return own(to, c.Owner)
 }
 
-// own gives a file, or a folder with all that is in it, its owner.
+// own sets the owner of a file, or of a directory and its contents.
 func own(path string, o *pb.ChownOpt) error {
 	if o == nil {
 		return nil
 	}
-	ids := [2]int{-1, -1} // which changes nothing
+	ids := [2]int{-1, -1} // -1 leaves an ID unchanged
 	for i, who := range []*pb.UserOpt{o.User, o.Group} {
 		switch by := who.GetUser().(type) {
 		case nil:

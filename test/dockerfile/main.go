@@ -1,10 +1,11 @@
-// Command dockerfile builds an image without a container engine: it has BuildKit check and plan a
-// Dockerfile, and does each step in plain folders. It needs root, for chroot and mounts.
+// Command dockerfile builds an image without a container engine. It uses BuildKit to check and plan
+// a Dockerfile, and executes each step in ordinary directories. It requires root for chroot and
+// mounts.
 //
 //	unshare -m dockerfile -context . -image golang:1.26=DIR -cache ID=DIR -out DIR deployments/Dockerfile
 //
-// The folder of -out gets what the last stage adds to its base image, and image.json how it is run.
-// Without -out the Dockerfile is only checked.
+// The -out directory receives the files that the last stage adds to its base image, and image.json
+// receives the runtime configuration. Without -out, the Dockerfile is only checked.
 package main
 
 import (
@@ -25,7 +26,7 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// pairs is a flag that may be given several times, each NAME=VALUE.
+// pairs is a repeatable flag of the form NAME=VALUE.
 type pairs map[string]string
 
 func (p pairs) String() string { return "" }
@@ -85,7 +86,7 @@ func run(ctx context.Context, b *builder, file string, args map[string]string) e
 	return os.WriteFile(filepath.Join(b.out, "image.json"), config, 0o644)
 }
 
-// check returns what "docker build --check" warns of as an error.
+// check returns the warnings of "docker build --check" as an error.
 func check(ctx context.Context, text []byte, o dockerfile2llb.ConvertOpt) error {
 	found, err := dockerfile2llb.DockerfileLint(ctx, text, o)
 	if err != nil {
@@ -105,7 +106,8 @@ func check(ctx context.Context, text []byte, o dockerfile2llb.ConvertOpt) error 
 	return errors.Join(faults...)
 }
 
-// ResolveImageConfig implements llb.ImageMetaResolver. It says how a base image is run.
+// ResolveImageConfig implements llb.ImageMetaResolver. It returns a base image's runtime
+// configuration.
 func (b *builder) ResolveImageConfig(_ context.Context, ref string, _ sourceresolver.Opt) (string, digest.Digest, []byte, error) {
 	config := []byte(`{"architecture": "amd64", "os": "linux", "config": {}, "history": [{"created_by": "-image"}]}`)
 	if dir, ok := b.image(ref); ok {

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# roots.sh DIR makes two folders in DIR that have the files of the base images of deployments/Dockerfile: builder and runtime, with how they are run in builder.json and
-# runtime.json. The packages are those of golang:*-bookworm, as far as a build needs them, and of distroless/cc-debian12. Needs root and debootstrap.
+# roots.sh DIR creates the root file systems of the base images of deployments/Dockerfile in
+# DIR/builder and DIR/runtime, and their runtime configurations in builder.json and runtime.json.
+# They contain the packages of golang:*-bookworm that a build needs and those of
+# distroless/cc-debian12, respectively. The script requires root and debootstrap.
 set -euo pipefail
 mkdir -p "$1"
 cd "$1"
