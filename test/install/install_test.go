@@ -23,12 +23,12 @@ const root = "../.."
 // patience is how long one command may take on a busy machine.
 const patience = 15 * time.Minute
 
-// world is where users install: its files are those of a release, and https://git.example has the
-// repository.
+// world is a simulated user environment. It provides the release files, and the repository at
+// https://git.example.
 type world struct {
-	dist string   // the files of the release
-	env  []string // of each command
-	url  string   // of a server that runs
+	dist string   // directory of the release files
+	env  []string // environment of each command
+	url  string   // URL of a running server
 }
 
 func must(t *testing.T, err error) {
@@ -38,7 +38,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// run runs commands in a folder and returns what they print.
+// run runs commands in a directory and returns their output.
 func (w *world) run(t *testing.T, dir, commands string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -52,7 +52,7 @@ func (w *world) run(t *testing.T, dir, commands string) string {
 	return string(out)
 }
 
-// newWorld commits the files of the checkout to a repository of its own, and makes a release of it.
+// newWorld commits the files of the checkout to a new repository and builds a release from it.
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	checkout, err := filepath.Abs(root)
@@ -92,7 +92,7 @@ kalam/deployments/release.sh v0.1.0 "$PWD/dist" amd64`)
 	return w
 }
 
-// serve runs commands in a folder, the last of which is a server. The others are quick.
+// serve runs commands in a directory. The last one starts a server, and the others finish quickly.
 func (w *world) serve(t *testing.T, dir, commands string) *process.Server {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -107,8 +107,8 @@ func (w *world) serve(t *testing.T, dir, commands string) *process.Server {
 	return server
 }
 
-// use says what a user of a part does in a new folder before and after the part is installed. What
-// it prints last must contain says.
+// use lists the commands that a user runs in a new directory before and after installing each
+// component. The final output must contain the field says.
 var use = map[string]struct{ before, after, says string }{
 	"The server": {says: " linux/amd64\n"},
 	"The client for Go": {before: `export GOPROXY=file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY) GOSUMDB=off # from the cache if possible
@@ -158,7 +158,8 @@ assert 'Apache License' in importlib.metadata.distribution('kalam-link').read_te
 print(kalam_link.Client('$URL').query('SELECT 41 + 1 AS n').rows)"`, says: "[{'n': 42}]"},
 }
 
-// Every way of docs/install.md to get a part of Kalam gives one that works, outside the checkout.
+// TestInstall checks that every installation method in docs/install.md yields a component that
+// works outside the checkout.
 func TestInstall(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -183,7 +184,7 @@ func TestInstall(t *testing.T) {
 	}
 }
 
-// begin does in a checkout what README.md begins with.
+// begin runs the opening commands of README.md in a checkout.
 func (w *world) begin(t *testing.T, checkout string) {
 	t.Helper()
 	for _, b := range page.RunBy(t, root, "README.md") {
@@ -195,8 +196,8 @@ func (w *world) begin(t *testing.T, checkout string) {
 	}
 }
 
-// The packages have a licence of their own, since npm and pip pack nothing from outside their
-// folder.
+// TestLicences checks that each package has its own licence file, because npm and pip do not
+// include files from outside the package directory.
 func TestLicences(t *testing.T) {
 	t.Parallel()
 	want, err := os.ReadFile(filepath.Join(root, "LICENSE"))
