@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// broker is the one that is judged, as seen by this program.
+// broker is this program's connection to the broker under test.
 type broker struct {
 	servers string
 	client  *kgo.Client
@@ -26,7 +26,7 @@ func dial(servers string) (*broker, error) {
 
 func (b *broker) close() { b.client.Close() }
 
-// create makes a topic, and returns when the broker shows it.
+// create creates a topic and waits until the broker lists it.
 func (b *broker) create(ctx context.Context, topic string, partitions int) error {
 	one := kmsg.NewCreateTopicsRequestTopic()
 	one.Topic, one.NumPartitions, one.ReplicationFactor = topic, int32(partitions), 1
@@ -48,7 +48,7 @@ func (b *broker) create(ctx context.Context, topic string, partitions int) error
 	return fmt.Errorf("the topic was made and is not shown: %w", ctx.Err())
 }
 
-// partitions returns how many a topic has.
+// partitions returns the number of partitions of a topic.
 func (b *broker) partitions(ctx context.Context, topic string) (int, error) {
 	one := kmsg.NewMetadataRequestTopic()
 	one.Topic = &topic
@@ -61,7 +61,7 @@ func (b *broker) partitions(ctx context.Context, topic string) (int, error) {
 	return len(res.Topics[0].Partitions), kerr.ErrorForCode(res.Topics[0].ErrorCode)
 }
 
-// write writes records and fills in where they went.
+// write produces records and sets their partitions and offsets.
 func (b *broker) write(ctx context.Context, all ...*kgo.Record) error {
 	if err := b.client.ProduceSync(ctx, all...).FirstErr(); err != nil {
 		return fmt.Errorf("this program's own write: %w", err)
@@ -69,8 +69,8 @@ func (b *broker) write(ctx context.Context, all ...*kgo.Record) error {
 	return nil
 }
 
-// read returns the first records of a topic. It waits for as many as are wanted, and then a little
-// for more.
+// read returns the first records of a topic. It waits for want records, and then briefly for any
+// additional ones.
 func (b *broker) read(ctx context.Context, topic string, want int, options ...kgo.Opt) ([]*kgo.Record, error) {
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(b.servers), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	if err != nil {
@@ -118,15 +118,15 @@ func (b *broker) committed(ctx context.Context, group, topic string) (int64, err
 	return res.Topics[0].Partitions[0].Offset, kerr.ErrorForCode(res.Topics[0].Partitions[0].ErrorCode)
 }
 
-// speaks returns an error unless a group uses a protocol: classic, or consumer for KIP-848. Some
-// clients fall back to the older one by themselves.
+// speaks returns an error unless a group uses the given protocol: classic, or consumer for KIP-848.
+// Some clients fall back to the classic protocol automatically.
 func (b *broker) speaks(ctx context.Context, group, protocol string) error {
 	res, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, b.client)
 	if err != nil {
 		return err
 	}
 	for _, g := range res.Groups {
-		// Brokers without KIP-848 do not name the protocol.
+		// Brokers without KIP-848 do not report the protocol.
 		if got := cmp.Or(g.GroupType, "classic"); g.Group == group && got != protocol {
 			return fmt.Errorf("the group speaks the protocol %s and not %s", got, protocol)
 		}
@@ -134,7 +134,8 @@ func (b *broker) speaks(ctx context.Context, group, protocol string) error {
 	return nil
 }
 
-// numbered returns n records for a topic of so many partitions, with keys from a prefix.
+// numbered returns n records for a topic with the given number of partitions. Their keys start with
+// prefix.
 func numbered(topic, prefix string, n, partitions int) []*kgo.Record {
 	var all []*kgo.Record
 	for i := range n {

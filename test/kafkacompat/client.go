@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// client is a program that does tasks with one of Kafka's clients.
+// client is a program that performs tasks with one Kafka client library.
 type client struct {
 	name string
-	// command returns what to run for a task; nil if the client cannot do it.
+	// command returns the command line for a task, or nil if the client does not support it.
 	command func(task, servers, topic string, settings []string) []string
-	signal  bool // it ends by a signal, and not when its input does
+	signal  bool // stopped by a signal rather than by end of input
 
-	nullIsEmpty bool // it does not tell null from an empty text
+	nullIsEmpty bool // does not distinguish null from an empty string
 }
 
-// prepare compiles the clients into dir and returns them. Those of Java, Python and JavaScript are
-// left out if judges is empty.
+// prepare compiles the clients into dir and returns them. The Java, Python and JavaScript clients
+// are omitted if judges, the directory of their libraries, is empty.
 func prepare(ctx context.Context, from, judges, dir string) ([]client, error) {
 	golang := filepath.Join(dir, "clients")
 	if err := compile(ctx, filepath.Join(from, "golang"), "go", "build", "-o", golang, "."); err != nil {
@@ -45,7 +45,7 @@ func prepare(ctx context.Context, from, judges, dir string) ([]client, error) {
 	return all, nil
 }
 
-// source returns the directory of the programs.
+// source returns the source directory of the client programs.
 func source(ctx context.Context) (string, error) {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "kalamlog.dev/kalam").Output()
 	if err != nil {
@@ -54,8 +54,8 @@ func source(ctx context.Context) (string, error) {
 	return filepath.Join(strings.TrimSpace(string(root)), "test/kafkacompat/testdata"), nil
 }
 
-// java returns the command line for a class, which may be one of those compiled into dir. Its
-// programs are small and start faster without the optimising compiler.
+// java returns the command line for a class, which may have been compiled into dir. The programs
+// are small, so they start faster without the optimising compiler.
 func java(judges, dir, class string, args ...string) []string {
 	path := filepath.Join(judges, "java", "*") + string(os.PathListSeparator) + dir
 	return append([]string{"java", "-XX:TieredStopAtLevel=1", "-Xmx512m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", path, class}, args...)
@@ -70,7 +70,7 @@ func compile(ctx context.Context, dir, name string, args ...string) error {
 	return nil
 }
 
-// program is a client that takes a task as doc.go says.
+// program returns a client that implements the command line described in doc.go.
 func program(name string, command ...string) client {
 	return client{name: name, command: func(task, servers, topic string, settings []string) []string {
 		return append(append(append([]string{}, command...), task, servers, topic), settings...)

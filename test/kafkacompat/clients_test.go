@@ -11,11 +11,11 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// The clients that need no more than Go and kcat write, make topics and read in groups, all in
-// their default settings. `make kafka-compat` has the others and all else.
+// TestClientsByDefault checks that the Go clients and kcat can produce, create topics and consume
+// in groups with their default settings. `make kafka-compat` covers the other clients and features.
 func TestClientsByDefault(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a first compilation takes most of it
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // mostly for the first build
 	defer cancel()
 	dir := t.TempDir()
 	binary := os.Getenv("KALAM_BINARY")

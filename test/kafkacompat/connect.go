@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/internal/port"
 )
 
-// connect has Kafka Connect copy the lines of a file to another one by way of a topic. A second
-// worker goes on where the first one stopped, and repeats none.
+// connect uses Kafka Connect to copy lines from one file to another through a topic. A second
+// worker must resume where the first one stopped, without duplicates.
 func connect(ctx context.Context, s *site) error {
 	from, to := filepath.Join(s.dir, "from"), filepath.Join(s.dir, "to")
 	var lines strings.Builder
@@ -37,7 +37,7 @@ func connect(ctx context.Context, s *site) error {
 			err = grow(ctx, to, want)
 		}
 		if err != nil {
-			_ = worker.cmd.Cancel() // it may have ended
+			_ = worker.cmd.Cancel() // the process may have exited
 			return fmt.Errorf("%w: %w", err, worker.wait())
 		}
 		if err := worker.end(); err != nil && worker.cmd.ProcessState.ExitCode() != stopped {
@@ -47,10 +47,10 @@ func connect(ctx context.Context, s *site) error {
 	return nil
 }
 
-// stopped is the exit status of a Java program that was ended by SIGTERM.
+// stopped is the exit status of a Java program terminated by SIGTERM.
 const stopped = 143
 
-// startWorker starts a worker of Kafka Connect and returns the address of its REST interface.
+// startWorker starts a Kafka Connect worker and returns the address of its REST API.
 func (s *site) startWorker(ctx context.Context) (worker *running, url string, err error) {
 	address, release, err := port.Reserve()
 	if err != nil {
@@ -85,7 +85,7 @@ func (s *site) settings(address string) string {
 	}, "\n") + "\n"
 }
 
-// connectors makes the source and the sink, or finds them.
+// connectors creates the source and sink connectors unless they exist.
 func (s *site) connectors(ctx context.Context, url, from, to string) error {
 	const file = "org.apache.kafka.connect.file.FileStream"
 	for name, config := range map[string]map[string]string{
@@ -103,7 +103,7 @@ func (s *site) connectors(ctx context.Context, url, from, to string) error {
 	return nil
 }
 
-// put tries until the worker answers and has joined its group.
+// put retries a request until the worker responds and has joined its group.
 func put(ctx context.Context, url string, body []byte) error {
 	last := "it does not answer"
 	for ctx.Err() == nil {
@@ -125,7 +125,7 @@ func put(ctx context.Context, url string, body []byte) error {
 	return fmt.Errorf("%s: %s", url, last)
 }
 
-// grow waits until a file has the text that is wanted, and reports any other.
+// grow waits until a file's content equals want. It fails if the content is not a prefix of want.
 func grow(ctx context.Context, path, want string) error {
 	for {
 		got, err := os.ReadFile(path)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// consume compares each part of some records with what the client reads.
+// consume checks that the client reads every field of some records correctly.
 func consume(ctx context.Context, t *trial) error {
 	const partitions = 3
 	if err := t.broker.create(ctx, t.topic, partitions); err != nil {
@@ -49,7 +49,7 @@ func consume(ctx context.Context, t *trial) error {
 	return nil
 }
 
-// lookup asks for the first record that is not older than a time between two of them.
+// lookup requests the first record at or after a timestamp that lies between two records.
 func lookup(ctx context.Context, t *trial) error {
 	if err := t.broker.create(ctx, t.topic, 1); err != nil {
 		return err
@@ -58,7 +58,7 @@ func lookup(ctx context.Context, t *trial) error {
 	all := numbered(t.topic, "k", 10, 1)
 	for i, r := range all {
 		r.Timestamp = began.Add(time.Duration(i) * time.Second)
-		if err := t.broker.write(ctx, r); err != nil { // each is a batch
+		if err := t.broker.write(ctx, r); err != nil { // one batch per record
 			return err
 		}
 	}
@@ -77,8 +77,8 @@ func administer(ctx context.Context, t *trial) error {
 	return err
 }
 
-// transactions reads what the client wrote in transactions, as it is for readers of what is
-// committed and for all others, and has the client read it.
+// transactions checks the client's transactional writes at the read-committed and read-uncommitted
+// isolation levels, and then reads them with the client.
 func transactions(ctx context.Context, t *trial) error {
 	if err := t.broker.create(ctx, t.topic, 1); err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 	"kalamlog.dev/kalam/internal/port"
 )
 
-// schemaHistory has Debezium keep a history of schemas in a topic.
+// schemaHistory checks that Debezium can store its schema history in a topic.
 func schemaHistory(ctx context.Context, s *site) error {
 	said, err := s.run(ctx, "", "History", s.broker.servers, s.prefix)
 	if want := "CREATE TABLE t (id INT)\nALTER TABLE t ADD v TEXT\nDROP TABLE t"; err == nil && said != want {
@@ -28,7 +28,7 @@ func schemaHistory(ctx context.Context, s *site) error {
 	return err
 }
 
-// debezium has Debezium write the changes of a PostgreSQL table to a topic, with heartbeats.
+// debezium uses Debezium to write the changes of a PostgreSQL table to a topic, with heartbeats.
 func debezium(ctx context.Context, s *site) error {
 	p, err := startPostgres(ctx, s.dir)
 	if err != nil {
@@ -47,7 +47,7 @@ func debezium(ctx context.Context, s *site) error {
 		return err
 	}
 	defer func() {
-		_ = worker.cmd.Cancel() // it may have ended
+		_ = worker.cmd.Cancel() // the process may have exited
 		_ = worker.wait()       // likewise
 	}()
 	config := map[string]string{
@@ -68,7 +68,7 @@ func debezium(ctx context.Context, s *site) error {
 	return nil
 }
 
-// captured changes the table and compares the events, whose letters are those of snapshot, create,
+// captured modifies the table and checks the operation codes of the events: snapshot, create,
 // update and delete. A delete is followed by a tombstone.
 func (s *site) captured(ctx context.Context, p *postgres) error {
 	topic, heartbeat := s.prefix+".public.customers", "__debezium-heartbeat."+s.prefix
@@ -104,7 +104,7 @@ func (s *site) captured(ctx context.Context, p *postgres) error {
 	return until("rrcud-")
 }
 
-// operation returns the letter of a change, and a hyphen for a tombstone.
+// operation returns the one-letter operation code of a change, or a hyphen for a tombstone.
 func operation(r *kgo.Record) string {
 	var event struct{ Payload struct{ Op string } }
 	if r.Value == nil {
@@ -123,8 +123,8 @@ type postgres struct {
 	release      func()
 }
 
-// startPostgres starts a server in a directory. As root it runs as the user postgres, since it
-// refuses to run as root.
+// startPostgres starts a server in a directory. If the caller is root, the server runs as the user
+// postgres, because PostgreSQL refuses to run as root.
 func startPostgres(ctx context.Context, dir string) (*postgres, error) {
 	found, err := filepath.Glob("/usr/lib/postgresql/*/bin")
 	if err != nil || len(found) == 0 {
@@ -166,17 +166,17 @@ func startPostgres(ctx context.Context, dir string) (*postgres, error) {
 	return p, nil
 }
 
-// handOver gives a directory to the user postgres and returns the command that runs others as this
-// user, until this process ends.
+// handOver makes the user postgres the owner of a directory. It returns a command prefix that runs
+// a program as that user until this process exits.
 func handOver(dir string) ([]string, error) {
 	u, err := user.Lookup("postgres")
 	if err != nil {
 		return nil, err
 	}
-	uid, _ := strconv.Atoi(u.Uid) // the password file has numbers
+	uid, _ := strconv.Atoi(u.Uid) // IDs in the password file are numeric
 	gid, _ := strconv.Atoi(u.Gid)
 	for parent := filepath.Dir(dir); parent != os.TempDir() && parent != "/"; parent = filepath.Dir(parent) {
-		if err := os.Chmod(parent, 0o711); err != nil { // ours alone otherwise
+		if err := os.Chmod(parent, 0o711); err != nil { // otherwise only the owner has access
 			return nil, err
 		}
 	}
@@ -189,7 +189,7 @@ func (p *postgres) psql(ctx context.Context, sql string) error {
 }
 
 func (p *postgres) stop() {
-	_ = p.server.cmd.Cancel() // it may have ended
+	_ = p.server.cmd.Cancel() // the process may have exited
 	_ = p.server.wait()       // likewise
 	p.release()
 }

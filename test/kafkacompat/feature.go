@@ -4,7 +4,7 @@ import (
 	"context"
 )
 
-// trial is one client on one feature, with names that no other trial uses.
+// trial is the test of one feature with one client. It uses names that are unique to it.
 type trial struct {
 	client client
 	broker *broker
@@ -17,8 +17,8 @@ func (t *trial) do(ctx context.Context, task string, settings ...string) (*runni
 
 // feature is a row of the matrix.
 type feature struct {
-	name string // for -only
-	what string // for the reader
+	name string // matched by -only
+	what string // human-readable description
 	try  func(ctx context.Context, t *trial) error
 }
 

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// framework is a tool, a framework or a suite of tests that works with a broker.
+// framework is a tool, framework or test suite that uses a broker.
 type framework struct {
-	name  string // for -only
-	what  string // for the reader
+	name  string // matched by -only
+	what  string // human-readable description
 	limit time.Duration
 	try   func(ctx context.Context, s *site) error
 }
@@ -34,17 +34,17 @@ func frameworks() []framework {
 	}
 }
 
-// site is where a framework works.
+// site is the environment in which a framework runs.
 type site struct {
 	broker *broker
 	source string // directory of the programs
 	judges string // directory of the libraries
-	built  string // directory of what was compiled
-	dir    string // its own, for files
-	prefix string // of its topics and groups
+	built  string // directory of the compiled programs
+	dir    string // private working directory
+	prefix string // prefix of topic and group names
 }
 
-// run runs a class of Java to its end, with lines as its input, and returns what it printed.
+// run runs a Java class to completion with the given input, and returns its output.
 func (s *site) run(ctx context.Context, input, class string, args ...string) (string, error) {
 	r, err := launch(ctx, java(s.judges, s.built, class, args...)...)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *site) run(ctx context.Context, input, class string, args ...string) (st
 	return strings.Join(r.lines, "\n"), nil
 }
 
-// step is a command of one of Kafka's tools and what it has to print.
+// step is an invocation of a Kafka tool, with its expected output.
 type step struct {
 	args  string
 	shows string
@@ -154,7 +154,7 @@ func configsTool(ctx context.Context, s *site) error {
 	)
 }
 
-// suite runs tests of franz-go, whose module carries them.
+// suite runs tests that are included in the franz-go module.
 func suite(env []string, args ...string) func(context.Context, *site) error {
 	return func(ctx context.Context, s *site) error {
 		const tested = "github.com/twmb/franz-go/pkg/kgo"
@@ -184,7 +184,7 @@ func suite(env []string, args ...string) func(context.Context, *site) error {
 	}
 }
 
-// failures returns the lines around tests that failed.
+// failures returns the output lines around failed tests.
 func failures(lines []string) []string {
 	var some []string
 	for i, line := range lines {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// groups has two members share a topic, and one of them go on alone.
+// groups checks that two members share a topic, and that one continues after the other leaves.
 func groups(protocol string) func(context.Context, *trial) error {
 	return func(ctx context.Context, t *trial) error {
 		const partitions = 4
@@ -33,7 +33,7 @@ func groups(protocol string) func(context.Context, *trial) error {
 			rounds++
 			return t.broker.write(ctx, numbered(t.topic, strconv.Itoa(rounds), partitions, partitions)...)
 		}
-		// Records come until both have read some.
+		// Produce records until both members have read some.
 		for len(members[0].read()) == 0 || len(members[1].read()) == 0 {
 			if err := write(); err != nil {
 				return err
@@ -68,7 +68,7 @@ func groups(protocol string) func(context.Context, *trial) error {
 	}
 }
 
-// distinct returns how many different records members have read.
+// distinct returns the number of distinct records that the members have read.
 func distinct(members ...*running) int {
 	seen := map[string]bool{}
 	for _, m := range members {
@@ -79,7 +79,7 @@ func distinct(members ...*running) int {
 	return len(seen)
 }
 
-// commits has a member commit what it reads, itself, and another one read only what comes later.
+// commits checks that after a member commits explicitly, another member reads only later records.
 func commits(ctx context.Context, t *trial) error {
 	if err := t.broker.create(ctx, t.topic, 1); err != nil {
 		return err

@@ -36,7 +36,7 @@ func kcat(task, servers, topic string, settings []string) []string {
 	return nil
 }
 
-// kcatProduce lets the shell write the records, a line each.
+// kcatProduce returns a shell command that feeds the records to kcat, one per line.
 func kcatProduce(args []string, set map[string]string) []string {
 	if set["codec"] != "" {
 		args = append(args, "-z", set["codec"])

@@ -92,7 +92,7 @@ func run(ctx context.Context, binary string, apache bool, servers, judges, only 
 	return errors.Join(ctx.Err(), m.verdict())
 }
 
-// start starts the broker to judge and returns its address.
+// start starts the broker under test and returns its address.
 func start(ctx context.Context, binary string, apache bool, judges, dir string) (address string, kill func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

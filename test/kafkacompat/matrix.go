@@ -14,34 +14,34 @@ import (
 	"time"
 )
 
-// matrix is what clients can do with a broker.
+// matrix records which features work with each client on a broker.
 type matrix struct {
-	site       *site // of the frameworks; without judges there are none
+	site       *site // for the frameworks, which run only if site.judges is set
 	clients    []client
 	features   []feature
 	frameworks []framework
-	only       *regexp.Regexp // of client/feature
-	limit      time.Duration  // of a client
-	complaints io.Writer      // gets what clients say when something fails
+	only       *regexp.Regexp // matches client/feature
+	limit      time.Duration  // timeout for a client
+	complaints io.Writer      // receives the output of clients that fail
 
 	mu    sync.Mutex
 	cells map[string]string // by client/feature
 }
 
-// The contents of cells.
+// The possible values of a cell.
 const (
 	works  = "yes"
 	fails  = "**no**"
 	absent = "–" // the client has no such feature
 )
 
-// abreast is how many clients are at work at a time. Most of them wait.
+// abreast is the number of clients that run concurrently. They are idle most of the time.
 const abreast = 3
 
 // run fills the cells.
 func (m *matrix) run(ctx context.Context) {
 	m.cells = map[string]string{}
-	run := time.Now().Unix() // names must be new for a broker that stays
+	run := time.Now().Unix() // keeps names unique across runs on the same broker
 	var busy sync.WaitGroup
 	places := make(chan struct{}, abreast)
 	for i, f := range m.features {
@@ -95,8 +95,7 @@ func (m *matrix) fill(ctx context.Context, name string, limit time.Duration, try
 	}
 }
 
-// verdict returns an error that names the cells in which something failed, or says that none was
-// filled.
+// verdict returns an error if any cell failed or no cell was run. The error names the failed cells.
 func (m *matrix) verdict() error {
 	if len(m.cells) == 0 {
 		return fmt.Errorf("no cell is called %s", m.only)
@@ -114,7 +113,7 @@ func (m *matrix) verdict() error {
 	return fmt.Errorf("%d of %d do not work: %s", len(failed), len(m.cells), strings.Join(failed, ", "))
 }
 
-// print prints the cells that were filled as tables of Markdown.
+// print prints the completed cells as Markdown tables.
 func (m *matrix) print(out io.Writer) {
 	titles := []string{""}
 	for _, c := range m.clients {
@@ -136,7 +135,7 @@ func (m *matrix) print(out io.Writer) {
 	table(out, []string{"", ""}, rows)
 }
 
-// table prints rows that have more than their first cell.
+// table prints the rows that contain at least one result.
 func table(out io.Writer, titles []string, rows [][]string) {
 	rows = slices.DeleteFunc(rows, func(row []string) bool { return strings.Join(row[1:], "") == "" })
 	if len(rows) == 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// produced has the client produce into a new topic and returns what is there then.
+// produced runs the client's produce task on a new topic and returns the topic's records.
 func produced(ctx context.Context, t *trial, settings ...string) ([]*kgo.Record, error) {
 	if err := t.broker.create(ctx, t.topic, 1); err != nil {
 		return nil, err
@@ -19,7 +19,7 @@ func produced(ctx context.Context, t *trial, settings ...string) ([]*kgo.Record,
 	return written(ctx, t)
 }
 
-// written returns the records in the topic, if they are those of the task produce, once each.
+// written returns the topic's records, which must be those of the produce task, each exactly once.
 func written(ctx context.Context, t *trial) ([]*kgo.Record, error) {
 	all, err := t.broker.read(ctx, t.topic, records)
 	if err != nil {
@@ -42,8 +42,8 @@ func produceWith(settings ...string) func(context.Context, *trial) error {
 	}
 }
 
-// produceCodec compares the codec, too: some clients send plain records when a broker does not
-// advertise what they expect.
+// produceCodec also checks the codec, because some clients send uncompressed records if a broker
+// does not advertise the support that they expect.
 func produceCodec(name string, code uint8) func(context.Context, *trial) error {
 	return func(ctx context.Context, t *trial) error {
 		all, err := produced(ctx, t, "codec="+name)
@@ -84,7 +84,7 @@ func defaults(ctx context.Context, t *trial) error {
 	return member.end()
 }
 
-// await waits until a condition holds, which what members print may change.
+// await waits for a condition that depends on the members' output.
 func await(ctx context.Context, holds func() bool, members ...*running) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()

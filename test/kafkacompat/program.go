@@ -16,20 +16,20 @@ import (
 // errLacks is returned when a client has no such feature.
 var errLacks = errors.New("the client has no such feature")
 
-// lacks is the exit status that says so.
+// lacks is the exit status for errLacks.
 const lacks = 3
 
-// running is a program at work.
+// running is a running program.
 type running struct {
 	cmd    *exec.Cmd
 	input  io.WriteCloser
-	signal bool          // it ends by a signal, and not when its input does
-	over   chan struct{} // closed when it has ended or closed its output
+	signal bool          // stopped by a signal rather than by end of input
+	over   chan struct{} // closed when the program exits or closes its output
 	said   tail
 
 	// mu guards lines.
 	mu    sync.Mutex
-	lines []string // of standard output
+	lines []string // standard output
 	news  chan struct{}
 }
 
@@ -46,7 +46,7 @@ func (c client) start(ctx context.Context, task, servers, topic string, settings
 	return r, err
 }
 
-// launch starts a program. It is killed with all of its children when ctx ends.
+// launch starts a program. The program and all its children are killed when ctx is done.
 func launch(ctx context.Context, command ...string) (*running, error) {
 	r := &running{cmd: exec.CommandContext(ctx, command[0], command[1:]...), over: make(chan struct{}), news: make(chan struct{}, 1)}
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
@@ -75,7 +75,7 @@ func (r *running) hear(out io.Reader) {
 		r.mu.Unlock()
 		select {
 		case r.news <- struct{}{}:
-		default: // it is known that there are some
+		default: // a notification is already pending
 		}
 	}
 }
@@ -93,19 +93,19 @@ func (r *running) read() []record {
 	return all
 }
 
-// end asks the client to stop and waits until it has.
+// end asks the client to stop and waits for it to exit.
 func (r *running) end() error {
 	if r.signal {
-		_ = r.cmd.Process.Signal(syscall.SIGTERM) // it may be gone, which wait tells
+		_ = r.cmd.Process.Signal(syscall.SIGTERM) // wait reports an earlier exit
 	} else {
 		_, _ = io.WriteString(r.input, "end\n") // likewise
 	}
 	return r.wait()
 }
 
-// wait waits for the client's own end. The error has what it said.
+// wait waits for the client to exit on its own. The error includes the client's error output.
 func (r *running) wait() error {
-	_ = r.input.Close() // it may have read enough
+	_ = r.input.Close() // the client may have stopped reading
 	<-r.over
 	err := r.cmd.Wait()
 	if err == nil {
@@ -117,7 +117,7 @@ func (r *running) wait() error {
 	return fmt.Errorf("%w, and said:\n%s", err, &r.said)
 }
 
-// do has a client do a task and returns the lines that it printed.
+// do runs a task to completion and returns the finished program with its output.
 func (c client) do(ctx context.Context, task, servers, topic string, settings ...string) (*running, error) {
 	r, err := c.start(ctx, task, servers, topic, settings...)
 	if err != nil {
@@ -132,7 +132,7 @@ func (c client) do(ctx context.Context, task, servers, topic string, settings ..
 	return r, nil
 }
 
-// tail keeps the end of what a client says.
+// tail keeps a client's most recent output.
 type tail struct {
 	mu   sync.Mutex
 	text []byte

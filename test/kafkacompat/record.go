@@ -7,14 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// record is one as clients print it.
+// record is a record in the form in which clients print it.
 type record struct {
 	partition, offset, time string
 	key, value              string // quoted; a hyphen for null
 	header                  string
 }
 
-// parse reads what a client prints behind the word record.
+// parse parses the text that follows the word "record" in a client's output.
 func parse(line string) record {
 	f := append(strings.Fields(line), make([]string, 6)...)
 	if f[5] == "" { // kcat prints nothing where there is no header
@@ -38,7 +38,7 @@ func printed(r *kgo.Record) record {
 	return parse(fmt.Sprintln(r.Partition, r.Offset, r.Timestamp.UnixMilli(), text(r.Key), text(r.Value), header))
 }
 
-// withoutNull returns the record as clients see it that do not tell null from empty.
+// withoutNull returns the record as seen by clients that do not distinguish null from empty.
 func (r record) withoutNull() record {
 	for _, text := range []*string{&r.key, &r.value} {
 		if *text == "-" {
@@ -48,13 +48,13 @@ func (r record) withoutNull() record {
 	return r
 }
 
-// records is how many the task produce writes.
+// records is the number of records that the produce task writes.
 const records = 100
 
-// padding ends their values, so that they are worth compressing.
+// padding is appended to record values to make them compressible.
 var padding = strings.Repeat("x", 100)
 
-// expected returns what the task produce writes, values by key.
+// expected returns the values that the produce task writes, by key.
 func expected() map[string]string {
 	all := make(map[string]string, records)
 	for i := range records {

@@ -11,7 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// streams has a Kafka Streams program count words exactly once, though it is killed on the way.
+// streams checks that a Kafka Streams program counts words exactly once, even if it is killed
+// during processing.
 func streams(ctx context.Context, s *site) error {
 	const words, each, partitions = 10, 60, 3
 	in, out := s.prefix+"-words", s.prefix+"-counts"
@@ -42,7 +43,7 @@ func streams(ctx context.Context, s *site) error {
 	if err := rise(ctx, reader, counts, words, 1); err != nil {
 		return fmt.Errorf("%w: %w", err, first.wait())
 	}
-	_ = syscall.Kill(-first.cmd.Process.Pid, syscall.SIGKILL) // which wait shows
+	_ = syscall.Kill(-first.cmd.Process.Pid, syscall.SIGKILL) // wait reports the result
 	_ = first.wait()
 	second, err := start(2)
 	if err != nil {
@@ -54,8 +55,8 @@ func streams(ctx context.Context, s *site) error {
 	return second.end()
 }
 
-// rise reads counts until all words have come to a number. A count that is told twice, or goes
-// back, was not counted exactly once.
+// rise reads counts until every word has reached the target. A repeated or decreasing count
+// violates exactly-once processing.
 func rise(ctx context.Context, reader *kgo.Client, counts map[string]int, words, to int) error {
 	for {
 		arrived := 0

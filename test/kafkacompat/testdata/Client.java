@@ -20,7 +20,7 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Does a task with Kafka's own client: see doc.go. */
+/** Performs a task with Kafka's own client: see doc.go. */
 public class Client {
     private static final int RECORDS = 100;
 
@@ -47,7 +47,7 @@ public class Client {
         }
     }
 
-    /** The settings of a client: the address, and what a task names. All else is the default. */
+    /** Returns the client settings: the address and the task's settings. Others use defaults. */
     private Properties settings(String... names) {
         Properties p = new Properties();
         p.put("bootstrap.servers", servers);
@@ -126,7 +126,7 @@ public class Client {
         }
     }
 
-    /** Whether standard input has not ended. A line is written to it before it ends. */
+    /** Reports whether standard input is still open. A line arrives before it is closed. */
     private static boolean open() throws IOException {
         return System.in.available() == 0;
     }
@@ -155,7 +155,7 @@ public class Client {
         }
     }
 
-    /** Waits until the topic has so many partitions. */
+    /** Waits until the topic has the given number of partitions. */
     private void eventually(Admin a, int partitions) throws Exception {
         int got = -1;
         for (int i = 0; i < 100; i++) {

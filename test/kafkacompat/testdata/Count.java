@@ -4,7 +4,7 @@ import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 
-/** Counts the records of each key exactly once with Kafka Streams, until standard input has a line. */
+/** Counts records by key exactly once with Kafka Streams, until a line arrives on stdin. */
 public class Count {
     public static void main(String[] args) throws Exception {
         Properties p = new Properties();
@@ -14,7 +14,7 @@ public class Count {
         p.put("processing.guarantee", "exactly_once_v2");
         p.put("default.key.serde", Serdes.StringSerde.class.getName());
         p.put("default.value.serde", Serdes.StringSerde.class.getName());
-        // The group notices the end of a member that was killed after six seconds and not 45.
+        // The group detects a killed member after 6 seconds instead of 45.
         p.put("session.timeout.ms", "6000");
         StreamsBuilder builder = new StreamsBuilder();
         builder.<String, String>stream(args[2]).groupByKey().count().toStream().mapValues(String::valueOf).to(args[3]);

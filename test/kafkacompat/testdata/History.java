@@ -6,7 +6,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 
-/** Keeps a history of schemas as Debezium's connectors do, and prints what a second connector recovers. */
+/** Stores a schema history like a Debezium connector, and prints what a second one recovers. */
 public class History extends KafkaSchemaHistory {
     private static final List<String> STATEMENTS = List.of("CREATE TABLE t (id INT)", "ALTER TABLE t ADD v TEXT", "DROP TABLE t");
 

@@ -1,4 +1,4 @@
-"""Does a task with aiokafka: see doc.go."""
+"""Performs a task with aiokafka: see doc.go."""
 
 import asyncio
 import sys
@@ -80,7 +80,7 @@ async def admin(t: Task) -> None:
 
 
 async def eventually(a: AIOKafkaAdminClient, topic: str, partitions: int) -> None:
-    """Waits until a topic has so many partitions."""
+    """Waits until a topic has the given number of partitions."""
     got = -1
     for _ in range(100):
         got = len((await a.describe_topics([topic]))[0]["partitions"]) if topic in await a.list_topics() else 0

@@ -1,4 +1,4 @@
-"""Does a task with confluent-kafka, which is librdkafka: see doc.go."""
+"""Performs a task with confluent-kafka, which wraps librdkafka: see doc.go."""
 
 import time
 
@@ -16,7 +16,7 @@ from task import RECORDS, Task, expect, input_end, pair, say
 
 
 def send(producer: Producer, topic: str, prefix: str, count: int) -> None:
-    """Produces records, and raises the first error of a delivery."""
+    """Produces records, and raises the first delivery error."""
     errors: list[KafkaError] = []
 
     def delivered(error: KafkaError | None, _: Message) -> None:
@@ -37,7 +37,7 @@ def produce(t: Task) -> None:
 
 
 def hear(message: Message | None) -> int:
-    """Prints a record and returns how many it was."""
+    """Prints a record and returns the number of records printed."""
     if message is None:
         return 0
     error = message.error()
@@ -98,7 +98,7 @@ def admin(t: Task) -> None:
 
 
 def eventually(a: AdminClient, topic: str, partitions: int) -> None:
-    """Waits until a topic has so many partitions."""
+    """Waits until a topic has the given number of partitions."""
     got = -1
     for _ in range(100):
         topics = a.list_topics(timeout=10).topics

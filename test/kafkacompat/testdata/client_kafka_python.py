@@ -1,4 +1,4 @@
-"""Does a task with kafka-python: see doc.go."""
+"""Performs a task with kafka-python: see doc.go."""
 
 import sys
 import time
@@ -23,7 +23,7 @@ def produce(t: Task) -> None:
     settings: dict[str, Any] = dict(t.settings(codec="compression_type"))
     if "acks" in t.set:
         settings["acks"] = "all" if t.set["acks"] == "all" else int(t.set["acks"])
-        # With fewer acknowledgements a producer cannot be idempotent, which is the default.
+        # Idempotence is enabled by default, but requires acks=all.
         settings["enable_idempotence"] = t.set["acks"] == "all"
     if "idempotent" in t.set:
         settings["enable_idempotence"] = True
@@ -88,7 +88,7 @@ def admin(t: Task) -> None:
 
 
 def eventually(a: KafkaAdminClient, topic: str, partitions: int) -> None:
-    """Waits until a topic has so many partitions."""
+    """Waits until a topic has the given number of partitions."""
     got = -1
     for _ in range(100):
         got = len(a.describe_topics([topic])[0]["partitions"]) if topic in a.list_topics() else 0

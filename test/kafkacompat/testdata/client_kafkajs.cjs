@@ -1,4 +1,4 @@
-// Does a task with kafkajs: see doc.go. NODE_PATH names the folder of the library.
+// Performs a task with kafkajs; see doc.go. NODE_PATH specifies the library's directory.
 const {Kafka, CompressionTypes, CompressionCodecs, ConfigResourceTypes, logLevel} = require('kafkajs');
 const Snappy = require('kafkajs-snappy');
 const lz4 = require('lz4js');
@@ -9,7 +9,7 @@ CompressionCodecs[CompressionTypes.LZ4] = () => ({compress: async e => Buffer.fr
 CompressionCodecs[CompressionTypes.ZSTD] = () => ({compress: e => zstd.compress(e.buffer), decompress: b => zstd.decompress(b)});
 
 const RECORDS = 100;
-const LACKS = 3; // the exit status for what the library cannot do
+const LACKS = 3; // exit status for an unsupported feature
 
 const [task, servers, topic, ...rest] = process.argv.slice(2);
 const set = Object.fromEntries(rest.map(a => [a.slice(0, a.indexOf('=')), a.slice(a.indexOf('=') + 1)]));
@@ -39,7 +39,7 @@ function say({partition, message}) {
   console.log('record', partition, message.offset, message.timestamp, text(message.key), text(message.value), header ? `${header[0]}=${header[1]}` : '-');
 }
 
-// The library reads in groups alone.
+// The library can consume only in a group.
 async function consume() {
   let left = Number(set.count);
   const consumer = kafka.consumer({groupId: `group of ${topic}`, readUncommitted: set.isolation !== 'committed'});
@@ -97,7 +97,7 @@ async function administer() {
   await a.disconnect();
 }
 
-// Waits until the topic has so many partitions.
+// Waits until the topic has the given number of partitions.
 async function eventually(a, partitions) {
   let got;
   for (let i = 0; i < 100; i++) {

@@ -1,24 +1,24 @@
-"""What the clients for Python share: their task, and how they print a record. See doc.go."""
+"""Task handling and record formatting shared by the Python clients. See doc.go."""
 
 import sys
 import threading
 
 RECORDS = 100
-LACKS = 3  # the exit status for what a library cannot do
+LACKS = 3  # exit status for an unsupported feature
 
 Header = tuple[str, str | bytes | None]
 Text = str | bytes | None
 
 
 class Task:
-    """What a client is asked to do, and with what."""
+    """The requested operation and its arguments."""
 
     def __init__(self) -> None:
         self.name, self.servers, self.topic = sys.argv[1:4]
         self.set = dict(arg.split("=", 1) for arg in sys.argv[4:])
 
     def settings(self, **names: str) -> dict[str, str]:
-        """The settings that the task names, under the names that the library has for them."""
+        """Returns the task's settings under the library's option names."""
         return {theirs: self.set[ours] for ours, theirs in names.items() if ours in self.set}
 
 
@@ -32,7 +32,7 @@ def text(t: Text) -> str:
 
 
 def say(partition: int, offset: int, timestamp: int, key: Text, value: Text, headers: list[Header] | None) -> None:
-    """Prints a record. Null is a hyphen."""
+    """Prints a record. Null is printed as a hyphen."""
     header = "-"
     for name, content in headers or []:
         header = f"{name}={content.decode() if isinstance(content, bytes) else content}"

@@ -25,7 +25,7 @@ func (f franz) produce(ctx context.Context, t task) error {
 	if codec := t.set["codec"]; codec != "" {
 		options = append(options, kgo.ProducerBatchCompression(codecs[codec]))
 	}
-	// franz-go is idempotent unless told otherwise, which fewer acknowledgements need.
+	// franz-go enables idempotence by default. It must be disabled unless acks is all.
 	switch t.set["acks"] {
 	case "0":
 		options = append(options, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
@@ -166,7 +166,7 @@ func (f franz) admin(ctx context.Context, t task) error {
 	return f.eventually(ctx, a, t.topic, 0)
 }
 
-// eventually waits until a topic has so many partitions.
+// eventually waits until a topic has the given number of partitions.
 func (franz) eventually(ctx context.Context, a *kadm.Client, topic string, partitions int) error {
 	var got int
 	for range 100 {

@@ -1,5 +1,5 @@
-// Command clients does a task with one of the Kafka clients for Go. The package kafkacompat says
-// which tasks there are, and what they print.
+// Command clients performs a task with one of the Kafka clients for Go. Package kafkacompat
+// documents the tasks and their output.
 package main
 
 import (
@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-// task is what a client is asked to do, and with what.
+// task holds the requested operation and its arguments.
 type task struct {
 	servers []string
 	topic   string
 	set     map[string]string // name=value
 }
 
-// client does tasks. A task that it lacks is one that the library has no way to do.
+// client performs tasks. It omits a task only if its library cannot support it.
 type client interface {
 	produce(ctx context.Context, t task) error
 	consume(ctx context.Context, t task) error
@@ -31,7 +31,7 @@ type client interface {
 	transact(ctx context.Context, t task) error
 }
 
-// errLacks is returned for what a library cannot do.
+// errLacks is returned for a feature that a library does not support.
 var errLacks = errors.New("the client has no such feature")
 
 // lacks is the exit status for errLacks.
@@ -71,7 +71,7 @@ func do(name, what string, t task) error {
 	return f(context.Background(), t)
 }
 
-// records is how many a task produces.
+// records is the number of records that the produce task writes.
 const records = 100
 
 // pair returns the key and the value of record i.
@@ -79,7 +79,7 @@ func pair(i int) (key, value []byte) {
 	return fmt.Appendf(nil, "key-%d", i), fmt.Appendf(nil, "value-%d-%s", i, strings.Repeat("x", 100))
 }
 
-// number returns a setting.
+// number returns a setting as an integer.
 func (t task) number(name string) int {
 	n, err := strconv.Atoi(t.set[name])
 	if err != nil {
@@ -90,7 +90,7 @@ func (t task) number(name string) int {
 
 var printing sync.Mutex
 
-// say prints a record. Null is a hyphen.
+// say prints a record. Null is printed as a hyphen.
 func say(partition int32, offset int64, at time.Time, key, value []byte, header string) {
 	text := func(b []byte) string {
 		if b == nil {
@@ -103,17 +103,17 @@ func say(partition int32, offset int64, at time.Time, key, value []byte, header 
 	fmt.Println("record", partition, offset, at.UnixMilli(), text(key), text(value), header)
 }
 
-// whileOpen returns a context that ends when standard input does.
+// whileOpen returns a context that is cancelled at the end of standard input.
 func whileOpen(ctx context.Context) context.Context {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer cancel()
-		_, _ = io.Copy(io.Discard, os.Stdin) // broken or ended: there is nothing more to wait for
+		_, _ = io.Copy(io.Discard, os.Stdin) // an error is treated as end of input
 	}()
 	return ctx
 }
 
-// must reports what an administrator finds otherwise than it should be.
+// must returns an error if a check in the admin task has failed.
 func must(ok bool, format string, args ...any) error {
 	if ok {
 		return nil

@@ -111,7 +111,7 @@ func (saramaClient) group(ctx context.Context, t task) error {
 	return group.Close()
 }
 
-// saramaMember prints what a member of a group reads.
+// saramaMember prints the records that a group member reads.
 type saramaMember struct{ explicit bool }
 
 func (saramaMember) Setup(sarama.ConsumerGroupSession) error   { return nil }

@@ -18,14 +18,14 @@ func (segment) produce(ctx context.Context, t task) error {
 	}
 	w := &kafka.Writer{Addr: kafka.TCP(t.servers...), Topic: t.topic, AllowAutoTopicCreation: t.set["create"] != ""}
 	w.Compression = map[string]kafka.Compression{"gzip": kafka.Gzip, "snappy": kafka.Snappy, "lz4": kafka.Lz4, "zstd": kafka.Zstd}[t.set["codec"]]
-	w.RequiredAcks = map[string]kafka.RequiredAcks{"1": kafka.RequireOne, "all": kafka.RequireAll}[t.set["acks"]] // none is its default
+	w.RequiredAcks = map[string]kafka.RequiredAcks{"1": kafka.RequireOne, "all": kafka.RequireAll}[t.set["acks"]] // default: none
 	var all []kafka.Message
 	for i := range records {
 		key, value := pair(i)
 		all = append(all, kafka.Message{Key: key, Value: value, Headers: []kafka.Header{{Key: "n", Value: fmt.Append(nil, i)}}})
 	}
 	err := w.WriteMessages(ctx, all...)
-	// The library leaves it to its users to try again while a topic is being made.
+	// The library does not retry while a topic is being created.
 	for t.set["create"] != "" && errors.Is(err, kafka.UnknownTopicOrPartition) {
 		time.Sleep(100 * time.Millisecond)
 		err = w.WriteMessages(ctx, all...)
