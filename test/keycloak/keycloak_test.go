@@ -14,8 +14,9 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// TestKeycloak: ann, whom only Keycloak knows, uses kalam with its tokens, also with one that was
-// signed with new keys. kalam starts first, and does not wait for the keys.
+// TestKeycloak checks that ann, a user who exists only in Keycloak, can authenticate with its
+// tokens, including one signed after a key rotation. Kalam starts first and does not wait for the
+// keys.
 func TestKeycloak(t *testing.T) {
 	p := start(t)
 	k := startKalam(t, p.realm)
@@ -73,7 +74,7 @@ func run(t *testing.T, k *process.Server, token, sql string) {
 	}
 }
 
-// try runs statements as the bearer of a token, or as whoever has none.
+// try runs statements with a bearer token, or anonymously if the token is empty.
 func try(ctx context.Context, k *process.Server, token, sql string) error {
 	return k.Call(ctx, http.MethodPost, "/v1/sql", "application/json", strings.NewReader(fmt.Sprintf(`{"sql":%q}`, sql)), bearer(token), nil)
 }

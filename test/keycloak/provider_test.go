@@ -28,11 +28,11 @@ const adminPassword = "the admin's"
 // provider is a running Keycloak with the realm shop.
 type provider struct {
 	url   string
-	realm string // its URL, which is the issuer's name
+	realm string // URL of the realm, which is also the issuer
 }
 
-// start starts the Keycloak in the directory that KEYCLOAK names. It keeps nothing on disk. The
-// result does not wait until it answers.
+// start starts the Keycloak installation in the directory KEYCLOAK, without persistent storage. It
+// does not wait until Keycloak is ready.
 func start(t *testing.T) *provider {
 	t.Helper()
 	dir := os.Getenv("KEYCLOAK")
@@ -49,7 +49,7 @@ func start(t *testing.T) *provider {
 	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "bin", "kc.sh"), "start-dev", "--db=dev-mem", "--cache=local",
 		"--http-host="+host, "--http-port="+number, "--hostname="+p.url)
 	cmd.Env = append(os.Environ(), "KC_BOOTSTRAP_ADMIN_USERNAME=admin", "KC_BOOTSTRAP_ADMIN_PASSWORD="+adminPassword)
-	// The script starts Java, so the end is for the group of both.
+	// The script starts Java as a child, so the whole process group must be killed.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	said := &output{}
@@ -58,7 +58,7 @@ func start(t *testing.T) *provider {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = cmd.Wait() // it was killed with the test's context
+		_ = cmd.Wait() // killed when the test's context was cancelled
 		if t.Failed() {
 			t.Logf("Keycloak said:\n%s", said)
 		}
@@ -83,7 +83,7 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// makeRealm makes the realm as soon as Keycloak answers.
+// makeRealm creates the realm as soon as Keycloak responds.
 func (p *provider) makeRealm(t *testing.T) {
 	t.Helper()
 	realm, err := os.ReadFile("testdata/shop.json")
@@ -97,7 +97,7 @@ func (p *provider) makeRealm(t *testing.T) {
 	p.administer(t, "/admin/realms", string(realm))
 }
 
-// newKeys gives the realm a pair of RSA keys that it signs with from now on.
+// newKeys adds an RSA key pair to the realm and makes it the active signing key.
 func (p *provider) newKeys(t *testing.T) {
 	t.Helper()
 	p.administer(t, "/admin/realms/shop/components", `{"name":"next","providerId":"rsa-generated","providerType":"org.keycloak.keys.KeyProvider",
@@ -112,8 +112,8 @@ func (p *provider) administer(t *testing.T, path, body string) {
 	}
 }
 
-// signIn returns an access token of ann, who signs in as with a browser: by the page of Keycloak,
-// which leads back to the application with a code (OpenID Connect's authorization code flow).
+// signIn returns an access token for ann. Like a browser, it submits Keycloak's login page, which
+// redirects to the application with a code (the OpenID Connect authorization code flow).
 func (p *provider) signIn(t *testing.T) string {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
@@ -121,7 +121,7 @@ func (p *provider) signIn(t *testing.T) string {
 		t.Fatal(err)
 	}
 	var back *url.URL
-	const application = "http://127.0.0.1/back" // nobody has to listen there
+	const application = "http://127.0.0.1/back" // needs no listener
 	browser := &http.Client{Jar: jar, CheckRedirect: func(next *http.Request, _ []*http.Request) error {
 		if strings.HasPrefix(next.URL.String(), application) {
 			back = next.URL
@@ -162,8 +162,8 @@ func tokenIn(t *testing.T, realm string, form url.Values) string {
 	return tokens.Access
 }
 
-// ask sends a request with a form, or with JSON if it has a token. The error has a reply that is a
-// refusal.
+// ask sends a request with a form body, or with a JSON body if token is set. If the request is
+// rejected, the error includes the response.
 func ask(ctx context.Context, client *http.Client, method, url, body, token string) (string, error) {
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
@@ -191,7 +191,7 @@ func eventually(t *testing.T, within time.Duration, what string, f func() error)
 	t.Helper()
 	late := time.Now().Add(within)
 	for {
-		last := time.Now().After(late) // only an attempt that begins late proves a failure
+		last := time.Now().After(late) // only an attempt after the deadline proves a failure
 		err := f()
 		if err == nil {
 			return
