@@ -21,7 +21,7 @@ type Message struct {
 
 var errEnough = errors.New("all has been seen")
 
-// clientExamples runs what docs/client.md shows of the Go client.
+// clientExamples runs the Go client examples in docs/client.md.
 func (r *reader) clientExamples(t *testing.T) {
 	t.Helper()
 	if _, err := r.server.SQL(t.Context(), `CREATE SCHEMA app; CREATE TABLE app.messages (id BIGINT PRIMARY KEY, room TEXT, body TEXT)`); err != nil {
@@ -70,7 +70,7 @@ func writeAndRead(ctx context.Context, client *link.Client) error {
 	return nil
 }
 
-// follow tells of each event until told returns an error.
+// follow calls told for each event until it returns an error.
 func follow(ctx context.Context, client *link.Client, told func(what string, rows []Message) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

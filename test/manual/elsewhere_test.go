@@ -10,8 +10,8 @@ import (
 
 var testName = regexp.MustCompile(`\bTest\w+`)
 
-// hasOwnTest looks for the test that a comment above a block names: it runs the block, or shows what
-// the block does.
+// hasOwnTest checks that the test named in the comment above a block exists. That test either runs
+// the block or covers the same behavior.
 func hasOwnTest(t *testing.T, b page.Block) {
 	t.Helper()
 	name := testName.FindString(b.RunBy + b.NotRun)

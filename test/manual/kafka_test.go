@@ -12,7 +12,7 @@ import (
 
 var saslUser = regexp.MustCompile(`(?m)^sasl\.username=(\w+)$`)
 
-// kafkaSettings signs a Kafka client in with the settings that a page shows.
+// kafkaSettings authenticates a Kafka client with the settings shown on a page.
 func (r *reader) kafkaSettings(t *testing.T, b page.Block) {
 	t.Helper()
 	user := saslUser.FindStringSubmatch(b.Text)

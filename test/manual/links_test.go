@@ -17,7 +17,7 @@ var (
 	docsPath = regexp.MustCompile(`(?:^|[^/\w])(docs/(?:decisions/\d{4}|[\w/-]+\.md))`)
 )
 
-// TestLinks follows every link between the Markdown files, to its heading too.
+// TestLinks checks every link between the Markdown files, including its anchor.
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	for _, page := range files(t, ".md") {
@@ -39,7 +39,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// anchors returns the names by which links find the headings of a page.
+// anchors returns the link anchors of a page's headings.
 func anchors(text string) map[string]bool {
 	found := map[string]bool{}
 	for _, m := range heading.FindAllStringSubmatch(regexp.MustCompile("(?ms)^```.*?^```$").ReplaceAllString(text, ""), -1) {
@@ -49,8 +49,7 @@ func anchors(text string) map[string]bool {
 	return found
 }
 
-// TestPagesNamedInCode looks for the pages that comments and messages of the program send readers
-// to.
+// TestPagesNamedInCode checks that the pages referenced by comments and messages exist.
 func TestPagesNamedInCode(t *testing.T) {
 	t.Parallel()
 	for _, file := range files(t, ".go", ".md", ".json", ".html", ".txt", "Makefile") {
@@ -83,8 +82,8 @@ func TestEveryPageIsListed(t *testing.T) {
 	}
 }
 
-// TestDecisionsAreLinked: a reader meets each decision where it matters, and not only in their
-// list.
+// TestDecisionsAreLinked checks that each decision is linked from a page other than the list of
+// decisions.
 func TestDecisionsAreLinked(t *testing.T) {
 	t.Parallel()
 	var manual strings.Builder

@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// started returns somebody who reads a page beside a server of their own.
+// started returns a reader with its own running server.
 func started(t *testing.T) *reader {
 	t.Helper()
 	binary := binary(t)
@@ -35,13 +35,13 @@ func started(t *testing.T) *reader {
 	return &reader{server: server, dir: t.TempDir()}
 }
 
-// event is one of a live query.
+// event is a live query event.
 type event struct {
 	Type string          `json:"type"`
 	Data json.RawMessage `json:"data"`
 }
 
-// events follows a live query. The function returns the next event.
+// events starts a live query. The returned function reads the next event.
 func (r *reader) events(t *testing.T, token, sql string) (next func() event) {
 	t.Helper()
 	try := r.tryEvents(t, token, sql)
@@ -87,7 +87,7 @@ func (r *reader) tryEvents(t *testing.T, token, sql string) (next func() (event,
 	}
 }
 
-// token returns one of kim's that is good for a while.
+// token returns a token for the user kim with the given lifetime.
 func (r *reader) token(t *testing.T, life time.Duration) string {
 	t.Helper()
 	results, err := r.server.SQL(t.Context(), fmt.Sprintf("CREATE TOKEN 'for %v' FOR kim WITH (expires = '%d seconds')", life, int(life.Seconds())))
@@ -101,14 +101,14 @@ func (r *reader) token(t *testing.T, life time.Duration) string {
 	return token
 }
 
-// TestRenewedStream runs the command that docs/livequeries.md has for a stream whose token expires.
+// TestRenewedStream runs the command in docs/livequeries.md that renews a stream's expiring token.
 func TestRenewedStream(t *testing.T) {
 	t.Parallel()
 	r := started(t)
 	if _, err := r.server.SQL(t.Context(), "CREATE TABLE t (id BIGINT PRIMARY KEY); CREATE USER kim; GRANT SUBSCRIBE ON t TO kim"); err != nil {
 		t.Fatal(err)
 	}
-	const life = 15 * time.Second // the server looks every five
+	const life = 15 * time.Second // the server checks every five seconds
 	err := r.renewStream(t, life)
 	if errors.Is(err, errTokenExpired) { // the machine may have been busy
 		t.Log(err)
@@ -127,7 +127,7 @@ func (r *reader) renewStream(t *testing.T, life time.Duration) error {
 	t.Helper()
 	expires := time.Now().Add(life) // at the earliest
 	token := r.token(t, life)
-	ended := time.After(life + 1500*time.Millisecond) // within a second, if it is not renewed
+	ended := time.After(life + 1500*time.Millisecond) // expiry takes effect within a second
 	next := r.tryEvents(t, token, "SELECT * FROM t")
 	until := func(last string) (e event, err error) {
 		for err == nil && e.Type != last {
@@ -163,7 +163,8 @@ func (r *reader) renewStream(t *testing.T, life time.Duration) error {
 	return err
 }
 
-// TestListInOrder keeps a list by the lines of docs/livequeries.md, and compares it with a SELECT.
+// TestListInOrder maintains a list with the code in docs/livequeries.md, and compares it with a
+// SELECT.
 func TestListInOrder(t *testing.T) {
 	t.Parallel()
 	r := started(t)

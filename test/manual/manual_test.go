@@ -19,17 +19,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// reader does what a page says.
+// reader executes the examples of a page.
 type reader struct {
-	server  *process.Server // that the commands talk to
-	own     *ownServer      // the same, if the page has started it
+	server  *process.Server // server that the commands connect to
+	own     *ownServer      // the same server, if the page started it
 	dir     string
-	printed string  // by the last commands
-	stream  *stream // of the last curl -N or kalam subscribe
-	streams bool    // what a page shows next is what the stream prints
+	printed string  // output of the last commands
+	stream  *stream // the last curl -N or kalam subscribe
+	streams bool    // the next output block is compared with the stream
 }
 
-// TestExamples runs the examples of every page, in the order of a reader.
+// TestExamples runs the examples of every page from top to bottom.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	binary := binary(t)
@@ -68,7 +68,7 @@ func TestExamples(t *testing.T) {
 	})
 }
 
-// binary returns the path of the server under test: KALAM_BINARY, or one that is built.
+// binary returns the path of the server under test. It builds one unless KALAM_BINARY is set.
 func binary(t *testing.T) string {
 	t.Helper()
 	if path := os.Getenv("KALAM_BINARY"); path != "" {
@@ -81,8 +81,8 @@ func binary(t *testing.T) string {
 	return path
 }
 
-// prepare gives the reader of a page a server without tables, the program and the client for
-// JavaScript.
+// prepare sets up a page's environment: a server without tables, the kalam binary and the
+// JavaScript client.
 func (r *reader) prepare(t *testing.T, binary string) {
 	t.Helper()
 	for _, drops := range []string{ // policies first: they may depend on other tables
@@ -115,7 +115,7 @@ func (r *reader) prepare(t *testing.T, binary string) {
 	}
 }
 
-// here puts the addresses of the test's server in place of those that it has by default.
+// here replaces the default addresses in text with those of the test server.
 func (r *reader) here(text string) string {
 	address := strings.TrimPrefix(r.server.URL, "http://")
 	return strings.NewReplacer(
@@ -123,7 +123,7 @@ func (r *reader) here(text string) string {
 	).Replace(text)
 }
 
-// read does what a code block asks for.
+// read tests a code block according to its language.
 func (r *reader) read(t *testing.T, b page.Block) {
 	t.Helper()
 	if r.own != nil && r.own.heading != b.Heading {
@@ -168,7 +168,7 @@ func (r *reader) read(t *testing.T, b page.Block) {
 	}
 }
 
-// compare holds what a page shows against what was printed.
+// compare compares the output shown on a page with the actual output.
 func (r *reader) compare(t *testing.T, b page.Block) {
 	t.Helper()
 	shown := r.here(b.Text)
@@ -184,7 +184,7 @@ func (r *reader) compare(t *testing.T, b page.Block) {
 	r.streams = true
 }
 
-// script runs a program for Node.
+// script runs a program in Node.
 func (r *reader) script(t *testing.T, b page.Block) {
 	t.Helper()
 	if _, err := exec.LookPath("node"); err != nil {
@@ -195,7 +195,7 @@ func (r *reader) script(t *testing.T, b page.Block) {
 	r.run(t, b, r.command(ctx, "node", "--input-type=module", "--eval", r.here(b.Text)))
 }
 
-// python runs a program in Python, with the client for it.
+// python runs a program with the Python client available.
 func (r *reader) python(t *testing.T, b page.Block) {
 	t.Helper()
 	here, err := filepath.Abs(root)
@@ -220,10 +220,10 @@ func loads(t *testing.T, b page.Block) {
 	}
 }
 
-// commentLine is a line that is nothing but a comment, which a page may leave out.
+// commentLine matches a line that contains only a comment. A page may omit such lines.
 var commentLine = regexp.MustCompile(`(?m)^\s*//.*\n`)
 
-// isCompiled looks for the lines of a block in the tests, whatever their indentation is.
+// isCompiled checks that the lines of a block appear in a test, ignoring indentation.
 func isCompiled(t *testing.T, b page.Block) {
 	t.Helper()
 	words := func(text string) string {

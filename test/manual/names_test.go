@@ -19,13 +19,13 @@ var (
 	setting     = regexp.MustCompile(`^([a-z_]+)\.([a-z_]+)$`)
 )
 
-// checkNames looks for the metrics, system tables and settings that the text of a page names.
+// checkNames checks that the metrics, system tables and settings named on a page exist.
 func (r *reader) checkNames(t *testing.T, page string) {
 	t.Helper()
-	text := strings.ReplaceAll(read(t, page), "@system.", "") // a part of an address at Google
+	text := strings.ReplaceAll(read(t, page), "@system.", "") // part of a Google address
 	metrics := r.metrics(t)
 	for _, name := range metric.FindAllString(text, -1) {
-		// One that has not counted anything yet is only in the code.
+		// A metric that has no samples yet appears only in the source code.
 		short := strings.SplitN(name, "_", 3)[2]
 		if !strings.Contains(metrics, "# TYPE "+name+" ") && !inProgram(t, strconv.Quote(name)) && !inProgram(t, strconv.Quote(short)) {
 			t.Errorf("%s: the server has no metric %s", page, name)
@@ -70,7 +70,7 @@ func isSection(name string) bool {
 	return slices.ContainsFunc(config.Keys(), func(k config.Key) bool { return strings.HasPrefix(k.Name, name+".") })
 }
 
-// TestDependencies: docs/dependencies.md gives a reason for each module that ours needs directly.
+// TestDependencies checks that docs/dependencies.md justifies each direct module dependency.
 func TestDependencies(t *testing.T) {
 	t.Parallel()
 	page, modules := read(t, "docs/dependencies.md"), read(t, "go.mod")

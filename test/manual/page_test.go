@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// root is the folder of the repository.
+// root is the repository's root directory.
 const root = "../.."
 
 func read(t *testing.T, path string) string {
@@ -20,7 +20,7 @@ func read(t *testing.T, path string) string {
 	return string(raw)
 }
 
-// files returns the paths of the repository's files whose names end with one of the endings.
+// files returns the paths of the repository's files that have one of the given suffixes.
 func files(t *testing.T, endings ...string) []string {
 	t.Helper()
 	var found []string

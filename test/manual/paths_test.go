@@ -17,8 +17,9 @@ var (
 	testRun    = regexp.MustCompile(`go test (\./[\w./]+)[^\n` + "`" + `]* -run '?(Test\w+)`)
 )
 
-// TestFilesNamedInPages looks for the source files that Markdown pages name, the maps of the
-// DESIGN.md files among them: from the root, beside the page, or in a folder there.
+// TestFilesNamedInPages checks that the source files named in Markdown pages exist, including those
+// in the file maps of DESIGN.md. A name is relative to the root, the page's directory, or one of
+// that directory's subdirectories.
 func TestFilesNamedInPages(t *testing.T) {
 	t.Parallel()
 	for _, page := range files(t, ".md") {
@@ -38,7 +39,7 @@ func TestFilesNamedInPages(t *testing.T) {
 	}
 }
 
-// isThere reports whether a file fits one of the patterns.
+// isThere reports whether any file matches one of the patterns.
 func isThere(patterns ...string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
@@ -46,7 +47,7 @@ func isThere(patterns ...string) bool {
 	})
 }
 
-// TestCommandsOfDevelopers looks for the targets of make and the tests that pages tell to run.
+// TestCommandsOfDevelopers checks that the make targets and tests in documented commands exist.
 func TestCommandsOfDevelopers(t *testing.T) {
 	t.Parallel()
 	makefile := read(t, "Makefile")
@@ -66,7 +67,7 @@ func TestCommandsOfDevelopers(t *testing.T) {
 	}
 }
 
-// TestTestsNamedInPages looks for the tests that pages name.
+// TestTestsNamedInPages checks that the tests named in pages exist.
 func TestTestsNamedInPages(t *testing.T) {
 	t.Parallel()
 	var tests strings.Builder

@@ -9,13 +9,13 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// ownServer is one that a page has started. It ends with its section.
+// ownServer is a server started by a page. It is stopped at the end of the section.
 type ownServer struct {
 	heading string
-	before  *process.Server // that the rest of the page talks to
+	before  *process.Server // server for the rest of the page
 }
 
-// serve starts a server as a page says. The commands up to the next heading talk to it.
+// serve starts a server with a command from a page. Commands up to the next heading connect to it.
 func (r *reader) serve(t *testing.T, b page.Block, command string) {
 	t.Helper()
 	r.endServer()
@@ -35,7 +35,7 @@ func (r *reader) serve(t *testing.T, b page.Block, command string) {
 	r.server = server
 }
 
-// endServer ends the server that the page has started, if there is one.
+// endServer stops the server that the page started, if any.
 func (r *reader) endServer() {
 	if r.own != nil {
 		r.server.Kill()

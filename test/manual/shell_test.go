@@ -19,15 +19,15 @@ import (
 // patience is how long a program may take on a busy machine.
 const patience = time.Minute
 
-// stream is a program that goes on while a reader does other things.
+// stream is a program that runs in the background during the following blocks.
 type stream struct {
 	command string
 	cmd     *exec.Cmd
 	out     io.Reader
-	said    string // what it has printed and no page has shown yet
+	said    string // output that has not been matched against the page yet
 }
 
-// command prepares a program that runs where the reader of a page is.
+// command returns a command that runs in the reader's environment.
 func (r *reader) command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = r.dir
@@ -37,14 +37,14 @@ func (r *reader) command(ctx context.Context, name string, args ...string) *exec
 	return cmd
 }
 
-// elsewhere matches an address or a path that is not the test's own: a page may show it, and no
-// test may use it.
+// elsewhere matches an address or path that does not belong to the test. A page may show it, but
+// tests must not access it.
 var elsewhere = regexp.MustCompile(`https?://[^\s'"]+|\b\d+\.\d+\.\d+\.\d+\b|\b[A-Za-z][\w.-]*:\d{2,5}\b|(?:^|\s)/\w[^\s]*`)
 
 var here = regexp.MustCompile(`^((https?://)?(127\.0\.0\.1|localhost):\d+(/.*)?|127\.0\.0\.1)$`)
 
-// reachesOut returns the part of some commands that would leave the folder and the server of the
-// test, empty if none does.
+// reachesOut returns the part of commands that would access anything other than the test's
+// directory and server, or "" if there is none.
 func reachesOut(commands string) string {
 	for _, found := range elsewhere.FindAllString(commands, -1) {
 		found = strings.TrimSpace(found)
@@ -55,10 +55,10 @@ func reachesOut(commands string) string {
 	return ""
 }
 
-// endless matches the beginning of a last command that does not end.
+// endless matches the start of a final command that runs indefinitely.
 var endless = regexp.MustCompile(`(?m)^(curl -\w*N|(bin/)?kalam subscribe |((\w+=\S+ )*(bin/)?kalam serve)\b)`)
 
-// shell runs a block of commands and remembers what it prints.
+// shell runs a block of commands and saves their output.
 func (r *reader) shell(t *testing.T, b page.Block) {
 	t.Helper()
 	if missing := missingProgram(b.Text); missing != "" {
@@ -88,7 +88,7 @@ func (r *reader) run(t *testing.T, b page.Block, cmd *exec.Cmd) {
 	r.printed, r.streams = out.String(), false
 }
 
-// missingProgram returns the program that commands need and the machine has not.
+// missingProgram returns a program that the commands require but that is not installed.
 func missingProgram(commands string) string {
 	for _, program := range []string{"curl", "kcat"} {
 		if _, err := exec.LookPath(program); err != nil && strings.Contains(commands, program+" ") {
@@ -98,7 +98,7 @@ func missingProgram(commands string) string {
 	return ""
 }
 
-// follow starts a program that ends when the next one is followed, or with the page.
+// follow starts a program that runs until the next call to follow or the end of the page.
 func (r *reader) follow(t *testing.T, b page.Block, command string) {
 	t.Helper()
 	r.endStream()
@@ -118,19 +118,19 @@ func (r *reader) follow(t *testing.T, b page.Block, command string) {
 
 func (r *reader) endStream() {
 	if r.stream != nil {
-		_ = r.stream.cmd.Cancel() // it may be gone already
+		_ = r.stream.cmd.Cancel() // the process may have exited
 		_ = r.stream.cmd.Wait()
 		r.stream = nil
 	}
 }
 
-// progress is an event that comes when nothing else has happened for a while.
+// progress matches the event that a live query sends when it is idle.
 var progress = regexp.MustCompile(`event: progress\nid: .*\ndata: .*\n\n|\{"event":"progress".*\n`)
 
-// began finds the first event of a live query, in any format.
+// began matches the first event of a live query, in any format.
 var began = regexp.MustCompile(`event("?: ?|,)`)
 
-// prints reads on until the program has printed what a page shows.
+// prints reads until the program's output matches the output shown on a page.
 func (s *stream) prints(shown string) bool {
 	next := regexp.MustCompile(`^\s*` + pattern(shown) + `\s*\n`)
 	return s.reads(func(string) int {
@@ -146,7 +146,7 @@ func (s *stream) prints(shown string) bool {
 	})
 }
 
-// reads reads on until found gives no negative number for what was said.
+// reads reads until found returns a non-negative number for the accumulated output.
 func (s *stream) reads(found func(said string) int) bool {
 	late := time.AfterFunc(patience, func() { _ = s.cmd.Cancel() })
 	defer late.Stop()

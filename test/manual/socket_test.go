@@ -12,7 +12,7 @@ import (
 )
 
 // socket sends the lines of a block that begin with ">", and waits for those that begin with "<".
-// It takes them in any order, as they come.
+// Responses may arrive in any order.
 func (r *reader) socket(t *testing.T, b page.Block) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// example is what is sent as one request: a statement, or a transaction.
+// example is a statement or transaction that is sent as one request.
 type example struct {
 	line int
 	sql  string
@@ -20,7 +20,7 @@ type example struct {
 
 const result = "-- => "
 
-// examplesOf takes a block of SQL apart. A statement ends with its line.
+// examplesOf splits a SQL block into examples. A statement must end at the end of a line.
 func examplesOf(b page.Block) []example {
 	var all []example
 	next := example{line: b.Line}
@@ -70,7 +70,8 @@ func (r *reader) sql(t *testing.T, b page.Block) {
 	}
 }
 
-// somePosition is what pages show as a position. No server has reached it when it reads them.
+// somePosition is the example position used in pages. The test servers have not reached it when
+// they run the examples.
 const somePosition = "1:4711"
 
 // position returns the newest position of the server.

@@ -11,16 +11,16 @@ import (
 	"kalamlog.dev/kalam/test/manual/page"
 )
 
-// prompt is what the shell says before each line that somebody types.
+// prompt matches the shell's input prompt.
 var prompt = regexp.MustCompile(`^kalam[\w.]*[^\w\s]> `)
 
-// session types what a page shows behind its prompts, and waits for the lines between them. The
-// first line has the program.
+// session types the input that follows each prompt on a page, and waits for the output between the
+// prompts. The first line contains the command to run.
 func (r *reader) session(t *testing.T, b page.Block) {
 	t.Helper()
 	program, lines, _ := strings.Cut(strings.TrimPrefix(r.here(b.Text), "$ "), "\n")
 	cmd := r.command(t.Context(), "bash", "-c", "exec "+program)
-	cmd.SysProcAttr = nil // the terminal makes a session, which is more than a group
+	cmd.SysProcAttr = nil // the terminal creates a session, which implies a process group
 	term := typist.Start(t, cmd, t.TempDir())
 	first := ""
 	for line := range strings.Lines(lines) {
@@ -35,16 +35,16 @@ func (r *reader) session(t *testing.T, b page.Block) {
 			term.SeesLike(regexp.MustCompile(pattern(line)))
 		}
 	}
-	term.Sees(first) // keys that come earlier are not the editor's
+	term.Sees(first) // earlier keystrokes would not reach the line editor
 	term.Types("\x04")
 	term.Leaves()
 }
 
-// colour is how the screen of a test tells a colour.
+// colour matches the colour markup of the test terminal.
 var colour = regexp.MustCompile(`</?[a-z]*>`)
 
-// liveTable starts the live query of the last command again, on a terminal, and waits until that
-// looks as the page shows it.
+// liveTable reruns the last command's live query on a terminal, and waits until the screen matches
+// the page.
 func (r *reader) liveTable(t *testing.T, b page.Block) {
 	t.Helper()
 	terminal, err := tty.Open(80, 24)
@@ -58,7 +58,7 @@ func (r *reader) liveTable(t *testing.T, b page.Block) {
 		t.Fatal(err)
 	}
 	defer func() {
-		_ = cmd.Cancel() // it may be gone already
+		_ = cmd.Cancel() // the process may have exited
 		_ = cmd.Wait()
 	}()
 	late := time.After(patience)

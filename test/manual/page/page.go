@@ -12,12 +12,12 @@ import (
 // Block is a fenced code block of a page.
 type Block struct {
 	Page     string // path in the repository
-	Line     int    // of its first line of text
-	Heading  string // of its section
+	Line     int    // line number of the first line of text
+	Heading  string // heading of the enclosing section
 	Language string
 	Text     string
-	RunBy    string // the test that runs it, from the comment above it: <!-- run by TestX -->
-	NotRun   string // why none does: <!-- not run: why, and the test that shows what it does -->
+	RunBy    string // test that runs the block, from the preceding <!-- run by TestX -->
+	NotRun   string // why no test runs it, from <!-- not run: reason, and the covering test -->
 }
 
 var (
@@ -27,7 +27,7 @@ var (
 	notRun  = regexp.MustCompile(`^<!-- not run: (.+) -->$`)
 )
 
-// Blocks returns the code blocks of a page in their order. root is the folder of the repository.
+// Blocks returns the code blocks of a page in order. root is the repository's root directory.
 func Blocks(t testing.TB, root, page string) []Block {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(root, page))
