@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// askFor requests the metadata of a topic as the editor, with automatic creation. It returns the error
-// code.
+// askFor requests the metadata of a topic as the editor, with automatic creation. It returns the
+// error code.
 func (w *world) askFor(name string) int16 {
 	c := w.kafka()
 	defer c.Close()

@@ -43,7 +43,8 @@ func TestDeadLettersBelongToTheTableOwner(t *testing.T) {
 		}
 	}
 
-	// The topic follows its table to a new owner, and takes no records while it has another.
+	// The topic's owner changes with the table's. The topic rejects records while the owners
+	// differ.
 	for _, step := range []struct {
 		sql  string
 		want error

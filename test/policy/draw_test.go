@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// columns are those of docs, and of the other tables that statements read and write.
+// columns defines the columns of docs and of the other tables that statements read and write.
 const columns = "(id INT PRIMARY KEY, tenant TEXT, owner TEXT, room INT, n INT, body TEXT, readers TEXT[])"
 
-// tables has docs, and the tables that its policies read.
+// tables creates docs and the tables that its policies read.
 const tables = "CREATE TABLE docs " + columns + `;
 	CREATE TABLE rooms (id INT PRIMARY KEY, tenant TEXT);
 	CREATE TABLE members (id INT PRIMARY KEY, room INT, member TEXT);
@@ -20,7 +20,7 @@ const tables = "CREATE TABLE docs " + columns + `;
 // grammar maps a name to the texts that may replace {name}.
 type grammar map[string][]string
 
-// drawer draws texts from a grammar.
+// drawer generates random text from a grammar.
 type drawer struct {
 	*rand.Rand
 	rules grammar
@@ -28,7 +28,8 @@ type drawer struct {
 
 var placeholder = regexp.MustCompile(`\{([a-z_]+|\d+-\d+)\}`)
 
-// expand replaces each {name} by one of its texts, and each {3-7} by a number of that range.
+// expand replaces each {name} with one of its alternatives, and each {3-7} with a number in that
+// range.
 func (d drawer) expand(text string) string {
 	return placeholder.ReplaceAllStringFunc(text, func(p string) string {
 		name := p[1 : len(p)-1]
@@ -43,7 +44,8 @@ func (d drawer) expand(text string) string {
 
 func (d drawer) pick(of ...string) string { return of[d.IntN(len(of))] }
 
-// rows returns an INSERT of rows with the keys from first on. Their other values are drawn from rest.
+// rows returns an INSERT of rows whose keys start at first. The other values are generated from
+// rest.
 func (d drawer) rows(into string, first, count int, rest string) string {
 	var all []string
 	for i := range count {
@@ -52,8 +54,8 @@ func (d drawer) rows(into string, first, count int, rest string) string {
 	return "INSERT INTO " + into + " VALUES " + strings.Join(all, ", ") + ";\n"
 }
 
-// policy draws a CREATE POLICY on docs. It may lack each of its clauses. using is given whether the
-// policy is restrictive and whether it is one for SELECT.
+// policy generates a CREATE POLICY on docs, in which any clause may be omitted. The arguments of
+// using indicate whether the policy is restrictive and whether it applies to SELECT.
 func (d drawer) policy(name string, using func(restrictive, selects bool) string) string {
 	command, restrictive := d.pick("ALL", "ALL", "ALL", "SELECT", "INSERT", "UPDATE", "DELETE"), d.IntN(5) == 0
 	sql := "CREATE POLICY " + name + " ON docs"
@@ -70,8 +72,9 @@ func (d drawer) policy(name string, using func(restrictive, selects bool) string
 	return sql + ";\n"
 }
 
-// conditions are the rules for the conditions of policies on docs. A guard is true only for rows of
-// tenant a, rows that ann owns or may read, and rows of her rooms. No token has the claim missing.
+// conditions returns the grammar for policy conditions on docs. A guard is true only for rows of
+// tenant a, rows that ann owns or may read, and rows in her rooms. The claim named "missing" is
+// absent from all tokens.
 func conditions() grammar {
 	return grammar{
 		"guard": {

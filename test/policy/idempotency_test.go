@@ -9,8 +9,8 @@ import (
 )
 
 // TestIdempotencyKeysBelongToOneCaller sends the same request with the same key twice, on each
-// interface. The second one must be applied if and only if it comes from somebody else, and refused
-// if that is in doubt.
+// interface. The second request must be applied if and only if it comes from a different caller,
+// and rejected if the caller's identity is ambiguous.
 func TestIdempotencyKeysBelongToOneCaller(t *testing.T) {
 	t.Parallel()
 	const (
@@ -22,7 +22,7 @@ func TestIdempotencyKeysBelongToOneCaller(t *testing.T) {
 	n.admin("CREATE ROLE anonymous")
 	for i, c := range []struct {
 		name, setup, between, value, key string
-		first, second                    string // claims, or the address of a visitor
+		first, second                    string // claims, or the address of an anonymous caller
 		rows                             int
 		refused                          bool
 	}{
@@ -110,7 +110,8 @@ func TestIdempotencyKeysEndWithTheirUser(t *testing.T) {
 	}
 }
 
-// A replay has its header and the first row count, but returns only rows that the caller sees now.
+// TestReplayReturnsOnlyVisibleRows checks that a replayed response has the replay header and the
+// original row count, but contains only rows that are currently visible to the caller.
 func TestReplayReturnsOnlyVisibleRows(t *testing.T) {
 	t.Parallel()
 	const (

@@ -19,11 +19,11 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// world is one of two servers, as ann uses it.
+// world is ann's session on one of the two servers.
 type world struct {
 	*node
 	token string
-	past  string // a position at which the tables had their first rows
+	past  string // a position at which the tables held their initial rows
 }
 
 // unprotected matches what may differ between the servers: positions, offsets and versions, which
@@ -35,7 +35,7 @@ var unprotected = regexp.MustCompile(strings.Join([]string{
 
 func masked(text []byte) string { return string(unprotected.ReplaceAll(text, []byte("_"))) }
 
-// statements returns all that ann is told about statements, with sorted rows.
+// statements runs statements as ann and returns the complete response, with sorted rows.
 func (w *world) statements(sql string, socket bool) string {
 	var reply sqlReply
 	if text := strings.ReplaceAll(sql, "@", w.past); socket {
@@ -60,7 +60,8 @@ func (w *world) route(method, table, rest, body string) string {
 	return fmt.Sprint(status, " ", masked(reply))
 }
 
-// poll returns the first events of a live query, sorted. If newest is not 0, it has so many rows.
+// poll returns the first events of a live query, sorted. A nonzero newest sets last_rows, which
+// limits the number of rows.
 func (w *world) poll(sql string, newest int) string {
 	status, body := w.request(w.token, http.MethodPost, "/v1/subscribe", w.body(sql, map[string]any{"poll": 0, "last_rows": newest}))
 	var reply struct{ Events []wire.LiveEvent }
@@ -77,8 +78,8 @@ func (w *world) poll(sql string, newest int) string {
 
 var keyOfEvent = regexp.MustCompile(`"id":\d+`)
 
-// follow opens a live query. The function that it returns reads its events up to the first that matches
-// a pattern, and returns them in the order of their keys, then in the order in which they came.
+// follow opens a live query. The returned function reads events up to the first one that matches a
+// pattern, and returns them sorted by key and then by arrival.
 func (w *world) follow(sql string, options map[string]any) (finish func(last string) string) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Minute)
 	response := w.send(ctx, w.token, http.MethodPost, "/v1/subscribe", w.body(sql, options))

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestLiveQueriesFollowSubqueries hides a row from an open live query by changing only a table that its
-// policy reads.
+// TestLiveQueriesFollowSubqueries hides a row from an open live query by changing only a table that
+// its policy reads.
 func TestLiveQueriesFollowSubqueries(t *testing.T) {
 	t.Parallel()
 	const (

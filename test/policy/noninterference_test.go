@@ -12,10 +12,11 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// TestNonInterference sends the same random requests of ann to two servers that differ only in rows
-// and a column that are hidden from her, in their changes, and in what is flushed. She must get the
-// same results, errors, counts, plans and events from both, on every interface. The exceptions are
-// those under "Not protected" in docs/security.md; see unprotected and requestRules.
+// TestNonInterference sends the same random requests as ann to two servers. The servers differ only
+// in rows and a column that are hidden from her, in the changes to that data, and in which data is
+// flushed. She must get the same results, errors, counts, plans and events from both, on every
+// interface. The exceptions are listed under "Not protected" in docs/security.md; see unprotected
+// and requestRules.
 func TestNonInterference(t *testing.T) {
 	t.Parallel()
 	rules := conditions()
@@ -36,15 +37,15 @@ func TestNonInterference(t *testing.T) {
 	}
 }
 
-// pair is two servers.
+// pair holds the two servers that are compared.
 type pair struct {
 	drawer
 	t      *testing.T
 	worlds [2]*world
-	setup  string // what they have in common
+	setup  string // statements that ran on both servers
 }
 
-// begin gives the servers new tables, policies and rows.
+// begin creates new tables, policies and rows on both servers.
 func (p *pair) begin(schema string) {
 	p.setup = p.scenario()
 	token := token(p.pick(claims...))
@@ -54,7 +55,7 @@ func (p *pair) begin(schema string) {
 	}
 }
 
-// compare fails the test if ann can tell the servers apart by a request.
+// compare fails the test if a request lets ann distinguish the servers.
 func (p *pair) compare(request string, send func(*world) string) {
 	p.t.Helper()
 	a, b := send(p.worlds[0]), send(p.worlds[1])
@@ -115,7 +116,7 @@ func (p *pair) step() {
 func (p *pair) columnStep() {
 	switch p.IntN(10) {
 	case 0:
-		flush := p.pick("", "; FLUSH TABLE people") // ann sees all rows, so she may know where they are
+		flush := p.pick("", "; FLUSH TABLE people") // no row is hidden, so flushes may be visible
 		for _, w := range p.worlds {
 			w.admin(p.expand("{new_secrets}") + flush)
 			w.awaitJobs()
@@ -145,7 +146,7 @@ func (p *pair) readRow(table, key string) {
 	})
 }
 
-// writeRows compares a write, which is a mode and a body, over HTTP or a WebSocket.
+// writeRows compares a write, given as a mode and a body, over HTTP or a WebSocket.
 func (p *pair) writeRows(table, write string) {
 	mode, body, _ := strings.Cut(write, " ")
 	if p.IntN(2) == 0 {
@@ -186,7 +187,7 @@ func (p *pair) follow() (finish func()) {
 	}
 }
 
-// readCatalog reads the tables of the server, except those of connections, which come and go.
+// readCatalog compares the system tables, except those that list transient connections.
 func (p *pair) readCatalog() {
 	names := rowsOfKalam(p.worlds[0].admin(`SELECT table_schema || '.' || table_name FROM information_schema.tables
 		WHERE table_schema IN ('system', 'information_schema') AND table_name NOT IN ('sessions', 'live_queries')`))

@@ -12,8 +12,9 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// statements are the rules for statements that Kalam and PostgreSQL both accept. A blind one reads no
-// column, so that PostgreSQL does not apply the policies for SELECT. Kalam does, and is stricter.
+// statements returns the grammar for statements that both Kalam and PostgreSQL accept. A blind
+// statement reads no column, so PostgreSQL does not apply SELECT policies to it. Kalam applies them
+// and is therefore stricter.
 func statements() grammar {
 	g := conditions()
 	maps.Copy(g, grammar{
@@ -41,18 +42,18 @@ func statements() grammar {
 	return g
 }
 
-// outcome is what a statement has returned and done.
+// outcome holds the result and the effect of a statement.
 type outcome struct {
 	failure string // SQLSTATE
 	count   int64
 	rows    []string
-	table   []string // docs afterwards
+	table   []string // contents of docs after the statement
 }
 
 const dump = "SELECT id, tenant, owner, room, n, body FROM docs"
 
-// TestPoliciesAgreeWithPostgreSQL gives random rows, policies and statements to Kalam and PostgreSQL.
-// Both must return and change the same rows, and refuse the same statements.
+// TestPoliciesAgreeWithPostgreSQL gives random rows, policies and statements to Kalam and
+// PostgreSQL. Both must return and change the same rows, and refuse the same statements.
 func TestPoliciesAgreeWithPostgreSQL(t *testing.T) {
 	t.Parallel()
 	d := drawer{seed.Rand(t), statements()}
@@ -86,8 +87,9 @@ func TestPoliciesAgreeWithPostgreSQL(t *testing.T) {
 	}
 }
 
-// TestViewsAgreeWithPostgreSQL reads docs through the views of an ordinary owner, whose policies are
-// not those of ann. She must get the rows that PostgreSQL shows her both in the view and in the table.
+// TestViewsAgreeWithPostgreSQL reads docs through views whose unprivileged owner is subject to
+// different policies than ann. She must get the rows that PostgreSQL shows her in both the view and
+// the table.
 func TestViewsAgreeWithPostgreSQL(t *testing.T) {
 	t.Parallel()
 	d := drawer{seed.Rand(t), statements()}
@@ -126,7 +128,7 @@ const postgresRoles = `CREATE ROLE editor; CREATE ROLE other; CREATE ROLE ann IN
 	CREATE FUNCTION current_user_id() RETURNS text STABLE RETURN current_user::text;
 	CREATE FUNCTION jwt(text) RETURNS text STABLE RETURN current_setting('app.claims')::json ->> $1`
 
-// setUpPostgreSQL runs setup in a new schema, and adds what Kalam does not need.
+// setUpPostgreSQL runs setup in a new schema, plus the statements that only PostgreSQL needs.
 func setUpPostgreSQL(pg *pgtest.Conn, setup string) {
 	pg.MustExec("DROP SCHEMA IF EXISTS s CASCADE; CREATE SCHEMA s; SET search_path = s, public;" + setup + `
 		GRANT USAGE ON SCHEMA s TO editor, other; GRANT ALL ON ALL TABLES IN SCHEMA s TO editor, other;
@@ -138,7 +140,7 @@ func setUpPostgreSQL(pg *pgtest.Conn, setup string) {
 	}
 }
 
-// neighbors draws the rows and policies of the tables that the policies of docs read.
+// neighbors generates the rows and policies of the tables that the policies of docs read.
 func (d drawer) neighbors() string {
 	return d.rows("rooms", 1, 4, "{tenant}") + d.rows("members", 1, 5, "{room}, {owner}") +
 		d.expand("INSERT INTO profiles VALUES ({profile}, {tenant}), ('bob', 'b');\n"+
@@ -147,23 +149,23 @@ func (d drawer) neighbors() string {
 			d.pick("", "CREATE POLICY p ON profiles USING (org = jwt('tenant'));\n"))
 }
 
-// agree reports whether two outcomes are the same. If a row both violates a policy and has a key that
-// is taken, either error is right.
+// agree reports whether two outcomes are equivalent. If a row both violates a policy and has a
+// duplicate key, either error is correct.
 func agree(got, want outcome) bool {
 	refused := func(o outcome) bool { return o.failure == "42501" || o.failure == "23505" }
 	return slices.Equal(got.table, want.table) && (refused(got) && refused(want) ||
 		got.failure == "" && want.failure == "" && got.count == want.count && slices.Equal(got.rows, want.rows))
 }
 
-// refusesEarlier reports whether Kalam has refused an ON CONFLICT DO UPDATE whose WHERE PostgreSQL
-// finds false. PostgreSQL evaluates it before the policies, even on a hidden row.
+// refusesEarlier reports whether Kalam rejected an ON CONFLICT DO UPDATE whose WHERE clause is
+// false in PostgreSQL. PostgreSQL evaluates the clause before the policies, even on a hidden row.
 func refusesEarlier(sql string, got, want outcome) bool {
 	return strings.Contains(sql, "WHERE docs.n") && got.failure == "42501" && want.failure == "" && want.count == 0 &&
 		slices.Equal(got.table, want.table)
 }
 
-// isStricter reports whether Kalam has changed only rows that PostgreSQL has changed. If PostgreSQL
-// refuses the statement, that may be for a row which Kalam leaves alone.
+// isStricter reports whether Kalam changed only rows that PostgreSQL also changed. PostgreSQL may
+// reject the statement because of a row that Kalam does not modify.
 func isStricter(got, want outcome, before []string) bool {
 	return want.failure == "42501" || !slices.ContainsFunc(before, func(row string) bool {
 		return slices.Contains(want.table, row) && !slices.Contains(got.table, row)

@@ -41,7 +41,7 @@ func TestRepeatedStatementIsNotReportedAsRefused(t *testing.T) {
 	n := startNode(t)
 	root, _ := n.apiToken("FOR root")
 	for i, c := range []struct {
-		sql, between, first, second string // second: "" is the same as first
+		sql, between, first, second string // an empty second means the same as first
 		root                        bool
 	}{
 		{sql: update, between: revoke, first: "1"},
@@ -62,7 +62,7 @@ func TestRepeatedStatementIsNotReportedAsRefused(t *testing.T) {
 		{sql: "EXECUTE AS USER 'root' (" + update + " RETURNING n)", between: rename, root: true, first: "[[8]]1", second: applied},
 		{sql: "EXECUTE AS USER 'root' (" + update + "; SELECT x FROM t)", root: true, first: "unknown_column"},
 
-		// RETURNING gives the first values or none.
+		// A replay of RETURNING yields either the original values or none.
 		{sql: update + " RETURNING t.b", between: replace, first: `[["a"]]1`, second: applied},
 		{sql: update + " RETURNING n", between: replace, first: "[[8]]1"},
 		{sql: update + " RETURNING *", between: "ALTER TABLE t ADD COLUMN c INT", first: `[[1 "a" 8]]1`, second: applied},

@@ -26,7 +26,7 @@ import (
 const (
 	secret       = "a-secret-of-32-bytes-or-more-0001"
 	rootPassword = "correct horse"
-	visitor      = "none" // in place of a token: the caller has not signed in
+	visitor      = "none" // token placeholder for an anonymous caller
 )
 
 // node is a running server with the roles editor and other.
@@ -34,7 +34,7 @@ type node struct {
 	*server.Server
 	t      *testing.T
 	client *http.Client
-	schema string // of names without one
+	schema string // schema for unqualified names
 }
 
 func startNode(t *testing.T) *node {
@@ -69,7 +69,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// token returns a token of ann, who has the role editor, with further claims as members of JSON.
+// token returns a token for ann with the role editor. claims holds additional JSON members.
 func token(claims string) string {
 	encode := base64.RawURLEncoding.EncodeToString
 	payload := fmt.Appendf(nil, `{"sub":"ann","role":"editor","exp":%d%s}`, time.Now().Add(24*time.Hour).Unix(), claims)
@@ -79,7 +79,8 @@ func token(claims string) string {
 	return text + "." + encode(mac.Sum(nil))
 }
 
-// send sends a request with a token, or as root if that is empty. header has names and values.
+// send sends a request with a token, or as root if the token is empty. header holds alternating
+// names and values.
 func (n *node) send(ctx context.Context, token, method, path, body string, header ...string) *http.Response {
 	n.t.Helper()
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+n.HTTPAddr().String()+path, strings.NewReader(body))
@@ -98,7 +99,7 @@ func (n *node) send(ctx context.Context, token, method, path, body string, heade
 	return response
 }
 
-// request is send for a response that ends.
+// request is like send, but reads the whole response.
 func (n *node) request(token, method, path, body string, header ...string) (status int, reply []byte) {
 	n.t.Helper()
 	response := n.send(n.t.Context(), token, method, path, body, header...)

@@ -22,7 +22,7 @@ type socket struct {
 	conn *websocket.Conn
 }
 
-// dial opens a WebSocket. header has names and values.
+// dial opens a WebSocket. header holds alternating names and values.
 func (n *node) dial(token string, header ...string) *socket {
 	n.t.Helper()
 	options := &websocket.DialOptions{HTTPHeader: http.Header{}}

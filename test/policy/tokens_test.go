@@ -80,7 +80,7 @@ func TestRequestsEndWithTheirCredentials(t *testing.T) {
 	} {
 		token, id := n.apiToken("FOR kim")
 		body, rest := io.Pipe()
-		asked := make(chan struct{}) // the handler reads the body, so the caller has signed in
+		asked := make(chan struct{}) // the handler reads the body only after authentication
 		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{Got100Continue: func() { close(asked) }})
 		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.HTTPAddr().String()+c.path, io.MultiReader(strings.NewReader(c.before), body))
 		must(t, err)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestVersionsOfHiddenRows guesses the version of a hidden row, which is 0 or 1. It is absent for each
-// guess, while a visible row can be written with its version.
+// TestVersionsOfHiddenRows guesses the version of a hidden row, which is 0 or 1. The row must
+// appear absent for every guess, whereas a visible row can be written with its version.
 func TestVersionsOfHiddenRows(t *testing.T) {
 	t.Parallel()
 	w := &world{node: startNode(t), token: token(`,"tenant":"a"`)}

@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// hiddenMark is in the text of every hidden row.
+// hiddenMark appears in the text of every hidden row.
 const hiddenMark = "xyzzy"
 
-// scenario draws what two servers have in common, as statements.
+// scenario generates the statements that set up the state common to both servers.
 //
-//   - docs has random policies, of which those that show rows are guards.
+//   - docs has random policies, and those that make rows visible are guards.
 //   - events is a stream with a policy, and notes is a user table.
-//   - ann may not read ledger, but a part of it through views.
+//   - ann may not read ledger directly, but may read part of it through views.
 //   - ann may read people, except for the column secret.
 //
-// Keys below 100 are those of rows that both servers have. The row with the key 0 is visible under all
-// policies, and marks the end of live queries.
+// Rows with keys below 100 exist on both servers. The row with key 0 is visible under all policies,
+// and marks the end of live queries.
 func (d drawer) scenario() string {
 	sql := tables + "CREATE TABLE ledger " + columns + "; CREATE TABLE notes " + columns + " WITH (type = 'user');" +
 		"CREATE TABLE events " + strings.Replace(columns, " PRIMARY KEY", "", 1) + " WITH (type = 'stream');" + d.expand(`
@@ -50,8 +50,8 @@ func (d drawer) scenario() string {
 
 const notesColumns = "(id, tenant, owner, room, n, body, readers, _user)"
 
-// hiddenRows draws rows for one server that no guard is true for. Expressions of the grammar fail on
-// them. The keys from 100 to 102 exist in both servers, and higher ones may exist in one.
+// hiddenRows generates rows for one server that satisfy no guard. Expressions from the grammar fail
+// on these rows. Keys 100 to 102 exist on both servers, and higher keys may exist on only one.
 func (d drawer) hiddenRows() string {
 	count := []int{3, 3 + d.IntN(20), 3 + d.IntN(300)}[d.IntN(3)]
 	return d.rows("docs", 100, count, "{hidden_values}") + d.rows("ledger", 100, count, "{hidden_values}") +
@@ -59,7 +59,7 @@ func (d drawer) hiddenRows() string {
 		d.rows("rooms", 5, 1+d.IntN(5), "'b'") + d.rows("members", 100, 1+d.IntN(5), "{1-9}, 'bob'")
 }
 
-// hiddenRules are the rules for hidden rows and their changes.
+// hiddenRules returns the grammar for hidden rows and their changes.
 func hiddenRules() grammar {
 	return grammar{
 		"view_guard":     {"tenant = jwt('tenant')", "lower(owner) = current_user_id()", "(room < 5 OR jwt('missing') = 'true')"},
@@ -78,16 +78,16 @@ func hiddenRules() grammar {
 			"INSERT OR REPLACE INTO members VALUES ({100-105}, {1-9}, 'bob')", "INSERT OR REPLACE INTO profiles VALUES ('bob', {tenant})",
 			"FLUSH TABLE {hidden_table}", "FLUSH TABLE docs", "FLUSH TABLE notes", "FLUSH TABLE events",
 		},
-		// Both servers get these for the same key, so that a row is hidden from then on, or visible again.
+		// Both servers run these for the same key, to hide a row or make it visible again.
 		"hide":         {"UPDATE docs SET (tenant, owner, room, n, body, readers) = ({hidden_values}) WHERE id = "},
 		"show":         {"UPDATE docs SET (tenant, owner, room, n, body, readers) = ({values}) WHERE id = "},
 		"hidden_table": {"docs", "docs", "ledger"},
 	}
 }
 
-// requestRules are the rules for what ann sends. No expression fails on a row that she sees, and she
-// inserts no key that only one server has: docs/security.md lists both as exceptions. @ stands for a
-// position in the past.
+// requestRules returns the grammar for ann's requests. No expression fails on a visible row, and
+// she inserts no key that exists on only one server: docs/security.md lists both as exceptions. @
+// stands for an earlier position.
 func requestRules() grammar {
 	return grammar{
 		"present": {"docs", "docs", "notes", "events", "all_docs", "my_ledger", "nested"},
@@ -163,8 +163,8 @@ func requestRules() grammar {
 	}
 }
 
-// columnRules are the rules for the table people, whose column secret differs between the servers.
-// Both change it in the same rows, because the version of a row is not protected.
+// columnRules returns the grammar for the table people, whose column secret differs between the
+// servers. Both servers update it in the same rows, because row versions are not protected.
 func columnRules() grammar {
 	return grammar{
 		"people": {`CREATE TABLE people (id INT PRIMARY KEY, name TEXT, secret TEXT, n INT CHECK (n < 50), CHECK (n <> 49 OR secret IS NULL));
