@@ -1,18 +1,19 @@
-# Kalam. `make help` lists the targets. `make test` needs only Go, git, make, gcc and g++, and installs nothing but Go modules.
-# The other targets install the programs that they need: with apt if a program is missing and the user is root.
+# Kalam. `make help` lists the targets. `make test` needs only Go, git, make, gcc and g++, and
+# installs only Go modules. The other targets install the programs that they need, using apt if a
+# program is missing and the user is root.
 
 SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-# Prerequisites run in the order in which they are listed, also with -j.
+# Prerequisites run in the listed order, even with -j.
 .NOTPARALLEL:
 
 GO      ?= go
 JOBS    ?= 2
-# The same commit gives the same program in any folder, and what was compiled in one serves the others.
+# -trimpath makes builds of a commit identical in any directory, so checkouts share the build cache.
 export GOFLAGS := $(strip -trimpath $(shell $(GO) env GOFLAGS))
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-# DuckDB's library asks the linker to export all of its names (-rdynamic) and so to keep everything: 10 MB that nobody uses.
+# DuckDB's library links with -rdynamic, which exports all symbols and retains 10 MB of unused code.
 LDFLAGS := -s -w -X main.version=$(VERSION) -extldflags=-Wl,--no-export-dynamic,--gc-sections
 BIN     := bin/kalam
 
@@ -24,7 +25,8 @@ DATA         := .cache/vega-datasets-$(DATA_VERSION)
 
 JUDGES := .cache/kafka-judges
 
-# need installs Debian packages when a command is missing: $(call need,command,packages). With MAY_INSTALL=no it fails instead.
+# need installs Debian packages when a command is missing: $(call need,command,packages). With
+# MAY_INSTALL=no it fails instead.
 MAY_INSTALL := yes
 define need
 	@command -v $(1) >/dev/null || { \
@@ -42,7 +44,8 @@ compiler:
 	$(call need,gcc,gcc libc6-dev)
 	$(call need,g++,g++)
 
-# Linking DuckDB takes ld half a minute for each test binary, and mold three seconds. gcc looks for ld here first.
+# Linking DuckDB into a test binary takes 30 seconds with ld and 3 seconds with mold. gcc searches
+# this directory for ld first.
 export COMPILER_PATH ?= /usr/libexec/mold
 .PHONY: linker
 linker:
@@ -53,31 +56,31 @@ linker:
 kcat:
 	$(call need,kcat,kcat)
 
-# RUNLEVEL=1 keeps the package from starting a server of its own.
+# RUNLEVEL=1 prevents the package from starting a server during installation.
 .PHONY: redis
 redis: export RUNLEVEL = 1
 redis:
 	$(call need,redis-server,redis-server)
 
-# PostgreSQL is the reference of the differential tests, which start a server of their own.
+# PostgreSQL is the reference for the differential tests, which start their own server.
 .PHONY: postgres
 postgres: export RUNLEVEL = 1
 postgres: export PATH := $(PATH):$(lastword $(wildcard /usr/lib/postgresql/*/bin))
 postgres:
 	$(call need,initdb,postgresql)
 
-# Debian's Redis has no WAITAOF. The tests use a newer one beside it if micromamba can install it.
+# Debian's Redis lacks WAITAOF. The tests also use a newer version if micromamba can install it.
 NEWER_REDIS := $(CURDIR)/.tools/redis/bin/redis-server
 .PHONY: newer-redis
 newer-redis: ## install a newer Redis for the tests
 	@[ -x $(NEWER_REDIS) ] || ! command -v micromamba >/dev/null || micromamba create -y -q -p $(CURDIR)/.tools/redis -c conda-forge redis-server >/dev/null || \
 	  echo "a newer Redis cannot be installed: the tests use $$(redis-server --version) alone" >&2
 
-# What reads the files in deployments. The package keeps Prometheus from starting at RUNLEVEL=1.
+# Tools that validate the files in deployments. RUNLEVEL=1 prevents Prometheus from starting.
 DEPLOYMENT_TOOLS := $(CURDIR)/.tools/deployments/bin
 .PHONY: deployment-tools
 deployment-tools: export RUNLEVEL = 1
-deployment-tools: ## install the programs that read deployment files
+deployment-tools: ## install the tools that validate the deployment files
 	$(call need,systemd-analyze,systemd)
 	$(call need,promtool,prometheus)
 	@[ -x $(DEPLOYMENT_TOOLS)/docker-compose ] || ! command -v micromamba >/dev/null || \
@@ -92,7 +95,7 @@ strace:
 curl:
 	$(call need,curl,curl)
 
-# Only root can run the tests of network faults.
+# The network fault tests require root.
 .PHONY: network-tools
 network-tools:
 ifeq ($(shell id -u),0)
@@ -105,10 +108,11 @@ node:
 	$(call need,node,nodejs)
 	$(call need,npm,npm)
 
-# What checks the client for Python. Its programs know the folder that they are in: not the one that a link leads through.
+# Tools that test the Python client. A virtual environment embeds its own path, so symbolic links
+# are resolved first.
 PYTHON := .tools/python
 .PHONY: python
-python: $(PYTHON) ## install what the tests of the client for Python need
+python: $(PYTHON) ## install the test dependencies of the Python client
 
 $(PYTHON): link/python/requirements.txt
 	@python3 -c 'import ensurepip' 2>/dev/null || [ "$$(id -u)" != 0 ] || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq python3-venv >/dev/null; }
@@ -133,7 +137,7 @@ image: ## build the container image kalam:latest
 IMAGES := $(CURDIR)/.cache/images
 
 .PHONY: deployments
-deployments: build deployment-tools ## build the image without Docker, and test all of deployments; needs root, the first time takes minutes
+deployments: build deployment-tools ## build the image without Docker and test deployments; needs root; first run takes minutes
 	$(call need,debootstrap,debootstrap)
 	cd deployments/tools && $(GO) vet ./... && $(GO) build -o $(CURDIR)/.tools/ ./...
 	cd test/dockerfile && $(GO) vet . && $(GO) build -o $(CURDIR)/.tools/ .
@@ -146,13 +150,13 @@ deployments: build deployment-tools ## build the image without Docker, and test 
 	KALAM_BINARY=$(CURDIR)/$(BIN) DEPLOYMENT_TOOLS=$(DEPLOYMENT_TOOLS) DEPLOYMENT_IMAGE=$(IMAGES)/kalam DEPLOYMENT_RUNTIME=$(IMAGES)/runtime \
 	  $(GO) test ./deployments -count 1 -v
 
-# It is made on amd64, where Debian has a compiler for arm64.
+# Releases are built on amd64, where Debian provides a cross-compiler for arm64.
 ARCHS := amd64 arm64
 SBOM_VERSION := v1.10.0
 SBOM         := .tools/cyclonedx-gomod
 
 .PHONY: release
-release: compiler python $(SBOM) ## make dist: servers for Linux, clients, checksums, lists of what is inside
+release: compiler python $(SBOM) ## build Linux servers, clients, checksums and SBOMs in dist
 	$(call need,npm,npm)
 	$(call need,aarch64-linux-gnu-g++,g++-aarch64-linux-gnu)
 	deployments/release.sh $(VERSION) dist $(ARCHS)
@@ -162,19 +166,20 @@ $(SBOM):
 	GOBIN=$(CURDIR)/.tools GOFLAGS=-p=$(JOBS) $(GO) install github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@$(SBOM_VERSION)
 
 .PHONY: demo
-demo: build data ## run the main job on real data, check every count, stop
+demo: build data ## run the main use case on real data, check every count, and exit
 	$(GO) run ./cmd/kalam-demo -binary $(BIN) -dataset $(DATA)/package/data
 
-# The tests have two parts, and each test is in exactly one. `make test` leaves out these packages, which are slow or need
-# other programs, and the single tests in test/suite/full.txt.
+# The test suite has two parts, and each test is in exactly one. `make test` skips these packages,
+# which are slow or need other programs, and the individual tests in test/suite/full.txt.
 FULL_PACKAGES := ./test/... ./deployments ./internal/pgtest ./materializer/storage/redis
-# How many packages are tested at once. Tests spend part of their time waiting, so this can exceed the number of cores.
+# The number of packages tested concurrently. Tests spend part of their time waiting, so this can
+# exceed the number of cores.
 TEST_JOBS ?= 3
 # make lint runs vet.
 TEST_FLAGS = -p $(TEST_JOBS) -vet=off -timeout 25m
 SUITE      = GO=$(GO) FULL_PACKAGES='$(FULL_PACKAGES)' KALAM_BINARY=$(CURDIR)/$(BIN) test/suite/run.sh
 
-# The packages that test and test-rest name are the slowest of their part, and start first.
+# test and test-rest list their slowest packages explicitly, so that these start first.
 .PHONY: test
 test: MAY_INSTALL := no
 test: build ## run the quick tests, which need neither root nor other programs
@@ -183,13 +188,13 @@ test: build ## run the quick tests, which need neither root nor other programs
 	@$(SUITE) report
 
 .PHONY: test-all
-test-all: test-tools test test-rest ## install what all tests need, and run them
+test-all: test-tools test test-rest ## install all test dependencies and run all tests
 
 .PHONY: test-tools
 test-tools: compiler linker kcat curl redis postgres newer-redis deployment-tools strace network-tools node python $(SBOM) chromium
 
 .PHONY: test-rest
-test-rest: test-tools build ## run only the tests that make test leaves out
+test-rest: test-tools build ## run only the tests that make test skips
 	@npm ping --fetch-retries=0 >/dev/null 2>&1 || echo "npm's registry cannot be reached: unless TypeScript is cached the types of link/js are NOT checked" >&2
 	NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) \
 	  $(SUITE) rest $(TEST_FLAGS) ./test/system ./test/linktest ./test/install
@@ -203,19 +208,20 @@ random: compiler postgres ## run the random tests with new seeds, for MINUTES=5 
 	internal/seed/random.sh $(MINUTES)
 
 .PHONY: browser
-browser: build node chromium ## run the tests of the clients in Chromium
+browser: build node chromium ## run the client tests in Chromium
 	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./test/linktest -run Browser -count 1 -v
 
 .PHONY: kafka
-kafka: build $(JUDGES) ## have the Kafka clients of Java, Python and C judge consumer groups through failures; takes minutes
+kafka: build $(JUDGES) ## test consumer group failover with Java, Python and C clients; takes minutes
 	cd test/kafkajudge/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
 	  mypy --strict --cache-dir /dev/null judge_kafka_python.py judge_librdkafka.py
 	KALAM_BINARY=$(CURDIR)/$(BIN) KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./test/kafkajudge -count 1 -v -timeout 15m
 
-# ONLY= limits it to cells such as ^sarama/. With BROKER=-apache an Apache Kafka is judged, with BROKER='-servers HOST:PORT' any other broker.
+# ONLY= selects cells by a pattern such as ^sarama/. BROKER=-apache tests Apache Kafka, and
+# BROKER='-servers HOST:PORT' tests any other broker.
 .PHONY: kafka-compat
 kafka-compat: export RUNLEVEL = 1
-kafka-compat: build kcat $(JUDGES) ## print which clients, tools and frameworks of Kafka can do what; takes minutes
+kafka-compat: build kcat $(JUDGES) ## print the feature matrix of Kafka clients, tools and frameworks; takes minutes
 	$(call need,pg_createcluster,postgresql)
 	cd test/kafkacompat/testdata && PATH=$(CURDIR)/$(JUDGES)/python/bin:$$PATH && ruff check -q --no-cache && ruff format -q --no-cache --check && \
 	  mypy --strict --cache-dir /dev/null client_*.py
@@ -242,10 +248,10 @@ KEYCLOAK_VERSION := 26.4.0
 KEYCLOAK         := .cache/keycloak-$(KEYCLOAK_VERSION)
 
 .PHONY: identity
-identity: build $(KEYCLOAK) ## sign in with tokens of a real Keycloak, which gets new keys; takes minutes
+identity: build $(KEYCLOAK) ## test authentication and key rotation with Keycloak; takes minutes
 	KALAM_BINARY=$(CURDIR)/$(BIN) KEYCLOAK=$(CURDIR)/$(KEYCLOAK) $(GO) test ./test/keycloak -count 1 -v -timeout 15m
 
-# Java unpacks what Maven fetches, since unzip may be missing.
+# The archive is extracted with jar, because unzip may be missing.
 $(KEYCLOAK):
 	$(call need,jar,default-jdk-headless)
 	$(call need,mvn,maven)
@@ -254,9 +260,9 @@ $(KEYCLOAK):
 	cd $@.part && jar xf *.zip && chmod +x keycloak-$(KEYCLOAK_VERSION)/bin/*.sh && rm *.zip
 	mv $@.part/keycloak-$(KEYCLOAK_VERSION) $@ && rmdir $@.part
 
-# With -trimpath the linter would open the files of our cgo packages in the folder that compiled them
-# first. A flag without effect that differs by folder prevents that. All other packages are compiled
-# once for both the linter and the tests.
+# With -trimpath, the linter would open the files of our cgo packages in the directory where they
+# were first compiled. A no-op flag that differs by directory prevents this. All other packages are
+# compiled once for both the linter and the tests.
 CGO_PACKAGES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlx --include='*.go' 'import "C"' [a-z]*))))
 LINT_FLAGS   = $(GOFLAGS) $(foreach p,$(CGO_PACKAGES),-gcflags=kalamlog.dev/kalam/$(p)=-D=$(firstword $(shell pwd | cksum)))
 .PHONY: lint
@@ -271,17 +277,18 @@ format: $(LINT) ## format all Go files
 	$(LINT) fmt ./...
 
 .PHONY: bench
-bench: build data $(JUDGES) ## measure the paths of docs/benchmarks.md; takes minutes
+bench: build data $(JUDGES) ## run the benchmarks in docs/benchmarks.md; takes minutes
 	$(GO) run ./bench -binary $(BIN) -dataset $(DATA)/package/data
 	$(GO) test -run '^$$' -bench 'Filters|FanOut|Recompile' ./subscribe
 
-# SHORT=1: fewer faults, about five minutes. ONLY=kill-leader,... runs those; SEED= repeats what was drawn; NODES=1 runs one server; GROUPS=3 spreads
-# the tables over Raft groups. LIST=1 only prints which faults that are.
+# SHORT=1 runs fewer faults, in about five minutes. ONLY=kill-leader,... selects faults. SEED=
+# reproduces the random choices of a run. NODES=1 runs one server. GROUPS=3 distributes the tables
+# over Raft groups. LIST=1 only prints the selected faults.
 NODES  ?= 3
 GROUPS ?= 1
 SEED   ?= 0
 
-# The last release, which the faults of upgrades run. It is built from the history of this repository.
+# The previous release, which the upgrade faults run. It is built from this repository's history.
 PREVIOUS_RELEASE := fbd8ecfa
 PREVIOUS         := .cache/kalam-$(PREVIOUS_RELEASE)
 
@@ -292,7 +299,7 @@ $(PREVIOUS):
 	mv $@.part/bin/kalam $@ && rm -rf $@.part
 
 .PHONY: chaos
-chaos: build $(if $(SHORT)$(LIST),,$(PREVIOUS)) ## break servers, networks and disks under load, and judge what clients were told; needs root
+chaos: build $(if $(SHORT)$(LIST),,$(PREVIOUS)) ## inject server, network and disk faults under load and check responses; needs root
 	$(call need,ip,iproute2)
 	$(call need,nft,nftables)
 	$(GO) build -p $(JOBS) -o bin/kalam-chaos ./test/chaos
@@ -307,7 +314,7 @@ soak: build ## run a steady load on NODES servers for DURATION=2h, and check tha
 .PHONY: data
 data: $(DATA)
 
-# The public data sets are fetched once. Without a network the committed excerpt serves instead.
+# The public data sets are downloaded once. Without network access, the committed excerpt is used.
 $(DATA):
 	@mkdir -p .cache
 	@rm -rf $(DATA).part && mkdir -p $(DATA).part
@@ -320,5 +327,5 @@ $(LINT):
 	mv .tools/golangci-lint $@
 
 .PHONY: clean
-clean: ## remove what was built; keeps fetched data and tools
+clean: ## remove build outputs; keeps downloaded data and tools
 	rm -rf bin dist
