@@ -340,7 +340,7 @@ func TestManyViolationsAreCounted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(testSeed(t), 400)
 	got := Log(history.Events, w.ops, history.Log{})
-	if len(got) != maxOfOne+1 || !strings.Contains(got[maxOfOne].What, "in all") {
+	if len(got) != maxPerRule+1 || !strings.Contains(got[maxPerRule].What, "in all") {
 		t.Errorf("%d violations: %v", len(got), got)
 	}
 }

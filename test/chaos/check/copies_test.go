@@ -50,13 +50,13 @@ func (c *copies) op(value string) *history.Op {
 	return &c.ops[slices.IndexFunc(c.ops, func(op history.Op) bool { return op.Value == value })]
 }
 
-func (c *copies) judge() []Violation {
+func (c *copies) runCheckers() []Violation {
 	return append(Produced(c.ops, c.source), Copied(c.ops, c.source, c.sink)...)
 }
 
 func TestCopies(t *testing.T) {
 	t.Parallel()
-	if v := newCopies().judge(); len(v) > 0 {
+	if v := newCopies().runCheckers(); len(v) > 0 {
 		t.Fatalf("a correct history: %v", v)
 	}
 	for _, c := range []struct {
@@ -87,7 +87,7 @@ func TestCopies(t *testing.T) {
 	} {
 		h := newCopies()
 		c.breaks(h)
-		if v := h.judge(); !slices.ContainsFunc(v, func(v Violation) bool { return v.Check == c.rule }) {
+		if v := h.runCheckers(); !slices.ContainsFunc(v, func(v Violation) bool { return v.Check == c.rule }) {
 			t.Errorf("%s: %v", c.name, v)
 		}
 	}
@@ -97,7 +97,7 @@ func TestUnknownEndsMayBeEither(t *testing.T) {
 	t.Parallel()
 	c := newCopies()
 	c.op("t0-0").Outcome, c.op("aborted t0-0").Outcome = history.Info, history.Info
-	if v := c.judge(); len(v) > 0 {
+	if v := c.runCheckers(); len(v) > 0 {
 		t.Errorf("transactions of unknown end: %v", v)
 	}
 }

@@ -14,9 +14,9 @@ type Violation struct {
 
 func (v Violation) String() string { return v.Check + ": " + v.What }
 
-// maxOfOne is the maximum number of violations listed per rule, because one server bug may violate
-// a rule many times.
-const maxOfOne = 10
+// maxPerRule is the maximum number of violations listed per rule, because one server bug may
+// violate a rule many times.
+const maxPerRule = 10
 
 // findings collects violations.
 type findings struct {
@@ -28,7 +28,7 @@ func (f *findings) add(rule, format string, args ...any) {
 	if f.count == nil {
 		f.count = map[string]int{}
 	}
-	if f.count[rule]++; f.count[rule] <= maxOfOne {
+	if f.count[rule]++; f.count[rule] <= maxPerRule {
 		f.list = append(f.list, Violation{rule, fmt.Sprintf(format, args...)})
 	}
 }
@@ -36,7 +36,7 @@ func (f *findings) add(rule, format string, args ...any) {
 // done returns the violations, plus a summary for each rule that has unlisted violations.
 func (f *findings) done() []Violation {
 	for rule, n := range f.count {
-		if n > maxOfOne {
+		if n > maxPerRule {
 			f.list = append(f.list, Violation{rule, fmt.Sprintf("%d violations in all", n)})
 		}
 	}

@@ -67,7 +67,7 @@ func TestDamageChangesOneBit(t *testing.T) {
 			t.Errorf("seed %d: %s: %d bytes changed", seed, what, changed)
 		}
 	}
-	what, err := n.Damage("segments", rand.New(rand.NewPCG(1, 0)), CutOff)
+	what, err := n.Damage("segments", rand.New(rand.NewPCG(1, 0)), Truncate)
 	must(t, err)
 	if st, err := os.Stat(path); err != nil || st.Size() >= int64(len(before)) {
 		t.Errorf("%s: %v, %v", what, st, err)

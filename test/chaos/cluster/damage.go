@@ -110,8 +110,8 @@ func FlipBit(f *os.File, rnd *rand.Rand) (string, error) {
 	return fmt.Sprintf("bit %d of byte %d flipped", bit, at), err
 }
 
-// CutOff truncates a file to a random length.
-func CutOff(f *os.File, rnd *rand.Rand) (string, error) {
+// Truncate truncates a file to a random length.
+func Truncate(f *os.File, rnd *rand.Rand) (string, error) {
 	st, err := f.Stat()
 	if err != nil {
 		return "", err

@@ -262,9 +262,9 @@ func (n *Node) AwaitCheckpoints(ctx context.Context, more int) error {
 	}
 }
 
-// Taking reports whether the node is receiving a replica, which means that its old segments have
+// Receiving reports whether the node is receiving a replica, which means that its old segments have
 // been removed and the new state is incomplete.
-func (n *Node) Taking() bool {
+func (n *Node) Receiving() bool {
 	marks, err := filepath.Glob(filepath.Join(n.data(), "segments.taking"))
 	more, errMore := filepath.Glob(filepath.Join(n.data(), "groups", "*", "segments.taking"))
 	return err == nil && errMore == nil && len(marks)+len(more) > 0

@@ -288,7 +288,7 @@ func TestSyncFailsOnce(t *testing.T) {
 	}
 }
 
-func TestSlowestChangeIsToldOnce(t *testing.T) {
+func TestSlowestChangeIsReportedOnce(t *testing.T) {
 	d := newDisk(t)
 	const takes = 30 * time.Millisecond
 	d.change(func() syscall.Errno {

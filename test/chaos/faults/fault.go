@@ -17,7 +17,7 @@ type fault struct {
 	single   bool          // writes continue even with a single node
 	short    bool          // included in short runs
 	previous bool          // runs the previous release
-	teeth    bool          // violates guarantees to test the checkers; runs only if named
+	selfTest bool          // violates guarantees to test the checkers; runs only if named
 	setup    cluster.Setup // setup that the nodes must have from their first start
 	inject   func(context.Context, *scene) (heal func(context.Context) error, err error)
 }
@@ -32,9 +32,9 @@ type scene struct {
 	rnd  *rand.Rand
 	// hold is the duration of the fault.
 	hold time.Duration
-	// strike marks the start of the fault. By default, the fault starts when it is injected.
-	strike func()
-	note   func(format string, args ...any)
+	// markStart marks the start of the fault. By default, the fault starts when it is injected.
+	markStart func()
+	note      func(format string, args ...any)
 	// suspect records that a node is running with damage that has not been detected yet.
 	suspect func(n *cluster.Node, what string)
 	// violation records that a guarantee was violated during the fault.

@@ -31,7 +31,7 @@ func powerLossInBatches(ctx context.Context, s *scene) (func(context.Context) er
 	producer.Go(func() { failed = b.produce(producing) })
 	defer producer.Wait()
 	defer stop()
-	s.strike()
+	s.markStart()
 	for range batchesLosses {
 		if stalled = b.awaitMore(ctx, 10+s.rnd.Int64N(150)); stalled != nil {
 			break

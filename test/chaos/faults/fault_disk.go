@@ -28,14 +28,14 @@ func diskFaults() []*fault {
 		{name: "bit-flip-segment", nodes: 1, majority: true, short: true, inject: damage("segments", cluster.FlipBit)},
 		{name: "bit-flip-raft", nodes: 1, majority: true, inject: damage("raft", cluster.FlipBit)},
 		{name: "bit-flip-state", nodes: 1, majority: true, inject: damage("state", cluster.FlipBit)},
-		{name: "cut-segment", nodes: 1, majority: true, inject: damage("segments", cluster.CutOff)},
-		{name: "lying-disks", nodes: 1, teeth: true, inject: lyingDisks},
+		{name: "cut-segment", nodes: 1, majority: true, inject: damage("segments", cluster.Truncate)},
+		{name: "lying-disks", nodes: 1, selfTest: true, inject: lyingDisks},
 	}
 }
 
 // lyingDisks makes all disks ignore syncs, then cuts their power.
 func lyingDisks(ctx context.Context, s *scene) (func(context.Context) error, error) {
-	s.strike()
+	s.markStart()
 	for _, n := range s.Nodes() {
 		n.Disk.Lie()
 	}
@@ -58,7 +58,7 @@ func powerLossOne(ctx context.Context, s *scene) (func(context.Context) error, e
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	return s.start, s.losePower(n)
 }
 
@@ -95,7 +95,7 @@ func powerLossInAFlood(ctx context.Context, s *scene) (func(context.Context) err
 	var writer sync.WaitGroup
 	writer.Go(func() { _ = f.write(flooding, leader, floodRows) }) // until the power loss
 	wait(ctx, time.Duration(s.rnd.Int64N(int64(time.Second))))
-	s.strike()
+	s.markStart()
 	start, err := powerLossAll(ctx, s)
 	stop()
 	writer.Wait()
@@ -155,7 +155,7 @@ func syncError(ctx context.Context, s *scene) (func(context.Context) error, erro
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	n.Disk.FailSync(1+s.rnd.IntN(20), "raft", "segments", "spools", "state")
 	if err := n.AwaitExit(ctx, exitTime); err != nil {
 		failed := n.Disk.FailedSync()
@@ -172,7 +172,7 @@ func slowSync(ctx context.Context, s *scene) (func(context.Context) error, error
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	n.Disk.DelaySync(200 * time.Millisecond)
 	return func(context.Context) error {
 		n.Disk.DelaySync(0)
@@ -187,7 +187,7 @@ func fullDisk(ctx context.Context, s *scene) (func(context.Context) error, error
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	n.Disk.LimitSpace(2 << 20)
 	return func(ctx context.Context) error {
 		running := n.Running()
@@ -208,7 +208,7 @@ func damage(kind string, do func(*os.File, *rand.Rand) (string, error)) func(con
 		if err != nil {
 			return nil, err
 		}
-		s.strike()
+		s.markStart()
 		n.Kill()
 		if err := n.Backup(); err != nil {
 			return nil, err

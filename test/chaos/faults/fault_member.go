@@ -11,8 +11,8 @@ import (
 func memberFaults() []*fault {
 	return []*fault{
 		{name: "wiped-node", nodes: 3, majority: true, short: true, inject: wipe},
-		{name: "late-follower", nodes: 3, majority: true, inject: lag((*flood).keep)},
-		{name: "lagging-follower", nodes: 3, majority: true, inject: lag((*flood).forget)},
+		{name: "late-follower", nodes: 3, majority: true, inject: lag((*flood).stayInRetention)},
+		{name: "lagging-follower", nodes: 3, majority: true, inject: lag((*flood).exceedRetention)},
 		{name: "damaged-source", nodes: 3, majority: true, inject: damageSource},
 		{name: "connect-during-snapshot", nodes: 3, majority: true, inject: connectDuringSnapshot},
 		{name: "members-change", nodes: 3, majority: true, inject: changeMembers},
@@ -26,7 +26,7 @@ func wipe(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	n.Kill()
 	return func(ctx context.Context) error { return s.Replace(ctx, n) }, nil
 }
@@ -41,7 +41,7 @@ func (s *scene) lag(ctx context.Context, write writing) (func(context.Context) e
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	if err := s.Network.Isolate(s.others(leader)[0].Place); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func changeMembers(ctx context.Context, s *scene) (func(context.Context) error, 
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	if err := s.Remove(ctx, n); err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func transfer(ctx context.Context, s *scene) (func(context.Context) error, error
 			return nil, err
 		}
 		if moves == 0 {
-			s.strike()
+			s.markStart()
 		}
 		if err := s.Transfer(ctx, n); err != nil {
 			return nil, err

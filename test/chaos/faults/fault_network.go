@@ -25,7 +25,7 @@ func isolateLeader(ctx context.Context, s *scene) (func(context.Context) error, 
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	return s.heal, s.Network.Isolate(n.Place)
 }
 
@@ -34,7 +34,7 @@ func isolateFollower(ctx context.Context, s *scene) (func(context.Context) error
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	return s.heal, s.Network.Isolate(n.Place)
 }
 
@@ -54,7 +54,7 @@ func (s *scene) cutLeader(ctx context.Context, cut func(leader, other int) error
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	var errs []error
 	for _, other := range s.others(n) {
 		errs = append(errs, cut(n.Place, other.Place))
@@ -70,7 +70,7 @@ func majorityRing(ctx context.Context, s *scene) (func(context.Context) error, e
 		return nil, err
 	}
 	other := s.others(n)[0]
-	s.strike()
+	s.markStart()
 	return s.heal, errors.Join(s.Network.CutOneWay(n.Place, other.Place), s.Network.CutOneWay(other.Place, n.Place))
 }
 

@@ -28,7 +28,7 @@ func operatorFaults() []*fault {
 func replaceWrongNode(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	nodes := s.others(nil)
 	lost, healthy, asked := nodes[0], nodes[1], nodes[2]
-	s.strike()
+	s.markStart()
 	lost.Kill()
 	for verb, reason := range map[string]string{"replace": "is running", "remove": "without a majority"} {
 		err := errors.New("not tried")
@@ -47,7 +47,7 @@ func replaceWrongNode(ctx context.Context, s *scene) (func(context.Context) erro
 // had before the cluster grew. The node must not bootstrap a second cluster.
 func wipeFirstNode(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	n := s.Node(1)
-	s.strike()
+	s.markStart()
 	n.Kill()
 	if err := n.Wipe(); err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func backUpCutOffNode(ctx context.Context, s *scene) (func(context.Context) erro
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	if err := s.Network.Isolate(n.Place); err != nil {
 		return nil, err
 	}
@@ -103,14 +103,14 @@ func zombieWorker(ctx context.Context, s *scene) (func(context.Context) error, e
 		return nil, err
 	}
 	defer zombie.Close()
-	if err := zombie.Succeed(work); err != nil {
+	if err := zombie.TakeOver(work); err != nil {
 		return nil, err
 	}
 	n, err := s.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	n.Kill()
 	if err := n.Start(ctx); err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func skewClock(off time.Duration) func(context.Context, *scene) (func(context.Co
 		if err != nil {
 			return nil, err
 		}
-		s.strike()
+		s.markStart()
 		n.SetClock(off)
 		if err := restart(ctx, n); err != nil {
 			return nil, err

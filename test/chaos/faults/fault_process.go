@@ -27,7 +27,7 @@ func killLeader(ctx context.Context, s *scene) (func(context.Context) error, err
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	n.Kill()
 	return s.start, nil
 }
@@ -53,7 +53,7 @@ func pauseLeader(ctx context.Context, s *scene) (func(context.Context) error, er
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	n.Pause()
 	wait(ctx, min(s.hold, pauseTime))
 	n.Resume()

@@ -16,7 +16,7 @@ func damageSource(ctx context.Context, s *scene) (func(context.Context) error, e
 	if err != nil {
 		return nil, err
 	}
-	if err := f.forget(ctx, leader); err != nil {
+	if err := f.exceedRetention(ctx, leader); err != nil {
 		return nil, err
 	}
 	what, err := leader.DamageSegment(s.rnd)
@@ -24,7 +24,7 @@ func damageSource(ctx context.Context, s *scene) (func(context.Context) error, e
 		return nil, err
 	}
 	s.note("node %d, which leads: %s", leader.ID, what)
-	s.strike()
+	s.markStart()
 	joining := s.others(leader)[0]
 	if err := errors.Join(s.Remove(ctx, joining), s.Add(ctx, joining)); err != nil {
 		return nil, err
@@ -54,26 +54,26 @@ func connectDuringSnapshot(ctx context.Context, s *scene) (func(context.Context)
 		return nil, err
 	}
 	n := s.others(leader)[0]
-	s.strike()
+	s.markStart()
 	if err := errors.Join(n.Stop(ctx), n.Start(ctx), s.Network.Isolate(n.Place)); err != nil {
 		return nil, err
 	}
-	if err := f.forget(ctx, leader); err != nil {
+	if err := f.exceedRetention(ctx, leader); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) error {
 		if err := s.heal(ctx); err != nil {
 			return err
 		}
-		if err := s.connectUntilWhole(ctx, n, f); err != nil {
+		if err := s.connectUntilCaughtUp(ctx, n, f); err != nil {
 			return err
 		}
 		return f.write(ctx, leader, 1) // n must append this row to the replica that it received
 	}, nil
 }
 
-// connectUntilWhole connects clients repeatedly until n has all rows of f.
-func (s *scene) connectUntilWhole(ctx context.Context, n *cluster.Node, f *flood) error {
+// connectUntilCaughtUp connects clients repeatedly until n has all rows of f.
+func (s *scene) connectUntilCaughtUp(ctx context.Context, n *cluster.Node, f *flood) error {
 	v, err := f.visitor(n)
 	if err != nil {
 		return err
@@ -86,8 +86,8 @@ func (s *scene) connectUntilWhole(ctx context.Context, n *cluster.Node, f *flood
 		if !n.Running() {
 			return fmt.Errorf("node %d ended: %s", n.ID, n.Output())
 		}
-		if n.Taking() {
-			v.come(ctx)
+		if n.Receiving() {
+			v.read(ctx)
 			during++
 			continue
 		}

@@ -75,7 +75,7 @@ func oldBinary(ctx context.Context, s *scene) (func(context.Context) error, erro
 	if err != nil {
 		return nil, err
 	}
-	s.strike()
+	s.markStart()
 	if err := n.Stop(ctx); err != nil {
 		return nil, err
 	}

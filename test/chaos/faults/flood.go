@@ -77,12 +77,14 @@ func (f *flood) put(ctx context.Context, at *cluster.Node, row string) error {
 // writing is a function that writes rows to a flood table through the leader.
 type writing func(f *flood, ctx context.Context, at *cluster.Node) error
 
-// keep writes only as many rows as the Raft log retains.
-func (f *flood) keep(ctx context.Context, at *cluster.Node) error { return f.write(ctx, at, lateRows) }
+// stayInRetention writes only as many rows as the Raft log retains.
+func (f *flood) stayInRetention(ctx context.Context, at *cluster.Node) error {
+	return f.write(ctx, at, lateRows)
+}
 
-// forget writes floodRows rows and waits until the leader's Raft log no longer contains the first
-// of them. A follower that has missed them needs a full replica.
-func (f *flood) forget(ctx context.Context, at *cluster.Node) error {
+// exceedRetention writes floodRows rows and waits until the leader's Raft log no longer contains
+// the first of them. A follower that has missed them needs a full replica.
+func (f *flood) exceedRetention(ctx context.Context, at *cluster.Node) error {
 	if err := f.write(ctx, at, floodRows); err != nil {
 		return err
 	}
@@ -117,9 +119,9 @@ func (f *flood) visitor(at *cluster.Node) (*visitor, error) {
 	return &visitor{f, at, kafka}, err
 }
 
-// come reads the table's log from the beginning. The node may reject the requests while it has no
+// read reads the table's log from the beginning. The node may reject the requests while it has no
 // log.
-func (v *visitor) come(ctx context.Context) {
+func (v *visitor) read(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
 	_ = v.fetch(ctx)

@@ -42,7 +42,7 @@ func (r *run) newRound(number int, f *fault) (*round, error) {
 	x.load = load.New(load.Options{Namespace: namespace, Targets: targets, Recorder: x.recorder, Seed: seed, Writers: 6, Rate: r.Rate, Produce: r.Rate / 10})
 	x.scene = &scene{
 		Cluster: r.cluster, load: x.load, rnd: rand.New(rand.NewPCG(seed, 1)), hold: r.times().hold, note: x.result.note, violation: x.result.violate,
-		strike: func() { x.window.Began = x.recorder.Now() }, suspect: r.suspects.add,
+		markStart: func() { x.window.Began = x.recorder.Now() }, suspect: r.suspects.add,
 	}
 	x.window = check.Fault{Name: f.name, Majority: f.keepsMajority(r.Nodes)}
 	return x, nil
@@ -60,7 +60,7 @@ func (x *round) play(ctx context.Context) (err error) {
 	x.slowestChange()
 	x.load.Start(ctx)
 	wait(ctx, t.quiet)
-	if err := x.strike(ctx, t.hold); err != nil {
+	if err := x.injectAndHeal(ctx, t.hold); err != nil {
 		return err
 	}
 	x.settle(ctx, t.calm)
@@ -83,7 +83,7 @@ func (x *round) play(ctx context.Context) (err error) {
 		}
 	}
 	x.load.Finish(ctx, end.ends, end.made(), stableTime)
-	x.judge(end)
+	x.runCheckers(end)
 	return nil
 }
 
@@ -97,8 +97,8 @@ func (x *round) slowestChange() (slowest time.Duration) {
 	return slowest
 }
 
-// strike injects the fault, waits, and then heals it.
-func (x *round) strike(ctx context.Context, hold time.Duration) error {
+// injectAndHeal injects the fault, waits, and then heals it.
+func (x *round) injectAndHeal(ctx context.Context, hold time.Duration) error {
 	x.window.Began = x.recorder.Now()
 	began := time.Now()
 	heal, err := x.fault.inject(ctx, x.scene)
@@ -230,8 +230,8 @@ func (x *round) allRows(ctx context.Context) (all []map[string]load.Rows, err er
 	return all, nil
 }
 
-// judge runs all checkers.
-func (x *round) judge(e *end) {
+// runCheckers runs all checkers.
+func (x *round) runCheckers(e *end) {
 	ops := x.recorder.Snapshot()
 	logs := e.logs[0]
 	v := slices.Concat(

@@ -57,7 +57,7 @@ func (o *Options) choose() ([]*fault, error) {
 			}
 			continue
 		}
-		if asked || len(o.Only) == 0 && !f.teeth && (f.short || !o.Short) {
+		if asked || len(o.Only) == 0 && !f.selfTest && (f.short || !o.Short) {
 			chosen = append(chosen, f)
 		}
 	}
@@ -151,7 +151,7 @@ func (r *run) all(ctx context.Context, chosen []*fault) error {
 		r.report.add(round.result)
 		r.say("   %s", round.result.line())
 		if failed != nil {
-			if err := r.mend(ctx); err != nil {
+			if err := r.clearFaults(ctx); err != nil {
 				return fmt.Errorf("go on after %s: %w", f.name, err)
 			}
 		}
@@ -181,8 +181,8 @@ func (r *run) dropOld(ctx context.Context) error {
 	return nil
 }
 
-// mend clears all faults and starts all nodes for the next round.
-func (r *run) mend(ctx context.Context) error {
+// clearFaults clears all faults and starts all nodes for the next round.
+func (r *run) clearFaults(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

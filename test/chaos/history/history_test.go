@@ -41,7 +41,7 @@ func TestLoadGivesBackWhatWasRecorded(t *testing.T) {
 	}
 }
 
-func TestRecorderTellsItsFirstError(t *testing.T) {
+func TestRecorderReportsItsFirstError(t *testing.T) {
 	r := NewRecorder(filepath.Join(t.TempDir(), "missing"))
 	r.Invoke(&Op{Client: "w1"})
 	if r.Close() == nil {

@@ -37,10 +37,10 @@ func TestVerdicts(t *testing.T) {
 	refusal := func(code string) error { return &process.RefusedError{Status: 500, Reply: wire.Error{Code: code}} }
 	refusedConnection := &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
 	for _, c := range []struct {
-		err     error
-		verdict history.Outcome
-		judged  bool
-		code    string
+		err      error
+		verdict  history.Outcome
+		rejected bool
+		code     string
 	}{
 		{nil, history.OK, false, ""},
 		{refusal("version_conflict"), history.Fail, true, "version_conflict"},
@@ -59,8 +59,8 @@ func TestVerdicts(t *testing.T) {
 			err = fmt.Errorf("wrapped: %w", err)
 		}
 		code, _ := errorOf(err)
-		if verdict(err) != c.verdict || refused(err) != c.judged || code != c.code {
-			t.Errorf("%v: %s, judged %v, code %s", c.err, verdict(err), refused(err), code)
+		if verdict(err) != c.verdict || refused(err) != c.rejected || code != c.code {
+			t.Errorf("%v: %s, rejected %v, code %s", c.err, verdict(err), refused(err), code)
 		}
 	}
 }

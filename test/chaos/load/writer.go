@@ -157,11 +157,11 @@ func refused(err error) bool {
 	if !ok {
 		return false
 	}
-	return slices.Contains(judged, problem.Code(r.Reply.Code))
+	return slices.Contains(rejectionCodes, problem.Code(r.Reply.Code))
 }
 
-// judged lists the error codes of such rejections.
-var judged = []problem.Code{
+// rejectionCodes lists the error codes of such rejections.
+var rejectionCodes = []problem.Code{
 	problem.VersionConflict, problem.DuplicateKey, problem.KeyNotFound, problem.IdempotencyMismatch, problem.NotNull, problem.BadRequest, problem.BadJSON,
 	problem.SyntaxError, problem.UnknownTable, problem.UnknownNamespace, problem.UnknownColumn, problem.Forbidden, problem.InvalidValue,
 	problem.TypeMismatch, problem.Unsupported,

@@ -102,8 +102,8 @@ func (z *Zombie) join(ctx context.Context) (err error) {
 	return kerr.ErrorForCode(synced.ErrorCode)
 }
 
-// Succeed has a second worker take over the input, copy it, commit and leave the group.
-func (z *Zombie) Succeed(ctx context.Context) error {
+// TakeOver has a second worker take over the input, copy it, commit and leave the group.
+func (z *Zombie) TakeOver(ctx context.Context) error {
 	l := z.load
 	s, err := kgo.NewGroupTransactSession(l.zombieOptions(kgo.TransactionalID(l.topic("successor")), kgo.ConsumerGroup(z.group()),
 		kgo.Balancers(kgo.RangeBalancer()), kgo.ConsumeTopics(l.topic(zombieInput)), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)

@@ -30,7 +30,7 @@ func New(n int) (*Network, error) {
 	if n < 1 || n > maxHosts {
 		return nil, fmt.Errorf("network: %d hosts", n)
 	}
-	if err := furnish(); err != nil {
+	if err := setUpMounts(); err != nil {
 		return nil, err
 	}
 	for _, command := range [][]string{

@@ -66,9 +66,9 @@ func Enter(args ...string) (code int, err error) {
 	}
 }
 
-// furnish sets up the sandbox's mounts, which are not visible outside it. The sandbox gets a /proc
-// that shows only its own processes, and a private directory of network namespace names.
-func furnish() error {
+// setUpMounts sets up the sandbox's mounts, which are not visible outside it. The sandbox gets a
+// /proc that shows only its own processes, and a private directory of network namespace names.
+func setUpMounts() error {
 	if err := unix.Mount("none", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
