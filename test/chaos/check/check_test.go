@@ -158,58 +158,58 @@ func TestBrokenHistoriesAreFound(t *testing.T) {
 		name, rule string
 		break_     func(*testing.T, *world)
 	}{
-		{"an acknowledged insert is lost", "acknowledged is kept", func(t *testing.T, w *world) {
+		{"an acknowledged insert is lost", "durability", func(t *testing.T, w *world) {
 			op := w.pick(t, acked(history.Insert))
 			w.events[op.Partition] = slices.Delete(w.events[op.Partition], int(op.Offset), int(op.Offset)+1)
 		}},
-		{"the last acknowledged insert is lost", "acknowledged is kept", func(t *testing.T, w *world) {
+		{"the last acknowledged insert is lost", "durability", func(t *testing.T, w *world) {
 			op := w.pick(t, func(op *history.Op) bool {
 				return acked(history.Insert)(op) && op.Offset >= int64(len(w.events[op.Partition])-8) // the last response may be lost
 			})
 			w.events[op.Partition] = w.events[op.Partition][:op.Offset]
 		}},
-		{"a retry is applied twice", "nothing twice", func(t *testing.T, w *world) {
+		{"a retry is applied twice", "no duplicates", func(t *testing.T, w *world) {
 			op := w.pick(t, acked(history.Insert))
 			w.events[op.Partition] = append(w.events[op.Partition], w.events[op.Partition][op.Offset])
 		}},
-		{"a refused write is applied", "failed is not applied", func(t *testing.T, w *world) {
+		{"a refused write is applied", "no failed writes applied", func(t *testing.T, w *world) {
 			op := w.pick(t, acked(history.Insert))
 			op.Outcome = history.Fail
 		}},
-		{"a change that nobody made", "only what was tried", func(_ *testing.T, w *world) {
+		{"a change that nobody made", "no unexpected writes", func(_ *testing.T, w *world) {
 			w.events[0] = append(w.events[0], history.Change{Key: "ghost", Value: "ghost"})
 		}},
-		{"two changes are swapped", "offsets as told", func(t *testing.T, w *world) {
+		{"two changes are swapped", "offset consistency", func(t *testing.T, w *world) {
 			op := w.pick(t, func(op *history.Op) bool { return acked(history.Insert)(op) && op.Offset > 0 })
 			changes := w.events[op.Partition]
 			changes[op.Offset], changes[op.Offset-1] = changes[op.Offset-1], changes[op.Offset]
 		}},
-		{"another key", "offsets as told", func(t *testing.T, w *world) {
+		{"another key", "offset consistency", func(t *testing.T, w *world) {
 			op := w.pick(t, acked(history.Insert))
 			w.events[op.Partition][op.Offset].Key = "other"
 		}},
-		{"a read of what is not in the log", "read is in the log", func(t *testing.T, w *world) {
+		{"a read of what is not in the log", "reads match log", func(t *testing.T, w *world) {
 			op := w.pick(t, func(op *history.Op) bool { return acked(history.Read)(op) && op.Offset >= 0 })
 			op.Value = "dirty"
 		}},
-		{"a read beyond the log", "read is in the log", func(t *testing.T, w *world) {
+		{"a read beyond the log", "reads match log", func(t *testing.T, w *world) {
 			op := w.pick(t, func(op *history.Op) bool { return acked(history.Read)(op) && op.Offset >= 0 })
 			op.Offset = int64(len(w.registers[0])) + 3
 		}},
-		{"a client's writes change places", "a client's order", func(t *testing.T, w *world) {
+		{"a client's writes change places", "per-client order", func(t *testing.T, w *world) {
 			w.swapSequential(t)
 		}},
 		{"writes are ordered against time", "real-time order", func(t *testing.T, w *world) {
 			w.swapSequential(t)
 		}},
-		{"an append is told another's offset", "the log is linearizable", func(t *testing.T, w *world) {
+		{"an append is told another's offset", "log linearizability", func(t *testing.T, w *world) {
 			w.swapSequential(t)
 		}},
-		{"a count misses an acknowledged append", "the log is linearizable", func(t *testing.T, w *world) {
+		{"a count misses an acknowledged append", "log linearizability", func(t *testing.T, w *world) {
 			op := w.pick(t, func(op *history.Op) bool { return acked(history.Count)(op) && op.Offset > 20 })
 			op.Offset -= 20
 		}},
-		{"a fresh read is stale", "registers are linearizable", func(t *testing.T, w *world) {
+		{"a fresh read is stale", "register linearizability", func(t *testing.T, w *world) {
 			op := w.pick(t, func(op *history.Op) bool {
 				return acked(history.Read)(op) && op.Offset >= 0 && w.overwritten(op)
 			})
@@ -221,23 +221,23 @@ func TestBrokenHistoriesAreFound(t *testing.T) {
 			}
 			op.Offset, op.Value = -1, ""
 		}},
-		{"a compare-and-set at a wrong version succeeds", "registers are linearizable", func(t *testing.T, w *world) {
+		{"a compare-and-set at a wrong version succeeds", "register linearizability", func(t *testing.T, w *world) {
 			op := w.pick(t, func(op *history.Op) bool { return acked(history.CAS)(op) && op.Expect >= 0 })
 			op.Expect++
 		}},
-		{"a conflict that is none", "registers are linearizable", func(t *testing.T, w *world) {
+		{"a conflict that is none", "register linearizability", func(t *testing.T, w *world) {
 			w.falseConflict(t)
 		}},
-		{"a counter counts twice", "counters count by one", func(_ *testing.T, w *world) {
+		{"a counter counts twice", "consecutive counter values", func(_ *testing.T, w *world) {
 			last := &w.counters[0][len(w.counters[0])-1]
 			n, _ := strconv.Atoi(last.Value)
 			last.Value = strconv.Itoa(n + 1)
 		}},
-		{"an acknowledged count is lost", "counted once", func(_ *testing.T, w *world) {
+		{"an acknowledged count is lost", "exactly-once increments", func(_ *testing.T, w *world) {
 			n := len(w.counters[0])
 			w.counters[0] = w.counters[0][:n/2]
 		}},
-		{"a count too many", "counted once", func(t *testing.T, w *world) {
+		{"a count too many", "exactly-once increments", func(t *testing.T, w *world) {
 			op := w.pick(t, acked(history.Add))
 			for range 400 {
 				w.counters[0] = append(w.counters[0], history.Change{Key: op.Key, Value: strconv.FormatInt(next(w.counters[0], op.Key), 10)})
@@ -321,19 +321,19 @@ func TestRowsAndLogsAreCompared(t *testing.T) {
 		t.Fatal(got)
 	}
 	rows["r0"] = "other"
-	expectRule(t, "another value", SameRows("node 1", w.registers, rows), "state is the fold")
+	expectRule(t, "another value", SameRows("node 1", w.registers, rows), "state matches log")
 	delete(rows, "r0")
-	expectRule(t, "a row is missing", SameRows("node 1", w.registers, rows), "state is the fold")
+	expectRule(t, "a row is missing", SameRows("node 1", w.registers, rows), "state matches log")
 	rows = w.registers.Fold()
 	rows["ghost"] = ""
-	expectRule(t, "a row too many", SameRows("node 1", w.registers, rows), "state is the fold")
+	expectRule(t, "a row too many", SameRows("node 1", w.registers, rows), "state matches log")
 
 	short := history.Log{0: w.events[0][:len(w.events[0])-1], 1: w.events[1]}
-	expectRule(t, "a short log", SameLog("node 2", w.events, short), "one log")
-	expectRule(t, "a long log", SameLog("node 2", short, w.events), "one log")
+	expectRule(t, "a short log", SameLog("node 2", w.events, short), "replica consistency")
+	expectRule(t, "a long log", SameLog("node 2", short, w.events), "replica consistency")
 	other := history.Log{0: slices.Clone(w.events[0]), 1: w.events[1]}
 	other[0][2].Value = "other"
-	expectRule(t, "another log", SameLog("node 2", w.events, other), "one log")
+	expectRule(t, "another log", SameLog("node 2", w.events, other), "replica consistency")
 }
 
 func TestManyViolationsAreCounted(t *testing.T) {

@@ -14,11 +14,11 @@ func Produced(ops []history.Op, source history.Records) []Violation {
 	var f findings
 	log, dense := source.Log()
 	if !dense {
-		f.add("offsets as told", "%s has no record at some offsets", history.Source)
+		f.add("offset consistency", "%s has no record at some offsets", history.Source)
 	}
 	for i := range ops {
 		if op := &ops[i]; op.Kind == history.Produce && op.Code == Refused {
-			f.add("producers go on", "%s: %s", name(op), op.Error)
+			f.add("producer recovery", "%s: %s", name(op), op.Error)
 		}
 	}
 	return append(f.done(), Log(history.Source, ops, log)...)
@@ -45,16 +45,16 @@ func Copied(ops []history.Op, source, sink history.Records) []Violation {
 		}
 		switch n := seen[op.Value]; {
 		case op.Outcome == history.OK && n != op.Count:
-			f.add("acknowledged is kept", "%s committed %d records, of which %d are there", name(op), op.Count, n)
+			f.add("durability", "%s committed %d records, of which %d are there", name(op), op.Count, n)
 		case op.Outcome == history.Fail && n > 0:
-			f.add("aborted is not seen", "%s was aborted, and %d of its records are there", name(op), n)
+			f.add("no aborted reads", "%s was aborted, and %d of its records are there", name(op), n)
 		case n > 0 && n != op.Count:
-			f.add("all or nothing", "%s had %d records, of which %d are there", name(op), op.Count, n)
+			f.add("atomicity", "%s had %d records, of which %d are there", name(op), op.Count, n)
 		}
 		delete(seen, op.Value)
 	}
 	for _, transaction := range slices.Sorted(maps.Keys(seen)) {
-		f.add("only what was tried", "%s has records of %q, which nobody has begun", history.Sink, transaction)
+		f.add("no unexpected writes", "%s has records of %q, which nobody has begun", history.Sink, transaction)
 	}
 	return f.done()
 }
@@ -64,24 +64,24 @@ func (f *findings) copied(p int32, source, sink []history.Record) {
 	offset := map[string]int64{}
 	for _, r := range sink {
 		if first, twice := offset[r.Key]; twice {
-			f.add("nothing twice", "partition %d of %s has a copy of %s at offset %d and, by %s, at %d", p, history.Sink, r.Key, first, r.Value, r.Offset)
+			f.add("no duplicates", "partition %d of %s has a copy of %s at offset %d and, by %s, at %d", p, history.Sink, r.Key, first, r.Value, r.Offset)
 			return
 		}
 		offset[r.Key] = r.Offset
 	}
 	for i, r := range source {
 		if _, there := offset[r.Value]; !there {
-			f.add("acknowledged is kept", "partition %d of %s has no copy of %s, which is at offset %d of %s; it has %d of %d records",
+			f.add("durability", "partition %d of %s has no copy of %s, which is at offset %d of %s; it has %d of %d records",
 				p, history.Sink, r.Value, r.Offset, history.Source, len(sink), len(source))
 			return
 		}
 		if i < len(sink) && sink[i].Key != r.Value {
-			f.add("order is kept", "partition %d of %s has a copy of %s where %s is due", p, history.Sink, sink[i].Key, r.Value)
+			f.add("record order", "partition %d of %s has a copy of %s where %s is due", p, history.Sink, sink[i].Key, r.Value)
 			return
 		}
 	}
 	if len(sink) > len(source) {
-		f.add("only what was tried", "partition %d of %s has %d records more than %s", p, history.Sink, len(sink)-len(source), history.Source)
+		f.add("no unexpected writes", "partition %d of %s has %d records more than %s", p, history.Sink, len(sink)-len(source), history.Source)
 	}
 }
 
@@ -98,14 +98,14 @@ func Consumed(t *history.Trail, records history.Records) []Violation {
 		n := given[s.Partition]
 		given[s.Partition]++
 		if got, due := (history.Record{Offset: s.Offset, Key: s.Key, Value: s.Value}), records[s.Partition]; n >= len(due) || due[n] != got {
-			f.add("committed is read", "%s was given %+v as record %d of partition %d of %s by node %d, which has %+v there",
+			f.add("delivery of committed records", "%s was given %+v as record %d of partition %d of %s by node %d, which has %+v there",
 				t.Name, got, n, s.Partition, t.Table, s.Node, due[min(n, len(due)):min(n+1, len(due))])
 			return f.done()
 		}
 	}
 	for _, p := range slices.Sorted(maps.Keys(records)) {
 		if given[p] < len(records[p]) {
-			f.add("committed is read", "%s was given %d of %d records of partition %d of %s", t.Name, given[p], len(records[p]), p, t.Table)
+			f.add("delivery of committed records", "%s was given %d of %d records of partition %d of %s", t.Name, given[p], len(records[p]), p, t.Table)
 		}
 	}
 	return f.done()
@@ -117,7 +117,7 @@ func SameRecords(what string, records, other history.Records, offsets bool) []Vi
 	var f findings
 	for _, p := range slices.Sorted(maps.Keys(records)) {
 		if len(records[p]) != len(other[p]) {
-			f.add("one log", "%s has %d records in partition %d, expected %d", what, len(other[p]), p, len(records[p]))
+			f.add("replica consistency", "%s has %d records in partition %d, expected %d", what, len(other[p]), p, len(records[p]))
 		}
 		for i := range min(len(records[p]), len(other[p])) {
 			want, got := records[p][i], other[p][i]
@@ -125,7 +125,7 @@ func SameRecords(what string, records, other history.Records, offsets bool) []Vi
 				got.Offset = want.Offset
 			}
 			if got != want {
-				f.add("one log", "%s has %+v as record %d of partition %d, expected %+v", what, got, i, p, want)
+				f.add("replica consistency", "%s has %+v as record %d of partition %d, expected %+v", what, got, i, p, want)
 				break
 			}
 		}

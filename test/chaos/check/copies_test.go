@@ -63,25 +63,25 @@ func TestCopies(t *testing.T) {
 		name, rule string
 		breaks     func(*copies)
 	}{
-		{"the last record of the source is lost", "acknowledged is kept", func(c *copies) { c.source[0] = c.source[0][:5] }},
-		{"a record of the source is there twice", "nothing twice", func(c *copies) {
+		{"the last record of the source is lost", "durability", func(c *copies) { c.source[0] = c.source[0][:5] }},
+		{"a record of the source is there twice", "no duplicates", func(c *copies) {
 			c.source[1] = append(c.source[1], history.Record{Offset: 6, Key: "k", Value: "v1-2"})
 		}},
-		{"a producer is told another offset", "offsets as told", func(c *copies) { c.op("v0-3").Offset = 4 }},
-		{"the source has a hole", "offsets as told", func(c *copies) { c.source[0][5].Offset = 6 }},
-		{"a producer is refused", "producers go on", func(c *copies) { c.op("v0-3").Code = Refused }},
-		{"the end of the copy is lost", "acknowledged is kept", func(c *copies) { c.sink[1] = c.sink[1][:3] }},
-		{"part of a transaction is lost", "acknowledged is kept", func(c *copies) { c.sink[1] = slices.Delete(c.sink[1], 1, 2) }},
-		{"a transaction is copied again", "nothing twice", func(c *copies) { c.sink[0] = append(c.sink[0], c.sink[0][:3]...) }},
-		{"an aborted record is seen", "aborted is not seen", func(c *copies) { c.sink[0][0].Value = "aborted t0-0" }},
-		{"a transaction of unknown end is there in part", "all or nothing", func(c *copies) {
+		{"a producer is told another offset", "offset consistency", func(c *copies) { c.op("v0-3").Offset = 4 }},
+		{"the source has a hole", "offset consistency", func(c *copies) { c.source[0][5].Offset = 6 }},
+		{"a producer is refused", "producer recovery", func(c *copies) { c.op("v0-3").Code = Refused }},
+		{"the end of the copy is lost", "durability", func(c *copies) { c.sink[1] = c.sink[1][:3] }},
+		{"part of a transaction is lost", "durability", func(c *copies) { c.sink[1] = slices.Delete(c.sink[1], 1, 2) }},
+		{"a transaction is copied again", "no duplicates", func(c *copies) { c.sink[0] = append(c.sink[0], c.sink[0][:3]...) }},
+		{"an aborted record is seen", "no aborted reads", func(c *copies) { c.sink[0][0].Value = "aborted t0-0" }},
+		{"a transaction of unknown end is there in part", "atomicity", func(c *copies) {
 			c.op("t0-0").Outcome = history.Info
 			c.sink[0][0].Value = "t0-1"
 		}},
-		{"two transactions are in the wrong order", "order is kept", func(c *copies) {
+		{"two transactions are in the wrong order", "record order", func(c *copies) {
 			c.sink[0] = slices.Concat(c.sink[0][3:], c.sink[0][:3])
 		}},
-		{"nobody has written a record", "only what was tried", func(c *copies) {
+		{"nobody has written a record", "no unexpected writes", func(c *copies) {
 			c.sink[0] = append(c.sink[0], history.Record{Offset: 20, Key: "?", Value: "?"})
 		}},
 	} {

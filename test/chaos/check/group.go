@@ -38,7 +38,7 @@ func Groups(ops []history.Op) []Violation {
 				known = max(known, ends[i].Offset)
 			}
 			if op.Kind == history.Fetched && op.Offset < known {
-				f.add("commits never go back", "%s, partition %d: fetched %d by node %d after %d was known", k.group, k.partition, op.Offset, op.Node, known)
+				f.add("monotonic committed offsets", "%s, partition %d: fetched %d by node %d after %d was known", k.group, k.partition, op.Offset, op.Node, known)
 			}
 		}
 	}

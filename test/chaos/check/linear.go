@@ -39,7 +39,7 @@ func Registers(ops []history.Op, log history.Log) []Violation {
 	}
 	var f findings
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
-		search(&f, "registers are linearizable", "row "+key, registerModel, byKey[key])
+		search(&f, "register linearizability", "row "+key, registerModel, byKey[key])
 	}
 	return f.done()
 }
@@ -126,7 +126,7 @@ func Appends(ops []history.Op, log history.Log) []Violation {
 	}
 	var f findings
 	for _, p := range slices.Sorted(maps.Keys(byPartition)) {
-		search(&f, "the log is linearizable", fmt.Sprintf("partition %d", p), appendModel, byPartition[p])
+		search(&f, "log linearizability", fmt.Sprintf("partition %d", p), appendModel, byPartition[p])
 	}
 	return f.done()
 }

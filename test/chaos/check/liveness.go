@@ -89,13 +89,13 @@ func firstPending(ops []history.Op, table string, from, to int64) int64 {
 func Liveness(ops []history.Op, fault Fault, most Limits, tables ...string) []Violation {
 	var f findings
 	if pause, table := LongestPause(ops, fault.Began, fault.Ended, tables...); fault.Majority && pause > most.Failover {
-		f.add("writes go on", "%s: no write on %s for %v, at most %v are allowed", fault.Name, table, pause.Round(time.Millisecond), most.Failover)
+		f.add("write availability", "%s: no write on %s for %v, at most %v are allowed", fault.Name, table, pause.Round(time.Millisecond), most.Failover)
 	}
 	took, missing := Resumed(ops, fault.Ended, tables...)
 	if len(missing) > 0 {
-		f.add("writes go on", "%s: no write was acknowledged after it ended on %v", fault.Name, missing)
+		f.add("write availability", "%s: no write was acknowledged after it ended on %v", fault.Name, missing)
 	} else if took > most.Heal {
-		f.add("writes go on", "%s: the first write after it ended took %v, at most %v are allowed", fault.Name, took.Round(time.Millisecond), most.Heal)
+		f.add("write availability", "%s: the first write after it ended took %v, at most %v are allowed", fault.Name, took.Round(time.Millisecond), most.Heal)
 	}
 	return f.done()
 }

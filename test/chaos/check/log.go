@@ -59,7 +59,7 @@ func (c *logCheck) index(change history.Change, at place) {
 		return
 	}
 	if before, twice := c.where[change.Value]; twice {
-		c.add("nothing twice", "value %s is at partition %d offset %d and at %d offset %d", change.Value, before.partition, before.offset, at.partition, at.offset)
+		c.add("no duplicates", "value %s is at partition %d offset %d and at %d offset %d", change.Value, before.partition, before.offset, at.partition, at.offset)
 	}
 	c.where[change.Value] = at
 }
@@ -69,31 +69,31 @@ func (c *logCheck) write(op *history.Op) {
 	at, there := c.where[op.Value]
 	switch {
 	case op.Outcome == history.OK && !there:
-		c.add("acknowledged is kept", "%s was acknowledged at partition %d offset %d and is not in the log", name(op), op.Partition, op.Offset)
+		c.add("durability", "%s was acknowledged at partition %d offset %d and is not in the log", name(op), op.Partition, op.Offset)
 	case op.Outcome == history.Fail && there:
-		c.add("failed is not applied", "%s is in the log at partition %d offset %d", name(op), at.partition, at.offset)
+		c.add("no failed writes applied", "%s is in the log at partition %d offset %d", name(op), at.partition, at.offset)
 	case op.Outcome == history.OK && op.Offset >= 0 && at != place{op.Partition, op.Offset}:
-		c.add("offsets as told", "%s was told partition %d offset %d and is at %d offset %d", name(op), op.Partition, op.Offset, at.partition, at.offset)
+		c.add("offset consistency", "%s was told partition %d offset %d and is at %d offset %d", name(op), op.Partition, op.Offset, at.partition, at.offset)
 	case there && c.log[at.partition][at.offset].Key != op.Key:
-		c.add("offsets as told", "%s is in the log with key %s", name(op), c.log[at.partition][at.offset].Key)
+		c.add("offset consistency", "%s is in the log with key %s", name(op), c.log[at.partition][at.offset].Key)
 	}
 }
 
 func (c *logCheck) saw(op *history.Op) {
 	changes := c.log[op.Partition]
 	if op.Offset >= int64(len(changes)) {
-		c.add("read is in the log", "%s saw offset %d, the log of partition %d ends at %d", name(op), op.Offset, op.Partition, len(changes))
+		c.add("reads match log", "%s saw offset %d, the log of partition %d ends at %d", name(op), op.Offset, op.Partition, len(changes))
 		return
 	}
 	if got := changes[op.Offset]; got.Key != op.Key || got.Value != op.Value {
-		c.add("read is in the log", "%s saw offset %d, where the log has key %s value %s", name(op), op.Offset, got.Key, got.Value)
+		c.add("reads match log", "%s saw offset %d, where the log has key %s value %s", name(op), op.Offset, got.Key, got.Value)
 	}
 }
 
 func (c *logCheck) untried() {
 	for _, value := range slices.Sorted(maps.Keys(c.where)) {
 		if at := c.where[value]; c.tried[value] == nil {
-			c.add("only what was tried", "value %s at partition %d offset %d was never written", value, at.partition, at.offset)
+			c.add("no unexpected writes", "value %s at partition %d offset %d was never written", value, at.partition, at.offset)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (c *logCheck) clientOrder(writes []*history.Op) {
 		}
 		k := of{op.Client, at.partition}
 		if before := last[k]; before != nil && offset[k] > at.offset {
-			c.add("a client's order", "%s is at offset %d, before %s at %d", name(op), at.offset, name(before), offset[k])
+			c.add("per-client order", "%s is at offset %d, before %s at %d", name(op), at.offset, name(before), offset[k])
 		}
 		last[k], offset[k] = op, at.offset
 	}
@@ -154,7 +154,7 @@ func Counters(ops []history.Op, log history.Log) []Violation {
 		for o, change := range log[p] {
 			n, err := strconv.ParseInt(change.Value, 10, 64)
 			if _, known := value[change.Key]; err != nil || known && n != value[change.Key]+1 || !known && n != 0 {
-				f.add("counters count by one", "partition %d offset %d sets %s to %s after %d", p, o, change.Key, change.Value, value[change.Key])
+				f.add("consecutive counter values", "partition %d offset %d sets %s to %s after %d", p, o, change.Key, change.Value, value[change.Key])
 			}
 			value[change.Key] = n
 		}
@@ -171,7 +171,7 @@ func Counters(ops []history.Op, log history.Log) []Violation {
 	}
 	for _, key := range slices.Sorted(maps.Keys(acknowledged)) {
 		if n := value[key]; n < acknowledged[key] || n > acknowledged[key]+unknown[key] {
-			f.add("counted once", "%s is %d after %d acknowledged and %d unknown operations", key, n, acknowledged[key], unknown[key])
+			f.add("exactly-once increments", "%s is %d after %d acknowledged and %d unknown operations", key, n, acknowledged[key], unknown[key])
 		}
 	}
 	return f.done()
@@ -182,17 +182,17 @@ func SameLog(what string, log, other history.Log) []Violation {
 	var f findings
 	for _, p := range slices.Sorted(maps.Keys(log)) {
 		if len(log[p]) != len(other[p]) {
-			f.add("one log", "%s has %d changes in partition %d, expected %d", what, len(other[p]), p, len(log[p]))
+			f.add("replica consistency", "%s has %d changes in partition %d, expected %d", what, len(other[p]), p, len(log[p]))
 		}
 		for o := range min(len(log[p]), len(other[p])) {
 			if log[p][o] != other[p][o] {
-				f.add("one log", "%s has %+v at partition %d offset %d, expected %+v", what, other[p][o], p, o, log[p][o])
+				f.add("replica consistency", "%s has %+v at partition %d offset %d, expected %+v", what, other[p][o], p, o, log[p][o])
 			}
 		}
 	}
 	for _, p := range slices.Sorted(maps.Keys(other)) {
 		if _, known := log[p]; !known {
-			f.add("one log", "%s has a partition %d", what, p)
+			f.add("replica consistency", "%s has a partition %d", what, p)
 		}
 	}
 	return f.done()
@@ -204,14 +204,14 @@ func SameRows(what string, log history.Log, rows map[string]string) []Violation 
 	fold := log.Fold()
 	for _, key := range slices.Sorted(maps.Keys(fold)) {
 		if got, there := rows[key]; !there {
-			f.add("state is the fold", "%s has no row %s", what, key)
+			f.add("state matches log", "%s has no row %s", what, key)
 		} else if got != fold[key] {
-			f.add("state is the fold", "%s has %s in row %s, the log says %s", what, got, key, fold[key])
+			f.add("state matches log", "%s has %s in row %s, the log says %s", what, got, key, fold[key])
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(rows)) {
 		if _, there := fold[key]; !there {
-			f.add("state is the fold", "%s has a row %s that the log does not", what, key)
+			f.add("state matches log", "%s has a row %s that the log does not", what, key)
 		}
 	}
 	return f.done()

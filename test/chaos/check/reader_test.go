@@ -122,8 +122,8 @@ func TestCommitsNeverGoBack(t *testing.T) {
 	if got := Groups(good); len(got) > 0 {
 		t.Error(got)
 	}
-	expectRule(t, "a commit is forgotten", Groups(append(good, op(history.Fetched, 5, 21, 22))), "commits never go back")
-	expectRule(t, "a fetch goes back", Groups([]history.Op{op(history.Fetched, 9, 1, 2), op(history.Fetched, 5, 3, 4)}), "commits never go back")
+	expectRule(t, "a commit is forgotten", Groups(append(good, op(history.Fetched, 5, 21, 22))), "monotonic committed offsets")
+	expectRule(t, "a fetch goes back", Groups([]history.Op{op(history.Fetched, 9, 1, 2), op(history.Fetched, 5, 3, 4)}), "monotonic committed offsets")
 }
 
 func TestLivenessAndResources(t *testing.T) {
@@ -144,20 +144,20 @@ func TestLivenessAndResources(t *testing.T) {
 	if pause, where := LongestPause(ops, fault.Began, fault.Ended, "a", "b"); pause.Seconds() != 4 {
 		t.Errorf("a pause of %v on %s", pause, where)
 	}
-	expectRule(t, "never", Liveness(ops, fault, limits, "a", "b", "c"), "writes go on")
+	expectRule(t, "never", Liveness(ops, fault, limits, "a", "b", "c"), "write availability")
 	ops[0].Outcome, ops[0].Code = history.Fail, "version_conflict"
 	if got := Liveness(ops, fault, limits, "a", "b"); len(got) > 0 {
 		t.Errorf("no write was pending for most of the pause: %v", got)
 	}
 	ops[0].Code, ops[0].Invoke = "timeout", 10*second
-	expectRule(t, "too late", Liveness(ops, fault, limits, "a", "b"), "writes go on")
+	expectRule(t, "too late", Liveness(ops, fault, limits, "a", "b"), "write availability")
 	fault.Majority = false
 	if got := Liveness(ops, fault, limits, "a", "b"); len(got) > 0 {
 		t.Error(got)
 	}
-	expectRule(t, "nothing after the end", Liveness(ops[:5], fault, limits, "a", "b"), "writes go on")
+	expectRule(t, "nothing after the end", Liveness(ops[:5], fault, limits, "a", "b"), "write availability")
 	ops[5] = op("b", 31*second, 32*second)
-	expectRule(t, "too late after the end", Liveness(ops, fault, limits, "a", "b"), "writes go on")
+	expectRule(t, "too late after the end", Liveness(ops, fault, limits, "a", "b"), "write availability")
 
 	before := Usage{Files: 50, Goroutines: 100, Resident: 100 << 20}
 	if got := Resources(1, before, before); len(got) > 0 {

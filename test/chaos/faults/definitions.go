@@ -47,14 +47,14 @@ func (d *definitions) check(ctx context.Context) error {
 	d.stop()
 	<-d.done
 	if len(d.acknowledged) == 0 {
-		d.violation("writes go on", "no table was created")
+		d.violation("write availability", "no table was created")
 	}
 	d.note("%d tables created", len(d.acknowledged))
 	for _, n := range d.Nodes() {
 		for _, i := range d.acknowledged {
 			got, err := latest(ctx, n, fmt.Sprintf("SELECT list(n) FROM %s%d", d.prefix, i))
 			if err != nil || got != fmt.Sprintf("[%d]", i) {
-				d.violation("acknowledged is kept", "table %s%d at node %d has %s, %v", d.prefix, i, n.ID, got, err)
+				d.violation("durability", "table %s%d at node %d has %s, %v", d.prefix, i, n.ID, got, err)
 			}
 		}
 	}

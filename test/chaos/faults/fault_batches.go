@@ -48,7 +48,7 @@ func powerLossInBatches(ctx context.Context, s *scene) (func(context.Context) er
 	producer.Wait()
 	s.note("%d records were acknowledged", b.acknowledged.Load())
 	if err := errors.Join(stalled, failed, b.check(ctx)); err != nil {
-		s.violation("no acknowledged record is lost or doubled", "%v", err)
+		s.violation("no lost or duplicate records", "%v", err)
 	}
 	return nothing, nil
 }

@@ -162,7 +162,7 @@ func syncError(ctx context.Context, s *scene) (func(context.Context) error, erro
 		if failed == "" {
 			return nil, errors.Join(errors.New("no sync came to fail"), err)
 		}
-		s.violation("a failed sync ends the node", "sync of %s: %v", failed, err)
+		s.violation("exit on sync failure", "sync of %s: %v", failed, err)
 	}
 	return s.start, s.losePower(n) // unsynced pages may be lost after a failed sync
 }
@@ -193,7 +193,7 @@ func fullDisk(ctx context.Context, s *scene) (func(context.Context) error, error
 		running := n.Running()
 		n.Disk.FreeSpace()
 		if !running {
-			s.violation("a full disk ends no node", "node %d ended", n.ID)
+			s.violation("no exit on full disk", "node %d ended", n.ID)
 		}
 		return s.start(ctx)
 	}, nil

@@ -37,7 +37,7 @@ func replaceWrongNode(ctx context.Context, s *scene) (func(context.Context) erro
 			_, err = asked.Run(ctx, "cluster", verb, strconv.Itoa(healthy.ID))
 		}
 		if err == nil || !strings.Contains(err.Error(), reason) {
-			s.violation("a mistake is refused", "%s %d while node %d is lost: %v", verb, healthy.ID, lost.ID, err)
+			s.violation("unsafe membership changes are rejected", "%s %d while node %d is lost: %v", verb, healthy.ID, lost.ID, err)
 		}
 	}
 	return s.start, nil
@@ -54,7 +54,7 @@ func wipeFirstNode(ctx context.Context, s *scene) (func(context.Context) error, 
 	}
 	n.Setup.Alone = true
 	if err := n.Start(ctx); err == nil || !strings.Contains(err.Error(), "kalam cluster replace") {
-		s.violation("a cluster is founded once", "the empty node %d starts with %v", n.ID, err)
+		s.violation("no second bootstrap", "the empty node %d starts with %v", n.ID, err)
 	}
 	return func(ctx context.Context) error {
 		defer func() { n.Setup.Alone = false }()
@@ -75,7 +75,7 @@ func backUpCutOffNode(ctx context.Context, s *scene) (func(context.Context) erro
 	}
 	wait(ctx, time.Second)
 	if remove, err := n.TakeBackup(ctx); err == nil {
-		s.violation("a backup is current", "node %d gives one while it is cut off", n.ID)
+		s.violation("no stale backups", "node %d gives one while it is cut off", n.ID)
 		return s.heal, remove()
 	}
 	return func(ctx context.Context) error {
@@ -121,7 +121,7 @@ func zombieWorker(ctx context.Context, s *scene) (func(context.Context) error, e
 	}
 	s.note("its offsets got %s", refusal)
 	if output != load.ZombieRecords {
-		s.violation("fenced stays fenced", "%d records became %d", load.ZombieRecords, output)
+		s.violation("zombie fencing", "%d records became %d", load.ZombieRecords, output)
 	}
 	return nothing, nil
 }
@@ -162,7 +162,7 @@ func (s *scene) checkTime(ctx context.Context, n *cluster.Node) error {
 	}
 	seconds, err := strconv.ParseInt(got, 10, 64)
 	if off := time.Until(time.Unix(seconds, 0)); err == nil && off.Abs() > time.Minute {
-		s.violation("one clock does not move the time", "a write at node %d is off by %v", n.ID, off)
+		s.violation("clock skew tolerance", "a write at node %d is off by %v", n.ID, off)
 	}
 	return err
 }

@@ -93,7 +93,7 @@ func stopInTurn(ctx context.Context, s *scene) (func(context.Context) error, err
 				return err
 			}
 			if copies > 0 {
-				s.violation("a restart copies no replica", "node %d took up %d", n.ID, copies)
+				s.violation("no snapshot transfer on restart", "node %d took up %d", n.ID, copies)
 			}
 		}
 		return nil

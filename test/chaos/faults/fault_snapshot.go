@@ -30,7 +30,7 @@ func damageSource(ctx context.Context, s *scene) (func(context.Context) error, e
 		return nil, err
 	}
 	if !leader.Running() {
-		s.violation("a damaged segment ends no leader", "node %d ended: %s", leader.ID, leader.Output())
+		s.violation("no leader exit on segment corruption", "node %d ended: %s", leader.ID, leader.Output())
 	}
 	copies, err := joining.Copies(ctx)
 	if err != nil {
@@ -38,7 +38,7 @@ func damageSource(ctx context.Context, s *scene) (func(context.Context) error, e
 	}
 	s.note("node %d took up %d replicas", joining.ID, copies)
 	if n, err := f.count(ctx, joining); err != nil || n != f.rows {
-		s.violation("a node that joins gets everything", "node %d has %d of %d rows: %v", joining.ID, n, f.rows, err)
+		s.violation("complete replica after join", "node %d has %d of %d rows: %v", joining.ID, n, f.rows, err)
 	}
 	return func(ctx context.Context) error { return s.Replace(ctx, leader) }, nil
 }

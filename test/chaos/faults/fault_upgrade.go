@@ -53,7 +53,7 @@ func rollingUpgrade(ctx context.Context, s *scene) (func(context.Context) error,
 	for i, n := range nodes {
 		if i == len(nodes)-1 {
 			if err := addReadReplica(); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("node %d supports only", n.ID)) {
-				s.violation("a feature waits for all nodes", "before node %d is upgraded, adding a read replica gives %v", n.ID, err)
+				s.violation("feature version gating", "before node %d is upgraded, adding a read replica gives %v", n.ID, err)
 			}
 		}
 		n.Setup.FeatureVersion = 0
@@ -88,12 +88,12 @@ func oldBinary(ctx context.Context, s *scene) (func(context.Context) error, erro
 	refusal := n.Start(ctx)
 	n.Setup.Previous = false
 	if refusal == nil || !strings.Contains(refusal.Error(), "ended before it was ready") {
-		s.violation("an older release refuses newer data", "node %d after %v: %v", n.ID, time.Since(began), refusal)
+		s.violation("downgrade protection", "node %d after %v: %v", n.ID, time.Since(began), refusal)
 		n.Kill()
 	}
 	after, err := n.Checksum()
 	if err == nil && after != before {
-		s.violation("an older release refuses newer data", "it has changed the files of node %d", n.ID)
+		s.violation("downgrade protection", "it has changed the files of node %d", n.ID)
 	}
 	return s.start, err
 }

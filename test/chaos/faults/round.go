@@ -199,7 +199,7 @@ func (x *round) stableRows(ctx context.Context) ([]map[string]load.Rows, error) 
 		if late := time.Now().After(deadline); ctx.Err() != nil || late && err == nil {
 			return now, errors.Join(err, ctx.Err())
 		} else if late {
-			x.result.violate("what was acknowledged can be read", "%v", err)
+			x.result.violate("acknowledged writes are readable", "%v", err)
 			x.load.ForgetPosition() // the checkers may find more violations in the remaining data
 			return x.allRows(ctx)
 		}
@@ -244,7 +244,7 @@ func (x *round) runCheckers(e *end) {
 			what := fmt.Sprintf("%s at node %d", table, node+1)
 			v = append(v, check.SameRows(what, logs[table], e.rows[node][table].Values)...)
 			if !maps.Equal(e.rows[node][table].Ends, e.ends[table]) {
-				v = append(v, check.Violation{Check: "one log", What: fmt.Sprintf("%s ends at %v, node 1 at %v", what, e.rows[node][table].Ends, e.ends[table])})
+				v = append(v, check.Violation{Check: "replica consistency", What: fmt.Sprintf("%s ends at %v, node 1 at %v", what, e.rows[node][table].Ends, e.ends[table])})
 			}
 			v = append(v, check.SameLog(what, logs[table], e.logs[node][table])...)
 		}

@@ -146,7 +146,7 @@ func (r *run) all(ctx context.Context, chosen []*fault) error {
 		}
 		r.loads = append(r.loads, round.load)
 		if failed != nil {
-			round.result.violate("the round comes to its end", "%v", failed)
+			round.result.violate("round completion", "%v", failed)
 		}
 		r.report.add(round.result)
 		r.say("   %s", round.result.line())
@@ -247,7 +247,7 @@ func (r *run) finish(ctx context.Context, before []check.Usage) error {
 	}
 	for _, n := range r.cluster.Nodes() {
 		if err := n.Verify(ctx); err != nil {
-			result.violate("state is the fold", "kalam verify, node %d: %v", n.ID, err)
+			result.violate("state matches log", "kalam verify, node %d: %v", n.ID, err)
 		}
 	}
 	return nil

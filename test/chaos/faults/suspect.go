@@ -38,7 +38,7 @@ func (s suspects) replace(ctx context.Context, c *cluster.Cluster, r *Result) (r
 // damageFound checks the error message of a node that has exited.
 func (r *Result) damageFound(node int, what, output string) {
 	if !namesDamage(output, what) {
-		r.violate("damage is named", "node %d, after %s, ended without a word of it: %s", node, what, output[max(0, len(output)-1000):])
+		r.violate("corruption is reported", "node %d, after %s, ended without a word of it: %s", node, what, output[max(0, len(output)-1000):])
 		return
 	}
 	r.note("node %d came upon its damage later, named it and ended", node)
