@@ -6,9 +6,9 @@
 //	}
 //	defer server.Close()
 //
-// The server does all that "kalam serve" does. The program may give it sharding strategies, a
-// logger, listeners and a clock. It talks to the server as every other client does, for example
-// with the package link.
+// The server has all the features of "kalam serve". The program can supply sharding strategies, a
+// logger, listeners and a clock. It connects to the server like any other client, for example with
+// package link.
 package kalam
 
 import (

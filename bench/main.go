@@ -1,6 +1,6 @@
-// Command bench measures Kalam's paths from outside, each beside the limit or the peer it is
-// compared with, in one run on one machine. Figures on a shared machine drift: read the ratios.
-// docs/benchmarks.md keeps and explains a run.
+// Command bench measures Kalam from the outside. Each operation is measured together with the limit
+// or the peer system that it is compared with, in one run on one machine. Absolute figures vary on
+// a shared machine, so compare the ratios. docs/benchmarks.md records and explains one run.
 package main
 
 import (

@@ -1,7 +1,7 @@
-// Command kalam-demo runs Kalam's main job on real data: it starts the server, streams US flights
-// and USGS earthquakes in, follows a live query, flushes to Parquet, queries files and tail as one,
-// reads the changes as a Kafka topic, kills the server and goes on. It checks every count it
-// prints, and exits with 1 at the first that is off.
+// Command kalam-demo demonstrates Kalam's main use case on real data. It starts the server, ingests
+// US flights and USGS earthquakes, follows a live query, flushes to Parquet, queries flushed and
+// unflushed rows together, reads the changes as a Kafka topic, kills the server and resumes. It
+// verifies every count that it prints, and exits with status 1 at the first mismatch.
 package main
 
 import (

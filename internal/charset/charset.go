@@ -1,4 +1,4 @@
-// Package charset reads text in the encodings that people save it in.
+// Package charset converts text from common character encodings to UTF-8.
 package charset
 
 import (

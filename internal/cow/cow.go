@@ -1,5 +1,5 @@
-// Package cow has a sorted map that is copied on write. A copy costs the same however large the map
-// is, because both share what neither has changed.
+// Package cow implements a sorted copy-on-write map. Copying takes constant time, because the copy
+// and the original share all unmodified data.
 package cow
 
 import (

@@ -1,5 +1,4 @@
-// Package credential makes and checks passwords and API tokens. What is stored of them cannot be
-// turned back.
+// Package credential creates and verifies passwords and API tokens. Only one-way hashes are stored.
 package credential
 
 import (

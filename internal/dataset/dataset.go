@@ -1,6 +1,6 @@
-// Package dataset reads the public event streams that the demo, the benchmarks and some tests run
-// on: US flights and USGS earthquakes as the npm package vega-datasets ships them, or the committed
-// excerpt of them.
+// Package dataset reads the public event streams used by the demo, the benchmarks and some tests:
+// US flights and USGS earthquakes, either from the npm package vega-datasets or from the excerpt in
+// the repository.
 package dataset
 
 import (

@@ -1,6 +1,6 @@
-// Package descriptors divides the file descriptors that the process may have among the parts of a
-// server, so that no part can take those that another one needs to store data. A quarter of the
-// server's own share is not assigned: Raft, peers, queries and folders use it.
+// Package descriptors divides the file descriptor limit of the process among the server's
+// components, so that no component can exhaust the descriptors that another needs to store data. A
+// quarter of the server's own share is left unassigned for Raft, peers, queries and directories.
 package descriptors
 
 import "syscall"

@@ -1,6 +1,6 @@
-// Package identity says on whose behalf a request runs, and what that caller may do. The servers of
-// the protocols (api, api/kafka, api/cluster) put a Caller into the request context and require an
-// Access before they look at the request; everything below reads the Caller there.
+// Package identity describes the caller of a request and the caller's privileges. The protocol
+// servers (api, api/kafka, api/cluster) store a Caller in the request context and check the
+// required Access before they process the request. Lower layers read the Caller from the context.
 package identity
 
 import (

@@ -1,9 +1,9 @@
-// Package limit has the types of bounds that may be absent. The configuration, the options of
-// tables and the flusher share them.
+// Package limit defines the types of optional limits. They are shared by the configuration, table
+// options and the flusher.
 //
-// Zero says that no limit is given: the next one that applies counts, such as the server's setting
-// for a table that names none. [Unlimited] says that there is no bound. It is more than any value,
-// so whoever compares a value with a limit needs no case for it.
+// Zero means that the limit is unset and the next applicable one is used; for example, a table
+// inherits the server's setting. [Unlimited] disables the limit. It is greater than any other
+// value, so comparisons need no special case for it.
 package limit
 
 import (

@@ -1,6 +1,6 @@
-// Package port keeps loopback ports free for servers that are told an address before they listen at
-// it, and that come back to it after a restart: those of process-level tests and benchmarks. A
-// server that need not know its address beforehand should listen at port 0 instead.
+// Package port reserves loopback ports for the servers of process-level tests and benchmarks, which
+// are assigned an address before they start listening and reuse it after a restart. A server that
+// does not need to know its address in advance should listen on port 0 instead.
 package port
 
 import (

@@ -1,6 +1,6 @@
-// Package seed gives random tests their seed. It is the same each time, so that a failure is caused
-// by the change at hand. KALAM_SEED=random draws a new one, and a number repeats a run. KALAM_COUNT
-// sets how often the tests draw.
+// Package seed provides the seed for randomized tests. The seed is fixed by default, so that a
+// failure can be attributed to the change under test. KALAM_SEED=random selects a new seed, and a
+// numeric value reproduces a run. KALAM_COUNT sets the number of iterations.
 package seed
 
 import (

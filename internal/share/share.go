@@ -1,4 +1,4 @@
-// Package share bounds how much of a shared resource one user holds at a time.
+// Package share limits how much of a shared resource one user can hold at a time.
 package share
 
 import (

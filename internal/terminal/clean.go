@@ -1,4 +1,5 @@
-// Package terminal writes texts of others to terminals, which show them and do not obey them.
+// Package terminal sanitizes untrusted text, so that a terminal displays it instead of interpreting
+// its control sequences.
 package terminal
 
 import (

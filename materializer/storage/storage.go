@@ -1,6 +1,6 @@
 // Package storage defines the interface of the key-value stores that hold the materializer's state.
-// Every backend must fulfil what it says, which the tests in storagetest check. Keys are ordered
-// bytewise within a partition.
+// Every backend must satisfy the documented contract, which the tests in storagetest verify. Keys
+// are ordered bytewise within a partition.
 package storage
 
 import (

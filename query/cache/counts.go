@@ -1,5 +1,5 @@
-// Package cache holds what clients' sessions remember from one statement to the next, and counts
-// what becomes of look-ups in caches.
+// Package cache holds the data that client sessions cache between statements, and counts the
+// outcomes of cache lookups.
 package cache
 
 import (

@@ -1,5 +1,5 @@
-// Package call holds what the parts of the engine have to know of a request and of the statement
-// that runs: who calls, with which parameters, and what the functions without arguments give.
+// Package call holds the request and statement context shared by the components of the engine: the
+// caller, the parameters, and the values of functions that take no arguments.
 package call
 
 import (

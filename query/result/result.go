@@ -1,4 +1,5 @@
-// Package result is how statements answer: columns, then rows as they come, then a summary.
+// Package result defines how statements return results: the columns, a stream of rows, and finally
+// a summary.
 package result
 
 import (

@@ -1,5 +1,5 @@
-// Package reach sends the requests of client commands, and says in plain words why there is no
-// server of ours where they go.
+// Package reach sends the requests of client commands. If no Kalam server responds at the target
+// address, it returns an error that explains why.
 package reach
 
 import (

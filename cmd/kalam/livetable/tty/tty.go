@@ -1,5 +1,4 @@
-// Package tty is a terminal for tests: a pair of devices as the kernel makes them for terminal
-// programs, and the screen that somebody would see.
+// Package tty provides a terminal for tests: a pseudoterminal pair and an emulated screen.
 package tty
 
 import (

@@ -1,4 +1,5 @@
-// Package typist is somebody at a terminal, for tests of programs that read lines there.
+// Package typist simulates a user at a terminal, for tests of programs that read lines
+// interactively.
 package typist
 
 import (
