@@ -36,7 +36,7 @@ func withLargeSegments(t *testing.T, dir string, p Partition, removal time.Durat
 	return l
 }
 
-func TestSegmentsAreRemovedInRations(t *testing.T) {
+func TestSegmentRemovalRespectsTimeBudget(t *testing.T) {
 	t.Parallel()
 	p := Partition{5, 0}
 	for name, remove := range map[string]func(*testing.T, *Log){

@@ -7,7 +7,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-func TestSummonsIsRepeatedWhileItsLeaderWaits(t *testing.T) {
+func TestTimeoutNowIsRepeatedDuringLeaderTransfer(t *testing.T) {
 	t.Parallel()
 	var s timeoutNowRepeater
 	for i, step := range []struct {

@@ -56,9 +56,9 @@ func valuesOfTypes() map[expr.Kind]columnValues {
 	}
 }
 
-// TestEveryTypeThroughEveryDoor writes values of every column type in each way that there is, reads
-// them in each way, and expects what was written.
-func TestEveryTypeThroughEveryDoor(t *testing.T) {
+// TestEveryTypeThroughEveryInterface writes values of every column type through each interface, and
+// checks that each interface returns them unchanged.
+func TestEveryTypeThroughEveryInterface(t *testing.T) {
 	t.Parallel()
 	r := newTypeRig(t)
 	_, before := r.poll(`SELECT * FROM every`, "")
