@@ -19,7 +19,7 @@ type Rows struct {
 	Table   *catalog.Table
 	schema  *row.Schema
 	columns []Column // the columns that the condition constrains
-	beyond  bool
+	recheck bool
 	user    string
 }
 
@@ -39,7 +39,7 @@ func Of(t *catalog.Table, where expr.Node, user string) *Rows {
 		}
 	}
 	r := Filtered(t, known, user)
-	r.beyond = r.beyond || len(known) < len(conjuncts)
+	r.recheck = r.recheck || len(known) < len(conjuncts)
 	return r
 }
 
@@ -53,7 +53,7 @@ func Filtered(t *catalog.Table, where expr.Filter, user string) *Rows {
 	for _, p := range where {
 		l := p.Limit()
 		whole := l != nil && r.column(l.Column).take(l)
-		r.beyond = r.beyond || !whole || !slices.Contains(r.schema.Key, l.Column)
+		r.recheck = r.recheck || !whole || !slices.Contains(r.schema.Key, l.Column)
 	}
 	return r
 }
@@ -95,8 +95,8 @@ func (r *Rows) Keys() (keys [][]expr.Value, ok bool) {
 	return keys, true
 }
 
-// SaysMore reports whether a row that has one of the keys may still fail the condition.
-func (r *Rows) SaysMore() bool { return r.beyond }
+// NeedsRecheck reports whether a row that has one of the keys may still fail the condition.
+func (r *Rows) NeedsRecheck() bool { return r.recheck }
 
 // Partitions returns the partitions that can contain the rows.
 func (r *Rows) Partitions() []log.PartitionID {

@@ -75,7 +75,7 @@ func describe(r *Rows) string {
 	if keys, ok := r.Keys(); ok {
 		out += fmt.Sprint("; keys ", len(keys))
 	}
-	if r.SaysMore() {
+	if r.NeedsRecheck() {
 		out += "; more"
 	}
 	return out

@@ -47,7 +47,7 @@ func (c *changer) run(ctx context.Context) error {
 		return err
 	}
 	if fixed {
-		return c.byKey(ctx, keys, left.SaysMore())
+		return c.byKey(ctx, keys, left.NeedsRecheck())
 	}
 	return c.bySearch(ctx, left)
 }

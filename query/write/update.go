@@ -116,7 +116,7 @@ func (s *statement) isHeavy(t *catalog.Table, where expr.Node, e expectation) bo
 	}
 	rows := predicate.Of(t, where, s.Restricted())
 	_, fixed := rows.Keys()
-	return !fixed || rows.SaysMore()
+	return !fixed || rows.NeedsRecheck()
 }
 
 // Truncate runs TRUNCATE. It deletes each row by a change of its own, which live queries and
