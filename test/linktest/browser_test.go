@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// report is what a page says when it is done.
+// report is the result that a page sends when it has finished.
 type report struct {
 	OK   bool   `json:"ok"`
 	Text string `json:"text"`
 }
 
-// pageHead lets a page report, also what it did not expect.
+// pageHead lets a page report its result, including uncaught errors.
 const pageHead = `<!doctype html><meta charset="utf-8"><title>Kalam</title><body><script>
 const report = (ok, text) => fetch('/report', { method: 'POST', body: JSON.stringify({ ok, text: String(text) }) });
 addEventListener('error', (event) => report(false, event.message));
@@ -27,15 +27,15 @@ addEventListener('unhandledrejection', (event) => report(false, event.reason?.st
 </script><script type="module">
 `
 
-// browse opens a page with the module script in Chromium, headless, and returns what it reports.
-// files are served by their path.
+// browse opens a page with the module script in headless Chromium and returns its report. The files
+// handler serves all other paths.
 func browse(t *testing.T, r *Rig, script string, files http.Handler) report {
 	t.Helper()
 	return browseTabs(t, r, script, files, r.URL, 1)[0]
 }
 
-// browseTabs is browse at an address of the rig, in several tabs at once. It returns what they
-// report, in the order in which they do, or the first bad report alone.
+// browseTabs is like browse, but opens an address of the rig in several tabs concurrently. It
+// returns the reports in order of arrival, or only the first one that reports a failure.
 func browseTabs(t *testing.T, r *Rig, script string, files http.Handler, address string, tabs int) []report {
 	t.Helper()
 	done := make(chan report, tabs)
@@ -75,8 +75,8 @@ func browseTabs(t *testing.T, r *Rig, script string, files http.Handler, address
 	return reports
 }
 
-// startBrowser opens an address in Chromium, which ends with the test. output may be called when it
-// has exited.
+// startBrowser opens an address in Chromium, which is stopped when the test ends. Call output only
+// after the browser has exited.
 func startBrowser(t *testing.T, address string) (exited <-chan struct{}, output func() string) {
 	t.Helper()
 	flags := []string{
@@ -96,7 +96,7 @@ func startBrowser(t *testing.T, address string) (exited <-chan struct{}, output 
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = browser.Wait() // its output says more
+		_ = browser.Wait() // the output is more informative than the error
 	}()
 	t.Cleanup(func() {
 		_ = syscall.Kill(-browser.Process.Pid, syscall.SIGKILL) // with its children
@@ -133,7 +133,7 @@ await go.run(instance);
 	t.Logf("%d tests passed in Chromium", strings.Count(said.Text, "--- PASS"))
 }
 
-// asObject returns variables of the environment as a JavaScript object.
+// asObject returns environment variables as a JavaScript object.
 func asObject(t *testing.T, env []string) string {
 	t.Helper()
 	object := make(map[string]string)
@@ -174,8 +174,8 @@ report(lines.every((line) => line.startsWith('passed')), lines.join('\n'));
 	t.Log(said.Text)
 }
 
-// Tabs on plain http and of another host name have ten live queries each, over a restart of the
-// server: every change arrives once in each, and there is room for other requests.
+// Tabs opened over plain HTTP from another host name run ten live queries each, across a server
+// restart. Each receives every change once, and other requests are not blocked.
 func TestBrowserTabs(t *testing.T) {
 	t.Parallel()
 	dependOn(t, jsDir, filepath.Join(jsDir, "test"))
@@ -195,7 +195,7 @@ report(true, await run(%q, %q, %d));
 	}
 }
 
-// A page that the server does not let in is told at once what to do about it.
+// A page from a disallowed origin immediately receives an error that explains the remedy.
 func TestBrowserStranger(t *testing.T) {
 	t.Parallel()
 	dependOn(t, jsDir, filepath.Join(jsDir, "test"))

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 )
 
-// gateway returns the proxy called name, which leads to the server "shared". A test can make it
-// fail without a server of its own.
+// gateway returns the named proxy, which forwards to the server "shared". It lets a test inject
+// failures without a dedicated server.
 func (r *Rig) gateway(name string) (*proxy, error) {
 	shared, err := r.Server("shared")
 	if err != nil {
@@ -28,7 +28,7 @@ func (r *Rig) gateway(name string) (*proxy, error) {
 	return r.gateways[name], nil
 }
 
-// steerGateway changes the state of a gateway and answers with its address.
+// steerGateway changes the state of a gateway and responds with its address.
 func (r *Rig) steerGateway(w http.ResponseWriter, q *http.Request) {
 	p, err := r.gateway(q.PathValue("name"))
 	if err != nil {
@@ -50,19 +50,19 @@ func (r *Rig) steerGateway(w http.ResponseWriter, q *http.Request) {
 	fmt.Fprint(w, "http://"+p.listener.Addr().String())
 }
 
-// refuse answers a request as a reverse proxy does whose server is down: without CORS headers, and
-// with an error in a format of its own.
+// refuse responds like a reverse proxy whose upstream server is down: without CORS headers, and in
+// the proxy's own error format.
 func refuse(client net.Conn) {
 	q, err := http.ReadRequest(bufio.NewReader(client))
 	if err != nil {
 		return
 	}
-	_, _ = io.Copy(io.Discard, q.Body) // if the client has left, the answer goes nowhere
+	_, _ = io.Copy(io.Discard, q.Body) // fails only if the client has disconnected
 	const body = `{"error":{"code":"BadGateway"}}`
 	fmt.Fprintf(client, "HTTP/1.1 502 Bad Gateway\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }
 
-// mutable is a writer that drops what it gets once it is muted.
+// mutable is a writer that discards its input once it is muted.
 type mutable struct {
 	to    io.Writer
 	muted *atomic.Bool

@@ -9,21 +9,21 @@ import (
 	"sync/atomic"
 )
 
-// proxy passes TCP connections on, and breaks some on purpose.
+// proxy forwards TCP connections and injects connection failures.
 type proxy struct {
 	listener net.Listener
 	target   func() (string, error)
 	work     sync.WaitGroup
 
 	mu     sync.Mutex
-	open   map[net.Conn]*atomic.Bool // whether what is sent to it is dropped
-	down   bool                      // it answers every request with status 502
+	open   map[net.Conn]*atomic.Bool // true if data sent to the connection is discarded
+	down   bool                      // respond to every request with status 502
 	closed bool
-	most   int64 // bytes that a connection carries before it is cut, at most; 0: no limit
+	most   int64 // maximum bytes before a connection is reset; 0: no limit
 	random *rand.Rand
 }
 
-// newProxy listens at a free loopback port. target says where a new connection leads.
+// newProxy listens on a free loopback port. target returns the destination of a new connection.
 func newProxy(target func() (string, error)) (*proxy, error) {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -79,7 +79,7 @@ func (p *proxy) serve(client net.Conn) {
 	both.Wait()
 }
 
-// limits draws how many bytes a connection carries in each direction, negative for no limit.
+// limits returns a random byte limit for each direction of a connection. Negative means no limit.
 func (p *proxy) limits() (up, down int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -92,8 +92,8 @@ func (p *proxy) limits() (up, down int64) {
 	return -1, p.random.Int64N(p.most)
 }
 
-// pass copies until one side has closed or limit bytes went through, then ends the connection. One
-// that is cut ends with a reset.
+// pass copies data until one side closes or limit bytes have been copied, then closes the
+// connection. A connection that reaches the limit is reset.
 func (p *proxy) pass(to, from net.Conn, limit int64) {
 	var in io.Reader = from
 	if limit >= 0 {
@@ -102,7 +102,7 @@ func (p *proxy) pass(to, from net.Conn, limit int64) {
 	p.mu.Lock()
 	out := mutable{to, p.open[to]}
 	p.mu.Unlock()
-	n, _ := io.Copy(out, in) // whatever ended it, both sides are closed
+	n, _ := io.Copy(out, in) // both sides are closed regardless of the error
 	for _, c := range []net.Conn{to, from} {
 		if tcp, ok := c.(*net.TCPConn); ok && n == limit {
 			_ = tcp.SetLinger(0)
@@ -111,7 +111,7 @@ func (p *proxy) pass(to, from net.Conn, limit int64) {
 	}
 }
 
-// keep notes an open connection, unless the proxy is closed.
+// keep registers an open connection, unless the proxy is closed.
 func (p *proxy) keep(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -128,7 +128,7 @@ func (p *proxy) forget(c net.Conn) {
 	delete(p.open, c)
 }
 
-// close ends all connections and returns when nothing runs any more.
+// close closes all connections and waits for the proxy's goroutines to exit.
 func (p *proxy) close() {
 	p.listener.Close()
 	p.mu.Lock()

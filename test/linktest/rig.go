@@ -18,27 +18,28 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// patience is how long a server may take to start: a machine may be busy.
+// patience is the timeout for starting a server. It allows for a busy machine.
 const patience = 2 * time.Minute
 
 // Rig runs servers, each under a name. Tests that are not written in Go, or run in a browser,
 // control it over HTTP:
 //
-//	GET  /servers/{name}                      its address
-//	POST /servers/{name}/kill                 ends it at once; until it is started its connections break
-//	POST /servers/{name}/start                starts it again, with the same data
-//	POST /servers/{name}/cut?bytes=n&seed=s   breaks each new connection after a random number of bytes up to n, 0: none
-//	/plain/{name}/...                         the server behind a proxy that lets no WebSocket through
-//	/stranger/{name}/...                      the server as pages see it that it does not let in
-//	POST /gateways/{name}/up                  the address of a proxy in front of the server "shared"
-//	POST /gateways/{name}/down                closes its connections; it answers 502 until it is up
+//	GET  /servers/{name}                      returns its address
+//	POST /servers/{name}/kill                 kills it; connections fail until it is started
+//	POST /servers/{name}/start                restarts it with the same data
+//	POST /servers/{name}/cut?bytes=n&seed=s   resets each new connection after a random number of
+//	                                          bytes up to n; 0 disables this
+//	/plain/{name}/...                         the server behind a proxy without WebSocket support
+//	/stranger/{name}/...                      the server as seen from a disallowed origin
+//	POST /gateways/{name}/up                  returns the address of a proxy for the server "shared"
+//	POST /gateways/{name}/down                closes its connections; responds with 502 until it is up
 //	POST /gateways/{name}/mute                its open connections drop all bytes from now on
 //
-// A server starts when it is first connected to. Safe for concurrent use.
+// A server starts on its first connection. Safe for concurrent use.
 type Rig struct {
-	URL string // where it takes these requests
-	// URL with Host in place of the address. Browsers trust pages from there less, and need a rule
-	// that resolves the name.
+	URL string // base URL of the control requests
+	// Elsewhere is URL with Host in place of the IP address. Browsers treat this origin as less
+	// trustworthy, and need a resolver rule for the name.
 	Elsewhere string
 
 	dir    string
@@ -52,7 +53,7 @@ type Rig struct {
 	page     http.Handler
 }
 
-// Host is a name that no machine has.
+// Host is a reserved host name that does not resolve.
 const Host = "kalam.test"
 
 // New returns a Rig without servers. The caller closes it.
@@ -126,7 +127,7 @@ func (r *Rig) handler() http.Handler {
 	return mux
 }
 
-// passPlain passes a request on as a proxy does that knows nothing of WebSockets.
+// passPlain forwards a request like a proxy without WebSocket support.
 func (r *Rig) passPlain(w http.ResponseWriter, q *http.Request) {
 	s, err := r.Server(q.PathValue("name"))
 	if err != nil {
@@ -142,7 +143,7 @@ func (r *Rig) passPlain(w http.ResponseWriter, q *http.Request) {
 	http.StripPrefix("/plain/"+q.PathValue("name"), httputil.NewSingleHostReverseProxy(target)).ServeHTTP(w, q)
 }
 
-// Serve lets h answer all requests that do not control servers: those for the pages of a browser.
+// Serve sets the handler for all requests other than control requests, that is, for browser pages.
 func (r *Rig) Serve(h http.Handler) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,13 +175,13 @@ func (r *Rig) run(data string) (*process.Server, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	return process.Start(ctx, process.Options{Binary: path, Data: data, Env: []string{
-		"KALAM_SERVER_CORS_ORIGINS=" + r.URL + "," + r.Elsewhere, // of the pages that Serve gives
-		// it answers to other names too, and listens on loopback all the same
+		"KALAM_SERVER_CORS_ORIGINS=" + r.URL + "," + r.Elsewhere, // origins of the test pages
+		// Accept other host names. The server still listens only on loopback.
 		"KALAM_SERVER_INSECURE=true",
 	}})
 }
 
-// Close ends all servers and removes their data.
+// Close stops all servers and removes their data.
 func (r *Rig) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -24,7 +24,7 @@ type Server struct {
 
 var errKilled = errors.New("linktest: the server was killed")
 
-// address returns where the server listens. It starts one that never ran.
+// address returns the server's listen address. It starts the server on first use.
 func (s *Server) address() (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,7 +37,7 @@ func (s *Server) address() (string, error) {
 	return strings.TrimPrefix(s.running.URL, "http://"), nil
 }
 
-// Start starts the server unless it runs, and returns when it is ready.
+// Start starts the server unless it is already running, and waits until it is ready.
 func (s *Server) Start() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,7 +52,7 @@ func (s *Server) startLocked() (err error) {
 	return err
 }
 
-// Kill ends the server with SIGKILL.
+// Kill terminates the server with SIGKILL.
 func (s *Server) Kill() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,6 +63,5 @@ func (s *Server) Kill() {
 	}
 }
 
-// Cut breaks each new connection after a random number of bytes, at most most. With 0 connections
-// stay whole.
+// Cut resets each new connection after a random number of bytes, up to most. Zero disables this.
 func (s *Server) Cut(most int64, seed uint64) { s.proxy.cut(most, seed) }

@@ -21,14 +21,14 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// worldPatience bounds how long the tests of one world take.
+// worldPatience is the timeout for the tests of one runtime environment.
 const worldPatience = 4 * time.Minute
 
 const (
 	linkDir = "../../link"
 	jsDir   = "../../link/js"
 	pyDir   = "../../link/python"
-	// pyTools has what the Makefile installs for the client for Python.
+	// pyTools contains the tools that the Makefile installs for the Python client.
 	pyTools = "../../.tools/python/bin"
 )
 
@@ -39,7 +39,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// newRig returns a Rig that ends with the test, and the variables by which tests elsewhere find it.
+// newRig returns a Rig that is closed when the test ends, and the environment variables that let
+// tests in other processes find it.
 func newRig(t *testing.T) (r *Rig, env []string) {
 	t.Helper()
 	r, err := New()
@@ -54,7 +55,7 @@ func newRig(t *testing.T) (r *Rig, env []string) {
 	return r, env
 }
 
-// command runs a program and fails with what it has printed.
+// command runs a program. On error it fails the test with the program's output.
 func command(t *testing.T, dir string, env []string, name string, args ...string) string {
 	t.Helper()
 	out, err := try(t, dir, env, name, args...)
@@ -62,7 +63,7 @@ func command(t *testing.T, dir string, env []string, name string, args ...string
 	return out
 }
 
-// try runs a program. The error tells what it has printed.
+// try runs a program. The error includes the program's output.
 func try(t *testing.T, dir string, env []string, name string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), worldPatience)
 	defer cancel()
@@ -75,8 +76,7 @@ func try(t *testing.T, dir string, env []string, name string, args ...string) (s
 	return string(out), nil
 }
 
-// dependOn makes go test run again, rather than repeat its last answer, when a file in one of the
-// folders has changed.
+// dependOn invalidates the cached result of go test when a file in one of the directories changes.
 func dependOn(t *testing.T, dirs ...string) {
 	t.Helper()
 	for _, dir := range dirs {
@@ -85,8 +85,8 @@ func dependOn(t *testing.T, dirs ...string) {
 	}
 }
 
-// compileWebAssembly returns the tests of package link as a WebAssembly module, and the folder of
-// what runs it.
+// compileWebAssembly returns the tests of package link as a WebAssembly module, and the directory
+// of its runner.
 func compileWebAssembly(t *testing.T) (module, runner string) {
 	t.Helper()
 	dependOn(t, linkDir, "../../api/wire")
@@ -100,7 +100,7 @@ func compileWebAssembly(t *testing.T) (module, runner string) {
 	return filepath.Join(compiled.dir, "link.wasm"), compiled.runner
 }
 
-// compiled is what compileWebAssembly has made: one module for Node and the browser.
+// compiled caches the result of compileWebAssembly. Node and the browser share one module.
 var compiled struct {
 	sync.Once
 	dir, runner string
@@ -115,8 +115,8 @@ func TestNode(t *testing.T) {
 	t.Logf("%d tests and examples passed in Node", strings.Count(out, "--- PASS"))
 }
 
-// The tests of the JavaScript client pass in Node, and its types are those of its code. Where
-// TypeScript cannot be fetched the types are not checked, which make test-all reports.
+// The tests of the JavaScript client pass in Node, and its type declarations match its code. If
+// TypeScript cannot be downloaded, the type check is skipped, which make test-all reports.
 func TestJavaScript(t *testing.T) {
 	t.Parallel()
 	dependOn(t, jsDir, filepath.Join(jsDir, "test"))
@@ -130,7 +130,7 @@ func TestJavaScript(t *testing.T) {
 	t.Log(out[max(0, len(out)-300):])
 }
 
-// The tests of the client for Python pass, and so do its linter and the strict form of mypy.
+// The Python client passes its tests, its linter and mypy in strict mode.
 func TestPython(t *testing.T) {
 	t.Parallel()
 	dependOn(t, pyDir, filepath.Join(pyDir, "src", "kalam_link"), filepath.Join(pyDir, "tests"))
