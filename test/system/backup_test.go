@@ -22,11 +22,10 @@ import (
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// gate is a proxy before a server that lets parts of backups through until it is shut: then they
-// hang.
+// gate is a proxy that forwards a limited number of backup parts and then blocks.
 type gate struct {
 	url  string
-	left atomic.Int64 // parts that may still pass
+	left atomic.Int64 // remaining parts to forward
 	hung chan struct{}
 	once sync.Once
 }
@@ -52,7 +51,7 @@ func newGate(t *testing.T, target string) *gate {
 	return g
 }
 
-// kalam runs a command of the binary to its end.
+// kalam runs a command of the binary and waits for it to exit.
 func (k *killRig) kalam(args ...string) (output string, err error) {
 	k.t.Helper()
 	cmd := exec.CommandContext(fixture.Within(k.t, fixture.Patience), k.options.Binary, args...)
@@ -70,7 +69,7 @@ func (k *killRig) mustKalam(args ...string) string {
 	return out
 }
 
-// cutBackup runs a backup into dir that is killed after some parts.
+// cutBackup starts a backup into dir and kills it after the given number of parts.
 func (k *killRig) cutBackup(dir string, parts int64) {
 	k.t.Helper()
 	g := newGate(k.t, k.server.URL)
@@ -90,7 +89,7 @@ func (k *killRig) cutBackup(dir string, parts int64) {
 	_ = cmd.Wait() // it was killed
 }
 
-// table is everything of a query, as text.
+// table returns the complete result of a query as text.
 func (k *killRig) table(sql string) string {
 	k.t.Helper()
 	rows, err := json.Marshal(k.sql(sql)[0].Rows)
@@ -100,9 +99,9 @@ func (k *killRig) table(sql string) string {
 	return string(rows)
 }
 
-// A backup is taken beside writes, flushes and deletions, its client is killed, the server is
-// killed in between, and each time it goes on. What is restored of it verifies, has the rows of its
-// position, and takes writes.
+// A backup runs concurrently with writes, flushes and deletions, and resumes after its client or
+// the server is killed. The restored node passes verification, contains the rows as of the backup's
+// position, and accepts writes.
 func TestBackupBesideEverything(t *testing.T) {
 	t.Parallel()
 	k := newRetentionRig(t)
@@ -129,7 +128,7 @@ func TestBackupBesideEverything(t *testing.T) {
 					return
 				case <-k.server.Exited():
 					return
-				case <-time.After(50 * time.Millisecond): // load, not a wait for anything
+				case <-time.After(50 * time.Millisecond): // paces the load
 				}
 			}
 		})
@@ -173,8 +172,8 @@ func TestBackupBesideEverything(t *testing.T) {
 	k.eventually("the log is deleted once no backup holds it", func() bool { return k.logBytes() < 2<<20 })
 }
 
-// compareRestored restores the backup in dir and compares the node that it becomes with k, whose
-// shop.items only grow.
+// compareRestored restores the backup in dir and compares the resulting node with k, whose table
+// shop.items is append-only.
 func (k *retentionRig) compareRestored(dir string) {
 	k.t.Helper()
 	k.mustKalam("backup", "verify", dir)
@@ -207,8 +206,8 @@ func (k *retentionRig) compareRestored(dir string) {
 	r.verify()
 }
 
-// firstEvent returns the type of the first event of a live query that resumes after from, but for
-// the one that opens it.
+// firstEvent resumes a live query after from and returns the type of the first event that follows
+// the opening event.
 func (k *killRig) firstEvent(sql, from string) string {
 	k.t.Helper()
 	ctx, cancel := context.WithCancel(fixture.Within(k.t, fixture.Patience))
@@ -232,7 +231,7 @@ func (k *killRig) firstEvent(sql, from string) string {
 	return fmt.Sprintf("the end of the reply, %s, %v", reply.Status, lines.Err())
 }
 
-// cutRestore runs restores of a backup that are killed until one was before it was done.
+// cutRestore repeatedly starts and kills a restore until one is interrupted before it completes.
 func (k *killRig) cutRestore(dir, data string) {
 	k.t.Helper()
 	for range 20 {
@@ -256,8 +255,8 @@ func (k *killRig) cutRestore(dir, data string) {
 	k.t.Error("every restore was done before it could be killed")
 }
 
-// A restored node grows to a cluster, whose other nodes get everything by a snapshot and by
-// fetching data files, and which survives the loss of the restored one.
+// A restored node is expanded to a cluster. The new nodes receive all data through a snapshot and
+// by fetching data files, and the cluster survives the loss of the restored node.
 func TestClusterGrowsFromABackup(t *testing.T) {
 	t.Parallel()
 	source := newKillRig(t)

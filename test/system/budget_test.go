@@ -23,7 +23,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// memoryCap is the memory of a server that startCapped starts.
+// memoryCap is the memory limit of a server started by startCapped.
 const memoryCap = 2 << 30
 
 // startCapped starts a process whose allocations fail beyond memoryCap.
@@ -34,8 +34,8 @@ func startCapped(cmd *exec.Cmd) error {
 	return unix.Prlimit(cmd.Process.Pid, unix.RLIMIT_DATA, &unix.Rlimit{Cur: memoryCap, Max: memoryCap}, nil)
 }
 
-// The log of an earlier release has a write that needs more memory than there is. The server says
-// which setting gets it past that write.
+// The log of an earlier release contains a write that needs more memory than is available. The
+// server reports the setting that lets it get past that write.
 func TestStartWithAFatalEntry(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)

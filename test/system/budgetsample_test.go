@@ -6,7 +6,8 @@ import (
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// Batches with budgets, column grants and the other state of that release open in a later one.
+// A later release can read batches with budgets, column grants and the other state of the release
+// that introduced them.
 func TestUpgradeFromBudgetsAndColumns(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)

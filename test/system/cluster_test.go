@@ -26,7 +26,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// clusterRig is up to four real nodes, by number.
+// clusterRig runs up to four node processes, indexed by node ID.
 type clusterRig struct {
 	t       *testing.T
 	ctx     context.Context
@@ -37,10 +37,10 @@ type clusterRig struct {
 	http    map[int]string
 	kafka   map[int]string
 	servers map[int]*process.Server
-	env     func(node int) []string // more variables; nil: none
-	trust   *http.Client            // speaks TLS with the nodes; nil: they have none
+	env     func(node int) []string // extra environment variables; may be nil
+	trust   *http.Client            // TLS client; nil if the nodes do not use TLS
 
-	requests int // counts those of sql
+	requests int // number of requests sent by sql
 }
 
 func newClusterRig(t *testing.T) *clusterRig {
@@ -67,7 +67,7 @@ func newClusterRig(t *testing.T) *clusterRig {
 
 func (c *clusterRig) data(node int) string { return filepath.Join(c.dir, strconv.Itoa(node)) }
 
-// launch starts a node; raft is where it listens if it is not among the peers.
+// launch starts a node. raft is its Raft listen address if it is not listed in the peers.
 func (c *clusterRig) launch(node int, raft string) (*process.Server, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, fixture.Patience)
 	defer cancel()
@@ -78,7 +78,7 @@ func (c *clusterRig) launch(node int, raft string) (*process.Server, error) {
 	return s, err
 }
 
-// options says how a node is started.
+// options returns the startup options of a node.
 func (c *clusterRig) options(node int, raft string) process.Options {
 	o := process.Options{
 		Binary: c.binary, Data: c.data(node), HTTP: c.http[node], Kafka: c.kafka[node],
@@ -90,7 +90,7 @@ func (c *clusterRig) options(node int, raft string) process.Options {
 	return o
 }
 
-// start starts nodes at the same time.
+// start starts nodes concurrently.
 func (c *clusterRig) start(nodes ...int) {
 	c.t.Helper()
 	var wg sync.WaitGroup
@@ -137,14 +137,14 @@ func (c *clusterRig) request(node int, r wire.SQLRequest, header http.Header) []
 	return reply.Results
 }
 
-// rows returns what node says of a query that must include everything acknowledged.
+// rows runs a query on node and returns a result that reflects all acknowledged writes.
 func (c *clusterRig) rows(node int, sql string) string {
 	c.t.Helper()
 	return fmt.Sprintf("%s", c.request(node, wire.SQLRequest{SQL: sql, AtLeast: "latest"}, nil)[0].Rows)
 }
 
-// insert writes rows [from, to) through node. A write whose outcome is unknown is repeated under
-// its key.
+// insert writes rows [from, to) through node. A write whose outcome is unknown is retried with the
+// same idempotency key.
 func (c *clusterRig) insert(node, from, to int) {
 	c.t.Helper()
 	for i := from; i < to; i++ {
@@ -164,7 +164,7 @@ func (c *clusterRig) status(node int) (s wire.ClusterStatus) {
 	return s
 }
 
-// leader waits until node knows who leads.
+// leader waits until node knows the leader, and returns it.
 func (c *clusterRig) leader(node int) int {
 	c.t.Helper()
 	leader := 0
@@ -175,8 +175,7 @@ func (c *clusterRig) leader(node int) int {
 	return leader
 }
 
-// groupLeader waits until node knows who leads the Raft group of app.m, the first table that users
-// make.
+// groupLeader waits until node knows the leader of the Raft group of app.m, the first user table.
 func (c *clusterRig) groupLeader(node int) int {
 	c.t.Helper()
 	leader := 0
@@ -187,7 +186,7 @@ func (c *clusterRig) groupLeader(node int) int {
 	return leader
 }
 
-// spread waits until the leaders of the groups are spread over the nodes.
+// spread waits until the group leaders are balanced across the nodes.
 func (c *clusterRig) spread(node int) {
 	c.t.Helper()
 	c.eventually("the leaders are spread", func() bool {
@@ -219,8 +218,8 @@ func (c *clusterRig) command(node int, args ...string) (string, error) {
 	return string(out), err
 }
 
-// mustCommand repeats a command that an election has left without an answer. It may have been
-// carried out.
+// mustCommand retries a command that received no response because of an election. The earlier
+// attempt may have taken effect.
 func (c *clusterRig) mustCommand(node int, args ...string) string {
 	c.t.Helper()
 	unknown := false
@@ -236,8 +235,8 @@ func (c *clusterRig) mustCommand(node int, args ...string) string {
 	}
 }
 
-// live reads a live query at node from the last id on until it has seen total inserts in all, and
-// returns the last id.
+// live resumes a live query on node after the event ID last, reads until it has seen total inserts
+// overall, and returns the last event ID.
 func (c *clusterRig) live(node int, last string, seen map[int]int, total int) string {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(c.ctx)
@@ -293,15 +292,15 @@ func (c *clusterRig) consume(client *kgo.Client, seen map[string]int, total int)
 	}
 }
 
-// TestCluster is a day of three nodes: every door at every node, the leader's death, a lost disk,
-// nodes that come and go.
+// TestCluster exercises a three-node cluster: every interface on every node, leader failure, loss
+// of a disk, and adding and removing nodes.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	testCluster(t, newClusterRig(t))
 }
 
-// TestClusterOfSeveralGroups is the same day of a cluster whose tables are spread over three Raft
-// groups, each led by another node.
+// TestClusterOfSeveralGroups runs the same scenario with the tables spread over three Raft groups,
+// each led by a different node.
 func TestClusterOfSeveralGroups(t *testing.T) {
 	t.Parallel()
 	c := newClusterRig(t)
@@ -337,7 +336,7 @@ func testCluster(t *testing.T, c *clusterRig) {
 	if err := consumer.CommitUncommittedOffsets(c.ctx); err != nil {
 		t.Errorf("commit offsets: %v", err)
 	}
-	c.sql(one, "FLUSH TABLE app.m") // where the leader is not
+	c.sql(one, "FLUSH TABLE app.m") // on a follower
 
 	c.kill(leader)
 	began := time.Now()
@@ -349,7 +348,7 @@ func testCluster(t *testing.T, c *clusterRig) {
 		return c.rows(other, "SELECT count(*) FROM system.jobs WHERE state = 'completed'") == "[[1]]"
 	})
 
-	// Its disk is lost: it must not start from nothing under its old replica.
+	// After losing its disk, the node must not start empty under its old replica ID.
 	if err := os.RemoveAll(c.data(leader)); err != nil {
 		t.Fatal(err)
 	}
@@ -372,13 +371,13 @@ func testCluster(t *testing.T, c *clusterRig) {
 	})
 	c.eventually("it votes", func() bool { return !strings.Contains(c.mustCommand(one, "status"), "learner") })
 
-	// again, should somebody else be elected on the way
+	// Retry if a different node wins the election.
 	c.eventually("the lead is handed over", func() bool {
 		_, err := c.command(one, "transfer", strconv.Itoa(leader))
 		return err == nil && c.leader(one) == leader
 	})
 	c.comeAndGo(one)
-	c.kill(one) // two of three are a majority, whoever they are
+	c.kill(one) // any two of three nodes form a majority
 	c.insert(leader, 45, 50)
 	c.live(other, last, live, 50)
 	for id, n := range live {
@@ -395,8 +394,8 @@ func testCluster(t *testing.T, c *clusterRig) {
 	c.verifyAll()
 }
 
-// damageDataFile flips a bit in a data file of a node that does not run. What it returns checks
-// that the file is whole again.
+// damageDataFile flips a bit in a data file of a stopped node. The returned function checks that
+// the file has been repaired.
 func (c *clusterRig) damageDataFile(node int) (mended func()) {
 	c.t.Helper()
 	files, err := filepath.Glob(filepath.Join(c.data(node), "data", "*", "*", "*.parquet"))
@@ -420,7 +419,7 @@ func (c *clusterRig) damageDataFile(node int) (mended func()) {
 	}
 }
 
-// comeAndGo adds a fourth node, which is refused a second time, and removes it.
+// comeAndGo adds a fourth node, checks that adding it again is rejected, and removes it.
 func (c *clusterRig) comeAndGo(at int) {
 	t := c.t
 	raft := fixture.FreeAddress(t)
@@ -444,7 +443,7 @@ func (c *clusterRig) comeAndGo(at int) {
 	}
 }
 
-// verifyAll stops every node and compares what it has with its log.
+// verifyAll stops every node and verifies its state against its log.
 func (c *clusterRig) verifyAll() {
 	c.t.Helper()
 	want := c.rows(1, "SELECT count(*), sum(id) FROM app.m")
@@ -465,8 +464,7 @@ func (c *clusterRig) verifyAll() {
 	}
 }
 
-// A node whose configuration names other first members than its peers' does not form a cluster with
-// them.
+// A node does not form a cluster with peers that are configured with different initial members.
 func TestPeersThatDisagree(t *testing.T) {
 	t.Parallel()
 	c := newClusterRig(t)

@@ -22,7 +22,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// smallDisk mounts a file system in memory, which goes with the test.
+// smallDisk mounts an in-memory file system for the duration of the test.
 func smallDisk(t *testing.T, mib int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -41,13 +41,13 @@ func smallDisk(t *testing.T, mib int) string {
 	return dir
 }
 
-// fill takes space so that so many bytes are free; what is given up meanwhile it leaves.
+// fill consumes disk space until free bytes remain. It ignores space that is released concurrently.
 func fill(t *testing.T, dir string, free int64) {
 	t.Helper()
 	take(t, dir, freeBytes(t, dir)-free)
 }
 
-// drain takes all space, what is given up meanwhile included.
+// drain consumes all disk space, including space that is released concurrently.
 func drain(t *testing.T, dir string) {
 	t.Helper()
 	for free := freeBytes(t, dir); free > 0; free = freeBytes(t, dir) {
@@ -91,20 +91,19 @@ func freeBytes(t *testing.T, dir string) int64 {
 	return int64(s.Bavail) * s.Bsize
 }
 
-// diskRig is a server on a small disk with clients that insert rows of their own as fast as they
-// may.
+// diskRig is a server on a small disk, with clients that insert distinct rows as fast as possible.
 type diskRig struct {
 	t       *testing.T
 	disk    string
 	options process.Options
 	server  *process.Server
-	size    int // of a row
+	size    int // row size
 	seq     atomic.Int64
-	refused atomic.Int64 // disk_full
+	refused atomic.Int64 // number of disk_full errors
 
 	mu    sync.Mutex
-	acked map[string]time.Time // ids, and when the request was sent
-	odd   error                // a refusal that is none of those expected
+	acked map[string]time.Time // request start time, by row ID
+	odd   error                // an unexpected rejection
 }
 
 func newDiskRig(t *testing.T, mib, rowSize int) *diskRig {
@@ -144,7 +143,7 @@ func (r *diskRig) stop() {
 	}
 }
 
-// load runs clients until the returned function is called or the server is gone.
+// load runs clients until the returned function is called or the server exits.
 func (r *diskRig) load(clients int) (stop func()) {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var wg sync.WaitGroup
@@ -160,7 +159,7 @@ func (r *diskRig) load(clients int) (stop func()) {
 	}
 }
 
-// insert reports false when the server is gone.
+// insert returns false if the server is unreachable.
 func (r *diskRig) insert(ctx context.Context) bool {
 	id := fmt.Sprintf("row-%d", r.seq.Add(1))
 	body := fmt.Sprintf(`{"id":%q,"pad":%q}`, id, strings.Repeat("x", r.size))
@@ -191,7 +190,7 @@ func (r *diskRig) ackedCount() int {
 	return len(r.acked)
 }
 
-// await waits for a condition; it must come true by itself.
+// await waits for a condition to become true without intervention.
 func (r *diskRig) await(what string, holds func() bool) {
 	r.t.Helper()
 	deadline := time.After(fixture.Patience)
@@ -249,7 +248,7 @@ func (r *diskRig) get(path string) string {
 	return string(raw)
 }
 
-// subscribe counts the inserts that a live query tells of until the test ends.
+// subscribe counts the inserts that a live query delivers until the test ends.
 func (r *diskRig) subscribe() (seen *atomic.Int64, ended <-chan struct{}) {
 	r.t.Helper()
 	ctx, cancel := context.WithCancel(r.t.Context())
@@ -278,7 +277,7 @@ func (r *diskRig) subscribe() (seen *atomic.Int64, ended <-chan struct{}) {
 	return seen, done
 }
 
-// check looks for every acknowledged row, and folds the log of the stopped server again.
+// check verifies that every acknowledged row exists, then replays the log of the stopped server.
 func (r *diskRig) check() {
 	r.t.Helper()
 	results, err := r.server.SQL(r.t.Context(), `SELECT id FROM app.items`)
@@ -310,9 +309,9 @@ func (r *diskRig) verify() {
 	}
 }
 
-// TestFullDisk fills the disk under a server with clients at work: writes are refused with an error
-// of their own, while reads, live queries and checkpoints go on; when there is space again writes
-// go on by themselves. The server also stops and starts on a full disk.
+// TestFullDisk fills the disk of a server under load. Writes are rejected with a specific error,
+// while reads, live queries and checkpoints continue. Writes resume automatically when space is
+// available again. The server can also stop and start on a full disk.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	r := newDiskRig(t, 480, 2000)
@@ -337,7 +336,7 @@ func TestFullDisk(t *testing.T) {
 	if _, err := r.server.SQL(t.Context(), `FLUSH TABLE app.items`); err == nil || !strings.Contains(err.Error(), "disk_full") {
 		t.Errorf("FLUSH on a full disk: %v", err)
 	}
-	r.sql(`DROP TABLE app.ballast`) // it gives space back
+	r.sql(`DROP TABLE app.ballast`) // releases space
 	checkpoints := r.metric("kalam_log_checkpoints_total")
 	r.await("a checkpoint of what came before", func() bool { return r.metric("kalam_log_checkpoints_total") != checkpoints })
 	if now := r.ackedCount(); now > before+4 {
@@ -362,7 +361,7 @@ func TestFullDisk(t *testing.T) {
 	r.await("the ballast is given up", func() bool { return freeBytes(t, r.disk) > 100<<20 })
 	free := freeBytes(t, r.disk)
 	r.stop()
-	fill(t, r.disk, free) // a Raft log that is closed gives back what it has not used
+	fill(t, r.disk, free) // closing a Raft log releases its unused space
 	r.start()
 	r.check()
 	if r.insert(t.Context()); r.ackedCount() != total {
@@ -372,14 +371,14 @@ func TestFullDisk(t *testing.T) {
 	r.await("writes go on after a restart", func() bool { r.insert(t.Context()); return r.ackedCount() > total })
 	r.check()
 
-	// Somebody takes all there is: checkpoints wait, the server stays, and goes on with space.
+	// With no space left at all, checkpoints are deferred. The server keeps running and resumes
+	// when space is available.
 	checkpoints = r.metric("kalam_log_checkpoints_total")
 	r.await("a checkpoint", func() bool { return r.metric("kalam_log_checkpoints_total") != checkpoints })
 	r.insert(t.Context()) // the next checkpoint is due some seconds from now
 	postponed := r.metric("kalam_log_checkpoints_postponed_total")
 	r.await("a checkpoint is put off", func() bool {
-		// also what the server gives up meanwhile: the ballast, and Raft log files that it has
-		// finished with
+		// Also consume the space that the server releases: the ballast and obsolete Raft log files.
 		drain(t, r.disk)
 		return r.metric("kalam_log_checkpoints_postponed_total") != postponed
 	})
@@ -392,8 +391,8 @@ func TestFullDisk(t *testing.T) {
 	r.verify()
 }
 
-// TestDiskRunsOut takes all space away within milliseconds, over the head of the reserve: the
-// server may end, but nothing acknowledged is lost, and with space again it starts and is whole.
+// TestDiskRunsOut consumes all disk space, including the reserve, within milliseconds. The server
+// may exit, but no acknowledged write is lost, and it restarts intact once space is available.
 func TestDiskRunsOut(t *testing.T) {
 	t.Parallel()
 	rnd := seed.Rand(t)

@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// TestDropRemovesFiles drops a table, once while the server goes on and once just before it is
-// killed, and expects its segments and data files to be gone after a checkpoint.
+// TestDropRemovesFiles drops a table, once during normal operation and once just before the server
+// is killed. The table's segments and data files must be removed after a checkpoint.
 func TestDropRemovesFiles(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)
@@ -62,7 +62,7 @@ func TestVerifyAfterADrop(t *testing.T) {
 	}
 }
 
-// segmentTables lists the folders of segments, one a table.
+// segmentTables lists the segment directories, one per table.
 func (k *killRig) segmentTables() []string {
 	k.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(k.options.Data, "segments"))
@@ -78,7 +78,7 @@ func (k *killRig) segmentTables() []string {
 	return names
 }
 
-// userTables are the segment folders with the ids of user tables, of four digits and more.
+// userTables returns the segment directories of user tables, whose IDs have at least four digits.
 func (k *killRig) userTables() []string {
 	return slices.DeleteFunc(k.segmentTables(), func(name string) bool { return len(name) < 4 })
 }

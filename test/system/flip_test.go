@@ -20,12 +20,12 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// fileKinds are all kinds of file that a data directory holds. A new kind must be added, and by
-// that is tried. Spools, which come with a heavy load alone, are tried in package log.
+// fileKinds lists every kind of file in a data directory. A new kind must be added here, which
+// includes it in the test. Spools appear only under heavy load and are tested in package log.
 var fileKinds = []struct {
 	name  string
 	path  *regexp.Regexp
-	flips int // bits that are tried; 0: the file is empty
+	flips int // number of bit flips to test; 0: the file is empty
 }{
 	{"locks", regexp.MustCompile(`^(raft/|state/|raft/vm/\d+/tandb/)?LOCK$`), 0},
 	{"ballast", regexp.MustCompile(`^BALLAST$`), 0},
@@ -56,8 +56,8 @@ var fileKinds = []struct {
 	{"data file", regexp.MustCompile(`^data/.*\.parquet$`), 12},
 }
 
-// flipImage is a data directory as kill -9 leaves it, with a file of each kind, and what its server
-// answers.
+// flipImage holds a data directory as left by kill -9, with a file of each kind, and the expected
+// query results.
 type flipImage struct {
 	t      *testing.T
 	binary string
@@ -66,7 +66,7 @@ type flipImage struct {
 	want   []string
 }
 
-// flipQueries read by DuckDB over files and tail, by key, and the catalog.
+// flipQueries cover DuckDB scans of the files and the tail, key lookups, and the catalog.
 var flipQueries = []string{
 	`SELECT * FROM t ORDER BY id`,
 	`SELECT count(*), sum(n)::BIGINT, min(_offset), max(_offset) FROM t`,
@@ -85,7 +85,7 @@ func newFlipImage(t *testing.T) *flipImage {
 		INSERT INTO t SELECT i, i * i, 'text ' || i FROM range(0, 2000) r(i); INSERT INTO gone VALUES (1); FLUSH TABLE t`)
 	f.until(s, `SELECT count(*) FROM system.jobs WHERE state = 'completed'`, "[1]")
 	f.stop(s)
-	s = f.start(live) // what comes now is in the Raft log and in no durable state
+	s = f.start(live) // subsequent writes are durable only in the Raft log
 	f.sql(s, `UPDATE t SET n = n + 1 WHERE id < 50; CREATE TABLE later (id BIGINT PRIMARY KEY, s TEXT); INSERT INTO later VALUES (1, 'one')`)
 	f.sql(s, `DELETE FROM t WHERE id = 60; INSERT INTO later VALUES (2, 'two'); DROP TABLE gone`)
 	s.Kill()
@@ -180,7 +180,7 @@ func (f *flipImage) sql(s *process.Server, sql string) {
 	}
 }
 
-// until asks until a query's first row is as wanted.
+// until repeats a query until its first row equals want.
 func (f *flipImage) until(s *process.Server, sql, want string) {
 	f.t.Helper()
 	f.poll(sql, func() bool {
@@ -228,9 +228,9 @@ func (f *flipImage) verify(dir string) error {
 	return nil
 }
 
-// TestBitFlips flips a bit in a file of each kind. The server must refuse to start and name a path,
-// answer with an error, or answer as if nothing were: never with fewer or other rows. The same goes
-// for kalam verify, which must not fail on what it was given to say.
+// TestBitFlips flips a bit in a file of each kind. The server must refuse to start and report a
+// path, return an error, or return correct results. It must never return missing or wrong rows. The
+// same applies to kalam verify, which must not crash on the damage that it should report.
 func TestBitFlips(t *testing.T) {
 	t.Parallel()
 	seed := seed.Of(t)
@@ -274,7 +274,7 @@ func TestBitFlips(t *testing.T) {
 	}
 }
 
-// try flips a random bit of a random file of a kind, and says what came of it.
+// try flips a random bit in a random file of the given kind and returns the outcome.
 func (f *flipImage) try(kind int, rng *rand.Rand) string {
 	dir := f.copy()
 	defer os.RemoveAll(dir)

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/test/manual/page"
 )
 
-// produceNoise creates a topic with so many MiB of records that cannot be compressed.
+// produceNoise creates a topic with the given number of MiB of incompressible records.
 func (r *diskRig) produceNoise(client *kgo.Client, topic, retentionMS string, mib int) {
 	r.t.Helper()
 	create := kmsg.NewPtrCreateTopicsRequest()
@@ -40,8 +40,9 @@ func (r *diskRig) moreNoise(client *kgo.Client, topic string, mib int) {
 	}
 }
 
-// Three logs have to shrink before writes go on: that of a table by the runbook, and those of two
-// topics by DeleteRecords and by retention.ms. None of them fits into Parquet as a whole.
+// Three logs must shrink before writes resume: a table's by following the runbook, and two topics'
+// through DeleteRecords and retention.ms. There is no space to flush any of them to Parquet in
+// full.
 func TestFullDiskIsFreed(t *testing.T) {
 	t.Parallel()
 	r := newDiskRig(t, 480, 100<<10)
@@ -98,8 +99,8 @@ func TestFullDiskIsFreed(t *testing.T) {
 	r.verify()
 }
 
-// A table with as many partitions and shards as the process may open files is written, flushed,
-// read, and applied again after a kill.
+// A table with as many partitions and shards as the open file limit is written, flushed, read, and
+// replayed after a kill.
 func TestFewDescriptors(t *testing.T) {
 	t.Parallel()
 	r := newDiskRig(t, 480, 0)
@@ -133,7 +134,7 @@ func TestFewDescriptors(t *testing.T) {
 	r.stop()
 }
 
-// flush returns when a flush of a table has ended.
+// flush flushes a table and waits for completion.
 func (r *diskRig) flush(table string) {
 	r.t.Helper()
 	r.sql(`FLUSH TABLE ` + table)

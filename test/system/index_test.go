@@ -10,9 +10,9 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// TestKillIndexes kills the server while it adds the rows that were there before to an index, and
-// while rows are written. After the restart the build goes on: the index is complete, and finds
-// what the table holds. An index that is dropped at that moment is gone.
+// TestKillIndexes kills the server during an index backfill with concurrent writes. After the
+// restart the build resumes, and the completed index matches the table. An index that was being
+// dropped is removed.
 func TestKillIndexes(t *testing.T) {
 	t.Parallel()
 	const rounds, rows = 4, 60_000
@@ -28,7 +28,7 @@ func TestKillIndexes(t *testing.T) {
 		name := fmt.Sprint("by_n", round)
 		var load sync.WaitGroup
 		for _, sql := range []string{"CREATE INDEX " + name + " ON items (n, note)", "UPDATE items SET n = n + 1000 WHERE id < 20000 AND n < 1000"} {
-			// the server is killed before it answers, or not
+			// The server may be killed before it responds.
 			load.Go(func() { _, _ = k.server.SQL(t.Context(), sql) })
 		}
 		state := func() string {

@@ -32,15 +32,15 @@ import (
 
 const (
 	kills        = 20
-	killsBackend = 6 // of each backend but the default
+	killsBackend = 6 // for each non-default backend
 	killClients  = 4
 )
 
-// TestKill kills the server with SIGKILL at random moments under load, sometimes while it is still
-// starting, and checks after each restart: nothing acknowledged is lost and no retry is applied
-// twice (P1, P3), offsets are dense and what was read once is read again (P2), a live query resumes
-// without gap or repetition (P5), flushes count each row once (P8), and the state is the fold of
-// the log (P9).
+// TestKill kills the server with SIGKILL at random times under load, sometimes during startup.
+// After each restart it checks that no acknowledged write is lost and no retry is applied twice
+// (P1, P3), offsets are contiguous and reads are repeatable (P2), a live query resumes without gaps
+// or duplicates (P5), flushes count each row once (P8), and the state matches a replay of the log
+// (P9).
 func TestKill(t *testing.T) { newKillRig(t).run(kills) }
 
 // TestKillBbolt is TestKill with the state in bbolt.
@@ -49,8 +49,7 @@ func TestKillBbolt(t *testing.T) {
 	newKillRig(t, "KALAM_STORAGE_BACKEND=bbolt").run(killsBackend)
 }
 
-// TestKillRedis is TestKill with the state in a Redis server, which is killed and started again
-// too.
+// TestKillRedis is TestKill with the state in a Redis server, which is also killed and restarted.
 func TestKillRedis(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t, redistest.Durable...)
@@ -76,7 +75,7 @@ func (k *killRig) run(kills int) {
 		k.eventually("every client is answered", func() bool {
 			return !slices.ContainsFunc(k.clients, func(c *killClient) bool { return !c.answered.Load() })
 		})
-		// the load runs until a random moment
+		// Run the load for a random duration.
 		time.Sleep(time.Duration(rnd.IntN(450)) * time.Millisecond)
 		k.server.Kill()
 		stop()
@@ -103,15 +102,15 @@ func (k *killRig) run(kills int) {
 	}
 }
 
-// killRig is one server over its restarts, and what was seen of it.
+// killRig tracks one server across restarts, and the data that its clients have observed.
 type killRig struct {
 	t       *testing.T
 	options process.Options
 	between func() // called while the server is down; may be nil
 	server  *process.Server
 	clients []*killClient
-	topic   map[int32][]record // by partition, every change as Kafka showed it
-	live    map[int32][]record // the same as the live query showed it
+	topic   map[int32][]record // changes read through Kafka, by partition
+	live    map[int32][]record // changes read through the live query
 	lastID  string
 }
 
@@ -122,7 +121,7 @@ type record struct {
 	n  int64
 }
 
-// newKillRig takes settings of the server as variables.
+// newKillRig accepts server settings as environment variables.
 func newKillRig(t *testing.T, env ...string) *killRig {
 	t.Helper()
 	return &killRig{
@@ -160,7 +159,7 @@ func (k *killRig) killWhileStarting(after time.Duration) {
 	}
 }
 
-// verify folds the log of the stopped server again and compares it with its state.
+// verify replays the log of the stopped server and compares the result with its state.
 func (k *killRig) verify() {
 	k.t.Helper()
 	cmd := exec.CommandContext(k.t.Context(), k.options.Binary, "verify", "--data", k.options.Data)
@@ -180,8 +179,8 @@ func (k *killRig) sql(sql string) []wire.Result {
 	return results
 }
 
-// load runs every client, and flushes one after the other, until the server is gone; the returned
-// function waits for them.
+// load runs all clients and a flush loop until the server exits. The returned function waits for
+// them.
 func (k *killRig) load() (wait func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -225,7 +224,7 @@ func (k *killRig) check(round int) {
 	k.compareFold(round, rows)
 }
 
-// compareFold folds the topic and expects SELECT's rows.
+// compareFold replays the topic and compares the result with the rows returned by SELECT.
 func (k *killRig) compareFold(round int, rows map[string]int64) {
 	k.t.Helper()
 	fold := map[string]int64{}
@@ -243,7 +242,7 @@ func (k *killRig) compareFold(round int, rows map[string]int64) {
 	}
 }
 
-// readTopic consumes the topic from offset 0 to its end and compares with what it gave before.
+// readTopic consumes the topic from offset 0 to its end and compares it with earlier reads.
 func (k *killRig) readTopic(round int) {
 	k.t.Helper()
 	ends := k.ends()
@@ -292,8 +291,8 @@ func comparePrefix(t *testing.T, round int, what string, p int32, before, after 
 	}
 }
 
-// ends asks SQL for the number of changes of each partition, by the newest offset of the rows; the
-// topic's own end may be later.
+// ends derives the number of changes in each partition from the highest row offset visible in SQL.
+// The topic's end offset may be higher.
 func (k *killRig) ends() map[int32]int64 {
 	k.t.Helper()
 	ends := map[int32]int64{}
@@ -374,7 +373,7 @@ func (k *killRig) subscribe() *liveStream {
 	return s
 }
 
-// collect takes in all events of a stream that has broken off.
+// collect records all events of a disconnected stream.
 func (k *killRig) collect(s *liveStream) {
 	k.t.Helper()
 	for e := range s.events {
@@ -383,7 +382,7 @@ func (k *killRig) collect(s *liveStream) {
 	s.cancel()
 }
 
-// catchUp resumes the live query and reads until it has seen all that the topic has.
+// catchUp resumes the live query and reads until it has received every change in the topic.
 func (k *killRig) catchUp(round int) {
 	k.t.Helper()
 	s := k.subscribe()
@@ -450,8 +449,8 @@ func (k *killRig) take(e sse.Event) {
 	k.live[p.Partition] = append(k.live[p.Partition], r)
 }
 
-// killClient writes its own keys, one request at a time, and remembers what each must be. A request
-// whose answer did not come is repeated with the same idempotency key when the server is back.
+// killClient writes its own keys, one request at a time, and tracks their expected values. A
+// request that received no response is retried with the same idempotency key after the restart.
 type killClient struct {
 	id      int
 	rnd     *rand.Rand
@@ -476,7 +475,7 @@ func newKillClient(id int, rnd *rand.Rand) *killClient {
 	return &killClient{id: id, rnd: rnd, rows: map[string]int64{}}
 }
 
-// run writes until a request fails for lack of a server.
+// run writes until a request fails because the server is down.
 func (c *killClient) run(ctx context.Context, s *process.Server) {
 	for c.err == nil {
 		if c.pending == nil {
@@ -508,7 +507,7 @@ func (c *killClient) done(w *killWrite) {
 	c.answered.Store(true)
 }
 
-// next picks a write: insert a new key, add to one by SQL, replace one, delete one.
+// next picks a write: an insert of a new key, an increment in SQL, a replacement or a delete.
 func (c *killClient) next() *killWrite {
 	c.seq++
 	w := &killWrite{idempotency: fmt.Sprintf("client-%d-%d", c.id, c.seq)}
@@ -525,7 +524,7 @@ func (c *killClient) next() *killWrite {
 		w.path = "/v1/sql"
 		w.body = fmt.Sprintf(`{"sql": "UPDATE crash.items SET n = n + 1 WHERE id = $1", "params": [%q]}`, w.key)
 	case 2:
-		// another value: a live query is silent about a change of nothing it selects
+		// Use a different value: a live query omits updates that change no selected column.
 		w.n = c.rows[w.key] + 1 + c.rnd.Int64N(1000)
 		w.path, w.body = "/v1/tables/crash/items/rows?mode=upsert", rowJSON(w.key, w.n)
 	default:
@@ -535,7 +534,7 @@ func (c *killClient) next() *killWrite {
 	return w
 }
 
-// existing picks a key that is there, the same for the same seed.
+// existing picks an existing key, deterministically for a given seed.
 func (c *killClient) existing() string {
 	for {
 		key := c.keys[c.rnd.IntN(len(c.keys))]
@@ -551,8 +550,8 @@ func rowJSON(id string, n int64) string {
 	return b.String()
 }
 
-// check compares the client's keys with the rows that are there. The key of a pending write may be
-// either way.
+// check compares the client's keys with the stored rows. A pending write may or may not have been
+// applied.
 func (c *killClient) check(t *testing.T, round int, rows map[string]int64) {
 	t.Helper()
 	if c.err != nil {

@@ -21,8 +21,8 @@ import (
 
 const createM = "CREATE SCHEMA app; CREATE TABLE app.m (id BIGINT PRIMARY KEY, v TEXT)"
 
-// newGrowingRig has the settings of deployments/kubernetes/one, but for cluster.auto_init: only node
-// 1 is in cluster.peers, and the others add themselves. raft has their addresses.
+// newGrowingRig uses the settings of deployments/kubernetes/one, except for cluster.auto_init. Only
+// node 1 is in cluster.peers, and the others join automatically. raft holds their addresses.
 func newGrowingRig(t *testing.T) (c *clusterRig, raft map[int]string) {
 	t.Helper()
 	c, raft = newClusterRig(t), map[int]string{}
@@ -49,7 +49,7 @@ func (c *clusterRig) shell(node int, line string) (string, error) {
 	return string(out), err
 }
 
-// refused wants a command line to fail with a message.
+// refused checks that a command line fails with the given message.
 func (c *clusterRig) refused(node int, line, want string) {
 	c.t.Helper()
 	for {
@@ -63,7 +63,7 @@ func (c *clusterRig) refused(node int, line, want string) {
 	}
 }
 
-// refusesToStart wants a node to end with a message.
+// refusesToStart checks that a node exits with the given message.
 func (c *clusterRig) refusesToStart(node int, want string) {
 	c.t.Helper()
 	s, err := c.launch(node, "")
@@ -78,8 +78,8 @@ func (c *clusterRig) refusesToStart(node int, want string) {
 
 var runbookLine = regexp.MustCompile(`^(?:sudo (?:-u kalam )?)?(.+?) +# on (db-\d(?: and db-\d)?)`)
 
-// runbook runs the commands that docs/operation.md has for the test, each on the machines that its
-// comment names.
+// runbook runs this test's commands from docs/operation.md, each on the machines named in its
+// comment.
 func (c *clusterRig) runbook() {
 	t := c.t
 	t.Helper()
@@ -139,7 +139,7 @@ func (c *clusterRig) wantRows(node int, want string) {
 	}
 }
 
-// flush writes app.m to Parquet and returns the paths of its files below a data directory.
+// flush writes app.m to Parquet and returns the file paths relative to the data directory.
 func (c *clusterRig) flush(node int) (paths []string) {
 	c.t.Helper()
 	c.sql(node, "FLUSH TABLE app.m")
@@ -201,8 +201,8 @@ func (c *clusterRig) awaitReason(node int, want string) {
 	})
 }
 
-// The first node of a cluster that has grown lists only itself, and loses its disk. Then another
-// node moves.
+// The first node of an expanded cluster lists only itself as a peer, and loses its disk. Then
+// another node changes its address.
 func TestWipedFirstNode(t *testing.T) {
 	t.Parallel()
 	c, raft := newGrowingRig(t)
@@ -233,7 +233,8 @@ func TestWipedFirstNode(t *testing.T) {
 	}
 }
 
-// TestReplaceANode founds a cluster by hand, gives the wrong numbers, and follows the runbook.
+// TestReplaceANode initializes a cluster manually, tries commands with the wrong node IDs, and
+// follows the runbook.
 func TestReplaceANode(t *testing.T) {
 	t.Parallel()
 	c := newClusterRig(t)
@@ -267,7 +268,7 @@ func TestFollowerFromADiskSnapshot(t *testing.T) {
 	c, _ := newGrowingRig(t)
 	c.start(1)
 	c.sql(1, createM)
-	env := c.env // a read replica: no election comes between, after which the leader would know nothing
+	env := c.env // use a read replica: an election would reset the leader's record of its progress
 	c.env = func(node int) []string { return append(env(node), "KALAM_CLUSTER_READ_REPLICA=true") }
 	c.start(2)
 	c.kill(2)
@@ -352,13 +353,13 @@ func TestLoseTheMajority(t *testing.T) {
 		t.Errorf("the tables of the other groups have %s", got)
 	}
 
-	// A former member returns under the number of a present one, whose replica has the same number.
+	// A former member returns with the same node ID and replica ID as a current member.
 	c.kill(3)
 	must(t, os.Rename(c.data(3), aside+"2"))
 	must(t, os.Rename(aside, c.data(3)))
 	c.refusesToStart(3, "belong to cluster "+former)
 	peers := c.peers
-	c.peers = []string{"1=" + fixture.FreeAddress(t), "2=" + fixture.FreeAddress(t), peers[2]} // it cannot ask, but is called
+	c.peers = []string{"1=" + fixture.FreeAddress(t), "2=" + fixture.FreeAddress(t), peers[2]} // inbound connections only
 	wait := c.background(3)
 	c.eventually("node 1 knows who answers", func() bool { return strings.Contains(c.status(1).Nodes[2].Problem, former) })
 	c.insert(1, 30, 31)

@@ -12,9 +12,8 @@ import (
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// TestNamedLiveQueryThroughKills lets a consumer go on by name alone while the server is killed,
-// also in the middle of an acknowledgement: it gets each row that it has not acknowledged, and none
-// that it has.
+// TestNamedLiveQueryThroughKills resumes a consumer by name only, across server kills, including
+// during an acknowledgement. The consumer must receive exactly the unacknowledged rows.
 func TestNamedLiveQueryThroughKills(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)
@@ -45,9 +44,9 @@ func TestNamedLiveQueryThroughKills(t *testing.T) {
 			strings.NewReader(`{"position":"`+position+`"}`), nil, nil)
 	}
 	query = strings.Replace(query, `"poll":60`, `"poll":0`, 1)
-	next() // makes it
+	next() // creates the named query
 	query = `{"name":"mailer","poll":60}`
-	written, done := 0, 0 // ids up to them
+	written, done := 0, 0 // highest written and acknowledged IDs
 	for round := range rounds {
 		for range batch {
 			written++
@@ -72,7 +71,7 @@ func TestNamedLiveQueryThroughKills(t *testing.T) {
 			last = ids[len(ids)-1]
 		}
 		switch rnd.IntN(3) {
-		case 0: // killed before it could say so
+		case 0: // killed before the acknowledgement
 			k.server.Kill()
 			k.start()
 		case 1:
@@ -82,7 +81,7 @@ func TestNamedLiveQueryThroughKills(t *testing.T) {
 			k.server.Kill()
 			k.start()
 			done = last
-		case 2: // killed while it says so
+		case 2: // killed during the acknowledgement
 			outcome := make(chan error, 1)
 			go func() { outcome <- ack(position) }()
 			k.server.Kill()

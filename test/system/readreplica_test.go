@@ -57,7 +57,7 @@ func TestReadReplicas(t *testing.T) {
 	})
 }
 
-// fetchesFrom wants a consumer with a rack to get all records of app.m from node.
+// fetchesFrom checks that a consumer in the given rack fetches all records of app.m from node.
 func (c *clusterRig) fetchesFrom(rack string, node int32, records int) {
 	c.t.Helper()
 	c.eventually("node 1 knows the rack", func() bool { return fixture.Racks(c.t, c.kafka[1]) == fmt.Sprint(node, "=", rack) })

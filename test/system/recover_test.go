@@ -30,8 +30,8 @@ func (c *clusterRig) copyTree(from, to string) {
 	must(c.t, exec.CommandContext(c.ctx, "cp", "-a", from, to).Run())
 }
 
-// leaveUnsyncedSegment adds to node 1 the first segment of system.cluster in the third group, as a
-// recovery leaves it that is killed before it has synced the state.
+// leaveUnsyncedSegment adds to node 1 the first segment of system.cluster in the third group. This
+// simulates a recovery that was killed before it synced the state.
 func (c *clusterRig) leaveUnsyncedSegment() {
 	c.t.Helper()
 	other, segment := filepath.Join(c.dir, "other"), filepath.FromSlash("groups/3/segments/12")
@@ -49,7 +49,7 @@ func TestRecoverWithADamagedFile(t *testing.T) {
 	c.sql(1, createM+"; CREATE TABLE app.a (id BIGINT PRIMARY KEY); INSERT INTO app.a VALUES (7)")
 	c.insert(1, 0, 10)
 	path := c.flush(1)[0]
-	c.kill(1) // before a checkpoint has the file
+	c.kill(1) // before a checkpoint references the file
 	intact := damageFile(t, filepath.Join(c.data(1), path))
 	c.refused(1, "KALAM_CLUSTER_NODE_ID=2 kalam cluster recover", "those of node 1, cluster.node_id is 2")
 	c.refused(1, "KALAM_CLUSTER_GROUPS=2 kalam cluster recover", "have 3 Raft groups")
@@ -150,7 +150,7 @@ func TestRecoverFromARemovedNode(t *testing.T) {
 	c.wantRows(1, "[[10 45]]")
 }
 
-// The Raft logs of the other groups have a table that the catalog's has not received.
+// The Raft logs of the other groups refer to a table that is missing from the catalog's Raft log.
 func TestRecoverChecksTheCatalogFirst(t *testing.T) {
 	t.Parallel()
 	c := newClusterRig(t)

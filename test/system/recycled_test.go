@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// A Raft log that was written over an older one opens in a later release.
+// A later release can open a Raft log that overwrote an older one.
 func TestUpgradeFromARecycledRaftLog(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)

@@ -24,8 +24,8 @@ import (
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// retentionRig is a server that keeps flushed changes for a moment only, and a table of one
-// partition.
+// retentionRig is a server that retains flushed changes only briefly, with a single-partition
+// table.
 type retentionRig struct {
 	*killRig
 	rows atomic.Int64 // inserted
@@ -40,7 +40,7 @@ func newRetentionRig(t *testing.T) *retentionRig {
 	return k
 }
 
-// insert adds n rows of 2 KiB in one statement. An error is the server's end.
+// insert adds n rows of 2 KiB in one statement. An error means that the server has exited.
 func (k *retentionRig) insert(n int) ([]wire.Result, error) {
 	first := k.rows.Load()
 	results, err := k.server.SQL(k.t.Context(), fmt.Sprintf(
@@ -71,13 +71,13 @@ func (k *retentionRig) number(sql string) int64 {
 
 const startOfItems = `SELECT coalesce(max(start_offset), 0) FROM system.log_starts s JOIN system.tables t ON s.table_id = t.id WHERE t.name = 'items'`
 
-// logBytes is what the log of user tables takes on disk.
+// logBytes returns the disk space used by the logs of user tables.
 func (k *retentionRig) logBytes() (sum int64) {
 	k.t.Helper()
 	for _, table := range k.userTables() {
 		err := filepath.WalkDir(filepath.Join(k.options.Data, "segments", table), func(_ string, d fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) {
-				return nil // deleted meanwhile
+				return nil // deleted concurrently
 			}
 			if err != nil || d.IsDir() {
 				return err
@@ -133,10 +133,10 @@ func count(types []string, want string) (n int) {
 	return n
 }
 
-// TestRetention lets a table's log go once it is flushed, while it is written to and read: the disk
-// space comes back, a live query that comes back with an old token starts over, Kafka consumers
-// begin with the first change kept, queries see every row, and the state is the fold of what is
-// left in the log and of the data files.
+// TestRetention trims a table's flushed log during concurrent reads and writes. Disk space is
+// reclaimed, a live query that resumes with an old token is reset, Kafka consumers start at the
+// first retained change, queries see every row, and the state matches the data files plus a replay
+// of the remaining log.
 func TestRetention(t *testing.T) {
 	t.Parallel()
 	k := newRetentionRig(t)
@@ -162,7 +162,8 @@ func TestRetention(t *testing.T) {
 	}
 
 	first := k.number(`SELECT min(base_offset) FROM system.segments WHERE "table" = 'items'`)
-	// after the segments: it may still move, and they go once it has
+	// Read the log start after the segments: it may still advance, and segments are removed only
+	// after it has.
 	start := k.number(startOfItems)
 	rows := k.rows.Load()
 	if got := k.number(`SELECT count(*) FROM shop.items`); got != rows {
@@ -197,8 +198,9 @@ func (k *retentionRig) stopServer() {
 	}
 }
 
-// writeAndFollow writes and flushes, and follows by a live query and by Kafka, until stop. What
-// missed returns then is empty if the live query had every row once and the consumer dense offsets.
+// writeAndFollow writes, flushes, and reads the changes through a live query and Kafka until stop
+// is called. After that, missed returns an empty string if the live query received every row once
+// and the consumer saw contiguous offsets.
 func (k *retentionRig) writeAndFollow() (stop func(), missed func() string) {
 	ctx, cancel := context.WithCancel(k.t.Context())
 	first := k.rows.Load()
@@ -265,7 +267,7 @@ func (k *retentionRig) writeAndFollow() (stop func(), missed func() string) {
 			}
 			select {
 			case <-writing.Done():
-			case <-time.After(20 * time.Millisecond): // load, not a wait for anything
+			case <-time.After(20 * time.Millisecond): // paces the load
 			}
 		}
 	})
@@ -293,7 +295,7 @@ func (k *retentionRig) writeAndFollow() (stop func(), missed func() string) {
 	}
 }
 
-// checkKafka reads what Kafka clients see at and before the start.
+// checkKafka checks what Kafka clients see at and before the log start offset.
 func (k *retentionRig) checkKafka(start int64) {
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), fixture.Patience)
@@ -322,8 +324,8 @@ func (k *retentionRig) checkKafka(start int64) {
 	}
 }
 
-// TestRetentionSurvivesKills kills the server while it writes, flushes and deletes, and expects
-// nothing acknowledged to be missing and nothing to be left of what was deleted.
+// TestRetentionSurvivesKills kills the server during writes, flushes and deletions. No acknowledged
+// write may be missing, and no deleted data may remain.
 func TestRetentionSurvivesKills(t *testing.T) {
 	t.Parallel()
 	k := newRetentionRig(t)
@@ -340,18 +342,18 @@ func TestRetentionSurvivesKills(t *testing.T) {
 				}
 				select {
 				case <-k.server.Exited():
-				case <-time.After(100 * time.Millisecond): // load, not a wait for anything
+				case <-time.After(100 * time.Millisecond): // paces the load
 				}
 			}
 		})
 		k.eventually("the start of the log moves", func() bool { return k.number(startOfItems) > before })
-		// in another phase of the deletion each time
+		// Interrupt a different phase of the deletion in each round.
 		time.Sleep(time.Duration(round) * 40 * time.Millisecond)
 		k.server.Kill()
 		load.Wait()
 		k.verify()
 		k.start()
-		// an insert may have got no answer
+		// An insert may have been applied without a response.
 		k.rows.Store(k.number(`SELECT max(id) + 1 FROM shop.items`))
 		if got := k.number(`SELECT count(*) FROM shop.items`); got != k.rows.Load() {
 			t.Fatalf("round %d: %d rows of %d", round, got, k.rows.Load())
@@ -363,7 +365,7 @@ func TestRetentionSurvivesKills(t *testing.T) {
 	k.verify()
 }
 
-// The rows of a stream go from queries and from the disk once its TTL has passed.
+// The rows of a stream are removed from query results and from disk when their TTL expires.
 func TestStreamExpires(t *testing.T) {
 	t.Parallel()
 	k := newRetentionRig(t)
@@ -413,13 +415,13 @@ func TestIdleServerWritesNothing(t *testing.T) {
 				return err
 			})
 			if err != nil {
-				return err.Error() // removed meanwhile
+				return err.Error() // removed concurrently
 			}
 		}
 		return b.String()
 	}
-	// The last checkpoint comes some seconds after the last write. From then on nothing moves for
-	// longer than any of the server's clocks.
+	// The last checkpoint follows the last write by a few seconds. After that, the files must
+	// remain unchanged for longer than any of the server's timer intervals.
 	const quiet = 7 * time.Second
 	last, since := files(), time.Now()
 	k.eventually("nothing moves any more", func() bool {

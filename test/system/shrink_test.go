@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A cluster of three becomes one node, whoever leads: each node that is removed ends by itself, and
-// the last one takes writes, also after a restart.
+// A three-node cluster shrinks to one node, regardless of which is the leader. Each removed node
+// exits automatically, and the last one accepts writes, including after a restart.
 func TestClusterBecomesOneNode(t *testing.T) {
 	t.Parallel()
 	c := newClusterRig(t)
@@ -30,7 +30,7 @@ func TestClusterBecomesOneNode(t *testing.T) {
 	}
 }
 
-// leave removes a node, by asking another, and waits for the end of its process.
+// leave removes a node through another node and waits for its process to exit.
 func (c *clusterRig) leave(node, at int) {
 	c.t.Helper()
 	s := c.servers[node]

@@ -47,8 +47,8 @@ func (k *killRig) spools() []os.DirEntry {
 	return all
 }
 
-// A node alone writes large batches once. After a kill it has each record once, and a topic that is
-// dropped leaves no file.
+// A standalone node writes large batches only once. After a kill it has each record exactly once,
+// and a dropped topic leaves no files.
 func TestKillWithSpools(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)
@@ -68,7 +68,7 @@ func TestKillWithSpools(t *testing.T) {
 	k.eventually("the spools are removed", func() bool { return len(k.spools()) == 0 })
 }
 
-// Stubs in a Raft log, and their spools, open in a later release.
+// A later release can read the stubs in a Raft log and their spools.
 func TestUpgradeFromSpooledBatches(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)

@@ -16,10 +16,10 @@ import (
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// TestFailedSync makes syncs of a running server fail, of any file and of the one that holds the
-// log's floor. The server must end by itself, with an exit code and a message that names the file,
-// and acknowledge nothing that it was asked after the failure; the next start has all that was
-// acknowledged.
+// TestFailedSync injects sync failures into a running server, either for all files or for the file
+// that stores the log's floor. The server must exit with an error code and a message that names the
+// file, and must not acknowledge any request sent after the failure. All acknowledged writes must
+// be present after a restart.
 func TestFailedSync(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, path string }{{"any file", ""}, {"floor", "floor"}} {
@@ -58,7 +58,7 @@ func TestFailedSync(t *testing.T) {
 	}
 }
 
-// syncRig is a server whose syncs can be made to fail, with clients at work.
+// syncRig is a server under load whose syncs can be made to fail.
 type syncRig struct {
 	*diskRig
 	stopLoad func()
@@ -75,7 +75,7 @@ func newSyncRig(t *testing.T) *syncRig {
 	return r
 }
 
-// needStrace installs strace if it is missing and the test may.
+// needStrace installs strace if it is missing and the test has permission to do so.
 func needStrace(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("strace"); err == nil {
@@ -91,8 +91,8 @@ func needStrace(t *testing.T) {
 	}
 }
 
-// failSyncs lets every sync fail from now on, of one file of the data directory or of all, and
-// returns the time at which the first has.
+// failSyncs makes all subsequent syncs fail, for one file in the data directory or for all files.
+// The returned channel receives the time of the first failure.
 func (r *syncRig) failSyncs(file string) <-chan time.Time {
 	r.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -103,7 +103,7 @@ func (r *syncRig) failSyncs(file string) <-chan time.Time {
 		args = append(args, "-P", filepath.Join(r.options.Data, file))
 	}
 	cmd := exec.CommandContext(ctx, "strace", args...)
-	// it lets go of the server
+	// SIGINT makes strace detach from the server.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	trace, err := cmd.StderrPipe()
 	if err != nil {
@@ -134,7 +134,7 @@ func (r *syncRig) failSyncs(file string) <-chan time.Time {
 		cancel()
 		<-done
 		var exit *exec.ExitError
-		// whichever ended first
+		// Either strace or the server may exit first.
 		if err := cmd.Wait(); err != nil && !errors.As(err, &exit) && !errors.Is(err, context.Canceled) {
 			r.t.Error(err)
 		}

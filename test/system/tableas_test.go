@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// TestKillTableAs kills the server while CREATE TABLE AS fills a table. Afterwards the table is
-// there with all of its rows or it is not there, and nothing of it remains.
+// TestKillTableAs kills the server while CREATE TABLE AS populates a table. Afterward the table
+// either exists with all of its rows or has been removed completely.
 func TestKillTableAs(t *testing.T) {
 	t.Parallel()
 	const rounds, rows = 3, 60_000
@@ -57,7 +57,7 @@ func (k *killRig) has(table string) bool {
 	return len(k.sql("SELECT 1 FROM system.tables WHERE name = '" + table + "'")[0].Rows) > 0
 }
 
-// remains reports whether there is a table that nobody is to see yet.
+// remains reports whether a hidden, incomplete table exists.
 func (k *killRig) remains() bool {
 	return len(k.sql("SELECT 1 FROM system.tables WHERE name LIKE '\\_%' ESCAPE '\\'")[0].Rows) > 0
 }

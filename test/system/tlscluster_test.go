@@ -26,7 +26,7 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// certs runs kalam cert on a folder.
+// certs runs kalam cert on a directory.
 func certs(t *testing.T, dir string, args ...string) {
 	t.Helper()
 	if _, errs, code := runBinary(t, slices.Concat([]string{"cert"}, args, []string{"--dir", dir})...); code != 0 {
@@ -50,8 +50,8 @@ func (a *authority) clientConfig() *tls.Config {
 	return &tls.Config{RootCAs: pool}
 }
 
-// newTLSCluster returns a rig whose nodes have certificates for each other and for clients, made
-// with kalam cert in the folders nodes and web.
+// newTLSCluster returns a rig whose nodes have certificates for peer and client connections,
+// created by kalam cert in the directories nodes and web.
 func newTLSCluster(t *testing.T) (c *clusterRig, nodes string, web *authority) {
 	t.Helper()
 	c = newClusterRig(t)
@@ -71,8 +71,8 @@ func newTLSCluster(t *testing.T) (c *clusterRig, nodes string, web *authority) {
 	return c, nodes, web
 }
 
-// tlsEnv has the settings of a node with the certificate own, whose peers are those of the
-// authority in nodes.
+// tlsEnv returns the settings of a node that uses the certificate own and trusts peers signed by
+// the authority in nodes.
 func tlsEnv(nodes, own, web string) []string {
 	return []string{
 		"KALAM_TLS_PEER_CA=" + filepath.Join(nodes, "ca.pem"), "KALAM_TLS_PEER_CERT=" + own + ".pem", "KALAM_TLS_PEER_KEY=" + own + ".key",
@@ -86,12 +86,11 @@ type numbered struct {
 	V  string `json:"v"`
 }
 
-// load writes rows through one node and follows them at another, each on a connection that may not
-// fail.
+// load writes rows through one node and subscribes to them on another. Neither connection may fail.
 type load struct {
 	c       *clusterRig
 	wrote   atomic.Int64 // rows that were acknowledged
-	heard   atomic.Int64 // rows that the live query has told
+	heard   atomic.Int64 // rows delivered by the live query
 	failure atomic.Pointer[error]
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -136,7 +135,7 @@ func startLoad(c *clusterRig, web *authority, writer, reader int) *load {
 	return l
 }
 
-// fail keeps the first error that a client has seen while it was to go on.
+// fail records the first client error that occurs before the load is stopped.
 func (l *load) fail(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		l.failure.CompareAndSwap(nil, &err)
@@ -148,7 +147,7 @@ func (l *load) end() {
 	l.running.Wait()
 }
 
-// goOn waits until both clients have got ahead, and fails the test if one has seen an error.
+// goOn waits until both clients have made progress, and fails the test if either reports an error.
 func (l *load) goOn(what string) {
 	l.c.t.Helper()
 	const more = 20
@@ -161,7 +160,7 @@ func (l *load) goOn(what string) {
 	})
 }
 
-// expiries returns what a node says of its certificates.
+// expiries returns the certificate expiry times that a node reports.
 func (c *clusterRig) expiries(node int) string {
 	c.t.Helper()
 	r, err := http.NewRequestWithContext(c.ctx, http.MethodGet, c.servers[node].URL+"/metrics", http.NoBody)
@@ -184,8 +183,8 @@ func (c *clusterRig) expiries(node int) string {
 	return strings.Join(found, "\n")
 }
 
-// TestTLSCluster renews every certificate of three nodes while clients write and follow, and lets a
-// node connect again with the new ones. KALAM_COUNT=50 renews them 50 times.
+// TestTLSCluster renews all certificates of three nodes while clients write and subscribe, and has
+// a node reconnect with the new certificates. KALAM_COUNT=50 renews them 50 times.
 func TestTLSCluster(t *testing.T) {
 	t.Parallel()
 	c, nodes, web := newTLSCluster(t)
@@ -216,7 +215,7 @@ func TestTLSCluster(t *testing.T) {
 	c.refuseStranger(nodes, web)
 }
 
-// restartFollower stops a node, which does not lead, and starts it again.
+// restartFollower stops and restarts a node that is not the leader.
 func (c *clusterRig) restartFollower(node int) {
 	c.t.Helper()
 	if c.leader(node) == node {
@@ -229,7 +228,7 @@ func (c *clusterRig) restartFollower(node int) {
 	c.start(node)
 }
 
-// moveLeader makes a node lead.
+// moveLeader transfers leadership to a node.
 func (c *clusterRig) moveLeader(to int) {
 	c.t.Helper()
 	body := strings.NewReader(fmt.Sprintf(`{"node":%d}`, to))
@@ -239,7 +238,8 @@ func (c *clusterRig) moveLeader(to int) {
 	c.eventually("the leader has moved", func() bool { return c.leader(to) == to })
 }
 
-// checkUser makes a user at one node, who can then sign in at all, and drops the user at another.
+// checkUser creates a user on one node, checks that the user can sign in on every node, and drops
+// the user on another node.
 func (c *clusterRig) checkUser() {
 	c.t.Helper()
 	c.sql(1, `CREATE ROLE staff; CREATE USER ann PASSWORD 'correct horse battery'`)
@@ -248,9 +248,9 @@ func (c *clusterRig) checkUser() {
 	c.awaitSignIn("ann is refused", http.StatusUnauthorized, "")
 }
 
-// awaitSignIn asks all nodes at once until each answers ann with status and text. For each it logs how
-// long after the change the first such request was sent, and when it was answered: a refusal takes as
-// long as the check of a password, by design.
+// awaitSignIn polls all nodes concurrently as ann until each responds with status and text. For
+// each node it logs how long after the change the first such request was sent and answered. By
+// design, a rejection takes as long as a password check.
 func (c *clusterRig) awaitSignIn(what string, status int, text string) {
 	c.t.Helper()
 	began := time.Now()
@@ -277,7 +277,7 @@ func (c *clusterRig) awaitSignIn(what string, status int, text string) {
 	}
 }
 
-// signIn asks a node as ann who she is.
+// signIn authenticates to a node as ann and queries the current user.
 func (c *clusterRig) signIn(url string) (status int, answer string, err error) {
 	r, err := http.NewRequestWithContext(c.ctx, http.MethodPost, url+"/v1/sql", strings.NewReader(`{"sql":"SELECT current_user_id()"}`))
 	if err != nil {
@@ -294,7 +294,7 @@ func (c *clusterRig) signIn(url string) (status int, answer string, err error) {
 	return reply.StatusCode, string(raw), err
 }
 
-// checkTopic reads at least count records of app.m by Kafka's protocol with TLS.
+// checkTopic reads at least count records of app.m using the Kafka protocol over TLS.
 func (c *clusterRig) checkTopic(web *authority, node int, count int64) {
 	c.t.Helper()
 	consumer, err := kgo.NewClient(kgo.SeedBrokers(c.kafka[node]), kgo.DialTLSConfig(web.clientConfig()), kgo.ConsumeTopics("app.m"),
@@ -312,8 +312,8 @@ func (c *clusterRig) checkTopic(web *authority, node int, count int64) {
 	}
 }
 
-// refuseStranger starts a fourth node, which the cluster expects, with a certificate of another
-// authority.
+// refuseStranger starts a fourth node, which the cluster expects, with a certificate from a
+// different authority.
 func (c *clusterRig) refuseStranger(nodes string, web *authority) {
 	c.t.Helper()
 	raft := fixture.FreeAddress(c.t)
@@ -336,7 +336,7 @@ func (c *clusterRig) refuseStranger(nodes string, web *authority) {
 		s.Kill()
 		c.t.Fatal("a node of another authority has become a member")
 	}
-	if context.Cause(ctx) != refused { //nolint:errorlint // it is that one
+	if context.Cause(ctx) != refused { //nolint:errorlint // the cause is not wrapped
 		c.t.Errorf("the node does not say why it is refused: %v", err)
 	}
 }

@@ -35,8 +35,8 @@ func (k *killRig) consumed(topic string, n int) (all []string) {
 	return all
 }
 
-// What Kafka clients write is there for consumers and as rows: live, in SQL, after a flush, a kill
-// and a restore. Nobody sees what a transaction has taken back.
+// Records produced by Kafka clients are visible to consumers and as rows: in live queries, in SQL,
+// and after a flush, a kill and a restore. Records of aborted transactions are never visible.
 func TestTopicsOfClients(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)

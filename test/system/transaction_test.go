@@ -11,9 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// TestKillTransactions kills the server while clients move money between accounts, each time noting
-// in the same transaction what was moved. After each restart no transfer is there by half, none
-// that was acknowledged is missing, and no constraint is broken.
+// TestKillTransactions kills the server while clients transfer money between accounts and record
+// each transfer in the same transaction. After each restart, no transfer is partially applied, no
+// acknowledged transfer is missing, and no constraint is violated.
 func TestKillTransactions(t *testing.T) {
 	t.Parallel()
 	const rounds, clients = 4, 4
@@ -30,7 +30,7 @@ func TestKillTransactions(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, uint64(round*clients+c+1)))
 			load.Go(func() { k.transfer(random, fmt.Sprintf("%d-%d", round, c), &acknowledged) })
 		}
-		// the load runs until a random moment
+		// Run the load for a random duration.
 		time.Sleep(time.Duration(100+rnd.IntN(400)) * time.Millisecond)
 		k.server.Kill()
 		load.Wait()
@@ -52,8 +52,8 @@ func TestKillTransactions(t *testing.T) {
 	}
 }
 
-// transfer moves money until the server is gone. A transfer that would overdraw an account is
-// refused whole.
+// transfer transfers money until the server exits. A transfer that would overdraw an account is
+// rejected entirely.
 func (k *killRig) transfer(random *rand.Rand, name string, acknowledged *atomic.Int64) {
 	for i := 0; ; i++ {
 		from, n := random.IntN(8), 1+random.IntN(60)

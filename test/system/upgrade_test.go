@@ -14,7 +14,8 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// firstRelease is what a data directory of testdata/README.md shows, by query.
+// firstRelease maps queries to their expected results on a data directory described in
+// testdata/README.md.
 func firstRelease() map[string]string {
 	return map[string]string{
 		`SELECT id, name, price, tags, added, _partition, _offset FROM shop.items ORDER BY id`: `[[1,"lamp","12.50",null,"2025-01-02T03:04:05Z",0,0],` +
@@ -26,7 +27,7 @@ func firstRelease() map[string]string {
 	}
 }
 
-// shows compares the rows of s with want, by query.
+// shows runs each query in want on s and compares the results.
 func shows(t *testing.T, s *process.Server, want map[string]string) {
 	t.Helper()
 	for sql, rows := range want {
@@ -44,11 +45,11 @@ func shows(t *testing.T, s *process.Server, want map[string]string) {
 	}
 }
 
-// rememberAll has a server remember idempotency keys of the first release, however old its data are
-// by now.
+// rememberAll makes a server retain the idempotency keys of the first release, regardless of the
+// age of the test data.
 const rememberAll = "KALAM_LIMITS_IDEMPOTENCY_AGE=1000000h"
 
-// repeat sends a write again that the first release has acknowledged, and expects its answer.
+// repeat resends a write that the first release acknowledged, and expects the original response.
 func repeat(t *testing.T, s *process.Server, key, body, want string) {
 	t.Helper()
 	var reply json.RawMessage
@@ -68,8 +69,9 @@ func repeatAll(t *testing.T, s *process.Server) {
 	repeat(t, s, "order-78", `[{"id":30,"name":"shelf","price":"1.00"}]`, `"offsets":{"2":{"first":5,"last":5}}`)
 }
 
-// A data directory of the first release, killed with entries in its Raft log, opens: the same rows,
-// the same answers to repeated writes. It goes on, through a flush, a kill and restarts.
+// The server opens a data directory of the first release that was killed with entries in its Raft
+// log. It returns the same rows and the same responses to retried writes, and keeps working across
+// a flush, a kill and restarts.
 func TestUpgradeFromFirstRelease(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t, rememberAll)
@@ -104,7 +106,7 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 	k.eventuallyNoFiles("1003")
 }
 
-// eventuallyNoFiles expects the segments of a dropped table to be gone.
+// eventuallyNoFiles waits until the segments of a dropped table have been removed.
 func (k *killRig) eventuallyNoFiles(table string) {
 	k.t.Helper()
 	if _, err := os.Stat(filepath.Join(k.options.Data, "segments", table)); !errors.Is(err, os.ErrNotExist) {
@@ -112,14 +114,14 @@ func (k *killRig) eventuallyNoFiles(table string) {
 	}
 }
 
-// member is a node of a cluster as a process.
+// member is the process of a cluster node.
 type member struct {
 	*killRig
 	node int
 	raft string
 }
 
-// newMember returns node of a cluster, which knows the nodes of peers.
+// newMember returns a cluster node that is configured with the given peers.
 func newMember(t *testing.T, node int, dir string, peers ...*member) *member {
 	t.Helper()
 	m := &member{killRig: newKillRig(t), node: node, raft: fixture.FreeAddress(t)}
@@ -176,8 +178,8 @@ func (m *member) latest() {
 	})
 }
 
-// A data directory of the first release becomes a member of a cluster once it has a listener; the
-// others get everything by a snapshot.
+// A data directory of the first release becomes a cluster member once it has a listener. The other
+// nodes receive all data through a snapshot.
 func TestFirstReleaseBecomesACluster(t *testing.T) {
 	t.Parallel()
 	first := newMember(t, 1, fixture.Unpack(t, "first-release"))
@@ -203,7 +205,7 @@ func TestFirstReleaseBecomesACluster(t *testing.T) {
 	}
 }
 
-// halt stops the server in order.
+// halt shuts the server down gracefully.
 func (k *killRig) halt() {
 	k.t.Helper()
 	if err := k.server.Stop(fixture.Within(k.t, fixture.Patience)); err != nil {
@@ -211,8 +213,8 @@ func (k *killRig) halt() {
 	}
 }
 
-// A data directory with the first topics of Kafka clients opens: the same records for consumers, the
-// same rows, and the transaction that was open is aborted.
+// The server opens a data directory from the first release with topics of Kafka clients. Records
+// and rows are unchanged, and the transaction that was open is aborted.
 func TestUpgradeFromFirstTopics(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)
@@ -239,8 +241,8 @@ func TestUpgradeFromFirstTopics(t *testing.T) {
 	shows(t, k.server, want)
 }
 
-// Records that the server has compressed for its log open in a later release, and are those that were
-// sent.
+// A later release can read records that the server compressed for its log, and returns them as they
+// were sent.
 func TestUpgradeFromCompressedRecords(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)

@@ -108,7 +108,7 @@ func TestRollingUpgrade(t *testing.T) {
 	if got := metrics.metric("kalam_cluster_feature_version") + " of " + metrics.metric("kalam_node_max_feature_version"); got != "1 of "+feature.Latest.String() {
 		t.Errorf("the metrics show feature version %s", got)
 	}
-	restart(1, 1) // the way back is open
+	restart(1, 1) // a downgrade is still possible
 	for node := 1; node <= 3; node++ {
 		if s := c.status(1); s.FeatureVersion != 1 {
 			t.Fatalf("the cluster has version %d before node %d is upgraded", s.FeatureVersion, node)

@@ -6,8 +6,8 @@ import (
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// A committed and an open Kafka transaction, and the other state of the first release with feature
-// versions, open in a later one.
+// A later release can read the state of the first release with feature versions, including a
+// committed and an open Kafka transaction.
 func TestUpgradeFromFeatureVersions(t *testing.T) {
 	t.Parallel()
 	k := newKillRig(t)
