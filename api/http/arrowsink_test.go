@@ -59,8 +59,8 @@ func TestArrowOfEveryType(t *testing.T) {
 	}
 }
 
-// TestEndlessResults takes the first megabytes of results that never end: a server that collected
-// them would send nothing.
+// TestEndlessResults reads the first megabytes of unbounded results. A server that buffered them
+// would send nothing.
 func TestEndlessResults(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

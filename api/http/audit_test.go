@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 )
 
-// obedient is a cluster that does what it is told, and has nothing to do for it.
+// obedient is a stub cluster on which every operation succeeds without effect.
 type obedient struct{}
 
 func (obedient) Status(context.Context) (wire.ClusterStatus, error) { return wire.ClusterStatus{}, nil }
@@ -25,7 +25,8 @@ func (obedient) Replace(context.Context, wire.ClusterChange) error  { return nil
 func (obedient) Promote(context.Context, log.NodeID) error          { return nil }
 func (obedient) Transfer(context.Context, log.NodeID) error         { return nil }
 
-// TestAuditLog changes the cluster, and sends many wrong tokens: all of these leave few entries.
+// TestAuditLog changes the cluster and sends many invalid tokens, which must be aggregated into a
+// few entries.
 func TestAuditLog(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -63,7 +64,7 @@ func TestAuditLog(t *testing.T) {
 	}
 	counted := 0
 	for _, entry := range strings.Split(got, audit.SignIn)[1:] {
-		times := 1 // unless it says more
+		times := 1 // unless the entry has a count
 		_, _ = fmt.Sscanf(entry, `",null,"refused","%d times`, &times)
 		counted += times
 	}

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// The benchmarks call the handler without a connection: what they show comes on top of net/http's
-// own cost.
+// The benchmarks call the handler without a connection, so they exclude the overhead of net/http.
 
 func benchmarkHandler(b *testing.B, next func(i int) *http.Request) {
 	b.Helper()

@@ -35,8 +35,8 @@ func encoded(t *testing.T, e encoding.Encoding, text string) string {
 	return out
 }
 
-// TestBodiesAsTheyAreSaved sends one row as Windows, spreadsheets and older programs save it, as a
-// row and as a parameter.
+// TestBodiesAsTheyAreSaved sends one row in the encodings used by Windows, spreadsheets and older
+// programs, both as a row and as a parameter.
 func TestBodiesAsTheyAreSaved(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
@@ -78,7 +78,7 @@ func TestBodiesAsTheyAreSaved(t *testing.T) {
 	}
 }
 
-// TestBodiesThatAreRefused sends what cannot be understood; the message names the cause.
+// TestBodiesThatAreRefused sends bodies that cannot be decoded. The error must state the cause.
 func TestBodiesThatAreRefused(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{Body: 100_000, RowsBody: 100_000})
@@ -111,8 +111,8 @@ func TestBodiesThatAreRefused(t *testing.T) {
 	}
 }
 
-// TestRepliesArePacked reads results of all sizes packed, and finds them packed only where it
-// helps.
+// TestRepliesArePacked requests compression for results of all sizes, and checks that it is applied
+// only where it helps.
 func TestRepliesArePacked(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

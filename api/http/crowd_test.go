@@ -19,12 +19,12 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// What one client does must not reach the others: each of these has a bystander, whose live query
-// goes on.
+// One client must not affect others. Each of these tests has a second client whose live query must
+// keep working.
 
 const allItems = "/v1/subscribe?sql=SELECT+id+FROM+app.items"
 
-// expectRow writes a row and waits until the stream tells it.
+// expectRow writes a row and waits until the stream delivers it.
 func (c *sseClient) expectRow(s *stack, id int) {
 	c.t.Helper()
 	s.write(itemsPath, fmt.Sprintf(`[{"id":%d,"name":"x"}]`, id))
@@ -46,7 +46,7 @@ func (s *stack) raw(text string) net.Conn {
 	return conn
 }
 
-// metric waits until /metrics has a line.
+// metric waits until /metrics contains line.
 func (s *stack) metric(line string) {
 	s.t.Helper()
 	for s.t.Context().Err() == nil {
@@ -98,7 +98,7 @@ func TestClientsThatNeverReadAreCutOffAlone(t *testing.T) {
 func cutOffSlowClients(t *testing.T, timeout time.Duration) (began time.Time, err error) {
 	t.Helper()
 	s := newStack(t, RequestLimits{ClientTimeout: timeout})
-	// whatever the machine does
+	// The writer must not time out, even on a busy machine.
 	writer := s.beside(t, func(o *Options) { o.Limits.ClientTimeout = time.Minute })
 	writer.createItems()
 	began = time.Now()
@@ -123,7 +123,7 @@ func cutOffSlowClients(t *testing.T, timeout time.Duration) (began time.Time, er
 		return start, bystander.await("insert", fmt.Sprintf(`"id":%d}`, id))
 	}
 	text := strings.Repeat("x", 1<<20)
-	for id := range 12 { // more than the buffers of a connection take
+	for id := range 12 { // exceeds the connection's buffers
 		if began, err = insert(id, text); err != nil {
 			return began, err
 		}
@@ -293,7 +293,7 @@ func TestHealthChecksLeaveRoomForClients(t *testing.T) {
 	must(t, <-served)
 }
 
-// TestStreamThroughAProxy reads a live query as a site does that has a proxy before its server.
+// TestStreamThroughAProxy reads a live query through a reverse proxy.
 func TestStreamThroughAProxy(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})

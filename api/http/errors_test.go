@@ -91,7 +91,7 @@ func TestProblemOfAnyError(t *testing.T) {
 	}
 }
 
-// TestCauseIsLogged describes faults of the server, whose cause only its log has.
+// TestCauseIsLogged checks that the cause of an internal error appears only in the server log.
 func TestCauseIsLogged(t *testing.T) {
 	cause := errors.New("a vector is broken")
 	for _, c := range []struct {

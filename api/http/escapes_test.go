@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// escapedFully escapes every byte of a segment of a path.
+// escapedFully escapes every byte of a path segment.
 func escapedFully(segment string) string {
 	var b strings.Builder
 	for _, c := range []byte(segment) {

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
-// A program that has more to write does not keep its request, or its slot, after a row is refused.
+// After a row is rejected, a program with pending output does not keep its request or its slot.
 func TestFileProgramEndsAtARefusedRow(t *testing.T) {
 	t.Parallel()
 	s := &Server{files: FileProgram{Command: []string{"/bin/sh", "-c", `printf '{"a":"'; exec /bin/cat /dev/zero`}}, limits: RequestLimits{Row: 1 << 10}}

@@ -36,7 +36,7 @@ func (f *pausedFold) Begin() log.Step {
 	return f.Materializer.Begin()
 }
 
-// newPair starts a cluster of two nodes. The fold is that of the second.
+// newPair starts a two-node cluster. fold belongs to the second node.
 func newPair(t *testing.T) (first, second *stack, fold *pausedFold) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -75,7 +75,7 @@ func newPair(t *testing.T) (first, second *stack, fold *pausedFold) {
 		stackOver(t, dirs[1], logs[1], states[1], 2, RequestLimits{}), fold
 }
 
-// The callers have signed in on a node that had not yet applied the withdrawal of their rights.
+// The callers authenticated on a node that had not yet applied the revocation of their privileges.
 func TestChangesOnALaggingNodeGoByTheNewestRights(t *testing.T) {
 	t.Parallel()
 	first, lagging, fold := newPair(t)
@@ -129,7 +129,7 @@ func TestChangesOnALaggingNodeGoByTheNewestRights(t *testing.T) {
 	}
 }
 
-// lateReader lets an hour pass before each read.
+// lateReader advances the clock by an hour before each read.
 type lateReader struct {
 	io.Reader
 	clock *clock.Manual

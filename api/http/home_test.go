@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestHeadersForBrowsers looks at what protects the server's own page, and for cookies, which would
-// let other sites act for a visitor.
+// TestHeadersForBrowsers checks the security headers of the server's home page. It also checks that
+// no cookies are set, because they would allow cross-site request forgery.
 func TestHeadersForBrowsers(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// The repetition finds no rows, or is refused, so nothing in it names the Raft group of its key.
+// The retry matches no rows or is rejected, so it does not identify the Raft group that stores its
+// idempotency key.
 func TestRepetitionFindsItsKeyInEveryGroup(t *testing.T) {
 	t.Parallel()
 	s := newStackOfGroups(t, RequestLimits{}, 3)
@@ -25,7 +26,8 @@ func TestRepetitionFindsItsKeyInEveryGroup(t *testing.T) {
 	}
 }
 
-// The first request changes no row. The repetition finds one, in any Raft group, and must leave it.
+// The first request changes no row. The retry matches one, in any Raft group, and must not change
+// it.
 func TestWriteOfNoRowsIsNotAppliedWhenRepeated(t *testing.T) {
 	t.Parallel()
 	s := newStackOfGroups(t, RequestLimits{}, 3)

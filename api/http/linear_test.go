@@ -17,8 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// register is the row of one key as its clients know it: present at a version with a value, or not
-// there.
+// register models the row of one key: either absent, or present with a version and a value.
 type register struct {
 	exists  bool
 	version int64
@@ -28,18 +27,18 @@ type register struct {
 type registerOp struct {
 	kind     string // read, put, create, swap, drop
 	key      int
-	expected int64 // version, of swap and drop
+	expected int64 // expected version, for swap and drop
 	value    int64
 }
 
 type registerResult struct {
-	done bool // false: refused by the precondition
-	// read: what was read; done: version after it; refused: what the refusal says is there, without
-	// value
+	done bool // false if the precondition failed
+	// For a read, the row that was read. For a successful write, the new version. For a rejected
+	// write, the row reported in the error, without its value.
 	row register
 }
 
-// stepRegister says whether a result is right for the state, and what follows.
+// stepRegister reports whether a result is valid for the state, and returns the next state.
 func stepRegister(state, input, output any) (bool, any) {
 	r, op, out := state.(register), input.(registerOp), output.(registerResult)
 	if op.kind == "read" {
@@ -55,8 +54,8 @@ func stepRegister(state, input, output any) (bool, any) {
 	return fits && (!r.exists || out.row.version > r.version), register{exists: true, version: out.row.version, value: op.value}
 }
 
-// TestRowIsLinearizable: whatever clients do to a row at once by HTTP, there is an order of it that
-// explains every answer, the versions in refusals included.
+// TestRowIsLinearizable checks that concurrent HTTP operations on a row have a sequential order
+// that is consistent with every response, including the versions reported in errors.
 func TestRowIsLinearizable(t *testing.T) {
 	t.Parallel()
 	drawn := seed.Of(t)
@@ -135,7 +134,7 @@ func nextRegisterOp(rng *rand.Rand, known []int64) registerOp {
 	return op
 }
 
-// register does op by HTTP.
+// register executes op over HTTP.
 func (s *stack) register(op registerOp) registerResult {
 	path := "/v1/tables/app/registers/rows"
 	row := fmt.Sprintf(`{"id":%d,"n":%d}`, op.key, op.value)

@@ -9,8 +9,9 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 )
 
-// TestLiveQueriesHideValuesBetweenMemberships gives a row a value only while ann is no member of its
-// room. It uses every transport and kind of query, with the tables in one Raft group and in two.
+// TestLiveQueriesHideValuesBetweenMemberships gives a row a value only while ann is not a member of
+// its room. It covers every transport and kind of query, with the tables in one Raft group and in
+// two.
 func TestLiveQueriesHideValuesBetweenMemberships(t *testing.T) {
 	t.Parallel()
 	for _, groups := range []int{1, 3} {
@@ -50,7 +51,7 @@ func TestLiveQueriesHideValuesBetweenMemberships(t *testing.T) {
 	}
 }
 
-// readPublic reads events up to one with a value, and fails if one has the secret.
+// readPublic reads events until one contains value, and fails if any contains the secret.
 func readPublic(t *testing.T, c liveConnection, value string) {
 	t.Helper()
 	for {

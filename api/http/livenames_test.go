@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// store polls once for a live query with a name.
+// store polls a named live query once.
 func (s *stack) store(name, sql string) answer {
 	s.t.Helper()
 	return s.do(http.MethodGet, "/v1/subscribe?"+url.Values{"name": {name}, "sql": {sql}, "poll": {"0"}}.Encode(), nil)
@@ -103,8 +103,8 @@ func TestAcknowledgementNeedsAName(t *testing.T) {
 	s.checkError(s.do(http.MethodPost, "/v1/subscriptions//ack", strings.NewReader(`{"position":"1:1"}`)), "no name", problem.BadRequest)
 }
 
-// TestKeyWithoutOwnerIsKilledByOwnerAndName uses a name of root, whose key has the form that earlier
-// releases gave the names of all users.
+// TestKeyWithoutOwnerIsKilledByOwnerAndName uses a name owned by root, whose key has the format
+// that earlier releases used for all users.
 func TestKeyWithoutOwnerIsKilledByOwnerAndName(t *testing.T) {
 	t.Parallel()
 	root, ann, _ := newTeam(t)

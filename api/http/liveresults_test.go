@@ -18,8 +18,8 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// liveResults are live queries with aggregates or an order. Where an order has ties it is made
-// unique, or SELECT might show other rows.
+// liveResults returns live queries with aggregates or ORDER BY. Ties are broken explicitly, because
+// SELECT might otherwise return different rows.
 func liveResults() []string {
 	return []string{
 		"SELECT count(*) FROM m",
@@ -41,7 +41,7 @@ func liveResults() []string {
 	}
 }
 
-// liveResult is a client that shows a live result.
+// liveResult is a client that maintains a live result.
 type liveResult struct {
 	sql     string
 	columns []wire.Column
@@ -51,8 +51,8 @@ type liveResult struct {
 	err     error
 }
 
-// follow reads events until the position end is covered. It applies them when the id that closes
-// them comes.
+// follow reads events until the position end is covered. It applies each group of events when the
+// ID that completes it arrives.
 func (l *liveResult) follow(c *sseClient, end log.Position) error {
 	for {
 		f, ok := c.next()
@@ -123,8 +123,8 @@ func (l *liveResult) apply(f sseFrame) error {
 	return nil
 }
 
-// randomRow is a row of m as JSON. Its floats are sums of few powers of two, so that they add up to
-// the same in any order.
+// randomRow returns a row of m as JSON. Its floats are sums of a few powers of two, so that their
+// total does not depend on the order of addition.
 func randomRow(rnd *rand.Rand) string {
 	maybe := func(v any) any {
 		if rnd.IntN(8) == 0 {
@@ -147,8 +147,9 @@ func randomRow(rnd *rand.Rand) string {
 	return string(raw)
 }
 
-// TestLiveResultsEqualSelect writes at random below clients that show live results. What each of
-// them shows at a position must be what SELECT answers as of it, in values, names and types.
+// TestLiveResultsEqualSelect performs random writes while clients maintain live results. Each
+// client's result at a position must equal that of SELECT as of that position, in values, names and
+// types.
 func TestLiveResultsEqualSelect(t *testing.T) {
 	rnd := seed.Rand(t)
 	s := newStack(t, RequestLimits{})
@@ -202,7 +203,7 @@ func TestLiveResultsEqualSelect(t *testing.T) {
 	}
 }
 
-// compare runs the query as of a position and reports whether the answer is what was shown there.
+// compare runs the query as of a position and reports whether the result equals the client's.
 func (l *liveResult) compare(t *testing.T, s *stack, at string, rows []string) bool {
 	t.Helper()
 	reply := s.sql(strings.Replace(l.sql, "FROM m", "FROM m AS OF POSITION '"+at+"'", 1)).Results[0]

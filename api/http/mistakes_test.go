@@ -12,12 +12,13 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// leaks are words of what lies below: names of the mirrors and of the engine, files, Go.
+// leaks matches implementation details: the names of mirrors and of the engine, files and Go
+// source.
 var leaks = regexp.MustCompile(`(?i)_kalam|\b(table|tail|full|written)_\d+|parquet|duckdb|\.go:|/tmp|STRING_LITERAL|VARCHAR|INTERNAL`)
 
-// TestMistakes runs testdata/mistakes.txt: what people get wrong who come from PostgreSQL, and what
-// Kalam tells them. Above each statement stands what PostgreSQL 15 says, beside it, as
-// postgres=..., its SQLSTATE; 00000 is no error.
+// TestMistakes runs testdata/mistakes.txt, which lists common mistakes of PostgreSQL users and
+// Kalam's errors for them. Each statement is preceded by the message of PostgreSQL 15 and annotated
+// with its SQLSTATE as postgres=...; 00000 means success.
 func TestMistakes(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

@@ -61,7 +61,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 	s.checkError(a, "a live query", problem.Forbidden)
 }
 
-// A proxy may ask the server by another name than the browser asked the proxy.
+// A proxy may send the server a different host name than the browser used.
 func TestPageBehindAProxy(t *testing.T) {
 	t.Parallel()
 	trusted, err := remote.ParseProxies([]string{"127.0.0.1"})

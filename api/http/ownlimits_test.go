@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// TestOwnLimits takes more than a user may, and more than an address without signing in.
+// TestOwnLimits exceeds the limits of a user, and those of an unauthenticated address.
 func TestOwnLimits(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

@@ -8,8 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// TestMisspelledParametersAreRefused gives every route of /v1 a query parameter that it does not
-// have.
+// TestMisspelledParametersAreRefused sends an unknown query parameter to every /v1 route.
 func TestMisspelledParametersAreRefused(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
@@ -44,7 +43,7 @@ func TestMisspelledParametersAreRefused(t *testing.T) {
 	s.write(itemsPath+"?_=1733&lastEventId=&mode=insert", `{"id":9,"name":"x"}`)
 }
 
-// TestMisspelledMembersAreRefused does the same with the bodies that are one JSON object.
+// TestMisspelledMembersAreRefused sends an unknown member in each body that is one JSON object.
 func TestMisspelledMembersAreRefused(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})

@@ -102,7 +102,7 @@ func TestParametersComeBack(t *testing.T) {
 		}
 		got := first(s.sql("SELECT $1", param))
 		if decodeExactly(t, []byte(got)) == text && !isList(t, param) {
-			got = text // without a cast, a query takes JSON as a text
+			got = text // without a cast, a query treats JSON as text
 		}
 		check("SELECT $1", got, false)
 		if text[0] != '[' || i >= fixed && i%10 != 0 {

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/tabular"
 )
 
-// TestParquetResults reads results as whoever loads the file does.
+// TestParquetResults reads results as a consumer of the Parquet file would.
 func TestParquetResults(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -46,7 +46,7 @@ func TestParquetResults(t *testing.T) {
 	}
 }
 
-// A spreadsheet runs a cell that begins like a formula.
+// A spreadsheet evaluates a cell that begins like a formula.
 func TestCSVForSpreadsheets(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

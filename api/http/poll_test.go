@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// poll asks for the events of a live query; query is pairs of names and values.
+// poll requests the events of a live query. query holds name-value pairs.
 func (s *stack) poll(query ...string) wire.PollReply {
 	s.t.Helper()
 	values := url.Values{}
@@ -42,7 +42,7 @@ func TestPollsLoseAndRepeatNothing(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	const query, rows = "SELECT id FROM app.items WHERE id % 2 = 0", 400
-	// the client knows nothing yet: that there are no rows is news
+	// The client has no state yet, so even an empty result is returned immediately.
 	reply := s.poll("sql", query, "poll", "60")
 	if got := eventsOf(reply); got != "subscribed ready" {
 		t.Errorf("an empty table: %s", got)
@@ -101,7 +101,8 @@ func TestPollWaits(t *testing.T) {
 	}
 }
 
-// TestPollOfWhatWaits asks without patience: what is in the log already comes at once.
+// TestPollOfWhatWaits polls with a zero timeout. Changes already in the log are returned
+// immediately.
 func TestPollOfWhatWaits(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
@@ -144,7 +145,7 @@ func TestPollRefusals(t *testing.T) {
 	}
 }
 
-// TestPollReachesThePresent resumes before more changes than one delivery holds.
+// TestPollReachesThePresent resumes with a backlog that is larger than one delivery.
 func TestPollReachesThePresent(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})

@@ -33,8 +33,9 @@ func newTeam(t *testing.T) (root, ann, bob *stack) {
 
 const itemsQuery = "SELECT * FROM app.items"
 
-// TestRevokedRightsEndStreams takes SUBSCRIBE from ann, then her account, while she has live queries
-// open in every way there is. Who has not signed in loses them when root gets a password.
+// TestRevokedRightsEndStreams revokes SUBSCRIBE from ann and then drops her account, while she has
+// live queries open on every transport. Unauthenticated callers lose their live queries when root
+// is given a password.
 func TestRevokedRightsEndStreams(t *testing.T) {
 	t.Parallel()
 	const protect = "ALTER USER root PASSWORD 'correct horse'"
@@ -86,8 +87,8 @@ func TestRevokedRightsEndStreams(t *testing.T) {
 	}
 }
 
-// TestStreamDoesNotOutliveEarlierRevocation opens streams as a caller who has signed in before a
-// revocation, as a request does that is slow between signing in and subscribing.
+// TestStreamDoesNotOutliveEarlierRevocation opens streams as a caller who authenticated before a
+// revocation. This simulates a request that is delayed between authentication and subscription.
 func TestStreamDoesNotOutliveEarlierRevocation(t *testing.T) {
 	t.Parallel()
 	root, ann, _ := newTeam(t)
@@ -104,7 +105,7 @@ func TestStreamDoesNotOutliveEarlierRevocation(t *testing.T) {
 	}
 }
 
-// Requests may arrive on a WebSocket between the end of its caller and its closing.
+// Requests may arrive on a WebSocket after its caller becomes invalid and before it is closed.
 func TestLateSocketRequestsAreUnauthorized(t *testing.T) {
 	t.Parallel()
 	root := newItems(t, RequestLimits{})
@@ -120,8 +121,7 @@ func TestLateSocketRequestsAreUnauthorized(t *testing.T) {
 	}
 }
 
-// TestCredentialsAreRenewed lets streams begin with a token that expires at once, if it is not
-// renewed.
+// TestCredentialsAreRenewed opens streams with a token that expires soon unless it is renewed.
 func TestCredentialsAreRenewed(t *testing.T) {
 	t.Parallel()
 	root := newItems(t, RequestLimits{})
@@ -164,8 +164,8 @@ func TestCredentialsAreRenewed(t *testing.T) {
 	renewed.until("insert")
 }
 
-// TestPoliciesOnStreams lets ann follow the items of her team, while somebody writes all the time, and
-// moves her to another team and back.
+// TestPoliciesOnStreams subscribes ann to her team's items during continuous writes, and moves her
+// to another team and back.
 func TestPoliciesOnStreams(t *testing.T) {
 	t.Parallel()
 	root, ann, _ := newTeam(t)
@@ -193,7 +193,7 @@ func TestPoliciesOnStreams(t *testing.T) {
 			}
 		}
 	})
-	// next returns the next change that ann is told; her position moves on with what others write
+	// next returns the next change delivered to ann. Other users' writes also advance her position.
 	next := func() string {
 		for {
 			f, ok := stream.next()

@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// TestResultLimit: a JSON document ends with the error once it is too large, whether it was begun
-// to be sent or not; other formats have no end to fear.
+// TestResultLimit checks that a JSON document ends with an error once it is too large, whether or
+// not sending has started. The limit does not apply to other formats.
 func TestResultLimit(t *testing.T) {
 	t.Parallel()
 	for _, most := range []int64{1000, 2 * bufferBytes} {
@@ -38,8 +38,8 @@ func TestResultLimit(t *testing.T) {
 	}
 }
 
-// TestQueryEndsWithItsClient: a query that would run for ever ends when its client hangs up before
-// there is a row.
+// TestQueryEndsWithItsClient checks that a nonterminating query is canceled when its client
+// disconnects before the first row.
 func TestQueryEndsWithItsClient(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

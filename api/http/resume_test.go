@@ -45,14 +45,14 @@ func TestPositionOfALiveQueryIsAPosition(t *testing.T) {
 	if got := eventsOf(s.poll("sql", "SELECT id FROM app.items", "poll", "0", "at_least", at)); got != "subscribed row row ready" {
 		t.Errorf("at least %s: %s", at, got)
 	}
-	// a client repeats its at_least at a cluster whose log is shorter
+	// A client resends its at_least to a cluster whose log is shorter.
 	other := newItems(t, RequestLimits{})
 	if got := eventsOf(other.poll("sql", itemsQuery, "poll", "0", "from", at, "at_least", untagged(at))); got != "subscribed reset ready" {
 		t.Errorf("in another cluster: %s", got)
 	}
 }
 
-// TestResetVoidsTheLastEventID cuts an EventSource off between a reset and its ready.
+// TestResetVoidsTheLastEventID disconnects an EventSource between the reset and ready events.
 func TestResetVoidsTheLastEventID(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})

@@ -19,7 +19,7 @@ type liveConnection struct {
 	close func()
 }
 
-// liveTransports open a live query in each way that the server offers.
+// liveTransports has a function that opens a live query for each supported transport.
 var liveTransports = []func(*testing.T, *stack, wire.SubscribeRequest) liveConnection{overEvents, overPolls, overSocket}
 
 // livePatience is how long a connection waits for events before the test fails.
@@ -93,8 +93,8 @@ func bagOf(r wire.SQLReply) rowBag {
 	return bag
 }
 
-// foldingClient keeps the rows of a live query as the manual describes: it applies events when
-// their position comes.
+// foldingClient maintains the rows of a live query as the manual describes: it applies events when
+// their position arrives.
 type foldingClient struct {
 	t        *testing.T
 	rows     rowBag

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/seed"
 )
 
-// resumeModel is a client of a live query, and everything that can change while it is away.
+// resumeModel models a live query client and all state that can change while it is disconnected.
 type resumeModel struct {
 	t      *testing.T
 	random *rand.Rand
@@ -31,7 +31,7 @@ type resumeModel struct {
 type modelCluster struct {
 	*stack
 	extra   []string // columns that only * selects
-	columns int      // how many of them were ever made
+	columns int      // total number of extra columns created
 }
 
 var (
@@ -60,7 +60,7 @@ func pick[T any](random *rand.Rand, from []T) T { return from[random.IntN(len(fr
 type modelChange struct {
 	name      string
 	apply     func(*resumeModel)
-	connected bool // an open live query follows it too
+	connected bool // also applies to an open live query
 	harmless  bool // it must not cause a reset
 }
 
@@ -117,8 +117,8 @@ func newResumeModel(t *testing.T) *resumeModel {
 	return m
 }
 
-// connect resumes the live query until the client has the rows of SELECT. Unless it is brief, it
-// may go on with a change while it is connected.
+// connect resumes the live query until the client's rows match SELECT. Unless brief is set, it may
+// then apply another change while connected.
 func (m *resumeModel) connect(brief bool) {
 	login := identity.Login{Foreign: true, Role: m.role, Claims: fmt.Sprintf(`{"tenant":%q,"jti":%d}`, m.tenant, m.token)}
 	s := m.clusters[0].serveAs(m.t, identity.Caller{Name: m.user, Access: identity.Connect | identity.Select | identity.Subscribe, Login: login})
@@ -141,7 +141,7 @@ func (m *resumeModel) connect(brief bool) {
 			m.client.foldUntil(c, want)
 		}
 	}
-	// The rows can be right before the last change has come. Move past it, so that it cannot cause
+	// The rows can match before the last change has arrived. Move past it, so that it cannot cause
 	// a reset in the next step.
 	m.client.foldUntil(overPolls(m.t, s, wire.SubscribeRequest{SQL: q.SQL, Params: q.Params, From: m.client.position}), m.client.rows)
 	if m.stored = q.Name != ""; m.stored {

@@ -20,9 +20,8 @@ func lastEventPosition(reply wire.PollReply) (at string) {
 	return at
 }
 
-// TestNamedConsumerKeepsItsPlaceWhenRightsChange lets a consumer miss a row, a change of its
-// memberships and a change of rights. With several Raft groups its position says nothing of the last
-// two.
+// TestNamedConsumerKeepsItsPlaceWhenRightsChange makes a consumer miss a row, a membership change
+// and a privilege change. With several Raft groups, its position does not cover the last two.
 func TestNamedConsumerKeepsItsPlaceWhenRightsChange(t *testing.T) {
 	t.Parallel()
 	for _, groups := range []int{1, 3} {

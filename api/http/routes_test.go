@@ -71,8 +71,8 @@ func TestOpenAPIDescribesEveryRoute(t *testing.T) {
 	}
 }
 
-// TestEveryRouteAsksForItsAccess sends a request to each route on behalf of a caller without any
-// right, and of one who has every right but those of the route.
+// TestEveryRouteAsksForItsAccess calls each route as a caller without privileges, and as one with
+// all privileges except those that the route requires.
 func TestEveryRouteAsksForItsAccess(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -112,15 +112,16 @@ func (s *stack) as(caller identity.Caller, method, path string) answer {
 	return answer{status: w.Code, header: w.Header(), body: w.Body.Bytes()}
 }
 
-// TestSocketRequestsAskForTheirAccess sends every kind of request on a connection whose caller has
-// no right but to open it.
+// TestSocketRequestsAskForTheirAccess sends every kind of request as a caller who is only permitted
+// to connect.
 func TestSocketRequestsAskForTheirAccess(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
 	s.sql("CREATE USER ann")
 	for kind, k := range socketKinds {
 		others := identity.Connect &^ k.access
-		// whoever may open a connection may send statements, which ask for more, and a new token
+		// Any connected caller may send a new token, or statements, which are authorized
+		// separately.
 		if kind == "sql" || kind == "auth" {
 			continue
 		}
@@ -136,7 +137,7 @@ func TestSocketRequestsAskForTheirAccess(t *testing.T) {
 	}
 }
 
-// serveAs opens a listener all of whose requests are the caller's.
+// serveAs opens a listener that runs all requests as caller.
 func (s *stack) serveAs(t *testing.T, caller identity.Caller) *stack {
 	t.Helper()
 	listener := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -21,7 +21,7 @@ func newOrders(t *testing.T) *stack {
 	return s
 }
 
-// The same rows come out whatever the file was written with.
+// Every file format produces the same rows.
 func TestRowsInAllFormats(t *testing.T) {
 	t.Parallel()
 	const want = `1|"Ann; \"A\""|"1234.50"|"2024-12-31"|"2023-11-14T22:13:20.5Z"|{"a":1}|["x"]` + "\n" + `2|""|null|null|null|null|null`
@@ -65,7 +65,7 @@ func TestEventsBecomeRows(t *testing.T) {
 	}
 }
 
-// Events in the forms in which other services document them become rows by the URL alone.
+// Events in the formats documented by other services are converted to rows using only URL options.
 func TestEventsOfOtherServices(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -114,13 +114,13 @@ func TestEventsOfOtherServices(t *testing.T) {
 	}
 }
 
-// Bad rows go to a table of their own, whatever is wrong with them, and the others are written.
+// Invalid rows are written to a separate table, regardless of the error. Valid rows are stored.
 func TestBadRowsAreSetAside(t *testing.T) {
 	t.Parallel()
 	s := newOrders(t)
 	missing := s.refused(problem.UnknownTable, ordersPath+"?rejects=bad", "{}")
 	create, _, _ := strings.Cut(missing.Error.Hint, ";")
-	s.sql(create) // the hint is a statement that works
+	s.sql(create) // the hint is a valid statement
 	s.write(ordersPath, `{"id":1,"name":"old"}`)
 	lines := "{\"id\":1,\"name\":\"twice\"}\n{\"id\":2,\"nam\":\"x\"}\n{\"id\":3,\"name\":\"good\"}\n{\"id\":4,\"price\":\"much\"}\n{\"id\":5,,}\n{\"id\":6,\"name\":\"good\"}\n"
 	if reply := s.write(ordersPath+"?rejects=bad", lines); reply.RowCount != 2 || reply.Rejected != 4 || !slices.Equal(reply.RejectedRows, []int64{1, 2, 4, 5}) {
@@ -192,8 +192,8 @@ func TestEmptyCellsInUploads(t *testing.T) {
 	}
 }
 
-// A repeated upload gets the first reply, although its generated keys lie in other partitions and
-// the table does not refuse its rows again.
+// A retried upload receives the original reply, although its generated keys belong to other
+// partitions and the table does not reject its rows again.
 func TestRepeatedUploadGetsTheFirstReply(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -208,8 +208,8 @@ func TestRepeatedUploadGetsTheFirstReply(t *testing.T) {
 	}
 }
 
-// A point that may separate thousands is never read as a decimal point without a word, except in
-// Kalam's own CSV: commas between the cells, and a column that holds fractions.
+// A period that could be a thousands separator is never silently read as a decimal point, except in
+// Kalam's own CSV format: comma-separated cells, and a column that holds fractions.
 func TestPointThatMaySeparateThousands(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

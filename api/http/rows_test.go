@@ -33,7 +33,7 @@ func (s *stack) createItems() {
 		CREATE TABLE app.items (id BIGINT PRIMARY KEY, name TEXT NOT NULL, price DECIMAL(20,4), n INTEGER DEFAULT 5, tags TEXT[], doc JSON)`)
 }
 
-// refused sends rows that must be refused with a code, and returns the reply.
+// refused sends rows that must be rejected with code, and returns the reply.
 func (s *stack) refused(code problem.Code, path, body string, header ...string) wire.WriteReply {
 	s.t.Helper()
 	a := s.do(http.MethodPost, path, strings.NewReader(body), header...)
@@ -131,7 +131,7 @@ func TestBodyLimit(t *testing.T) {
 	if known.RowCount != 0 {
 		t.Errorf("a body that says its length was taken in part: %+v", known)
 	}
-	// Without a length the limit is found on the way: what came before it stays.
+	// Without Content-Length the limit is detected while reading, and earlier rows are kept.
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+itemsPath, io.MultiReader(strings.NewReader(body.String())))
 	must(t, err)
 	reply, err := http.DefaultClient.Do(r)
@@ -165,7 +165,7 @@ func TestBrokenStreamSaysWhatWasKept(t *testing.T) {
 	if got := first(s.sql(`SELECT count(*), max(id) FROM app.items`)); got != "3000|2999" {
 		t.Errorf("stored: %s", got)
 	}
-	// The offsets speak of what is stored.
+	// The offsets describe the stored rows.
 	total := uint64(0)
 	for _, r := range reply.Offsets {
 		total += r.Last - r.First + 1
@@ -173,7 +173,7 @@ func TestBrokenStreamSaysWhatWasKept(t *testing.T) {
 	if total != 3000 {
 		t.Errorf("offsets %v", reply.Offsets)
 	}
-	// The mended body with the same key stores the rest, once.
+	// Resending the corrected body with the same key stores the remaining rows exactly once.
 	mended := s.write(itemsPath, strings.Replace(body.String(), `{"id":{`, `{`, 1), "Idempotency-Key", "load-1")
 	if mended.RowCount != 3500 {
 		t.Errorf("mended: %+v", mended)
@@ -204,7 +204,7 @@ func TestIdempotentRetries(t *testing.T) {
 	s.refused(problem.IdempotencyMismatch, itemsPath, `{"id":7000,"name":"x"}`, "Idempotency-Key", "k")
 	s.refused(problem.IdempotencyMismatch, itemsPath+"?mode=upsert", body.String(), "Idempotency-Key", "k")
 	s.refused(problem.BadRequest, itemsPath, `{}`, "Idempotency-Key", strings.Repeat("k", 300))
-	// A refused write leaves no memory: the key may be used again.
+	// A rejected write is not recorded, so its key can be reused.
 	s.refused(problem.DuplicateKey, itemsPath, `{"id":1,"name":"x"}`, "Idempotency-Key", "other")
 }
 
@@ -224,8 +224,7 @@ func TestPreconditions(t *testing.T) {
 	s.refused(problem.VersionConflict, itemsPath+"?mode=patch", `{"id":1,"name":"c"}`, "If-Match", etag)
 	s.refused(problem.VersionConflict, itemsPath+"?mode=delete", `{"id":1}`, "If-Match", etag)
 	s.refused(problem.BadRequest, itemsPath+"?mode=patch", `[{"id":1,"n":1},{"id":2,"n":1}]`, "If-Match", "1")
-	// * asks for any version, and leaves columns that are not given at their defaults, as an upsert
-	//   does.
+	// "If-Match: *" matches any version. As in any upsert, omitted columns get their defaults.
 	s.write(itemsPath+"?mode=patch", `{"id":1,"n":9}`, "If-Match", "*")
 	s.write(itemsPath+"?mode=upsert", `{"id":1,"name":"d"}`, "If-Match", "*")
 	s.refused(problem.VersionConflict, itemsPath+"?mode=upsert", `{"id":2,"name":"d"}`, "If-Match", "*")
@@ -291,11 +290,11 @@ func TestPointReads(t *testing.T) {
 	}
 }
 
-// checkError compares an error reply with the code it must have.
+// checkError checks that an error reply has the expected code.
 func (s *stack) checkError(a answer, what string, code problem.Code) wire.Error {
 	s.t.Helper()
 	var reply wire.ErrorReply
-	if err := json.Unmarshal(a.body, &reply); err != nil { // of rows there are more members
+	if err := json.Unmarshal(a.body, &reply); err != nil { // row errors have extra members
 		s.t.Fatalf("%s: status %d, %s: %v", what, a.status, a.body, err)
 	}
 	if reply.Error.Code != string(code) || a.status != classOf(code).status || reply.Error.SQLState != classOf(code).sqlstate || reply.Error.Message == "" {
@@ -304,7 +303,7 @@ func (s *stack) checkError(a answer, what string, code problem.Code) wire.Error 
 	return reply.Error
 }
 
-// TestStreamedBodyNeedsLittleMemory writes a body much larger than what the server may hold of it.
+// TestStreamedBodyNeedsLittleMemory writes a body much larger than the server may buffer.
 func TestStreamedBodyNeedsLittleMemory(t *testing.T) {
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE SCHEMA app; CREATE TABLE app.events (v BIGINT, text TEXT) WITH (type = 'stream')`)
@@ -334,7 +333,7 @@ func TestStreamedBodyNeedsLittleMemory(t *testing.T) {
 	}
 }
 
-// watched looks at things as it is read.
+// watched is a reader that calls look at regular byte intervals.
 type watched struct {
 	in    io.Reader
 	read  int
@@ -351,8 +350,8 @@ func (w *watched) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// TestMemorySaysHowFarItReaches: the reply to a new key tells from when on keys are surely
-// recognized.
+// TestMemorySaysHowFarItReaches checks that the reply to a new idempotency key reports the time
+// since which keys are guaranteed to be recognized.
 func TestMemorySaysHowFarItReaches(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
@@ -367,7 +366,7 @@ func TestMemorySaysHowFarItReaches(t *testing.T) {
 	}
 }
 
-// endless gives the same row for ever.
+// endless is a reader that repeats one row indefinitely.
 type endless struct {
 	row string
 	at  int

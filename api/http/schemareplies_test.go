@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// registryStep is a request to the schema registry and a part of the reply that it must get.
+// registryStep is a schema registry request and a substring of the expected reply.
 type registryStep struct{ request, body, want string }
 
 func (s *stack) askRegistry(t *testing.T, steps []registryStep) {
@@ -32,7 +32,7 @@ func schemaBody(text string, members ...string) string {
 	return "{" + strings.Join(append(members, `"schema":`+string(quoted)), ",") + "}"
 }
 
-// TestSchemaRegistryReplies holds the replies that Confluent's registry gives.
+// TestSchemaRegistryReplies checks that the replies match those of Confluent's registry.
 func TestSchemaRegistryReplies(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -118,7 +118,7 @@ func TestSchemaRegistryReplies(t *testing.T) {
 	}
 }
 
-// TestSchemaRegistryAsOwner checks that the owner of one table cannot reach beyond it.
+// TestSchemaRegistryAsOwner checks that a table owner's access is limited to that table.
 func TestSchemaRegistryAsOwner(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

@@ -21,13 +21,13 @@ func (s *stack) schemaClient(t *testing.T) *sr.Client {
 	return c
 }
 
-// TestSchemaRegistryClient does with a registry what its clients do, and looks at what they get.
+// TestSchemaRegistryClient performs typical client operations and checks their results.
 func TestSchemaRegistryClient(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
 	s.sql(`CREATE TABLE notes (id BIGINT PRIMARY KEY, body TEXT)`)
 	c, ctx := s.schemaClient(t), t.Context()
-	const subject = "com.example/Order #1" // a name has to survive its way through the path
+	const subject = "com.example/Order #1" // must be escaped in the URL path
 	order := sr.Schema{Schema: `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"}]}`}
 	made, err := c.CreateSchema(ctx, subject, order)
 	must(t, err)
@@ -98,8 +98,8 @@ func hasCode(t *testing.T, err error, code int) {
 	}
 }
 
-// TestSchemasAreForThoseOfTheTable looks at a table's schemas on behalf of callers with and without
-// rights on it.
+// TestSchemasAreForThoseOfTheTable reads a table's schemas as callers with and without privileges
+// on the table.
 func TestSchemasAreForThoseOfTheTable(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

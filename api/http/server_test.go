@@ -114,7 +114,7 @@ func TestSilentClientsAreCutOff(t *testing.T) {
 	}
 }
 
-// A long statement outlives the time a client may be silent: it has nothing to send.
+// A statement may run longer than the client timeout, because the client has nothing to send.
 func TestClientTimeoutIsNotForStatements(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{ClientTimeout: 200 * time.Millisecond})

@@ -30,7 +30,7 @@ func TestWaitingForAPositionChecksTheCallerAgain(t *testing.T) {
 	}
 }
 
-// TestSignIn sends requests to a server where everybody signs in.
+// TestSignIn sends requests to a server that requires authentication.
 func TestSignIn(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})

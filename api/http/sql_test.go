@@ -55,7 +55,7 @@ func TestSQLParams(t *testing.T) {
 	}
 }
 
-// TestSQLLimits: a request may bound the memory and the threads of its queries.
+// TestSQLLimits checks that a request can limit the memory and threads of its queries.
 func TestSQLLimits(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
@@ -127,7 +127,7 @@ func TestSQLRequestsAreChecked(t *testing.T) {
 	} {
 		s.checkError(s.do(http.MethodPost, "/v1/sql", strings.NewReader(body)), body, code)
 	}
-	// Without a length the limit is found on the way.
+	// Without Content-Length the limit is detected while reading.
 	body := io.MultiReader(strings.NewReader(`{"sql":"SELECT '` + strings.Repeat("x", 2000) + `'"}`))
 	s.checkError(s.do(http.MethodPost, "/v1/sql", body), "chunked", problem.BodyTooLarge)
 	s.checkError(s.do(http.MethodPost, "/v1/sql", strings.NewReader(`{"sql":"SELECT 1"}`), "Accept", "application/pdf"), "pdf", problem.Unsupported)
@@ -168,7 +168,7 @@ func TestLargeResultsAreStreamed(t *testing.T) {
 	}
 }
 
-// A query that fails after its first bytes were sent must not pass for a whole result in any
+// If a query fails after its first bytes were sent, the result must not appear complete in any
 // format.
 func TestErrorsInTheMiddleOfAResult(t *testing.T) {
 	t.Parallel()
@@ -211,7 +211,7 @@ func TestCSVQuoting(t *testing.T) {
 	s.checkError(two, "two results", problem.BadRequest)
 }
 
-// TestRowsSurviveTheirFormat asks for what a format has no plain place for.
+// TestRowsSurviveTheirFormat requests results that a format cannot represent directly.
 func TestRowsSurviveTheirFormat(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -226,7 +226,7 @@ func TestRowsSurviveTheirFormat(t *testing.T) {
 	}
 }
 
-// TestJSONParameters gives arrays and objects to statements that take them by different ways.
+// TestJSONParameters passes arrays and objects to statements with different execution paths.
 func TestJSONParameters(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -286,8 +286,8 @@ func TestPositionsBeyondTheLogAreRefused(t *testing.T) {
 	s.checkError(s.do(http.MethodGet, itemsPath+"/1?at_least=77:1", nil), "group", problem.PositionInvalid)
 }
 
-// TestConnectionsAreSessions: the tables that a connection has named are known to its next request,
-// and forgotten with it.
+// TestConnectionsAreSessions checks that the tables referenced on a connection are cached for its
+// next request, and released when it closes.
 func TestConnectionsAreSessions(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -295,7 +295,7 @@ func TestConnectionsAreSessions(t *testing.T) {
 	must(t, err)
 	served := make(chan error, 1)
 	go func() { served <- s.server.Serve(l) }()
-	// other tests close the default one's connections
+	// Other tests close the connections of the default transport.
 	client := &http.Client{Transport: &http.Transport{}}
 	run := func(sql string) string {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+l.Addr().String()+"/v1/sql", strings.NewReader(`{"sql":"`+sql+`"}`))

@@ -35,7 +35,7 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// liveRig is a server over a folder, with one table t(id BIGINT, name TEXT, doc JSON).
+// liveRig is a server on a data directory, with one table t(id BIGINT, name TEXT, doc JSON).
 type liveRig struct {
 	t        *testing.T
 	dir      string
@@ -134,7 +134,7 @@ func (r *liveRig) row(id int64, name string) catalog.Mutation {
 // sseFrame is one event as a client reads it.
 type sseFrame struct{ event, id, data string }
 
-// sseClient reads a stream as the standard says.
+// sseClient parses a stream according to the server-sent events standard.
 type sseClient struct {
 	t        testing.TB
 	response *http.Response
@@ -286,8 +286,8 @@ func TestStreamResumesByLastEventID(t *testing.T) {
 	}
 }
 
-// TestSameStreamForAll sends the same events, larger than one write, to clients that ask the same.
-// Who asks for less of them is told so.
+// TestSameStreamForAll sends identical events, larger than one write, to clients with the same
+// query. A client that requests coalescing receives coalesced events instead.
 func TestSameStreamForAll(t *testing.T) {
 	r := newLiveRig(t)
 	var clients []*sseClient
@@ -423,8 +423,8 @@ func TestStreamEnds(t *testing.T) {
 	expectRefusal(t, r.get(nil, "sql", "SELECT id FROM t"), 503, problem.ShuttingDown)
 }
 
-// TestSlowClient lets a client take nothing while another one and the writer go on; then it still
-// gets everything.
+// TestSlowClient stalls one client while another client and the writer continue. The stalled client
+// must still receive every event afterward.
 func TestSlowClient(t *testing.T) {
 	r := newLiveRig(t)
 	slow := r.stream(r.get(nil, "sql", "SELECT id, name FROM t"))
@@ -472,7 +472,7 @@ func TestFrame(t *testing.T) {
 	}
 }
 
-// quietSubscription has nothing to tell for a minute.
+// quietSubscription produces no events for a minute.
 type quietSubscription struct{}
 
 func (quietSubscription) Next(context.Context) (*subscribe.Delivery, error) {
@@ -482,7 +482,7 @@ func (quietSubscription) Next(context.Context) (*subscribe.Delivery, error) {
 
 func (quietSubscription) Close() {}
 
-// rootCaller has not signed in by anything that expires.
+// rootCaller is a caller whose credentials do not expire.
 type rootCaller struct{}
 
 func (rootCaller) Expires() (time.Time, bool) { return time.Time{}, false }
@@ -505,7 +505,7 @@ func TestHeartbeats(t *testing.T) {
 	})
 }
 
-// testHeartbeats lets a stream be silent on a connection that wrap has made.
+// testHeartbeats runs an idle stream on a connection created by wrap.
 func testHeartbeats(t *testing.T, wrap func(t *testing.T, ours, theirs net.Conn) (server, client net.Conn)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

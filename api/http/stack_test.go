@@ -27,7 +27,7 @@ import (
 	"kalamlog.dev/kalam/subscribe"
 )
 
-// stack is a whole server in the test's process, with everything real below the server.
+// stack is a complete in-process server, without mocks.
 type stack struct {
 	t       testing.TB
 	options Options
@@ -35,7 +35,7 @@ type stack struct {
 	url     string
 }
 
-// newStack starts a stack in a temporary folder; it ends with the test.
+// newStack starts a stack in a temporary directory and stops it when the test ends.
 func newStack(t testing.TB, limits RequestLimits) *stack {
 	t.Helper()
 	return newStackOfGroups(t, limits, 1)
@@ -60,7 +60,7 @@ func newStackOfGroups(t testing.TB, limits RequestLimits, groups int) *stack {
 	return stackOver(t, dir, l, m, 1, limits)
 }
 
-// stackOver starts what lies above the log and the state of a node.
+// stackOver starts the layers above the log and the state of a node.
 func stackOver(t testing.TB, dir string, l *log.Log, m *materializer.Materializer, node uint64, limits RequestLimits) *stack {
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
@@ -87,7 +87,7 @@ func newSchemas(t testing.TB, l *log.Log, m *materializer.Materializer, w *mater
 	return r
 }
 
-// serveStack serves what is in o until the test ends.
+// serveStack serves the components in o until the test ends.
 func serveStack(t testing.TB, o Options) *stack {
 	t.Helper()
 	server, err := New(o)
@@ -102,7 +102,7 @@ func serveStack(t testing.TB, o Options) *stack {
 	return &stack{t: t, options: o, server: server, url: listener.URL}
 }
 
-// beside starts another server over the same parts, with other options.
+// beside starts another server on the same components, with different options.
 func (s *stack) beside(t *testing.T, change func(*Options)) *stack {
 	t.Helper()
 	o := s.options
@@ -118,14 +118,14 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// answer is a reply, read whole.
+// answer is a fully read reply.
 type answer struct {
 	status int
 	header http.Header
 	body   []byte
 }
 
-// decode reads the body as JSON into v, refusing members that v does not have.
+// decode decodes the JSON body into v and rejects unknown members.
 func (a answer) decode(t testing.TB, v any) {
 	t.Helper()
 	d := json.NewDecoder(bytes.NewReader(a.body))
@@ -135,7 +135,7 @@ func (a answer) decode(t testing.TB, v any) {
 	}
 }
 
-// do sends one request. header is pairs of name and value.
+// do sends one request. header holds name-value pairs.
 func (s *stack) do(method, path string, body io.Reader, header ...string) answer {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.t.Context(), method, s.url+path, body)
@@ -151,7 +151,7 @@ func (s *stack) do(method, path string, body io.Reader, header ...string) answer
 	return answer{status: reply.StatusCode, header: reply.Header, body: raw}
 }
 
-// open begins a request whose reply goes on; it is broken off at the end of the test.
+// open starts a request with a streaming reply, and cancels it when the test ends.
 func (s *stack) open(path string, header ...string) (*http.Response, *sseClient) {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, s.url+path, http.NoBody)
@@ -188,7 +188,7 @@ func (s *stack) try(text string, params ...any) answer {
 	return s.do(http.MethodPost, "/v1/sql", bytes.NewReader(body))
 }
 
-// write posts rows that must be taken.
+// write posts rows that must be accepted.
 func (s *stack) write(path, body string, header ...string) wire.WriteReply {
 	s.t.Helper()
 	a := s.do(http.MethodPost, path, strings.NewReader(body), header...)

@@ -22,8 +22,8 @@ import (
 	"kalamlog.dev/kalam/internal/remote"
 )
 
-// encrypted serves s on a listener with TLS too, as a server does that has a certificate, and
-// returns its address and a client that trusts it.
+// encrypted also serves s on a TLS listener, like a server configured with a certificate. It
+// returns the address and a client that trusts the certificate.
 func encrypted(t *testing.T, s *stack, protocols ...string) (address string, client *http.Client) {
 	t.Helper()
 	dir := t.TempDir()
@@ -54,7 +54,8 @@ func encrypted(t *testing.T, s *stack, protocols ...string) (address string, cli
 	return "https://" + l.Addr().String(), &http.Client{Transport: transport}
 }
 
-// TestEncrypted does over TLS what net/http does not do by itself, on both versions of HTTP.
+// TestEncrypted tests the features that net/http does not handle itself over TLS, with HTTP/1.1 and
+// HTTP/2.
 func TestEncrypted(t *testing.T) {
 	t.Parallel()
 	for version, protocols := range map[int][]string{1: {"http/1.1"}, 2: nil} {
@@ -109,7 +110,7 @@ func TestEncryptedWebSocket(t *testing.T) {
 	}
 }
 
-// TestStrictTransport asks by several hosts whether browsers shall use TLS alone there.
+// TestStrictTransport checks for which hosts the Strict-Transport-Security header is sent.
 func TestStrictTransport(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -125,7 +126,7 @@ func TestStrictTransport(t *testing.T) {
 		{address, "db.example:2900", "", false}, // other ports of the host may have no TLS
 		{address, "localhost", "", false},
 		{s.url, "db.example", "", false},
-		{s.url, "db.example", "https", false}, // anybody can say so
+		{s.url, "db.example", "https", false}, // any client can forge the header
 		{behind.url, "db.example", "https", true},
 		{behind.url, "db.example", "http", false},
 	} {

@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// conflict expects the error of a reply to tell which row a write met, and its version; "" if it
-// does not exist.
+// conflict checks that an error identifies the conflicting row and its version, which is "" if the
+// row does not exist.
 func (s *stack) conflict(e *wire.Error, key string, row int64, version string) {
 	s.t.Helper()
 	have := "none"
@@ -49,7 +49,7 @@ func TestConflictsNameKeyAndVersion(t *testing.T) {
 	s.conflict(e, `{"id":3}`, 1, "")
 	e = s.refused(problem.VersionConflict, upsert, `{"id":2,"name":"c"}`, "If-None-Match", "*").Error
 	s.conflict(e, `{"id":2}`, 1, s.etag(two))
-	// Without a precondition the code tells what is the matter, and the row is named all the same.
+	// Without a precondition the code identifies the cause, and the row is still reported.
 	e = s.refused(problem.DuplicateKey, itemsPath, `[{"id":8,"name":"x"},{"id":2,"name":"x"}]`).Error
 	s.conflict(e, `{"id":2}`, 2, s.etag(two))
 	e = s.refused(problem.KeyNotFound, patch, `[{"id":2,"n":1},{"id":8,"n":2}]`).Error
@@ -103,7 +103,8 @@ func TestVersionOfEachRow(t *testing.T) {
 	s.refused(problem.BadRequest, upsert, `{"id":5,"name":"x","_version":1}`, "If-Match", "1")
 }
 
-// TestWriteAnswersWithVersion: a client goes on from its own write without reading it back.
+// TestWriteAnswersWithVersion checks that a client can use the version returned by its write
+// without reading the row back.
 func TestWriteAnswersWithVersion(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
@@ -123,8 +124,8 @@ func TestWriteAnswersWithVersion(t *testing.T) {
 	}
 }
 
-// TestCompareAndSetLosesNothing: clients that add one to a few rows by reading and writing with
-// If-Match or _offset, and try again after a conflict, end with the exact sum.
+// TestCompareAndSetLosesNothing has clients increment a few rows by reading and then writing with
+// If-Match or _offset, retrying on conflict. The final sum must be exact.
 func TestCompareAndSetLosesNothing(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -149,7 +150,7 @@ func TestCompareAndSetLosesNothing(t *testing.T) {
 	}
 }
 
-// increment reports false if another client came first.
+// increment returns false if another client modified the row first.
 func (s *stack) increment(path string, id int, bySQL bool) bool {
 	var row struct {
 		Row     struct{ N int64 }
@@ -191,7 +192,7 @@ func TestAtomicBodies(t *testing.T) {
 	if r := s.write(itemsPath+"?atomic=true", rows(20_000, 2500)); r.Batches != 1 || r.RowCount != 2500 {
 		t.Errorf("2500 rows at once took %d batches", r.Batches)
 	}
-	// The last of 2500 rows exists: nothing is kept.
+	// The last of 2500 rows is a duplicate, so no row is stored.
 	r := s.refused(problem.DuplicateKey, itemsPath+"?atomic=true", rows(30_000, 2499)+`{"id":1,"name":"x"}`)
 	s.conflict(r.Error, `{"id":1}`, 2500, s.etag(itemsPath+"/1"))
 	if r.RowCount != 0 || *r.Error.RowsKept != 0 {
@@ -212,8 +213,8 @@ func TestAtomicBodies(t *testing.T) {
 	}
 }
 
-// TestAtomicStatements: a statement of many rows is all or nothing, or refused, or takes steps
-// because the request says so.
+// TestAtomicStatements checks that a statement affecting many rows is atomic or rejected, unless
+// the request allows it to run in steps.
 func TestAtomicStatements(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{})
@@ -231,7 +232,7 @@ func TestAtomicStatements(t *testing.T) {
 	if r := s.sql(`UPDATE app.t SET n = 2 WHERE id < 5000`); r.Results[0].RowCount != 5000 || r.Results[0].Batches != 0 {
 		t.Errorf("%d rows in %d batches", r.Results[0].RowCount, r.Results[0].Batches)
 	}
-	// One row in 5000 divides by zero at apply: nothing is changed.
+	// One row in 5000 divides by zero when the write is applied, so no row is changed.
 	s.sql(`UPDATE app.t SET n = 0 WHERE id = 4321`)
 	if a := s.try(`UPDATE app.t SET n = 10 % n WHERE id < 5000`); a.status == http.StatusOK {
 		t.Errorf("division by zero: %s", a.body)
@@ -253,7 +254,7 @@ func TestAtomicStatements(t *testing.T) {
 	if len(reply.Results) != 1 || reply.Results[0].RowCount != 120_000 || reply.Results[0].Batches != 120 {
 		t.Errorf("in steps: status %d, %.300s", steps.status, steps.body)
 	}
-	// A row that fails midway leaves the steps before it, and the reply says so.
+	// If a row fails midway, the earlier steps remain committed, and the reply reports this.
 	s.sql(`UPDATE app.t SET n = 0 WHERE id = 119999`)
 	steps = s.do(http.MethodPost, "/v1/sql", strings.NewReader(`{"sql":"UPDATE app.t SET n = 10 % n","atomic":false}`))
 	var failed wire.ErrorReply

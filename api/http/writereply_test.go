@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// TestKeptAsJSON compares the two ways in which a reply is written.
+// TestKeptAsJSON checks that appendWriteReply and writeReplyOf produce the same reply.
 func TestKeptAsJSON(t *testing.T) {
 	t.Parallel()
 	at := log.PositionOf(log.Part{Group: 1, Index: 7}, log.Part{Group: 3, Index: 9})

@@ -16,7 +16,8 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 )
 
-// dialCorked returns a client whose messages leave together while its connection expects more.
+// dialCorked returns a client whose messages are buffered and sent together while its connection
+// expects more.
 func (s *stack) dialCorked(t *testing.T) (*socketClient, *cork.Conn) {
 	t.Helper()
 	var tcp *cork.Conn
@@ -28,8 +29,8 @@ func (s *stack) dialCorked(t *testing.T) (*socketClient, *cork.Conn) {
 	return s.dialOver(t, &http.Client{Transport: transport}), tcp
 }
 
-// TestSocketWritesTogether has writes that arrive together answered as each would be over HTTP, and
-// committed at once.
+// TestSocketWritesTogether checks that writes that arrive together are committed together, and that
+// each receives the same response as over HTTP.
 func TestSocketWritesTogether(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, RequestLimits{Row: 1 << 10})
@@ -89,7 +90,8 @@ func TestSocketWritesTogether(t *testing.T) {
 	}
 }
 
-// TestSocketWriteBeforeHalfAMessage commits a write although only a part of the next message has come.
+// TestSocketWriteBeforeHalfAMessage checks that a write is committed while the next message is
+// still incomplete.
 func TestSocketWriteBeforeHalfAMessage(t *testing.T) {
 	t.Parallel()
 	s := newItems(t, RequestLimits{})
@@ -97,14 +99,15 @@ func TestSocketWriteBeforeHalfAMessage(t *testing.T) {
 	tcp.Expect(true)
 	c.send(`{"type":"rows","id":"a","namespace":"app","table":"items","body":[{"id":1,"name":"one"}]}`)
 	tcp.Expect(false)
-	_, err := tcp.Write([]byte{0x81, 0x80 | 126, 1, 0, 0, 0, 0, 0, '{'}) // of 256 bytes
+	_, err := tcp.Write([]byte{0x81, 0x80 | 126, 1, 0, 0, 0, 0, 0, '{'}) // announces 256 bytes
 	must(t, err)
 	if m := c.next("a", ""); m.Status != http.StatusOK {
 		t.Errorf("%d, %s", m.Status, m.Body)
 	}
 }
 
-// TestPlainRequests reads what is written in the usual way as encoding/json does, and leaves the rest to it.
+// TestPlainRequests checks that the fast path decodes typical requests like encoding/json, and
+// falls back to it for all others.
 func TestPlainRequests(t *testing.T) {
 	t.Parallel()
 	for text, plain := range map[string]bool{
@@ -134,8 +137,9 @@ func TestPlainRequests(t *testing.T) {
 	}
 }
 
-// TestSocketWritesUnderAPolicyKeepTheirOrder sends writes of one row without waiting. Each reads the
-// row for the policy, and would begin again behind later ones if it lost a race with the one before.
+// TestSocketWritesUnderAPolicyKeepTheirOrder pipelines writes to one row. Each write reads the row
+// to check the policy. If it conflicted with its predecessor, it would be retried after later
+// writes.
 func TestSocketWritesUnderAPolicyKeepTheirOrder(t *testing.T) {
 	t.Parallel()
 	const writes = 60

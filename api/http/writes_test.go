@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// writes posts writes and returns the statuses of the answers.
+// writes posts writes and returns the response statuses.
 func (s *stack) writes(writes ...string) string {
 	s.t.Helper()
 	var reply wire.WritesReply
@@ -28,7 +28,7 @@ func TestWritesAreAppliedInOrderUpToAFailure(t *testing.T) {
 	s := newStack(t, RequestLimits{})
 	s.sql("CREATE TABLE t (id INT PRIMARY KEY, log TEXT); CREATE USER ann; GRANT SELECT ON t TO ann")
 	const insert, remove = `{"type":"rows","table":"t","body":{"id":1}}`, `{"type":"rows","table":"t","mode":"delete","body":{"id":1}}`
-	for range 2 { // the repetition changes nothing, even by the write that found no row
+	for range 2 { // the retry changes nothing, even for the write that matched no row
 		got := s.writes(
 			`{"type":"sql","idempotency_key":"a","body":{"sql":"UPDATE t SET log = log || 'a'"}}`,
 			`{"type":"rows","idempotency_key":"b","table":"t","body":{"id":1,"log":"b"}}`,

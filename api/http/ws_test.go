@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// socketMessage is any message of the server.
+// socketMessage is any message sent by the server.
 type socketMessage struct {
 	ID       string          `json:"id"`
 	Status   int             `json:"status"`
@@ -27,7 +27,7 @@ type socketMessage struct {
 	Error    *wire.Error     `json:"error"`
 }
 
-// socketClient keeps the messages that were read while another was waited for.
+// socketClient buffers the messages that arrive while it waits for a different one.
 type socketClient struct {
 	t     *testing.T
 	conn  *websocket.Conn
@@ -63,7 +63,7 @@ func (c *socketClient) read() (m socketMessage, err error) {
 	return m, err
 }
 
-// next returns the next message about id, an event if event is set, else an answer.
+// next returns the next message for id: an event if event is set, otherwise a response.
 func (c *socketClient) next(id, event string) socketMessage {
 	c.t.Helper()
 	fits := func(m socketMessage) bool { return m.ID == id && m.Event == event }
@@ -85,7 +85,7 @@ func (c *socketClient) next(id, event string) socketMessage {
 	}
 }
 
-// refused reads the answer to a request that must be refused.
+// refused reads the response to a request that must be rejected.
 func (c *socketClient) refused(id string, status int, code problem.Code) {
 	c.t.Helper()
 	m := c.next(id, "")
@@ -96,7 +96,7 @@ func (c *socketClient) refused(id string, status int, code problem.Code) {
 	}
 }
 
-// ended reads to the end of the connection and returns the error that it ended with.
+// ended reads until the connection closes and returns the final error.
 func (c *socketClient) ended() (*wire.Error, websocket.StatusCode) {
 	c.t.Helper()
 	var why *wire.Error
@@ -140,7 +140,7 @@ func TestSocketCarriesQueriesAndWrites(t *testing.T) {
 	for range writes {
 		c.next("all", "insert")
 	}
-	told, last := map[int]bool{}, map[int]int{} // ids; the last one of each partition
+	told, last := map[int]bool{}, map[int]int{} // delivered IDs; last ID per partition
 	for range writes / 2 {
 		m := c.next("odd", "insert")
 		var data struct {
@@ -193,7 +193,7 @@ func TestSocketReadsRows(t *testing.T) {
 	s.sql(`INSERT INTO app.items (id, name) SELECT i, 'n' || i FROM range(200) AS r(i)`)
 	at := s.sql(`CREATE TABLE app.pairs (a TEXT, b TEXT, PRIMARY KEY (a, b)); INSERT INTO app.pairs VALUES ('x/y', 'z')`).Results[1].Position
 	c := s.dial(t)
-	for id := range 200 { // all on their way before the first answer is read
+	for id := range 200 { // all are sent before the first response is read
 		c.send(`{"type":"row","id":"r%d","namespace":"app","table":"items","key":"%d"}`, id, id)
 	}
 	c.send(`{"type":"sql","id":"between","body":{"sql":"SELECT 1"}}`)
