@@ -22,13 +22,13 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// recorder takes batches in place of the log. It gives offsets in order, and fails the batch
+// recorder is a fake log that records batches. It assigns sequential offsets, and fails the batch
 // numbered failAt.
 type recorder struct {
 	mu      sync.Mutex
 	batches []*catalog.Batch
 	running int
-	failAt  int // from 1; 0: never
+	failAt  int // 1-based; 0: never
 	fault   error
 	next    log.Offset
 }
@@ -200,7 +200,7 @@ func TestIdempotencyOfChunks(t *testing.T) {
 	if same := identify(t, strings.NewReader(array), "k"); fmt.Sprint(same) != fmt.Sprint(first) {
 		t.Errorf("the same rows as an array: %v, want %v", same, first)
 	}
-	// A body that begins the same is another one, and its last chunk says so.
+	// A prefix of the body is a different body, so its last chunk has a different fingerprint.
 	shorter := identify(t, strings.NewReader(rowsBody(1000)), "k")
 	if len(shorter) != 1 || shorter[0] == first[0] {
 		t.Errorf("a body of the first chunk alone has its fingerprint: %v", shorter)

@@ -19,7 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// quakes is a table of the usual types.
+// quakes returns a table with common column types.
 func quakes(t testing.TB) *catalog.Table {
 	t.Helper()
 	return tableOf(t, "quakes", []field{
@@ -105,7 +105,7 @@ func TestDecoderReadsValues(t *testing.T) {
 	}
 }
 
-// Names are the same in upper and lower case, as in SQL.
+// Names are case-insensitive, as in SQL.
 func TestDecoderFoldsNames(t *testing.T) {
 	t.Parallel()
 	d := newDecoder(quakes(t), false)
@@ -168,8 +168,8 @@ func TestHiddenColumnsAreForAdmins(t *testing.T) {
 	}
 }
 
-// FuzzBody feeds any body to the way of rows. Nothing may panic; what is refused is a problem;
-// and what is taken means what encoding/json says it means.
+// FuzzBody passes arbitrary bodies to the row decoder. It must not panic, every rejection must be a
+// problem.Error, and accepted input must decode as it does with encoding/json.
 func FuzzBody(f *testing.F) {
 	for _, body := range []string{
 		quakeRow(1), "[" + quakeRow(1) + "," + quakeRow(2) + "]", quakeRow(1) + "\n" + quakeRow(2), `[{"id":"a"},{"id":]`, `{"id":"\ud800"}`,
@@ -203,7 +203,7 @@ func FuzzBody(f *testing.F) {
 	})
 }
 
-// checkMembers compares what was set with what encoding/json finds in the row.
+// checkMembers compares the decoded members with those that encoding/json finds in the row.
 func checkMembers(t *testing.T, row []byte, d *decoder) {
 	t.Helper()
 	var members map[string]json.RawMessage
@@ -217,8 +217,8 @@ func checkMembers(t *testing.T, row []byte, d *decoder) {
 	}
 }
 
-// BenchmarkDraft measures what a core does of a bulk load before the log: splitting, decoding,
-// drafting.
+// BenchmarkDraft measures, on one core, the stages of a bulk load that precede the log: splitting,
+// decoding and drafting.
 func BenchmarkDraft(b *testing.B) {
 	for _, c := range []struct {
 		name  string

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-// plainRows are such that scan reads them. Their values are written in many ways.
+// plainRows are rows that scan can decode, with values in many notations.
 var plainRows = []string{
 	quakeRow(7),
 	`{"id":"a","felt":0,"magnitude":0,"station":-5}`,
@@ -33,7 +33,8 @@ var plainRows = []string{
 	`{"ID":"a","Felt":5,"_version":"*"}`,
 }
 
-// TestScanLeavesNumbersOutOfRange to examine, which says what is wrong with them.
+// TestScanLeavesNumbersOutOfRange checks that scan leaves out-of-range numbers to examine, which
+// reports the error.
 func TestScanLeavesNumbersOutOfRange(t *testing.T) {
 	t.Parallel()
 	d := newDecoder(quakes(t), false)
@@ -64,13 +65,13 @@ func TestScanReadsWhatExamineReads(t *testing.T) {
 	}
 }
 
-// someCells are values of a CSV.
+// someCells are sample CSV values.
 var someCells = []string{
 	"", " ", "5", " 5", "5 ", "-5", "-0", "007", "1.5", "0.1", "1e3", "2147483647", "true", " true", "t", "NaN", "2026-01-02", "2026-01-02 03:04:05",
 	"2026-01-02T03:04:05Z", "[1 2]", " x ", "\u00a05", "Größe", `a \ b`, "\xff", "a\tb\x00",
 }
 
-// TestScanReadsCells, which are strings whatever the column's type is.
+// TestScanReadsCells scans cells, which are strings regardless of the column type.
 func TestScanReadsCells(t *testing.T) {
 	t.Parallel()
 	scanner, other := newCells(t), newCells(t)
@@ -85,7 +86,8 @@ func TestScanReadsCells(t *testing.T) {
 	}
 }
 
-// TestCellsAreReadAsJSONIs compares cells that are read where they stand with the JSON of their row.
+// TestCellsAreReadAsJSONIs compares cells that are decoded in place with the JSON form of their
+// row.
 func TestCellsAreReadAsJSONIs(t *testing.T) {
 	t.Parallel()
 	for _, cell := range append(someCells, `""`, `" 5 "`, `"5"`, `"a ""b"""`) {
@@ -120,7 +122,7 @@ func newCells(t *testing.T) *decoder {
 	return d
 }
 
-// checkScan compares what scan makes of a text with what examine does, which reads all rows.
+// checkScan compares the result of scan with that of examine, which can decode any row.
 func checkScan(t *testing.T, text []byte, scanner *decoder) {
 	t.Helper()
 	n := scanner.scan(text)
@@ -149,7 +151,7 @@ func checkSame(t *testing.T, text []byte, scanner, other *decoder) {
 	}
 }
 
-// TestDraftAfterEnd takes rows as a body gives them: their end is found by decoding them.
+// TestDraftAfterEnd reads rows as from a request body, where decoding a row determines its end.
 func TestDraftAfterEnd(t *testing.T) {
 	t.Parallel()
 	body := strings.Join(plainRows[:len(plainRows)-1], "\n")
@@ -161,8 +163,8 @@ func TestDraftAfterEnd(t *testing.T) {
 	}
 }
 
-// draftAll returns the mutations of all rows, which are encoded when the last row has been read: none
-// may have memory of the reader's buffer, which moves within most rows.
+// draftAll returns the mutations of all rows, encoded after the last row has been read. No mutation
+// may alias the reader's buffer, whose contents shift during most rows.
 func draftAll(t *testing.T, body string, mode Mode, ahead bool) []string {
 	t.Helper()
 	rows := tabular.NewJSON(iotest.HalfReader(strings.NewReader(body)), make([]byte, 64), 1<<20)
