@@ -9,7 +9,7 @@ import (
 	"github.com/lni/vfs"
 )
 
-// fullDisk is a Space without any room.
+// fullDisk is a Space with no free space.
 type fullDisk struct{}
 
 func (fullDisk) Refresh()           {}

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// drawAnyMutation draws a mutation as codecs see it: it need not make sense.
+// drawAnyMutation generates a mutation for codec tests. It need not be semantically valid.
 func drawAnyMutation(t *rapid.T) Mutation {
 	m := Mutation{
 		Op:        rapid.SampledFrom([]MutationOp{Insert, Upsert, Patch, Remove}).Draw(t, "op"),

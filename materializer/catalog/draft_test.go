@@ -77,8 +77,8 @@ func TestDraftStream(t *testing.T) {
 	}
 }
 
-// TestSnowflake: ids of one generator grow, also when the clock stands or steps back, and are
-// unique over goroutines and nodes.
+// TestSnowflake checks that a generator's IDs increase even if the clock stops or moves backward,
+// and that IDs are unique across goroutines and nodes.
 func TestSnowflake(t *testing.T) {
 	a, b := catalog.NewIDs(1), catalog.NewIDs(2)
 	const each = 5000

@@ -38,7 +38,7 @@ func TestRefusedRecords(t *testing.T) {
 	}
 }
 
-// A batch is never larger than the topic takes.
+// A batch never exceeds the topic's size limit.
 func TestManyRecordsTakeSeveralBatches(t *testing.T) {
 	t.Parallel()
 	d := NewRecordDrafter(NewTopicTable("t", Topic{Partitions: 1, Config: map[string]string{maxMessageBytes: "1000"}}), 0)
@@ -58,7 +58,7 @@ func TestManyRecordsTakeSeveralBatches(t *testing.T) {
 	}
 }
 
-// record returns the values of a row, and that all of them are set.
+// record returns the values of a row and a mask that marks all of them as set.
 func record(key, value, headers, at expr.Value) ([]expr.Value, []bool) {
 	return []expr.Value{key, value, headers, at}, []bool{true, true, true, true}
 }

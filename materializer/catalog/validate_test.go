@@ -91,8 +91,8 @@ func TestWidening(t *testing.T) {
 	}
 }
 
-// Definitions are JSON in rows of system tables. Whatever they say, the catalog refuses it or can
-// use it.
+// Definitions are stored as JSON in system tables. The catalog must either reject a definition or
+// be able to use it.
 func FuzzDecodeDefinitions(f *testing.F) {
 	f.Add(`{"id":1000,"namespace":"a","name":"t","partitions":4,"versions":[{"columns":[{"id":1,"name":"id"}]}]}`)
 	f.Add(`{"versions":null}`)

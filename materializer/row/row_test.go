@@ -43,8 +43,8 @@ func TestRowRoundTrip(t *testing.T) {
 	})
 }
 
-// TestRowInt asks every column for an integer: Int gives what Column gives, and panics where that
-// does. Float gives what Column gives too.
+// TestRowInt reads every column as an integer. Int must return the same value as Column and panic
+// in the same cases. Float must also agree with Column.
 func TestRowInt(t *testing.T) {
 	table := rowtest.EveryType(t)
 	integer := func(of func() (int64, bool)) (text string) {
@@ -84,7 +84,8 @@ func TestRowInt(t *testing.T) {
 	})
 }
 
-// TestRowDamage changes and cuts rows: decoding fails, or gives values of the columns' types.
+// TestRowDamage corrupts and truncates rows. Decoding must fail or return values of the column
+// types.
 func TestRowDamage(t *testing.T) {
 	table := rowtest.EveryType(t)
 	seed.Rapid(t)
@@ -151,7 +152,7 @@ func TestRowRefusals(t *testing.T) {
 	}
 }
 
-// TestRowEvolution reads rows of the first version through the third.
+// TestRowEvolution reads rows of the first schema version with the third.
 func TestRowEvolution(t *testing.T) {
 	integer, double := expr.Type{Kind: expr.Integer}, expr.Type{Kind: expr.Double}
 	literal := func(v expr.Value) *row.Default { return &row.Default{Literal: expr.AppendValue(nil, v)} }
