@@ -32,7 +32,7 @@ const patience = 2 * time.Minute
 //	/plain/{name}/...                         the server behind a proxy without WebSocket support
 //	/stranger/{name}/...                      the server as seen from a disallowed origin
 //	POST /gateways/{name}/up                  returns the address of a proxy for the server "shared"
-//	POST /gateways/{name}/down                closes its connections; responds with 502 until it is up
+//	POST /gateways/{name}/down                closes its connections; returns 502 until it is up
 //	POST /gateways/{name}/mute                its open connections drop all bytes from now on
 //
 // A server starts on its first connection. Safe for concurrent use.

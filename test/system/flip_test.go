@@ -229,8 +229,8 @@ func (f *flipImage) verify(dir string) error {
 }
 
 // TestBitFlips flips a bit in a file of each kind. The server must refuse to start and report a
-// path, return an error, or return correct results. It must never return missing or wrong rows. The
-// same applies to kalam verify, which must not crash on the damage that it should report.
+// path, return an error, or return correct results. It must never return missing or wrong rows. If
+// the server starts, kalam verify is run afterward and may report the damage.
 func TestBitFlips(t *testing.T) {
 	t.Parallel()
 	seed := seed.Of(t)
