@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -107,6 +108,10 @@ func TestRollingUpgrade(t *testing.T) {
 	metrics := &diskRig{t: t, server: c.servers[1]}
 	if got := metrics.metric("kalam_cluster_feature_version") + " of " + metrics.metric("kalam_node_max_feature_version"); got != "1 of "+feature.Latest.String() {
 		t.Errorf("the metrics show feature version %s", got)
+	}
+	status := c.runStep(1, page.Block{Text: "kalam cluster status"})
+	if !regexp.MustCompile(`(?m)^│ +1 │.*│ \S+ +│ ` + feature.Latest.String() + ` +│[^│]*│$`).MatchString(status) {
+		t.Errorf("the status lacks the release and the feature version of node 1:\n%s", status)
 	}
 	restart(1, 1) // a downgrade is still possible
 	for node := 1; node <= 3; node++ {
