@@ -230,7 +230,7 @@ func (f *flipImage) verify(dir string) error {
 
 // TestBitFlips flips a bit in a file of each kind. The server must refuse to start and report a
 // path, return an error, or return correct results. It must never return missing or wrong rows. If
-// the server starts, kalam verify is run afterward and may report the damage.
+// the server starts, kalam verify may report the damage, but must not crash.
 func TestBitFlips(t *testing.T) {
 	t.Parallel()
 	seed := seed.Of(t)
@@ -312,7 +312,11 @@ func (f *flipImage) try(kind int, rng *rand.Rand) string {
 		}
 	}
 	s.Kill()
-	if err := f.verify(dir); err != nil && outcome == "same" {
+	err = f.verify(dir)
+	if exit, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || exit.ExitCode() != 1) {
+		f.t.Errorf("bit %d of %s: %v", bit, file, err)
+	}
+	if err != nil && outcome == "same" {
 		outcome = "found by verify"
 	}
 	return outcome
