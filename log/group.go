@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/durable"
@@ -106,6 +107,9 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 		g.saved.limit = o.inMemory() / 2
 	}
 	l.groups = append(l.groups, g)
+	if _, err := o.FS.Stat(g.dir); oserror.IsNotExist(err) && id != firstGroup && l.groups[0].progress.last() > 0 {
+		o.Logger.Warn("the directory of a Raft group is missing; it is rebuilt if the Raft log is complete", "path", g.dir)
+	}
 	if err := makeGroupDir(o.FS, o.Dir, id); err != nil {
 		return fmt.Errorf("make folder of group %d: %w", id, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"sync"
 
 	"github.com/lni/dragonboat/v4/config"
@@ -177,12 +178,26 @@ func (l *logDB) checkState(group, node uint64) error {
 	}
 	s, err := l.GetSnapshot(group, node)
 	g := l.store.options.Groups[group-1]
-	if at := g.Applied(); err == nil && s.Dummy && s.OnDiskIndex > at {
+	if at := g.Applied(); err == nil && s.OnDiskIndex > at && !hasPayload(s) {
 		return &fileio.CorruptionError{Path: g.Dir, Err: fmt.Errorf("group %d is at index %d although index %d was durable: "+
 			"its files were lost; if this node has peers, replace it with \"kalam cluster replace %d\", else restore a backup",
 			group, at, s.OnDiskIndex, l.store.options.Replica.Node)}
 	}
 	return err
+}
+
+// shrunkSnapshotSize is the size to which dragonboat reduces the file of a snapshot after installing
+// it: a header, an empty session list, a checksum and a trailer.
+const shrunkSnapshotSize = 1024 + 16 + 4 + 16
+
+// hasPayload reports whether dragonboat will try to restore the state from s. If the file is
+// inaccessible, dragonboat reports that itself.
+func hasPayload(s raftpb.Snapshot) bool {
+	if s.Dummy {
+		return false
+	}
+	info, err := os.Stat(s.Filepath)
+	return err != nil || info.Size() != shrunkSnapshotSize
 }
 
 func (s *Store) truncatedError(last, need uint64) error {

@@ -177,3 +177,25 @@ func TestRecoverChecksTheCatalogFirst(t *testing.T) {
 		t.Errorf("the identity is %+v, %v", id, err)
 	}
 }
+
+// A node that has received a group as a snapshot cannot rebuild that group from its Raft log.
+func TestLostDirectoryOfATransferredGroup(t *testing.T) {
+	t.Parallel()
+	c, _ := newGrowingRig(t)
+	c.groups = 2
+	c.start(1)
+	c.sql(1, createM+"; CREATE TABLE app.a (id BIGINT PRIMARY KEY); INSERT INTO app.a VALUES (7)")
+	c.kill(1)
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss") // empties the Raft logs
+	c.start(1)
+	c.start(2)
+	c.kill(2)
+	lost := filepath.Join(c.data(2), "groups", "2")
+	must(t, os.RemoveAll(lost))
+	_, err := c.launch(2, "")
+	for _, want := range []string{lost, "directory of a Raft group is missing", "kalam cluster replace"} {
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "panic") {
+			t.Errorf("the start returns %v, want %q", err, want)
+		}
+	}
+}
