@@ -194,7 +194,7 @@ func TestLostDirectoryOfATransferredGroup(t *testing.T) {
 	must(t, os.RemoveAll(lost))
 	_, err := c.launch(2, "")
 	for _, want := range []string{lost, "directory of a Raft group is missing", "kalam cluster replace"} {
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "panic") {
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "goroutine ") {
 			t.Errorf("the start returns %v, want %q", err, want)
 		}
 	}
