@@ -164,6 +164,8 @@ func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(
 			return v, nil
 		case ctx.Err() != nil:
 			return v, context.Cause(ctx)
+		case g.removed.Load():
+			return v, problem.New(problem.ShuttingDown, "this node is being removed from its cluster").WithHint("use another node")
 		case lost:
 			continue
 		case errors.Is(err, dragonboat.ErrInvalidDeadline): // it has passed, and ctx is about to end

@@ -90,6 +90,10 @@ func (g *group) compactRaftLog() error {
 
 // requestSnapshot asks dragonboat to take a snapshot and then compact the Raft log up to compactTo.
 func (g *group) requestSnapshot(compactTo Index) error {
+	if g.removed.Load() {
+		g.replica.logged.clear()
+		return nil
+	}
 	g.replica.snapshotting.Store(true)
 	defer g.replica.snapshotting.Store(false)
 	// dragonboat takes no further request while one it was not waited for is under way.

@@ -1,10 +1,6 @@
 package log
 
-import (
-	"errors"
-
-	"github.com/lni/dragonboat/v4/raftio"
-)
+import "github.com/lni/dragonboat/v4/raftio"
 
 // raftEvents hears what dragonboat tells of the groups. Its methods are called one at a time and do
 // not block.
@@ -22,20 +18,16 @@ type groupEvents struct {
 // LeaderUpdated implements raftio.IRaftEventListener.
 func (e groupEvents) LeaderUpdated(info raftio.LeaderInfo) {
 	now := Leader{Replica: ReplicaID(info.LeaderID), Term: info.Term}
-	if e.log.groups[info.ShardID-1].leader.set(now) {
+	if g := e.log.groups[info.ShardID-1]; !g.removed.Load() && g.leader.set(now) {
 		e.log.options.Logger.Info("a leader is elected", "group", info.ShardID, "node", now.Node(), "term", now.Term)
 	}
 }
 
-// ErrRemoved reports that the cluster has removed this replica. It can never come back: the node
-// has to be added anew.
-var ErrRemoved = errors.New("log: this node was removed from its cluster")
-
 // NodeUnloaded implements raftio.ISystemEventListener. dragonboat unloads a replica that its group
 // has removed, or when it is closed itself.
-func (e groupEvents) NodeUnloaded(raftio.NodeInfo) {
+func (e groupEvents) NodeUnloaded(info raftio.NodeInfo) {
 	if e.log.groups[0].store.over() == nil {
-		e.log.failure.fail(ErrRemoved)
+		e.log.groups[info.ShardID-1].markRemoved()
 	}
 }
 

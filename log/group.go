@@ -65,6 +65,7 @@ type group struct {
 	replica  *replica
 	sender   *proposer
 	leader   leadership
+	removed  atomic.Bool // the group has removed this replica
 
 	followers      followers          // progress of the followers while this node is the leader
 	installLimiter installLimiter     // limits incoming entries while a replica is installed

@@ -23,6 +23,8 @@ type Member struct {
 	Voter bool
 
 	Partly bool // it is in some of the groups only: a change was cut off, and has to be repeated
+
+	Leaving bool // the interrupted change is its removal
 }
 
 // Members are the replicas at one time, ascending. A change of them goes over the groups one after
@@ -108,6 +110,7 @@ func (l *Log) Members(ctx context.Context) (Members, error) {
 			one.Voter = one.Voter && voter
 			one.Partly = one.Partly || !in
 		}
+		one.Leaving = slices.Contains(m.removed, one.Replica)
 		m.List = append(m.List, *one)
 	}
 	slices.SortFunc(m.List, func(a, b Member) int { return cmp.Compare(a.Replica, b.Replica) })
@@ -202,30 +205,6 @@ func (l *Log) Promote(ctx context.Context, of Members, r ReplicaID) error {
 	return change(ctx, of, learner, func(ctx context.Context, m membership) error {
 		return l.host.SyncRequestAddReplica(ctx, uint64(m.group.id), uint64(r), TargetOf(r.Node()), m.version)
 	})
-}
-
-// RemoveMember removes a replica for ever. The last voter cannot be removed.
-func (l *Log) RemoveMember(ctx context.Context, of Members, r ReplicaID) error {
-	for _, m := range of.groups {
-		if m.voters[r] && m.count() == 1 {
-			return problem.New(problem.Unsupported, "node %d is the last one that votes: without it the cluster would be gone", r.Node())
-		}
-	}
-	present := func(m membership) bool { _, in := m.voters[r]; return in }
-	return change(ctx, of, present, func(ctx context.Context, m membership) error {
-		return l.host.SyncRequestDeleteReplica(ctx, uint64(m.group.id), uint64(r), m.version)
-	})
-}
-
-// count returns how many replicas vote.
-func (m membership) count() int {
-	n := 0
-	for _, votes := range m.voters {
-		if votes {
-			n++
-		}
-	}
-	return n
 }
 
 // TransferLeader asks the leader of a group to hand over to r. On return r leads, or ctx has ended.

@@ -117,7 +117,9 @@ func (g *group) awaitLeader(ctx context.Context) error {
 		case <-elected:
 			return nil
 		case <-tell.C:
-			g.log.options.Logger.Warn("waiting for a leader: a majority of the cluster's nodes must be up and reachable", "group", g.id)
+			if !g.log.leaving() {
+				g.log.options.Logger.Warn("waiting for a leader: a majority of the cluster's nodes must be up and reachable", "group", g.id)
+			}
 		case <-g.log.failure.done:
 			return g.log.failure.err()
 		case <-ctx.Done():

@@ -69,6 +69,9 @@ func (l *Log) reportStart() {
 }
 
 func (l *Log) startReason() string {
+	if l.leaving() {
+		return "" // markRemoved has reported it
+	}
 	applied, committed := uint64(0), uint64(0)
 	for _, g := range l.groups {
 		if g.leader.now().Replica == 0 {

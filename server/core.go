@@ -26,10 +26,14 @@ type core struct {
 }
 
 func (s *Server) openCore(ctx context.Context) (err error) {
-	err = s.peers.whileProbing(ctx, func(ctx context.Context) (err error) {
+	open := func(ctx context.Context) (err error) {
 		s.core, err = openCore(ctx, s.config, s.peers, s.clock, s.logger, s.metrics)
 		return err
-	})
+	}
+	err = s.peers.whileProbing(ctx, func(ctx context.Context) error { return s.peers.contacts.WhileMember(ctx, open) })
+	if errors.Is(err, log.ErrRemoved) {
+		err = errRemoved
+	}
 	if err != nil {
 		return errors.Join(err, s.timekeeper.Close())
 	}

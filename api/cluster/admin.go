@@ -43,7 +43,13 @@ func (c *Cluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
 	status.Nodes = make([]wire.ClusterNode, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		wg.Go(func() { status.Nodes[i] = c.describe(within, n, members, leaders) })
+		wg.Go(func() {
+			status.Nodes[i] = c.describe(within, n, members, leaders)
+			if m, _ := members.Of(n.ID); m.Partly {
+				p := errPartial(m)
+				status.Nodes[i].Problem = p.Message + ": " + p.Hint
+			}
+		})
 	}
 	wg.Wait()
 	return status, nil
@@ -124,6 +130,9 @@ func (c *Cluster) Add(ctx context.Context, q wire.ClusterChange) error {
 		return leaderless(err)
 	}
 	m, ok := members.Of(node)
+	if m.Leaving {
+		return errPartial(m)
+	}
 	if ok && m.Partly { // adding it was cut off
 		return unfinished(c.o.Log.AddMember(ctx, members, m.Replica), "node %d has been added in part", node)
 	}

@@ -197,9 +197,13 @@ func (s FindOptions) checkGroups(whose string, groups int) error {
 // would wait indefinitely for the leaders of the others.
 func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err error) {
 	place := s.ask(ctx, "")
-	switch {
-	case place == nil:
+	if place == nil {
 		return id, "a cluster exists, but no majority of its nodes answers", nil
+	}
+	if err := s.checkGroups("the cluster", place.Groups); err != nil {
+		return id, "", err
+	}
+	switch {
 	case place.Used:
 		return id, "", fmt.Errorf("the cluster has had node %d before, and its data are not in %s: if they are lost, run \"kalam cluster replace %d\" "+
 			"against a member and start this node again", s.Node, s.Dir, s.Node)
@@ -212,9 +216,6 @@ func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err
 	case s.ReadReplica && !place.ReadReplica:
 		return id, "", fmt.Errorf("cluster.read_replica is set, but node %d was added as a voter: remove the setting, or remove the node and add it "+
 			"with --read-replica", s.Node)
-	}
-	if err := s.checkGroups("the cluster", place.Groups); err != nil {
-		return id, "", err
 	}
 	for target, address := range place.Addresses {
 		s.Book.Set(target, address)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -192,6 +193,31 @@ func TestNodeThatAddsItself(t *testing.T) {
 		if n := m.added.Load(); n == nil || *n != (Newcomer{Node: 3, Address: "db-3:2901"}) {
 			t.Errorf("%s: the member was asked to add %+v", name, n)
 		}
+	}
+}
+
+func TestNodeWithOtherGroupsDoesNotAddItself(t *testing.T) {
+	t.Parallel()
+	m := &member{state: State{Node: 1, Replica: 1}, place: Place{Groups: 4}}
+	s := optionsOf(t, m)
+	s.Join = "db-3:2901"
+	if _, err := find(t, s, false); err == nil || !strings.Contains(err.Error(), "cluster.groups = 4") || m.added.Load() != nil {
+		t.Errorf("Find returned %v after adding %+v", err, m.added.Load())
+	}
+}
+
+func TestRemovalCancelsStartup(t *testing.T) {
+	t.Parallel()
+	c := optionsOf(t, &member{place: Place{Cluster: "c"}}).Contacts
+	c.announce(State{Node: 3, Replica: 3, Cluster: "c"})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	err := c.WhileMember(ctx, func(ctx context.Context) error {
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	if !errors.Is(err, log.ErrRemoved) {
+		t.Errorf("the startup returned %v", err)
 	}
 }
 

@@ -3,7 +3,10 @@ package cluster
 import (
 	"context"
 	"slices"
+	"sync"
 
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -23,22 +26,57 @@ func (c *Cluster) led() bool {
 	return !slices.ContainsFunc(c.o.Log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 })
 }
 
-// wasRemoved asks the others under which replica this node belongs to the cluster. They answer as a
-// majority knows it, or not at all.
-func (c *Cluster) wasRemoved(ctx context.Context, nodes []Node) bool {
-	self := State{Node: c.o.Identity.Node, Replica: c.o.Identity.Replica, Cluster: c.ID()}
-	for _, n := range nodes {
+// wasRemoved asks the other nodes whether all groups have removed the replica of self. They respond
+// only with the confirmation of a majority.
+func (c *Contacts) wasRemoved(ctx context.Context, self State) bool {
+	if self.Cluster == "" {
+		return false
+	}
+	for _, target := range c.targets() {
 		var p Place
-		if n.ID == self.Node || c.caller.call(ctx, n.Target, pathPlace, self, &p) != nil || p.Cluster != self.Cluster {
-			continue
+		if c.caller.call(ctx, target, pathPlace, self, &p) == nil && p.Cluster == self.Cluster {
+			return !p.Known || p.Replica != self.Replica
 		}
-		return !p.Known || p.Replica != self.Replica
 	}
 	return false
 }
 
-// relieve hands over what node leads before it is removed. If the leader of two nodes removed
-// itself, the other might not know that its vote is enough.
+// WhileMember runs a startup step that waits for Raft leaders. If this node is removed in the
+// meantime, it cancels the step and returns log.ErrRemoved. c is nil for a node without peers.
+func (c *Contacts) WhileMember(ctx context.Context, step func(context.Context) error) error {
+	if c == nil {
+		return step(ctx)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	removed := false
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		defer cancel()
+		for !removed && clock.Sleep(ctx, doubtAfter*watchEvery) {
+			removed = c.wasRemoved(ctx, *c.self.Load())
+		}
+	})
+	err := step(ctx)
+	cancel()
+	asking.Wait()
+	if err != nil && removed {
+		return log.ErrRemoved
+	}
+	return err
+}
+
+// errPartial describes a member that only some Raft groups have.
+func errPartial(m log.Member) *problem.Error {
+	if m.Leaving {
+		return problem.New(problem.BadRequest, "the removal of node %d has not finished", m.Replica.Node()).
+			WithHint(`repeat "kalam cluster remove" or "replace"`)
+	}
+	return problem.New(problem.BadRequest, "the addition of node %d has not finished", m.Replica.Node()).
+		WithHint(`repeat "kalam cluster add"`)
+}
+
+// relieve transfers the groups that node leads before it is removed, so that writes need not wait
+// for an election.
 func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
 	successor, ok := otherVoter(members, node, states)
 	if !ok {

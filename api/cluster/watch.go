@@ -38,7 +38,7 @@ func (c *Cluster) watch(ctx context.Context) {
 		if leaderless++; c.led() {
 			leaderless = 0
 		}
-		if leaderless >= doubtAfter && c.wasRemoved(ctx, nodes) {
+		if leaderless >= doubtAfter && c.o.Contacts.wasRemoved(ctx, c.state()) {
 			close(c.removed)
 			return
 		}

@@ -10,7 +10,18 @@ import (
 // exits automatically, and the last one accepts writes, including after a restart.
 func TestClusterBecomesOneNode(t *testing.T) {
 	t.Parallel()
+	for _, groups := range []int{1, 8} {
+		t.Run(strconv.Itoa(groups)+" groups", func(t *testing.T) {
+			t.Parallel()
+			shrinkToOneNode(t, groups)
+		})
+	}
+}
+
+func shrinkToOneNode(t *testing.T, groups int) {
+	t.Helper()
 	c := newClusterRig(t)
+	c.groups = groups
 	c.start(1, 2, 3)
 	c.sql(1, "CREATE SCHEMA app; CREATE TABLE app.m (id BIGINT PRIMARY KEY, v TEXT)")
 	leader := c.leader(1)

@@ -1,0 +1,70 @@
+package log
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+)
+
+// A node that only the first group has removed still votes in the second, also after a restart.
+func TestInterruptedRemoval(t *testing.T) {
+	t.Parallel()
+	for _, restart := range []bool{false, true} {
+		t.Run(fmt.Sprint("restart=", restart), func(t *testing.T) {
+			t.Parallel()
+			w, dir := newNetwork(t, 2), t.TempDir()
+			options := func(dir string, node NodeID) Options { return withGroups(w.options(dir, FirstIdentity(node, 1, 2)), 2) }
+			logs := openNodes(t, options(t.TempDir(), 1), options(dir, 2))
+			removeFromFirstGroup(t, logs[0], logs[1])
+			if restart {
+				closeNodes(t, logs[1])
+				openWithoutFinishing(t, options(dir, 2))
+			}
+			members := membersOf(t, logs[0])
+			if m, _ := members.Of(2); !m.Leaving {
+				t.Errorf("node 2 is %+v", m)
+			}
+			if err := logs[0].RemoveMember(testContext(t), members, 2); err != nil {
+				t.Fatal(err)
+			}
+			if left := membersOf(t, logs[0]).List; len(left) != 1 || left[0].Replica != 1 {
+				t.Errorf("the members are %+v", left)
+			}
+		})
+	}
+}
+
+func removeFromFirstGroup(t *testing.T, leader, removed *Log) {
+	t.Helper()
+	members := membersOf(t, leader)
+	members.groups = members.groups[:1]
+	if err := leader.RemoveMember(testContext(t), members, removed.options.Identity.Replica); err != nil {
+		t.Fatal(err)
+	}
+	for ctx := testContext(t); removed.Leader().Replica != 0 && removed.Err() == nil; time.Sleep(time.Millisecond) {
+		if ctx.Err() != nil {
+			t.Fatal("the removed replica still has a leader")
+		}
+	}
+	if err := removed.Err(); err != nil {
+		t.Fatalf("the log stopped before all groups had removed it: %v", err)
+	}
+}
+
+// openWithoutFinishing runs Open until the test ends, and expects it not to succeed.
+func openWithoutFinishing(t *testing.T, o Options) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if l, err := Open(ctx, o); err == nil {
+			t.Errorf("the log opened; Close returned %v", l.Close())
+		}
+	}()
+	t.Cleanup(func() {
+		cancel()
+		<-done
+	})
+}
