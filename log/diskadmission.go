@@ -183,18 +183,5 @@ func (m *maintenance) yieldIfFull(ctx context.Context, g *group) {
 		return
 	}
 	g.sinceYield = 0
-	m.done.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, yieldPause)
-		defer cancel()
-		next, err := g.nextVoter(ctx, 0, ReplicaID(g.lastAsked.Load()))
-		if err != nil || next == 0 {
-			return
-		}
-		g.lastAsked.Store(uint64(next))
-		if !g.followers.isResponsive(next) {
-			return
-		}
-		m.log.options.Logger.Warn("the disk is full: another node is asked to lead", "group", g.id, "leader", next.Node())
-		_ = m.log.TransferLeader(ctx, g.id, next) // the next attempt asks the next node
-	})
+	m.done.Go(func() { g.yield(ctx, "the disk is full") })
 }

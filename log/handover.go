@@ -60,6 +60,22 @@ func (g *group) handOver(ctx context.Context, u failedSend, last ReplicaID) Repl
 	return next
 }
 
+// yield asks the next voter to lead g, if that voter is responsive.
+func (g *group) yield(ctx context.Context, reason string) {
+	ctx, cancel := context.WithTimeout(ctx, yieldPause)
+	defer cancel()
+	next, err := g.nextVoter(ctx, 0, ReplicaID(g.lastAsked.Load()))
+	if err != nil || next == 0 {
+		return
+	}
+	g.lastAsked.Store(uint64(next))
+	if !g.followers.isResponsive(next) {
+		return
+	}
+	g.log.options.Logger.Warn(reason+": another node is asked to lead", "group", g.id, "leader", next.Node())
+	_ = g.log.TransferLeader(ctx, g.id, next) // the next attempt asks the next node
+}
+
 // nextVoter returns the voter after last in round-robin order, skipping this replica and lacking.
 // It returns 0 if there is none.
 func (g *group) nextVoter(ctx context.Context, lacking, last ReplicaID) (ReplicaID, error) {

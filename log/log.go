@@ -168,6 +168,9 @@ type Log struct {
 
 	closing sync.Once
 	closed  error
+
+	isLeaving atomic.Bool
+	leaving   chan struct{} // see Leaving
 }
 
 // Receipt answers a proposal.

@@ -229,7 +229,8 @@ func (l *Log) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error
 		case <-retry.C:
 		case <-ctx.Done():
 			retry.Stop()
-			return problem.New(problem.Timeout, "node %d does not lead yet", r.Node()).Because(context.Cause(ctx))
+			return problem.New(problem.Timeout, "node %d does not lead yet", r.Node()).
+				WithHint("check that it and the current leader are running, and repeat the command").Because(context.Cause(ctx))
 		}
 		retry.Stop()
 	}

@@ -117,7 +117,7 @@ func (g *group) awaitLeader(ctx context.Context) error {
 		case <-elected:
 			return nil
 		case <-tell.C:
-			if !g.log.leaving() {
+			if !g.log.isLeaving.Load() {
 				g.log.options.Logger.Warn("waiting for a leader: a majority of the cluster's nodes must be up and reachable", "group", g.id)
 			}
 		case <-g.log.failure.done:
@@ -152,7 +152,7 @@ func (l *Log) openStorage() (err error) {
 		return err
 	}
 	l.transfers = &transfers{options: o, metrics: l.metrics, groups: make(map[GroupID]*transferState)}
-	l.failure = newFailure(l.fail)
+	l.failure, l.leaving = newFailure(l.fail), make(chan struct{})
 	for i, fold := range append([]Fold{o.Fold}, o.Others...) {
 		if err := l.openGroup(firstGroup+GroupID(i), fold); err != nil {
 			return err

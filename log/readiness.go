@@ -26,6 +26,7 @@ func (l *Log) watchReadiness() (stop func()) {
 			case <-tick.C:
 			}
 			l.reportStart()
+			l.yieldIfLeaving(ctx)
 			dropping = l.reportDropping(ctx, groups, dropping)
 		}
 	})
@@ -69,8 +70,8 @@ func (l *Log) reportStart() {
 }
 
 func (l *Log) startReason() string {
-	if l.leaving() {
-		return "" // markRemoved has reported it
+	if l.isLeaving.Load() {
+		return "" // MarkLeaving has reported it
 	}
 	applied, committed := uint64(0), uint64(0)
 	for _, g := range l.groups {

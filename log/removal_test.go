@@ -35,6 +35,37 @@ func TestInterruptedRemoval(t *testing.T) {
 	}
 }
 
+func TestLeavingNodeYieldsLeadership(t *testing.T) {
+	t.Parallel()
+	logs := openThree(t, newNetwork(t, 3))
+	leader := logs[leaderOf(t, logs)]
+	elected := leader.groups[0].leader.another()
+	leader.MarkLeaving()
+	select {
+	case <-elected:
+	case <-testContext(t).Done():
+		t.Error("the node is still the leader")
+	}
+	closeNodes(t, logs...)
+}
+
+// A removal that fails in another group leaves the node in the first, which has the catalog.
+func TestFirstGroupRemovesLast(t *testing.T) {
+	t.Parallel()
+	l := openNodes(t, withGroups(newNetwork(t, 2).options(t.TempDir(), FirstIdentity(1, 1)), 2))[0]
+	if err := l.AddMember(testContext(t), membersOf(t, l), 2); err != nil {
+		t.Fatal(err)
+	}
+	members := membersOf(t, l)
+	members.groups[1].version++
+	if err := l.RemoveMember(testContext(t), members, 2); err == nil {
+		t.Fatal("the second group accepted a wrong version")
+	}
+	if m, ok := membersOf(t, l).Of(2); !ok || m.Partly {
+		t.Errorf("node 2 is %+v", m)
+	}
+}
+
 func removeFromFirstGroup(t *testing.T, leader, removed *Log) {
 	t.Helper()
 	members := membersOf(t, leader)

@@ -178,7 +178,11 @@ func (s *Server) run(ctx context.Context) {
 	failed := s.failure(ctx)
 	s.logger.Info("shutting down")
 	began := s.clock.Now()
-	s.err = errors.Join(failed, s.shutdown())
+	s.stopServing()
+	if errors.Is(failed, errLeaving) {
+		failed = s.awaitRemoval(ctx)
+	}
+	s.err = errors.Join(failed, s.stores.close())
 	if s.err == nil {
 		s.logger.Info("stopped", "took", s.clock.Now().Sub(began))
 	}
@@ -193,8 +197,25 @@ func (s *Server) failure(ctx context.Context) error {
 		return s.logFailure()
 	case <-s.cluster.Removed():
 		return errRemoved
+	case <-s.core.log.Leaving():
+		return errLeaving
 	case err := <-s.failed:
 		return fmt.Errorf("a listener failed: %w", err)
+	}
+}
+
+// errLeaving stops the client interfaces of a node that some Raft groups have removed.
+var errLeaving = errors.New("this node is being removed")
+
+// awaitRemoval lets the node vote until the remaining Raft groups have removed it or ctx is done.
+func (s *Server) awaitRemoval(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-s.core.log.Failed():
+		return s.logFailure()
+	case <-s.cluster.Removed():
+		return errRemoved
 	}
 }
 
@@ -214,9 +235,9 @@ func (s *Server) logFailure() error {
 var errRemoved = fmt.Errorf("%w; keep its data directory until the other nodes have restarted or a new backup has passed \"kalam backup verify\"",
 	log.ErrRemoved)
 
-// shutdown rejects new requests, closes subscriptions, and waits up to Server.ShutdownTimeout for
-// requests in progress. It then takes a checkpoint and closes the components that hold data.
-func (s *Server) shutdown() error {
+// stopServing rejects new requests, closes subscriptions, and waits up to Server.ShutdownTimeout for
+// requests in progress.
+func (s *Server) stopServing() {
 	s.http.Drain()
 	ctx, cancel := context.WithTimeout(context.Background(), s.config.Server.ShutdownTimeout)
 	defer cancel()
@@ -242,5 +263,4 @@ func (s *Server) shutdown() error {
 	}
 	others.Wait()
 	s.doors.Wait()
-	return s.stores.close()
 }

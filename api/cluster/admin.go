@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -69,7 +70,7 @@ func (c *Cluster) describe(ctx context.Context, n Node, members log.Members, lea
 		switch {
 		case m.Replica == leaders[0].Replica:
 			w.Role = "leader"
-		case m.Voter:
+		case m.Voter, m.Leaving && slices.Contains(members.Voters()[0], m.Replica):
 			w.Role = "follower"
 		case n.ReadReplica:
 			w.Role = "read_replica"
@@ -340,7 +341,7 @@ func (c *Cluster) Transfer(ctx context.Context, node log.NodeID) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return leaderless(c.o.Log.TransferLeader(ctx, 1, m.Replica))
+	return c.transferLeader(ctx, members, 1, m)
 }
 
 func unknownNode(node log.NodeID) error {

@@ -21,6 +21,7 @@ const (
 	pathTake    = "/peer/v1/take"
 	pathAdd     = "/peer/v1/add"
 	pathRemove  = "/peer/v1/remove"
+	pathLead    = "/peer/v1/lead"
 	pathSpread  = "/peer/v1/spread"
 	pathMissing = "/peer/v1/missing"
 	pathCheck   = "/peer/v1/check"

@@ -34,6 +34,9 @@ func (c *Cluster) answering(ctx context.Context, members log.Members) map[log.No
 func (c *Cluster) checkNodes(ctx context.Context, members log.Members, node log.NodeID, lost bool) (map[log.NodeID]State, error) {
 	states := c.answering(ctx, members)
 	if _, runs := states[node]; runs && lost {
+		if m, _ := members.Of(node); m.Leaving {
+			return nil, errPartial(m)
+		}
 		return nil, errRunning(node)
 	}
 	if err := checkMajority(members, node, states); err != nil {

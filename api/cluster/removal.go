@@ -26,19 +26,19 @@ func (c *Cluster) led() bool {
 	return !slices.ContainsFunc(c.o.Log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 })
 }
 
-// wasRemoved asks the other nodes whether all groups have removed the replica of self. They respond
-// only with the confirmation of a majority.
-func (c *Contacts) wasRemoved(ctx context.Context, self State) bool {
+// wasRemoved asks the other nodes whether all or only some groups have removed the replica of self.
+// They respond only with the confirmation of a majority.
+func (c *Contacts) wasRemoved(ctx context.Context, self State) (all, some bool) {
 	if self.Cluster == "" {
-		return false
+		return false, false
 	}
 	for _, target := range c.targets() {
 		var p Place
 		if c.caller.call(ctx, target, pathPlace, self, &p) == nil && p.Cluster == self.Cluster {
-			return !p.Known || p.Replica != self.Replica
+			return !p.Known || p.Replica != self.Replica, p.Leaving
 		}
 	}
-	return false
+	return false, false
 }
 
 // WhileMember runs a startup step that waits for Raft leaders. If this node is removed in the
@@ -53,7 +53,7 @@ func (c *Contacts) WhileMember(ctx context.Context, step func(context.Context) e
 	asking.Go(func() {
 		defer cancel()
 		for !removed && clock.Sleep(ctx, doubtAfter*watchEvery) {
-			removed = c.wasRemoved(ctx, *c.self.Load())
+			removed, _ = c.wasRemoved(ctx, *c.self.Load())
 		}
 	})
 	err := step(ctx)
@@ -69,7 +69,7 @@ func (c *Contacts) WhileMember(ctx context.Context, step func(context.Context) e
 func errPartial(m log.Member) *problem.Error {
 	if m.Leaving {
 		return problem.New(problem.BadRequest, "the removal of node %d has not finished", m.Replica.Node()).
-			WithHint(`repeat "kalam cluster remove" or "replace"`)
+			WithHint(`do not stop the node, whose vote may be needed; run "kalam cluster remove %d"`, m.Replica.Node())
 	}
 	return problem.New(problem.BadRequest, "the addition of node %d has not finished", m.Replica.Node()).
 		WithHint(`repeat "kalam cluster add"`)
@@ -88,8 +88,8 @@ func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.Nod
 		if l.Node() != node {
 			continue
 		}
-		if err := c.o.Log.TransferLeader(ctx, log.GroupID(group+1), successor.Replica); err != nil {
-			return leaderless(err)
+		if err := c.transferLeader(ctx, members, log.GroupID(group+1), successor); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -23,6 +23,7 @@ func (c *Cluster) handler() http.Handler {
 	mux.HandleFunc("POST "+pathKill, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveKill) })
 	mux.HandleFunc("POST "+pathSpread, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.take) })
 	mux.HandleFunc("POST "+pathRemove, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveRemove) })
+	mux.HandleFunc("POST "+pathLead, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveLead) })
 	mux.HandleFunc("POST "+pathMissing, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.files.serveMissing) })
 	mux.HandleFunc("POST "+pathCheck, func(w http.ResponseWriter, r *http.Request) { question(w, r, c.serveCheck) })
 	mux.HandleFunc("GET "+pathFiles+"{path...}", c.files.serve)
@@ -105,7 +106,7 @@ func (c *Cluster) place(ctx context.Context, asker State) (Place, error) {
 	if !ok {
 		return p, nil
 	}
-	p.Known, p.Replica, p.Voter, p.Partly = true, m.Replica, m.Voter, m.Partly
+	p.Known, p.Replica, p.Voter, p.Partly, p.Leaving = true, m.Replica, m.Voter, m.Partly, m.Leaving
 	row, ok, err := c.node(asker.Node)
 	p.Used = ok && row.Replica == m.Replica && row.State == running
 	p.ReadReplica = ok && row.ReadReplica

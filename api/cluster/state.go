@@ -71,5 +71,6 @@ type Place struct {
 	Addresses map[string]string `json:"addresses,omitempty"` // of all nodes, by target
 
 	ReadReplica bool `json:"read_replica,omitempty"`
-	Partly      bool `json:"partly,omitempty"` // some Raft groups do not have the replica
+	Partly      bool `json:"partly,omitempty"`  // some Raft groups do not have the replica
+	Leaving     bool `json:"leaving,omitempty"` // some Raft groups have removed it
 }

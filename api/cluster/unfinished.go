@@ -39,5 +39,5 @@ func unfinishedRemoval(err error, done string, node log.NodeID) error {
 	if p == nil {
 		return nil
 	}
-	return p.WithHint("%s, with --url of a node that remains; keep the data directory of node %d", p.Hint, node)
+	return p.WithHint("%s, with --url of a node that remains; keep the data directory of node %d, and restart it if the others have no majority", p.Hint, node)
 }

@@ -105,8 +105,10 @@ func (c *Cluster) Promote(ctx context.Context, node log.NodeID) error {
 	if err != nil {
 		return err
 	}
-	if _, member := members.Of(node); !member || !known {
+	if m, member := members.Of(node); !member || !known {
 		return unknownNode(node)
+	} else if m.Partly {
+		return errPartial(m)
 	}
 	if row.ReadReplica {
 		if err := c.recordPromotion(ctx, members, row); err != nil {

@@ -38,9 +38,13 @@ func (c *Cluster) watch(ctx context.Context) {
 		if leaderless++; c.led() {
 			leaderless = 0
 		}
-		if leaderless >= doubtAfter && c.o.Contacts.wasRemoved(ctx, c.state()) {
-			close(c.removed)
-			return
+		if leaderless >= doubtAfter {
+			if all, some := c.o.Contacts.wasRemoved(ctx, c.state()); all {
+				close(c.removed)
+				return
+			} else if some {
+				c.o.Log.MarkLeaving()
+			}
 		}
 		balance.look(ctx, states)
 	}

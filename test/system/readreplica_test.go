@@ -52,9 +52,10 @@ func TestReadReplicas(t *testing.T) {
 	c.mustCommand(1, "promote", "2")
 	c.awaitRoles(1, "1=voter 2=voter 3=read_replica")
 	c.eventually("node 2 leads", func() bool {
-		_, err := c.command(1, "transfer", "2")
+		_, err := c.command(3, "transfer", "2") // through the read replica
 		return err == nil
 	})
+	c.leave(2, 3)
 }
 
 // fetchesFrom checks that a consumer in the given rack fetches all records of app.m from node.
