@@ -72,7 +72,7 @@ func (g *group) yield(ctx context.Context, reason string) {
 	if !g.followers.isResponsive(next) {
 		return
 	}
-	g.log.options.Logger.Warn(reason+": another node is asked to lead", "group", g.id, "leader", next.Node())
+	g.log.options.Logger.Warn("another node is asked to lead", "reason", reason, "group", g.id, "leader", next.Node())
 	_ = g.log.TransferLeader(ctx, g.id, next) // the next attempt asks the next node
 }
 
