@@ -10,6 +10,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"golang.org/x/sync/errgroup"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -73,7 +74,7 @@ func (l *Log) Reach(ctx context.Context, p Position) error {
 	}
 	asking, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	all, err := barrier(asking, behind)
+	all, err := barrier(asking, behind, (*group).barrier)
 	switch {
 	case err != nil && ctx.Err() == nil && asking.Err() != nil:
 		return problem.New(problem.Timeout, "this node is at position %s, and the cluster does not answer where the log ends", l.Position()).
@@ -100,18 +101,42 @@ func (l *Log) behind(p Position) []*group {
 
 // Barrier returns a position that covers everything acknowledged, on any node, before the call. It
 // is applied here on return.
-func (l *Log) Barrier(ctx context.Context) (Position, error) { return barrier(ctx, l.groups) }
+func (l *Log) Barrier(ctx context.Context) (Position, error) {
+	return barrier(ctx, l.groups, (*group).barrier)
+}
 
-// barrier is Barrier for some of the groups, which it asks at the same time.
-func barrier(ctx context.Context, groups []*group) (Position, error) {
+// Latest is Barrier for a request without a deadline. It waits while this node catches up, but
+// fails with problem.Timeout if a group neither responds nor applies entries for reachTimeout.
+func (l *Log) Latest(ctx context.Context) (Position, error) {
+	return barrier(ctx, l.groups, (*group).latest)
+}
+
+func (g *group) latest(ctx context.Context) (Position, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(reachTimeout, func() {
+		for g.replica.applies(reachTimeout) {
+			if !clock.Sleep(ctx, time.Second) {
+				return
+			}
+		}
+		cancel(problem.New(problem.Timeout, "the cluster did not confirm its latest position in time").
+			WithHint("a majority of its nodes must be up and reachable; try another node"))
+	})
+	defer stalled.Stop()
+	return g.barrier(ctx)
+}
+
+// barrier calls read for the groups concurrently, and combines their positions.
+func barrier(ctx context.Context, groups []*group, read func(*group, context.Context) (Position, error)) (Position, error) {
 	if len(groups) == 1 {
-		return groups[0].barrier(ctx)
+		return read(groups[0], ctx)
 	}
 	parts := make([]Part, len(groups))
 	asking, ctx := errgroup.WithContext(ctx)
 	for i, g := range groups {
 		asking.Go(func() error {
-			p, err := g.barrier(ctx)
+			p, err := read(g, ctx)
 			parts[i] = p.Part(g.id)
 			return err
 		})

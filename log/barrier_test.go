@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
 )
 
 // laggingFold takes delay to begin each step.
@@ -45,4 +47,18 @@ func TestBarrierOnANodeThatKeepsLagging(t *testing.T) {
 	fold.delay.Store(0)
 	stop()
 	writer.Wait()
+}
+
+func TestLatestFailsWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	logs := openThree(t, newNetwork(t, 3))
+	if _, err := logs[0].Latest(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	closeNodes(t, logs[1:]...)
+	ctx := testContext(t)
+	if _, err := logs[0].Latest(ctx); ctx.Err() != nil || !problem.Is(err, problem.Timeout) {
+		t.Errorf("got %v, want a timeout before the caller's deadline", err)
+	}
+	closeNodes(t, logs[0])
 }

@@ -41,7 +41,7 @@ func (c *CatchUp) Wait(ctx context.Context) error {
 func barrierInTime(ctx context.Context, groups []*group) error {
 	asking, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	_, err := barrier(asking, groups)
+	_, err := barrier(asking, groups, (*group).barrier)
 	if err != nil && errors.Is(asking.Err(), context.DeadlineExceeded) {
 		return problem.New(problem.Timeout, "this node could not catch up with the cluster in time").
 			WithHint("ask another node; writes need a majority of the nodes").Because(err)

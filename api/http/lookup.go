@@ -98,7 +98,7 @@ func (s *Server) position(ctx context.Context, token string) (log.Position, erro
 
 func (s *Server) reach(ctx context.Context, token string) (log.Position, error) {
 	if token == latest {
-		return s.log.Barrier(ctx)
+		return s.log.Latest(ctx)
 	}
 	p, err := log.ParsePosition(token)
 	if err != nil {
