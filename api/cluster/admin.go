@@ -47,8 +47,7 @@ func (c *Cluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
 		wg.Go(func() {
 			status.Nodes[i] = c.describe(within, n, members, leaders)
 			if m, _ := members.Of(n.ID); m.Partly {
-				p := errPartial(m)
-				status.Nodes[i].Problem = p.Message + ": " + p.Hint
+				status.Nodes[i].Problem = describePartial(m, status.Nodes[i])
 			}
 		})
 	}
@@ -332,6 +331,8 @@ func (c *Cluster) Transfer(ctx context.Context, node log.NodeID) error {
 	switch {
 	case !ok:
 		return unknownNode(node)
+	case m.Partly:
+		return errPartial(m)
 	case !m.Voter:
 		return problem.New(problem.NotFound, "there is no node %d that votes in the cluster", node).WithHint("only a voter can lead")
 	case !states[node].Ready: // writes would stall while the leader waits for it

@@ -31,6 +31,7 @@ type Log interface {
 	Promote(ctx context.Context, of log.Members, r log.ReplicaID) error
 	RemoveMember(ctx context.Context, of log.Members, r log.ReplicaID) error
 	MarkLeaving()
+	Leaving() <-chan struct{}
 	TransferLeader(ctx context.Context, group log.GroupID, r log.ReplicaID) error
 	Barrier(ctx context.Context) (log.Position, error)
 	Check(ctx context.Context, p log.Partition) error

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -65,6 +66,34 @@ func (c *Contacts) WhileMember(ctx context.Context, step func(context.Context) e
 	return err
 }
 
+// leaving reports whether some Raft groups have removed this node.
+func (c *Cluster) leaving() bool {
+	select {
+	case <-c.o.Log.Leaving():
+		return true
+	default:
+		return false
+	}
+}
+
+// membersAfterRemoval returns the members when none is partly removed. It waits up to finishTimeout
+// for a removal to finish. A partly removed node may apply a flush without being able to fetch its
+// files, which would delete rows from the directory that the operator keeps as a fallback.
+func (c *Cluster) membersAfterRemoval(ctx context.Context) (log.Members, error) {
+	waiting, cancel := context.WithTimeout(ctx, finishTimeout)
+	defer cancel()
+	for {
+		members, err := c.o.Log.Members(ctx)
+		i := slices.IndexFunc(members.List, func(m log.Member) bool { return m.Leaving })
+		if err != nil || i < 0 {
+			return members, err
+		}
+		if !clock.Sleep(waiting, watchEvery) {
+			return log.Members{}, errPartial(members.List[i])
+		}
+	}
+}
+
 // errPartial describes a member that only some Raft groups have.
 func errPartial(m log.Member) *problem.Error {
 	if m.Leaving {
@@ -73,6 +102,16 @@ func errPartial(m log.Member) *problem.Error {
 	}
 	return problem.New(problem.BadRequest, "the addition of node %d has not finished", m.Replica.Node()).
 		WithHint(`repeat "kalam cluster add"`)
+}
+
+// describePartial returns the problem of a member that only some Raft groups have.
+func describePartial(m log.Member, n wire.ClusterNode) string {
+	p := errPartial(m)
+	text := p.Message + ": " + p.Hint
+	if !n.Up {
+		text += "; " + n.Problem
+	}
+	return text
 }
 
 // relieve transfers the groups that node leads before it is removed, so that writes need not wait

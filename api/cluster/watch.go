@@ -87,8 +87,8 @@ func (c *Cluster) noteFull(nodes []Node, states map[log.NodeID]State) {
 	}
 }
 
-// states returns the states of the nodes that are ready. The others are called too: an empty one
-// learns from that that the cluster exists.
+// states returns the states of the nodes that serve clients. The others are called too: an empty
+// one learns from that that the cluster exists.
 func (c *Cluster) states(ctx context.Context, nodes []Node) map[log.NodeID]State {
 	nodes = slices.Clone(nodes)
 	for _, l := range c.o.Log.Leaders() { // it may have been added while this node was cut off
@@ -97,7 +97,7 @@ func (c *Cluster) states(ctx context.Context, nodes []Node) map[log.NodeID]State
 		}
 	}
 	states := c.o.Contacts.poll(ctx, c.state(), nodes)
-	maps.DeleteFunc(states, func(_ log.NodeID, st State) bool { return !st.Ready })
+	maps.DeleteFunc(states, func(_ log.NodeID, st State) bool { return !st.Ready || st.Leaving })
 	states[c.o.Identity.Node] = c.state()
 	return states
 }

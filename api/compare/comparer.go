@@ -2,6 +2,7 @@ package compare
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -85,6 +86,11 @@ func (c *Comparer) Compare(ctx context.Context) (wire.Comparison, error) {
 		return wire.Comparison{}, err
 	}
 	r := &report{members: slices.Clone(members.List), listed: map[string]int{}, catalog: c.o.State.Catalog}
+	for _, m := range members.List {
+		if m.Partly {
+			r.exclude(m.Replica.Node(), errors.New(`its addition or removal has not finished; see "kalam cluster status"`))
+		}
+	}
 	for group := range c.o.Log.Groups() {
 		if err := repeatUnconfirmed(ctx, func() error { return c.compareGroup(ctx, log.GroupID(group+1), r) }); err != nil {
 			return wire.Comparison{}, err
