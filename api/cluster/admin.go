@@ -41,6 +41,8 @@ func (c *Cluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
 	if err != nil { // without a majority the status is what is known here
 		status.Problem = err.Error()
 	}
+	within, cancel = context.WithTimeout(ctx, statusTimeout) // the first may have expired
+	defer cancel()
 	status.Nodes = make([]wire.ClusterNode, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
@@ -48,6 +50,8 @@ func (c *Cluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
 			status.Nodes[i] = c.describe(within, n, members, leaders)
 			if m, _ := members.Of(n.ID); m.Partly {
 				status.Nodes[i].Problem = describePartial(m, status.Nodes[i])
+			} else if status.Nodes[i].Role == "removed" {
+				status.Nodes[i].Problem = `it is listed but not a member: repeat the interrupted "kalam cluster" command`
 			}
 		})
 	}

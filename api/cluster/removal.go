@@ -98,7 +98,7 @@ func (c *Cluster) membersAfterRemoval(ctx context.Context) (log.Members, error) 
 func errPartial(m log.Member) *problem.Error {
 	if m.Leaving {
 		return problem.New(problem.BadRequest, "the removal of node %d has not finished", m.Replica.Node()).
-			WithHint(`do not stop the node, whose vote may be needed; run "kalam cluster remove %d"`, m.Replica.Node())
+			WithHint(`keep the node running if you can, because its vote may be needed; repeat "kalam cluster remove %d" or "replace %[1]d"`, m.Replica.Node())
 	}
 	return problem.New(problem.BadRequest, "the addition of node %d has not finished", m.Replica.Node()).
 		WithHint(`repeat "kalam cluster add"`)

@@ -173,6 +173,9 @@ func printCluster(w io.Writer, status int, raw []byte) error {
 		leaders := make([]string, len(s.Groups))
 		for i, g := range s.Groups {
 			leaders[i] = fmt.Sprintf("%d: node %d", g.Group, g.Leader)
+			if g.Leader == 0 {
+				leaders[i] = fmt.Sprintf("%d: none", g.Group)
+			}
 		}
 		fmt.Fprintf(w, "leaders of the %d Raft groups: %s\n", len(s.Groups), strings.Join(leaders, ", "))
 	}
