@@ -22,7 +22,7 @@ type IndexedRow struct {
 	Cut bool
 }
 
-// ScanIndex yields the rows of a partition of t in the order of an index of t that is Ready; r
+// ScanIndex yields the rows of a partition of t in the order of an index of t that is Usable; r
 // limits it to a range of entries (see AppendIndexed). An error ends it.
 func (v *View) ScanIndex(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r storage.Range) iter.Seq2[IndexedRow, error] {
 	return func(yield func(IndexedRow, error) bool) {

@@ -18,7 +18,7 @@ func (w *verifier) verifyIndexes() error {
 			return err
 		}
 		if !progress.Done {
-			if ix.Ready {
+			if w.t.Index(ix.Name).Usable() {
 				w.differ(nil, "index %s is in use but not built", ix.Name)
 			}
 			continue

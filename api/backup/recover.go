@@ -24,19 +24,11 @@ func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, s
 	}
 	r := &restore{from: dir, state: state, identity: id.Recovered(uuid.NewString())}
 	r.backup = wire.Backup{ID: fmt.Sprintf("the data of node %d", id.Node), Cluster: id.Cluster, Position: log.PositionOf(ends...).String()}
-	batches, err := r.newCluster(l.Restoring, l.Gaps)
+	at, err := r.beginCluster(ctx, l.Restoring, l.Gaps)
 	if err != nil {
 		return done, err
 	}
-	done = Restored{Backup: r.backup, Cluster: r.identity.Cluster}
-	w := state.Writer(l.Restoring)
-	for _, b := range batches {
-		receipt, err := w.Write(ctx, b)
-		if err != nil {
-			return done, fmt.Errorf("begin a new cluster: %w", err)
-		}
-		done.At = done.At.Max(receipt.Position)
-	}
+	done = Restored{Backup: r.backup, Cluster: r.identity.Cluster, At: at, Warnings: r.warnings}
 	if err := l.Finish(kafka.TermAfterRestore(l.Term)); err != nil {
 		return done, err
 	}

@@ -45,6 +45,8 @@ type Restored struct {
 	Backup  wire.Backup
 	Cluster string       // id of the new cluster
 	At      log.Position // what the new node starts at
+
+	Warnings []string // one for each table whose definition was newer than its rows
 }
 
 // Restore makes t.Dir the data directory of a node that has what the backup in dir has, and is the
@@ -93,7 +95,7 @@ func Restore(ctx context.Context, dir string, t Target) (Restored, error) {
 		return Restored{}, err
 	}
 	t.Progress.end()
-	return Restored{Backup: b, Cluster: r.identity.Cluster, At: at}, nil
+	return Restored{Backup: b, Cluster: r.identity.Cluster, At: at, Warnings: r.warnings}, nil
 }
 
 // restore is one under way.
@@ -103,6 +105,7 @@ type restore struct {
 	backup   wire.Backup
 	identity log.Identity
 	state    *materializer.Materializer
+	warnings []string
 }
 
 // copyFiles copies the data files, each checked once more.
@@ -158,6 +161,14 @@ func (r *restore) makeLog(ctx context.Context) (at log.Position, err error) {
 			return at, fmt.Errorf("restore the log and the state: %w", err)
 		}
 	}
+	if at, err = r.beginCluster(ctx, l, gaps); err != nil {
+		return at, err
+	}
+	return at, l.Finish(kafka.TermAfterRestore(r.backup.Term))
+}
+
+// beginCluster writes the first entries of the new cluster, and returns their position.
+func (r *restore) beginCluster(ctx context.Context, l *log.Restoring, gaps []log.Gap) (at log.Position, err error) {
 	batches, err := r.newCluster(l, gaps)
 	if err != nil {
 		return at, err
@@ -170,7 +181,8 @@ func (r *restore) makeLog(ctx context.Context) (at log.Position, err error) {
 		}
 		at = at.Max(receipt.Position)
 	}
-	return at, l.Finish(kafka.TermAfterRestore(r.backup.Term))
+	last, err := r.invalidateLagging(ctx, l)
+	return at.Max(last), err
 }
 
 // load takes up the log and the state of one group.

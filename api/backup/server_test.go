@@ -34,13 +34,13 @@ func newTestServer(t *testing.T, c *clock.Manual, idle time.Duration) (*Server, 
 	})
 }
 
-func newServerOver(t *testing.T, dir string, c *clock.Manual, idle time.Duration, open materializer.Opener) (*Server, *objstore.Dir) {
+func newServerOver(t *testing.T, dir string, c *clock.Manual, idle time.Duration, open ...materializer.Opener) (*Server, *objstore.Dir) {
 	t.Helper()
-	m, err := materializer.New(materializer.Options{Backend: open})
+	m, err := materializer.New(materializer.Options{Backend: open[0], Others: open[1:]})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := log.Open(t.Context(), log.Options{Dir: dir, Fold: m, Logger: slog.New(slog.DiscardHandler)})
+	l, err := log.Open(t.Context(), log.Options{Dir: dir, Fold: m, Others: m.Others(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,5 +213,26 @@ func TestLostViewsAreSaid(t *testing.T) {
 	}
 	if held(t, store) {
 		t.Error("its files are still held")
+	}
+}
+
+// A restored catalog could never catch up with a copy of a definition that it lacks.
+func TestBackupRefusesAGroupAheadOfTheCatalog(t *testing.T) {
+	t.Parallel()
+	open := func(before func() error) (storage.Backend, error) {
+		return pebble.Open(pebble.Options{Dir: t.TempDir(), BeforeDurable: before})
+	}
+	k, _ := newServerOver(t, t.TempDir(), clock.NewManual(time.Unix(1000, 0)), time.Hour, open, open)
+	mustBegin(t, k)
+	m := k.o.State.(*materializer.Materializer)
+	drop, err := m.Catalog().CopyMutation(catalog.FirstUserTable|1, 100, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.Writer(k.o.Log).Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{drop}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := k.Begin(t.Context(), false); err == nil || !strings.Contains(err.Error(), "that the catalog lacks") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -42,5 +42,12 @@ func runRestore(cmd *cobra.Command, args []string) error {
 	fmt.Fprintf(cmd.OutOrStdout(), "restored position %s of cluster %s as node %d of the new cluster %s, which starts at position %s\n",
 		done.Backup.Position, done.Backup.Cluster, c.Cluster.NodeID, done.Cluster, done.At)
 	printAge(cmd, done.Backup)
+	printWarnings(cmd, done.Warnings)
 	return nil
+}
+
+func printWarnings(cmd *cobra.Command, warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintln(cmd.OutOrStdout(), "WARNING", w)
+	}
 }

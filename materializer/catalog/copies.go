@@ -127,5 +127,8 @@ func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
 			t = mine
 		}
 	}
+	if group := log.GroupOf(log.Partition{Table: id}, len(copies)+1); t != nil && group > 1 {
+		return t.withLaggingIndexes(copies[group-2].TableByID(id))
+	}
 	return t
 }

@@ -22,9 +22,14 @@ type Index struct {
 	ID      uint32   `json:"id"` // never reused within the table
 	Name    string   `json:"name"`
 	Columns []uint32 `json:"columns"`         // column IDs
-	Ready   bool     `json:"ready,omitempty"` // the backfill is complete, so readers may use it
+	Ready   bool     `json:"ready,omitempty"` // the backfill is complete
 	Created int64    `json:"created"`         // microseconds
+
+	lagging bool // see withLaggingIndexes
 }
+
+// Usable reports whether this node has all entries of the index, so that readers may use it.
+func (ix *Index) Usable() bool { return ix.Ready && !ix.lagging }
 
 // Limits of indexes.
 const (

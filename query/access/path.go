@@ -47,7 +47,7 @@ func To(r *predicate.Rows, order []Order) *Path {
 	}
 	best := (&space{schema: s, columns: s.Key}).path(r, order)
 	for _, ix := range t.Indexes {
-		if !ix.Ready {
+		if !ix.Usable() {
 			continue
 		}
 		sp := &space{schema: s, columns: t.IndexedColumns(ix), index: ix}

@@ -88,7 +88,7 @@ func (e *Engine) showIndexes(st call.Statement, name parse.TableName) (result.Ta
 }
 
 func indexState(ix *catalog.Index) string {
-	if ix.Ready {
+	if ix.Usable() {
 		return "ready"
 	}
 	return "building"

@@ -1,0 +1,62 @@
+package catalog
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+)
+
+// A definition states facts about a table's rows: that an index is built, or that a constraint was
+// validated. They hold on a node only once the table's Raft group has applied a copy of the
+// definition, because the copy follows those rows in the group's log.
+
+// hasBuilt reports whether t, which may be nil, lists an index as ready.
+func (t *Table) hasBuilt(ix *Index) bool {
+	return t != nil && slices.ContainsFunc(t.Indexes, func(o *Index) bool { return o.ID == ix.ID && o.Ready })
+}
+
+// withLaggingIndexes returns t with the indexes marked that are not ready in copied, which is the
+// definition in the table's Raft group, or nil.
+func (t *Table) withLaggingIndexes(copied *Table) *Table {
+	lags := func(ix *Index) bool { return ix.Ready && !copied.hasBuilt(ix) }
+	if !slices.ContainsFunc(t.Indexes, lags) {
+		return t
+	}
+	next := *t
+	next.Indexes = make([]*Index, len(t.Indexes))
+	for i, ix := range t.Indexes {
+		marked := *ix
+		marked.lagging = lags(ix)
+		next.Indexes[i] = &marked
+	}
+	return &next
+}
+
+// LaggingTable is a table whose Raft group has not applied its current definition.
+type LaggingTable struct {
+	Table  *Table
+	Copied *Table // the definition in its group, or nil if there is none and therefore no rows
+}
+
+// Invalidate returns a definition that is correct if the group never catches up, and a description
+// of each change that this required.
+func (l LaggingTable) Invalidate() (_ *Table, changes []string) {
+	next := *l.Table
+	next.Indexes, next.Checks = slices.Clone(next.Indexes), slices.Clone(next.Checks)
+	for i, ix := range next.Indexes {
+		if ix.Ready && !l.Copied.hasBuilt(ix) {
+			unbuilt := *ix
+			unbuilt.Ready = false
+			next.Indexes[i] = &unbuilt
+			changes = append(changes, fmt.Sprintf("index %q will be rebuilt", ix.Name))
+		}
+	}
+	for i, k := range next.Checks {
+		proves := func(o Constraint) bool { return !o.Unproven && bytes.Equal(o.Expr, k.Expr) }
+		if !k.Unproven && l.Copied != nil && !slices.ContainsFunc(l.Copied.Checks, proves) {
+			next.Checks[i].Unproven = true
+			changes = append(changes, fmt.Sprintf("constraint %q is NOT VALID until you validate it", k.Name))
+		}
+	}
+	return &next, changes
+}

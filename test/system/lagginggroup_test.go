@@ -1,0 +1,58 @@
+package system
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/test/fixture"
+)
+
+// The survivor has the catalog with a new index and a new constraint, but older rows.
+func TestRecoverWithALaggingGroup(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.groups, c.peers = 3, nil
+	c.start(1)
+	c.sql(1, createM+"; INSERT INTO app.m VALUES (1, 'a'), (2, NULL)")
+	c.kill(1)
+	older := filepath.Join(c.dir, "older")
+	c.copyTree(c.data(1), older)
+	c.start(1)
+	c.sql(1, "CREATE INDEX by_v ON app.m (v); DELETE FROM app.m WHERE id = 2; ALTER TABLE app.m ALTER v SET NOT NULL")
+	c.kill(1)
+	logs, err := filepath.Glob(filepath.Join(c.data(1), "raft", "*", "*", "*", "node-1-1"))
+	if err != nil || len(logs) != 1 {
+		t.Fatalf("the Raft logs are %v, %v", logs, err)
+	}
+	c.copyTree(logs[0], older+strings.TrimPrefix(logs[0], c.data(1)))
+	c.copyTree(older, c.data(1))
+
+	out, err := c.shell(1, "kalam cluster recover --accept-data-loss")
+	if err != nil || !strings.Contains(out, `index "by_v" will be rebuilt; constraint "m_v_not_null" is NOT VALID`) {
+		t.Errorf("%v: %s", err, out)
+	}
+	c.start(1)
+	c.eventually("the index is rebuilt", func() bool { return strings.Contains(c.rows(1, "SHOW INDEXES FROM app.m"), `"by_v" "v" "ready"`) })
+	if got := c.rows(1, "SELECT id FROM app.m WHERE v = 'a'"); got != "[[1]]" {
+		t.Errorf("the index finds %s", got)
+	}
+	c.refused(1, `kalam sql -c "ALTER TABLE app.m VALIDATE CONSTRAINT m_v_not_null"`, "holds NULL")
+}
+
+// An operator compares the positions of the survivors to choose one for a recovery.
+func TestStatusWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	c, raft := newGrowingRig(t)
+	raft[4] = fixture.FreeAddress(t)
+	for node := 1; node <= 4; node++ {
+		c.start(node)
+	}
+	c.awaitRoles(1, "1=voter 2=voter 3=voter 4=voter")
+	c.kill(3)
+	c.kill(4)
+	c.eventually("the status has the position of the other survivor", func() bool {
+		s := c.status(1)
+		return s.Problem != "" && s.Nodes[1].Up && s.Nodes[1].Position != ""
+	})
+}
