@@ -84,16 +84,6 @@ func (v *View) CheckCopies() error {
 	return nil
 }
 
-// LaggingTables returns the tables whose group has not applied their current definition.
-func (v *View) LaggingTables() (all []catalog.LaggingTable) {
-	for _, t := range v.catalog.AllTables() {
-		if copies := v.groupOf(log.Partition{Table: t.ID}).catalog; t.ID >= catalog.FirstUserTable && !copies.HasCopy(t) {
-			all = append(all, catalog.LaggingTable{Table: t, Copied: copies.TableByID(t.ID)})
-		}
-	}
-	return all
-}
-
 // groupOfBatch returns the group that all of b belongs to, or refuses b.
 func (m *Materializer) groupOfBatch(b *catalog.Batch) (*groupState, error) {
 	if len(m.groups) == 1 {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -38,12 +39,12 @@ func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLo
 	if c, err = withAbsoluteData(c); err != nil {
 		return done, err
 	}
-	id, missing, err := checkSurvivor(ctx, c, logger)
+	found, err := checkSurvivor(ctx, c, logger)
 	if err != nil {
 		return done, err
 	}
 	if !acceptLoss {
-		return done, describeLoss(id, missing)
+		return done, found.describeLoss()
 	}
 	s, err := openSurvivor(c, logger, false)
 	if err != nil {
@@ -57,42 +58,55 @@ func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLo
 	if err != nil {
 		return done, err
 	}
-	done.Node, done.MissingFiles = id.Node, missing
+	done.Node, done.MissingFiles = found.id.Node, found.missing
 	done.Restored, err = backup.Recover(ctx, c.Server.Data, s.id, replayed, s.state)
 	return done, err
 }
 
-// checkSurvivor computes and checks, in memory, the state that Recover would store. The result
-// missing describes the data files that are missing or damaged.
-func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (id log.Identity, missing string, err error) {
+// survivorReport describes the state that Recover would store.
+type survivorReport struct {
+	id       log.Identity
+	position log.Position
+	missing  string // describes the data files that are missing or damaged
+	warnings []string
+}
+
+// checkSurvivor computes and checks, in memory, the state that Recover would store.
+func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (r survivorReport, err error) {
 	s, err := openSurvivor(c, logger, true)
 	if err != nil {
-		return id, "", err
+		return r, err
 	}
 	defer func() { err = errors.Join(err, s.log.Close()) }()
 	if err := s.preview(ctx); err != nil {
 		if ctx.Err() != nil {
-			return id, "", err
+			return r, err
 		}
-		return id, "", fmt.Errorf("%w; nothing was changed: recover from another node, or restore a backup", err)
+		return r, fmt.Errorf("%w; nothing was changed: recover from another node, or restore a backup", err)
 	}
 	if err := s.checkAlone(ctx); err != nil { // now including the addresses in the Raft log
-		return id, "", err
+		return r, err
 	}
-	missing, err = cluster.MissingFiles(ctx, s.state, objstore.NewDir(vfs.Default, c.Server.Data))
-	return s.id, missing, err
+	v, err := s.state.View()
+	if err != nil {
+		return r, fmt.Errorf("open view: %w", err)
+	}
+	r = survivorReport{id: s.id, position: v.Position(), warnings: backup.Warnings(v)}
+	r.missing, err = cluster.MissingFiles(ctx, s.state, objstore.NewDir(vfs.Default, c.Server.Data))
+	return r, errors.Join(err, v.Close())
 }
 
 // describeLoss returns the error that Recover reports if acceptLoss is not set.
-func describeLoss(id log.Identity, missing string) error {
-	if missing != "" {
-		missing = ", and " + missing + " of which it has no intact copy"
+func (r *survivorReport) describeLoss() error {
+	loss := "the other nodes and the writes after position " + r.position.String()
+	if r.missing != "" {
+		loss += ", and " + r.missing + " of which it has no intact copy"
 	}
 	advice := "start the other nodes if you can, or repeat the command with --accept-data-loss"
-	if id.Recovery != nil {
+	if r.id.Recovery != nil {
 		advice = "an earlier recovery was interrupted; repeat the command with --accept-data-loss to finish it"
 	}
-	return fmt.Errorf("recovering from node %d gives up the other nodes, the acknowledged writes that this node has not received%s: %s", id.Node, missing, advice)
+	return fmt.Errorf("recovering from node %d gives up %s: %s", r.id.Node, loss, strings.Join(append([]string{advice}, r.warnings...), "\nWARNING "))
 }
 
 // survivor is the data directory that Recover has opened.

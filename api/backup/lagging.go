@@ -2,9 +2,11 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
+	"kalamlog.dev/kalam/api/kafka"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
@@ -12,36 +14,42 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-// invalidateLagging corrects the definitions that are newer than the rows of their tables, and
-// records a warning for each. It returns the position of its last write.
-func (r *restore) invalidateLagging(ctx context.Context, l *log.Restoring) (at log.Position, err error) {
+// Warnings describes the tables whose Raft group is behind the catalog, and what a restore or a
+// recovery of v does to them.
+func Warnings(v *materializer.View) (all []string) {
+	for _, one := range v.LaggingTables() {
+		_, changes := one.Invalidate()
+		warning := " may lack writes that preceded the last change of its definition"
+		if one.Copied == nil {
+			warning = " is empty, because none of its writes were received"
+		}
+		all = append(all, strings.Join(append([]string{one.Table.QualifiedName() + warning}, changes...), "; "))
+	}
+	for _, t := range v.PendingDrops() {
+		all = append(all, "the former table "+t.QualifiedName()+" was dropped, so its rows will be deleted, even if a copy of them is incomplete")
+	}
+	return all
+}
+
+// reconcile corrects what the first Raft group states about writes that the other groups lack. It
+// returns the position of its write, if any.
+func (r *restore) reconcile(ctx context.Context, l *log.Restoring) (log.Position, error) {
 	v, err := r.state.View()
 	if err != nil {
-		return at, fmt.Errorf("open view: %w", err)
+		return log.Position{}, fmt.Errorf("open view: %w", err)
 	}
-	lagging := v.LaggingTables()
-	if err := v.Close(); err != nil {
-		return at, err
+	r.warnings = Warnings(v)
+	offsets, errOffsets := kafka.RewindOffsets(v)
+	ms, err := v.InvalidateLagging(clock.Micros(clock.System{}))
+	ms = append(ms, offsets...)
+	if err := errors.Join(err, errOffsets, v.Close()); err != nil || len(ms) == 0 {
+		return log.Position{}, err
 	}
 	// This writer leaves the copies to the first start. Otherwise an interrupted recovery could
 	// store a copy without its original, and could not be repeated.
-	w := materializer.NewWriter(l)
-	for _, one := range lagging {
-		t, changes := one.Invalidate()
-		warning := t.QualifiedName() + " may lack writes that preceded the last change of its definition"
-		r.warnings = append(r.warnings, strings.Join(append([]string{warning}, changes...), "; "))
-		if len(changes) == 0 {
-			continue
-		}
-		ms, err := r.state.Catalog().ReplaceTable(t, clock.Micros(clock.System{}))
-		if err != nil {
-			return at, fmt.Errorf("alter %s: %w", t.QualifiedName(), err)
-		}
-		receipt, err := w.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
-		if err != nil {
-			return at, fmt.Errorf("alter %s: %w", t.QualifiedName(), err)
-		}
-		at = receipt.Position
+	receipt, err := materializer.NewWriter(l).Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
+	if err != nil {
+		return log.Position{}, fmt.Errorf("reconcile the Raft groups: %w", err)
 	}
-	return at, nil
+	return receipt.Position, nil
 }

@@ -46,7 +46,7 @@ type Restored struct {
 	Cluster string       // id of the new cluster
 	At      log.Position // what the new node starts at
 
-	Warnings []string // one for each table whose definition was newer than its rows
+	Warnings []string // see Warnings
 }
 
 // Restore makes t.Dir the data directory of a node that has what the backup in dir has, and is the
@@ -181,7 +181,7 @@ func (r *restore) beginCluster(ctx context.Context, l *log.Restoring, gaps []log
 		}
 		at = at.Max(receipt.Position)
 	}
-	last, err := r.invalidateLagging(ctx, l)
+	last, err := r.reconcile(ctx, l)
 	return at.Max(last), err
 }
 

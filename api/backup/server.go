@@ -122,7 +122,7 @@ func (b *Server) pin(ctx context.Context, allowStale bool) (*session, error) {
 		}
 		s.about.Stale = stale
 		last, ahead := stale || attempt == pinAttempts, s.view.CheckCopies()
-		if ahead == nil && (last || len(s.view.LaggingTables()) == 0) {
+		if ahead == nil && (last || len(Warnings(s.view)) == 0) {
 			return s, nil
 		}
 		if err := s.end(); err != nil {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -26,5 +28,18 @@ func TestIndexIsUnusedWhileItsGroupLags(t *testing.T) {
 	must(t, err)
 	if got := fmt.Sprintf("%s", s.sql("SELECT id FROM app.t WHERE n = 7").Results[0].Rows); got != "[[1]]" {
 		t.Errorf("got %s, want row 1", got)
+	}
+}
+
+func TestFilledTableWaitsForItsGroup(t *testing.T) {
+	t.Parallel()
+	s := newStackOfGroups(t, RequestLimits{}, 3)
+	s.sql("CREATE SCHEMA app; CREATE TABLE app.t (PRIMARY KEY (id)) AS SELECT 1 AS id")
+	c := s.options.Materializer.Catalog()
+	table, err := c.Table("app", "t")
+	must(t, err)
+	lagging := c.Join([]*catalog.Catalog{catalog.NewCopies(3), catalog.NewCopies(3)}, nil, []log.TableID{table.ID})
+	if _, err := lagging.Table("app", "t"); !problem.Is(err, problem.UnknownTable) {
+		t.Errorf("got %v, want the error that makes a reader catch up", err)
 	}
 }

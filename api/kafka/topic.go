@@ -81,9 +81,11 @@ func (s *Server) currentTopics() *topics {
 }
 
 // neverWritten reports whether a topic that a client has made never had a record.
-func (s *Server) neverWritten(m *catalog.Table) bool {
+func (s *Server) neverWritten(m *catalog.Table) bool { return neverWritten(m, s.o.Log.End) }
+
+func neverWritten(m *catalog.Table, end func(log.Partition) log.Offset) bool {
 	for p := range m.Topic.Partitions {
-		if s.o.Log.End(m.BatchPartition(int32(p))) > 0 {
+		if end(m.BatchPartition(int32(p))) > 0 {
 			return false
 		}
 	}

@@ -74,6 +74,9 @@ func (c *Catalog) CheckNamespace(name string) error {
 // with a hint if a similar name exists, or Unsupported for a view.
 func (c *Catalog) Table(namespace, name string) (*Table, error) {
 	if t := c.tables.named(namespace, name); t != nil && t.isVisible() {
+		if t.awaitsRows {
+			return nil, problem.New(problem.UnknownTable, "table %s.%s does not exist on this node yet", namespace, name).WithHint("retry, or use another node")
+		}
 		return t, nil
 	}
 	if err := c.CheckNamespace(namespace); err != nil {

@@ -128,7 +128,7 @@ func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
 		}
 	}
 	if group := log.GroupOf(log.Partition{Table: id}, len(copies)+1); t != nil && group > 1 {
-		return t.withLaggingIndexes(copies[group-2].TableByID(id))
+		return t.markLagging(copies[group-2].TableByID(id))
 	}
 	return t
 }

@@ -25,7 +25,7 @@ type Index struct {
 	Ready   bool     `json:"ready,omitempty"` // the backfill is complete
 	Created int64    `json:"created"`         // microseconds
 
-	lagging bool // see withLaggingIndexes
+	lagging bool // see markLagging
 }
 
 // Usable reports whether this node has all entries of the index, so that readers may use it.

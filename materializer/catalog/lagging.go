@@ -6,23 +6,31 @@ import (
 	"slices"
 )
 
-// A definition states facts about a table's rows: that an index is built, or that a constraint was
-// validated. They hold on a node only once the table's Raft group has applied a copy of the
-// definition, because the copy follows those rows in the group's log.
+// A definition states facts about a table's rows: that the table is filled, that an index is built,
+// or that a constraint was validated. They hold on a node only once the table's Raft group has
+// applied a copy of the definition, because the copy follows those rows in the group's log.
 
 // hasBuilt reports whether t, which may be nil, lists an index as ready.
 func (t *Table) hasBuilt(ix *Index) bool {
 	return t != nil && slices.ContainsFunc(t.Indexes, func(o *Index) bool { return o.ID == ix.ID && o.Ready })
 }
 
-// withLaggingIndexes returns t with the indexes marked that are not ready in copied, which is the
-// definition in the table's Raft group, or nil.
-func (t *Table) withLaggingIndexes(copied *Table) *Table {
+// AwaitsRows reports whether this node may lack rows with which CREATE TABLE AS has filled t. Such a
+// table is not found by name.
+func (t *Table) AwaitsRows() bool { return t.awaitsRows }
+
+// markLagging returns t with marks on what readers cannot use yet. copied is the definition in the
+// table's Raft group, or nil.
+func (t *Table) markLagging(copied *Table) *Table {
 	lags := func(ix *Index) bool { return ix.Ready && !copied.hasBuilt(ix) }
-	if !slices.ContainsFunc(t.Indexes, lags) {
+	// Without a copy, any earlier revision may have been the hidden one.
+	wasHidden := copied == nil && t.Revision > 0 || copied != nil && copied.FilledBy != 0
+	awaitsRows := wasHidden && t.FilledBy == 0 && t.Topic == nil
+	if !awaitsRows && !slices.ContainsFunc(t.Indexes, lags) {
 		return t
 	}
 	next := *t
+	next.awaitsRows = awaitsRows
 	next.Indexes = make([]*Index, len(t.Indexes))
 	for i, ix := range t.Indexes {
 		marked := *ix

@@ -62,8 +62,9 @@ type Table struct {
 	// visible.
 	FilledBy log.NodeID `json:"filler,omitempty"`
 
-	prepared *tablePlan // nil until Prepare is called
-	defined  log.Offset // see DefinedAt
+	prepared   *tablePlan // nil until Prepare is called
+	defined    log.Offset // see DefinedAt
+	awaitsRows bool       // see AwaitsRows
 }
 
 // RowSecurity specifies whether the row policies of a table apply.

@@ -2,6 +2,8 @@ package define
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -65,15 +67,24 @@ func (u *sweeper) isRunning(name string) bool {
 	return u.running[name]
 }
 
-// step calls drop. It schedules a retry itself and always reports success, so that a wake-up after
-// a failure is not delayed by the loop's pause.
+// step calls drop and publish. It schedules a retry itself and always reports success, so that a
+// wake-up after a failure is not delayed by the loop's pause.
 func (u *sweeper) step(ctx context.Context) bool {
 	const pause = time.Second
-	if err := u.drop(ctx); err != nil && ctx.Err() == nil {
+	if err := errors.Join(u.drop(ctx), u.publish(ctx)); err != nil && ctx.Err() == nil {
 		u.Logger.Warn("the remains of an interrupted statement are not removed yet", "error", err)
 		time.AfterFunc(pause, u.wake)
 	}
 	return true
+}
+
+// publish completes a CREATE TABLE AS that may have been interrupted before it told the table's Raft
+// group that the table is filled.
+func (u *sweeper) publish(ctx context.Context) error {
+	if !slices.ContainsFunc(u.Materializer.Catalog().Unfinished(), (*catalog.Table).AwaitsRows) {
+		return nil
+	}
+	return u.Writer.CopyDefinitions(ctx)
 }
 
 // drop removes what has been left behind.

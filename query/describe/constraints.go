@@ -13,7 +13,7 @@ import (
 func checksText(t *catalog.Table, column string) expr.Value {
 	var all []string
 	for _, c := range t.Checks {
-		if c.NotNull != "" || c.Guard != nil || !slices.Contains(c.Columns(t.Schema()), column) {
+		if c.NotNull != "" && !c.Unproven || c.Guard != nil || !slices.Contains(c.Columns(t.Schema()), column) {
 			continue
 		}
 		text := c.Name + ": " + Condition(c)

@@ -5,21 +5,25 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kalamlog.dev/kalam/test/fixture"
 )
 
-// The survivor has the catalog with a new index and a new constraint, but older rows.
-func TestRecoverWithALaggingGroup(t *testing.T) {
-	t.Parallel()
+// newLaggingSurvivor returns a stopped node that has only the first Raft group's part of what later
+// does. app.m has two rows and is in the second group.
+func newLaggingSurvivor(t *testing.T, later func(*clusterRig)) *clusterRig {
+	t.Helper()
 	c := newClusterRig(t)
 	c.groups, c.peers = 3, nil
 	c.start(1)
-	c.sql(1, createM+"; INSERT INTO app.m VALUES (1, 'a'), (2, NULL)")
+	c.sql(1, createM+" WITH (partitions = 1); INSERT INTO app.m VALUES (1, 'a'), (2, NULL)")
 	c.kill(1)
 	older := filepath.Join(c.dir, "older")
 	c.copyTree(c.data(1), older)
 	c.start(1)
-	c.sql(1, "CREATE INDEX by_v ON app.m (v); DELETE FROM app.m WHERE id = 2; ALTER TABLE app.m ALTER v SET NOT NULL")
+	later(c)
 	c.kill(1)
 	logs, err := filepath.Glob(filepath.Join(c.data(1), "raft", "*", "*", "*", "node-1-1"))
 	if err != nil || len(logs) != 1 {
@@ -27,7 +31,50 @@ func TestRecoverWithALaggingGroup(t *testing.T) {
 	}
 	c.copyTree(logs[0], older+strings.TrimPrefix(logs[0], c.data(1)))
 	c.copyTree(older, c.data(1))
+	return c
+}
 
+func TestRecoverRewindsOffsets(t *testing.T) {
+	t.Parallel()
+	c := newLaggingSurvivor(t, func(c *clusterRig) {
+		c.insert(1, 3, 8)
+		client, err := kgo.NewClient(kgo.SeedBrokers(c.kafka[1]))
+		must(t, err)
+		defer client.Close()
+		for group, at := range map[string]int64{"ahead": 7, "behind": 1} {
+			q := kmsg.NewPtrOffsetCommitRequest()
+			q.Group = group
+			q.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "app.m", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: at, LeaderEpoch: -1}}}}
+			_, err := q.RequestWith(c.ctx, client)
+			must(t, err)
+		}
+	})
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
+	c.start(1)
+	if got := c.rows(1, "SELECT committed_offset FROM system.consumer_groups ORDER BY group_id"); got != "[[2] [1]]" {
+		t.Errorf("the offsets are %s", got)
+	}
+}
+
+func TestRecoveryCheckWarnsOfALostCopy(t *testing.T) {
+	t.Parallel()
+	c := newLaggingSurvivor(t, func(c *clusterRig) {
+		c.sql(1, "CREATE TABLE app.c (PRIMARY KEY (id)) AS SELECT * FROM app.m; CREATE INDEX by_v ON app.c (v); DROP TABLE app.m")
+	})
+	c.refused(1, "kalam cluster recover", "WARNING app.c is empty")
+	c.refused(1, "kalam cluster recover", "WARNING the former table app.m was dropped")
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
+	c.start(1)
+	c.sql(1, "INSERT INTO app.c VALUES (1, 'a')")
+}
+
+// The survivor has the catalog with a new index and a new constraint, but older rows.
+func TestRecoverWithALaggingGroup(t *testing.T) {
+	t.Parallel()
+	c := newLaggingSurvivor(t, func(c *clusterRig) {
+		c.sql(1, "CREATE INDEX by_v ON app.m (v); DELETE FROM app.m WHERE id = 2; ALTER TABLE app.m ALTER v SET NOT NULL")
+	})
+	c.refused(1, "kalam cluster recover", "WARNING app.m may lack writes")
 	out, err := c.shell(1, "kalam cluster recover --accept-data-loss")
 	if err != nil || !strings.Contains(out, `index "by_v" will be rebuilt; constraint "m_v_not_null" is NOT VALID`) {
 		t.Errorf("%v: %s", err, out)
