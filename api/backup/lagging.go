@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
@@ -31,9 +33,12 @@ func Warnings(v *materializer.View) (all []string) {
 	return all
 }
 
-// reconcile corrects what the first Raft group states about writes that the other groups lack. It
+// reconcile corrects the state of the first Raft group where it may disagree with the others. It
 // returns the position of its write, if any.
 func (r *restore) reconcile(ctx context.Context, l *log.Restoring) (log.Position, error) {
+	if r.identity.GroupCount() == 1 {
+		return log.Position{}, nil
+	}
 	v, err := r.state.View()
 	if err != nil {
 		return log.Position{}, fmt.Errorf("open view: %w", err)
@@ -41,8 +46,9 @@ func (r *restore) reconcile(ctx context.Context, l *log.Restoring) (log.Position
 	r.warnings = Warnings(v)
 	offsets, errOffsets := kafka.RewindOffsets(v)
 	ms, err := v.InvalidateLagging(clock.Micros(clock.System{}))
-	ms = append(ms, offsets...)
-	if err := errors.Join(err, errOffsets, v.Close()); err != nil || len(ms) == 0 {
+	producers, errProducers := txn.RetireProducers(v)
+	ms = slices.Concat(ms, offsets, producers)
+	if err := errors.Join(err, errOffsets, errProducers, v.Close()); err != nil || len(ms) == 0 {
 		return log.Position{}, err
 	}
 	// This writer leaves the copies to the first start. Otherwise an interrupted recovery could

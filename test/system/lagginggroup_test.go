@@ -56,6 +56,25 @@ func TestRecoverRewindsOffsets(t *testing.T) {
 	}
 }
 
+func TestRecoverRetiresProducerIDs(t *testing.T) {
+	t.Parallel()
+	initProducer := func(c *clusterRig) int64 {
+		client, err := kgo.NewClient(kgo.SeedBrokers(c.kafka[1]), kgo.TransactionalID("worker"))
+		must(t, err)
+		defer client.Close()
+		id, _, err := client.ProducerID(c.ctx)
+		must(t, err)
+		return id
+	}
+	var before int64
+	c := newLaggingSurvivor(t, func(c *clusterRig) { before = initProducer(c) })
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
+	c.start(1)
+	if first, second := initProducer(c), initProducer(c); first == before || second != first {
+		t.Errorf("the producer IDs are %d, %d and %d, want one change", before, first, second)
+	}
+}
+
 func TestRecoveryCheckWarnsOfALostCopy(t *testing.T) {
 	t.Parallel()
 	c := newLaggingSurvivor(t, func(c *clusterRig) {

@@ -50,7 +50,7 @@ func (c *Coordinator) initProducer(ctx context.Context, t *Transaction, q *kmsg.
 	}
 	switch {
 	case raised:
-	case t.ProducerID < 0 || t.Epoch >= LastEpoch:
+	case t.ProducerID < 0 || t.Epoch >= LastEpoch || t.ProducerID == t.Retired:
 		c.replaceProducer(t)
 	default:
 		t.Epoch++

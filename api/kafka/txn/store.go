@@ -58,7 +58,7 @@ func decode(row materializer.KeyedRow) (*Transaction, error) {
 		State: State(column(columnState).Str()), User: column(columnUser).Str(), Timeout: column(columnTimeout).Int(),
 		Started: column(columnBegun).Int(), updated: column(columnModified).Int(), Version: int64(row.Version),
 	}
-	if err := json.Unmarshal([]byte(column(columnWritten).Str()), &writtenColumn{&t.Writes, &t.History}); err != nil {
+	if err := json.Unmarshal([]byte(column(columnWritten).Str()), &writtenColumn{&t.Writes, &t.History, &t.retirement}); err != nil {
 		return nil, fmt.Errorf("read what transaction %q has written: %w", t.ID, err)
 	}
 	return t, nil
@@ -87,9 +87,22 @@ func (c *Coordinator) List() (all []*Transaction, err error) {
 // Store writes t and updates its version. It fails if the row has changed since t was read.
 func (c *Coordinator) Store(ctx context.Context, t *Transaction) error {
 	t.updated = clock.Micros(c.o.Clock)
-	written, err := json.Marshal(writtenColumn{&t.Writes, &t.History})
+	m, err := t.mutation(c.table())
 	if err != nil {
 		return err
+	}
+	receipt, err := c.write(ctx, m)
+	if err == nil {
+		t.Version = int64(receipt.Applied[0].Offset)
+	}
+	return err
+}
+
+// mutation returns the write of t to table, which is system.transactions.
+func (t *Transaction) mutation(table *catalog.Table) (catalog.Mutation, error) {
+	written, err := json.Marshal(writtenColumn{&t.Writes, &t.History, &t.retirement})
+	if err != nil {
+		return catalog.Mutation{}, err
 	}
 	values := make([]expr.Value, columnCount)
 	values[columnID], values[columnProducer] = expr.TextOf(t.ID), expr.IntOf(expr.BigInt, t.ProducerID)
@@ -101,18 +114,14 @@ func (c *Coordinator) Store(ctx context.Context, t *Transaction) error {
 	if t.Version == problem.NoVersion {
 		op = catalog.Insert
 	}
-	m, err := c.table().RowMutation(op, values)
+	m, err := table.RowMutation(op, values)
 	if err != nil {
-		return err
+		return catalog.Mutation{}, err
 	}
 	if t.Version != problem.NoVersion {
 		m.Version = t.Version
 	}
-	receipt, err := c.write(ctx, m)
-	if err == nil {
-		t.Version = int64(receipt.Applied[0].Offset)
-	}
-	return err
+	return m, nil
 }
 
 // unchanged returns the condition that the stored transaction is still t.

@@ -35,8 +35,9 @@ type Transaction struct {
 	Started    int64 // in microseconds
 	Writes     Writes
 	History    History
-	updated    int64
-	Version    int64 // the row version, or problem.NoVersion for a new ID
+	retirement
+	updated int64
+	Version int64 // the row version, or problem.NoVersion for a new ID
 }
 
 // Producer identifies one incarnation of a producer.
@@ -71,6 +72,12 @@ func (t *Transaction) wasPrevious(p Producer) bool {
 type writtenColumn struct {
 	*Writes
 	*History
+	*retirement
+}
+
+// retirement is set by RetireProducers.
+type retirement struct {
+	Retired int64 `json:"retired,omitempty"` // a producer ID that must not get another epoch
 }
 
 // Writes lists the partitions and groups to which a transaction has written.
