@@ -47,7 +47,7 @@ func (c *Coordinator) Step(ctx context.Context) {
 func (c *Coordinator) overdue(t *Transaction, now int64) bool {
 	switch {
 	case t.State == Ongoing:
-		return now-c.o.Log.Corrected(t.Started) > t.Timeout*1000
+		return t.isRetired(t.ProducerID) || now-c.o.Log.Corrected(t.Started) > t.Timeout*1000
 	case t.ending():
 		return now-c.o.Log.Corrected(t.updated) > finishTimeout.Microseconds()
 	}

@@ -42,7 +42,7 @@ func (c *Coordinator) initProducer(ctx context.Context, t *Transaction, q *kmsg.
 		sender = &Producer{q.ProducerID, q.ProducerEpoch}
 	}
 	raised := sender != nil && t.wasPrevious(*sender)
-	if sender != nil && !raised && t.Version != problem.NoVersion && *sender != t.Producer() {
+	if t.isRetired(q.ProducerID) || sender != nil && !raised && t.Version != problem.NoVersion && *sender != t.Producer() {
 		return errcode.New(fencedCode(q.Version, initFencedSince), "")
 	}
 	if err := c.abortOrFinish(ctx, t, sender); err != nil {
@@ -50,7 +50,7 @@ func (c *Coordinator) initProducer(ctx context.Context, t *Transaction, q *kmsg.
 	}
 	switch {
 	case raised:
-	case t.ProducerID < 0 || t.Epoch >= LastEpoch || t.ProducerID == t.Retired:
+	case t.ProducerID < 0 || t.Epoch >= LastEpoch || t.isRetired(t.ProducerID):
 		c.replaceProducer(t)
 	default:
 		t.Epoch++

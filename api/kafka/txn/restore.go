@@ -6,9 +6,10 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// RetireProducers returns the mutations that make every transactional ID get a new producer ID when
-// it is next initialized. After a restore of several Raft groups, a partition may already know the
-// next epochs of the old one, and would reject new batches or mistake them for retries.
+// RetireProducers returns the mutations that fence all transactional producers of a restored node.
+// Their undecided transactions are aborted at startup, and their successors get new producer IDs.
+// Otherwise a producer could commit a transaction whose records were lost, or share an epoch with
+// its successor.
 func RetireProducers(v *materializer.View) (all []catalog.Mutation, _ error) {
 	table := v.Catalog().TableByID(catalog.SystemTransactions)
 	for row, err := range v.Scan(table, 0, storage.Range{}) {

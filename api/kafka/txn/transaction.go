@@ -65,7 +65,7 @@ type History struct {
 
 // wasPrevious reports whether p is the current producer and has not learned its new epoch.
 func (t *Transaction) wasPrevious(p Producer) bool {
-	return t.History.Previous != nil && *t.History.Previous == p
+	return t.History.Previous != nil && *t.History.Previous == p && !t.isRetired(p.ID)
 }
 
 // writtenColumn is the JSON in the column "written".
@@ -77,8 +77,10 @@ type writtenColumn struct {
 
 // retirement is set by RetireProducers.
 type retirement struct {
-	Retired int64 `json:"retired,omitempty"` // a producer ID that must not get another epoch
+	Retired int64 `json:"retired,omitempty"` // the producer ID from before the last restore
 }
+
+func (r retirement) isRetired(id int64) bool { return r.Retired != 0 && r.Retired == id }
 
 // Writes lists the partitions and groups to which a transaction has written.
 type Writes struct {

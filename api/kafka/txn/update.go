@@ -33,6 +33,8 @@ func abortableCode(version, since int16) errcode.Code {
 // epoch.
 func (t *Transaction) checkProducer(p Producer, fenced errcode.Code) error {
 	switch {
+	case t.isRetired(p.ID):
+		return errcode.New(fenced, "the cluster was restored or recovered; start a new producer")
 	case t.wasPrevious(p) && t.History.TimedOut:
 		return errcode.New(errcode.InvalidProducerEpoch, "the transaction was aborted because it exceeded its timeout")
 	case t.Version == problem.NoVersion || t.ProducerID != p.ID:

@@ -33,12 +33,9 @@ func Warnings(v *materializer.View) (all []string) {
 	return all
 }
 
-// reconcile corrects the state of the first Raft group where it may disagree with the others. It
+// reconcile corrects the state that may disagree with clients or between Raft groups. It
 // returns the position of its write, if any.
 func (r *restore) reconcile(ctx context.Context, l *log.Restoring) (log.Position, error) {
-	if r.identity.GroupCount() == 1 {
-		return log.Position{}, nil
-	}
 	v, err := r.state.View()
 	if err != nil {
 		return log.Position{}, fmt.Errorf("open view: %w", err)
@@ -55,7 +52,7 @@ func (r *restore) reconcile(ctx context.Context, l *log.Restoring) (log.Position
 	// store a copy without its original, and could not be repeated.
 	receipt, err := materializer.NewWriter(l).Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
 	if err != nil {
-		return log.Position{}, fmt.Errorf("reconcile the Raft groups: %w", err)
+		return log.Position{}, fmt.Errorf("reconcile the restored state: %w", err)
 	}
 	return receipt.Position, nil
 }
