@@ -77,7 +77,7 @@ func take(t *testing.T, dir string, bytes int64) {
 
 func unfill(t *testing.T, dir string) {
 	t.Helper()
-	if err := os.Remove(filepath.Join(dir, "filler")); err != nil {
+	if err := os.RemoveAll(filepath.Join(dir, "filler")); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -373,11 +373,15 @@ func TestFullDisk(t *testing.T) {
 
 	// With no space left at all, checkpoints are deferred. The server keeps running and resumes
 	// when space is available.
-	checkpoints = r.metric("kalam_log_checkpoints_total")
-	r.await("a checkpoint", func() bool { return r.metric("kalam_log_checkpoints_total") != checkpoints })
-	r.insert(t.Context()) // the next checkpoint is due some seconds from now
+	checkpoints = ""
 	postponed := r.metric("kalam_log_checkpoints_postponed_total")
 	r.await("a checkpoint is put off", func() bool {
+		// Only a write makes a checkpoint due. Write again if one finished before the disk was full.
+		if now := r.metric("kalam_log_checkpoints_total"); now != checkpoints {
+			unfill(t, r.disk)
+			checkpoints, total = now, r.ackedCount()
+			r.await("a write", func() bool { r.insert(t.Context()); return r.ackedCount() > total })
+		}
 		// Also consume the space that the server releases: the ballast and obsolete Raft log files.
 		drain(t, r.disk)
 		return r.metric("kalam_log_checkpoints_postponed_total") != postponed

@@ -338,7 +338,7 @@ func TestLoseTheMajority(t *testing.T) {
 	c.kill(1)
 	c.refused(1, "kalam cluster recover --accept-data-loss", "other nodes of the cluster are running: [2]")
 	c.kill(2)
-	c.refused(1, "kalam cluster recover", "the acknowledged writes that this node has not received")
+	c.refused(1, "kalam cluster recover", "the writes after position 1:")
 	aside := filepath.Join(c.dir, "aside")
 	must(t, exec.CommandContext(c.ctx, "cp", "-a", c.data(3), aside).Run())
 
