@@ -56,6 +56,20 @@ func GapsOf(v *View, group log.GroupID) ([]log.Gap, error) {
 	return gaps, nil
 }
 
+// RestoredAt returns the time of the last restore or recovery in microseconds, or 0 if there was
+// none.
+func (v *View) RestoredAt() (at int64, _ error) {
+	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemCluster), 0, storage.Range{}) {
+		if err != nil {
+			return 0, err
+		}
+		if strings.HasPrefix(row.Row.Column(0).Str(), catalog.RestoredProperty) {
+			at = max(at, row.Timestamp)
+		}
+	}
+	return at, nil
+}
+
 // appendGap appends the restore of the group that a row of system.cluster notes, if it notes one.
 func appendGap(gaps []log.Gap, group log.GroupID, row row.Row) ([]log.Gap, error) {
 	to, ok := strings.CutPrefix(row.Column(0).Str(), catalog.RestoredProperty)

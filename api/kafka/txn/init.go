@@ -42,7 +42,11 @@ func (c *Coordinator) initProducer(ctx context.Context, t *Transaction, q *kmsg.
 		sender = &Producer{q.ProducerID, q.ProducerEpoch}
 	}
 	raised := sender != nil && t.wasPrevious(*sender)
-	if t.isRetired(q.ProducerID) || sender != nil && !raised && t.Version != problem.NoVersion && *sender != t.Producer() {
+	fenced, err := c.fencedByRestore(t, q.ProducerID)
+	if err != nil {
+		return err
+	}
+	if fenced || sender != nil && !raised && t.Version != problem.NoVersion && *sender != t.Producer() {
 		return errcode.New(fencedCode(q.Version, initFencedSince), "")
 	}
 	if err := c.abortOrFinish(ctx, t, sender); err != nil {

@@ -1,6 +1,10 @@
 package txn
 
 import (
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -28,4 +32,18 @@ func RetireProducers(v *materializer.View) (all []catalog.Mutation, _ error) {
 		all = append(all, m)
 	}
 	return all, nil
+}
+
+// fencedByRestore reports whether a producer of t started before the last restore. If its
+// transactional ID is newer than the backup, only the age of the producer ID shows this.
+func (c *Coordinator) fencedByRestore(t *Transaction, producer int64) (bool, error) {
+	if producer < 0 || t.Version != problem.NoVersion {
+		return t.isRetired(producer), nil
+	}
+	v, err := c.o.Materializer.View()
+	if err != nil {
+		return false, fmt.Errorf("open view of restores: %w", err)
+	}
+	at, err := v.RestoredAt()
+	return catalog.SnowflakeTime(producer) < at, errors.Join(err, v.Close())
 }
