@@ -30,6 +30,7 @@ func (v *View) PendingDrops() (all []*catalog.Table) {
 }
 
 // InvalidateLagging returns the mutations that apply LaggingTable.Invalidate to all such tables.
+// now is in microseconds.
 func (v *View) InvalidateLagging(now int64) (all []catalog.Mutation, _ error) {
 	for _, one := range v.LaggingTables() {
 		t, changes := one.Invalidate()
