@@ -3,6 +3,7 @@ package log
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -45,6 +46,13 @@ func (l *Log) Lost(p Position) error {
 		}
 	}
 	return nil
+}
+
+// RestoredSince reports whether the log of table t was restored or recovered at or after p.
+func (l *Log) RestoredSince(t TableID, p Position) bool {
+	group := l.GroupOf(Partition{Table: t})
+	gaps := l.groups[group-1].replica.gaps.Load()
+	return gaps != nil && slices.ContainsFunc(*gaps, func(gap Gap) bool { return p.Part(group).Index <= gap.After })
 }
 
 // loadGaps reads the gaps of the state.

@@ -18,6 +18,7 @@ const (
 	otherTable   = "the table was replaced"
 	otherColumns = "the columns of the table have changed"
 	unconfirmed  = "the initial rows were not acknowledged"
+	wasRestored  = "the database was restored or recovered; the stored position was "
 )
 
 // reach waits until the log has reached the positions in the request. It does not wait for a
@@ -51,7 +52,10 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 	// There is no record of the token with which the stored query was read.
 	tokenUnknown := q.From.Tag() == 0 && q.Since == nil && !q.Replace && row != nil && (row.position == nil || row.isUntagged()) &&
 		s.registry.dependsOnToken(s.query, s.visibility.Load())
+	restored := row != nil && row.resumesHere && s.isFromBackup(*q.From)
 	switch {
+	case restored:
+		reason = wasRestored + q.From.WithTag(0).String()
 	case tokenUnknown:
 		reason = otherRows
 	case q.From.Tag() == 0 && q.Since == nil:
@@ -60,11 +64,17 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 		reason = otherQuery
 	}
 	s.mu.sent = s.query.tagged(*q.From)
-	if reason != "" && (tokenUnknown || !s.resumeByChangeover(ctx, row)) {
+	if reason != "" && (restored || tokenUnknown || !s.resumeByChangeover(ctx, row)) {
 		s.startOverBecause(reason)
 		s.mu.sent = s.registry.options.Log.Position().WithTag(voidTag)
 	}
 	s.mu.confirmed = s.mu.sent
+}
+
+// isFromBackup reports whether a position may have been stored before a restore or a recovery. The
+// subscriber may then have received later events, which are lost.
+func (s *Subscription) isFromBackup(stored log.Position) bool {
+	return stored.Tag() != s.query.tag && stored.Tag() != voidTag && s.registry.options.Log.RestoredSince(s.table, stored)
 }
 
 // resumeByChangeover continues a named query whose caller has different memberships or more
