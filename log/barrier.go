@@ -189,13 +189,12 @@ func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(
 			return v, nil
 		case ctx.Err() != nil:
 			return v, context.Cause(ctx)
-		case g.removed.Load():
-			return v, problem.New(problem.ShuttingDown, "this node is being removed from its cluster").WithHint("use another node")
+		case g.stopped(err) != nil:
+			return v, g.stopped(err)
 		case lost:
 			continue
 		case errors.Is(err, dragonboat.ErrInvalidDeadline): // it has passed, and ctx is about to end
-		case !dragonboat.IsTempError(err) && !errors.Is(err, dragonboat.ErrTimeoutTooSmall), errors.Is(err, dragonboat.ErrClosed),
-			errors.Is(err, dragonboat.ErrShardClosed), g.store.over() != nil:
+		case !dragonboat.IsTempError(err) && !errors.Is(err, dragonboat.ErrTimeoutTooSmall):
 			return v, err
 		}
 		select {
@@ -204,6 +203,19 @@ func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(
 		case <-time.After(g.log.options.RTT):
 		}
 	}
+}
+
+// stopped returns a problem.ShuttingDown if a Raft request that returned err cannot succeed on this
+// node any more, and nil otherwise. Raft closes a removed replica before it reports the removal.
+func (g *group) stopped(err error) error {
+	if g.removed.Load() || isReplicaClosed(err) && g.store.over() == nil {
+		return problem.New(problem.ShuttingDown, "this node is being removed from its cluster").WithHint("use another node")
+	}
+	return g.store.over()
+}
+
+func isReplicaClosed(err error) bool {
+	return errors.Is(err, dragonboat.ErrClosed) || errors.Is(err, dragonboat.ErrShardClosed) || errors.Is(err, dragonboat.ErrShardNotFound)
 }
 
 // askOnce sends a request and gives up when it must have been lost, at the latest after limit. lost

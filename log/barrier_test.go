@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lni/dragonboat/v4"
+
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -61,4 +63,24 @@ func TestLatestFailsWithoutAMajority(t *testing.T) {
 		t.Errorf("got %v, want a timeout before the caller's deadline", err)
 	}
 	closeNodes(t, logs[0])
+}
+
+func TestRequestsToAClosedReplica(t *testing.T) {
+	t.Parallel()
+	l := openNodes(t, newNetwork(t, 1).options(t.TempDir(), FirstIdentity(1, 1)))[0]
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	got := make(map[string]error)
+	for _, closed := range []error{dragonboat.ErrShardClosed, dragonboat.ErrShardNotFound} { // before markRemoved
+		_, got[closed.Error()] = readAgain(ctx, l.groups[0], func(context.Context) (int, error) { return 0, closed })
+	}
+	closeNodes(t, l)
+	_, got["Barrier"] = l.Barrier(ctx)
+	_, got["Members"] = l.Members(ctx)
+	got["TransferLeader"] = l.TransferLeader(ctx, firstGroup, 2)
+	for name, err := range got {
+		if !problem.Is(err, problem.ShuttingDown) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }

@@ -108,7 +108,7 @@ func (p *proposer) commitOnce(b *bundle, first bool) (_ statemachine.Result, aga
 		propose()
 	}
 	switch {
-	case errors.Is(err, dragonboat.ErrClosed), errors.Is(err, dragonboat.ErrShardClosed), errors.Is(err, dragonboat.ErrShardNotFound):
+	case isReplicaClosed(err):
 		return statemachine.Result{}, false, errClosing()
 	case err != nil:
 		return statemachine.Result{}, dragonboat.IsTempError(err), err

@@ -220,7 +220,9 @@ func (l *Log) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error
 		if g.leader.now().Replica == r {
 			return nil
 		}
-		if err := l.host.RequestLeaderTransfer(uint64(id), uint64(r)); err != nil && !dragonboat.IsTempError(err) {
+		if err := l.host.RequestLeaderTransfer(uint64(id), uint64(r)); isReplicaClosed(err) {
+			return g.stopped(err)
+		} else if err != nil && !dragonboat.IsTempError(err) {
 			return fmt.Errorf("transfer leadership: %w", err)
 		}
 		retry := time.NewTimer(retransferTicks * l.options.RTT)
