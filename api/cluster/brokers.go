@@ -9,14 +9,14 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// Brokers implements kafka.Cluster.
+// Brokers implements kafka.Cluster. It omits nodes whose removal has begun.
 func (c *Cluster) Brokers() ([]kafka.Broker, error) {
 	nodes, err := c.Nodes()
 	var brokers []kafka.Broker
 	for _, n := range nodes {
 		host, port, splitErr := net.SplitHostPort(n.Kafka)
 		number, numberErr := strconv.ParseUint(port, 10, 16)
-		if splitErr == nil && numberErr == nil {
+		if splitErr == nil && numberErr == nil && !c.departed(n.ID) {
 			brokers = append(brokers, kafka.Broker{
 				Node: int32(n.ID), Host: host, Port: int32(number), Down: c.down(n.ID), Rack: c.rack(n.ID), ReadReplica: n.ReadReplica,
 			})

@@ -94,6 +94,7 @@ type Cluster struct {
 	owned  sync.WaitGroup
 
 	answered atomic.Pointer[map[log.NodeID]State] // who did at the last look, nil before the first
+	members  atomic.Pointer[log.Members]          // see noteMembers
 	left     atomic.Pointer[wire.ClusterStatus]   // the others' status after this node has removed itself
 	// closed when the others say that this replica is no member any more
 	removed chan struct{}

@@ -80,7 +80,7 @@ func (f *Files) Spread(ctx context.Context, named []manifest.File) error {
 	if c.o.Net == nil || len(named) == 0 {
 		return nil
 	}
-	members, err := c.membersAfterRemoval(ctx)
+	members, err := c.membersAfterRemoval(ctx, finishTimeout)
 	if err != nil {
 		return fmt.Errorf("spread data files: %w", err)
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/identity"
@@ -37,8 +38,17 @@ type jobRequest struct {
 	Job   string      `json:"job,omitempty"`
 }
 
-// Flush starts a flush of t, or answers with the one that is active, and returns the job's id.
+// removalWait is how long Flush waits for a removal that may still be in progress.
+const removalWait = 5 * time.Second
+
+// Flush starts a flush of t, or answers with the one that is active, and returns the job's id. It
+// fails if a removal is known to be unfinished, because the job could not complete.
 func (j *Jobs) Flush(ctx context.Context, t *catalog.Table) (string, error) {
+	if members := j.cluster.members.Load(); members != nil && slices.ContainsFunc(members.List, isLeaving) {
+		if _, err := j.cluster.membersAfterRemoval(ctx, removalWait); err != nil {
+			return "", err
+		}
+	}
 	var id string
 	err := j.onLeader(ctx, func() (err error) {
 		id, err = j.local.Flush(ctx, t)

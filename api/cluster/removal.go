@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/clock"
@@ -76,15 +77,44 @@ func (c *Cluster) leaving() bool {
 	}
 }
 
-// membersAfterRemoval returns the members when none is partly removed. It waits up to finishTimeout
-// for a removal to finish. A partly removed node may apply a flush without being able to fetch its
-// files, which would delete rows from the directory that the operator keeps as a fallback.
-func (c *Cluster) membersAfterRemoval(ctx context.Context) (log.Members, error) {
-	waiting, cancel := context.WithTimeout(ctx, finishTimeout)
+// noteMembers updates c.members, which is nil while all nodes serve clients. Without a majority, it
+// keeps the previous list.
+func (c *Cluster) noteMembers(ctx context.Context, nodes []Node) {
+	if !slices.ContainsFunc(nodes, func(n Node) bool { return c.down(n.ID) }) {
+		c.members.Store(nil)
+		return
+	}
+	if !c.led() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, watchEvery)
+	defer cancel()
+	if members, err := c.o.Log.Members(ctx); err == nil {
+		c.members.Store(&members)
+	}
+}
+
+// departed reports whether a node serves no clients and some or all groups have removed it.
+func (c *Cluster) departed(node log.NodeID) bool {
+	members := c.members.Load()
+	if members == nil || !c.down(node) {
+		return false
+	}
+	m, ok := members.Of(node)
+	return !ok || m.Leaving
+}
+
+func isLeaving(m log.Member) bool { return m.Leaving }
+
+// membersAfterRemoval returns the members when none is partly removed. It waits up to limit for a
+// removal to finish. A partly removed node may apply a flush without being able to fetch its files,
+// which would delete rows from the directory that the operator keeps as a fallback.
+func (c *Cluster) membersAfterRemoval(ctx context.Context, limit time.Duration) (log.Members, error) {
+	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
 		members, err := c.o.Log.Members(ctx)
-		i := slices.IndexFunc(members.List, func(m log.Member) bool { return m.Leaving })
+		i := slices.IndexFunc(members.List, isLeaving)
 		if err != nil || i < 0 {
 			return members, err
 		}

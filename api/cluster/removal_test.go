@@ -9,6 +9,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/peer"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -39,4 +41,33 @@ func TestFlushWaitsForARemoval(t *testing.T) {
 			t.Errorf("%v before the end of the removal: %v", time.Until(l.until), err)
 		}
 	})
+}
+
+func TestFlushReportsAnUnfinishedRemoval(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := &Cluster{o: Options{Log: removingLog{until: time.Now().Add(time.Hour)}}}
+		c.members.Store(&log.Members{List: []log.Member{{Replica: 2, Leaving: true}}})
+		if _, err := c.Jobs(nil).Flush(t.Context(), new(catalog.Table)); err == nil || !strings.Contains(err.Error(), "the removal of node 2 has not finished") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// Node 1 is only down, node 2 is partly removed, and node 3 is removed but still has its row.
+func TestRemovedNodesAreNotBrokers(t *testing.T) {
+	t.Parallel()
+	l, m := openState(t)
+	c := &Cluster{o: Options{Log: removingLog{l, time.Now().Add(time.Hour)}, State: m, Writer: materializer.NewWriter(l)}}
+	nodes := []Node{{ID: 1, Kafka: "a:1"}, {ID: 2, Kafka: "b:1"}, {ID: 3, Kafka: "c:1"}}
+	for _, n := range nodes {
+		if err := c.put(t.Context(), n, useReserve); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.answered.Store(&map[log.NodeID]State{})
+	c.noteMembers(t.Context(), nodes)
+	if brokers, err := c.Brokers(); err != nil || len(brokers) != 1 || brokers[0].Node != 1 {
+		t.Errorf("the brokers are %+v, %v", brokers, err)
+	}
 }

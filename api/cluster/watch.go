@@ -30,6 +30,7 @@ func (c *Cluster) watch(ctx context.Context) {
 		}
 		states := c.states(ctx, nodes)
 		c.answered.Store(new(maps.Clone(states)))
+		c.noteMembers(ctx, nodes)
 		voters := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.ReadReplica || n.State != running })
 		maps.DeleteFunc(states, func(id log.NodeID, _ State) bool {
 			return !slices.ContainsFunc(voters, func(n Node) bool { return n.ID == id })
