@@ -104,8 +104,8 @@ func (c *Client) Health(ctx context.Context) error {
 	}
 	r := &request{method: http.MethodGet, path: "/health"}
 	err = c.try(ctx, s, r, 1, func(ctx context.Context) error { return c.call(ctx, s, *r, &health) })
-	if health.Status == "starting" {
-		return fmt.Errorf("link: the server is starting: %s", health.Reason)
+	if health.Status == "starting" || health.Status == "leaving" {
+		return fmt.Errorf("link: the server is %s: %s", health.Status, health.Reason)
 	}
 	if health.Status != "" && health.Status != "ok" {
 		return fmt.Errorf("link: the server is %s: %w", health.Status, err)

@@ -66,7 +66,8 @@ type Server struct {
 	kafka       *kafka.Server // nil without a listener
 	profiler    *http.Server  // nil without a listener
 	listeners   listeners
-	stores      closers // closers of the components that hold data, in opening order
+	httpPort    *sharedListener // wraps and replaces listeners.http
+	stores      closers         // closers of the components that hold data, in opening order
 
 	doors  sync.WaitGroup // goroutines that accept connections
 	failed chan error     // errors from these goroutines
@@ -139,6 +140,8 @@ func (s *Server) open(ctx context.Context) (err error) {
 	if err := inOrder(ctx, s.openIssuers, s.listen, s.limitConnections, s.openCertificates, s.openProfiler); err != nil {
 		return err
 	}
+	s.httpPort = newSharedListener(s.listeners.http)
+	s.listeners.http = s.httpPort
 	defer s.answerWhileStarting()()
 	err = inOrder(ctx,
 		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openEngine, s.openFlusher, s.openSubscriptions,
@@ -162,7 +165,7 @@ func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
 
 // serve starts accepting connections.
 func (s *Server) serve() {
-	s.doors.Go(func() { s.failed <- s.http.Serve(s.listeners.http) })
+	s.doors.Go(func() { s.failed <- s.http.Serve(s.httpPort.borrow()) })
 	if s.kafka != nil {
 		s.doors.Go(func() { s.failed <- s.kafka.Serve(s.listeners.kafka) })
 	}
@@ -178,9 +181,11 @@ func (s *Server) run(ctx context.Context) {
 	failed := s.failure(ctx)
 	s.logger.Info("shutting down")
 	began := s.clock.Now()
-	s.stopServing()
 	if errors.Is(failed, errLeaving) {
 		failed = s.awaitRemoval(ctx)
+	} else {
+		_ = s.httpPort.Close() // it may be the listener that failed
+		s.stopServing()
 	}
 	s.err = errors.Join(failed, s.stores.close())
 	if s.err == nil {
@@ -208,7 +213,11 @@ func (s *Server) failure(ctx context.Context) error {
 var errLeaving = errors.New("this node is being removed")
 
 // awaitRemoval lets the node vote until the remaining Raft groups have removed it or ctx is done.
+// The node serves only health checks, so that an orchestrator keeps it running.
 func (s *Server) awaitRemoval(ctx context.Context) error {
+	defer func() { _ = s.httpPort.Close() }()
+	defer s.answerWith(httpapi.LeavingHandler(&s.notReady), 0)()
+	s.stopServing()
 	select {
 	case <-ctx.Done():
 		return nil

@@ -113,8 +113,8 @@ type Conflict struct {
 
 // Health answers GET /health and GET /ready.
 type Health struct {
-	Status string `json:"status"`           // ok, starting or draining
-	Reason string `json:"reason,omitempty"` // what a starting node waits for
+	Status string `json:"status"`           // ok, starting, leaving or draining
+	Reason string `json:"reason,omitempty"` // what a starting or leaving node waits for
 }
 
 // ClusterStatus answers GET /v1/cluster.

@@ -96,8 +96,8 @@ export class Client {
   /** @param {RequestOptions} [options] */
   async health(options = {}) {
     const health = await this.session.ask({ path: '/health' }, options.signal);
-    if (health?.status === 'starting') {
-      throw new KalamError({ code: 'not_ready', message: `the node is starting: ${health.reason}` }, 503);
+    if (health?.status === 'starting' || health?.status === 'leaving') {
+      throw new KalamError({ code: 'not_ready', message: `the node is ${health.status}: ${health.reason}` }, 503);
     }
   }
 
