@@ -21,10 +21,11 @@ import (
 )
 
 // keepDirectory is printed after a removal or a replacement.
-const keepDirectory = `Keep the data directory of node %d, if it has one, or copy it before you empty it: it has everything
-that the node received. No check of a running node proves that it will start again, so keep it until
-the remaining nodes have restarted or a new backup has passed "kalam backup verify".
-If none of them starts, run "kalam cluster recover" on that directory.
+const keepDirectory = `Keep the data directory of node %d, if it has one, or copy it before you empty it. No check of a
+running node proves that it will start again, so keep it until the remaining nodes have restarted or
+a new backup has passed "kalam backup verify".
+If none of them starts, run "kalam cluster recover" on that directory. It may lack recent writes and
+the Parquet files of the last flushes. Recovery reports missing files; copy them from another node.
 `
 
 func clusterCommand() *cobra.Command {
@@ -72,7 +73,7 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 		}
 		removes := verb == "remove" || verb == "replace"
 		if removes && !acceptLoss {
-			defer announceCheck(cmd, "the other nodes are checking their data")()
+			defer announce(cmd, slowRemoval)()
 		}
 		err = askCluster(cmd, http.MethodPost, "/"+verb, body)
 		if err == nil && removes {
@@ -85,11 +86,18 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 	return cmd
 }
 
-// announceCheck explains the wait if stop is not called within a few seconds.
+// slowRemoval covers both phases of a removal, because the client cannot tell which one is running.
+const slowRemoval = `waiting for the other nodes to check their data, which takes about as long as reading a data
+directory, and then to change the members; Ctrl-C cancels the check, but not a change that has begun`
+
+// announceCheck announces a check that can be canceled.
 func announceCheck(cmd *cobra.Command, what string) (stop func() bool) {
-	return time.AfterFunc(5*time.Second, func() {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s, which takes about as long as reading a data directory; Ctrl-C cancels the check\n", what)
-	}).Stop
+	return announce(cmd, what+", which takes about as long as reading a data directory; Ctrl-C cancels the check")
+}
+
+// announce explains the wait if stop is not called within a few seconds.
+func announce(cmd *cobra.Command, text string) (stop func() bool) {
+	return time.AfterFunc(5*time.Second, func() { fmt.Fprintln(cmd.ErrOrStderr(), text) }).Stop
 }
 
 func namedNode(arg string) (wire.ClusterChange, error) {

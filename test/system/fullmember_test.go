@@ -50,7 +50,7 @@ func TestMembersWithAFullDisk(t *testing.T) {
 	c.refused(1, "kalam cluster replace 3", noMajority)
 
 	setFull(false)
-	if out := c.mustCommand(1, "replace", "3"); !strings.Contains(out, "Keep the data directory of node 3") {
+	if out := c.mustCommand(1, "replace", "3"); !strings.Contains(out, "Keep the data directory of node 3") || !strings.Contains(out, "may lack") {
 		t.Errorf("replace does not advise to keep the directory:\n%s", out)
 	}
 	setFull(true)
