@@ -23,6 +23,9 @@ func (l *Log) Position() Position {
 	return PositionOf(parts...)
 }
 
+// Covers reports whether Position covers p, a position of this log.
+func (l *Log) Covers(p Position) bool { return len(l.behind(p)) == 0 }
+
 // part is how far the group is applied here.
 func (g *group) part() Part { return Part{Group: g.id, Index: Index(g.store.applied.Load())} }
 

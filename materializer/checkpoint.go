@@ -95,7 +95,7 @@ func (m *groupState) load() error {
 	if err != nil {
 		return err
 	}
-	if err := m.loadFeatureVersion(); err != nil {
+	if err := errors.Join(m.loadFeatureVersion(), m.loadFences()); err != nil {
 		return err
 	}
 	catalog, err := m.loadCatalog(cp.catalog)

@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // The catalog lives in the first Raft group. What another group applies must follow from its own
@@ -50,38 +49,6 @@ func (m *Materializer) missing(group log.GroupID) ([]catalog.Mutation, error) {
 		all = append(all, one)
 	}
 	return all, nil
-}
-
-// CheckCopies returns an error if a group has a copy that is newer than the catalog. That is normal
-// on a node that lags, but the catalog can never catch up if the node is made a cluster of its own.
-func (m *Materializer) CheckCopies() (err error) {
-	v, err := m.View()
-	if err != nil {
-		return fmt.Errorf("open view: %w", err)
-	}
-	defer func() { err = errors.Join(err, v.Close()) }()
-	return v.CheckCopies()
-}
-
-// CheckCopies is Materializer.CheckCopies at the position of the view.
-func (v *View) CheckCopies() error {
-	end, err := v.End(log.Partition{Table: catalog.SystemTables})
-	if err != nil {
-		return err
-	}
-	for _, g := range v.groups[1:] {
-		for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemDefinitions), log.PartitionID(g.state.id-1), storage.Range{}) {
-			if err != nil {
-				return err
-			}
-			// the copy of a dropped table carries the end of the catalog's log, any other an offset in it
-			defined := log.Offset(row.Row.Column(catalog.CopyOffsetColumn).Int())
-			if defined > end || defined == end && !row.Row.Column(catalog.CopyDefinitionColumn).IsNull() {
-				return fmt.Errorf("group %d has a change of a table's definition that the catalog lacks", g.state.id)
-			}
-		}
-	}
-	return nil
 }
 
 // groupOfBatch returns the group that all of b belongs to, or refuses b.

@@ -1,7 +1,9 @@
 package materializer
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -44,4 +46,36 @@ func (v *View) InvalidateLagging(now int64) (all []catalog.Mutation, _ error) {
 		all = append(all, ms...)
 	}
 	return all, nil
+}
+
+// NewerCopies returns the changes of tables that the catalog has not applied yet, ordered by ID.
+func (v *View) NewerCopies() (all []catalog.NewerCopy) {
+	for _, g := range v.groups[1:] {
+		all = append(all, v.groups[0].catalog.NewerCopies(g.catalog)...)
+	}
+	slices.SortFunc(all, func(a, b catalog.NewerCopy) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// AdoptCopies plans the changes that bring the catalog up to NewerCopies. After they are written,
+// write ResetCopy for each copy. now is in microseconds.
+func (v *View) AdoptCopies(now int64) (*catalog.Adoption, error) {
+	return v.groups[0].catalog.Adopt(v.NewerCopies(), now)
+}
+
+// ResetCopy returns the mutation that replaces the copy of a table's definition even if it is newer
+// than the catalog. Its offset in the lost part of the log would make it outrank later changes.
+func (m *Materializer) ResetCopy(id log.TableID) (catalog.Mutation, error) {
+	c := m.groups[0].Catalog()
+	defined, err := m.End(log.Partition{Table: catalog.SystemTables})
+	if err != nil {
+		return catalog.Mutation{}, err
+	}
+	t := c.TableByID(id)
+	if t != nil {
+		defined = t.DefinedAt()
+	}
+	reset, err := c.CopyMutation(id, defined, t)
+	reset.Where = nil
+	return reset, err
 }

@@ -71,6 +71,8 @@ type Materializer struct {
 	joined  atomic.Pointer[catalog.Catalog]
 	joining sync.Mutex // guards what joined is made of, and outdated
 
+	accessFence atomic.Pointer[log.Position] // see AccessFence; written with joining held
+
 	// tables whose group lacks the newest definition
 	outdated map[log.TableID]bool
 

@@ -22,6 +22,7 @@ func pluginsOf(s *step) []apply.Plugin {
 		{Feature: &reservationFeature{all: &s.m.all.reserved}, Op: catalog.Check},
 		{Feature: &captureFeature{step: s}, Op: catalog.Check},
 		{Feature: &versionFeature{state: s.m.all.features}, Watches: isClusterTable},
+		{Feature: &fenceFeature{state: s.m.all}, Watches: isClusterTable},
 		{Feature: &catalogFeature{step: s}, Watches: changesCatalog},
 		{Feature: &idempotencyFeature{step: s}},
 	}

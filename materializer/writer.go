@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -34,6 +35,7 @@ type Writer struct {
 	send              func(ctx context.Context, group log.GroupID, batch []byte, o log.ProposeOptions) (log.Receipt, error)
 	sendAll           func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer
 	state             *Materializer // nil: there is one group
+	fences            *FenceOptions // nil: it writes no fences
 	idempotencyLimits catalog.IdempotencyLimits
 	steps             int64                   // of the budget of batches; 0: the default
 	catalog           func() *catalog.Catalog // has the limits of roles; nil: there are none
@@ -111,16 +113,39 @@ func (w *Writer) Write(ctx context.Context, b *catalog.Batch) (WriteReceipt, err
 	if err != nil {
 		return WriteReceipt{}, err
 	}
+	if !w.needsAccessFences(b) {
+		return w.writeTo(ctx, group, b)
+	}
+	if err := w.fenceBefore(ctx, group); err != nil {
+		return WriteReceipt{}, err
+	}
+	out, err := w.writeTo(ctx, group, b)
+	if err != nil {
+		return WriteReceipt{}, err
+	}
+	return out, w.fenceAfter(ctx, group)
+}
+
+// writeTo writes a batch that has been admitted.
+func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *catalog.Batch) (WriteReceipt, error) {
 	w.reserved.wait(ctx, b)
-	receipt, err := w.propose(ctx, group, b)
+	fenced, err := w.withCommitFence(b, group)
+	if err != nil {
+		return WriteReceipt{}, err
+	}
+	receipt, err := w.propose(ctx, group, fenced)
 	if err != nil {
 		return WriteReceipt{}, err
 	}
 	out, err := decodeReceipt(receipt)
-	if err == nil {
-		w.copyDefinitions(ctx, b)
+	if err != nil {
+		return WriteReceipt{}, err
 	}
-	return out, err
+	if fenced != b {
+		out.Applied = out.Applied[:len(b.Mutations)]
+	}
+	w.copyDefinitions(ctx, b)
+	return out, nil
 }
 
 // admit waits until the caller may propose b, and returns its group.
@@ -154,12 +179,28 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*catalog.Batch, o log.P
 		return all
 	}
 	group, err := w.admit(ctx, batches[0])
+	fenced := w.needsAccessFences(batches[0])
+	if err == nil && fenced {
+		err = w.fenceBefore(ctx, group)
+	}
 	if err != nil {
 		for i := range all {
 			all[i].Err = err
 		}
 		return all
 	}
+	w.writeAllTo(ctx, group, batches, o, all)
+	if fenced {
+		err := w.fenceAfter(ctx, group)
+		for i := range all {
+			all[i].Err = cmp.Or(all[i].Err, err)
+		}
+	}
+	return all
+}
+
+// writeAllTo writes batches that have been admitted, and stores their outcomes in all.
+func (w *Writer) writeAllTo(ctx context.Context, group log.GroupID, batches []*catalog.Batch, o log.ProposeOptions, all []Written) {
 	w.reserved.wait(ctx, batches...)
 	buffer := encodeBuffer()
 	defer keepBuffer(buffer)
@@ -181,7 +222,6 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*catalog.Batch, o log.P
 		}
 		all[i].Err = err
 	}
-	return all
 }
 
 func hasLongKey(b *catalog.Batch) bool {

@@ -32,6 +32,17 @@ func (e *Engine) refreshCatalog(ctx context.Context, caller *identity.Caller) er
 	return e.CheckCaller(caller)
 }
 
+// awaitAccess precedes a check of privileges; see Materializer.AccessFence.
+func (e *Engine) awaitAccess(ctx context.Context, caller *identity.Caller) error {
+	if _, ok := e.Materializer.AccessFence(caller); !ok {
+		return nil
+	}
+	if err := e.Materializer.AwaitAccess(ctx, e.Log, caller); err != nil {
+		return err
+	}
+	return e.CheckCaller(caller)
+}
+
 // CheckCaller returns an error if the token or user by which a caller has signed in is gone or
 // demoted. A request may be long, and a node may have applied that only after it arrived.
 func (e *Engine) CheckCaller(caller *identity.Caller) error {

@@ -54,6 +54,9 @@ func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identit
 // tableFor is TableColumns, and also returns the catalog that has decided.
 func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Catalog, *catalog.Table, *catalog.ColumnRights, error) {
 	for caughtUp := false; ; caughtUp = true {
+		if err := e.awaitAccess(ctx, &caller); err != nil {
+			return nil, nil, nil, err
+		}
 		var may *catalog.ColumnRights
 		c := e.Materializer.Catalog()
 		t, err := c.Table(namespace, table)

@@ -130,6 +130,9 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 }
 
 func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
+	if err := e.awaitAccess(ctx, &c.Caller); err != nil {
+		return err
+	}
 	p, cached, err := e.reads.Prepare(ctx, c, piece)
 	if err != nil {
 		return err

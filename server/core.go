@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // core holds the log and the state derived from it. Both the server and the offline tools open it.
@@ -83,6 +84,9 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		return nil, err
 	}
 	writer := m.Writer(l).WithIdempotencyLimits(catalog.IdempotencyLimits{Keys: settings.Limits.IdempotencyMax, Age: settings.Limits.IdempotencyAge})
+	if p.net != nil {
+		writer = writer.WithFences(policy.FenceOptions(m, l))
+	}
 	c := &core{materializer: m, log: l, writer: writer}
 	if o.Offline {
 		return c, nil

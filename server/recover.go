@@ -82,7 +82,7 @@ func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (r
 		if ctx.Err() != nil {
 			return r, err
 		}
-		return r, fmt.Errorf("%w; nothing was changed: recover from another node, or restore a backup", err)
+		return r, unrecoverable(err)
 	}
 	if err := s.checkAlone(ctx); err != nil { // now including the addresses in the Raft log
 		return r, err
@@ -91,9 +91,16 @@ func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (r
 	if err != nil {
 		return r, fmt.Errorf("open view: %w", err)
 	}
-	r = survivorReport{id: s.id, position: v.Position(), warnings: backup.Warnings(v)}
+	r = survivorReport{id: s.id, position: v.Position()}
+	if r.warnings, err = backup.Warnings(v); err != nil {
+		return r, errors.Join(unrecoverable(err), v.Close())
+	}
 	r.missing, err = cluster.MissingFiles(ctx, s.state, objstore.NewDir(vfs.Default, c.Server.Data))
 	return r, errors.Join(err, v.Close())
+}
+
+func unrecoverable(cause error) error {
+	return fmt.Errorf("%w; nothing was changed: recover from another node, or restore a backup", cause)
 }
 
 // describeLoss returns the error that Recover reports if acceptLoss is not set.
@@ -181,16 +188,12 @@ func overlaid(open materializer.Opener) materializer.Opener {
 	}
 }
 
-// preview applies the Raft logs to an in-memory state. It rejects data that is damaged or cannot
-// form a cluster.
+// preview applies the Raft logs to an in-memory state. It rejects damaged data.
 func (s *survivor) preview(ctx context.Context) error {
 	if err := cluster.CheckStored(ctx, s.state, s.log.Check, s.logger); err != nil {
 		return err
 	}
-	if err := s.log.Preview(); err != nil {
-		return err
-	}
-	return s.state.CheckCopies()
+	return s.log.Preview()
 }
 
 // checkAlone returns an error if any other node of the cluster responds.

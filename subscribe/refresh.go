@@ -34,6 +34,10 @@ func (s *Subscription) refreshVisibility(ctx context.Context) error {
 	if !s.stale.Swap(false) {
 		return nil
 	}
+	if err := s.passFence(ctx); err != nil {
+		s.stale.Store(true)
+		return err
+	}
 	c := s.registry.options.Materializer.Catalog()
 	if s.isReplaced(c, s.table) {
 		return s.followName(ctx, c)
@@ -136,27 +140,29 @@ func (s *Subscription) alarm() {
 }
 
 // isOutdated is called after rows have been read and before they are sent. It reports whether a
-// subquery set of the visibility state has changed, which may hide the rows. In that case they are
-// not sent, and the next step re-evaluates the visibility.
+// subquery set of the visibility state has changed or isFenced holds, which may hide the rows. In
+// that case they are not sent, and the next step re-evaluates the visibility.
 func (s *Subscription) isOutdated() bool {
-	if len(s.visibility.Load().watches) == 0 {
+	if len(s.visibility.Load().watches) == 0 && !s.isFenced() {
 		return false
 	}
 	s.checkVisibility()
 	return s.stale.Load()
 }
 
-// checkVisibility sets stale if the log contains a change to a subquery set of the visibility
-// state. The log must cover a view before that view is checked.
+// checkVisibility sets stale if isFenced holds or the log contains a change to a subquery set of
+// the visibility state. The log must cover a view before that view is checked.
 func (s *Subscription) checkVisibility() {
-	if vs := s.visibility.Load(); vs.isBehind() && !s.stale.Load() && !s.registry.setsUnchanged(vs) {
+	if vs := s.visibility.Load(); s.isFenced() || vs.isBehind() && !s.stale.Load() && !s.registry.setsUnchanged(vs) {
 		s.stale.Store(true)
 	}
 }
 
 // mayBeOutdated is the variant of isOutdated for a feed, which must not read the log. The order of
 // the checks matters: a feed raises its alarms before it stops being behind.
-func (s *Subscription) mayBeOutdated() bool { return s.visibility.Load().isBehind() || s.stale.Load() }
+func (s *Subscription) mayBeOutdated() bool {
+	return s.isFenced() || s.visibility.Load().isBehind() || s.stale.Load()
+}
 
 // startOverBecause makes the following call of Next start over with a reset.
 func (s *Subscription) startOverBecause(reason string) {

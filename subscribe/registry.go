@@ -100,6 +100,9 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err := r.reach(ctx, &q); err != nil {
 		return nil, err
 	}
+	if err := r.options.Materializer.AwaitAccess(ctx, r.options.Log, &caller); err != nil {
+		return nil, err
+	}
 	find := func(c *catalog.Catalog) (*catalog.Table, error) {
 		return liveTable(c, caller, cmp.Or(statement.Table.Namespace, q.Namespace, catalog.DefaultNamespace), statement.Table.Name)
 	}

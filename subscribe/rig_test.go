@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // rig is a log, its state and a registry in a folder that survives a restart.
@@ -90,7 +91,7 @@ func (r *rig) start() {
 	o.Log, o.Materializer, o.Registerer = l, state, r.metrics
 	r.log, r.state, r.writer = l, state, materializer.NewWriter(l)
 	if r.others > 0 {
-		r.writer = state.Writer(l)
+		r.writer = state.Writer(l).WithFences(policy.FenceOptions(state, l))
 	}
 	if r.storing {
 		o.Writer = r.writer

@@ -52,7 +52,8 @@ type Subscription struct {
 	overlaps     bool               // receiver may get events that were already sent
 	live         bool               // all further events come from receiver
 
-	changeover *changeover // to the caller's current visibility; nil: none
+	authorizedAt uint64      // the catalog version with which passFence last checked the caller
+	changeover   *changeover // to the caller's current visibility; nil: none
 
 	visibility atomic.Pointer[visibilityState]
 	stale      atomic.Bool   // visibility may be outdated

@@ -15,8 +15,7 @@ import (
 // Recover makes the node with the identity id and the data directory dir the only member of a new
 // cluster. It is a restore of the node's own data in place: the cluster gets another id, which
 // shuts out the former members, and positions that only they had are refused. state is the Fold of
-// l, and must pass CheckCopies. Restored.Backup has the last position and the id of the former
-// cluster.
+// l. Restored.Backup has the last position and the id of the former cluster.
 func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, state *materializer.Materializer) (done Restored, err error) {
 	ends := make([]log.Part, len(l.Gaps))
 	for i, gap := range l.Gaps {

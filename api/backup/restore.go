@@ -232,6 +232,9 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*catal
 			}
 		}
 	}
+	if r.warnings, err = Warnings(v); err != nil { // before the gaps, which satisfy all fences
+		return nil, err
+	}
 	settings := v.Catalog().TableByID(catalog.SystemCluster)
 	for i, gap := range gaps {
 		m, err := settings.RowMutation(catalog.Upsert, materializer.GapRow(log.GroupID(i+1), gap))

@@ -93,46 +93,20 @@ func (b *Server) Begin(ctx context.Context, allowStale bool) (wire.Backup, error
 		return wire.Backup{}, err
 	}
 	requested := clock.Micros(b.o.Clock)
-	s, err := b.pin(ctx, allowStale)
+	stale, err := b.catchUp(ctx, allowStale)
 	if err != nil {
 		return wire.Backup{}, err
 	}
-	s.about.Created = requested
+	s, err := newSession(ctx, &b.o, uuid.NewString(), allowStale)
+	if err != nil {
+		return wire.Backup{}, err
+	}
+	s.about.Created, s.about.Stale = requested, s.about.Stale || stale
 	if err := b.keep(s); err != nil {
 		return wire.Backup{}, errors.Join(err, s.end())
 	}
 	b.o.Logger.Info("backup begun", "id", s.about.ID, "position", s.about.Position, "parts", len(s.about.Parts), "stale", s.about.Stale)
 	return s.about, nil
-}
-
-// pinAttempts limits how often a backup starts over because DDL has reached only some Raft groups.
-const pinAttempts = 10
-
-// pin starts a session at a position at which the Raft groups agree on all table definitions. As a
-// last resort it accepts groups that are behind the catalog, which a restore corrects.
-func (b *Server) pin(ctx context.Context, allowStale bool) (*session, error) {
-	for attempt := 1; ; attempt++ {
-		stale, err := b.catchUp(ctx, allowStale)
-		if err != nil {
-			return nil, err
-		}
-		s, err := newSession(ctx, &b.o, uuid.NewString())
-		if err != nil {
-			return nil, err
-		}
-		s.about.Stale = stale
-		last, ahead := stale || attempt == pinAttempts, s.view.CheckCopies()
-		if ahead == nil && (last || len(Warnings(s.view)) == 0) {
-			return s, nil
-		}
-		if err := s.end(); err != nil {
-			return nil, err
-		}
-		if last {
-			return nil, problem.New(problem.Overloaded, "this node cannot take a consistent backup: %v", ahead).WithHint("retry, or ask another node")
-		}
-		clock.Sleep(ctx, time.Duration(attempt)*10*time.Millisecond)
-	}
 }
 
 func (b *Server) catchUp(ctx context.Context, allowStale bool) (stale bool, err error) {

@@ -232,7 +232,50 @@ func TestBackupRefusesAGroupAheadOfTheCatalog(t *testing.T) {
 	if _, err := m.Writer(k.o.Log).Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{drop}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := k.Begin(t.Context(), false); err == nil || !strings.Contains(err.Error(), "that the catalog lacks") {
+	if _, err := k.Begin(t.Context(), false); err == nil || !strings.Contains(err.Error(), "its catalog is behind") {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestBackupWaitsForFences(t *testing.T) {
+	t.Parallel()
+	open := func(before func() error) (storage.Backend, error) {
+		return pebble.Open(pebble.Options{Dir: t.TempDir(), BeforeDurable: before})
+	}
+	k, _ := newServerOver(t, t.TempDir(), clock.NewManual(time.Unix(1000, 0)), time.Hour, open, open)
+	m := k.o.State.(*materializer.Materializer)
+	fence := func(group log.GroupID, needs log.Part) {
+		one, err := m.Catalog().FenceMutation(catalog.Fence{Kind: catalog.CommitFence, Group: group, Needs: needs})
+		if err == nil {
+			_, err = writeEach(t.Context(), m.Writer(k.o.Log), []catalog.Mutation{one})
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	needs := log.Part{Group: 2, Index: k.o.Log.Position().Part(2).Index + 1}
+	fence(1, needs)
+	fence(1, log.Part{Group: 2}) // does not lower it
+	if _, err := k.Begin(t.Context(), false); err == nil || !strings.Contains(err.Error(), "lags in Raft group 2") {
+		t.Errorf("got %v", err)
+	}
+	v, stale, err := consistentView(t.Context(), &catchingUp{m, func() { fence(2, log.Part{Group: 1}) }}, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close()
+	if stale || !v.Position().Covers(log.PositionOf(needs)) {
+		t.Errorf("the view is at %s, stale: %t", v.Position(), stale)
+	}
+}
+
+// catchingUp calls write after it has opened a view.
+type catchingUp struct {
+	State
+	write func()
+}
+
+func (c *catchingUp) View() (*materializer.View, error) {
+	defer c.write()
+	return c.State.View()
 }

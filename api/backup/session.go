@@ -60,7 +60,7 @@ func isState(name string) bool { return name == statePart || strings.HasPrefix(n
 
 // newSession pins a backup at one position. What could be deleted is held first, so the view speaks
 // of nothing that is gone.
-func newSession(ctx context.Context, o *Options, id string) (*session, error) {
+func newSession(ctx context.Context, o *Options, id string, allowStale bool) (*session, error) {
 	s := &session{
 		options: o, runs: map[string]log.Run{}, states: map[string]log.GroupID{}, files: map[string]manifest.File{}, used: o.Clock.Now(), ended: make(chan struct{}),
 		about: wire.Backup{
@@ -75,15 +75,15 @@ func newSession(ctx context.Context, o *Options, id string) (*session, error) {
 	}
 	segments := o.Log.Hold()
 	s.release = append(s.release, func() error { segments(); return nil }, o.Store.Hold())
-	if err := s.pin(ctx); err != nil {
+	if err := s.pin(ctx, allowStale); err != nil {
 		return nil, errors.Join(err, s.end())
 	}
 	return s, nil
 }
 
-func (s *session) pin(ctx context.Context) (err error) {
-	if s.view, err = s.options.State.View(); err != nil {
-		return fmt.Errorf("open view: %w", err)
+func (s *session) pin(ctx context.Context, allowStale bool) (err error) {
+	if s.view, s.about.Stale, err = consistentView(ctx, s.options.State, allowStale); err != nil {
+		return err
 	}
 	s.release = append(s.release, s.view.Close)
 	s.about.Position = s.view.Position().String()

@@ -2,8 +2,11 @@ package http
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -41,5 +44,50 @@ func TestFilledTableWaitsForItsGroup(t *testing.T) {
 	lagging := c.Join([]*catalog.Catalog{catalog.NewCopies(3), catalog.NewCopies(3)}, nil, []log.TableID{table.ID})
 	if _, err := lagging.Table("app", "t"); !problem.Is(err, problem.UnknownTable) {
 		t.Errorf("got %v, want the error that makes a reader catch up", err)
+	}
+}
+
+// The table's group has a fence and a later row, and the revocation arrives afterwards, as on a
+// follower that lags in the first group.
+func TestRowsBehindAFenceAreWithheld(t *testing.T) {
+	t.Parallel()
+	root := newStackOfGroups(t, RequestLimits{}, 3)
+	root.sql(`CREATE USER ann; CREATE TABLE docs (id INT PRIMARY KEY, body TEXT); GRANT SELECT, SUBSCRIBE ON docs TO ann;
+		INSERT INTO docs VALUES (1, 'public')`)
+	ann := root.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect | identity.Subscribe | identity.Select})
+	var open []liveConnection
+	for _, sql := range []string{"SELECT * FROM docs", "SELECT max(body) AS m FROM docs"} {
+		for _, connect := range liveTransports {
+			c := connect(t, ann, wire.SubscribeRequest{SQL: sql})
+			t.Cleanup(c.close)
+			readPublic(t, c, "public")
+			open = append(open, c)
+		}
+	}
+	m, l := root.options.Materializer, root.options.Log
+	needs := log.Part{Group: 1, Index: l.Position().Part(1).Index + 50} // beyond the writes of the live queries
+	fence, err := m.Catalog().FenceMutation(catalog.Fence{Kind: catalog.AccessFence, Group: 2, Needs: needs})
+	must(t, err)
+	_, err = m.Writer(l).Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{fence}})
+	must(t, err)
+	root.sql("UPDATE docs SET body = 'secret'")
+	for _, a := range []answer{ann.try("SELECT * FROM docs"), ann.do("GET", "/v1/tables/default/docs/rows/1", nil)} {
+		if !strings.Contains(string(a.body), "Raft groups is behind") {
+			t.Errorf("got %s", a.body)
+		}
+	}
+	root.sql("REVOKE SUBSCRIBE ON docs FROM ann")
+	for i := 0; !l.Covers(log.PositionOf(needs)); i++ {
+		root.sql(fmt.Sprint("CREATE SCHEMA s", i))
+	}
+	if got := first(ann.sql("SELECT body FROM docs")); !strings.Contains(got, "secret") {
+		t.Errorf("after the fence, SELECT returns %s", got)
+	}
+	for _, c := range open {
+		for e := c.next(); e.Event != "error"; e = c.next() {
+			if strings.Contains(string(e.Data), "secret") {
+				t.Fatalf("got %s", e.Data)
+			}
+		}
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/subscribe"
 )
 
@@ -64,7 +65,7 @@ func newStackOfGroups(t testing.TB, limits RequestLimits, groups int) *stack {
 func stackOver(t testing.TB, dir string, l *log.Log, m *materializer.Materializer, node uint64, limits RequestLimits) *stack {
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
-	w := m.Writer(l)
+	w := m.Writer(l).WithFences(policy.FenceOptions(m, l))
 	ids := catalog.NewIDs(node)
 	metrics := prometheus.NewRegistry()
 	engine, err := query.New(query.Options{IDs: ids, Log: l, Materializer: m, Writer: w, DataDir: dir, Logger: quiet, Registerer: metrics})

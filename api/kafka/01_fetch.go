@@ -29,6 +29,9 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 	}
 	r := kmsg.NewPtrFetchResponse()
 	caller, _ := identity.FromContext(ctx)
+	if err := s.o.Materializer.AwaitAccess(ctx, s.o.Log, &caller); err != nil {
+		return nil, err
+	}
 	session, code := s.sessions.acquire(caller, q)
 	if code != errcode.None {
 		r.ErrorCode = code
@@ -53,13 +56,15 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 	p.takeAhead(f)
 	p.turn++
 	f.fill()
-	if !f.complete() {
+	waits := !f.complete()
+	if waits {
 		f.await(ctx, time.Duration(q.MaxWaitMillis)*time.Millisecond)
-		if s.tokenEnded(p) {
-			return nil, errTokenEnded
+	}
+	if _, fenced := s.o.Materializer.AccessFence(&caller); waits || fenced {
+		if err := s.recheckFetch(ctx, p, f); err != nil {
+			f.release()
+			return nil, err
 		}
-		// rights may have been revoked while it waited
-		f.recheck(s.topicsFor(identity.NewContext(ctx, s.callerOf(p)), identity.Consume))
 	}
 	s.shares.count(p, f.bytes >= leastFetchShare/2)
 	if f.bytes == 0 {
@@ -76,4 +81,17 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 	}
 	s.metrics.fetched.Add(float64(f.bytes))
 	return r, nil
+}
+
+// recheckFetch removes the records on which the client has lost its privilege since its request.
+func (s *Server) recheckFetch(ctx context.Context, p *peer, f *fetcher) error {
+	caller, _ := identity.FromContext(ctx)
+	if err := s.o.Materializer.AwaitAccess(ctx, s.o.Log, &caller); err != nil {
+		return err
+	}
+	if s.tokenEnded(p) {
+		return errTokenEnded
+	}
+	f.recheck(s.topicsFor(identity.NewContext(ctx, s.callerOf(p)), identity.Consume))
+	return nil
 }

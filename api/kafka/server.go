@@ -26,6 +26,7 @@ import (
 
 // Log is what the server needs of the log: *log.Log.
 type Log interface {
+	materializer.Progress
 	Read(p log.Partition, from log.Offset, maxBytes int) ([]log.Record, error)
 	AfterEnd(p log.Partition, end log.Offset, f func()) (stop func(), err error)
 	Start(p log.Partition) log.Offset
@@ -47,6 +48,8 @@ type Materializer interface {
 	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
+	AccessFence(caller *identity.Caller) (log.Position, bool)
+	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
 	StableEnd(p log.Partition) (log.Offset, error)
 	OpenTransactions(p log.Partition, f func(kafkastate.Producer)) error
 	Deleted(p log.Partition) (log.Offset, error)

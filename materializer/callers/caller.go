@@ -38,6 +38,21 @@ func (k *Caller) Caller() identity.Caller {
 	return *k.now
 }
 
+// Latest is Caller with the rights of this moment, which the Watcher may not have seen yet. The
+// error says why the caller is no longer signed in.
+func (k *Caller) Latest() (identity.Caller, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.ended != nil {
+		return identity.Caller{}, k.ended
+	}
+	c, err := k.watcher.state.Catalog().Rights().Caller(k.now.Name, k.now.Login, clock.Micros(k.watcher.clock))
+	if err == nil {
+		k.now = &c
+	}
+	return c, err
+}
+
 // Ended says why the caller is not signed in any more. It returns nil if it is.
 func (k *Caller) Ended() *problem.Error {
 	k.mu.Lock()

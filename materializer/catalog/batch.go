@@ -26,6 +26,10 @@ type Batch struct {
 
 	Propose log.ProposeOptions // how a Writer proposes the batch; it is not stored
 
+	// Commits marks a step in the commit of a Kafka transaction. The Writer adds a CommitFence for
+	// all that its node has applied. It is not stored.
+	Commits bool
+
 	// Table selects the Raft group that stores the key of a batch without mutations, because a
 	// retry may have mutations of that table. It is not stored.
 	Table log.TableID

@@ -14,8 +14,8 @@ import (
 // The positions of the columns of system.definitions.
 const (
 	copyTableColumn = iota
-	CopyOffsetColumn
-	CopyDefinitionColumn
+	copyOffsetColumn
+	copyDefinitionColumn
 )
 
 // applyCopy stores the definition copy in row, or drops the table if the copy has no definition. It
@@ -29,7 +29,7 @@ func (c *Catalog) applyCopy(row []byte) (log.TableID, error) {
 		return 0, err
 	}
 	id := log.TableID(r.Column(copyTableColumn).Int())
-	definition := r.Column(CopyDefinitionColumn)
+	definition := r.Column(copyDefinitionColumn)
 	if definition.IsNull() {
 		c.tables.remove(id)
 		c.dropped.Set(id, true)
@@ -39,7 +39,7 @@ func (c *Catalog) applyCopy(row []byte) (log.TableID, error) {
 	if err := json.Unmarshal([]byte(definition.Str()), t); err != nil || t.ID != id || len(t.Versions) == 0 {
 		return 0, problem.New(problem.InvalidDefinition, "a copy of a definition that does not decode").Because(err)
 	}
-	t.defined = log.Offset(r.Column(CopyOffsetColumn).Int())
+	t.defined = log.Offset(r.Column(copyOffsetColumn).Int())
 	t.Prepare()
 	c.tables.put(t)
 	return id, nil

@@ -110,7 +110,7 @@ func (t *Table) groupPartitionOf(key []expr.Value) log.PartitionID {
 	var about log.Partition
 	switch t.ID {
 	case SystemCluster:
-		return partitionOfProperty(key[0].Str())
+		return partitionOfProperty(key[0].Str()) % log.PartitionID(t.Partitions) // a query can name any group
 	case SystemFlushed, SystemSuperseded, SystemLogStarts:
 		about.ID = log.PartitionID(key[1].Int())
 	default:
@@ -280,8 +280,11 @@ func schemaHistoryRow(id log.TableID, s *row.Schema, now int64) ([]expr.Value, e
 const RestoredProperty = "restored/"
 
 // partitionOfProperty returns the partition of system.cluster that holds a row. A restore is
-// recorded in the group that was restored.
+// recorded in the group that was restored, and a fence in the group that it belongs to.
 func partitionOfProperty(name string) log.PartitionID {
+	if f, ok := parseFenceName(name); ok {
+		return log.PartitionID(f.Group - 1)
+	}
 	at, ok := strings.CutPrefix(name, RestoredProperty)
 	if p, err := log.ParsePosition(at); ok && err == nil && len(p.Parts()) == 1 {
 		return log.PartitionID(p.Parts()[0].Group - 1)

@@ -20,8 +20,13 @@ type use struct {
 	free bool
 }
 
-// uses returns what the policies need of a table. A policy that does not parse needs nothing.
+// uses returns what the policies need of a table.
 func uses(c *catalog.Catalog, table log.TableID) []use {
+	return slices.DeleteFunc(allUses(c), func(u use) bool { return u.table != table })
+}
+
+// allUses returns what the policies need. A policy that does not parse needs nothing.
+func allUses(c *catalog.Catalog) []use {
 	var out []use
 	for _, t := range c.AllTables() {
 		for _, p := range c.Rights().Policies(t.ID) {
@@ -40,9 +45,7 @@ func uses(c *catalog.Catalog, table log.TableID) []use {
 							continue
 						}
 					}
-					if of.ID == table {
-						out = append(out, use{p, table, u.Column, u.Free})
-					}
+					out = append(out, use{p, of.ID, u.Column, u.Free})
 				}
 			}
 		}

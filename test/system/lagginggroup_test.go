@@ -15,21 +15,30 @@ import (
 // does. app.m has two rows and is in the second group.
 func newLaggingSurvivor(t *testing.T, later func(*clusterRig)) *clusterRig {
 	t.Helper()
+	return newSurvivorWith(t, "1", "", later)
+}
+
+// newSurvivorWith is newLaggingSurvivor for the groups that match a pattern. All groups have the
+// statements in setup.
+func newSurvivorWith(t *testing.T, groups, setup string, later func(*clusterRig)) *clusterRig {
+	t.Helper()
 	c := newClusterRig(t)
-	c.groups, c.peers = 3, nil
+	c.groups, c.peers = 3, c.peers[:1]
 	c.start(1)
-	c.sql(1, createM+" WITH (partitions = 1); INSERT INTO app.m VALUES (1, 'a'), (2, NULL)")
+	c.sql(1, createM+" WITH (partitions = 1); INSERT INTO app.m VALUES (1, 'a'), (2, NULL);"+setup)
 	c.kill(1)
 	older := filepath.Join(c.dir, "older")
 	c.copyTree(c.data(1), older)
 	c.start(1)
 	later(c)
 	c.kill(1)
-	logs, err := filepath.Glob(filepath.Join(c.data(1), "raft", "*", "*", "*", "node-1-1"))
-	if err != nil || len(logs) != 1 {
+	logs, err := filepath.Glob(filepath.Join(c.data(1), "raft", "*", "*", "*", "node-"+groups+"-1"))
+	if err != nil || len(logs) == 0 {
 		t.Fatalf("the Raft logs are %v, %v", logs, err)
 	}
-	c.copyTree(logs[0], older+strings.TrimPrefix(logs[0], c.data(1)))
+	for _, dir := range logs {
+		c.copyTree(dir, older+strings.TrimPrefix(dir, c.data(1)))
+	}
 	c.copyTree(older, c.data(1))
 	return c
 }
@@ -104,6 +113,67 @@ func TestRecoverWithALaggingGroup(t *testing.T) {
 		t.Errorf("the index finds %s", got)
 	}
 	c.refused(1, `kalam sql -c "ALTER TABLE app.m VALIDATE CONSTRAINT m_v_not_null"`, "holds NULL")
+}
+
+// Tables are assigned to the groups 2, 3, 1, 2 and so on.
+func TestRecoverWithALaggingCatalog(t *testing.T) {
+	t.Parallel()
+	const columns = " (id INT PRIMARY KEY);"
+	setup := "CREATE TABLE app.gone" + columns + "CREATE TABLE app.first" + columns + "CREATE VIEW app.w AS SELECT v FROM app.m"
+	c := newSurvivorWith(t, "[23]", setup, func(c *clusterRig) {
+		c.sql(1, `DROP VIEW app.w; DROP TABLE app.gone; DROP TABLE app.first; ALTER TABLE app.m DROP v; ALTER TABLE app.m ADD n INT;
+			ALTER TABLE app.m RENAME TO moved; CREATE INDEX by_n ON app.moved (n); INSERT INTO app.moved VALUES (3, 30)`)
+		c.sql(1, "CREATE TABLE app.first"+columns+"CREATE SCHEMA s; CREATE TABLE s.t"+columns+"CREATE TABLE s.lost"+columns+
+			"CREATE TABLE s.brief"+columns+"DROP TABLE s.brief; INSERT INTO app.first VALUES (4); INSERT INTO s.t VALUES (5)")
+	})
+	for _, warning := range []string{"app.gone is removed", "view app.w is removed", "renamed to recovered_1003", "review the privileges"} {
+		c.refused(1, "kalam cluster recover", warning)
+	}
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
+	c.start(1)
+	c.sql(1, "ALTER TABLE s.t ADD x INT; INSERT INTO s.t VALUES (6, 60)")
+	for _, name := range []string{"app.gone", "s.lost", "s.brief"} {
+		c.sql(1, "CREATE TABLE "+name+columns+"INSERT INTO "+name+" VALUES (1)")
+	}
+	for query, want := range map[string]string{
+		"app.moved": "[[1 null] [2 null] [3 30]]", "app.moved WHERE n = 30": "[[3 30]]", "app.recovered_1003": "[[4]]", "s.t": "[[5 null] [6 60]]",
+	} {
+		if got := c.rows(1, "SELECT * FROM "+query+" ORDER BY id"); got != want {
+			t.Errorf("%s has %s, want %s", query, got, want)
+		}
+	}
+	c.runbookStep(1, "kalam verify")
+}
+
+// Each change reaches only some groups of the survivor, whose fences must reveal that.
+func TestFencesRevealAMissingGroup(t *testing.T) {
+	t.Parallel()
+	const setup = `CREATE USER ann; CREATE TABLE app.members (id BIGINT PRIMARY KEY); INSERT INTO app.members VALUES (1);
+		CREATE POLICY p ON app.m USING (id IN (SELECT id FROM app.members)); GRANT SELECT ON app.m TO ann`
+	run := func(sql string) func(*clusterRig) { return func(c *clusterRig) { c.sql(1, sql) } }
+	commit := func(c *clusterRig) {
+		client, err := kgo.NewClient(kgo.SeedBrokers(c.kafka[1]), kgo.TransactionalID("worker"))
+		must(c.t, err)
+		defer client.Close()
+		must(c.t, client.BeginTransaction())
+		must(c.t, client.ProduceSync(c.ctx, &kgo.Record{Topic: "app.m", Value: []byte(`{"id": 3}`)}).FirstErr())
+		must(c.t, client.EndTransaction(c.ctx, kgo.TryCommit))
+	}
+	for name, test := range map[string]struct {
+		groups, warning string
+		later           func(*clusterRig)
+	}{
+		"revoke":   {"2", "review the privileges", run("REVOKE SELECT ON app.m FROM ann")},
+		"grant":    {"1", "review the privileges", run("DELETE FROM app.m; GRANT SUBSCRIBE ON app.m TO ann")},
+		"member":   {"2", "review the privileges", run("DELETE FROM app.members")},
+		"decision": {"1", "Kafka transactions may be incomplete", commit},
+		"records":  {"2", "Kafka transactions may be incomplete", commit},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			newSurvivorWith(t, test.groups, setup, test.later).refused(1, "kalam cluster recover", test.warning)
+		})
+	}
 }
 
 // An operator compares the positions of the survivors to choose one for a recovery.

@@ -150,34 +150,6 @@ func TestRecoverFromARemovedNode(t *testing.T) {
 	c.wantRows(1, "[[10 45]]")
 }
 
-// The Raft logs of the other groups refer to a table that is missing from the catalog's Raft log.
-func TestRecoverChecksTheCatalogFirst(t *testing.T) {
-	t.Parallel()
-	c := newClusterRig(t)
-	c.groups, c.peers = 3, nil
-	c.start(1)
-	c.kill(1)
-	older := filepath.Join(c.dir, "older")
-	c.copyTree(c.data(1), older)
-	c.start(1)
-	c.sql(1, createM) // the first table is in the second group
-	c.kill(1)
-	logs, err := filepath.Glob(filepath.Join(c.data(1), "raft", "*", "*", "*", "node-[23]-1"))
-	if err != nil || len(logs) != 2 {
-		t.Fatalf("the Raft logs are %v, %v", logs, err)
-	}
-	for _, dir := range logs {
-		c.copyTree(dir, older+strings.TrimPrefix(dir, c.data(1)))
-	}
-	c.copyTree(older, c.data(1))
-	for _, flag := range []string{"", " --accept-data-loss"} {
-		c.refused(1, "kalam cluster recover"+flag, "that the catalog lacks; nothing was changed")
-	}
-	if id, err := log.ReadIdentity(c.data(1)); err != nil || id.Recovery != nil {
-		t.Errorf("the identity is %+v, %v", id, err)
-	}
-}
-
 // A node that has received a group as a snapshot cannot rebuild that group from its Raft log.
 func TestLostDirectoryOfATransferredGroup(t *testing.T) {
 	t.Parallel()

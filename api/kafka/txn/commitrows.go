@@ -68,7 +68,7 @@ func (c *Coordinator) outcomes(t *Transaction, tables []*catalog.Table, commit b
 
 // writeRows proposes the entry that commits t.
 func (c *Coordinator) writeRows(ctx context.Context, t *Transaction, tables []*catalog.Table) error {
-	b := &catalog.Batch{Caller: t.User, Mutations: c.outcomes(t, tables, true)}
+	b := &catalog.Batch{Caller: t.User, Mutations: c.outcomes(t, tables, true), Commits: true}
 	if _, err := c.o.Materializer.Preview(b, clock.Micros(c.o.Clock)); err != nil {
 		return err // an earlier attempt has recorded an outcome
 	}

@@ -84,10 +84,15 @@ func (t *Transaction) raiseEpoch(previous *Producer) {
 
 // decide stores the outcome of an ongoing transaction.
 func (c *Coordinator) decide(ctx context.Context, t *Transaction, state State) error {
+	cat := c.o.Materializer.Catalog()
+	elsewhere := func(p WrittenPartition) bool { return cat.GroupOf(log.Partition{Table: p.Table}) > 1 }
+	// The fence of the decision must cover the records in other Raft groups.
+	if state == PrepareCommit && slices.ContainsFunc(t.Writes.Partitions, elsewhere) && c.o.Node.CatchUp(ctx) != errcode.None {
+		return errBehind
+	}
 	t.State = state
 	if t.History.Number == 0 { // an older release began it and did not check its tables
 		t.History.Number = 1
-		cat := c.o.Materializer.Catalog()
 		if err := checkOneGroup(cat, t.tables(cat)); err != nil && state == PrepareCommit {
 			return c.failCommit(ctx, t, err)
 		}
@@ -130,7 +135,7 @@ func (c *Coordinator) Finish(ctx context.Context, t *Transaction) error {
 		}
 	}
 	for _, markers := range c.markers(t) {
-		if err := c.publishMarkers(ctx, markers); err != nil {
+		if err := c.publishMarkers(ctx, t, markers); err != nil {
 			return err
 		}
 	}
@@ -176,9 +181,9 @@ func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]catalog.Mutation
 
 // publishMarkers writes the markers of one Raft group until all are done, which takes several steps
 // for a large transaction. Topics that are dropped in the meantime need no marker.
-func (c *Coordinator) publishMarkers(ctx context.Context, markers []catalog.Mutation) error {
+func (c *Coordinator) publishMarkers(ctx context.Context, t *Transaction, markers []catalog.Mutation) error {
 	for len(markers) > 0 {
-		receipt, err := c.write(ctx, markers...)
+		receipt, err := c.writeFor(ctx, t, markers...)
 		if problem.Is(err, problem.UnknownTable) {
 			cat, before := c.o.Materializer.Catalog(), len(markers)
 			markers = slices.DeleteFunc(markers, func(m catalog.Mutation) bool {

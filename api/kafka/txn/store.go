@@ -91,7 +91,7 @@ func (c *Coordinator) Store(ctx context.Context, t *Transaction) error {
 	if err != nil {
 		return err
 	}
-	receipt, err := c.write(ctx, m)
+	receipt, err := c.writeFor(ctx, t, m)
 	if err == nil {
 		t.Version = int64(receipt.Applied[0].Offset)
 	}
@@ -134,4 +134,9 @@ func (c *Coordinator) unchanged(t *Transaction) (catalog.Mutation, error) {
 // write writes mutations atomically.
 func (c *Coordinator) write(ctx context.Context, mutations ...catalog.Mutation) (materializer.WriteReceipt, error) {
 	return c.o.Node.Write(ctx, &catalog.Batch{Mutations: mutations})
+}
+
+// writeFor is write for mutations that store the state or the outcome of t.
+func (c *Coordinator) writeFor(ctx context.Context, t *Transaction, mutations ...catalog.Mutation) (materializer.WriteReceipt, error) {
+	return c.o.Node.Write(ctx, &catalog.Batch{Mutations: mutations, Commits: t.State == PrepareCommit || t.State == CompleteCommit})
 }

@@ -1,0 +1,148 @@
+package catalog
+
+import (
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// NewerCopy is a change of a table that its Raft group has applied and the catalog has not.
+type NewerCopy struct {
+	ID    log.TableID
+	Table *Table // nil if it was dropped
+}
+
+// NewerCopies returns the changes in copies that c, the catalog of the first group, lacks.
+func (c *Catalog) NewerCopies(copies *Catalog) (all []NewerCopy) {
+	for _, t := range copies.AllTables() {
+		if old := c.TableByID(t.ID); t.ID > c.lastID || old != nil && old.defined < t.defined {
+			all = append(all, NewerCopy{t.ID, t})
+		}
+	}
+	for _, id := range copies.dropped.Keys() {
+		if id > c.lastID || c.TableByID(id) != nil {
+			all = append(all, NewerCopy{ID: id})
+		}
+	}
+	return all
+}
+
+// Adoption rebuilds table definitions from their copies, for a catalog that can never catch up.
+type Adoption struct {
+	Mutations []Mutation
+	Changes   []string // for the operator
+
+	catalog *Catalog // with Mutations applied
+	now     int64
+}
+
+// Adopt plans the Adoption of copies, which are ordered by ID. now is in microseconds.
+func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
+	a := &Adoption{catalog: c, now: now}
+	gone := func(n NewerCopy) bool { return n.Table == nil || n.Table.FilledBy != 0 }
+	for _, n := range copies { // first, because other tables may have taken their names
+		if old := a.catalog.TableByID(n.ID); old != nil && gone(n) {
+			a.report("%s is removed, because its Raft group has dropped it", old.QualifiedName())
+			if err := a.add(a.catalog.DropTableCascade(old)); err != nil {
+				return nil, fmt.Errorf("drop %s: %w", old.QualifiedName(), err)
+			}
+		}
+	}
+	for _, n := range copies {
+		var err error
+		switch old := a.catalog.TableByID(n.ID); {
+		case old != nil:
+			err = a.alter(old, *n.Table)
+		case n.ID <= c.lastID: // dropped above
+		case gone(n):
+			err = a.reserve(n.ID)
+		default:
+			err = a.create(*n.Table)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("rebuild the definition of table %d: %w", n.ID, err)
+		}
+	}
+	for _, v := range c.StoredViews() {
+		if a.catalog.StoredView(v.Namespace, v.Name) == nil {
+			a.report("the view %s is removed, because a table or column that it reads is gone", v.QualifiedName())
+		}
+	}
+	return a, nil
+}
+
+func (a *Adoption) report(format string, args ...any) {
+	a.Changes = append(a.Changes, fmt.Sprintf(format, args...))
+}
+
+// add appends the result of a DDL method, and checks it as apply will.
+func (a *Adoption) add(ms []Mutation, err error) error {
+	for _, m := range ms {
+		if err == nil && m.Op != Patch && m.Op != Check {
+			a.catalog, _, err = a.catalog.Apply(&row.Change{Partition: m.Partition, Key: m.Key, New: m.Row})
+		}
+	}
+	a.Mutations = append(a.Mutations, ms...)
+	return err
+}
+
+// reserve keeps the ID of a dropped table from being assigned again.
+func (a *Adoption) reserve(id log.TableID) error {
+	values, err := schemaHistoryRow(id, &row.Schema{Version: 1}, a.now)
+	if err != nil {
+		return err
+	}
+	m, err := a.catalog.TableByID(SystemSchemaHistory).RowMutation(Insert, values)
+	return a.add([]Mutation{m}, err)
+}
+
+func (a *Adoption) create(t Table) error {
+	if !a.catalog.HasNamespace(t.Namespace) {
+		if err := a.add(a.catalog.CreateNamespace(t.Namespace, a.now)); err != nil {
+			return err
+		}
+	}
+	a.resolveNames(&t)
+	a.report("%s is recovered without its owner, grants and policies", t.QualifiedName())
+	return a.add(a.catalog.tableRows(&t, Insert, t.Versions, a.now))
+}
+
+func (a *Adoption) alter(old *Table, t Table) error {
+	a.resolveNames(&t)
+	a.report("%s is recovered with its latest definition, but with older grants and policies", t.QualifiedName())
+	if t.Name != old.Name {
+		if err := a.add(a.catalog.dropDependents(old.QualifiedName(), true)); err != nil {
+			return err
+		}
+		if err := a.add(a.catalog.RenameTable(old, t.Name, a.now)); err != nil {
+			return err
+		}
+	}
+	if _, err := a.catalog.ReplaceTable(&t, a.now); problem.Is(err, problem.DependentObjects) {
+		if err := a.add(a.catalog.dropDependents(t.QualifiedName(), true)); err != nil {
+			return err
+		}
+	}
+	return a.add(a.catalog.ReplaceTable(&t, a.now))
+}
+
+// resolveNames renames t and its indexes if their names still belong to other objects.
+func (a *Adoption) resolveNames(t *Table) {
+	c := a.catalog
+	if other := c.tables.named(t.Namespace, t.Name); other != nil && other.ID != t.ID || c.StoredView(t.Namespace, t.Name) != nil {
+		name := fmt.Sprintf("recovered_%d", t.ID)
+		a.report("the latest %s is renamed to %s, because an older object has its name", t.QualifiedName(), name)
+		t.Name = name
+	}
+	t.Indexes = slices.Clone(t.Indexes)
+	for i, ix := range t.Indexes {
+		if other, _ := c.Index(t.Namespace, ix.Name); other != nil && other.ID != t.ID {
+			renamed := *ix
+			renamed.Name = fmt.Sprintf("recovered_%d_%d", t.ID, ix.ID)
+			t.Indexes[i] = &renamed
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package materializer
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// fenceFeature follows the access fences of a group.
+type fenceFeature struct {
+	apply.Base
+	state *Materializer
+}
+
+// Write implements apply.Feature. The fence takes effect before the rows that follow it are visible.
+func (f *fenceFeature) Write(t *catalog.Table, c *row.Change, _ log.Appender) error {
+	if c.New == nil {
+		return nil
+	}
+	r, err := t.DecodeRow(c.New)
+	if err == nil {
+		f.state.noteFence(r)
+	}
+	return err
+}
+
+// loadFences notes the fences in the stored state.
+func (m *groupState) loadFences() error {
+	t := m.Catalog().TableByID(catalog.SystemCluster)
+	for e, err := range m.backend.Scan(statekey.Rows(t.ID, m.home(t.ID).ID), storage.Range{}) {
+		if err != nil {
+			return fmt.Errorf("read fences: %w", err)
+		}
+		r, err := keyedRow(t, e.Key, e.Value)
+		if err != nil {
+			return fmt.Errorf("read fences: %w", err)
+		}
+		m.all.noteFence(r.Row)
+	}
+	return nil
+}
+
+// noteFence advances accessFence if r, a row of system.cluster, is an access fence.
+func (m *Materializer) noteFence(r row.Row) {
+	f, ok := catalog.FenceOf(r)
+	if !ok || f.Kind != catalog.AccessFence {
+		return
+	}
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	needs := log.PositionOf(f.Needs)
+	if before := m.accessFence.Load(); before != nil {
+		needs = needs.Max(*before)
+	}
+	m.accessFence.Store(&needs)
+}
+
+// AccessFence returns the position that this node must reach before its privileges and its rows
+// belong together. ok is false if the caller need not wait: there is no fence, or it is an
+// administrator, who must be able to inspect a node that cannot catch up.
+func (m *Materializer) AccessFence(caller *identity.Caller) (needs log.Position, ok bool) {
+	if p := m.accessFence.Load(); p != nil && !caller.Admin {
+		return *p, true
+	}
+	return needs, false
+}
+
+// Progress is the part of *log.Log that AwaitAccess uses.
+type Progress interface {
+	Covers(p log.Position) bool
+	Wait(ctx context.Context, p log.Position) error
+}
+
+// accessTimeout bounds AwaitAccess. It allows for an election.
+const accessTimeout = 5 * time.Second
+
+// AwaitAccess waits until l covers AccessFence. Check the caller's privileges afterwards. It fails
+// with problem.Overloaded if this node does not catch up in time.
+func (m *Materializer) AwaitAccess(ctx context.Context, l Progress, caller *identity.Caller) error {
+	needs, ok := m.AccessFence(caller)
+	if !ok || l.Covers(needs) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, accessTimeout,
+		problem.New(problem.Overloaded, "this node cannot check privileges, because one of its Raft groups is behind the others").
+			WithHint("retry, or ask another node"))
+	defer cancel()
+	for ; !l.Covers(needs); needs, _ = m.AccessFence(caller) {
+		if err := l.Wait(ctx, needs); ctx.Err() != nil {
+			return context.Cause(ctx)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// UnmetFences returns the fences that need a position beyond that of the view.
+func (v *View) UnmetFences() (all []catalog.Fence, _ error) {
+	at := v.Position()
+	for i := range v.groups {
+		for r, err := range v.Scan(v.catalog.TableByID(catalog.SystemCluster), log.PartitionID(i), storage.Range{}) {
+			if err != nil {
+				return nil, fmt.Errorf("read fences: %w", err)
+			}
+			if f, ok := catalog.FenceOf(r.Row); ok && !at.Covers(log.PositionOf(f.Needs)) {
+				all = append(all, f)
+			}
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,136 @@
+package materializer
+
+import (
+	"context"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// FenceOptions has what a Writer needs to write fences.
+type FenceOptions struct {
+	// CatchUp waits until this node has applied every acknowledged write.
+	CatchUp func(context.Context) error
+	// ControlsAccess reports whether a table's rows decide who may read rows in another Raft group.
+	ControlsAccess func(log.TableID) bool
+}
+
+// WithFences returns a Writer like w that writes fences if there are several Raft groups. A node
+// without peers needs none, because its groups never lag.
+func (w *Writer) WithFences(o FenceOptions) *Writer {
+	other := *w
+	if w.state != nil {
+		other.fences = &o
+	}
+	return &other
+}
+
+// needsAccessFences reports whether b must be enclosed by fenceBefore and fenceAfter.
+func (w *Writer) needsAccessFences(b *catalog.Batch) bool {
+	if w.fences == nil {
+		return false
+	}
+	last := log.TableID(0)
+	for i := range b.Mutations {
+		m := &b.Mutations[i]
+		if m.Op == catalog.Check || m.Partition.Table == last {
+			continue
+		}
+		if m.Partition.Table < catalog.FirstUserTable {
+			if m.ChangesAccess() {
+				return true
+			}
+		} else if last = m.Partition.Table; w.fences.ControlsAccess(last) {
+			return true
+		}
+	}
+	return false
+}
+
+// fenceBefore makes the next entries of a group depend on all acknowledged writes, so that a grant
+// does not reveal rows that were deleted before it.
+func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
+	err := w.fences.CatchUp(ctx)
+	if err == nil {
+		err = w.writeAccessFence(ctx, group, w.state.position())
+	}
+	if problem.Is(err, problem.Timeout) {
+		return problem.New(problem.Overloaded, "this change needs all Raft groups, and one does not respond; nothing was written").
+			WithHint("retry, or ask another node").Because(err)
+	}
+	return err
+}
+
+// fenceAfter makes the next entries of the other groups depend on the writes to a group, so that a
+// revocation hides the rows that are written after it.
+func (w *Writer) fenceAfter(ctx context.Context, group log.GroupID) error {
+	written := log.PositionOf(w.state.position().Part(group))
+	ctx = context.WithoutCancel(ctx) // the write is in effect even if its client has left
+	var all errgroup.Group
+	for _, g := range w.state.groups {
+		all.Go(func() error { return w.writeAccessFence(ctx, g.id, written) })
+	}
+	if err := all.Wait(); err != nil {
+		return problem.New(problem.Timeout, "the change was written, but not every Raft group has confirmed it").
+			WithHint("it takes effect on a lagging node when that node catches up").Because(err)
+	}
+	return nil
+}
+
+func (w *Writer) writeAccessFence(ctx context.Context, group log.GroupID, needs log.Position) error {
+	ms, err := w.fenceMutations(catalog.AccessFence, group, needs)
+	if err != nil || len(ms) == 0 {
+		return err
+	}
+	batch := catalog.EncodeBatch(&catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
+	o := log.ProposeOptions{FreesSpace: true} // it may accompany a DROP on a full disk
+	receipt, err := w.send(ctx, group, batch, o)
+	if problem.Is(err, problem.Timeout) { // the leader may have changed
+		receipt, err = w.send(ctx, group, batch, o)
+	}
+	if err == nil {
+		_, err = decodeResult(receipt.Result)
+	}
+	return err
+}
+
+// withCommitFence returns b, followed by a fence if b.Commits requires one.
+func (w *Writer) withCommitFence(b *catalog.Batch, group log.GroupID) (*catalog.Batch, error) {
+	if w.fences == nil || !b.Commits {
+		return b, nil
+	}
+	ms, err := w.fenceMutations(catalog.CommitFence, group, w.state.position())
+	fenced := *b
+	fenced.Mutations = slices.Concat(b.Mutations, ms)
+	return &fenced, err
+}
+
+func (w *Writer) fenceMutations(kind catalog.FenceKind, group log.GroupID, needs log.Position) (all []catalog.Mutation, _ error) {
+	for _, part := range needs.Parts() {
+		if part.Group == group {
+			continue
+		}
+		m, err := w.catalog().FenceMutation(catalog.Fence{Kind: kind, Group: group, Needs: part})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+// position returns the position of the last commit of each group.
+func (m *Materializer) position() log.Position {
+	parts := make([]log.Part, len(m.groups))
+	for i, g := range m.groups {
+		g.mu.RLock()
+		parts[i] = log.Part{Group: g.id, Index: g.checkpoint.Index}
+		g.mu.RUnlock()
+	}
+	return log.PositionOf(parts...)
+}
