@@ -57,8 +57,8 @@ func TestRowsBehindAFenceAreWithheld(t *testing.T) {
 	ann := root.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect | identity.Subscribe | identity.Select})
 	var open []liveConnection
 	for _, sql := range []string{"SELECT * FROM docs", "SELECT max(body) AS m FROM docs"} {
-		for _, connect := range liveTransports {
-			c := connect(t, ann, wire.SubscribeRequest{SQL: sql})
+		q := wire.SubscribeRequest{SQL: sql}
+		for _, c := range []liveConnection{overEvents(t, ann, q), overSocket(t, ann, q)} {
 			t.Cleanup(c.close)
 			readPublic(t, c, "public")
 			open = append(open, c)

@@ -142,6 +142,7 @@ func TestRecoverWithALaggingCatalog(t *testing.T) {
 			t.Errorf("%s has %s, want %s", query, got, want)
 		}
 	}
+	c.kill(1)
 	c.runbookStep(1, "kalam verify")
 }
 
