@@ -112,6 +112,9 @@ func (o *ownTopics) may(t *topic) bool {
 	if o.caller.Admin {
 		return true
 	}
+	if o.caller.Name == "" { // no longer signed in, so grants to public do not apply
+		return false
+	}
 	a := o.access
 	if a&identity.Consume != 0 && (!o.catalog.ShowsAllRows(o.caller, t.table) || o.catalog.StreamedColumns(o.caller, t.table) != nil) {
 		a &^= identity.Consume

@@ -135,3 +135,17 @@ func TestStoredACLsAwaitTheOtherNodes(t *testing.T) {
 		}
 	}
 }
+
+// A fetch that waits while its user is dropped is checked again with a caller without a name.
+func TestFormerUserLosesPublicGrants(t *testing.T) {
+	t.Parallel()
+	k := closedStack(t)
+	on := k.sensors(1).Object()
+	k.write(must(k.state.Catalog().Grant(rights.Everybody, on, identity.Consume, rights.Root, 0))(t))
+	for name, want := range map[string]errcode.Code{"ann": errcode.None, "": errcode.TopicAuthorization} {
+		ctx := identity.NewContext(t.Context(), identity.Caller{Name: name})
+		if _, code := k.server.topicsFor(ctx, identity.Consume).find("iot.sensors"); code != want {
+			t.Errorf("user %q: error %d, want %d", name, code, want)
+		}
+	}
+}
