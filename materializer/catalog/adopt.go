@@ -2,10 +2,13 @@ package catalog
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -45,7 +48,7 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 	gone := func(n NewerCopy) bool { return n.Table == nil || n.Table.FilledBy != 0 }
 	for _, n := range copies { // first, because other tables may have taken their names
 		if old := a.catalog.TableByID(n.ID); old != nil && gone(n) {
-			a.report("%s is removed, because its Raft group has dropped it", old.QualifiedName())
+			a.report("%s is removed, because its Raft group has dropped it; a copy of its rows in a lagging group is lost too", old.QualifiedName())
 			if err := a.add(a.catalog.DropTableCascade(old)); err != nil {
 				return nil, fmt.Errorf("drop %s: %w", old.QualifiedName(), err)
 			}
@@ -65,6 +68,9 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 		if err != nil {
 			return nil, fmt.Errorf("rebuild the definition of table %d: %w", n.ID, err)
 		}
+	}
+	if err := a.removeOutdatedPolicies(c, copies); err != nil {
+		return nil, fmt.Errorf("remove outdated policies: %w", err)
 	}
 	for _, v := range c.StoredViews() {
 		if a.catalog.StoredView(v.Namespace, v.Name) == nil {
@@ -112,7 +118,7 @@ func (a *Adoption) create(t Table) error {
 
 func (a *Adoption) alter(old *Table, t Table) error {
 	a.resolveNames(&t)
-	a.report("%s is recovered with its latest definition, but with older grants and policies", t.QualifiedName())
+	a.report("%s is recovered with its latest definition, but with older grants", t.QualifiedName())
 	if t.Name != old.Name {
 		if err := a.add(a.catalog.dropDependents(old.QualifiedName(), true)); err != nil {
 			return err
@@ -145,4 +151,48 @@ func (a *Adoption) resolveNames(t *Table) {
 			t.Indexes[i] = &renamed
 		}
 	}
+}
+
+// removeOutdatedPolicies closes the tables whose policies were written for a former definition.
+// Policies refer to tables and columns by name, so they could admit other rows now.
+func (a *Adoption) removeOutdatedPolicies(before *Catalog, copies []NewerCopy) error {
+	var changed []*Table
+	for _, n := range copies {
+		if t := before.TableByID(n.ID); t != nil {
+			changed = append(changed, t)
+		}
+	}
+	for i := 0; i < len(changed); i++ { // closing a table changes the subqueries that read it
+		name := strings.ToLower(strings.ReplaceAll(changed[i].Name, `"`, `""`))
+		word := regexp.MustCompile(`(?s)\bfrom\b(.*\W)?` + regexp.QuoteMeta(name) + `(\W|$)`)
+		mayRead := func(p *rights.Policy) bool { return word.MatchString(strings.ToLower(p.Using + " " + p.Check)) }
+		for _, t := range before.AllTables() {
+			if slices.ContainsFunc(before.rights.Policies(t.ID), mayRead) && !slices.Contains(changed, t) {
+				changed = append(changed, t)
+			}
+		}
+	}
+	for _, old := range changed {
+		if t := a.catalog.TableByID(old.ID); t != nil && (before.HasRowSecurity(old) || a.catalog.HasRowSecurity(t)) {
+			if err := a.closeTable(*t); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// closeTable enables row security on t and removes its policies.
+func (a *Adoption) closeTable(t Table) error {
+	a.report("%s shows no rows to restricted users until you create its policies again", t.QualifiedName())
+	for _, p := range a.catalog.rights.Policies(t.ID) {
+		a.report("the policy %q of %s may be outdated and is removed: USING (%s) WITH CHECK (%s)", p.Name, t.QualifiedName(), p.Using, p.Check)
+	}
+	d := removals{catalog: a.catalog}
+	d.policies(t.ID)
+	if err := a.add(d.all, d.err); err != nil {
+		return err
+	}
+	t.RowSecurity = RowSecurityEnabled
+	return a.add(a.catalog.ReplaceTable(&t, a.now))
 }

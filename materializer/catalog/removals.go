@@ -63,7 +63,11 @@ func (d *removals) token(id string) {
 // rightsOn removes the grants on an object, and the policies if it is a table.
 func (d *removals) rightsOn(o rights.Object) {
 	d.grants(d.catalog.rights.GrantsOn(o))
-	for _, p := range d.catalog.rights.Policies(o.Table) {
-		d.remove(SystemPolicies, expr.IntOf(expr.BigInt, int64(o.Table)), expr.TextOf(p.Name))
+	d.policies(o.Table)
+}
+
+func (d *removals) policies(table log.TableID) {
+	for _, p := range d.catalog.rights.Policies(table) {
+		d.remove(SystemPolicies, expr.IntOf(expr.BigInt, int64(table)), expr.TextOf(p.Name))
 	}
 }
