@@ -65,13 +65,18 @@ func (m *Materializer) noteFence(r row.Row) {
 }
 
 // AccessFence returns the position that this node must reach before its privileges and its rows
-// belong together. ok is false if the caller need not wait: there is no fence, or it is an
-// administrator, who must be able to inspect a node that cannot catch up.
+// belong together. ok is false if the caller need not wait: there is no fence, or it is root
+// without an API token, who cannot lose privileges and must be able to inspect a lagging node.
 func (m *Materializer) AccessFence(caller *identity.Caller) (needs log.Position, ok bool) {
-	if p := m.accessFence.Load(); p != nil && !caller.Admin {
+	if p := m.accessFence.Load(); p != nil && !isIrrevocable(caller) {
 		return *p, true
 	}
 	return needs, false
+}
+
+func isIrrevocable(c *identity.Caller) bool {
+	l := &c.Login
+	return c.Admin && c.Name == identity.Root.Name && l.Token == "" && l.By.Name == "" && !l.Foreign
 }
 
 // Progress is the part of *log.Log that AwaitAccess uses.

@@ -15,6 +15,9 @@ import (
 
 // executeAs runs the statements of EXECUTE AS USER on that user's behalf.
 func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.Terms, x parse.ExecuteAs, out Sink) error {
+	if err := e.Materializer.AwaitAccess(ctx, e.Log, &identity.Caller{Name: x.User}); err != nil {
+		return err
+	}
 	caller, err := actFor(e.Materializer.Catalog().Rights(), &st.Caller, x.User, st.Now)
 	if err != nil {
 		return err

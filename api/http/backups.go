@@ -34,6 +34,10 @@ func (s *Server) beginBackup(c echo.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkCallerAgain(c.Request().Context()); err != nil { // Begin has caught up
+		_ = s.backups.End(b.ID) // it expires otherwise
+		return err
+	}
 	s.auditChange(c.Request().Context(), audit.Backup, b.ID)
 	s.reply(c, http.StatusCreated, b)
 	return nil

@@ -71,6 +71,11 @@ func TestRowsBehindAFenceAreWithheld(t *testing.T) {
 	_, err = m.Writer(l).Write(t.Context(), &catalog.Batch{Mutations: []catalog.Mutation{fence}})
 	must(t, err)
 	root.sql("UPDATE docs SET body = 'secret'")
+	for _, admin := range []identity.Caller{{Name: "dba", Admin: true}, {Name: "root", Admin: true, Login: identity.Login{Token: "t"}}} {
+		if _, waits := m.AccessFence(&admin); !waits {
+			t.Errorf("%+v may have been revoked, but does not wait", admin)
+		}
+	}
 	for _, a := range []answer{ann.try("SELECT * FROM docs"), ann.do("GET", "/v1/tables/default/docs/rows/1", nil)} {
 		if !strings.Contains(string(a.body), "Raft groups is behind") {
 			t.Errorf("got %s", a.body)

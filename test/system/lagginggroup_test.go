@@ -146,6 +146,40 @@ func TestRecoverWithALaggingCatalog(t *testing.T) {
 	c.runbookStep(1, "kalam verify")
 }
 
+// The old policies would admit row 2 of both tables under the new names.
+func TestRecoverRemovesOutdatedPolicies(t *testing.T) {
+	t.Parallel()
+	const setup = `CREATE USER ann; CREATE TABLE app.members (id BIGINT PRIMARY KEY); CREATE TABLE app.docs (id BIGINT PRIMARY KEY);
+		INSERT INTO app.docs VALUES (2); CREATE POLICY p ON app.docs USING (id IN (SELECT id FROM app.members));
+		CREATE POLICY p ON app.m USING (v = 'x'); GRANT SELECT ON app.m TO ann; GRANT SELECT ON app.docs TO ann`
+	c := newSurvivorWith(t, "[23]", setup, func(c *clusterRig) {
+		c.sql(1, `REVOKE SELECT ON app.m FROM ann; ALTER TABLE app.m DISABLE ROW LEVEL SECURITY; DROP POLICY p ON app.docs;
+			ALTER TABLE app.members RENAME TO former; CREATE TABLE app.members (id BIGINT PRIMARY KEY); INSERT INTO app.members VALUES (2)`)
+	})
+	c.refused(1, "kalam cluster recover", `the policy "p" of app.docs may be outdated`)
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
+	c.start(1)
+	if got := c.rows(1, "EXECUTE AS USER 'ann' (SELECT id FROM app.m UNION ALL SELECT id FROM app.docs)"); got != "[]" {
+		t.Errorf("ann reads %s", got)
+	}
+}
+
+func TestViewOverMembershipsCatchesUp(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.groups, c.peers = 2, c.peers[:2]
+	c.start(1, 2)
+	c.sql(1, createM+`; CREATE USER ann; CREATE TABLE app.members (id BIGINT PRIMARY KEY, member TEXT);
+		CREATE VIEW app.mine AS SELECT * FROM app.m WHERE id IN (SELECT id FROM app.members WHERE member = current_user_id());
+		CREATE VIEW app.everything AS SELECT * FROM app.m JOIN app.members USING (id);
+		GRANT SELECT ON app.mine TO ann; GRANT SELECT ON app.everything TO ann`)
+	read := func(view string) string { return `kalam sql -c "EXECUTE AS USER 'ann' (SELECT * FROM ` + view + `)"` }
+	c.runbookStep(1, read("app.mine"))
+	c.kill(2)
+	c.runbookStep(1, read("app.everything"))
+	c.refused(1, read("app.mine"), "could not catch up")
+}
+
 // Each change reaches only some groups of the survivor, whose fences must reveal that.
 func TestFencesRevealAMissingGroup(t *testing.T) {
 	t.Parallel()
