@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -50,8 +51,8 @@ func (s *Server) ready(c echo.Context) error {
 	if reason := s.notReady.String(); reason != "" {
 		return errNotReady("the node is not ready: " + reason)
 	}
-	if slices.ContainsFunc(s.log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 }) {
-		return errNotReady("the node is not ready: there is no leader; a majority of the nodes must be up")
+	if i := slices.IndexFunc(s.log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 }); i >= 0 {
+		return errNotReady("the node is not ready: there is no leader of Raft group " + strconv.Itoa(i+1) + "; a majority of the nodes must be up and reachable")
 	}
 	ctx, cancel := context.WithTimeout(c.Request().Context(), readyTimeout)
 	defer cancel()

@@ -3,6 +3,7 @@ package catalog
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -45,6 +46,11 @@ func (v *StoredView) QualifiedName() string { return v.Namespace + "." + v.Name 
 
 // String returns "namespace.name".
 func (u ViewUse) String() string { return u.Namespace + "." + u.Name }
+
+// NamesCaller reports whether the view's own query may call a function that depends on the caller.
+func (v *StoredView) NamesCaller() bool { return callerFunction.MatchString(v.Query) }
+
+var callerFunction = regexp.MustCompile(`(?i)\b(current_user(_id)?|current_role|session_user|jwt)\b|[^\w."']user\b`)
 
 func (v *StoredView) uses(name string) (ViewUse, bool) {
 	i := slices.IndexFunc(v.Uses, func(u ViewUse) bool { return u.String() == name })

@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-// FenceOptions returns the options with which a Writer also fences the tables that a policy of a
-// table in another Raft group depends on.
+// FenceOptions returns the options with which a Writer also fences the tables by which a policy or
+// a view decides which rows of another Raft group a user sees.
 func FenceOptions(m *materializer.Materializer, l *log.Log) materializer.FenceOptions {
 	var mu sync.Mutex
 	var cached *catalog.Catalog
@@ -31,6 +31,18 @@ func FenceOptions(m *materializer.Materializer, l *log.Log) materializer.FenceOp
 func remoteSources(c *catalog.Catalog) map[log.TableID]bool {
 	group := func(id log.TableID) log.GroupID { return c.GroupOf(log.Partition{Table: id}) }
 	tables, all := map[log.TableID]bool{}, allUses(c)
+	for _, v := range c.StoredViews() {
+		read, groups := map[log.TableID]bool{}, map[log.GroupID]bool{}
+		addTablesOf(c, v, false, read)
+		for id := range read {
+			groups[group(id)] = true
+		}
+		for id, byUser := range read {
+			if byUser && len(groups) > 1 {
+				tables[id] = true
+			}
+		}
+	}
 	for before := -1; before != len(tables); { // the policies of a source apply in the subquery
 		before = len(tables)
 		for _, u := range all {
@@ -40,4 +52,16 @@ func remoteSources(c *catalog.Catalog) map[log.TableID]bool {
 		}
 	}
 	return tables
+}
+
+// addTablesOf adds the tables under a view to read, with true for those that may be filtered by user.
+func addTablesOf(c *catalog.Catalog, v *catalog.StoredView, byUser bool, read map[log.TableID]bool) {
+	byUser = byUser || v.NamesCaller()
+	for _, u := range v.Uses {
+		if inner := c.StoredView(u.Namespace, u.Name); inner != nil {
+			addTablesOf(c, inner, byUser, read)
+		} else if t, err := c.Table(u.Namespace, u.Name); err == nil {
+			read[t.ID] = read[t.ID] || byUser || t.Kind == catalog.User || c.HasRowSecurity(t)
+		}
+	}
 }

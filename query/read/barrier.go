@@ -1,15 +1,12 @@
 package read
 
 import (
-	"context"
-	"regexp"
 	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -23,17 +20,19 @@ import (
 type barrier struct {
 	readings []reading // of the view, and of the views in it
 	text     string
-	view     *catalog.StoredView // nil in the closing barrier
-	past     bool                // the view has several tables, and all are read at an earlier moment
+	// past is the view if all of its tables, of which it has several, are read at an earlier moment
+	past *catalog.StoredView
 }
 
 // barriers returns the scans that mark the beginning and the end of the view v, which r refers to
 // and whose plan is in. The closing one has the query's conditions on the view's plain columns.
 func barriers(r *references.Table, v *catalog.StoredView, in *Plan) (opening, closing scan) {
-	opening.barrier = &barrier{readings: in.readings, text: duck.Barrier(v.ColumnNames()), view: v}
+	opening.barrier = &barrier{readings: in.readings, text: duck.Barrier(v.ColumnNames())}
 	closing.barrier = &barrier{readings: in.readings, text: ")"}
 	scans := slices.DeleteFunc(in.scans(false), func(s scan) bool { return s.barrier != nil })
-	opening.barrier.past = len(scans) > 1 && !slices.ContainsFunc(scans, func(s scan) bool { return !s.past })
+	if len(scans) > 1 && !slices.ContainsFunc(scans, func(s scan) bool { return !s.past }) {
+		opening.barrier.past = v
+	}
 	if len(r.Where) == 0 || len(in.readings) != 1 || in.readings[0].table == nil {
 		return opening, closing
 	}
@@ -75,60 +74,20 @@ func plainColumns(v *catalog.StoredView) (names []string) {
 // checkPast refuses the past of a view that may decide by one table which rows of another one the
 // caller gets. It would restore a membership that has ended.
 func (b *barrier) checkPast(c *catalog.Catalog, caller identity.Caller) error {
-	if !b.past || !b.restricts(c, caller) {
+	if b.past == nil || readsDirectly(c, caller, b.readings) {
 		return nil
 	}
-	return problem.New(problem.Forbidden, "permission denied for the past of view %s", b.view.QualifiedName()).
-		WithHint("it combines tables and depends on the user, so AS OF needs SELECT on the tables that it reads")
-}
-
-// restricts reports whether the view depends on the user, and hides rows that the caller cannot read
-// in another way.
-func (b *barrier) restricts(c *catalog.Catalog, caller identity.Caller) bool {
-	if b.view == nil || readsDirectly(c, caller, b.readings) {
-		return false
-	}
-	return callerFunction.MatchString(b.view.Query) || slices.ContainsFunc(b.readings, func(r reading) bool {
+	if !b.past.NamesCaller() && !slices.ContainsFunc(b.readings, func(r reading) bool {
 		if r.table == nil {
-			return r.view != nil && callerFunction.MatchString(r.view.Query)
+			return r.view != nil && r.view.NamesCaller()
 		}
 		return !c.ShowsAllRows(caller, r.table) || c.HasPoliciesFor(c.PolicySubject(r.within), r.table)
-	})
-}
-
-// spansGroups reports whether the view reads tables of several Raft groups.
-func (b *barrier) spansGroups(c *catalog.Catalog) bool {
-	groups := map[log.GroupID]bool{}
-	for _, r := range b.readings {
-		if r.table != nil {
-			groups[c.GroupOf(log.Partition{Table: r.table.ID})] = true
-		}
-	}
-	return len(groups) > 1
-}
-
-// catchUpForViews waits for all acknowledged writes if a view may decide by a table in one Raft
-// group which rows of another group the caller gets. Unlike a policy, a view does not say which
-// table decides, so fences would slow down the writes to all of them.
-func (e *Engine) catchUpForViews(ctx context.Context, c *call.Call, p *Plan) error {
-	cat := e.Materializer.Catalog()
-	decides := func(s scan) bool {
-		return s.barrier != nil && s.barrier.spansGroups(cat) && s.barrier.restricts(cat, c.Caller)
-	}
-	if len(p.Views) == 0 || !c.CatchUp.Needed() || !slices.ContainsFunc(p.scans(false), decides) {
+	}) {
 		return nil
 	}
-	if err := c.CatchUp.Wait(ctx); err != nil {
-		return err
-	}
-	if e.Materializer.Catalog() != cat { // the caller may have lost privileges meanwhile
-		return duck.ErrCatalogChanged
-	}
-	return nil
+	return problem.New(problem.Forbidden, "permission denied for the past of view %s", b.past.QualifiedName()).
+		WithHint("it combines tables and depends on the user, so AS OF needs SELECT on the tables that it reads")
 }
-
-// callerFunction finds the names of the functions whose results depend on the caller.
-var callerFunction = regexp.MustCompile(`(?i)\b(current_user(_id)?|current_role|session_user|jwt)\b`)
 
 // barrierText returns what to insert for the caller at a scan that has a barrier.
 func (p *Plan) barrierText(c *call.Call, snap *snapshot, s scan) string {

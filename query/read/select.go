@@ -171,9 +171,6 @@ func (e *Engine) overSnapshot(ctx context.Context, st call.Statement, p *Plan, c
 
 // open begins a DuckDB transaction that shows the tables of a plan.
 func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*snapshot, error) {
-	if err := e.catchUpForViews(ctx, c, p); err != nil {
-		return nil, err
-	}
 	past, err := e.moments(ctx, c, p.past)
 	if err != nil {
 		return nil, err

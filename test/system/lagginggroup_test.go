@@ -164,27 +164,14 @@ func TestRecoverRemovesOutdatedPolicies(t *testing.T) {
 	}
 }
 
-func TestViewOverMembershipsCatchesUp(t *testing.T) {
-	t.Parallel()
-	c := newClusterRig(t)
-	c.groups, c.peers = 2, c.peers[:2]
-	c.start(1, 2)
-	c.sql(1, createM+`; CREATE USER ann; CREATE TABLE app.members (id BIGINT PRIMARY KEY, member TEXT);
-		CREATE VIEW app.mine AS SELECT * FROM app.m WHERE id IN (SELECT id FROM app.members WHERE member = current_user_id());
-		CREATE VIEW app.everything AS SELECT * FROM app.m JOIN app.members USING (id);
-		GRANT SELECT ON app.mine TO ann; GRANT SELECT ON app.everything TO ann`)
-	read := func(view string) string { return `kalam sql -c "EXECUTE AS USER 'ann' (SELECT * FROM ` + view + `)"` }
-	c.runbookStep(1, read("app.mine"))
-	c.kill(2)
-	c.runbookStep(1, read("app.everything"))
-	c.refused(1, read("app.mine"), "could not catch up")
-}
-
 // Each change reaches only some groups of the survivor, whose fences must reveal that.
 func TestFencesRevealAMissingGroup(t *testing.T) {
 	t.Parallel()
 	const setup = `CREATE USER ann; CREATE TABLE app.members (id BIGINT PRIMARY KEY); INSERT INTO app.members VALUES (1);
-		CREATE POLICY p ON app.m USING (id IN (SELECT id FROM app.members)); GRANT SELECT ON app.m TO ann`
+		CREATE POLICY p ON app.m USING (id IN (SELECT id FROM app.members)); GRANT SELECT ON app.m TO ann;
+		CREATE TABLE app.readers (name TEXT PRIMARY KEY); INSERT INTO app.readers VALUES ('ann');
+		CREATE VIEW app.me AS SELECT * FROM app.readers WHERE name = user;
+		CREATE VIEW app.mine AS SELECT * FROM app.members WHERE EXISTS (SELECT 1 FROM app.me)`
 	run := func(sql string) func(*clusterRig) { return func(c *clusterRig) { c.sql(1, sql) } }
 	commit := func(c *clusterRig) {
 		client, err := kgo.NewClient(kgo.SeedBrokers(c.kafka[1]), kgo.TransactionalID("worker"))
@@ -201,6 +188,7 @@ func TestFencesRevealAMissingGroup(t *testing.T) {
 		"revoke":   {"2", "review the privileges", run("REVOKE SELECT ON app.m FROM ann")},
 		"grant":    {"1", "review the privileges", run("DELETE FROM app.m; GRANT SUBSCRIBE ON app.m TO ann")},
 		"member":   {"2", "review the privileges", run("DELETE FROM app.members")},
+		"view":     {"3", "review the privileges", run("DELETE FROM app.readers")},
 		"decision": {"1", "Kafka transactions may be incomplete", commit},
 		"records":  {"2", "Kafka transactions may be incomplete", commit},
 	} {
