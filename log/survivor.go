@@ -77,6 +77,7 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 		if gap.To, err = afterRestore(gap.After); err != nil {
 			return r, err
 		}
+		gap.To = max(gap.To, g.progress.last()) // an interrupted recovery may have written more entries
 		r.groups, r.Gaps = append(r.groups, restored{gap: gap, next: gap.To}), append(r.Gaps, gap)
 	}
 	return r, nil

@@ -34,8 +34,9 @@ type Recovered struct {
 // Recover makes the stopped node configured by c the only member of a new cluster. It fails if
 // another node of the cluster is running, or if the node's data cannot form a cluster. Unless
 // acceptLoss is set, it returns an error that describes what would be lost. After any of these
-// errors, the node can still rejoin its cluster.
-func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLoss bool) (done Recovered, err error) {
+// errors, the node can still rejoin its cluster. warn receives the warnings before anything is
+// changed, because an interrupted recovery may not find them again.
+func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLoss bool, warn func([]string)) (done Recovered, err error) {
 	if c, err = withAbsoluteData(c); err != nil {
 		return done, err
 	}
@@ -54,6 +55,7 @@ func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLo
 	if err := s.checkAlone(ctx); err != nil { // checking the files may have taken a long time
 		return done, err
 	}
+	warn(found.warnings)
 	replayed, err := s.log.Replay()
 	if err != nil {
 		return done, err

@@ -27,7 +27,7 @@ func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, s
 	if err != nil {
 		return done, err
 	}
-	done = Restored{Backup: r.backup, Cluster: r.identity.Cluster, At: at, Warnings: r.warnings}
+	done = Restored{Backup: r.backup, Cluster: r.identity.Cluster, At: at}
 	if err := l.Finish(kafka.TermAfterRestore(l.Term)); err != nil {
 		return done, err
 	}

@@ -66,13 +66,12 @@ func runRecover(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	defer announceCheck(cmd, "this node is checking its data")()
-	done, err := server.Recover(ctx, c, c.Log.Logger(cmd.ErrOrStderr()), accept)
+	done, err := server.Recover(ctx, c, c.Log.Logger(cmd.ErrOrStderr()), accept, func(warnings []string) { printWarnings(cmd, warnings) })
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "recovered position %s of cluster %s as node %d of the new cluster %s, which starts at position %s\n",
 		done.Backup.Position, done.Backup.Cluster, done.Node, done.Cluster, done.At)
-	printWarnings(cmd, done.Warnings)
 	if done.MissingFiles != "" {
 		fmt.Fprintf(cmd.OutOrStdout(), "this node has no intact copy of %s: before you empty the other nodes, copy the files from the folder data of one of them or of a backup\n", done.MissingFiles)
 	}

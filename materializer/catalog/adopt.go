@@ -2,13 +2,10 @@ package catalog
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -74,7 +71,7 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 	}
 	for _, v := range c.StoredViews() {
 		if a.catalog.StoredView(v.Namespace, v.Name) == nil {
-			a.report("the view %s is removed, because a table or column that it reads is gone", v.QualifiedName())
+			a.report("the view %s is removed, because a table that it reads has changed: %s", v.QualifiedName(), v.Query)
 		}
 	}
 	return a, nil
@@ -151,48 +148,4 @@ func (a *Adoption) resolveNames(t *Table) {
 			t.Indexes[i] = &renamed
 		}
 	}
-}
-
-// removeOutdatedPolicies closes the tables whose policies were written for a former definition.
-// Policies refer to tables and columns by name, so they could admit other rows now.
-func (a *Adoption) removeOutdatedPolicies(before *Catalog, copies []NewerCopy) error {
-	var changed []*Table
-	for _, n := range copies {
-		if t := before.TableByID(n.ID); t != nil {
-			changed = append(changed, t)
-		}
-	}
-	for i := 0; i < len(changed); i++ { // closing a table changes the subqueries that read it
-		name := strings.ToLower(strings.ReplaceAll(changed[i].Name, `"`, `""`))
-		word := regexp.MustCompile(`(?s)\bfrom\b(.*\W)?` + regexp.QuoteMeta(name) + `(\W|$)`)
-		mayRead := func(p *rights.Policy) bool { return word.MatchString(strings.ToLower(p.Using + " " + p.Check)) }
-		for _, t := range before.AllTables() {
-			if slices.ContainsFunc(before.rights.Policies(t.ID), mayRead) && !slices.Contains(changed, t) {
-				changed = append(changed, t)
-			}
-		}
-	}
-	for _, old := range changed {
-		if t := a.catalog.TableByID(old.ID); t != nil && (before.HasRowSecurity(old) || a.catalog.HasRowSecurity(t)) {
-			if err := a.closeTable(*t); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// closeTable enables row security on t and removes its policies.
-func (a *Adoption) closeTable(t Table) error {
-	a.report("%s shows no rows to restricted users until you create its policies again", t.QualifiedName())
-	for _, p := range a.catalog.rights.Policies(t.ID) {
-		a.report("the policy %q of %s may be outdated and is removed: USING (%s) WITH CHECK (%s)", p.Name, t.QualifiedName(), p.Using, p.Check)
-	}
-	d := removals{catalog: a.catalog}
-	d.policies(t.ID)
-	if err := a.add(d.all, d.err); err != nil {
-		return err
-	}
-	t.RowSecurity = RowSecurityEnabled
-	return a.add(a.catalog.ReplaceTable(&t, a.now))
 }

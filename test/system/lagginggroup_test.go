@@ -1,13 +1,18 @@
 package system
 
 import (
+	"encoding/binary"
+	"hash/crc32"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -146,17 +151,44 @@ func TestRecoverWithALaggingCatalog(t *testing.T) {
 	c.runbookStep(1, "kalam verify")
 }
 
+// A recovery was killed after it had noted its entries in the floor file, but before it stored them.
+func TestRepeatedRecoveryPassesTheFloor(t *testing.T) {
+	t.Parallel()
+	c := newLaggingSurvivor(t, func(*clusterRig) {})
+	c.start(1)
+	must(t, c.servers[1].Stop(c.ctx))
+	id, err := log.ReadIdentity(c.data(1))
+	must(t, err)
+	id.Recovery = &log.Recovery{Replayed: true, Term: 10}
+	must(t, log.WriteIdentity(c.data(1), id))
+	path := filepath.Join(c.data(1), "floor")
+	floor, err := os.ReadFile(path)
+	must(t, err)
+	for slot := range slices.Chunk(floor, 4096) { // see log/FORMAT.md
+		binary.LittleEndian.PutUint64(slot[24:], 1<<40+1000)
+		binary.LittleEndian.PutUint32(slot[4:], crc32.Checksum(slot[8:32], crc32.MakeTable(crc32.Castagnoli)))
+	}
+	must(t, os.WriteFile(path, floor, 0o600))
+	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
+	c.start(1)
+	c.wantRows(1, "[[2 3]]")
+}
+
 // The old policies would admit row 2 of both tables under the new names.
 func TestRecoverRemovesOutdatedPolicies(t *testing.T) {
 	t.Parallel()
 	const setup = `CREATE USER ann; CREATE TABLE app.members (id BIGINT PRIMARY KEY); CREATE TABLE app.docs (id BIGINT PRIMARY KEY);
 		INSERT INTO app.docs VALUES (2); CREATE POLICY p ON app.docs USING (id IN (SELECT id FROM app.members));
-		CREATE POLICY p ON app.m USING (v = 'x'); GRANT SELECT ON app.m TO ann; GRANT SELECT ON app.docs TO ann`
+		CREATE POLICY p ON app.m USING (v = 'x'); GRANT SELECT ON app.m TO ann; GRANT SELECT ON app.docs TO ann;
+		CREATE POLICY off ON app.members AS RESTRICTIVE FOR DELETE TO ann USING (id = 1); ALTER TABLE app.members DISABLE ROW LEVEL SECURITY;
+		CREATE VIEW app.others AS SELECT 2 AS id WHERE 2 NOT IN (SELECT id FROM app.docs)`
 	c := newSurvivorWith(t, "[23]", setup, func(c *clusterRig) {
 		c.sql(1, `REVOKE SELECT ON app.m FROM ann; ALTER TABLE app.m DISABLE ROW LEVEL SECURITY; DROP POLICY p ON app.docs;
 			ALTER TABLE app.members RENAME TO former; CREATE TABLE app.members (id BIGINT PRIMARY KEY); INSERT INTO app.members VALUES (2)`)
 	})
-	c.refused(1, "kalam cluster recover", `the policy "p" of app.docs may be outdated`)
+	for _, warning := range []string{`"p" of app.docs may be outdated`, `AS RESTRICTIVE FOR DELETE TO "ann" USING (id = 1)`, "view app.others is removed"} {
+		c.refused(1, "kalam cluster recover", warning)
+	}
 	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
 	c.start(1)
 	if got := c.rows(1, "EXECUTE AS USER 'ann' (SELECT id FROM app.m UNION ALL SELECT id FROM app.docs)"); got != "[]" {
