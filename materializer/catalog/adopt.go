@@ -71,7 +71,8 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 	}
 	for _, v := range c.StoredViews() {
 		if a.catalog.StoredView(v.Namespace, v.Name) == nil {
-			a.report("the view %s is removed, because a table that it reads has changed: %s", v.QualifiedName(), v.Query)
+			a.report("the view %s is removed with its grants, because a table that it reads has changed: owner %q, columns %q, default schema %q, AS %s",
+				v.QualifiedName(), v.Owner, v.ColumnNames(), v.Home, v.Query)
 		}
 	}
 	return a, nil

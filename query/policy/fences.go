@@ -2,6 +2,7 @@ package policy
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"kalamlog.dev/kalam/log"
@@ -32,13 +33,9 @@ func remoteSources(c *catalog.Catalog) map[log.TableID]bool {
 	group := func(id log.TableID) log.GroupID { return c.GroupOf(log.Partition{Table: id}) }
 	tables, all := map[log.TableID]bool{}, allUses(c)
 	for _, v := range c.StoredViews() {
-		read, groups := map[log.TableID]bool{}, map[log.GroupID]bool{}
-		addTablesOf(c, v, false, read)
-		for id := range read {
-			groups[group(id)] = true
-		}
-		for id, byUser := range read {
-			if byUser && len(groups) > 1 {
+		read, byUser := tablesUnder(c, v)
+		if byUser && slices.ContainsFunc(read, func(id log.TableID) bool { return group(id) != group(read[0]) }) {
+			for _, id := range read { // any of them may decide
 				tables[id] = true
 			}
 		}
@@ -54,14 +51,16 @@ func remoteSources(c *catalog.Catalog) map[log.TableID]bool {
 	return tables
 }
 
-// addTablesOf adds the tables under a view to read, with true for those that may be filtered by user.
-func addTablesOf(c *catalog.Catalog, v *catalog.StoredView, byUser bool, read map[log.TableID]bool) {
-	byUser = byUser || v.NamesCaller()
+// tablesUnder returns the tables that a view reads, and whether its rows may depend on the user.
+func tablesUnder(c *catalog.Catalog, v *catalog.StoredView) (read []log.TableID, byUser bool) {
+	byUser = v.NamesCaller()
 	for _, u := range v.Uses {
 		if inner := c.StoredView(u.Namespace, u.Name); inner != nil {
-			addTablesOf(c, inner, byUser, read)
+			more, innerByUser := tablesUnder(c, inner)
+			read, byUser = append(read, more...), byUser || innerByUser
 		} else if t, err := c.Table(u.Namespace, u.Name); err == nil {
-			read[t.ID] = read[t.ID] || byUser || t.Kind == catalog.User || c.HasRowSecurity(t)
+			read, byUser = append(read, t.ID), byUser || t.Kind == catalog.User || c.HasRowSecurity(t)
 		}
 	}
+	return read, byUser
 }

@@ -186,7 +186,7 @@ func TestRecoverRemovesOutdatedPolicies(t *testing.T) {
 		c.sql(1, `REVOKE SELECT ON app.m FROM ann; ALTER TABLE app.m DISABLE ROW LEVEL SECURITY; DROP POLICY p ON app.docs;
 			ALTER TABLE app.members RENAME TO former; CREATE TABLE app.members (id BIGINT PRIMARY KEY); INSERT INTO app.members VALUES (2)`)
 	})
-	for _, warning := range []string{`"p" of app.docs may be outdated`, `AS RESTRICTIVE FOR DELETE TO "ann" USING (id = 1)`, "view app.others is removed"} {
+	for _, warning := range []string{`"p" of app.docs may be outdated`, `AS RESTRICTIVE FOR DELETE TO "ann" USING (id = 1)`, `owner "root", columns ["id"]`} {
 		c.refused(1, "kalam cluster recover", warning)
 	}
 	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
@@ -203,7 +203,9 @@ func TestFencesRevealAMissingGroup(t *testing.T) {
 		CREATE POLICY p ON app.m USING (id IN (SELECT id FROM app.members)); GRANT SELECT ON app.m TO ann;
 		CREATE TABLE app.readers (name TEXT PRIMARY KEY); INSERT INTO app.readers VALUES ('ann');
 		CREATE VIEW app.me AS SELECT * FROM app.readers WHERE name = user;
-		CREATE VIEW app.mine AS SELECT * FROM app.members WHERE EXISTS (SELECT 1 FROM app.me)`
+		CREATE VIEW app.mine AS SELECT * FROM app.members WHERE EXISTS (SELECT 1 FROM app.me);
+		CREATE TABLE app.unused (id INT PRIMARY KEY); CREATE TABLE app.teams (id BIGINT PRIMARY KEY);
+		CREATE VIEW app.shared AS SELECT * FROM app.m JOIN app.teams USING (id)`
 	run := func(sql string) func(*clusterRig) { return func(c *clusterRig) { c.sql(1, sql) } }
 	commit := func(c *clusterRig) {
 		client, err := kgo.NewClient(kgo.SeedBrokers(c.kafka[1]), kgo.TransactionalID("worker"))
@@ -221,6 +223,7 @@ func TestFencesRevealAMissingGroup(t *testing.T) {
 		"grant":    {"1", "review the privileges", run("DELETE FROM app.m; GRANT SUBSCRIBE ON app.m TO ann")},
 		"member":   {"2", "review the privileges", run("DELETE FROM app.members")},
 		"view":     {"3", "review the privileges", run("DELETE FROM app.readers")},
+		"join":     {"2", "review the privileges", run("INSERT INTO app.teams VALUES (1)")},
 		"decision": {"1", "Kafka transactions may be incomplete", commit},
 		"records":  {"2", "Kafka transactions may be incomplete", commit},
 	} {
