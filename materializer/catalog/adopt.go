@@ -71,8 +71,7 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 	}
 	for _, v := range c.StoredViews() {
 		if a.catalog.StoredView(v.Namespace, v.Name) == nil {
-			a.report("the view %s is removed with its grants, because a table that it reads has changed: owner %q, columns %q, default schema %q, AS %s",
-				v.QualifiedName(), v.Owner, v.ColumnNames(), v.Home, v.Query)
+			a.reportRemoved(v)
 		}
 	}
 	return a, nil
@@ -80,6 +79,15 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 
 func (a *Adoption) report(format string, args ...any) {
 	a.Changes = append(a.Changes, fmt.Sprintf(format, args...))
+}
+
+// reportRemoved describes a view so that the operator can create it again.
+func (a *Adoption) reportRemoved(v *StoredView) {
+	a.report("the view %s is removed with its grants, because a table that it reads has changed: owner %q, columns %q, default schema %q, AS %s",
+		v.QualifiedName(), v.Owner, v.ColumnNames(), v.Home, v.Query)
+	for _, u := range v.Uses {
+		a.report("%s used only the columns %q of %s; expand * and qualify names so that a new view uses no others", v.QualifiedName(), u.Columns, u)
+	}
 }
 
 // add appends the result of a DDL method, and checks it as apply will.

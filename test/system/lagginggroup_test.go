@@ -186,7 +186,7 @@ func TestRecoverRemovesOutdatedPolicies(t *testing.T) {
 		c.sql(1, `REVOKE SELECT ON app.m FROM ann; ALTER TABLE app.m DISABLE ROW LEVEL SECURITY; DROP POLICY p ON app.docs;
 			ALTER TABLE app.members RENAME TO former; CREATE TABLE app.members (id BIGINT PRIMARY KEY); INSERT INTO app.members VALUES (2)`)
 	})
-	for _, warning := range []string{`"p" of app.docs may be outdated`, `AS RESTRICTIVE FOR DELETE TO "ann" USING (id = 1)`, `owner "root", columns ["id"]`} {
+	for _, warning := range []string{`"p" of app.docs may be outdated`, `AS RESTRICTIVE FOR DELETE TO "ann" USING (id = 1)`, `owner "root"`, `["id"] of app.docs`} {
 		c.refused(1, "kalam cluster recover", warning)
 	}
 	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
