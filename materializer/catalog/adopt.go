@@ -125,7 +125,15 @@ func (a *Adoption) create(t Table) error {
 func (a *Adoption) alter(old *Table, t Table) error {
 	a.resolveNames(&t)
 	a.report("%s is recovered with its latest definition, but with older grants", t.QualifiedName())
+	for _, column := range old.Schema().Columns {
+		if i := t.Schema().ColumnByID(column.ID); i < 0 {
+			a.report("the former column %q of %s was dropped", column.Name, old.QualifiedName())
+		} else if name := t.Schema().Columns[i].Name; name != column.Name {
+			a.report("the former column %q of %s is now called %q", column.Name, old.QualifiedName(), name)
+		}
+	}
 	if t.Name != old.Name {
+		a.report("the former table %s is now called %s", old.QualifiedName(), t.Name)
 		if err := a.add(a.catalog.dropDependents(old.QualifiedName(), true)); err != nil {
 			return err
 		}

@@ -131,7 +131,10 @@ func TestRecoverWithALaggingCatalog(t *testing.T) {
 		c.sql(1, "CREATE TABLE app.first"+columns+"CREATE SCHEMA s; CREATE TABLE s.t"+columns+"CREATE TABLE s.lost"+columns+
 			"CREATE TABLE s.brief"+columns+"DROP TABLE s.brief; INSERT INTO app.first VALUES (4); INSERT INTO s.t VALUES (5)")
 	})
-	for _, warning := range []string{"app.gone is removed", "view app.w is removed", "renamed to recovered_1003", "review the privileges"} {
+	for _, warning := range []string{
+		"app.m is now called moved", `"v" of app.m was dropped`,
+		"app.gone is removed", "view app.w is removed", "renamed to recovered_1003", "review the privileges",
+	} {
 		c.refused(1, "kalam cluster recover", warning)
 	}
 	c.runbookStep(1, "kalam cluster recover --accept-data-loss")
