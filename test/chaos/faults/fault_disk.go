@@ -224,11 +224,8 @@ func damage(kind string, do func(*os.File, *rand.Rand) (string, error)) func(con
 
 func (s *scene) afterDamage(ctx context.Context, n *cluster.Node, what string) error {
 	verified := n.Verify(ctx)
-	// A follower can be killed before it has fetched a data file. That is not the injected damage.
-	if verified != nil && len(s.Nodes()) > 1 && strings.Contains(verified.Error(), ".parquet: no such file") {
-		s.note("verify ends early: %s", lastLine(verified))
-		verified = nil
-	}
+	// Verify also fails at a data file that the follower had not fetched yet. The node is then
+	// replaced as well, because its damage would otherwise remain for later rounds.
 	started := n.Start(ctx)
 	if started != nil {
 		s.note("it does not start: %s", lastLine(started))

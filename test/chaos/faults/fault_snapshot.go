@@ -26,7 +26,10 @@ func damageSource(ctx context.Context, s *scene) (func(context.Context) error, e
 	s.note("node %d, which leads: %s", leader.ID, what)
 	s.markStart()
 	joining := s.others(leader)[0]
-	if err := errors.Join(s.Remove(ctx, joining), s.Add(ctx, joining)); err != nil {
+	if err := s.Remove(ctx, joining); err != nil {
+		return nil, err
+	}
+	if err := s.Add(ctx, joining); err != nil {
 		return nil, err
 	}
 	if !leader.Running() {
