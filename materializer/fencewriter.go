@@ -77,9 +77,18 @@ func (w *Writer) fenceAfter(ctx context.Context, group log.GroupID) error {
 	}
 	if err := all.Wait(); err != nil {
 		return problem.New(problem.Timeout, "the change was written, but not every Raft group has confirmed it").
-			WithHint("it takes effect on a lagging node when that node catches up").Because(err)
+			WithHint("repeat the statement until it succeeds, so that it also takes effect on lagging nodes").Because(err)
 	}
 	return nil
+}
+
+// ConfirmUnchanged must precede the success of a statement that found nothing to change in a
+// table. The statement may repeat a revocation that failed between its write and its fences.
+func (w *Writer) ConfirmUnchanged(ctx context.Context, table log.TableID) error {
+	if w.fences == nil || !catalog.IsCatalogTable(table) && !w.fences.ControlsAccess(table) {
+		return nil
+	}
+	return w.fenceAfter(ctx, w.catalog().GroupOf(log.Partition{Table: table}))
 }
 
 func (w *Writer) writeAccessFence(ctx context.Context, group log.GroupID, needs log.Position) error {

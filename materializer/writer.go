@@ -120,10 +120,10 @@ func (w *Writer) Write(ctx context.Context, b *catalog.Batch) (WriteReceipt, err
 		return WriteReceipt{}, err
 	}
 	out, err := w.writeTo(ctx, group, b)
-	if err != nil {
+	if err != nil && !problem.Is(err, problem.KeyNotFound) { // a repeated deletion needs the fences too
 		return WriteReceipt{}, err
 	}
-	return out, w.fenceAfter(ctx, group)
+	return out, cmp.Or(w.fenceAfter(ctx, group), err)
 }
 
 // writeTo writes a batch that has been admitted.

@@ -96,3 +96,25 @@ func TestRowsBehindAFenceAreWithheld(t *testing.T) {
 		}
 	}
 }
+
+// The first attempt may have ended between its write and its fences.
+func TestRepeatedRevocationWritesFences(t *testing.T) {
+	t.Parallel()
+	s := newStackOfGroups(t, RequestLimits{}, 3)
+	s.sql(`CREATE USER ann; CREATE TABLE docs (id INT PRIMARY KEY); CREATE TABLE members (id INT PRIMARY KEY, name TEXT);
+		CREATE POLICY p ON docs USING (id IN (SELECT id FROM members WHERE name = current_user))`)
+	l := s.options.Log
+	for sql, want := range map[string]bool{
+		"REVOKE SELECT ON docs FROM ann":                        true,
+		"DROP POLICY IF EXISTS other ON docs":                   true,
+		"DELETE FROM members WHERE name = 'ann'":                true,
+		"BEGIN; DELETE FROM members WHERE name = 'ann'; COMMIT": true,
+		"DELETE FROM docs WHERE id > 0":                         false,
+	} {
+		before := l.Position().Part(2)
+		s.sql(sql)
+		if got := l.Position().Part(2) != before; got != want {
+			t.Errorf("%s: wrote to the group of docs: %t, want %t", sql, got, want)
+		}
+	}
+}

@@ -104,10 +104,15 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 		if b.Mutations, err = f(s.Materializer.Catalog()); err != nil {
 			receipt, refused := s.repeated(ctx, &b, err)
 			once.Note(receipt)
+			if refused == nil {
+				refused = s.Writer.ConfirmUnchanged(ctx, catalog.SystemTables)
+			}
 			return receipt, refused
 		}
-		if len(b.Mutations) == 0 && b.IdempotencyKey == "" {
-			return materializer.WriteReceipt{Position: s.Log.Position()}, nil
+		if len(b.Mutations) == 0 {
+			if err := s.Writer.ConfirmUnchanged(ctx, catalog.SystemTables); err != nil || b.IdempotencyKey == "" {
+				return materializer.WriteReceipt{Position: s.Log.Position()}, err
+			}
 		}
 		receipt, failed := s.Writer.Write(ctx, &b)
 		if failed == nil {

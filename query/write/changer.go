@@ -197,5 +197,5 @@ func (c *changer) finish(ctx context.Context, w *writing) error {
 			return err
 		}
 	}
-	return w.end()
+	return w.end(ctx)
 }

@@ -78,7 +78,7 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 		if err := in.inSteps(ctx, w); err != nil {
 			return err
 		}
-		return w.end()
+		return w.end(ctx)
 	}
 	if err := in.draft(ctx); err != nil {
 		return err

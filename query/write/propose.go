@@ -37,7 +37,7 @@ func (s *statement) propose(ctx context.Context, t *catalog.Table, b *proposal, 
 			return tooLarge(err, "the statement is too large to be applied all or nothing; nothing was changed")
 		}
 	}
-	return w.end()
+	return w.end(ctx)
 }
 
 // checkOwner returns an error if the caller may not change the rows of owner. The queries that find
@@ -170,7 +170,12 @@ func (w *writing) begin() error {
 	return w.out.Begin(w.returning.columns)
 }
 
-func (w *writing) end() error {
+func (w *writing) end(ctx context.Context) error {
+	if w.sum.RowCount == 0 {
+		if err := w.Writer.ConfirmUnchanged(ctx, w.table.ID); err != nil {
+			return err
+		}
+	}
 	if err := w.begin(); err != nil {
 		return err
 	}

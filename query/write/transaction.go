@@ -228,7 +228,7 @@ func (x *Transaction) answer(ctx context.Context, e *Engine, out result.Sink) er
 			if err := x.changed(ctx, r, w); err != nil {
 				return err
 			}
-			if err := w.end(); err != nil {
+			if err := w.end(ctx); err != nil {
 				return err
 			}
 			continue
