@@ -87,3 +87,16 @@ func TestWarningsOfOwnersAndImpersonators(t *testing.T) {
 		}
 	}
 }
+
+func TestIfNotExistsDoesNotRevealTables(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec(`CREATE SCHEMA z; CREATE TABLE z.hidden (id INT PRIMARY KEY); CREATE TABLE z.granted (id INT PRIMARY KEY);
+		CREATE USER kim; GRANT SELECT ON z.granted TO kim`)
+	for name, denied := range map[string]bool{"hidden": true, "missing": true, "granted": false} {
+		err := s.Run(as("kim"), Request{SQL: "CREATE TABLE IF NOT EXISTS z." + name + " (id INT PRIMARY KEY)"}, new(collect))
+		if denied && !problem.Is(err, problem.Forbidden) || !denied && err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -23,7 +23,7 @@ func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.
 		return result.Summary{}, err
 	}
 	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
-		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) {
+		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) && c.SeesName(s.Caller, def.Namespace, def.Name) {
 			return nil, nil
 		}
 		return s.create(ctx, c, def, st.Table)
