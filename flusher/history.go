@@ -168,11 +168,7 @@ func (r *historyReader) fromParquet(rw *flushedRow) (c row.Change, err error) {
 		Op: rw.Op, Partition: r.partition, Offset: rw.Offset, Timestamp: rw.Timestamp, Schema: s.Version, OldSchema: s.Version,
 		Previous: rw.Previous, HasPrevious: rw.HasPrevious,
 	}
-	key := make([]expr.Value, len(s.Key))
-	for i, k := range s.Key {
-		key[i] = rw.Values[k]
-	}
-	if c.Key, err = row.EncodeKey(nil, key); err != nil {
+	if c.Key, err = row.AppendKey(nil, s, rw.Values); err != nil {
 		return c, fmt.Errorf("encode key at offset %d: %w", rw.Offset, err)
 	}
 	if rw.HasPrevious {

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // catalogFeature applies changes of the system tables that hold definitions, users and privileges to
@@ -49,8 +50,9 @@ func (f *catalogFeature) Accept(log.Appender) error {
 		case r.Before != nil && r.After == nil:
 			s.dropPartitions(r.Before)
 		}
+		s.changeFeaturePartitions(r)
 	}
-	s.catalog = s.candidate
+	s.catalog, s.watched = s.candidate, nil
 	s.changed = append(s.changed, s.touched...)
 	slices.Sort(s.changed)
 	s.changed = slices.Compact(s.changed)
@@ -82,5 +84,26 @@ func (s *step) dropPartitions(t *catalog.Table) {
 	for _, id := range t.LogPartitions() {
 		s.keys.end(id)
 		s.batch.Delete(statekey.Meta, statekey.End(id))
+	}
+}
+
+func (s *step) changeFeaturePartitions(r apply.Redefinition) {
+	of := func(t *catalog.Table) []storage.PartitionName {
+		if t == nil || !s.m.holds(log.Partition{Table: t.ID}) {
+			return nil
+		}
+		return t.FeaturePartitions()
+	}
+	before, after := of(r.Before), of(r.After)
+	for _, name := range before {
+		if !slices.Contains(after, name) {
+			delete(s.ordered, name)
+			s.batch.DropPartition(name)
+		}
+	}
+	for _, name := range after {
+		if !slices.Contains(before, name) {
+			s.batch.CreatePartition(name)
+		}
 	}
 }

@@ -80,6 +80,8 @@ type Materializer struct {
 	pacer    pacer
 	kafka    kafkastate.Reader
 
+	viewSignals viewSignals
+
 	notifying sync.Mutex // held while listeners are called
 	notified  *catalog.Catalog
 	listeners []func(*catalog.Catalog)

@@ -32,7 +32,7 @@ func newMetrics(r prometheus.Registerer, m *Materializer, now clock.Clock) (*met
 	if r == nil {
 		return out, nil
 	}
-	own := []prometheus.Collector{out.applied, out.refused, out.replayed, out.changes, out.index}
+	own := []prometheus.Collector{out.applied, out.refused, out.replayed, out.changes, out.index, newViewCollector(m, now)}
 	for _, c := range append(own, memoryMetrics(m, now)...) {
 		if err := r.Register(c); err != nil {
 			return nil, fmt.Errorf("register metrics: %w", err)

@@ -6,9 +6,12 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/indexing"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/logstart"
+	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/materializer/queue"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -18,6 +21,9 @@ func pluginsOf(s *step) []apply.Plugin {
 	return []apply.Plugin{
 		logstart.New(s),
 		indexing.New(s),
+		eventstream.New(s),
+		queue.New(s),
+		matview.New(s, func(id log.TableID) { s.woken = append(s.woken, id) }),
 		kafkastate.New(s, func(b kafkastate.Bound) { s.bounds = append(s.bounds, b) }),
 		{Feature: &reservationFeature{all: &s.m.all.reserved}, Op: catalog.Check},
 		{Feature: &captureFeature{step: s}, Op: catalog.Check},

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -23,8 +24,10 @@ type Preview struct {
 	parent  *Preview    // the one that this was tried on, or nil
 	changes []row.Change
 	places  []int                         // for each of Applied that is Done, the index of its change
-	last    map[catalog.Address]previewed // the rows that were changed
+	last    map[catalog.Address]previewed // the changed rows, and the counters of their streams
 	volume  int                           // as in step
+
+	hasEvents bool // last has counters
 }
 
 // previewed is a row as a Preview leaves it.
@@ -143,6 +146,11 @@ func (p *Preview) load(b *catalog.Batch) error {
 		m := &b.Mutations[i]
 		at := m.Address()
 		named[at]++
+		if id, stream, _ := eventstream.Counter(at.Partition.Table, m.Key); p.hasEvents {
+			if counter, ok := p.last[catalog.Address{Partition: id, Key: string(stream)}]; ok {
+				s.overlay.set(id, stream, counter.state)
+			}
+		}
 		if row, changed := p.last[at]; changed && named[at] == 1 {
 			s.overlay.set(m.Partition, m.Key, row.state)
 		} else if !changed && named[at] == 2 {
@@ -183,6 +191,10 @@ func (p *Preview) record(s *step) {
 	for _, d := range s.drafts {
 		if !d.stream {
 			p.last[catalog.Address{Partition: d.part.ID, Key: string(d.change.Key)}] = previewed{len(p.changes), d.state}
+		}
+		if d.change.Op == row.Inserted && s.catalog.TableByID(d.part.ID.Table).Kind == catalog.Events {
+			id, stream, version := eventstream.Counter(d.part.ID.Table, d.change.Key)
+			p.last[catalog.Address{Partition: id, Key: string(stream)}], p.hasEvents = previewed{state: version}, true
 		}
 		d.change.Timestamp = p.now
 		p.changes = append(p.changes, d.change)

@@ -79,8 +79,16 @@ func Verify(ctx context.Context, v *View, h History, progress io.Writer) (rows i
 			rows += w.rows
 			diffs = append(diffs, w.diffs...)
 		}
+		note := ""
+		if t.IsMaterialized() {
+			var more []Difference
+			if note, more, err = verifyView(ctx, v, h, t); err != nil {
+				return rows, diffs, fmt.Errorf("recompute %s: %w", t.QualifiedName(), err)
+			}
+			diffs = append(diffs, more...)
+		}
 		if progress != nil {
-			if _, err := fmt.Fprintf(progress, "%s: %d rows\n", t.QualifiedName(), rows-before); err != nil {
+			if _, err := fmt.Fprintf(progress, "%s: %d rows%s\n", t.QualifiedName(), rows-before, note); err != nil {
 				return rows, diffs, fmt.Errorf("verify: %w", err)
 			}
 		}

@@ -88,6 +88,7 @@ func (v *groupView) partitions() []storage.PartitionName {
 			names = append(names, statekey.Producers(t.ID))
 		}
 		if v.state.holds(log.Partition{Table: t.ID}) {
+			names = append(names, t.FeaturePartitions()...)
 			for _, ix := range t.IndexPlans() {
 				names = append(names, ix.Partitions...)
 			}

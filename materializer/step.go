@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/row"
@@ -28,6 +29,8 @@ type step struct {
 	parts   map[log.Partition]*part
 	meta    *part
 	overlay overlay
+	ordered map[storage.PartitionName]*apply.Ordered
+	woken   []log.TableID      // derived tables to signal when the step is committed
 	markers []string           // keys of the captures to take when the step is committed
 	bounds  []kafkastate.Bound // cached offsets to invalidate when the step is committed
 
@@ -90,6 +93,8 @@ func (s *step) begin() {
 	s.batch = s.m.backend.NewBatch()
 	s.catalog, s.changed, s.markers = s.m.Catalog(), nil, nil
 	clear(s.parts)
+	clear(s.ordered)
+	s.watched, s.woken = nil, s.woken[:0]
 	s.bounds = s.bounds[:0]
 	s.overlay.reset() // a step that failed was not committed
 }
@@ -114,7 +119,7 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 		s.m.metrics.refused.Inc()
 		return refused, nil
 	}
-	if err := s.accept(meta, out); err != nil {
+	if err := s.accept(out); err != nil {
 		return nil, err
 	}
 	s.overlay.mark()
@@ -182,7 +187,10 @@ func (s *step) refusal(place int, m *catalog.RawMutation) (*catalog.Refusal, err
 	if t.ID >= catalog.FirstUserTable {
 		r.Key = conflictKey(t.Schema(), m.Key)
 	}
-	return r, nil
+	if t.Kind == catalog.Events && m.Op == catalog.Insert {
+		r.Version, err = eventstream.Version(s, t, m.Key)
+	}
+	return r, err
 }
 
 func (s *step) rollback() {
@@ -205,7 +213,7 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *catalog.RawMutation) (*p
 		return problem.New(problem.BadRequest, "partition %d of %s does not live in Raft group %d", m.Partition.ID, t.QualifiedName(), s.m.id), nil
 	}
 	for i := range s.plugins {
-		if p := &s.plugins[i]; p.Op == m.Op {
+		if p := &s.plugins[i]; p.Op == m.Op || p.Guards != nil && p.Guards(t) {
 			if refused, err := p.Plan(t, m); refused != nil || err != nil {
 				return refused, err
 			}
@@ -237,7 +245,8 @@ func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *cat
 	if s.volume += len(cur.Raw) + len(e.row); s.volume > maxVolume {
 		return errVolume(t), nil
 	}
-	s.draft(meta, t, at, cur, m, e)
+	s.applied = append(s.applied, catalog.Applied{Done: true, Partition: at.ID, Offset: at.Next})
+	s.drafts = append(s.drafts, s.draft(meta, t, at, cur, m, e))
 	for _, f := range s.watchersOf(t) {
 		if refused, err := f.Check(t, &s.drafts[len(s.drafts)-1].change); refused != nil || err != nil {
 			return refused, err
@@ -272,8 +281,8 @@ func errVolume(t *catalog.Table) *problem.Error {
 		WithHint("change fewer rows at a time")
 }
 
-// draft notes the effect of m and overlays the state with it.
-func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Stored, m *catalog.RawMutation, e effect) {
+// draft returns the change that is the effect of m, and overlays the state with it.
+func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Stored, m *catalog.RawMutation, e effect) draft {
 	d := draft{part: at, stream: t.Kind == catalog.Stream, change: row.Change{
 		Op: e.op, Partition: at.ID, Offset: at.Next, Batch: uint32(meta.Batch), Key: m.Key, Old: cur.Raw,
 		Previous: cur.Version, HasPrevious: cur.Exists, New: e.row,
@@ -289,27 +298,19 @@ func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Sto
 		}
 		s.overlay.set(at.ID, m.Key, d.state)
 	}
-	s.drafts = append(s.drafts, d)
-	s.applied = append(s.applied, catalog.Applied{Done: true, Partition: at.ID, Offset: d.change.Offset})
+	return d
 }
 
 // accept appends the drafts to the log and writes their state.
-func (s *step) accept(meta log.EntryMeta, out log.Appender) error {
+func (s *step) accept(out log.Appender) error {
 	var t *catalog.Table
 	for i := range s.drafts {
 		d := &s.drafts[i]
 		if t == nil || t.ID != d.part.ID.Table {
 			t = s.catalog.TableByID(d.part.ID.Table)
 		}
-		s.change = row.AppendChange(s.change[:0], &d.change)
-		if got := out.Append(d.part.ID, s.change); got != d.change.Offset {
-			return fmt.Errorf("entry %d: the log gave offset %d of table %d, partition %d where the state expects %d",
-				meta.Index, got, d.part.ID.Table, d.part.ID.ID, d.change.Offset)
-		}
-		for _, f := range s.watchersOf(t) {
-			if err := f.Write(t, &d.change, out); err != nil {
-				return err
-			}
+		if err := s.appendDraft(t, d, out); err != nil {
+			return err
 		}
 	}
 	s.writeRows()
@@ -403,6 +404,9 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 			return fmt.Errorf("commit entry %d: the log ends table %d, partition %d at %d, the state at %d", c.Index, id.Table, id.ID, end, p.Next)
 		}
 	}
+	for _, o := range s.ordered {
+		o.Flush(s.batch)
+	}
 	defer s.releaseMemory()
 	return s.m.commit(s, c, ends)
 }
@@ -410,6 +414,7 @@ func (s *step) Commit(c log.Checkpoint, ends map[log.Partition]log.Offset) error
 // releaseMemory frees the memory of an unusually large step, so that an idle node does not keep it.
 func (s *step) releaseMemory() {
 	s.overlay.reset()
+	clear(s.ordered)
 	s.reader = catalog.BatchReader{} // it points into the entry
 	s.outcomes, s.redefined = nil, nil
 	s.applier.begin(expr.Allowance{}, nil)

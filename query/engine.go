@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/maintain"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/write"
@@ -90,6 +91,8 @@ type Options struct {
 	DefaultPartitions int
 	// why a table cannot have it; default it can have any
 	CheckSharding func(strategy string) error
+	// converts a payload of the schema registry to JSON; nil: there is no registry
+	DecodePayload func(ctx context.Context, payload []byte) ([]byte, error)
 }
 
 func (o *Options) setDefaults() {
@@ -140,6 +143,7 @@ type Engine struct {
 	statements   *prometheus.CounterVec // by the way they took
 	unflushed    *prometheus.CounterVec // changes, by when they were read
 	jobs         atomic.Pointer[Jobs]
+	stopViews    func()
 	closing      sync.Once
 	closed       error
 }
@@ -160,6 +164,7 @@ func New(o Options) (*Engine, error) {
 	}, []string{"read"})
 	system := describe.System{
 		Log: o.Log, Materializer: o.Materializer, Logger: o.Logger, Sessions: e.sessions, Settings: o.Settings, Storages: o.Storages, Subscriptions: o.Subscriptions, Caches: e.caches,
+		Clock: o.Clock,
 	}
 	var err error
 	e.reads, err = read.New(read.Options{
@@ -181,6 +186,9 @@ func New(o Options) (*Engine, error) {
 	e.definitions = define.New(define.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
 		Partitions: o.DefaultPartitions, CheckSharding: o.CheckSharding,
+	})
+	e.stopViews = maintain.Start(maintain.Options{
+		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger, Decode: o.DecodePayload,
 	})
 	policy.WarnOfLegacy(o.Materializer.Catalog(), o.Logger)
 	if o.Jobs != nil {
@@ -226,6 +234,7 @@ func (e *Engine) NewSession() *ClientSession { return e.sessions.Open(clock.Micr
 // Close waits for the queries that run and frees the engine. It is idempotent.
 func (e *Engine) Close() error {
 	e.closing.Do(func() {
+		e.stopViews()
 		e.definitions.Close()
 		e.closed = e.reads.Close()
 	})

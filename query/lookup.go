@@ -104,6 +104,9 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *catalog.Co
 	if key, err = completeKey(caller, t, key); err != nil {
 		return Row{}, err
 	}
+	if err := e.Materializer.AwaitView(ctx, t); err != nil {
+		return Row{}, err
+	}
 	for {
 		seen, err := e.policies.For(ctx, caller, t, identity.Select)
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -49,7 +50,8 @@ func openGroups(t testing.TB, groups int) *stack {
 	t.Helper()
 	s := &stack{TB: t, dir: t.TempDir()}
 	quiet := slog.New(slog.DiscardHandler)
-	o := materializer.Options{Backend: s.opener("state")}
+	o := materializer.Options{Backend: s.opener("state"), Features: feature.NewState(feature.Options{})}
+	s.must(o.Features.Activate(feature.Latest))
 	for i := 2; i <= groups; i++ {
 		o.Others = append(o.Others, s.opener(fmt.Sprint("state", i)))
 	}

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -55,6 +56,8 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		return e.writes.Merge(ctx, st, terms, x, out)
 	case parse.Truncate:
 		return e.writes.Truncate(ctx, st, terms, x, out)
+	case parse.Take:
+		return e.take(ctx, st, terms, x, out)
 	case parse.ExecuteAs:
 		return e.executeAs(ctx, st, terms, x, out)
 	case parse.Explain:
@@ -104,10 +107,15 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.DropIndex(ctx, st, once, x)
 	case parse.CreateView:
 		sum, err = e.definitions.CreateView(ctx, st, once, x)
+	case parse.CreateDerived:
+		sum, err = e.definitions.CreateDerived(ctx, st, once, x)
+	case parse.Rebuild:
+		sum, err = e.definitions.Rebuild(ctx, st, once, x)
 	case parse.DropView:
 		sum, err = e.definitions.DropView(ctx, st, once, x)
 	case parse.CreatePolicy:
 		sum, err = e.definitions.CreatePolicy(ctx, st, once, x)
+		sum.Warnings = append(sum.Warnings, define.UnprotectedReaders(e.Materializer.Catalog(), st, x.Table)...)
 	case parse.AlterPolicy:
 		sum, err = e.definitions.AlterPolicy(ctx, st, once, x)
 	case parse.DropPolicy:

@@ -37,6 +37,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Storages:          func() []query.Storage { return storagesOf(s.config, s.peers.identity.GroupCount()) },
 		Subscriptions:     s.subscriptions,
 		DefaultPartitions: s.config.Storage.DefaultPartitions,
+		DecodePayload:     func(ctx context.Context, payload []byte) ([]byte, error) { return s.schemas.Decode(ctx, payload, nil) },
 		CheckSharding:     func(name string) error { _, err := s.strategies.Strategy(name); return err },
 	})
 	if err != nil {

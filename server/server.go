@@ -144,8 +144,8 @@ func (s *Server) open(ctx context.Context) (err error) {
 	s.listeners.http = s.httpPort
 	defer s.answerWhileStarting()()
 	err = inOrder(ctx,
-		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openEngine, s.openFlusher, s.openSubscriptions,
-		s.openBackups, s.openAuth, s.openSchemas, s.openHTTP, s.openKafka,
+		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openSchemas, s.openEngine, s.openFlusher, s.openSubscriptions,
+		s.openBackups, s.openAuth, s.openHTTP, s.openKafka,
 	)
 	if err != nil {
 		return err

@@ -106,7 +106,12 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	find := func(c *catalog.Catalog) (*catalog.Table, error) {
 		return liveTable(c, caller, cmp.Or(statement.Table.Namespace, q.Namespace, catalog.DefaultNamespace), statement.Table.Name)
 	}
-	if err := r.resolveStart(&q, find); err != nil {
+	if t, err := find(r.options.Materializer.Catalog()); err == nil {
+		if err := r.options.Materializer.AwaitView(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.resolveStart(ctx, &q, find); err != nil {
 		return nil, err
 	}
 	r.store.takeOver(&q, row)

@@ -42,6 +42,8 @@ type Request struct {
 	// default.
 	MaxStored int
 
+	offset *log.Offset // of the first change to send; it overrides the value of Since
+
 	key  string // of the row that Name or ID refers to; set by store.resolve
 	mark mark   // as stored when the subscription begins
 }

@@ -1,7 +1,10 @@
 package subscribe
 
 import (
+	"context"
 	"math"
+	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
@@ -19,13 +22,19 @@ const (
 	Latest   StartTime = math.MaxInt64 // the next change
 )
 
-// StartAt sets From or Since from user input: earliest, latest, a position or a time.
+// StartAt sets From or Since from user input: earliest, latest, offset:N, a position or a time.
 func (q *Request) StartAt(text string) error {
 	moment := StartTime(0)
-	switch text {
-	case "earliest":
+	switch number, byOffset := strings.CutPrefix(text, "offset:"); {
+	case byOffset:
+		offset, err := strconv.ParseUint(number, 10, 63)
+		if err != nil {
+			return problem.New(problem.PositionInvalid, "%.100q is not an offset", number).WithHint("write from=offset:42")
+		}
+		q.offset = new(log.Offset(offset))
+	case text == "earliest":
 		moment = Earliest
-	case "latest":
+	case text == "latest":
 		moment = Latest
 	default:
 		at, err := log.ParsePosition(text)
@@ -45,7 +54,7 @@ func (q *Request) StartAt(text string) error {
 
 // resolveStart sets q.From to the position that corresponds to q.Since in the log of the table that
 // find returns.
-func (r *Registry) resolveStart(q *Request, find func(*catalog.Catalog) (*catalog.Table, error)) error {
+func (r *Registry) resolveStart(ctx context.Context, q *Request, find func(*catalog.Catalog) (*catalog.Table, error)) error {
 	if q.Since == nil {
 		return nil
 	}
@@ -55,6 +64,8 @@ func (r *Registry) resolveStart(q *Request, find func(*catalog.Catalog) (*catalo
 	}
 	var at log.Position
 	switch now := clock.Micros(r.options.Clock); {
+	case q.offset != nil:
+		at, err = r.positionBefore(ctx, t, *q.offset)
 	case *q.Since == Latest:
 		at = r.options.Log.Position()
 	case *q.Since == Earliest:
@@ -67,4 +78,38 @@ func (r *Registry) resolveStart(q *Request, find func(*catalog.Catalog) (*catalo
 	}
 	q.From = &at
 	return err
+}
+
+// positionBefore returns the position after which the change with an offset is the next one.
+func (r *Registry) positionBefore(ctx context.Context, t *catalog.Table, offset log.Offset) (at log.Position, err error) {
+	l, p := r.options.Log, log.Partition{Table: t.ID}
+	if t.Partitions > 1 {
+		return at, problem.New(problem.PositionInvalid, "an offset is not a position in %s, which has %d partitions", t.QualifiedName(), t.Partitions).
+			WithHint("start at a position or a time")
+	}
+	if offset > l.End(p) { // another node may have acknowledged it
+		if _, err := l.Barrier(ctx); err != nil {
+			return at, err
+		}
+	}
+	if at = l.Position(); offset == l.End(p) {
+		next, err := l.OffsetBehind(p, at.Part(l.GroupOf(p)).Index)
+		if err != nil || next == offset {
+			return at, err
+		}
+		return r.positionBefore(ctx, t, offset) // the last change was applied meanwhile
+	}
+	records, err := l.Read(p, offset, 1)
+	if problem.Is(err, problem.OutOfRange) || err == nil && len(records) == 0 {
+		err = problem.New(problem.PositionInvalid, "offset %d is beyond the end of %s", offset, t.QualifiedName())
+	}
+	if err != nil {
+		return at, err
+	}
+	part := log.Part{Group: l.GroupOf(p), Index: records[0].Index}
+	first, err := l.OffsetBehind(p, part.Index-1)
+	if part.Seen = uint32(offset - first); part.Seen == 0 {
+		part.Index--
+	}
+	return log.PositionOf(part), err
 }

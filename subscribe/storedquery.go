@@ -79,7 +79,7 @@ func (r *storedQuery) applyTo(q *Request) error {
 	}
 	// As in Kafka, earliest and latest only determine where an acknowledging consumer starts the
 	// first time, because the consumer sends the same request on every run.
-	if q.Ack == AckClient && !q.Replace && r.position != nil && q.Since != nil && (*q.Since == Earliest || *q.Since == Latest) {
+	if q.Ack == AckClient && !q.Replace && r.position != nil && q.Since != nil && (*q.Since == Earliest || *q.Since == Latest || q.offset != nil) {
 		q.Since, q.From = nil, nil
 	}
 	q.SQL, q.Replace = r.sql, false

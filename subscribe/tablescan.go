@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/predicate"
 )
 
 // tableScan reads the current rows of a keyed table in steps, one partition at a time.
@@ -48,7 +47,7 @@ func (s *tableScan) limitToUser(user expr.Value) error {
 	if err != nil {
 		return fmt.Errorf("encode user: %w", err)
 	}
-	s.keys = storage.Range{Start: prefix, End: predicate.After(prefix)}
+	s.keys = storage.Range{Start: prefix, End: storage.After(prefix)}
 	key := make([]expr.Value, len(s.query.table.Schema().Key))
 	key[0] = user
 	s.partitions = allPartitions(s.query.table) // in case the partition depends on more of the key

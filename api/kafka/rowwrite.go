@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
@@ -134,6 +135,10 @@ func (w *rowWrite) draft(ctx context.Context) error {
 			w.digest.add(r)
 		}
 		m, err := d.Draft(r)
+		if err == nil && w.header.Transactional && t.Kind == catalog.Events && eventstream.ExpectsVersion(&m) {
+			// The conflict would be found after the transaction is decided.
+			err = problem.New(problem.Unsupported, "an event in a Kafka transaction cannot have a version")
+		}
 		if may != nil && problem.Is(err, problem.Forbidden) {
 			return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 		}
@@ -148,7 +153,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		return err
 	}
 	also := identity.Access(0)
-	if t.Kind != catalog.Stream {
+	if t.Kind != catalog.Stream && t.Kind != catalog.Events {
 		also = identity.Update
 	}
 	if d.Deletes() {

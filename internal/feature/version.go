@@ -11,9 +11,10 @@ type Version uint32
 
 // The feature versions. To add one, add a line before next.
 const (
-	None         Version = iota // releases that do not exchange versions
-	Base                        // everything that needs no later version
-	ReadReplicas                // members that stay non-voting
+	None          Version = iota // releases that do not exchange versions
+	Base                         // everything that needs no later version
+	ReadReplicas                 // members that stay non-voting
+	DerivedTables                // event tables, materialized views and queues
 	next
 )
 

@@ -22,9 +22,9 @@ type Feature interface {
 	// mutation is evaluated.
 	Begin() (result []byte, err error)
 
-	// Plan is called for each mutation with the operation Plugin.Op. If that is a row operation, the
-	// step evaluates the mutation afterwards. Otherwise Plan must call Step.Report exactly once,
-	// unless it rejects the mutation.
+	// Plan is called for each mutation that Plugin.Op or Plugin.Guards selects. The step evaluates a
+	// row operation afterwards, including any changes that Plan has made to m. For another
+	// Plugin.Op, Plan must call Step.Report or Step.Mutate, unless it rejects the mutation.
 	Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error)
 
 	// Check validates a drafted change of a table that Plugin.Watches selects. Reads through the
@@ -51,8 +51,11 @@ type Plugin struct {
 	// Op is the operation for which Plan is called. Zero selects none.
 	Op catalog.MutationOp
 
+	// Guards selects the tables for all of whose mutations Plan is called. Nil selects none.
+	Guards func(*catalog.Table) bool
+
 	// Watches selects the tables for which Check and Write are called. Nil selects none. The result
-	// is cached, so it must depend only on the definition.
+	// is cached, so it must depend only on the catalog.
 	Watches func(*catalog.Table) bool
 }
 

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -56,6 +57,21 @@ type Step interface {
 	// Batch returns the backend batch of the step. Only Feature.Write and Feature.Accept may use it,
 	// because its writes cannot be rolled back.
 	Batch() storage.Batch
+
+	// Ordered returns a storage partition that a feature owns. Only Feature.Write and Feature.Accept
+	// may write to it. The step commits these writes.
+	Ordered(name storage.PartitionName) *Ordered
+
+	// Rows returns a read-only copy of a partition of t. Its cost grows with the step's writes.
+	Rows(t *catalog.Table, p log.PartitionID) *Ordered
+
+	// Mutate evaluates a row operation as part of the current mutation, and reports its outcome.
+	// Only Feature.Plan may call it.
+	Mutate(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error)
+
+	// Derive writes a row of t, or deletes it if raw is nil, and appends the change to the log. It
+	// does nothing if the row is unchanged. It retains key. Only Feature.Accept may call it.
+	Derive(t *catalog.Table, p log.PartitionID, key, raw []byte, out log.Appender) error
 
 	// Report records the outcome of the current mutation.
 	Report(a catalog.Applied)

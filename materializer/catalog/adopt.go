@@ -54,10 +54,15 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 	for _, n := range copies {
 		var err error
 		switch old := a.catalog.TableByID(n.ID); {
+		case old != nil && a.catalog.checkDerived(n.Table) != nil:
+			err = a.add(a.catalog.DropTableCascade(old))
 		case old != nil:
 			err = a.alter(old, *n.Table)
 		case n.ID <= c.lastID: // dropped above
 		case gone(n):
+			err = a.reserve(n.ID)
+		case a.catalog.checkDerived(n.Table) != nil:
+			a.reportRemovedDerived(n.Table)
 			err = a.reserve(n.ID)
 		default:
 			err = a.create(*n.Table)
@@ -74,7 +79,16 @@ func (c *Catalog) Adopt(copies []NewerCopy, now int64) (*Adoption, error) {
 			a.reportRemoved(v)
 		}
 	}
+	for _, t := range c.DerivedTables() {
+		if a.catalog.TableByID(t.ID) == nil {
+			a.reportRemovedDerived(t)
+		}
+	}
 	return a, nil
+}
+
+func (a *Adoption) reportRemovedDerived(t *Table) {
+	a.report("the %s %s is removed with its rows and grants; its query was %s", t.Noun(), t.QualifiedName(), t.Derived.Generations()[0].Query)
 }
 
 func (a *Adoption) report(format string, args ...any) {

@@ -27,7 +27,7 @@ const (
 	bitWhere     = 0x10
 	bitVersion   = 0x20
 	bitSameTable = 0x40 // table and schema are the same as in the previous mutation
-	bitUnused    = 0x80
+	bitHighOp    = 0x80 // the fourth bit of the operation
 )
 
 // EncodeBatch returns the encoding of b. See materializer/FORMAT.md.
@@ -84,7 +84,7 @@ func decodeBudget(d *codec.Decoder, format byte) expr.Allowance {
 }
 
 func appendMutation(dst []byte, m, last *Mutation) []byte {
-	head := byte(m.Op) & opBits
+	head := byte(m.Op)&opBits | byte(m.Op)<<4&bitHighOp
 	if m.Miss == Skip {
 		head |= bitSkip
 	}
@@ -107,7 +107,7 @@ func appendMutation(dst []byte, m, last *Mutation) []byte {
 	dst = codec.AppendBytes(dst, m.Key)
 	//exhaustive:enforce
 	switch m.Op {
-	case Insert, Upsert, FillIndex:
+	case Insert, Upsert, FillIndex, Advance, Take:
 		dst = codec.AppendBytes(dst, m.Row)
 	case Publish:
 		dst = binary.AppendUvarint(dst, uint64(len(m.Row)+len(m.records)))
@@ -267,10 +267,7 @@ func (r *BatchReader) Clone() BatchReader {
 func (r *BatchReader) read() {
 	d, m := &r.d, &r.m
 	head := d.Byte()
-	if head&bitUnused != 0 {
-		d.Fail()
-	}
-	m.Op = MutationOp(head & opBits)
+	m.Op = MutationOp(head&opBits | head&bitHighOp>>4)
 	m.Miss = Refuse
 	if head&bitSkip != 0 {
 		m.Miss = Skip
@@ -283,7 +280,7 @@ func (r *BatchReader) read() {
 	m.Key = d.Bytes()
 	m.Row, m.Set, m.Where = nil, m.Set[:0], nil
 	switch m.Op {
-	case Insert, Upsert, FillIndex, Publish:
+	case Insert, Upsert, FillIndex, Publish, Advance, Take:
 		m.Row = d.Bytes()
 	case Patch:
 		for range d.Count(2) {

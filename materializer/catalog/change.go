@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -126,6 +127,9 @@ func (c *Catalog) checkTable(old, t *Table) error {
 	if c.StoredView(t.Namespace, t.Name) != nil {
 		return problem.New(problem.DuplicateTable, "%s is a view", t.QualifiedName())
 	}
+	if err := c.checkDerived(t); err != nil {
+		return err
+	}
 	if old == nil {
 		if t.ID <= c.lastID {
 			return concurrentChange("the catalog was changed at the same time")
@@ -135,7 +139,7 @@ func (c *Catalog) checkTable(old, t *Table) error {
 	if err := c.checkViewColumns(t.QualifiedName(), t.Schema().ColumnNames()); err != nil {
 		return err
 	}
-	return checkReplacement(old, t)
+	return cmp.Or(checkReplacement(old, t), c.checkSourceTypes(old, t))
 }
 
 // checkReplacement verifies that t is a valid successor of old. Its schema versions must extend

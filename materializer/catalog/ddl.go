@@ -53,12 +53,12 @@ func (c *Catalog) DropNamespace(name string, cascade bool) ([]Mutation, error) {
 // before their dependencies.
 func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, error) {
 	var views []*StoredView
-	for _, v := range c.StoredViews() {
+	for _, v := range c.dependents() {
 		if v.Namespace != namespace {
 			continue
 		}
 		if !cascade {
-			return nil, problem.New(problem.DependentObjects, "schema %q still holds view %q", namespace, v.Name).WithHint("drop its views first, or use CASCADE")
+			return nil, problem.New(problem.DependentObjects, "schema %q still holds %s %q", namespace, v.noun(), v.Name).WithHint("drop its views first, or use CASCADE")
 		}
 		if views = c.dependentViews(v.QualifiedName(), views); !slices.Contains(views, v) {
 			views = append(views, v)
@@ -66,6 +66,9 @@ func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, erro
 	}
 	var tables []Mutation
 	for t := range c.tables.in(namespace) {
+		if t.Derived != nil {
+			continue // it is among the views
+		}
 		if !cascade && t.FilledBy == 0 {
 			return nil, problem.New(problem.DependentObjects, "schema %q still holds table %q", namespace, t.Name).WithHint("drop its tables first, or use CASCADE")
 		}
@@ -91,7 +94,7 @@ func (c *Catalog) dropContents(namespace string, cascade bool) ([]Mutation, erro
 // Partitions to DefaultPartitions. It does not modify def.
 func (c *Catalog) CreateTable(def *Table, now int64) (*Table, []Mutation, error) {
 	t := *def
-	t.ID, t.Created, t.FormerNames, t.prepared = c.lastID+1, now, nil, nil
+	t.ID, t.Created, t.FormerNames, t.prepared = c.nextID(def), now, nil, nil
 	if t.Kind == "" {
 		t.Kind = Shared
 	}
@@ -257,6 +260,9 @@ func (c *Catalog) ReplaceTable(t *Table, now int64) ([]Mutation, error) {
 		}
 	}
 	if err := c.checkViewColumns(t.QualifiedName(), kept); err != nil {
+		return nil, err
+	}
+	if err := c.checkSourceTypes(old, t); err != nil {
 		return nil, err
 	}
 	revoked, err := c.revokeDroppedColumns(t)

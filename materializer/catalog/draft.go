@@ -23,6 +23,7 @@ type Drafter struct {
 	ids     *IDs
 	keyOf   []bool          // by column: part of the key
 	keyless log.PartitionID // partition for rows without a key
+	version *row.Column     // of an event table, else nil
 	row     []expr.Value    // reused
 	memory  slab            // for keys and rows
 }
@@ -35,6 +36,9 @@ func NewDrafter(t *Table, caller identity.Caller, now int64, ids *IDs) *Drafter 
 	for _, c := range s.Key {
 		d.keyOf[c] = true
 	}
+	if t.Kind == Events {
+		d.version = &s.Columns[t.VersionColumn()]
+	}
 	d.keyless = log.PartitionID(uint64(ids.Snowflake(now)) % uint64(t.Partitions))
 	return d
 }
@@ -46,6 +50,12 @@ func (d *Drafter) SpreadTo(partition log.PartitionID) { d.keyless = partition }
 // Put drafts an Insert or Upsert of a whole row. It also returns the completed row, which is valid
 // until the next call or until values is modified.
 func (d *Drafter) Put(op MutationOp, values []expr.Value, set []bool) (Mutation, []expr.Value, error) {
+	if refused := d.table.CheckWritable(identity.Insert); refused != nil {
+		return Mutation{}, nil, refused
+	}
+	if d.version != nil {
+		op = Insert // an event never replaces another
+	}
 	r, err := d.complete(values, set)
 	if err != nil {
 		return Mutation{}, nil, err
@@ -120,6 +130,9 @@ func (d *Drafter) Locate(values []expr.Value, set []bool) (log.Partition, []byte
 }
 
 func (d *Drafter) keyed(op MutationOp, values []expr.Value, set []bool) (Mutation, error) {
+	if refused := d.table.CheckWritable(identity.Delete); refused != nil {
+		return Mutation{}, refused
+	}
 	p, key, err := d.Locate(values, set)
 	if err != nil {
 		return Mutation{}, err
@@ -133,7 +146,7 @@ func (d *Drafter) complete(values []expr.Value, set []bool) ([]expr.Value, error
 	row, own := values, false
 	for i := range d.schema.Columns {
 		c := &d.schema.Columns[i]
-		if set[i] && fitsColumn(c, &values[i]) {
+		if set[i] && c != d.version && fitsColumn(c, &values[i]) {
 			if own {
 				row[i] = values[i]
 			}
@@ -162,6 +175,9 @@ func fitsColumn(c *row.Column, v *expr.Value) bool {
 
 // columnValue returns the value to store in column c. given reports whether the user supplied v.
 func (d *Drafter) columnValue(c *row.Column, v expr.Value, given bool) (expr.Value, error) {
+	if c == d.version {
+		return eventVersion(c, v, given)
+	}
 	if given {
 		return assignInput(*c, v)
 	}

@@ -27,6 +27,10 @@ const (
 	// Publish appends a record batch to a topic or ends a transaction in it; see
 	// Table.PublishBatch.
 	Publish
+	// Advance continues the maintenance of a derived table; see matview.Task.
+	Advance
+	// Take leases jobs of a queue; see queue.Take.
+	Take
 )
 
 // IsRowOp reports whether a mutation with this operation addresses a single row.

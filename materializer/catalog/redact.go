@@ -22,6 +22,10 @@ func (c *Catalog) Redact(caller identity.Caller, b *Batch, err error) error {
 	if t == nil {
 		return err
 	}
+	if t.Kind == Events && p.Code == problem.VersionConflict && b.Mutations[refusal.Mutation].Op == Insert &&
+		(c.Require(caller, identity.Select, t) != nil || !c.ShowsAllRows(caller, t)) {
+		return hideStreamVersion(t, refusal)
+	}
 	r, s := c.ColumnRights(caller, t), t.Schema()
 	if r == nil && quotesStoredRow(b, refusal.Mutation, p) && c.Require(caller, identity.Select, t) != nil {
 		r = c.columnRights(caller, t, nil)

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -24,6 +25,8 @@ type StoredView struct {
 	Uses      []ViewUse    `json:"uses,omitempty"`
 	Owner     string       `json:"owner"`
 	Created   int64        `json:"created"` // microseconds
+
+	table *Table // see Table.newDependent
 }
 
 // ViewColumn is a column of a StoredView. A view keeps the columns with which it was created, even
@@ -52,12 +55,21 @@ func (v *StoredView) NamesCaller() bool { return callerFunction.MatchString(v.Qu
 
 var callerFunction = regexp.MustCompile(`(?i)\b(current_user(_id)?|current_role|session_user|jwt)\b|[^\w."']user\b`)
 
-func (v *StoredView) uses(name string) (ViewUse, bool) {
-	i := slices.IndexFunc(v.Uses, func(u ViewUse) bool { return u.String() == name })
-	if i < 0 {
-		return ViewUse{}, false
+func (v *StoredView) uses(name string) (use ViewUse, found bool) {
+	for _, u := range v.Uses {
+		if u.String() == name {
+			u.Columns = slices.Concat(use.Columns, u.Columns)
+			use, found = u, true
+		}
 	}
-	return v.Uses[i], true
+	return use, found
+}
+
+func (v *StoredView) noun() string {
+	if v.table != nil {
+		return v.table.Noun()
+	}
+	return "view"
 }
 
 // ColumnNames returns the names of the view's columns, in order.
@@ -130,6 +142,11 @@ func (c *Catalog) dropDependents(name string, cascade bool) ([]Mutation, error) 
 func (c *Catalog) dropViews(views []*StoredView) ([]Mutation, error) {
 	d := removals{catalog: c}
 	for _, v := range views {
+		if v.table != nil {
+			ms, err := c.dropTableRows(v.table)
+			d.all, d.err = append(d.all, ms...), cmp.Or(d.err, err)
+			continue
+		}
 		d.rightsOn(v.Object())
 		d.remove(SystemViews, expr.TextOf(v.Namespace), expr.TextOf(v.Name))
 	}
@@ -139,7 +156,7 @@ func (c *Catalog) dropViews(views []*StoredView) ([]Mutation, error) {
 // dependentViews appends to seen the views that depend on name directly or indirectly, each before
 // its own dependencies.
 func (c *Catalog) dependentViews(name string, seen []*StoredView) []*StoredView {
-	for _, v := range c.StoredViews() {
+	for _, v := range c.dependents() {
 		if _, uses := v.uses(name); uses && !slices.Contains(seen, v) {
 			seen = c.dependentViews(v.QualifiedName(), seen)
 			seen = append(seen, v)
@@ -151,9 +168,9 @@ func (c *Catalog) dependentViews(name string, seen []*StoredView) []*StoredView 
 // checkUnused returns an error if a view depends on the named table or view, which is about to be
 // dropped.
 func (c *Catalog) checkUnused(name string) error {
-	for _, v := range c.StoredViews() {
+	for _, v := range c.dependents() {
 		if _, uses := v.uses(name); uses {
-			return problem.New(problem.DependentObjects, "view %s uses %s", v.QualifiedName(), name).WithHint("drop the view first, or use CASCADE")
+			return problem.New(problem.DependentObjects, "%s %s uses %s", v.noun(), v.QualifiedName(), name).WithHint("drop the %s first, or use CASCADE", v.noun())
 		}
 	}
 	return nil
@@ -162,11 +179,12 @@ func (c *Catalog) checkUnused(name string) error {
 // checkViewColumns returns an error if a view uses a column of the named table or view that is not
 // in columns.
 func (c *Catalog) checkViewColumns(name string, columns []string) error {
-	for _, v := range c.StoredViews() {
+	for _, v := range c.dependents() {
 		use, _ := v.uses(name)
 		for _, need := range use.Columns {
 			if !slices.Contains(columns, need) {
-				return problem.New(problem.DependentObjects, "view %s uses column %q of %s", v.QualifiedName(), need, name).WithHint("drop the view first")
+				return problem.New(problem.DependentObjects, "%s %s uses column %q of %s", v.noun(), v.QualifiedName(), need, name).
+					WithHint("drop the %s first", v.noun())
 			}
 		}
 	}
@@ -199,7 +217,8 @@ func (c *Catalog) checkView(v *StoredView) error {
 // checkUse verifies that a dependency of v exists and does not itself depend on v.
 func (c *Catalog) checkUse(v *StoredView, u ViewUse) error {
 	below := c.StoredView(u.Namespace, u.Name)
-	if u.String() == v.QualifiedName() || below != nil && slices.Contains(c.dependentViews(v.QualifiedName(), nil), below) {
+	isUsed := func(o *StoredView) bool { return o.QualifiedName() == u.String() }
+	if isUsed(v) || slices.ContainsFunc(c.dependentViews(v.QualifiedName(), nil), isUsed) {
 		return problem.New(problem.InvalidDefinition, "view %s would read from itself through %s", v.QualifiedName(), u)
 	}
 	var has []string

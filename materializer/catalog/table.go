@@ -26,6 +26,9 @@ const (
 	User TableKind = "user"
 	// Stream is append-only: it has no state and no reads by key.
 	Stream TableKind = "stream"
+	// Events is a keyed table whose rows are never updated. Its last key column numbers the rows of
+	// each stream without gaps.
+	Events TableKind = "events"
 )
 
 // UserColumn is the hidden leading key column of a User table.
@@ -57,6 +60,8 @@ type Table struct {
 	FormerNames []FormerName `json:"former_names,omitempty"` // oldest first
 
 	Topic *Topic `json:"topic,omitempty"` // nil unless a Kafka client created the table
+
+	Derived *Derivation `json:"derived,omitempty"` // nil unless it is a materialized view or a queue
 
 	// FilledBy is the node that is filling the table while it is hidden, or 0 if the table is
 	// visible.
@@ -105,6 +110,7 @@ type tablePlan struct {
 	partitionBy []int // positions in the key
 	fields      []expr.Field
 	indexes     []*IndexPlan
+	dependent   *StoredView // nil unless the table is derived
 }
 
 // Prepare precomputes the layouts, projections and partition names of t, which are otherwise
@@ -131,7 +137,7 @@ func (t *Table) newPlan() *tablePlan {
 		p.names = append(p.names, statekey.Rows(t.ID, log.PartitionID(i)))
 	}
 	p.decoder = row.NewDecoder(t.Versions)
-	p.indexes = t.newIndexPlans()
+	p.indexes, p.dependent = t.newIndexPlans(), t.newDependent()
 	return p
 }
 
@@ -144,6 +150,9 @@ func (t *Table) partitionColumns() []int {
 	}
 	var places []int
 	for i, c := range s.Key {
+		if t.Kind == Events && i == len(s.Key)-1 {
+			break
+		}
 		if len(by) == 0 || slices.Contains(by, s.Columns[c].Name) {
 			places = append(places, i)
 		}

@@ -21,6 +21,8 @@ type tables struct {
 
 	byIndex    cow.Map[string, *Table] // by the nameKey of each of their indexes
 	unfinished cow.Map[log.TableID, *Table]
+	derived    cow.Map[log.TableID, *Table]
+	readers    cow.Map[uint64, *Table] // derived tables, by the readerKey of each source
 }
 
 // nameKey returns a key that sorts by namespace, then by name. Neither contains a control
@@ -32,7 +34,10 @@ func (t *Table) nameKey() string {
 }
 
 func (s *tables) clone() tables {
-	return tables{byID: s.byID.Clone(), byName: s.byName.Clone(), byIndex: s.byIndex.Clone(), unfinished: s.unfinished.Clone()}
+	return tables{
+		byID: s.byID.Clone(), byName: s.byName.Clone(), byIndex: s.byIndex.Clone(), unfinished: s.unfinished.Clone(),
+		derived: s.derived.Clone(), readers: s.readers.Clone(),
+	}
 }
 
 // put adds t, replacing any older definition.
@@ -42,6 +47,12 @@ func (s *tables) put(t *Table) {
 	s.byName.Set(t.nameKey(), t)
 	for _, ix := range t.Indexes {
 		s.byIndex.Set(nameKey(t.Namespace, ix.Name), t)
+	}
+	if t.Derived != nil {
+		s.derived.Set(t.ID, t)
+	}
+	for _, source := range t.sources() {
+		s.readers.Set(readerKey(source.Table, t.ID), t)
 	}
 	if t.isUnfinished() {
 		s.unfinished.Set(t.ID, t)
@@ -56,6 +67,10 @@ func (s *tables) remove(id log.TableID) {
 	}
 	s.byName.Delete(t.nameKey())
 	s.unfinished.Delete(id)
+	s.derived.Delete(id)
+	for _, source := range t.sources() {
+		s.readers.Delete(readerKey(source.Table, id))
+	}
 	for _, ix := range t.Indexes {
 		key := nameKey(t.Namespace, ix.Name)
 		if now, _ := s.byIndex.Get(key); now == t {

@@ -85,7 +85,7 @@ func unknownField(v expr.Value, into any) error {
 // unknownPart returns an error for a kind, type or function that this release does not have. Every
 // release validates a definition before it proposes it.
 func (t *Table) unknownPart() error {
-	if !slices.Contains([]TableKind{"", Shared, User, Stream}, t.Kind) {
+	if !slices.Contains([]TableKind{"", Shared, User, Stream, Events}, t.Kind) {
 		return fmt.Errorf("unknown table type %q", t.Kind)
 	}
 	if !slices.Contains([]RowSecurity{"", RowSecurityEnabled, RowSecurityDisabled}, t.RowSecurity) {

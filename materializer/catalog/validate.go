@@ -52,9 +52,9 @@ func (t *Table) Validate() error {
 		return err
 	}
 	switch t.Kind {
-	case Shared, User, Stream:
+	case Shared, User, Stream, Events:
 	default:
-		return invalid("unknown table type %q", string(t.Kind)).WithHint("the types are shared, user and stream")
+		return invalid("unknown table type %q", string(t.Kind)).WithHint("the types are shared, user, stream and events")
 	}
 	if t.Partitions < 1 || t.Partitions > MaxPartitions {
 		return invalid("partitions = %d: it must lie between 1 and %d", t.Partitions, MaxPartitions)
@@ -73,6 +73,11 @@ func (t *Table) Validate() error {
 			if err := checkEvolution(t, t.Versions[i-1], s); err != nil {
 				return err
 			}
+		}
+	}
+	if t.Kind == Events {
+		if err := t.validateEvents(); err != nil {
+			return err
 		}
 	}
 	if err := t.validateChecks(); err != nil {
@@ -139,7 +144,7 @@ func (t *Table) validateSchema(s *row.Schema) error {
 
 func (t *Table) validateColumn(s *row.Schema, i int) error {
 	c := s.Columns[i]
-	if c.Hidden && t.Kind == User && i == 0 && c.Name == UserColumn && c.Type.Kind == expr.Text {
+	if c.Hidden && t.Kind == User && i == 0 && c.Name == UserColumn && c.Type.Kind == expr.Text || t.isServerColumn(c) {
 		return nil
 	}
 	if c.Hidden {
@@ -197,7 +202,7 @@ func checkLiteral(c row.Column, v expr.Value) error {
 
 func (t *Table) validateKey(s *row.Schema) error {
 	if len(s.Key) == 0 {
-		if t.Kind == Stream {
+		if t.Kind == Stream || t.Kind == Events { // see validateEvents
 			return nil
 		}
 		return invalid("table %s has no primary key", t.Name).WithHint("add PRIMARY KEY, or WITH (type = 'stream') for an append-only table")
@@ -213,7 +218,7 @@ func (t *Table) validateKey(s *row.Schema) error {
 		if !row.CanBeKey(c.Type.Kind) {
 			return invalid("column %q of type %s cannot be part of the primary key", c.Name, c.Type)
 		}
-		if !c.NotNull {
+		if !c.NotNull && !t.IsMaterialized() {
 			c.NotNull = true
 		}
 	}

@@ -68,7 +68,7 @@ func NewLayout(s *row.Schema) (*Layout, error) {
 		col.id, col.name, col.typ, col.leaf = c.ID, c.Name, c.Type, leafTypeOf(c.Type)
 		// The row of a delete has only the key columns. A table without a key is a stream, which
 		// has no deletes.
-		col.required = c.Type.Kind != expr.List && (col.key || c.NotNull && len(s.Key) == 0)
+		col.required = c.Type.Kind != expr.List && c.NotNull && (col.key || len(s.Key) == 0)
 	}
 	l.parquet = l.schema(nil)
 	for op, name := range map[row.ChangeOp]string{

@@ -131,7 +131,7 @@ func DecodeKey(s *Schema, key []byte) ([]expr.Value, error) {
 		values = append(values, v)
 		key = rest
 	}
-	if len(key) > 0 {
+	if len(key) > 0 && !restoreNulls(s, values, key) {
 		return nil, fmt.Errorf("key: %d bytes too many: %w", len(key), ErrDamaged)
 	}
 	return values, nil

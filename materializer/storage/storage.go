@@ -4,6 +4,7 @@
 package storage
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"iter"
@@ -57,6 +58,17 @@ type Entry struct{ Key, Value []byte }
 type Range struct {
 	Start, End []byte
 	Reverse    bool
+}
+
+// After returns the first key after prefix that does not begin with it, or nil if there is none.
+func After(prefix []byte) []byte {
+	end := bytes.Clone(prefix)
+	for i := len(end) - 1; i >= 0; i-- {
+		if end[i]++; end[i] != 0 {
+			return end[:i+1]
+		}
+	}
+	return nil
 }
 
 // Reader reads from a store or from a snapshot of it.

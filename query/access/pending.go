@@ -27,6 +27,8 @@ type Pending struct {
 	refused error                 // why the others cannot be settled
 	tables  map[log.TableID]*written
 	pins    map[catalog.Address]int64 // expected versions, problem.NoVersion for no row
+
+	appended map[int]bool // the mutations to which Settle has assigned the next version of a stream
 }
 
 // NewPending returns a Pending without changes. Those that Add takes get the time now, in
@@ -34,7 +36,7 @@ type Pending struct {
 func NewPending(b *catalog.Batch, state *materializer.Materializer, now int64) *Pending {
 	return &Pending{
 		Batch: b, Memo: map[any]any{}, state: state, preview: state.NewPreview(now),
-		tables: map[log.TableID]*written{}, pins: map[catalog.Address]int64{},
+		tables: map[log.TableID]*written{}, pins: map[catalog.Address]int64{}, appended: map[int]bool{},
 	}
 }
 
@@ -86,7 +88,7 @@ func (p *Pending) Settle() error {
 	}
 	for i := range added.Mutations {
 		if m := &added.Mutations[i]; p.preview.Applied[from+i].Done {
-			p.settleDone(m, p.preview.Change(from+i))
+			p.settleDone(from+i, m, p.preview.Change(from+i))
 		} else {
 			p.settleSkipped(m)
 		}
@@ -95,10 +97,15 @@ func (p *Pending) Settle() error {
 }
 
 // settleDone pins the row of a mutation that makes a change, unless an earlier one has changed it.
-func (p *Pending) settleDone(m *catalog.Mutation, c row.Change) {
+func (p *Pending) settleDone(place int, m *catalog.Mutation, c row.Change) {
 	w, at := p.tables[m.Partition.Table], m.Address()
 	if t := p.state.Catalog().TableByID(at.Partition.Table); t != nil && t.Kind == catalog.Stream {
 		w.all = append(w.all, &writtenRow{last: c})
+		return
+	} else if t != nil && t.Kind == catalog.Events && c.Op == row.Inserted {
+		p.appended[place] = at.Key != string(c.Key) || m.Miss == catalog.Skip
+		m.Key, m.Row, m.Miss = c.Key, c.New, catalog.Refuse
+		w.add(m.Address(), c)
 		return
 	}
 	if w.rows[at] == nil {
@@ -150,7 +157,7 @@ func (p *Pending) Lost(err error) (at catalog.Address, lost bool) {
 	at = p.Batch.Mutations[refusal.Mutation].Address()
 	version, pinned := p.pins[at]
 	conflict := problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateKey)
-	return at, conflict && pinned && version != refusal.Version
+	return at, conflict && (p.appended[refusal.Mutation] || pinned && version != refusal.Version)
 }
 
 // Stale looks for a pinned row that another client has changed.

@@ -76,7 +76,7 @@ func (sp *space) extend(prefixes [][]byte, values []expr.Value) [][]byte {
 func (sp *space) within(prefix []byte, l *predicate.Column, nullsApart bool) []storage.Range {
 	limited := l != nil && l.Ranged
 	if sp.index == nil {
-		r := storage.Range{Start: prefix, End: predicate.After(prefix)}
+		r := storage.Range{Start: prefix, End: storage.After(prefix)}
 		if limited {
 			r = between(prefix, l)
 		}
@@ -90,13 +90,13 @@ func (sp *space) within(prefix []byte, l *predicate.Column, nullsApart bool) []s
 		short.Low = l.Low[:min(len(l.Low), catalog.MaxIndexedText)]
 		return []storage.Range{between(values, &short)}
 	case nullsApart:
-		return []storage.Range{{Start: nulls, End: predicate.After(nulls)}, {Start: values, End: predicate.After(values)}}
+		return []storage.Range{{Start: nulls, End: storage.After(nulls)}, {Start: values, End: storage.After(values)}}
 	}
-	return []storage.Range{{Start: prefix, End: predicate.After(prefix)}}
+	return []storage.Range{{Start: prefix, End: storage.After(prefix)}}
 }
 
 func between(prefix []byte, l *predicate.Column) storage.Range {
-	r := storage.Range{Start: append(slices.Clip(prefix), l.Low...), End: predicate.After(prefix)}
+	r := storage.Range{Start: append(slices.Clip(prefix), l.Low...), End: storage.After(prefix)}
 	if l.High != nil {
 		r.End = append(slices.Clip(prefix), l.High...)
 	}
@@ -130,6 +130,9 @@ func (sp *space) direction(r *predicate.Rows, order []Order, listed int) directi
 		}
 		if columns[at] != o.Place || !first && o.Desc != d.desc {
 			return direction{}
+		}
+		if sp.nullable(r, o.Place) && (sp.index == nil || at >= len(sp.columns)) {
+			return direction{} // NULLs in the key of a materialized view are not ordered
 		}
 		d.desc, first = o.Desc, false
 		if sp.nullable(r, o.Place) && o.NullsFirst != o.Desc {

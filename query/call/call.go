@@ -96,6 +96,9 @@ func (c *Call) Writable(cat *catalog.Catalog, name parse.TableName, a identity.A
 	if err == nil && t.Namespace == catalog.SystemNamespace {
 		err = problem.New(problem.Forbidden, "%s belongs to the server and cannot be written", t.QualifiedName())
 	}
+	if refused := t.CheckWritable(a); err == nil && refused != nil {
+		err = refused
+	}
 	return t, may, placed(err, name.Position)
 }
 

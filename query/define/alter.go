@@ -2,6 +2,7 @@ package define
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 			return nil, nil
 		}
 		if err == nil {
-			err = c.RequireOwner(s.Caller, t.Object())
+			err = cmp.Or(c.RequireOwner(s.Caller, t.Object()), checkAlterable(t, st.Actions))
 		}
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)

@@ -1,6 +1,7 @@
 package define
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strconv"
@@ -36,6 +37,9 @@ func (e *Engine) DropTable(ctx context.Context, of call.Statement, once write.On
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
 		}
+		if t.Noun() != cmp.Or(st.Noun, "table") {
+			return nil, errWrongDrop(t)
+		}
 		if err := policy.CheckTable(c, t); err != nil {
 			return nil, err
 		}
@@ -52,10 +56,14 @@ func (e *Engine) DropTable(ctx context.Context, of call.Statement, once write.On
 		}
 		if len(ids) > 0 && !st.Cascade {
 			return nil, problem.New(problem.DependentObjects, "%s is read by live queries: %s", t.QualifiedName(), some(ids)).
-				WithHint("end them with KILL LIVE QUERY, or use DROP TABLE ... CASCADE")
+				WithHint("end them with KILL LIVE QUERY, or use DROP %s ... CASCADE", strings.ToUpper(t.Noun()))
 		}
 		return join(drop)(removeLiveQueries(c, ids))
 	})
+}
+
+func errWrongDrop(t *catalog.Table) error {
+	return problem.New(problem.Unsupported, "%s is a %s", t.QualifiedName(), t.Noun()).WithHint("use DROP %s", strings.ToUpper(t.Noun()))
 }
 
 // some lists the first of many names.

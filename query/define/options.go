@@ -30,13 +30,13 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 			return e.CheckSharding(o.Value)
 		}
 	case "ttl":
-		def.Options.TTL, err = duration(o)
+		def.Options.TTL, err = Duration(o)
 	case "retention":
 		if strings.EqualFold(o.Value, unlimited) {
 			def.Options.Age = limit.Unlimited
 			break
 		}
-		def.Options.Age, err = duration(o)
+		def.Options.Age, err = Duration(o)
 	case "retention_bytes":
 		def.Options.Bytes, err = byteSize(o)
 	case "flush_rows":
@@ -76,12 +76,15 @@ func byteSize(o parse.Option) (limit.Bytes, error) {
 	return limit.Bytes(n), nil
 }
 
-// duration reads 90 (seconds), '36h', '7 days'.
-func duration(o parse.Option) (limit.Duration, error) {
+// Duration reads 90 (seconds), '36h', '7 days'.
+func Duration(o parse.Option) (limit.Duration, error) {
 	if d, err := time.ParseDuration(o.Value); err == nil {
 		return limit.Duration(d), nil
 	}
 	fields := strings.Fields(o.Value)
+	if len(fields) == 0 {
+		return 0, invalidOption(o, "a duration")
+	}
 	if len(fields) == 1 {
 		number := strings.TrimRight(fields[0], "abcdefghijklmnopqrstuvwxyz")
 		fields = []string{number, strings.TrimPrefix(fields[0], number)}

@@ -29,7 +29,7 @@ func setLimit(l *rights.Limits, o parse.Option, others string) error {
 		if l.Statement = 0; remove {
 			return nil
 		}
-		d, err := duration(o)
+		d, err := Duration(o)
 		if err == nil && time.Duration(d) < time.Millisecond {
 			err = invalidOption(o, "a duration of at least 1ms")
 		}

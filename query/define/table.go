@@ -1,11 +1,14 @@
 package define
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -18,7 +21,7 @@ import (
 // CreateTable runs CREATE TABLE.
 func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.Once, st parse.CreateTable) (result.Summary, error) {
 	s := &statement{e, of, once}
-	def, err := s.definition(st)
+	def, err := s.definition(ctx, st)
 	if err != nil {
 		return result.Summary{}, err
 	}
@@ -61,15 +64,22 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 }
 
 // definition makes a table's definition of a CREATE TABLE.
-func (s *statement) definition(st parse.CreateTable) (*catalog.Table, error) {
+func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*catalog.Table, error) {
 	def := &catalog.Table{
-		Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name, Kind: catalog.Shared, Partitions: s.Partitions,
+		Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name, Kind: catalog.Shared,
 	}
 	for _, o := range st.Options {
 		if err := s.setOption(def, o); err != nil {
 			return nil, err
 		}
 	}
+	if o := &def.Options; def.Kind == catalog.Events { // one partition orders all events
+		def.Partitions, o.Age, o.Bytes = cmp.Or(def.Partitions, 1), cmp.Or(o.Age, limit.Unlimited), cmp.Or(o.Bytes, limit.Unlimited)
+		if err := s.Writer.Require(ctx, feature.DerivedTables, "an event table"); err != nil {
+			return nil, err
+		}
+	}
+	def.Partitions = cmp.Or(def.Partitions, s.Partitions)
 	schema, err := s.schema(st)
 	if err != nil {
 		return nil, err

@@ -30,7 +30,7 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 	if err := s.columnsAs(ctx, cat, &st); err != nil {
 		return none, err
 	}
-	def, err := s.definition(st.Table)
+	def, err := s.definition(ctx, st.Table)
 	if err != nil {
 		return none, err
 	}
@@ -117,10 +117,9 @@ func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse
 		return err
 	}
 	for _, column := range shown {
-		t, err := storedType(column.Type)
+		t, err := columnType(column)
 		if err != nil {
-			return problem.New(problem.InvalidDefinition, "column %q of the query is of type %s, which tables do not have", column.Name, column.Type).
-				WithHint("cast it: CAST(... AS TEXT)")
+			return err
 		}
 		st.Table.Columns = append(st.Table.Columns, parse.ColumnDef{Name: column.Name, Type: t})
 	}
@@ -173,6 +172,16 @@ func typesOf(item parse.SelectItem, schema *row.Schema) []expr.Type {
 		}
 	}
 	return types
+}
+
+// columnType returns the type in which a table stores a column of a query.
+func columnType(column catalog.ViewColumn) (expr.Type, error) {
+	t, err := storedType(column.Type)
+	if err != nil {
+		return t, problem.New(problem.InvalidDefinition, "column %q of the query is of type %s, which tables do not have", column.Name, column.Type).
+			WithHint("cast it: CAST(... AS TEXT)")
+	}
+	return t, nil
 }
 
 // storedType returns the type of a column for values of a type that queries use.

@@ -101,7 +101,7 @@ func (s *statement) setToken(t *rights.Token, options []parse.Option) (err error
 				err = invalidOption(o, "a list of privileges").WithHint("privileges are %s", most)
 			}
 		case "expires":
-			d, failed := duration(o)
+			d, failed := Duration(o)
 			if err = failed; err == nil && d <= 0 {
 				err = invalidOption(o, "a duration")
 			}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -59,8 +60,9 @@ func (e *Engine) CreateView(ctx context.Context, of call.Statement, once write.O
 	})
 }
 
-func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st parse.CreateView) (*catalog.StoredView, error) {
-	plan, err := s.Reads.Plan(ctx, s.Call, c, st.Query)
+// planView plans a query that is to be stored, and checks that the caller may run it.
+func (s *statement) planView(ctx context.Context, c *catalog.Catalog, query parse.Select) (*read.Plan, error) {
+	plan, err := s.Reads.Plan(ctx, s.Call, c, query)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +76,12 @@ func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st p
 		return nil, problem.New(problem.InvalidDefinition, "the columns of a view do not change with its rows").
 			WithHint("name the values that become columns: PIVOT t ON state IN ('new', 'paid')")
 	}
-	if err := s.Reads.CheckRights(s.Caller, plan); err != nil {
+	return plan, s.Reads.CheckRights(s.Caller, plan)
+}
+
+func (s *statement) viewDefinition(ctx context.Context, c *catalog.Catalog, st parse.CreateView) (*catalog.StoredView, error) {
+	plan, err := s.planView(ctx, c, st.Query)
+	if err != nil {
 		return nil, err
 	}
 	shown, err := s.Reads.Columns(ctx, s.Call, plan)
@@ -158,7 +165,7 @@ func (e *Engine) DropView(ctx context.Context, of call.Statement, once write.Onc
 		t, err := c.Table(namespace, st.View.Name)
 		switch {
 		case err == nil:
-			return nil, problem.New(problem.Unsupported, "%s is a table", t.QualifiedName()).WithHint("use DROP TABLE")
+			return nil, errWrongDrop(t)
 		case st.IfExists:
 			return nil, nil
 		case problem.Is(err, problem.UnknownTable):

@@ -60,7 +60,11 @@ func (e *Engine) showTables(caller identity.Caller, namespace string) (result.Ta
 			continue
 		}
 		if t.Namespace == namespace || namespace == "" && t.Namespace != catalog.SystemNamespace {
-			rows = append(rows, textsOf(t.Namespace, t.Name, string(t.Kind)))
+			kind := string(t.Kind)
+			if t.Derived != nil {
+				kind = t.Noun()
+			}
+			rows = append(rows, textsOf(t.Namespace, t.Name, kind))
 		}
 	}
 	for _, v := range c.StoredViews() {

@@ -3,6 +3,7 @@ package describe
 import (
 	"log/slog"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -21,6 +22,7 @@ type Engine struct {
 type System struct {
 	Log           *log.Log
 	Materializer  *materializer.Materializer
+	Clock         clock.Clock
 	Logger        *slog.Logger
 	Sessions      *cache.Sessions
 	Settings      []Setting

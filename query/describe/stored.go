@@ -66,6 +66,11 @@ func (s *System) read(t *catalog.Table) (rows [][]expr.Value, err error) {
 		if t.ID == catalog.SystemLiveQueries {
 			values[0] = expr.TextOf(livequery.Name(values[0].Str()))
 		}
+		if place, ok := t.Schema().Column("definition"); ok && t.ID == catalog.SystemTables {
+			if values[place], err = withoutDerivation(values[place]); err != nil {
+				return nil, err
+			}
+		}
 		if values, err = result.Keep(values); err != nil {
 			return nil, err
 		}

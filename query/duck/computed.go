@@ -25,6 +25,8 @@ type Computed struct {
 	// Stored says that there is a table of that name, which those who watch over the server read
 	// instead.
 	Stored bool
+	// Private means that the rows may quote user data, so Shows also applies to monitoring roles.
+	Private bool
 
 	mu struct {
 		sync.Mutex

@@ -64,7 +64,7 @@ func (t *translator) alterTable(s *pg.AlterTableStmt) (Statement, error) {
 	if changesOwner(s) {
 		return t.alterOwner(s)
 	}
-	if s.Objtype != pg.ObjectType_OBJECT_TABLE {
+	if s.Objtype != pg.ObjectType_OBJECT_TABLE && s.Objtype != pg.ObjectType_OBJECT_MATVIEW {
 		return nil, problem.New(problem.Unsupported, "this ALTER is not supported").At(1)
 	}
 	table, err := t.tableName(s.Relation)
@@ -172,7 +172,7 @@ func (t *translator) rename(s *pg.RenameStmt) (Statement, error) {
 		a.Kind = RenameColumn
 	case pg.ObjectType_OBJECT_TABCONSTRAINT:
 		a.Kind = RenameConstraint
-	case pg.ObjectType_OBJECT_TABLE:
+	case pg.ObjectType_OBJECT_TABLE, pg.ObjectType_OBJECT_MATVIEW:
 		whole, err := t.lastTableIn(s.GetRelation().GetSchemaname(), s.Newname)
 		if err != nil {
 			return nil, err

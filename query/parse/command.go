@@ -24,7 +24,9 @@ func CommandOf(text string) Command {
 	}
 	words.skip("or", "replace", "unique", "temp", "temporary")
 	if kind := words.next(); kind.Kind != TokenEnd {
-		c.Tag += " " + strings.ToUpper(kind.Text)
+		if c.Tag += " " + strings.ToUpper(kind.Text); kind.Is("materialized") {
+			c.Tag += " " + strings.ToUpper(words.next().Text)
+		}
 	}
 	words.skip("concurrently", "if", "not", "exists")
 	c.Object = words.qualifiedName().part().Of(text)

@@ -62,6 +62,9 @@ func (t *translator) callLike(n *pg.Node) (expr.Node, error) {
 	case *pg.Node_JsonFuncExpr:
 		return t.jsonCall(e.JsonFuncExpr)
 	case *pg.Node_SubLink:
+		if t.relational != nil {
+			return t.subqueryTerm(e.SubLink)
+		}
 		if t.scope != nil {
 			return t.scope.membership(t, e.SubLink)
 		}
@@ -298,6 +301,9 @@ func (t *translator) call(f *pg.FuncCall) (expr.Node, error) {
 	if len(path) > 1 && path[0] != "pg_catalog" {
 		return nil, problem.New(problem.UnknownFunction, "function %q does not exist", strings.Join(path, ".")).
 			At(t.at(f.Location))
+	}
+	if lower := strings.ToLower(name); t.relational != nil && (f.Over != nil || expr.FunctionKindOf(lower) == expr.Aggregate) {
+		return t.callTerm(f, lower)
 	}
 	if slices.Contains(aggregateNames(), strings.ToLower(name)) {
 		t.aggregate = true

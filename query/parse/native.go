@@ -17,14 +17,14 @@ func (ts tokens) isNative() bool {
 	}
 	rest := ts[1:]
 	switch word := first.Name(); word {
-	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "clear", "merge":
+	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "clear", "merge", "take", "refresh":
 		return true
 	case "execute":
 		return ts.isExecuteAs()
 	case "create":
-		return rest.isAboutRights() || rest.isView() || rest.isTableAs()
+		return rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isDerived(word)
 	case "alter", "drop":
-		return rest.isAboutRights()
+		return rest.isAboutRights() || rest.isDerived(word)
 	default:
 		return controlWord(word) != ""
 	}
@@ -101,6 +101,10 @@ func (n *native) statement(word string) Statement {
 		return n.subscribe()
 	case "explain":
 		return n.explain()
+	case "take":
+		return n.take()
+	case "refresh":
+		return n.derived(word)
 	case "merge":
 		return n.merge()
 	case "execute":
@@ -117,6 +121,8 @@ func (n *native) statement(word string) Statement {
 // definition reads what follows CREATE, ALTER or DROP.
 func (n *native) definition(word string) Statement {
 	switch {
+	case n.tokens[n.at:].isDerived(word):
+		return n.derived(word)
 	case n.accept("policy"):
 		return n.policy(word)
 	case n.accept("role"):
@@ -129,8 +135,8 @@ func (n *native) definition(word string) Statement {
 		return n.rotateTokenKey()
 	case word == "drop":
 		return n.dropToken()
-	case n.tok.Is("table"):
-		return n.createTableAs()
+	case n.accept("table"):
+		return n.tableAs()
 	}
 	return n.createView()
 }

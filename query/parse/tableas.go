@@ -6,10 +6,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// createTableAs reads TABLE [IF NOT EXISTS] name [(columns, PRIMARY KEY (columns))] [WITH
+// tableAs reads [IF NOT EXISTS] name [(columns, PRIMARY KEY (columns))] [WITH
 // (options)] AS query [WITH [NO] DATA].
-func (n *native) createTableAs() Statement {
-	n.expect("table")
+func (n *native) tableAs() Statement {
 	c := CreateTableAs{Table: CreateTable{IfNotExists: n.ifNotExists(), Table: n.tableName()}}
 	if n.tok.IsSymbol("(") {
 		n.namesAndKey(&c)

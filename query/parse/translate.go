@@ -20,6 +20,8 @@ type translator struct {
 	others   bool     // columns may belong to other tables too: Column{"table.column"}
 	scope    *scope   // of the condition of a policy, which may have subqueries; else nil
 
+	relational *Relational // collects terms; nil outside of ParseRelational
+
 	aggregate  bool             // a call was found that may be one of an aggregate function
 	aggregates *[]AggregateCall // collects these calls; nil: they are translated like others
 }
@@ -120,6 +122,9 @@ func (t *translator) optional(n *pg.Node) (expr.Node, error) {
 
 // columnRef translates a possibly qualified column name.
 func (t *translator) columnRef(c *pg.ColumnRef) (expr.Node, error) {
+	if t.relational != nil {
+		return relationalColumn(c)
+	}
 	if t.scope != nil {
 		return t.scope.column(t, c)
 	}

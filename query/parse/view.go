@@ -10,7 +10,7 @@ func (n *native) createView() Statement {
 		v.Replace = true
 	}
 	if n.err == nil && !n.tok.Is("view") {
-		n.fail(problem.New(problem.Unsupported, "temporary, recursive and materialized views are not supported").
+		n.fail(problem.New(problem.Unsupported, "temporary and recursive views are not supported").
 			At(charPosition(n.text, n.tok.Start)).WithHint("a plain view is worked out each time it is read"))
 		return nil
 	}

@@ -107,6 +107,9 @@ func (k *checker) mayReadAll(t *catalog.Table) error {
 	if err := k.catalog.Require(k.caller, identity.Select, t); err != nil {
 		return err
 	}
+	if t.Derived != nil {
+		return problem.New(problem.Unsupported, "a policy cannot read the %s %s, which can be behind its sources", t.Noun(), t.QualifiedName())
+	}
 	if t.Kind == catalog.Stream {
 		return problem.New(problem.Unsupported, "%s is a stream: it has no current rows", t.QualifiedName())
 	}

@@ -408,7 +408,7 @@ func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *catalog.Ba
 	}
 	m := &b.Mutations[refusal.Mutation]
 	t := e.state.Catalog().TableByID(m.Partition.Table)
-	if t == nil || !e.state.Catalog().HasPoliciesFor(caller, t) {
+	if t == nil || !e.state.Catalog().HasPoliciesFor(caller, t) || t.Kind == catalog.Events && m.Op == catalog.Insert { // see Redact
 		return err
 	}
 	seen, failed := e.For(ctx, caller, t, identity.Select)

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // Column describes the constraints that a condition places on one column. Ranges are expressed as
@@ -36,12 +37,12 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 	case l.Prefix != "":
 		key := row.EncodeTextPrefix(l.Prefix)
 		c.from(key)
-		c.until(After(key))
+		c.until(storage.After(key))
 		return false
 	}
 	if low, err := row.EncodeKey(nil, []expr.Value{l.Low}); err == nil {
 		if l.Above {
-			low = After(low)
+			low = storage.After(low)
 		}
 		if low == nil { // no key is greater
 			c.keep(nil)
@@ -51,7 +52,7 @@ func (c *Column) take(l *expr.Limit) (whole bool) {
 	}
 	if high, err := row.EncodeKey(nil, []expr.Value{l.High}); err == nil {
 		if !l.Below {
-			high = After(high)
+			high = storage.After(high)
 		}
 		c.until(high)
 	}
@@ -103,15 +104,4 @@ func (c *Column) keep(values []expr.Value) {
 		})
 	}
 	c.Listed, c.Values = true, values
-}
-
-// After returns the first key after prefix that does not begin with it, or nil if there is none.
-func After(prefix []byte) []byte {
-	end := bytes.Clone(prefix)
-	for i := len(end) - 1; i >= 0; i-- {
-		if end[i]++; end[i] != 0 {
-			return end[:i+1]
-		}
-	}
-	return nil
 }

@@ -13,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -121,7 +120,7 @@ func (e *Engine) explainFiles(x *Explanation, tables []*catalog.Table) error {
 			return fmt.Errorf("explain: %w", err)
 		}
 		n, flushed := 0, int64(0)
-		for row, err := range v.Scan(files, 0, storage.Range{Start: of, End: predicate.After(of)}) {
+		for row, err := range v.Scan(files, 0, storage.Range{Start: of, End: storage.After(of)}) {
 			if err != nil {
 				return err
 			}

@@ -65,7 +65,7 @@ func (p *planner) namesHidden() bool {
 
 func isHidden(column string) bool {
 	folded := strings.ToLower(column)
-	return folded == catalog.UserColumn || slices.Contains(duck.SystemColumns(), folded)
+	return folded == catalog.UserColumn || folded == catalog.KeyColumn || slices.Contains(duck.SystemColumns(), folded)
 }
 
 // rewrite replaces the names of tables by those of their views. If it uses full views, it also
@@ -161,7 +161,7 @@ func (p *planner) replace(ctx context.Context, r *references.Table) error {
 func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, namespace, name string) (string, []scan, error) {
 	internal := duck.Catalog + "." + duck.Internal + "."
 	if c := p.computedTable(namespace, name); c != nil {
-		whole := catalog.Watches(p.caller)
+		whole := catalog.Watches(p.caller) && !c.Private
 		return c.Source(whole), nil, p.need(reading{computed: c, whole: whole})
 	}
 	if v := p.catalog.StoredView(namespace, name); v != nil {

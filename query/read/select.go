@@ -117,6 +117,9 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 			return err
 		}
 	}
+	if err := e.awaitViews(ctx, p, changes); err != nil {
+		return err
+	}
 	way, err := e.FromState(ctx, st, p, changes, out)
 	if way != "" {
 		e.Statements.WithLabelValues(way).Inc()
@@ -155,7 +158,7 @@ func (p *Plan) withParameters(st call.Statement, run func(call.Statement) error)
 
 // overSnapshot opens a snapshot of the query's tables and runs the query on it.
 func (e *Engine) overSnapshot(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
-	snap, err := e.open(ctx, st.Call, p, changes)
+	snap, err := e.openWhole(ctx, st.Call, p, changes)
 	if outOfMemory(err) != nil {
 		return p.readProblem(err)
 	}

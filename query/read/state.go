@@ -193,7 +193,9 @@ func (r *stateRead) run(ctx context.Context, m *materializer.Materializer, catal
 	if v.Catalog().Version() != catalog {
 		return errLeave
 	}
-	r.at = v.Position()
+	if r.at = v.Position(); !m.IsWhole(r.Table, r.at) {
+		return errLeave
+	}
 	return r.takeAll(ctx, changes.Rows(r.Path, v, len(r.order) > 0 && r.Ordered))
 }
 

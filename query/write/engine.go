@@ -154,5 +154,8 @@ func (s *statement) keyedTable(name parse.TableName, st parse.Statement, verb st
 	if err == nil && t.Kind == catalog.Stream {
 		return nil, problem.New(problem.Unsupported, "%s is a stream: %s is not possible", t.QualifiedName(), verb).At(name.Position)
 	}
+	if err == nil && t.Kind == catalog.Events && verb == "MERGE" {
+		return nil, problem.New(problem.Unsupported, "%s is an event table: MERGE is not possible", t.QualifiedName()).At(name.Position).WithHint("use INSERT")
+	}
 	return t, err
 }

@@ -23,6 +23,8 @@ func Needs(st parse.Statement) identity.Access {
 		return identity.Delete | reads(st.Search.Beyond != nil || len(st.Returning) > 0 || usesColumns(st.Where))
 	case parse.Merge:
 		return needsOfMerge(&st)
+	case parse.Take:
+		return identity.Select | identity.Update
 	case parse.Truncate:
 		return identity.Delete
 	}

@@ -124,6 +124,10 @@ func (d *Drafter) Draft(raw []byte) (m catalog.Mutation, conditional bool, err e
 		return m, false, problem.New(problem.Unsupported, "%s is a stream: its keys are not unique, so a precondition cannot be checked", d.Table.QualifiedName()).
 			WithHint("an Idempotency-Key keeps a repeated request from adding rows twice; a shared table has unique keys")
 	}
+	if cond.Given() && d.Table.Kind == catalog.Events && d.Mode != Delete {
+		return m, false, problem.New(problem.Unsupported, "%s is an event table, which takes no precondition", d.Table.QualifiedName()).
+			WithHint("give the event the version that it must get")
+	}
 	if err := d.checkColumns(cond); err != nil {
 		return m, false, err
 	}

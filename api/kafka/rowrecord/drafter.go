@@ -40,7 +40,7 @@ type Drafter struct {
 func NewDrafter(ctx context.Context, t *catalog.Table, partition int32, caller identity.Caller, now int64, ids *catalog.IDs, payloads Payloads) *Drafter {
 	d := &Drafter{ctx: ctx, table: t, schema: t.Schema(), caller: caller, payloads: payloads}
 	mode := rowjson.Upsert
-	if t.Kind == catalog.Stream {
+	if t.Kind == catalog.Stream || t.Kind == catalog.Events {
 		mode = rowjson.Insert
 	}
 	d.put = rowjson.NewDrafter(t, caller, now, ids, mode, rowjson.AnyRow())

@@ -72,7 +72,7 @@ func OfKeys(t *catalog.Table, s *row.Schema, as schema.Type) *Encoder {
 	fields := make([]field, len(s.Key))
 	for i, c := range s.Key {
 		fields[i] = field{Column: s.Columns[c], place: i}
-		fields[i].NotNull, fields[i].Default = true, nil
+		fields[i].NotNull, fields[i].Default = fields[i].NotNull || !t.IsMaterialized(), nil
 	}
 	return newEncoder(record{t.Namespace, t.Name + "_key", named(fields)}, as)
 }

@@ -41,7 +41,7 @@ func (j *job) send(ctx context.Context, progress *progress) (total sum, failure 
 	}
 	defer rows.close()
 	var group errgroup.Group
-	if group.SetLimit(1); j.mode == rowjson.Insert && j.rejects == nil { // of rows with one key, the first must stay
+	if group.SetLimit(1); j.mode == rowjson.Insert && j.rejects == nil && j.table.kind != "events" { // otherwise the order of rows matters
 		group.SetLimit(senders)
 	}
 	var mu sync.Mutex // guards total, failure and failedAt

@@ -1,0 +1,113 @@
+package apply
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"unsafe"
+
+	"github.com/tidwall/btree"
+
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Ordered is a storage partition together with the uncommitted writes of a step. Unlike Step.Scan,
+// it scans in key order. Writes cannot be rolled back, and values must not be empty. A failed read
+// looks like a missing key, so the caller must check Err before it accepts a result.
+//
+// The zero Ordered is an empty store in memory.
+type Ordered struct {
+	name    storage.PartitionName
+	stored  storage.Reader // nil: there are no stored keys
+	writes  btree.Map[string, []byte]
+	cleared bool
+	err     error
+}
+
+// NewOrdered returns the partition of r with the given name. A missing partition is empty.
+func NewOrdered(r storage.Reader, name storage.PartitionName) *Ordered {
+	return &Ordered{name: name, stored: r}
+}
+
+// Err returns the error of a failed read.
+func (o *Ordered) Err() error { return o.err }
+
+func (o *Ordered) note(err error) {
+	if err != nil && !errors.Is(err, storage.ErrNotFound) && !errors.Is(err, storage.ErrNoPartition) {
+		o.err = fmt.Errorf("read state: %w", err)
+	}
+}
+
+// Get returns the value of key, or nil. The caller must not modify it.
+func (o *Ordered) Get(key []byte) []byte {
+	v, written := o.writes.Get(unsafe.String(unsafe.SliceData(key), len(key)))
+	if written || o.stored == nil {
+		return v
+	}
+	v, err := o.stored.Value(o.name, key)
+	o.note(err)
+	return v
+}
+
+// Set retains value under key. A nil value deletes the key.
+func (o *Ordered) Set(key, value []byte) {
+	if value == nil && o.stored == nil {
+		o.writes.Delete(string(key))
+	} else {
+		o.writes.Set(string(key), value)
+	}
+}
+
+// Scan returns up to limit entries, starting at from and ending before to. A nil to is no limit.
+func (o *Ordered) Scan(from, to []byte, limit int) (found []storage.Entry) {
+	if to != nil && bytes.Compare(from, to) >= 0 {
+		return nil
+	}
+	w := o.writes.Iter()
+	more := w.Seek(string(from))
+	addWrites := func(before []byte) {
+		for ; more && len(found) < limit && (before == nil || w.Key() < string(before)); more = w.Next() {
+			if w.Value() != nil {
+				found = append(found, storage.Entry{Key: []byte(w.Key()), Value: w.Value()})
+			}
+		}
+	}
+	if o.stored != nil {
+		for e, err := range o.stored.Scan(o.name, storage.Range{Start: from, End: to}) {
+			if o.note(err); err != nil {
+				break
+			}
+			if addWrites(e.Key); len(found) < limit && (!more || w.Key() != string(e.Key)) {
+				found = append(found, storage.Entry{Key: bytes.Clone(e.Key), Value: bytes.Clone(e.Value)})
+			}
+			if len(found) == limit {
+				break
+			}
+		}
+	}
+	addWrites(to)
+	return found
+}
+
+// Clear deletes all keys.
+func (o *Ordered) Clear() {
+	o.writes.Clear()
+	o.stored, o.cleared = nil, true
+}
+
+// Flush adds the writes to b.
+func (o *Ordered) Flush(b storage.Batch) {
+	if o.cleared {
+		b.DropPartition(o.name)
+		b.CreatePartition(o.name)
+	}
+	var key []byte
+	o.writes.Scan(func(k string, value []byte) bool {
+		if key = append(key[:0], k...); value == nil {
+			b.Delete(o.name, key)
+		} else {
+			b.Put(o.name, key, value)
+		}
+		return true
+	})
+}

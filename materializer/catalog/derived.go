@@ -1,0 +1,160 @@
+package catalog
+
+import (
+	"encoding/json"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Derivation defines how apply fills a materialized view or a queue. It is immutable.
+type Derivation struct {
+	Active *Generation `json:"active,omitempty"` // writes the table; nil during the first backfill
+	Next   *Generation `json:"next,omitempty"`   // is being built, and will replace Active
+	Last   uint32      `json:"last"`             // highest generation number ever assigned
+
+	// Salt keeps KeyColumn from revealing the keys of source rows.
+	Salt  []byte `json:"salt,omitempty"`
+	Queue *Queue `json:"queue,omitempty"`
+}
+
+// Generation is one version of the query of a derived table. Each has its own operator state.
+type Generation struct {
+	Number uint32    `json:"number"`
+	Query  string    `json:"query"`
+	Home   string    `json:"home"` // the namespace of unqualified names in Query
+	Uses   []ViewUse `json:"uses,omitempty"`
+	Budget int64     `json:"budget"` // units of work for each batch
+
+	// Added are the columns that the table gains when the generation becomes active.
+	Added []row.Column `json:"added,omitempty"`
+
+	// An incremental generation has a Plan, which is a dataflow.Plan, and its Sources.
+	Plan     json.RawMessage `json:"plan,omitempty"`
+	Sources  []Source        `json:"sources,omitempty"`
+	Registry bool            `json:"registry,omitempty"` // decode the records of topics with their schemas
+
+	// Any other generation reads the columns Selected from Query at this interval.
+	Refresh  limit.Duration `json:"refresh,omitempty"`
+	Selected []string       `json:"selected,omitempty"`
+}
+
+// Source is one occurrence of a table in a plan.
+type Source struct {
+	Table   log.TableID `json:"table"`
+	Columns []int64     `json:"columns"` // column IDs, or the constants below
+}
+
+// The system columns of a Source.
+const (
+	SourcePartition = -1 - iota
+	SourceOffset
+	SourceTimestamp
+)
+
+// Queue has the options of CREATE QUEUE.
+type Queue struct {
+	Lease     limit.Duration `json:"lease"`
+	Attempts  int            `json:"attempts"`
+	OrderedBy []int          `json:"ordered_by,omitempty"` // positions of columns
+}
+
+// KeyColumn is the hidden key of a materialized view whose own columns have no known key.
+const KeyColumn = "_key"
+
+// The last three columns of a queue.
+const (
+	JobColumn      = "_job"
+	DueColumn      = "_due"
+	AttemptsColumn = "_attempts"
+)
+
+// Generations returns the existing generations, the active one first. d may be nil.
+func (d *Derivation) Generations() []*Generation {
+	if d == nil {
+		return nil
+	}
+	return slices.DeleteFunc([]*Generation{d.Active, d.Next}, func(g *Generation) bool { return g == nil })
+}
+
+// Generation returns the generation with a number, or nil.
+func (d *Derivation) Generation(number uint32) *Generation {
+	for _, g := range d.Generations() {
+		if g.Number == number {
+			return g
+		}
+	}
+	return nil
+}
+
+// IsQueue reports whether t was created by CREATE QUEUE.
+func (t *Table) IsQueue() bool { return t.Derived != nil && t.Derived.Queue != nil }
+
+// IsMaterialized reports whether t is a materialized view.
+func (t *Table) IsMaterialized() bool { return t.Derived != nil && t.Derived.Queue == nil }
+
+// Noun returns "table", "materialized view" or "queue".
+func (t *Table) Noun() string {
+	switch {
+	case t.IsQueue():
+		return "queue"
+	case t.IsMaterialized():
+		return "materialized view"
+	}
+	return "table"
+}
+
+// CheckWritable returns an error if no user may change t in one of the ways in a.
+func (t *Table) CheckWritable(a identity.Access) *problem.Error {
+	switch {
+	case t.IsMaterialized() && a&(identity.Insert|identity.Update|identity.Delete) != 0:
+		return problem.New(problem.Unsupported, "%s is a materialized view and cannot be written", t.QualifiedName()).
+			WithHint("write to the tables that its query reads")
+	case t.IsQueue() && a&identity.Insert != 0:
+		return problem.New(problem.Unsupported, "%s is a queue: its query creates the jobs", t.QualifiedName()).
+			WithHint("write to the tables that its query reads")
+	case t.Kind == Events && a&identity.Update != 0:
+		return problem.New(problem.Unsupported, "%s is an event table: its rows cannot be updated", t.QualifiedName()).
+			WithHint("append another event")
+	}
+	return nil
+}
+
+// FeaturePartitions returns the storage partitions for the stream versions of an event table, the
+// schedule of a queue, and the operator state of each generation.
+func (t *Table) FeaturePartitions() (names []storage.PartitionName) {
+	if t.Kind == Events || t.IsQueue() {
+		names = append(names, statekey.Feature(t.ID, 0))
+	}
+	for _, g := range t.Derived.Generations() {
+		names = append(names, statekey.Feature(t.ID, g.Number))
+	}
+	return names
+}
+
+// LocateDerived appends the key of a complete row of a materialized view to dst, and returns its
+// partition. The key may contain NULL.
+func (t *Table) LocateDerived(dst []byte, values []expr.Value) (_ []byte, p log.PartitionID, err error) {
+	start := len(dst)
+	if dst, err = row.AppendKey(dst, t.Schema(), values); err != nil {
+		return nil, 0, err
+	}
+	hashed := dst[start:]
+	if t.Kind == User {
+		hashed, err = row.AppendKeyColumn(nil, values[0])
+	}
+	return dst, t.partitionOfHash(hashed), err
+}
+
+// isServerColumn reports whether c is a column that the server adds to a derived table.
+func (t *Table) isServerColumn(c row.Column) bool {
+	return t.IsMaterialized() && c.Hidden && c.Name == KeyColumn ||
+		t.IsQueue() && slices.Contains([]string{JobColumn, DueColumn, AttemptsColumn}, c.Name)
+}

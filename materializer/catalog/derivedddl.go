@@ -1,0 +1,143 @@
+package catalog
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+)
+
+// maxReaders limits the incremental views and queues on one table, and so the work for one write.
+const maxReaders = 64
+
+// DerivedTables returns all materialized views and queues, ordered by ID.
+func (c *Catalog) DerivedTables() []*Table { return c.tables.derived.Values() }
+
+// Readers returns the derived tables that have a table as a Source, ordered by ID.
+func (c *Catalog) Readers(source log.TableID) (all []*Table) {
+	c.tables.readers.Ascend(readerKey(source, 0), func(key uint64, t *Table) bool {
+		if log.TableID(key>>32) != source {
+			return false
+		}
+		all = append(all, t)
+		return true
+	})
+	return all
+}
+
+func readerKey(source, reader log.TableID) uint64 { return uint64(source)<<32 | uint64(reader) }
+
+// sources returns the sources of all generations of t.
+func (t *Table) sources() (all []Source) {
+	for _, g := range t.Derived.Generations() {
+		all = append(all, g.Sources...)
+	}
+	return all
+}
+
+// newDependent describes a derived table as a view, so that both follow the same dependency rules.
+func (t *Table) newDependent() *StoredView {
+	if t.Derived == nil {
+		return nil
+	}
+	v := &StoredView{Namespace: t.Namespace, Name: t.Name, table: t}
+	for _, g := range t.Derived.Generations() {
+		v.Uses = append(v.Uses, g.Uses...)
+	}
+	return v
+}
+
+// dependents returns all views, materialized views and queues.
+func (c *Catalog) dependents() []*StoredView {
+	all := c.StoredViews()
+	for _, t := range c.DerivedTables() {
+		all = append(all, t.plan().dependent)
+	}
+	return all
+}
+
+// nextID returns the ID for a new table. A derived table is placed in the Raft group of its first
+// source that is not a topic.
+func (c *Catalog) nextID(t *Table) log.TableID {
+	id := c.lastID + 1
+	for _, s := range t.sources() {
+		if source := c.TableByID(s.Table); source != nil && source.Topic == nil {
+			for c.GroupOf(log.Partition{Table: id}) != c.GroupOf(log.Partition{Table: s.Table}) {
+				id++
+			}
+			break
+		}
+	}
+	return id
+}
+
+// checkDerived verifies that everything that t reads exists and does not depend on t.
+func (c *Catalog) checkDerived(t *Table) error {
+	v := t.newDependent()
+	if v == nil {
+		return nil
+	}
+	for _, u := range v.Uses {
+		if err := c.checkUse(v, u); err != nil {
+			return err
+		}
+	}
+	for _, s := range t.sources() {
+		source := c.TableByID(s.Table)
+		if source == nil || slices.ContainsFunc(s.Columns, func(id int64) bool { return id >= 0 && source.Schema().ColumnByID(uint32(id)) < 0 }) {
+			return concurrentChange("a source of %s was changed at the same time", t.QualifiedName())
+		}
+		if others := slices.DeleteFunc(c.Readers(s.Table), func(o *Table) bool { return o.ID == t.ID }); len(others) >= maxReaders {
+			return invalid("%s already has %d materialized views and queues", source.QualifiedName(), maxReaders)
+		}
+	}
+	return nil
+}
+
+// checkSourceTypes rejects the replacement of old by t if a plan reads a column that changes its
+// type. A deleted row must retract the values that it once contributed.
+func (c *Catalog) checkSourceTypes(old, t *Table) error {
+	for _, reader := range c.Readers(old.ID) {
+		sources := reader.sources()
+		for _, column := range old.Schema().Columns {
+			reads := func(s Source) bool { return s.Table == old.ID && slices.Contains(s.Columns, int64(column.ID)) }
+			i := t.Schema().ColumnByID(column.ID)
+			if (i < 0 || !t.Schema().Columns[i].Type.Plain().Equal(column.Type.Plain())) && slices.ContainsFunc(sources, reads) {
+				return problem.New(problem.DependentObjects, "%s %s uses column %q of %s", reader.Noun(), reader.QualifiedName(), column.Name, old.QualifiedName()).
+					WithHint("drop the %s first", reader.Noun())
+			}
+		}
+	}
+	return nil
+}
+
+// WithNext returns t with g as the generation to build, in place of any other. g may be nil.
+func (t *Table) WithNext(g *Generation) *Table {
+	next, d := *t, *t.Derived
+	next.Derived, d.Next = &d, nil
+	if g != nil {
+		numbered := *g
+		d.Last++
+		numbered.Number, d.Next = d.Last, &numbered
+	}
+	return &next
+}
+
+// Activated returns t with its next generation as the active one.
+func (t *Table) Activated() *Table {
+	next, g := t.WithNext(nil), *t.Derived.Next
+	if len(g.Added) > 0 {
+		s := t.Schema().Next()
+		s.Columns = append(s.Columns, g.Added...)
+		next.Versions = append(slices.Clone(t.Versions), s)
+	}
+	g.Added, next.Derived.Active = nil, &g
+	return next
+}
+
+// Unchanged returns a mutation that rejects its batch if the definition of t has been replaced.
+func (c *Catalog) Unchanged(t *Table) (Mutation, error) {
+	m, err := c.dropTableRow(t)
+	m.Op, m.Version = Check, int64(t.defined)
+	return m, err
+}

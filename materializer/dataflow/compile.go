@@ -1,0 +1,144 @@
+package dataflow
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+// Program is a compiled Plan. It is immutable. The zero Program has no operators, and only publishes
+// the rows that are passed to Run.Stage.
+type Program struct {
+	operators []*operator // inputs before their consumers
+	sources   map[int]*operator
+}
+
+// operator is a compiled Node. It has either push or drain, unless it is a source.
+type operator struct {
+	*Node
+	number     int // from 1; its queue has the same number
+	parent     *operator
+	port       int // which input of parent it is
+	fields     []expr.Field
+	appendOnly bool // it never retracts a row
+	origin     int  // the source whose IDs its rows have, or -1
+
+	// push handles a delta immediately, in constant time.
+	push func(r *Run, d Delta)
+	// drain handles the deltas in the operator's queue, and reports whether it has finished.
+	drain func(r *Run) bool
+}
+
+// Compile compiles the JSON form of a Plan.
+func Compile(raw []byte) (*Program, error) {
+	var plan Plan
+	d := json.NewDecoder(bytes.NewReader(raw))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&plan); err != nil {
+		return nil, fmt.Errorf("decode plan: %w", err)
+	}
+	if plan.Version != Version {
+		return nil, fmt.Errorf("unknown plan version %d", plan.Version)
+	}
+	c := &compiler{Program: Program{sources: map[int]*operator{}}}
+	c.node(plan.Root)
+	return &c.Program, c.err
+}
+
+// AppendOnly reports whether rows never leave the result.
+func (p *Program) AppendOnly() bool { return p.operators[len(p.operators)-1].appendOnly }
+
+// Fields returns the columns of the result.
+func (p *Program) Fields() []expr.Field { return p.operators[len(p.operators)-1].fields }
+
+// compiler builds a Program. It retains the first error.
+type compiler struct {
+	Program
+	err error
+}
+
+func (c *compiler) node(n *Node) *operator {
+	op := &operator{Node: n, fields: n.Fields, appendOnly: n.Op != Source || n.AppendOnly, origin: n.Source}
+	var inputs []*operator
+	for port, node := range n.Inputs {
+		in := c.node(node)
+		in.parent, in.port = op, port
+		inputs, op.appendOnly = append(inputs, in), op.appendOnly && in.appendOnly
+		op.fields, op.origin = inputs[0].fields, inputs[0].origin
+	}
+	if c.err != nil {
+		return op
+	}
+	c.operators = append(c.operators, op)
+	op.number = len(c.operators)
+	switch n.Op {
+	case Source:
+		c.sources[n.Source] = op
+	case Filter:
+		c.filter(op)
+	case Project:
+		c.project(op)
+	case Union:
+		c.union(op)
+	case InnerJoin, LeftJoin, MarkJoin:
+		c.join(op, inputs[1].fields)
+	case Group:
+		c.group(op)
+	case Top:
+		c.top(op)
+	case Expand:
+		c.expand(op)
+	case Temporal:
+		c.temporal(op)
+	default:
+		c.err = fmt.Errorf("unknown operator %q", n.Op)
+	}
+	return op
+}
+
+// expression compiles an encoded expression. It returns nil if there is none or it is invalid.
+func (c *compiler) expression(raw []byte, fields []expr.Field) (p *expr.Program) {
+	if raw == nil {
+		return nil
+	}
+	n, err := expr.Decode(raw)
+	if err == nil {
+		p, err = expr.CompileStored(n, fields)
+	}
+	c.err = cmp.Or(c.err, err)
+	return p
+}
+
+// column returns the position and the description of a column.
+func (c *compiler) column(fields []expr.Field, name string) (int, expr.Field) {
+	i := slices.IndexFunc(fields, func(f expr.Field) bool { return f.Name == name })
+	if i < 0 {
+		c.err = cmp.Or(c.err, fmt.Errorf("the plan has no column %q", name))
+		return i, expr.Field{}
+	}
+	return i, fields[i]
+}
+
+func (c *compiler) columns(fields []expr.Field, names []string) (places []int, found []expr.Field) {
+	for _, name := range names {
+		i, f := c.column(fields, name)
+		places, found = append(places, i), append(found, f)
+	}
+	return places, found
+}
+
+func (c *compiler) ordering(fields []expr.Field, order []Order) (o ordering) {
+	for _, by := range order {
+		i, _ := c.column(fields, by.Column)
+		o = append(o, sortColumn{by, i})
+	}
+	return o
+}
+
+func withField(fields []expr.Field, name string, t expr.Type) []expr.Field {
+	return append(slices.Clip(fields), expr.Field{Name: name, Type: t})
+}

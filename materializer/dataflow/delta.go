@@ -1,0 +1,89 @@
+package dataflow
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+)
+
+// Delta is the insertion or the retraction of a row. An update is a retraction followed by an
+// insertion. Its slices are immutable.
+type Delta struct {
+	ID     []byte // distinguishes the row from all others in its relation
+	Values []expr.Value
+	Weight int64  // 1 or -1
+	Port   int    // the source of the plan, or the input of an operator
+	Error  string // why a source row could not be read; it then has no Values
+}
+
+// bytesPerUnit is the amount of data that counts as one unit of work.
+const bytesPerUnit = 512
+
+// units returns the work of passing d on.
+func (d *Delta) units() int64 { return 1 + int64(len(d.ID)+SizeOf(d.Values))/bytesPerUnit }
+
+// SizeOf returns a size that, unlike Value.Size, is the same for a decoded copy.
+func SizeOf(values []expr.Value) (n int) {
+	for i := range values {
+		if p := values[i].Kind().Physical(); p == expr.PhysicalBytes {
+			n += len(values[i].Str())
+		} else if p == expr.PhysicalList {
+			n += SizeOf(values[i].List())
+		}
+	}
+	return n + 16*len(values)
+}
+
+// Append appends the encoding of d.
+func (d *Delta) Append(dst []byte) []byte {
+	dst = binary.AppendVarint(binary.AppendUvarint(dst, uint64(d.Port)), d.Weight)
+	return appendValues(codec.AppendBytes(codec.AppendBytes(dst, d.ID), d.Error), d.Values)
+}
+
+// DecodeDeltas reads a sequence of encoded deltas. The result shares the memory of raw.
+func DecodeDeltas(raw []byte) (all []Delta, ok bool) {
+	d := codec.Decoder{Src: raw}
+	for len(d.Src) > 0 && !d.Bad {
+		all = append(all, Delta{Port: int(d.Uint16()), Weight: d.Varint(), ID: d.Bytes(), Error: string(d.Bytes()), Values: readValues(&d)})
+	}
+	return all, !d.Bad
+}
+
+func appendValues(dst []byte, values []expr.Value) []byte {
+	dst = binary.AppendUvarint(slices.Grow(dst, SizeOf(values)), uint64(len(values)))
+	for _, v := range values {
+		dst = expr.AppendValue(dst, v)
+	}
+	return dst
+}
+
+func readValues(d *codec.Decoder) []expr.Value {
+	values := make([]expr.Value, d.Count(1))
+	for i := range values {
+		values[i] = readValue(d)
+	}
+	return values
+}
+
+func readValue(d *codec.Decoder) expr.Value {
+	v, n, err := expr.DecodeValue(d.Src)
+	if d.Src = d.Src[n:]; err != nil {
+		d.Fail()
+	}
+	return v
+}
+
+// SameValues reports whether two rows have the same encoding.
+func SameValues(a, b []expr.Value) bool {
+	return slices.EqualFunc(a, b, func(x, y expr.Value) bool {
+		var one, other [32]byte
+		return x == y || bytes.Equal(expr.AppendValue(one[:0], x), expr.AppendValue(other[:0], y))
+	})
+}
+
+func withValue(values []expr.Value, v expr.Value) []expr.Value {
+	return append(append(make([]expr.Value, 0, len(values)+1), values...), v)
+}

@@ -1,0 +1,120 @@
+package dataflow
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// The inputs of a join.
+const (
+	left = iota
+	right
+)
+
+// join stores the rows of both inputs by their join key. Outer joins also count the matches of each
+// left row. It handles one delta at a time, so a self-join finds each pair once.
+type join struct {
+	*operator
+	keys  [2][]int
+	where *expr.Program
+	nulls []expr.Value // the right half of a row without a match
+}
+
+func (c *compiler) join(op *operator, others []expr.Field) {
+	both := slices.Concat(op.fields, others)
+	j := &join{operator: op, where: c.expression(op.Where, both), nulls: make([]expr.Value, len(others))}
+	j.keys[left], _ = c.columns(op.fields, op.Keys)
+	j.keys[right], _ = c.columns(others, op.RightKeys)
+	if op.Op == MarkJoin {
+		both = withField(op.fields, op.Name, expr.Type{Kind: expr.Bool})
+	}
+	op.fields, op.origin, op.appendOnly = both, -1, op.appendOnly && op.Op == InnerJoin
+	op.drain = func(r *Run) bool {
+		for r.budget > 0 && !r.drained(op) && j.change(r, r.peek(op.number)) {
+			r.pop(op.number)
+		}
+		return r.drained(op)
+	}
+}
+
+// change handles a delta, and reports whether it has finished. Otherwise the Progress records where
+// it continues.
+func (j *join) change(r *Run, d *Delta) bool {
+	if !slices.ContainsFunc(j.keys[d.Port], func(i int) bool { return d.Values[i].IsNull() }) {
+		group := groupKey(nil, d.Values, j.keys[d.Port]...)
+		if !j.probe(r, d, j.key(1-d.Port, group, nil)) {
+			return false
+		}
+		r.track(j.key(d.Port, group, d.ID), d.Weight, joinEntry(r.matches, d.Values))
+	}
+	if d.Port == left {
+		j.emitLeft(r, d, r.matches, d.Weight)
+	}
+	r.cursor, r.matches = nil, 0
+	return true
+}
+
+func joinEntry(matches int64, values []expr.Value) []byte {
+	return appendValues(binary.AppendVarint(nil, matches), values)
+}
+
+// probe pairs d with the stored rows that have a prefix, and reports whether it has seen all.
+func (j *join) probe(r *Run, d *Delta, prefix []byte) bool {
+	for end := storage.After(prefix); r.budget > 0; {
+		limit := r.pageSize()
+		page := r.scan(append(slices.Clip(prefix), r.cursor...), end, limit)
+		for _, e := range page {
+			j.pair(r, d, e, e.Key[len(prefix):])
+		}
+		if len(page) < limit {
+			return true
+		}
+		r.cursor = successor(page[limit-1].Key[len(prefix):])
+	}
+	return false
+}
+
+// pair joins d with a stored row of the other input.
+func (j *join) pair(r *Run, d *Delta, stored storage.Entry, id []byte) {
+	in := codec.Decoder{Src: stored.Value}
+	matches := in.Varint()
+	a, b := d, &Delta{ID: id, Values: readValues(&in)}
+	if intact(!in.Bad); d.Port == right {
+		a, b = b, a
+	}
+	pair := Delta{ID: childID(a.ID, b.ID, len(a.ID)), Values: slices.Concat(a.Values, b.Values), Weight: d.Weight}
+	if !r.match(j.operator, j.where, &pair) {
+		return
+	}
+	flips := false // whether the left row gains its first match or loses its last
+	switch {
+	case j.Op == InnerJoin:
+	case d.Port == left:
+		r.matches++
+	default:
+		r.set(stored.Key, true, joinEntry(matches+d.Weight, a.Values))
+		flips = matches == 0 || matches+d.Weight == 0
+	}
+	if flips {
+		j.emitLeft(r, a, matches, -1)
+	}
+	if j.Op != MarkJoin {
+		r.emit(j.operator, pair)
+	}
+	if flips {
+		j.emitLeft(r, a, matches+d.Weight, 1)
+	}
+}
+
+// emitLeft emits the output that depends on whether a left row has matches.
+func (j *join) emitLeft(r *Run, d *Delta, matches, weight int64) {
+	if j.Op == MarkJoin {
+		r.emit(j.operator, Delta{ID: d.ID, Values: withValue(d.Values, expr.BoolOf(matches > 0)), Weight: weight})
+	} else if j.Op == LeftJoin && matches == 0 {
+		r.emit(j.operator, Delta{ID: childID(d.ID, nil, len(d.ID)), Values: slices.Concat(d.Values, j.nulls), Weight: weight})
+	}
+}

@@ -1,0 +1,82 @@
+package dataflow
+
+import "kalamlog.dev/kalam/internal/expr"
+
+// Version is the version of new plans. Any change to the results, the state or the work units of an
+// operator needs a new version, because logs are replayed.
+const Version = 1
+
+// Plan is the stored form of a query.
+type Plan struct {
+	Version int   `json:"version"`
+	Root    *Node `json:"root"`
+}
+
+// Op is the kind of a Node.
+type Op string
+
+// The operators, with the fields of Node that they use.
+const (
+	Source    Op = "source"    // Source, AppendOnly, Fields
+	Filter    Op = "filter"    // Where
+	Project   Op = "project"   // Columns
+	Union     Op = "union"     // all inputs have the same columns
+	InnerJoin Op = "join"      // Keys, RightKeys, Where
+	LeftJoin  Op = "left join" // like InnerJoin
+	MarkJoin  Op = "mark join" // like InnerJoin; returns the left row, and in Name whether it has a match
+	Group     Op = "group"     // Keys, Aggregates
+	Top       Op = "top"       // Keys, Order, Limit; Name is the optional row number
+	Expand    Op = "expand"    // Keys are a list, or the ends of a series with Step; Name is the element
+	Temporal  Op = "temporal"  // Bounds
+)
+
+// Node is an operator. It refers to the columns of its inputs by name. Expressions are encoded by
+// expr.Encode.
+type Node struct {
+	Op     Op      `json:"op"`
+	Inputs []*Node `json:"inputs,omitempty"`
+
+	Source     int          `json:"source,omitempty"` // Delta.Port of its rows
+	AppendOnly bool         `json:"append_only,omitempty"`
+	Fields     []expr.Field `json:"fields,omitempty"`
+	Where      []byte       `json:"where,omitempty"`
+	Columns    []Column     `json:"columns,omitempty"`
+	Keys       []string     `json:"keys,omitempty"`
+	RightKeys  []string     `json:"right_keys,omitempty"`
+	Aggregates []Aggregate  `json:"aggregates,omitempty"`
+	Order      []Order      `json:"order,omitempty"`
+	Limit      int          `json:"limit,omitempty"`
+	Step       int64        `json:"step,omitempty"`
+	Bounds     []Bound      `json:"bounds,omitempty"`
+	Name       string       `json:"name,omitempty"`
+}
+
+// Column is an output of a projection. Without Expr, it is the input column of the same name.
+type Column struct {
+	Name string `json:"name"`
+	Expr []byte `json:"expr,omitempty"`
+}
+
+// Aggregate is an aggregate function. It ignores rows in which Arg or an Order column is NULL.
+type Aggregate struct {
+	Name     string  `json:"name"`
+	Func     string  `json:"func"`          // count, sum, avg, or first for the first Arg in Order
+	Arg      string  `json:"arg,omitempty"` // empty for count(*)
+	Order    []Order `json:"order,omitempty"`
+	Distinct bool    `json:"distinct,omitempty"`
+}
+
+// Order is a sort column. Ties are broken by Delta.ID.
+type Order struct {
+	Column     string `json:"column"`
+	Desc       bool   `json:"desc,omitempty"`
+	NullsFirst bool   `json:"nulls_first,omitempty"`
+}
+
+// Bound is the time at which a row enters the result or, with Leaves, leaves it: a TIMESTAMPTZ
+// column plus Offset microseconds.
+type Bound struct {
+	Column string `json:"column"`
+	Offset int64  `json:"offset,omitempty"`
+	Leaves bool   `json:"leaves,omitempty"`
+}

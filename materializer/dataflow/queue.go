@@ -1,0 +1,102 @@
+package dataflow
+
+import (
+	"encoding/binary"
+	"iter"
+)
+
+// queue holds the deltas that wait for an operator: front, then the stored chunks, then back. Only
+// what remains at the end of a Run is stored, so a view that keeps up never writes a queue.
+type queue struct{ front, back []Delta }
+
+// inbox is the number of the queue that holds submitted transactions.
+const inbox = 0
+
+// chunkBytes is the size at which a stored chunk ends.
+const chunkBytes = 4 << 10
+
+func chunkKey(queue int, n int64) []byte {
+	return binary.BigEndian.AppendUint64(binary.AppendUvarint([]byte{keyQueue}, uint64(queue)), uint64(n))
+}
+
+func (r *Run) enqueue(n int, d Delta) {
+	r.queues[n].back = append(r.queues[n].back, d)
+}
+
+// peek returns the first delta of a queue, or nil if it is empty.
+func (r *Run) peek(n int) *Delta {
+	q, s := &r.queues[n], &r.slots[n]
+	if len(q.front) == 0 && s.head < s.tail {
+		key, ok := chunkKey(n, s.head), false
+		q.front, ok = DecodeDeltas(r.store.Get(key))
+		intact(ok && len(q.front) > 0)
+		for i := range q.front {
+			r.Backlog -= q.front[i].units()
+		}
+		r.store.Set(key, nil)
+		s.head++
+	}
+	switch {
+	case len(q.front) > 0:
+		return &q.front[0]
+	case len(q.back) > 0:
+		return &q.back[0]
+	}
+	return nil
+}
+
+// pop removes the delta that peek has returned.
+func (r *Run) pop(n int) {
+	if q := &r.queues[n]; len(q.front) > 0 {
+		q.front = q.front[1:]
+	} else {
+		q.back = q.back[1:]
+	}
+	r.budget--
+}
+
+// input removes and yields the deltas of an operator's queue while there is budget.
+func (r *Run) input(op *operator) iter.Seq[*Delta] {
+	return func(yield func(*Delta) bool) {
+		for r.budget > 0 {
+			d := r.peek(op.number)
+			if d == nil {
+				return
+			}
+			if r.pop(op.number); !yield(d) {
+				return
+			}
+		}
+	}
+}
+
+// drained reports whether an operator's queue is empty.
+func (r *Run) drained(op *operator) bool {
+	q, s := &r.queues[op.number], &r.slots[op.number]
+	return len(q.front)+len(q.back) == 0 && s.head == s.tail
+}
+
+// saveQueues stores the deltas that are still in memory.
+func (r *Run) saveQueues() {
+	for n, q := range r.queues {
+		s := &r.slots[n]
+		if len(q.front) > 0 { // the remainder of one chunk
+			s.head--
+			r.saveChunk(chunkKey(n, s.head), q.front)
+		}
+		for ; len(q.back) > 0; s.tail++ {
+			q.back = r.saveChunk(chunkKey(n, s.tail), q.back)
+		}
+	}
+}
+
+// saveChunk stores the first deltas, and returns the others.
+func (r *Run) saveChunk(key []byte, deltas []Delta) []Delta {
+	var chunk []byte
+	for ; len(deltas) > 0 && len(chunk) < chunkBytes; deltas = deltas[1:] {
+		chunk = deltas[0].Append(chunk)
+		r.Backlog += deltas[0].units()
+	}
+	r.store.Set(key, chunk)
+	return deltas
+}

@@ -1,0 +1,218 @@
+package dataflow
+
+import (
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// Transaction is a set of source changes whose effects are published together.
+type Transaction struct {
+	Deltas []Delta
+	Time   int64 // microseconds
+	Index  int64 // for Progress.Index
+
+	// Partial defers the publication until a transaction follows that is not partial.
+	Partial bool
+}
+
+// Run is one use of a Program: any calls of Submit and Stage, and then one call of Work.
+type Run struct {
+	*Progress
+	program *Program
+	store   *apply.Ordered
+	sink    Sink
+
+	budget int64 // remaining units of work
+	queues []queue
+	staged map[string]*stagedKey
+	meter  expr.Budget
+	row    expr.Values // that meter reads
+}
+
+// Begin starts a Run, which updates progress and store.
+func (p *Program) Begin(progress *Progress, store *apply.Ordered, sink Sink) *Run {
+	if len(progress.slots) == 0 {
+		progress.slots = make([]slot, len(p.operators)+1)
+	}
+	return &Run{Progress: progress, program: p, store: store, sink: sink, queues: make([]queue, len(progress.slots)), staged: map[string]*stagedKey{}}
+}
+
+// Submit appends a transaction to the inbox.
+func (r *Run) Submit(t Transaction) {
+	if r.Received == r.Published {
+		r.Index, r.Since = t.Index, t.Time
+	}
+	r.Received++
+	q := &r.queues[inbox]
+	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: []expr.Value{
+		expr.IntOf(expr.BigInt, t.Time), expr.IntOf(expr.BigInt, t.Index), expr.BoolOf(t.Partial),
+	}})
+	q.back = append(q.back, t.Deltas...)
+}
+
+// ErrFailed reports a bug in an operator. The store and the Progress are no longer usable.
+var ErrFailed = errors.New("an operator has failed")
+
+var errDamaged = fmt.Errorf("operator state: %w", row.ErrDamaged)
+
+// intact ends the Run unless ok.
+func intact(ok bool) {
+	if !ok {
+		panic(errDamaged)
+	}
+}
+
+// Work processes transactions until the inbox is empty or the budget is spent. A result with up to
+// atomic changed rows is published at once, even if that exceeds the budget. Any error other than
+// ErrFailed is one of the store.
+func (r *Run) Work(budget, atomic int64) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			if err, _ = cause.(error); !errors.Is(err, errDamaged) {
+				err = fmt.Errorf("%w: %v", ErrFailed, cause)
+			}
+		}
+		if r.store.Err() != nil {
+			err = r.store.Err()
+		}
+	}()
+	for r.budget = budget; r.budget > 0 && r.Busy(); {
+		switch r.phase {
+		case idle:
+			r.start()
+		case reading:
+			r.read()
+		case computing:
+			if r.compute() {
+				r.conclude(atomic)
+			}
+		case sweeping:
+			r.sweep()
+		case publishing:
+			r.publishStored()
+		}
+	}
+	r.saveQueues()
+	r.saveStaged()
+	return nil
+}
+
+// start takes the header of the next transaction from the inbox.
+func (r *Run) start() {
+	h := r.peek(inbox)
+	intact(h != nil)
+	r.pop(inbox)
+	r.Now, r.remaining, r.partial = max(r.Now, h.Values[0].Int()), h.Weight, 0
+	if h.Values[2].Bool() {
+		r.partial = 1
+	}
+	if r.started++; r.started == 1 {
+		r.emitEmptyGroups()
+	}
+	r.phase = reading
+}
+
+func (r *Run) read() {
+	for ; r.remaining > 0 && r.budget > 0; r.remaining-- {
+		d := *r.peek(inbox)
+		r.pop(inbox)
+		source := r.program.sources[d.Port]
+		if d.ID = shorten(d.ID); d.Error != "" {
+			r.reject(source, &d, errors.New(d.Error))
+		} else {
+			r.emit(source, d)
+		}
+	}
+	if r.remaining == 0 {
+		r.phase = computing
+	}
+}
+
+// compute drains the operators in order, and reports whether all have finished.
+func (r *Run) compute() bool {
+	for _, op := range r.program.operators {
+		if op.drain != nil && !op.drain(r) {
+			return false
+		}
+	}
+	return true
+}
+
+// emit passes an output of op to its consumer.
+func (r *Run) emit(op *operator, d Delta) {
+	switch d.Port = op.port; {
+	case op.parent == nil:
+		r.budget -= d.units()
+		r.output(op, d)
+	case op.parent.push != nil:
+		op.parent.push(r, d)
+	default:
+		r.budget -= d.units()
+		r.enqueue(op.parent.number, d)
+	}
+}
+
+// stepsPerUnit is the cost of expressions that counts as one unit of work.
+const stepsPerUnit = 2048
+
+// rowAllowance is the budget of one expression for one row. Each row gets all of it, so that a
+// retraction fails exactly if the insertion did.
+var rowAllowance = expr.Allowance{Steps: 1 << 22, MaxSteps: 1 << 28, Bytes: 4 << 20}
+
+func (r *Run) eval(p *expr.Program, values []expr.Value) (expr.Value, error) {
+	r.meter.Reset(rowAllowance)
+	r.row = values
+	v, err := p.Eval(r.meter.Over(&r.row))
+	r.budget -= r.meter.Worked() / stepsPerUnit
+	return v, err
+}
+
+// get reads from the store, and charges for it.
+func (r *Run) get(key []byte) []byte {
+	value := r.store.Get(key)
+	r.budget -= 1 + int64(len(value))/bytesPerUnit
+	return value
+}
+
+// scan reads up to limit entries from the store, and charges for them.
+func (r *Run) scan(from, to []byte, limit int) []storage.Entry {
+	found := r.store.Scan(from, to, limit)
+	r.budget--
+	for _, e := range found {
+		r.budget -= 1 + int64(len(e.Value))/bytesPerUnit
+	}
+	return found
+}
+
+// pageSize returns the limit for one scan of a resumable loop.
+func (r *Run) pageSize() int { return int(max(1, min(r.budget, 64))) }
+
+// set writes an entry of operator state, or deletes it if value is nil.
+func (r *Run) set(key []byte, existed bool, value []byte) {
+	if !existed && value == nil {
+		return
+	}
+	if !existed {
+		r.State++
+	} else if value == nil {
+		r.State--
+	}
+	r.budget--
+	r.store.Set(key, value)
+}
+
+// track inserts an entry of operator state for a positive weight, and deletes it otherwise.
+func (r *Run) track(key []byte, weight int64, value []byte) {
+	if weight < 0 {
+		value = nil
+	}
+	r.set(key, weight < 0, value)
+}
+
+// successor returns the key that immediately follows key.
+func successor(key []byte) []byte { return append(key[:len(key):len(key)], 0) }

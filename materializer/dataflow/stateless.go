@@ -1,0 +1,103 @@
+package dataflow
+
+import (
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+func (c *compiler) filter(op *operator) {
+	where := c.expression(op.Where, op.fields)
+	op.push = func(r *Run, d Delta) {
+		if r.match(op, where, &d) {
+			r.emit(op, d)
+		}
+	}
+}
+
+// match reports whether d satisfies a condition of op, which may be nil.
+func (r *Run) match(op *operator, where *expr.Program, d *Delta) bool {
+	if where == nil {
+		return true
+	}
+	v, err := r.eval(where, d.Values)
+	if err != nil {
+		r.reject(op, d, err)
+	}
+	return err == nil && !v.IsNull() && v.Bool()
+}
+
+func (c *compiler) project(op *operator) {
+	n, in := len(op.Columns), op.fields
+	places, programs := make([]int, n), make([]*expr.Program, n)
+	op.fields = make([]expr.Field, n)
+	for i, column := range op.Columns {
+		if programs[i] = c.expression(column.Expr, in); programs[i] != nil {
+			op.fields[i] = expr.Field{Name: column.Name, Type: programs[i].Type()}
+		} else {
+			places[i], op.fields[i] = c.column(in, column.Name)
+		}
+	}
+	op.push = func(r *Run, d Delta) {
+		values := make([]expr.Value, n)
+		for i, p := range programs {
+			var err error
+			if p == nil {
+				values[i] = d.Values[places[i]]
+			} else if values[i], err = r.eval(p, d.Values); err != nil {
+				r.reject(op, &d, err)
+				return
+			}
+		}
+		d.Values = values
+		r.emit(op, d)
+	}
+}
+
+func (*compiler) union(op *operator) {
+	op.origin = -1
+	op.push = func(r *Run, d Delta) {
+		d.ID = childID(d.ID, nil, d.Port)
+		r.emit(op, d)
+	}
+}
+
+// maxElements limits the rows into which one row is expanded.
+const maxElements = 10_000
+
+func (c *compiler) expand(op *operator) {
+	places, args := c.columns(op.fields, op.Keys)
+	element, failing := args[0].Type, *op
+	if element.Elem != nil {
+		element = *element.Elem
+	}
+	op.fields, op.origin = withField(op.fields, op.Name, element), -1
+	op.drain = func(r *Run) bool {
+		for d := range r.input(op) {
+			all := elements(d.Values[places[0]], d.Values[places[len(places)-1]], op.Step)
+			if len(all) > maxElements {
+				r.reject(&failing, d, problem.New(problem.OutOfRange, "the row expands to more than %d rows", maxElements))
+				continue
+			}
+			for i, v := range all {
+				r.emit(op, Delta{ID: childID(d.ID, nil, i), Values: withValue(d.Values, v), Weight: d.Weight})
+			}
+		}
+		return r.drained(op)
+	}
+}
+
+// elements returns the list first, or the series from first to last with a positive step.
+func elements(first, last expr.Value, step int64) (all []expr.Value) {
+	switch {
+	case first.IsNull() || last.IsNull():
+		return nil
+	case first.Kind() == expr.List:
+		return first.List()
+	case first.Int() > last.Int():
+		return nil
+	}
+	for i := range min(uint64(last.Int()-first.Int())/uint64(step), maxElements) + 1 {
+		all = append(all, expr.IntOf(first.Kind(), first.Int()+int64(i)*step))
+	}
+	return all
+}

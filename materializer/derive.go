@@ -1,0 +1,86 @@
+package materializer
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// This file has the methods of apply.Step with which features read in order and write rows.
+
+// noPlace is the place of a mutation that is not part of the batch, and so was not prefetched.
+const noPlace = math.MaxInt
+
+// Mutate implements apply.Step.
+func (s *step) Mutate(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+	return s.mutateRow(s.entry, t, noPlace, m)
+}
+
+// Derive implements apply.Step.
+func (s *step) Derive(t *catalog.Table, p log.PartitionID, key, raw []byte, out log.Appender) error {
+	m := catalog.RawMutation{Partition: log.Partition{Table: t.ID, ID: p}, Key: key}
+	at, cur, err := s.row(t, noPlace, &m)
+	if err != nil || bytes.Equal(cur.Raw, raw) {
+		return err
+	}
+	e := effect{op: row.Inserted, row: raw, scratch: true}
+	if raw == nil {
+		e.op = row.Deleted
+	} else if cur.Exists {
+		e.op = row.Updated
+	}
+	d := s.draft(s.entry, t, at, cur, &m, e)
+	if d.state != nil {
+		if !cur.Exists {
+			s.keys.add(at, key)
+		}
+		s.batch.Put(at.Name, key, d.state)
+	} else if !d.stream {
+		s.batch.Delete(at.Name, key)
+	}
+	return s.appendDraft(t, &d, out)
+}
+
+// appendDraft appends a change to the log, and passes it to the features that watch t.
+func (s *step) appendDraft(t *catalog.Table, d *draft, out log.Appender) error {
+	s.change = row.AppendChange(s.change[:0], &d.change)
+	if got := out.Append(d.part.ID, s.change); got != d.change.Offset {
+		return fmt.Errorf("entry %d: the log gave offset %d of table %d, partition %d where the state expects %d",
+			s.entry.Index, got, d.part.ID.Table, d.part.ID.ID, d.change.Offset)
+	}
+	for _, f := range s.watchersOf(t) {
+		if err := f.Write(t, &d.change, out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Ordered implements apply.Step.
+func (s *step) Ordered(name storage.PartitionName) *apply.Ordered {
+	o := s.ordered[name]
+	if o == nil {
+		if s.ordered == nil {
+			s.ordered = map[storage.PartitionName]*apply.Ordered{}
+		}
+		o = apply.NewOrdered(s.m.backend, name)
+		s.ordered[name] = o
+	}
+	return o
+}
+
+// Rows implements apply.Step.
+func (s *step) Rows(t *catalog.Table, p log.PartitionID) *apply.Ordered {
+	o := apply.NewOrdered(s.m.backend, t.StatePartition(p))
+	for key, value := range s.overlay.in(log.Partition{Table: t.ID, ID: p}) {
+		o.Set(key, value)
+	}
+	return o
+}

@@ -1,0 +1,80 @@
+package matview
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// start creates the cursors. From now on, new rows of local streams arrive directly, and the leader
+// feeds the earlier ones.
+func (u *update) start() error {
+	s := &u.status
+	s.Started, s.Cursors = true, make([]Cursor, len(u.generation.inputs))
+	for i, in := range u.generation.inputs {
+		if !in.Direct || in.Table.Kind != catalog.Stream {
+			continue
+		}
+		for p := range log.PartitionID(in.Table.Partitions) {
+			at, err := u.feature.step.Partition(in.Table, log.Partition{Table: in.Table.ID, ID: p})
+			if err != nil {
+				return err
+			}
+			s.Cursors[i].Until = append(s.Cursors[i].Until, at.Next)
+		}
+	}
+	return nil
+}
+
+// The cost of a backfilled row: a fixed number of units, and one more for each bytesPerUnit.
+const (
+	unitsPerRow  = 4
+	bytesPerUnit = 512
+)
+
+// backfill adds the next rows of local keyed tables to the deltas, unless there is enough work.
+func (u *update) backfill(budget int64) (err error) {
+	budget -= u.status.Backlog
+	for i := range u.generation.inputs {
+		in, c := &u.generation.inputs[i], &u.status.Cursors[i]
+		for in.Scans() && !c.Done && budget > 0 && err == nil {
+			budget, err = u.scanPartition(in, c, budget)
+		}
+	}
+	return err
+}
+
+// scanPartition reads from the partition at the cursor, and returns the remaining budget.
+func (u *update) scanPartition(in *Input, c *Cursor, budget int64) (int64, error) {
+	rows := u.feature.step.Rows(in.Table, c.Partition)
+	for budget > 0 {
+		page := rows.Scan(c.Key, nil, int(min(64, 1+budget/unitsPerRow)))
+		if len(page) == 0 {
+			c.NextPartition(in.Table)
+			break
+		}
+		for _, e := range page {
+			stored, _, err := row.DecodeStored(e.Value)
+			if err != nil {
+				return 0, err
+			}
+			r, err := in.Table.DecodeRow(stored.Raw)
+			if err != nil {
+				return 0, err
+			}
+			u.deltas = append(u.deltas, in.Delta(Origin{Partition: c.Partition, Offset: stored.Version, Key: e.Key}, &r))
+			budget -= unitsPerRow + int64(len(stored.Raw))/bytesPerUnit
+		}
+		u.status.Scanned += int64(len(page))
+		c.Key = append(slices.Clip(page[len(page)-1].Key), 0)
+	}
+	return budget, rows.Err()
+}
+
+// NextPartition moves the backfill of t to the start of the next partition.
+func (c *Cursor) NextPartition(t *catalog.Table) {
+	c.Partition++
+	c.Key, c.Done = nil, int(c.Partition) == t.Partitions
+}

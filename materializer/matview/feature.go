@@ -1,0 +1,167 @@
+package matview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// feature collects the changes of a batch, and then updates the affected views in dependency order.
+type feature struct {
+	apply.Base
+	step apply.Step
+	wake func(log.TableID)
+
+	catalog *catalog.Catalog // for which views were prepared
+	views   map[log.TableID]*view
+
+	// Of the current batch:
+	task    *Task
+	changes map[log.TableID][]row.Change
+	pending []*view // sorted by depth and ID
+}
+
+// view is a derived table that is prepared for one catalog.
+type view struct {
+	*catalog.Table
+	depth       int // greater than that of the views that it reads
+	output      Output
+	generations []*generation
+}
+
+type generation struct {
+	*catalog.Generation
+	state   storage.PartitionName
+	program *dataflow.Program
+	inputs  []Input
+}
+
+// New returns the plugin that maintains the derived tables in step. It calls wake for a table whose
+// new status may concern the leader or a waiting reader.
+func New(step apply.Step, wake func(log.TableID)) apply.Plugin {
+	return apply.Plugin{
+		Feature: &feature{step: step, wake: wake}, Op: catalog.Advance, Guards: (*catalog.Table).IsMaterialized,
+		Watches: func(t *catalog.Table) bool { return len(step.Catalog().Readers(t.ID)) > 0 },
+	}
+}
+
+// Begin implements apply.Feature.
+func (f *feature) Begin() ([]byte, error) {
+	f.task, f.pending = nil, f.pending[:0]
+	return nil, nil
+}
+
+// Plan implements apply.Feature.
+func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+	if m.Op == catalog.FillIndex || m.Op == catalog.Check {
+		return nil, nil
+	}
+	if m.Op != catalog.Advance {
+		return t.CheckWritable(identity.Insert), nil
+	}
+	k, err := decodeTask(m)
+	if err != nil {
+		return nil, err
+	}
+	outdated := problem.New(problem.VersionConflict, "the task of %s is outdated", t.QualifiedName())
+	if f.task != nil || t.Derived.Generation(k.Generation) == nil {
+		return outdated, nil
+	}
+	s, err := ReadStatus(f.step.Ordered(statekey.Feature(t.ID, k.Generation)))
+	if err != nil {
+		return nil, err
+	}
+	if s.Stopped || k.Kind != Work && k.Sequence != s.Sequence {
+		return outdated, nil
+	}
+	f.task = k
+	f.step.Report(catalog.Applied{})
+	return nil, f.schedule(t)
+}
+
+// Write implements apply.Feature.
+func (f *feature) Write(t *catalog.Table, c *row.Change, _ log.Appender) error {
+	if f.changes == nil {
+		f.changes = map[log.TableID][]row.Change{}
+	}
+	all := append(f.changes[t.ID], *c)
+	all[len(all)-1].Timestamp = f.step.Entry().Timestamp
+	if f.changes[t.ID] = all; len(all) > 1 {
+		return nil
+	}
+	return f.schedule(f.step.Catalog().Readers(t.ID)...)
+}
+
+// schedule adds the tables of this Raft group to the pending views.
+func (f *feature) schedule(tables ...*catalog.Table) error {
+	for _, t := range tables {
+		if !f.step.Holds(log.Partition{Table: t.ID}) {
+			continue
+		}
+		v, err := f.prepare(t)
+		if err != nil {
+			return err
+		}
+		order := func(a, b *view) int { return cmp.Or(cmp.Compare(a.depth, b.depth), cmp.Compare(a.ID, b.ID)) }
+		if i, found := slices.BinarySearchFunc(f.pending, v, order); !found {
+			f.pending = slices.Insert(f.pending, i, v)
+		}
+	}
+	return nil
+}
+
+func (f *feature) prepare(t *catalog.Table) (*view, error) {
+	if c := f.step.Catalog(); c != f.catalog {
+		f.catalog, f.views = c, map[log.TableID]*view{}
+	}
+	if v := f.views[t.ID]; v != nil {
+		return v, nil
+	}
+	v := &view{Table: t, output: NewOutput(t)}
+	f.views[t.ID] = v
+	for _, g := range t.Derived.Generations() {
+		prepared := &generation{Generation: g, state: statekey.Feature(t.ID, g.Number), program: new(dataflow.Program), inputs: Inputs(f.catalog, t, g)}
+		if g.Plan != nil {
+			var err error
+			if prepared.program, err = dataflow.Compile(g.Plan); err != nil {
+				return nil, fmt.Errorf("this release does not understand the plan of %s; if a newer release wrote it, run that one: %w", t.QualifiedName(), err)
+			}
+		}
+		for _, in := range prepared.inputs {
+			if in.Direct && in.Table.Derived != nil {
+				source, err := f.prepare(in.Table)
+				if err != nil {
+					return nil, err
+				}
+				v.depth = max(v.depth, source.depth+1)
+			}
+		}
+		v.generations = append(v.generations, prepared)
+	}
+	return v, nil
+}
+
+// Accept implements apply.Feature. Updating a view can schedule the views that read it.
+func (f *feature) Accept(out log.Appender) error {
+	defer func() { clear(f.changes) }()
+	for i := 0; i < len(f.pending); i++ { //nolint:modernize // pending grows
+		v := f.pending[i]
+		for _, g := range v.generations {
+			u := update{feature: f, view: v, generation: g, store: f.step.Ordered(g.state)}
+			if err := u.run(out); err != nil {
+				return fmt.Errorf("maintain %s: %w", v.QualifiedName(), err)
+			}
+		}
+	}
+	return nil
+}

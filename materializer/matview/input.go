@@ -1,0 +1,120 @@
+package matview
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Input converts the rows of one source to deltas.
+type Input struct {
+	Table  *catalog.Table // nil if c lacks the table or one of the columns
+	Direct bool           // apply sees its changes; otherwise they are fed
+
+	port   int
+	places []int // of the columns; negative for system columns, as in catalog.Source
+}
+
+// Inputs returns the sources of a generation of t, according to c.
+func Inputs(c *catalog.Catalog, t *catalog.Table, g *catalog.Generation) []Input {
+	all := make([]Input, len(g.Sources))
+	for i, s := range g.Sources {
+		source := c.TableByID(s.Table)
+		if source == nil {
+			continue
+		}
+		in := &all[i]
+		in.Table, in.port = source, i
+		in.Direct = source.Topic == nil && c.GroupOf(log.Partition{Table: s.Table}) == c.GroupOf(log.Partition{Table: t.ID})
+		for _, id := range s.Columns {
+			place := int(id)
+			if id >= 0 {
+				if place = source.Schema().ColumnByID(uint32(id)); place < 0 {
+					in.Table, in.Direct = nil, false
+				}
+			}
+			in.places = append(in.places, place)
+		}
+	}
+	return all
+}
+
+// Scans reports whether apply backfills the source by itself.
+func (in *Input) Scans() bool { return in.Direct && in.Table.Kind != catalog.Stream }
+
+// Origin locates a version of a row.
+type Origin struct {
+	Partition log.PartitionID
+	Offset    log.Offset
+	Timestamp int64 // needed only for streams
+	Key       []byte
+}
+
+// byOffset reports whether the ID of a row is its offset rather than its key. Rows are published in
+// the order of their IDs.
+func (in *Input) byOffset() bool {
+	return in.Table.Kind == catalog.Stream || in.Table.Kind == catalog.Events
+}
+
+// Delta returns the insertion of r. It shares the memory of r and of the key.
+func (in *Input) Delta(at Origin, r expr.Row) dataflow.Delta {
+	d := dataflow.Delta{ID: at.Key, Values: make([]expr.Value, len(in.places)), Weight: 1, Port: in.port}
+	if in.byOffset() {
+		d.ID = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(make([]byte, 0, 10), uint16(at.Partition)), uint64(at.Offset))
+	}
+	for i, place := range in.places {
+		switch place {
+		case catalog.SourcePartition:
+			d.Values[i] = expr.IntOf(expr.Integer, int64(at.Partition))
+		case catalog.SourceOffset:
+			d.Values[i] = expr.IntOf(expr.BigInt, int64(at.Offset))
+		case catalog.SourceTimestamp:
+			d.Values[i] = expr.IntOf(expr.TimestampTZ, at.Timestamp)
+		default:
+			d.Values[i] = r.Column(place)
+		}
+	}
+	return d
+}
+
+// AppendChange appends the deltas of a change. There are none if the backfill has yet to read the
+// row, or if no column of the source has changed.
+func (in *Input) AppendChange(dst []dataflow.Delta, c *row.Change, cursor *Cursor) ([]dataflow.Delta, error) {
+	if in.Table.Kind != catalog.Stream && !cursor.covers(c.Partition.ID, c.Key) {
+		return dst, nil
+	}
+	start := len(dst)
+	for _, side := range [...]struct {
+		raw    []byte
+		offset log.Offset
+		weight int64
+	}{{c.Old, c.Previous, -1}, {c.New, c.Offset, 1}} {
+		if len(side.raw) == 0 {
+			continue
+		}
+		r, err := in.Table.DecodeRow(side.raw)
+		if err != nil {
+			return nil, err
+		}
+		d := in.Delta(Origin{c.Partition.ID, side.offset, c.Timestamp, c.Key}, &r)
+		d.Weight = side.weight
+		dst = append(dst, d)
+	}
+	if len(dst) == start+2 && dataflow.SameValues(dst[start].Values, dst[start+1].Values) {
+		return dst[:start], nil
+	}
+	return dst, nil
+}
+
+// Describe identifies the row with an ID to users.
+func (in *Input) Describe(id []byte) string {
+	if in.byOffset() && len(id) == 10 {
+		return fmt.Sprintf("partition %d, offset %d", binary.BigEndian.Uint16(id), binary.BigEndian.Uint64(id[2:]))
+	}
+	return "key " + row.FormatKey(in.Table.Schema(), id)
+}

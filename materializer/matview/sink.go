@@ -1,0 +1,74 @@
+package matview
+
+import (
+	"cmp"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// sink implements dataflow.Sink for a step. It retains the first error of the store or the log.
+type sink struct {
+	Output
+	step apply.Step
+	out  log.Appender
+	buf  []byte
+	err  error
+
+	swept map[log.PartitionID]*apply.Ordered
+}
+
+// Put implements dataflow.Sink.
+func (s *sink) Put(key []byte, values []expr.Value, entered bool) {
+	p, stored := SplitKey(key)
+	switch t := s.table; {
+	case t.IsQueue():
+		if !entered {
+			return
+		}
+		jobs, err := s.step.Partition(t, log.Partition{Table: t.ID})
+		if s.err = cmp.Or(s.err, err); err != nil {
+			return
+		}
+		job := expr.IntOf(expr.BigInt, int64(jobs.Next))
+		values = append(slices.Clip(values), job, expr.IntOf(expr.TimestampTZ, s.step.Entry().Timestamp), expr.IntOf(expr.Integer, 0))
+		p, stored = 0, must(row.AppendKeyColumn(nil, job))
+	case t.Kind == catalog.Stream: // the ID begins with the partition of a source row
+		p, stored = p%log.PartitionID(t.Partitions), nil
+	}
+	s.buf = must(s.AppendRow(s.buf[:0], key, values))
+	s.err = cmp.Or(s.err, s.step.Derive(s.table, p, stored, s.buf, s.out))
+}
+
+// must stops the view if a result does not have the planned types.
+func must(encoded []byte, err error) []byte {
+	if err != nil {
+		panic(err)
+	}
+	return encoded
+}
+
+// Delete implements dataflow.Sink.
+func (s *sink) Delete(key []byte) {
+	if p, stored := SplitKey(key); !s.appends() {
+		s.err = cmp.Or(s.err, s.step.Derive(s.table, p, stored, nil, s.out))
+	}
+}
+
+// Keys implements dataflow.Sink.
+func (s *sink) Keys(from []byte, limit int) (keys [][]byte) {
+	for p, key := SplitKey(from); !s.appends() && int(p) < s.table.Partitions && len(keys) == 0; p, key = p+1, nil {
+		if s.swept[p] == nil {
+			s.swept = map[log.PartitionID]*apply.Ordered{p: s.step.Rows(s.table, p)}
+		}
+		for _, e := range s.swept[p].Scan(key, nil, limit) {
+			keys = append(keys, JoinKey(p, e.Key))
+		}
+		s.err = cmp.Or(s.err, s.swept[p].Err())
+	}
+	return keys
+}

@@ -1,0 +1,124 @@
+package matview
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Status is the replicated progress of one generation.
+type Status struct {
+	dataflow.Progress
+	Started bool     // a Task has been applied; until then, changes of the sources are ignored
+	Cursors []Cursor // one for each source
+	Scanned int64    // rows that the backfill has read
+
+	Sequence  int64  // number of applied tasks other than Work
+	Feeding   bool   // the last of them had More
+	FedAt     string // its Position
+	Refreshed int64  // time of the last complete or failed refresh
+
+	Message string    // why the generation has stopped, or why its last refresh failed
+	Stopped bool      // it is no longer maintained
+	WholeAt log.Index // the entry that completed the last publication in pieces
+}
+
+// Cursor records which rows of a source a generation has received.
+type Cursor struct {
+	Done bool // the backfill is complete
+
+	// The backfill of a keyed table continues at this partition and key.
+	Partition log.PartitionID
+	Key       []byte
+
+	// Next has the offset of the next change to feed, for each partition. For a stream whose new
+	// rows arrive directly, feeding ends at Until.
+	Next, Until []log.Offset
+}
+
+// covers reports whether the backfill has passed a key. It reads any other row later.
+func (c *Cursor) covers(p log.PartitionID, key []byte) bool {
+	return c.Done || cmp.Or(cmp.Compare(p, c.Partition), bytes.Compare(key, c.Key)) < 0
+}
+
+// Filled reports whether g has received all existing rows.
+func (s *Status) Filled(g *catalog.Generation) bool {
+	if g.Refresh > 0 {
+		return s.Received > 0
+	}
+	return s.Started && !s.Stopped && !slices.ContainsFunc(s.Cursors, func(c Cursor) bool { return !c.Done })
+}
+
+var statusKey = []byte{'s'}
+
+// ReadStatus returns the status in the state of a generation.
+func ReadStatus(store *apply.Ordered) (s Status, _ error) {
+	raw := store.Get(statusKey)
+	if raw == nil {
+		return s, store.Err()
+	}
+	d := codec.Decoder{Src: raw}
+	s.Decode(&d)
+	s.Started, s.Cursors = true, readCursors(&d)
+	s.Scanned, s.Sequence, s.Refreshed, s.WholeAt = d.Varint(), d.Varint(), d.Varint(), log.Index(d.Varint())
+	s.Feeding, s.Stopped = d.Byte() != 0, d.Byte() != 0
+	s.FedAt, s.Message = string(d.Bytes()), string(d.Bytes())
+	if d.Bad {
+		return s, fmt.Errorf("status of a materialized view: %w", row.ErrDamaged)
+	}
+	return s, nil
+}
+
+func (s *Status) write(store *apply.Ordered) {
+	raw := appendCursors(s.Append(make([]byte, 0, 128)), s.Cursors)
+	raw = appendNumbers(raw, s.Scanned, s.Sequence, s.Refreshed, int64(s.WholeAt))
+	raw = append(raw, flag(s.Feeding), flag(s.Stopped))
+	store.Set(statusKey, codec.AppendBytes(codec.AppendBytes(raw, s.FedAt), s.Message))
+}
+
+func flag(b bool) byte {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func appendNumbers[N int64 | log.Offset](dst []byte, numbers ...N) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendVarint(dst, int64(n))
+	}
+	return dst
+}
+
+func appendCursors(dst []byte, cursors []Cursor) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(cursors)))
+	for _, c := range cursors {
+		dst = codec.AppendBytes(binary.AppendUvarint(append(dst, flag(c.Done)), uint64(c.Partition)), c.Key)
+		dst = appendNumbers(binary.AppendUvarint(dst, uint64(len(c.Next))), c.Next...)
+		dst = appendNumbers(binary.AppendUvarint(dst, uint64(len(c.Until))), c.Until...)
+	}
+	return dst
+}
+
+func readCursors(d *codec.Decoder) []Cursor {
+	offsets := func() (all []log.Offset) {
+		for range d.Count(1) {
+			all = append(all, log.Offset(d.Varint()))
+		}
+		return all
+	}
+	cursors := make([]Cursor, d.Count(5))
+	for i := range cursors {
+		cursors[i] = Cursor{Done: d.Byte() != 0, Partition: log.PartitionID(d.Uint16()), Key: d.Bytes(), Next: offsets(), Until: offsets()}
+	}
+	return cursors
+}

@@ -1,0 +1,181 @@
+package matview
+
+import (
+	"cmp"
+	"errors"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+)
+
+// DefaultBudget is the default of catalog.Generation.Budget.
+const DefaultBudget = 2000
+
+// The limits that follow from the budget of a generation. They decide what log entries do.
+const (
+	deltasPerBudget  = 50   // this many source deltas add one budget to the work for their batch
+	maxBudgets       = 500  // for one batch
+	atomicPerBudget  = 5    // changed rows that are always published in one entry
+	backlogPerBudget = 5000 // pending units of work at which the generation stops
+)
+
+// update is the work of one generation for one batch.
+type update struct {
+	feature    *feature
+	view       *view
+	generation *generation
+	store      *apply.Ordered
+	status     Status
+	deltas     []dataflow.Delta
+}
+
+func (u *update) run(out log.Appender) (err error) {
+	f, s, task := u.feature, &u.status, u.feature.task
+	if task != nil && (task.table != u.view.ID || task.Generation != u.generation.Number) {
+		task = nil
+	}
+	if *s, err = ReadStatus(u.store); err != nil || s.Stopped || !s.Started && task == nil {
+		return err
+	}
+	if !s.Started {
+		if err := u.start(); err != nil {
+			return err
+		}
+	}
+	if err := u.collect(); err != nil {
+		return err
+	}
+	wasCurrent, wasTorn, due := s.Current(), s.Torn(), s.Due()
+	if task == nil && len(u.deltas) == 0 && wasCurrent {
+		return nil
+	}
+	if err := u.work(task, out); errors.Is(err, dataflow.ErrFailed) {
+		u.stop(err.Error())
+	} else if err != nil {
+		return err
+	} else if s.Backlog > u.generation.Budget*backlogPerBudget {
+		u.stop("it has fallen too far behind its sources")
+	}
+	if wasTorn {
+		s.WholeAt = f.step.Entry().Index
+	}
+	s.write(u.store)
+	if task == nil && wasCurrent && s.Current() && s.Due() == due {
+		return nil
+	}
+	f.wake(u.view.ID)
+	return f.schedule(f.step.Catalog().Readers(u.view.ID)...) // they may have waited for this view
+}
+
+// collect converts the changes of the batch to deltas.
+func (u *update) collect() (err error) {
+	for i := range u.generation.inputs {
+		in := &u.generation.inputs[i]
+		if !in.Direct {
+			continue
+		}
+		changes := u.feature.changes[in.Table.ID]
+		for j := range changes {
+			if u.deltas, err = in.AppendChange(u.deltas, &changes[j], &u.status.Cursors[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// work applies the task, which may be nil, and runs the dataflow.
+func (u *update) work(task *Task, out log.Appender) error {
+	g, s, entry := u.generation, &u.status, u.feature.step.Entry()
+	to := &sink{Output: u.view.output, step: u.feature.step, out: out}
+	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, false
+	if task != nil {
+		var err error
+		if submit, err = u.applyTask(task, run); err != nil || s.Stopped {
+			return err
+		}
+		budget = task.Budget
+	}
+	held, err := s.Held(u.view.Table, g.Generation, g.inputs, func(t *catalog.Table) (Status, error) {
+		return ReadStatus(u.feature.step.Ordered(statekey.Feature(t.ID, t.Derived.Active.Number)))
+	})
+	if err != nil {
+		return err
+	}
+	if submit || len(u.deltas) > 0 || !held && !s.Busy() && !s.Current() {
+		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held})
+	}
+	budget = min(budget+g.Budget*int64(len(u.deltas))/deltasPerBudget, g.Budget*maxBudgets)
+	err = run.Work(budget, g.Budget*atomicPerBudget)
+	return cmp.Or(to.err, err)
+}
+
+// Held reports whether a generation of t must not publish now: it is not active, or its inputs do
+// not show one moment. statusOf returns the status of the active generation of another view.
+func (s *Status) Held(t *catalog.Table, g *catalog.Generation, inputs []Input, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
+	if g != t.Derived.Active || s.Feeding || !s.Filled(g) {
+		return true, nil
+	}
+	for _, in := range inputs {
+		if in.Direct && in.Table.IsMaterialized() && in.Table.Derived.Active != nil {
+			if source, err := statusOf(in.Table); err != nil || source.Delays(g) {
+				return true, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// Delays reports whether reader, which has this generation as a source, must wait for it.
+func (s *Status) Delays(reader *catalog.Generation) bool {
+	return s.Torn() || s.Published == 0 || !s.Current() && len(reader.Sources) > 1
+}
+
+// applyTask reports whether the task requires a transaction even if there are no deltas.
+func (u *update) applyTask(k *Task, run *dataflow.Run) (submit bool, err error) {
+	s, now := &u.status, u.feature.step.Entry().Timestamp
+	if k.Kind != Work {
+		s.Sequence, s.Feeding = s.Sequence+1, k.More
+	}
+	if (k.Kind == BeginRefresh || k.Kind == Fail) && s.Staged > 0 {
+		u.store.Clear()
+		s.Staged = 0
+	}
+	switch k.Kind {
+	case Work:
+		return !s.Busy() && s.Due() != 0 && s.Due() <= now, u.backfill(k.Budget)
+	case Feed:
+		if !s.Filled(u.generation.Generation) {
+			s.Scanned += int64(len(k.deltas))
+		}
+		for i := range min(len(k.Cursors), len(s.Cursors)) {
+			if !u.generation.inputs[i].Scans() {
+				s.Cursors[i] = k.Cursors[i]
+			}
+		}
+		u.deltas, s.FedAt = k.deltas, k.Position
+		return true, nil
+	case BeginRefresh, Refresh:
+		for _, d := range k.deltas {
+			run.Stage(d)
+		}
+		if !k.More {
+			s.Rows, s.Refreshed, s.Message, s.FedAt = k.Rows, now, "", k.Position
+		}
+		return !k.More, nil
+	case Fail:
+		s.Refreshed, s.Message = now, k.Message
+	case Stop:
+		u.stop(k.Message)
+	}
+	return false, nil
+}
+
+// stop discards the operator state. The table keeps its rows until another generation replaces them.
+func (u *update) stop(why string) {
+	u.store.Clear()
+	u.status = Status{Started: true, Stopped: true, Message: why}
+}

@@ -1,0 +1,138 @@
+// Package queue hands out the jobs of queues during apply. A job is a row, which package matview
+// inserts. Taking it updates the row, so its version identifies the lease. A worker acknowledges the
+// job by deleting that version.
+package queue
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// MaxTake is the maximum number of jobs that one mutation takes.
+const MaxTake = 1000
+
+// maxTakenBytes is the size of rows after which a mutation takes no more jobs.
+const maxTakenBytes = 8 << 20
+
+// Take returns the mutation that leases up to n due jobs of t. It must be alone in its batch, and
+// has one Applied for each job. If no job is due, the batch is rejected with KeyNotFound, so that
+// its idempotency key remains unused.
+func Take(t *catalog.Table, n int) catalog.Mutation {
+	return catalog.Mutation{
+		Op: catalog.Take, Partition: log.Partition{Table: t.ID}, Schema: 1, Version: catalog.AnyVersion,
+		Row: binary.AppendUvarint(nil, uint64(n)),
+	}
+}
+
+type feature struct {
+	apply.Base
+	step apply.Step
+
+	taken *catalog.Table // by the current batch, or nil
+	floor []byte         // the last ready key that it has taken
+}
+
+// New returns the plugin for the queues in step.
+func New(step apply.Step) apply.Plugin {
+	return apply.Plugin{Feature: &feature{step: step}, Op: catalog.Take, Guards: (*catalog.Table).IsQueue, Watches: (*catalog.Table).IsQueue}
+}
+
+func (f *feature) schedule(t *catalog.Table) schedule {
+	return schedule{f.step.Ordered(statekey.Feature(t.ID, 0))}
+}
+
+// Plan implements apply.Feature.
+func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
+	switch {
+	case !t.IsQueue():
+		return problem.New(problem.Unsupported, "%s is not a queue", t.QualifiedName()), nil
+	case m.Op == catalog.Take:
+		n, _ := binary.Uvarint(m.Row)
+		return f.take(t, int(min(n, MaxTake)))
+	case m.Op == catalog.Insert || m.Op == catalog.Upsert:
+		return t.CheckWritable(identity.Insert), nil
+	case slices.ContainsFunc(m.Set, func(a catalog.RawAssignment) bool { return a.Column < dueColumn(t) }):
+		return problem.New(problem.Unsupported, "only %s and %s of a job can be updated", catalog.DueColumn, catalog.AttemptsColumn), nil
+	}
+	return nil, nil
+}
+
+func (f *feature) take(t *catalog.Table, n int) (*problem.Error, error) {
+	s, now := f.schedule(t), f.step.Entry().Timestamp
+	ready := s.due(now, n)
+	rows, err := f.step.Partition(t, log.Partition{Table: t.ID})
+	if err := cmp.Or(err, s.Err()); err != nil {
+		return nil, err
+	}
+	if len(ready) == 0 {
+		return problem.New(problem.KeyNotFound, "no job of %s is due", t.QualifiedName()), nil
+	}
+	size := 0
+	for _, e := range ready {
+		m := catalog.RawMutation{Op: catalog.Upsert, Partition: rows.ID, Key: e.Key[len(readyPrefix(0)):], Version: catalog.AnyVersion}
+		stored, err := f.step.Read(rows, m.Key)
+		if err != nil {
+			return nil, err
+		}
+		if m.Row, err = leased(t, stored, now); err != nil {
+			return nil, err
+		}
+		if refused, err := f.step.Mutate(t, &m); refused != nil || err != nil {
+			return refused, err
+		}
+		f.taken, f.floor = t, e.Key
+		if size += len(m.Row); size > maxTakenBytes {
+			break
+		}
+	}
+	return nil, nil
+}
+
+// leased returns the row of a stored job after it is taken.
+func leased(t *catalog.Table, stored []byte, now int64) ([]byte, error) {
+	state, _, err := row.DecodeStored(stored)
+	if err != nil {
+		return nil, err
+	}
+	r, err := t.DecodeRow(state.Raw)
+	if err != nil {
+		return nil, err
+	}
+	values, due := r.Values(), dueColumn(t)
+	values[due] = expr.IntOf(expr.TimestampTZ, now+time.Duration(t.Derived.Queue.Lease).Microseconds())
+	values[due+1] = expr.IntOf(expr.Integer, values[due+1].Int()+1)
+	return row.Encode(nil, t.Schema(), values)
+}
+
+// Rollback implements apply.Feature.
+func (f *feature) Rollback() { f.taken = nil }
+
+// Write implements apply.Feature.
+func (f *feature) Write(t *catalog.Table, c *row.Change, _ log.Appender) error {
+	before, err := jobOf(t, c.Key, c.Old)
+	if err != nil {
+		return err
+	}
+	after, err := jobOf(t, c.Key, c.New)
+	if err != nil {
+		return err
+	}
+	s := f.schedule(t)
+	if f.taken == t {
+		s.Set([]byte{keyFloor}, f.floor)
+		f.taken = nil
+	}
+	s.change(before, after)
+	return s.Err()
+}

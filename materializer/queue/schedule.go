@@ -1,0 +1,117 @@
+package queue
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// The first bytes of the keys in a schedule; see materializer/FORMAT.md.
+const (
+	keyReady = 'r' // + due time, job: may be taken at that time
+	keyFloor = 'f' // no ready key is lower; scans start here to skip deleted keys
+	keyGroup = 'g' // + group, job: the job's slot
+	keyHead  = 'h' // + group: its oldest job
+)
+
+// parked is the slot of a job without remaining attempts.
+var parked = []byte{0}
+
+// schedule orders the jobs of a queue.
+type schedule struct{ *apply.Ordered }
+
+// job is the part of a row that determines when it can be taken.
+type job struct {
+	key   []byte
+	slot  []byte // its ready key, or parked; nil if there is no row
+	group []byte // nil without ordered_by
+}
+
+func readyPrefix(due int64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{keyReady}, uint64(due)^1<<63)
+}
+
+func jobOf(t *catalog.Table, key, raw []byte) (job, error) {
+	if raw == nil {
+		return job{}, nil
+	}
+	r, err := t.DecodeRow(raw)
+	if err != nil {
+		return job{}, err
+	}
+	j, q := job{key: key, slot: parked}, t.Derived.Queue
+	if due := dueColumn(t); r.Column(due+1).Int() < int64(q.Attempts) {
+		j.slot = append(readyPrefix(r.Column(due).Int()), key...)
+	}
+	for _, place := range q.OrderedBy {
+		j.group = expr.AppendValue(j.group, expr.Canonical(r.Column(place)))
+	}
+	if j.group != nil {
+		sum := sha256.Sum256(j.group)
+		j.group = sum[:]
+	}
+	return j, nil
+}
+
+// dueColumn returns the position of _due, which _attempts follows.
+func dueColumn(t *catalog.Table) int { return len(t.Schema().Columns) - 2 }
+
+// change records the insertion, update or deletion of a job.
+func (s schedule) change(before, after job) {
+	j := after
+	if after.slot == nil {
+		j = before
+	}
+	if j.group == nil {
+		s.move(before.slot, after.slot)
+		return
+	}
+	members, headKey := append([]byte{keyGroup}, j.group...), append([]byte{keyHead}, j.group...)
+	member := slices.Concat(members, j.key)
+	s.Set(member, after.slot)
+	if head := s.Get(headKey); head != nil && !bytes.Equal(head, j.key) {
+		return
+	}
+	if after.slot == nil {
+		for _, next := range s.Scan(member, storage.After(members), 1) {
+			after = job{key: next.Key[len(members):], slot: next.Value}
+		}
+	}
+	s.Set(headKey, bytes.Clone(after.key))
+	s.move(before.slot, after.slot)
+}
+
+// move replaces one slot by another.
+func (s schedule) move(from, to []byte) {
+	if len(from) > len(parked) {
+		s.Set(from, nil)
+	}
+	if len(to) > len(parked) {
+		s.Set(to, []byte{1})
+		if floor := s.Get([]byte{keyFloor}); floor == nil || bytes.Compare(to, floor) < 0 {
+			s.Set([]byte{keyFloor}, to)
+		}
+	}
+}
+
+// due returns the first ready keys whose time has come.
+func (s schedule) due(now int64, limit int) []storage.Entry {
+	floor := s.Get([]byte{keyFloor})
+	if floor == nil {
+		return nil
+	}
+	return s.Scan(floor, readyPrefix(now+1), limit)
+}
+
+// HasDue reports whether a job of t can be taken at the time now, according to the state r.
+func HasDue(r storage.Reader, t *catalog.Table, now int64) (bool, error) {
+	s := schedule{apply.NewOrdered(r, statekey.Feature(t.ID, 0))}
+	return len(s.due(now, 1)) > 0, s.Err()
+}

@@ -1,0 +1,166 @@
+package materializer
+
+import (
+	"sync"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
+	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/materializer/queue"
+)
+
+// viewSignals wakes the goroutines that wait for derived tables.
+type viewSignals struct {
+	mu      sync.Mutex
+	waiting map[log.TableID]chan struct{}
+}
+
+func (s *viewSignals) signal(tables []log.TableID) {
+	for _, id := range tables {
+		s.mu.Lock()
+		if c := s.waiting[id]; c != nil {
+			close(c)
+			delete(s.waiting, id)
+		}
+		s.mu.Unlock()
+	}
+}
+
+// ViewChanged returns a channel that is closed when the definition of a derived table changes, or
+// its status does while it is behind. The installation of a snapshot does not close it.
+func (m *Materializer) ViewChanged(id log.TableID) <-chan struct{} {
+	s := &m.viewSignals
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waiting == nil {
+		s.waiting = map[log.TableID]chan struct{}{}
+	}
+	if s.waiting[id] == nil {
+		s.waiting[id] = make(chan struct{})
+	}
+	return s.waiting[id]
+}
+
+// ViewStatus returns the newest status of a generation of t.
+func (m *Materializer) ViewStatus(t *catalog.Table, g *catalog.Generation) (matview.Status, error) {
+	backend, _, err := m.groupOf(log.Partition{Table: t.ID}).now()
+	if err != nil {
+		return matview.Status{}, err
+	}
+	return matview.ReadStatus(apply.NewOrdered(backend, statekey.Feature(t.ID, g.Number)))
+}
+
+// HasDueJob reports whether a job of the queue t can be taken at the time now.
+func (m *Materializer) HasDueJob(t *catalog.Table, now int64) (bool, error) {
+	backend, _, err := m.groupOf(log.Partition{Table: t.ID}).now()
+	if err != nil {
+		return false, err
+	}
+	return queue.HasDue(backend, t, now)
+}
+
+// ViewState returns the operator state of a generation of t, for reading.
+func (v *View) ViewState(t *catalog.Table, g *catalog.Generation) *apply.Ordered {
+	return apply.NewOrdered(v.groupOf(log.Partition{Table: t.ID}).snapshot, statekey.Feature(t.ID, g.Number))
+}
+
+// ViewStatus returns the status of a generation of t.
+func (v *View) ViewStatus(t *catalog.Table, g *catalog.Generation) (matview.Status, error) {
+	return matview.ReadStatus(v.ViewState(t, g))
+}
+
+// ViewErrors returns the listed errors of a generation of t.
+func (v *View) ViewErrors(t *catalog.Table, g *catalog.Generation) ([]dataflow.RowError, error) {
+	return dataflow.ListErrors(v.ViewState(t, g))
+}
+
+// Ends returns the end offsets of the partitions of t.
+func (v *View) Ends(t *catalog.Table) ([]log.Offset, error) { return endsOf(t, v.End) }
+
+func endsOf(t *catalog.Table, end func(log.Partition) (log.Offset, error)) (ends []log.Offset, err error) {
+	ends = make([]log.Offset, t.Partitions)
+	for p := 0; p < len(ends) && err == nil; p++ {
+		ends[p], err = end(log.Partition{Table: t.ID, ID: log.PartitionID(p)})
+	}
+	return ends, err
+}
+
+// unfed returns the number of changes before ends that have not been fed to source i.
+func unfed(s *matview.Status, i int, ends []log.Offset) (n int64) {
+	for p, end := range ends {
+		if i < len(s.Cursors) && p < len(s.Cursors[i].Next) {
+			end -= min(end, s.Cursors[i].Next[p])
+		}
+		n += int64(end)
+	}
+	return n
+}
+
+// ViewReport describes a generation to users and operators.
+type ViewReport struct {
+	matview.Status
+	Table      *catalog.Table
+	Generation *catalog.Generation
+
+	Condition string       // building, current, behind, failed or stopped
+	Position  log.Position // of the sources that the published rows reflect
+	Pending   int64        // approximate number of changes that await processing
+}
+
+// Lag returns the age of the oldest unpublished change or of the last refresh, in seconds.
+func (r *ViewReport) Lag(now int64) float64 {
+	since := r.Since
+	if r.Generation.Refresh > 0 || since == 0 && r.Pending > 0 { // an unfed change is newer than the last feed
+		since = r.Now
+	}
+	if since == 0 {
+		return 0
+	}
+	return max(0, float64(now-since)/1e6)
+}
+
+// ViewReport returns the report on a generation of t.
+func (v *View) ViewReport(t *catalog.Table, g *catalog.Generation) (ViewReport, error) {
+	s, err := v.ViewStatus(t, g)
+	r := ViewReport{Status: s, Table: t, Generation: g, Condition: "current", Pending: s.Backlog + s.Staged, Position: v.Position()}
+	for i, in := range matview.Inputs(v.catalog, t, g) {
+		if err == nil && in.Table != nil && !in.Direct {
+			var ends []log.Offset
+			ends, err = v.Ends(in.Table)
+			r.Pending += unfed(&s, i, ends)
+		}
+	}
+	fedAt, _ := log.ParsePosition(s.FedAt) // zero if nothing was fed
+	switch {
+	case s.Stopped:
+		r.Condition, r.Position, r.Pending = "stopped", log.Position{}, 0
+	case s.Published == 0:
+		r.Condition, r.Position = "building", log.Position{}
+	case s.Message != "":
+		r.Condition, r.Position = "failed", fedAt
+	case !s.Current():
+		r.Condition, r.Position = "behind", log.PositionOf(log.Part{Group: v.catalog.GroupOf(log.Partition{Table: t.ID}), Index: log.Index(s.Index - 1)})
+	case g.Refresh > 0:
+		r.Position = fedAt
+	case r.Pending > 0:
+		r.Condition, r.Position = "behind", fedAt
+	}
+	return r, err
+}
+
+// ViewReports returns the reports on all generations of all derived tables.
+func (v *View) ViewReports() (all []ViewReport, _ error) {
+	for _, t := range v.catalog.DerivedTables() {
+		for _, g := range t.Derived.Generations() {
+			r, err := v.ViewReport(t, g)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,117 @@
+package materializer
+
+import (
+	"context"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/matview"
+)
+
+// viewTimeout bounds how long a reader waits for one materialized view.
+const viewTimeout = 30 * time.Second
+
+// AwaitView waits until a materialized view includes all writes that this node has applied. It
+// returns immediately for any other table.
+func (m *Materializer) AwaitView(ctx context.Context, t *catalog.Table) error {
+	if !t.IsMaterialized() {
+		return nil
+	}
+	return (&viewWait{m: m, named: t, done: map[log.TableID]bool{}}).await(ctx, t.ID)
+}
+
+// viewWait waits for a view and for the views that it reads. Errors name only the former, because
+// the reader may not know the others.
+type viewWait struct {
+	m     *Materializer
+	named *catalog.Table
+	done  map[log.TableID]bool
+}
+
+func (w *viewWait) await(ctx context.Context, id log.TableID) error {
+	for !w.done[id] {
+		c := w.m.Catalog()
+		t := c.TableByID(id)
+		if t == nil || !t.IsMaterialized() {
+			return nil
+		}
+		if t.Derived.Active == nil {
+			return w.unavailable(problem.UnknownTable, "is still being built")
+		}
+		ends := map[int][]log.Offset{}
+		for i, in := range matview.Inputs(c, t, t.Derived.Active) {
+			if in.Table == nil {
+				continue
+			}
+			err := w.await(ctx, in.Table.ID)
+			if err == nil && !in.Direct {
+				ends[i], err = endsOf(in.Table, w.m.End)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if err := w.awaitGeneration(ctx, t, ends); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitGeneration waits until the active generation has published what it has received, including
+// the changes before ends. It returns early if the generation is replaced.
+func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends map[int][]log.Offset) error {
+	var timeout <-chan time.Time
+	for g, target := t.Derived.Active, int64(0); ; {
+		changed := w.m.ViewChanged(t.ID)
+		s, err := w.m.ViewStatus(t, g)
+		if now := w.m.Catalog().TableByID(t.ID); err != nil || now == nil || now.Derived.Generation(g.Number) == nil {
+			return err
+		}
+		if s.Stopped {
+			return w.unavailable(problem.InvalidDefinition, "is no longer maintained")
+		}
+		fed := true
+		for i, offsets := range ends {
+			fed = fed && unfed(&s, i, offsets) == 0
+		}
+		if fed && target == 0 {
+			target = max(1, s.Received)
+		}
+		if w.done[t.ID] = target > 0 && s.Published >= target && !s.Torn(); w.done[t.ID] {
+			return nil
+		}
+		if timeout == nil {
+			timeout = time.After(viewTimeout)
+		}
+		select {
+		case <-changed:
+		case <-time.After(time.Second):
+		case <-timeout:
+			return w.unavailable(problem.Overloaded, "is too far behind its sources")
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (w *viewWait) unavailable(code problem.Code, why string) error {
+	return problem.New(code, "materialized view %s %s", w.named.QualifiedName(), why).
+		WithHint("system.materialized_views shows the details to its owner")
+}
+
+// IsWhole reports whether t had a complete result at a position that this node has just read. A
+// materialized view publishes a large change in several entries.
+func (m *Materializer) IsWhole(t *catalog.Table, at log.Position) bool {
+	if !t.IsMaterialized() {
+		return true
+	}
+	c := m.Catalog()
+	if t = c.TableByID(t.ID); t == nil || t.Derived.Active == nil {
+		return true
+	}
+	s, err := m.ViewStatus(t, t.Derived.Active)
+	return err == nil && !s.Torn() && s.WholeAt <= at.Part(c.GroupOf(log.Partition{Table: t.ID})).Index
+}

@@ -1,0 +1,273 @@
+package define
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/viewplan"
+)
+
+// derivation builds the definition of a materialized view or a queue.
+type derivation struct {
+	*statement
+	parse.CreateDerived
+	catalog *catalog.Catalog
+	old     *catalog.Table // the view to replace, or nil
+
+	force     bool
+	orderedBy []string
+	columns   []row.Column // of the query, with _user first
+	planned   viewplan.Result
+
+	table      *catalog.Table // without the new generation
+	generation catalog.Generation
+	warnings   []string
+}
+
+func (d *derivation) define(ctx context.Context) error {
+	name, g := d.CreateDerived.Table.Table, &d.generation
+	d.table = &catalog.Table{Namespace: d.NamespaceOf(name), Name: name.Name, Partitions: d.Partitions, Derived: new(catalog.Derivation)}
+	if d.old != nil {
+		d.table = d.old.Alter().Table()
+	}
+	if err := d.setOptions(); err != nil {
+		return err
+	}
+	g.Query, g.Home = d.Query.Of(d.Text), d.Namespace
+	plan, err := d.planView(ctx, d.catalog, parse.Select{Text: g.Query})
+	if err != nil {
+		return d.Inner(err, g.Query)
+	}
+	g.Uses = plan.Uses
+	if err := d.checkSources(ctx, plan); err != nil {
+		return err
+	}
+	shown, err := d.Reads.Columns(ctx, d.Call, plan)
+	if err != nil {
+		return d.Inner(err, g.Query)
+	}
+	if err := d.setColumns(shown); err != nil {
+		return err
+	}
+	switch {
+	case d.old != nil:
+		err = cmp.Or(d.checkRebuild(d.old, d.force), d.fitOld())
+	case d.Queue:
+		err = d.shapeQueue()
+	default:
+		err = d.shapeView()
+	}
+	d.protect(plan)
+	return err
+}
+
+// checkSources checks the caller's privileges. Apply reads all rows of a source without any check,
+// and delays its writers, so an incremental view needs the same ownership as an index.
+func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
+	c := d.catalog
+	if d.generation.Refresh > 0 {
+		owner, err := d.owner()
+		if d.old != nil {
+			owner, err = c.OwnerOf(d.old.Object()), nil
+		}
+		if err == nil && !d.Caller.Admin && d.Caller.Login.Scope != nil {
+			err = problem.New(problem.Forbidden, "a limited token cannot define a view with refresh, which runs with all privileges of its owner")
+		}
+		return cmp.Or(err, d.mayReadAs(c, owner))
+	}
+	for _, t := range plan.Tables {
+		if len(plan.Views) > 0 {
+			break // the planner refuses views, whose tables the caller may not know
+		}
+		if c.RequireOwner(d.Caller, t.Object()) != nil || c.Require(d.Caller, identity.Select, t) != nil || !c.ShowsAllRows(d.Caller, t) {
+			return d.withRefreshHint(problem.New(problem.Forbidden, "must be owner of %s and see all its rows to maintain a query on it", t.QualifiedName()))
+		}
+		if t.IsMaterialized() && t.Derived.Active == nil {
+			return d.Materializer.AwaitView(ctx, t)
+		}
+	}
+	return nil
+}
+
+func (d *derivation) withRefreshHint(p *problem.Error) error {
+	if d.Queue {
+		return p.WithHint("create the queue on a materialized view WITH (refresh = '1 minute')")
+	}
+	return p.WithHint("WITH (refresh = '1 minute') runs any query at an interval")
+}
+
+// setColumns plans the query, and derives the columns of the table from those that SELECT shows.
+func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
+	shown, err := viewColumns(shown, d.Names)
+	if err != nil {
+		return err
+	}
+	var order []int
+	for i, c := range shown {
+		switch {
+		case c.Name == catalog.UserColumn && c.Type == "TEXT" && !d.Queue:
+			order = slices.Insert(order, 0, i)
+		case strings.HasPrefix(c.Name, "_") || strings.Contains(c.Name, ".") || len(c.Name) > catalog.MaxNameBytes:
+			return problem.New(problem.InvalidDefinition, "%q cannot be the name of a column", c.Name).WithHint("give column %d another name with AS", i+1)
+		default:
+			order = append(order, i)
+		}
+	}
+	g := &d.generation
+	if g.Refresh == 0 {
+		if d.planned, err = viewplan.Build(d.catalog, g.Home, g.Query, order); err != nil {
+			return d.withRefreshHint(problem.As(err))
+		}
+		g.Plan, g.Sources = d.planned.Plan, d.planned.Sources
+	}
+	for i, place := range order {
+		c := row.Column{Name: shown[place].Name}
+		if g.Refresh == 0 {
+			c.Type = d.planned.Types[i]
+		} else if c.Type, err = columnType(shown[place]); err != nil {
+			return err
+		} else {
+			g.Selected = append(g.Selected, shown[place].Source)
+		}
+		c.Hidden = c.Name == catalog.UserColumn
+		c.NotNull = c.Hidden
+		d.columns = append(d.columns, c)
+	}
+	return nil
+}
+
+// places returns the positions of the named columns of the query.
+func (d *derivation) places(names []string) (all []int, _ error) {
+	s := &row.Schema{Columns: d.columns}
+	for _, name := range names {
+		i, ok := s.Column(name)
+		if !ok {
+			return nil, call.UnknownColumn(s.Fields(), name, parse.Locate(d.Text, name))
+		}
+		all = append(all, i)
+	}
+	return all, nil
+}
+
+// withUser returns key, preceded by _user if the query has that column.
+func (d *derivation) withUser(key []int) []int {
+	if !d.columns[0].Hidden {
+		return key
+	}
+	return append([]int{0}, slices.DeleteFunc(slices.Clone(key), func(i int) bool { return i == 0 })...)
+}
+
+// declaredKey returns the positions of key columns, if the query cannot return a key twice. A
+// refresh checks this each time instead.
+func (d *derivation) declaredKey(names []string) ([]int, error) {
+	key, err := d.places(names)
+	key = d.withUser(key)
+	within := func(known []int) bool {
+		return !slices.ContainsFunc(known, func(i int) bool { return !slices.Contains(key, i) })
+	}
+	if err == nil && d.generation.Refresh == 0 && !slices.ContainsFunc(d.planned.Keys, within) {
+		err = problem.New(problem.InvalidDefinition, "the query may return several rows with the same key (%s)", strings.Join(names, ", ")).
+			WithHint("GROUP BY or DISTINCT ON these columns makes them unique")
+	}
+	return key, err
+}
+
+// shapeView chooses the kind and the key of a new view.
+func (d *derivation) shapeView() (err error) {
+	t, s, declared := d.table, &row.Schema{Version: 1, Columns: d.columns}, d.CreateDerived.Table.Key
+	kind, user := catalog.Shared, d.withUser(nil)
+	if user != nil {
+		kind = catalog.User
+	} else if d.planned.AppendOnly && declared == nil && t.Kind != catalog.Shared {
+		kind = catalog.Stream
+	}
+	if t.Kind != "" && t.Kind != kind {
+		return problem.New(problem.InvalidDefinition, "the query needs a view of type %s, not %s", kind, t.Kind).WithHint("remove the option type")
+	}
+	t.Kind, t.Versions = kind, []*row.Schema{s}
+	usable := slices.IndexFunc(d.planned.Keys, func(key []int) bool {
+		return len(d.withUser(key)) > len(user) && !slices.ContainsFunc(key, func(i int) bool { return !row.CanBeKey(d.columns[i].Type.Kind) })
+	})
+	switch {
+	case kind == catalog.Stream:
+	case declared != nil:
+		s.Key, err = d.declaredKey(declared)
+	case usable >= 0:
+		s.Key = d.withUser(d.planned.Keys[usable])
+	default:
+		s.Columns = slices.Insert(s.Columns, len(user), row.Column{Name: catalog.KeyColumn, Type: expr.Type{Kind: expr.UUID}, NotNull: true, Hidden: true})
+		s.Key, t.Derived.Salt = append(user, len(user)), []byte(rand.Text())
+	}
+	return err
+}
+
+func (d *derivation) shapeQueue() (err error) {
+	if d.CreateDerived.Table.Key != nil {
+		return problem.New(problem.InvalidDefinition, "the primary key of a queue is %s", catalog.JobColumn)
+	}
+	t := d.table
+	t.Kind, t.Partitions = catalog.Shared, 1
+	t.Versions = []*row.Schema{{Version: 1, Key: []int{len(d.columns)}, Columns: append(slices.Clip(d.columns),
+		row.Column{Name: catalog.JobColumn, Type: expr.Type{Kind: expr.BigInt}, NotNull: true},
+		row.Column{Name: catalog.DueColumn, Type: expr.Type{Kind: expr.TimestampTZ}, NotNull: true},
+		row.Column{Name: catalog.AttemptsColumn, Type: expr.Type{Kind: expr.Integer}, NotNull: true},
+	)}}
+	t.Derived.Queue.OrderedBy, err = d.places(d.orderedBy)
+	return err
+}
+
+// fitOld checks that the query can fill the existing table. As in PostgreSQL, it may only add
+// columns at the end.
+func (d *derivation) fitOld() error {
+	s := d.old.Schema()
+	kept := slices.DeleteFunc(slices.Clone(s.Columns), func(c row.Column) bool { return c.Name == catalog.KeyColumn })
+	for i, c := range kept {
+		if i >= len(d.columns) || d.columns[i].Name != c.Name || !d.columns[i].Type.Equal(c.Type) {
+			return problem.New(problem.InvalidDefinition, "column %d of the new query must be %q of type %s", i+1, c.Name, c.Type).
+				WithHint("a replacement can only add columns at the end; otherwise drop the view first")
+		}
+	}
+	for i, c := range d.columns[len(kept):] {
+		c.ID = uint32(len(s.Columns) + i + 1)
+		d.generation.Added = append(d.generation.Added, c)
+	}
+	var key []string
+	for _, place := range s.Key {
+		if c := s.Columns[place]; !c.Hidden {
+			key = append(key, c.Name)
+		}
+	}
+	if declared := d.CreateDerived.Table.Key; declared != nil && !slices.EqualFunc(declared, key, strings.EqualFold) {
+		return problem.New(problem.InvalidDefinition, "the primary key of %s cannot be changed", d.old.QualifiedName())
+	}
+	if key != nil {
+		if _, err := d.declaredKey(key); err != nil {
+			return err
+		}
+	}
+	return d.table.WithNext(&d.generation).Activated().Validate()
+}
+
+// protect enables row security if the query reads rows that not every reader of its sources sees.
+func (d *derivation) protect(plan *read.Plan) {
+	t := d.table
+	restricts := func(source *catalog.Table) bool {
+		return d.catalog.HasRowSecurity(source) || source.Kind == catalog.User && t.Kind != catalog.User
+	}
+	if t.RowSecurity == "" && slices.ContainsFunc(plan.Tables, restricts) {
+		t.RowSecurity = catalog.RowSecurityEnabled
+		d.warnings = append(d.warnings, "row security is enabled on "+t.QualifiedName()+
+			" because its query reads protected rows; other users need a policy, or ALTER TABLE ... DISABLE ROW LEVEL SECURITY")
+	}
+}

@@ -1,0 +1,208 @@
+package define
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// CreateDerived defines a materialized view or a queue, and waits until it has all existing rows.
+// The backfill continues if the client disconnects.
+func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once write.Once, st parse.CreateDerived) (sum result.Summary, err error) {
+	s, cat, name := &statement{e, of, once}, e.Materializer.Catalog(), st.Table.Table
+	if err := s.mayCreateIn(cat, s.NamespaceOf(name)); err != nil {
+		return sum, err
+	}
+	if err := s.Writer.Require(ctx, feature.DerivedTables, parse.CommandOf(s.Text).Tag); err != nil {
+		return sum, err
+	}
+	d := &derivation{statement: s, CreateDerived: st, catalog: cat}
+	if exists := cat.HasTable(s.NamespaceOf(name), name.Name); exists && st.Table.IfNotExists {
+		return sum, nil
+	} else if exists && st.Replace {
+		if d.old, err = s.ownView(cat, name); err != nil {
+			return sum, err
+		}
+	}
+	if err := d.define(ctx); err != nil {
+		return sum, err
+	}
+	_, err = s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, _ error) {
+		if c.Version() != cat.Version() {
+			return nil, duck.ErrCatalogChanged
+		}
+		for _, source := range d.generation.Sources {
+			m, err := c.Unchanged(c.TableByID(source.Table))
+			if all = append(all, m); err != nil {
+				return nil, err
+			}
+		}
+		if d.old != nil {
+			return join(all)(c.ReplaceTable(d.table.WithNext(&d.generation), s.Now))
+		}
+		return join(all)(s.create(ctx, c, d.table.WithNext(&d.generation), name))
+	})
+	if err == nil {
+		err = s.awaitBuilt(ctx, name)
+	}
+	return result.Summary{Warnings: d.warnings}, err
+}
+
+// ownView returns a materialized view if the caller owns it.
+func (s *statement) ownView(c *catalog.Catalog, name parse.TableName) (*catalog.Table, error) {
+	t, err := s.ownTable(c, name)
+	if err == nil && !t.IsMaterialized() {
+		err = problem.New(problem.Unsupported, "%s is a %s, not a materialized view", t.QualifiedName(), t.Noun())
+	}
+	return t, call.At(err, name.Position)
+}
+
+// Rebuild computes a materialized view again with its current query, or cancels a rebuild.
+func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once, st parse.Rebuild) (result.Summary, error) {
+	s := &statement{e, of, once}
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		t, err := s.ownView(c, st.View)
+		switch {
+		case err != nil:
+			return nil, err
+		case t.Derived.Active == nil:
+			return nil, problem.New(problem.InvalidDefinition, "%s is still being built", t.QualifiedName()).WithHint("DROP MATERIALIZED VIEW cancels that")
+		case st.Cancel && t.Derived.Next == nil:
+			return nil, nil
+		case st.Cancel:
+			return c.ReplaceTable(t.WithNext(nil), s.Now)
+		case t.Derived.Next != nil:
+			return nil, problem.New(problem.InvalidDefinition, "%s is already being rebuilt", t.QualifiedName()).WithHint("ALTER MATERIALIZED VIEW ... CANCEL cancels that")
+		}
+		if err := s.checkRebuild(t, false); err != nil {
+			return nil, err
+		}
+		return c.ReplaceTable(t.WithNext(t.Derived.Active), s.Now)
+	})
+	if err != nil || st.Cancel {
+		return sum, err
+	}
+	return result.Summary{}, s.awaitBuilt(ctx, st.View)
+}
+
+// checkRebuild returns an error if a new generation cannot replace the rows of t, or would lose
+// what expired rows have contributed.
+func (s *statement) checkRebuild(t *catalog.Table, force bool) error {
+	if t.Kind == catalog.Stream {
+		return problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
+			WithHint("drop it and create it again; a view WITH (type = 'shared') can be replaced")
+	}
+	if force || t.Derived.Active == nil {
+		return nil
+	}
+	v, err := s.Materializer.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	for _, used := range t.Derived.Active.Sources {
+		source := v.Catalog().TableByID(used.Table)
+		for p := 0; source != nil && p < source.Partitions; p++ {
+			if start, err := v.Start(log.Partition{Table: source.ID, ID: log.PartitionID(p)}); err != nil {
+				return err
+			} else if start.Expired > 0 {
+				return problem.New(problem.InvalidDefinition, "rebuilding %s would lose the rows that have expired from %s", t.QualifiedName(), source.QualifiedName()).
+					WithHint("CREATE OR REPLACE MATERIALIZED VIEW ... WITH (force = true) accepts this")
+			}
+		}
+	}
+	return nil
+}
+
+// awaitBuilt waits until the newest generation of a derived table has published its rows.
+func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) error {
+	cancelled := problem.New(problem.Cancelled, "the build of %s was cancelled by another statement", name)
+	t, err := s.Materializer.Catalog().Table(s.NamespaceOf(name), name.Name)
+	if err != nil || t.Derived == nil {
+		return cancelled
+	}
+	for id, number := t.ID, t.Derived.Last; ; {
+		changed := s.Materializer.ViewChanged(id)
+		if t = s.Materializer.Catalog().TableByID(id); t == nil || t.Derived.Generation(number) == nil {
+			return cancelled
+		}
+		status, err := s.Materializer.ViewStatus(t, t.Derived.Generation(number))
+		if err != nil || status.Published > 0 {
+			return err
+		}
+		if status.Stopped {
+			return problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), status.Message).Because(s.abandon(ctx, id, number))
+		}
+		select {
+		case <-changed:
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return problem.New(problem.Timeout, "%s is still being built", t.QualifiedName()).
+				WithHint("the build continues; system.materialized_views shows its progress").Because(ctx.Err())
+		}
+	}
+}
+
+// abandon removes a generation that has failed before it became active.
+func (s *statement) abandon(ctx context.Context, id log.TableID, number uint32) error {
+	_, err := s.propose(ctx, write.Once{}, log.ProposeOptions{FreesSpace: true}, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		t := c.TableByID(id)
+		switch {
+		case t == nil || t.Derived.Next == nil || t.Derived.Next.Number != number:
+			return nil, nil
+		case t.Derived.Active == nil:
+			return c.DropTable(t)
+		}
+		return c.ReplaceTable(t.WithNext(nil), s.Now)
+	})
+	return err
+}
+
+// checkAlterable rejects changes to the columns and constraints of a derived table.
+func checkAlterable(t *catalog.Table, actions []parse.Alteration) error {
+	allowed := []parse.AlterationKind{parse.SetOptions, parse.ResetOptions, parse.RenameTable, parse.SetRowSecurity}
+	if t.Derived == nil || !slices.ContainsFunc(actions, func(a parse.Alteration) bool { return !slices.Contains(allowed, a.Kind) }) {
+		return nil
+	}
+	return problem.New(problem.Unsupported, "%s is a %s: its query defines its columns", t.QualifiedName(), t.Noun())
+}
+
+// checkNewOwner rejects a change of owner that would let a role read through a derived table what
+// it can no longer read directly.
+func (s *statement) checkNewOwner(c *catalog.Catalog, t *catalog.Table, owner string) error {
+	for _, reader := range c.Readers(t.ID) {
+		if other := c.OwnerOf(reader.Object()); other != owner && !c.ViewOwner(&catalog.StoredView{Owner: other}).Admin {
+			return problem.New(problem.DependentObjects, "%s %s reads %s and belongs to %q", reader.Noun(), reader.QualifiedName(), t.QualifiedName(), other).
+				WithHint("change its owner first, or drop it")
+		}
+	}
+	if t.Derived != nil {
+		return s.mayReadAs(c, owner) // a refresh runs as the owner
+	}
+	return nil
+}
+
+// UnprotectedReaders returns warnings about the derived tables that show rows of the named table
+// regardless of its row policies.
+func UnprotectedReaders(c *catalog.Catalog, st call.Statement, name parse.TableName) (warnings []string) {
+	t, err := c.Table(st.NamespaceOf(name), name.Name)
+	if err != nil || !c.HasRowSecurity(t) {
+		return nil
+	}
+	for _, reader := range c.Readers(t.ID) {
+		if !c.HasRowSecurity(reader) && c.Sees(st.Caller, reader) {
+			warnings = append(warnings, "the policies of "+t.QualifiedName()+" do not apply to the "+reader.Noun()+" "+reader.QualifiedName()+", which needs its own")
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,85 @@
+package define
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// setOptions applies WITH (...) of a materialized view or a queue.
+func (d *derivation) setOptions() error {
+	d.generation.Budget = matview.DefaultBudget
+	allowed := []string{"refresh", "force", "type", "partitions", "ttl"}
+	if d.Queue {
+		allowed = []string{"lease", "attempts", "ordered_by"}
+		d.table.Derived.Queue = &catalog.Queue{Lease: limit.Duration(30 * time.Second), Attempts: 5}
+	}
+	allowed = append(allowed, "decode", "budget", "sharding", "retention", "retention_bytes", "flush_rows")
+	for _, o := range d.CreateDerived.Table.Options {
+		if !slices.Contains(allowed, o.Name) {
+			return problem.New(problem.InvalidDefinition, "unknown option %q of a %s", o.Name, d.table.Noun()).
+				WithHint("the options are %s", strings.Join(allowed, ", "))
+		}
+		if err := d.setDerivedOption(o); err != nil {
+			return err
+		}
+	}
+	if d.generation.Registry && d.generation.Refresh > 0 {
+		return problem.New(problem.InvalidDefinition, "decode cannot be combined with refresh").WithHint("decode the topic in a view of its own")
+	}
+	return nil
+}
+
+func (d *derivation) setDerivedOption(o parse.Option) (err error) {
+	g, q := &d.generation, d.table.Derived.Queue
+	switch o.Name {
+	case "refresh":
+		g.Refresh, err = durationWithin(o, time.Second)
+	case "lease":
+		q.Lease, err = durationWithin(o, time.Millisecond)
+	case "attempts":
+		q.Attempts, err = countUpTo(o, 1_000_000)
+	case "budget":
+		var n int
+		n, err = countUpTo(o, 10*matview.DefaultBudget)
+		g.Budget = int64(n)
+	case "ordered_by":
+		for name := range strings.SplitSeq(o.Value, ",") {
+			d.orderedBy = append(d.orderedBy, strings.TrimSpace(name))
+		}
+	case "decode":
+		if g.Registry = strings.EqualFold(o.Value, "registry"); !g.Registry {
+			return invalidOption(o, "'registry'").WithHint("the registry decodes Avro, Protobuf and JSON Schema; plain JSON needs no option")
+		}
+	case "force":
+		if d.force, err = strconv.ParseBool(strings.ToLower(o.Value)); err != nil {
+			return invalidOption(o, "true or false")
+		}
+	default:
+		return d.setOption(d.table, o)
+	}
+	return err
+}
+
+func durationWithin(o parse.Option, least time.Duration) (limit.Duration, error) {
+	d, err := Duration(o)
+	if err == nil && (time.Duration(d) < least || time.Duration(d) > 365*24*time.Hour) {
+		err = invalidOption(o, "between "+least.String()+" and 365 days")
+	}
+	return d, err
+}
+
+func countUpTo(o parse.Option, most int) (int, error) {
+	n, err := strconv.Atoi(o.Value)
+	if err != nil || n < 1 || n > most {
+		return 0, invalidOption(o, "a number from 1 to "+strconv.Itoa(most))
+	}
+	return n, nil
+}

@@ -1,0 +1,98 @@
+package describe
+
+import (
+	"encoding/json"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/query/duck"
+)
+
+// derivedTables returns the system tables about materialized views and queues.
+func (s *System) derivedTables() []*duck.Computed {
+	text, number := expr.Text, expr.BigInt
+	return []*duck.Computed{
+		{Namespace: "system", Name: "materialized_views", Live: true, Private: true, Rows: s.reportRows(s.statusRows), Shows: ofTableOwner, Columns: fields(
+			"namespace", text, "name", text, "type", text, "state", text, "position", text, "lag_seconds", expr.Double, "pending", number,
+			"backfilled", number, "rows", number, "state_entries", number, "errors", number, "message", text, "query", text)},
+		{Namespace: "system", Name: "view_errors", Live: true, Private: true, Rows: s.reportRows(errorRows), Shows: ofTableOwner, Columns: fields(
+			"namespace", text, "name", text, "source", text, "source_row", text, "input", text, "error", text, "since", expr.TimestampTZ)},
+	}
+}
+
+// ofTableOwner shows a row, which begins with the name of a table, to the owner of all its rows.
+func ofTableOwner(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	t, err := c.TableFor(caller, identity.Select, row[0].Str(), row[1].Str())
+	return err == nil && c.RequireOwner(caller, t.Object()) == nil && c.ShowsAllRows(caller, t)
+}
+
+func (s *System) reportRows(of func(*materializer.View, *materializer.ViewReport) ([][]expr.Value, error)) func(*catalog.Catalog) [][]expr.Value {
+	return func(*catalog.Catalog) (all [][]expr.Value) {
+		var reports []materializer.ViewReport
+		v, err := s.Materializer.View()
+		if err == nil {
+			defer v.Close()
+			reports, err = v.ViewReports()
+		}
+		for i := 0; err == nil && i < len(reports); i++ {
+			var rows [][]expr.Value
+			rows, err = of(v, &reports[i])
+			all = append(all, rows...)
+		}
+		if err != nil {
+			s.Logger.Error("the status of materialized views cannot be read", "error", err)
+		}
+		return all
+	}
+}
+
+func (s *System) statusRows(_ *materializer.View, r *materializer.ViewReport) ([][]expr.Value, error) {
+	kind := "incremental"
+	if r.Table.IsQueue() {
+		kind = "queue"
+	} else if r.Generation.Refresh > 0 {
+		kind = "refresh"
+	}
+	var position, message expr.Value
+	if !r.Position.IsZero() {
+		position = expr.TextOf(r.Position.String())
+	}
+	if r.Message != "" {
+		message = expr.TextOf(r.Message)
+	}
+	return [][]expr.Value{append(textsOf(r.Table.Namespace, r.Table.Name, kind, r.Condition),
+		position, expr.FloatOf(expr.Double, r.Lag(clock.Micros(s.Clock))), bigint(r.Pending),
+		bigint(r.Scanned), bigint(r.Rows), bigint(r.State), bigint(r.Errors), message, expr.TextOf(r.Generation.Query))}, nil
+}
+
+func errorRows(v *materializer.View, r *materializer.ViewReport) (rows [][]expr.Value, _ error) {
+	if r.Generation != r.Table.Derived.Generations()[0] {
+		return nil, nil
+	}
+	inputs := matview.Inputs(v.Catalog(), r.Table, r.Generation)
+	all, err := v.ViewErrors(r.Table, r.Generation)
+	for _, e := range all {
+		var source, where expr.Value
+		if e.Source >= 0 && inputs[e.Source].Table != nil {
+			source, where = expr.TextOf(inputs[e.Source].Table.QualifiedName()), expr.TextOf(inputs[e.Source].Describe(e.ID))
+		}
+		rows = append(rows, append(textsOf(r.Table.Namespace, r.Table.Name),
+			source, where, expr.TextOf(e.Values), expr.TextOf(e.Message), expr.IntOf(expr.TimestampTZ, e.Time)))
+	}
+	return rows, err
+}
+
+// withoutDerivation removes the query and the salt from a definition that any reader may see.
+func withoutDerivation(definition expr.Value) (expr.Value, error) {
+	var t catalog.Table
+	if err := json.Unmarshal([]byte(definition.Str()), &t); err != nil || t.Derived == nil {
+		return definition, err
+	}
+	t.Derived = &catalog.Derivation{Queue: t.Derived.Queue}
+	raw, err := json.Marshal(&t)
+	return expr.JSONOf(string(raw)), err
+}

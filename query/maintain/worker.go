@@ -1,0 +1,198 @@
+package maintain
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/matview"
+)
+
+// worker maintains one generation.
+type worker struct {
+	*Options
+	id generationID
+
+	last      log.Index // the entry of its last task
+	contended int64     // when another writer last came between two tasks
+	failure   string    // the last logged error
+}
+
+// round is one decision of a worker, based on one snapshot.
+type round struct {
+	*worker
+	view       *materializer.View
+	table      *catalog.Table
+	generation *catalog.Generation
+	inputs     []matview.Input
+	status     matview.Status
+	proposed   bool
+	delayed    bool // a source cannot be fed yet
+}
+
+func (w *worker) now() int64 { return max(clock.Micros(w.Clock), w.Log.Time()) }
+
+// step proposes what is due, or waits until something may be.
+func (w *worker) step(ctx context.Context) bool {
+	changed := w.Materializer.ViewChanged(w.id.table)
+	v, err := w.Materializer.View()
+	if err != nil {
+		return false
+	}
+	r := &round{worker: w, view: v, table: v.Catalog().TableByID(w.id.table)}
+	if r.table != nil {
+		r.generation = r.table.Derived.Generation(w.id.number)
+	}
+	if r.generation != nil {
+		err = r.run(ctx)
+	}
+	if err = errors.Join(err, v.Close()); err != nil || r.generation == nil {
+		if err != nil && ctx.Err() == nil && !problem.Is(err, problem.VersionConflict) && err.Error() != w.failure {
+			w.failure = err.Error()
+			w.Logger.Warn("the maintenance of a materialized view or queue will be retried", "table_id", w.id.table, "error", err)
+		}
+		return false
+	}
+	if w.failure = ""; !r.proposed {
+		r.wait(ctx, changed)
+	}
+	return true
+}
+
+func (r *round) run(ctx context.Context) (err error) {
+	g, s := r.generation, &r.status
+	if *s, err = r.view.ViewStatus(r.table, g); err != nil || s.Stopped {
+		return err
+	}
+	r.inputs = matview.Inputs(r.view.Catalog(), r.table, g)
+	if !s.Started {
+		return r.work(ctx)
+	}
+	if g == r.table.Derived.Next && s.Filled(g) && !s.Feeding && s.Backlog <= g.Budget {
+		return r.activate(ctx)
+	}
+	needed, err := r.needsWork()
+	if err == nil && needed {
+		err = r.work(ctx)
+	}
+	switch {
+	case err != nil:
+		return err
+	case g.Refresh == 0:
+		return r.feed(ctx)
+	case !needed && r.due() <= r.now():
+		return r.refresh(ctx)
+	}
+	return nil
+}
+
+func (r *round) statusOf(t *catalog.Table) (matview.Status, error) {
+	return r.view.ViewStatus(t, t.Derived.Generations()[0])
+}
+
+// needsWork reports whether a Work task would make progress.
+func (r *round) needsWork() (bool, error) {
+	s := &r.status
+	for i, in := range r.inputs {
+		if in.Scans() && !s.Cursors[i].Done {
+			return true, nil
+		}
+	}
+	held, err := s.Held(r.table, r.generation, r.inputs, r.statusOf)
+	return s.Busy() || !held && !s.Current() || s.Due() != 0 && r.due() <= r.now(), err
+}
+
+// tick is the minimum time between two tasks that only advance the time.
+const tick = 100 * time.Millisecond
+
+// due returns the time of the next refresh or tick, or 0 if there is none.
+func (r *round) due() int64 {
+	if interval := time.Duration(r.generation.Refresh); interval > 0 {
+		return r.Log.Corrected(r.status.Refreshed) + interval.Microseconds()
+	}
+	if due := r.status.Due(); due != 0 {
+		return max(due, r.status.Now+tick.Microseconds())
+	}
+	return 0
+}
+
+// wait blocks until the status changes, a fed source grows, or some time has passed.
+func (r *round) wait(ctx context.Context, changed <-chan struct{}) {
+	pause, grown := time.Second, make(chan struct{}, 1)
+	if due := r.due(); due != 0 && !r.status.Stopped {
+		pause = time.Duration(min(due-r.now(), pause.Microseconds())) * time.Microsecond
+	}
+	for i, in := range r.inputs {
+		if in.Direct || in.Table == nil {
+			continue
+		}
+		if next := r.status.Cursors[i].Next; r.delayed || len(next) == 0 {
+			pause = min(pause, tick/10)
+		} else {
+			for p, offset := range next {
+				if stop, err := r.Log.AfterEnd(log.Partition{Table: in.Table.ID, ID: log.PartitionID(p)}, offset, func() { signal(grown) }); err == nil {
+					defer stop()
+				}
+			}
+		}
+	}
+	select {
+	case <-changed:
+	case <-grown:
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
+}
+
+// budget returns the work for one task. Other writers wait while it is applied, so it is small if
+// there are any, unless the backlog grows faster than such tasks reduce it.
+func (r *round) budget() int64 {
+	const memory = 200 * time.Millisecond
+	base := r.generation.Budget
+	if r.now()-r.contended > memory.Microseconds() {
+		return 10 * base
+	}
+	return max(1, base/4, min(10*base, r.status.Backlog/200))
+}
+
+func (r *round) work(ctx context.Context) error {
+	return r.propose(ctx, matview.Task{Kind: matview.Work})
+}
+
+// propose completes a task and waits until it is applied.
+func (r *round) propose(ctx context.Context, k matview.Task) error {
+	k.Generation, k.Sequence, k.Budget = r.id.number, r.status.Sequence, r.budget()
+	// The commit fence keeps a backup from having the rows without their sources.
+	receipt, err := r.Writer.Write(ctx, &catalog.Batch{Mutations: []catalog.Mutation{k.Mutation(r.table)}, Commits: k.Kind == matview.Feed})
+	if err != nil {
+		return err
+	}
+	if k.Kind != matview.Work {
+		r.status.Sequence++
+	}
+	if receipt.Index != r.last+1 {
+		r.contended = r.now()
+	}
+	r.last, r.proposed = receipt.Index, true
+	return nil
+}
+
+func (r *round) stop(ctx context.Context, why string) error {
+	r.Logger.Error("a materialized view or queue is stopped", "table", r.table.QualifiedName(), "cause", why)
+	return r.propose(ctx, matview.Task{Kind: matview.Stop, Message: why})
+}
+
+// activate makes the generation the one that writes the table.
+func (r *round) activate(ctx context.Context) error {
+	ms, err := r.view.Catalog().ReplaceTable(r.table.Activated(), clock.Micros(r.Clock))
+	if err == nil {
+		_, err = r.Writer.Write(ctx, &catalog.Batch{Mutations: ms})
+	}
+	r.proposed = true
+	return err
+}

@@ -1,0 +1,230 @@
+package parse
+
+import (
+	"cmp"
+	"slices"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// Relational is a query with joins and subqueries, from which incremental views are planned. Its
+// names are not resolved; see SplitColumn.
+type Relational struct {
+	With  []Relation    // each has an Alias and a Query
+	Union []*Relational // the operands of UNION; Distinct is set unless it is UNION ALL
+
+	From                   *Relation
+	Items                  []SelectItem // the Alias of table.* is the table
+	Where, Having, Qualify expr.Node
+	GroupBy                []expr.Node
+	GroupByAll             bool
+	Distinct               bool
+	DistinctOn             []expr.Node
+	OrderBy                []OrderItem
+	Limit, Offset          LimitValue
+
+	// Terms are the parts of expressions that package expr cannot represent; see TermOf.
+	Terms []Term
+}
+
+// Relation is an item of FROM. It has one of Table, Query, Function and Left.
+type Relation struct {
+	Table    TableName
+	Query    *Relational
+	Function *expr.Call
+	Alias    string
+	Columns  []string // aliases of the first columns
+
+	Left, Right *Relation
+	Preserved   *Relation // Left or Right in an outer join, else nil
+	On          expr.Node
+	Using       []string
+}
+
+// marker stands for DuckDB's clauses in the text that PostgreSQL's grammar reads.
+const marker = "\x01"
+
+// ParseRelational parses a query. The message of an error names what is not supported.
+func ParseRelational(sql string) (*Relational, error) {
+	pieces, err := Split(sql)
+	if err != nil || len(pieces) != 1 {
+		return nil, lacks("this syntax")
+	}
+	p := pieces[0]
+	for i, t := range p.tokens {
+		switch rest := p.tokens[i+1:]; {
+		case p.tokens[:i+1].endWith("group", "by", "all"):
+			p.changes = append(p.changes, change{t.Start, t.End, `"` + marker + `"`, hiddenNothing})
+		case t.Is("qualify") && i > 0 && !p.tokens[i-1].Is("as") && !p.tokens[i-1].IsSymbol("."):
+			end := max(t.End, rest.until("order", "limit", "offset", "union").part().End)
+			p.changes = append(p.changes, change{t.Start, t.End, `WINDOW "` + marker + `" AS (PARTITION BY `, hiddenNothing}, change{end, end, ")", hiddenNothing})
+		}
+	}
+	slices.SortStableFunc(p.changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
+	stmt, err := parsePG(&p)
+	if err != nil {
+		return nil, lacks("syntax beyond PostgreSQL's (" + problem.As(err).Message + ")")
+	}
+	return (&translator{Piece: p}).relationalQuery(stmt.GetSelectStmt())
+}
+
+func lacks(what string) error { return problem.New(problem.Unsupported, "it uses %s", what) }
+
+// beyondRelational names the first clause of q that a Relational cannot have, or returns "".
+func beyondRelational(q *pg.SelectStmt) string {
+	switch {
+	case q == nil || len(q.ValuesLists) > 0:
+		return "VALUES"
+	case q.Op == pg.SetOperation_SETOP_INTERSECT || q.Op == pg.SetOperation_SETOP_EXCEPT:
+		return "INTERSECT or EXCEPT"
+	case q.Op != pg.SetOperation_SETOP_UNION && len(q.FromClause) == 0:
+		return "SELECT without FROM"
+	case q.WithClause.GetRecursive():
+		return "WITH RECURSIVE"
+	case q.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES:
+		return "WITH TIES"
+	case slices.ContainsFunc(q.GroupClause, func(n *pg.Node) bool { return n.GetGroupingSet() != nil }):
+		return "ROLLUP, CUBE or GROUPING SETS"
+	case slices.ContainsFunc(q.WindowClause, func(n *pg.Node) bool { return n.GetWindowDef().Name != marker }):
+		return "a WINDOW clause"
+	}
+	return ""
+}
+
+func (t *translator) relationalQuery(q *pg.SelectStmt) (*Relational, error) {
+	if what := beyondRelational(q); what != "" {
+		return nil, lacks(what)
+	}
+	r := new(Relational)
+	defer func(outer *Relational) { t.relational = outer }(t.relational)
+	t.relational = r
+	for _, n := range q.WithClause.GetCtes() {
+		cte := n.GetCommonTableExpr()
+		inner, err := t.relationalQuery(cte.Ctequery.GetSelectStmt())
+		if err != nil {
+			return nil, err
+		}
+		r.With = append(r.With, Relation{Alias: cte.Ctename, Columns: names(cte.Aliascolnames), Query: inner})
+	}
+	var errs [5]error
+	if q.Op == pg.SetOperation_SETOP_UNION {
+		r.Union, r.Distinct, r.Items = make([]*Relational, 2), !q.All, []SelectItem{{Star: true}}
+		r.Union[0], errs[0] = t.relationalQuery(q.Larg)
+		r.Union[1], errs[1] = t.relationalQuery(q.Rarg)
+	} else {
+		errs[0], errs[1] = t.fromAndItems(r, q), t.relationalClauses(r, q)
+	}
+	r.OrderBy, errs[2] = t.orderItems(q.SortClause)
+	r.Limit, errs[3] = bound(q.LimitCount, "LIMIT")
+	r.Offset, errs[4] = bound(q.LimitOffset, "OFFSET")
+	return r, cmp.Or(errs[:]...)
+}
+
+func (t *translator) fromAndItems(r *Relational, q *pg.SelectStmt) error {
+	for _, n := range q.FromClause {
+		next, err := t.relation(n)
+		if err != nil {
+			return err
+		}
+		if r.From != nil {
+			next = &Relation{Left: r.From, Right: next}
+		}
+		r.From = next
+	}
+	for _, n := range q.TargetList {
+		target := n.GetResTarget()
+		if fields := target.Val.GetColumnRef().GetFields(); len(fields) > 0 && fields[len(fields)-1].GetAStar() != nil {
+			r.Items = append(r.Items, SelectItem{Star: true, Alias: names(fields)[max(0, len(fields)-2)]})
+			continue
+		}
+		x, err := t.node(target.Val)
+		if err != nil {
+			return err
+		}
+		r.Items = append(r.Items, SelectItem{Expr: x, Alias: target.Name})
+	}
+	return nil
+}
+
+func (t *translator) relationalClauses(r *Relational, q *pg.SelectStmt) error {
+	var errs [5]error
+	r.Where, errs[0] = t.optional(q.WhereClause)
+	r.Having, errs[1] = t.optional(q.HavingClause)
+	if r.GroupByAll = len(q.GroupClause) == 1 && slices.Equal(names(q.GroupClause[0].GetColumnRef().GetFields()), []string{marker}); !r.GroupByAll {
+		r.GroupBy, errs[2] = t.nodes(q.GroupClause)
+	}
+	if r.Distinct = len(q.DistinctClause) == 1 && q.DistinctClause[0].GetNode() == nil; !r.Distinct {
+		r.DistinctOn, errs[3] = t.nodes(q.DistinctClause)
+	}
+	for _, w := range q.WindowClause {
+		for _, condition := range w.GetWindowDef().PartitionClause {
+			r.Qualify, errs[4] = t.node(condition)
+		}
+	}
+	return cmp.Or(errs[:]...)
+}
+
+func (t *translator) relation(n *pg.Node) (_ *Relation, err error) {
+	var r Relation
+	var alias *pg.Alias
+	switch from := n.GetNode().(type) {
+	case *pg.Node_JoinExpr:
+		return t.joinRelation(from.JoinExpr)
+	case *pg.Node_RangeVar:
+		v := from.RangeVar
+		alias, r.Table.Namespace = v.Alias, v.Schemaname
+		r.Table.Name, err = t.tableIn(v.Schemaname, v.Relname, t.relationIndex(v))
+		r.Alias = v.Relname
+	case *pg.Node_RangeSubselect:
+		if from.RangeSubselect.Lateral {
+			return nil, lacks("a LATERAL subquery")
+		}
+		alias = from.RangeSubselect.Alias
+		r.Query, err = t.relationalQuery(from.RangeSubselect.Subquery.GetSelectStmt())
+	case *pg.Node_RangeFunction:
+		f := from.RangeFunction
+		call := f.Functions[0].GetList().GetItems()[0].GetFuncCall()
+		if f.Ordinality || len(f.Functions) > 1 || call == nil {
+			return nil, lacks("WITH ORDINALITY or ROWS FROM")
+		}
+		path := names(call.Funcname)
+		alias, r.Function = f.Alias, &expr.Call{Name: path[len(path)-1]}
+		r.Function.Args, err = t.nodes(call.Args)
+	default:
+		return nil, lacks("this kind of FROM item")
+	}
+	r.Alias, r.Columns = cmp.Or(alias.GetAliasname(), r.Alias), names(alias.GetColnames())
+	if slices.Contains([]string{"semi", "anti", "asof", "positional"}, alias.GetAliasname()) {
+		return nil, lacks("a SEMI, ANTI, ASOF or POSITIONAL join") // PostgreSQL reads these words as aliases
+	}
+	return &r, err
+}
+
+func (t *translator) joinRelation(j *pg.JoinExpr) (*Relation, error) {
+	switch {
+	case j.Jointype == pg.JoinType_JOIN_FULL:
+		return nil, lacks("a FULL JOIN")
+	case j.IsNatural:
+		return nil, lacks("a NATURAL JOIN")
+	case j.Alias != nil:
+		return nil, lacks("an alias for a join")
+	case j.Jointype == pg.JoinType_JOIN_RIGHT && len(j.UsingClause) > 0:
+		return nil, lacks("RIGHT JOIN with USING")
+	}
+	r := &Relation{Using: names(j.UsingClause)}
+	var errs [3]error
+	r.Left, errs[0] = t.relation(j.Larg)
+	r.Right, errs[1] = t.relation(j.Rarg)
+	r.On, errs[2] = t.optional(j.Quals)
+	switch j.Jointype {
+	case pg.JoinType_JOIN_LEFT:
+		r.Preserved = r.Left
+	case pg.JoinType_JOIN_RIGHT:
+		r.Preserved = r.Right
+	default:
+	}
+	return r, cmp.Or(errs[:]...)
+}

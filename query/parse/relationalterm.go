@@ -1,0 +1,111 @@
+package parse
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/expr"
+)
+
+// TermKind is the kind of a Term.
+type TermKind int
+
+// The kinds of Term, with the fields that they use.
+const (
+	AggregateTerm TermKind = iota // Name, Args, Distinct, Filter
+	RowNumberTerm                 // Args are PARTITION BY; Order
+	ExistsTerm                    // Query
+	InTerm                        // Args[0] IN Query
+	ScalarTerm                    // Query
+)
+
+// Term is an aggregate, a window function or a subquery in a Relational.
+type Term struct {
+	Kind     TermKind
+	Name     string
+	Args     []expr.Node
+	Distinct bool
+	Filter   expr.Node
+	Order    []OrderItem
+	Query    *Relational
+}
+
+// termPrefix begins the name of the column that stands for a Term.
+const termPrefix = "\x00"
+
+// TermOf returns the index in Relational.Terms for which n stands.
+func TermOf(n expr.Node) (i int, ok bool) {
+	c, _ := n.(expr.Column)
+	number, ok := strings.CutPrefix(c.Name, termPrefix)
+	i, _ = strconv.Atoi(number)
+	return i, ok
+}
+
+// SplitColumn returns the qualifier, which may be empty, and the name of a column in a Relational.
+func SplitColumn(c expr.Column) (table, name string) {
+	if table, name, ok := strings.Cut(c.Name, "\x00"); ok {
+		return table, name
+	}
+	return "", c.Name
+}
+
+func relationalColumn(c *pg.ColumnRef) (expr.Node, error) {
+	path := names(c.Fields)
+	if slices.Contains(path, "") {
+		return nil, lacks("* within an expression")
+	}
+	return expr.Column{Name: strings.Join(path[max(0, len(path)-2):], "\x00")}, nil
+}
+
+// term adds a Term, unless r has an equal one, and returns the column that stands for it.
+func (r *Relational) term(t Term) expr.Node {
+	i := slices.IndexFunc(r.Terms, func(o Term) bool { return reflect.DeepEqual(t, o) })
+	if i < 0 {
+		i, r.Terms = len(r.Terms), append(r.Terms, t)
+	}
+	return expr.Column{Name: termPrefix + strconv.Itoa(i)}
+}
+
+// callTerm translates a call of an aggregate or a window function.
+func (t *translator) callTerm(f *pg.FuncCall, name string) (expr.Node, error) {
+	term := Term{Name: name, Distinct: f.AggDistinct}
+	var errs [2]error
+	switch {
+	case f.Over != nil && name != "row_number":
+		return nil, lacks("the window function " + name)
+	case len(f.AggOrder) > 0:
+		return nil, lacks(name + " with ORDER BY")
+	case f.Over != nil:
+		term.Kind = RowNumberTerm
+		term.Args, errs[0] = t.nodes(f.Over.PartitionClause)
+		term.Order, errs[1] = t.orderItems(f.Over.OrderClause)
+	default:
+		term.Args, errs[0] = t.nodes(f.Args)
+		term.Filter, errs[1] = t.optional(f.AggFilter)
+	}
+	return t.relational.term(term), cmp.Or(errs[:]...)
+}
+
+func (t *translator) subqueryTerm(s *pg.SubLink) (_ expr.Node, err error) {
+	var term Term
+	switch op := names(s.OperName); {
+	case s.SubLinkType == pg.SubLinkType_EXISTS_SUBLINK:
+		term.Kind = ExistsTerm
+	case s.SubLinkType == pg.SubLinkType_EXPR_SUBLINK:
+		term.Kind = ScalarTerm
+	case s.SubLinkType == pg.SubLinkType_ANY_SUBLINK && (len(op) == 0 || op[0] == "="):
+		term.Kind = InTerm
+		term.Args, err = t.nodes([]*pg.Node{s.Testexpr})
+	default:
+		err = lacks("ANY, ALL or ARRAY with a subquery")
+	}
+	if err == nil {
+		term.Query, err = t.relationalQuery(s.Subselect.GetSelectStmt())
+	}
+	return t.relational.term(term), err
+}

@@ -1,0 +1,63 @@
+package read
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/call"
+)
+
+// currentViews returns the materialized views that p reads without AS OF.
+func (p *Plan) currentViews() (views []*catalog.Table) {
+	for _, t := range p.Tables {
+		if t.IsMaterialized() && (len(p.past) == 0 || slices.ContainsFunc(p.scans(false), func(s scan) bool { return s.table == t && !s.past })) {
+			views = append(views, t)
+		}
+	}
+	return views
+}
+
+// awaitViews waits until the materialized views of a plan include all earlier writes.
+func (e *Engine) awaitViews(ctx context.Context, p *Plan, changes *access.Pending) error {
+	for _, t := range p.currentViews() {
+		if changes != nil && readsChanged(e.Materializer.Catalog(), t, changes, map[log.TableID]bool{}) {
+			return problem.New(problem.Unsupported, "a transaction cannot read the materialized view %s after writing to one of its sources", t.QualifiedName()).
+				WithHint("read the view after COMMIT, in the same request")
+		}
+		if err := e.Materializer.AwaitView(ctx, t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readsChanged reports whether a transaction has written to t, or to a table from which t derives.
+func readsChanged(c *catalog.Catalog, t *catalog.Table, changes *access.Pending, seen map[log.TableID]bool) bool {
+	if t == nil || seen[t.ID] {
+		return false
+	}
+	seen[t.ID] = true
+	return changes.Has(t) || t.Derived != nil && slices.ContainsFunc(t.Derived.Generations()[0].Sources, func(s catalog.Source) bool {
+		return readsChanged(c, c.TableByID(s.Table), changes, seen)
+	})
+}
+
+// openWhole is like open, but does not return a snapshot in which a view has a partial result.
+func (e *Engine) openWhole(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (*snapshot, error) {
+	const attempts = 100
+	for range attempts {
+		snap, err := e.open(ctx, c, p, changes)
+		if err != nil || !slices.ContainsFunc(p.currentViews(), func(t *catalog.Table) bool { return !e.Materializer.IsWhole(t, snap.Position) }) {
+			return snap, err
+		}
+		snap.Close()
+		if err := e.awaitViews(ctx, p, nil); err != nil {
+			return nil, err
+		}
+	}
+	return nil, problem.New(problem.Overloaded, "a materialized view is continuously publishing large changes").WithHint("retry")
+}

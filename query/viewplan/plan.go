@@ -1,0 +1,178 @@
+// Package viewplan translates a query to a dataflow plan, or explains why it cannot be maintained
+// incrementally. The query must already be valid for SELECT.
+//
+// Every column gets a symbol that is unique in the plan. The query is first built as a tree of
+// relations over these symbols, in which conditions are moved towards the sources. Lowering then
+// keeps only the columns that the result needs.
+package viewplan
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// Result is a planned query.
+type Result struct {
+	Plan       json.RawMessage
+	Sources    []catalog.Source
+	Types      []expr.Type
+	Keys       [][]int // sets of columns that are known to be unique, the preferred one first
+	AppendOnly bool
+}
+
+// Limits of a plan.
+const (
+	maxSources = 32
+	maxNodes   = 20_000 // of all expressions, after aliases are expanded
+)
+
+// planner holds what all parts of a query share. Its methods panic with a refusal.
+type planner struct {
+	catalog   *catalog.Catalog
+	namespace string
+	symbols   []expr.Field
+	sources   []catalog.Source
+	nodes     int
+}
+
+// refusal is the reason why a query cannot be planned.
+type refusal string
+
+func refuse(format string, args ...any) { panic(refusal(fmt.Sprintf(format, args...))) }
+
+func check(err error) {
+	if p := problem.As(err); p != nil {
+		refuse("%s", p.Message)
+	} else if err != nil {
+		refuse("%s", err)
+	}
+}
+
+// Build plans a query. order has the position in the select list for each column of the result. The
+// error is a *problem.Error Unsupported.
+func Build(c *catalog.Catalog, namespace, sql string, order []int) (result Result, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			why, ok := cause.(refusal)
+			if !ok {
+				panic(cause)
+			}
+			err = problem.New(problem.Unsupported, "the query cannot be maintained incrementally: %s", why)
+		}
+	}()
+	q, err := parse.ParseRelational(sql)
+	check(err)
+	p := &planner{catalog: c, namespace: namespace}
+	b := p.query(q, nil, nil)
+	if len(b.outputs) != len(order) {
+		refuse("its select list expands to other columns than in a SELECT")
+	}
+	var symbols []string
+	for _, i := range order {
+		symbol := b.outputs[i].symbol
+		if p.typeOf(ref(symbol)).Kind == expr.Null {
+			symbol = b.materialize(expr.Cast{X: ref(symbol), Type: expr.Type{Kind: expr.Integer}})
+		}
+		symbols, result.Types = append(symbols, symbol), append(result.Types, p.typeOf(ref(symbol)).Plain())
+	}
+	for _, key := range p.keys(b.rel) {
+		places := make([]int, len(key))
+		for i, symbol := range key {
+			places[i] = slices.Index(symbols, symbol)
+		}
+		if !slices.Contains(places, -1) {
+			result.Keys = append(result.Keys, places)
+		}
+	}
+	result.Plan, err = json.Marshal(dataflow.Plan{Version: dataflow.Version, Root: p.exactly(b.rel, symbols)})
+	check(err)
+	program, err := dataflow.Compile(result.Plan)
+	check(err)
+	result.Sources, result.AppendOnly = p.sources, program.AppendOnly()
+	return result, nil
+}
+
+// symbol returns a new symbol.
+func (p *planner) symbol(t expr.Type) string { return p.namedSymbol("expression", t) }
+
+// namedSymbol returns a new symbol that users can recognize in error messages.
+func (p *planner) namedSymbol(name string, t expr.Type) string {
+	for slices.ContainsFunc(p.symbols, func(f expr.Field) bool { return strings.EqualFold(f.Name, name) }) {
+		name += " #" + strconv.Itoa(len(p.symbols))
+	}
+	p.symbols = append(p.symbols, expr.Field{Name: name, Type: t})
+	return name
+}
+
+func ref(symbol string) expr.Node { return expr.Column{Name: symbol} }
+
+// compile compiles an expression over symbols.
+func (p *planner) compile(n expr.Node) *expr.Program {
+	visit(n, func(n expr.Node) {
+		call, ok := n.(expr.Call)
+		switch kind := expr.FunctionKindOf(call.Name); {
+		case ok && kind == expr.Clock:
+			refuse("the current time can only be used in WHERE or HAVING, in a comparison such as ts > now() - INTERVAL '1 hour'")
+		case ok && (kind == expr.Random || kind == expr.Caller):
+			refuse("the result of %s() does not follow from the rows", call.Name)
+		}
+	})
+	program, err := expr.Compile(n, p.symbols)
+	check(err)
+	check(program.Misread())
+	return program
+}
+
+func (p *planner) typeOf(n expr.Node) expr.Type { return p.compile(n).Type() }
+
+func (p *planner) encode(n expr.Node) []byte { return expr.Encode(p.compile(n).ToStore(n)) }
+
+// commonType returns the type to which two values are converted for UNION or for a comparison.
+func (p *planner) commonType(a, b expr.Node) expr.Type {
+	return p.typeOf(expr.Call{Name: "coalesce", Args: []expr.Node{a, b}})
+}
+
+func visit(n expr.Node, f func(expr.Node)) {
+	expr.Rewrite(n, func(n expr.Node) expr.Node {
+		f(n)
+		return n
+	})
+}
+
+// symbolsIn returns the columns that the expressions read.
+func symbolsIn(nodes ...expr.Node) (all []string) {
+	for _, n := range nodes {
+		visit(n, func(n expr.Node) {
+			if c, ok := n.(expr.Column); ok {
+				all = union(all, c.Name)
+			}
+		})
+	}
+	return all
+}
+
+// union returns set followed by the symbols that it lacks. It does not modify set.
+func union(set []string, more ...string) []string {
+	set = slices.Clip(set)
+	for _, s := range more {
+		if s != "" && !slices.Contains(set, s) {
+			set = append(set, s)
+		}
+	}
+	return set
+}
+
+func intersect(a, b []string) []string {
+	return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return !slices.Contains(b, s) })
+}
+
+func subset(a, b []string) bool { return len(intersect(a, b)) == len(a) }

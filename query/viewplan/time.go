@@ -1,0 +1,76 @@
+package viewplan
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/dataflow"
+)
+
+func isClock(n expr.Node) bool {
+	c, ok := n.(expr.Call)
+	return ok && expr.FunctionKindOf(c.Name) == expr.Clock
+}
+
+func usesClock(n expr.Node) (found bool) {
+	visit(n, func(n expr.Node) { found = found || isClock(n) })
+	return found
+}
+
+// temporal applies a condition on the current time to r.
+func (p *planner) temporal(r *relation, n expr.Node) *relation {
+	if b, ok := n.(expr.Between); ok && !b.Not {
+		return p.filter(p.filter(r, expr.Binary{Op: ">=", L: b.X, R: b.Low}), expr.Binary{Op: "<=", L: b.X, R: b.High})
+	}
+	b, _ := n.(expr.Binary)
+	if usesClock(b.R) {
+		b = expr.Binary{Op: mirrored[b.Op], L: b.R, R: b.L}
+	}
+	if !slices.Contains([]string{"<", "<=", ">", ">="}, b.Op) || !shiftsClock(b.L) {
+		p.compile(n) // refuses
+	}
+	// now() + shift < x holds until x - shift, and <= holds for one more microsecond.
+	bound := dataflow.Bound{Offset: -fixedShift(b.L), Leaves: b.Op[0] == '<'}
+	if b.Op == "<=" || b.Op == ">" {
+		bound.Offset++
+	}
+	r, bound.Column = p.extend(r, p.cast(b.R, expr.Type{Kind: expr.TimestampTZ}))
+	if r.Op != dataflow.Temporal {
+		r = above(r, dataflow.Node{Op: dataflow.Temporal})
+	}
+	r.Bounds = append(r.Bounds, bound)
+	return r
+}
+
+// shiftsClock reports whether n adds constants to the current time.
+func shiftsClock(n expr.Node) bool {
+	switch n := n.(type) {
+	case expr.Cast:
+		return shiftsClock(n.X)
+	case expr.Binary:
+		return (n.Op == "+" || n.Op == "-") && shiftsClock(n.L) && !usesClock(n.R) && symbolsIn(n.R) == nil
+	}
+	return isClock(n)
+}
+
+// fixedShift returns the microseconds that n adds to the current time. It evaluates n in each month
+// of more than a century to find out whether that is a constant.
+func fixedShift(n expr.Node) (shift int64) {
+	const month, months = 30*86_400_000_000 + 1_234_567, 1700
+	for i := range int64(months) {
+		v, err := expr.Constant(expr.Replace(n, func(n expr.Node) expr.Node {
+			if !isClock(n) {
+				return nil
+			}
+			now, _, err := expr.Session{Now: i * month}.Call(n.(expr.Call))
+			check(err)
+			return expr.Literal{Value: now}
+		}))
+		check(err)
+		if v.Kind() != expr.Timestamp && v.Kind() != expr.TimestampTZ || i > 0 && v.Int()-i*month != shift {
+			refuse("it needs now() and intervals of a fixed length, such as days, instead of dates, months or years")
+		}
+		shift = v.Int() - i*month
+	}
+	return shift
+}
