@@ -247,7 +247,8 @@ func Atomic(on bool) Option {
 	return option("Atomic", forStatement|forRows, func(s *settings) { s.atomic = &on })
 }
 
-// From makes a live query start after position, without initial rows.
+// From makes a live query start after position, without initial rows. "offset:N" starts with the
+// change that has offset N.
 func From(position string) Option {
 	return option("From", forSubscribe, func(s *settings) { s.from = position })
 }

@@ -108,5 +108,5 @@ func (c *Client) statement(sql string, options []Option) (*settings, *request, e
 	if err != nil {
 		return nil, nil, fmt.Errorf("link: %w", err)
 	}
-	return s, &request{method: http.MethodPost, path: sqlPath, key: s.key, body: body, writes: !isQuery(sql)}, nil
+	return s, &request{method: http.MethodPost, path: sqlPath, key: s.key, body: body, writes: isOrdered(sql)}, nil
 }

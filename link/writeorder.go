@@ -219,7 +219,12 @@ func (q *writeQueue) advance() {
 var (
 	queryStart = regexp.MustCompile(`(?is)^(?:[\s(]|--[^\n]*\n|/\*(?:[^*]|\*+[^*/])*\*+/)*(?:select|with|from|values|table|show|describe|explain|pivot|unpivot)\b`)
 	mayChange  = regexp.MustCompile(`(?i)\b(?:insert|update|delete|merge)\b|;\s*\S`)
+	singleTake = regexp.MustCompile(`(?i)^(?:\s|--[^\n]*\n|/\*(?:[^*]|\*+[^*/])*\*+/)*take\b(?:[^;"]|"[^"]*")*(?:;\s*)?$`)
 )
+
+// isOrdered reports whether sql keeps its order among the writes. TAKE does not, because it would
+// block the writes whose jobs it waits for.
+func isOrdered(sql string) bool { return !isQuery(sql) && !singleTake.MatchString(sql) }
 
 // isQuery reports whether sql is certainly a single query, which does not wait for writes or delay
 // them.

@@ -1,4 +1,5 @@
 import { KalamError } from './error.js';
+import { eventTableOf } from './eventtable.js';
 import { encode } from './json.js';
 import { keyOf } from './key.js';
 import { Outage } from './outage.js';
@@ -8,11 +9,12 @@ import { checkStatement } from './sendable.js';
 import { Session } from './session.js';
 import { Subscription } from './subscription.js';
 import { tableOf } from './table.js';
-import { isQuery, sharedOf } from './writes.js';
+import { work } from './work.js';
+import { isOrdered, sharedOf } from './writes.js';
 
 /**
- * @import { ClientOptions, RequestOptions, Result, StatementOptions, SubscribeOptions, Table,
- * Token } from './index.js'
+ * @import { ClientOptions, EventTableOptions, Handler, RequestOptions, Result, StatementOptions,
+ * SubscribeOptions, Table, Token, WorkOptions } from './index.js'
  */
 
 /** A client of one server. */
@@ -73,7 +75,7 @@ export class Client {
     checkStatement(sql);
     const body = encode({ sql, params: options.params, namespace: options.namespace ?? this.settings.namespace, at_least: this.atLeast(options) });
     const request = { path: '/v1/sql', body, key: keyOf(options) };
-    const sent = isQuery(sql) ? this.session.send(request, options.signal) : this.session.writes.add(request, sharedOf(sql), options.signal);
+    const sent = isOrdered(sql) ? this.session.writes.add(request, sharedOf(sql), options.signal) : this.session.send(request, options.signal);
     const reply = await sent.catch((error) => {
       this.seen.forgetIfLost(error);
       throw error;
@@ -91,6 +93,24 @@ export class Client {
    */
   table(name) {
     return tableOf(this, name);
+  }
+
+  /**
+   * @param {string} name
+   * @param {EventTableOptions} [options]
+   */
+  eventTable(name, options = {}) {
+    return eventTableOf(this, name, options);
+  }
+
+  /**
+   * @param {string} queue
+   * @param {Handler<any>} handle
+   * @param {WorkOptions} [options]
+   * @returns {Promise<void>}
+   */
+  work(queue, handle, options = {}) {
+    return work(this, queue, handle, options);
   }
 
   /** @param {RequestOptions} [options] */

@@ -121,7 +121,7 @@ export interface SubscribeOptions extends RequestOptions {
   params?: readonly Input[];
   namespace?: string;
   atLeast?: string;
-  /** Start after this position, without initial rows. */
+  /** Start after this position, or at "offset:N", without initial rows. */
   from?: string;
   /** Start with the rows that match now; default true. */
   snapshot?: boolean;
@@ -198,6 +198,55 @@ export interface Table {
   delete(keys: object | readonly object[], options?: WriteOptions): Promise<Written>;
 }
 
+export interface EventTableOptions {
+  /** Default "stream". */
+  streamColumn?: string;
+  /** Default "version". */
+  versionColumn?: string;
+}
+
+export interface AppendOptions extends RequestOptions {
+  /**
+   * The current version, or 0 for a new stream; default: append at the end. If it is wrong, the
+   * error has the code `version_conflict` and `conflict.currentVersion`.
+   */
+  expectedVersion?: bigint | number;
+  idempotencyKey?: string;
+}
+
+export interface RangeOptions extends RequestOptions {
+  /** The first version to return; default the oldest, or with `backward` the newest. */
+  from?: bigint | number;
+  backward?: boolean;
+  limit?: number;
+  atLeast?: string;
+}
+
+export interface EventTable {
+  /** Appends rows atomically and returns the new version. Their stream and version are ignored. */
+  append(stream: Input, events: object | readonly object[], options?: AppendOptions): Promise<bigint>;
+  read<R = Row>(stream: Input, options?: RangeOptions): Promise<R[]>;
+}
+
+/** The SQL that commits together with the acknowledgement of a job. */
+export interface Effect {
+  /** Statements separated by semicolons, without BEGIN or COMMIT. They share `params`. */
+  sql: string;
+  params?: readonly Input[];
+}
+
+export type Handler<R = Row> = (job: R) => Effect | void | Promise<Effect | void>;
+
+export interface WorkOptions extends RequestOptions {
+  /**
+   * The delay in ms after the first failed attempt of a job; default 1000. It doubles with each
+   * attempt, up to a factor of 1024.
+   */
+  retryDelay?: number;
+  /** Receives the errors that do not end the worker; default: a warning on the console. */
+  onError?: (error: unknown) => void;
+}
+
 export class Client {
   /** @param address http://host:port of the server; default: the server of the page */
   constructor(address?: string | URL, options?: ClientOptions);
@@ -220,6 +269,13 @@ export class Client {
   exec(sql: string, options?: StatementOptions): Promise<Result[]>;
   /** Returns the table with the name "namespace.table". */
   table(name: string): Table;
+  /** Returns the event table with a name as in `table`. Reuse it: it caches the column types. */
+  eventTable(name: string, options?: EventTableOptions): EventTable;
+  /**
+   * Processes the jobs of a queue one at a time. It resolves when the signal is aborted and the
+   * current job is complete, and rejects after a permanent error or a change of user.
+   */
+  work<R = Row>(queue: string, handle: Handler<R>, options?: WorkOptions): Promise<void>;
   /** Resolves if the server takes requests. */
   health(options?: RequestOptions): Promise<void>;
 }

@@ -176,12 +176,22 @@ function textOf({ request, shared }) {
 
 const query = /^(?:[\s(]|--.*\n|\/\*(?:[^*]|\*(?!\/))*\*\/)*(?:select|with|from|values|table|show|describe|explain|pivot|unpivot)\b/i;
 const change = /\b(?:insert|update|delete|merge)\b|;\s*\S/i;
+const take = /^(?:\s|--.*\n|\/\*(?:[^*]|\*(?!\/))*\*\/)*take\b(?:[^;"]|"[^"]*")*(?:;\s*)?$/i;
+
+/**
+ * Reports whether sql keeps its order among the writes. TAKE does not, because it would block the
+ * writes whose jobs it waits for.
+ * @param {string} sql
+ */
+export function isOrdered(sql) {
+  return !isQuery(sql) && !take.test(sql);
+}
 
 /**
  * Reports whether sql is certainly a single query, which does not wait for writes or delay them.
  * @param {string} sql
  */
-export function isQuery(sql) {
+function isQuery(sql) {
   return query.test(sql) && !change.test(sql);
 }
 

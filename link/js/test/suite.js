@@ -72,6 +72,51 @@ export const tests = {
     equal([first?.code, first?.retryAfter > 0 && first?.retryAfter <= 5], ['rate_limited', true], 'the first refusal');
   },
 
+  async 'event streams are appended to, read and followed from an offset'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, `("a""b" TEXT, "order" BIGINT, data JSON, b BLOB, PRIMARY KEY ("a""b", "order")) WITH (type = 'events')`);
+    const events = client.eventTable(name, { streamColumn: 'a"b', versionColumn: 'order' });
+    const data = [{ n: 2n ** 63n - 1n }, '12', [1, 'a']];
+    const appends = [events.append('s', data.map((data) => ({ data })), { expectedVersion: 0 }), events.append('s', {}), events.append('s', [{}, { b: 'AP8=' }])];
+    equal(await Promise.all(appends), [3n, 4n, 6n], 'the versions');
+    equal((await failure(events.append('s', {}, { expectedVersion: 3 }))).conflict.currentVersion, 6n, 'the conflict');
+    equal((await events.read('s', { limit: 3 })).map((e) => e.data), data, 'the data');
+    equal((await events.read('s', { from: 5 })).map((e) => e.b), [null, 'AP8='], 'forward');
+    equal((await events.read('s', { from: 3, backward: true, limit: 2 })).map((e) => e.order), [3n, 2n], 'backward');
+    const live = client.subscribe(`SELECT * FROM ${name}`, { from: 'offset:1' });
+    for (const version of [2n, 3n, 4n]) {
+      for await (const event of live) {
+        if (event.type === 'ready' || event.type === 'progress') continue;
+        equal(event.type === 'insert' && event.row.order, version, 'the next event');
+        break;
+      }
+    }
+  },
+
+  async 'a worker commits the effect of a job once'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id BIGINT PRIMARY KEY)');
+    const queue = `${name}_q`;
+    await client.exec(`CREATE QUEUE ${queue} WITH (lease = '1 hour') AS SELECT id FROM ${name} WHERE id = 0`);
+    const [taken] = await Promise.all([client.query(`TAKE 1 FROM ${queue} WAIT '1 minute'`), client.table(name).insert({ id: 0 })]);
+    equal(taken.rows.length, 1, 'the jobs of a later write');
+    await client.exec(`UPDATE ${queue} SET _due = now(), _attempts = 0`);
+    const stop = new AbortController();
+    /** @type {any[]} */
+    const errors = [];
+    let requests = 0;
+    const flaky = new Client(shared, { ...eager, patience: 0, fetch: (...args) => (requests++ ? fetch(...args) : Promise.reject(new Error('down'))) });
+    await flaky.work(queue, async ({ _attempts: n }) => {
+      if (n === 1) throw new Error('handler');
+      if (n === 3) await client.exec(`UPDATE ${queue} SET _due = now()`);
+      if (n === 4) stop.abort();
+      return { sql: `INSERT INTO ${name} VALUES ($1) -- comment`, params: [n === 2 ? 0 : n] };
+    }, { signal: stop.signal, retryDelay: 1, onError: (error) => errors.push(error) });
+    equal(errors.map((e) => e.code ?? e.message), ['down', 'handler', 'duplicate_key', 'version_conflict'], 'the errors');
+    equal((await client.query(`SELECT id FROM ${name} WHERE id > 0 UNION ALL SELECT id FROM ${queue}`)).rows, [{ id: 4n }], 'effects and jobs');
+    equal((await failure(client.work('nowhere', () => {}))).code, 'unknown_table', 'a permanent error');
+  },
+
   async 'values are exact, both ways'({ shared }) {
     const client = new Client(shared, { ...eager, readOwnWrites: true });
     const name = await newTable(client, '(id BIGINT PRIMARY KEY, n INTEGER, m DECIMAL(20,2), x TEXT, j JSON, l BIGINT[])');

@@ -9,14 +9,18 @@ for row in client.query("SELECT * FROM app.messages"):
 from .client import Client, Column, Result, Table, Written
 from .error import Conflict, KalamError
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
+from .eventtable import EventTable
 from .subscription import Subscription
+from .worker import Effect
 
 __all__ = [
     "Client",
     "Column",
     "Conflict",
     "Delete",
+    "Effect",
     "Event",
+    "EventTable",
     "Initial",
     "Insert",
     "KalamError",

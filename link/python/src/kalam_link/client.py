@@ -6,6 +6,7 @@ import functools
 import json
 import secrets
 import ssl
+import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
@@ -14,10 +15,12 @@ from urllib.parse import quote
 from .arguments import collected, copied, is_one_row
 from .error import KalamError
 from .events import Row
-from .order import is_query
+from .eventtable import EventTable, quote_table
+from .order import is_ordered
 from .subscription import Subscription
 from .transport import SQL, Request, Transport
 from .values import encode, key_text, parameters, plain, reader, typed
+from .worker import Effect, Worker
 
 if TYPE_CHECKING:
     import asyncio
@@ -145,7 +148,7 @@ class Client:
         if values and getattr(type(values[0]), getattr(method, "__name__", ""), None) is method:
             owner = values[0]  # an unbound method
         copy: Callable[[Any], Any] = collected
-        if not isinstance(owner, (Client, Table)):
+        if not isinstance(owner, (Client, Table, EventTable)):
             method, values, keywords, copy = call, args, kwargs, copied
         values = tuple(value if value is owner else copy(value) for value in values)
         bound = functools.partial(method, *values, **{name: copy(value) for name, value in keywords.items()})
@@ -179,7 +182,7 @@ class Client:
         """Run one or more statements and return the result of each."""
         statement = self._statement(sql, params, at_least)
         try:
-            reply = self._transport.post(SQL, statement, idempotency_key, writes=not is_query(sql))
+            reply = self._transport.post(SQL, statement, idempotency_key, writes=is_ordered(sql))
         except KalamError as error:
             error.results = [r if isinstance(r, Result) else _result(r) for r in error.results]
             raise
@@ -197,7 +200,7 @@ class Client:
         body = encode(self._statement(sql, params, at_least))
         arrow = "application/vnd.apache.arrow.stream"
         request = Request(self._transport.session, SQL, body, secrets.token_hex(16), arrow)
-        reply = self._transport.send(request, writes=not is_query(sql))
+        reply = self._transport.send(request, writes=is_ordered(sql))
         with pyarrow.ipc.open_stream(reply.body) as stream:
             return stream.read_all()
 
@@ -210,6 +213,28 @@ class Client:
         namespace, table = name.split(".", 1) if "." in name else ("", name)
         path = f"/v1/tables/{quote(namespace or self._namespace, safe='')}/{quote(table, safe='')}/rows"
         return Table(self._transport, path, self._wrote, self._at_least)
+
+    def event_table(self, name: str, *, stream_column: str = "stream", version_column: str = "version") -> EventTable:
+        """Return the event table with a name as in table. Reuse it: it caches the column types."""
+        return EventTable(self, name, stream_column, version_column)
+
+    def work(
+        self,
+        queue: str,
+        handle: Callable[[Row], Effect | None],
+        *,
+        stop: threading.Event | None = None,
+        retry_delay: float = 1.0,
+        on_error: Callable[[Exception], None] | None = None,
+    ) -> None:
+        """Process the jobs of a queue one at a time, until stop is set.
+
+        A permanent error or a change of user is raised. Other errors go to on_error or the log.
+        retry_delay is the delay in seconds after the first failed attempt of a job. It doubles with
+        each attempt, up to a factor of 1,024.
+        """
+        worker = Worker(self, quote_table(queue), handle, stop or threading.Event(), retry_delay, on_error)
+        self._transport.run_in(self._transport.session, worker.run)
 
     def subscribe(
         self,
@@ -226,7 +251,7 @@ class Client:
     ) -> Subscription:
         """Return the live query; it connects when a loop reads it.
 
-        from_position starts after that position, without initial rows.
+        from_position starts after that position, or at "offset:N", without initial rows.
         snapshot=False starts without initial rows, last_rows with so many, those changed last.
         coalesce merges changes of the same row that wait for a slow loop.
         name makes it durable: a later one with that name goes on after the last position that was

@@ -110,6 +110,15 @@ _QUERY = re.compile(
     re.IGNORECASE,
 )
 _CHANGE = re.compile(r"\b(?:insert|update|delete|merge)\b|;\s*\S", re.IGNORECASE)
+_TAKE = re.compile(r'(?:\s|--.*\n|/\*(?:[^*]|\*(?!/))*\*/)*take\b(?:[^;"]|"[^"]*")*(?:;\s*)?', re.IGNORECASE)
+
+
+def is_ordered(sql: str) -> bool:
+    """Report whether sql keeps its order among the writes.
+
+    TAKE does not, because it would block the writes whose jobs it waits for.
+    """
+    return not is_query(sql) and not _TAKE.fullmatch(sql)
 
 
 def is_query(sql: str) -> bool:

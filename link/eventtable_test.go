@@ -1,0 +1,58 @@
+package link
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"testing"
+)
+
+func TestEventTable(t *testing.T) {
+	t.Parallel()
+	c, ctx := shared(t), within(t)
+	name := newTable(t, c, `("a""b" TEXT, "order" BIGINT, data JSON, b BLOB, PRIMARY KEY ("a""b", "order")) WITH (type = 'events')`)
+	events := c.EventTable(name)
+	events.StreamColumn, events.VersionColumn = `a"b`, "order"
+	type event struct {
+		Order int64
+		Data  json.RawMessage `json:"data,omitempty"`
+		B     []byte
+	}
+	all := []event{{1, []byte(`{"n":9223372036854775807}`), nil}, {2, nil, []byte{0, 255}}, {3, []byte(`"12"`), nil}}
+	for range 2 {
+		if v, err := events.Append(ctx, "s", 0, all[:2], IdempotencyKey(name)); v != 2 || err != nil {
+			t.Fatalf("append to a new stream: %d, %v", v, err)
+		}
+	}
+	_, err := events.Append(ctx, "s", 1, all[2])
+	if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Conflict == nil || *refusal.Conflict.CurrentVersion != 2 {
+		t.Fatalf("append at a stale version: %v", err)
+	}
+
+	live := c.Subscribe(ctx, "SELECT * FROM "+name, From("offset:1"))
+	expect := func(want []event) {
+		for e, err := range live.Events() {
+			must(t, err)
+			if insert, ok := e.(*Insert); ok {
+				if got := rowsOf[event](t, insert.Data); !reflect.DeepEqual(got, want) {
+					t.Errorf("live events: got %v, want %v", got, want)
+				}
+				return
+			}
+		}
+	}
+	expect(all[1:2])
+	if v, err := events.Append(ctx, "s", AnyVersion, all[2]); v != 3 || err != nil {
+		t.Fatalf("append at the end: %d, %v", v, err)
+	}
+	expect(all[2:])
+
+	read := func(r Range, want ...event) {
+		if got, err := Collect(Each[event](events.Read(ctx, "s", r))); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("read %+v: got %v, %v, want %v", r, got, err, want)
+		}
+	}
+	read(Range{}, all...)
+	read(Range{From: new(int64(2)), Limit: 1}, all[1])
+	read(Range{From: new(int64(2)), Backward: true}, all[1], all[0])
+}

@@ -1,0 +1,63 @@
+import { encode, parse } from './json.js';
+
+/** @import { Client } from './client.js' */
+/** @import { EventTable, EventTableOptions, Row } from './index.js' */
+
+/** @param {string} name */
+const quote = (name) => `"${name.replaceAll('"', '""')}"`;
+
+/** @param {string} name */
+export const quoteTable = (name) => quote(name).replace('.', '"."');
+
+/**
+ * @param {Client} client
+ * @param {string} name
+ * @param {EventTableOptions} options
+ * @returns {EventTable}
+ */
+export function eventTableOf(client, name, { streamColumn = 'stream', versionColumn = 'version' }) {
+  const table = quoteTable(name);
+  const version = quote(versionColumn);
+  const keys = [streamColumn.toLowerCase(), versionColumn.toLowerCase()];
+  /** @type {Map<string, string>} SQL type by lowercase column name */
+  const types = new Map();
+  /** @type {Promise<unknown>} keeps appends in call order while one of them fetches the types */
+  let described = Promise.resolve();
+
+  return {
+    async append(stream, events, { expectedVersion, ...options } = {}) {
+      const { session } = client;
+      /** @type {Row[]} */
+      const rows = parse(encode([events].flat()));
+      if (rows.length === 0 || rows.some((row) => !row || typeof row !== 'object')) throw new TypeError('events are one or more objects');
+      const fields = [...new Set(rows.flatMap(Object.keys))].filter((field) => !keys.includes(field.toLowerCase())).sort();
+      const describe = async () => {
+        if (fields.every((field) => types.has(field.toLowerCase()))) return;
+        const { columns } = await client.query(`SELECT * FROM ${table} LIMIT 0`, { signal: options.signal });
+        for (const column of columns) types.set(column.name.toLowerCase(), column.type);
+      };
+      await (described = described.then(describe, describe));
+      if (session.ended) throw session.ended;
+      if (expectedVersion !== undefined) {
+        fields.push(versionColumn);
+        rows.forEach((row, i) => (row[versionColumn] = BigInt(expectedVersion) + BigInt(i + 1)));
+      }
+      const params = [stream];
+      const tuples = rows.map((row) => ['$1', ...fields.map((field) => {
+        if (!Object.hasOwn(row, field)) return 'DEFAULT';
+        const type = types.get(field.toLowerCase());
+        const n = params.push(type === 'JSON' && row[field] !== null ? encode(row[field]) : row[field]);
+        return type === 'BLOB' ? `from_base64($${n})` : `$${n}`;
+      })]);
+      const sql = `INSERT INTO ${table} (${[streamColumn, ...fields].map(quote)}) VALUES (${tuples.join('), (')}) RETURNING ${version} AS v`;
+      return BigInt((await client.query(sql, { ...options, params })).rows.at(-1).v);
+    },
+
+    async read(stream, { from, backward, limit, ...options } = {}) {
+      const range = from === undefined ? '' : `AND ${version} ${backward ? '<=' : '>='} $2`;
+      const order = `ORDER BY ${version} ${backward ? 'DESC' : 'ASC'}${limit === undefined ? '' : ' LIMIT $3'}`;
+      const sql = `SELECT * FROM ${table} WHERE ${quote(streamColumn)} = $1 ${range} ${order}`;
+      return (await client.query(sql, { ...options, params: [stream, from, limit] })).rows;
+    },
+  };
+}

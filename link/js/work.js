@@ -1,0 +1,53 @@
+import { KalamError, mayPass } from './error.js';
+import { quoteTable } from './eventtable.js';
+import { pause, wait } from './retry.js';
+
+/** @import { Client } from './client.js' */
+/** @import { Handler, WorkOptions } from './index.js' */
+
+/**
+ * @param {Client} client
+ * @param {string} name
+ * @param {Handler<any>} handle
+ * @param {WorkOptions} options
+ */
+export async function work(client, name, handle, options) {
+  const { signal, retryDelay = 1000, onError = (error) => console.warn(`kalam: worker of ${name}:`, error) } = options;
+  const { session } = client;
+  const queue = quoteTable(name);
+
+  /** @type {Client['exec']} */
+  const exec = (sql, options) => (session.ended ? Promise.reject(session.ended) : client.exec(sql, options));
+
+  /** @param {any} job */
+  const process = async (job) => {
+    const leased = `WHERE _job = ${BigInt(job._job)} AND _offset = ${BigInt(job._offset)}`;
+    const delay = Math.round(retryDelay * 2 ** Math.min(job._attempts - 1, 10));
+    let effect;
+    try {
+      effect = (await handle(job)) ?? { sql: '' };
+      if (typeof effect.sql !== 'string') throw new TypeError('a handler returns { sql, params } or nothing');
+      await exec(`BEGIN; DELETE FROM ${queue} ${leased}; ${effect.sql}\n; COMMIT`, { params: effect.params });
+    } catch (error) {
+      const cannotAcknowledge = effect && error instanceof KalamError && error.code === 'forbidden' && error.statement === 2;
+      if (cannotAcknowledge) throw error;
+      onError(error);
+      await exec(`UPDATE ${queue} SET _due = now() + $1::INTERVAL ${leased}`, { params: [`${delay} milliseconds`] }).catch((error) => {
+        if (error?.code !== 'version_conflict') throw error; // a conflict is a lost lease
+      });
+    }
+  };
+
+  for (let failures = 0; !signal?.aborted;) {
+    try {
+      const [taken] = await exec(`TAKE 1 FROM ${queue} WAIT '20 seconds'`, { signal });
+      if (taken?.rows[0]) await process(taken.rows[0]);
+      failures = 0;
+    } catch (error) {
+      if (signal?.aborted) return;
+      if (!mayPass(error) && !(error instanceof KalamError && error.status >= 500)) throw error;
+      onError(error);
+      await wait(pause(client.settings.backoff, failures++, error), signal).catch(() => {}); // the loop checks the signal
+    }
+  }
+}

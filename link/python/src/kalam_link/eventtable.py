@@ -1,0 +1,84 @@
+"""The streams of an event table."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from .values import Row, encode, plain
+
+if TYPE_CHECKING:
+    from .client import Client
+
+
+def _quote(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def quote_table(name: str) -> str:
+    """Return the name of a table as SQL. The first dot ends the schema."""
+    return _quote(name).replace(".", '"."', 1)
+
+
+class EventTable:
+    """Appends to and reads the streams of an event table. Safe for several threads."""
+
+    def __init__(self, client: Client, name: str, stream_column: str, version_column: str) -> None:
+        self._client, self._table = client, quote_table(name)
+        self._stream, self._version = stream_column, version_column
+        self._types: dict[str, str] = {}  # by lowercase column name
+
+    def append(
+        self, stream: object, events: object, *, expected_version: int | None = None, idempotency_key: str | None = None
+    ) -> int:
+        """Append one row or several atomically, and return the new version of the stream.
+
+        Their stream and version fields are ignored. expected_version is the current version, 0 for
+        a new stream, or None to append at the end. If it is wrong, the KalamError has the code
+        version_conflict, and its conflict has the current version.
+        """
+        given = plain(list(events) if isinstance(events, Iterator) else events)
+        rows = given if isinstance(given, list) else [given]
+        if not rows or not all(isinstance(row, dict) for row in rows):
+            raise TypeError("events are one or more mappings or dataclasses")
+        keys = (self._stream.lower(), self._version.lower())
+        fields = sorted({field for row in rows for field in row if field.lower() not in keys})
+        if any(field.lower() not in self._types for field in fields):
+            described = self._client.query(f"SELECT * FROM {self._table} LIMIT 0")
+            self._types = {c.name.lower(): c.type for c in described.columns}
+        if expected_version is not None:
+            fields.append(self._version)
+            for version, row in enumerate(rows, expected_version + 1):
+                row[self._version] = version
+        params = [stream]
+
+        def bind(row: Row, field: str) -> str:
+            if field not in row:
+                return "DEFAULT"
+            value, sql_type = row[field], self._types.get(field.lower())
+            params.append(encode(value).decode() if sql_type == "JSON" and value is not None else value)
+            return f"from_base64(${len(params)})" if sql_type == "BLOB" else f"${len(params)}"
+
+        columns = ", ".join(map(_quote, [self._stream, *fields]))
+        values = "), (".join(", ".join(["$1", *(bind(row, field) for field in fields)]) for row in rows)
+        sql = f"INSERT INTO {self._table} ({columns}) VALUES ({values}) RETURNING {_quote(self._version)} AS v"
+        return int(self._client.query(sql, params, idempotency_key=idempotency_key)[-1]["v"])
+
+    def read(
+        self,
+        stream: object,
+        *,
+        from_version: int | None = None,
+        backward: bool = False,
+        limit: int | None = None,
+        at_least: str | None = None,
+    ) -> list[Row]:
+        """Return the events of a stream, starting with from_version or else at one of its ends."""
+        version = _quote(self._version)
+        sql = f"SELECT * FROM {self._table} WHERE {_quote(self._stream)} = $1"
+        if from_version is not None:
+            sql += f" AND {version} {'<=' if backward else '>='} $2"
+        sql += f" ORDER BY {version} {'DESC' if backward else 'ASC'}"
+        if limit is not None:
+            sql += " LIMIT $3"
+        return self._client.query(sql, [stream, from_version, limit], at_least=at_least).rows

@@ -1,0 +1,56 @@
+import threading
+from collections.abc import Callable
+
+import pytest
+
+from kalam_link import Client, Effect, Insert, KalamError, Row
+from kalam_link.order import is_ordered
+
+
+def test_event_streams(root: Client, table: Callable[[str], str]) -> None:
+    columns = '"a""b" TEXT, "order" BIGINT, data JSON, b BLOB, PRIMARY KEY ("a""b", "order")'
+    name = table(f"({columns}) WITH (type = 'events')")
+    events = root.event_table(name, stream_column='a"b', version_column="order")
+    data = [{"n": 2**63 - 1}, "12", [1, "a"]]
+    assert events.append("s", ({"data": d} for d in data), expected_version=0) == 3
+    assert events.append("s", [{}, {"b": b"\x00\xff"}]) == 5
+    with pytest.raises(KalamError) as caught:
+        events.append("s", {}, expected_version=3)
+    assert caught.value.conflict
+    assert caught.value.conflict.current_version == 5
+    assert [e["data"] for e in events.read("s", limit=3)] == data
+    assert [e["b"] for e in events.read("s", from_version=4)] == [None, b"\x00\xff"]
+    assert [e["order"] for e in events.read("s", from_version=3, backward=True, limit=2)] == [3, 2]
+    live = root.subscribe(f"SELECT * FROM {name}", from_position="offset:1")
+    for version in (2, 3, 4):
+        assert next(e.row["order"] for e in live if isinstance(e, Insert)) == version
+
+
+def test_worker_commits_an_effect_once(root: Client, table: Callable[[str], str]) -> None:
+    name = table("(id BIGINT PRIMARY KEY)")
+    queue = f"{name}_q"
+    root.exec(f"CREATE QUEUE {queue} WITH (lease = '1 hour') AS SELECT id FROM {name} WHERE id = 0")
+    root.table(name).insert({"id": 0})
+    stop = threading.Event()
+    errors: list[Exception] = []
+
+    def handle(job: Row) -> Effect:
+        n = job["_attempts"]
+        if n == 1:
+            raise ValueError("handler")
+        if n == 3:
+            root.exec(f"UPDATE {queue} SET _due = now()")
+        if n == 4:
+            stop.set()
+        return Effect(f"INSERT INTO {name} VALUES ($1) -- comment", [0 if n == 2 else n])
+
+    root.work(queue, handle, stop=stop, retry_delay=0.001, on_error=errors.append)
+    assert [getattr(e, "code", str(e)) for e in errors] == ["handler", "duplicate_key", "version_conflict"]
+    assert root.query(f"SELECT id FROM {name} WHERE id > 0 UNION ALL SELECT id FROM {queue}").rows == [{"id": 4}]
+    with pytest.raises(KalamError, match="unknown_table"):
+        root.work("nowhere", handle)
+
+
+def test_take_does_not_delay_writes() -> None:
+    assert not is_ordered('/* c */ TAKE 1 FROM "update;x";')
+    assert is_ordered("TAKE 1 FROM q; DELETE FROM t")

@@ -1,0 +1,98 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
+
+// Effect is the SQL that commits together with the acknowledgement of a job. It may be empty.
+type Effect struct {
+	SQL    string // statements separated by semicolons, without BEGIN or COMMIT
+	Params []any  // shared by the statements
+}
+
+// Worker processes the jobs of a queue, which it decodes into T as Rows does.
+type Worker[T any] struct {
+	Queue  string // a name as in Client.Table
+	Handle func(ctx context.Context, job T) (Effect, error)
+	// RetryDelay is the delay after the first failed attempt of a job, one second by default. It
+	// doubles with each attempt, up to a factor of 1,024.
+	RetryDelay time.Duration
+	OnError    func(error) // receives the errors that do not end Run; nil: they are logged
+}
+
+type lease struct {
+	Job      int64 `json:"_job"`
+	Offset   int64 `json:"_offset"`
+	Attempts int   `json:"_attempts"`
+}
+
+// Run processes one job at a time until ctx ends, the user changes or the server rejects the worker
+// permanently, and returns the cause. It completes the current job even if ctx has ended. Several
+// goroutines may call it concurrently.
+func (w Worker[T]) Run(ctx context.Context, c *Client) error {
+	if w.OnError == nil {
+		w.OnError = func(err error) { slog.Warn("kalam: worker error", "queue", w.Queue, "error", err) }
+	}
+	user := c.session.Load()
+	ctx, release := user.bind(ctx)
+	defer release()
+	for failures := 0; ctx.Err() == nil; {
+		batches, err := Collect(c.Query(ctx, "TAKE 1 FROM "+quoteTable(w.Queue)+" WAIT '20 seconds'"))
+		for _, batch := range batches {
+			err = cmp.Or(w.process(ctx, c, user, batch), err)
+		}
+		refusal, refused := errors.AsType[*Error](err)
+		switch {
+		case err == nil || ctx.Err() != nil:
+			failures = 0
+		case mayPass(err) || refused && refusal.Status >= http.StatusInternalServerError:
+			w.OnError(err)
+			_ = wait(ctx, c.defaults.backoff.after(err, failures)) // the loop checks ctx
+			failures++
+		default:
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// process handles the job in batch, if there is one, and acknowledges or postpones it.
+func (w Worker[T]) process(ctx context.Context, c *Client, user *session, batch arrow.RecordBatch) error {
+	leases, err := Rows[lease](batch)
+	if len(leases) == 0 {
+		return err
+	}
+	exec := func(sql string, params ...any) error {
+		asUser := option("user", forStatement, user.signIn)
+		_, err := c.Exec(context.WithoutCancel(ctx), sql, Params(params...), Unordered(), asUser)
+		return err
+	}
+	l, queue := leases[0], quoteTable(w.Queue)
+	leased := fmt.Sprintf("WHERE _job = %d AND _offset = %d", l.Job, l.Offset)
+	var effect Effect
+	jobs, err := Rows[T](batch)
+	if err == nil {
+		effect, err = w.Handle(ctx, jobs[0])
+	}
+	if err == nil {
+		err = exec(fmt.Sprintf("BEGIN; DELETE FROM %s %s; %s\n; COMMIT", queue, leased, effect.SQL), effect.Params...)
+		if refusal, ok := errors.AsType[*Error](err); err == nil || ok && refusal.Code == "forbidden" && refusal.Statement == 2 {
+			return err // acknowledged, or the user cannot acknowledge any job
+		}
+	}
+	w.OnError(fmt.Errorf("link: job %d of %s: %w", l.Job, w.Queue, err))
+	delay := cmp.Or(w.RetryDelay, time.Second) << min(max(l.Attempts-1, 0), 10)
+	err = exec("UPDATE "+queue+" SET _due = now() + $1::INTERVAL "+leased, fmt.Sprintf("%d milliseconds", delay.Milliseconds()))
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == "version_conflict" {
+		return nil // the lease is lost
+	}
+	return err
+}

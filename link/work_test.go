@@ -1,0 +1,69 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestWorkerCommitsAnEffectOnce(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	c := newClient(t, s.url)
+	_, err := c.Exec(within(t), `CREATE TABLE t (id BIGINT PRIMARY KEY);
+		CREATE QUEUE "Q" WITH (lease = '1 hour') AS SELECT id FROM t WHERE id = 0; INSERT INTO t VALUES (0)`)
+	must(t, err)
+	ctx, stop := context.WithCancel(within(t))
+	defer stop()
+	var reported []string
+	w := Worker[lease]{Queue: "Q", RetryDelay: time.Millisecond}
+	w.OnError = func(err error) {
+		if len(reported) == 0 {
+			s.start()
+		}
+		reported = append(reported, err.Error())
+	}
+	w.Handle = func(ctx context.Context, job lease) (_ Effect, err error) {
+		id := job.Attempts
+		switch job.Attempts {
+		case 1:
+			err = errors.New("handler")
+		case 2:
+			id = 0
+		case 3:
+			_, err = c.Exec(ctx, `UPDATE "Q" SET _due = now()`)
+		default:
+			stop()
+		}
+		return Effect{"INSERT INTO t VALUES ($1) -- comment", []any{id}}, err
+	}
+	s.kill()
+	if err := w.Run(ctx, newClient(t, s.url, Patience(0))); !errors.Is(err, context.Canceled) {
+		t.Fatal(err, reported)
+	}
+	want := []string{"handler", "duplicate_key", "version_conflict"}
+	if len(reported) <= len(want) || !slices.EqualFunc(reported[len(reported)-len(want):], want, strings.Contains) {
+		t.Errorf("got the errors %q, want an outage and %q", reported, want)
+	}
+	ids, err := Collect(Each[int](c.Query(within(t), `SELECT id FROM t WHERE id > 0 UNION ALL SELECT id FROM "Q"`)))
+	if err != nil || !slices.Equal(ids, []int{4}) {
+		t.Errorf("effects and jobs: %v, %v", ids, err)
+	}
+	for queue, code := range map[string]string{"nowhere": "unknown_table", "t": "unsupported"} {
+		w.Queue = queue
+		if err := w.Run(within(t), c); !strings.HasPrefix(err.Error(), code) {
+			t.Errorf("worker of %s: %v", queue, err)
+		}
+	}
+}
+
+func TestTakeDoesNotDelayWrites(t *testing.T) {
+	for sql, ordered := range map[string]bool{`/* c */ TAKE 1 FROM "update;x";`: false, "TAKE 1 FROM q; DELETE FROM t": true} {
+		if _, r, err := shared(t).statement(sql, nil); err != nil || r.writes != ordered || r.key == "" {
+			t.Errorf("%s: %+v, %v", sql, r, err)
+		}
+	}
+}
