@@ -57,7 +57,7 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	for want, payload := range map[string][]byte{
 		"batch: unknown format":            edited(encode(insert), 0, catalog.BatchFormat+1),
 		"mutation: unknown format or op":   edited(encode(insert), head, 0),
-		"mutation: unknown format":         edited(encode(insert), head, byte(catalog.Insert)|0x80),
+		"mutation: unknown format":         edited(encode(insert), head, byte(catalog.Publish)|0x80),
 		"unknown row format 2":             edited(encode(insert), bytes.Index(encode(insert), insert.Row), 2),
 		"unknown version 9 of system.jobs": encode(wider),
 		"node or type":                     edited(literal, len(literal)-1, 99),
@@ -67,7 +67,7 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 		"operator <=> is not":              encode(l.patch(users, 1, "n", op("<=>", column("n"), column("n")))),
 		`unknown field "queue"`:            encode(l.redefine(users, `"options":{`, `"queue":true,"options":{`)),
 		`unknown field "generated"`:        encode(l.redefine(users, `"name":"n"`, `"name":"n","generated":1`)),
-		`unknown table type "events"`:      encode(l.redefine(users, `"shared"`, `"events"`)),
+		`unknown table type "future"`:      encode(l.redefine(users, `"shared"`, `"future"`)),
 		"has an unknown type":              encode(l.redefine(users, `"type":{"kind":`, `"type":{"kind":9`)),
 		"unknown default function":         encode(l.redefine(users, `"name":"n"`, `"name":"n","default":{"func":"future"}`)),
 		`constraint "c"`:                   encode(l.redefine(users, `"options":{`, `"checks":`+string(check)+`,"options":{`)),

@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"cmp"
 	"sync"
 
 	"kalamlog.dev/kalam/log"
@@ -162,5 +163,28 @@ func (v *View) ViewReports() (all []ViewReport, _ error) {
 			all = append(all, r)
 		}
 	}
+	for more := true; more; { // once for each level of views
+		more = inheritLag(all)
+	}
 	return all, nil
+}
+
+// inheritLag marks the views whose sources are not current, and reports whether it has found any.
+func inheritLag(all []ViewReport) (found bool) {
+	late := map[log.TableID]*ViewReport{}
+	for i := range all {
+		if r := &all[i]; r.Generation == r.Table.Derived.Active && (r.Condition == "behind" || r.Stopped) {
+			late[r.Table.ID] = r
+		}
+	}
+	for i := range all {
+		r := &all[i]
+		for _, s := range r.Generation.Sources {
+			if source := late[s.Table]; source != nil && r.Message == "" && r.Published > 0 {
+				r.Condition, r.Message, found = "behind", "it waits for "+source.Table.QualifiedName(), true
+				r.Position, r.Since = source.Position, cmp.Or(r.Since, source.Since)
+			}
+		}
+	}
+	return found
 }

@@ -68,7 +68,7 @@ func (r *recomputation) compute(ctx context.Context, t *catalog.Table) error {
 	switch {
 	case err != nil:
 		return err
-	case g.Plan == nil || g.Registry:
+	case g.Plan == nil || g.Decoded != nil:
 		return notRecomputedError("it has the option refresh or decode")
 	case report.Condition != "current":
 		return notRecomputedError("it is " + report.Condition)

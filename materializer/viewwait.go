@@ -70,7 +70,9 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		if now := w.m.Catalog().TableByID(t.ID); err != nil || now == nil || now.Derived.Generation(g.Number) == nil {
 			return err
 		}
-		if s.Stopped {
+		if s.Stopped && t.ID != w.named.ID {
+			return w.unavailable(problem.InvalidDefinition, "reads a view that is no longer maintained")
+		} else if s.Stopped {
 			return w.unavailable(problem.InvalidDefinition, "is no longer maintained")
 		}
 		fed := true
@@ -113,5 +115,5 @@ func (m *Materializer) IsWhole(t *catalog.Table, at log.Position) bool {
 		return true
 	}
 	s, err := m.ViewStatus(t, t.Derived.Active)
-	return err == nil && !s.Torn() && s.WholeAt <= at.Part(c.GroupOf(log.Partition{Table: t.ID})).Index
+	return err == nil && s.Published > 0 && !s.Torn() && s.WholeAt <= at.Part(c.GroupOf(log.Partition{Table: t.ID})).Index
 }

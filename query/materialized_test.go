@@ -67,13 +67,14 @@ func TestReadersNeverSeeAPartialResult(t *testing.T) {
 
 func TestViewThatFallsTooFarBehindStops(t *testing.T) {
 	s := openStack(t)
-	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW n WITH (budget = 1) AS SELECT count(*) AS n FROM t; INSERT INTO t SELECT * FROM range(6000)")
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE MATERIALIZED VIEW n WITH (budget = 1) AS SELECT count(*) AS n FROM t")
+	s.exec("CREATE MATERIALIZED VIEW reader AS SELECT n FROM n; INSERT INTO t SELECT * FROM range(6000)")
 	if _, err := s.run("SELECT * FROM n"); !problem.Is(err, problem.InvalidDefinition) {
 		t.Fatalf("a stopped view is read: %v", err)
 	}
-	s.expectRows("SELECT state, message FROM system.materialized_views", "stopped | it has fallen too far behind its sources\n")
+	s.expectRows("SELECT state, message FROM system.materialized_views ORDER BY name", "stopped | it has fallen too far behind its sources\nbehind | it waits for default.n\n")
 	s.expectRows(fmt.Sprintf("SELECT n FROM n AS OF POSITION '%s'", s.log.Position()), "0\n")
-	s.expectRows("DELETE FROM t WHERE id = 1; CREATE OR REPLACE MATERIALIZED VIEW n AS SELECT count(*) AS n FROM t; SELECT * FROM n", "5999\n")
+	s.expectRows("DELETE FROM t WHERE id = 1; CREATE OR REPLACE MATERIALIZED VIEW n AS SELECT count(*) AS n FROM t; SELECT * FROM reader", "5999\n")
 }
 
 func TestViewsFollowTheTime(t *testing.T) {

@@ -64,11 +64,30 @@ func TestStartAt(t *testing.T) {
 	}
 }
 
+func TestStartAtAnOffset(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT")
+	r.write(r.put(table, 0))
+	r.write(r.put(table, 1), r.put(table, 2), r.put(table, 3))
+	var all []*Subscription
+	for offset := range 5 {
+		all = append(all, r.from(fmt.Sprint("offset:", offset)))
+		until(t, all[offset], isReady)
+	}
+	r.write(r.put(table, 4))
+	for offset, s := range all {
+		if got := exactly(t, s, 5-offset); !strings.Contains(got[0].Data, fmt.Sprint(`"id":`, offset)) {
+			t.Errorf("from offset %d: %v", offset, got)
+		}
+	}
+}
+
 func TestInvalidStarts(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{Progress: time.Hour})
 	r.create("t", catalog.Shared, 1, 1, "id BIGINT")
-	for _, text := range []string{"yesterday", "1:", "1:0", ""} {
+	for _, text := range []string{"yesterday", "1:", "1:0", "", "offset:-1"} {
 		if err := new(Request).StartAt(text); !problem.Is(err, problem.PositionInvalid) {
 			t.Errorf("%q: %v", text, err)
 		}

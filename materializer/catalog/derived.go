@@ -37,13 +37,13 @@ type Generation struct {
 	Added []row.Column `json:"added,omitempty"`
 
 	// An incremental generation has a Plan, which is a dataflow.Plan, and its Sources.
-	Plan     json.RawMessage `json:"plan,omitempty"`
-	Sources  []Source        `json:"sources,omitempty"`
-	Registry bool            `json:"registry,omitempty"` // decode the records of topics with their schemas
+	Plan    json.RawMessage `json:"plan,omitempty"`
+	Sources []Source        `json:"sources,omitempty"`
+	Decoded []int64         `json:"decoded,omitempty"` // IDs of the topic columns that the schema registry decodes
 
-	// Any other generation reads the columns Selected from Query at this interval.
-	Refresh  limit.Duration `json:"refresh,omitempty"`
-	Selected []string       `json:"selected,omitempty"`
+	// Any other generation runs Query at this interval.
+	Refresh    limit.Duration `json:"refresh,omitempty"`
+	UserColumn int            `json:"user_column,omitempty"` // the position in Query of the first column of a User table
 }
 
 // Source is one occurrence of a table in a plan.

@@ -56,6 +56,25 @@ func (c *Catalog) dependents() []*StoredView {
 	return all
 }
 
+// RefreshedQuery describes the query of a generation with Refresh as a view. Both are stored as text,
+// and must keep their meaning when their sources are altered.
+func (c *Catalog) RefreshedQuery(t *Table, g *Generation) *StoredView {
+	return &StoredView{Namespace: t.Namespace, Name: t.Name, Query: g.Query, Home: g.Home, Uses: g.Uses, Owner: c.OwnerOf(t.Object())}
+}
+
+// StoredQueries returns all views and all results of RefreshedQuery.
+func (c *Catalog) StoredQueries() []*StoredView {
+	all := c.StoredViews()
+	for _, t := range c.DerivedTables() {
+		for _, g := range t.Derived.Generations() {
+			if g.Refresh > 0 {
+				all = append(all, c.RefreshedQuery(t, g))
+			}
+		}
+	}
+	return all
+}
+
 // nextID returns the ID for a new table. A derived table is placed in the Raft group of its first
 // source that is not a topic.
 func (c *Catalog) nextID(t *Table) log.TableID {

@@ -98,6 +98,8 @@ func (u *update) work(task *Task, out log.Appender) error {
 			return err
 		}
 		budget = task.Budget
+	} else if s.Busy() {
+		budget = 0 // a writer pays for its own changes, and the leader for the backlog
 	}
 	held, err := s.Held(u.view.Table, g.Generation, g.inputs, func(t *catalog.Table) (Status, error) {
 		return ReadStatus(u.feature.step.Ordered(statekey.Feature(t.ID, t.Derived.Active.Number)))

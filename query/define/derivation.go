@@ -93,8 +93,8 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 		if c.RequireOwner(d.Caller, t.Object()) != nil || c.Require(d.Caller, identity.Select, t) != nil || !c.ShowsAllRows(d.Caller, t) {
 			return d.withRefreshHint(problem.New(problem.Forbidden, "must be owner of %s and see all its rows to maintain a query on it", t.QualifiedName()))
 		}
-		if t.IsMaterialized() && t.Derived.Active == nil {
-			return d.Materializer.AwaitView(ctx, t)
+		if err := d.Materializer.AwaitView(ctx, t); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -125,7 +125,9 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		}
 	}
 	g := &d.generation
-	if g.Refresh == 0 {
+	if g.Refresh > 0 {
+		g.UserColumn = order[0]
+	} else {
 		if d.planned, err = viewplan.Build(d.catalog, g.Home, g.Query, order); err != nil {
 			return d.withRefreshHint(problem.As(err))
 		}
@@ -137,8 +139,6 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 			c.Type = d.planned.Types[i]
 		} else if c.Type, err = columnType(shown[place]); err != nil {
 			return err
-		} else {
-			g.Selected = append(g.Selected, shown[place].Source)
 		}
 		c.Hidden = c.Name == catalog.UserColumn
 		c.NotNull = c.Hidden

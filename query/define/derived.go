@@ -53,9 +53,10 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 		return join(all)(s.create(ctx, c, d.table.WithNext(&d.generation), name))
 	})
 	if err == nil {
-		err = s.awaitBuilt(ctx, name)
+		sum, err = s.awaitBuilt(ctx, name)
 	}
-	return result.Summary{Warnings: d.warnings}, err
+	sum.Warnings = append(d.warnings, sum.Warnings...)
+	return sum, err
 }
 
 // ownView returns a materialized view if the caller owns it.
@@ -92,7 +93,7 @@ func (e *Engine) Rebuild(ctx context.Context, of call.Statement, once write.Once
 	if err != nil || st.Cancel {
 		return sum, err
 	}
-	return result.Summary{}, s.awaitBuilt(ctx, st.View)
+	return s.awaitBuilt(ctx, st.View)
 }
 
 // checkRebuild returns an error if a new generation cannot replace the rows of t, or would lose
@@ -125,29 +126,32 @@ func (s *statement) checkRebuild(t *catalog.Table, force bool) error {
 }
 
 // awaitBuilt waits until the newest generation of a derived table has published its rows.
-func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) error {
+func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum result.Summary, _ error) {
 	cancelled := problem.New(problem.Cancelled, "the build of %s was cancelled by another statement", name)
 	t, err := s.Materializer.Catalog().Table(s.NamespaceOf(name), name.Name)
 	if err != nil || t.Derived == nil {
-		return cancelled
+		return sum, cancelled
 	}
 	for id, number := t.ID, t.Derived.Last; ; {
 		changed := s.Materializer.ViewChanged(id)
 		if t = s.Materializer.Catalog().TableByID(id); t == nil || t.Derived.Generation(number) == nil {
-			return cancelled
+			return sum, cancelled
 		}
 		status, err := s.Materializer.ViewStatus(t, t.Derived.Generation(number))
 		if err != nil || status.Published > 0 {
-			return err
+			if status.Errors > 0 {
+				sum.Warnings = []string{"rows are left out because of errors; see system.view_errors"}
+			}
+			return sum, err
 		}
 		if status.Stopped {
-			return problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), status.Message).Because(s.abandon(ctx, id, number))
+			return sum, problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), status.Message).Because(s.abandon(ctx, id, number))
 		}
 		select {
 		case <-changed:
 		case <-time.After(time.Second):
 		case <-ctx.Done():
-			return problem.New(problem.Timeout, "%s is still being built", t.QualifiedName()).
+			return sum, problem.New(problem.Timeout, "%s is still being built", t.QualifiedName()).
 				WithHint("the build continues; system.materialized_views shows its progress").Because(ctx.Err())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -31,7 +32,7 @@ func (d *derivation) setOptions() error {
 			return err
 		}
 	}
-	if d.generation.Registry && d.generation.Refresh > 0 {
+	if d.generation.Decoded != nil && d.generation.Refresh > 0 {
 		return problem.New(problem.InvalidDefinition, "decode cannot be combined with refresh").WithHint("decode the topic in a view of its own")
 	}
 	return nil
@@ -55,8 +56,13 @@ func (d *derivation) setDerivedOption(o parse.Option) (err error) {
 			d.orderedBy = append(d.orderedBy, strings.TrimSpace(name))
 		}
 	case "decode":
-		if g.Registry = strings.EqualFold(o.Value, "registry"); !g.Registry {
-			return invalidOption(o, "'registry'").WithHint("the registry decodes Avro, Protobuf and JSON Schema; plain JSON needs no option")
+		record := catalog.NewTopicTable("", catalog.Topic{}).Schema()
+		for name := range strings.SplitSeq(o.Value, ",") {
+			i, ok := record.Column(strings.TrimSpace(name))
+			if !ok || record.Columns[i].Type.Kind != expr.Blob {
+				return invalidOption(o, "'value', 'key' or 'key, value'").WithHint("the schema registry knows the format; plain JSON needs no option")
+			}
+			g.Decoded = append(g.Decoded, int64(record.Columns[i].ID))
 		}
 	case "force":
 		if d.force, err = strconv.ParseBool(strings.ToLower(o.Value)); err != nil {

@@ -50,6 +50,9 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 			return invalidOption(o, "true or false")
 		}
 	default:
+		if def.Derived != nil {
+			return problem.New(problem.InvalidDefinition, "option %q of a %s cannot be altered", o.Name, def.Noun()).WithHint("its CREATE statement sets the options of its query")
+		}
 		return problem.New(problem.InvalidDefinition, "unknown table option %q", o.Name).
 			WithHint("the options are type, partitions, partition_by, sharding, ttl, retention, retention_bytes, flush_rows and dead_letters")
 	}

@@ -166,7 +166,7 @@ func (f *feeder) backfill(ctx context.Context, i int) error {
 // add adds the deltas of one row to the task. The cursors must already be past the row.
 func (f *feeder) add(ctx context.Context, in *matview.Input, deltas ...dataflow.Delta) error {
 	for _, d := range deltas {
-		if f.generation.Registry && in.Table.Topic != nil {
+		if in.Table.Topic != nil {
 			if err := f.decode(ctx, &d); err != nil {
 				return err
 			}

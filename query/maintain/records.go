@@ -3,28 +3,30 @@ package maintain
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 )
 
-// query runs a SELECT with the catalog of the round.
-func (r *round) query(ctx context.Context, caller identity.Caller, sql string, out result.Sink) error {
+// query runs a SELECT as its owner, with the catalog of the round.
+func (r *round) query(ctx context.Context, v *catalog.StoredView, out result.Sink) error {
+	caller := r.view.Catalog().PolicySubject(v)
 	c := &call.Call{Caller: caller, Now: r.now(), Namespace: r.generation.Home, IDs: r.IDs}
 	ctx = identity.NewContext(ctx, caller)
-	plan, err := r.Reads.Plan(ctx, c, r.view.Catalog(), parse.Select{Text: sql})
+	plan, err := r.Reads.PlanStored(ctx, c, r.view.Catalog(), v)
 	if err != nil {
 		return err
 	}
-	return r.Reads.Run(ctx, call.Statement{Call: c, Text: sql}, plan, nil, out)
+	return r.Reads.Run(ctx, call.Statement{Call: c, Text: v.Query}, plan, nil, out)
 }
 
 // fileWindow is the number of offsets that one query reads from data files.
@@ -40,7 +42,7 @@ func (f *feeder) readFiles(ctx context.Context, in *matview.Input, p log.Partiti
 	end = min(end, *next+fileWindow)
 	sql := fmt.Sprintf("SELECT _offset, _timestamp, %s FROM %s.%s WHERE _partition = %d AND _offset >= %d AND _offset < %d ORDER BY _offset",
 		duck.IdentList(t.Schema().ColumnNames()), duck.Ident(t.Namespace), duck.Ident(t.Name), p.ID, *next, end)
-	err = f.query(ctx, identity.Root, sql, result.Rows(func(values []expr.Value) error {
+	err = f.query(ctx, &catalog.StoredView{Query: sql, Owner: identity.Root.Name}, result.Rows(func(values []expr.Value) error {
 		at := matview.Origin{Partition: p.ID, Offset: log.Offset(values[0].Int()), Timestamp: values[1].Int()}
 		typed, err := assign(t.Schema().Columns, values[2:])
 		if *next = at.Offset + 1; err != nil {
@@ -56,14 +58,15 @@ func (f *feeder) readFiles(ctx context.Context, in *matview.Input, p log.Partiti
 func (f *feeder) decode(ctx context.Context, d *dataflow.Delta) error {
 	const header = 5 // a zero byte and the ID of the schema
 	for i, v := range d.Values {
-		if v.Kind() != expr.Blob || len(v.Str()) < header || v.Str()[0] != 0 || f.Decode == nil {
+		column := f.generation.Sources[d.Port].Columns[i]
+		if !slices.Contains(f.generation.Decoded, column) || v.IsNull() || len(v.Str()) < header || v.Str()[0] != 0 || f.Decode == nil {
 			continue
 		}
 		text, err := f.Decode(ctx, []byte(v.Str()))
 		if err != nil && isTransient(err) {
 			return err
 		} else if err != nil {
-			d.Values, d.Error = nil, problem.As(err).Message
+			d.Values, d.Error = nil, f.inputs[d.Port].Table.Schema().Columns[column-1].Name+": "+problem.As(err).Message
 			break
 		}
 		d.Values[i] = expr.BlobOf(text)

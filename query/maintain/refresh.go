@@ -17,7 +17,6 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -58,8 +57,7 @@ func (r *round) refresh(ctx context.Context) error {
 	f.task.Kind, f.Rows = matview.BeginRefresh, func(values []expr.Value) error { return f.row(ctx, values) }
 	limited, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
-	owner := c.PolicySubject(&catalog.StoredView{Owner: c.OwnerOf(r.table.Object())})
-	err := r.query(limited, owner, "SELECT "+duck.IdentList(g.Selected)+" FROM ("+g.Query+")", f)
+	err := r.query(limited, c.RefreshedQuery(r.table, g), f)
 	if err != nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
 		err = problem.New(problem.TooExpensive, "the refresh takes longer than %s", refreshTimeout)
 	}
@@ -92,6 +90,12 @@ func assign(columns []row.Column, values []expr.Value) (typed []expr.Value, err 
 }
 
 func (f *refresher) row(ctx context.Context, values []expr.Value) (err error) {
+	if len(values) != len(f.columns) {
+		return problem.New(problem.InvalidDefinition, "the query now returns %d columns instead of %d", len(values), len(f.columns))
+	}
+	if user := f.generation.UserColumn; user > 0 {
+		values = slices.Concat(values[user:user+1], values[:user], values[user+1:])
+	}
 	d := dataflow.Delta{Weight: 1}
 	if d.Values, err = assign(f.columns, values); err != nil {
 		return err

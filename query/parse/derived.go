@@ -26,8 +26,9 @@ type Take struct {
 	Count, Wait expr.Node // Wait may be nil
 }
 
-func (Rebuild) statement() {}
-func (Take) statement()    {}
+func (CreateDerived) statement() {}
+func (Rebuild) statement()       {}
+func (Take) statement()          {}
 
 // isDerived reports whether the native grammar parses a statement about a materialized view or a
 // queue. ts begins after its first word.

@@ -211,8 +211,6 @@ func (t *translator) joinRelation(j *pg.JoinExpr) (*Relation, error) {
 		return nil, lacks("a NATURAL JOIN")
 	case j.Alias != nil:
 		return nil, lacks("an alias for a join")
-	case j.Jointype == pg.JoinType_JOIN_RIGHT && len(j.UsingClause) > 0:
-		return nil, lacks("RIGHT JOIN with USING")
 	}
 	r := &Relation{Using: names(j.UsingClause)}
 	var errs [3]error

@@ -74,6 +74,15 @@ func QueryOf(st parse.Statement) (parse.Select, bool) {
 // *problem.Error if the query is at fault: SyntaxError, UnknownTable, Forbidden or Unsupported.
 // Columns and types are only checked when the query runs.
 func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *catalog.Catalog, sel parse.Select) (*Plan, error) {
+	return e.plan(ctx, c, catalog, sel, nil)
+}
+
+// PlanStored plans the query of v without the columns that its tables have gained since.
+func (e *Engine) PlanStored(ctx context.Context, c *call.Call, catalog *catalog.Catalog, v *catalog.StoredView) (*Plan, error) {
+	return e.plan(ctx, c, catalog, parse.Select{Text: v.Query}, v)
+}
+
+func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalog, sel parse.Select, within *catalog.StoredView) (*Plan, error) {
 	r, err := e.reader()
 	if err != nil {
 		return nil, err
@@ -82,7 +91,7 @@ func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{reader: r, catalog: catalog, caller: c.Caller, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
+	p := &planner{reader: r, catalog: catalog, caller: c.Caller, within: within, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
 	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock}
 	p.numberParameters()
 	if err := e.planPivots(ctx, c, p); err != nil {

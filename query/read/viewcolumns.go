@@ -115,7 +115,7 @@ func (e *Engine) CheckColumnOrder(ctx context.Context, c *catalog.Catalog, old, 
 
 // eachViewOf calls f with a planner for the query of each view that reads a table or view.
 func (e *Engine) eachViewOf(ctx context.Context, c *catalog.Catalog, namespace, name string, f func(*planner, catalog.ViewUse) error) error {
-	for _, v := range c.StoredViews() {
+	for _, v := range c.StoredQueries() {
 		i := slices.IndexFunc(v.Uses, func(u catalog.ViewUse) bool { return u.Namespace == namespace && u.Name == name })
 		if i < 0 {
 			continue

@@ -191,7 +191,11 @@ func (b *block) subquery(t *parse.Term, conjunct bool) string {
 		b.rel = b.join(dataflow.LeftJoin, b.rel, r, nil)
 		return columns[0].symbol
 	}
-	inner := b.query(t.Query, b.with, b.columns)
+	q := *t.Query
+	if t.Kind == parse.ExistsTerm && q.Limit.N > 0 && !q.Offset.Given {
+		q.Limit.Given = false
+	}
+	inner := b.query(&q, b.with, b.columns)
 	conditions := inner.correlated
 	if t.Kind == parse.InTerm {
 		conditions = append(conditions, expr.Binary{Op: "=", L: b.resolve(b.bind(t.Args[0], false)), R: ref(inner.outputs[0].symbol)})

@@ -15,7 +15,7 @@ import (
 type column struct {
 	table, name, symbol string
 	hidden              bool // * omits it
-	merged              bool // it is the right column of USING, and needs a qualifier
+	merged              bool // USING has replaced it, so it needs a qualifier
 }
 
 // find returns the position of the column with a name, or -1. table may be empty.
@@ -113,6 +113,10 @@ func (b *block) joined(f *parse.Relation, outer []column) (*relation, []column) 
 		}
 		others[j].merged = true
 		conditions = append(conditions, expr.Binary{Op: "=", L: ref(columns[i].symbol), R: ref(others[j].symbol)})
+		if f.Preserved == f.Right {
+			columns[i].merged = true
+			columns = slices.Insert(columns, i, column{name: name, symbol: others[j].symbol})
+		}
 	}
 	columns = slices.Concat(columns, others)
 	conditions = append(conditions, expr.Conjuncts(b.bindInFrom(f.On, columns))...)

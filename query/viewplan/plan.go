@@ -138,7 +138,11 @@ func (p *planner) encode(n expr.Node) []byte { return expr.Encode(p.compile(n).T
 
 // commonType returns the type to which two values are converted for UNION or for a comparison.
 func (p *planner) commonType(a, b expr.Node) expr.Type {
-	return p.typeOf(expr.Call{Name: "coalesce", Args: []expr.Node{a, b}})
+	both, err := expr.Compile(expr.Call{Name: "coalesce", Args: []expr.Node{a, b}}, p.symbols)
+	if err != nil {
+		refuse("it mixes %s and %s; cast one of them", p.typeOf(a), p.typeOf(b))
+	}
+	return both.Type()
 }
 
 func visit(n expr.Node, f func(expr.Node)) {

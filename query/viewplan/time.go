@@ -68,7 +68,7 @@ func fixedShift(n expr.Node) (shift int64) {
 		}))
 		check(err)
 		if v.Kind() != expr.Timestamp && v.Kind() != expr.TimestampTZ || i > 0 && v.Int()-i*month != shift {
-			refuse("it needs now() and intervals of a fixed length, such as days, instead of dates, months or years")
+			refuse("it uses the current date, or an interval of months or years; use now() and days")
 		}
 		shift = v.Int() - i*month
 	}

@@ -1,0 +1,126 @@
+package materializer
+
+import (
+	"compress/gzip"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// recordedViews reads a log that query.TestEveryOperator has written. Never record a file again:
+// add another for a new plan version.
+func recordedViews(t *testing.T) (entries [][][]byte) {
+	f, err := os.Open("testdata/views-1.log.gz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	z, err := gzip.NewReader(f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	raw, err := io.ReadAll(z)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for d := (codec.Decoder{Src: raw}); len(d.Src) > 0; {
+		entries = append(entries, [][]byte{d.Bytes()})
+	}
+	return entries
+}
+
+// userDigest hashes the changes and the feature state of all tables that users have created.
+func (l *ledger) userDigest() string {
+	h := sha256.New()
+	for _, t := range l.m.Catalog().Tables() {
+		for p := 0; t.ID >= catalog.FirstUserTable && p < t.Partitions; p++ {
+			for _, r := range l.all[log.Partition{Table: t.ID, ID: log.PartitionID(p)}] {
+				fmt.Fprintln(h, t.ID, p, r.Offset, r.Index, r.Data)
+			}
+		}
+		for _, name := range t.FeaturePartitions() {
+			for e, err := range l.m.backend.Scan(name, storage.Range{}) {
+				fmt.Fprintln(h, name, e.Key, e.Value, err)
+			}
+		}
+	}
+	return fmt.Sprintf("%d derived tables, %x", len(l.m.Catalog().DerivedTables()), h.Sum(nil)[:16])
+}
+
+// TestRecordedViews requires the same bytes in every release, and for any division into steps.
+func TestRecordedViews(t *testing.T) {
+	const want = "GOLDEN"
+	entries := recordedViews(t)
+	for _, size := range []int{1, 7, len(entries)} {
+		l := newLedger(t)
+		for step := range slices.Chunk(entries, size) {
+			s := l.begin()
+			for _, e := range step {
+				s.entry(e...)
+			}
+			s.commit()
+		}
+		if got := l.userDigest(); got != want {
+			t.Errorf("steps of %d entries: %s", size, got)
+		}
+	}
+}
+
+// TestViewsAcrossCrashes crashes again and again, and continues from what has survived.
+func TestViewsAcrossCrashes(t *testing.T) {
+	entries, rng := recordedViews(t), rand.New(rand.NewPCG(5, 6))
+	whole, r := openRig(t, vfs.NewCrashableMem()), openRig(t, vfs.NewCrashableMem())
+	whole.run(entries, 0, func(int) {})
+	for done := 0; done < len(entries); {
+		if rng.IntN(2) == 0 {
+			r.m.Sync()
+		}
+		crashed := r.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rng})
+		r.m.Close()
+		r, done = openRig(t, crashed), min(len(entries), done+1+rng.IntN(8))
+		r.run(entries[:done], int(r.index), func(int) {})
+	}
+	if !slices.Equal(dumpState(t, r.m), dumpState(t, whole.m)) {
+		t.Error("the crashes have changed the state")
+	}
+}
+
+func TestVerifyFindsAWrongView(t *testing.T) {
+	r := openRig(t, vfs.NewCrashableMem())
+	r.run(recordedViews(t), 0, func(int) {})
+	view, err := r.m.Catalog().Table(catalog.DefaultNamespace, "m4") // it always has one row
+	if err != nil {
+		t.Fatal(err)
+	}
+	differences := func() string {
+		v, err := r.m.View()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		_, diffs, err := verifyView(t.Context(), v, r.ledger, view)
+		return fmt.Sprint(diffs, err)
+	}
+	if got := differences(); got != "[] <nil>" {
+		t.Fatal(got)
+	}
+	for p := range log.PartitionID(view.Partitions) {
+		r.m.backend.DropPartition(view.StatePartition(p))
+		r.m.backend.CreatePartition(view.StatePartition(p))
+	}
+	if got := differences(); !strings.Contains(got, "its 0 rows differ from the 1 rows of its query") {
+		t.Error(got)
+	}
+}

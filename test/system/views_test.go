@@ -1,0 +1,75 @@
+package system
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kalamlog.dev/kalam/test/fixture"
+)
+
+// TestViewsAcrossAFailover has a view with a source in its own Raft group, one in another group, and
+// a topic of Avro records.
+func TestViewsAcrossAFailover(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.groups = 2
+	c.start(1, 2, 3)
+	c.sql(1, createM+"; CREATE TABLE factor (n INT PRIMARY KEY); INSERT INTO factor VALUES (1)")
+	c.insert(1, 0, 10)
+	schema := `{"schema": "{\"type\": \"record\", \"name\": \"r\", \"fields\": [{\"name\": \"id\", \"type\": \"long\"}]}"}`
+	var registered struct{ ID byte }
+	if err := ask(c.ctx, c.servers[1], "/schema-registry/subjects/ids-value/versions", schema, http.Header{}, &registered); err != nil {
+		t.Fatal(err)
+	}
+	produce := func(node int, avro ...byte) {
+		client, err := kgo.NewClient(kgo.SeedBrokers(c.kafka[node]), kgo.AllowAutoTopicCreation())
+		if err == nil {
+			defer client.Close()
+			err = client.ProduceSync(c.ctx, &kgo.Record{Topic: "ids", Value: append([]byte{0, 0, 0, 0, registered.ID}, avro...)}).FirstErr()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	produce(1, 2*3)
+	produce(1) // lacks its field
+	c.sql(2, `CREATE MATERIALIZED VIEW total WITH (budget = 5, decode = 'value') AS
+		SELECT sum(id * n) AS total FROM app.m, factor WHERE id IN (SELECT (decode(value)->>'id')::BIGINT FROM kafka.ids)`)
+	leader := c.leader(1)
+	other := leader%3 + 1
+	c.sql(leader, "INSERT INTO factor VALUES (10), (100)")
+	c.kill(leader)
+	c.insert(other, 10, 12)
+	c.start(leader)
+	produce(other, 2*11)
+	for node := 1; node <= 3; node++ {
+		got := c.rows(node, "SELECT total FROM total") + c.rows(node, "SELECT errors, backfilled FROM system.materialized_views")
+		if got != "[[1554]][[1 13]]" {
+			t.Errorf("node %d has %s", node, got)
+		}
+	}
+	if out, errs, code := runBinary(t, "verify", "--url", c.servers[other].URL); code != 0 {
+		t.Errorf("the replicas differ: %s%s", out, errs)
+	}
+	c.verifyAll()
+}
+
+func TestUpgradeFromDerivedTables(t *testing.T) {
+	t.Parallel()
+	k := newKillRig(t)
+	k.options.Data = fixture.Unpack(t, "derived-tables")
+	k.start()
+	_, err := k.server.SQL(t.Context(), `INSERT INTO events (stream, amount) VALUES ('a', 100); DELETE FROM events WHERE amount = 1;
+		DELETE FROM jobs WHERE _attempts = 1; TAKE 9 FROM jobs`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shows(t, k.server, map[string]string{
+		`SELECT * FROM totals ORDER BY name`:                          `[["Ada",3,102,2],[null,1,4,4]]`,
+		`SELECT amount FROM jobs WHERE _attempts = 1 ORDER BY amount`: `[[2],[4]]`,
+	})
+	k.halt()
+	k.verify()
+}
