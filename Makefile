@@ -281,6 +281,20 @@ bench: build data $(JUDGES) ## run the benchmarks in docs/benchmarks.md; takes m
 	$(GO) run ./bench -binary $(BIN) -dataset $(DATA)/package/data
 	$(GO) test -run '^$$' -bench 'Filters|FanOut|Recompile' ./subscribe
 
+FLINK := .cache/flink
+
+# ONLY=q4,q9 selects queries. FLAGS= passes the flags that `go run ./bench/nexmark -h` lists.
+.PHONY: nexmark
+nexmark: build $(FLINK)/Flink.class ## run the Nexmark queries on Kalam and on Apache Flink; takes minutes
+	$(GO) run ./bench/nexmark -binary $(BIN) -flink $(FLINK) -only '$(ONLY)' $(FLAGS)
+
+$(FLINK)/Flink.class: $(addprefix bench/nexmark/testdata/,pom.xml Flink.java)
+	$(call need,javac,default-jdk-headless)
+	$(call need,mvn,maven)
+	@rm -rf $(FLINK)
+	mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/$(FLINK)
+	javac -proc:none -cp '$(FLINK)/*' -d $(FLINK) bench/nexmark/testdata/Flink.java
+
 # SHORT=1 runs fewer faults, in about five minutes. ONLY=kill-leader,... selects faults. SEED=
 # reproduces the random choices of a run. NODES=1 runs one server. GROUPS=3 distributes the tables
 # over Raft groups. LIST=1 only prints the selected faults.
