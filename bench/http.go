@@ -151,17 +151,20 @@ func (b *bench) stream(ctx context.Context, query, format string, each func()) (
 }
 
 // residentMiB returns the resident memory of a process.
-func residentMiB(pid int) (float64, error) {
+func residentMiB(pid int) (float64, error) { return statusMiB(pid, "VmRSS") }
+
+// statusMiB returns a memory size from the status of a process.
+func statusMiB(pid int, field string) (float64, error) {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err
 	}
 	for line := range strings.Lines(string(raw)) {
-		if value, ok := strings.CutPrefix(line, "VmRSS:"); ok {
+		if value, ok := strings.CutPrefix(line, field+":"); ok {
 			var kib float64
 			_, err := fmt.Sscanf(strings.TrimSpace(value), "%f", &kib)
 			return kib / 1024, err
 		}
 	}
-	return 0, fmt.Errorf("no VmRSS of process %d", pid)
+	return 0, fmt.Errorf("no %s of process %d", field, pid)
 }

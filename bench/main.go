@@ -43,6 +43,8 @@ func main() {
 	data := flag.String("dataset", "", "`directory` with the flights, as \"make data\" stores them; empty: a small sample")
 	flights := flag.Int("flights", 1_000_000, "`number` of flights to load")
 	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables and size-rows follow it")
+	viewRows := flag.Int("view-rows", 10_000_000, "`number` of rows that views backfills, and of groups in its largest view")
+	viewJoin := flag.Int("view-join", 1_000_000, "`number` of those rows that one change joins")
 	each := flag.Duration("each", 4*time.Second, "`time` of each loop of requests")
 	only := flag.String("only", "", "`names` of the measurements to run, separated by commas; live stands for all live-..., size for all size-...; empty: all")
 	works := flag.String("works", "", "`names` of what the peers do, separated by commas: writes, reads, events, fan-out, loads, topics; empty: all")
@@ -66,7 +68,7 @@ func main() {
 	}
 	b := &bench{
 		binary: *binary, before: *before, set: dataset.Open(*data), flights: *flights, rows: *rows, works: *works, turns: *turns, each: *each,
-		out: os.Stdout, parent: *dir, judges: *judges,
+		out: os.Stdout, parent: *dir, judges: *judges, viewRows: *viewRows, viewJoin: *viewJoin,
 	}
 	exitOn(b.run(ctx, *only))
 }
@@ -109,6 +111,9 @@ type bench struct {
 	parent  string // of dir; empty: the temporary directory
 	dir     string
 
+	viewRows int
+	viewJoin int
+
 	server  *process.Server
 	loaded  bool // the flights and airports are loaded and flushed
 	figures map[string]float64
@@ -142,6 +147,7 @@ func (b *bench) measurements() []measurement {
 		{"plans", "a small query with a cached and with a new plan", b.plans},
 		{"crowd", "queries of 100 clients at once", b.crowd},
 		{"results", "server memory for a result of 3 million rows", b.results},
+		{"views", "cost of materialized views: write latency, memory, backfill and a large join", b.views},
 		{"cluster", "writes, reads and bulk load with three nodes", b.cluster},
 		{"failover", "pause of writes when the leader fails", b.failover},
 		{"peers", "the same work on Kalam, PostgreSQL, NATS, PocketBase, DuckDB and Kafka, as a table", b.peers},
