@@ -91,6 +91,7 @@ func TestReport(t *testing.T) {
 		{Kind: history.Add, Table: history.Counters, Outcome: history.OK, Invoke: 2e9, Return: 2.2e9},
 		{Kind: history.CAS, Table: history.Registers, Outcome: history.Fail, Code: "version_conflict"},
 		{Kind: history.CAS, Table: history.Registers, Outcome: history.Info, Code: "timeout"},
+		{Kind: history.Audit, Outcome: history.OK},
 	}
 	var during, after Result
 	logs := map[string]history.Log{history.Events: {0: {{}, {}}}, history.Registers: {1: {{}}}}
@@ -112,11 +113,11 @@ func TestReport(t *testing.T) {
 	}
 	want := `Nodes: 3. Seed: 7.
 
-| fault | operations | ok | failed | unknown | changes | longest pause of writes | first after its end | violations |
-|---|---:|---:|---:|---:|---:|---:|---:|---:|
-| during | 5 | 3 | 1 | 1 | 3 | 2.8s | 0s | 0 |
-| after | 5 | 3 | 1 | 1 | 3 | 500ms | 1.5s | 1 |
-| (the end) | | | | | | | | 0 |
+| fault | operations | ok | failed | unknown | changes | transfers | view reads | jobs | longest pause of writes | first after its end | violations |
+|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| during | 6 | 4 | 1 | 1 | 3 | 0 | 1 | 0 | 2.8s | 0s | 0 |
+| after | 6 | 4 | 1 | 1 | 3 | 0 | 1 | 0 | 500ms | 1.5s | 1 |
+| (the end) | | | | | | | | | | | 0 |
 `
 	if b.String() != want || r.Violations() != 1 {
 		t.Errorf("%d violations, report\n%s\nwant\n%s", r.Violations(), b.String(), want)

@@ -52,8 +52,11 @@ func rollingUpgrade(ctx context.Context, s *scene) (func(context.Context) error,
 	}
 	for i, n := range nodes {
 		if i == len(nodes)-1 {
-			if err := addReadReplica(); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("node %d supports only", n.ID)) {
-				s.violation("feature version gating", "before node %d is upgraded, adding a read replica gives %v", n.ID, err)
+			_, events := nodes[0].Client.SQL(ctx, "CREATE TABLE gated (s TEXT, v BIGINT, PRIMARY KEY (s, v)) WITH (type = 'events')")
+			for what, err := range map[string]error{"adding a read replica": addReadReplica(), "creating an event table": events} {
+				if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("node %d supports only", n.ID)) {
+					s.violation("feature version gating", "before node %d is upgraded, %s gives %v", n.ID, what, err)
+				}
 			}
 		}
 		n.Setup.FeatureVersion = 0

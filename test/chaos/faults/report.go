@@ -25,6 +25,7 @@ type Result struct {
 	Fault      string
 	Ops        int
 	Outcomes   map[history.Outcome]int
+	Succeeded  map[history.Kind]int
 	Codes      map[string]int // error codes of the operations that did not succeed
 	Retried    map[string]int // last errors of the operations that were retried
 	Changes    int            // number of changes in the logs
@@ -45,8 +46,12 @@ func (r *Result) violate(rule, format string, args ...any) {
 // measure counts operations, changes and pauses.
 func (r *Result) measure(ops []history.Op, window check.Fault, logs map[string]history.Log) {
 	r.Ops, r.Outcomes, r.Codes, r.Retried = len(ops), map[history.Outcome]int{}, map[string]int{}, map[string]int{}
+	r.Succeeded = map[history.Kind]int{}
 	for i := range ops {
 		r.Outcomes[ops[i].Outcome]++
+		if ops[i].Outcome == history.OK {
+			r.Succeeded[ops[i].Kind]++
+		}
 		if ops[i].Retried != "" {
 			r.Retried[ops[i].Retried]++
 		}
@@ -112,16 +117,17 @@ func (r *Report) Violations() (n int) {
 func (r *Report) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Nodes: %d. Seed: %d.\n\n", r.Nodes, r.Seed)
-	b.WriteString("| fault | operations | ok | failed | unknown | changes | longest pause of writes | first after its end | violations |\n")
-	b.WriteString("|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
+	b.WriteString("| fault | operations | ok | failed | unknown | changes | transfers | view reads | jobs | longest pause of writes | first after its end | violations |\n")
+	b.WriteString("|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|\n")
 	for i := range r.Results {
 		x := &r.Results[i]
 		if x.Ops == 0 {
-			fmt.Fprintf(&b, "| %s | | | | | | | | %d |\n", x.Fault, len(x.Violations))
+			fmt.Fprintf(&b, "| %s | | | | | | | | | | | %d |\n", x.Fault, len(x.Violations))
 			continue
 		}
-		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %d | %s | %s | %d |\n", x.Fault, x.Ops, x.Outcomes[history.OK], x.Outcomes[history.Fail],
-			x.Outcomes[history.Info], x.Changes, duration(x.Paused), duration(x.Healed), len(x.Violations))
+		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %d | %d | %d | %d | %s | %s | %d |\n", x.Fault, x.Ops, x.Outcomes[history.OK], x.Outcomes[history.Fail],
+			x.Outcomes[history.Info], x.Changes, x.Succeeded[history.Transfer], x.Succeeded[history.Audit], x.Succeeded[history.Complete],
+			duration(x.Paused), duration(x.Healed), len(x.Violations))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -57,10 +57,16 @@ func (x *round) play(ctx context.Context) (err error) {
 	if err := x.load.Prepare(ctx); err != nil {
 		return err
 	}
+	if err := x.startViews(ctx); err != nil {
+		return err
+	}
 	x.slowestChange()
 	x.load.Start(ctx)
 	wait(ctx, t.quiet)
 	if err := x.injectAndHeal(ctx, t.hold); err != nil {
+		return err
+	}
+	if err := x.startViews(ctx); err != nil { // the fault may have been an upgrade
 		return err
 	}
 	x.settle(ctx, t.calm)
@@ -85,6 +91,16 @@ func (x *round) play(ctx context.Context) (err error) {
 	x.load.Finish(ctx, end.ends, end.made(), stableTime)
 	x.runCheckers(end)
 	return nil
+}
+
+// startViews starts the clients of the views and the queue, unless a node awaits its upgrade.
+func (x *round) startViews(ctx context.Context) error {
+	for _, n := range x.run.cluster.Nodes() {
+		if n.Setup.Previous || n.Setup.FeatureVersion > 0 {
+			return nil
+		}
+	}
+	return x.load.StartViews(ctx)
 }
 
 // slowestChange returns the longest time that a node has waited for its disk since the previous
@@ -131,6 +147,9 @@ type end struct {
 	// The contents of the producers' topics by node and topic, read through the Kafka protocol and
 	// through SQL.
 	records, topicRows []map[string]history.Records
+
+	views []history.View
+	tasks [][]history.Task // by node
 }
 
 // made returns the number of records in each of the producers' topics.
@@ -163,6 +182,15 @@ func (x *round) readBack(ctx context.Context) (*end, error) {
 		if err := x.readTopics(ctx, node, e); err != nil {
 			return nil, err
 		}
+		views, err := x.load.ReadViews(ctx, node)
+		if err != nil {
+			return nil, err
+		}
+		tasks, err := x.load.ReadTasks(ctx, node)
+		if err != nil {
+			return nil, err
+		}
+		e.views, e.tasks = append(e.views, views...), append(e.tasks, tasks)
 	}
 	return e, nil
 }
@@ -237,9 +265,10 @@ func (x *round) runCheckers(e *end) {
 	v := slices.Concat(
 		check.Log(history.Events, ops, logs[history.Events]), check.Log(history.Registers, ops, logs[history.Registers]),
 		check.Counters(ops, logs[history.Counters]), check.Registers(ops, logs[history.Registers]), check.Appends(ops, logs[history.Events]),
-		check.Groups(ops), check.Liveness(ops, x.window, x.run.times().limits, load.Tables()...),
+		check.Groups(ops), check.Views(ops, e.views), check.Liveness(ops, x.window, x.run.times().limits, load.Tables()...),
 	)
 	for node := range e.rows {
+		v = append(v, check.Jobs(ops, node+1, e.tasks[node])...)
 		for _, table := range load.Tables() {
 			what := fmt.Sprintf("%s at node %d", table, node+1)
 			v = append(v, check.SameRows(what, logs[table], e.rows[node][table].Values)...)

@@ -17,9 +17,15 @@ const (
 	Fetched Kind = "fetched" // fetch the committed offset of a consumer group
 	Produce Kind = "produce" // write a record to Source or a row to Events, idempotently
 	Copy    Kind = "copy"    // copy records from Source to Sink in the transaction named Value
+
+	Transfer Kind = "transfer" // write two entries that sum to zero
+	Audit    Kind = "audit"    // read the sum (Value) and the entries (Count) of the view Table
+	Enqueue  Kind = "enqueue"  // append the job Value to the stream Key
+	Take     Kind = "take"     // lease jobs
+	Complete Kind = "complete" // acknowledge the job Value and append its result
 )
 
-// Writes reports whether operations of this kind modify data.
+// Writes reports whether operations of this kind modify the tables and topics below.
 func (k Kind) Writes() bool {
 	return k == Insert || k == Upsert || k == CAS || k == Add || k == Produce || k == Copy
 }

@@ -56,6 +56,9 @@ type Load struct {
 	committed []*committedReader
 	made      map[string]int // expected number of records in each topic that they read
 
+	hasViews                  bool
+	writeContext, readContext context.Context
+
 	stopWriters context.CancelFunc
 	stopReaders context.CancelFunc
 	writers     sync.WaitGroup
@@ -180,11 +183,18 @@ func (l *Load) awaitTable(ctx context.Context, node int, table string) error {
 	}
 }
 
-// Start starts all clients. They run until Quiesce.
+// contexts returns the contexts of the clients that run until Quiesce and until Abandon.
+func (l *Load) contexts(ctx context.Context) (writing, reading context.Context) {
+	if l.stopWriters == nil {
+		l.writeContext, l.stopWriters = context.WithCancel(ctx)
+		l.readContext, l.stopReaders = context.WithCancel(ctx)
+	}
+	return l.writeContext, l.readContext
+}
+
+// Start starts the clients of the tables and topics. They run until Quiesce.
 func (l *Load) Start(ctx context.Context) {
-	writing, stopWriters := context.WithCancel(ctx)
-	reading, stopReaders := context.WithCancel(ctx)
-	l.stopWriters, l.stopReaders = stopWriters, stopReaders
+	writing, reading := l.contexts(ctx)
 	for i := range l.options.Writers {
 		w := l.newWriter(fmt.Sprintf("writer%d", i+1))
 		l.writers.Go(func() { w.run(writing, l.options.Rate/l.options.Writers) })

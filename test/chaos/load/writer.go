@@ -178,6 +178,8 @@ func errorOf(err error) (code, text string) {
 		return "connection refused", err.Error()
 	case errors.Is(err, context.DeadlineExceeded):
 		return "no answer", err.Error()
+	case errors.Is(err, context.Canceled):
+		return "client closed", err.Error()
 	}
 	return "connection broken", err.Error()
 }
