@@ -1,7 +1,8 @@
 // Command kalam-demo demonstrates Kalam's main use case on real data. It starts the server, ingests
-// US flights and USGS earthquakes, follows a live query, flushes to Parquet, queries flushed and
-// unflushed rows together, reads the changes as a Kafka topic, kills the server and resumes. It
-// verifies every count that it prints, and exits with status 1 at the first mismatch.
+// US flights and USGS earthquakes, follows live queries on a table and on a view of events, flushes
+// to Parquet, queries flushed and unflushed rows together, reads the changes as a Kafka topic,
+// kills the server and resumes. It verifies every count that it prints, and exits with status 1 at
+// the first mismatch.
 package main
 
 import (
@@ -90,6 +91,7 @@ func (d *demo) steps() []step {
 		{"Tables", d.createTables},
 		{"A live query, then earthquakes over HTTP", d.streamQuakes},
 		{"Revisions: rows leave and enter the filter", d.reviseQuakes},
+		{"Events, a materialized view and a live query on it", d.project},
 		{"Flights: bulk load, flush to sharded Parquet, more flights", d.loadFlights},
 		{"One query over Parquet and the unflushed tail", d.analyse},
 		{"The same changes as a Kafka topic", d.consume},
