@@ -108,6 +108,9 @@ func TestComposeOfThreeNodes(t *testing.T) {
 	nodes := composed(t, "compose/three.yaml").up(t, n)
 	together(t, nodes)
 	consume(t, nodes[0].Kafka, len(nodes))
+	if _, err := nodes[0].SQL(t.Context(), createView); err != nil {
+		t.Fatal(err)
+	}
 	monitored(t, n)
 }
 

@@ -37,6 +37,9 @@ var (
 	label    = regexp.MustCompile(`(\w+)\s*=~?\s*"`)
 )
 
+// createView makes a server export the metrics of views.
+const createView = "CREATE MATERIALIZED VIEW v AS SELECT count(*) AS n FROM t"
+
 // TestMetricsExist looks for every metric and label that alerts and dashboard name in what a server
 // tells. Prometheus itself adds job and instance.
 func TestMetricsExist(t *testing.T) {
@@ -52,7 +55,7 @@ func TestMetricsExist(t *testing.T) {
 	}
 	defer s.Kill()
 	s.HTTP = &http.Client{Transport: root{}}
-	if _, err := s.SQL(t.Context(), "CREATE TABLE t (id BIGINT PRIMARY KEY); INSERT INTO t VALUES (1); FLUSH TABLE t"); err != nil {
+	if _, err := s.SQL(t.Context(), "CREATE TABLE t (id BIGINT PRIMARY KEY); INSERT INTO t VALUES (1); FLUSH TABLE t; "+createView); err != nil {
 		t.Fatal(err)
 	}
 	told := ""

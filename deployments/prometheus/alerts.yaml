@@ -60,6 +60,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} live queries at {{ $labels.instance }} cannot keep up"
+      - alert: KalamViewFailed
+        expr: max by (job, view) (kalam_view_failed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.view }} has stopped or cannot be refreshed: system.materialized_views says why"
       - alert: KalamForgetsKeys
         expr: increase(kalam_materializer_idempotency_dropped_total{cause="count"}[1h]) > 0
         labels: {severity: warning}

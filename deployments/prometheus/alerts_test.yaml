@@ -115,6 +115,20 @@ tests:
           - exp_labels: {severity: warning, job: kalam, instance: a, cause: count}
             exp_annotations: {summary: "a forgets idempotency keys early: raise limits.idempotency_max"}
 
+  - name: materialized views
+    interval: 1m
+    input_series:
+      - {series: 'kalam_view_failed{job="kalam", instance="a", view="app.stopped"}', values: "1x10"}
+      - {series: 'kalam_view_failed{job="kalam", instance="b", view="app.stopped"}', values: "1x10"}
+      - {series: 'kalam_view_failed{job="kalam", instance="a", view="app.recent"}', values: "0x8 1 1"}
+      - {series: 'kalam_view_failed{job="kalam", instance="a", view="app.current"}', values: "0x10"}
+    alert_rule_test:
+      - alertname: KalamViewFailed
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, view: app.stopped}
+            exp_annotations: {summary: "app.stopped has stopped or cannot be refreshed: system.materialized_views says why"}
+
   - name: certificates
     interval: 1m
     input_series:

@@ -40,6 +40,8 @@ func quantile(q, metric, by string) string {
 
 func gauge(metric string) string { return metric + `{` + chosen + `}` }
 
+func byView(metric string) string { return `max by (view) (` + gauge(metric) + `)` }
+
 func rows() []row {
 	return []row{
 		{"Nodes", []chart{
@@ -78,6 +80,16 @@ func rows() []row {
 			{"Events", "ops", [][2]string{{"{{type}}", `sum by (type) (` + rate("kalam_subscribe_events_total", "") + `)`}}},
 			{"To Kafka consumers", "Bps", [][2]string{{"{{instance}}", rate("kalam_kafka_fetch_bytes_total", "")}}},
 			{"Changes written to Parquet", "ops", [][2]string{{"{{instance}}", rate("kalam_flush_rows_total", "")}}},
+		}},
+		{"Materialized views and queues", []chart{
+			{"Lag", "s", [][2]string{{"{{view}}", byView("kalam_view_lag_seconds")}}},
+			{"Pending changes", "short", [][2]string{{"{{view}}", byView("kalam_view_pending_changes")}}},
+			{"Size", "short", [][2]string{
+				{"{{view}} rows", byView("kalam_view_rows")}, {"{{view}} state entries", byView("kalam_view_state_entries")},
+			}},
+			{"Errors", "short", [][2]string{
+				{"{{view}} rows left out", byView("kalam_view_errors")}, {"{{view}} failed", byView("kalam_view_failed")},
+			}},
 		}},
 	}
 }
