@@ -68,7 +68,7 @@ func (c *catalog) schemas() []string {
 }
 
 // beforeTable are the words after which a table is named.
-var beforeTable = []string{"FROM", "JOIN", "INTO", "UPDATE", "TABLE", "DESCRIBE", "TRUNCATE", "USING", "SUMMARIZE"}
+var beforeTable = []string{"FROM", "JOIN", "INTO", "UPDATE", "TABLE", "DESCRIBE", "TRUNCATE", "USING", "SUMMARIZE", "VIEW", "QUEUE"}
 
 // candidates returns how the last word of a text may go on, and that word. after is the rest of the
 // text, in which tables may be named too.

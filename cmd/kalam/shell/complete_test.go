@@ -14,6 +14,9 @@ func TestCandidates(t *testing.T) {
 	}}
 	for at, want := range map[string]string{ // | is the cursor
 		"SEL|":                                "SELECT",
+		"CREATE MATER|":                       "MATERIALIZED",
+		"REFRESH MATERIALIZED VIEW app.|":     "orders",
+		"DROP QUEUE a|":                       "app",
 		"sel|":                                "select",
 		"SELECT * FROM m|":                    `"Members" messages`,
 		`SELECT * FROM "m|`:                   `"Members" "messages"`,

@@ -16,11 +16,14 @@ import (
 // The lists of \d and its family. $1 is a pattern of schemas, $2 one of names.
 const (
 	listRelations = `SELECT t.table_schema AS schema, t.table_name AS name,
-  CASE WHEN t.table_type = 'VIEW' THEN 'view' ELSE coalesce(k.kind, 'system') END AS type
+  CASE WHEN t.table_type = 'VIEW' THEN 'view' WHEN (k.definition->>'$.derived.queue') IS NOT NULL THEN 'queue'
+    WHEN (k.definition->>'derived') IS NOT NULL THEN 'materialized view' ELSE coalesce(k.kind, 'system') END AS type
   FROM information_schema.tables t LEFT JOIN system.tables k ON k.namespace = t.table_schema AND k.name = t.table_name
   WHERE t.table_schema GLOB $1 AND t.table_name GLOB $2 AND ($1 <> '*' OR t.table_schema <> 'system')`
 	listTables = listRelations + ` AND t.table_type <> 'VIEW' ORDER BY ALL`
 	listViews  = `SELECT namespace AS schema, name, owner, query FROM system.views
+  WHERE namespace GLOB $1 AND name GLOB $2 ORDER BY 1, 2`
+	listMaterialized = `SELECT namespace AS schema, name, type, state, query FROM system.materialized_views
   WHERE namespace GLOB $1 AND name GLOB $2 ORDER BY 1, 2`
 	listIndexes = `SELECT namespace AS schema, name, "table", columns, state FROM system.indexes
   WHERE namespace GLOB $1 AND (name GLOB $2 OR "table" GLOB $2) ORDER BY 1, 2`
@@ -153,6 +156,9 @@ func (s *session) relation(ctx context.Context, schema, name, kind string) error
 	case "view":
 		queries = append(queries, struct{ title, sql string }{"query", "SELECT query FROM system.views WHERE namespace = $1 AND name = $2"})
 	case "system":
+	case "materialized view", "queue":
+		queries = append(queries, struct{ title, sql string }{"query", "SELECT state, query FROM system.materialized_views WHERE namespace = $1 AND name = $2"})
+		fallthrough
 	default:
 		queries = append(queries, struct{ title, sql string }{"indexes", "SHOW INDEXES FROM " + full},
 			struct{ title, sql string }{"policies", "SHOW POLICIES FROM " + full})

@@ -304,7 +304,7 @@ func verbOf(statement string) string {
 			return strings.Join(words, " ")
 		}
 		words = append(words, strings.ToUpper(t.text))
-		if len(words) == 2 || slices.Contains(writes, words[0]) || t.is("TRUNCATE", "BEGIN", "COMMIT", "ROLLBACK") {
+		if len(words) >= 2 && !t.is("MATERIALIZED") || slices.Contains(writes, words[0]) || t.is("TRUNCATE", "BEGIN", "COMMIT", "ROLLBACK") {
 			break
 		}
 	}

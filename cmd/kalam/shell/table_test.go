@@ -129,13 +129,14 @@ func TestPager(t *testing.T) {
 func TestFooter(t *testing.T) {
 	t.Parallel()
 	for want, f := range map[string]footer{
-		"(1 row, position 1:2)": {rows: 1, columns: 1, position: "1:2"},
-		"(0 rows)":              {columns: 2, statement: "SELECT 1"},
-		"CREATE TABLE (1.23ms)": {statement: "create  table t (id INT)", took: 1234567},
-		"CREATE INDEX":          {statement: "CREATE UNIQUE INDEX i ON t (a)"},
-		"INSERT (0 rows)":       {statement: "/* x */ INSERT INTO t SELECT 1"},
-		"CREATE TABLE (2 rows)": {statement: "CREATE TABLE t AS SELECT 1", rows: 2},
-		"COMMIT":                {statement: "COMMIT"},
+		"(1 row, position 1:2)":  {rows: 1, columns: 1, position: "1:2"},
+		"(0 rows)":               {columns: 2, statement: "SELECT 1"},
+		"CREATE TABLE (1.23ms)":  {statement: "create  table t (id INT)", took: 1234567},
+		"CREATE INDEX":           {statement: "CREATE UNIQUE INDEX i ON t (a)"},
+		"INSERT (0 rows)":        {statement: "/* x */ INSERT INTO t SELECT 1"},
+		"CREATE TABLE (2 rows)":  {statement: "CREATE TABLE t AS SELECT 1", rows: 2},
+		"DROP MATERIALIZED VIEW": {statement: "drop materialized view v"},
+		"COMMIT":                 {statement: "COMMIT"},
 	} {
 		if f.String() != want {
 			t.Errorf("%s, want %s", f, want)
