@@ -47,12 +47,12 @@ func (l *ledger) userDigest() string {
 	for _, t := range l.m.Catalog().Tables() {
 		for p := 0; t.ID >= catalog.FirstUserTable && p < t.Partitions; p++ {
 			for _, r := range l.all[log.Partition{Table: t.ID, ID: log.PartitionID(p)}] {
-				fmt.Fprintln(h, t.ID, p, r.Offset, r.Index, r.Data)
+				fmt.Fprintf(h, "%d %d %d %d %x\n", t.ID, p, r.Offset, r.Index, r.Data)
 			}
 		}
 		for _, name := range t.FeaturePartitions() {
 			for e, err := range l.m.backend.Scan(name, storage.Range{}) {
-				fmt.Fprintln(h, name, e.Key, e.Value, err)
+				fmt.Fprintf(h, "%s %x %x %v\n", name, e.Key, e.Value, err)
 			}
 		}
 	}

@@ -20,7 +20,7 @@ func newViewCollector(m *Materializer, now clock.Clock) *viewCollector {
 	add("kalam_view_lag_seconds", "Age of the oldest change that the view has not published, or of its last refresh.",
 		func(r *ViewReport) float64 { return r.Lag(clock.Micros(now)) })
 	add("kalam_view_pending_changes", "Changes that the view has yet to process.", func(r *ViewReport) float64 { return float64(r.Pending) })
-	add("kalam_view_rows", "Rows in the result of the view's query.", func(r *ViewReport) float64 { return float64(r.Rows) })
+	add("kalam_view_rows", "Rows of the view, or jobs of the queue.", func(r *ViewReport) float64 { return float64(r.Rows) })
 	add("kalam_view_state_entries", "Entries in the view's operator state.", func(r *ViewReport) float64 { return float64(r.State) })
 	add("kalam_view_errors", "Rows that the view leaves out because of an error.", func(r *ViewReport) float64 { return float64(r.Errors) })
 	add("kalam_view_failed", "1 if the view has stopped or its last refresh has failed.", func(r *ViewReport) float64 { return float64(min(len(r.Message), 1)) })

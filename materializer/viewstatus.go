@@ -134,6 +134,9 @@ func (v *View) ViewReport(t *catalog.Table, g *catalog.Generation) (ViewReport, 
 			r.Pending += unfed(&s, i, ends)
 		}
 	}
+	if err == nil && t.IsQueue() {
+		r.Rows, err = queue.Count(v.groupOf(log.Partition{Table: t.ID}).snapshot, t)
+	}
 	fedAt, _ := log.ParsePosition(s.FedAt) // zero if nothing was fed
 	switch {
 	case s.Stopped:

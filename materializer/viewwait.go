@@ -13,13 +13,17 @@ import (
 // viewTimeout bounds how long a reader waits for one materialized view.
 const viewTimeout = 30 * time.Second
 
-// AwaitView waits until a materialized view includes all writes that this node has applied. It
-// returns immediately for any other table.
+// AwaitView waits until a materialized view or a queue includes all writes that this node has
+// applied. It returns immediately for any other table.
 func (m *Materializer) AwaitView(ctx context.Context, t *catalog.Table) error {
-	if !t.IsMaterialized() {
+	if t.Derived == nil {
 		return nil
 	}
-	return (&viewWait{m: m, named: t, done: map[log.TableID]bool{}}).await(ctx, t.ID)
+	err := (&viewWait{m: m, named: t, done: map[log.TableID]bool{}}).await(ctx, t.ID)
+	if t.IsQueue() && problem.Is(err, problem.InvalidDefinition) {
+		return nil // the jobs of a stopped queue remain valid
+	}
+	return err
 }
 
 // viewWait waits for a view and for the views that it reads. Errors name only the former, because
@@ -34,7 +38,7 @@ func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 	for !w.done[id] {
 		c := w.m.Catalog()
 		t := c.TableByID(id)
-		if t == nil || !t.IsMaterialized() {
+		if t == nil || !t.IsMaterialized() && id != w.named.ID {
 			return nil
 		}
 		if t.Derived.Active == nil {
@@ -100,7 +104,7 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 }
 
 func (w *viewWait) unavailable(code problem.Code, why string) error {
-	return problem.New(code, "materialized view %s %s", w.named.QualifiedName(), why).
+	return problem.New(code, "%s %s %s", w.named.Noun(), w.named.QualifiedName(), why).
 		WithHint("system.materialized_views shows the details to its owner")
 }
 

@@ -144,6 +144,7 @@ type Engine struct {
 	unflushed    *prometheus.CounterVec // changes, by when they were read
 	jobs         atomic.Pointer[Jobs]
 	stopViews    func()
+	draining     atomic.Bool
 	closing      sync.Once
 	closed       error
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -153,7 +154,7 @@ func TestRandomMaterializedViews(t *testing.T) {
 	const views = 6
 	rng := seed.Rand(t)
 	for round := range seed.Count(t, 4) {
-		t.Run(fmt.Sprint(round), func(t *testing.T) {
+		t.Run(strconv.Itoa(round), func(t *testing.T) {
 			groups, layered := 1+round%2*2, round%3 == 2 || round == 3
 			f := newViewFuzzer(openGroups(t, groups), rng, "a", "b")
 			if layered {

@@ -43,7 +43,14 @@ func TestQueueLeases(t *testing.T) {
 	take("", "") // b1 is parked, and b2 waits for it
 	s.exec("UPDATE q SET _attempts = 0 WHERE _attempts = 2")
 	s.exec("DELETE FROM q" + lease(take("", "b1/1 ")[0]))
+	s.exec("ALTER TABLE q SET (lease = '1 millisecond')")
 	take("", "b2/1 ")
+	s.exec("ALTER TABLE q RESET (lease); TAKE 1 FROM q WAIT '1 minute'")
+	var c collect
+	s.must(s.Run(as("root"), Request{SQL: "SELECT rows, (SELECT _attempts FROM q WHERE name = 'b2') FROM system.materialized_views"}, &c))
+	if got := fmt.Sprint(c.results[0].rows); got != "[[2 2]]" {
+		t.Fatalf("jobs and attempts of b2: %s", got)
+	}
 }
 
 // TestQueueJobsAreDoneOnceAndInOrder has leases so short that workers overtake each other.

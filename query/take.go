@@ -67,7 +67,7 @@ func (e *Engine) awaitJob(ctx context.Context, t *catalog.Table) (bool, error) {
 		return false, problem.New(problem.InvalidDefinition, "queue %s no longer receives jobs", t.QualifiedName()).
 			WithHint("system.materialized_views shows the details to its owner")
 	}
-	for jobs := (log.Partition{Table: t.ID}); ctx.Err() == nil; {
+	for jobs := (log.Partition{Table: t.ID}); ctx.Err() == nil && !e.draining.Load(); {
 		end := e.Log.End(jobs)
 		if due, err := e.Materializer.HasDueJob(t, max(clock.Micros(e.Clock), e.Log.Time())); due || err != nil {
 			return true, err
@@ -80,3 +80,6 @@ func (e *Engine) awaitJob(ctx context.Context, t *catalog.Table) (bool, error) {
 	}
 	return false, nil
 }
+
+// Drain ends the wait of every TAKE, so that idle workers do not delay a shutdown.
+func (e *Engine) Drain() { e.draining.Store(true) }

@@ -248,6 +248,7 @@ var errRemoved = fmt.Errorf("%w; keep its data directory until the other nodes h
 // requests in progress.
 func (s *Server) stopServing() {
 	s.http.Drain()
+	s.engine.Drain()
 	ctx, cancel := context.WithTimeout(context.Background(), s.config.Server.ShutdownTimeout)
 	defer cancel()
 	var others sync.WaitGroup

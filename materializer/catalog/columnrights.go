@@ -25,7 +25,7 @@ type ColumnRights struct {
 // ColumnRights returns the column privileges of a caller, or nil if it has none on t or needs none.
 func (c *Catalog) ColumnRights(caller identity.Caller, t *Table) *ColumnRights {
 	granted, _ := c.rights.OnColumns(&caller, t.Namespace, t.ID)
-	if len(granted) == 0 {
+	if len(granted) == 0 || c.isSuspended(t) {
 		return nil
 	}
 	r := c.columnRights(caller, t, granted)

@@ -3,6 +3,7 @@ package catalog
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
@@ -159,4 +160,10 @@ func (c *Catalog) Unchanged(t *Table) (Mutation, error) {
 	m, err := c.dropTableRow(t)
 	m.Op, m.Version = Check, int64(t.defined)
 	return m, err
+}
+
+// SetLease sets the lease of a queue, for the jobs that are taken from now on.
+func (a *Alteration) SetLease(lease limit.Duration) {
+	d, q := *a.table.Derived, *a.table.Derived.Queue
+	q.Lease, d.Queue, a.table.Derived = lease, &q, &d
 }

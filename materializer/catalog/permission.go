@@ -29,6 +29,8 @@ func (c *Catalog) Require(caller identity.Caller, a identity.Access, t *Table) e
 	case has&a != 0 && has&a&^readPrivileges == 0 && c.deniesDeadLetters(caller, t):
 		return problem.New(problem.Forbidden, "permission denied for table %s", t.QualifiedName()).
 			WithHint("dead letters are read by those who see all rows and columns of their table").Because(ErrDenied)
+	case has&a != 0 && has&a&^readPrivileges == 0 && c.isSuspended(t):
+		return errSuspended(t)
 	case has&a != 0:
 		return nil
 	case has == 0 && !c.Sees(caller, t):
@@ -51,7 +53,7 @@ func (c *Catalog) deniesDeadLetters(caller identity.Caller, t *Table) bool {
 
 // RequireEach is like Require, but requires all privileges in a.
 func (c *Catalog) RequireEach(caller identity.Caller, a identity.Access, t *Table) error {
-	if t.ID >= FirstUserTable && a != 0 && (caller.Admin || c.rights.On(&caller, t.Namespace, t.ID)&a == a && !c.deniesDeadLetters(caller, t)) {
+	if t.ID >= FirstUserTable && a != 0 && (caller.Admin || c.rights.On(&caller, t.Namespace, t.ID)&a == a && !c.deniesDeadLetters(caller, t) && !c.isSuspended(t)) {
 		return nil
 	}
 	if a == 0 || t.ID >= FirstUserTable && !c.Sees(caller, t) {

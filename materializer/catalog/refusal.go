@@ -60,6 +60,10 @@ func DescribeMismatch(why Mismatch, t *Table, cur row.Stored, m *RawMutation) *p
 	if IsCatalogTable(t.ID) {
 		return describeCatalog(why, t.ID, key)
 	}
+	if t.IsQueue() && m.Version >= 0 && why != ConditionFalse {
+		return problem.New(problem.VersionConflict, "the lease on job %s of %s is lost", key, name).
+			WithHint("the job was taken again, changed or acknowledged; do not repeat the write")
+	}
 	switch why {
 	case KeyExists:
 		return problem.New(problem.DuplicateKey, "key %s already exists in %s", key, name).WithHint("use upsert to replace the row")

@@ -45,9 +45,9 @@ func (r *Run) output(root *operator, d Delta) {
 	if s == nil {
 		s = new(stagedKey)
 		if r.Staged > 0 && !root.appendOnly {
-			raw, ok := r.get(append(r.stagedPrefix(), key...)), false
-			s.rows, ok = DecodeDeltas(raw)
-			s.stored = raw != nil
+			raw := r.get(append(r.stagedPrefix(), key...))
+			rows, ok := DecodeDeltas(raw)
+			s.rows, s.stored = rows, raw != nil
 			intact(ok)
 		}
 		r.staged[string(key)] = s

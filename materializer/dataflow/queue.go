@@ -27,7 +27,8 @@ func (r *Run) enqueue(n int, d Delta) {
 func (r *Run) peek(n int) *Delta {
 	q, s := &r.queues[n], &r.slots[n]
 	if len(q.front) == 0 && s.head < s.tail {
-		key, ok := chunkKey(n, s.head), false
+		var ok bool
+		key := chunkKey(n, s.head)
 		q.front, ok = DecodeDeltas(r.store.Get(key))
 		intact(ok && len(q.front) > 0)
 		for i := range q.front {

@@ -3,6 +3,7 @@ package dataflow
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/apply"
@@ -215,4 +216,4 @@ func (r *Run) track(key []byte, weight int64, value []byte) {
 }
 
 // successor returns the key that immediately follows key.
-func successor(key []byte) []byte { return append(key[:len(key):len(key)], 0) }
+func successor(key []byte) []byte { return append(slices.Clip(key), 0) }

@@ -154,7 +154,7 @@ func (f *feature) prepare(t *catalog.Table) (*view, error) {
 // Accept implements apply.Feature. Updating a view can schedule the views that read it.
 func (f *feature) Accept(out log.Appender) error {
 	defer func() { clear(f.changes) }()
-	for i := 0; i < len(f.pending); i++ { //nolint:modernize // pending grows
+	for i := 0; i < len(f.pending); i++ { // pending grows
 		v := f.pending[i]
 		for _, g := range v.generations {
 			u := update{feature: f, view: v, generation: g, store: f.step.Ordered(g.state)}

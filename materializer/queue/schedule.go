@@ -18,6 +18,7 @@ const (
 	keyReady = 'r' // + due time, job: may be taken at that time
 	keyFloor = 'f' // no ready key is lower; scans start here to skip deleted keys
 	keyGroup = 'g' // + group, job: the job's slot
+	keyCount = 'n' // the number of jobs
 	keyHead  = 'h' // + group: its oldest job
 )
 
@@ -68,6 +69,9 @@ func (s schedule) change(before, after job) {
 	j := after
 	if after.slot == nil {
 		j = before
+		s.Set([]byte{keyCount}, binary.AppendVarint(nil, s.count()-1))
+	} else if before.slot == nil {
+		s.Set([]byte{keyCount}, binary.AppendVarint(nil, s.count()+1))
 	}
 	if j.group == nil {
 		s.move(before.slot, after.slot)
@@ -114,4 +118,15 @@ func (s schedule) due(now int64, limit int) []storage.Entry {
 func HasDue(r storage.Reader, t *catalog.Table, now int64) (bool, error) {
 	s := schedule{apply.NewOrdered(r, statekey.Feature(t.ID, 0))}
 	return len(s.due(now, 1)) > 0, s.Err()
+}
+
+func (s schedule) count() int64 {
+	n, _ := binary.Varint(s.Get([]byte{keyCount}))
+	return n
+}
+
+// Count returns the number of jobs of t in the state r, including leased and parked jobs.
+func Count(r storage.Reader, t *catalog.Table) (int64, error) {
+	s := schedule{apply.NewOrdered(r, statekey.Feature(t.ID, 0))}
+	return s.count(), s.Err()
 }

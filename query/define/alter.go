@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
@@ -341,21 +342,25 @@ func (a *alteration) addCheck(c parse.Check) error {
 }
 
 func (a *alteration) setOptions(action parse.Alteration) error {
-	changed := catalog.Table{Options: *a.Options()}
+	changed := a.Table()
 	for _, o := range action.Options {
 		if o.Name == "type" || o.Name == "partitions" || o.Name == "partition_by" {
 			return problem.New(problem.Unsupported, "option %s is fixed when a table is created", o.Name)
 		}
 		if action.Kind == parse.ResetOptions {
-			o.Value = "0"
-			if o.Name == "sharding" {
-				o.Value = ""
-			}
+			o.Value = resetValue(o.Name)
 		}
-		if err := a.setOption(&changed, o); err != nil {
+		if o.Name == "lease" && changed.IsQueue() {
+			lease, err := durationWithin(o, time.Millisecond)
+			if err != nil {
+				return err
+			}
+			a.SetLease(lease)
+		} else if err := a.setOption(changed, o); err != nil {
 			return err
 		}
 	}
+	keepEvents(changed)
 	*a.Options() = changed.Options
 	return nil
 }

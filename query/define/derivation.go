@@ -36,7 +36,7 @@ type derivation struct {
 }
 
 func (d *derivation) define(ctx context.Context) error {
-	name, g := d.CreateDerived.Table.Table, &d.generation
+	name, g := d.Table.Table, &d.generation
 	d.table = &catalog.Table{Namespace: d.NamespaceOf(name), Name: name.Name, Partitions: d.Partitions, Derived: new(catalog.Derivation)}
 	if d.old != nil {
 		d.table = d.old.Alter().Table()
@@ -185,7 +185,7 @@ func (d *derivation) declaredKey(names []string) ([]int, error) {
 
 // shapeView chooses the kind and the key of a new view.
 func (d *derivation) shapeView() (err error) {
-	t, s, declared := d.table, &row.Schema{Version: 1, Columns: d.columns}, d.CreateDerived.Table.Key
+	t, s, declared := d.table, &row.Schema{Version: 1, Columns: d.columns}, d.Table.Key
 	kind, user := catalog.Shared, d.withUser(nil)
 	if user != nil {
 		kind = catalog.User
@@ -213,7 +213,7 @@ func (d *derivation) shapeView() (err error) {
 }
 
 func (d *derivation) shapeQueue() (err error) {
-	if d.CreateDerived.Table.Key != nil {
+	if d.Table.Key != nil {
 		return problem.New(problem.InvalidDefinition, "the primary key of a queue is %s", catalog.JobColumn)
 	}
 	t := d.table
@@ -248,7 +248,7 @@ func (d *derivation) fitOld() error {
 			key = append(key, c.Name)
 		}
 	}
-	if declared := d.CreateDerived.Table.Key; declared != nil && !slices.EqualFunc(declared, key, strings.EqualFold) {
+	if declared := d.Table.Key; declared != nil && !slices.EqualFunc(declared, key, strings.EqualFold) {
 		return problem.New(problem.InvalidDefinition, "the primary key of %s cannot be changed", d.old.QualifiedName())
 	}
 	if key != nil {

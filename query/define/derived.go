@@ -181,21 +181,6 @@ func checkAlterable(t *catalog.Table, actions []parse.Alteration) error {
 	return problem.New(problem.Unsupported, "%s is a %s: its query defines its columns", t.QualifiedName(), t.Noun())
 }
 
-// checkNewOwner rejects a change of owner that would let a role read through a derived table what
-// it can no longer read directly.
-func (s *statement) checkNewOwner(c *catalog.Catalog, t *catalog.Table, owner string) error {
-	for _, reader := range c.Readers(t.ID) {
-		if other := c.OwnerOf(reader.Object()); other != owner && !c.ViewOwner(&catalog.StoredView{Owner: other}).Admin {
-			return problem.New(problem.DependentObjects, "%s %s reads %s and belongs to %q", reader.Noun(), reader.QualifiedName(), t.QualifiedName(), other).
-				WithHint("change its owner first, or drop it")
-		}
-	}
-	if t.Derived != nil {
-		return s.mayReadAs(c, owner) // a refresh runs as the owner
-	}
-	return nil
-}
-
 // UnprotectedReaders returns warnings about the derived tables that show rows of the named table
 // regardless of its row policies.
 func UnprotectedReaders(c *catalog.Catalog, st call.Statement, name parse.TableName) (warnings []string) {

@@ -14,16 +14,18 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
+const defaultLease = 30 * time.Second
+
 // setOptions applies WITH (...) of a materialized view or a queue.
 func (d *derivation) setOptions() error {
 	d.generation.Budget = matview.DefaultBudget
 	allowed := []string{"refresh", "force", "type", "partitions", "ttl"}
 	if d.Queue {
 		allowed = []string{"lease", "attempts", "ordered_by"}
-		d.table.Derived.Queue = &catalog.Queue{Lease: limit.Duration(30 * time.Second), Attempts: 5}
+		d.table.Derived.Queue = &catalog.Queue{Lease: limit.Duration(defaultLease), Attempts: 5}
 	}
 	allowed = append(allowed, "decode", "budget", "sharding", "retention", "retention_bytes", "flush_rows")
-	for _, o := range d.CreateDerived.Table.Options {
+	for _, o := range d.Table.Options {
 		if !slices.Contains(allowed, o.Name) {
 			return problem.New(problem.InvalidDefinition, "unknown option %q of a %s", o.Name, d.table.Noun()).
 				WithHint("the options are %s", strings.Join(allowed, ", "))

@@ -1,6 +1,7 @@
 package define
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -59,6 +60,24 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 	return err
 }
 
+// resetValue returns the value that RESET gives an option.
+func resetValue(name string) string {
+	switch name {
+	case "sharding":
+		return ""
+	case "lease":
+		return defaultLease.String()
+	}
+	return "0"
+}
+
+// keepEvents makes unlimited retention the default of an event table.
+func keepEvents(t *catalog.Table) {
+	if o := &t.Options; t.Kind == catalog.Events {
+		o.Age, o.Bytes = cmp.Or(o.Age, limit.Unlimited), cmp.Or(o.Bytes, limit.Unlimited)
+	}
+}
+
 func invalidOption(o parse.Option, want string) *problem.Error {
 	return problem.New(problem.InvalidDefinition, "option %s = %q is not %s", o.Name, o.Value, want)
 }
@@ -102,6 +121,8 @@ func Duration(o parse.Option) (limit.Duration, error) {
 
 func unitOf(name string) time.Duration {
 	switch name {
+	case "millisecond":
+		return time.Millisecond
 	case "", "second", "sec":
 		return time.Second
 	case "minute", "min":

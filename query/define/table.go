@@ -8,7 +8,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -73,8 +72,9 @@ func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*cata
 			return nil, err
 		}
 	}
-	if o := &def.Options; def.Kind == catalog.Events { // one partition orders all events
-		def.Partitions, o.Age, o.Bytes = cmp.Or(def.Partitions, 1), cmp.Or(o.Age, limit.Unlimited), cmp.Or(o.Bytes, limit.Unlimited)
+	if def.Kind == catalog.Events {
+		def.Partitions = cmp.Or(def.Partitions, 1) // one partition orders all events
+		keepEvents(def)
 		if err := s.Writer.Require(ctx, feature.DerivedTables, "an event table"); err != nil {
 			return nil, err
 		}

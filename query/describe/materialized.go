@@ -2,6 +2,7 @@ package describe
 
 import (
 	"encoding/json"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
@@ -24,10 +25,16 @@ func (s *System) derivedTables() []*duck.Computed {
 	}
 }
 
-// ofTableOwner shows a row, which begins with the name of a table, to the owner of all its rows.
+// ofTableOwner shows a row, which begins with the name of a table, to its owner. The owner of its
+// schema must be able to read the sources, because errors quote their rows.
 func ofTableOwner(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
 	t, err := c.TableFor(caller, identity.Select, row[0].Str(), row[1].Str())
-	return err == nil && c.RequireOwner(caller, t.Object()) == nil && c.ShowsAllRows(caller, t)
+	if err != nil || c.RequireOwner(caller, t.Object()) != nil || !c.ShowsAllRows(caller, t) || !c.ReadsSources(caller, t) {
+		return false
+	}
+	owner := c.ViewOwner(&catalog.StoredView{Owner: c.OwnerOf(t.Object())})
+	return caller.Admin || !owner.Admin && caller.Login.Scope == nil && c.Rights().IsMember(&caller, owner.Name) ||
+		!slices.ContainsFunc(t.Derived.Generations(), func(g *catalog.Generation) bool { return g.Refresh > 0 })
 }
 
 func (s *System) reportRows(of func(*materializer.View, *materializer.ViewReport) ([][]expr.Value, error)) func(*catalog.Catalog) [][]expr.Value {

@@ -82,6 +82,7 @@ func (t *translator) update(s *pg.UpdateStmt) (Statement, error) {
 		if err = u.Search.beyond(err); err != nil {
 			return nil, err
 		}
+		u.Search.Known = t.knownConjuncts(s.WhereClause)
 	}
 	u.Returning, err = t.returning(s.ReturningList)
 	return u, err
@@ -150,6 +151,7 @@ func (t *translator) delete(s *pg.DeleteStmt) (Statement, error) {
 		if err = d.Search.beyond(err); err != nil {
 			return nil, err
 		}
+		d.Search.Known = t.knownConjuncts(s.WhereClause)
 	}
 	d.Returning, err = t.returning(s.ReturningList)
 	return d, err

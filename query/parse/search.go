@@ -5,6 +5,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -21,6 +22,8 @@ type Search struct {
 	// that only DuckDB can evaluate, such as a subquery or another table, and the expressions of
 	// the statement are incomplete.
 	Beyond error
+	// Known has the translated conjuncts of a condition that could not be translated as a whole.
+	Known expr.Node
 }
 
 // beyond takes the error of an expression that was not translated. If DuckDB may still evaluate the
@@ -52,4 +55,24 @@ func (t *translator) search(parts map[string]tokens, target, from string, relati
 		t.others = true
 	}
 	return s
+}
+
+// knownConjuncts returns the conjuncts of a condition that package expr can represent, or nil.
+func (t *translator) knownConjuncts(where *pg.Node) (known expr.Node) {
+	and := where.GetBoolExpr()
+	if and.GetBoolop() != pg.BoolExprType_AND_EXPR {
+		if n, err := t.optional(where); err == nil {
+			return n
+		}
+		return nil
+	}
+	for _, arg := range and.Args {
+		switch n := t.knownConjuncts(arg); {
+		case known == nil:
+			known = n
+		case n != nil:
+			known = expr.Binary{Op: "AND", L: known, R: n}
+		}
+	}
+	return known
 }

@@ -81,6 +81,8 @@ func (m mistake) hint() string {
 	}
 	before, here := m.token(-1), m.token(0)
 	switch {
+	case m.is("alter ^ queue"), m.is("on queue ^"), m.is("on materialized ^ view"):
+		return "write TABLE instead: it also applies to queues and materialized views"
 	case m.isGenerated():
 		return generatedHint
 	case here.Kind == TokenParam && m.expectsName():

@@ -11,10 +11,10 @@ import (
 	"kalamlog.dev/kalam/query/call"
 )
 
-// currentViews returns the materialized views that p reads without AS OF.
+// currentViews returns the materialized views and queues that p reads without AS OF.
 func (p *Plan) currentViews() (views []*catalog.Table) {
 	for _, t := range p.Tables {
-		if t.IsMaterialized() && (len(p.past) == 0 || slices.ContainsFunc(p.scans(false), func(s scan) bool { return s.table == t && !s.past })) {
+		if t.Derived != nil && (len(p.past) == 0 || slices.ContainsFunc(p.scans(false), func(s scan) bool { return s.table == t && !s.past })) {
 			views = append(views, t)
 		}
 	}
@@ -24,6 +24,9 @@ func (p *Plan) currentViews() (views []*catalog.Table) {
 // awaitViews waits until the materialized views of a plan include all earlier writes.
 func (e *Engine) awaitViews(ctx context.Context, p *Plan, changes *access.Pending) error {
 	for _, t := range p.currentViews() {
+		if changes != nil && t.IsQueue() {
+			continue // an acknowledgement does not depend on new jobs
+		}
 		if changes != nil && readsChanged(e.Materializer.Catalog(), t, changes, map[log.TableID]bool{}) {
 			return problem.New(problem.Unsupported, "a transaction cannot read the materialized view %s after writing to one of its sources", t.QualifiedName()).
 				WithHint("read the view after COMMIT, in the same request")

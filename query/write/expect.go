@@ -1,11 +1,13 @@
 package write
 
 import (
+	"context"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/predicate"
 )
 
 // offsetColumn is the system column that holds a row's version: the offset of its last change.
@@ -102,4 +104,33 @@ func (e expectation) check(oneKey bool) error {
 	}
 	return problem.New(problem.Unsupported, "an expected version (%s = ...) is for a statement whose condition names one key", offsetColumn).
 		WithHint("name every key column with =, as in WHERE id = 5 AND %s = 17", offsetColumn)
+}
+
+// unmetExpectation returns nil unless a search expects a version of one key and has found no row.
+// The returned function proposes a mutation that cannot succeed, so that apply describes the
+// conflict, or recognizes a repeated request.
+func (s *searcher) unmetExpectation() func(context.Context) error {
+	where := s.where
+	if where == nil {
+		where = s.Known
+	}
+	if len(s.rows) > 0 || !s.From.Empty() {
+		return nil
+	}
+	rest, e, err := s.expected(where)
+	if err != nil || !e.given {
+		return nil
+	}
+	keys, fixed := predicate.Of(s.table, rest, s.Restricted()).Keys()
+	if !fixed || len(keys) != 1 {
+		return nil
+	}
+	c := &changer{statement: s.statement, table: s.table, expect: e, returning: s.result, batch: s.statement.batch()}
+	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) {
+		if m.Where = (expr.Literal{Value: expr.BoolOf(false)}); s.remove {
+			m.Op = catalog.Remove
+		}
+		return m, nil
+	}
+	return func(ctx context.Context) error { return c.byKey(ctx, keys, true) }
 }

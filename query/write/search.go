@@ -21,6 +21,7 @@ import (
 // has subqueries, other tables or functions that only DuckDB has.
 type search struct {
 	parse.Search
+	where  expr.Node // nil if there is none or it was not translated
 	sets   []parse.Set
 	remove bool
 	moves  bool               // a column of the key is set
@@ -58,6 +59,8 @@ type searcher struct {
 	seen    map[string]bool // rows found so far: one that matches several others is changed once
 	result  *returning
 	refused error
+
+	conflict func(context.Context) error // reports that no row has the expected version
 }
 
 // foundRow is the change of one row, with the values that RETURNING uses from other tables.
@@ -67,9 +70,15 @@ type foundRow struct {
 }
 
 func (s *statement) search(ctx context.Context, t *catalog.Table, st search) error {
-	return s.repeat(ctx, t, func() error {
-		return (&searcher{statement: s, search: st, table: t, seen: map[string]bool{}}).run(ctx)
+	var last *searcher
+	err := s.repeat(ctx, t, func() error {
+		last = &searcher{statement: s, search: st, table: t, seen: map[string]bool{}}
+		return last.run(ctx)
 	})
+	if err == nil && last.conflict != nil {
+		return last.conflict(ctx)
+	}
+	return err
 }
 
 func (s *searcher) run(ctx context.Context) error {
@@ -99,6 +108,9 @@ func (s *searcher) run(ctx context.Context) error {
 	}
 	if s.refused != nil {
 		return s.refused
+	}
+	if s.conflict = s.unmetExpectation(); s.conflict != nil {
+		return nil
 	}
 	b := s.batch()
 	if s.Transaction != nil {

@@ -37,7 +37,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 		return err
 	}
 	moves := s.setsKey(t, &st)
-	search := search{Search: st.Search, sets: st.Set, moves: moves, items: st.Returning}
+	search := search{Search: st.Search, where: st.Where, sets: st.Set, moves: moves, items: st.Returning}
 	if st.Search.Beyond != nil || moves {
 		return s.search(ctx, t, search)
 	}
@@ -71,7 +71,7 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 	if err != nil {
 		return err
 	}
-	search := search{Search: st.Search, remove: true, items: st.Returning}
+	search := search{Search: st.Search, where: st.Where, remove: true, items: st.Returning}
 	if st.Search.Beyond != nil {
 		return s.search(ctx, t, search)
 	}

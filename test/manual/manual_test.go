@@ -88,7 +88,7 @@ func (r *reader) prepare(t *testing.T, binary string) {
 	for _, drops := range []string{ // policies first: they may depend on other tables
 		`SELECT 'POLICY "' || p.name || '" ON "' || t.namespace || '"."' || t.name || '"' FROM system.policies p JOIN system.tables t ON t.id = p.table_id`,
 		`SELECT 'SCHEMA "' || name || '" CASCADE' FROM system.namespaces WHERE name NOT IN ('default', 'system')`,
-		`SELECT 'TABLE "' || name || '" CASCADE' FROM system.tables WHERE namespace = 'default'`,
+		`SELECT 'TABLE IF EXISTS "' || name || '" CASCADE' FROM system.tables WHERE namespace = 'default' AND (definition->>'derived') IS NULL`,
 	} {
 		results, err := r.server.SQL(t.Context(), drops)
 		if err != nil {

@@ -107,6 +107,9 @@ func (d *Drafter) delete(old []byte) (catalog.Mutation, error) {
 	if d.table.Kind == catalog.Stream {
 		return catalog.Mutation{}, problem.New(problem.InvalidValue, "the record deletes a row, and those of %s stay: it is a stream", d.table.QualifiedName())
 	}
+	if d.table.Kind == catalog.Events {
+		return catalog.Mutation{}, problem.New(problem.InvalidValue, "the record deletes a row, but producers can only append to the event table %s", d.table.QualifiedName())
+	}
 	k := make(keyValues, len(d.schema.Key))
 	if old != nil {
 		d.collect(k, old)

@@ -28,7 +28,12 @@ func (k keyValues) complete(s *row.Schema) bool {
 // rest returns what a row may leave out because the record's key has it.
 func (d *Drafter) rest() ([]byte, error) {
 	k := make(keyValues, len(d.schema.Key))
-	if d.readKey(k) != nil {
+	err := d.readKey(k)
+	if err != nil && d.table.Kind == catalog.Events { // the key may name the stream without a version
+		k = make(keyValues, len(k)-1)
+		err = d.readKey(k)
+	}
+	if err != nil {
 		return nil, nil //nolint:nilerr // the key is about something else, such as the partition
 	}
 	return d.object(k)
@@ -37,14 +42,14 @@ func (d *Drafter) rest() ([]byte, error) {
 // readKey adds what the record's key has. It may be written as the topics of tables write it: the
 // value of one column, an array of several. Debezium's keys are objects. What is no JSON is a text.
 func (d *Drafter) readKey(k keyValues) error {
-	raw, err := d.keyJSON()
+	raw, err := d.keyJSON(d.schema.Key[:len(k)])
 	if err != nil {
 		return err
 	}
 	if len(raw) == 0 {
 		return problem.New(problem.InvalidValue, "the record deletes the row that its key names, and it has no key")
 	}
-	if raw, err = d.unwrapKey(raw); err != nil {
+	if raw, err = d.unwrapKey(raw, d.schema.Key[len(k)-1]); err != nil {
 		return err
 	}
 	own := k // without the user that a row belongs to
@@ -82,8 +87,7 @@ func (d *Drafter) readKey(k keyValues) error {
 
 // keyJSON returns the record's key as readKey parses it. For a key of one TEXT column, that is a string
 // with exactly the record's bytes, unless these are a JSON string, object or array.
-func (d *Drafter) keyJSON() ([]byte, error) {
-	own := d.schema.Key
+func (d *Drafter) keyJSON(own []int) ([]byte, error) {
 	if d.table.Kind == catalog.User {
 		own = own[1:]
 	}
@@ -102,8 +106,8 @@ func isJSONKey(key []byte) bool {
 }
 
 // unwrapKey returns the payload of a key that Kafka Connect has put beside its schema, and any other
-// key unchanged.
-func (d *Drafter) unwrapKey(raw []byte) ([]byte, error) {
+// key unchanged. A scalar payload belongs to the given column.
+func (d *Drafter) unwrapKey(raw []byte, column int) ([]byte, error) {
 	if raw[0] != '{' {
 		return raw, nil
 	}
@@ -121,7 +125,7 @@ func (d *Drafter) unwrapKey(raw []byte) ([]byte, error) {
 	case schema == nil:
 		return raw, nil
 	}
-	return d.meaning(schema, d.schema.Columns[d.schema.Key[len(d.schema.Key)-1]].Name, payload)
+	return d.meaning(schema, d.schema.Columns[column].Name, payload)
 }
 
 func (k keyValues) set(i int, v []byte) {
@@ -144,7 +148,7 @@ func (d *Drafter) errKey(raw []byte) error {
 // collect adds what an object has of the key.
 func (d *Drafter) collect(k keyValues, object []byte) {
 	_, err := jsontext.Members(object, func(name, value []byte) error {
-		for i, c := range d.schema.Key {
+		for i, c := range d.schema.Key[:len(k)] {
 			if strings.EqualFold(d.schema.Columns[c].Name, string(name)) {
 				k.set(i, value)
 			}

@@ -48,3 +48,21 @@ func TestTextKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysOfEvents(t *testing.T) {
+	t.Parallel()
+	table := tableOf(t, catalog.Events, 2, "stream TEXT", "version BIGINT")
+	for key, want := range map[string]string{"a": "a 0", "1.0": "1.0 0", `{"stream":"a"}`: "a 0", `["a",3]`: "a 3"} {
+		d := NewDrafter(t.Context(), table, 0, identity.Root, 0, catalog.NewIDs(1), registry{})
+		m, err := d.Draft(&recordbatch.Record{Key: []byte(key), Value: []byte("{}")})
+		if err != nil {
+			t.Fatalf("key %s: %v", key, err)
+		}
+		if got := described(t, table, &m); got != "insert ["+want+"]" {
+			t.Errorf("key %s: %s, want %s", key, got, want)
+		}
+		if _, err := d.Draft(&recordbatch.Record{Key: []byte(key)}); !problem.Is(err, problem.InvalidValue) {
+			t.Errorf("a tombstone for %s: %v, want a refusal", key, err)
+		}
+	}
+}

@@ -27,7 +27,7 @@ func DraftTable(t *testing.T, kind catalog.TableKind) *catalog.Table {
 		s = catalog.WithUserColumn(s)
 	case catalog.Stream:
 		s.Key = nil
-	case catalog.Shared:
+	case catalog.Shared, catalog.Events:
 	}
 	table := &catalog.Table{ID: 1000, Namespace: "app", Name: "t", Kind: kind, Partitions: 4, Versions: []*row.Schema{s}}
 	if err := table.Validate(); err != nil {

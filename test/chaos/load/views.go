@@ -37,12 +37,12 @@ func (l *Load) StartViews(ctx context.Context) error {
 	if l.hasViews {
 		return nil
 	}
-	sql := createQueue + `; CREATE TABLE IF NOT EXISTS transfers (id BIGINT, account BIGINT, amount BIGINT,
-		PRIMARY KEY (id, account)) WITH (partitions = 2)`
+	sql := []string{createQueue, `CREATE TABLE IF NOT EXISTS transfers (id BIGINT, account BIGINT, amount BIGINT,
+		PRIMARY KEY (id, account)) WITH (partitions = 2)`}
 	for _, v := range views {
-		sql += fmt.Sprintf("; CREATE MATERIALIZED VIEW IF NOT EXISTS %s WITH (partitions = 1, budget = %d) AS %s", v.name, v.budget, v.query)
+		sql = append(sql, fmt.Sprintf("CREATE MATERIALIZED VIEW IF NOT EXISTS %s WITH (partitions = 1, budget = %d) AS %s", v.name, v.budget, v.query))
 	}
-	if _, err := l.await(ctx, l.targets[0], sql, func([]wire.Result) bool { return true }); err != nil {
+	if _, err := l.await(ctx, l.targets[0], strings.Join(sql, "; "), func([]wire.Result) bool { return true }); err != nil {
 		return fmt.Errorf("create views: %w", err)
 	}
 	l.hasViews = true

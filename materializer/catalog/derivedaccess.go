@@ -1,0 +1,40 @@
+package catalog
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+)
+
+// ReadsSources reports whether a caller may read all rows of the tables that apply feeds into t.
+func (c *Catalog) ReadsSources(caller identity.Caller, t *Table) bool {
+	return caller.Admin || !slices.ContainsFunc(t.sources(), func(s Source) bool {
+		source := c.TableByID(s.Table)
+		return source != nil && (c.rights.On(&caller, source.Namespace, source.ID)&identity.Select == 0 ||
+			c.deniesDeadLetters(caller, source) || !c.ShowsAllRows(caller, source))
+	})
+}
+
+// isSuspended reports whether the owner of a derived table may no longer read its sources. Apply
+// continues to maintain such a table, so only administrators may read it.
+func (c *Catalog) isSuspended(t *Table) bool {
+	return t.Derived != nil && c.ownerLacksSources(t.ID, map[log.TableID]bool{})
+}
+
+func (c *Catalog) ownerLacksSources(id log.TableID, seen map[log.TableID]bool) bool {
+	t := c.TableByID(id)
+	if t == nil || t.Derived == nil || seen[id] {
+		return false
+	}
+	seen[id] = true
+	owner := c.PolicySubject(&StoredView{Owner: c.OwnerOf(t.Object())})
+	return !owner.Admin && (!c.ReadsSources(owner, t) ||
+		slices.ContainsFunc(t.sources(), func(s Source) bool { return c.ownerLacksSources(s.Table, seen) }))
+}
+
+func errSuspended(t *Table) error {
+	return problem.New(problem.Forbidden, "permission denied for %s %s", t.Noun(), t.QualifiedName()).
+		WithHint("its owner may no longer read all rows of its sources").Because(ErrDenied)
+}
