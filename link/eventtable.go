@@ -46,8 +46,12 @@ func (t *EventTable) Append(ctx context.Context, stream any, expected int64, eve
 	for _, row := range rows {
 		maps.Copy(fields, row)
 	}
+	key, err := t.streamParam(ctx, options)
+	if err != nil {
+		return 0, err
+	}
 	names, params := []string{quote(t.StreamColumn)}, []any{stream}
-	tuples := slices.Repeat([][]string{{"$1"}}, len(rows))
+	tuples := slices.Repeat([][]string{{key}}, len(rows))
 	if expected != AnyVersion {
 		names = append(names, quote(t.VersionColumn))
 		for i := range rows {
@@ -117,6 +121,14 @@ func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
 	return "$" + strconv.Itoa(len(*params))
 }
 
+// streamParam returns the expression for a stream that is given as $1.
+func (t *EventTable) streamParam(ctx context.Context, options []Option) (string, error) {
+	if sqlType, err := t.typeOf(ctx, t.StreamColumn, options); sqlType != "BLOB" {
+		return "$1", err
+	}
+	return "from_base64($1)", nil
+}
+
 // typeOf returns the SQL type of a column, or "" if the column does not exist.
 func (t *EventTable) typeOf(ctx context.Context, column string, options []Option) (string, error) {
 	column = strings.ToLower(column)
@@ -143,11 +155,15 @@ type Range struct {
 
 // Read returns the events of a stream as Client.Query does.
 func (t *EventTable) Read(ctx context.Context, stream any, r Range, options ...Option) iter.Seq2[arrow.RecordBatch, error] {
+	key, err := t.streamParam(ctx, options)
+	if err != nil {
+		return func(yield func(arrow.RecordBatch, error) bool) { yield(nil, err) }
+	}
 	version, comparison, order := quote(t.VersionColumn), ">=", "ASC"
 	if r.Backward {
 		comparison, order = "<=", "DESC"
 	}
-	sql := fmt.Sprintf("SELECT * FROM %s WHERE %s = $1", t.name, quote(t.StreamColumn))
+	sql := fmt.Sprintf("SELECT * FROM %s WHERE %s = %s", t.name, quote(t.StreamColumn), key)
 	if r.From != nil {
 		sql += fmt.Sprintf(" AND %s %s $2", version, comparison)
 	}

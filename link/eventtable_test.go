@@ -56,3 +56,15 @@ func TestEventTable(t *testing.T) {
 	read(Range{From: new(int64(2)), Limit: 1}, all[1])
 	read(Range{From: new(int64(2)), Backward: true}, all[1], all[0])
 }
+
+func TestBinaryEventStream(t *testing.T) {
+	t.Parallel()
+	type event struct{ Stream []byte }
+	c, ctx, stream := shared(t), within(t), []byte{255, 0}
+	events := c.EventTable(newTable(t, c, `(stream BLOB, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events')`))
+	_, err := events.Append(ctx, stream, 0, event{})
+	must(t, err)
+	if got, err := Collect(Each[event](events.Read(ctx, stream, Range{}))); err != nil || !reflect.DeepEqual(got, []event{{stream}}) {
+		t.Errorf("read %v, %v", got, err)
+	}
+}

@@ -51,7 +51,7 @@ func TestEveryOperator(t *testing.T) {
 		CREATE MATERIALIZED VIEW timed AS SELECT id FROM a WHERE now() BETWEEN to_timestamp(1 + id * 0.00005) AND to_timestamp(1.0001 + id * 0.00005);
 		CREATE OR REPLACE MATERIALIZED VIEW failing AS SELECT id, s::INT AS n, v FROM b`)
 	for i := range 10 {
-		f.exec(f.write() + fmt.Sprintf("; INSERT INTO e (stream) VALUES (%d); TAKE 1 FROM q; DELETE FROM q WHERE _job = %d", i%3, i))
+		f.exec(f.write() + fmt.Sprintf("; INSERT INTO e (stream) VALUES (%d); TAKE 1 FROM q; DELETE FROM q WHERE _job %% 1000 = %d", i%3, i))
 	}
 	f.compare()
 	if s.must(s.Close()); *recordViews != "" {

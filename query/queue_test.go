@@ -78,3 +78,13 @@ func TestQueueJobsAreDoneOnceAndInOrder(t *testing.T) {
 		t.Errorf("jobs that are done, and done in order: %s", got)
 	}
 }
+
+func TestLeaseOfADroppedQueue(t *testing.T) {
+	s := openStack(t)
+	s.exec("CREATE TABLE m (id INT PRIMARY KEY); INSERT INTO m VALUES (1); CREATE QUEUE q AS SELECT id FROM m")
+	old := s.exec("TAKE 1 FROM q").rows[0]
+	s.exec("DROP QUEUE q; CREATE QUEUE q AS SELECT id FROM m; TAKE 1 FROM q")
+	if _, err := s.run("DELETE FROM q" + lease(old)); !problem.Is(err, problem.VersionConflict) {
+		t.Fatalf("it acknowledges a job of the new queue: %v", err)
+	}
+}

@@ -181,12 +181,12 @@ func TestBackupsAreBounded(t *testing.T) {
 	}
 }
 
-// TestLostViewsAreSaid backs up a state that has no room for what is replaced meanwhile. The reply
+// TestLostViewsAreSaid backs up a state that has little room for what is replaced meanwhile. The reply
 // breaks off; who asks again is told why.
 func TestLostViewsAreSaid(t *testing.T) {
 	dir := t.TempDir()
 	k, store := newServerOver(t, dir, clock.NewManual(time.Unix(1000, 0)), time.Hour, func(before func() error) (storage.Backend, error) {
-		return bbolt.Open(bbolt.Options{Dir: filepath.Join(dir, "state"), BeforeDurable: before, BufferBytes: 1, UndoBytes: 1})
+		return bbolt.Open(bbolt.Options{Dir: filepath.Join(dir, "state"), BeforeDurable: before, BufferBytes: 1, UndoBytes: 8 << 10})
 	})
 	id := mustBegin(t, k)
 	m, _ := k.o.State.(*materializer.Materializer)

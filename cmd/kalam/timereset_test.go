@@ -99,6 +99,18 @@ func TestFirstStartChecksTheClock(t *testing.T) {
 	openAll(t, []*clockedNode{n}, 0)
 }
 
+func TestResetStopsViewsThatUseTheTime(t *testing.T) {
+	t.Parallel()
+	n := leapingNode(t, map[string]string{"cluster.groups": "1"})
+	n.sql(`CREATE TABLE e (id BIGINT PRIMARY KEY, seen TIMESTAMPTZ DEFAULT now());
+		CREATE MATERIALIZED VIEW recent AS SELECT id FROM e WHERE seen > now() - INTERVAL '1 hour';
+		CREATE MATERIALIZED VIEW total AS SELECT count(*) AS n FROM e`)
+	n.reset()
+	n.await(`SELECT count(*) FROM system.materialized_views WHERE state = 'stopped'`, "1")
+	n.sql(`INSERT INTO e (id) VALUES (1); REFRESH MATERIALIZED VIEW recent`)
+	n.want(n.cell(`SELECT id + n FROM recent, total`), "2")
+}
+
 func TestStoredTimesAgeFromAReset(t *testing.T) {
 	t.Parallel()
 	n := leapingNode(t, map[string]string{"limits.idempotency_age": "1h", "audit.age": "1s"})

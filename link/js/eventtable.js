@@ -24,26 +24,36 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
   /** @type {Promise<unknown>} keeps appends in call order while one of them fetches the types */
   let described = Promise.resolve();
 
+  /**
+   * Fetches missing types, and returns the expression for a stream that is given as $1.
+   * @param {string[]} fields
+   * @param {{ signal?: AbortSignal, atLeast?: string }} options
+   */
+  async function describe(fields, { signal, atLeast }) {
+    const load = async () => {
+      if ([streamColumn, ...fields].every((field) => types.has(field.toLowerCase()))) return;
+      const { columns } = await client.query(`SELECT * FROM ${table} LIMIT 0`, { signal, atLeast });
+      for (const column of columns) types.set(column.name.toLowerCase(), column.type);
+    };
+    await (described = described.then(load, load));
+    return types.get(streamColumn.toLowerCase()) === 'BLOB' ? 'from_base64($1)' : '$1';
+  }
+
   return {
-    async append(stream, events, { expectedVersion, ...options } = {}) {
+    async append(stream, events, { expectedVersion = null, ...options } = {}) {
       const { session } = client;
       /** @type {Row[]} */
       const rows = parse(encode([events].flat()));
       if (rows.length === 0 || rows.some((row) => !row || typeof row !== 'object')) throw new TypeError('events are one or more objects');
       const fields = [...new Set(rows.flatMap(Object.keys))].filter((field) => !keys.includes(field.toLowerCase())).sort();
-      const describe = async () => {
-        if (fields.every((field) => types.has(field.toLowerCase()))) return;
-        const { columns } = await client.query(`SELECT * FROM ${table} LIMIT 0`, { signal: options.signal });
-        for (const column of columns) types.set(column.name.toLowerCase(), column.type);
-      };
-      await (described = described.then(describe, describe));
+      const key = await describe(fields, options);
       if (session.ended) throw session.ended;
-      if (expectedVersion !== undefined) {
+      if (expectedVersion !== null) {
         fields.push(versionColumn);
         rows.forEach((row, i) => (row[versionColumn] = BigInt(expectedVersion) + BigInt(i + 1)));
       }
       const params = [stream];
-      const tuples = rows.map((row) => ['$1', ...fields.map((field) => {
+      const tuples = rows.map((row) => [key, ...fields.map((field) => {
         if (!Object.hasOwn(row, field)) return 'DEFAULT';
         const type = types.get(field.toLowerCase());
         const n = params.push(type === 'JSON' && row[field] !== null ? encode(row[field]) : row[field]);
@@ -53,10 +63,13 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
       return BigInt((await client.query(sql, { ...options, params })).rows.at(-1).v);
     },
 
-    async read(stream, { from, backward, limit, ...options } = {}) {
-      const range = from === undefined ? '' : `AND ${version} ${backward ? '<=' : '>='} $2`;
-      const order = `ORDER BY ${version} ${backward ? 'DESC' : 'ASC'}${limit === undefined ? '' : ' LIMIT $3'}`;
-      const sql = `SELECT * FROM ${table} WHERE ${quote(streamColumn)} = $1 ${range} ${order}`;
+    async read(stream, { from = null, backward, limit = null, ...options } = {}) {
+      const { session } = client;
+      const key = await describe([], options);
+      if (session.ended) throw session.ended;
+      const range = from === null ? '' : `AND ${version} ${backward ? '<=' : '>='} $2`;
+      const order = `ORDER BY ${version} ${backward ? 'DESC' : 'ASC'}${limit === null ? '' : ' LIMIT $3'}`;
+      const sql = `SELECT * FROM ${table} WHERE ${quote(streamColumn)} = ${key} ${range} ${order}`;
       return (await client.query(sql, { ...options, params: [stream, from, limit] })).rows;
     },
   };

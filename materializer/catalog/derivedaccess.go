@@ -38,3 +38,13 @@ func errSuspended(t *Table) error {
 	return problem.New(problem.Forbidden, "permission denied for %s %s", t.Noun(), t.QualifiedName()).
 		WithHint("its owner may no longer read all rows of its sources").Because(ErrDenied)
 }
+
+// CheckReplaceable returns an error if the query of t must not be replaced, because that would
+// reveal the history of a suspended view.
+func (c *Catalog) CheckReplaceable(t *Table) *problem.Error {
+	if t.Derived.Active == nil || !c.isSuspended(t) {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "the owner of %s may not read all rows of its sources", t.QualifiedName()).
+		WithHint("restore that privilege, change the owner, or drop the view")
+}

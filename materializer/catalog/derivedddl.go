@@ -114,15 +114,22 @@ func (c *Catalog) checkDerived(t *Table) error {
 	return nil
 }
 
-// checkSourceTypes rejects the replacement of old by t if a plan reads a column that changes its
-// type. A deleted row must retract the values that it once contributed.
+// checkSourceTypes rejects the replacement of old by t if a derived table reads a column that changes
+// its type. Its own columns keep their types, and a deleted row must retract what it once contributed.
 func (c *Catalog) checkSourceTypes(old, t *Table) error {
-	for _, reader := range c.Readers(old.ID) {
-		sources := reader.sources()
-		for _, column := range old.Schema().Columns {
-			reads := func(s Source) bool { return s.Table == old.ID && slices.Contains(s.Columns, int64(column.ID)) }
-			i := t.Schema().ColumnByID(column.ID)
-			if (i < 0 || !t.Schema().Columns[i].Type.Plain().Equal(column.Type.Plain())) && slices.ContainsFunc(sources, reads) {
+	for _, column := range old.Schema().Columns {
+		if i := t.Schema().ColumnByID(column.ID); i >= 0 && t.Schema().Columns[i].Type.Plain().Equal(column.Type.Plain()) {
+			continue
+		}
+		reads := func(s Source) bool { return s.Table == old.ID && slices.Contains(s.Columns, int64(column.ID)) }
+		names := func(u ViewUse) bool {
+			return u.Namespace == old.Namespace && u.Name == old.Name && slices.Contains(u.Columns, column.Name)
+		}
+		uses := func(g *Generation) bool {
+			return slices.ContainsFunc(g.Sources, reads) || g.Refresh > 0 && slices.ContainsFunc(g.Uses, names)
+		}
+		for _, reader := range c.DerivedTables() {
+			if slices.ContainsFunc(reader.Derived.Generations(), uses) {
 				return problem.New(problem.DependentObjects, "%s %s uses column %q of %s", reader.Noun(), reader.QualifiedName(), column.Name, old.QualifiedName()).
 					WithHint("drop the %s first", reader.Noun())
 			}

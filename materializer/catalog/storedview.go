@@ -203,8 +203,8 @@ func (c *Catalog) checkView(v *StoredView) error {
 	if err := checkName("view", v.Name); err != nil {
 		return err
 	}
-	if c.tables.named(v.Namespace, v.Name) != nil {
-		return problem.New(problem.DuplicateTable, "%s is a table", name)
+	if t := c.tables.named(v.Namespace, v.Name); t != nil {
+		return problem.New(problem.DuplicateTable, "%s is a %s", name, t.Noun())
 	}
 	for _, u := range v.Uses {
 		if err := c.checkUse(v, u); err != nil {

@@ -4,40 +4,32 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/aggregate"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// The kinds of aggregate, in the order of aggregateNames.
-const (
-	countKind = iota
-	sumKind
-	averageKind
-	firstKind
-)
+// first is the function behind min, max, arg_min and arg_max.
+const first = "first"
 
-var aggregateNames = []string{"count", "sum", "avg", "first"}
-
-// aggregate is a compiled Aggregate.
-type aggregate struct {
-	op         *operator
-	part       int // of the entries for its distinct or ordered values
-	kind       int
-	arg        int // -1 for count(*)
-	order      ordering
-	distinct   bool
-	retracts   bool // its input can retract rows
-	of, result expr.Type
+// aggregator is a compiled Aggregate.
+type aggregator struct {
+	op       *operator
+	part     int  // of the entries for its distinct or ordered values
+	arg      int  // -1 for count(*)
+	ordered  bool // the function is first
+	order    ordering
+	function aggregate.Func // unless ordered
+	retracts bool           // its input can retract rows
+	result   expr.Type
 }
 
 // accumulator is the state of one aggregate in one group.
 type accumulator struct {
-	count int64
-	sum   expr.Sum
+	aggregate.Tally
 
 	first     expr.Value // NULL if there are no rows
 	key       []byte     // the sort key of first
@@ -47,63 +39,61 @@ type accumulator struct {
 // AggregateType returns the result type of an aggregate function. No column can be a HUGEINT, so a
 // sum of integers is a BIGINT.
 func AggregateType(function string, of expr.Type) (expr.Type, error) {
-	switch kind := slices.Index(aggregateNames, function); {
-	case kind == countKind, kind == sumKind && (of.Kind.IsInteger() || of.Kind == expr.Bool):
-		return expr.Type{Kind: expr.BigInt}, nil
-	case kind == sumKind:
-		return expr.SumType(of)
-	case kind == averageKind:
-		return expr.AverageType(of)
-	case kind == firstKind:
+	if function == first {
 		return of, nil
 	}
-	return of, fmt.Errorf("unknown aggregate %q", function)
+	f, err := aggregate.New(function, of, false)
+	if f.Kind == aggregate.Sum && (of.Kind.IsInteger() || of.Kind == expr.Bool) {
+		return expr.Type{Kind: expr.BigInt}, err
+	}
+	return f.Type, err
 }
 
-func (c *compiler) aggregate(op *operator, i int, in []expr.Field) aggregate {
+func (c *compiler) aggregate(op *operator, i int, in []expr.Field) aggregator {
 	spec := op.Aggregates[i]
-	a := aggregate{
-		op: op, part: i + 1, kind: slices.Index(aggregateNames, spec.Func), arg: -1,
-		order: c.ordering(in, spec.Order), distinct: spec.Distinct, retracts: !op.appendOnly,
-	}
+	a := aggregator{op: op, part: i + 1, arg: -1, ordered: spec.Func == first, order: c.ordering(in, spec.Order), retracts: !op.appendOnly}
+	var arg expr.Field
 	if spec.Arg != "" {
-		var f expr.Field
-		a.arg, f = c.column(in, spec.Arg)
-		a.of = f.Type
+		a.arg, arg = c.column(in, spec.Arg)
 	}
-	result, err := AggregateType(spec.Func, a.of)
+	result, err := AggregateType(spec.Func, arg.Type)
+	if !a.ordered {
+		a.function, err = aggregate.New(spec.Func, arg.Type, spec.Distinct)
+	}
 	a.result, c.err = result, cmp.Or(c.err, err)
 	return a
 }
 
-func (a *aggregate) add(r *Run, group []byte, acc *accumulator, d *Delta, sortKey []byte) {
-	switch {
-	case a.arg >= 0 && d.Values[a.arg].IsNull():
-	case a.kind == firstKind:
-		a.addOrdered(r, group, acc, d, sortKey)
-	case a.distinct && !a.isSole(r, group, d):
-	case a.kind == countKind:
-		acc.count += d.Weight
-	default:
-		acc.sum.Add(d.Values[a.arg], int(d.Weight))
+func (a *aggregator) add(r *Run, group []byte, acc *accumulator, d *Delta, sortKey []byte) {
+	var v expr.Value
+	if a.arg >= 0 {
+		if v = d.Values[a.arg]; v.IsNull() {
+			return
+		}
 	}
+	if a.ordered {
+		a.addOrdered(r, group, acc, d, sortKey)
+		return
+	}
+	a.function.Add(&acc.Tally, v, d.Weight, func(value []byte) int64 {
+		return a.recount(r, a.op.key(a.part, group, shorten(value)), d.Weight)
+	})
 }
 
-// isSole counts the value of d, and reports whether no other row of the group has it.
-func (a *aggregate) isSole(r *Run, group []byte, d *Delta) bool {
-	key := a.op.key(a.part, group, groupKey(nil, d.Values, a.arg))
+// recount adds weight to the number of rows that have a distinct value, and returns the previous one.
+func (a *aggregator) recount(r *Run, key []byte, weight int64) int64 {
 	before, _ := binary.Varint(r.get(key))
 	var raw []byte
-	if before+d.Weight > 0 {
-		raw = binary.AppendVarint(nil, before+d.Weight)
+	if before+weight > 0 {
+		raw = binary.AppendVarint(nil, before+weight)
 	}
 	if a.retracts || before == 0 {
 		r.set(key, before > 0, raw)
 	}
-	return before == 0 || raw == nil
+	return before
 }
 
-func (a *aggregate) addOrdered(r *Run, group []byte, acc *accumulator, d *Delta, key []byte) {
+func (a *aggregator) addOrdered(r *Run, group []byte, acc *accumulator, d *Delta, key []byte) {
 	if slices.ContainsFunc(a.order, func(by sortColumn) bool { return d.Values[by.place].IsNull() }) {
 		return
 	}
@@ -118,7 +108,7 @@ func (a *aggregate) addOrdered(r *Run, group []byte, acc *accumulator, d *Delta,
 }
 
 // settle replaces a retracted first value by the next one.
-func (a *aggregate) settle(r *Run, group []byte, acc *accumulator) {
+func (a *aggregator) settle(r *Run, group []byte, acc *accumulator) {
 	if !acc.retracted {
 		return
 	}
@@ -131,42 +121,37 @@ func (a *aggregate) settle(r *Run, group []byte, acc *accumulator) {
 	}
 }
 
-func (a *aggregate) value(acc *accumulator) (expr.Value, error) {
-	switch a.kind {
-	case countKind:
-		return expr.IntOf(expr.BigInt, acc.count), nil
-	case averageKind:
-		return acc.sum.Average(a.of), nil
-	case sumKind:
-		total, err := acc.sum.Total(a.of)
-		if err != nil || total.IsNull() || a.result.Kind != expr.BigInt {
-			return total, err
-		}
-		return expr.CastValue(total, a.result)
+func (a *aggregator) value(acc *accumulator) (expr.Value, error) {
+	if a.ordered {
+		return acc.first, nil
 	}
-	return acc.first, nil
+	v, err := a.function.Value(&acc.Tally)
+	if err != nil || v.IsNull() || a.result.Kind == a.function.Type.Kind {
+		return v, err
+	}
+	return expr.CastValue(v, a.result)
 }
 
-func (a *aggregate) encode(dst []byte, acc *accumulator) []byte {
-	switch a.kind {
-	case countKind:
-		return binary.AppendVarint(dst, acc.count)
-	case firstKind:
+func (a *aggregator) encode(dst []byte, acc *accumulator) []byte {
+	switch {
+	case a.ordered:
 		return expr.AppendValue(codec.AppendBytes(dst, acc.key), acc.first)
+	case a.function.Kind == aggregate.Count:
+		return binary.AppendVarint(dst, acc.Count)
 	}
 	var buf [48]byte
-	return codec.AppendBytes(dst, acc.sum.Append(buf[:0]))
+	return codec.AppendBytes(dst, acc.Sum.Append(buf[:0]))
 }
 
-func (a *aggregate) decode(in *codec.Decoder, acc *accumulator) {
+func (a *aggregator) decode(in *codec.Decoder, acc *accumulator) {
 	var err error
-	switch a.kind {
-	case countKind:
-		acc.count = in.Varint()
-	case firstKind:
+	switch {
+	case a.ordered:
 		acc.key, acc.first = in.Bytes(), readValue(in)
+	case a.function.Kind == aggregate.Count:
+		acc.Count = in.Varint()
 	default:
-		acc.sum, err = expr.DecodeSum(in.Bytes())
+		acc.Sum, err = expr.DecodeSum(in.Bytes())
 	}
 	intact(err == nil)
 }

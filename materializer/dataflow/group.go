@@ -12,7 +12,7 @@ import (
 type grouping struct {
 	*operator
 	keys       []int
-	aggregates []aggregate
+	aggregates []aggregator
 	failing    *operator // lists the errors of input rows, whose IDs may equal those of groups
 }
 
@@ -89,7 +89,7 @@ func (g *grouping) drainGroups(r *Run) bool {
 // sortKeys computes all that can fail for a row, before any aggregate counts it.
 func (g *grouping) sortKeys(d *Delta, keys [][]byte) (err error) {
 	for i := range g.aggregates {
-		if a := &g.aggregates[i]; a.kind == firstKind && err == nil {
+		if a := &g.aggregates[i]; a.ordered && err == nil {
 			keys[i], err = a.order.key(keys[i][:0], d)
 		}
 	}

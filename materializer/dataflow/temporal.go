@@ -3,6 +3,7 @@ package dataflow
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/internal/codec"
@@ -100,4 +101,10 @@ func (t *temporal) advance(r *Run) bool {
 		}
 	}
 	return true
+}
+
+// UsesTime reports whether a stored plan has a filter on now(). Its time cannot move backward.
+func UsesTime(plan []byte) bool {
+	p, err := Compile(plan)
+	return err == nil && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Temporal })
 }

@@ -22,6 +22,10 @@ type sink struct {
 	swept map[log.PartitionID]*apply.Ordered
 }
 
+// jobsPerTable separates the first job numbers of queues, so that a lease from a dropped queue does
+// not match a job of its successor.
+const jobsPerTable = 1_000_000_000
+
 // Put implements dataflow.Sink.
 func (s *sink) Put(key []byte, values []expr.Value, entered bool) {
 	p, stored := SplitKey(key)
@@ -34,7 +38,7 @@ func (s *sink) Put(key []byte, values []expr.Value, entered bool) {
 		if s.err = cmp.Or(s.err, err); err != nil {
 			return
 		}
-		job := expr.IntOf(expr.BigInt, int64(jobs.Next))
+		job := expr.IntOf(expr.BigInt, int64(t.ID)*jobsPerTable+int64(jobs.Next))
 		values = append(slices.Clip(values), job, expr.IntOf(expr.TimestampTZ, s.step.Entry().Timestamp), expr.IntOf(expr.Integer, 0))
 		p, stored = 0, must(row.AppendKeyColumn(nil, job))
 	case t.Kind == catalog.Stream: // the ID begins with the partition of a source row

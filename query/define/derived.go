@@ -55,7 +55,7 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 	if err == nil {
 		sum, err = s.awaitBuilt(ctx, name)
 	}
-	sum.Warnings = append(d.warnings, sum.Warnings...)
+	sum.Warnings = slices.Concat(d.warnings, sum.Warnings, UnprotectedReaders(e.Materializer.Catalog(), of, name))
 	return sum, err
 }
 
@@ -102,6 +102,9 @@ func (s *statement) checkRebuild(t *catalog.Table, force bool) error {
 	if t.Kind == catalog.Stream {
 		return problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
 			WithHint("drop it and create it again; a view WITH (type = 'shared') can be replaced")
+	}
+	if p := s.Materializer.Catalog().CheckReplaceable(t); p != nil {
+		return p
 	}
 	if force || t.Derived.Active == nil {
 		return nil

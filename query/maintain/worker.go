@@ -10,7 +10,9 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/query/duck"
 )
 
 // worker maintains one generation.
@@ -52,7 +54,8 @@ func (w *worker) step(ctx context.Context) bool {
 		err = r.run(ctx)
 	}
 	if err = errors.Join(err, v.Close()); err != nil || r.generation == nil {
-		if err != nil && ctx.Err() == nil && !problem.Is(err, problem.VersionConflict) && err.Error() != w.failure {
+		outdated := problem.Is(err, problem.VersionConflict) || errors.Is(err, duck.ErrCatalogChanged)
+		if err != nil && ctx.Err() == nil && !outdated && err.Error() != w.failure {
 			w.failure = err.Error()
 			w.Logger.Warn("the maintenance of a materialized view or queue will be retried", "table_id", w.id.table, "error", err)
 		}
@@ -72,6 +75,9 @@ func (r *round) run(ctx context.Context) (err error) {
 	r.inputs = matview.Inputs(r.view.Catalog(), r.table, g)
 	if !s.Started {
 		return r.work(ctx)
+	}
+	if r.Log.Corrected(s.Now) != s.Now && dataflow.UsesTime(g.Plan) {
+		return r.stop(ctx, "it uses now(), and the time of the log was reset")
 	}
 	if g == r.table.Derived.Next && s.Filled(g) && !s.Feeding && s.Backlog <= g.Budget {
 		return r.activate(ctx)
@@ -183,12 +189,19 @@ func (r *round) propose(ctx context.Context, k matview.Task) error {
 }
 
 func (r *round) stop(ctx context.Context, why string) error {
-	r.Logger.Error("a materialized view or queue is stopped", "table", r.table.QualifiedName(), "cause", why)
+	if r.generation == r.table.Derived.Active {
+		r.Logger.Error("a materialized view or queue is stopped", "table", r.table.QualifiedName(), "cause", why)
+	} else {
+		r.Logger.Warn("a materialized view or queue cannot be built", "table", r.table.QualifiedName(), "cause", why)
+	}
 	return r.propose(ctx, matview.Task{Kind: matview.Stop, Message: why})
 }
 
 // activate makes the generation the one that writes the table.
 func (r *round) activate(ctx context.Context) error {
+	if p := r.view.Catalog().CheckReplaceable(r.table); p != nil {
+		return r.stop(ctx, p.Message)
+	}
 	ms, err := r.view.Catalog().ReplaceTable(r.table.Activated(), clock.Micros(r.Clock))
 	if err == nil {
 		_, err = r.Writer.Write(ctx, &catalog.Batch{Mutations: ms})

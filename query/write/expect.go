@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
 )
 
@@ -106,25 +107,38 @@ func (e expectation) check(oneKey bool) error {
 		WithHint("name every key column with =, as in WHERE id = 5 AND %s = 17", offsetColumn)
 }
 
-// unmetExpectation returns nil unless a search expects a version of one key and has found no row.
-// The returned function proposes a mutation that cannot succeed, so that apply describes the
-// conflict, or recognizes a repeated request.
-func (s *searcher) unmetExpectation() func(context.Context) error {
-	where := s.where
+// expectedBy returns the key of which a search expects a version, or nil. On a queue, it refuses any
+// other use of _offset, which would let the transaction of a worker without a lease commit.
+func (s *statement) expectedBy(t *catalog.Table, st search) (key []expr.Value, _ expectation, _ error) {
+	where := st.where
 	if where == nil {
-		where = s.Known
+		where = st.Known
 	}
-	if len(s.rows) > 0 || !s.From.Empty() {
-		return nil
+	if rest, e, err := s.expected(where); err == nil && e.given && st.From.Empty() {
+		if keys, fixed := predicate.Of(t, rest, s.Restricted()).Keys(); fixed && len(keys) == 1 {
+			return keys[0], e, nil
+		}
 	}
-	rest, e, err := s.expected(where)
-	if err != nil || !e.given {
-		return nil
+	return nil, expectation{}, checkLeaseFree(t, s.Text)
+}
+
+// checkLeaseFree returns an error if a statement that cannot check a lease of t seems to name one.
+func checkLeaseFree(t *catalog.Table, text string) error {
+	for token := range parse.Tokens(text) {
+		if !t.IsQueue() || token.Is("returning") {
+			break
+		}
+		if strings.EqualFold(token.Name(), offsetColumn) {
+			return problem.New(problem.Unsupported, "this statement cannot check the lease of a job").
+				WithHint("use UPDATE or DELETE with WHERE %s = $1 AND %s = $2, once for each job", catalog.JobColumn, offsetColumn)
+		}
 	}
-	keys, fixed := predicate.Of(s.table, rest, s.Restricted()).Keys()
-	if !fixed || len(keys) != 1 {
-		return nil
-	}
+	return nil
+}
+
+// conflict reports that a search has not found the version that it expects. It proposes a mutation
+// that cannot succeed, so that apply describes the conflict, or recognizes a repeated request.
+func (s *searcher) conflict(ctx context.Context, key []expr.Value, e expectation) error {
 	c := &changer{statement: s.statement, table: s.table, expect: e, returning: s.result, batch: s.statement.batch()}
 	c.mutation = func(m catalog.Mutation) (catalog.Mutation, error) {
 		if m.Where = (expr.Literal{Value: expr.BoolOf(false)}); s.remove {
@@ -132,5 +146,5 @@ func (s *searcher) unmetExpectation() func(context.Context) error {
 		}
 		return m, nil
 	}
-	return func(ctx context.Context) error { return c.byKey(ctx, keys, true) }
+	return c.byKey(ctx, [][]expr.Value{key}, true)
 }

@@ -48,6 +48,9 @@ func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, merg
 
 func (s *statement) merge(ctx context.Context, st parse.Merge) error {
 	t, err := s.keyedTable(st.Table, st, "MERGE")
+	if err == nil {
+		err = checkLeaseFree(t, s.Text)
+	}
 	if err != nil {
 		return err
 	}

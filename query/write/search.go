@@ -53,14 +53,13 @@ type searcher struct {
 	may      policy.Bound // which rows the caller may change
 
 	quotients quotients
+	expects   bool // finding no row is a version conflict
 
 	rows    []foundRow
 	bytes   int
 	seen    map[string]bool // rows found so far: one that matches several others is changed once
 	result  *returning
 	refused error
-
-	conflict func(context.Context) error // reports that no row has the expected version
 }
 
 // foundRow is the change of one row, with the values that RETURNING uses from other tables.
@@ -70,13 +69,17 @@ type foundRow struct {
 }
 
 func (s *statement) search(ctx context.Context, t *catalog.Table, st search) error {
+	key, e, err := s.expectedBy(t, st)
+	if err != nil {
+		return err
+	}
 	var last *searcher
-	err := s.repeat(ctx, t, func() error {
-		last = &searcher{statement: s, search: st, table: t, seen: map[string]bool{}}
+	err = s.repeat(ctx, t, func() error {
+		last = &searcher{statement: s, search: st, table: t, expects: e.given, seen: map[string]bool{}}
 		return last.run(ctx)
 	})
-	if err == nil && last.conflict != nil {
-		return last.conflict(ctx)
+	if err == nil && e.given && len(last.rows) == 0 {
+		return last.conflict(ctx, key, e)
 	}
 	return err
 }
@@ -109,7 +112,7 @@ func (s *searcher) run(ctx context.Context) error {
 	if s.refused != nil {
 		return s.refused
 	}
-	if s.conflict = s.unmetExpectation(); s.conflict != nil {
+	if s.expects && len(s.rows) == 0 {
 		return nil
 	}
 	b := s.batch()

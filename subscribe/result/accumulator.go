@@ -3,6 +3,7 @@ package result
 import (
 	"errors"
 
+	"kalamlog.dev/kalam/internal/aggregate"
 	"kalamlog.dev/kalam/internal/expr"
 )
 
@@ -20,35 +21,29 @@ type accumulator interface {
 // table again.
 var ErrRebuild = errors.New("result: it must be built again")
 
-// counter computes count.
-type counter struct{ count int64 }
-
-func (c *counter) add(_ expr.Value, n int) int {
-	c.count += int64(n)
-	return 0
+// tally computes count, sum or avg.
+type tally struct {
+	function *aggregate.Func
+	state    aggregate.Tally
+	rows     map[string]int64 // with DISTINCT, the number of rows by encoded value
 }
 
-func (c *counter) value() (expr.Value, error) { return expr.IntOf(expr.BigInt, c.count), nil }
-
-// sum computes sum, or avg if average is set.
-type sum struct {
-	sum     expr.Sum
-	of      expr.Type
-	average bool
+func (t *tally) add(v expr.Value, n int) (grown int) {
+	grown = -t.state.Sum.Memory()
+	t.function.Add(&t.state, v, int64(n), func(value []byte) int64 {
+		before, entries := t.rows[string(value)], len(t.rows)
+		if after := before + int64(n); after == 0 {
+			delete(t.rows, string(value))
+		} else {
+			t.rows[string(value)] = after
+		}
+		grown += (len(t.rows) - entries) * (len(value) + mapEntryBytes)
+		return before
+	})
+	return grown + t.state.Sum.Memory()
 }
 
-func (s *sum) add(v expr.Value, n int) int {
-	before := s.sum.Memory()
-	s.sum.Add(v, n)
-	return s.sum.Memory() - before
-}
-
-func (s *sum) value() (expr.Value, error) {
-	if s.average {
-		return s.sum.Average(s.of), nil
-	}
-	return s.sum.Total(s.of)
-}
+func (t *tally) value() (expr.Value, error) { return t.function.Value(&t.state) }
 
 // minMax computes min or max. It holds the least or greatest values, each with its row count.
 type minMax struct{ values topK[counted] }
@@ -100,29 +95,6 @@ func (e *minMax) value() (expr.Value, error) {
 	}
 	return e.values.items[0].value, nil
 }
-
-// distinct passes each distinct value to another accumulator once, regardless of its row count.
-type distinct struct {
-	of   accumulator
-	rows map[string]int64 // number of rows by encoded value
-}
-
-func (d *distinct) add(v expr.Value, n int) (grown int) {
-	key := string(expr.AppendValue(nil, expr.Canonical(v)))
-	before := d.rows[key]
-	after := before + int64(n)
-	switch {
-	case after == 0:
-		delete(d.rows, key)
-		return d.of.add(v, -1) - len(key) - mapEntryBytes
-	case before == 0:
-		grown = d.of.add(v, 1) + len(key) + mapEntryBytes
-	}
-	d.rows[key] = after
-	return grown
-}
-
-func (d *distinct) value() (expr.Value, error) { return d.of.value() }
 
 // mapEntryBytes is the approximate size of a map entry, excluding its key.
 const mapEntryBytes = 48

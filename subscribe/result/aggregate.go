@@ -1,8 +1,7 @@
 package result
 
 import (
-	"fmt"
-
+	"kalamlog.dev/kalam/internal/aggregate"
 	"kalamlog.dev/kalam/internal/expr"
 )
 
@@ -11,46 +10,37 @@ type Aggregate struct {
 	Type expr.Type // result type
 
 	name     string
-	arg      *expr.Program // nil: count(*)
-	distinct bool
-	filter   *expr.Program // FILTER (WHERE ...); nil: all rows
+	arg      *expr.Program  // nil: count(*)
+	function aggregate.Func // unless it is min or max
+	filter   *expr.Program  // FILTER (WHERE ...); nil: all rows
 }
 
 // NewAggregate compiles name(arg). It rejects an argument of an unsupported type.
 func NewAggregate(name string, arg, filter *expr.Program, distinct bool) (Aggregate, error) {
-	a := Aggregate{name: name, arg: arg, filter: filter, distinct: distinct}
-	var err error
-	switch name {
-	case "count":
-		a.Type = expr.Type{Kind: expr.BigInt}
-	case "sum":
-		a.Type, err = expr.SumType(arg.Type())
-	case "avg":
-		a.Type, err = expr.AverageType(arg.Type())
-	case "min", "max":
-		a.Type, a.distinct = arg.Type(), false // DISTINCT has no effect
-	default:
-		err = fmt.Errorf("no aggregate %s", name)
+	a := Aggregate{name: name, arg: arg, filter: filter}
+	if arg != nil {
+		a.Type = arg.Type()
 	}
+	if name == "min" || name == "max" { // DISTINCT has no effect
+		return a, nil
+	}
+	var err error
+	a.function, err = aggregate.New(name, a.Type, distinct)
+	a.Type = a.function.Type
 	return a, err
 }
 
 // newAccumulator returns an empty accumulator. For min and max, at least spare values can be
 // removed before it fails with ErrRebuild.
 func (a *Aggregate) newAccumulator(spare int) accumulator {
-	var acc accumulator
-	switch a.name {
-	case "sum", "avg":
-		acc = &sum{of: a.arg.Type(), average: a.name == "avg"}
-	case "min", "max":
-		acc = newMinMax(a.name == "max", spare)
-	default:
-		acc = &counter{}
+	if a.name == "min" || a.name == "max" {
+		return newMinMax(a.name == "max", spare)
 	}
-	if a.distinct {
-		return &distinct{of: acc, rows: map[string]int64{}}
+	t := &tally{function: &a.function}
+	if a.function.Distinct {
+		t.rows = map[string]int64{}
 	}
-	return acc
+	return t
 }
 
 // accumulate adds row to acc (n = 1) or removes it (n = -1).

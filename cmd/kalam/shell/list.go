@@ -23,8 +23,9 @@ const (
 	listTables = listRelations + ` AND t.table_type <> 'VIEW' ORDER BY ALL`
 	listViews  = `SELECT namespace AS schema, name, owner, query FROM system.views
   WHERE namespace GLOB $1 AND name GLOB $2 ORDER BY 1, 2`
-	listMaterialized = `SELECT namespace AS schema, name, type, state, query FROM system.materialized_views
-  WHERE namespace GLOB $1 AND name GLOB $2 ORDER BY 1, 2`
+	listMaterialized = `SELECT r.*, m.state, m.query FROM (` + listRelations + `) r
+  LEFT JOIN system.materialized_views m ON m.namespace = r.schema AND m.name = r.name
+  WHERE r.type IN ('materialized view', 'queue') ORDER BY 1, 2`
 	listIndexes = `SELECT namespace AS schema, name, "table", columns, state FROM system.indexes
   WHERE namespace GLOB $1 AND (name GLOB $2 OR "table" GLOB $2) ORDER BY 1, 2`
 	listSchemas = `SELECT s.schema_name AS schema, count(t.table_name) AS tables FROM information_schema.schemata s

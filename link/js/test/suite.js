@@ -93,6 +93,13 @@ export const tests = {
     }
   },
 
+  async 'an event stream can have a binary name'({ shared }) {
+    const client = new Client(shared, eager);
+    const events = client.eventTable(await newTable(client, `(stream BLOB, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events')`));
+    await events.append('/wA=', {});
+    equal(await events.read('/wA='), [{ stream: '/wA=', version: 1n }], 'the events');
+  },
+
   async 'a worker commits the effect of a job once'({ shared }) {
     const client = new Client(shared, eager);
     const name = await newTable(client, '(id BIGINT PRIMARY KEY)');

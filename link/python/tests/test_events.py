@@ -54,3 +54,9 @@ def test_worker_commits_an_effect_once(root: Client, table: Callable[[str], str]
 def test_take_does_not_delay_writes() -> None:
     assert not is_ordered('/* c */ TAKE 1 FROM "update;x";')
     assert is_ordered("TAKE 1 FROM q; DELETE FROM t")
+
+
+def test_binary_event_stream(root: Client, table: Callable[[str], str]) -> None:
+    name = table("(stream BLOB, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events')")
+    root.event_table(name).append(b"\xff\0", {})
+    assert root.event_table(name).read(b"\xff\0") == [{"stream": b"\xff\0", "version": 1}]

@@ -43,9 +43,7 @@ class EventTable:
             raise TypeError("events are one or more mappings or dataclasses")
         keys = (self._stream.lower(), self._version.lower())
         fields = sorted({field for row in rows for field in row if field.lower() not in keys})
-        if any(field.lower() not in self._types for field in fields):
-            described = self._client.query(f"SELECT * FROM {self._table} LIMIT 0")
-            self._types = {c.name.lower(): c.type for c in described.columns}
+        key = self._describe(fields)
         if expected_version is not None:
             fields.append(self._version)
             for version, row in enumerate(rows, expected_version + 1):
@@ -60,7 +58,7 @@ class EventTable:
             return f"from_base64(${len(params)})" if sql_type == "BLOB" else f"${len(params)}"
 
         columns = ", ".join(map(_quote, [self._stream, *fields]))
-        values = "), (".join(", ".join(["$1", *(bind(row, field) for field in fields)]) for row in rows)
+        values = "), (".join(", ".join([key, *(bind(row, field) for field in fields)]) for row in rows)
         sql = f"INSERT INTO {self._table} ({columns}) VALUES ({values}) RETURNING {_quote(self._version)} AS v"
         return int(self._client.query(sql, params, idempotency_key=idempotency_key)[-1]["v"])
 
@@ -75,10 +73,17 @@ class EventTable:
     ) -> list[Row]:
         """Return the events of a stream, starting with from_version or else at one of its ends."""
         version = _quote(self._version)
-        sql = f"SELECT * FROM {self._table} WHERE {_quote(self._stream)} = $1"
+        sql = f"SELECT * FROM {self._table} WHERE {_quote(self._stream)} = {self._describe([], at_least)}"
         if from_version is not None:
             sql += f" AND {version} {'<=' if backward else '>='} $2"
         sql += f" ORDER BY {version} {'DESC' if backward else 'ASC'}"
         if limit is not None:
             sql += " LIMIT $3"
         return self._client.query(sql, [stream, from_version, limit], at_least=at_least).rows
+
+    def _describe(self, fields: list[str], at_least: str | None = None) -> str:
+        """Fetch missing types, and return the expression for a stream that is given as $1."""
+        if any(field.lower() not in self._types for field in [self._stream, *fields]):
+            described = self._client.query(f"SELECT * FROM {self._table} LIMIT 0", at_least=at_least)
+            self._types = {c.name.lower(): c.type for c in described.columns}
+        return "from_base64($1)" if self._types.get(self._stream.lower()) == "BLOB" else "$1"

@@ -25,6 +25,12 @@ class Effect:
     params: Sequence[Any] = ()
 
 
+def _effect_of(result: object) -> Effect:
+    if result is None or isinstance(result, Effect):
+        return result or Effect("")
+    raise TypeError(f"a handler returns an Effect or None, not {type(result).__name__}")
+
+
 @dataclass
 class Worker:
     """Implements Client.work. The name of the queue is quoted."""
@@ -56,7 +62,7 @@ class Worker:
         delay = f"{1000 * self.retry_delay * 2 ** min(job['_attempts'] - 1, 10):.0f} milliseconds"
         effect = None
         try:
-            effect = self.handle(job) or Effect("")
+            effect = _effect_of(self.handle(job))
             self.client.exec(f"BEGIN; DELETE FROM {self.queue} {leased}; {effect.sql}\n; COMMIT", effect.params)
             return
         except Exception as error:
