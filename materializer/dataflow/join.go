@@ -49,7 +49,9 @@ func (j *join) change(r *Run, d *Delta) bool {
 		if !j.probe(r, d, j.key(1-d.Port, group, nil)) {
 			return false
 		}
-		r.track(j.key(d.Port, group, d.ID), d.Weight, joinEntry(r.matches, d.Values))
+		key := j.key(d.Port, group, d.ID)
+		r.track(key, d.Weight, joinEntry(r.matches, d.Values))
+		delete(r.partners, string(key[:len(key)-len(d.ID)]))
 	}
 	if d.Port == left {
 		j.emitLeft(r, d, r.matches, d.Weight)
@@ -64,9 +66,9 @@ func joinEntry(matches int64, values []expr.Value) []byte {
 
 // probe pairs d with the stored rows that have a prefix, and reports whether it has seen all.
 func (j *join) probe(r *Run, d *Delta, prefix []byte) bool {
-	for end := storage.After(prefix); r.budget > 0; {
+	for r.budget > 0 {
 		limit := r.pageSize()
-		page := r.scan(append(slices.Clip(prefix), r.cursor...), end, limit)
+		page := r.partnersOf(prefix, limit)
 		for _, e := range page {
 			j.pair(r, d, e, e.Key[len(prefix):])
 		}
@@ -76,6 +78,24 @@ func (j *join) probe(r *Run, d *Delta, prefix []byte) bool {
 		r.cursor = successor(page[limit-1].Key[len(prefix):])
 	}
 	return false
+}
+
+// maxPartners limits Run.partners.
+const maxPartners = 4096
+
+// partnersOf returns the next stored rows that have a prefix. It charges the same for cached rows.
+func (r *Run) partnersOf(prefix []byte, limit int) []storage.Entry {
+	if page, ok := r.partners[string(prefix)]; ok && len(r.cursor) == 0 && len(page) < limit {
+		return r.charge(page)
+	}
+	page := r.scan(append(slices.Clip(prefix), r.cursor...), storage.After(prefix), limit)
+	if len(r.cursor) == 0 && len(page) < limit {
+		if r.partners == nil || len(r.partners) == maxPartners {
+			r.partners = map[string][]storage.Entry{}
+		}
+		r.partners[string(prefix)] = page
+	}
+	return page
 }
 
 // pair joins d with a stored row of the other input.
@@ -97,6 +117,7 @@ func (j *join) pair(r *Run, d *Delta, stored storage.Entry, id []byte) {
 		r.matches++
 	default:
 		r.set(stored.Key, true, joinEntry(matches+d.Weight, a.Values))
+		delete(r.partners, string(stored.Key[:len(stored.Key)-len(id)]))
 		flips = matches == 0 || matches+d.Weight == 0
 	}
 	if flips {

@@ -33,6 +33,8 @@ type Run struct {
 	staged map[string]*stagedKey
 	meter  expr.Budget
 	row    expr.Values // that meter reads
+
+	partners map[string][]storage.Entry // caches all stored rows of one input of a join, by key prefix
 }
 
 // Begin starts a Run, which updates progress and store.
@@ -182,7 +184,10 @@ func (r *Run) get(key []byte) []byte {
 
 // scan reads up to limit entries from the store, and charges for them.
 func (r *Run) scan(from, to []byte, limit int) []storage.Entry {
-	found := r.store.Scan(from, to, limit)
+	return r.charge(r.store.Scan(from, to, limit))
+}
+
+func (r *Run) charge(found []storage.Entry) []storage.Entry {
 	r.budget--
 	for _, e := range found {
 		r.budget -= 1 + int64(len(e.Value))/bytesPerUnit
