@@ -88,3 +88,13 @@ func TestLeaseOfADroppedQueue(t *testing.T) {
 		t.Fatalf("it acknowledges a job of the new queue: %v", err)
 	}
 }
+
+func TestQueuesMissNoJobs(t *testing.T) {
+	s := openGroups(t, 3)
+	s.exec("CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE b (id INT PRIMARY KEY)")
+	if _, err := s.run("CREATE QUEUE q AS SELECT id FROM a JOIN b USING (id)"); !problem.Is(err, problem.Unsupported) {
+		t.Fatalf("a queue across Raft groups: %v", err)
+	}
+	s.exec("CREATE QUEUE q WITH (budget = 1) AS SELECT id FROM a; INSERT INTO a SELECT * FROM range(6000)")
+	s.awaitRows("SELECT state, rows FROM system.materialized_views", "current | 6000\n")
+}

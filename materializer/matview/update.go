@@ -56,7 +56,7 @@ func (u *update) run(out log.Appender) (err error) {
 		u.stop(err.Error())
 	} else if err != nil {
 		return err
-	} else if s.Backlog > u.generation.Budget*backlogPerBudget {
+	} else if s.Backlog > u.generation.Budget*backlogPerBudget && !u.view.IsQueue() { // a queue cannot be rebuilt
 		u.stop("it has fallen too far behind its sources")
 	}
 	if wasTorn {

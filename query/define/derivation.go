@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -64,7 +65,7 @@ func (d *derivation) define(ctx context.Context) error {
 	case d.old != nil:
 		err = cmp.Or(d.checkRebuild(d.old, d.force), d.fitOld())
 	case d.Queue:
-		err = d.shapeQueue()
+		err = cmp.Or(d.checkOneGroup(), d.shapeQueue())
 	default:
 		err = d.shapeView()
 	}
@@ -95,6 +96,23 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 		}
 		if err := d.Materializer.AwaitView(ctx, t); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkOneGroup rejects a queue whose tables have no common order of commits. It would miss the rows
+// that are in its result only briefly.
+func (d *derivation) checkOneGroup() error {
+	var first *catalog.Table
+	for _, s := range d.generation.Sources {
+		t := d.catalog.TableByID(s.Table)
+		if t.Topic != nil {
+			continue
+		}
+		if first = cmp.Or(first, t); d.catalog.GroupOf(log.Partition{Table: t.ID}) != d.catalog.GroupOf(log.Partition{Table: first.ID}) {
+			return problem.New(problem.Unsupported, "a queue cannot read both %s and %s, which are in different Raft groups", first.QualifiedName(), t.QualifiedName()).
+				WithHint("let the workers read the other table, or create the queue on a materialized view of both")
 		}
 	}
 	return nil

@@ -23,6 +23,7 @@ type worker struct {
 	last      log.Index // the entry of its last task
 	contended int64     // when another writer last came between two tasks
 	failure   string    // the last logged error
+	reported  bool      // the stop of the generation is logged
 }
 
 // round is one decision of a worker, based on one snapshot.
@@ -70,6 +71,10 @@ func (w *worker) step(ctx context.Context) bool {
 func (r *round) run(ctx context.Context) (err error) {
 	g, s := r.generation, &r.status
 	if *s, err = r.view.ViewStatus(r.table, g); err != nil || s.Stopped {
+		if s.Stopped && !r.reported && g == r.table.Derived.Active {
+			r.reported = true
+			r.Logger.Error("a materialized view or queue is stopped", "table", r.table.QualifiedName(), "cause", s.Message)
+		}
 		return err
 	}
 	r.inputs = matview.Inputs(r.view.Catalog(), r.table, g)
@@ -189,11 +194,6 @@ func (r *round) propose(ctx context.Context, k matview.Task) error {
 }
 
 func (r *round) stop(ctx context.Context, why string) error {
-	if r.generation == r.table.Derived.Active {
-		r.Logger.Error("a materialized view or queue is stopped", "table", r.table.QualifiedName(), "cause", why)
-	} else {
-		r.Logger.Warn("a materialized view or queue cannot be built", "table", r.table.QualifiedName(), "cause", why)
-	}
 	return r.propose(ctx, matview.Task{Kind: matview.Stop, Message: why})
 }
 
