@@ -20,10 +20,11 @@ type worker struct {
 	*Options
 	id generationID
 
-	last      log.Index // the entry of its last task
-	contended int64     // when another writer last came between two tasks
-	failure   string    // the last logged error
-	reported  bool      // the stop of the generation is logged
+	last      log.Index     // the entry of its last task
+	contended int64         // when another writer last came between two tasks
+	fastest   time.Duration // of its tasks, as an estimate of a commit
+	failure   string        // the last logged error
+	reported  bool          // the stop of the generation is logged
 }
 
 // round is one decision of a worker, based on one snapshot.
@@ -160,15 +161,19 @@ func (r *round) wait(ctx context.Context, changed <-chan struct{}) {
 	}
 }
 
-// budget returns the work for one task. Other writers wait while it is applied, so it is small if
-// there are any, unless the backlog grows faster than such tasks reduce it.
+// budget returns the work for one task. Other writers wait while it is applied, so if there are any, it
+// takes about as long as a commit, unless the backlog grows faster than such tasks reduce it.
 func (r *round) budget() int64 {
-	const memory = 200 * time.Millisecond
+	const (
+		memory              = 200 * time.Millisecond
+		unitsPerMillisecond = 100
+	)
 	base := r.generation.Budget
 	if r.now()-r.contended > memory.Microseconds() {
 		return 10 * base
 	}
-	return max(1, base/4, min(10*base, r.status.Backlog/200))
+	small := min(base/4, unitsPerMillisecond*max(1, r.fastest.Milliseconds()))
+	return max(1, small, base/20, min(10*base, r.status.Backlog/200))
 }
 
 func (r *round) work(ctx context.Context) error {
@@ -178,6 +183,7 @@ func (r *round) work(ctx context.Context) error {
 // propose completes a task and waits until it is applied.
 func (r *round) propose(ctx context.Context, k matview.Task) error {
 	k.Generation, k.Sequence, k.Budget = r.id.number, r.status.Sequence, r.budget()
+	began := time.Now()
 	// The commit fence keeps a backup from having the rows without their sources.
 	receipt, err := r.Writer.Write(ctx, &catalog.Batch{Mutations: []catalog.Mutation{k.Mutation(r.table)}, Commits: k.Kind == matview.Feed})
 	if err != nil {
@@ -185,6 +191,9 @@ func (r *round) propose(ctx context.Context, k matview.Task) error {
 	}
 	if k.Kind != matview.Work {
 		r.status.Sequence++
+	}
+	if took := time.Since(began); r.fastest == 0 || took < r.fastest {
+		r.fastest = took
 	}
 	if receipt.Index != r.last+1 {
 		r.contended = r.now()
