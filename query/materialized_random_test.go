@@ -2,8 +2,11 @@ package query
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -98,6 +101,22 @@ func (f *viewFuzzer) write() string {
 	}
 }
 
+// crash continues from what a power failure would leave on the disk, while views may be behind.
+func (f *viewFuzzer) crash(groups int) {
+	if f.IntN(2) == 0 {
+		f.must(f.log.Checkpoint(f.Context()))
+		f.exec(f.write())
+	}
+	disk, _ := f.fs.(*vfs.MemFS)
+	f.fs = disk.CrashClone(vfs.CrashCloneCfg{})
+	f.must(f.Close())
+	raft, image := filepath.Join(f.dir, "raft"), filepath.Join(f.TempDir(), "raft") // not on f.fs
+	f.must(os.CopyFS(image, os.DirFS(raft)))
+	f.must(errors.Join(f.log.Close(), os.RemoveAll(raft), os.Rename(image, raft)))
+	f.openLog(groups)
+	f.openEngine()
+}
+
 func (f *viewFuzzer) compare() {
 	for i, q := range f.queries {
 		if got, want := sortedLines(f.exec(fmt.Sprint("SELECT * FROM m", i))), sortedLines(f.exec(q)); got != want {
@@ -147,7 +166,7 @@ func (s *stack) verifyAll() string {
 	return progress.String()
 }
 
-// TestRandomMaterializedViews compares views with DuckDB after every write. The views are created
+// TestRandomMaterializedViews compares views with DuckDB after every write and crash. They are created
 // during other writes. Rounds alternate between one and three Raft groups, and every third one has
 // a stream and views on views.
 func TestRandomMaterializedViews(t *testing.T) {
@@ -156,7 +175,7 @@ func TestRandomMaterializedViews(t *testing.T) {
 	for round := range seed.Count(t, 4) {
 		t.Run(strconv.Itoa(round), func(t *testing.T) {
 			groups, layered := 1+round%2*2, round%3 == 2 || round == 3
-			f := newViewFuzzer(openGroups(t, groups), rng, "a", "b")
+			f := newViewFuzzer(openOn(t, groups, vfs.NewCrashableMem()), rng, "a", "b")
 			if layered {
 				f.sources = append(f.sources, "c")
 			}
@@ -168,8 +187,11 @@ func TestRandomMaterializedViews(t *testing.T) {
 					f.sources = append(f.sources, fmt.Sprint("m", i))
 				}
 			}
-			for range 12 {
-				if f.exec(f.write()); groups == 1 && !layered {
+			for i := range 12 {
+				if f.exec(f.write()); i%4 == 1 {
+					f.crash(groups)
+				}
+				if groups == 1 && !layered {
 					f.compareBehind()
 				}
 				f.compare()

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
@@ -30,6 +32,7 @@ func (fixedClock) Now() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, ti
 type stack struct {
 	testing.TB
 	dir    string
+	fs     vfs.FS // nil: that of the operating system
 	log    *log.Log
 	state  *materializer.Materializer
 	writer *materializer.Writer
@@ -48,7 +51,25 @@ func openStack(t testing.TB) *stack {
 // openGroups opens a stack whose tables are spread over so many Raft groups.
 func openGroups(t testing.TB, groups int) *stack {
 	t.Helper()
-	s := &stack{TB: t, dir: t.TempDir()}
+	return openOn(t, groups, nil)
+}
+
+// openOn is like openGroups with the log and the state on fs.
+func openOn(t testing.TB, groups int, fs vfs.FS) *stack {
+	t.Helper()
+	s := &stack{TB: t, dir: t.TempDir(), fs: fs}
+	s.openLog(groups)
+	s.grant(rights.Everybody, catalog.DefaultNamespace, ordinary)
+	s.openEngine()
+	t.Cleanup(func() {
+		s.must(s.Close())
+		s.must(s.log.Close())
+	})
+	return s
+}
+
+func (s *stack) openLog(groups int) {
+	s.Helper()
 	quiet := slog.New(slog.DiscardHandler)
 	o := materializer.Options{Backend: s.opener("state"), Features: feature.NewState(feature.Options{})}
 	s.must(o.Features.Activate(feature.Latest))
@@ -60,16 +81,9 @@ func openGroups(t testing.TB, groups int) *stack {
 	s.must(err)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	s.log, err = log.Open(ctx, log.Options{Dir: s.dir, Fold: s.state, Others: s.state.Others(), Logger: quiet})
+	s.log, err = log.Open(ctx, log.Options{Dir: s.dir, FS: s.fs, Fold: s.state, Others: s.state.Others(), Logger: quiet})
 	s.must(err)
 	s.writer = s.state.Writer(s.log)
-	s.grant(rights.Everybody, catalog.DefaultNamespace, ordinary)
-	s.openEngine()
-	t.Cleanup(func() {
-		s.must(s.Close())
-		s.must(s.log.Close())
-	})
-	return s
 }
 
 // ordinary is what the callers of as may do in the default schema.
@@ -88,7 +102,7 @@ func (s *stack) grant(role, schema string, a identity.Access) {
 
 func (s *stack) opener(folder string) materializer.Opener {
 	return func(beforeDurable func() error) (storage.Backend, error) {
-		return pebble.Open(pebble.Options{Dir: filepath.Join(s.dir, folder), BeforeDurable: beforeDurable})
+		return pebble.Open(pebble.Options{Dir: filepath.Join(s.dir, folder), FS: s.fs, BeforeDurable: beforeDurable})
 	}
 }
 
