@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (t *EventTable) Append(ctx context.Context, stream any, expected int64, eve
 	if err != nil {
 		return 0, err
 	}
-	names, params := []string{quote(t.StreamColumn)}, []any{stream}
+	names, params := []string{quote(t.StreamColumn)}, []any{streamValue(stream)}
 	tuples := slices.Repeat([][]string{{key}}, len(rows))
 	if expected != AnyVersion {
 		names = append(names, quote(t.VersionColumn))
@@ -107,9 +108,17 @@ func eventRows(events any) (rows []map[string]json.RawMessage, err error) {
 
 // bindValue adds a value to params and returns the expression that stores it as Table.Insert would.
 func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
+	element, isList := strings.CutSuffix(sqlType, "[]")
+	var items []json.RawMessage
 	switch {
 	case value == nil:
 		return "DEFAULT"
+	case isList && (element == "JSON" || element == "BLOB") && json.Unmarshal(value, &items) == nil && len(items) > 0:
+		bound := make([]string, len(items))
+		for i, item := range items {
+			bound[i] = bindValue(params, item, element) + "::" + element
+		}
+		return "ARRAY[" + strings.Join(bound, ", ") + "]"
 	case sqlType == "JSON" && string(value) != "null":
 		*params = append(*params, string(value))
 	default:
@@ -119,6 +128,13 @@ func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
 		return fmt.Sprintf("from_base64($%d)", len(*params))
 	}
 	return "$" + strconv.Itoa(len(*params))
+}
+
+func streamValue(stream any) any {
+	if b, ok := stream.([]byte); ok {
+		return base64.StdEncoding.EncodeToString(b)
+	}
+	return stream
 }
 
 // streamParam returns the expression for a stream that is given as $1.
@@ -171,7 +187,7 @@ func (t *EventTable) Read(ctx context.Context, stream any, r Range, options ...O
 	if r.Limit != 0 {
 		sql += " LIMIT $3"
 	}
-	return t.client.Query(ctx, sql, append(slices.Clip(options), Params(stream, r.From, r.Limit))...)
+	return t.client.Query(ctx, sql, append(slices.Clip(options), Params(streamValue(stream), r.From, r.Limit))...)
 }
 
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

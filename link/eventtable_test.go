@@ -59,12 +59,15 @@ func TestEventTable(t *testing.T) {
 
 func TestBinaryEventStream(t *testing.T) {
 	t.Parallel()
-	type event struct{ Stream []byte }
+	type event struct {
+		Stream []byte
+		L      [][]byte
+	}
 	c, ctx, stream := shared(t), within(t), []byte{255, 0}
-	events := c.EventTable(newTable(t, c, `(stream BLOB, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events')`))
-	_, err := events.Append(ctx, stream, 0, event{})
+	events := c.EventTable(newTable(t, c, `(stream BLOB, version BIGINT, l BLOB[], PRIMARY KEY (stream, version)) WITH (type = 'events')`))
+	_, err := events.Append(ctx, stream, 0, event{L: [][]byte{stream}})
 	must(t, err)
-	if got, err := Collect(Each[event](events.Read(ctx, stream, Range{}))); err != nil || !reflect.DeepEqual(got, []event{{stream}}) {
+	if got, err := Collect(Each[event](events.Read(ctx, stream, Range{}))); err != nil || !reflect.DeepEqual(got, []event{{stream, [][]byte{stream}}}) {
 		t.Errorf("read %v, %v", got, err)
 	}
 }

@@ -61,7 +61,7 @@ func (l *ledger) userDigest() string {
 
 // TestRecordedViews requires the same bytes in every release, and for any division into steps.
 func TestRecordedViews(t *testing.T) {
-	const want = "28 derived tables, 222a348f07303bfc5fa43e6d14535aed"
+	const want = "30 derived tables, 0faecfbb9dce13375a82e767722c8d1b"
 	entries := recordedViews(t)
 	for _, size := range []int{1, 7, len(entries)} {
 		l := newLedger(t)

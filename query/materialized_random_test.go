@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -38,6 +39,8 @@ var viewShapes = []string{
 	"SELECT x.k, y.v, coalesce(y.s, x.s) AS s FROM @ x LEFT JOIN @ y ON x.k = y.k AND x.v < y.v AND y.s <> 'a'",
 	"SELECT y.k, x.v, y.s FROM @ x RIGHT JOIN @ y ON x.s = y.s AND x.k = y.v WHERE x.v IS NULL OR y.k > 1",
 	"SELECT * FROM (SELECT k, v FROM @ x) a RIGHT JOIN (SELECT s, k FROM @ y) b USING (k)",
+	"SELECT x.k, y.v, x.s FROM @ x LEFT JOIN (SELECT DISTINCT ON (k) k, v FROM @ z ORDER BY k, v) y ON y.k = x.v",
+	"SELECT x.k, y.v, y.s FROM (SELECT * FROM a QUALIFY row_number() OVER (PARTITION BY s ORDER BY id) <= 3) x JOIN @ y ON x.id = y.k",
 	"SELECT k, v, s FROM @ x WHERE EXISTS (SELECT 1 FROM @ y WHERE y.k = x.v AND y.s >= x.s LIMIT 1)",
 	"SELECT k, v, s FROM @ x WHERE NOT EXISTS (SELECT 1 FROM @ y WHERE y.v = x.v) OR k = 1",
 	"SELECT k, v, s FROM @ x WHERE k IN (SELECT v FROM @ y)",
@@ -170,7 +173,7 @@ func (s *stack) verifyAll() string {
 // during other writes. Rounds alternate between one and three Raft groups, and every third one has
 // a stream and views on views.
 func TestRandomMaterializedViews(t *testing.T) {
-	const views = 6
+	const views = 7
 	rng := seed.Rand(t)
 	for round := range seed.Count(t, 4) {
 		t.Run(strconv.Itoa(round), func(t *testing.T) {
@@ -195,6 +198,7 @@ func TestRandomMaterializedViews(t *testing.T) {
 					f.compareBehind()
 				}
 				f.compare()
+				f.checkStateCount()
 			}
 			if got := f.verifyAll(); strings.Count(got, ", recomputed") != views {
 				t.Errorf("not all views were recomputed:\n%s", got)
@@ -204,6 +208,20 @@ func TestRandomMaterializedViews(t *testing.T) {
 				f.checkNoState()
 			}
 		})
+	}
+}
+
+// checkStateCount fails if an operator has overwritten an entry, because two rows had the same ID.
+func (f *viewFuzzer) checkStateCount() {
+	v, err := f.state.View()
+	f.must(err)
+	defer v.Close()
+	reports, err := v.ViewReports()
+	f.must(err)
+	for i, r := range reports {
+		if n := len(v.ViewState(r.Table, r.Generation).Scan([]byte("o"), []byte("p"), math.MaxInt)); int64(n) != r.State {
+			f.Fatalf("%s has %d entries, but counts %d", f.queries[i], n, r.State)
+		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"kalamlog.dev/kalam/log"
@@ -22,11 +23,13 @@ type recorder struct {
 	*log.Log
 	mu      sync.Mutex
 	batches []byte
+	count   atomic.Int64
 }
 
 func (r *recorder) ProposeTo(ctx context.Context, group log.GroupID, batch []byte, o log.ProposeOptions) (log.Receipt, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.count.Add(1)
 	r.batches = append(binary.AppendUvarint(r.batches, uint64(len(batch))), batch...)
 	return r.Log.ProposeTo(ctx, group, batch, o)
 }
@@ -51,7 +54,10 @@ func TestEveryOperator(t *testing.T) {
 		CREATE MATERIALIZED VIEW timed AS SELECT id FROM a WHERE now() BETWEEN to_timestamp(1 + id * 0.00005) AND to_timestamp(1.0001 + id * 0.00005);
 		CREATE OR REPLACE MATERIALIZED VIEW failing AS SELECT id, s::INT AS n, v FROM b`)
 	for i := range 10 {
-		f.exec(f.write() + fmt.Sprintf("; INSERT INTO e (stream) VALUES (%d); TAKE 1 FROM q; DELETE FROM q WHERE _job %% 1000 = %d", i%3, i))
+		f.exec(f.write() + fmt.Sprintf("; INSERT INTO e (stream) VALUES (%d); TAKE 1 FROM q", i%3))
+		if now := 1_000_000 + r.count.Load(); i%2 == 0 { // the number of the job in a replay
+			f.exec(fmt.Sprintf("DELETE FROM q WHERE _job IN (%d, %d, %d, %d)", now-3, now-2, now-1, now))
+		}
 	}
 	f.compare()
 	if s.must(s.Close()); *recordViews != "" {

@@ -265,6 +265,7 @@ func (m *matrix) testUnknown() {
 // those who watch over the server.
 func forEverybody() []string {
 	return []string{
+		"system.materialized_views", "system.view_errors",
 		"system.namespaces", "system.tables", "system.views", "system.jobs", "system.live_queries", "system.roles", "system.role_members",
 		"system.grants", "system.tokens", "system.acls", "system.columns", "system.indexes", "system.sessions", "system.subscriptions", "system.users",
 		"information_schema.table_constraints", "information_schema.key_column_usage", "information_schema.schemata",

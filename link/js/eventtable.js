@@ -10,6 +10,22 @@ const quote = (name) => `"${name.replaceAll('"', '""')}"`;
 export const quoteTable = (name) => quote(name).replace('.', '"."');
 
 /**
+ * Adds a value to params, and returns the expression that stores it as Table.insert would.
+ * @param {unknown[]} params
+ * @param {unknown} value
+ * @param {string | undefined} type
+ * @returns {string}
+ */
+function bind(params, value, type) {
+  if ((type === 'JSON[]' || type === 'BLOB[]') && Array.isArray(value) && value.length > 0) {
+    const element = type.slice(0, -2);
+    return `ARRAY[${value.map((item) => `${bind(params, item, element)}::${element}`)}]`;
+  }
+  const n = params.push(type === 'JSON' && value !== null ? encode(value) : value);
+  return type === 'BLOB' ? `from_base64($${n})` : `$${n}`;
+}
+
+/**
  * @param {Client} client
  * @param {string} name
  * @param {EventTableOptions} options
@@ -53,12 +69,10 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
         rows.forEach((row, i) => (row[versionColumn] = BigInt(expectedVersion) + BigInt(i + 1)));
       }
       const params = [stream];
-      const tuples = rows.map((row) => [key, ...fields.map((field) => {
-        if (!Object.hasOwn(row, field)) return 'DEFAULT';
-        const type = types.get(field.toLowerCase());
-        const n = params.push(type === 'JSON' && row[field] !== null ? encode(row[field]) : row[field]);
-        return type === 'BLOB' ? `from_base64($${n})` : `$${n}`;
-      })]);
+      const tuples = rows.map((row) => [
+        key,
+        ...fields.map((field) => (Object.hasOwn(row, field) ? bind(params, row[field], types.get(field.toLowerCase())) : 'DEFAULT')),
+      ]);
       const sql = `INSERT INTO ${table} (${[streamColumn, ...fields].map(quote)}) VALUES (${tuples.join('), (')}) RETURNING ${version} AS v`;
       return BigInt((await client.query(sql, { ...options, params })).rows.at(-1).v);
     },

@@ -106,7 +106,7 @@ func (j *join) pair(r *Run, d *Delta, stored storage.Entry, id []byte) {
 	if intact(!in.Bad); d.Port == right {
 		a, b = b, a
 	}
-	pair := Delta{ID: childID(a.ID, b.ID, len(a.ID)), Values: slices.Concat(a.Values, b.Values), Weight: d.Weight}
+	pair := Delta{ID: j.id(a.ID, b.ID), Values: slices.Concat(a.Values, b.Values), Weight: d.Weight}
 	if !r.match(j.operator, j.where, &pair) {
 		return
 	}
@@ -136,6 +136,17 @@ func (j *join) emitLeft(r *Run, d *Delta, matches, weight int64) {
 	if j.Op == MarkJoin {
 		r.emit(j.operator, Delta{ID: d.ID, Values: withValue(d.Values, expr.BoolOf(matches > 0)), Weight: weight})
 	} else if j.Op == LeftJoin && matches == 0 {
-		r.emit(j.operator, Delta{ID: childID(d.ID, nil, len(d.ID)), Values: slices.Concat(d.Values, j.nulls), Weight: weight})
+		r.emit(j.operator, Delta{ID: j.id(d.ID, nil), Values: slices.Concat(d.Values, j.nulls), Weight: weight})
 	}
+}
+
+// id returns the ID of a pair of rows.
+func (j *join) id(a, b []byte) []byte {
+	switch j.Identity - 1 {
+	case left:
+		return a
+	case right:
+		return b
+	}
+	return childID(a, b, len(a))
 }

@@ -49,6 +49,10 @@ type Node struct {
 	Step       int64        `json:"step,omitempty"`
 	Bounds     []Bound      `json:"bounds,omitempty"`
 	Name       string       `json:"name,omitempty"`
+
+	// Identity is the input of a join or a Top, counted from 1, whose IDs the output rows keep. Its
+	// rows must match at most once. With 0, a join combines both IDs, and a Top of one row uses the group.
+	Identity int `json:"identity,omitempty"`
 }
 
 // Column is an output of a projection. Without Expr, it is the input column of the same name.

@@ -66,6 +66,9 @@ func (t *top) drainRows(r *Run) bool {
 			t.remove(r, g, key)
 		}
 	}
+	for _, g := range changed { // first, because a row keeps its ID when it moves to another group
+		t.emitMissing(r, g, g.before, g.leaders, -1)
+	}
 	for _, g := range changed {
 		t.save(r, g)
 	}
@@ -122,7 +125,7 @@ func (t *top) remove(r *Run, g *ranking, key []byte) {
 }
 
 func (t *top) save(r *Run, g *ranking) {
-	if t.emitMissing(r, g, g.before, g.leaders, -1)+t.emitMissing(r, g, g.leaders, g.before, 1) == 0 && !t.retracts {
+	if t.emitMissing(r, g, g.leaders, g.before, 1) == 0 && !t.retracts {
 		return
 	}
 	var raw []byte
@@ -144,7 +147,7 @@ func (t *top) emitMissing(r *Run, g *ranking, rows, others []storage.Entry, weig
 		in := codec.Decoder{Src: e.Value}
 		d := Delta{ID: e.Key[len(e.Key)-int(in.UpTo(uint64(len(e.Key)))):], Weight: weight}
 		d.Values = readValues(&in)
-		if intact(!in.Bad); t.Limit == 1 {
+		if intact(!in.Bad); t.Limit == 1 && t.Identity == 0 {
 			d.ID = g.id // a new first row updates the group's row
 		}
 		if t.Name != "" {

@@ -19,12 +19,9 @@ type sink struct {
 	buf  []byte
 	err  error
 
-	swept map[log.PartitionID]*apply.Ordered
+	lastJob *int64
+	swept   map[log.PartitionID]*apply.Ordered
 }
-
-// jobsPerTable separates the first job numbers of queues, so that a lease from a dropped queue does
-// not match a job of its successor.
-const jobsPerTable = 1_000_000_000
 
 // Put implements dataflow.Sink.
 func (s *sink) Put(key []byte, values []expr.Value, entered bool) {
@@ -34,11 +31,9 @@ func (s *sink) Put(key []byte, values []expr.Value, entered bool) {
 		if !entered {
 			return
 		}
-		jobs, err := s.step.Partition(t, log.Partition{Table: t.ID})
-		if s.err = cmp.Or(s.err, err); err != nil {
-			return
-		}
-		job := expr.IntOf(expr.BigInt, int64(t.ID)*jobsPerTable+int64(jobs.Next))
+		// The time keeps a lease from matching another job after a restore, or in a recreated queue.
+		*s.lastJob = max(*s.lastJob+1, s.step.Entry().Timestamp)
+		job := expr.IntOf(expr.BigInt, *s.lastJob)
 		values = append(slices.Clip(values), job, expr.IntOf(expr.TimestampTZ, s.step.Entry().Timestamp), expr.IntOf(expr.Integer, 0))
 		p, stored = 0, must(row.AppendKeyColumn(nil, job))
 	case t.Kind == catalog.Stream: // the ID begins with the partition of a source row

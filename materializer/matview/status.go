@@ -21,6 +21,7 @@ type Status struct {
 	Started bool     // a Task has been applied; until then, changes of the sources are ignored
 	Cursors []Cursor // one for each source
 	Scanned int64    // rows that the backfill has read
+	LastJob int64    // the highest job number of a queue
 
 	Sequence  int64  // number of applied tasks other than Work
 	Feeding   bool   // the last of them had More
@@ -70,7 +71,7 @@ func ReadStatus(store *apply.Ordered) (s Status, _ error) {
 	s.Decode(&d)
 	s.Started, s.Cursors = true, readCursors(&d)
 	s.Scanned, s.Sequence, s.Refreshed, s.WholeAt = d.Varint(), d.Varint(), d.Varint(), log.Index(d.Varint())
-	s.Feeding, s.Stopped = d.Byte() != 0, d.Byte() != 0
+	s.LastJob, s.Feeding, s.Stopped = d.Varint(), d.Byte() != 0, d.Byte() != 0
 	s.FedAt, s.Message = string(d.Bytes()), string(d.Bytes())
 	if d.Bad {
 		return s, fmt.Errorf("status of a materialized view: %w", row.ErrDamaged)
@@ -80,7 +81,7 @@ func ReadStatus(store *apply.Ordered) (s Status, _ error) {
 
 func (s *Status) write(store *apply.Ordered) {
 	raw := appendCursors(s.Append(make([]byte, 0, 128)), s.Cursors)
-	raw = appendNumbers(raw, s.Scanned, s.Sequence, s.Refreshed, int64(s.WholeAt))
+	raw = appendNumbers(raw, s.Scanned, s.Sequence, s.Refreshed, int64(s.WholeAt), s.LastJob)
 	raw = append(raw, flag(s.Feeding), flag(s.Stopped))
 	store.Set(statusKey, codec.AppendBytes(codec.AppendBytes(raw, s.FedAt), s.Message))
 }

@@ -90,7 +90,7 @@ func (u *update) collect() (err error) {
 // work applies the task, which may be nil, and runs the dataflow.
 func (u *update) work(task *Task, out log.Appender) error {
 	g, s, entry := u.generation, &u.status, u.feature.step.Entry()
-	to := &sink{Output: u.view.output, step: u.feature.step, out: out}
+	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob}
 	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, false
 	if task != nil {
 		var err error

@@ -69,8 +69,7 @@ func (d *derivation) define(ctx context.Context) error {
 	default:
 		err = d.shapeView()
 	}
-	d.protect(plan)
-	return err
+	return cmp.Or(err, d.protect(plan))
 }
 
 // checkSources checks the caller's privileges. Apply reads all rows of a source without any check,
@@ -85,7 +84,7 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 		if err == nil && !d.Caller.Admin && d.Caller.Login.Scope != nil {
 			err = problem.New(problem.Forbidden, "a limited token cannot define a view with refresh, which runs with all privileges of its owner")
 		}
-		return cmp.Or(err, d.mayReadAs(c, owner))
+		return cmp.Or(err, d.mayDeriveAs(owner))
 	}
 	for _, t := range plan.Tables {
 		if len(plan.Views) > 0 {
@@ -120,7 +119,7 @@ func (d *derivation) checkOneGroup() error {
 
 func (d *derivation) withRefreshHint(p *problem.Error) error {
 	if d.Queue {
-		return p.WithHint("create the queue on a materialized view WITH (refresh = '1 minute')")
+		return p.WithHint("create the queue on a materialized view with a PRIMARY KEY; WITH (refresh = '1 minute') allows any query")
 	}
 	return p.WithHint("WITH (refresh = '1 minute') runs any query at an interval")
 }
@@ -146,7 +145,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 	if g.Refresh > 0 {
 		g.UserColumn = order[0]
 	} else {
-		if d.planned, err = viewplan.Build(d.catalog, g.Home, g.Query, order); err != nil {
+		if d.planned, err = viewplan.Build(d.catalog, g.Home, g.Query, order, d.Queue); err != nil {
 			return d.withRefreshHint(problem.As(err))
 		}
 		g.Plan, g.Sources = d.planned.Plan, d.planned.Sources
@@ -278,14 +277,21 @@ func (d *derivation) fitOld() error {
 }
 
 // protect enables row security if the query reads rows that not every reader of its sources sees.
-func (d *derivation) protect(plan *read.Plan) {
+func (d *derivation) protect(plan *read.Plan) error {
 	t := d.table
 	restricts := func(source *catalog.Table) bool {
 		return d.catalog.HasRowSecurity(source) || source.Kind == catalog.User && t.Kind != catalog.User
 	}
-	if t.RowSecurity == "" && slices.ContainsFunc(plan.Tables, restricts) {
+	if t.RowSecurity != "" || !slices.ContainsFunc(plan.Tables, restricts) {
+		return nil
+	}
+	if d.old == nil {
 		t.RowSecurity = catalog.RowSecurityEnabled
 		d.warnings = append(d.warnings, "row security is enabled on "+t.QualifiedName()+
 			" because its query reads protected rows; other users need a policy, or ALTER TABLE ... DISABLE ROW LEVEL SECURITY")
+	} else if !d.catalog.HasRowSecurity(d.old) {
+		return problem.New(problem.InvalidDefinition, "the new query would show protected rows to the readers and dependents of %s", t.QualifiedName()).
+			WithHint("decide first with ALTER TABLE ... ENABLE ROW LEVEL SECURITY, or DISABLE")
 	}
+	return nil
 }

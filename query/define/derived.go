@@ -198,3 +198,13 @@ func UnprotectedReaders(c *catalog.Catalog, st call.Statement, name parse.TableN
 	}
 	return warnings
 }
+
+// mayDeriveAs returns an error unless the caller may have a derived table read as owner. Membership
+// is not enough, because a role is subject to other row policies than its members.
+func (s *statement) mayDeriveAs(owner string) error {
+	if s.Caller.Admin || owner == s.Caller.Name && !s.Caller.Login.Foreign && s.Caller.Login.Scope == nil {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "%s cannot let a materialized view or a queue read as %q", s.Caller.Describe(), owner).
+		WithHint("an administrator can")
+}

@@ -30,7 +30,7 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 		}
 		all, err := c.SetOwner(on, owner, s.Caller.Name, s.Now)
 		if t := c.TableByID(on.Table); err == nil && on.Table != 0 && t != nil {
-			if err := s.mayReadAs(c, owner); err != nil && t.Derived != nil {
+			if err := s.mayDeriveAs(owner); err != nil && t.Derived != nil {
 				return nil, err
 			}
 			if all, err = join(all)(s.markAltered(c, t)); err != nil {

@@ -32,8 +32,7 @@ func ofTableOwner(c *catalog.Catalog, caller identity.Caller, row []expr.Value) 
 	if err != nil || c.RequireOwner(caller, t.Object()) != nil || !c.ShowsAllRows(caller, t) || !c.ReadsSources(caller, t) {
 		return false
 	}
-	owner := c.ViewOwner(&catalog.StoredView{Owner: c.OwnerOf(t.Object())})
-	return caller.Admin || !owner.Admin && caller.Login.Scope == nil && c.Rights().IsMember(&caller, owner.Name) ||
+	return caller.Admin || caller.Name == c.OwnerOf(t.Object()) && !caller.Login.Foreign && caller.Login.Scope == nil ||
 		!slices.ContainsFunc(t.Derived.Generations(), func(g *catalog.Generation) bool { return g.Refresh > 0 })
 }
 

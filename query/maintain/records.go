@@ -23,6 +23,9 @@ func (r *round) query(ctx context.Context, v *catalog.StoredView, out result.Sin
 	c := &call.Call{Caller: caller, Now: r.now(), Namespace: r.generation.Home, IDs: r.IDs}
 	ctx = identity.NewContext(ctx, caller)
 	plan, err := r.Reads.PlanStored(ctx, c, r.view.Catalog(), v)
+	if err == nil {
+		err = plan.CheckDelegation(r.view.Catalog(), v.Owner)
+	}
 	if err != nil {
 		return err
 	}

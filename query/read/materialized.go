@@ -64,3 +64,16 @@ func (e *Engine) openWhole(ctx context.Context, c *call.Call, p *Plan, changes *
 	}
 	return nil, problem.New(problem.Overloaded, "a materialized view is continuously publishing large changes").WithHint("retry")
 }
+
+// CheckDelegation returns an error if the owner of a view could make p store rows that are private to
+// reader. User tables and system tables show the rows of the reader, even through a view.
+func (p *Plan) CheckDelegation(c *catalog.Catalog, reader string) error {
+	foreign := func(v *catalog.StoredView) bool { return v.Owner != reader && !c.ViewOwner(v).Admin }
+	private := func(r reading) bool {
+		return r.computed != nil || r.table != nil && (r.table.Kind == catalog.User || r.table.ID < catalog.FirstUserTable)
+	}
+	if slices.ContainsFunc(p.Views, foreign) && slices.ContainsFunc(p.readings, private) {
+		return problem.New(problem.Forbidden, "a refresh that uses another user's view cannot read user tables or system tables")
+	}
+	return nil
+}

@@ -26,6 +26,9 @@ func (p *planner) keys(r *relation) (all [][]string) {
 	case dataflow.Group:
 		return [][]string{r.Keys}
 	case dataflow.Top:
+		if p.queue { // a new first row is a new job, also after a join
+			return p.keys(r.inputs[0])
+		}
 		if r.Limit == 1 {
 			all = [][]string{r.Keys}
 		}
@@ -42,22 +45,53 @@ func (p *planner) keys(r *relation) (all [][]string) {
 	return nil
 }
 
+// matchesOnce reports whether a join finds at most one row of an input, which has the given keys.
+func (p *planner) matchesOnce(r *relation, side int, keys [][]string) bool {
+	equalities, _ := p.equalities(r)
+	var fixed []string
+	for _, e := range equalities {
+		if c, ok := e.sides[side].(expr.Column); ok && e.exact {
+			fixed = append(fixed, c.Name)
+		}
+	}
+	return slices.ContainsFunc(keys, func(key []string) bool { return subset(key, fixed) })
+}
+
+// identity returns Node.Identity for a join. A row remains the same when it finds another partner.
+func (p *planner) identity(r *relation) int {
+	switch {
+	case p.matchesOnce(r, 1, p.keys(r.inputs[1])):
+		return 1
+	case r.Op == dataflow.InnerJoin && p.matchesOnce(r, 0, p.keys(r.inputs[0])):
+		return 2
+	}
+	return 0
+}
+
+// checkJobs refuses an operator whose rows have no identity that users could predict.
+func checkJobs(r *relation) {
+	if r.Op == dataflow.Expand && r.isUpdatable() {
+		refuse("a queue can expand only the rows of streams, topics and event tables")
+	}
+	if t := r.table; t != nil && t.Derived != nil && t.Derived.Salt != nil {
+		refuse("a queue cannot tell new rows of %s from changed ones, because it has no primary key", t.QualifiedName())
+	}
+}
+
+// isUpdatable reports whether the values of a row of r can change.
+func (r *relation) isUpdatable() bool {
+	if r.table != nil {
+		return r.table.Kind != catalog.Stream && r.table.Kind != catalog.Events
+	}
+	return r.Op == dataflow.Group || slices.ContainsFunc(r.inputs, (*relation).isUpdatable)
+}
+
 func (p *planner) joinKeys(r *relation) (all [][]string) {
 	keys := [2][][]string{p.keys(r.inputs[0]), p.keys(r.inputs[1])}
-	equalities, _ := p.equalities(r)
-	matchesOnce := func(side int) bool {
-		var fixed []string
-		for _, e := range equalities {
-			if c, ok := e.sides[side].(expr.Column); ok && e.exact {
-				fixed = append(fixed, c.Name)
-			}
-		}
-		return slices.ContainsFunc(keys[side], func(key []string) bool { return subset(key, fixed) })
-	}
-	if matchesOnce(1) {
+	if p.matchesOnce(r, 1, keys[1]) {
 		all = append(all, keys[0]...)
 	}
-	if r.Op == dataflow.InnerJoin && matchesOnce(0) {
+	if r.Op == dataflow.InnerJoin && p.matchesOnce(r, 0, keys[0]) {
 		all = append(all, keys[1]...)
 	}
 	for _, left := range keys[0] {

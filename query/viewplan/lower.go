@@ -38,6 +38,9 @@ func (p *planner) exactly(r *relation, symbols []string) *dataflow.Node {
 
 // lower returns a node that has at least the needed columns of r, and all its columns.
 func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
+	if p.queue {
+		checkJobs(r)
+	}
 	n := r.Node
 	switch r.Op {
 	case dataflow.Source:
@@ -69,6 +72,9 @@ func (p *planner) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		}
 		if !slices.Contains(need, n.Name) {
 			n.Name = ""
+		}
+		if p.queue {
+			n.Identity = 1
 		}
 	case dataflow.Expand, dataflow.Temporal:
 	}
@@ -112,6 +118,7 @@ func (p *planner) cast(n expr.Node, t expr.Type) expr.Node {
 func (p *planner) lowerJoin(r *relation, need []string) (*dataflow.Node, []string) {
 	equalities, others := p.equalities(r)
 	n := r.Node
+	n.Identity = p.identity(r)
 	n.Where, need = p.condition(others), union(need, symbolsIn(others...)...)
 	var keys, has [2][]string
 	for side, in := range r.inputs {

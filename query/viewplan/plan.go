@@ -42,6 +42,7 @@ type planner struct {
 	symbols   []expr.Field
 	sources   []catalog.Source
 	nodes     int
+	queue     bool // each new row ID becomes a job
 }
 
 // refusal is the reason why a query cannot be planned.
@@ -59,7 +60,7 @@ func check(err error) {
 
 // Build plans a query. order has the position in the select list for each column of the result. The
 // error is a *problem.Error Unsupported.
-func Build(c *catalog.Catalog, namespace, sql string, order []int) (result Result, err error) {
+func Build(c *catalog.Catalog, namespace, sql string, order []int, queue bool) (result Result, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			why, ok := cause.(refusal)
@@ -71,7 +72,7 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int) (result Resul
 	}()
 	q, err := parse.ParseRelational(sql)
 	check(err)
-	p := &planner{catalog: c, namespace: namespace}
+	p := &planner{catalog: c, namespace: namespace, queue: queue}
 	b := p.query(q, nil, nil)
 	if len(b.outputs) != len(order) {
 		refuse("its select list expands to other columns than in a SELECT")

@@ -46,6 +46,9 @@ func (c *changer) run(ctx context.Context) error {
 	if err := c.expect.check(fixed && len(keys) <= 1); err != nil {
 		return err
 	}
+	if c.expect.given && len(keys) == 0 && c.table.IsQueue() { // such as _job = NULL
+		return checkLeaseFree(c.table, c.Text)
+	}
 	if fixed {
 		return c.byKey(ctx, keys, left.NeedsRecheck())
 	}

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 // worldPatience is the timeout for the tests of one runtime environment.
-const worldPatience = 4 * time.Minute
+const worldPatience = 10 * time.Minute
 
 const (
 	linkDir = "../../link"

@@ -95,9 +95,10 @@ export const tests = {
 
   async 'an event stream can have a binary name'({ shared }) {
     const client = new Client(shared, eager);
-    const events = client.eventTable(await newTable(client, `(stream BLOB, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events')`));
-    await events.append('/wA=', {});
-    equal(await events.read('/wA='), [{ stream: '/wA=', version: 1n }], 'the events');
+    const events = client.eventTable(await newTable(client, `(stream BLOB, version BIGINT, l BLOB[], j JSON[], PRIMARY KEY (stream, version)) WITH (type = 'events')`));
+    const lists = { l: ['/w==', null], j: ['1', { a: 1 }] };
+    await events.append('/wA=', lists);
+    equal(await events.read('/wA='), [{ stream: '/wA=', version: 1n, ...lists }], 'the events');
   },
 
   async 'a worker commits the effect of a job once'({ shared }) {

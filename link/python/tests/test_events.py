@@ -57,6 +57,8 @@ def test_take_does_not_delay_writes() -> None:
 
 
 def test_binary_event_stream(root: Client, table: Callable[[str], str]) -> None:
-    name = table("(stream BLOB, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events')")
-    root.event_table(name).append(b"\xff\0", {})
-    assert root.event_table(name).read(b"\xff\0") == [{"stream": b"\xff\0", "version": 1}]
+    columns = "stream BLOB, version BIGINT, l BLOB[], j JSON[], PRIMARY KEY (stream, version)"
+    name = table(f"({columns}) WITH (type = 'events')")
+    lists = {"l": [b"\xff", None], "j": ["1", {"a": 1}]}
+    root.event_table(name).append(b"\xff\0", lists)
+    assert root.event_table(name).read(b"\xff\0") == [{"stream": b"\xff\0", "version": 1, **lists}]

@@ -20,6 +20,15 @@ def quote_table(name: str) -> str:
     return _quote(name).replace(".", '"."', 1)
 
 
+def _bind(params: list[object], value: object, sql_type: str) -> str:
+    """Add a value to params, and return the expression that stores it as Table.insert would."""
+    if sql_type in ("JSON[]", "BLOB[]") and isinstance(value, list) and value:
+        element = sql_type[:-2]
+        return "ARRAY[" + ", ".join(f"{_bind(params, item, element)}::{element}" for item in value) + "]"
+    params.append(encode(value).decode() if sql_type == "JSON" and value is not None else value)
+    return f"from_base64(${len(params)})" if sql_type == "BLOB" else f"${len(params)}"
+
+
 class EventTable:
     """Appends to and reads the streams of an event table. Safe for several threads."""
 
@@ -48,14 +57,10 @@ class EventTable:
             fields.append(self._version)
             for version, row in enumerate(rows, expected_version + 1):
                 row[self._version] = version
-        params = [stream]
+        params = [plain(stream)]
 
         def bind(row: Row, field: str) -> str:
-            if field not in row:
-                return "DEFAULT"
-            value, sql_type = row[field], self._types.get(field.lower())
-            params.append(encode(value).decode() if sql_type == "JSON" and value is not None else value)
-            return f"from_base64(${len(params)})" if sql_type == "BLOB" else f"${len(params)}"
+            return _bind(params, row[field], self._types.get(field.lower(), "")) if field in row else "DEFAULT"
 
         columns = ", ".join(map(_quote, [self._stream, *fields]))
         values = "), (".join(", ".join([key, *(bind(row, field) for field in fields)]) for row in rows)
@@ -79,7 +84,7 @@ class EventTable:
         sql += f" ORDER BY {version} {'DESC' if backward else 'ASC'}"
         if limit is not None:
             sql += " LIMIT $3"
-        return self._client.query(sql, [stream, from_version, limit], at_least=at_least).rows
+        return self._client.query(sql, [plain(stream), from_version, limit], at_least=at_least).rows
 
     def _describe(self, fields: list[str], at_least: str | None = None) -> str:
         """Fetch missing types, and return the expression for a stream that is given as $1."""
