@@ -106,20 +106,21 @@ func eventRows(events any) (rows []map[string]json.RawMessage, err error) {
 	return rows, nil
 }
 
-// bindValue adds a value to params and returns the expression that stores it as Table.Insert would.
+// bindValue adds a value to params and returns the expression that stores it without loss.
 func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
 	element, isList := strings.CutSuffix(sqlType, "[]")
+	decimal := strings.HasPrefix(sqlType, "DECIMAL")
 	var items []json.RawMessage
 	switch {
 	case value == nil:
 		return "DEFAULT"
-	case isList && (element == "JSON" || element == "BLOB") && json.Unmarshal(value, &items) == nil && len(items) > 0:
+	case isList && (decimal || slices.Contains([]string{"JSON", "BLOB", "BIGINT"}, element)) && json.Unmarshal(value, &items) == nil && len(items) > 0:
 		bound := make([]string, len(items))
 		for i, item := range items {
 			bound[i] = bindValue(params, item, element) + "::" + element
 		}
 		return "ARRAY[" + strings.Join(bound, ", ") + "]"
-	case sqlType == "JSON" && string(value) != "null":
+	case sqlType == "JSON" && string(value) != "null", decimal && strings.ContainsAny(string(value[:1]), "-0123456789"):
 		*params = append(*params, string(value))
 	default:
 		*params = append(*params, value)

@@ -14,7 +14,7 @@ func lease(job []string) string {
 }
 
 func TestQueueLeases(t *testing.T) {
-	s := openStack(t)
+	s := openStack(t).withSystemClock()
 	s.exec(`CREATE TABLE e (stream TEXT, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events');
 		CREATE QUEUE q WITH (lease = '1 hour', attempts = 2, ordered_by = 'stream') AS SELECT stream || version AS name, stream FROM e;
 		INSERT INTO e (stream) VALUES ('b'), ('a'), ('b')`)

@@ -72,7 +72,7 @@ func (a *Func) Value(t *Tally) (expr.Value, error) {
 		return expr.IntOf(expr.BigInt, t.Count), nil
 	case Average:
 		return t.Sum.Average(a.Of), nil
-	default:
-		return t.Sum.Total(a.Of)
+	case Sum:
 	}
+	return t.Sum.Total(a.Of)
 }

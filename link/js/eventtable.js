@@ -10,18 +10,19 @@ const quote = (name) => `"${name.replaceAll('"', '""')}"`;
 export const quoteTable = (name) => quote(name).replace('.', '"."');
 
 /**
- * Adds a value to params, and returns the expression that stores it as Table.insert would.
+ * Adds a value to params, and returns the expression that stores it without loss.
  * @param {unknown[]} params
  * @param {unknown} value
- * @param {string | undefined} type
+ * @param {string} type
  * @returns {string}
  */
-function bind(params, value, type) {
-  if ((type === 'JSON[]' || type === 'BLOB[]') && Array.isArray(value) && value.length > 0) {
+function bind(params, value, type = '') {
+  if (/^(JSON|BLOB|BIGINT|DECIMAL).*]$/.test(type) && Array.isArray(value) && value.length > 0) {
     const element = type.slice(0, -2);
     return `ARRAY[${value.map((item) => `${bind(params, item, element)}::${element}`)}]`;
   }
-  const n = params.push(type === 'JSON' && value !== null ? encode(value) : value);
+  const asText = type === 'JSON' ? value !== null : type.startsWith('DECIMAL') && typeof value === 'number';
+  const n = params.push(asText ? encode(value) : value);
   return type === 'BLOB' ? `from_base64($${n})` : `$${n}`;
 }
 

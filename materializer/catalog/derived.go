@@ -44,6 +44,7 @@ type Generation struct {
 	// Any other generation runs Query at this interval.
 	Refresh    limit.Duration `json:"refresh,omitempty"`
 	UserColumn int            `json:"user_column,omitempty"` // the position in Query of the first column of a User table
+	Views      []byte         `json:"views,omitempty"`       // digest of the plain views that Query reads
 }
 
 // Source is one occurrence of a table in a plan.

@@ -50,7 +50,7 @@ func (d *derivation) define(ctx context.Context) error {
 	if err != nil {
 		return d.Inner(err, g.Query)
 	}
-	g.Uses = plan.Uses
+	g.Uses, g.Views = plan.Uses, plan.DigestViews()
 	if err := d.checkSources(ctx, plan); err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 			owner, err = c.OwnerOf(d.old.Object()), nil
 		}
 		if err == nil && !d.Caller.Admin && d.Caller.Login.Scope != nil {
-			err = problem.New(problem.Forbidden, "a limited token cannot define a view with refresh, which runs with all privileges of its owner")
+			err = problem.New(problem.Forbidden, "a limited token or EXECUTE AS cannot define a view with refresh, which runs with all privileges of its owner")
 		}
 		return cmp.Or(err, d.mayDeriveAs(owner))
 	}
@@ -279,8 +279,11 @@ func (d *derivation) fitOld() error {
 // protect enables row security if the query reads rows that not every reader of its sources sees.
 func (d *derivation) protect(plan *read.Plan) error {
 	t := d.table
+	users := slices.DeleteFunc(slices.Clone(d.generation.Sources), func(s catalog.Source) bool { return d.catalog.TableByID(s.Table).Kind != catalog.User })
+	perUser := t.Kind == catalog.User && len(users) == 1 // a second reference can add the rows of other users
 	restricts := func(source *catalog.Table) bool {
-		return d.catalog.HasRowSecurity(source) || source.Kind == catalog.User && t.Kind != catalog.User
+		return d.catalog.HasRowSecurity(source) || source.Kind == catalog.User && !perUser ||
+			source.Topic != nil && !d.catalog.ShowsAllRows(identity.Caller{}, source) // dead letters
 	}
 	if t.RowSecurity != "" || !slices.ContainsFunc(plan.Tables, restricts) {
 		return nil

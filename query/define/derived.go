@@ -191,8 +191,11 @@ func UnprotectedReaders(c *catalog.Catalog, st call.Statement, name parse.TableN
 	if err != nil || !c.HasRowSecurity(t) {
 		return nil
 	}
-	for _, reader := range c.Readers(t.ID) {
-		if !c.HasRowSecurity(reader) && c.Sees(st.Caller, reader) {
+	uses := func(g *catalog.Generation) bool {
+		return slices.ContainsFunc(g.Uses, func(u catalog.ViewUse) bool { return u.Namespace == t.Namespace && u.Name == t.Name })
+	}
+	for _, reader := range c.DerivedTables() {
+		if slices.ContainsFunc(reader.Derived.Generations(), uses) && !c.HasRowSecurity(reader) && c.Sees(st.Caller, reader) {
 			warnings = append(warnings, "the policies of "+t.QualifiedName()+" do not apply to the "+reader.Noun()+" "+reader.QualifiedName()+", which needs its own")
 		}
 	}

@@ -1,6 +1,7 @@
 package maintain
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -28,6 +29,9 @@ func (r *round) query(ctx context.Context, v *catalog.StoredView, out result.Sin
 	}
 	if err != nil {
 		return err
+	}
+	if !bytes.Equal(plan.DigestViews(), r.generation.Views) { // whoever changed it may have fewer privileges
+		return problem.New(problem.InvalidDefinition, "a view that it reads has changed; CREATE OR REPLACE MATERIALIZED VIEW accepts the change")
 	}
 	return r.Reads.Run(ctx, call.Statement{Call: c, Text: v.Query}, plan, nil, out)
 }

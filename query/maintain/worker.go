@@ -183,7 +183,7 @@ func (r *round) work(ctx context.Context) error {
 // propose completes a task and waits until it is applied.
 func (r *round) propose(ctx context.Context, k matview.Task) error {
 	k.Generation, k.Sequence, k.Budget = r.id.number, r.status.Sequence, r.budget()
-	began := time.Now()
+	began := r.Clock.Now()
 	// The commit fence keeps a backup from having the rows without their sources.
 	receipt, err := r.Writer.Write(ctx, &catalog.Batch{Mutations: []catalog.Mutation{k.Mutation(r.table)}, Commits: k.Kind == matview.Feed})
 	if err != nil {
@@ -192,7 +192,7 @@ func (r *round) propose(ctx context.Context, k matview.Task) error {
 	if k.Kind != matview.Work {
 		r.status.Sequence++
 	}
-	if took := time.Since(began); r.fastest == 0 || took < r.fastest {
+	if took := r.Clock.Now().Sub(began); r.fastest <= 0 || took < r.fastest {
 		r.fastest = took
 	}
 	if receipt.Index != r.last+1 {

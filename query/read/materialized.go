@@ -2,7 +2,10 @@ package read
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -76,4 +79,19 @@ func (p *Plan) CheckDelegation(c *catalog.Catalog, reader string) error {
 		return problem.New(problem.Forbidden, "a refresh that uses another user's view cannot read user tables or system tables")
 	}
 	return nil
+}
+
+// DigestViews identifies the definitions of the plain views that p reads. It is nil if there are none.
+// The digest is stored, so it does not depend on the order of planning.
+func (p *Plan) DigestViews() []byte {
+	if len(p.Views) == 0 {
+		return nil
+	}
+	var all []string
+	for _, v := range p.Views {
+		all = append(all, fmt.Sprintf("%x %x %x %x", v.QualifiedName(), v.Owner, v.Home, v.Query))
+	}
+	slices.Sort(all)
+	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(all), "\n")))
+	return sum[:]
 }

@@ -48,13 +48,34 @@ func (p *planner) keys(r *relation) (all [][]string) {
 // matchesOnce reports whether a join finds at most one row of an input, which has the given keys.
 func (p *planner) matchesOnce(r *relation, side int, keys [][]string) bool {
 	equalities, _ := p.equalities(r)
-	var fixed []string
+	fixed := p.constants(r.inputs[side])
 	for _, e := range equalities {
 		if c, ok := e.sides[side].(expr.Column); ok && e.exact {
 			fixed = append(fixed, c.Name)
 		}
 	}
 	return slices.ContainsFunc(keys, func(key []string) bool { return subset(key, fixed) })
+}
+
+// constants returns columns that a filter restricts to one value.
+func (p *planner) constants(r *relation) (all []string) {
+	for ; r.rowwise(); r = r.inputs[0] {
+		for _, n := range r.conditions {
+			b, _ := n.(expr.Binary)
+			if _, swapped := b.R.(expr.Column); swapped {
+				b.L, b.R = b.R, b.L
+			}
+			c, plain := b.L.(expr.Column)
+			if b.Op != "=" || !plain || symbolsIn(b.R) != nil {
+				continue
+			}
+			literal, _ := b.R.(expr.Literal) // a string is converted to the type of the column
+			if literal.Value.Kind() == expr.Text || comparesExactly(p.typeOf(c).Plain(), p.typeOf(b.R).Plain()) {
+				all = append(all, c.Name)
+			}
+		}
+	}
+	return all
 }
 
 // identity returns Node.Identity for a join. A row remains the same when it finds another partner.

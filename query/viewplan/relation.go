@@ -167,7 +167,7 @@ func (p *planner) equalities(r *relation) (key []equality, others []expr.Node) {
 			continue
 		}
 		x, y := p.typeOf(b.L).Plain(), p.typeOf(b.R).Plain()
-		exact := x.Equal(y) && x.Kind != expr.List || x.Kind.IsInteger() && y.Kind.IsInteger()
+		exact := comparesExactly(x, y)
 		if exact || isNumber(x) && isNumber(y) || isInstant(x) && isInstant(y) {
 			key = append(key, equality{[2]expr.Node{b.L, b.R}, exact})
 		} else {
@@ -175,6 +175,12 @@ func (p *planner) equalities(r *relation) (key []equality, others []expr.Node) {
 		}
 	}
 	return key, others
+}
+
+// comparesExactly reports whether a comparison converts no two values to the same one.
+func comparesExactly(x, y expr.Type) bool {
+	exact := func(t expr.Type) bool { return isNumber(t) && t.Kind != expr.Real && t.Kind != expr.Double }
+	return x.Equal(y) && x.Kind != expr.List || exact(x) && exact(y)
 }
 
 func isNumber(t expr.Type) bool {

@@ -1,5 +1,6 @@
 import threading
 from collections.abc import Callable
+from decimal import Decimal
 
 import pytest
 
@@ -62,3 +63,12 @@ def test_binary_event_stream(root: Client, table: Callable[[str], str]) -> None:
     lists = {"l": [b"\xff", None], "j": ["1", {"a": 1}]}
     root.event_table(name).append(b"\xff\0", lists)
     assert root.event_table(name).read(b"\xff\0") == [{"stream": b"\xff\0", "version": 1, **lists}]
+
+
+def test_append_keeps_all_digits(root: Client, table: Callable[[str], str]) -> None:
+    columns = "stream TEXT, version BIGINT, d DECIMAL(38,10)[], n BIGINT[], PRIMARY KEY (stream, version)"
+    events = root.event_table(table(f"({columns}) WITH (type = 'events')"))
+    events.append("s", {"d": ["1.10", 1234567.89, 1e25], "n": [2**53 + 1, 1e18]})
+    (event,) = events.read("s")
+    assert event["d"] == [Decimal("1.1"), Decimal("1234567.89"), 10**25]
+    assert event["n"] == [2**53 + 1, 10**18]

@@ -21,11 +21,13 @@ def quote_table(name: str) -> str:
 
 
 def _bind(params: list[object], value: object, sql_type: str) -> str:
-    """Add a value to params, and return the expression that stores it as Table.insert would."""
-    if sql_type in ("JSON[]", "BLOB[]") and isinstance(value, list) and value:
+    """Add a value to params, and return the expression that stores it without loss."""
+    by_element = sql_type.startswith(("JSON", "BLOB", "BIGINT", "DECIMAL")) and sql_type.endswith("[]")
+    if by_element and isinstance(value, list) and value:
         element = sql_type[:-2]
         return "ARRAY[" + ", ".join(f"{_bind(params, item, element)}::{element}" for item in value) + "]"
-    params.append(encode(value).decode() if sql_type == "JSON" and value is not None else value)
+    as_text = value is not None if sql_type == "JSON" else sql_type.startswith("DECIMAL") and isinstance(value, float)
+    params.append(encode(value).decode() if as_text else value)
     return f"from_base64(${len(params)})" if sql_type == "BLOB" else f"${len(params)}"
 
 
