@@ -120,7 +120,7 @@ func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
 			bound[i] = bindValue(params, item, element) + "::" + element
 		}
 		return "ARRAY[" + strings.Join(bound, ", ") + "]"
-	case sqlType == "JSON" && string(value) != "null", decimal && strings.ContainsAny(string(value[:1]), "-0123456789"):
+	case sqlType == "JSON" && string(value) != "null", (decimal || sqlType == "TEXT") && isNumber(value):
 		*params = append(*params, string(value))
 	default:
 		*params = append(*params, value)
@@ -131,11 +131,19 @@ func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
 	return "$" + strconv.Itoa(len(*params))
 }
 
+// streamValue returns a number as text, which the server converts to the type of the column.
 func streamValue(stream any) any {
 	if b, ok := stream.([]byte); ok {
 		return base64.StdEncoding.EncodeToString(b)
 	}
+	if raw, err := json.Marshal(stream); err == nil && isNumber(raw) {
+		return string(raw)
+	}
 	return stream
+}
+
+func isNumber(value json.RawMessage) bool {
+	return value[0] == '-' || '0' <= value[0] && value[0] <= '9'
 }
 
 // streamParam returns the expression for a stream that is given as $1.

@@ -9,6 +9,15 @@ const quote = (name) => `"${name.replaceAll('"', '""')}"`;
 /** @param {string} name */
 export const quoteTable = (name) => quote(name).replace('.', '"."');
 
+/** @param {unknown} value */
+const isNumber = (value) => typeof value === 'number' || typeof value === 'bigint';
+
+/**
+ * Returns a number as text, which the server converts to the type of the column.
+ * @param {unknown} stream
+ */
+const streamValue = (stream) => (isNumber(stream) ? String(stream) : stream);
+
 /**
  * Adds a value to params, and returns the expression that stores it without loss.
  * @param {unknown[]} params
@@ -21,7 +30,7 @@ function bind(params, value, type = '') {
     const element = type.slice(0, -2);
     return `ARRAY[${value.map((item) => `${bind(params, item, element)}::${element}`)}]`;
   }
-  const asText = type === 'JSON' ? value !== null : type.startsWith('DECIMAL') && typeof value === 'number';
+  const asText = type === 'JSON' ? value !== null : /^(DECIMAL|TEXT)/.test(type) && isNumber(value);
   const n = params.push(asText ? encode(value) : value);
   return type === 'BLOB' ? `from_base64($${n})` : `$${n}`;
 }
@@ -69,7 +78,7 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
         fields.push(versionColumn);
         rows.forEach((row, i) => (row[versionColumn] = BigInt(expectedVersion) + BigInt(i + 1)));
       }
-      const params = [stream];
+      const params = [streamValue(stream)];
       const tuples = rows.map((row) => [
         key,
         ...fields.map((field) => (Object.hasOwn(row, field) ? bind(params, row[field], types.get(field.toLowerCase())) : 'DEFAULT')),
@@ -85,7 +94,7 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
       const range = from === null ? '' : `AND ${version} ${backward ? '<=' : '>='} $2`;
       const order = `ORDER BY ${version} ${backward ? 'DESC' : 'ASC'}${limit === null ? '' : ' LIMIT $3'}`;
       const sql = `SELECT * FROM ${table} WHERE ${quote(streamColumn)} = ${key} ${range} ${order}`;
-      return (await client.query(sql, { ...options, params: [stream, from, limit] })).rows;
+      return (await client.query(sql, { ...options, params: [streamValue(stream), from, limit] })).rows;
     },
   };
 }

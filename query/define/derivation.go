@@ -279,8 +279,7 @@ func (d *derivation) fitOld() error {
 // protect enables row security if the query reads rows that not every reader of its sources sees.
 func (d *derivation) protect(plan *read.Plan) error {
 	t := d.table
-	users := slices.DeleteFunc(slices.Clone(d.generation.Sources), func(s catalog.Source) bool { return d.catalog.TableByID(s.Table).Kind != catalog.User })
-	perUser := t.Kind == catalog.User && len(users) == 1 // a second reference can add the rows of other users
+	perUser := t.Kind == catalog.User && d.planned.PerUser
 	restricts := func(source *catalog.Table) bool {
 		return d.catalog.HasRowSecurity(source) || source.Kind == catalog.User && !perUser ||
 			source.Topic != nil && !d.catalog.ShowsAllRows(identity.Caller{}, source) // dead letters

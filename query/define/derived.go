@@ -148,6 +148,9 @@ func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum r
 			return sum, err
 		}
 		if status.Stopped {
+			if t.Derived.Generation(number).Refresh > 0 && s.mayDeriveAs(s.Materializer.Catalog().OwnerOf(t.Object())) != nil {
+				status.Message = "only its owner and administrators may see the cause" // it can quote source rows
+			}
 			return sum, problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), status.Message).Because(s.abandon(ctx, id, number))
 		}
 		select {
@@ -202,12 +205,12 @@ func UnprotectedReaders(c *catalog.Catalog, st call.Statement, name parse.TableN
 	return warnings
 }
 
-// mayDeriveAs returns an error unless the caller may have a derived table read as owner. Membership
+// mayDeriveAs returns an error unless the caller may control a refresh that runs as owner. Membership
 // is not enough, because a role is subject to other row policies than its members.
 func (s *statement) mayDeriveAs(owner string) error {
 	if s.Caller.Admin || owner == s.Caller.Name && !s.Caller.Login.Foreign && s.Caller.Login.Scope == nil {
 		return nil
 	}
-	return problem.New(problem.Forbidden, "%s cannot let a materialized view or a queue read as %q", s.Caller.Describe(), owner).
+	return problem.New(problem.Forbidden, "%s cannot define a refresh that runs as %q", s.Caller.Describe(), owner).
 		WithHint("an administrator can")
 }

@@ -30,8 +30,8 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 		}
 		all, err := c.SetOwner(on, owner, s.Caller.Name, s.Now)
 		if t := c.TableByID(on.Table); err == nil && on.Table != 0 && t != nil {
-			if err := s.mayDeriveAs(owner); err != nil && t.Derived != nil {
-				return nil, err
+			if t.Derived != nil && !s.Caller.Admin { // the owner determines what it reads, and sees its errors
+				return nil, problem.New(problem.Forbidden, "only administrators can change the owner of a %s", t.Noun())
 			}
 			if all, err = join(all)(s.markAltered(c, t)); err != nil {
 				return nil, err

@@ -27,6 +27,7 @@ type Result struct {
 	Types      []expr.Type
 	Keys       [][]int // sets of columns that are known to be unique, the preferred one first
 	AppendOnly bool
+	PerUser    bool // the first column is _user of the only reference to a user table
 }
 
 // Limits of a plan.
@@ -99,6 +100,7 @@ func Build(c *catalog.Catalog, namespace, sql string, order []int, queue bool) (
 	program, err := dataflow.Compile(result.Plan)
 	check(err)
 	result.Sources, result.AppendOnly = p.sources, program.AppendOnly()
+	result.PerUser = slices.Equal(b.rel.userColumns(), symbols[:1])
 	return result, nil
 }
 

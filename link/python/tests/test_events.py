@@ -72,3 +72,6 @@ def test_append_keeps_all_digits(root: Client, table: Callable[[str], str]) -> N
     (event,) = events.read("s")
     assert event["d"] == [Decimal("1.1"), Decimal("1234567.89"), 10**25]
     assert event["n"] == [2**53 + 1, 10**18]
+    streams = [7, "007", 2**127 + 1, 2**127 + 2]
+    assert [events.append(stream, {}) for stream in streams] == [1, 1, 1, 1]
+    assert [e["stream"] for stream in streams for e in events.read(stream)] == list(map(str, streams))

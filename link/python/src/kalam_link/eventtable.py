@@ -10,6 +10,8 @@ from .values import Row, encode, plain
 if TYPE_CHECKING:
     from .client import Client
 
+_EXACT = ("DECIMAL", "TEXT")  # a number for these types must not pass through DOUBLE
+
 
 def _quote(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
@@ -20,13 +22,23 @@ def quote_table(name: str) -> str:
     return _quote(name).replace(".", '"."', 1)
 
 
+def _is_number(value: object) -> bool:
+    return isinstance(value, (int, float)) and not isinstance(value, bool)
+
+
+def _stream_value(stream: object) -> object:
+    """Return a number as text, which the server converts to the type of the column."""
+    value = plain(stream)
+    return encode(value).decode() if _is_number(value) else value
+
+
 def _bind(params: list[object], value: object, sql_type: str) -> str:
     """Add a value to params, and return the expression that stores it without loss."""
     by_element = sql_type.startswith(("JSON", "BLOB", "BIGINT", "DECIMAL")) and sql_type.endswith("[]")
     if by_element and isinstance(value, list) and value:
         element = sql_type[:-2]
         return "ARRAY[" + ", ".join(f"{_bind(params, item, element)}::{element}" for item in value) + "]"
-    as_text = value is not None if sql_type == "JSON" else sql_type.startswith("DECIMAL") and isinstance(value, float)
+    as_text = value is not None if sql_type == "JSON" else sql_type.startswith(_EXACT) and _is_number(value)
     params.append(encode(value).decode() if as_text else value)
     return f"from_base64(${len(params)})" if sql_type == "BLOB" else f"${len(params)}"
 
@@ -59,7 +71,7 @@ class EventTable:
             fields.append(self._version)
             for version, row in enumerate(rows, expected_version + 1):
                 row[self._version] = version
-        params = [plain(stream)]
+        params = [_stream_value(stream)]
 
         def bind(row: Row, field: str) -> str:
             return _bind(params, row[field], self._types.get(field.lower(), "")) if field in row else "DEFAULT"
@@ -86,7 +98,7 @@ class EventTable:
         sql += f" ORDER BY {version} {'DESC' if backward else 'ASC'}"
         if limit is not None:
             sql += " LIMIT $3"
-        return self._client.query(sql, [plain(stream), from_version, limit], at_least=at_least).rows
+        return self._client.query(sql, [_stream_value(stream), from_version, limit], at_least=at_least).rows
 
     def _describe(self, fields: list[str], at_least: str | None = None) -> str:
         """Fetch missing types, and return the expression for a stream that is given as $1."""
