@@ -109,18 +109,19 @@ func eventRows(events any) (rows []map[string]json.RawMessage, err error) {
 // bindValue adds a value to params and returns the expression that stores it without loss.
 func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
 	element, isList := strings.CutSuffix(sqlType, "[]")
-	decimal := strings.HasPrefix(sqlType, "DECIMAL")
+	exact := element == "TEXT" || strings.HasPrefix(element, "DECIMAL") // a number must not pass through DOUBLE
 	var items []json.RawMessage
 	switch {
 	case value == nil:
 		return "DEFAULT"
-	case isList && (decimal || slices.Contains([]string{"JSON", "BLOB", "BIGINT"}, element)) && json.Unmarshal(value, &items) == nil && len(items) > 0:
+	case isList && json.Unmarshal(value, &items) == nil && len(items) > 0 &&
+		(element == "JSON" || element == "BLOB" || (exact || element == "BIGINT") && slices.ContainsFunc(items, isNumber)):
 		bound := make([]string, len(items))
 		for i, item := range items {
 			bound[i] = bindValue(params, item, element) + "::" + element
 		}
 		return "ARRAY[" + strings.Join(bound, ", ") + "]"
-	case sqlType == "JSON" && string(value) != "null", (decimal || sqlType == "TEXT") && isNumber(value):
+	case sqlType == "JSON" && string(value) != "null", exact && isNumber(value):
 		*params = append(*params, string(value))
 	default:
 		*params = append(*params, value)
@@ -131,12 +132,12 @@ func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
 	return "$" + strconv.Itoa(len(*params))
 }
 
-// streamValue returns a number as text, which the server converts to the type of the column.
+// streamValue returns a number or boolean as text, which the server converts to the type of the column.
 func streamValue(stream any) any {
 	if b, ok := stream.([]byte); ok {
 		return base64.StdEncoding.EncodeToString(b)
 	}
-	if raw, err := json.Marshal(stream); err == nil && isNumber(raw) {
+	if raw, err := json.Marshal(stream); err == nil && (isNumber(raw) || raw[0] == 't' || raw[0] == 'f') {
 		return string(raw)
 	}
 	return stream

@@ -126,6 +126,7 @@ func (r *ViewReport) Lag(now int64) float64 {
 // ViewReport returns the report on a generation of t.
 func (v *View) ViewReport(t *catalog.Table, g *catalog.Generation) (ViewReport, error) {
 	s, err := v.ViewStatus(t, g)
+	s.Message = s.Cause(g, v.catalog.OwnerOf(t.Object()))
 	r := ViewReport{Status: s, Table: t, Generation: g, Condition: "current", Pending: s.Backlog + s.Staged, Position: v.Position()}
 	for i, in := range matview.Inputs(v.catalog, t, g) {
 		if err == nil && in.Table != nil && !in.Direct {

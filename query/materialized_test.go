@@ -130,3 +130,12 @@ func TestConcurrentAppendsInTransactions(t *testing.T) {
 	writers.Wait()
 	s.expectRows("SELECT count(*), max(version) FROM e", "80 | 80\n")
 }
+
+func TestNewOwnerDoesNotSeeAnEarlierFailure(t *testing.T) {
+	s := openStack(t).withSystemClock()
+	s.exec(`CREATE USER bob; CREATE TABLE u (x TEXT PRIMARY KEY) WITH (type = 'user');
+		CREATE MATERIALIZED VIEW v WITH (refresh = '1 second') AS SELECT x::INT AS n FROM u; INSERT INTO u VALUES ('private')`)
+	const quoting = "SELECT count(*) FROM system.materialized_views WHERE message LIKE '%private%'"
+	s.awaitRows(quoting, "1\n")
+	s.expectRows("ALTER TABLE v OWNER TO bob; "+quoting, "0\n")
+}

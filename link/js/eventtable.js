@@ -13,10 +13,10 @@ export const quoteTable = (name) => quote(name).replace('.', '"."');
 const isNumber = (value) => typeof value === 'number' || typeof value === 'bigint';
 
 /**
- * Returns a number as text, which the server converts to the type of the column.
+ * Returns a number or boolean as text, which the server converts to the type of the column.
  * @param {unknown} stream
  */
-const streamValue = (stream) => (isNumber(stream) ? String(stream) : stream);
+const streamValue = (stream) => (isNumber(stream) || typeof stream === 'boolean' ? String(stream) : stream);
 
 /**
  * Adds a value to params, and returns the expression that stores it without loss.
@@ -26,7 +26,8 @@ const streamValue = (stream) => (isNumber(stream) ? String(stream) : stream);
  * @returns {string}
  */
 function bind(params, value, type = '') {
-  if (/^(JSON|BLOB|BIGINT|DECIMAL).*]$/.test(type) && Array.isArray(value) && value.length > 0) {
+  if (Array.isArray(value) && value.length > 0 &&
+    (/^(JSON|BLOB).*]$/.test(type) || (/^(BIGINT|DECIMAL|TEXT).*]$/.test(type) && value.flat(Infinity).some(isNumber)))) {
     const element = type.slice(0, -2);
     return `ARRAY[${value.map((item) => `${bind(params, item, element)}::${element}`)}]`;
   }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
@@ -57,6 +58,22 @@ func (s *Status) Filled(g *catalog.Generation) bool {
 		return s.Received > 0
 	}
 	return s.Started && !s.Stopped && !slices.ContainsFunc(s.Cursors, func(c Cursor) bool { return !c.Done })
+}
+
+// RefreshFailure returns the Message for a refresh that ran as owner.
+func RefreshFailure(owner, cause string) string { return owner + "\x00" + cause }
+
+// Cause returns the Message of g for the current owner of its table. The failure of a refresh can
+// quote rows that only a former owner may read.
+func (s *Status) Cause(g *catalog.Generation, owner string) string {
+	ranAs, cause, ok := strings.Cut(s.Message, "\x00")
+	switch {
+	case g.Refresh == 0 || !ok:
+		return s.Message
+	case ranAs != owner:
+		return "a refresh failed under the previous owner"
+	}
+	return cause
 }
 
 var statusKey = []byte{'s'}

@@ -148,7 +148,8 @@ func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum r
 			return sum, err
 		}
 		if status.Stopped {
-			if t.Derived.Generation(number).Refresh > 0 && s.mayDeriveAs(s.Materializer.Catalog().OwnerOf(t.Object())) != nil {
+			g, owner := t.Derived.Generation(number), s.Materializer.Catalog().OwnerOf(t.Object())
+			if status.Message = status.Cause(g, owner); g.Refresh > 0 && s.mayDeriveAs(owner) != nil {
 				status.Message = "only its owner and administrators may see the cause" // it can quote source rows
 			}
 			return sum, problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), status.Message).Because(s.abandon(ctx, id, number))

@@ -66,10 +66,12 @@ func (r *round) refresh(ctx context.Context) error {
 		return f.finish(ctx)
 	case isTransient(err):
 		return err
-	case f.diffs:
-		return r.propose(ctx, matview.Task{Kind: matview.Fail, Message: problem.As(err).Message})
 	}
-	return r.stop(ctx, problem.As(err).Message)
+	message := matview.RefreshFailure(c.OwnerOf(r.table.Object()), problem.As(err).Message)
+	if f.diffs {
+		return r.propose(ctx, matview.Task{Kind: matview.Fail, Message: message})
+	}
+	return r.stop(ctx, message)
 }
 
 // End implements result.Sink.

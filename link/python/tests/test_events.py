@@ -66,12 +66,14 @@ def test_binary_event_stream(root: Client, table: Callable[[str], str]) -> None:
 
 
 def test_append_keeps_all_digits(root: Client, table: Callable[[str], str]) -> None:
-    columns = "stream TEXT, version BIGINT, d DECIMAL(38,10)[], n BIGINT[], PRIMARY KEY (stream, version)"
+    columns = "stream TEXT, version BIGINT, d DECIMAL(38,10)[], n BIGINT[], t TEXT[], PRIMARY KEY (stream, version)"
     events = root.event_table(table(f"({columns}) WITH (type = 'events')"))
-    events.append("s", {"d": ["1.10", 1234567.89, 1e25], "n": [2**53 + 1, 1e18]})
+    events.append("s", {"d": ["1.10", 1234567.89, 1e25], "n": [2**53 + 1, 1e18], "t": [1, 0.5]})
     (event,) = events.read("s")
     assert event["d"] == [Decimal("1.1"), Decimal("1234567.89"), 10**25]
     assert event["n"] == [2**53 + 1, 10**18]
+    assert event["t"] == ["1", "0.5"]
+    assert events.read(True) == []
     streams = [7, "007", 2**127 + 1, 2**127 + 2]
     assert [events.append(stream, {}) for stream in streams] == [1, 1, 1, 1]
     assert [e["stream"] for stream in streams for e in events.read(stream)] == list(map(str, streams))

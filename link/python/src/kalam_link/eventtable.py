@@ -27,15 +27,15 @@ def _is_number(value: object) -> bool:
 
 
 def _stream_value(stream: object) -> object:
-    """Return a number as text, which the server converts to the type of the column."""
+    """Return a number or boolean as text, which the server converts to the type of the column."""
     value = plain(stream)
-    return encode(value).decode() if _is_number(value) else value
+    return encode(value).decode() if isinstance(value, (int, float)) else value
 
 
 def _bind(params: list[object], value: object, sql_type: str) -> str:
     """Add a value to params, and return the expression that stores it without loss."""
     by_element = sql_type.startswith(("JSON", "BLOB", "BIGINT", "DECIMAL")) and sql_type.endswith("[]")
-    if by_element and isinstance(value, list) and value:
+    if isinstance(value, list) and value and (by_element or (sql_type == "TEXT[]" and any(map(_is_number, value)))):
         element = sql_type[:-2]
         return "ARRAY[" + ", ".join(f"{_bind(params, item, element)}::{element}" for item in value) + "]"
     as_text = value is not None if sql_type == "JSON" else sql_type.startswith(_EXACT) and _is_number(value)
