@@ -77,3 +77,5 @@ def test_append_keeps_all_digits(root: Client, table: Callable[[str], str]) -> N
     streams = [7, "007", 2**127 + 1, 2**127 + 2]
     assert [events.append(stream, {}) for stream in streams] == [1, 1, 1, 1]
     assert [e["stream"] for stream in streams for e in events.read(stream)] == list(map(str, streams))
+    with pytest.raises(TypeError):
+        events.append(b"s", {})

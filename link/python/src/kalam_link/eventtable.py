@@ -26,8 +26,10 @@ def _is_number(value: object) -> bool:
     return isinstance(value, (int, float)) and not isinstance(value, bool)
 
 
-def _stream_value(stream: object) -> object:
+def _stream_value(stream: object, key: str) -> object:
     """Return a number or boolean as text, which the server converts to the type of the column."""
+    if isinstance(stream, (bytes, bytearray, memoryview)) and key == "$1":
+        raise TypeError("the stream is bytes, but its column is not a BLOB")
     value = plain(stream)
     return encode(value).decode() if isinstance(value, (int, float)) else value
 
@@ -71,7 +73,7 @@ class EventTable:
             fields.append(self._version)
             for version, row in enumerate(rows, expected_version + 1):
                 row[self._version] = version
-        params = [_stream_value(stream)]
+        params = [_stream_value(stream, key)]
 
         def bind(row: Row, field: str) -> str:
             return _bind(params, row[field], self._types.get(field.lower(), "")) if field in row else "DEFAULT"
@@ -91,14 +93,14 @@ class EventTable:
         at_least: str | None = None,
     ) -> list[Row]:
         """Return the events of a stream, starting with from_version or else at one of its ends."""
-        version = _quote(self._version)
-        sql = f"SELECT * FROM {self._table} WHERE {_quote(self._stream)} = {self._describe([], at_least)}"
+        version, key = _quote(self._version), self._describe([], at_least)
+        sql = f"SELECT * FROM {self._table} WHERE {_quote(self._stream)} = {key}"
         if from_version is not None:
             sql += f" AND {version} {'<=' if backward else '>='} $2"
         sql += f" ORDER BY {version} {'DESC' if backward else 'ASC'}"
         if limit is not None:
             sql += " LIMIT $3"
-        return self._client.query(sql, [_stream_value(stream), from_version, limit], at_least=at_least).rows
+        return self._client.query(sql, [_stream_value(stream, key), from_version, limit], at_least=at_least).rows
 
     def _describe(self, fields: list[str], at_least: str | None = None) -> str:
         """Fetch missing types, and return the expression for a stream that is given as $1."""
