@@ -1,7 +1,7 @@
 import { encode, parse } from './json.js';
 
 /** @import { Client } from './client.js' */
-/** @import { EventTable, EventTableOptions, Row } from './index.js' */
+/** @import { EventTable, EventTableOptions, Input, Row } from './index.js' */
 
 /** @param {string} name */
 const quote = (name) => `"${name.replaceAll('"', '""')}"`;
@@ -14,7 +14,7 @@ const isNumber = (value) => typeof value === 'number' || typeof value === 'bigin
 
 /**
  * Returns a number or boolean as text, which the server converts to the type of the column.
- * @param {unknown} stream
+ * @param {Input} stream
  */
 const streamValue = (stream) => (isNumber(stream) || typeof stream === 'boolean' ? String(stream) : stream);
 
