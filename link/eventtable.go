@@ -47,7 +47,7 @@ func (t *EventTable) Append(ctx context.Context, stream any, expected int64, eve
 	for _, row := range rows {
 		maps.Copy(fields, row)
 	}
-	key, err := t.streamParam(ctx, options)
+	key, err := t.streamParam(ctx, stream, options)
 	if err != nil {
 		return 0, err
 	}
@@ -148,8 +148,11 @@ func isNumber(value json.RawMessage) bool {
 }
 
 // streamParam returns the expression for a stream that is given as $1.
-func (t *EventTable) streamParam(ctx context.Context, options []Option) (string, error) {
+func (t *EventTable) streamParam(ctx context.Context, stream any, options []Option) (string, error) {
 	if sqlType, err := t.typeOf(ctx, t.StreamColumn, options); sqlType != "BLOB" {
+		if _, binary := stream.([]byte); binary && err == nil {
+			err = errors.New("link: the stream is a []byte, but its column is not a BLOB")
+		}
 		return "$1", err
 	}
 	return "from_base64($1)", nil
@@ -181,7 +184,7 @@ type Range struct {
 
 // Read returns the events of a stream as Client.Query does.
 func (t *EventTable) Read(ctx context.Context, stream any, r Range, options ...Option) iter.Seq2[arrow.RecordBatch, error] {
-	key, err := t.streamParam(ctx, options)
+	key, err := t.streamParam(ctx, stream, options)
 	if err != nil {
 		return func(yield func(arrow.RecordBatch, error) bool) { yield(nil, err) }
 	}

@@ -29,6 +29,10 @@ func TestEventTable(t *testing.T) {
 		t.Fatalf("append at a stale version: %v", err)
 	}
 
+	if _, err := events.Append(ctx, []byte("s"), AnyVersion, all[2]); err == nil {
+		t.Fatal("bytes name a stream of type TEXT")
+	}
+
 	live := c.Subscribe(ctx, "SELECT * FROM "+name, From("offset:1"))
 	expect := func(want []event) {
 		for e, err := range live.Events() {
