@@ -34,7 +34,7 @@ func commands() []command {
 		{`\d`, "[NAME]", "tables and views; columns, indexes and policies of one", (*session).describe},
 		{`\dt`, "[PATTERN]", "tables, such as app.* or mess*", listing(listTables)},
 		{`\dv`, "[PATTERN]", "views", listing(listViews)},
-		{`\dm`, "[PATTERN]", "materialized views and queues that you own", listing(listMaterialized)},
+		{`\dm`, "[PATTERN]", "materialized views and queues", listing(listMaterialized)},
 		{`\di`, "[PATTERN]", "indexes", listing(listIndexes)},
 		{`\dn \l`, "[PATTERN]", "schemas", listing(listSchemas)},
 		{`\du`, "", "users and roles", listing(listRoles)},
