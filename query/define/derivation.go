@@ -84,7 +84,7 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 		if err == nil && !d.Caller.Admin && d.Caller.Login.Scope != nil {
 			err = problem.New(problem.Forbidden, "a limited token or EXECUTE AS cannot define a view with refresh, which runs with all privileges of its owner")
 		}
-		return cmp.Or(err, d.mayDeriveAs(owner))
+		return cmp.Or(err, d.mayRefreshAs(owner))
 	}
 	for _, t := range plan.Tables {
 		if len(plan.Views) > 0 {

@@ -149,7 +149,7 @@ func (s *statement) awaitBuilt(ctx context.Context, name parse.TableName) (sum r
 		}
 		if status.Stopped {
 			g, owner := t.Derived.Generation(number), s.Materializer.Catalog().OwnerOf(t.Object())
-			if status.Message = status.Cause(g, owner); g.Refresh > 0 && s.mayDeriveAs(owner) != nil {
+			if status.Message = status.Cause(g, owner); g.Refresh > 0 && s.mayRefreshAs(owner) != nil {
 				status.Message = "only its owner and administrators may see the cause" // it can quote source rows
 			}
 			return sum, problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), status.Message).Because(s.abandon(ctx, id, number))
@@ -206,9 +206,9 @@ func UnprotectedReaders(c *catalog.Catalog, st call.Statement, name parse.TableN
 	return warnings
 }
 
-// mayDeriveAs returns an error unless the caller may control a refresh that runs as owner. Membership
+// mayRefreshAs returns an error unless the caller may control a refresh that runs as owner. Membership
 // is not enough, because a role is subject to other row policies than its members.
-func (s *statement) mayDeriveAs(owner string) error {
+func (s *statement) mayRefreshAs(owner string) error {
 	if s.Caller.Admin || owner == s.Caller.Name && !s.Caller.Login.Foreign && s.Caller.Login.Scope == nil {
 		return nil
 	}
