@@ -45,6 +45,7 @@ func returnMemory() (stop func()) {
 			if d.becameQuiet(allocated[0].Value.Uint64()) {
 				debug.FreeOSMemory()
 			}
+			trimNativeHeap()
 		}
 	})
 	return func() {
