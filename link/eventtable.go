@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
 )
@@ -24,14 +24,14 @@ type EventTable struct {
 	// The key columns, "stream" and "version" by default. Set them before the first call.
 	StreamColumn, VersionColumn string
 
-	client *Client
-	name   string   // quoted
-	types  sync.Map // SQL type by lowercase column name
+	table  *Table
+	binary atomic.Pointer[bool] // whether the stream column is a BLOB; nil: not known yet
 }
 
-// EventTable returns the event table with a name as in Table. Reuse it: it caches the column types.
+// EventTable returns the event table with a name as in Table. Reuse it: its first read fetches the
+// type of the stream column.
 func (c *Client) EventTable(name string) *EventTable {
-	return &EventTable{StreamColumn: "stream", VersionColumn: "version", client: c, name: quoteTable(name)}
+	return &EventTable{StreamColumn: "stream", VersionColumn: "version", table: c.Table(name)}
 }
 
 // Append atomically appends events, which are rows as in Table.Insert, and returns the new version
@@ -41,52 +41,36 @@ func (c *Client) EventTable(name string) *EventTable {
 func (t *EventTable) Append(ctx context.Context, stream any, expected int64, events any, options ...Option) (int64, error) {
 	rows, err := eventRows(events)
 	if err != nil {
-		return 0, fmt.Errorf("link: events of %s: %w", t.name, err)
+		return 0, fmt.Errorf("link: events of %s: %w", t.table.name, err)
 	}
-	fields := make(map[string]json.RawMessage)
-	for _, row := range rows {
-		maps.Copy(fields, row)
-	}
-	key, err := t.streamParam(ctx, stream, options)
-	if err != nil {
-		return 0, err
-	}
-	names, params := []string{quote(t.StreamColumn)}, []any{streamValue(stream)}
-	tuples := slices.Repeat([][]string{{key}}, len(rows))
-	if expected != AnyVersion {
-		names = append(names, quote(t.VersionColumn))
-		for i := range rows {
-			params = append(params, expected+int64(i)+1)
-			tuples[i] = append(tuples[i], "$"+strconv.Itoa(len(params)))
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if strings.EqualFold(name, t.StreamColumn) || strings.EqualFold(name, t.VersionColumn) {
-			continue
-		}
-		sqlType, err := t.typeOf(ctx, name, options)
-		if err != nil {
+	if _, binary := stream.([]byte); binary {
+		if _, err := t.streamParam(ctx, stream, options); err != nil {
 			return 0, err
 		}
-		names = append(names, quote(name))
-		for i, row := range rows {
-			tuples[i] = append(tuples[i], bindValue(&params, row[name], sqlType))
+	}
+	key, err := encode(streamValue(stream))
+	if err != nil {
+		return 0, fmt.Errorf("link: stream of %s: %w", t.table.name, err)
+	}
+	for i, row := range rows {
+		maps.DeleteFunc(row, func(name string, _ json.RawMessage) bool {
+			return strings.EqualFold(name, t.StreamColumn) || strings.EqualFold(name, t.VersionColumn)
+		})
+		if row[t.StreamColumn] = key; expected != AnyVersion {
+			row[t.VersionColumn] = strconv.AppendInt(nil, expected+int64(i)+1, 10)
 		}
 	}
-	values := make([]string, len(rows))
-	for i, tuple := range tuples {
-		values[i] = strings.Join(tuple, ", ")
-	}
-	sql := fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s) RETURNING %s",
-		t.name, strings.Join(names, ", "), strings.Join(values, "), ("), quote(t.VersionColumn))
-	results, err := t.client.Exec(ctx, sql, append(slices.Clip(options), Params(params...))...)
+	reply, err := t.table.Insert(ctx, rows, append(slices.Clip(options), Atomic(true))...)
 	if err != nil {
 		return 0, err
 	}
-	if len(results[0].Rows) != len(rows) {
-		return 0, errors.New("link: the events were appended, but are no longer visible")
+	for _, c := range reply.GeneratedColumns {
+		if strings.EqualFold(c.Name, t.VersionColumn) {
+			first, err := strconv.ParseInt(string(reply.Generated[0][c.Name]), 10, 64)
+			return first + reply.RowCount - 1, err
+		}
 	}
-	return strconv.ParseInt(string(results[0].Rows[len(rows)-1][0]), 10, 64)
+	return 0, fmt.Errorf("link: the rows are stored, but %s has returned no event version %q", t.table.name, t.VersionColumn)
 }
 
 func eventRows(events any) (rows []map[string]json.RawMessage, err error) {
@@ -106,32 +90,6 @@ func eventRows(events any) (rows []map[string]json.RawMessage, err error) {
 	return rows, nil
 }
 
-// bindValue adds a value to params and returns the expression that stores it without loss.
-func bindValue(params *[]any, value json.RawMessage, sqlType string) string {
-	element, isList := strings.CutSuffix(sqlType, "[]")
-	exact := element == "TEXT" || strings.HasPrefix(element, "DECIMAL") // a number must not pass through DOUBLE
-	var items []json.RawMessage
-	switch {
-	case value == nil:
-		return "DEFAULT"
-	case isList && json.Unmarshal(value, &items) == nil && len(items) > 0 &&
-		(element == "JSON" || element == "BLOB" || (exact || element == "BIGINT") && slices.ContainsFunc(items, isNumber)):
-		bound := make([]string, len(items))
-		for i, item := range items {
-			bound[i] = bindValue(params, item, element) + "::" + element
-		}
-		return "ARRAY[" + strings.Join(bound, ", ") + "]"
-	case sqlType == "JSON" && string(value) != "null", exact && isNumber(value):
-		*params = append(*params, string(value))
-	default:
-		*params = append(*params, value)
-	}
-	if sqlType == "BLOB" {
-		return fmt.Sprintf("from_base64($%d)", len(*params))
-	}
-	return "$" + strconv.Itoa(len(*params))
-}
-
 // streamValue returns a number or boolean as text, which the server converts to the type of the column.
 func streamValue(stream any) any {
 	if b, ok := stream.([]byte); ok {
@@ -149,30 +107,21 @@ func isNumber(value json.RawMessage) bool {
 
 // streamParam returns the expression for a stream that is given as $1.
 func (t *EventTable) streamParam(ctx context.Context, stream any, options []Option) (string, error) {
-	if sqlType, err := t.typeOf(ctx, t.StreamColumn, options); sqlType != "BLOB" {
-		if _, binary := stream.([]byte); binary && err == nil {
-			err = errors.New("link: the stream is a []byte, but its column is not a BLOB")
-		}
-		return "$1", err
-	}
-	return "from_base64($1)", nil
-}
-
-// typeOf returns the SQL type of a column, or "" if the column does not exist.
-func (t *EventTable) typeOf(ctx context.Context, column string, options []Option) (string, error) {
-	column = strings.ToLower(column)
-	if _, ok := t.types.Load(column); !ok {
-		results, err := t.client.Exec(ctx, "SELECT * FROM "+t.name+" LIMIT 0", options...)
+	if t.binary.Load() == nil {
+		sql := fmt.Sprintf("SELECT %s FROM %s LIMIT 0", quote(t.StreamColumn), quoteTable(t.table.name))
+		results, err := t.table.client.Exec(ctx, sql, options...)
 		if err != nil {
 			return "", err
 		}
-		for _, c := range results[0].Columns {
-			t.types.Store(strings.ToLower(c.Name), c.Type)
-		}
+		t.binary.Store(new(results[0].Columns[0].Type == "BLOB"))
 	}
-	cached, _ := t.types.Load(column)
-	sqlType, _ := cached.(string)
-	return sqlType, nil
+	if *t.binary.Load() {
+		return "from_base64($1)", nil
+	}
+	if _, binary := stream.([]byte); binary {
+		return "", errors.New("link: the stream is a []byte, but its column is not a BLOB")
+	}
+	return "$1", nil
 }
 
 // Range selects events of a stream. The zero value selects all of them, oldest first.
@@ -192,7 +141,7 @@ func (t *EventTable) Read(ctx context.Context, stream any, r Range, options ...O
 	if r.Backward {
 		comparison, order = "<=", "DESC"
 	}
-	sql := fmt.Sprintf("SELECT * FROM %s WHERE %s = %s", t.name, quote(t.StreamColumn), key)
+	sql := fmt.Sprintf("SELECT * FROM %s WHERE %s = %s", quoteTable(t.table.name), quote(t.StreamColumn), key)
 	if r.From != nil {
 		sql += fmt.Sprintf(" AND %s %s $2", version, comparison)
 	}
@@ -200,7 +149,7 @@ func (t *EventTable) Read(ctx context.Context, stream any, r Range, options ...O
 	if r.Limit != 0 {
 		sql += " LIMIT $3"
 	}
-	return t.client.Query(ctx, sql, append(slices.Clip(options), Params(streamValue(stream), r.From, r.Limit))...)
+	return t.table.client.Query(ctx, sql, append(slices.Clip(options), Params(streamValue(stream), r.From, r.Limit))...)
 }
 
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

@@ -49,19 +49,21 @@ func (s *Server) postRows(c echo.Context) error {
 		}
 	}
 	var space [256]byte
-	reply, status := s.appendRowsReply(space[:0], c.Request(), in, err)
+	reply, status := s.appendRowsReply(c.Request().Context(), space[:0], c.Request(), in, err)
 	s.replyJSON(c, status, append(reply, '\n'))
 	return nil
 }
 
 // appendRowsReply appends the response to r after in has written its rows or failed with err.
-func (s *Server) appendRowsReply(dst []byte, r *http.Request, in *ingest.Loader, err error) (reply []byte, status int) {
+func (s *Server) appendRowsReply(ctx context.Context, dst []byte, r *http.Request, in *ingest.Loader, err error) (reply []byte, status int) {
 	if err == nil {
 		position := in.Result.Position
 		if position.IsZero() {
 			position = s.log.Position()
 		}
-		return appendWriteReply(dst, &in.Result, position), http.StatusOK
+		generated := s.generatedMembers(ctx, in)
+		dst = appendWriteReply(dst, &in.Result, position)
+		return append(append(dst[:len(dst)-1], generated...), '}'), http.StatusOK
 	}
 	w, status := s.describe(r, err)
 	if !problem.Is(err, problem.AlreadyApplied) { // this error counts the earlier request's rows
@@ -129,7 +131,7 @@ func (s *Server) newLoader(c echo.Context) (in *ingest.Loader, done func(), err 
 	}
 	in = &ingest.Loader{
 		Rows: rows, CSV: format.csv, Drafter: drafter, Write: s.writeWith(permit), Key: key, Scope: scope, Caller: caller.Name, Atomic: atomic,
-		Order: orderTicketOf(r.Context()), Rejects: rejects,
+		Order: orderTicketOf(r.Context()), Rejects: rejects, KeepFirst: returnsGenerated(drafter),
 	}
 	return in, func() {
 		endRows()

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/api/auth"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -52,7 +53,9 @@ func newStackOfGroups(t testing.TB, limits RequestLimits, groups int) *stack {
 			return pebble.Open(pebble.Options{Dir: filepath.Join(dir, "state"+strings.Repeat("+", i)), BeforeDurable: before})
 		}
 	}
-	m, err := materializer.New(materializer.Options{Backend: states[0], Others: states[1:]})
+	features := feature.NewState(feature.Options{})
+	must(t, features.Activate(feature.Latest))
+	m, err := materializer.New(materializer.Options{Backend: states[0], Others: states[1:], Features: features})
 	must(t, err)
 	quiet := slog.New(slog.DiscardHandler)
 	l, err := log.Open(t.Context(), log.Options{Dir: dir, Fold: m, Others: m.Others(), Logger: quiet})

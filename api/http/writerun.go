@@ -111,7 +111,7 @@ func (k *socket) do(r *writeRun) {
 		if w.err != nil {
 			w.err = s.checkAlreadyApplied(r.ctx, failedMessage(w.request, w.rows, catchUp), k.explain(w.err))
 		}
-		k.answer(w, began)
+		k.answer(r.ctx, w, began)
 	}
 	s.metrics.inFlight.Sub(float64(len(r.writes)))
 	for i := range r.writes {
@@ -186,11 +186,12 @@ func (s *Server) draft(w *runWrite, caller identity.Caller, drafter *rowjson.Dra
 	rows := tabular.NewJSON(bytes.NewReader(w.request.Body), buf, s.limits.Row)
 	rows.End = drafter.End
 	w.rows = &ingest.Loader{Rows: rows, Drafter: drafter, Key: key, Scope: scope, Caller: caller.Name, Atomic: w.request.Atomic}
+	w.rows.KeepFirst = returnsGenerated(drafter)
 	return w.rows.Prepare()
 }
 
 // answer builds the response to a finished write.
-func (k *socket) answer(w *runWrite, began time.Time) {
+func (k *socket) answer(ctx context.Context, w *runWrite, began time.Time) {
 	s := k.server
 	var status int
 	if w.rows == nil {
@@ -200,7 +201,7 @@ func (k *socket) answer(w *runWrite, began time.Time) {
 		s.metrics.rows.Add(float64(w.rows.Result.Rows))
 		var space [256]byte
 		var reply []byte
-		reply, status = s.appendRowsReply(space[:0], k.opened, w.rows, w.err)
+		reply, status = s.appendRowsReply(ctx, space[:0], k.opened, w.rows, w.err)
 		w.answer = append(append(appendAnswer(make([]byte, 0, 256), w.request.ID, status), reply...), '}')
 	}
 	s.metrics.observe(http.MethodPost, rowsRoute, status, s.clock.Now().Sub(began))

@@ -37,6 +37,8 @@ type Loader struct {
 	Order   Order    // nil if the input needs no ordering relative to other writes
 	Rejects *Rejects // receives invalid rows; if nil, the first invalid row ends the load
 
+	KeepFirst bool // see Result.First
+
 	Result Result
 
 	readErr    *problem.Error // why the current row cannot be read
@@ -290,7 +292,7 @@ func (in *Loader) finishChunk() error {
 		in.failed = w.chunk
 		return in.chunkError(w)
 	}
-	in.Result.add(w)
+	in.Result.add(w, in.KeepFirst)
 	w.chunk.release()
 	return nil
 }

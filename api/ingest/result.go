@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Result describes the rows of an input that have been stored so far.
@@ -16,6 +17,7 @@ type Result struct {
 	Batches      int
 	Position     log.Position
 	Offsets      []PartitionOffsets // sorted by partition
+	First        []catalog.Applied  // the first ChunkRows stored rows, if Loader.KeepFirst is set
 	Replayed     bool
 	Unknown      bool // it is unknown whether the next chunk was stored too
 }
@@ -26,7 +28,7 @@ type PartitionOffsets struct {
 	First, Last uint64 // inclusive
 }
 
-func (res *Result) add(w outcome) {
+func (res *Result) add(w outcome, keepFirst bool) {
 	res.Batches++
 	res.Position = res.Position.Max(w.receipt.Position)
 	res.Replayed = w.receipt.Replayed
@@ -46,7 +48,10 @@ func (res *Result) add(w outcome) {
 			}
 			continue
 		}
-		res.Rows++
+		if res.Rows++; keepFirst && res.Rows <= ChunkRows {
+			a.Partition = partition
+			res.First = append(res.First, a)
+		}
 		res.addOffset(partition.ID, uint64(a.Offset))
 	}
 }

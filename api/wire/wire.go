@@ -72,6 +72,9 @@ type WriteReply struct {
 	// about values that were rounded, lost their time zone or may be meant otherwise
 	Warnings []string `json:"warnings,omitempty"`
 	Error    *Error   `json:"error,omitempty"`
+	// generated IDs and event versions of the first 1,000 rows of an insert or upsert, by column
+	Generated        []map[string]json.RawMessage `json:"generated,omitempty"`
+	GeneratedColumns []Column                     `json:"generated_columns,omitempty"`
 }
 
 // RowReply answers GET /v1/tables/{namespace}/{table}/rows/{key}.

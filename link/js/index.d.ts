@@ -164,6 +164,8 @@ export interface Result<R = Row> {
 export interface Written {
   rowCount: number;
   position: string;
+  /** The generated IDs and event versions of the first 1,000 rows of an insert or upsert. */
+  generated?: Row[];
 }
 
 /**
@@ -269,7 +271,7 @@ export class Client {
   exec(sql: string, options?: StatementOptions): Promise<Result[]>;
   /** Returns the table with the name "namespace.table". */
   table(name: string): Table;
-  /** Returns the event table with a name as in `table`. Reuse it: it caches the column types. */
+  /** Returns the event table with a name as in `table`. Reuse it: its first read fetches a type. */
   eventTable(name: string, options?: EventTableOptions): EventTable;
   /**
    * Processes the jobs of a queue one at a time. It resolves when the signal is aborted and the

@@ -46,7 +46,11 @@ async function write(client, path, target, rows, options) {
   const request = { path: atomic === undefined ? path : `${path}&atomic=${atomic}`, body, key };
   const reply = await client.session.writes.add(request, { type: 'rows', ...target, atomic }, signal);
   client.seen.add(reply.position);
-  return { rowCount: reply.row_count, position: reply.position };
+  const written = { rowCount: reply.row_count, position: reply.position };
+  if (!reply.generated) return written;
+  // With integers: 'number', a large ID remains a bigint, because a completed write must not fail.
+  const columns = client.settings.integers === 'number' ? [] : reply.generated_columns;
+  return { ...written, generated: reply.generated.map(typed(columns, undefined)) };
 }
 
 /**

@@ -6,7 +6,6 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -20,9 +19,9 @@ type writing struct {
 	returning *returning
 	begun     bool
 	sum       result.Summary
-	ahead     map[log.Partition][]log.Record // records that were read ahead
-	replayTo  *identity.Caller               // is set if an earlier request has made the changes
-	beside    []heldResult                   // all results of a transaction that is replayed
+	changes   ChangeReader
+	replayTo  *identity.Caller // is set if an earlier request has made the changes
+	beside    []heldResult     // all results of a transaction that is replayed
 }
 
 // propose writes the only batch of a statement and sends the result. In a transaction it adds the
@@ -98,10 +97,6 @@ func (w *writing) step(ctx context.Context, b *proposal) error {
 // applied counts the rows that a batch has changed, and sends them to the client if there is a
 // RETURNING clause.
 func (w *writing) applied(ctx context.Context, applied []catalog.Applied) error {
-	atOnce := 1
-	if len(applied) > 1 {
-		atOnce = readAhead
-	}
 	for i, a := range applied {
 		if !a.Done {
 			continue
@@ -114,7 +109,7 @@ func (w *writing) applied(ctx context.Context, applied []catalog.Applied) error 
 			w.sum.RowCount++
 			continue
 		}
-		c, err := w.read(a, atOnce)
+		c, err := w.changes.Read(w.Log, a, len(applied) > 1)
 		if err != nil {
 			return err
 		}
@@ -184,31 +179,4 @@ func (w *writing) end(ctx context.Context) error {
 	}
 	w.sum.PlanCache = w.PlanCache
 	return w.out.End(w.sum)
-}
-
-// readAhead is how many bytes of the log are read at a time for the changes of a batch, which
-// follow each other in the log.
-const readAhead = 256 << 10
-
-// read reads a change from the log. The change may have been applied by an earlier request with the
-// same idempotency key.
-func (w *writing) read(a catalog.Applied, atOnce int) (row.Change, error) {
-	records := w.ahead[a.Partition]
-	for len(records) > 0 && records[0].Offset < a.Offset {
-		records = records[1:]
-	}
-	if len(records) == 0 || records[0].Offset != a.Offset {
-		var err error
-		if records, err = w.Log.Read(a.Partition, a.Offset, atOnce); err != nil {
-			return row.Change{}, err
-		}
-	}
-	if len(records) == 0 {
-		return row.Change{}, problem.New(problem.Internal, "a change at offset %d cannot be read", a.Offset)
-	}
-	if w.ahead == nil {
-		w.ahead = map[log.Partition][]log.Record{}
-	}
-	w.ahead[a.Partition] = records[1:]
-	return row.DecodeChange(records[0])
 }

@@ -96,7 +96,7 @@ func (w *writing) movedBefore(ctx context.Context, applied []catalog.Applied) er
 // withoutRemovals drops the changes that remove the rows of an UPDATE from their old keys. They come
 // first. The repetition may find other rows, so only the log tells how many they are.
 func (w *writing) withoutRemovals(applied []catalog.Applied) ([]catalog.Applied, error) {
-	defer func() { w.ahead = nil }()
+	defer func() { w.changes = ChangeReader{} }()
 	for i, a := range applied {
 		if !a.Done {
 			continue
@@ -104,7 +104,7 @@ func (w *writing) withoutRemovals(applied []catalog.Applied) ([]catalog.Applied,
 		if w.Materializer.Catalog().TableByID(a.Partition.Table) == nil {
 			return nil, problem.New(problem.UnknownTable, "the table was dropped after the write")
 		}
-		if c, err := w.read(a, readAhead); err != nil || c.Op != row.Deleted {
+		if c, err := w.changes.Read(w.Log, a, true); err != nil || c.Op != row.Deleted {
 			return applied[i:], err
 		}
 	}

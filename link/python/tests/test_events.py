@@ -79,3 +79,12 @@ def test_append_keeps_all_digits(root: Client, table: Callable[[str], str]) -> N
     assert [e["stream"] for stream in streams for e in events.read(stream)] == list(map(str, streams))
     with pytest.raises(TypeError):
         events.append(b"s", {})
+
+
+def test_append_converts_like_a_row_write(root: Client, table: Callable[[str], str]) -> None:
+    columns = "stream INT, version BIGINT, d DOUBLE, PRIMARY KEY (stream, version)"
+    events = root.event_table(table(f"({columns}) WITH (type = 'events')"))
+    assert events.append(2, [{"d": -0.0}] * 1500) == 1500
+    assert str(events.read(2, limit=1)[0]["d"]) == "-0.0"
+    with pytest.raises(KalamError):
+        events.append(1.5, {})

@@ -8,7 +8,7 @@ import secrets
 import ssl
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from urllib.parse import quote
 
@@ -73,6 +73,8 @@ class Written:
     row_count: int
     position: str
     """A read with at_least of this position sees the rows, on any node of a cluster."""
+    generated: list[Row] = field(default_factory=list, compare=False, repr=False)
+    """The generated IDs and event versions of the first 1,000 rows of an insert or upsert."""
 
 
 class Client:
@@ -215,7 +217,7 @@ class Client:
         return Table(self._transport, path, self._wrote, self._at_least)
 
     def event_table(self, name: str, *, stream_column: str = "stream", version_column: str = "version") -> EventTable:
-        """Return the event table with a name as in table. Reuse it: it caches the column types."""
+        """Return the event table with a name as in table. Reuse it: its first read fetches a type."""
         return EventTable(self, name, stream_column, version_column)
 
     def work(
@@ -342,7 +344,8 @@ class Table:
         path = f"{self._path}?mode={mode}" + ("" if atomic is None else f"&atomic={str(atomic).lower()}")
         reply = self._transport.post(path, body, key, writes=True)
         self._wrote(reply["position"])
-        return Written(reply["row_count"], reply["position"])
+        generated = map(typed(reply.get("generated_columns", [])), reply.get("generated", []))
+        return Written(reply["row_count"], reply["position"], list(generated))
 
 
 def _result(result: dict[str, Any]) -> Result:

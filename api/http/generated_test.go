@@ -1,0 +1,51 @@
+package http
+
+import (
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/identity"
+)
+
+func TestWriteReturnsGeneratedIDs(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql(`CREATE TABLE t (id BIGINT PRIMARY KEY DEFAULT snowflake_id(), n INT, code UUID DEFAULT uuid_v7())`)
+	const path = "/v1/tables/default/t/rows"
+	for range 2 { // the repetition drafts other IDs, but must return the stored ones
+		reply := s.write(path, `[{"n": 0}, {"n": 1, "id": 7}, {"n": 2}]`, "Idempotency-Key", "k")
+		stored := s.sql("SELECT id, code FROM t ORDER BY n").Results[0].Rows
+		if len(reply.Generated) != 3 || len(stored) != 3 || reply.GeneratedColumns[1].Type != "UUID" {
+			t.Fatalf("reply %+v, stored %s", reply, stored)
+		}
+		for i, g := range reply.Generated {
+			if string(g["id"]) != string(stored[i][0]) || string(g["code"]) != string(stored[i][1]) {
+				t.Errorf("row %d: got %s, stored %s", i, g, stored[i])
+			}
+		}
+	}
+	if reply := s.write(path+"?mode=patch", `{"id": 7, "n": 5}`); reply.Generated != nil {
+		t.Errorf("a patch returns %s", reply.Generated)
+	}
+	if reply := s.write(path, strings.Repeat("{}\n", 2500)); len(reply.Generated) != 1000 {
+		t.Errorf("a long body returns %d rows", len(reply.Generated))
+	}
+}
+
+func TestGeneratedIDsNeedSelect(t *testing.T) {
+	t.Parallel()
+	root := newStack(t, RequestLimits{})
+	root.sql(`CREATE USER ann; CREATE TABLE e (s TEXT, v BIGINT, code BIGINT DEFAULT snowflake_id(), PRIMARY KEY (s, v)) WITH (type = 'events')`)
+	ann := root.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect | identity.Insert | identity.Select})
+	for _, step := range [][2]string{
+		{"GRANT INSERT ON e TO ann", `[{"v":1}]`},
+		{"GRANT SELECT (s) ON e TO ann", `[{"v":2}]`},
+		{"GRANT SELECT ON e TO ann", `[{"code":9,"v":3}]`},
+		{"CREATE POLICY p ON e FOR INSERT WITH CHECK (true)", `[{"code":null,"v":4}]`},
+	} {
+		root.sql(step[0])
+		if got := encode(ann.write("/v1/tables/default/e/rows", `{"s": "a", "code": 9}`).Generated); strings.TrimSpace(string(got)) != step[1] {
+			t.Errorf("after %s: got %s, want %s", step[0], got, step[1])
+		}
+	}
+}
