@@ -41,6 +41,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		NotReady:     &s.notReady,
 		LoopbackOnly: !s.config.Server.Insecure,
 		CORSOrigins:  s.config.Server.CORSOrigins,
+		Public:       s.config.Server.Public,
 		Proxies:      proxies,
 		Files:        httpapi.FileProgram{Command: s.fileCommand, Dir: filepath.Join(s.config.Server.Data, "tmp")},
 		Limits: httpapi.RequestLimits{

@@ -131,6 +131,9 @@ func (s *Server) open(ctx context.Context) (err error) {
 	if s.config, err = withAbsoluteData(s.config); err != nil {
 		return err
 	}
+	if err := s.config.CheckPublic(""); err != nil {
+		return err
+	}
 	s.logger.Info("starting", "version", s.version, "data", s.config.Server.Data)
 	if exposed := s.config.Exposed(); len(exposed) > 0 && s.config.Server.Insecure {
 		s.logger.Warn("INSECURE: everyone who reaches these addresses may read and change everything until root has a password",

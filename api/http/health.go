@@ -1,11 +1,8 @@
 package http
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	_ "embed" // for the files below
-	"encoding/base64"
+	_ "embed" // for openapi.json
 	"errors"
 	"net/http"
 	"slices"
@@ -24,9 +21,6 @@ const readyTimeout = 5 * time.Second
 
 //go:embed openapi.json
 var openAPIDocument []byte
-
-//go:embed home.html
-var homePage []byte
 
 // health serves load balancers. It returns 200 while the server accepts requests and 503 while it
 // drains.
@@ -67,21 +61,4 @@ func (s *Server) ready(c echo.Context) error {
 
 func (s *Server) openAPI(c echo.Context) error {
 	return c.Blob(http.StatusOK, echo.MIMEApplicationJSON, openAPIDocument)
-}
-
-// homePolicy is the Content-Security-Policy of the home page. It allows only what the page's own
-// script needs, and forbids framing.
-var homePolicy = func() string {
-	_, after, _ := bytes.Cut(homePage, []byte("<script>"))
-	script, _, _ := bytes.Cut(after, []byte("</script>"))
-	sum := sha256.Sum256(script)
-	return "default-src 'none'; style-src 'unsafe-inline'; connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'; " +
-		"script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
-}()
-
-func (s *Server) home(c echo.Context) error {
-	h := c.Response().Header()
-	h.Set(echo.HeaderContentSecurityPolicy, homePolicy)
-	h.Set(echo.HeaderReferrerPolicy, "no-referrer")
-	return c.Blob(http.StatusOK, echo.MIMETextHTMLCharsetUTF8, homePage)
 }

@@ -24,17 +24,21 @@ func configCommand() *cobra.Command {
 func settingFlags() map[string]string {
 	return map[string]string{
 		"data": "server.data", "http": "server.http", "kafka": "server.kafka", "insecure": "server.insecure", "log-level": "log.level",
-		"node-id": "cluster.node_id",
+		"node-id": "cluster.node_id", "public": "server.public",
 	}
+}
+
+// configFile returns the path of the configuration file, or "" if there is none.
+func configFile(cmd *cobra.Command) string {
+	if f := cmd.Flags().Lookup("config"); f != nil && f.Changed {
+		return f.Value.String()
+	}
+	return os.Getenv(config.EnvConfig)
 }
 
 // loadConfig reads the configuration as the flags of cmd, the environment and the file say.
 func loadConfig(cmd *cobra.Command) (config.Config, error) {
-	s := config.Sources{Env: os.Environ(), Flags: make(map[string]any), Memory: config.AvailableMemory()}
-	s.File = os.Getenv(config.EnvConfig)
-	if f := cmd.Flags().Lookup("config"); f != nil && f.Changed {
-		s.File = f.Value.String()
-	}
+	s := config.Sources{File: configFile(cmd), Env: os.Environ(), Flags: make(map[string]any), Memory: config.AvailableMemory()}
 	for flag, key := range settingFlags() {
 		if f := cmd.Flags().Lookup(flag); f != nil && f.Changed {
 			s.Flags[key] = f.Value.String()

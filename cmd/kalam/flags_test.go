@@ -218,7 +218,7 @@ func serveFlags(t *testing.T) map[string]bool {
 	}
 	return map[string]bool{
 		"kalam serve --config": true, "kalam serve --data": true, "kalam serve --http": true, "kalam serve --kafka": true, "kalam serve --log-level": true,
-		"kalam serve --insecure": true,
+		"kalam serve --insecure": true, "kalam serve --public": true, // in TestPublicDirectoryIsCheckedAtStart
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kalamlog.dev/kalam"
+	"kalamlog.dev/kalam/api/console"
 	"kalamlog.dev/kalam/internal/config"
 )
 
@@ -22,8 +23,9 @@ func serveCommand() *cobra.Command {
 		Use:   "serve",
 		Short: "Run a server",
 		Long: `Runs a server until SIGTERM or SIGINT, then lets requests in progress end and exits with 0. A
-second signal ends it at once. When the server takes requests it prints one line on standard error:
+second signal ends it at once. When the server takes requests it prints on standard error:
 
+  kalam console http://ADDRESS/console/
   kalam ready http=ADDRESS kafka=ADDRESS
 
 If other machines can reach the server and root has no password, nobody can sign in yet. Another
@@ -40,6 +42,7 @@ lists them.`,
 	d := config.Default()
 	cmd.Flags().String("http", d.Server.HTTP, "where HTTP clients connect: host:port; port 0 is any free one")
 	cmd.Flags().String("kafka", d.Server.Kafka, "where Kafka clients connect: host:port; empty for no Kafka listener")
+	cmd.Flags().String("public", "", "directory with the files of a web application to serve at /")
 	cmd.Flags().Bool("insecure", false, "let everybody who reaches the server do everything, from other machines too, as long as root has no password")
 	return cmd
 }
@@ -47,6 +50,9 @@ lists them.`,
 func runServe(cmd *cobra.Command, _ []string) error {
 	c, err := loadConfig(cmd)
 	if err != nil {
+		return err
+	}
+	if err := c.CheckPublic(configFile(cmd)); err != nil {
 		return err
 	}
 	signals := make(chan os.Signal, 2)
@@ -83,8 +89,14 @@ func serve(ctx context.Context, c config.Config, stderr io.Writer, signals <-cha
 	if address := server.KafkaAddr(); address != nil {
 		kafka = address.String()
 	}
+	base, setupPage := reachable(server.HTTPAddr(), c.TLS.Cert != ""), "/"
+	if c.Server.Public != "" {
+		setupPage = console.SetupPath
+		fmt.Fprintf(stderr, "kalam application %s/\n", base)
+	}
+	fmt.Fprintf(stderr, "kalam console %s%s\n", base, console.Path)
 	if token := server.SetupToken(); token != "" {
-		fmt.Fprintf(stderr, "kalam setup %s/#setup=%s\n", reachable(server.HTTPAddr(), c.TLS.Cert != ""), token)
+		fmt.Fprintf(stderr, "kalam setup %s%s#setup=%s\n", base, setupPage, token)
 	}
 	fmt.Fprintf(stderr, "kalam ready http=%s kafka=%s\n", server.HTTPAddr(), kafka)
 	socket := os.Getenv("NOTIFY_SOCKET")

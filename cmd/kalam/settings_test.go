@@ -45,7 +45,7 @@ func TestSettings(t *testing.T) {
 	servers := map[string][]setting{
 		"doors": doorSettings(t), "tables": tableSettings(t), "limits": limitSettings(), "flush": flushSettings(), "retention": retentionSettings(),
 		"memory": memorySettings(), "queries": querySettings(), "bbolt": bboltSettings(), "groups": groupSettings(t), "join": joinSettings(t), "tls": tlsSettings(t),
-		"kafka": kafkaSettings(),
+		"kafka": append(kafkaSettings(), setting{"server.public", strconv.Quote(publicDir(t)), servesApplication}), "sessions": sessionSettings(),
 		"password": {
 			{"auth.root_password", `"secret"`, openTable},
 			{"limits.address_live_queries", "1", func(s *served) { s.refusesStream("", "too many live queries") }},

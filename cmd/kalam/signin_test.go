@@ -109,6 +109,7 @@ func TestFirstMinute(t *testing.T) {
 	if _, errs, code := command(t, "", "sql", "--url", s.url, "-c", "SELECT 1"); code != 1 || !strings.Contains(errs, "printed a link") {
 		t.Errorf("before: exit code %d, %s", code, errs)
 	}
+	s.want(s.body(http.MethodGet, "/", ""), "Choose a password")
 	setup := func(token, password string) string {
 		body, _ := json.Marshal(wire.SetupRequest{Token: token, Password: password})
 		return s.body(http.MethodPost, "/v1/auth/setup", string(body), "Host", "db.example")

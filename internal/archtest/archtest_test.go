@@ -108,6 +108,9 @@ func mayImport(pkg, target string) bool {
 	if floor(from) >= floor("cmd") && target == client {
 		return true
 	}
+	if pkg == "api/http" && target == "link/js" { // only the files of the JavaScript client
+		return true
+	}
 	if pkg == "cmd/kalam-demo" && target == "test/process" { // the demo starts servers as tests do
 		return true
 	}

@@ -17,6 +17,7 @@ type Config struct {
 	Server       Server          `koanf:"server"`
 	TLS          TLS             `koanf:"tls"`
 	Auth         Auth            `koanf:"auth"`
+	Sessions     Sessions        `koanf:"sessions"`
 	Cluster      Cluster         `koanf:"cluster"`
 	SessionCache SessionCache    `koanf:"session_cache"`
 	QueryCache   QueryCache      `koanf:"query_cache"`
@@ -37,6 +38,7 @@ type Server struct {
 	Data            string        `koanf:"data" doc:"Path of the data directory. It is created if it does not exist."`
 	HTTP            string        `koanf:"http" doc:"Address of the HTTP listener, as host:port. Port 0 selects any free port."`
 	Kafka           string        `koanf:"kafka" doc:"Address of the Kafka listener, as host:port. Empty: the Kafka listener is disabled."`
+	Public          string        `koanf:"public" doc:"Directory with the files of a web application, which are served at / without authentication. Empty: / redirects to the console."`
 	Advertise       string        `koanf:"advertise" doc:"Host name or IP address that other nodes and Kafka clients use to reach this server. Set it if it differs from the listen address, as in a container. Empty: this node's host in cluster.peers, or the address to which the client connected."`
 	Insecure        bool          `koanf:"insecure" doc:"Whether all clients, including remote ones, have full access while root has no password. This setting also allows nodes to communicate without TLS."`
 	CORSOrigins     []string      `koanf:"cors_origins" doc:"Origins whose pages may access the server from a browser, such as \"https://app.example\". The server's own page is always allowed."`
@@ -62,6 +64,16 @@ type TLS struct {
 type Auth struct {
 	RootPassword     string `koanf:"root_password" secret:"true" doc:"Password of the administrator root. It takes effect at startup. Once root has a password, all clients must authenticate, even on loopback."`
 	RootPasswordFile string `koanf:"root_password_file" doc:"File that contains the root password, such as a container secret."`
+}
+
+// Sessions configures sign-up and sign-in for the users of an application.
+type Sessions struct {
+	Enabled        bool          `koanf:"enabled" doc:"Whether users can exchange their password for a session at /v1/auth/signin."`
+	SignupRole     string        `koanf:"signup_role" doc:"Role that is granted to users who register at /v1/auth/signup. Setting it also enables sessions. Empty: sign-up is disabled."`
+	IdleTimeout    time.Duration `koanf:"idle_timeout" doc:"Time after which a session expires unless it is refreshed."`
+	TokenLifetime  time.Duration `koanf:"token_lifetime" doc:"How long an access token of a session is valid, up to 24h. Clients refresh it automatically."`
+	AddressSignups int           `koanf:"address_signups" doc:"Maximum sign-up attempts per hour from each address. 0: no limit."`
+	AddressSignins int           `koanf:"address_signins" doc:"Maximum sign-in attempts per minute from each address. 0: no limit."`
 }
 
 // Cluster says which node of a cluster this is, who its peers are, and how many Raft groups there
@@ -218,6 +230,7 @@ func Default() Config {
 			Data: "kalam-data", HTTP: "127.0.0.1:2900", Kafka: "127.0.0.1:9092", ShutdownTimeout: 30 * time.Second,
 			MaxClockJump: 30 * 24 * time.Hour,
 		},
+		Sessions:     Sessions{IdleTimeout: 30 * 24 * time.Hour, TokenLifetime: 15 * time.Minute, AddressSignups: 30, AddressSignins: 30},
 		Cluster:      Cluster{NodeID: 1, Groups: 1, AutoInit: true},
 		SessionCache: SessionCache{MaxRegistrationsPerSession: 100, TTLSeconds: 1800},
 		QueryCache:   QueryCache{MaxPlans: 1000},

@@ -124,6 +124,10 @@ func (c Config) ranges() []error {
 		most  = 1 << 62
 	)
 	faults := []error{
+		within("sessions.idle_timeout", c.Sessions.IdleTimeout, time.Second, 10*365*24*time.Hour),
+		within("sessions.token_lifetime", c.Sessions.TokenLifetime, time.Second, 24*time.Hour),
+		within("sessions.address_signups", c.Sessions.AddressSignups, 0, 1e9),
+		within("sessions.address_signins", c.Sessions.AddressSignins, 0, 1e9),
 		within("cluster.node_id", c.Cluster.NodeID, 1, maxNodeID),
 		within("cluster.groups", c.Cluster.Groups, 1, maxGroups),
 		within("cluster.max_feature_version", c.Cluster.MaxFeatureVersion, 0, math.MaxInt32),

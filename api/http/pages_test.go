@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestHeadersForBrowsers checks the security headers of the server's home page. It also checks that
+// TestHeadersForBrowsers checks the security headers of the console. It also checks that
 // no cookies are set, because they would allow cross-site request forgery.
 func TestHeadersForBrowsers(t *testing.T) {
 	t.Parallel()
