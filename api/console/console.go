@@ -46,7 +46,7 @@ func newConsole(files fs.FS) *Console {
 func (c *Console) Serve(w http.ResponseWriter, r *http.Request, name string) error {
 	nonce := rand.Text()
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self' 'nonce-"+nonce+"'; "+
-		"img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+		"img-src 'self' data:; font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	switch {
 	case name == "" || name == "index.html":
@@ -55,6 +55,8 @@ func (c *Console) Serve(w http.ResponseWriter, r *http.Request, name string) err
 		return c.servePage(w, nonce, "pages/setup.html")
 	case strings.HasPrefix(name, "assets/"):
 		return c.assets.Serve(w, r, "dist/"+name)
+	case name == "licenses.txt":
+		return c.pages.Serve(w, r, "dist/"+name)
 	}
 	return c.pages.Serve(w, r, "pages/"+name)
 }
