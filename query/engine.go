@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/describe"
@@ -143,6 +144,7 @@ type Engine struct {
 	statements   *prometheus.CounterVec // by the way they took
 	unflushed    *prometheus.CounterVec // changes, by when they were read
 	jobs         atomic.Pointer[Jobs]
+	kafka        atomic.Pointer[broker.Broker]
 	stopViews    func()
 	draining     atomic.Bool
 	closing      sync.Once

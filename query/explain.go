@@ -59,6 +59,8 @@ func (e *Engine) explainOther(st call.Statement, of parse.Statement, told *read.
 		told.Add("path", "a change of the catalog")
 	case parse.Show, parse.Describe:
 		told.Add("path", "read of the catalog")
+	case parse.Decode:
+		return problem.New(problem.Unsupported, "DECODE cannot be explained").WithHint("explain its query")
 	case parse.Explain:
 		return problem.New(problem.Unsupported, "EXPLAIN cannot be explained")
 	default:

@@ -26,7 +26,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 			WithHint("a transaction takes SELECT, INSERT, UPDATE and DELETE")
 	}
 	switch p.Statement.(type) {
-	case parse.Select, parse.Explain, parse.Show:
+	case parse.Select, parse.Decode, parse.Explain, parse.Show:
 		if err := terms.Transaction.CatchUp(ctx); err != nil {
 			return err
 		}
@@ -46,6 +46,8 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 	switch x := p.Statement.(type) {
 	case parse.Select:
 		return e.reads.Run(ctx, st, p.Query, terms.Changes(), out)
+	case parse.Decode:
+		return e.decode(ctx, st, p.Query, terms, out)
 	case parse.Insert:
 		return e.writes.Insert(ctx, st, terms, x, out)
 	case parse.Update:
@@ -138,8 +140,12 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.DropToken(ctx, st, once, x)
 	case parse.GrantRole:
 		sum, err = e.definitions.GrantRole(ctx, st, once, x)
+	case parse.CreateTopic:
+		sum, err = e.createTopic(ctx, st, once, x)
+	case parse.ResetOffsets:
+		t, err = e.resetOffsets(ctx, st, x)
 	case parse.Show:
-		t, err = e.descriptions.Show(ctx, st, x, terms.Changes())
+		t, err = e.show(ctx, st, x, terms)
 	case parse.Describe:
 		t, err = e.descriptions.Describe(st, x.Table)
 	case parse.FlushTable:
@@ -159,9 +165,16 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	return t, sum, err
 }
 
+func (e *Engine) show(ctx context.Context, st call.Statement, x parse.Show, terms write.Terms) (result.Table, error) {
+	if x.What == "consumer groups" {
+		return e.showGroups(ctx, st)
+	}
+	return e.descriptions.Show(ctx, st, x, terms.Changes())
+}
+
 func mayBeInTransaction(st parse.Statement) bool {
 	switch st.(type) {
-	case parse.Select, parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate, parse.Explain, parse.Show, parse.Describe:
+	case parse.Select, parse.Decode, parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate, parse.Explain, parse.Show, parse.Describe:
 		return true
 	}
 	return false

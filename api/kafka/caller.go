@@ -125,6 +125,12 @@ func (o *ownTopics) may(t *topic) bool {
 	return o.catalog.Require(o.caller, a, t.table) == nil
 }
 
+// mayIfExists is may for the topic with a name. It is true if there is no such topic.
+func (o *ownTopics) mayIfExists(name string) bool {
+	t := o.topic(name)
+	return t == nil || o.may(t)
+}
+
 // mayProduce reports whether the caller may write records to a topic. It takes what the same writes
 // take in SQL: INSERT, and the rights in also, such as UPDATE where a record may replace a row and
 // DELETE for a tombstone. PRODUCE is all of this, for Kafka alone. Rows of a table are written as
@@ -222,9 +228,5 @@ func (s *Server) mayUseGroup(ctx context.Context, id string, operation kmsg.ACLO
 	if is, closed := s.named(&topics.caller, kmsg.ACLResourceTypeGroup, id, operation); closed && !is {
 		return false
 	}
-	may := func(name string) bool {
-		t := topics.topic(name)
-		return t == nil || topics.may(t)
-	}
-	return s.groups.ConsumesOnly(id, topics.caller.Name, may)
+	return s.groups.ConsumesOnly(id, topics.caller.Name, topics.mayIfExists)
 }

@@ -4,10 +4,13 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/broker"
 )
 
 // definitions changes topics of a stack, without asking who does.
 type definitions struct{ stack *stack }
+
+func (definitions) SetBroker(broker.Broker) {}
 
 func (d definitions) CreateTopic(ctx context.Context, t catalog.TopicChange) error {
 	c := d.stack.state.Catalog()

@@ -15,6 +15,7 @@ import (
 // Schemas knows the schemas of tables, and writes and reads records with them:
 // *schemaregistry.Registry.
 type Schemas interface {
+	DecodeVisible(ctx context.Context, value []byte) ([]byte, error)
 	rowrecord.Payloads
 	Writer(ctx context.Context, t *catalog.Table, as schema.Type) (*schemaregistry.RecordWriter, error)
 }

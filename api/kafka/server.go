@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/query/broker"
 )
 
 // Log is what the server needs of the log: *log.Log.
@@ -64,6 +65,8 @@ type Definitions interface {
 	CreateTopic(ctx context.Context, t catalog.TopicChange) error
 	AlterTopic(ctx context.Context, name string, dryRun bool, change func(*catalog.TopicChange) error) error
 	DropTopic(ctx context.Context, name string) error
+	// SetBroker receives the server, for SQL statements about topics and groups.
+	SetBroker(b broker.Broker)
 }
 
 // Writer stores committed offsets: *materializer.Writer.
@@ -213,6 +216,9 @@ func New(o Options) (*Server, error) {
 	}
 	s.sessions = newFetchSessions(o.Clock, o.SessionBytes, s.metrics)
 	s.ctx, s.drain = context.WithCancel(context.Background())
+	if o.Definitions != nil {
+		o.Definitions.SetBroker(sqlBroker{s})
+	}
 	s.warnOfSharedNames()
 	s.wg.Go(s.maintain)
 	return s, nil

@@ -3,8 +3,10 @@ package schemaregistry
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/api/schemaregistry/payload"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -43,6 +45,21 @@ func (r *Registry) Decode(ctx context.Context, value []byte, columns *row.Schema
 		r.decoders.Add(key, d)
 	}
 	return d.Append(nil, body)
+}
+
+// DecodeVisible is Decode for a payload whose schema the caller of ctx may read. Decoding arbitrary
+// bytes with any other schema would reveal its fields.
+func (r *Registry) DecodeVisible(ctx context.Context, value []byte) ([]byte, error) {
+	p, err := r.view()
+	if err != nil {
+		return nil, err
+	}
+	caller, _ := identity.FromContext(ctx)
+	a := access{caller, r.o.Materializer.Catalog()}
+	if id, _, ok := payload.Split(value); ok && !slices.ContainsFunc(p.versionsOf(id, true), a.seesVersion) {
+		return nil, problem.New(problem.NotFound, "no schema has the id %d", id)
+	}
+	return r.Decode(ctx, value, nil)
 }
 
 func (r *Registry) newDecoder(ctx context.Context, id int32, columns *row.Schema) (*decoder, error) {

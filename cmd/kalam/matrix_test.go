@@ -166,6 +166,8 @@ func statements() map[string]need {
 		"CreateTable":    {access: identity.Create, sql: `CREATE TABLE app.made (id INT PRIMARY KEY)`},
 		"CreateTableAs":  {access: identity.Create | read, sql: `CREATE TABLE app.made (PRIMARY KEY (id)) AS SELECT id FROM app.t`},
 		"CreateToken":    {access: user, sql: `CREATE TOKEN`},
+		"CreateTopic":    {access: identity.Admin, sql: `CREATE TOPIC created`},
+		"Decode":         {access: read, sql: `DECODE SELECT * FROM app.t`},
 		"CreateView":     {access: identity.Create | read, sql: `CREATE VIEW app.made AS SELECT id FROM app.t`},
 		"Delete":         {access: identity.Delete | read, sql: `DELETE FROM app.t WHERE id = 5`},
 		"Describe":       {access: identity.OnTables, any: true, sql: `DESCRIBE app.t`},
@@ -187,15 +189,16 @@ func statements() map[string]need {
 		"KillLiveQuery":  {access: user, sql: `KILL LIVE QUERY 'none'`, gives: "unknown_live_query"},
 		"Merge": {access: identity.Update | read, sql: `MERGE INTO app.t USING (SELECT 1 AS n) s ON t.id = s.n
 			WHEN MATCHED THEN UPDATE SET body = 'merged'`},
-		"Rebuild":     {access: identity.Own, sql: `REFRESH MATERIALIZED VIEW app.t`, gives: "unsupported"},
-		"Select":      {access: read, sql: `SELECT * FROM app.t`},
-		"SetOwner":    {access: identity.Admin, sql: `ALTER TABLE app.t OWNER TO other`},
-		"Show":        {access: read, sql: `SHOW STATS FOR TABLE app.t`},
-		"Subscribe":   {access: user, sql: `SUBSCRIBE TO SELECT * FROM app.t`, gives: "unsupported"},
-		"Take":        {access: identity.Update | read, sql: `TAKE 1 FROM app.t`, gives: "unsupported"},
-		"Transaction": {access: user, sql: `BEGIN; SELECT 1; COMMIT`},
-		"Truncate":    {access: identity.Delete, sql: `TRUNCATE app.t`},
-		"Update":      {access: identity.Update | read, sql: `UPDATE app.t SET body = 'x' WHERE id = 1`},
+		"Rebuild":      {access: identity.Own, sql: `REFRESH MATERIALIZED VIEW app.t`, gives: "unsupported"},
+		"ResetOffsets": {access: identity.Consume, sql: `ALTER CONSUMER GROUP 'reset' RESET TOPIC 'app.t' TO LATEST`},
+		"Select":       {access: read, sql: `SELECT * FROM app.t`},
+		"SetOwner":     {access: identity.Admin, sql: `ALTER TABLE app.t OWNER TO other`},
+		"Show":         {access: read, sql: `SHOW STATS FOR TABLE app.t`},
+		"Subscribe":    {access: user, sql: `SUBSCRIBE TO SELECT * FROM app.t`, gives: "unsupported"},
+		"Take":         {access: identity.Update | read, sql: `TAKE 1 FROM app.t`, gives: "unsupported"},
+		"Transaction":  {access: user, sql: `BEGIN; SELECT 1; COMMIT`},
+		"Truncate":     {access: identity.Delete, sql: `TRUNCATE app.t`},
+		"Update":       {access: identity.Update | read, sql: `UPDATE app.t SET body = 'x' WHERE id = 1`},
 	}
 }
 
@@ -265,7 +268,7 @@ func (m *matrix) testUnknown() {
 // those who watch over the server.
 func forEverybody() []string {
 	return []string{
-		"system.materialized_views", "system.view_errors",
+		"system.materialized_views", "system.view_errors", "system.dependencies", "system.table_activity",
 		"system.namespaces", "system.tables", "system.views", "system.jobs", "system.live_queries", "system.roles", "system.role_members",
 		"system.grants", "system.tokens", "system.acls", "system.columns", "system.indexes", "system.sessions", "system.subscriptions", "system.users",
 		"information_schema.table_constraints", "information_schema.key_column_usage", "information_schema.schemata",

@@ -48,6 +48,8 @@ func statementDoors() []door {
 		{of: "CreateTableAs", text: `CREATE TABLE app.made (PRIMARY KEY (id)) AS SELECT id, body FROM {t}; SELECT * FROM app.made; DROP TABLE app.made`},
 		{of: "CreateView", text: `CREATE VIEW app.made AS SELECT body FROM {t}; SELECT * FROM app.made; DROP VIEW app.made`},
 		{of: "CreateDerived", text: `CREATE MATERIALIZED VIEW app.made WITH (refresh = '1 hour') AS SELECT body FROM {t}; SELECT * FROM app.made; DROP MATERIALIZED VIEW app.made`},
+		{of: "Decode", way: toShow, text: `DECODE SELECT * FROM {t}`},
+		{of: "ResetOffsets", way: toTell, text: `ALTER CONSUMER GROUP 'rows' RESET TOPIC '{t}' TO LATEST`},
 		{of: "Take", way: toTell, text: `TAKE 1 FROM {t}`},
 		{of: "Rebuild", way: toTell, text: `REFRESH MATERIALIZED VIEW {t}`},
 		{of: "Transaction", text: `BEGIN; UPDATE {t} SET body = body || '+'; SELECT * FROM {t}; ROLLBACK`},

@@ -2,9 +2,11 @@ package define
 
 import (
 	"context"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -23,6 +25,58 @@ func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t catalog.T
 	return s.changeTopic(ctx, t.DryRun, s.alter, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		return s.create(ctx, c, def, parse.TableName{})
 	})
+}
+
+// CreateTopicFromSQL runs CREATE TOPIC.
+func (e *Engine) CreateTopicFromSQL(ctx context.Context, of call.Statement, once write.Once, st parse.CreateTopic, b broker.Broker) (result.Summary, error) {
+	s := &statement{e, of, once}
+	def, err := s.topicDefinition(st, b)
+	if err == nil {
+		err = s.createTopicSchema(ctx)
+	}
+	if err != nil {
+		return result.Summary{}, err
+	}
+	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		if st.IfNotExists && c.TopicNamed(def.Name) != nil && c.SeesName(s.Caller, def.Namespace, def.Name) {
+			return nil, nil
+		}
+		return s.create(ctx, c, def, st.Topic)
+	})
+}
+
+// topicDefinition passes Kafka's settings to the broker, and then applies the table options.
+func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *catalog.Table, err error) {
+	if st.Topic.Namespace != catalog.TopicNamespace {
+		return nil, problem.New(problem.InvalidDefinition, "a topic must be in the schema %s", catalog.TopicNamespace).
+			At(st.Topic.Position).WithHint("write a name that contains dots in double quotes")
+	}
+	var options []parse.Option
+	partitions, settings := 0, map[string]string{}
+	for _, o := range st.Options {
+		switch {
+		case o.Name == "partitions":
+			if partitions, err = countUpTo(o, catalog.MaxTopicPartitions); err != nil {
+				return nil, err
+			}
+		case strings.Contains(o.Name, "."), o.Name == "preallocate": // Kafka's only setting without a dot
+			settings[o.Name] = o.Value
+		default:
+			options = append(options, o)
+		}
+	}
+	t, err := b.DefineTopic(st.Topic.Name, partitions, settings)
+	if err != nil {
+		return nil, err
+	}
+	def := catalog.NewTopicTable(t.Name, t.Topic)
+	def.Options = t.Options
+	for _, o := range options {
+		if err := s.setOption(def, o); err != nil {
+			return nil, err
+		}
+	}
+	return def, nil
 }
 
 // createTopicSchema creates the schema of topics if it is missing and the caller is an administrator.

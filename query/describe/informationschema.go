@@ -15,7 +15,11 @@ func schemata(c *catalog.Catalog) (rows [][]expr.Value) {
 
 func schemaTables(c *catalog.Catalog) (rows [][]expr.Value) {
 	for _, t := range c.Tables() {
-		rows = append(rows, textsOf(duck.Catalog, t.Namespace, t.Name, "BASE TABLE"))
+		kind := "BASE TABLE"
+		if t.IsMaterialized() {
+			kind = "MATERIALIZED VIEW"
+		}
+		rows = append(rows, textsOf(duck.Catalog, t.Namespace, t.Name, kind))
 	}
 	for _, v := range c.StoredViews() {
 		rows = append(rows, textsOf(duck.Catalog, v.Namespace, v.Name, "VIEW"))

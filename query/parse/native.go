@@ -17,14 +17,14 @@ func (ts tokens) isNative() bool {
 	}
 	rest := ts[1:]
 	switch word := first.Name(); word {
-	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "clear", "merge", "take", "refresh":
+	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "clear", "merge", "take", "refresh", "decode":
 		return true
 	case "execute":
 		return ts.isExecuteAs()
 	case "create":
-		return rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isDerived(word)
+		return rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isDerived(word) || rest.isAboutKafka(word)
 	case "alter", "drop":
-		return rest.isAboutRights() || rest.isDerived(word)
+		return rest.isAboutRights() || rest.isDerived(word) || rest.isAboutKafka(word)
 	default:
 		return controlWord(word) != ""
 	}
@@ -101,6 +101,8 @@ func (n *native) statement(word string) Statement {
 		return n.subscribe()
 	case "explain":
 		return n.explain()
+	case "decode":
+		return n.decode()
 	case "take":
 		return n.take()
 	case "refresh":
@@ -123,6 +125,10 @@ func (n *native) definition(word string) Statement {
 	switch {
 	case n.tokens[n.at:].isDerived(word):
 		return n.derived(word)
+	case n.accept("topic"):
+		return n.createTopic()
+	case n.accept("consumer"):
+		return n.resetOffsets()
 	case n.accept("policy"):
 		return n.policy(word)
 	case n.accept("role"):

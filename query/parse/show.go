@@ -3,7 +3,7 @@ package parse
 // Show is SHOW What [FROM Namespace] if What is "tables" or "schemas". If it is "indexes", "stats"
 // "policies" or "schema history", Show is SHOW INDEXES FROM, SHOW STATS FOR TABLE, SHOW POLICIES FROM
 // or SHOW SCHEMA HISTORY FOR Table. If it is "users", "roles" or "grants", Show is SHOW USERS, SHOW
-// ROLES or SHOW GRANTS [FOR Role].
+// ROLES or SHOW GRANTS [FOR Role]. "consumer groups" has no arguments.
 type Show struct {
 	What, Namespace string
 	Table           TableName
@@ -45,6 +45,9 @@ func (n *native) show() Statement {
 		n.expect("history")
 		n.expectOne("for", "from", "of")
 		return n.finish(Show{What: "schema history", Table: n.tableName()})
+	case n.accept("consumer"):
+		n.expect("groups")
+		return n.finish(Show{What: "consumer groups"})
 	case n.accept("users"):
 		return n.finish(Show{What: "users"})
 	case n.accept("roles"):
@@ -67,9 +70,14 @@ func (n *native) show() Statement {
 
 // describe reads DESCRIBE table. DESCRIBE of a query is a query itself.
 func (n *native) describe() Statement {
-	if n.tok.Is("select") || n.tok.Is("with") || n.tok.Is("from") || n.tok.IsSymbol("(") {
+	if n.atQuery() {
 		return parseSelect(n.Piece)
 	}
 	n.accept("table")
 	return n.finish(Describe{Table: n.tableName()})
+}
+
+// atQuery reports whether a query begins at the next token.
+func (n *native) atQuery() bool {
+	return n.tok.Is("select") || n.tok.Is("with") || n.tok.Is("from") || n.tok.IsSymbol("(")
 }

@@ -57,12 +57,14 @@ func (e *Engine) Prepare(ctx context.Context, c *call.Call, piece parse.Piece) (
 	return p, false, nil
 }
 
-// QueryOf returns the query of a SELECT, or of an EXPLAIN of a SELECT. It returns false for other
-// statements.
+// QueryOf returns the query of a SELECT, or of an EXPLAIN or DECODE of a SELECT. It returns false for
+// other statements.
 func QueryOf(st parse.Statement) (parse.Select, bool) {
 	switch st := st.(type) {
 	case parse.Select:
 		return st, true
+	case parse.Decode:
+		return st.Query, true
 	case parse.Explain:
 		sel, ok := st.Of.(parse.Select)
 		return sel, ok

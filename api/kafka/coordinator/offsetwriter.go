@@ -73,10 +73,16 @@ func (w *offsetWriter) next() []*offsetWrite {
 
 // store writes a batch of commits atomically.
 func (w *offsetWriter) store(batch []*offsetWrite) error {
-	mutations, err := w.c.fence()
+	fence, err := w.c.fence()
 	if err != nil {
 		return fmt.Errorf("make the condition of a commit: %w", err)
 	}
+	return w.storeIf(identity.NewContext(context.Background(), identity.Root), fence, batch)
+}
+
+// storeIf writes a batch of commits atomically if the conditions hold.
+func (w *offsetWriter) storeIf(ctx context.Context, conditions []catalog.Mutation, batch []*offsetWrite) error {
+	mutations := conditions
 	table, now := w.c.groupsTable(), clock.Micros(w.c.o.Clock)
 	places := make(map[string]int) // the index of the mutation for each key
 	for _, commit := range batch {
@@ -101,7 +107,7 @@ func (w *offsetWriter) store(batch []*offsetWrite) error {
 		return err
 	}
 	mutations = append(mutations, pending...)
-	return w.c.write(identity.NewContext(context.Background(), identity.Root), mutations, log.ProposeOptions{})
+	return w.c.write(ctx, mutations, log.ProposeOptions{})
 }
 
 // superseded returns the mutations that prevent open transactions from overwriting the batch.

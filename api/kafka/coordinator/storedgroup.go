@@ -43,6 +43,13 @@ type storedProtocol struct {
 	Metadata []byte `json:"metadata"`
 }
 
+func (m *storedMember) protocols() (all []memberProtocol) {
+	for _, p := range m.Protocols {
+		all = append(all, memberProtocol{p.Name, p.Metadata})
+	}
+	return all
+}
+
 // toStored returns the stored form of the group.
 func (g *classicGroup) toStored() *storedGroup {
 	stored := &storedGroup{Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader}
@@ -69,9 +76,7 @@ func (g *classicGroup) restore(stored *storedGroup) {
 		m := &member{
 			id: s.ID, instance: s.Instance, clientID: s.ClientID, host: s.Host, user: s.User, software: s.Software, order: g.joined,
 			sessionTimeout: s.SessionTimeout, rebalanceTimeout: s.RebalanceTimeout, assignment: s.Assignment, synced: true,
-		}
-		for _, p := range s.Protocols {
-			m.protocols = append(m.protocols, memberProtocol{p.Name, p.Metadata})
+			protocols: s.protocols(),
 		}
 		g.members[m.id] = m
 		if m.instance != "" {

@@ -1,0 +1,86 @@
+package query
+
+import (
+	"cmp"
+	"context"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/broker"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/describe"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// SetBroker sets the Kafka server that statements about topics and consumer groups use.
+func (e *Engine) SetBroker(b broker.Broker) { e.kafka.Store(&b) }
+
+func (e *Engine) broker() (broker.Broker, error) {
+	b := e.kafka.Load()
+	if b == nil {
+		return nil, problem.New(problem.Unsupported, "this server has no Kafka listener").WithHint("set server.kafka")
+	}
+	return *b, nil
+}
+
+// showGroups runs SHOW CONSUMER GROUPS.
+func (e *Engine) showGroups(ctx context.Context, st call.Statement) (result.Table, error) {
+	b, err := e.broker()
+	if err != nil {
+		return result.Table{}, err
+	}
+	groups, err := b.Groups(identity.NewContext(ctx, st.Caller))
+	return describe.ConsumerGroups(groups), err
+}
+
+// resetOffsets runs ALTER CONSUMER GROUP, and returns the new offsets.
+func (e *Engine) resetOffsets(ctx context.Context, st call.Statement, x parse.ResetOffsets) (result.Table, error) {
+	b, err := e.broker()
+	if err != nil {
+		return result.Table{}, err
+	}
+	r, err := bindReset(st, x)
+	if err != nil {
+		return result.Table{}, err
+	}
+	offsets, err := b.ResetOffsets(identity.NewContext(ctx, st.Caller), r)
+	return describe.Offsets(offsets), err
+}
+
+func bindReset(st call.Statement, x parse.ResetOffsets) (broker.Reset, error) {
+	r, kind := broker.Reset{To: broker.Target(x.To)}, expr.BigInt
+	if r.To == broker.ToTimestamp {
+		kind = expr.TimestampTZ
+	}
+	group, groupErr := argument(st, x.Group, expr.Text)
+	topic, topicErr := argument(st, x.Topic, expr.Text)
+	partition, partitionErr := argument(st, x.Partition, expr.Integer)
+	value, valueErr := argument(st, x.Value, kind)
+	if err := cmp.Or(groupErr, topicErr, partitionErr, valueErr); err != nil {
+		return r, err
+	}
+	r.Group, r.Topic = group.Str(), topic.Str()
+	if x.Partition != nil {
+		r.Partition = new(int32(partition.Int()))
+	}
+	if x.Value != nil {
+		r.Value = value.Int()
+	}
+	return r, nil
+}
+
+// argument converts a constant or parameter to kind. The result is NULL only if n is nil.
+func argument(st call.Statement, n expr.Node, kind expr.Kind) (v expr.Value, err error) {
+	if n == nil {
+		return v, nil
+	}
+	if v, err = st.Constant(n); err != nil {
+		return v, err
+	}
+	if v.IsNull() {
+		return v, problem.New(problem.InvalidValue, "a parameter of this statement cannot be NULL")
+	}
+	return expr.CastInput(v, expr.Type{Kind: kind})
+}

@@ -1,0 +1,66 @@
+package query
+
+import (
+	"context"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// decode runs DECODE SELECT.
+func (e *Engine) decode(ctx context.Context, st call.Statement, query *read.Plan, terms write.Terms, out Sink) error {
+	ctx = identity.NewContext(ctx, st.Caller)
+	sink := &decodingSink{Sink: out, text: func(raw string) string { return e.readable(ctx, raw) }}
+	inner := st
+	inner.Text = query.Text
+	return st.Inner(e.reads.Run(ctx, inner, query, terms.Changes(), sink), query.Text)
+}
+
+// readable returns bytes as JSON if they are a payload of a schema that the caller may read,
+// unchanged if they are text, and otherwise in hexadecimal.
+func (e *Engine) readable(ctx context.Context, raw string) string {
+	if utf8.ValidString(raw) && !strings.Contains(raw, "\x00") { // a payload begins with a zero byte
+		return raw
+	}
+	if b, err := e.broker(); err == nil {
+		if text, err := b.DecodePayload(ctx, []byte(raw)); err == nil && utf8.Valid(text) {
+			return string(text)
+		}
+	}
+	return `\x` + hex.EncodeToString([]byte(raw))
+}
+
+// decodingSink converts the BLOB columns of a result to TEXT.
+type decodingSink struct {
+	Sink
+	text func(raw string) string
+}
+
+// Begin implements Sink.
+func (d *decodingSink) Begin(columns []Column) error {
+	columns = slices.Clone(columns)
+	for i, c := range columns {
+		if c.Type == expr.Blob.String() {
+			columns[i].Type = expr.Text.String()
+		}
+	}
+	return d.Sink.Begin(columns)
+}
+
+// Row implements Sink.
+func (d *decodingSink) Row(values []expr.Value) error {
+	values = slices.Clone(values)
+	for i, v := range values {
+		if v.Kind() == expr.Blob {
+			values[i] = expr.TextOf(d.text(v.Str()))
+		}
+	}
+	return d.Sink.Row(values)
+}
