@@ -23,6 +23,12 @@ const (
 	Failed     EventType = "error"
 )
 
+// The additional events of a Set, which sends neither Ready nor Progress.
+const (
+	Consistent EventType = "consistent"
+	Ended      EventType = "ended" // one query has failed; its payload lacks the Problem
+)
+
 func eventTypes() []EventType {
 	return []EventType{Subscribed, InitialRow, Ready, Inserted, Updated, Deleted, Progress, Reset, Failed}
 }

@@ -27,6 +27,10 @@ type liveResult struct {
 	tail     *log.Tail // of the changes after `at`; nil: not open
 	reserve  int       // see result.Result.Reset
 	skipped  bool      // the last step may have skipped positions with a different result
+
+	unapplied []log.Record // read from tail, but after `at`
+	// nextStop returns where a step that has read the log up to `to` must end. It may be nil.
+	nextStop func(from, to log.Position) log.Position
 }
 
 // A result whose first rows are removed repeatedly, such as a queue, must be rebuilt when its
@@ -76,27 +80,43 @@ func (r *liveResult) advance(ctx context.Context) ([]result.Change, error) {
 // readChanges applies the next changes. If there are none, it returns once to report the new
 // position, and waits on the following call.
 func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
-	if r.tail == nil {
-		var err error
-		if r.tail, err = r.openTail(r.at); err != nil {
+	if len(r.unapplied) == 0 {
+		if err := r.read(ctx); err != nil {
 			return nil, rebuildIfTrimmed(err)
 		}
 	}
-	records, err := r.tail.Poll(r.budget())
-	if err == nil && len(records) == 0 && r.at.Covers(r.tail.Position()) {
-		records, err = r.tail.Next(ctx, r.budget())
-	}
-	if err != nil {
-		r.at = r.tail.Position()
-		return nil, rebuildIfTrimmed(err)
+	records, to := r.unapplied, r.tail.Position()
+	if r.unapplied = nil; len(records) > 0 && r.nextStop != nil {
+		to = r.nextStop(r.at, to)
+		last := r.tablePosition(to).Parts()[0].Index
+		if n := slices.IndexFunc(records, func(c log.Record) bool { return c.Index > last }); n >= 0 {
+			records, r.unapplied = records[:n], records[n:]
+		}
 	}
 	if err := r.apply(records); err != nil {
 		return nil, err
 	}
-	r.at = r.tail.Position()
+	r.at = r.at.Max(to)
 	severalEntries := len(records) > 0 && records[0].Index != records[len(records)-1].Index
 	r.skipped = severalEntries && r.output.Touched()
 	return r.changes()
+}
+
+// read fills r.unapplied. It waits for changes only if the position has not moved.
+func (r *liveResult) read(ctx context.Context) (err error) {
+	if r.tail == nil {
+		if r.tail, err = r.openTail(r.at); err != nil {
+			return err
+		}
+	}
+	r.unapplied, err = r.tail.Poll(r.budget())
+	if err == nil && len(r.unapplied) == 0 && r.at.Covers(r.tail.Position()) {
+		r.unapplied, err = r.tail.Next(ctx, r.budget())
+	}
+	if err != nil {
+		r.at, r.unapplied = r.tail.Position(), nil
+	}
+	return err
 }
 
 // rebuildIfTrimmed returns result.ErrRebuild if err reports that the log was trimmed, and err
@@ -215,6 +235,6 @@ func (r *liveResult) close() {
 	r.stopBuild()
 	if r.tail != nil {
 		r.tail.Close()
-		r.tail = nil
+		r.tail, r.unapplied = nil, nil
 	}
 }

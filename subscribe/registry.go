@@ -28,6 +28,7 @@ type Registry struct {
 	alarms   alarms
 	batches  sync.Pool      // of *batch
 	backlog  atomic.Int64   // size of all messages that some receiver has not released
+	pinning  sync.RWMutex   // see pin.set
 	open     sync.WaitGroup // one for each open subscription and each feed
 
 	mu struct {

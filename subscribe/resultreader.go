@@ -13,6 +13,7 @@ import (
 type resultReader struct {
 	sub       *Subscription
 	shared    *sharedResult
+	pin       pin           // the target of the subscription's Set
 	sent      resultVersion // the subscriber's version after pending; number 0: not from shared
 	restoring *liveResult   // rebuilds a resuming subscriber's result; nil: not needed
 	snapshot  bool          // the subscriber wants the initial rows
@@ -38,6 +39,7 @@ func (s *Subscription) startResult(q Request, compile func(*catalog.Catalog) (*l
 	s.setQuery(query)
 	s.subscribedDue = true
 	s.result = &resultReader{sub: s, shared: s.registry.acquireResult(query), snapshot: q.Snapshot}
+	s.result.pin.moveTo(s.result.shared)
 	s.result.began = s.registry.options.Log.Position()
 	if q.From == nil {
 		s.result.startAtPresent()
@@ -85,6 +87,7 @@ func (r *resultReader) startOver(reason string) {
 func (r *resultReader) replace(query *liveQuery) {
 	before := r.shared
 	r.shared = r.sub.registry.acquireResult(query)
+	r.pin.moveTo(r.shared)
 	r.sub.registry.releaseResult(before)
 	if r.restoring != nil || len(r.pending) > 0 || r.closing != "" || !r.readySent {
 		r.startOver(otherRows)
@@ -169,7 +172,7 @@ func (r *resultReader) follow(ctx context.Context) error {
 	// never visible to the caller. Its positions include only the table's group, so they never
 	// cover a position of another group.
 	from := r.sub.tablePart(r.sent.until.Max(r.began).Max(r.sub.visibility.Load().readBy))
-	now, err := r.shared.wait(quiet, r.sent.number, from)
+	now, awaited, err := r.nextVersion(quiet, from)
 	switch {
 	case err != nil && ctx.Err() == nil && isEndOf(quiet, err):
 		r.emitProgress()
@@ -195,12 +198,30 @@ func (r *resultReader) follow(ctx context.Context) error {
 		}
 	case before.number > 0 && before.number == now.number-1:
 		r.pending, r.closing = now.changes, Progress
+	case before.number == now.number:
+		r.closing = Progress
 	default:
-		if r.pending = before.rows.Diff(now.rows); len(r.pending) > 0 {
+		if r.pending = before.rows.Diff(now.rows); len(r.pending) > 0 || awaited {
 			r.closing = Progress
 		}
 	}
 	return nil
+}
+
+// nextVersion waits for the version to send next, which is not before from. That is the version at
+// the pinned position, if the subscriber has not been sent that position. awaited then reports that
+// the position must be sent even if the rows are unchanged.
+func (r *resultReader) nextVersion(ctx context.Context, from log.Position) (v resultVersion, awaited bool, err error) {
+	sent, _ := r.sub.sent()
+	number := r.sent.number
+	if at := r.sub.tablePart(r.pin.load().at); !sent.Covers(at) {
+		number, from, awaited = 0, from.Max(at), true
+	}
+	v, err = r.shared.wait(ctx, number, from)
+	if p := r.pin.load(); p.version.number > 0 && !sent.Covers(p.at) && p.at.Covers(from) {
+		return p.version, true, err
+	}
+	return v, awaited, err
 }
 
 // emitProgress reports how far the log has been read, if that position has not been sent yet.
@@ -231,6 +252,7 @@ func (r *resultReader) close() {
 		r.restoring = nil
 	}
 	if r.shared != nil {
+		r.pin.moveTo(nil)
 		r.sub.registry.releaseResult(r.shared)
 		r.shared = nil
 	}

@@ -15,7 +15,8 @@ type sharedResult struct {
 	users   int           // number of subscribers; guarded by Registry.mu
 	working chan struct{} // holds a token while a subscriber updates result; capacity 1
 	result  *liveResult
-	query   *liveQuery // its key in Registry.mu.results; result may have a later version
+	group   log.GroupID // of the table
+	query   *liveQuery  // its key in Registry.mu.results; result may have a later version
 
 	mu struct {
 		sync.Mutex
@@ -24,7 +25,8 @@ type sharedResult struct {
 		failed    error           // the result is no longer usable
 		changed   chan struct{}   // closed when latest changes, reaches awaited, or fails
 		interrupt func()          // ends the wait for changes; nil: no subscriber waits
-		awaited   log.Position    // a subscriber waits for this position
+		pins      map[*pin]*pinned
+		awaited   log.Position // a subscriber waits for this position
 	}
 }
 
@@ -39,7 +41,8 @@ type resultVersion struct {
 
 func newSharedResult(r *liveResult) *sharedResult {
 	s := &sharedResult{result: r, query: r.query, working: make(chan struct{}, 1)}
-	s.mu.changed = make(chan struct{})
+	s.mu.changed, s.mu.pins = make(chan struct{}), make(map[*pin]*pinned)
+	s.group, r.nextStop = r.registry.options.Log.GroupOf(log.Partition{Table: r.query.table.ID}), s.nextStop
 	return s
 }
 
@@ -135,6 +138,9 @@ func (s *sharedResult) publish(changes []result.Change, failed error) {
 			now.since = at
 		}
 		now.until = at
+		for _, p := range s.mu.pins {
+			p.capture(*now)
+		}
 		if !s.mu.awaited.IsZero() && now.until.Covers(s.mu.awaited) {
 			s.mu.awaited = log.Position{}
 			moved = true

@@ -11,18 +11,14 @@ import (
 // liveQuery is a live query that counts against its caller's quota until it is closed.
 type liveQuery struct {
 	*subscribe.Subscription
-	atLeast    log.Position // as requested by the client
-	release    func()
-	connection func() // releases the quota of its dedicated connection; nil if it has none
+	atLeast log.Position // as requested by the client
+	release func()
 }
 
 // Close ends the live query. It is idempotent.
 func (l *liveQuery) Close() {
 	l.Subscription.Close()
 	l.release()
-	if l.connection != nil {
-		l.connection()
-	}
 }
 
 // connect counts a long-lived connection against the caller's quota until release is called.

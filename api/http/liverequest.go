@@ -15,7 +15,10 @@ import (
 
 // liveRequest is a client's subscription request: the query parameters of a GET or the JSON body of
 // a POST.
-type liveRequest struct{ wire.SubscribeRequest }
+type liveRequest struct {
+	wire.SubscribeRequest
+	Queries []wire.SetQuery `json:"queries"`
+}
 
 // maxLiveBody is the maximum size in bytes of a POST body, which holds a query and its parameters.
 const maxLiveBody = 2 << 20

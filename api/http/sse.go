@@ -61,7 +61,7 @@ func (s *Server) subscribe(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	if request.Poll != nil {
+	if request.Poll != nil && request.Queries == nil {
 		return s.poll(c, request)
 	}
 	caller := s.watchCaller(r)
@@ -72,14 +72,13 @@ func (s *Server) subscribe(c echo.Context) error {
 		caller.Close()
 		return err
 	}
-	sub, err := s.follow(r.Context(), lifetime, request, lastEvent(r))
+	sub, err := s.openLive(r.Context(), lifetime, request, lastEvent(r))
 	if err != nil {
 		release()
 		caller.Close()
 		return err
 	}
-	sub.connection = release
-	stream := &eventStream{server: s, sub: sub, caller: caller, id: requestID(r.Context()), began: s.clock.Now()}
+	stream := &eventStream{server: s, sub: sub, caller: caller, release: release, id: requestID(r.Context()), began: s.clock.Now()}
 	if r.ProtoMajor > 1 {
 		stream.serveHTTP2(lifetime, c)
 		return nil
@@ -88,8 +87,8 @@ func (s *Server) subscribe(c echo.Context) error {
 		stream.close()
 		return err
 	}
-	if stream.raw != nil {
-		sub.SetDirectSink(stream)
+	if single, ok := sub.(*liveQuery); ok && stream.raw != nil {
+		single.SetDirectSink(stream)
 	}
 	if !s.hijacked.add(stream) { // the server is shutting down
 		stream.close()
@@ -135,12 +134,13 @@ func isFromOtherLog(q *subscribe.Request, err error) bool {
 // because the buffers and request of net/http would be most of the cost of an idle client. Between
 // events, a stream holds only this struct, the subscription and the stacks of two goroutines.
 type eventStream struct {
-	server *Server
-	conn   streamConn // nil until open
-	sub    subscription
-	caller expiring
-	id     string // request ID
-	began  time.Time
+	server  *Server
+	conn    streamConn // nil until open
+	sub     subscription
+	caller  expiring
+	release func() // releases the quota of the connection; may be nil
+	id      string // request ID
+	began   time.Time
 
 	raw     syscall.RawConn     // underlies conn; nil if non-blocking writes are not possible
 	partial *subscribe.Delivery // the delivery that TrySend wrote only in part
@@ -213,6 +213,9 @@ func (e *eventStream) deliver(ctx context.Context) {
 func (e *eventStream) close() {
 	e.sub.Close()
 	e.caller.Close()
+	if e.release != nil {
+		e.release()
+	}
 	if e.conn != nil {
 		_ = e.conn.Close()
 	}
@@ -404,7 +407,7 @@ func appendFrame(dst []byte, e *subscribe.Event) []byte {
 	dst = append(dst, "event: "...)
 	dst = append(dst, e.Type...)
 	// An EventSource retains its last ID, which must not outlive the rows that a reset invalidates.
-	if e.MovesCursor() || e.Type == subscribe.Reset {
+	if e.MovesCursor() || e.Type == subscribe.Reset && e.Cursor.Tag() != 0 {
 		dst = append(dst, "\nid: "...)
 		dst = append(dst, e.Cursor.String()...)
 	}
@@ -415,6 +418,9 @@ func appendFrame(dst []byte, e *subscribe.Event) []byte {
 
 // eventData returns the payload of an event. Errors have the same format as in other responses.
 func eventData(e *subscribe.Event) []byte {
+	if e.Type == subscribe.Ended {
+		return fmt.Appendf(nil, `%s,"error":%s}`, e.Data[:len(e.Data)-1], encode(wireError(e.Problem)))
+	}
 	if e.Problem != nil {
 		return encode(wire.ErrorReply{Error: wireError(e.Problem)})
 	}

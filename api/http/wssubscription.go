@@ -95,7 +95,7 @@ func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte)
 	if request.Poll != nil {
 		return k.refusal(f.id, problem.New(problem.BadRequest, "poll is for plain HTTP: here events come as they are"))
 	}
-	sub, err := k.server.follow(ctx, ctx, request, "")
+	sub, err := k.server.openLive(ctx, ctx, request, "")
 	if err != nil {
 		return k.queryRefusal(f.id, err)
 	}

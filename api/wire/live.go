@@ -33,3 +33,13 @@ type Subscribed struct {
 	Table   string   `json:"table"`
 	Columns []Column `json:"columns"` // of the rows in all its events
 }
+
+// SetQuery is an element of the member "queries" of a subscription request, which starts several
+// live queries that advance together. The fields are those of SubscribeRequest.
+type SetQuery struct {
+	SQL       string            `json:"sql"`
+	Params    []json.RawMessage `json:"params,omitempty"`
+	Namespace string            `json:"namespace,omitempty"`
+	From      string            `json:"from,omitempty"`
+	LastRows  int               `json:"last_rows,omitempty"`
+}
