@@ -2,6 +2,8 @@ import { KalamError } from './error.js';
 import { eventTableOf } from './eventtable.js';
 import { encode } from './json.js';
 import { keyOf } from './key.js';
+import { LiveRows } from './live.js';
+import { LiveSet } from './liveset.js';
 import { Outage } from './outage.js';
 import { Frontier } from './position.js';
 import { resultOf } from './result.js';
@@ -13,13 +15,15 @@ import { work } from './work.js';
 import { isOrdered, sharedOf } from './writes.js';
 
 /**
- * @import { ClientOptions, EventTableOptions, Handler, RequestOptions, Result, StatementOptions,
- * SubscribeOptions, Table, Token, WorkOptions } from './index.js'
+ * @import { ClientOptions, EventTableOptions, Handler, LiveOptions, RequestOptions, Result,
+ * StatementOptions, SubscribeOptions, Table, Token, WorkOptions } from './index.js'
  */
 
 /** A client of one server. */
 export class Client {
   seen = new Frontier();
+  /** @type {LiveSet} */
+  liveSet = new LiveSet(this);
 
   /**
    * @param {string | URL} [address]
@@ -44,6 +48,16 @@ export class Client {
     const headers = Object.entries(former.headers).filter(([name]) => name.toLowerCase() !== 'authorization');
     this.session = new Session(this, Object.fromEntries(headers), token || undefined);
     former.end();
+    this.liveSet.changeUser();
+  }
+
+  /**
+   * @param {string | null} sql
+   * @param {LiveOptions} [options]
+   * @returns {any} live rows of the caller's type
+   */
+  live(sql, options = {}) {
+    return new LiveRows(this, sql, options);
   }
 
   /**

@@ -184,6 +184,52 @@ export interface Subscription<R = Row> extends AsyncIterable<Event<R>> {
   acknowledge(position: string, options?: RequestOptions): Promise<void>;
 }
 
+export interface LiveOptions {
+  params?: readonly Input[];
+  namespace?: string;
+  /** For a query with ORDER BY and no LIMIT: the number of rows at first, and for each `loadMore`. */
+  pageSize?: number;
+  /** Lists the rows in reverse order, such as the newest messages with the oldest first. */
+  reverse?: boolean;
+  /** For a stream: keeps only this many of the newest rows. */
+  lastRows?: number;
+}
+
+export interface LiveState<R = Row> {
+  /** An unchanged row keeps its object from one snapshot to the next. Do not modify it. */
+  readonly rows: readonly R[];
+  readonly columns: readonly Column[];
+  /** While reconnecting, the rows are the last known ones. After an error there are none. */
+  readonly status: 'loading' | 'live' | 'reconnecting' | 'error';
+  /** Why the query has ended or is being retried. */
+  readonly error: Error | undefined;
+  /** With `pageSize`: whether there are further rows. */
+  readonly hasMore: boolean;
+}
+
+export interface LiveActions<R = Row> {
+  /** Adds a page, and resolves when it is shown. */
+  loadMore: () => Promise<void>;
+  /**
+   * Shows `update(rows)` until the rows include the write or the write fails, and returns the write.
+   * `update` is called again whenever the rows change, and must not modify a row.
+   */
+  optimistic: <T extends PromiseLike<unknown>>(update: (rows: R[]) => readonly R[], write: T) => T;
+}
+
+export interface Snapshot<R = Row> extends LiveState<R>, LiveActions<R> {}
+
+/** The result of a live query as a list. All results of a client change together. */
+export interface LiveRows<R = Row> extends LiveActions<R> {
+  /** The current state. Each change replaces the object. */
+  readonly snapshot: Snapshot<R>;
+  /**
+   * Calls the listener now and after each change, and returns the function that removes it. The
+   * query runs while it has a listener.
+   */
+  subscribe: (listener: (snapshot: Snapshot<R>) => void) => () => void;
+}
+
 /** The key of a row. A BLOB is base64, as in rows, or a Uint8Array. */
 export type Key = Input | Uint8Array | readonly (Input | Uint8Array)[];
 
@@ -262,6 +308,8 @@ export class Client {
    * reads it.
    */
   subscribe<R = Row>(sql: string, options?: SubscribeOptions): Subscription<R>;
+  /** Returns the result of a live query as a maintained list. If sql is null, it stays "loading". */
+  live<R = Row>(sql: string | null, options?: LiveOptions): LiveRows<R>;
   /**
    * Runs one statement and returns its result. Writes take effect once, however often the request
    * has to be sent.

@@ -32,3 +32,16 @@ export class Frontier {
     return groups.map(([group, index]) => `${group}:${index}`).join(',');
   }
 }
+
+/**
+ * Reports whether a position includes another.
+ * @param {string} position
+ * @param {string} other
+ */
+export function covers(position, other) {
+  const both = new Frontier();
+  both.add(position);
+  const before = both.toString();
+  both.add(other);
+  return both.toString() === before;
+}

@@ -1,9 +1,8 @@
-import { isProxyFailure, KalamError, mayPass } from './error.js';
+import { KalamError } from './error.js';
 import { encode, stringify, typed } from './json.js';
 import { randomKey } from './key.js';
-import { patienceEnds, pause, wait } from './retry.js';
+import { reconnecting } from './reconnect.js';
 import { checkStatement } from './sendable.js';
-import { isUnauthorized } from './tokens.js';
 
 /** @import { Client } from './client.js' */
 /** @import { Frame } from './frames.js' */
@@ -84,7 +83,7 @@ export class Subscription {
         const call = session.begin(signal);
         try {
           yield* this.#deliver();
-          yield* this.#connections(call.signal);
+          yield* reconnecting(session, call.signal, () => this.#connection(call.signal));
         } catch (error) {
           if (!session.ended) throw error;
         } finally {
@@ -107,39 +106,6 @@ export class Subscription {
     this.#session = this.#client.session;
     this.#due = [];
     yield this.#reset('the user has changed');
-  }
-
-  /**
-   * Returns the events of one connection after another. It ends only with an error.
-   * @param {AbortSignal} signal
-   * @returns {AsyncGenerator<Event, void, void>}
-   */
-  async *#connections(signal) {
-    const session = this.#session;
-    const refused = { since: Infinity }; // since when the token function has had no valid token
-    for (let failures = 0; ; failures++) {
-      const began = performance.now();
-      let told = false;
-      let failure;
-      try {
-        signal.throwIfAborted();
-        for await (const event of this.#connection(signal)) {
-          told = true;
-          yield event;
-        }
-      } catch (error) {
-        signal.throwIfAborted();
-        if (told) refused.since = Infinity;
-        if (session.tokens?.hasExpired(error)) continue;
-        if (isUnauthorized(error)) refused.since = Math.min(refused.since, performance.now());
-        if (!mayPass(error) && !isProxyFailure(error)) throw error;
-        if (isUnauthorized(error) && performance.now() >= patienceEnds(session, refused)) throw error;
-        failure = error;
-        session.outage.note(error, told ? performance.now() : began);
-      }
-      if (told) failures = 0;
-      await wait(pause(session.settings.backoff, failures, failure), signal);
-    }
   }
 
   /**

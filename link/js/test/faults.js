@@ -13,7 +13,7 @@ import { eager, equal, failure, newTable } from './suite.js';
  * @param {string} name
  * @param {'up' | 'down' | 'mute'} state
  */
-async function gateway(rig, name, state) {
+export async function gateway(rig, name, state) {
   return (await fetch(`${rig}/gateways/${name}/${state}`, { method: 'POST' })).text();
 }
 
@@ -23,7 +23,7 @@ async function gateway(rig, name, state) {
  * @param {number} [seconds]
  * @returns {Promise<string>}
  */
-async function tokenOf(server, user, seconds = 3600) {
+export async function tokenOf(server, user, seconds = 3600) {
   const reply = await fetch(`${server}/v1/auth/token`, { method: 'POST', body: JSON.stringify({ user, ttl_seconds: seconds }) });
   return (await reply.json()).token;
 }

@@ -1,0 +1,133 @@
+import { covers } from './position.js';
+
+/** @import { Column, Row } from './index.js' */
+/** @import { LiveSet } from './liveset.js' */
+/** @import { Frontier } from './position.js' */
+/** @import { RowList } from './rowlist.js' */
+
+/**
+ * An optimistic write.
+ * @typedef {object} Write
+ * @property {number} number counts the writes in call order
+ * @property {string} [position] is set when the write is acknowledged
+ * @property {boolean} [exact] false if the write may be before its position
+ * @property {ReturnType<typeof setTimeout>} [timer]
+ */
+
+/**
+ * The rows of all live results at one position.
+ * @typedef {object} State
+ * @property {string} position
+ * @property {Write[]} includes writes that were acknowledged before the state was requested
+ * @property {Map<RowList, { rows: readonly Row[], columns: readonly Column[] }>} results
+ */
+
+/** A write that changes no result causes no event. After this many ms, a new state is requested. */
+const confirmWithin = 1000;
+
+/**
+ * Decides when a state is shown, and which optimistic writes it replaces. A state can arrive before
+ * the response to a write that it includes. It then waits, or the write would appear twice.
+ */
+export class PendingWrites {
+  #set;
+  #seen;
+  #count = 0;
+  /** @type {Set<Write>} neither confirmed nor rolled back */
+  #pending = new Set();
+  /** @type {Map<number, State>} the latest waiting state, by the number of writes that began before it */
+  #waiting = new Map();
+  #shown = ''; // the position of the rows
+
+  /**
+   * @param {LiveSet} set
+   * @param {Frontier} seen
+   */
+  constructor(set, seen) {
+    this.#set = set;
+    this.#seen = seen;
+  }
+
+  /** @param {PromiseLike<any>} response */
+  add(response) {
+    /** @type {Write} */
+    const write = { number: ++this.#count };
+    this.#pending.add(write);
+    response.then((reply) => {
+      if (!this.has(write)) return;
+      write.exact = typeof reply?.position === 'string';
+      write.position = write.exact ? String(reply.position) : this.#seen.toString();
+      this.#seen.add(write.position);
+      write.timer = setTimeout(() => this.#requestState(), confirmWithin);
+      if (covers(this.#shown, write.position)) this.#end(write);
+      this.#show();
+    }, () => {
+      this.#end(write);
+      this.#show();
+    });
+    return write;
+  }
+
+  /** @param {Write} write */
+  has(write) {
+    return this.#pending.has(write);
+  }
+
+  acknowledged() {
+    return [...this.#pending].filter((write) => write.position !== undefined);
+  }
+
+  /** @param {State} state */
+  offer(state) {
+    this.#waiting.set(this.#count, state);
+    this.#show();
+  }
+
+  /**
+   * Prevents waiting states from reporting these lists as connected.
+   * @param {Set<RowList>} lists
+   */
+  withdraw(lists) {
+    for (const [count, { results }] of this.#waiting) {
+      for (const list of lists) results.delete(list);
+      if (results.size === 0) this.#waiting.delete(count);
+    }
+  }
+
+  clear() {
+    for (const write of this.#pending) this.#end(write);
+    this.#waiting.clear();
+    this.#shown = '';
+  }
+
+  #requestState() {
+    for (const write of this.#pending) clearTimeout(write.timer);
+    this.#set.restart();
+  }
+
+  /** @param {Write} write */
+  #end(write) {
+    clearTimeout(write.timer);
+    this.#pending.delete(write);
+  }
+
+  /** Shows the latest state for which it is known which writes it includes. */
+  #show() {
+    const writes = [...this.#pending];
+    const known = [...this.#waiting].filter(([count, state]) => writes.every((w) => w.number > count || w.exact || includes(state, w)));
+    const [last = -1, state] = known.at(-1) ?? [];
+    for (const count of this.#waiting.keys()) if (count <= last) this.#waiting.delete(count);
+    if (!state) return this.#set.update();
+    this.#shown = state.position;
+    for (const write of writes) if (includes(state, write)) this.#end(write);
+    this.#set.update((result) => result.accept(state.results));
+  }
+}
+
+/**
+ * @param {State} state
+ * @param {Write} write
+ */
+function includes(state, write) {
+  return write.position !== undefined && (covers(state.position, write.position) || state.includes.includes(write));
+}

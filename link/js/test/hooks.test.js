@@ -1,0 +1,70 @@
+// The same component in each framework shows live rows, follows its parameter and ends its query.
+
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { Window } from 'happy-dom';
+import { Client } from '../index.js';
+import { newTable } from './suite.js';
+
+const window = new Window();
+for (const name of ['window', 'document', 'navigator', 'Node', 'Element', 'SVGElement', 'Text', 'Comment']) globalThis[name] ??= window[name];
+
+const frameworks = {
+  async react(target, client, sql) {
+    const { createElement, StrictMode } = await import('react');
+    const { useLiveQuery } = await import('kalam-link/react');
+    const List = ({ room }) => useLiveQuery(client, sql, { params: [room] }).rows.map((row) => row.id).join();
+    const root = (await import('react-dom/client')).createRoot(target);
+    return { show: (room) => root.render(createElement(StrictMode, {}, createElement(List, { room }))), unmount: () => root.unmount() };
+  },
+
+  async vue(target, client, sql) {
+    const { createApp, ref } = await import('vue');
+    const { useLiveQuery } = await import('kalam-link/vue');
+    const room = ref('');
+    const app = createApp({
+      setup() {
+        const { rows } = useLiveQuery(client, sql, { params: [room] });
+        return () => rows.value.map((row) => row.id).join();
+      },
+    });
+    app.mount(target);
+    return { show: (value) => (room.value = value), unmount: () => app.unmount() };
+  },
+
+  async svelte(target, client, sql) {
+    const { mount, unmount } = await import('svelte');
+    const { js } = (await import('svelte/compiler')).compile(`<script>
+      import { useLiveQuery } from 'kalam-link/svelte';
+      let { client, sql } = $props();
+      let room = $state('');
+      export const show = (value) => (room = value);
+      const live = $derived(useLiveQuery(client, sql, { params: [room] }));
+    </script><p>{$live.rows.map((row) => row.id).join()}</p>`, {});
+    const code = js.code.replace(/'((?:svelte|kalam-link)\/.*?)'/g, (_, name) => `'${import.meta.resolve(name)}'`);
+    const component = mount((await import(`data:text/javascript,${encodeURIComponent(code)}`)).default, { target, props: { client, sql } });
+    return { show: component.show, unmount: () => unmount(component) };
+  },
+};
+
+for (const [name, start] of Object.entries(frameworks)) {
+  test(name, { timeout: 120_000 }, async (t) => {
+    const client = new Client(process.env.KALAM_URL);
+    const table = await newTable(client, '(id INT PRIMARY KEY, room TEXT)');
+    await client.exec(`INSERT INTO ${table} VALUES (1, 'a'), (2, 'b')`);
+    const target = window.document.createElement('div');
+    const shows = async (text) => {
+      while (target.textContent !== text) await setTimeout(5, undefined, { signal: t.signal });
+    };
+    const component = await start(target, client, `SELECT id FROM ${table} WHERE room = $1 ORDER BY id LIMIT 9`);
+    component.show('a');
+    await shows('1');
+    await client.table(table).insert({ id: 0, room: 'a' });
+    await shows('0,1');
+    component.show('b');
+    await shows('2');
+    await component.unmount();
+    assert.equal(client.liveSet.results.size, 0);
+  });
+}

@@ -1,0 +1,111 @@
+// Tests of live results as lists of rows.
+
+import { Client } from '../index.js';
+import { gateway, tokenOf } from './faults.js';
+import { eager, equal, failure, newTable } from './suite.js';
+
+/** @import { World } from './suite.js' */
+/** @import { LiveRows, Snapshot } from '../index.js' */
+
+/**
+ * Waits for a snapshot of a result that has another listener.
+ * @param {LiveRows<any>} live
+ * @param {(snapshot: Snapshot<any>) => unknown} condition
+ * @returns {Promise<Snapshot<any>>}
+ */
+function until(live, condition = ({ status }) => status === 'live') {
+  let stop = () => {};
+  return new Promise((resolve) => (stop = live.subscribe((snapshot) => condition(snapshot) && resolve(snapshot)))).finally(() => stop());
+}
+
+/**
+ * Runs a test while the results have a listener.
+ * @param {LiveRows<any>[]} results
+ * @param {() => void} listener
+ * @param {() => Promise<void>} test
+ */
+async function watching(results, listener, test) {
+  const stops = results.map((live) => live.subscribe(listener));
+  await test().finally(() => stops.forEach((stop) => stop()));
+}
+
+/** @param {LiveRows<any>} live */
+const ids = (live) => live.snapshot.rows.map((row) => row.id).join();
+
+/** @type {Record<string, (world: World) => Promise<void>>} */
+export const tests = {
+  async 'live results never show half a transaction, also across an outage'({ rig, shared }) {
+    const root = new Client(shared, eager);
+    const [a, b] = [await newTable(root, '(id INT PRIMARY KEY, n INT)'), await newTable(root, '(id INT PRIMARY KEY, n INT)')];
+    await root.exec(`INSERT INTO ${a} VALUES (0, 0), (1, 0), (2, 0); INSERT INTO ${b} FROM ${a}`);
+    const client = new Client(await gateway(rig, 'together', 'up'), { ...eager, onRetry() {} });
+    const plain = client.live(`SELECT n FROM ${a}`); // has equal rows
+    const all = [plain, client.live(`SELECT sum(n) AS n FROM ${b}`), client.live(`SELECT n FROM ${b} ORDER BY n LIMIT 5`)];
+    const sums = () => all.filter((live) => live.snapshot.status !== 'loading').map((live) => live.snapshot.rows.reduce((sum, row) => sum + Number(row.n), 0));
+    const write = () => Promise.all(Array.from({ length: 30 }, (_, i) =>
+      root.exec(`BEGIN; UPDATE ${a} SET n = n + 1 WHERE id <> $1; UPDATE ${b} SET n = n + 2 WHERE id = $1; COMMIT`, { params: [i % 3] })));
+    /** @type {number[][]} */
+    const seen = [];
+    await watching(all, () => seen.push(sums()), async () => {
+      await Promise.all([write(), ...all.map((live) => until(live))]);
+      await gateway(rig, 'together', 'down');
+      equal((await until(plain, ({ status }) => status === 'reconnecting')).rows.length, 3, 'the rows during the outage');
+      await Promise.all([write(), gateway(rig, 'together', 'up')]);
+      await until(plain, () => sums()[0] === 120);
+      equal(plain.snapshot.rows, [{ n: 40 }, { n: 40 }, { n: 40 }], 'the rows');
+      equal(seen.filter((state) => new Set(state).size > 1), [], 'inconsistent states');
+    });
+  },
+
+  async 'optimistic writes appear once, and are confirmed or rolled back'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INT PRIMARY KEY)');
+    const table = client.table(name);
+    const live = client.live(`SELECT id FROM ${name} WHERE id < 10`);
+    /** @type {string[]} */
+    const seen = [];
+    const add = (/** @type {Promise<unknown>} */ write) => live.optimistic((rows) => [...rows, { id: 'new' }], write);
+    const confirmed = () => until(live, () => !ids(live).includes('new'));
+    const late = (/** @type {unknown} */ reply) => new Promise((resolve) => setTimeout(resolve, 200, reply));
+    await watching([live], () => seen.at(-1) === ids(live) || seen.push(ids(live)), async () => {
+      await until(live);
+      await add(table.insert({ id: 1 }).then(late)).then(confirmed);
+      equal((await failure(add(table.insert({ id: 1 })))).code, 'duplicate_key', 'the error');
+      await add(table.insert({ id: 2 }).then(() => 'no position')).then(confirmed);
+      await add(table.insert({ id: 10 })).then(confirmed);
+      equal(seen, ['', 'new', '1', '1,new', '1', '1,new', '1,2', '1,2,new', '1,2'], 'the states');
+    });
+  },
+
+  async 'a live result pages backward and keeps earlier pages current'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INT PRIMARY KEY)');
+    await client.exec(`INSERT INTO ${name} FROM range(5)`);
+    const live = client.live(`SELECT id FROM ${name} ORDER BY id DESC;`, { pageSize: 2, reverse: true });
+    await watching([live], () => {}, async () => {
+      equal([(await until(live)).hasMore, ids(live)], [true, '3,4'], 'the first page');
+      await Promise.all([live.loadMore(), live.loadMore()]);
+      equal(ids(live), '1,2,3,4', 'two pages');
+      await client.table(name).delete({ id: 1 });
+      await until(live, ({ hasMore }) => !hasMore);
+      equal(ids(live), '0,2,3,4', 'after a delete');
+    });
+  },
+
+  async 'a failed live result leaves the others running, and another user starts over'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, `(id INT) WITH (type = 'stream', partitions = 1)`);
+    const [good, bad] = [client.live(`SELECT id FROM ${name}`, { lastRows: 2 }), client.live(`SELECT nothing FROM ${name}`)];
+    await watching([good, bad], () => {}, async () => {
+      await until(bad, ({ status }) => status === 'error');
+      await until(good);
+      await client.table(name).insert([{ id: 1 }, { id: 2 }, { id: 3 }]);
+      await until(good, () => ids(good) === '2,3');
+      client.setToken(await tokenOf(shared, 'stranger'));
+      equal([good.snapshot.status, ids(good)], ['loading', ''], 'after the change of user');
+      await until(good, ({ status }) => status === 'error');
+      client.setToken(null);
+      await until(good, () => ids(good) === '2,3');
+    });
+  },
+};
