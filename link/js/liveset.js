@@ -63,7 +63,7 @@ export class LiveSet {
       change?.(result);
       result.render();
     }
-    for (const result of [...this.results]) result.notify();
+    for (const result of this.results) result.notify();
   }
 
   #lists() {

@@ -350,7 +350,7 @@ export const tests = {
     }
     if ('process' in globalThis) { // a browser drops the header
       const reserved = new Client(shared, { headers: { 'Transfer-Encoding': 'chunked' } });
-      equal(/^fetch refuses/.test((await failure(reserved.query('SELECT 1'))).message), true, 'a reserved header');
+      equal((await failure(reserved.query('SELECT 1'))).message.startsWith('fetch refuses'), true, 'a reserved header');
     }
     const dots = new Client(shared).subscribe('SELECT * FROM t', { name: '..' });
     equal((await failure(dots[Symbol.asyncIterator]().next())).name, 'TypeError', 'a name that no path can hold');
