@@ -35,19 +35,23 @@ type lease struct {
 }
 
 // Run processes one job at a time until ctx ends, the user changes or the server rejects the worker
-// permanently, and returns the cause. It completes the current job even if ctx has ended. Several
-// goroutines may call it concurrently.
+// permanently, and returns the cause. It completes the current job even if ctx has ended, so the
+// context of Handle does not end with it. It does not recover from panics. Several goroutines may
+// call it concurrently.
 func (w Worker[T]) Run(ctx context.Context, c *Client) error {
 	if w.OnError == nil {
 		w.OnError = func(err error) { slog.Warn("kalam: worker error", "queue", w.Queue, "error", err) }
 	}
 	user := c.session.Load()
+	// A canceled TAKE could still use up an attempt of a job, so it waits only briefly instead.
+	working, finish := user.bind(context.WithoutCancel(ctx))
+	defer finish()
 	ctx, release := user.bind(ctx)
 	defer release()
 	for failures := 0; ctx.Err() == nil; {
-		batches, err := Collect(c.Query(ctx, "TAKE 1 FROM "+quoteTable(w.Queue)+" WAIT '20 seconds'"))
+		batches, err := Collect(c.Query(working, "TAKE 1 FROM "+quoteTable(w.Queue)+" WAIT '2 seconds'"))
 		for _, batch := range batches {
-			err = cmp.Or(w.process(ctx, c, user, batch), err)
+			err = cmp.Or(w.process(working, c, user, batch), err)
 		}
 		refusal, refused := errors.AsType[*Error](err)
 		switch {

@@ -37,6 +37,7 @@ func TestWorkerCommitsAnEffectOnce(t *testing.T) {
 			_, err = c.Exec(ctx, `UPDATE "Q" SET _due = now()`)
 		default:
 			stop()
+			err = ctx.Err()
 		}
 		return Effect{"INSERT INTO t VALUES ($1) -- comment", []any{id}}, err
 	}

@@ -49,3 +49,20 @@ func TestGeneratedIDsNeedSelect(t *testing.T) {
 		}
 	}
 }
+
+func TestReturningHidesEventsByTheirVersion(t *testing.T) {
+	t.Parallel()
+	root := newStack(t, RequestLimits{})
+	root.sql(`CREATE USER ann; CREATE TABLE e (s TEXT, v BIGINT, PRIMARY KEY (s, v)) WITH (type = 'events');
+		GRANT SELECT, INSERT ON e TO ann; CREATE POLICY p ON e USING (v < 2) WITH CHECK (true)`)
+	ann := root.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect | identity.Insert | identity.Select})
+	for _, sql := range []string{
+		"INSERT INTO e (s) VALUES ('a'), ('a') RETURNING v",
+		"BEGIN; INSERT INTO e (s) VALUES ('b'), ('b') RETURNING v; COMMIT",
+	} {
+		reply := ann.sql(sql)
+		if got := reply.Results[len(reply.Results)/2].Rows; len(got) != 1 || string(got[0][0]) != "1" {
+			t.Errorf("%s returns %s", sql, got)
+		}
+	}
+}

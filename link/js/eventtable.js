@@ -29,7 +29,11 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
   let streamType;
 
   return {
-    async append(stream, events, { expectedVersion = null, ...options } = {}) {
+    async append(stream, events, options = {}) {
+      const { expectedVersion = null, signal, idempotencyKey, ...unknown } = options;
+      if (typeof options !== 'object' || Object.keys(unknown).length > 0) { // a typo would disable the version check
+        throw new TypeError('the options of append are { expectedVersion, idempotencyKey, signal }');
+      }
       /** @type {Row[]} */
       const given = parse(encode([events].flat()));
       if (given.length === 0 || given.some((row) => !row || typeof row !== 'object')) throw new TypeError('events are one or more objects');
@@ -38,7 +42,7 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
         [streamColumn]: streamValue(stream) ?? null,
         ...(expectedVersion !== null && { [versionColumn]: BigInt(expectedVersion) + BigInt(i + 1) }),
       }));
-      const { generated = [] } = await client.table(name).insert(rows, { ...options, atomic: true });
+      const { generated = [] } = await client.table(name).insert(rows, { signal, idempotencyKey, atomic: true });
       const first = Object.entries(generated[0] ?? {}).find(([field]) => field.toLowerCase() === keys[1]);
       if (!first) throw new Error(`the rows are stored, but ${name} has returned no event version "${versionColumn}"`);
       return BigInt(String(first[1])) + BigInt(rows.length - 1);

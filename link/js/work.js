@@ -13,6 +13,7 @@ import { pause, wait } from './retry.js';
  */
 export async function work(client, name, handle, options) {
   const { signal, retryDelay = 1000, onError = (error) => console.warn(`kalam: worker of ${name}:`, error) } = options;
+  if (typeof handle !== 'function') throw new TypeError('the handler of a worker must be a function');
   const { session } = client;
   const queue = quoteTable(name);
 
@@ -40,7 +41,8 @@ export async function work(client, name, handle, options) {
 
   for (let failures = 0; !signal?.aborted;) {
     try {
-      const [taken] = await exec(`TAKE 1 FROM ${queue} WAIT '20 seconds'`, { signal });
+      // An aborted TAKE could still use up an attempt of a job, so it waits only briefly instead.
+      const [taken] = await exec(`TAKE 1 FROM ${queue} WAIT '2 seconds'`);
       if (taken?.rows[0]) await process(taken.rows[0]);
       failures = 0;
     } catch (error) {

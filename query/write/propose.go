@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/expr"
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -20,8 +19,8 @@ type writing struct {
 	begun     bool
 	sum       result.Summary
 	changes   ChangeReader
-	replayTo  *identity.Caller // is set if an earlier request has made the changes
-	beside    []heldResult     // all results of a transaction that is replayed
+	replayed  bool         // an earlier request has made the changes
+	beside    []heldResult // all results of a transaction that is replayed
 }
 
 // propose writes the only batch of a statement and sends the result. In a transaction it adds the
@@ -65,7 +64,7 @@ func (w *writing) write(ctx context.Context, b *proposal) error {
 	}
 	w.Statements.WithLabelValues("write").Inc()
 	if receipt.Replayed {
-		w.replayTo = &w.Caller
+		w.replayed = true
 	}
 	w.sum.Batches++
 	w.sum.Position = w.sum.Position.Max(receipt.Position)

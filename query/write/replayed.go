@@ -14,9 +14,10 @@ import (
 )
 
 // withholds reports whether the row of a change that an earlier request has made is hidden from the
-// caller now. The result then gets a warning.
+// caller now, or an event is hidden because of the version that it has received. The result then
+// gets a warning.
 func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
-	if w.replayTo == nil {
+	if !w.replayed && w.table.Kind != catalog.Events {
 		return false, nil
 	}
 	t, raw := w.Materializer.Catalog().TableByID(w.table.ID), c.New // policies need the newest schema
@@ -26,7 +27,7 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 	if c.Op == row.Deleted {
 		raw = c.Old
 	}
-	seen, err := w.Policies.For(ctx, *w.replayTo, t, identity.Select)
+	seen, err := w.Policies.For(ctx, w.Caller, t, identity.Select)
 	if err != nil || !seen.Limited {
 		return false, err
 	}
@@ -34,14 +35,18 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 	if err != nil || seen.Shows(&row) {
 		return false, err
 	}
-	w.warn("an earlier request has made these changes; rows that the policies hide now are not returned")
+	if !w.replayed {
+		w.warn("the events are stored; those that the policies hide are not returned")
+	} else {
+		w.warn("an earlier request has made these changes; rows that the policies hide now are not returned")
+	}
 	return true, nil
 }
 
 // checkReplayedColumns returns an error if RETURNING means other columns now than when an earlier
 // request made the change c.
 func (w *writing) checkReplayedColumns(c row.Change) error {
-	if w.replayTo == nil {
+	if !w.replayed {
 		return nil
 	}
 	version, now := c.Schema, w.table.Schema()

@@ -220,10 +220,10 @@ func (x *Transaction) answer(ctx context.Context, e *Engine, out result.Sink) er
 	}
 	for _, r := range append(x.results, heldResult{}) { // the last is for COMMIT or ROLLBACK
 		if r.write {
-			s := &statement{Engine: e, Statement: call.Statement{PlanCache: r.summary.PlanCache}, out: out}
+			s := &statement{Engine: e, Statement: call.Statement{PlanCache: r.summary.PlanCache, Call: &call.Call{Caller: x.caller}}, out: out}
 			w := &writing{statement: s, table: r.table, returning: r.returning, sum: result.Summary{Batches: 1, Position: at}}
 			if x.receipt.Replayed {
-				w.replayTo, w.beside = &x.caller, x.results
+				w.replayed, w.beside = true, x.results
 			}
 			if err := x.changed(ctx, r, w); err != nil {
 				return err

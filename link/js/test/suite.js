@@ -101,6 +101,20 @@ export const tests = {
     equal(await events.read('/wA='), [{ stream: '/wA=', version: 1n, ...lists }], 'the events');
   },
 
+  async 'append rejects a misspelled expected version'({ shared }) {
+    const events = new Client(shared, eager).eventTable('none');
+    for (const options of /** @type {any[]} */ ([0, { expectedRevision: 0 }])) equal((await failure(events.append('s', {}, options))).name, 'TypeError', 'the error');
+  },
+
+  async 'a worker that is stopped while it takes a job completes the job'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id BIGINT PRIMARY KEY)');
+    await client.exec(`CREATE QUEUE ${name}_q AS SELECT id FROM ${name}; INSERT INTO ${name} VALUES (1)`);
+    const stop = new AbortController();
+    await Promise.all([client.work(`${name}_q`, () => {}, { signal: stop.signal }), stop.abort()]);
+    equal((await client.query(`SELECT id FROM ${name}_q`)).rows, [], 'the jobs');
+  },
+
   async 'a worker commits the effect of a job once'({ shared }) {
     const client = new Client(shared, eager);
     const name = await newTable(client, '(id BIGINT PRIMARY KEY)');
