@@ -4,9 +4,10 @@ import itertools
 import os
 import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import pytest
+from blocking import async_client
 
 from kalam_link import Client
 
@@ -14,6 +15,21 @@ if "LINKTEST_RIG" not in os.environ:
     raise RuntimeError(
         "LINKTEST_RIG and KALAM_URL say where the servers are: go test ./test/linktest -run Python sets them"
     )
+
+MakeTable = Callable[[str], str]
+
+
+def gateway(name: str, state: str) -> str:
+    """Set a gateway to the shared server "up", "down" or "mute", and return its address."""
+    request = urllib.request.Request(f"{os.environ['LINKTEST_RIG']}/gateways/{name}/{state}", method="POST")
+    with urllib.request.urlopen(request) as reply:
+        address: str = reply.read().decode()
+    return address
+
+
+def token_of(root: Client, user: str, seconds: int = 3600) -> str:
+    token: str = root._transport.post("/v1/auth/token", {"user": user, "ttl_seconds": seconds}, "")["token"]
+    return token
 
 
 class Rig:
@@ -35,9 +51,16 @@ def url() -> str:
     return os.environ["KALAM_URL"]
 
 
-@pytest.fixture(scope="session")
-def root(url: str) -> Client:
-    return Client(url, patience=180)
+@pytest.fixture(autouse=True, params=["threads", "asyncio"])
+def root(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, url: str) -> Iterator[Client]:
+    """Run each test with both clients, by replacing the name Client in its module."""
+    make: Callable[..., Client] = Client if request.param == "threads" else async_client
+    monkeypatch.setattr(request.module, "Client", make, raising=False)
+    with make(url, patience=180) as client:
+        yield client
+
+
+sync_only = pytest.mark.parametrize("root", ["threads"], indirect=True)
 
 
 _numbers = itertools.count()

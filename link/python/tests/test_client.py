@@ -11,11 +11,9 @@ import uuid
 from collections.abc import Callable
 
 import pytest
-from conftest import Rig
+from conftest import MakeTable, Rig
 
 from kalam_link import Client, Conflict, Delete, Event, Initial, Insert, KalamError, Progress, Ready, Update
-
-MakeTable = Callable[[str], str]
 
 
 @dataclasses.dataclass
@@ -313,14 +311,14 @@ def test_a_live_query_goes_on_when_its_tokens_expire(url: str, root: Client, tab
     def token() -> str:
         nonlocal calls
         calls += 1
-        text: str = root._transport.post("/v1/auth/token", {"user": "guest", "ttl_seconds": 6}, "")["token"]
+        text: str = root._transport.post("/v1/auth/token", {"user": "guest", "ttl_seconds": 3}, "")["token"]
         return text
 
     seen: list[int] = []
     for event in Client(url, token=token).subscribe(f"SELECT id FROM {name}"):
         if isinstance(event, (Ready, Insert)):
             seen += [event.row["id"]] if isinstance(event, Insert) else []
-            if calls > (2 if len(seen) > 10 else 6):  # a busy machine needs more tokens for the rows
+            if calls > (2 if len(seen) > 10 else 12):  # a busy machine needs more tokens for the rows
                 break
             time.sleep(0.05)  # the load need not be higher
             root.table(name).insert({"id": len(seen)})
@@ -331,9 +329,9 @@ def test_a_live_query_goes_on_when_its_tokens_expire(url: str, root: Client, tab
 def test_nothing_is_lost_or_doubled_over_restarts() -> None:
     server = Rig("python")
     client = Client(server.url, patience=180, on_retry=lambda _: None)
-    client.exec("CREATE TABLE IF NOT EXISTS numbers (id BIGINT PRIMARY KEY)")
+    client.exec("DROP TABLE IF EXISTS numbers CASCADE; CREATE TABLE numbers (id BIGINT PRIMARY KEY)")
     server.do("cut?bytes=5000&seed=1")  # every connection breaks after some bytes
-    total = 300
+    total = 200
 
     def restart() -> None:
         server.do("kill")

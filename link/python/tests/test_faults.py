@@ -6,12 +6,10 @@ import contextlib
 import dataclasses
 import functools
 import io
-import os
 import socket
 import threading
 import time
 import types
-import urllib.request
 import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -20,25 +18,11 @@ from decimal import Decimal
 from typing import Any
 
 import pytest
+from conftest import MakeTable, gateway, sync_only, token_of
 
 from kalam_link import Client, Event, Initial, Insert, KalamError, Progress, Table
 from kalam_link.connections import Stream
 from kalam_link.error import may_pass
-
-MakeTable = Callable[[str], str]
-
-
-def gateway(name: str, state: str) -> str:
-    """Set a gateway to the shared server "up", "down" or "mute", and return its address."""
-    request = urllib.request.Request(f"{os.environ['LINKTEST_RIG']}/gateways/{name}/{state}", method="POST")
-    with urllib.request.urlopen(request) as reply:
-        address: str = reply.read().decode()
-    return address
-
-
-def token_of(root: Client, user: str, seconds: int = 3600) -> str:
-    token: str = root._transport.post("/v1/auth/token", {"user": user, "ttl_seconds": seconds}, "")["token"]
-    return token
 
 
 def quiet(address: str, token: str | None = None, timeout: float = 10) -> Client:
@@ -283,6 +267,7 @@ def test_rows_are_read_by_keys_of_every_type(root: Client, table: MakeTable) -> 
     assert rows.read(tuple(keys.values())) == row
 
 
+@sync_only
 def test_submitted_writes_keep_their_order_and_their_user(url: str, root: Client, table: MakeTable) -> None:
     name = table("(id INTEGER PRIMARY KEY, log TEXT)")
     client = Client(url, patience=180)
@@ -355,6 +340,7 @@ def test_the_next_users_ready_is_acknowledged_after_a_reconnection(url: str, roo
 
 @pytest.mark.parametrize("end", [b"\n", b"\r\n", b"\r"])
 @pytest.mark.parametrize("size", [1, 100])
+@sync_only
 def test_lines_of_events_end_with_lf_crlf_or_cr(end: bytes, size: int) -> None:
     body = io.BytesIO(b"event: a\ndata: [1,\ndata: 2]\n\nevent: b\ndata: 3\n\n".replace(b"\n", end))
     response: Any = types.SimpleNamespace(read1=lambda _: body.read(size))
@@ -373,6 +359,7 @@ def test_a_change_of_user_resets_a_query_that_has_not_connected(url: str, option
             live.acknowledge("1:5")
 
 
+@sync_only
 def test_partial_calls_and_iterable_dataclasses(url: str, root: Client, table: MakeTable) -> None:
     name = table("(id INTEGER PRIMARY KEY)")
     client = Client(url, patience=180)
@@ -406,6 +393,7 @@ def test_partial_calls_and_iterable_dataclasses(url: str, root: Client, table: M
     assert root.query(f"SELECT * FROM {name} ORDER BY id").rows == [{"id": n} for n in range(6)]
 
 
+@sync_only
 def test_submit_copies_its_rows(url: str, root: Client, table: MakeTable) -> None:
     name = table("(id INTEGER PRIMARY KEY, j JSON)")
     client = Client(url, patience=180)
@@ -440,6 +428,7 @@ def test_submit_copies_its_rows(url: str, root: Client, table: MakeTable) -> Non
     assert root.query(f"SELECT * FROM {name} ORDER BY id").rows == [{"id": n, "j": [[1], "YQ=="]} for n in range(8)]
 
 
+@sync_only
 def test_a_request_that_was_cut_is_sent_again() -> None:
     assert may_pass(KalamError({"code": "cancelled", "message": ""}, 499))
     assert not may_pass(KalamError({"code": "cancelled", "message": "a live query was killed"}, 0))

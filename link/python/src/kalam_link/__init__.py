@@ -6,6 +6,8 @@ for row in client.query("SELECT * FROM app.messages"):
     print(row["body"])
 """
 
+from .asyncclient import AsyncClient, AsyncEventTable, AsyncTable
+from .asyncsubscription import AsyncSubscription
 from .client import Client, Column, Result, Table, Written
 from .error import Conflict, KalamError
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
@@ -14,6 +16,10 @@ from .subscription import Subscription
 from .worker import Effect
 
 __all__ = [
+    "AsyncClient",
+    "AsyncEventTable",
+    "AsyncSubscription",
+    "AsyncTable",
     "Client",
     "Column",
     "Conflict",

@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+_NOT_COLLECTED = (str, bytes, bytearray, memoryview, Mapping, tuple, set, frozenset)
+
 
 def copied(value: Any) -> Any:
     """Return a value that is sent as the given one is now, whatever happens to that later."""
@@ -33,7 +35,7 @@ def copied(value: Any) -> Any:
 
 def collected(value: Any) -> Any:
     """Return a copy of rows or parameters, which may come from any iterable."""
-    if isinstance(value, Iterable) and not isinstance(value, (str, bytes, Mapping, tuple, set, frozenset)):
+    if isinstance(value, Iterable) and not isinstance(value, _NOT_COLLECTED):
         members = [copied(member) for member in value]
         if not is_one_row(value, members):
             return members

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import json
 import secrets
@@ -23,8 +24,6 @@ from .values import encode, key_text, parameters, plain, reader, typed
 from .worker import Effect, Worker
 
 if TYPE_CHECKING:
-    import asyncio
-
     import pandas
     import pyarrow
 
@@ -136,8 +135,6 @@ class Client:
         are made as the present user, or fail with the code user_changed. Rows and parameters
         are copied at once, so the caller may change them afterwards.
         """
-        import asyncio
-
         session = self._transport.session
         # To another function an iterable may be something else than rows, such as a live query.
         method: Callable[..., T] = call
@@ -217,7 +214,7 @@ class Client:
         return Table(self._transport, path, self._wrote, self._at_least)
 
     def event_table(self, name: str, *, stream_column: str = "stream", version_column: str = "version") -> EventTable:
-        """Return the event table with a name as in table. Reuse it: its first read fetches a type."""
+        """Return an event table, named as in table. Reuse it: its first read fetches a type."""
         return EventTable(self, name, stream_column, version_column)
 
     def work(

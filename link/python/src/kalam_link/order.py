@@ -7,6 +7,8 @@ import threading
 import time
 from collections import deque
 
+from .scope import on_cancel
+
 _LEAST_OVERDUE = 0.05
 _OVERDUE_FACTOR = 4
 """A write is overdue after this many times the usual latency, and at least _LEAST_OVERDUE s."""
@@ -25,6 +27,7 @@ class Turn:
         self.called = self.sent = time.monotonic()
         self.in_line = False  # it is sent when it is first, and later writes wait for it
         self.failing = False  # it is being retried
+        self.left = False
         self.ready = threading.Event()  # it may be sent
 
 
@@ -58,9 +61,21 @@ class WriteOrder:
             self._turns.append(turn)
             return turn
 
+    def enter_line(self) -> Turn:
+        """Like enter, but the write waits for all earlier ones even while the server answers."""
+        with self._lock:
+            turn = Turn()
+            turn.in_line = True
+            if not self._turns:
+                turn.ready.set()
+            self._turns.append(turn)
+            return turn
+
     def failed(self, turn: Turn, error: Exception) -> None:
         """Note that an attempt has failed, and that the write will be sent again."""
         with self._lock:
+            if turn.left:  # it has been cancelled
+                return
             for other in self._turns:
                 other.in_line = True
             turn.failing, self._room = True, _CATCH_UP_WRITES
@@ -81,11 +96,15 @@ class WriteOrder:
             left = max(patience, _LEAST_OVERDUE) if since is None else since + patience - time.monotonic()
             if outage and left <= 0:
                 raise outage[1]
-            turn.ready.wait(min(left, threading.TIMEOUT_MAX))
+            with on_cancel(turn.ready.set):
+                turn.ready.wait(min(left, threading.TIMEOUT_MAX))
 
     def leave(self, turn: Turn, answered: bool) -> None:
-        """End a write, which the server has applied or refused if answered."""
+        """End a write, which the server has applied or refused if answered. It is idempotent."""
         with self._lock:
+            if turn.left:
+                return
+            turn.left = True
             self._turns.remove(turn)
             if answered and not turn.failing:
                 self._latency += (min(time.monotonic() - turn.sent, 1.0) - self._latency) / 8

@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from .connections import interrupt
 from .error import KalamError, TokenError
 from .order import WriteOrder
+from .scope import Cancelled, Signal, check_cancelled, on_cancel
 
 
 def _trimmed(token: str) -> str:
@@ -68,7 +69,7 @@ class Tokens:
 
         def call() -> None:
             token = ""
-            with contextlib.suppress(TokenError):
+            with contextlib.suppress(TokenError, Cancelled):
                 token = self._call()
             results.append(token)
             self.wake()
@@ -86,7 +87,8 @@ class Tokens:
         if stop and stop():
             raise TokenError(InterruptedError("the live query is closed"))
         if (left := deadline - time.monotonic()) > 0:
-            self._changed.wait(left)
+            with on_cancel(self.wake):
+                self._changed.wait(left)
         return left > 0
 
     def wake(self) -> None:
@@ -115,7 +117,7 @@ class Session:
         self.writes = WriteOrder()
         self.worker = ThreadPoolExecutor(1, "kalam-link")  # its thread starts with the first call
         self.ended = False
-        self._waits: list[Callable[[], None]] = []  # each ends a wait of another thread
+        self._end = Signal()
 
     def end(self) -> None:
         """Make all requests and the connections of all live queries fail."""
@@ -123,18 +125,18 @@ class Session:
         self.writes.release()
         if self.tokens:
             self.tokens.wake()
-        for wake in self._waits.copy():
-            wake()
+        self._end.send()
 
     def check(self) -> None:
-        """Raise the error user_changed if the session has ended."""
+        """Raise the error user_changed if the session has ended, or Cancelled."""
+        check_cancelled()
         if self.ended:
             message = "the user changed before the request was answered"
             hint = "a write that was already sent may have been applied"
             raise KalamError({"code": "user_changed", "message": message, "hint": hint}, 0)
 
     def using(self, sock: socket.socket) -> contextlib.AbstractContextManager[None]:
-        """Interrupt a socket if the session ends while it is in use."""
+        """Interrupt a socket if the session ends or the call is cancelled while it is in use."""
         return self._ending(lambda: interrupt(sock))
 
     def sleep(self, seconds: float, wake: threading.Event) -> None:
@@ -144,9 +146,6 @@ class Session:
 
     @contextlib.contextmanager
     def _ending(self, wake: Callable[[], None]) -> Iterator[None]:
-        self._waits.append(wake)
-        try:
+        with self._end.calling(wake), on_cancel(wake):
             self.check()
             yield
-        finally:
-            self._waits.remove(wake)

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 import socket
 import threading
-import time
 from collections.abc import Callable, Generator, Iterator
 from typing import Any
 from urllib.parse import quote
 
 from .connections import Frame, Stream, interrupt
-from .error import KalamError, TokenError, is_proxy_failure, may_pass
+from .error import KalamError
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
-from .retry import pause
-from .transport import Request, Transport
+from .reconnect import reconnecting, renew
+from .transport import Transport
 from .values import instant, typed
 
 _CHANGES = {"insert", "update", "delete"}
@@ -82,12 +80,13 @@ class Subscription:
         self._transport.post(path, {"position": position}, session=session)
 
     def __iter__(self) -> Iterator[Event]:
+        self._wake.clear()  # the cancellation of an earlier loop may have set it
         while not self._closed:
             if self._session.ended:
                 yield from self._change_user()
             try:
                 yield from self._deliver()
-                yield from self._connections()
+                yield from reconnecting(self._transport, self._session, self._connection, self._is_closed, self._wake)
             except Exception:
                 if not self._closed and not self._session.ended:
                     raise
@@ -97,36 +96,6 @@ class Subscription:
         self._session, self._due = self._transport.session, []
         self._wake.clear()
         yield self._reset("the user has changed")
-
-    def _connections(self) -> Iterator[Event]:
-        """Return the events of one connection after another, until the user changes."""
-        session, failures = self._session, 0
-        refused: float | None = None  # since when the token function has had no valid token
-        while not self._closed:
-            began, told = time.monotonic(), False
-            failure: Exception | None = None
-            try:
-                with contextlib.closing(self._connection()) as events:
-                    for event in events:
-                        told, refused = True, None
-                        yield event
-            except Exception as error:
-                if self._closed or session.ended:
-                    return
-                self._transport.seen.forget_if_lost(error)
-                failure = error.error if isinstance(error, TokenError) else error
-                expired = isinstance(error, KalamError) and (error.code, error.status) == ("unauthorized", 0)
-                if session.tokens and expired:
-                    continue  # it goes on with a new token
-                if session.tokens and session.tokens.are_late(error):
-                    refused = refused or time.monotonic()
-                    if time.monotonic() >= refused + self._transport.patience:
-                        raise
-                elif not may_pass(error) and not is_proxy_failure(error):
-                    raise failure from failure.__cause__
-                self._transport.outage.note(failure, time.monotonic() if told else began)
-            failures = 0 if told else failures + 1
-            session.sleep(pause(max(failures - 1, 0), failure), self._wake)
 
     def _connection(self) -> Generator[Event, None, None]:
         """Return the events of one connection."""
@@ -153,7 +122,7 @@ class Subscription:
                 return
             self._session.check()
             if frame.event == "expiring":
-                self._renew(query)
+                renew(self._transport, self._session, query, self._is_closed)
                 continue
             if frame.event == "subscribed":
                 query = frame.data.get("id", "")
@@ -216,18 +185,6 @@ class Subscription:
         self._started = self._ready = False
         self._fresh = True
         return Reset(reason)
-
-    def _renew(self, query: str) -> None:
-        """Give the live query a new token. If that fails it ends, and starts again."""
-        tokens = self._session.tokens
-        if tokens is None:
-            return
-        try:
-            tokens.other(tokens.last, self._is_closed)
-            self._transport.attempt(Request(self._session, f"/v1/subscriptions/{quote(query, safe='')}/renew", b""))
-        except Exception as error:
-            if not self._closed and not self._session.ended:
-                self._transport.outage.note(error, time.monotonic())
 
 
 def _origin(data: dict[str, Any]) -> dict[str, Any]:

@@ -62,6 +62,7 @@ class Transport:
             raise ValueError(f"the timeout must be positive, not {timeout}")
         self._session = Session({**_basic(url), **headers}, token, timeout)
         self._pinned: ContextVar[Session] = ContextVar("session")
+        self._reserved: ContextVar[Turn | None] = ContextVar("turn", default=None)
         self.outage = Outage(f"{url.scheme}://{url.netloc.rpartition('@')[2]}", on_retry)
         self._connections = Connections(url, tls, timeout)
         self._patience, self._ordered, self._timeout = patience, ordered, timeout
@@ -81,6 +82,12 @@ class Transport:
             return call()
         finally:
             self._pinned.reset(token)
+
+    def reserve(self, session: Session, writes: bool) -> Turn | None:
+        """Take the turn of the write that this context will send later. The caller leaves it."""
+        turn = session.writes.enter_line() if writes and self._ordered else None
+        self._reserved.set(turn)
+        return turn
 
     def close(self) -> None:
         """Close the connections that are kept."""
@@ -118,7 +125,7 @@ class Transport:
         if not writes or not self._ordered:
             return self._again(request, None)
         order, answered = request.session.writes, False
-        turn = order.enter()
+        turn = self._reserved.get() or order.enter()
         try:
             reply = self._again(request, turn)
             answered = True
@@ -226,6 +233,7 @@ class Transport:
             try:
                 return exchange(kept)
             except (ConnectionError, http.client.BadStatusLine):
+                request.session.check()
                 self.close()  # the server has closed those that were idle
         return exchange(self._connections.connect())
 

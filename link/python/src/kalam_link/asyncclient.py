@@ -1,0 +1,216 @@
+"""The client for asyncio, which runs the calls of a Client in threads."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import math
+import ssl
+import threading
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from typing import Any, Concatenate, Generic, Literal, ParamSpec, TypeVar
+
+from .arguments import collected
+from .asyncsubscription import AsyncSubscription
+from .client import Client, Table
+from .events import Row
+from .eventtable import EventTable
+from .order import is_ordered, is_query
+from .session import Session
+from .threads import Caller, Pool, blocking
+from .transport import Transport
+from .worker import Effect
+
+P = ParamSpec("P")
+S = TypeVar("S")
+T = TypeVar("T")
+
+Token = str | Callable[[], str | Awaitable[str]] | None
+Kind = Literal["read", "write", "wait"]
+
+
+class _Runner:
+    """Runs the calls of one client. Each kind has its own threads, so none starves another."""
+
+    def __init__(self, transport: Transport) -> None:
+        self.transport = transport
+        self.pools: dict[Kind, Pool] = {"read": Pool(32), "write": Pool(32), "wait": Pool(math.inf)}
+
+    async def run(self, kind: Kind, session: Session, call: Callable[[], T]) -> T:
+        caller = Caller()
+        turn = caller.context.run(self.transport.reserve, session, kind == "write")
+        try:
+            return await caller.wait(caller.start(self.pools[kind], lambda: self.transport.run_in(session, call)))
+        finally:
+            if turn:  # the call may have ended before it sent anything
+                session.writes.leave(turn, answered=False)
+
+
+class _Stop(threading.Event):
+    """An asyncio.Event as a thread sees it. The owner cancels waiter."""
+
+    def __init__(self, event: asyncio.Event) -> None:
+        super().__init__()
+        self._event = event
+        self.waiter = asyncio.create_task(event.wait())
+        self.waiter.add_done_callback(lambda _: self.set())
+
+    def is_set(self) -> bool:
+        return self._event.is_set()
+
+
+class _Wrapper(Generic[S]):
+    def __init__(self, sync: S, runner: _Runner) -> None:
+        self._sync, self._runner = sync, runner
+
+
+def _kind_of(sql: str, *_: object, **__: object) -> Kind:
+    return "read" if is_query(sql) else "write" if is_ordered(sql) else "wait"
+
+
+def _awaitable(
+    method: Callable[Concatenate[S, P], T], kind: Kind | None = None
+) -> Callable[Concatenate[_Wrapper[S], P], Coroutine[Any, Any, T]]:
+    """Return the asynchronous form of a method. By default its SQL determines the kind.
+
+    The user and the arguments are captured by the call, because a task starts only later.
+    """
+
+    @functools.wraps(method)
+    def call(self: _Wrapper[S], /, *args: Any, **kwargs: Any) -> Any:
+        keywords = {name: collected(value) for name, value in kwargs.items()}
+        bound = functools.partial(method, self._sync, *map(collected, args), **keywords)
+        coroutine: Any = self._runner.run(kind or _kind_of(*args, **kwargs), self._runner.transport.session, bound)
+        coroutine.__qualname__ = f"Async{method.__qualname__}"  # for the warning about a missing await
+        return coroutine
+
+    return call
+
+
+class AsyncClient(_Wrapper[Client]):
+    """A client of one server for asyncio. Its methods and options are those of Client.
+
+    Cancelling a call ends its request. A write that was already sent may still be applied.
+    """
+
+    def __init__(
+        self,
+        address: str = "http://127.0.0.1:2900",
+        *,
+        user: str = "",
+        password: str = "",
+        token: Token = None,
+        namespace: str = "default",
+        headers: Mapping[str, str] | None = None,
+        tls: ssl.SSLContext | None = None,
+        patience: float | None = None,
+        on_retry: Callable[[Exception], Awaitable[None] | None] | None = None,
+        read_own_writes: bool = False,
+        timeout: float = 10.0,
+        ordered: bool = True,
+    ) -> None:
+        """Make a client of the server at http://host:port; nothing is sent yet.
+
+        Callbacks run on the event loop if they are asynchronous, and otherwise in a thread.
+        With ordered, writes are sent one at a time, in the order in which they start.
+        """
+        client = Client(
+            address, user=user, password=password, token=_adapted(token), namespace=namespace, headers=headers, tls=tls,
+            patience=patience, on_retry=_adapted(on_retry), read_own_writes=read_own_writes, timeout=timeout,
+            ordered=ordered,
+        )  # fmt: skip
+        super().__init__(client, _Runner(client._transport))
+
+    query = _awaitable(Client.query)
+    exec = _awaitable(Client.exec)
+    arrow = _awaitable(Client.arrow)
+    df = _awaitable(Client.df)
+
+    def set_token(self, token: Token) -> None:
+        """Switch to another user, or sign out with None, like Client.set_token."""
+        self._sync.set_token(_adapted(token))
+
+    async def close(self) -> None:
+        """Close the connections that are kept. The client may be used again."""
+        self._sync.close()
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def table(self, name: str) -> AsyncTable:
+        """Return the table with the name "namespace.table". The first dot ends the namespace."""
+        return AsyncTable(self._sync.table(name), self._runner)
+
+    def event_table(
+        self, name: str, *, stream_column: str = "stream", version_column: str = "version"
+    ) -> AsyncEventTable:
+        """Return an event table, named as in table. Reuse it: its first read fetches a type."""
+        table = self._sync.event_table(name, stream_column=stream_column, version_column=version_column)
+        return AsyncEventTable(table, self._runner)
+
+    async def work(
+        self,
+        queue: str,
+        handle: Callable[[Row], Awaitable[Effect | None] | Effect | None],
+        *,
+        stop: asyncio.Event | None = None,
+        retry_delay: float = 1.0,
+        on_error: Callable[[Exception], Awaitable[None] | None] | None = None,
+    ) -> None:
+        """Process the jobs of a queue one at a time, like Client.work.
+
+        stop ends the worker after its current job. Cancellation also cancels the handler, whose job
+        is delivered again when its lease expires.
+        """
+        stopped = _Stop(stop or asyncio.Event())
+        work = functools.partial(
+            self._sync.work, queue, _adapted(handle), stop=stopped, retry_delay=retry_delay, on_error=_adapted(on_error)
+        )
+        try:
+            await self._runner.run("wait", self._runner.transport.session, work)
+        finally:
+            stopped.waiter.cancel()
+
+    def subscribe(
+        self,
+        sql: str,
+        params: Iterable[Any] = (),
+        *,
+        from_position: str = "",
+        snapshot: bool = True,
+        last_rows: int | None = None,
+        coalesce: bool = False,
+        name: str | None = None,
+        replace: bool = False,
+        at_least: str | None = None,
+    ) -> AsyncSubscription:
+        """Return the live query, like Client.subscribe; it connects when a loop reads it."""
+        subscription = self._sync.subscribe(
+            sql, params, from_position=from_position, snapshot=snapshot, last_rows=last_rows, coalesce=coalesce,
+            name=name, replace=replace, at_least=at_least,
+        )  # fmt: skip
+        return AsyncSubscription(subscription, self._runner.pools["read"])
+
+
+class AsyncTable(_Wrapper[Table]):
+    """A Table whose methods are awaited."""
+
+    read = _awaitable(Table.read, "read")
+    insert = _awaitable(Table.insert, "write")
+    upsert = _awaitable(Table.upsert, "write")
+    patch = _awaitable(Table.patch, "write")
+    delete = _awaitable(Table.delete, "write")
+
+
+class AsyncEventTable(_Wrapper[EventTable]):
+    """An EventTable whose methods are awaited."""
+
+    read = _awaitable(EventTable.read, "read")
+    append = _awaitable(EventTable.append, "write")
+
+
+def _adapted(option: object) -> Any:
+    return blocking(option) if callable(option) else option
