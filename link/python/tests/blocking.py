@@ -39,8 +39,8 @@ class Blocking:
         self.target = target
 
     def __getattr__(self, name: str) -> Any:
-        if name.startswith("_"):
-            return getattr(self.target._sync, name)
+        if name.startswith("_") or name == "optimistic":
+            return getattr(getattr(self.target, "_sync", self.target), name)
         value = getattr(self.target, name)
         return (lambda *args, **kwargs: _on_loop(value, *args, **kwargs)) if callable(value) else value
 

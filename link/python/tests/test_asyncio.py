@@ -49,7 +49,7 @@ async def next_of(kind: type, events: AsyncIterator[Event]) -> Any:
     return event
 
 
-@pytest.mark.parametrize("name", ["Client", "Table", "EventTable", "Subscription"])
+@pytest.mark.parametrize("name", ["Client", "Table", "EventTable", "Subscription", "LiveRows"])
 def test_both_clients_have_the_same_methods(name: str) -> None:
     def methods(name: str) -> dict[str, object]:
         return {
@@ -76,6 +76,10 @@ async def test_a_timeout_closes_the_connection(monkeypatch: pytest.MonkeyPatch) 
             request = await requests.get()
             await time_out(task)
             await request.read()
+        async with client.live("FROM t") as live:
+            request = await requests.get()
+            await time_out(asyncio.create_task(live.wait()))
+        await request.read()
         assert requests.empty()
 
 
@@ -186,7 +190,7 @@ _PROGRAM = """
 import asyncio, signal, sys, threading, kalam_link
 
 async def main(url, name):
-    async with kalam_link.AsyncClient(url) as client:
+    async with kalam_link.AsyncClient(url) as client, client.live(f"SELECT * FROM {name}"):
         await client.exec(f"CREATE QUEUE {name}_q AS SELECT id FROM {name}")
         stuck = kalam_link.AsyncClient(url, token=threading.Event().wait)
         tasks = [asyncio.create_task(call) for call in (client.work(f"{name}_q", print), stuck.query("SELECT 1"))]

@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Callable
 
 import pytest
-from conftest import MakeTable, Rig
+from conftest import MakeTable, Rig, token_of
 
 from kalam_link import Client, Conflict, Delete, Event, Initial, Insert, KalamError, Progress, Ready, Update
 
@@ -311,17 +311,18 @@ def test_a_live_query_goes_on_when_its_tokens_expire(url: str, root: Client, tab
     def token() -> str:
         nonlocal calls
         calls += 1
-        text: str = root._transport.post("/v1/auth/token", {"user": "guest", "ttl_seconds": 3}, "")["token"]
-        return text
+        return token_of(root, "guest", 3)
 
     seen: list[int] = []
-    for event in Client(url, token=token).subscribe(f"SELECT id FROM {name}"):
-        if isinstance(event, (Ready, Insert)):
-            seen += [event.row["id"]] if isinstance(event, Insert) else []
-            if calls > (2 if len(seen) > 10 else 12):  # a busy machine needs more tokens for the rows
-                break
-            time.sleep(0.05)  # the load need not be higher
-            root.table(name).insert({"id": len(seen)})
+    with Client(url, token=lambda: token_of(root, "guest", 3)).live(f"SELECT id FROM {name}") as live:
+        for event in Client(url, token=token).subscribe(f"SELECT id FROM {name}"):
+            if isinstance(event, (Ready, Insert)):
+                seen += [event.row["id"]] if isinstance(event, Insert) else []
+                if calls > (2 if len(seen) > 10 else 12):  # a busy machine needs more tokens for the rows
+                    break
+                time.sleep(0.05)  # the load need not be higher
+                root.table(name).insert({"id": len(seen)})
+        assert any(len(snapshot.rows) == len(seen) for snapshot in live)
     assert seen == list(range(len(seen)))
     assert len(seen) > 10
 

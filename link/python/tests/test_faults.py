@@ -77,7 +77,15 @@ def test_a_new_user_gets_neither_the_rows_nor_the_writes_of_the_former(root: Cli
         f"INSERT INTO {name} VALUES ('ann'), ('bob'); GRANT SELECT, INSERT, SUBSCRIBE ON {name} TO authenticated;"
         f"CREATE POLICY own ON {name} USING (id = current_user) WITH CHECK (true)"
     )
-    client = quiet(gateway(name, "up"), token_of(root, "ann"))
+    refused, switched = threading.Event(), threading.Event()
+
+    def hold(error: Exception) -> None:
+        """Keep the next attempt from being on its way when the gateway is up again."""
+        if isinstance(error, KalamError) and error.status == 502:
+            refused.set()
+            switched.wait(120)
+
+    client = Client(gateway(name, "up"), token=token_of(root, "ann"), patience=180, on_retry=hold)
     with ThreadPoolExecutor(3) as pool, client.subscribe(f"SELECT * FROM {name}") as live:
         events = iter(live)
         assert take(events, 2) == ["ann", "Ready"]
@@ -86,7 +94,9 @@ def test_a_new_user_gets_neither_the_rows_nor_the_writes_of_the_former(root: Cli
         assert waiting.result() == ["Reset", "bob", "Ready"]
         gateway(name, "down")
         writes = [queue(pool, client, client.table(name).insert, {"id": key}) for key in "xy"]
+        refused.wait()
         client.set_token(None)
+        switched.set()
         assert take(events, 1) == ["Reset"]
         gateway(name, "up")
         for write in writes:

@@ -12,12 +12,15 @@ from .client import Client, Column, Result, Table, Written
 from .error import Conflict, KalamError
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
 from .eventtable import EventTable
+from .live import AsyncLiveRows, LiveRows
+from .liveresult import Snapshot
 from .subscription import Subscription
 from .worker import Effect
 
 __all__ = [
     "AsyncClient",
     "AsyncEventTable",
+    "AsyncLiveRows",
     "AsyncSubscription",
     "AsyncTable",
     "Client",
@@ -30,11 +33,13 @@ __all__ = [
     "Initial",
     "Insert",
     "KalamError",
+    "LiveRows",
     "Progress",
     "Ready",
     "Reset",
     "Result",
     "Row",
+    "Snapshot",
     "Subscription",
     "Table",
     "Update",

@@ -15,6 +15,8 @@ from .asyncsubscription import AsyncSubscription
 from .client import Client, Table
 from .events import Row
 from .eventtable import EventTable
+from .live import AsyncLiveRows
+from .liveresult import Snapshot
 from .order import is_ordered, is_query
 from .session import Session
 from .threads import Caller, Pool, blocking
@@ -193,6 +195,23 @@ class AsyncClient(_Wrapper[Client]):
             name=name, replace=replace, at_least=at_least,
         )  # fmt: skip
         return AsyncSubscription(subscription, self._runner.pools["read"])
+
+    def live(
+        self,
+        sql: str,
+        params: Iterable[Any] = (),
+        *,
+        page_size: int | None = None,
+        reverse: bool = False,
+        last_rows: int | None = None,
+    ) -> AsyncLiveRows:
+        """Return the result of a live query as a list, like Client.live. Use async with."""
+        live = self._sync.live(sql, params, page_size=page_size, reverse=reverse, last_rows=last_rows)
+        return AsyncLiveRows(live._result)
+
+    def snapshots(self, *results: AsyncLiveRows) -> tuple[Snapshot, ...]:
+        """Return the snapshots of several results. Those that are live are at the same position."""
+        return self._sync.snapshots(*results)
 
 
 class AsyncTable(_Wrapper[Table]):

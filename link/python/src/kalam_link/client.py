@@ -4,76 +4,36 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import json
 import secrets
 import ssl
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from urllib.parse import quote
 
-from .arguments import collected, copied, is_one_row
+from .arguments import collected, copied
 from .error import KalamError
 from .events import Row
 from .eventtable import EventTable, quote_table
+from .live import LiveRows, _Live
+from .liveresult import LiveResult, Snapshot
+from .liveset import LiveSet
 from .order import is_ordered
+from .result import Column, Result, Written, read_result
 from .subscription import Subscription
+from .table import Table
 from .transport import SQL, Request, Transport
-from .values import encode, key_text, parameters, plain, reader, typed
+from .values import encode, parameters
 from .worker import Effect, Worker
 
 if TYPE_CHECKING:
     import pandas
     import pyarrow
 
+__all__ = ["Client", "Column", "Result", "Table", "Written"]
+
 P = ParamSpec("P")
 T = TypeVar("T")
-
-
-@dataclass(frozen=True)
-class Column:
-    """A column of a result."""
-
-    name: str
-    type: str
-    """The SQL type: BIGINT, DECIMAL(10,2), TEXT[] ..."""
-
-
-@dataclass(frozen=True)
-class Result:
-    """What a statement has returned. It is a sequence of its rows."""
-
-    columns: list[Column]
-    """Columns of the same name are numbered: id, id_1."""
-    rows: list[Row]
-    row_count: int
-    """Number of rows returned or, by a write, changed."""
-    position: str
-
-    def __iter__(self) -> Iterator[Row]:
-        return iter(self.rows)
-
-    def __len__(self) -> int:
-        return len(self.rows)
-
-    def __bool__(self) -> bool:
-        """Report whether the statement has returned or changed any rows."""
-        return bool(self.rows) or self.row_count > 0
-
-    def __getitem__(self, index: int) -> Row:
-        return self.rows[index]
-
-
-@dataclass(frozen=True)
-class Written:
-    """What a write has done."""
-
-    row_count: int
-    position: str
-    """A read with at_least of this position sees the rows, on any node of a cluster."""
-    generated: list[Row] = field(default_factory=list, compare=False, repr=False)
-    """The generated IDs and event versions of the first 1,000 rows of an insert or upsert."""
 
 
 class Client:
@@ -119,6 +79,7 @@ class Client:
         self._transport = Transport(address, dict(headers or {}), token, tls, patience, on_retry, timeout, ordered)
         self._namespace = namespace
         self._seen = self._transport.seen if read_own_writes else None
+        self._live = LiveSet(self._transport, read_own_writes)
 
     def set_token(self, token: str | Callable[[], str] | None) -> None:
         """Switch to another user, or sign out with None.
@@ -126,7 +87,9 @@ class Client:
         Requests that have no answer yet fail with the code user_changed. Live queries get a Reset
         and start over as the new user.
         """
-        self._transport.set_token(token)
+        with self._live.lock:
+            if self._transport.set_token(token):
+                self._live.change_user()
 
     def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> asyncio.Future[T]:
         """Run a call of this client, such as table.upsert, without blocking the asyncio loop.
@@ -183,9 +146,9 @@ class Client:
         try:
             reply = self._transport.post(SQL, statement, idempotency_key, writes=is_ordered(sql))
         except KalamError as error:
-            error.results = [r if isinstance(r, Result) else _result(r) for r in error.results]
+            error.results = [r if isinstance(r, Result) else read_result(r) for r in error.results]
             raise
-        results = [_result(r) for r in reply["results"]]
+        results = [read_result(r) for r in reply["results"]]
         for result in results:
             self._wrote(result.position)
         if reply.get("error"):
@@ -267,6 +230,33 @@ class Client:
         }
         return Subscription(self._transport, request, from_position, snapshot)
 
+    def live(
+        self,
+        sql: str,
+        params: Iterable[Any] = (),
+        *,
+        page_size: int | None = None,
+        reverse: bool = False,
+        last_rows: int | None = None,
+    ) -> LiveRows:
+        """Return the result of a live query as a list, which is maintained in a with statement.
+
+        page_size replaces the LIMIT of a query with ORDER BY, and load_more adds a page.
+        reverse reverses the list. last_rows keeps only that many rows of a query without ORDER BY.
+        """
+        request = self._statement(sql, params, None)
+        request.pop("at_least", None)  # it applies to the whole set
+        if last_rows is not None:
+            request["last_rows"] = last_rows
+        return LiveRows(LiveResult(self._live, request, page_size, reverse))
+
+    def snapshots(self, *results: _Live) -> tuple[Snapshot, ...]:
+        """Return the snapshots of several results. Those that are live are at the same position."""
+        if any(result._set is not self._live for result in results):
+            raise ValueError("a live result belongs to another client")
+        with self._live.lock:
+            return tuple(result.snapshot for result in results)
+
     def _statement(self, sql: str, params: Iterable[Any], at_least: str | None) -> dict[str, Any]:
         request: dict[str, Any] = {"sql": sql, "namespace": self._namespace}
         if values := parameters(sql, params):
@@ -279,90 +269,6 @@ class Client:
         return position or (str(self._seen) if self._seen else None)
 
     def _wrote(self, position: str) -> None:
+        self._live.wrote(position)
         if self._seen:
             self._seen.add(position)
-
-
-class Table:
-    """Reads and writes the rows of a table. Writes take a mapping, a dataclass, or several of them.
-
-    Each write takes effect once, however often it has to be sent. idempotency_key is the name under
-    which the server remembers it, a random one by default; with an empty one it is sent only once.
-    atomic stores all rows or none, however many.
-    """
-
-    def __init__(
-        self, transport: Transport, path: str, wrote: Callable[[str], None],
-        at_least: Callable[[str | None], str | None],
-    ) -> None:  # fmt: skip
-        self._transport, self._path, self._wrote, self._at_least = transport, path, wrote, at_least
-
-    def read(self, key: object, *, version: bool = False, at_least: str | None = None) -> Row | None:
-        """Return the row with a key, which is a tuple if it has several columns, or None.
-
-        With version the row has its version as "_version". A write of that row then fails if the
-        row was changed meanwhile.
-        """
-        values = key if isinstance(key, (tuple, list)) else [key]
-        path = "/".join(quote(key_text(v), safe="") for v in values)
-        path = f"{self._path}/{path}?columns=true&base64=true"
-        if position := self._at_least(at_least):
-            path += f"&at_least={quote(position, safe='')}"
-        try:
-            reply = json.loads(self._transport.send(Request(self._transport.session, path)).body)
-        except KalamError as error:
-            if error.code == "key_not_found":
-                return None
-            raise
-        row = typed(reply["columns"])(reply["row"])
-        return {**row, "_version": reply["version"]} if version else row
-
-    def insert(self, rows: object, *, idempotency_key: str | None = None, atomic: bool | None = None) -> Written:
-        """Store new rows. It fails if a key exists already."""
-        return self._write("insert", rows, idempotency_key, atomic)
-
-    def upsert(self, rows: object, *, idempotency_key: str | None = None, atomic: bool | None = None) -> Written:
-        """Store rows, in place of those with the same keys."""
-        return self._write("upsert", rows, idempotency_key, atomic)
-
-    def patch(self, rows: object, *, idempotency_key: str | None = None, atomic: bool | None = None) -> Written:
-        """Change the columns that rows name beside their key, and keep the others."""
-        return self._write("patch", rows, idempotency_key, atomic)
-
-    def delete(self, keys: object, *, idempotency_key: str | None = None, atomic: bool | None = None) -> Written:
-        """Remove the rows with these keys."""
-        return self._write("delete", keys, idempotency_key, atomic)
-
-    def _write(self, mode: str, rows: object, key: str | None, atomic: bool | None) -> Written:
-        several = isinstance(rows, Iterable) and not isinstance(rows, (Mapping, str, bytes))
-        body = [plain(row) for row in rows] if several else plain(rows)  # type: ignore[attr-defined]
-        if several and is_one_row(rows, body):
-            body = plain(rows)
-        path = f"{self._path}?mode={mode}" + ("" if atomic is None else f"&atomic={str(atomic).lower()}")
-        reply = self._transport.post(path, body, key, writes=True)
-        self._wrote(reply["position"])
-        generated = map(typed(reply.get("generated_columns", [])), reply.get("generated", []))
-        return Written(reply["row_count"], reply["position"], list(generated))
-
-
-def _result(result: dict[str, Any]) -> Result:
-    columns = _distinct([Column(c["name"], c["type"]) for c in result.get("columns") or []])
-    readers = [reader(c.type) for c in columns]
-    rows = [
-        {c.name: read(value) if read else value for c, read, value in zip(columns, readers, row, strict=True)}
-        for row in result.get("rows") or []
-    ]
-    return Result(columns, rows, result.get("row_count", 0), result.get("position", ""))
-
-
-def _distinct(columns: list[Column]) -> list[Column]:
-    """Number columns of the same name as the server does in NDJSON: id, id_1."""
-    given = {c.name for c in columns}
-    distinct: dict[str, Column] = {}
-    for column in columns:
-        name, n = column.name, 0
-        while name in distinct or (n > 0 and name in given):
-            n += 1
-            name = f"{column.name}_{n}"
-        distinct[name] = Column(name, column.type)
-    return list(distinct.values())

@@ -35,3 +35,9 @@ class Frontier:
     def __str__(self) -> str:
         with self._lock:
             return ",".join(f"{group}:{index}" for group, index in sorted(self._groups.items()))
+
+
+def covers(position: str, other: str) -> bool:
+    """Report whether a position includes another."""
+    groups = dict(_GROUP.findall(position))
+    return all(int(index) <= int(groups.get(group, 0)) for group, index in _GROUP.findall(other))

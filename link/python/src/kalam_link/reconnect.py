@@ -19,8 +19,8 @@ T = TypeVar("T")
 
 
 def reconnecting(
-    transport: Transport, session: Session, connect: Callable[[], Generator[T, None, None]], closed: Callable[[], bool],
-    wake: threading.Event, lost: Callable[[Exception], None] = lambda _: None,
+    transport: Transport, session: Session, connect: Callable[[], Generator[T, None, None]], wake: threading.Event,
+    closed: Callable[[], bool] = lambda: False, lost: Callable[[Exception], None] = lambda _: None,
 ) -> Iterator[T]:  # fmt: skip
     """Return the events of one connection after another, until closed or the end of the session.
 

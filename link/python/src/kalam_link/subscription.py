@@ -86,7 +86,7 @@ class Subscription:
                 yield from self._change_user()
             try:
                 yield from self._deliver()
-                yield from reconnecting(self._transport, self._session, self._connection, self._is_closed, self._wake)
+                yield from reconnecting(self._transport, self._session, self._connection, self._wake, self._is_closed)
             except Exception:
                 if not self._closed and not self._session.ended:
                     raise

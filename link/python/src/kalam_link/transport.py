@@ -60,7 +60,7 @@ class Transport:
             raise ValueError(f"{address!r} is not the address of a server: use http://host:port")
         if not timeout > 0:
             raise ValueError(f"the timeout must be positive, not {timeout}")
-        self._session = Session({**_basic(url), **headers}, token, timeout)
+        self.current = Session({**_basic(url), **headers}, token, timeout)
         self._pinned: ContextVar[Session] = ContextVar("session")
         self._reserved: ContextVar[Turn | None] = ContextVar("turn", default=None)
         self.outage = Outage(f"{url.scheme}://{url.netloc.rpartition('@')[2]}", on_retry)
@@ -68,12 +68,12 @@ class Transport:
         self._patience, self._ordered, self._timeout = patience, ordered, timeout
         self._lock = threading.Lock()
         self.seen = Frontier()
-        """What the client has written; empty without read_own_writes."""
+        """What the client has written with read_own_writes, or optimistically."""
 
     @property
     def session(self) -> Session:
         """The session of new requests."""
-        return self._pinned.get(self._session)
+        return self._pinned.get(self.current)
 
     def run_in(self, session: Session, call: Callable[[], T]) -> T:
         """Run a call whose requests belong to a session, even if that has been replaced."""
@@ -93,15 +93,16 @@ class Transport:
         """Close the connections that are kept."""
         self._connections.close()
 
-    def set_token(self, token: str | Callable[[], str] | None) -> None:
-        """End the session and start that of another user."""
+    def set_token(self, token: str | Callable[[], str] | None) -> bool:
+        """End the session and start that of another user. Return false if the token is the same."""
         with self._lock:
-            former = self._session
+            former = self.current
             if isinstance(token, str) and token == former.token:
-                return
+                return False
             headers = {name: value for name, value in former.headers.items() if name.lower() != "authorization"}
-            self._session = Session(headers, None if token == "" else token, self._timeout)
+            self.current = Session(headers, None if token == "" else token, self._timeout)
         former.end()
+        return True
 
     @property
     def patience(self) -> float:

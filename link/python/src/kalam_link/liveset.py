@@ -1,0 +1,228 @@
+"""The connection that all live results of a client share."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import threading
+from collections.abc import Callable, Generator, Iterator
+from typing import TYPE_CHECKING, Any
+
+from .error import KalamError, may_pass
+from .pendingwrites import PendingWrites, State, Write
+from .reconnect import reconnecting, renew
+from .retry import pause
+from .rowlist import Changes, RowList
+from .scope import Cancelled, Scope, current_scope
+from .session import Session
+from .transport import Transport
+
+if TYPE_CHECKING:
+    from .liveresult import LiveResult
+
+_GATHER = 0.005
+"""Seconds before a request starts, so that results that are opened together need only one."""
+
+_CONFIRM_WITHIN = 1.0
+"""A write that changes no result causes no event. After these seconds, a new state is requested."""
+
+
+class LiveSet:
+    """Runs the live results of a client as one set of queries, which the server advances together.
+
+    When a result is added or removed, a new request resumes the others at their positions. Each
+    request has its own thread. The lock guards the set and its results, and is never held for I/O.
+    """
+
+    def __init__(self, transport: Transport, read_own_writes: bool) -> None:
+        self._transport, self._read_own_writes = transport, read_own_writes
+        self.lock = threading.RLock()
+        self.results: list[LiveResult] = []
+        self.writes = PendingWrites()
+        self._blocks = contextvars.ContextVar[tuple[Write, ...]]("optimistic", default=())
+        self._context = contextvars.Context()  # in which the token function and on_retry run
+        self._request = Scope()
+        self._retried: Scope | None = None  # the last request for which a retry was scheduled
+        self._requested: list[Write] = []  # the writes that the states of the request include
+        self._starting = self._confirming = False
+        self._failures = 0  # consecutive requests in which a query has failed temporarily
+
+    def add(self, result: LiveResult) -> None:
+        with self.lock:
+            if result in self.results:
+                raise RuntimeError("the live result is already open")
+            self._context = contextvars.copy_context()
+            self.results.append(result)
+            result.reset()
+            result.render()
+            self.restart()
+
+    def remove(self, result: LiveResult) -> None:
+        with self.lock:
+            if result in self.results:
+                self.results.remove(result)
+                if not self.results:
+                    self.writes = PendingWrites()
+                result.changed.send()
+                self.restart()
+
+    def change_user(self) -> None:
+        """Discard the rows of the former user, and start all queries again."""
+        with self.lock:
+            self.writes = PendingWrites()
+            for result in self.results:
+                result.reset()
+            self._show()
+            self.restart()
+
+    def restart(self) -> None:
+        """Replace the request. The caller holds the lock."""
+        self._request.cancel()
+        if self.results and not self._starting:
+            self._later(_GATHER, self._run)
+            self._starting = True
+
+    @contextlib.contextmanager
+    def writing(self) -> Iterator[Write]:
+        """Treat the requests of a block as one optimistic write."""
+        with self.lock:
+            write = self.writes.begin()
+        token = self._blocks.set((*self._blocks.get(), write))
+        failed = True
+        try:
+            yield write
+            failed = False
+        finally:
+            with self.lock:
+                write.finished = True
+                if failed:
+                    self.writes.pending.discard(write)
+                self._show()
+                self._confirm_later()
+            self._blocks.reset(token)
+
+    def wrote(self, position: str) -> None:
+        """Record the position of a response in the enclosing optimistic blocks."""
+        for write in self._blocks.get():
+            if position and not write.finished:
+                write.positions.append(position)
+                self._transport.seen.add(position)
+
+    def _confirm_later(self) -> None:
+        def confirm() -> None:
+            with self.lock:
+                self._confirming = False
+                if (due & self.writes.pending).difference(self._requested):
+                    self.restart()
+                else:
+                    self._confirm_later()
+
+        if not self._confirming and (due := set(self.writes.finished()).difference(self._requested)):
+            self._later(_CONFIRM_WITHIN, confirm)
+            self._confirming = True
+
+    def _later(self, seconds: float, call: Callable[[], None]) -> None:
+        timer = threading.Timer(seconds, self._context.copy().run, [call])
+        timer.daemon = True
+        timer.start()
+
+    def _lists(self) -> list[RowList]:
+        return [rows for result in self.results for rows in result.lists()]
+
+    def _show(self) -> None:
+        state = self.writes.take()
+        for result in self.results:
+            if state:
+                result.accept(state)
+            result.render()
+
+    @contextlib.contextmanager
+    def _current(self, session: Session) -> Iterator[None]:
+        """Hold the lock, or end the thread if its request has been replaced."""
+        with self.lock:
+            if session.ended:
+                raise Cancelled
+            session.check()
+            yield
+
+    def _run(self) -> None:
+        with self.lock:
+            self._starting, self._request = False, Scope()
+            current_scope.set(self._request)
+            session = self._transport.current
+
+        def lost(error: Exception, temporary: bool = True) -> None:
+            with self._current(session):
+                self._fail(self._lists(), error, temporary)
+
+        with contextlib.suppress(Cancelled):
+            try:
+                wake = threading.Event()
+                for _ in reconnecting(self._transport, session, lambda: self._connection(session), wake, lost=lost):
+                    pass
+            except Exception as error:
+                lost(error, temporary=False)
+
+    def _connection(self, session: Session) -> Generator[None, None, None]:
+        """Process the events of one connection, and yield after each consistent state."""
+        with self._current(session):
+            lists, self._requested = self._lists(), self.writes.finished()
+            queries = [{**rows.request, "from": rows.position} if rows.position else rows.request for rows in lists]
+            request: dict[str, Any] = {"queries": queries}
+            if (self._requested or self._read_own_writes) and (seen := str(self._transport.seen)):
+                request["at_least"] = seen
+        if not lists:
+            raise Cancelled
+        running = {i: Changes() for i in range(len(lists))}
+        with self._transport.stream(session, "/v1/subscribe", request, lambda _: None, lambda: False) as stream:
+            for frame in stream.frames():
+                if frame.event == "error":
+                    raise KalamError(frame.data["error"], 0)
+                if frame.event == "expiring":
+                    renew(self._transport, session, max(changes.id for changes in running.values()), lambda: False)
+                elif frame.event == "consistent":
+                    with self._current(session):
+                        self._advance(lists, running, frame.data)
+                    yield
+                elif frame.event == "ended":
+                    with self._current(session):
+                        self._ended(lists[frame.data["query"]], KalamError(frame.data["error"], 0))
+                    del running[frame.data["query"]]
+                    if not running:
+                        raise Cancelled
+                elif changes := running.get(frame.data.get("query")):
+                    changes.add(frame)
+
+    def _advance(self, lists: list[RowList], running: dict[int, Changes], consistent: dict[str, Any]) -> None:
+        state = State(consistent["position"], self._requested, {})
+        for i, changes in running.items():
+            if position := consistent["queries"][i]:
+                lists[i].advance(changes, position)
+                state.results[lists[i]] = lists[i].rows, changes.columns
+        if len(state.results) == len(lists):
+            self._failures = 0
+        self.writes.offer(state)
+        self._show()
+
+    def _ended(self, rows: RowList, error: KalamError) -> None:
+        def retry() -> None:
+            with self.lock:
+                if not request.cancelled:
+                    self._failures += 1
+                    self.restart()
+
+        request = self._request
+        self._transport.seen.forget_if_lost(error)
+        temporary = may_pass(error) or error.code == "invalid_position"
+        if temporary and self._retried is not request:
+            self._retried = request
+            self._later(pause(self._failures, error), retry)
+        self._fail([rows], error, temporary)
+
+    def _fail(self, lists: list[RowList], error: Exception, temporary: bool) -> None:
+        for rows in lists:
+            self.writes.withdraw(rows)
+            rows.error = None if temporary else error
+        for result in self.results:
+            result.fail(lists, error)
+        self._show()

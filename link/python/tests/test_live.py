@@ -1,0 +1,135 @@
+"""Live results as lists of rows."""
+
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+from typing import Any
+
+import pytest
+from conftest import MakeTable, gateway, token_of
+
+from kalam_link import Client, Column, KalamError, LiveRows, Row, Snapshot
+
+
+def until(live: LiveRows, condition: Callable[[Snapshot], object]) -> Snapshot:
+    return next(snapshot for snapshot in live if condition(snapshot))
+
+
+def ids(snapshot: Snapshot) -> str:
+    return ",".join(str(row["id"]) for row in snapshot.rows)
+
+
+def test_results_never_show_half_a_transaction(root: Client, table: MakeTable) -> None:
+    a, b = table("(id INT PRIMARY KEY, n DECIMAL(4,1))"), table("(id INT PRIMARY KEY, n INT)")
+    root.exec(f"INSERT INTO {a} VALUES (0, 0), (1, 0), (2, 0); INSERT INTO {b} FROM {a}")
+    client = Client(gateway(a, "up"), on_retry=lambda _: None)
+    sql = f"BEGIN; UPDATE {a} SET n = n + 1 WHERE id <> $1; UPDATE {b} SET n = n + 2 WHERE id = $1; COMMIT"
+
+    def total() -> object:
+        (same,) = {sum(row["n"] for row in s.rows) for s in client.snapshots(plain, summed, ordered)}
+        return same
+
+    with (
+        ThreadPoolExecutor(1) as pool,
+        client.live(f"SELECT n FROM {a}") as plain,  # has equal rows
+        client.live(f"SELECT sum(n) AS n FROM {b}") as summed,
+        client.live(f"SELECT n FROM {b} ORDER BY n LIMIT 5") as ordered,
+    ):
+        assert [len(live.wait().rows) for live in (plain, summed, ordered)] == [3, 1, 3]
+        pool.map(lambda i: root.exec(sql, [i % 3]), range(15))
+        until(plain, lambda _: total() == 30)
+        gateway(a, "down")
+        lost = until(plain, lambda s: s.status == "reconnecting")
+        assert (lost.rows, bool(lost.error)) == ([{"n": Decimal(10)}] * 3, True)
+        next(writes := pool.map(lambda i: root.exec(sql, [i % 3]), range(15)))
+        gateway(a, "up")
+        until(plain, lambda _: total() == 60)
+        list(writes)
+        assert plain.snapshot == Snapshot([{"n": 20}] * 3, [Column("n", "DECIMAL(4,1)")], "live")
+
+
+def test_optimistic_writes_appear_once(
+    url: str, root: Client, table: MakeTable, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kalam_link.liveset._CONFIRM_WITHIN", 600)
+    name = table("(id INT PRIMARY KEY)")
+    rows, live = root.table(name), root.live(f"SELECT id FROM {name} WHERE id < $1", [10])
+    seen: list[str] = []
+
+    def add(rows: list[Row]) -> list[Row]:
+        return [*rows, {"id": "new"}]
+
+    with live:
+        live.wait()
+        with live._result.changed.calling(lambda: seen.append(ids(live.snapshot))):
+            with live.optimistic(add):
+                rows.insert({"id": 1})
+                while not live._result.lists()[0].rows:  # the event overtakes the end of the block
+                    time.sleep(0.001)
+                rows.insert({"id": 2})
+            until(live, lambda s: ids(s) == "1,2")
+            with pytest.raises(KalamError, match="duplicate_key"), live.optimistic(add):
+                rows.insert({"id": 1})
+            assert seen == ["new", "1,2", "1,2,new", "1,2"]
+    monkeypatch.setattr("kalam_link.liveset._CONFIRM_WITHIN", 0.01)
+    client = Client(url, patience=180)
+    with client.live(f"SELECT id FROM {name} WHERE id = 3") as live:
+        live.wait()
+        for writer, key, expected in (client, 10, ""), (root, 3, "3"):  # no event, and no position
+            with live.optimistic(add):
+                writer.table(name).insert({"id": key})
+            assert ids(until(live, lambda s: ids(s) != "new")) == expected
+
+
+def test_paging_backward_keeps_earlier_pages_current(root: Client, table: MakeTable) -> None:
+    name = table("(id INT PRIMARY KEY)")
+    root.exec(f"INSERT INTO {name} FROM range(5)")
+    with root.live(f"SELECT id FROM {name} ORDER BY id DESC;", page_size=2, reverse=True) as live:
+        assert (ids(live.wait()), live.snapshot.has_more) == ("3,4", True)
+        first = next(slow := iter(live))
+        live.load_more()
+        assert ids(live.snapshot) == "1,2,3,4"
+        root.table(name).delete({"id": 1})
+        until(live, lambda s: not s.has_more)
+        live.load_more()
+        assert (ids(first), ids(next(slow))) == ("3,4", "0,2,3,4")
+        with ThreadPoolExecutor(1) as pool:
+            rest = pool.submit(list, slow)
+            live.close()
+            assert rest.result() == []
+
+
+def test_a_failure_affects_one_result_and_a_new_user_starts_over(url: str, root: Client, table: MakeTable) -> None:
+    name, client = table("(id INT) WITH (type = 'stream', partitions = 1)"), Client(url)
+    with client.live(f"SELECT id FROM {name}", last_rows=2) as good, client.live("SELECT * FROM nowhere") as bad:
+        with pytest.raises(KalamError, match="unknown_table"):
+            bad.wait()
+        assert (bad.snapshot.status, good.wait().rows) == ("error", [])
+        root.table(name).insert({"id": n} for n in (1, 2, 1, 3))
+        until(good, lambda s: ids(s) == "1,3")
+        client.set_token(lambda: token_of(root, "stranger"))
+        assert good.snapshot.rows == []
+        with pytest.raises(KalamError, match=r"forbidden|unknown_table"):
+            good.wait()
+        client.set_token(None)
+        assert ids(good.wait()) == "1,3"
+
+
+def test_a_query_that_fails_temporarily_is_retried(url: str, table: MakeTable) -> None:
+    client = Client(url, read_own_writes=True)
+    client._transport.seen.add("1:99999999")
+    with client.live(f"SELECT * FROM {table('(id INT PRIMARY KEY)')}") as live:
+        assert live.wait().error is None
+    assert not str(client._transport.seen)
+
+
+def test_misuse_of_a_live_result_is_reported(url: str, root: Client) -> None:
+    options: dict[str, Any]
+    for options in {"page_size": 0}, {"last_rows": "1"}, {"params": ["\ud800"]}:
+        with pytest.raises((TypeError, ValueError)):
+            root.live("FROM t", **options)
+    with pytest.raises(RuntimeError, match="with statement"):
+        root.live("FROM t").wait()
+    with pytest.raises(ValueError, match="another client"):
+        Client(url).snapshots(root.live("FROM t"))
