@@ -1,5 +1,6 @@
 """Live results as lists of rows."""
 
+import contextlib
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -85,7 +86,7 @@ def test_optimistic_writes_appear_once(
 def test_paging_backward_keeps_earlier_pages_current(root: Client, table: MakeTable) -> None:
     name = table("(id INT PRIMARY KEY)")
     root.exec(f"INSERT INTO {name} FROM range(5)")
-    with root.live(f"SELECT id FROM {name} ORDER BY id DESC;", page_size=2, reverse=True) as live:
+    with root.live(f"SELECT id FROM {name} ORDER BY id DESC; -- newest first", page_size=2, reverse=True) as live:
         assert (ids(live.wait()), live.snapshot.has_more) == ("3,4", True)
         first = next(slow := iter(live))
         live.load_more()
@@ -124,11 +125,58 @@ def test_a_query_that_fails_temporarily_is_retried(url: str, table: MakeTable) -
     assert not str(client._transport.seen)
 
 
+def test_a_result_advances_while_others_come_and_go(
+    root: Client, table: MakeTable, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sql, stream = f"SELECT * FROM {table('(id INT PRIMARY KEY)')}", root._transport.stream
+    requests: list[object] = []
+
+    def interfere(*args: Any) -> Any:
+        requests.append(args)
+        assert len(requests) == 1 or live.snapshot.status == "live"
+        with root.live(sql) if len(requests) == 1 else contextlib.nullcontext():
+            return stream(*args)
+
+    monkeypatch.setattr("kalam_link.liveset._ANSWER_WITHIN", 600)
+    monkeypatch.setattr(root._transport, "stream", interfere)
+    with root.live(sql) as live:
+        live.wait()
+
+
+def test_a_rollback_restores_nested_values(root: Client, table: MakeTable) -> None:
+    def tag(rows: list[Row]) -> list[Row]:
+        rows[0]["tags"].append("b")
+        return rows
+
+    name, row = table("(id INT PRIMARY KEY, tags TEXT[])"), {"id": 1, "tags": ["a"]}
+    root.table(name).insert(row)
+    with root.live(f"SELECT * FROM {name}") as live:
+        live.wait()
+        with contextlib.suppress(KalamError), live.optimistic(tag):
+            assert live.snapshot.rows[0]["tags"] == ["a", "b"]
+            root.table(name).insert(row)
+        assert live.snapshot.rows == [row]
+
+
+def test_load_more_fails_at_the_limit_of_live_queries(root: Client, table: MakeTable) -> None:
+    name = table("(id INT PRIMARY KEY)")
+    root.exec(f"INSERT INTO {name} FROM range(3)")
+    with root.live(f"SELECT id FROM {name} ORDER BY id", page_size=1) as live:
+        live.wait()
+        with live._set.lock:  # the server may reject either query at the limit, so inject the event
+            loaded = live._extend()
+            live._set._ended(live._result.lists()[1], KalamError({"code": "rate_limited"}, 0))
+        with pytest.raises(KalamError, match="rate_limited"):
+            loaded()
+        live.load_more()
+        assert ids(live.snapshot) == "0,1"
+
+
 def test_misuse_of_a_live_result_is_reported(url: str, root: Client) -> None:
     options: dict[str, Any]
-    for options in {"page_size": 0}, {"last_rows": "1"}, {"params": ["\ud800"]}:
+    for options in {"page_size": 0}, {"page_size": 1}, {"last_rows": "1"}, {"params": ["\ud800"]}:
         with pytest.raises((TypeError, ValueError)):
-            root.live("FROM t", **options)
+            root.live("FROM t LIMIT 5", **options)
     with pytest.raises(RuntimeError, match="with statement"):
         root.live("FROM t").wait()
     with pytest.raises(ValueError, match="another client"):

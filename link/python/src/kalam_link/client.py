@@ -242,7 +242,7 @@ class Client:
         """Return the result of a live query as a list, which is maintained in a with statement.
 
         page_size replaces the LIMIT of a query with ORDER BY, and load_more adds a page.
-        reverse reverses the list. last_rows keeps only that many rows of a query without ORDER BY.
+        reverse reverses the list. last_rows keeps only that many of the newest rows of a stream.
         """
         request = self._statement(sql, params, None)
         request.pop("at_least", None)  # it applies to the whole set

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import logging
+import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
+from .arguments import copied
 from .liveset import LiveSet
 from .pendingwrites import State, Write
 from .result import Column
@@ -44,6 +46,8 @@ class LiveResult:
         if not isinstance(request["sql"], str) or type(last_rows) is not int or abs(last_rows) >= 2**63:
             raise TypeError("sql must be a str, and last_rows a 64-bit integer")
         encode(request)
+        if page_size and re.search(r"(?i)\blimit\s+\$?\d+[\s;]*$", request["sql"]):
+            raise ValueError("a query with page_size must not have a LIMIT")
         self.set, self._request, self._page_size, self._reverse = live_set, request, page_size, reverse
         self.changed = Signal()
         self.snapshot = Snapshot()
@@ -83,7 +87,8 @@ class LiveResult:
             )
 
     def fail(self, lists: list[RowList], error: Exception) -> None:
-        if self.longer and (self.longer.error or self._list.error):
+        # A page that fails by itself is not retried: it may exceed the limit of live queries.
+        if self.longer and (lists == [self.longer] or self._list.error):
             self.longer.error, self.longer = error, None
             self.changed.send()
         if self._list not in lists:
@@ -104,7 +109,7 @@ class LiveResult:
         self._rendered, rows = (self._confirmed, list(self.overlays)), self._confirmed.rows
         for update in self.overlays.values():
             try:
-                rows = list(update([dict(row) for row in rows]))
+                rows = list(update(copied(rows)))
             except Exception:
                 logging.getLogger("kalam_link").exception("error in an optimistic update")
         self.snapshot = replace(self._confirmed, rows=rows)

@@ -23,6 +23,12 @@ if TYPE_CHECKING:
 _GATHER = 0.005
 """Seconds before a request starts, so that results that are opened together need only one."""
 
+_ANSWER_WITHIN = 1.0
+"""Seconds for which a new request waits for the first state of the previous one.
+
+Otherwise frequent changes of the set would keep all results from advancing.
+"""
+
 _CONFIRM_WITHIN = 1.0
 """A write that changes no result causes no event. After these seconds, a new state is requested."""
 
@@ -42,6 +48,8 @@ class LiveSet:
         self._blocks = contextvars.ContextVar[tuple[Write, ...]]("optimistic", default=())
         self._context = contextvars.Context()  # in which the token function and on_retry run
         self._request = Scope()
+        self._sent: set[RowList] = set()  # the lists of the request
+        self._replaceable = threading.Event()  # the request has delivered a state, or is useless
         self._retried: Scope | None = None  # the last request for which a retry was scheduled
         self._requested: list[Write] = []  # the writes that the states of the request include
         self._starting = self._confirming = False
@@ -77,7 +85,9 @@ class LiveSet:
 
     def restart(self) -> None:
         """Replace the request. The caller holds the lock."""
-        self._request.cancel()
+        if self._sent.isdisjoint(self._lists()):
+            self._request.cancel()
+            self._replaceable.set()
         if self.results and not self._starting:
             self._later(_GATHER, self._run)
             self._starting = True
@@ -146,8 +156,11 @@ class LiveSet:
             yield
 
     def _run(self) -> None:
+        self._replaceable.wait(_ANSWER_WITHIN)
         with self.lock:
-            self._starting, self._request = False, Scope()
+            self._request.cancel()
+            self._replaceable.clear()
+            self._starting, self._request, self._sent = False, Scope(), set(self._lists())
             current_scope.set(self._request)
             session = self._transport.current
 
@@ -187,9 +200,10 @@ class LiveSet:
                 elif frame.event == "ended":
                     with self._current(session):
                         self._ended(lists[frame.data["query"]], KalamError(frame.data["error"], 0))
-                    del running[frame.data["query"]]
-                    if not running:
-                        raise Cancelled
+                        del running[frame.data["query"]]
+                        if not running:
+                            self._replaceable.set()
+                            raise Cancelled
                 elif changes := running.get(frame.data.get("query")):
                     changes.add(frame)
 
@@ -201,6 +215,7 @@ class LiveSet:
                 state.results[lists[i]] = lists[i].rows, changes.columns
         if len(state.results) == len(lists):
             self._failures = 0
+        self._replaceable.set()
         self.writes.offer(state)
         self._show()
 

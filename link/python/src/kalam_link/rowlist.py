@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import re
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -56,7 +57,7 @@ class RowList:
     def __init__(self, request: dict[str, Any], limit: int | None) -> None:
         self.request, self.limit = dict(request), limit
         if limit:
-            self.request["sql"] = f"{request['sql'].rstrip().removesuffix(';')}\nLIMIT {limit + 1}"
+            self.request["sql"] = re.sub(r";\s*(--[^'\n]*)?$", "", request["sql"].rstrip()) + f"\nLIMIT {limit + 1}"
         self.position = ""  # where the query resumes; empty before its initial rows are complete
         self.rows: list[Row] = []  # is replaced, never modified
         self.error: Exception | None = None  # has ended the query permanently
