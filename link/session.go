@@ -15,6 +15,7 @@ var ErrUserChanged = errors.New("link: the user changed before the request was a
 type session struct {
 	authorization []string        // the header; nil: none
 	tokens        *tokens         // nil: there are none that expire
+	refreshToken  string          // empty unless the client has signed in
 	ctx           context.Context // ends when the user changes
 	end           context.CancelFunc
 	writes        writeOrder

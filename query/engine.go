@@ -92,6 +92,8 @@ type Options struct {
 	DefaultPartitions int
 	// why a table cannot have it; default it can have any
 	CheckSharding func(strategy string) error
+	// CheckForeignName can reject a name without an account in EXECUTE AS USER. It may be nil.
+	CheckForeignName func(name string) error
 	// converts a payload of the schema registry to JSON; nil: there is no registry
 	DecodePayload func(ctx context.Context, payload []byte) ([]byte, error)
 }

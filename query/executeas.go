@@ -19,6 +19,9 @@ func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.T
 		return err
 	}
 	caller, err := actFor(e.Materializer.Catalog().Rights(), &st.Caller, x.User, st.Now)
+	if err == nil && caller.Login.Foreign && e.CheckForeignName != nil {
+		err = e.CheckForeignName(x.User)
+	}
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,9 @@ func (s *Server) openAuth(ctx context.Context) (err error) {
 		Open:         password == "" && (len(s.config.Exposed()) == 0 || s.config.Server.Insecure),
 		Insecure:     s.config.Server.Insecure,
 	}
+	if o.Sessions, err = sessionOptions(s.config); err != nil {
+		return err
+	}
 	if len(s.config.Issuers) > 0 {
 		o.Verifier = s.issuers
 	}
@@ -40,6 +43,10 @@ func (s *Server) openAuth(ctx context.Context) (err error) {
 		s.logger.Warn("root has no password, so requests without credentials are root, also through a proxy that does not say it forwards them: " +
 			"set auth.root_password or run ALTER USER root PASSWORD '...'")
 	}
+	if s.auth.IsOpen() && o.Sessions.Enabled {
+		s.logger.Warn("root has no password, so requests without credentials run as root and users can sign in only on localhost: " +
+			"set auth.root_password before you deploy the application")
+	}
 	if password == "" {
 		return nil
 	}
@@ -49,6 +56,23 @@ func (s *Server) openAuth(ctx context.Context) (err error) {
 	s.logger.Warn("root does not have the password of the settings yet, trying again", "error", err)
 	s.setLater(ctx, password)
 	return nil
+}
+
+// sessionOptions converts the settings. It fails if sign-up could take the name of a provider's user.
+func sessionOptions(c config.Config) (auth.SessionOptions, error) {
+	s := c.Sessions
+	o := auth.SessionOptions{
+		Enabled: s.Enabled || s.SignupRole != "", SignupRole: s.SignupRole, IdleTimeout: s.IdleTimeout, TokenLifetime: s.TokenLifetime,
+		SignupsPerHour: s.AddressSignups, SigninsPerMinute: s.AddressSignins,
+	}
+	for name, issuer := range c.Issuers {
+		if issuer.UserPrefix == "" && s.SignupRole != "" {
+			return o, fmt.Errorf("sessions.signup_role requires auth.%s.user_prefix, such as %q: "+
+				"anyone could otherwise sign up with the name of one of the provider's users", name, name+":")
+		}
+		o.ReservedPrefixes = append(o.ReservedPrefixes, issuer.UserPrefix)
+	}
+	return o, nil
 }
 
 // rootPassword returns root's configured password, or "" if there is none.

@@ -38,6 +38,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Subscriptions:     s.subscriptions,
 		DefaultPartitions: s.config.Storage.DefaultPartitions,
 		DecodePayload:     func(ctx context.Context, payload []byte) ([]byte, error) { return s.schemas.Decode(ctx, payload, nil) },
+		CheckForeignName:  func(name string) error { return s.auth.CheckForeignName(name) },
 		CheckSharding:     func(name string) error { _, err := s.strategies.Strategy(name); return err },
 	})
 	if err != nil {

@@ -55,6 +55,9 @@ func (s *Service) Mint(ctx context.Context, service *identity.Caller, g Grant) (
 	if err != nil {
 		return "", time.Time{}, problem.New(problem.BadRequest, "%s", problem.As(err).Message)
 	}
+	if err := s.CheckForeignName(g.User); err != nil {
+		return "", time.Time{}, err
+	}
 	t := signedOf(&user)
 	t.Until = login.Expires
 	token, err := s.sign(ctx, &t)
@@ -113,9 +116,9 @@ func (s *Service) Ticket(ctx context.Context, caller *identity.Caller) (string, 
 }
 
 // redeem returns the caller to whom a ticket was given.
-func (s *Service) redeem(ticket, address string) (_ identity.Caller, err error) {
+func (s *Service) redeem(ctx context.Context, ticket, address string) (_ identity.Caller, err error) {
 	defer func() { s.noteRefusal("", address, err) }()
-	t, err := s.openSigned(ticket)
+	t, err := s.verifySigned(ctx, ticket)
 	if err == nil && !t.Ticket {
 		err = problem.New(problem.Unauthorized, "the ticket is none").WithHint("POST /v1/auth/ticket returns one")
 	}
@@ -126,8 +129,8 @@ func (s *Service) redeem(ticket, address string) (_ identity.Caller, err error) 
 }
 
 // minted returns the user for whom a service has made a token.
-func (s *Service) minted(token, address string) (identity.Caller, error) {
-	t, err := s.openSigned(token)
+func (s *Service) minted(ctx context.Context, token, address string) (identity.Caller, error) {
+	t, err := s.verifySigned(ctx, token)
 	if err == nil && t.Ticket {
 		err = problem.New(problem.Unauthorized, "a ticket is no token").WithHint("it belongs in the URL of GET /v1/subscribe and /v1/ws: ?ticket=...")
 	}

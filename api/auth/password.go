@@ -30,17 +30,23 @@ const (
 // does not say which of the two is wrong, and comes as late for one as for the other.
 func (s *Service) Password(ctx context.Context, name, password, address string) (_ identity.Caller, err error) {
 	defer func() { s.noteRefusal(name, address, err) }()
-	hash := ""
-	if len(name) <= longestName {
-		if hash, err = s.secrets.get(passwordKind, name); err != nil {
-			return identity.Caller{}, err
-		}
+	hash, err := s.passwordHash(name)
+	if err != nil {
+		return identity.Caller{}, err
 	}
 	if err := s.passwords.check(ctx, hash, name, password, remote.Network(address)); err != nil {
 		return identity.Caller{}, err
 	}
 	s.keepVerifiers(ctx, name, hash, password)
 	return s.caller(name, identity.Login{Address: address})
+}
+
+// passwordHash returns the hash of a user's password, or "" if there is none.
+func (s *Service) passwordHash(name string) (string, error) {
+	if len(name) > longestName {
+		return "", nil
+	}
+	return s.secrets.get(passwordKind, name)
 }
 
 // passwords checks passwords, few at a time, and remembers those that were right.
@@ -94,12 +100,8 @@ func (p *passwords) try(ctx context.Context, m mark, hash, name, password, netwo
 	if wait > 0 {
 		return tooManyGuesses(wait)
 	}
-	ctx, cancel := context.WithTimeout(ctx, longestQueue)
-	defer cancel()
-	select {
-	case p.slots <- struct{}{}:
-	case <-ctx.Done():
-		return problem.New(problem.RateLimited, "too many passwords are being checked").RetryIn(time.Second)
+	if err := p.takeSlot(ctx); err != nil {
+		return err
 	}
 	defer func() { <-p.slots }()
 	against := hash
@@ -111,6 +113,26 @@ func (p *passwords) try(ctx context.Context, m mark, hash, name, password, netwo
 	}
 	p.guesses.succeed(a)
 	p.remember(m)
+	return nil
+}
+
+// hash returns the stored form of a new password. It costs as much as a check.
+func (p *passwords) hash(ctx context.Context, password string) (credential.Stored, error) {
+	if err := p.takeSlot(ctx); err != nil {
+		return credential.Stored{}, err
+	}
+	defer func() { <-p.slots }()
+	return credential.Store(password), nil
+}
+
+func (p *passwords) takeSlot(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, longestQueue)
+	defer cancel()
+	select {
+	case p.slots <- struct{}{}:
+	case <-ctx.Done():
+		return problem.New(problem.RateLimited, "too many passwords are being checked").RetryIn(time.Second)
+	}
 	return nil
 }
 

@@ -6,9 +6,11 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/singleflight"
 
+	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
@@ -32,6 +34,7 @@ type Options struct {
 	Open bool
 	// Open also applies to requests that a proxy has forwarded from other machines.
 	Insecure bool
+	Sessions SessionOptions
 }
 
 // Service signs callers in. It is safe for concurrent use.
@@ -46,6 +49,9 @@ type Service struct {
 	insecure     bool
 	secrets      *secrets
 	passwords    *passwords
+	sessions     SessionOptions
+	signups      *attemptLimiter
+	signins      *attemptLimiter
 	recent       recent
 	setup        string             // see SetupToken
 	keeping      singleflight.Group // see keepVerifiers, by user
@@ -63,7 +69,9 @@ func New(o Options) (*Service, error) {
 	return &Service{
 		log: o.Log, materializer: o.Materializer, writer: o.Writer, clock: o.Clock, audit: o.Audit, verifier: o.Verifier, open: o.Open,
 		insecure: o.Insecure, secrets: newSecrets(o.Log, o.Materializer), passwords: newPasswords(o.Clock), setup: rand.Text(),
-		recent: recent{key: []byte(rand.Text()), by: make(map[mark]signIn)},
+		recent: recent{key: []byte(rand.Text()), by: make(map[mark]signIn)}, sessions: o.Sessions,
+		signups: newAttemptLimiter(o.Clock, "sign-up", o.Sessions.SignupsPerHour, time.Hour),
+		signins: newAttemptLimiter(o.Clock, "sign-in", o.Sessions.SigninsPerMinute, time.Minute),
 	}, nil
 }
 
@@ -74,7 +82,7 @@ func (s *Service) FromRequest(r *http.Request) (identity.Caller, error) {
 	header := r.Header["Authorization"]
 	if len(header) == 0 {
 		if ticket := ticketOf(r); ticket != "" {
-			return s.redeem(ticket, address)
+			return s.redeem(r.Context(), ticket, address)
 		}
 		return s.nobodyOf(r, address)
 	}
@@ -99,6 +107,8 @@ func (s *Service) fromHeader(r *http.Request, address string) (identity.Caller, 
 	name, password, basic := r.BasicAuth()
 	token, bearer := bearerOf(r.Header.Get("Authorization"))
 	switch {
+	case bearer && token == wire.AnonymousToken:
+		return s.stranger(address)
 	case s.ignores(token):
 		return s.nobodyOf(r, address)
 	case basic:

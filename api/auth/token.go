@@ -41,7 +41,7 @@ func (s *Service) Bearer(ctx context.Context, token, address string) (_ identity
 		return s.apiToken(id, secret, address)
 	}
 	if isOwn(token) {
-		return s.minted(token, address)
+		return s.minted(ctx, token, address)
 	}
 	if s.verifier == nil {
 		return identity.Caller{}, problem.New(problem.Unauthorized, "the token is not one of this server").

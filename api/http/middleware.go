@@ -121,6 +121,9 @@ func (s *Server) withCaller(next echo.HandlerFunc) echo.HandlerFunc {
 			}
 			return next(c)
 		}
+		if isSessionPath(r.URL.Path) { // an expired access token must not prevent a refresh
+			r.Header.Del(echo.HeaderAuthorization)
+		}
 		caller, err := s.auth.FromRequest(r)
 		if err != nil {
 			return err

@@ -68,6 +68,10 @@ func (s *Server) ownRoutes() []route {
 		{http.MethodPost, "/v1/auth/token", identity.Impersonate, s.mintToken, nil},
 		{http.MethodPost, "/v1/auth/ticket", identity.Connect, s.makeTicket, nil},
 		{http.MethodPost, setupPath, identity.Public, s.setUp, nil},
+		{http.MethodPost, signUpPath, identity.Public, s.signUp, nil},
+		{http.MethodPost, signInPath, identity.Public, s.signIn, nil},
+		{http.MethodPost, refreshPath, identity.Public, s.refreshSession, nil},
+		{http.MethodPost, signOutPath, identity.Public, s.signOut, nil},
 
 		{http.MethodPost, "/v1/cluster/verify", identity.Admin, s.withLatestRights(identity.Admin, s.compareReplicas), nil},
 		{http.MethodGet, "/v1/cluster", identity.Monitor | identity.Admin, s.clusterStatus, nil},

@@ -65,6 +65,9 @@ func TestOpenAPIDescribesEveryRoute(t *testing.T) {
 		reflect.TypeFor[wire.SQLRequest](), reflect.TypeFor[wire.SubscribeRequest](), reflect.TypeFor[wire.SocketRequest](), reflect.TypeFor[wire.Ack](),
 	} {
 		got, want := slices.Sorted(maps.Keys(doc.Components.Schemas[body.Name()].Properties)), slices.Sorted(slices.Values(membersOf(body)))
+		if body == reflect.TypeFor[wire.SubscribeRequest]() {
+			want = slices.Sorted(slices.Values(append(want, "queries"))) // see liveRequest
+		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s is described with %q, and has %q", body.Name(), got, want)
 		}
@@ -84,7 +87,7 @@ func TestEveryRouteAsksForItsAccess(t *testing.T) {
 		for _, caller := range []identity.Caller{{}, {Name: "nobody"}, {Name: "other", Access: ^r.access}} {
 			a := s.as(caller, r.method, strings.NewReplacer(":namespace", "app", ":table", "items", ":change", "add", ":id", "x", ":name", "x", "*", "1").Replace(r.path))
 			if r.access&identity.Public != 0 {
-				if a.status >= http.StatusBadRequest && r.path != setupPath {
+				if a.status >= http.StatusBadRequest && r.path != setupPath && !isSessionPath(r.path) {
 					t.Errorf("%s is public and says %d, %s", name, a.status, a.body)
 				}
 				continue

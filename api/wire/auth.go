@@ -34,6 +34,29 @@ type SetupRequest struct {
 	Password string `json:"password"`
 }
 
+// SignInRequest is the body of POST /v1/auth/signup and /v1/auth/signin.
+type SignInRequest struct {
+	User     string `json:"user"`
+	Password string `json:"password"`
+}
+
+// RefreshRequest is the body of POST /v1/auth/refresh and /v1/auth/signout.
+type RefreshRequest struct {
+	RefreshToken string `json:"refresh_token"`
+}
+
+// Session is the response to a sign-up, a sign-in or a refresh.
+type Session struct {
+	User         string    `json:"user"`
+	Token        string    `json:"token"`   // the access token, for the Authorization header
+	Expires      time.Time `json:"expires"` // of Token
+	RefreshToken string    `json:"refresh_token"`
+}
+
+// AnonymousToken is the bearer token of a signed-out client. Unlike a request without credentials,
+// a request with this token never runs as root.
+const AnonymousToken = "anonymous"
+
 // Me answers GET /v1/auth/me and POST /v1/auth/setup.
 type Me struct {
 	User      string     `json:"user"`

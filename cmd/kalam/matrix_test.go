@@ -349,6 +349,7 @@ func routes() map[string]struct {
 	all := map[string]entry{
 		"get /": {public, ""}, "get /health": {public, ""}, "head /health": {public, ""}, "get /ready": {public, ""}, "head /ready": {public, ""},
 		"get /openapi.json": {public, ""}, "post /v1/auth/setup": {public, `{"token": "x", "password": "y"}`},
+		"post /v1/auth/signup": {public, ""}, "post /v1/auth/signin": {public, ""}, "post /v1/auth/refresh": {public, ""}, "post /v1/auth/signout": {public, ""},
 		"get /metrics": {identity.Monitor, ""},
 		"post /v1/sql": {user, `{"sql": "SELECT 1"}`},
 		"post /v1/tables/{namespace}/{table}/rows":      {identity.Insert, `{"id": 100, "body": "x"}`},

@@ -46,6 +46,7 @@ func TestSettings(t *testing.T) {
 		"doors": doorSettings(t), "tables": tableSettings(t), "limits": limitSettings(), "flush": flushSettings(), "retention": retentionSettings(),
 		"memory": memorySettings(), "queries": querySettings(), "bbolt": bboltSettings(), "groups": groupSettings(t), "join": joinSettings(t), "tls": tlsSettings(t),
 		"kafka": append(kafkaSettings(), setting{"server.public", strconv.Quote(publicDir(t)), servesApplication}), "sessions": sessionSettings(),
+		"sign-up": signupSettings(),
 		"password": {
 			{"auth.root_password", `"secret"`, openTable},
 			{"limits.address_live_queries", "1", func(s *served) { s.refusesStream("", "too many live queries") }},

@@ -1,3 +1,4 @@
+import { Auth } from './auth.js';
 import { KalamError } from './error.js';
 import { eventTableOf } from './eventtable.js';
 import { encode } from './json.js';
@@ -39,6 +40,8 @@ export class Client {
     this.outage = new Outage(this.address, options.onRetry);
     /** @type {Session} */
     this.session = new Session(this, { ...user, ...options.headers }, options.token);
+    /** @type {Auth} */
+    this.auth = new Auth(this);
   }
 
   /** @param {Token | null | undefined} token */

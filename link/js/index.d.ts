@@ -1,3 +1,7 @@
+import type { Auth, SessionStorage } from './auth.js';
+
+export type { Auth, SessionStorage };
+
 /** A JSON value, with 64-bit integers as bigint. */
 export type Value = null | boolean | number | bigint | string | Value[] | { [name: string]: Value };
 
@@ -59,6 +63,8 @@ export interface ClientOptions {
   /** Headers of every request. */
   headers?: Record<string, string>;
   token?: Token;
+  /** Keeps the session of `auth` across reloads and tabs. Other credentials take precedence. */
+  storage?: SessionStorage;
   /** Namespace of tables that are named without one; default "default". */
   namespace?: string;
   /**
@@ -298,6 +304,7 @@ export interface WorkOptions extends RequestOptions {
 export class Client {
   /** @param address http://host:port of the server; default: the server of the page */
   constructor(address?: string | URL, options?: ClientOptions);
+  readonly auth: Auth;
   /**
    * Switches to another user, or signs out with null. Requests that have no answer yet fail with
    * the code `user_changed`. Live queries get "reset" and start over as the new user.

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strings"
 	"unicode"
@@ -75,7 +76,8 @@ func (c *Catalog) CheckRole(name string) error {
 	return p
 }
 
-// ChangeRole returns the mutations of ALTER ROLE: r replaces the role of its name.
+// ChangeRole returns the mutations of ALTER ROLE: r replaces the role of its name. NOLOGIN ends the
+// user's sessions.
 func (c *Catalog) ChangeRole(r *rights.Role) ([]Mutation, error) {
 	old, err := c.FindRole(r.Name)
 	if err != nil {
@@ -89,7 +91,12 @@ func (c *Catalog) ChangeRole(r *rights.Role) ([]Mutation, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.TableByID(SystemRoles).patch(before, after)
+	d := removals{catalog: c}
+	d.all, d.err = c.TableByID(SystemRoles).patch(before, after)
+	if !r.CanLogin {
+		d.sessions(c.rights.TokensOf(r.Name))
+	}
+	return d.all, d.err
 }
 
 // patch returns the Patch that changes the row before into after, or no mutation if they are equal.
@@ -132,7 +139,9 @@ func (c *Catalog) DropRole(name string) ([]Mutation, error) {
 	}
 	d.password(name)
 	d.remove(SystemRoles, expr.TextOf(name))
-	return d.all, d.err
+	kind, key := DroppedRoleKey(name)
+	dropped, err := c.PutCredential(kind, key, "true")
+	return append(d.all, dropped), cmp.Or(d.err, err)
 }
 
 // checkOwnsNothing returns an error that lists the objects that a role owns and the policies that

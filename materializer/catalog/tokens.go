@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"errors"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/problem"
@@ -15,7 +16,7 @@ const maxTokens = 100
 // remove the user's tokens that have expired.
 func (c *Catalog) CreateToken(t *rights.Token, hash string) ([]Mutation, error) {
 	d := removals{catalog: c}
-	mine := c.rights.TokensOf(t.Owner)
+	mine := slices.DeleteFunc(c.rights.TokensOf(t.Owner), func(t *rights.Token) bool { return IsSession(t.ID) })
 	left := len(mine)
 	for _, old := range mine {
 		if old.Expires != 0 && old.Expires <= t.Created {
@@ -26,6 +27,11 @@ func (c *Catalog) CreateToken(t *rights.Token, hash string) ([]Mutation, error) 
 	if left >= maxTokens {
 		return nil, problem.New(problem.Unsupported, "user %q has %d tokens already", t.Owner, maxTokens).WithHint("DROP TOKEN those that nobody uses")
 	}
+	return c.insertToken(&d, t, hash)
+}
+
+// insertToken returns the removals in d, followed by the mutations that store a token.
+func (c *Catalog) insertToken(d *removals, t *rights.Token, hash string) ([]Mutation, error) {
 	row, err := t.Row()
 	if err != nil || d.err != nil {
 		return nil, errors.Join(err, d.err)

@@ -154,6 +154,7 @@ func TestBrowserJavaScript(t *testing.T) {
 	script := `import { tests } from '/test/suite.js';
 import { tests as more } from '/test/eventsource.js';
 import { tests as live } from '/test/live.js';
+import { tests as auth } from '/test/auth.js';
 import { online, tests as faults } from '/test/faults.js';
 const env = ` + asObject(t, env) + `;
 const attempt = async ([name, run]) => {
@@ -165,7 +166,7 @@ const attempt = async ([name, run]) => {
     return 'FAILED: ' + name + ': ' + error.stack;
   }
 };
-const lines = [await attempt(['online', online]), ...await Promise.all(Object.entries({ ...tests, ...more, ...live, ...faults }).map(attempt))];
+const lines = [await attempt(['online', online]), ...await Promise.all(Object.entries({ ...tests, ...more, ...live, ...auth, ...faults }).map(attempt))];
 report(lines.every((line) => line.startsWith('passed')), lines.join('\n'));
 `
 	said := browse(t, r, script, http.FileServerFS(os.DirFS(jsDir)))

@@ -35,7 +35,8 @@ const patience = 2 * time.Minute
 //	POST /gateways/{name}/down                closes its connections; returns 502 until it is up
 //	POST /gateways/{name}/mute                its open connections drop all bytes from now on
 //
-// A server starts on its first connection. Safe for concurrent use.
+// A server starts on its first connection. If its name contains "session", users can sign up for the
+// role member, and root has the password "secret". Safe for concurrent use.
 type Rig struct {
 	URL string // base URL of the control requests
 	// Elsewhere is URL with Host in place of the IP address. Browsers treat this origin as less
@@ -157,7 +158,7 @@ func (r *Rig) Server(name string) (*Server, error) {
 	if s := r.servers[name]; s != nil {
 		return s, nil
 	}
-	s := &Server{data: filepath.Join(r.dir, fmt.Sprintf("data%d", len(r.servers))), run: r.run}
+	s := &Server{data: filepath.Join(r.dir, fmt.Sprintf("data%d", len(r.servers))), run: func(data string) (*process.Server, error) { return r.run(name, data) }}
 	p, err := newProxy(s.address)
 	if err != nil {
 		return nil, err
@@ -167,18 +168,23 @@ func (r *Rig) Server(name string) (*Server, error) {
 	return s, nil
 }
 
-func (r *Rig) run(data string) (*process.Server, error) {
+func (r *Rig) run(name, data string) (*process.Server, error) {
 	path, err := r.binary()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	return process.Start(ctx, process.Options{Binary: path, Data: data, Env: []string{
+	env := []string{
 		"KALAM_SERVER_CORS_ORIGINS=" + r.URL + "," + r.Elsewhere, // origins of the test pages
 		// Accept other host names. The server still listens only on loopback.
 		"KALAM_SERVER_INSECURE=true",
-	}})
+	}
+	if strings.Contains(strings.ToLower(name), "session") {
+		env = append(env, "KALAM_AUTH_ROOT_PASSWORD=secret", "KALAM_SESSIONS_SIGNUP_ROLE=member", "KALAM_SESSIONS_TOKEN_LIFETIME=20s",
+			"KALAM_SESSIONS_ADDRESS_SIGNUPS=0", "KALAM_SESSIONS_ADDRESS_SIGNINS=0")
+	}
+	return process.Start(ctx, process.Options{Binary: path, Data: data, Env: env})
 }
 
 // Close stops all servers and removes their data.

@@ -5,6 +5,6 @@ if (!rig || !shared) throw new Error('LINKTEST_RIG and KALAM_URL say where the s
 
 Reflect.deleteProperty(globalThis, 'crypto'); // Node 18 has none, and the client must do without
 const tests = {};
-for (const file of ['suite', 'faults', 'live']) Object.assign(tests, (await import(`./${file}.js`)).tests);
+for (const file of ['suite', 'faults', 'live', 'auth']) Object.assign(tests, (await import(`./${file}.js`)).tests);
 
 test('client', { concurrency: true }, (t) => Promise.all(Object.entries(tests).map(([name, run]) => t.test(name, () => run({ rig, shared })))));

@@ -1,0 +1,79 @@
+package auth
+
+import (
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+func withSessions(o *Options) {
+	o.Sessions = SessionOptions{Enabled: true, IdleTimeout: time.Hour, TokenLifetime: time.Minute}
+}
+
+// failsWith returns a function that checks the results of a call.
+func failsWith(t *testing.T, code problem.Code) func(any, error) {
+	return func(_ any, err error) {
+		t.Helper()
+		if !problem.Is(err, code) {
+			t.Errorf("err = %v, want %s", err, code)
+		}
+	}
+}
+
+func TestSessionLifetime(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	s, ctx, refused := r.service(withSessions), t.Context(), failsWith(t, problem.Unauthorized)
+	signIn := func() Session {
+		r.pass(time.Second)
+		session, err := s.SignIn(ctx, "Ann", "secret", "")
+		must(t, err)
+		return session
+	}
+	active, idle := signIn(), signIn()
+	refused(s.Bearer(ctx, active.RefreshToken, ""))
+	refused(s.Refresh(ctx, active.Token, ""))
+	refused(s.Refresh(ctx, active.RefreshToken+"x", ""))
+	must(t, s.SignOut(ctx, active.RefreshToken+"x", "")) // has no effect
+	for range 2 {
+		r.pass(50 * time.Minute)
+		refused(s.Bearer(ctx, active.Token, ""))
+		next, err := s.Refresh(ctx, active.RefreshToken, "")
+		must(t, err)
+		_, err = s.Bearer(ctx, next.Token, "")
+		must(t, err)
+	}
+	refused(s.Refresh(ctx, idle.RefreshToken, ""))
+	second := signIn()
+	if n := len(s.rights().Tokens()); n != 2 {
+		t.Errorf("%d sessions, want the expired one removed", n)
+	}
+	for range catalog.MaxSessions - 1 {
+		signIn()
+	}
+	refused(s.Refresh(ctx, active.RefreshToken, ""))
+	_, err := s.Bearer(ctx, second.Token, "")
+	must(t, err)
+
+	r.password("ann", "other") // leaves the rows of sessions, like a change that races with a sign-in
+	refused(s.Bearer(ctx, second.Token, ""))
+	refused(s.Refresh(ctx, second.RefreshToken, ""))
+
+	failsWith(t, problem.Forbidden)(s.SignUp(ctx, "bob", "correct horse", "", ""))
+	failsWith(t, problem.Forbidden)(r.service(nil).SignIn(ctx, "ann", "other", ""))
+}
+
+func TestAttemptLimiter(t *testing.T) {
+	r := &rig{now: time.Unix(1_800_000_000, 0)}
+	l := newAttemptLimiter(r, "sign-in", 2, time.Minute)
+	must(t, l.admit("2001:db8::1"))
+	must(t, l.admit("2001:db8::2"))
+	if p := problem.As(l.admit("2001:db8::3")); p == nil || p.Retry != 30*time.Second {
+		t.Errorf("third attempt from one network: %+v", p)
+	}
+	must(t, l.admit("192.0.2.1"))
+	r.pass(30 * time.Second)
+	must(t, l.admit("2001:db8::1"))
+}

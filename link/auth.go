@@ -1,0 +1,99 @@
+package link
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"kalamlog.dev/kalam/api/wire"
+)
+
+// Session holds the credentials of a signed-in user. Keep its RefreshToken to call Resume later.
+type Session = wire.Session
+
+// ErrNoSession reports that Refresh was called on a client that has not signed in.
+var ErrNoSession = errors.New("link: the client has no session")
+
+// SignUp creates a user and signs it in, like SignIn.
+func (c *Client) SignUp(ctx context.Context, user, password string) (Session, error) {
+	return c.startSession(ctx, "signup", wire.SignInRequest{User: user, Password: password})
+}
+
+// SignIn starts a session and switches to its user, like SetToken. The client refreshes the access
+// token automatically. After the session has ended, requests and live queries fail with the code
+// unauthorized. If SignIn fails, the client keeps its credentials.
+func (c *Client) SignIn(ctx context.Context, user, password string) (Session, error) {
+	return c.startSession(ctx, "signin", wire.SignInRequest{User: user, Password: password})
+}
+
+// Resume is like SignIn, but continues an existing session.
+func (c *Client) Resume(ctx context.Context, refreshToken string) (Session, error) {
+	return c.startSession(ctx, "refresh", wire.RefreshRequest{RefreshToken: refreshToken})
+}
+
+// Refresh obtains a new access token. Live queries are not affected.
+func (c *Client) Refresh(ctx context.Context) (Session, error) {
+	current := c.session.Load()
+	if current.refreshToken == "" {
+		return Session{}, ErrNoSession
+	}
+	reply, err := c.callAuth(ctx, "refresh", wire.RefreshRequest{RefreshToken: current.refreshToken})
+	if err == nil {
+		current.tokens.last.Store(reply.Token)
+	}
+	return reply, err
+}
+
+// SignOut makes the client anonymous, and then ends its session on the server. If it returns an
+// error, the session may remain valid until it expires.
+func (c *Client) SignOut(ctx context.Context) error {
+	token := c.session.Load().refreshToken
+	c.SetToken(wire.AnonymousToken)
+	if token == "" {
+		return nil
+	}
+	_, err := c.callAuth(ctx, "signout", wire.RefreshRequest{RefreshToken: token})
+	return err
+}
+
+func (c *Client) startSession(ctx context.Context, action string, body any) (Session, error) {
+	first, err := c.callAuth(ctx, action, body)
+	if err != nil {
+		return Session{}, err
+	}
+	next := newSession(nil, newTokens(func(ctx context.Context) (string, error) {
+		reply, err := c.callAuth(ctx, "refresh", wire.RefreshRequest{RefreshToken: first.RefreshToken})
+		return reply.Token, err
+	}))
+	next.refreshToken = first.RefreshToken
+	next.tokens.last.Store(first.Token)
+	c.changeUser(next)
+	return first, nil
+}
+
+// callAuth sends a request without the client's credentials, and retries it after temporary errors.
+// A rate-limited password is not retried, because a person is usually waiting for the result.
+func (c *Client) callAuth(ctx context.Context, action string, body any) (reply Session, err error) {
+	s, err := c.settingsFor(forClient, nil)
+	if err != nil {
+		return reply, err
+	}
+	anonymous := newSession(nil, nil)
+	defer anonymous.end()
+	anonymous.signIn(s)
+	r := &request{method: http.MethodPost, path: "/v1/auth/" + action, key: s.key}
+	if r.body, err = json.Marshal(body); err != nil {
+		return reply, fmt.Errorf("link: encode the request: %w", err)
+	}
+	_, hasPassword := body.(wire.SignInRequest)
+	err = c.again(ctx, s, r, func(ctx context.Context) error {
+		err := c.call(ctx, s, *r, &reply)
+		if refusal, ok := errors.AsType[*Error](err); ok && hasPassword && refusal.Status == http.StatusTooManyRequests {
+			return finalError{err}
+		}
+		return err
+	})
+	return reply, err
+}

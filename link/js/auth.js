@@ -1,0 +1,228 @@
+import { KalamError } from './error.js';
+import { randomKey } from './key.js';
+import { again } from './retry.js';
+import { Session } from './session.js';
+import { isUnauthorized } from './tokens.js';
+
+/** @import { Client } from './client.js' */
+/** @import { RequestOptions } from './index.js' */
+/** @typedef {{ user: string, refreshToken: string }} Login */
+
+/** The token of a signed-out client. Without it, a server without a password would see root. */
+const anonymous = 'anonymous';
+
+/** Sign-up and the session of a client's user. */
+export class Auth {
+  #client;
+  #storageKey;
+  #connection; // sends requests without credentials, and outlives a change of user
+  /** @type {Login | undefined} */
+  #login;
+  /** @type {string | undefined} an access token that the client has not used yet */
+  #nextToken;
+  /** @type {Set<() => void>} */
+  #listeners = new Set();
+  #calls = 0; // of signUp, signIn and signOut
+  #decided = 0; // the latest of these calls that has taken effect
+
+  /** @param {Client} client */
+  constructor(client) {
+    this.#client = client;
+    this.#storageKey = `kalam.session:${client.address}`;
+    const headers = Object.entries(client.session.headers);
+    const others = headers.filter(([name]) => name.toLowerCase() !== 'authorization');
+    this.#connection = new Session(client, Object.fromEntries(others), undefined);
+    if (!client.settings.storage || client.session.token || others.length < headers.length) return;
+    this.#switchTo(this.#load());
+    globalThis.addEventListener?.('storage', ({ key }) => {
+      if (key !== null && key !== this.#storageKey) return;
+      const stored = this.#load();
+      if (stored?.refreshToken !== this.#login?.refreshToken) this.#switchTo(stored);
+    });
+  }
+
+  get user() {
+    return this.#login?.user ?? null;
+  }
+
+  /** @param {(user: string | null) => void} listener */
+  subscribe = (listener) => {
+    let last = this.user;
+    const notify = () => {
+      if (last !== this.user) listener((last = this.user));
+    };
+    this.#listeners.add(notify);
+    listener(last);
+    return () => void this.#listeners.delete(notify);
+  };
+
+  /**
+   * @param {string} user
+   * @param {string} password
+   * @param {RequestOptions} [options]
+   */
+  signUp(user, password, options = {}) {
+    return this.#start('signup', { user, password }, options);
+  }
+
+  /**
+   * @param {string} user
+   * @param {string} password
+   * @param {RequestOptions} [options]
+   */
+  signIn(user, password, options = {}) {
+    return this.#start('signin', { user, password }, options);
+  }
+
+  /** @param {RequestOptions} [options] */
+  async refresh(options = {}) {
+    const login = this.#login;
+    if (!login) throw new KalamError({ code: 'unauthorized', message: 'no user is signed in' }, 401);
+    const token = await this.#fetchToken(login, (body) => this.#send('refresh', body, options));
+    if (login !== this.#login) return;
+    this.#nextToken = token;
+    const { tokens } = this.#client.session;
+    await tokens?.other(tokens.last);
+  }
+
+  /** @param {RequestOptions} [options] */
+  async signOut(options = {}) {
+    const login = this.#login;
+    this.#decided = ++this.#calls;
+    this.#save(undefined);
+    this.#switchTo(undefined);
+    if (login) await this.#send('signout', { refresh_token: login.refreshToken }, options);
+  }
+
+  /**
+   * @param {string} action
+   * @param {object} credentials
+   * @param {RequestOptions} options
+   * @returns {Promise<string>}
+   */
+  async #start(action, credentials, options) {
+    const call = ++this.#calls;
+    const { user, token, refresh_token: refreshToken } = await this.#send(action, credentials, options);
+    if (call < this.#decided) {
+      this.#discard(refreshToken);
+      throw new KalamError({ code: 'user_changed', message: 'a later sign-in or sign-out has replaced this one' }, 0);
+    }
+    this.#decided = call;
+    if (this.#login) this.#discard(this.#login.refreshToken);
+    this.#save({ user, refreshToken });
+    this.#switchTo({ user, refreshToken }, token);
+    return user;
+  }
+
+  /**
+   * Ends a session that was replaced. If the request fails, the session expires eventually.
+   * @param {string} token
+   */
+  #discard(token) {
+    this.#connection.ask(requestOf('signout', { refresh_token: token })).catch(() => undefined);
+  }
+
+  /**
+   * @param {Login | undefined} login
+   * @param {string} [token] its first access token
+   */
+  #switchTo(login, token) {
+    this.#login = login;
+    this.#nextToken = token;
+    this.#client.setToken(login ? () => this.#takeToken(login) : anonymous);
+    if (login) {
+      this.#client.session.begin(undefined).signal.addEventListener('abort', () => {
+        if (this.#login !== login) return;
+        this.#login = undefined; // the program has called setToken
+        this.#notify();
+      });
+    }
+    this.#notify();
+  }
+
+  #notify() {
+    for (const notify of this.#listeners) {
+      try {
+        notify();
+      } catch (error) {
+        (globalThis.reportError ?? console.error)(error);
+      }
+    }
+  }
+
+  /**
+   * Returns the next access token. It makes one attempt, because its callers retry.
+   * @param {Login} login
+   */
+  #takeToken(login) {
+    const token = login === this.#login && this.#nextToken;
+    if (!token) return this.#fetchToken(login, (body) => this.#connection.ask(requestOf('refresh', body)));
+    this.#nextToken = undefined;
+    return token;
+  }
+
+  /**
+   * Requests an access token, and signs out if the session has ended.
+   * @param {Login} login
+   * @param {(body: object) => Promise<{ token: string }>} send
+   */
+  async #fetchToken(login, send) {
+    try {
+      return (await send({ refresh_token: login.refreshToken })).token;
+    } catch (error) {
+      if (isUnauthorized(error) && error.code === 'unauthorized' && login === this.#login) {
+        const stored = this.#load(); // another tab may have signed in again
+        const same = stored?.refreshToken === login.refreshToken;
+        if (same) this.#save(undefined);
+        this.#switchTo(same ? undefined : stored);
+      }
+      throw error;
+    }
+  }
+
+  /**
+   * Sends a request with retries. A rate-limited password is not retried, because a person is
+   * waiting for the result.
+   * @param {string} action
+   * @param {object} body
+   * @param {RequestOptions} options
+   */
+  async #send(action, body, { signal = new AbortController().signal }) {
+    const request = requestOf(action, body);
+    const reply = await again(this.#connection, signal, () => this.#connection.ask(request, signal).catch((error) => {
+      if ('password' in body && error instanceof KalamError && error.status === 429) return error;
+      throw error;
+    }));
+    if (reply instanceof KalamError) throw reply;
+    return reply;
+  }
+
+  /** @returns {Login | undefined} */
+  #load() {
+    try {
+      const { user, refreshToken } = JSON.parse(this.#client.settings.storage?.getItem(this.#storageKey) ?? '{}');
+      return typeof user === 'string' && typeof refreshToken === 'string' ? { user, refreshToken } : undefined;
+    } catch {
+      return undefined; // the storage is blocked, or the entry is damaged
+    }
+  }
+
+  /** @param {Login | undefined} login */
+  #save(login) {
+    const { storage } = this.#client.settings;
+    try {
+      if (login) storage?.setItem(this.#storageKey, JSON.stringify(login));
+      else storage?.removeItem(this.#storageKey);
+    } catch {
+      // The storage is full or blocked. The session lasts until the page is closed.
+    }
+  }
+}
+
+/**
+ * @param {string} action
+ * @param {object} body
+ */
+function requestOf(action, body) {
+  return { path: `/v1/auth/${action}`, body: JSON.stringify(body), key: randomKey() };
+}

@@ -1,0 +1,123 @@
+// The tests of client.auth. Their server has sign-up enabled and a password for root.
+
+import { Client } from '../index.js';
+import { eager, equal, failure, newTable } from './suite.js';
+
+/** @import { ClientOptions } from '../index.js' */
+/** @import { World } from './suite.js' */
+
+const password = 'correct horse';
+let users = 0;
+
+/** @param {World} world */
+async function setUp({ rig }) {
+  const url = await (await fetch(`${rig}/servers/sessions`)).text();
+  const root = new Client(url.replace('://', '://root:secret@'), eager);
+  await root.exec('CREATE ROLE IF NOT EXISTS member');
+  const connect = (/** @type {ClientOptions} */ options = {}) => new Client(url, { ...eager, ...options });
+  return { root, connect, name: `u${Date.now().toString(36)}.${++users}@example.com` };
+}
+
+/** @param {Client} client */
+async function whoAmI(client) {
+  return (await client.query('SELECT current_user_id() AS name')).rows[0]?.name;
+}
+
+/**
+ * @param {Client} client
+ * @param {string | null} user
+ */
+function becomes(client, user) {
+  return new Promise((resolve) => client.auth.subscribe((now) => now === user && resolve(now)));
+}
+
+function memoryStorage() {
+  /** @type {Map<string, string>} */
+  const items = new Map();
+  return { items, getItem: (/** @type {string} */ key) => items.get(key) ?? null, setItem: items.set.bind(items), removeItem: items.delete.bind(items) };
+}
+
+/** @type {Record<string, (world: World) => Promise<void>>} */
+export const tests = {
+  async 'a user signs up, out and in'(world) {
+    const { connect, name } = await setUp(world);
+    const client = connect();
+    /** @type {unknown[]} */
+    const seen = [];
+    client.auth.subscribe((user) => seen.push(user));
+    equal(await client.auth.signUp(name.toUpperCase(), password), name, 'the name');
+    equal((await failure(client.auth.signUp(name, password))).code, 'duplicate_role', 'a second sign-up');
+    equal((await failure(client.auth.signIn(name, 'wrong'))).code, 'unauthorized', 'a wrong password');
+    equal(await whoAmI(client), name, 'the user after the failures');
+    const overtaken = failure(client.auth.signIn(name, password));
+    await client.auth.signOut();
+    equal((await overtaken).code, 'user_changed', 'a sign-in before a sign-out');
+    equal((await failure(whoAmI(client))).code, 'unauthorized', 'after the sign-out');
+    await client.auth.signIn(name, password);
+    client.setToken(null);
+    equal(seen, [null, name, null, name, null], 'the notifications');
+  },
+
+  async 'lost replies neither fail a sign-up nor end a session'(world) {
+    const { connect, name } = await setUp(world);
+    const lost = new Set();
+    const client = connect({
+      async fetch(url, init) {
+        const response = await fetch(url, init);
+        if (lost.has(url)) return response;
+        lost.add(url);
+        throw new TypeError('the reply was lost');
+      },
+    });
+    await client.auth.signUp(name, password);
+    await client.auth.refresh();
+    equal(await whoAmI(client), name, 'the user');
+    await client.auth.signOut();
+  },
+
+  async 'clients share a stored session'(world) {
+    const { connect, name } = await setUp(world);
+    const storage = memoryStorage();
+    const first = connect({ storage });
+    await first.auth.signUp(name, password);
+    const second = connect({ storage });
+    equal([second.auth.user, await whoAmI(second)], [name, name], 'after a reload');
+    await Promise.all([first.auth.refresh(), second.auth.refresh()]);
+    await first.auth.signOut();
+    equal((await failure(second.auth.refresh())).code, 'unauthorized', 'a refresh after the sign-out');
+    equal([second.auth.user, storage.items.size], [null, 0], 'the other client');
+    if (!globalThis.document) return;
+    // A frame's writes to the storage raise the same events as those of another tab.
+    const frame = document.documentElement.appendChild(document.createElement('iframe'));
+    const [here, there] = [connect({ storage: localStorage }), connect({ storage: frame.contentWindow?.localStorage })];
+    await there.auth.signIn(name, password);
+    await becomes(here, name);
+    await there.auth.signOut();
+    await becomes(here, null);
+    frame.remove();
+  },
+
+  async 'a signed-out client is not root on a server without a password'({ shared }) {
+    const result = await whoAmI(new Client(shared, { ...eager, storage: memoryStorage() })).catch((error) => error.code);
+    equal(result, 'unauthorized', 'the result');
+  },
+
+  async 'a live query survives a refresh and ends with its session'(world) {
+    const { root, connect, name } = await setUp(world);
+    const table = await newTable(root, '(id BIGINT PRIMARY KEY)');
+    await root.exec(`GRANT SUBSCRIBE, INSERT ON ${table} TO member`);
+    const client = connect();
+    await client.auth.signUp(name, password);
+    /** @type {string[]} */
+    const seen = [];
+    const follow = async () => {
+      for await (const { type } of client.subscribe(`SELECT * FROM ${table}`)) {
+        if (type !== 'progress') seen.push(type);
+        if (type === 'ready') await client.auth.refresh().then(() => client.table(table).insert({ id: 1 }));
+        if (type === 'insert') await root.exec(`ALTER USER "${name}" PASSWORD 'another one'`);
+      }
+    };
+    equal((await failure(follow())).code, 'unauthorized', 'the end');
+    equal([seen, client.auth.user], [['ready', 'insert', 'reset'], null], 'the events and the user');
+  },
+};
