@@ -8,6 +8,7 @@ for row in client.query("SELECT * FROM app.messages"):
 
 from .asyncclient import AsyncClient, AsyncEventTable, AsyncTable
 from .asyncsubscription import AsyncSubscription
+from .auth import Login
 from .client import Client, Column, Result, Table, Written
 from .error import Conflict, KalamError
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
@@ -34,6 +35,7 @@ __all__ = [
     "Insert",
     "KalamError",
     "LiveRows",
+    "Login",
     "Progress",
     "Ready",
     "Reset",

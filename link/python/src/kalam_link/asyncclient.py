@@ -12,6 +12,7 @@ from typing import Any, Concatenate, Generic, Literal, ParamSpec, TypeVar
 
 from .arguments import collected
 from .asyncsubscription import AsyncSubscription
+from .auth import Login
 from .client import Client, Table
 from .events import Row
 from .eventtable import EventTable
@@ -127,6 +128,16 @@ class AsyncClient(_Wrapper[Client]):
     exec = _awaitable(Client.exec)
     arrow = _awaitable(Client.arrow)
     df = _awaitable(Client.df)
+    sign_up = _awaitable(Client.sign_up, "wait")
+    sign_in = _awaitable(Client.sign_in, "wait")
+    resume = _awaitable(Client.resume, "wait")
+    refresh = _awaitable(Client.refresh, "wait")
+    sign_out = _awaitable(Client.sign_out, "wait")
+
+    @property
+    def login(self) -> Login | None:
+        """The current session; None without one, or once the client has noticed its end."""
+        return self._sync.login
 
     def set_token(self, token: Token) -> None:
         """Switch to another user, or sign out with None, like Client.set_token."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from urllib.parse import quote
 
 from .arguments import collected, copied
+from .auth import Auth, Login
 from .error import KalamError
 from .events import Row
 from .eventtable import EventTable, quote_table
@@ -80,6 +81,7 @@ class Client:
         self._namespace = namespace
         self._seen = self._transport.seen if read_own_writes else None
         self._live = LiveSet(self._transport, read_own_writes)
+        self._auth = Auth(self._transport, self._live)
 
     def set_token(self, token: str | Callable[[], str] | None) -> None:
         """Switch to another user, or sign out with None.
@@ -87,9 +89,32 @@ class Client:
         Requests that have no answer yet fail with the code user_changed. Live queries get a Reset
         and start over as the new user.
         """
-        with self._live.lock:
-            if self._transport.set_token(token):
-                self._live.change_user()
+        self._auth.set_token(token)
+
+    @property
+    def login(self) -> Login | None:
+        """The current session; None without one, or once the client has noticed its end."""
+        return self._auth.login
+
+    def sign_up(self, user: str, password: str) -> Login:
+        """Create an account and sign in. The server must allow sign-up."""
+        return self._auth.start("signup", user=user, password=password)
+
+    def sign_in(self, user: str, password: str) -> Login:
+        """Start a session, and switch to its user like set_token. A failure changes nothing."""
+        return self._auth.start("signin", user=user, password=password)
+
+    def resume(self, refresh_token: str) -> Login:
+        """Like sign_in, but continue the session of an earlier Login."""
+        return self._auth.start("refresh", refresh_token=refresh_token)
+
+    def refresh(self) -> None:
+        """Get a new access token now. The client does this automatically when one expires."""
+        self._auth.refresh()
+
+    def sign_out(self) -> None:
+        """End the session. The client becomes anonymous even if the request fails."""
+        self._auth.sign_out()
 
     def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> asyncio.Future[T]:
         """Run a call of this client, such as table.upsert, without blocking the asyncio loop.

@@ -43,6 +43,8 @@ class Request:
     accept: str = "application/json"
     once: bool = False
     """It must not be repeated."""
+    interactive: bool = False
+    """A person is waiting, so a rate limit is reported instead of waited out."""
     periods: int = 1
     """For how many timeouts the server may be silent. Each attempt that exceeds it doubles it."""
 
@@ -61,6 +63,8 @@ class Transport:
         if not timeout > 0:
             raise ValueError(f"the timeout must be positive, not {timeout}")
         self.current = Session({**_basic(url), **headers}, token, timeout)
+        others = {name: value for name, value in headers.items() if name.lower() != "authorization"}
+        self.without_credentials = Session(others, None, timeout)
         self._pinned: ContextVar[Session] = ContextVar("session")
         self._reserved: ContextVar[Turn | None] = ContextVar("turn", default=None)
         self.outage = Outage(f"{url.scheme}://{url.netloc.rpartition('@')[2]}", on_retry)
@@ -93,14 +97,19 @@ class Transport:
         """Close the connections that are kept."""
         self._connections.close()
 
-    def set_token(self, token: str | Callable[[], str] | None) -> bool:
-        """End the session and start that of another user. Return false if the token is the same."""
+    def set_token(self, token: str | Callable[[], str] | None, first: str) -> bool:
+        """End the session and start that of another user. Return false if the token is the same.
+
+        first is used before a token function is called, unless it is empty.
+        """
         with self._lock:
             former = self.current
             if isinstance(token, str) and token == former.token:
                 return False
-            headers = {name: value for name, value in former.headers.items() if name.lower() != "authorization"}
-            self.current = Session(headers, None if token == "" else token, self._timeout)
+            session = Session(self.without_credentials.headers, None if token == "" else token, self._timeout)
+            if session.tokens:
+                session.tokens.last = first
+            self.current = session
         former.end()
         return True
 
@@ -157,7 +166,8 @@ class Transport:
                 if failed is None or (isinstance(error, SilenceError) and error.reachable):
                     failed = now
                 passing = may_pass(caught) or (session.tokens and session.tokens.are_late(error))
-                final = request.once or not passing or now + seconds > failed + self.patience
+                limited = request.interactive and isinstance(error, KalamError) and error.status == 429
+                final = request.once or limited or not passing or now + seconds > failed + self.patience
             if final:
                 raise error
             if turn:
