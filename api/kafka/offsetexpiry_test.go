@@ -108,3 +108,21 @@ func TestOffsetsExpireInSteps(t *testing.T) {
 		t.Errorf("%d groups are left", len(left))
 	}
 }
+
+// A member of the consumer protocol stops sending heartbeats, and nobody asks for its group.
+func TestSilentMemberIsRemovedFromStoredGroup(t *testing.T) {
+	t.Parallel()
+	now := clock.NewManual(time.Now())
+	k := startStack(t, func(o *Options) { o.Clock = now })
+	k.sensors(1)
+	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+	q.Group, q.MemberID, q.RebalanceTimeoutMillis = "silent", "member", 1000
+	q.SubscribedTopicNames, q.Topics = []string{"iot.sensors"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	r := must(q.RequestWith(t.Context(), k.consumer()))(t)
+	stored := func(may func(string) bool) int { return len(must(k.server.groups.StoredGroups("ann", may))(t)) }
+	if stored(nil) != 1 || stored(func(string) bool { return false }) != 0 {
+		t.Fatalf("the group is not stored, or is shown to a user who cannot read its topic: %+v", r)
+	}
+	now.Move(time.Hour)
+	eventually(t, "the member is removed", func() bool { return stored(nil) == 0 })
+}

@@ -69,6 +69,29 @@ func TestConsumerGroupsInSQL(t *testing.T) {
 	s.wantAnswer(executeAs("ann", reset+`TO EARLIEST`), "[[0,0]]")
 }
 
+// Two of the nodes do not coordinate groups.
+func TestConsumerGroupsInSQLOnEveryNode(t *testing.T) {
+	t.Parallel()
+	nodes := newClockedCluster(t)
+	for _, n := range nodes {
+		n.settings["server.kafka"] = "127.0.0.1:0"
+	}
+	openAll(t, nodes, 0, 0, 0)
+	nodes[0].sql(`CREATE TOPIC news; INSERT INTO kafka.news (value) VALUES ('a'), ('b'), ('c')`)
+	const reset = `ALTER CONSUMER GROUP $1 RESET TOPIC 'news' TO OFFSET $2`
+	for i, n := range nodes {
+		group := fmt.Sprint("g", i)
+		n.wantAnswer(reset, fmt.Sprintf("[[0,%d]]", i), group, i)
+		c, err := kgo.NewClient(kgo.SeedBrokers(n.server.KafkaAddr().String()), kgo.ConsumerGroup(group), kgo.ConsumeTopics("news"))
+		must(t, err)
+		if records := c.PollRecords(t.Context(), 1).Records(); len(records) != 1 || records[0].Offset != int64(i) {
+			t.Errorf("group %s starts with %v", group, records)
+		}
+		n.wantAnswer(reset, "dependent_objects", group, 0)
+		c.Close()
+	}
+}
+
 func TestTopicsInSQL(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))

@@ -185,3 +185,16 @@ func (c *Coordinator) expireMembers(ctx context.Context, id string) errcode.Code
 	g.do(func(state *consumergroup.Group) { state.Expire(c.o.Clock.Now()) })
 	return c.saveMembers(ctx, g)
 }
+
+// expireSessions calls expireMembers for all groups. Without it, a group whose consumers have all
+// crashed would keep its stored members, which SQL statements read.
+func (c *Coordinator) expireSessions(ctx context.Context) {
+	if term, _ := c.o.Node.Term(); term != c.currentTerm() {
+		return // the groups in memory belong to an earlier term
+	}
+	for _, g := range c.groups.listConsumerGroups() {
+		if c.expireMembers(ctx, g.id) != errcode.None {
+			return
+		}
+	}
+}

@@ -90,10 +90,11 @@ func New(o Options) *Coordinator {
 	return c
 }
 
-// Step does a bounded amount of periodic work: it expires the offsets of unused groups and removes
-// the offsets of dropped topics. Call it about once a second while this node leads, from one
-// goroutine. It logs errors, and a later call retries.
+// Step does a bounded amount of periodic work: it expires sessions and the offsets of unused groups,
+// and removes the offsets of dropped topics. Call it about once a second while this node leads, from
+// one goroutine. It logs errors, and a later call retries.
 func (c *Coordinator) Step(ctx context.Context) {
+	c.expireSessions(ctx)
 	c.expiry.step(ctx, c)
 	c.dropped.step(ctx, c)
 }
