@@ -15,7 +15,7 @@ func (e *Engine) noteRefusal(st call.Statement, statement parse.Statement, err e
 		return
 	}
 	switch statement.(type) {
-	case parse.Show, parse.Describe:
+	case parse.Show, parse.ShowCreate, parse.Describe:
 		return
 	}
 	command := parse.CommandOf(st.Text)

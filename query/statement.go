@@ -146,6 +146,8 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		t, err = e.resetOffsets(ctx, st, x)
 	case parse.Show:
 		t, err = e.show(ctx, st, x, terms)
+	case parse.ShowCreate:
+		t, sum, err = e.descriptions.ShowCreate(ctx, st, x)
 	case parse.Describe:
 		t, err = e.descriptions.Describe(st, x.Table)
 	case parse.FlushTable:
@@ -174,7 +176,7 @@ func (e *Engine) show(ctx context.Context, st call.Statement, x parse.Show, term
 
 func mayBeInTransaction(st parse.Statement) bool {
 	switch st.(type) {
-	case parse.Select, parse.Decode, parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate, parse.Explain, parse.Show, parse.Describe:
+	case parse.Select, parse.Decode, parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate, parse.Explain, parse.Show, parse.ShowCreate, parse.Describe:
 		return true
 	}
 	return false

@@ -60,6 +60,7 @@ func TestFlags(t *testing.T) {
 	maps.Copy(cases, accountFlags(s))
 	maps.Copy(cases, subscribeFlags(s))
 	maps.Copy(cases, loadFlagCases(t, s))
+	maps.Copy(cases, definitionFlagCases(s))
 	maps.Copy(cases, exportFlagCases(t, s))
 	for name, c := range cases {
 		checkFlag(t, name, c)

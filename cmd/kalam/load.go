@@ -146,7 +146,7 @@ func (f *loadFlags) run(cmd *cobra.Command, files []string) error {
 	}
 	l := &loader.Loader{
 		Server: loader.Server{URL: server.URL, HTTP: server.HTTP}, Options: f.Options, StateDir: loadStateDir(),
-		Stdin: cmd.InOrStdin(), Out: cmd.ErrOrStderr(), Progress: terminal(cmd.ErrOrStderr()), Now: clock.System{}.Now,
+		Stdin: cmd.InOrStdin(), Out: cmd.ErrOrStderr(), Progress: terminalOf(cmd.ErrOrStderr()), Now: clock.System{}.Now,
 	}
 	return l.Files(ctx, files)
 }
@@ -159,8 +159,8 @@ var loadStateDir = func() string {
 	return filepath.Join(os.TempDir(), "kalam-load-"+strconv.Itoa(os.Getuid()))
 }
 
-// terminal returns w if somebody looks at it, else nil.
-func terminal(w io.Writer) io.Writer {
+// terminalOf returns w if somebody looks at it, else nil.
+func terminalOf(w io.Writer) io.Writer {
 	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return w
 	}

@@ -56,6 +56,7 @@ func rootCommand() *cobra.Command {
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.AddCommand(serveCommand(), sqlCommand(), subscribeCommand(), verifyCommand(), backupCommand(), restoreCommand(), clusterCommand(), certCommand(),
-		healthCommand(), configCommand(), versionCommand(), userCommand(), tokenCommand(), loadCommand(), exportCommand(), readFileCommand())
+		healthCommand(), configCommand(), versionCommand(), userCommand(), tokenCommand(), loadCommand(), exportCommand(), readFileCommand(),
+		dumpCommand(), typesCommand())
 	return root
 }

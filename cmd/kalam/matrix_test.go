@@ -194,6 +194,7 @@ func statements() map[string]need {
 		"Select":       {access: read, sql: `SELECT * FROM app.t`},
 		"SetOwner":     {access: identity.Admin, sql: `ALTER TABLE app.t OWNER TO other`},
 		"Show":         {access: read, sql: `SHOW STATS FOR TABLE app.t`},
+		"ShowCreate":   {access: identity.OnTables, any: true, sql: `SHOW CREATE TABLE app.t`},
 		"Subscribe":    {access: user, sql: `SUBSCRIBE TO SELECT * FROM app.t`, gives: "unsupported"},
 		"Take":         {access: identity.Update | read, sql: `TAKE 1 FROM app.t`, gives: "unsupported"},
 		"Transaction":  {access: user, sql: `BEGIN; SELECT 1; COMMIT`},

@@ -107,7 +107,7 @@ func keyDoors() []door { return []door{{of: "fetch", way: toTell, text: "{t}"}} 
 // withoutRows are the entries that need a right on tables, and neither show nor change rows.
 func withoutRows() []string {
 	return []string{
-		"Describe", "produce", "post /schema-registry/subjects/{subject}/versions", "post /v1/subscriptions/{name}/ack", "post /v1/subscriptions/{id}/renew", "credit", "unsubscribe", "ack",
+		"Describe", "ShowCreate", "produce", "post /schema-registry/subjects/{subject}/versions", "post /v1/subscriptions/{name}/ack", "post /v1/subscriptions/{id}/renew", "credit", "unsubscribe", "ack",
 		"listOffsets", "metadata", "offsetCommit", "offsetFetch", "findCoordinator", "joinGroup", "heartbeat", "leaveGroup", "syncGroup",
 		"describeGroups", "listGroups", "offsetForLeaderEpoch", "deleteGroups", "describeCluster",
 		"offsetDelete", "consumerGroupHeartbeat", "consumerGroupDescribe",

@@ -16,7 +16,8 @@ import (
 type Condition struct {
 	Node    expr.Node
 	Members []Membership
-	Uses    []Use // of all of it
+	Uses    []Use  // of all of it
+	Query   string // SELECT and the whole condition; the positions in Uses refer to it
 }
 
 // Use is a column that a Condition names.
@@ -27,6 +28,8 @@ type Use struct {
 	// The name is that of a column of the row, and Table has no such column. If it gets one, the name
 	// means that.
 	Free bool
+	// FormerName is the position of a qualifier that is a former name of the row's table, or 0.
+	FormerName int
 }
 
 // MemberCall is the name of the calls in a Condition that stand for a Membership. No function has
@@ -70,7 +73,7 @@ func ParseCondition(sql string, of TableName, renamed bool, columns Columns) (Co
 	if err != nil {
 		return Condition{}, shift(p.WithOriginalPosition(err), len(before))
 	}
-	return Condition{Node: n, Members: s.members, Uses: uses}, s.checkPositive(n)
+	return Condition{Node: n, Members: s.members, Uses: uses, Query: p.text}, s.checkPositive(n)
 }
 
 // scope is the table that a part of a Condition is about.
@@ -127,6 +130,7 @@ func (s *scope) column(t *translator, c *pg.ColumnRef) (expr.Node, error) {
 	}
 	if row := s.outermost(); len(path) == 2 && row.renamed {
 		// the table had this name when the policy was made
+		*s.uses = append(*s.uses, Use{Own: true, Column: last, FormerName: t.at(c.Location)})
 		if s.outer == nil {
 			return expr.Column{Name: last}, nil
 		}

@@ -10,11 +10,18 @@ type Show struct {
 	Role            string
 }
 
+// ShowCreate is SHOW CREATE Noun Name. Noun is in lower case; "all" has no Name.
+type ShowCreate struct {
+	Noun string
+	Name TableName
+}
+
 // Describe is DESCRIBE Table.
 type Describe struct{ Table TableName }
 
-func (Show) statement()     {}
-func (Describe) statement() {}
+func (Show) statement()       {}
+func (ShowCreate) statement() {}
+func (Describe) statement()   {}
 
 // show reads what follows SHOW.
 func (n *native) show() Statement {
@@ -45,6 +52,8 @@ func (n *native) show() Statement {
 		n.expect("history")
 		n.expectOne("for", "from", "of")
 		return n.finish(Show{What: "schema history", Table: n.tableName()})
+	case n.accept("create"):
+		return n.finish(n.showCreate())
 	case n.accept("consumer"):
 		n.expect("groups")
 		return n.finish(Show{What: "consumer groups"})
@@ -66,6 +75,22 @@ func (n *native) show() Statement {
 		s.Namespace = n.identifier()
 	}
 	return n.finish(s)
+}
+
+func (n *native) showCreate() ShowCreate {
+	noun := n.tok.Name()
+	switch {
+	case n.accept("all"):
+		return ShowCreate{Noun: noun}
+	case n.accept("topic"):
+		return ShowCreate{Noun: noun, Name: n.topicName()}
+	case n.accept("materialized"):
+		n.expect("view")
+		noun += " view"
+	default:
+		n.expectOne("table", "view", "queue", "index")
+	}
+	return ShowCreate{Noun: noun, Name: n.tableName()}
 }
 
 // describe reads DESCRIBE table. DESCRIBE of a query is a query itself.

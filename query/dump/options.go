@@ -1,0 +1,70 @@
+package dump
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/limit"
+	"kalamlog.dev/kalam/internal/size"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// options is the list of a WITH clause. Its methods omit zero values, which select the default.
+type options []string
+
+// String returns the clause with a leading space, or "" if there are no options.
+func (o *options) String() string {
+	if len(*o) == 0 {
+		return ""
+	}
+	return " WITH (" + strings.Join(*o, ", ") + ")"
+}
+
+func (o *options) text(name, value string) {
+	if value != "" {
+		*o = append(*o, name+" = "+literal(value))
+	}
+}
+
+func (o *options) number(name string, n int64) {
+	if n != 0 {
+		*o = append(*o, fmt.Sprintf("%s = %d", name, n))
+	}
+}
+
+func (o *options) size(name string, n size.Bytes) {
+	if n != 0 {
+		o.text(name, n.String())
+	}
+}
+
+func (o *options) duration(name string, d time.Duration) {
+	const day = 24 * time.Hour
+	if d > day && d%day == 0 && d < 1<<62 { // the largest value that days can express
+		o.text(name, fmt.Sprintf("%d days", d/day))
+	} else if d != 0 {
+		o.text(name, d.String())
+	}
+}
+
+// table adds the options that all kinds of tables share.
+func (o *options) table(t catalog.TableOptions) {
+	o.text("partition_by", strings.Join(t.PartitionBy, ", "))
+	o.text("sharding", t.Sharding)
+	o.duration("ttl", time.Duration(t.TTL))
+	if t.Age == limit.Unlimited {
+		o.text("retention", "unlimited")
+	} else {
+		o.duration("retention", time.Duration(t.Age))
+	}
+	if t.Bytes == limit.Unlimited {
+		o.text("retention_bytes", "unlimited")
+	} else {
+		o.size("retention_bytes", size.Bytes(t.Bytes))
+	}
+	o.number("flush_rows", int64(t.FlushRows))
+	if t.DeadLetters {
+		*o = append(*o, "dead_letters = true")
+	}
+}

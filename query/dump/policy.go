@@ -1,0 +1,63 @@
+package dump
+
+import (
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// security returns the row security that a script sets for t, or "" if it sets none.
+func (s *Script) security(t *catalog.Table) catalog.RowSecurity {
+	if s.Catalog.HasRowSecurity(t) {
+		return catalog.RowSecurityEnabled
+	}
+	protected := func(source *catalog.Table) bool { return !s.Catalog.ShowsAllRows(identity.Caller{}, source) }
+	if t.Derived != nil && s.readsPlainViews(t) && slices.ContainsFunc(s.sources(generation(t).Uses), protected) {
+		return catalog.RowSecurityDisabled // the replacement in refreshAsOwner needs an explicit choice
+	}
+	return t.RowSecurity
+}
+
+func (s *Script) rowSecurity(t *catalog.Table) {
+	switch s.security(t) {
+	case catalog.RowSecurityEnabled:
+		s.addf("ALTER TABLE %s ENABLE ROW LEVEL SECURITY", nameOf(t))
+	case catalog.RowSecurityDisabled:
+		s.addf("ALTER TABLE %s DISABLE ROW LEVEL SECURITY", nameOf(t))
+	}
+}
+
+func (s *Script) policies(t *catalog.Table) {
+	byName := func(a, b *rights.Policy) int { return strings.Compare(a.Name, b.Name) }
+	for _, stored := range slices.SortedFunc(slices.Values(s.Catalog.Rights().Policies(t.ID)), byName) {
+		p, exact := policy.Standalone(s.Catalog, stored)
+		if !exact {
+			s.warnf("policy %q of %s may not have the same meaning in a new statement; state it again with ALTER POLICY", p.Name, t.QualifiedName())
+		}
+		s.addf("CREATE POLICY %s ON %s%s", duck.Ident(p.Name), nameOf(t), policyClauses(p))
+	}
+}
+
+func policyClauses(p *rights.Policy) (sql string) {
+	if p.Restrictive {
+		sql += " AS RESTRICTIVE"
+	}
+	if p.For != identity.Select|identity.Write {
+		sql += " FOR " + p.For.String()
+	}
+	if len(p.To) > 0 {
+		sql += " TO " + duck.IdentList(p.To)
+	}
+	if p.Using != "" {
+		sql += "\n  USING (" + p.Using + ")"
+	}
+	if p.Check != "" {
+		sql += "\n  WITH CHECK (" + p.Check + ")"
+	}
+	return sql
+}

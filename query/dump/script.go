@@ -1,0 +1,115 @@
+// Package dump converts definitions in the catalog to the SQL statements that create them.
+//
+// The statements depend neither on the session's schema nor on the history of an object. If a
+// definition cannot be reproduced exactly, the script has a warning.
+package dump
+
+import (
+	"context"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/read"
+)
+
+// Script collects statements about one version of the catalog. It does not check privileges.
+type Script struct {
+	Catalog *catalog.Catalog
+	Reads   *read.Engine
+	Call    *call.Call
+
+	Statements []string // without semicolons
+	Warnings   []string
+}
+
+func (s *Script) addf(format string, args ...any) {
+	s.Statements = append(s.Statements, fmt.Sprintf(format, args...))
+}
+
+func (s *Script) warnf(format string, args ...any) {
+	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
+}
+
+// All adds all definitions, in an order in which root can run them on an empty server. Root owns
+// every object until all exist, so no statement depends on the privileges of a view's owner. Grants
+// follow policies, so a script that stops early leaves no table unprotected.
+func (s *Script) All(ctx context.Context) error {
+	s.roles()
+	for _, name := range s.schemas() {
+		if name == catalog.DefaultNamespace {
+			s.addf("CREATE SCHEMA IF NOT EXISTS %s", duck.Ident(name)) // an empty script would be an error
+		} else {
+			s.addf("CREATE SCHEMA %s", duck.Ident(name))
+		}
+	}
+	for _, t := range s.tables() {
+		if t.Derived == nil {
+			s.baseTable(t)
+		}
+	}
+	views := s.viewsInOrder()
+	for _, v := range views {
+		if err := s.anyView(ctx, v); err != nil {
+			return err
+		}
+	}
+	for _, t := range s.tables() {
+		s.indexes(t)
+		s.rowSecurity(t)
+	}
+	for _, t := range s.tables() {
+		s.policies(t)
+	}
+	s.privileges()
+	for _, v := range views {
+		if err := s.refreshAsOwner(ctx, v.table); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Table adds a table, topic, materialized view or queue with its indexes and row policies.
+func (s *Script) Table(ctx context.Context, t *catalog.Table) error {
+	if t.Derived == nil {
+		s.baseTable(t)
+	} else if err := s.derived(ctx, "CREATE", t); err != nil {
+		return err
+	}
+	s.indexes(t)
+	s.rowSecurity(t)
+	s.policies(t)
+	return nil
+}
+
+func (s *Script) schemas() (names []string) {
+	for _, name := range s.Catalog.Namespaces() {
+		if name != catalog.SystemNamespace {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (s *Script) tables() (all []*catalog.Table) {
+	for _, t := range s.Catalog.Tables() {
+		if !IsInternal(t) {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// IsInternal reports whether the server creates t for itself, so that it has no statement.
+func IsInternal(t *catalog.Table) bool {
+	return t.Namespace == catalog.SystemNamespace || t.Topic != nil && t.Topic.Staging
+}
+
+func qualified(namespace, name string) string { return duck.Ident(namespace) + "." + duck.Ident(name) }
+
+func nameOf(t *catalog.Table) string { return qualified(t.Namespace, t.Name) }
+
+func literal(text string) string { return expr.SQL(expr.Literal{Value: expr.TextOf(text)}) }

@@ -1,0 +1,167 @@
+package dump
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// baseTable adds a table or a topic with its constraints.
+func (s *Script) baseTable(t *catalog.Table) {
+	if t.Topic != nil {
+		s.createTopic(t)
+	} else {
+		s.createTable(t)
+	}
+	for _, c := range t.Checks {
+		switch {
+		case c.Guard != nil: // belongs to a running statement
+		case c.NotNull == "" && c.Unproven:
+			s.addf("ALTER TABLE %s ADD %s NOT VALID", nameOf(t), s.check(t, c))
+		case t.Topic == nil: // part of CREATE TABLE
+		case c.NotNull != "":
+			s.addf("ALTER TABLE %s ALTER COLUMN %s SET NOT NULL", nameOf(t), duck.Ident(c.NotNull))
+		default:
+			s.addf("ALTER TABLE %s ADD %s", nameOf(t), s.check(t, c))
+		}
+	}
+}
+
+func (s *Script) createTable(t *catalog.Table) {
+	var lines []string
+	for i, c := range t.Schema().Columns {
+		if c.Hidden {
+			continue
+		}
+		line := duck.Ident(c.Name) + " " + c.Type.Declared()
+		if t.IsNotNull(i) {
+			line += " NOT NULL"
+		}
+		if c.Default != nil {
+			line += " DEFAULT " + s.columnDefault(t, c)
+		}
+		lines = append(lines, line)
+	}
+	if key := visibleNames(t, t.Schema().Key); key != nil {
+		lines = append(lines, "PRIMARY KEY ("+duck.IdentList(key)+")")
+	}
+	for _, c := range t.Checks {
+		if c.Guard == nil && c.NotNull == "" && !c.Unproven {
+			lines = append(lines, s.check(t, c))
+		}
+	}
+	with := new(options)
+	with.text("type", string(t.Kind))
+	with.number("partitions", int64(t.Partitions))
+	with.table(t.Options)
+	s.addf("CREATE TABLE %s (\n  %s\n)%s", nameOf(t), strings.Join(lines, ",\n  "), with)
+}
+
+func (s *Script) createTopic(t *catalog.Table) {
+	with := new(options)
+	with.number("partitions", int64(t.Topic.Partitions))
+	for _, name := range slices.Sorted(maps.Keys(t.Topic.Config)) {
+		if name != "retention.ms" && name != "retention.bytes" { // the table options have the values in effect
+			*with = append(*with, duck.Ident(name)+" = "+literal(t.Topic.Config[name]))
+		}
+	}
+	with.table(t.Options)
+	s.addf("CREATE TOPIC %s%s", nameOf(t), with)
+}
+
+// visibleNames returns the names of the columns at the given positions, except hidden ones.
+func visibleNames(t *catalog.Table, places []int) (names []string) {
+	for _, i := range places {
+		if c := t.Schema().Columns[i]; !c.Hidden {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+// columnDefault returns the default of c, and warns unless a constant parses to the stored value.
+func (s *Script) columnDefault(t *catalog.Table, c row.Column) string {
+	if c.Default.Func != "" {
+		return expr.SQL(c.Default.Call())
+	}
+	v, _, err := expr.DecodeValue(c.Default.Literal)
+	sql := expr.SQL(expr.Literal{Value: v})
+	if err != nil || !isDefaultOf(c, sql) {
+		s.warnf("the default of column %q of %s has no exact form in SQL", c.Name, t.QualifiedName())
+	}
+	return sql
+}
+
+func isDefaultOf(c row.Column, sql string) bool {
+	n, err := parse.Expr(sql)
+	if err != nil {
+		return false
+	}
+	v, err := expr.DefaultBudget().Input(expr.ForColumn(n, c.Type))
+	if err == nil {
+		v, err = expr.CastInput(v, c.Type)
+	}
+	return err == nil && bytes.Equal(expr.AppendValue(nil, v), c.Default.Literal)
+}
+
+// check returns the clause of a constraint, and warns unless it parses to the stored condition.
+func (s *Script) check(t *catalog.Table, c catalog.Constraint) string {
+	n, err := c.Node()
+	sql := conditionSQL(n)
+	if again, parseErr := parse.Expr(sql); err != nil || parseErr != nil || conditionSQL(again) != sql {
+		s.warnf("constraint %q of %s has no exact form in SQL", c.Name, t.QualifiedName())
+	}
+	if !strings.HasPrefix(sql, "(") { // an operator has its own parentheses
+		sql = "(" + sql + ")"
+	}
+	return "CONSTRAINT " + duck.Ident(c.Name) + " CHECK " + sql
+}
+
+// conditionSQL prints n with a canonical grouping of AND and OR, because the parser regroups them.
+func conditionSQL(n expr.Node) string {
+	return expr.SQL(expr.Rewrite(n, func(n expr.Node) expr.Node {
+		if b, ok := n.(expr.Binary); ok && (b.Op == "AND" || b.Op == "OR") {
+			return balanced(b.Op, operands(b.Op, n))
+		}
+		return n
+	}))
+}
+
+func operands(op string, n expr.Node) []expr.Node {
+	if b, ok := n.(expr.Binary); ok && b.Op == op {
+		return append(operands(op, b.L), operands(op, b.R)...)
+	}
+	return []expr.Node{n}
+}
+
+func balanced(op string, all []expr.Node) expr.Node {
+	if len(all) == 1 {
+		return all[0]
+	}
+	return expr.Binary{Op: op, L: balanced(op, all[:len(all)/2]), R: balanced(op, all[len(all)/2:])}
+}
+
+func (s *Script) indexes(t *catalog.Table) {
+	for _, ix := range t.Indexes {
+		s.Index(t, ix)
+	}
+}
+
+// Index adds an index of t.
+func (s *Script) Index(t *catalog.Table, ix *catalog.Index) {
+	var names []string
+	for _, i := range t.IndexedColumns(ix) {
+		names = append(names, t.Schema().Columns[i].Name)
+	}
+	if len(names) > 1 && names[0] == catalog.UserColumn { // CREATE INDEX adds it
+		names = names[1:]
+	}
+	s.addf("CREATE INDEX %s ON %s (%s)", duck.Ident(ix.Name), nameOf(t), duck.IdentList(names))
+}

@@ -1,0 +1,84 @@
+package read
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/references"
+)
+
+// Restate returns the query of v as text that has the same meaning in a new view of any schema. It
+// qualifies the tables and hides their later columns. narrowed reports whether there were such
+// columns; the text may then be invalid, for example if a join reads system columns.
+func (e *Engine) Restate(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView) (query string, narrowed bool, _ error) {
+	r, err := e.reader()
+	if err != nil {
+		return "", false, err
+	}
+	text, end := queryOf(v), 0
+	for t := range parse.Tokens(text) {
+		end = t.End // a trailing comment would hide a semicolon
+	}
+	sh, err := references.Of(ctx, r.db, text[:end])
+	if err != nil {
+		return "", false, inView(err, v)
+	}
+	p := &planner{reader: r, catalog: c, within: v, namespace: v.Home, Shape: sh, plan: &Plan{Text: text[:end]}}
+	for _, table := range p.Tables {
+		if !table.CTE {
+			p.restateTable(table)
+		}
+	}
+	err = p.plan.apply()
+	return p.plan.sql, p.narrowed, err
+}
+
+func (p *planner) restateTable(r *references.Table) {
+	names, starts, end := p.tableName(r)
+	if len(names) == 0 {
+		return
+	}
+	namespace, name := p.inNamespace(names)
+	with := duck.Ident(namespace) + "." + duck.Ident(name)
+	all := p.allColumnNames(namespace, name)
+	if later := p.laterColumns(r, namespace, name, all); len(later) > 0 {
+		p.narrowed = true
+		kept := slices.DeleteFunc(slices.Clone(all), func(c string) bool { return slices.Contains(later, c) })
+		if !p.expandStar(r, kept, later) {
+			with = "(SELECT " + duck.IdentList(kept) + " FROM " + with + ")"
+			if r.Alias == "" {
+				with += " AS " + duck.Ident(name)
+			}
+		}
+	}
+	p.plan.edits = append(p.plan.edits, edit{at: starts[0], end: end, with: with})
+}
+
+// expandStar replaces the * of a simple query by the kept columns of its only table r. It returns
+// false if the query has another form, or could also read a later column elsewhere.
+func (p *planner) expandStar(r *references.Table, kept, later []string) bool {
+	if len(p.Tables) != 1 || len(p.Stars) != 1 || !isOneTable(p.Text) {
+		return false
+	}
+	rest := &planner{Shape: &references.Shape{Columns: p.Columns}}
+	names, starts, end := parse.QualifiedName(p.Text, p.Stars[0].At)
+	if len(names) == 0 || !strings.HasSuffix(p.Text[:end], "*") || slices.ContainsFunc(later, func(c string) bool { return rest.needs(r, c) }) {
+		return false
+	}
+	p.plan.edits = append(p.plan.edits, edit{at: starts[0], end: end, with: duck.IdentList(kept)})
+	return true
+}
+
+func isOneTable(query string) bool {
+	pieces, err := parse.Split(query)
+	if err != nil || len(pieces) != 1 {
+		return false
+	}
+	parsed, err := parse.Parse(pieces[0])
+	sel, _ := parsed.Statement.(parse.Select)
+	return err == nil && sel.OneTable != nil
+}
