@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"sync"
 	"time"
 
@@ -119,10 +120,21 @@ func (p *passwords) try(ctx context.Context, m mark, hash, name, password, netwo
 // hash returns the stored form of a new password. It costs as much as a check.
 func (p *passwords) hash(ctx context.Context, password string) (credential.Stored, error) {
 	if err := p.takeSlot(ctx); err != nil {
-		return credential.Stored{}, err
+		return credential.Stored{}, asOverload(err)
 	}
 	defer func() { <-p.slots }()
 	return credential.Store(password), nil
+}
+
+var errPasswordQueue = errors.New("too many passwords are being checked")
+
+// asOverload converts a timeout in the password queue to an overload. Clients retry a sign-up or
+// sign-in after an overload, but not after a rate limit.
+func asOverload(err error) error {
+	if errors.Is(err, errPasswordQueue) {
+		return problem.New(problem.Overloaded, "%s", errPasswordQueue).RetryIn(time.Second)
+	}
+	return err
 }
 
 func (p *passwords) takeSlot(ctx context.Context) error {
@@ -131,7 +143,7 @@ func (p *passwords) takeSlot(ctx context.Context) error {
 	select {
 	case p.slots <- struct{}{}:
 	case <-ctx.Done():
-		return problem.New(problem.RateLimited, "too many passwords are being checked").RetryIn(time.Second)
+		return problem.New(problem.RateLimited, "%s", errPasswordQueue).Because(errPasswordQueue).RetryIn(time.Second)
 	}
 	return nil
 }

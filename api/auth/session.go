@@ -67,7 +67,7 @@ func (s *Service) SignIn(ctx context.Context, name, password, address string) (S
 	}
 	caller, err := s.Password(ctx, name, password, address)
 	if err != nil {
-		return Session{}, err
+		return Session{}, asOverload(err)
 	}
 	session, err := s.startSession(ctx, sessionID(name, ""), name, hash, nil)
 	if err == nil {

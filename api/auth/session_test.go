@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -76,4 +77,14 @@ func TestAttemptLimiter(t *testing.T) {
 	must(t, l.admit("192.0.2.1"))
 	r.pass(30 * time.Second)
 	must(t, l.admit("2001:db8::1"))
+}
+
+func TestFullPasswordQueueIsAnOverload(t *testing.T) {
+	p := newPasswords(new(rig))
+	for range mostChecks {
+		must(t, p.takeSlot(t.Context()))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	failsWith(t, problem.Overloaded)(p.hash(ctx, "correct horse"))
 }
