@@ -1,6 +1,6 @@
 # Kalam. `make help` lists the targets. `make test` needs only Go, git, make, gcc and g++, and
-# installs only Go modules. The other targets install the programs that they need, using apt if a
-# program is missing and the user is root.
+# installs only Go modules and, if it finds Node.js, the console's libraries. The other targets
+# install the programs that they need, using apt if a program is missing and the user is root.
 
 SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -123,8 +123,30 @@ $(PYTHON): link/python/requirements.txt
 chromium:
 	$(call need,chromium,chromium)
 
+# The web console is bundled with Node.js and embedded by the Go build. By default, it is omitted if
+# Node.js is missing. CONSOLE=yes fails instead, and CONSOLE=no never runs Node.js.
+CONSOLE  := auto
+WEB      := api/console/web
+BUNDLE   := api/console/dist/index.html
+HAS_NODE := command -v npm >/dev/null && node -e 'process.exit(+(parseInt(process.versions.node) < 18))' 2>/dev/null
+
+.PHONY: console
+console: ## build the web console, if Node.js is installed
+	@if [ $(CONSOLE) != no ] && $(HAS_NODE); then $(MAKE) -s $(BUNDLE); \
+	elif [ $(CONSOLE) = yes ]; then echo "the web console needs npm and Node.js 18 or later" >&2; exit 1; \
+	elif [ -e $(BUNDLE) ]; then echo "the existing bundle of the web console is embedded without being rebuilt" >&2; \
+	else echo "the web console is OMITTED: to include it, build with npm and Node.js 18 or later" >&2; fi
+
+$(WEB)/node_modules/.package-lock.json: $(WEB)/package.json $(WEB)/package-lock.json
+	cd $(WEB) && npm ci --omit=dev --prefer-offline || \
+	  { echo "the web console needs npm and its registry: make build CONSOLE=no omits it" >&2; exit 1; }
+
+$(BUNDLE): $(addprefix $(WEB)/,package-lock.json tsconfig.json build.js index.html) $(shell find $(WEB)/src) \
+  $(wildcard link/js/*.js) | $(WEB)/node_modules/.package-lock.json
+	cd $(WEB) && node build.js
+
 .PHONY: build
-build: compiler ## build bin/kalam
+build: compiler console ## build bin/kalam
 	$(GO) build -p $(JOBS) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/kalam
 
 DOCKER ?= docker
@@ -137,7 +159,7 @@ image: ## build the container image kalam:latest
 IMAGES := $(CURDIR)/.cache/images
 
 .PHONY: deployments
-deployments: build deployment-tools ## build the image without Docker and test deployments; needs root; first run takes minutes
+deployments: node build deployment-tools ## build the image without Docker and test deployments; needs root; first run takes minutes
 	$(call need,debootstrap,debootstrap)
 	cd deployments/tools && $(GO) vet ./... && $(GO) build -o $(CURDIR)/.tools/ ./...
 	cd test/dockerfile && $(GO) vet . && $(GO) build -o $(CURDIR)/.tools/ .
@@ -146,6 +168,7 @@ deployments: build deployment-tools ## build the image without Docker and test d
 	rm -rf $(IMAGES)/kalam && mkdir -p $(IMAGES)/kalam
 	unshare -m .tools/dockerfile -out $(IMAGES)/kalam -build-arg VERSION=$(VERSION) -build-arg COMMIT=$(COMMIT) \
 	  -image "$$(sed -n 's/^ARG BUILDER=//p' deployments/Dockerfile)=$(IMAGES)/builder" -build-arg RUNTIME=mirror.example/cc-debian12:nonroot -image mirror.example/cc-debian12:nonroot=$(IMAGES)/runtime \
+	  -image "$$(sed -n 's/^ARG NODE=//p' deployments/Dockerfile)=$(IMAGES)/node" -cache kalam-npm=$$(npm config get cache) \
 	  -cache kalam-modules=$$($(GO) env GOMODCACHE) -cache kalam-build=$$($(GO) env GOCACHE) deployments/Dockerfile
 	KALAM_BINARY=$(CURDIR)/$(BIN) DEPLOYMENT_TOOLS=$(DEPLOYMENT_TOOLS) DEPLOYMENT_IMAGE=$(IMAGES)/kalam DEPLOYMENT_RUNTIME=$(IMAGES)/runtime \
 	  $(GO) test ./deployments -count 1 -v
@@ -167,7 +190,7 @@ $(SBOM):
 
 .PHONY: demo
 demo: build data ## run the main use case on real data, check every count, and exit
-	$(GO) run ./cmd/kalam-demo -binary $(BIN) -dataset $(DATA)/package/data
+	$(GO) run ./cmd/kalam-demo -binary $(BIN) -dataset $(DATA)/package/data $(if $(SERVE),-serve)
 
 # The test suite has two parts, and each test is in exactly one. `make test` skips these packages,
 # which are slow or need other programs, and the individual tests in test/suite/full.txt.
@@ -208,7 +231,8 @@ random: compiler postgres ## run the random tests with new seeds, for MINUTES=5 
 	internal/seed/random.sh $(MINUTES)
 
 .PHONY: browser
-browser: build node chromium ## run the client tests in Chromium
+browser: node chromium build ## test the web console and the clients in Chromium
+	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./test/console -count 1 -v
 	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./test/linktest -run Browser -count 1 -v
 
 .PHONY: kafka
@@ -342,4 +366,4 @@ $(LINT):
 
 .PHONY: clean
 clean: ## remove build outputs; keeps downloaded data and tools
-	rm -rf bin dist
+	rm -rf bin dist api/console/dist/*

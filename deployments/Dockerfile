@@ -2,18 +2,27 @@
 #
 #   make image
 #
-# Both base images can be replaced, by a digest or a mirror: --build-arg RUNTIME=...@sha256:...
+# The base images can be replaced, by a digest or a mirror: --build-arg RUNTIME=...@sha256:...
 ARG BUILDER=golang:1.26.8-bookworm
+ARG NODE=node:22-bookworm-slim
 ARG RUNTIME=gcr.io/distroless/cc-debian12:nonroot
+
+FROM ${NODE} AS console
+COPY link/js /src/link/js
+COPY api/console/web /src/api/console/web
+WORKDIR /src/api/console/web
+RUN --mount=type=cache,id=kalam-npm,target=/root/.npm \
+    npm ci --omit=dev --prefer-offline && node build.js
 
 FROM ${BUILDER} AS build
 WORKDIR /src
 COPY . .
+COPY --from=console /src/api/console/dist api/console/dist
 ARG VERSION=dev
 # The caches lie where Go has them for root in any container: C code is compiled anew when its path changes.
 RUN --mount=type=cache,id=kalam-modules,target=/root/go/pkg/mod \
     --mount=type=cache,id=kalam-build,target=/root/.cache/go-build \
-    GOPATH=/root/go make build VERSION="$VERSION" && install -d /out/data
+    GOPATH=/root/go make build CONSOLE=no VERSION="$VERSION" && install -d /out/data
 
 FROM ${RUNTIME}
 COPY --from=build /src/bin/kalam /usr/local/bin/kalam

@@ -25,7 +25,7 @@ for arch in "$@"; do
   else
     # shellcheck disable=SC2086 # two variables, or none
     env GOOS=linux GOARCH="$arch" CGO_ENABLED=1 GOFLAGS="-trimpath -buildvcs=false" ${cross[$arch]:-} \
-      make -s build BIN="$dist/$name/kalam" VERSION="$version+$commit"
+      make -s build CONSOLE=yes BIN="$dist/$name/kalam" VERSION="$version+$commit"
   fi
   git archive HEAD LICENSE ':(glob)**/*.md' | tar -x -C "$dist/$name" # the manual, whose links work there
   # The modules are in the cache since the build.

@@ -1,20 +1,23 @@
 #!/usr/bin/env bash
 # roots.sh DIR creates the root file systems of the base images of deployments/Dockerfile in
-# DIR/builder and DIR/runtime, and their runtime configurations in builder.json and runtime.json.
-# They contain the packages of golang:*-bookworm that a build needs and those of
+# DIR/builder, DIR/node and DIR/runtime, each with its runtime configuration in a .json file. They
+# contain the packages of golang:*-bookworm that a build needs, Debian's Node.js, and the packages of
 # distroless/cc-debian12, respectively. The script requires root and debootstrap.
 set -euo pipefail
 mkdir -p "$1"
 cd "$1"
-[ ! -e done ] || exit 0
-rm -rf builder runtime
+[ ! -e done ] || [ ! -e node.json ] || exit 0
+rm -rf done builder node runtime
 debootstrap --variant=minbase --include=ca-certificates,g++,gcc,git,libc6-dev,make,pkg-config bookworm builder
+cp -a builder node
+chroot node sh -c 'DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nodejs npm'
 cp -a "$(go env GOROOT)" builder/usr/local/go
 mkdir -p builder/go
 cat > builder.json <<'JSON'
 {"architecture": "amd64", "os": "linux", "history": [{"created_by": "roots.sh"}], "config": {"WorkingDir": "/go", "Env": [
   "PATH=/go/bin:/usr/local/go/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "GOTOOLCHAIN=local", "GOPATH=/go"]}}
 JSON
+cp builder.json node.json
 
 mkdir -p runtime builder/debs
 (cd builder/debs && chroot "$PWD/.." sh -c 'cd /debs && apt-get download base-files netbase tzdata libc6 libssl3 libgomp1 libstdc++6 libgcc-s1 gcc-12-base')
