@@ -220,7 +220,7 @@ test-tools: compiler linker kcat curl redis postgres newer-redis deployment-tool
 test-rest: test-tools build ## run only the tests that make test skips
 	@npm ping --fetch-retries=0 >/dev/null 2>&1 || echo "npm's registry cannot be reached: unless TypeScript is cached the types of link/js are NOT checked" >&2
 	NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) \
-	  $(SUITE) rest $(TEST_FLAGS) ./test/system ./test/linktest ./test/install
+	  $(SUITE) rest $(TEST_FLAGS) ./test/system ./test/linktest ./test/console ./test/install
 	@[ "$$(id -u)" = 0 ] || echo "NOT RUN: the tests of full disks, network faults and the installation with systemd need root" >&2
 	@[ "$$(id -u)" = 0 ] && [ -e /dev/fuse ] || echo "NOT RUN: the tests of test/chaos/faultfs need root and /dev/fuse" >&2
 

@@ -1,0 +1,10 @@
+// The tests run in this order and share one server. Those that change the sample data come later.
+import './world';
+import './text';
+import './files';
+import './pages';
+import './session';
+import './editor';
+import './tables';
+import './streaming';
+import './access';
