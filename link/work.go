@@ -55,7 +55,7 @@ func (w Worker[T]) Run(ctx context.Context, c *Client) error {
 		}
 		refusal, refused := errors.AsType[*Error](err)
 		switch {
-		case err == nil || ctx.Err() != nil:
+		case err == nil || working.Err() != nil:
 			failures = 0
 		case mayPass(err) || refused && refusal.Status >= http.StatusInternalServerError:
 			w.OnError(err)

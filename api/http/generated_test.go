@@ -66,3 +66,17 @@ func TestReturningHidesEventsByTheirVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestReturningOfEventsSeesTheTransaction(t *testing.T) {
+	t.Parallel()
+	root := newStack(t, RequestLimits{})
+	root.sql(`CREATE USER ann; CREATE TABLE e (s TEXT, v BIGINT, PRIMARY KEY (s, v)) WITH (type = 'events');
+		CREATE TABLE m (s TEXT PRIMARY KEY); GRANT ALL ON e, m TO ann; CREATE POLICY p ON e USING (e.s IN (SELECT s FROM m))`)
+	ann := root.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect | identity.Insert | identity.Select})
+	if got := ann.sql("BEGIN; INSERT INTO m VALUES ('a'); INSERT INTO e (s) VALUES ('a') RETURNING v; ROLLBACK").Results[2].Rows; len(got) != 1 {
+		t.Errorf("a dry run returns %s", got)
+	}
+	if a := root.try("INSERT INTO e (s) VALUES ('a') RETURNING s::INT"); !strings.Contains(string(a.body), "does not undo the write") {
+		t.Errorf("a failed RETURNING reports %s", a.body)
+	}
+}

@@ -1,4 +1,5 @@
 import { encode, parse } from './json.js';
+import { checkOptions } from './options.js';
 
 /** @import { Client } from './client.js' */
 /** @import { EventTable, EventTableOptions, Input, Row } from './index.js' */
@@ -30,13 +31,11 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
 
   return {
     async append(stream, events, options = {}) {
-      const { expectedVersion = null, signal, idempotencyKey, ...unknown } = options;
-      if (typeof options !== 'object' || Object.keys(unknown).length > 0) { // a typo would disable the version check
-        throw new TypeError('the options of append are { expectedVersion, idempotencyKey, signal }');
-      }
+      checkOptions('append', options, ['expectedVersion', 'idempotencyKey', 'signal']);
+      const { expectedVersion = null, signal, idempotencyKey } = options;
       /** @type {Row[]} */
       const given = parse(encode([events].flat()));
-      if (given.length === 0 || given.some((row) => !row || typeof row !== 'object')) throw new TypeError('events are one or more objects');
+      if (given.length === 0 || given.some((row) => !row || typeof row !== 'object' || Array.isArray(row))) throw new TypeError('events are one or more objects');
       const rows = given.map((row, i) => ({
         ...Object.fromEntries(Object.entries(row).filter(([field]) => !keys.includes(field.toLowerCase()))),
         [streamColumn]: streamValue(stream) ?? null,
@@ -48,14 +47,16 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
       return BigInt(String(first[1])) + BigInt(rows.length - 1);
     },
 
-    async read(stream, { from = null, backward, limit = null, ...options } = {}) {
+    async read(stream, range = {}) {
+      checkOptions('read', range, ['from', 'backward', 'limit', 'atLeast', 'signal']);
+      const { from = null, backward, limit = null, ...options } = range;
       const { session } = client;
       streamType ??= (await client.query(`SELECT ${quote(streamColumn)} FROM ${table} LIMIT 0`, options)).columns[0].type;
       if (session.ended) throw session.ended;
       const key = streamType === 'BLOB' ? 'from_base64($1)' : '$1';
-      const range = from === null ? '' : `AND ${version} ${backward ? '<=' : '>='} $2`;
+      const start = from === null ? '' : `AND ${version} ${backward ? '<=' : '>='} $2`;
       const order = `ORDER BY ${version} ${backward ? 'DESC' : 'ASC'}${limit === null ? '' : ' LIMIT $3'}`;
-      const sql = `SELECT * FROM ${table} WHERE ${quote(streamColumn)} = ${key} ${range} ${order}`;
+      const sql = `SELECT * FROM ${table} WHERE ${quote(streamColumn)} = ${key} ${start} ${order}`;
       return (await client.query(sql, { ...options, params: [streamValue(stream), from, limit] })).rows;
     },
   };

@@ -1,4 +1,5 @@
 import { encode, parse } from './json.js';
+import { checkOptions } from './options.js';
 import { RowList } from './rowlist.js';
 import { checkStatement } from './sendable.js';
 
@@ -38,7 +39,7 @@ export class LiveRows {
    * @param {LiveOptions} options
    */
   constructor(client, sql, options) {
-    if (Array.isArray(options)) throw new TypeError('pass the parameters of a query as { params: [...] }');
+    checkOptions('live', options, ['params', 'namespace', 'pageSize', 'reverse', 'lastRows']);
     const { params, namespace = client.settings.namespace, lastRows, pageSize } = options;
     if (pageSize !== undefined && !(Number.isInteger(pageSize) && pageSize > 0 && pageSize <= maxPagedRows)) {
       throw new RangeError(`pageSize must be an integer from 1 to ${maxPagedRows}`);

@@ -1,5 +1,6 @@
 import { KalamError, mayPass } from './error.js';
 import { quoteTable } from './eventtable.js';
+import { checkOptions } from './options.js';
 import { pause, wait } from './retry.js';
 
 /** @import { Client } from './client.js' */
@@ -12,6 +13,7 @@ import { pause, wait } from './retry.js';
  * @param {WorkOptions} options
  */
 export async function work(client, name, handle, options) {
+  checkOptions('work', options, ['signal', 'retryDelay', 'onError']);
   const { signal, retryDelay = 1000, onError = (error) => console.warn(`kalam: worker of ${name}:`, error) } = options;
   if (typeof handle !== 'function') throw new TypeError('the handler of a worker must be a function');
   const { session } = client;
@@ -46,7 +48,6 @@ export async function work(client, name, handle, options) {
       if (taken?.rows[0]) await process(taken.rows[0]);
       failures = 0;
     } catch (error) {
-      if (signal?.aborted) return;
       if (!mayPass(error) && !(error instanceof KalamError && error.status >= 500)) throw error;
       onError(error);
       await wait(pause(client.settings.backoff, failures++, error), signal).catch(() => {}); // the loop checks the signal

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -28,7 +29,7 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 		raw = c.Old
 	}
 	seen, err := w.Policies.For(ctx, w.Caller, t, identity.Select)
-	if err != nil || !seen.Limited {
+	if err != nil || !seen.Limited || !w.replayed && !usesVersion(t, seen.Using) {
 		return false, err
 	}
 	row, err := t.DecodeRow(raw)
@@ -41,6 +42,15 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 		w.warn("an earlier request has made these changes; rows that the policies hide now are not returned")
 	}
 	return true, nil
+}
+
+// usesVersion reports whether a condition reads the version column of an event table.
+func usesVersion(t *catalog.Table, condition expr.Node) bool {
+	s := t.Schema()
+	return slices.ContainsFunc(columnsIn(condition), func(name string) bool {
+		i, ok := s.Column(name)
+		return !ok || i == s.Key[len(s.Key)-1]
+	})
 }
 
 // checkReplayedColumns returns an error if RETURNING means other columns now than when an earlier

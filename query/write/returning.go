@@ -131,6 +131,9 @@ func (r *returning) values(changed changedRow, place int) (_ []expr.Value, err e
 	over, room := r.budget.Over(&changed), r.limit
 	for i, p := range r.programs {
 		if values[i], err = p.Eval(over); err != nil {
+			if cause := problem.As(err); cause != nil {
+				err = cause.WithHint("this error in RETURNING does not undo the write")
+			}
 			return nil, err
 		}
 		if room -= values[i].Size(); room < 0 {
