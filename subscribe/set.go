@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // SetQuery is one live query of a Set.
@@ -106,9 +107,15 @@ func (s *Set) finish(done step) {
 	case done.err != nil:
 		s.remove(m, done.err)
 	case done.opened != nil:
-		m.sub = done.opened
+		if m.sub = done.opened; m.sub.request.LastRows > 0 && m.sub.first.Kind != catalog.Stream {
+			s.remove(m, problem.New(problem.BadRequest, "in a set, last_rows is only for streams").WithHint("use ORDER BY and LIMIT"))
+		}
 	default:
 		m.held, m.reached = done.events, done.reached
+		// Cursors do not show that a policy has read a later state of another Raft group.
+		if vs := m.sub.visibility.Load(); vs != nil && m.joined && s.target != nil && !s.target.Covers(vs.readBy) {
+			s.outrun = true
+		}
 	}
 }
 

@@ -116,7 +116,9 @@ func (s *Subscription) isAt(p log.Position) (at bool) {
 	defer func() { at = s.endNext() == nil && at }()
 	if r := s.result; r != nil {
 		sent, _ := s.sent()
-		return r.readySent && r.closing == "" && sent.Covers(s.tablePart(p))
+		at = r.readySent && r.closing == "" && r.sent.number > 0 && sent.Covers(s.tablePart(p))
+	} else {
+		at = s.changeover == nil && s.resetReason == "" && !s.readyDue && s.Covers(p)
 	}
-	return s.changeover == nil && s.resetReason == "" && !s.readyDue && s.Covers(p) && !s.isOutdated() && !s.stale.Load()
+	return at && !s.isOutdated() && !s.stale.Load()
 }

@@ -3,6 +3,7 @@ package http
 import (
 	"context"
 	"reflect"
+	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -27,37 +28,59 @@ func (s *Server) openLive(ctx, lifetime context.Context, r *liveRequest, lastEve
 		return nil, problem.New(problem.BadRequest, "a set has only the members queries and at_least")
 	}
 	queries := make([]subscribe.SetQuery, len(r.Queries))
+	var resuming sync.WaitGroup // these queries get the caller's quota before new ones
 	for i, q := range r.Queries {
 		request := &liveRequest{SubscribeRequest: wire.SubscribeRequest{
 			SQL: q.SQL, Params: q.Params, Namespace: q.Namespace, From: q.From, LastRows: q.LastRows, AtLeast: r.AtLeast,
 		}}
-		queries[i] = subscribe.SetQuery{Resumes: q.From != "", Open: func(ctx context.Context) (*subscribe.Subscription, error) {
+		resumes := q.From != ""
+		if resumes {
+			resuming.Add(1)
+		}
+		queries[i] = subscribe.SetQuery{Resumes: resumes, Open: func(ctx context.Context) (*subscribe.Subscription, error) {
+			if resumes {
+				defer resuming.Done()
+			} else {
+				resuming.Wait()
+			}
 			if i > 0 {
 				s.awaitRequestQuota(ctx)
 			}
-			if err := ctx.Err(); err != nil {
-				return nil, err
-			}
-			l, err := s.follow(ctx, ctx, request, "")
-			if err != nil {
-				return nil, err
-			}
-			context.AfterFunc(ctx, l.Close)
-			return l.Subscription, nil
+			return s.openMember(ctx, request)
 		}}
 	}
 	return s.registry.NewSet(lifetime, queries), nil
+}
+
+// openMember starts a query of a set. At the limit of live queries it tries for about a second,
+// because the set that this one replaces may still be closing.
+func (s *Server) openMember(ctx context.Context, r *liveRequest) (*subscribe.Subscription, error) {
+	for pause := time.Millisecond; ctx.Err() == nil; pause *= 4 {
+		l, err := s.follow(ctx, ctx, r, "")
+		if err == nil {
+			context.AfterFunc(ctx, l.Close)
+			return l.Subscription, nil
+		}
+		if !problem.Is(err, problem.RateLimited) || pause > 2*time.Second {
+			return nil, err
+		}
+		pauseFor(ctx, pause)
+	}
+	return nil, ctx.Err()
 }
 
 // awaitRequestQuota counts one more request of the caller, and waits until the rate limit allows it
 // or ctx ends. A refusal would make it impossible to open a set that is larger than the limit.
 func (s *Server) awaitRequestQuota(ctx context.Context) {
 	caller, _ := identity.FromContext(ctx)
-	for s.quotas.Request(&caller) != nil {
-		select {
-		case <-time.After(time.Second / 4):
-		case <-ctx.Done():
-			return
-		}
+	for ctx.Err() == nil && s.quotas.Request(&caller) != nil {
+		pauseFor(ctx, time.Second/4)
+	}
+}
+
+func pauseFor(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
 	}
 }

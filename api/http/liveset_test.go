@@ -153,3 +153,21 @@ func TestSetOutlivesAQuery(t *testing.T) {
 		}
 	}
 }
+
+func TestSetFollowsAPolicyInAnotherGroup(t *testing.T) {
+	t.Parallel()
+	root := newStackOfGroups(t, RequestLimits{}, 3)
+	root.sql(`CREATE USER ann; CREATE TABLE m (id INT PRIMARY KEY, active BOOLEAN); CREATE TABLE p (id INT PRIMARY KEY);
+		GRANT SUBSCRIBE ON p TO ann; CREATE POLICY p ON p USING (id IN (SELECT id FROM m WHERE active));
+		INSERT INTO m VALUES (1, false); INSERT INTO p VALUES (1)`)
+	ann := root.serveAs(t, identity.Caller{Name: "ann", Access: identity.Connect | identity.Subscribe})
+	c := newSetClient(t, ann, "SELECT id FROM p", "SELECT id FROM p ORDER BY id LIMIT 5", "SELECT id FROM p GROUP BY id")
+	for round := 1; round <= 10; round++ {
+		root.sql(strings.Repeat("UPDATE m SET active = NOT active;", 3))
+		for done := false; !done; done = len(c.bags[0]) == round%2 {
+			if at := c.consistent(); !maps.Equal(c.bags[0], c.bags[1]) || !maps.Equal(c.bags[0], c.bags[2]) {
+				t.Fatalf("at %s: %v", at, c.bags)
+			}
+		}
+	}
+}

@@ -44,6 +44,11 @@ export class Client {
     this.auth = new Auth(this);
   }
 
+  /** Keeps Vue from wrapping the object in a proxy, which cannot access private fields. */
+  get [Symbol.toStringTag]() {
+    return 'KalamClient';
+  }
+
   /** @param {Token | null | undefined} token */
   setToken(token) {
     const former = this.session;

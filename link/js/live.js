@@ -11,7 +11,7 @@ import { checkStatement } from './sendable.js';
 const maxPagedRows = 9999;
 
 /** @type {Pick<Snapshot, 'rows' | 'columns' | 'status' | 'error' | 'hasMore'>} */
-const loading = { rows: [], columns: [], status: 'loading', error: undefined, hasMore: false };
+const loading = { rows: Object.freeze([]), columns: [], status: 'loading', error: undefined, hasMore: false };
 
 /** The result of a live query as a list of rows. The query runs while there are listeners. */
 export class LiveRows {
@@ -48,6 +48,7 @@ export class LiveRows {
     if ((sql !== null && typeof sql !== 'string') || !Array.isArray(params ?? []) || typeof namespace !== 'string' || !Number.isSafeInteger(lastRows ?? 0)) {
       throw new TypeError('sql and namespace must be strings, params an array, and lastRows an integer');
     }
+    if (pageSize && /\blimit\s+\$?\d+[\s;]*$/i.test(sql ?? '')) throw new TypeError('a query with pageSize must not have a LIMIT');
     if (sql !== null) checkStatement(sql);
     this.#client = client;
     this.#options = { ...options };
@@ -141,9 +142,12 @@ export class LiveRows {
    */
   fail(lists, cause, temporary) {
     const error = cause instanceof Error ? cause : new Error('the connection was lost', { cause });
-    if (!temporary && this.lists().some((list) => lists.has(list))) this.#stopLoading(error);
-    if (!this.#list || !lists.has(this.#list)) return;
+    if (!this.#list || !lists.has(this.#list)) {
+      if (this.#longer && lists.has(this.#longer.list)) this.#stopLoading(error);
+      return;
+    }
     if (temporary) return this.#confirm({ status: this.#source ? 'reconnecting' : 'loading', error });
+    this.#stopLoading(error);
     this.#list = undefined;
     this.#discard({ ...loading, status: 'error', error });
   }
@@ -155,7 +159,7 @@ export class LiveRows {
     this.#overlays = overlays;
     this.#changed = false;
     const rows = overlays.reduce((before, { update }) => guarded(() => [...update([...before])]) ?? before, this.#confirmed.rows);
-    this.snapshot = { ...this.snapshot, ...this.#confirmed, rows };
+    this.snapshot = { ...this.snapshot, ...this.#confirmed, rows: Object.freeze(rows) };
   }
 
   notify() {
@@ -189,7 +193,7 @@ export class LiveRows {
   /** @param {number} limit */
   #listOf(limit) {
     const { sql } = this.#request;
-    const limited = limit === Infinity ? sql : `${sql.trimEnd().replace(/;$/, '')}\nLIMIT ${limit + 1}`;
+    const limited = limit === Infinity ? sql : `${sql.trimEnd().replace(/;\s*(--[^'\n]*)?$/, '')}\nLIMIT ${limit + 1}`;
     return new RowList({ ...this.#request, sql: limited }, this.#client.settings.integers);
   }
 }

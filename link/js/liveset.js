@@ -12,6 +12,9 @@ import { pause } from './retry.js';
 
 const rowEvents = new Set(['subscribed', 'reset', 'row', 'insert', 'update', 'delete']);
 
+/** The time in ms for which a change of the set waits for the first state of the previous request. */
+const answerWithin = 1000;
+
 /**
  * Runs all live results of a client as one set of queries, which the server advances together.
  * When a result is added or removed, a new request resumes the others at their positions.
@@ -21,7 +24,9 @@ export class LiveSet {
   results = new Set();
   #client;
   #request = new AbortController();
-  #restarting = false;
+  #outdated = false; // the request must be replaced
+  /** @type {{ since: number, lists: Set<RowList> }} the request, until it delivers a state */
+  #unanswered = { since: 0, lists: new Set() };
   #failures = 0; // consecutive requests in which a query has failed temporarily
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #retry;
@@ -33,22 +38,33 @@ export class LiveSet {
     this.writes = new PendingWrites(this, client.seen);
   }
 
-  /** Replaces the request once the calling code has finished changing the set. */
+  /**
+   * Replaces the request once the calling code has finished changing the set. A request first gets
+   * time to deliver a state, or frequent changes would keep all results from advancing.
+   */
   restart() {
-    this.#request.abort();
-    clearTimeout(this.#retry);
-    this.#retry = undefined;
-    if (this.#restarting) return;
-    this.#restarting = true;
+    this.#outdated = true;
     queueMicrotask(() => {
-      this.#restarting = false;
+      if (!this.#outdated) return;
+      const lists = this.#lists();
+      const remaining = this.#unanswered.since + answerWithin - performance.now();
+      clearTimeout(this.#retry);
+      this.#retry = undefined;
+      if (remaining > 0 && !this.#request.signal.aborted && lists.some((list) => this.#unanswered.lists.has(list))) {
+        this.#retry = setTimeout(() => this.restart(), remaining);
+        return;
+      }
+      this.#outdated = false;
+      this.#request.abort();
       this.#request = new AbortController();
-      if (this.#lists().length > 0) void this.#run(this.#request.signal);
+      this.#unanswered = { since: performance.now(), lists: new Set(lists) };
+      if (lists.length > 0) void this.#run(this.#request.signal);
     });
   }
 
   /** Discards the rows of the former user, and starts all queries again. */
   changeUser() {
+    this.#request.abort();
     this.writes.clear();
     this.restart();
     this.update((result) => result.reset());
@@ -76,7 +92,11 @@ export class LiveSet {
     const lost = (/** @type {unknown} */ error) => this.#report(this.#lists(), error, true);
     try {
       for await (const state of reconnecting(session, signal, () => this.#states(session, signal), lost)) {
-        if (!signal.aborted) this.writes.offer(state);
+        if (session.ended) return;
+        this.writes.offer(state);
+        if (signal.aborted) return;
+        this.#unanswered.lists.clear();
+        if (this.#outdated) this.restart();
       }
     } catch (error) {
       if (!signal.aborted) this.#report(this.#lists(), error, false);
@@ -90,19 +110,18 @@ export class LiveSet {
    * @returns {AsyncGenerator<import('./pendingwrites.js').State, void, void>}
    */
   async *#states(session, signal) {
-    const open = new Map(this.#lists().map((list, i) => [i, { list, frames: /** @type {Frame[]} */ ([]) }]));
+    const open = new Map(this.#lists().map((list, i) => [i, { list, id: '', frames: /** @type {Frame[]} */ ([]) }]));
     const queries = [...open.values()].map(({ list }) => ({ ...list.request, from: list.position || undefined }));
     const includes = this.writes.acknowledged();
     const atLeast = includes.length > 0 ? this.#client.seen.toString() : this.#client.atLeast({});
-    let id = ''; // of any query, for renewing the token of all
     let token;
     for await (const frame of await session.lines.subscribe(stringify({ queries, at_least: atLeast }), signal)) {
       signal.throwIfAborted();
       const { event, data } = frame;
       const query = open.get(data.query);
       if (event === 'error') throw new KalamError(data.error, 0);
-      if (event === 'expiring') token = session.tokens?.renewStream(session, id, token);
-      if (event === 'subscribed') [id, token] = [data.id, session.tokens?.last];
+      if (event === 'expiring') token = session.tokens?.renewStream(session, [...open.values()].find(({ id }) => id)?.id ?? '', token);
+      if (event === 'subscribed' && query) [query.id, token] = [data.id, session.tokens?.last];
       if (rowEvents.has(event)) query?.frames.push(frame);
       if (event === 'ended' && query) {
         open.delete(data.query);

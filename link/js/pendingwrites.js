@@ -55,9 +55,10 @@ export class PendingWrites {
     this.#pending.add(write);
     response.then((reply) => {
       if (!this.has(write)) return;
-      write.exact = typeof reply?.position === 'string';
-      write.position = write.exact ? String(reply.position) : this.#seen.toString();
-      this.#seen.add(write.position);
+      const positions = [...new Set([reply].flat().map((result) => result?.position).filter((p) => typeof p === 'string'))];
+      for (const position of positions) this.#seen.add(position);
+      write.exact = positions.length === 1;
+      write.position = String(write.exact ? positions[0] : this.#seen);
       write.timer = setTimeout(() => this.#requestState(), confirmWithin);
       if (covers(this.#shown, write.position)) this.#end(write);
       this.#show();

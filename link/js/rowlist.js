@@ -35,14 +35,17 @@ export class RowList {
    * @param {string} position
    */
   advance(frames, position) {
-    for (const { event, data } of frames) {
+    const { columns } = this;
+    const lastReset = frames.map(({ event }) => event).lastIndexOf('reset');
+    if (lastReset >= 0) this.#clear();
+    for (const [i, { event, data }] of frames.entries()) {
       if (event === 'subscribed') this.#describe(data.columns);
-      else if (event === 'reset') this.#clear();
+      else if (i <= lastReset) continue;
       else if (data.index === undefined) this.#changeByValue(event, data);
       else this.#changeByIndex(event, data);
     }
     this.position = position;
-    if (frames.every(({ event }) => event === 'subscribed')) return;
+    if (columns === this.columns && frames.every(({ event }) => event === 'subscribed')) return;
     for (const oldest of this.#slots) {
       if (this.#slots.size <= (this.request.last_rows || Infinity)) break;
       this.#slots.delete(this.#take(oldest.text) ?? oldest);
@@ -52,8 +55,13 @@ export class RowList {
 
   /** @param {Column[]} columns */
   #describe(columns) {
-    if (stringify(columns) !== stringify(this.columns)) this.columns = columns;
-    this.#convert = typed(columns, this.#integers);
+    if (stringify(columns) === stringify(this.columns)) return;
+    const type = typed(columns, this.#integers);
+    this.columns = columns;
+    this.#convert = (row) => frozen(type(row));
+    // A query that resumes after an integer column was widened keeps its rows.
+    this.#ordered = this.#ordered.map((row) => this.#convert({ ...row }));
+    for (const slot of this.#slots) slot.row = this.#convert({ ...slot.row });
   }
 
   #clear() {
@@ -98,4 +106,15 @@ export class RowList {
     if (equal?.length === 1) this.#byText.delete(text);
     return equal?.shift();
   }
+}
+
+/**
+ * Freezes a value and all that it contains.
+ * @template T
+ * @param {T} value
+ * @returns {T}
+ */
+function frozen(value) {
+  if (value && typeof value === 'object') Object.values(value).forEach(frozen);
+  return Object.freeze(value);
 }

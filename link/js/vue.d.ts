@@ -10,5 +10,5 @@ export type LiveRefs<R> = { readonly [K in keyof LiveState<R>]: ComputedRef<Live
 export function useLiveQuery<R = Row>(
   client: Client,
   sql: MaybeRefOrGetter<string | null>,
-  options?: MaybeRefOrGetter<Omit<LiveOptions, 'params'> & { params?: readonly MaybeRefOrGetter<Input>[] }>,
+  options?: MaybeRefOrGetter<Omit<LiveOptions, 'params'> & { params?: MaybeRefOrGetter<readonly MaybeRefOrGetter<Input>[]> }>,
 ): LiveRefs<R>;

@@ -5,7 +5,7 @@ import { encode } from './json.js';
 export const useLiveQuery = (client, sql, options = {}) => {
   const current = () => {
     const given = toValue(options);
-    return given.params ? { ...given, params: given.params.map((param) => toValue(param)) } : /** @type {{}} */ (given);
+    return { ...given, params: toValue(given.params)?.map((param) => toValue(param)) };
   };
   const snapshot = shallowRef(client.live(null).snapshot);
   watch(() => encode([toValue(sql), current()]), (_key, _former, onCleanup) => {

@@ -20,12 +20,12 @@ const frameworks = {
   },
 
   async vue(target, client, sql) {
-    const { createApp, ref } = await import('vue');
+    const { createApp, reactive, ref } = await import('vue');
     const { useLiveQuery } = await import('kalam-link/vue');
     const room = ref('');
     const app = createApp({
       setup() {
-        const { rows } = useLiveQuery(client, sql, { params: [room] });
+        const { rows } = useLiveQuery(reactive({ client }).client, sql, { params: [room] });
         return () => rows.value.map((row) => row.id).join();
       },
     });

@@ -92,6 +92,21 @@ export const tests = {
     });
   },
 
+  async 'a live result advances while others come and go, and follows a widened column'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INT PRIMARY KEY, n INT)');
+    await client.table(name).insert({ id: 1, n: 1 });
+    const [live, last] = [client.live(`SELECT n FROM ${name}`), client.live(`SELECT n FROM ${name}`, { lastRows: 1 })];
+    const churn = setInterval(() => client.live(`SELECT id FROM ${name}`).subscribe(() => {})(), 1);
+    await watching([live, last], () => {}, async () => {
+      await until(live);
+      await client.exec(`ALTER TABLE ${name} ALTER n TYPE BIGINT; INSERT INTO ${name} VALUES (2, 2)`);
+      const { rows } = await until(live, ({ rows, columns }) => rows.length === 2 && columns[0]?.type === 'BIGINT');
+      equal([rows.map((row) => row.n).sort(), rows.every(Object.isFrozen)], [[1n, 2n], true], 'the rows');
+      await until(last, ({ error }) => error?.message.includes('only for streams'));
+    }).finally(() => clearInterval(churn));
+  },
+
   async 'a failed live result leaves the others running, and another user starts over'({ shared }) {
     const client = new Client(shared, eager);
     const name = await newTable(client, `(id INT) WITH (type = 'stream', partitions = 1)`);
