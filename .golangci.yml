@@ -133,7 +133,7 @@ linters:
       - path: _test\.go # the speed of building a test's statement does not matter
         linters: [perfsprint]
         text: concat-loop
-      - path: ^(cmd|test)/
+      - path: ^(cmd|examples|test)/
         linters: [forbidigo]
       - path: _test\.go
         linters: [noctx, errcheck, bodyclose, revive]

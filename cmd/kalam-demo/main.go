@@ -26,29 +26,29 @@ func main() {
 	data := flag.String("dataset", "", "directory with the data files of vega-datasets; without it a small excerpt is used")
 	flights := flag.Int("flights", 200_000, "how many flights to load")
 	verbose := flag.Bool("verbose", false, "show the server's log")
+	serve := flag.Bool("serve", false, "keep a server running on the demo's data until Ctrl-C")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
-	defer cancel()
-	if err := run(ctx, *binary, dataset.Open(*data), *flights, *verbose); err != nil {
+	d := &demo{binary: *binary, set: dataset.Open(*data), flights: *flights, out: os.Stdout}
+	if *verbose {
+		d.log = os.Stderr
+	}
+	if err := d.run(ctx, *serve); err != nil {
 		fmt.Fprintln(os.Stderr, "\nthe demo FAILED:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, binary string, set dataset.Set, flights int, verbose bool) (err error) {
+func (d *demo) run(ctx context.Context, serve bool) (err error) {
 	dir, err := os.MkdirTemp("", "kalam-demo-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 
-	d := &demo{binary: binary, data: filepath.Join(dir, "data"), set: set, flights: flights, out: os.Stdout}
-	if verbose {
-		d.log = os.Stderr
-	}
+	d.data = filepath.Join(dir, "data")
 	if err := d.start(ctx); err != nil {
 		return err
 	}
@@ -57,13 +57,27 @@ func run(ctx context.Context, binary string, set dataset.Set, flights int, verbo
 			d.server.Kill()
 		}
 	}()
+	limited, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
 	for _, s := range d.steps() {
 		d.say("\n== %s", s.title)
-		if err := s.run(ctx); err != nil {
+		if err := s.run(limited); err != nil {
 			return fmt.Errorf("%s: %w", s.title, err)
 		}
 	}
 	d.say("\nThe demo passed: %d checks.", d.checks)
+	if !serve {
+		d.say("To keep the server running and open the console on this data: make demo SERVE=1")
+		return nil
+	}
+	if err := d.start(ctx); err != nil {
+		return err
+	}
+	d.say("Open %s/console/ to explore the data. Ctrl-C stops the server and removes the data.", d.server.URL)
+	select {
+	case <-ctx.Done():
+	case <-d.server.Exited():
+	}
 	return nil
 }
 

@@ -27,7 +27,7 @@ var floors = [][]string{
 	{"."},
 	{"cmd"},
 	{"test"},
-	{"bench"},
+	{"bench", "examples"},
 }
 
 // Outside programs use these packages, directly or through link, so they may import only the listed

@@ -1,0 +1,42 @@
+CREATE ROLE member; -- of everyone who signs up
+
+CREATE TABLE profiles (id TEXT PRIMARY KEY DEFAULT current_user_id(), name TEXT NOT NULL CHECK (name <> ''));
+CREATE TABLE rooms (name TEXT PRIMARY KEY CHECK (name <> ''), owner TEXT NOT NULL DEFAULT current_user_id());
+CREATE TABLE members (member TEXT DEFAULT current_user_id(), room TEXT, seen BIGINT NOT NULL DEFAULT 0,
+  PRIMARY KEY (member, room));
+CREATE TABLE keystrokes (room TEXT, author TEXT DEFAULT current_user_id(), at TIMESTAMPTZ DEFAULT now(),
+  PRIMARY KEY (room, author));
+
+-- An event table numbers the messages of each room without gaps, so an unread count is a subtraction.
+CREATE TABLE messages (room TEXT, number BIGINT, author TEXT DEFAULT current_user_id(),
+  body TEXT NOT NULL CHECK (length(body) BETWEEN 1 AND 4000), PRIMARY KEY (room, number)) WITH (type = 'events');
+
+-- The page subscribes to these views. They change in the same commit as their tables.
+CREATE MATERIALIZED VIEW timeline AS
+  SELECT m.room, m.number, coalesce(p.name, m.author) AS name, m.body
+  FROM messages m LEFT JOIN profiles p ON p.id = m.author;
+CREATE MATERIALIZED VIEW inbox AS
+  SELECT m.member, m.room, coalesce(l.latest, 0) - m.seen AS unread
+  FROM members m LEFT JOIN (SELECT room, max(number) AS latest FROM messages GROUP BY room) l ON l.room = m.room;
+CREATE MATERIALIZED VIEW typing AS
+  SELECT k.room, k.author, coalesce(p.name, k.author) AS name
+  FROM keystrokes k LEFT JOIN profiles p ON p.id = k.author WHERE k.at > now() - INTERVAL '4 seconds';
+
+-- The owner of a room adds its members, and only they can read and write in it.
+CREATE POLICY own ON profiles USING (id = current_user_id());
+CREATE POLICY own ON rooms USING (owner = current_user_id());
+CREATE POLICY own ON inbox USING (member = current_user_id());
+CREATE POLICY own ON members FOR SELECT USING (member = current_user_id());
+CREATE POLICY mark_read ON members FOR UPDATE USING (member = current_user_id());
+CREATE POLICY invite ON members FOR INSERT WITH CHECK (room IN (SELECT name FROM rooms WHERE owner = current_user_id()));
+CREATE POLICY joined ON timeline USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
+CREATE POLICY joined ON typing USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
+CREATE POLICY joined ON messages USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
+CREATE POLICY joined ON keystrokes
+  USING (author = current_user_id() AND room IN (SELECT room FROM members WHERE member = current_user_id()));
+
+GRANT SELECT, SUBSCRIBE ON timeline, inbox, typing TO member;
+GRANT SELECT, SUBSCRIBE, INSERT, UPDATE ON profiles, keystrokes TO member;
+GRANT SELECT, INSERT ON rooms TO member;
+GRANT SELECT, INSERT (member, room), UPDATE (seen) ON members TO member;
+GRANT INSERT (room, body) ON messages TO member;

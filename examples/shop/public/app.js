@@ -1,0 +1,50 @@
+import { Client } from 'kalam-link';
+
+const client = new Client();
+const events = client.eventTable('events');
+const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
+const report = (/** @type {Error} */ error) => ($('error').textContent = error.message);
+
+/** Shows a live query in a table. @param {string} id @param {string} sql */
+function table(id, sql) {
+  client.live(sql).subscribe(({ rows, status }) => {
+    $(id).ariaBusy = String(status !== 'live');
+    $(id).replaceChildren(...rows.map((row) => {
+      const line = document.createElement('tr');
+      for (const value of Object.values(row)) line.insertCell().textContent = String(value);
+      return line;
+    }));
+  });
+}
+
+table('carts', 'SELECT left(id, 8) AS cart, state, items, total FROM carts ORDER BY opened DESC LIMIT 5');
+table('sales', 'SELECT channel, product, sold, revenue FROM sales ORDER BY channel, product LIMIT 20');
+
+let cart = crypto.randomUUID();
+let version = 0;
+
+/**
+ * Appends an event at the version that this page expects, so an order fails if the cart has other
+ * contents. The page then starts a new cart, as it does after an order.
+ * @param {{ type: string }} event
+ */
+function append(event) {
+  events.append(cart, event, { expectedVersion: version++ }).catch((error) => {
+    report(error);
+    startCart();
+  });
+  $('order').toggleAttribute('disabled', false);
+  if (event.type === 'Ordered') startCart();
+}
+
+function startCart() {
+  [cart, version] = [crypto.randomUUID(), 0];
+  $('order').toggleAttribute('disabled', true);
+}
+
+$('order').onclick = () => append({ type: 'Ordered' });
+for (const row of (await client.query('SELECT name AS product, price FROM products ORDER BY name')).rows) {
+  const button = $('products').appendChild(document.createElement('button'));
+  button.textContent = `Add ${row.product} (${row.price})`;
+  button.onclick = () => append({ ...row, type: 'Added' });
+}
