@@ -137,7 +137,7 @@ func (p *pollReply) add(e *subscribe.Event) error {
 		p.hasNew, p.resumable = true, e.MovesCursor()
 	case subscribe.Failed:
 		p.failed = true
-	case subscribe.Subscribed, subscribe.Ready:
+	case subscribe.Subscribed, subscribe.Ready, subscribe.Consistent, subscribe.Ended:
 	}
 	p.resumable = p.resumable || e.MovesCursor()
 	if p.any {

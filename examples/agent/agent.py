@@ -28,7 +28,7 @@ async def main() -> None:
         tokens = client.event_table("tokens")
 
         async def answer(question: Row) -> Effect:
-            # After a crash, the answer continues. The expected version keeps two agents from mixing.
+            # After a crash, the answer continues. The expected version excludes a second agent.
             so_far = [token["text"] for token in await tokens.read(question["id"])]
             version = len(so_far)
             async for text in generate(question["text"], so_far):

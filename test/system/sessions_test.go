@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -21,7 +22,7 @@ func TestSessionsInCluster(t *testing.T) {
 	c.start(1, 2, 3)
 	c.sql(1, `CREATE TABLE t (id BIGINT PRIMARY KEY); CREATE ROLE member; GRANT SUBSCRIBE ON t TO member`)
 	call := func(node int, action, body string) (session wire.Session, err error) {
-		err = ask(c.ctx, c.servers[node], "/v1/auth/"+action, body, http.Header{"Idempotency-Key": {fmt.Sprint(node)}}, &session)
+		err = ask(c.ctx, c.servers[node], "/v1/auth/"+action, body, http.Header{"Idempotency-Key": {strconv.Itoa(node)}}, &session)
 		return session, err
 	}
 	succeed := func(session wire.Session, err error) wire.Session {
