@@ -78,7 +78,7 @@ linters:
     godot:
       scope: declarations
     misspell:
-      ignore-rules: [nmae, millenium, lenght] # what tests misspell on purpose, and an alias of DuckDB's
+      ignore-rules: [nmae, millenium, lenght, signins] # deliberate in tests, an alias of DuckDB's, and a setting
     nolintlint:
       require-explanation: true
       require-specific: true

@@ -239,7 +239,7 @@ export const tests = {
       const name = await newTable(root, '(id INTEGER PRIMARY KEY, log TEXT)');
       const sent = { all: 0, shared: 0 };
       /** @type {typeof fetch} */
-      const through = (url, init) => (sent.all++, String(url).endsWith('/writes') ? serve(() => fetch(url, init), sent.shared++) : fetch(url, init));
+      const through = (url, init) => (init?.method === 'POST' && sent.all++, String(url).endsWith('/writes') ? serve(() => fetch(url, init), sent.shared++) : fetch(url, init));
       const client = new Client(shared, { ...eager, onRetry() {}, fetch: through });
       const table = client.table(name);
       /** @param {string} s */
