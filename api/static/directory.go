@@ -64,6 +64,11 @@ func serveFile(w http.ResponseWriter, r *http.Request, root *os.Root, name strin
 		return fmt.Errorf("stat public file: %w", err)
 	}
 	setHeaders(w.Header(), name, fmt.Sprintf("%x-%x", info.ModTime().UnixNano(), info.Size()), Revalidate)
+	if info.ModTime().Year() < 2000 { // reproducible builds give every version the same time
+		w.Header().Set("Cache-Control", "no-store")
+		r.Header.Del("If-None-Match")
+		r.Header.Del("If-Modified-Since")
+	}
 	http.ServeContent(w, r, name, info.ModTime(), file)
 	return nil
 }
