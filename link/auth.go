@@ -51,11 +51,17 @@ func (c *Client) Refresh(ctx context.Context) (Session, error) {
 func (c *Client) SignOut(ctx context.Context) error {
 	token := c.session.Load().refreshToken
 	c.SetToken(wire.AnonymousToken)
-	if token == "" {
-		return nil
+	if token != "" {
+		c.ending.Store(token, true)
 	}
-	_, err := c.callAuth(ctx, "signout", wire.RefreshRequest{RefreshToken: token})
-	return err
+	for key := range c.ending.Range {
+		token, _ := key.(string)
+		if _, err := c.callAuth(ctx, "signout", wire.RefreshRequest{RefreshToken: token}); err != nil {
+			return err
+		}
+		c.ending.Delete(key)
+	}
+	return nil
 }
 
 func (c *Client) startSession(ctx context.Context, action string, body any) (Session, error) {

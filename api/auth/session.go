@@ -95,6 +95,9 @@ func (s *Service) Refresh(ctx context.Context, refreshToken, address string) (_ 
 
 // SignOut ends a session. It also succeeds if the session has already ended.
 func (s *Service) SignOut(ctx context.Context, refreshToken, address string) error {
+	if id, _, _ := credential.SplitToken(refreshToken); s.sessions.Enabled && !catalog.IsSession(id) {
+		return problem.New(problem.BadRequest, "refresh_token is not the refresh token of a session")
+	}
 	t, err := s.findSession(ctx, refreshToken)
 	if problem.Is(err, problem.Unauthorized) {
 		return nil

@@ -38,6 +38,9 @@ func TestSessionLifetime(t *testing.T) {
 	refused(s.Refresh(ctx, active.Token, ""))
 	refused(s.Refresh(ctx, active.RefreshToken+"x", ""))
 	must(t, s.SignOut(ctx, active.RefreshToken+"x", "")) // has no effect
+	if s.SignOut(ctx, active.Token, "") == nil {
+		t.Error("a sign-out with an access token reports success")
+	}
 	for range 2 {
 		r.pass(50 * time.Minute)
 		refused(s.Bearer(ctx, active.Token, ""))

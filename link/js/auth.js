@@ -22,6 +22,8 @@ export class Auth {
   #nextToken;
   /** @type {Set<() => void>} */
   #listeners = new Set();
+  /** @type {Set<string>} the refresh tokens of former sessions that may not have ended yet */
+  #ending = new Set();
   #calls = 0; // of signUp, signIn and signOut
   #decided = 0; // the latest of these calls that has taken effect
 
@@ -91,7 +93,11 @@ export class Auth {
     this.#decided = ++this.#calls;
     this.#save(undefined);
     this.#switchTo(undefined);
-    if (login) await this.#send('signout', { refresh_token: login.refreshToken }, options);
+    if (login) this.#ending.add(login.refreshToken);
+    for (const token of this.#ending) {
+      await this.#send('signout', { refresh_token: token }, options);
+      this.#ending.delete(token);
+    }
   }
 
   /**
@@ -115,11 +121,12 @@ export class Auth {
   }
 
   /**
-   * Ends a session that was replaced. If the request fails, the session expires eventually.
+   * Ends a session that was replaced. If the request fails, the next signOut repeats it.
    * @param {string} token
    */
   #discard(token) {
-    this.#connection.ask(requestOf('signout', { refresh_token: token })).catch(() => undefined);
+    this.#ending.add(token);
+    this.#connection.ask(requestOf('signout', { refresh_token: token })).then(() => this.#ending.delete(token), () => undefined);
   }
 
   /**
@@ -134,6 +141,8 @@ export class Auth {
       this.#client.session.begin(undefined).signal.addEventListener('abort', () => {
         if (this.#login !== login) return;
         this.#login = undefined; // the program has called setToken
+        this.#save(undefined);
+        this.#discard(login.refreshToken);
         this.#notify();
       });
     }

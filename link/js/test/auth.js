@@ -75,6 +75,19 @@ export const tests = {
     await client.auth.signOut();
   },
 
+  async 'a session ends after setToken, and after a failed sign-out is repeated'(world) {
+    const { root, connect, name } = await setUp(world);
+    const storage = memoryStorage();
+    const client = connect({ storage });
+    await client.auth.signUp(name, password);
+    client.setToken(null);
+    equal(connect({ storage }).auth.user, null, 'the user after a reload');
+    await client.auth.signIn(name, password);
+    await failure(client.auth.signOut({ signal: AbortSignal.abort() }));
+    await client.auth.signOut();
+    equal((await root.query('SELECT id FROM system.tokens WHERE owner = $1', { params: [name] })).rows, [], 'the sessions');
+  },
+
   async 'clients share a stored session'(world) {
     const { connect, name } = await setUp(world);
     const storage = memoryStorage();

@@ -83,3 +83,15 @@ def test_a_sign_up_is_retried_with_one_key_unless_rate_limited(root: Client, mon
     with pytest.raises(KalamError, match="rate_limited"):
         root.sign_up("ann", PASSWORD)
     assert len(keys - {""}) == 1
+
+
+def test_a_failed_sign_out_can_be_repeated(address: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    client = Client(address, patience=180)
+    login = client.sign_up(f"u{uuid.uuid4().hex[:12]}", PASSWORD)
+    with monkeypatch.context() as patch:
+        patch.setattr(client._transport, "send", lambda _: 1 / 0)
+        with pytest.raises(ZeroDivisionError):
+            client.sign_out()
+    client.sign_out()
+    with pytest.raises(KalamError, match="unauthorized"):
+        client.resume(login.refresh_token)

@@ -55,6 +55,7 @@ class Auth:
 
     def __init__(self, transport: Transport, live: LiveSet) -> None:
         self._transport, self._live = transport, live
+        self._ending: set[str] = set()  # the refresh tokens that sign_out has not revoked yet
 
     @property
     def login(self) -> Login | None:
@@ -89,4 +90,7 @@ class Auth:
             # function counts as a change of user even if the client is already signed out.
             self.set_token(lambda: "anonymous")
         if login:
-            self._transport.send(_request(self._transport, "signout", refresh_token=login.refresh_token))
+            self._ending.add(login.refresh_token)
+        for token in self._ending.copy():
+            self._transport.send(_request(self._transport, "signout", refresh_token=token))
+            self._ending.discard(token)
