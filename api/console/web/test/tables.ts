@@ -233,6 +233,5 @@ scenario('a million rows are paged, sorted, filtered and followed', {}, async (t
   await tab.fill({ Live: true });
   await tab.see('live 1,000 rows');
   await sql("INSERT INTO million VALUES (-1, 'new')");
-  await tab.row('row').press('End');
   await tab.row('-1new').waitFor();
 });

@@ -16,19 +16,26 @@ function cellOf(value: Value | undefined, type: string): Cell {
 
 export function LiveResult({ sql, initial, paused }: { sql: string; initial: Result; paused: boolean }): ReactNode {
   const [snapshot, setSnapshot] = useState<Snapshot>();
+  // Only a stream has newest rows. A large result of any other query is sorted and limited.
+  const [sortedSQL, setSortedSQL] = useState<string>();
+  const sorted = initial.truncated && sortedSQL === sql;
   const overflows = (snapshot?.rows.length ?? 0) > 2 * maxRows;
   const stopped = paused || overflows;
   useEffect(() => {
     if (stopped) return;
-    const live = client.live(sql, initial.truncated ? { lastRows } : {});
-    const unsubscribe = live.subscribe(() => {});
+    const live = sorted
+      ? client.live(`${sql.replace(/;\s*$/, '')}\nORDER BY 1`, { pageSize: lastRows })
+      : client.live(sql, initial.truncated ? { lastRows } : {});
+    const unsubscribe = live.subscribe(({ error }) => {
+      if (error?.message.includes('last_rows')) setSortedSQL(sql);
+    });
     // Sampling bounds the work of rendering, however fast the rows change.
     const timer = setInterval(() => setSnapshot(live.snapshot), 100);
     return () => {
       clearInterval(timer);
       unsubscribe();
     };
-  }, [sql, initial, stopped]);
+  }, [sql, initial, stopped, sorted]);
 
   const data = useMemo(() => {
     if (!snapshot?.columns.length) return initial;
@@ -46,7 +53,10 @@ export function LiveResult({ sql, initial, paused }: { sql: string; initial: Res
         </div>
       )}
       {initial.truncated && data !== initial && (
-        <p className="banner">The result is large, so only its newest {count(lastRows)} rows are shown.</p>
+        <p className="banner">
+          The result is large, so only {count(lastRows)} rows are shown:{' '}
+          {sorted ? 'the lowest by the first column' : 'the newest'}.
+        </p>
       )}
       {overflows && (
         <p className="banner">
