@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/subscribe"
@@ -64,7 +65,7 @@ func (s *Server) openMember(ctx context.Context, r *liveRequest) (*subscribe.Sub
 		if !problem.Is(err, problem.RateLimited) || pause > 2*time.Second {
 			return nil, err
 		}
-		pauseFor(ctx, pause)
+		clock.Sleep(ctx, pause)
 	}
 	return nil, ctx.Err()
 }
@@ -74,13 +75,6 @@ func (s *Server) openMember(ctx context.Context, r *liveRequest) (*subscribe.Sub
 func (s *Server) awaitRequestQuota(ctx context.Context) {
 	caller, _ := identity.FromContext(ctx)
 	for ctx.Err() == nil && s.quotas.Request(&caller) != nil {
-		pauseFor(ctx, time.Second/4)
-	}
-}
-
-func pauseFor(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+		clock.Sleep(ctx, time.Second/4)
 	}
 }
