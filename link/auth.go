@@ -47,7 +47,7 @@ func (c *Client) Refresh(ctx context.Context) (Session, error) {
 }
 
 // SignOut makes the client anonymous, and then ends its session on the server. If it returns an
-// error, the session may remain valid until it expires.
+// error, the session may still be valid, and another call tries again to end it.
 func (c *Client) SignOut(ctx context.Context) error {
 	token := c.session.Load().refreshToken
 	c.SetToken(wire.AnonymousToken)

@@ -27,6 +27,7 @@ const quietBytes = 16 << 20
 
 // returnMemory returns memory to the system whenever the server becomes quiet, until stop is
 // called. Go would keep it for the next load, and a quiet server collects no garbage for minutes.
+// The C heap grows during a load, so it is trimmed at every interval.
 func returnMemory() (stop func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
