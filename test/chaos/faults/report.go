@@ -129,6 +129,11 @@ func (r *Report) WriteMarkdown(w io.Writer) error {
 			x.Outcomes[history.Info], x.Changes, x.Succeeded[history.Transfer], x.Succeeded[history.Audit], x.Succeeded[history.Complete],
 			duration(x.Paused), duration(x.Healed), len(x.Violations))
 	}
+	for i := range r.Results {
+		for _, v := range r.Results[i].Violations {
+			fmt.Fprintf(&b, "\n- %s: %s", r.Results[i].Fault, v)
+		}
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -77,18 +76,18 @@ func (x *round) play(ctx context.Context) (err error) {
 		x.result.note("the machine's own disk has kept a node waiting for %v", slowest.Round(100*time.Millisecond))
 	}
 	x.load.Quiesce()
-	x.load.Copied(ctx, stableTime)
-	end, err := x.readBack(ctx)
+	end, err := x.finalState(ctx)
 	if err != nil {
 		replaced, failed := x.run.suspects.replace(ctx, x.run.cluster, &x.result)
 		if !replaced || failed != nil {
 			return errors.Join(err, failed)
 		}
-		if end, err = x.readBack(ctx); err != nil {
+		if end, err = x.finalState(ctx); err != nil {
 			return err
 		}
 	}
-	x.load.Finish(ctx, end.ends, end.made(), stableTime)
+	x.load.Abandon()
+	x.recorder.Truncate(end.at)
 	x.runCheckers(end)
 	return nil
 }
@@ -136,126 +135,6 @@ func (x *round) settle(ctx context.Context, calm time.Duration) {
 	for !x.recorder.AckedSince(x.window.Ended, load.Tables()...) && time.Now().Before(deadline) && ctx.Err() == nil {
 		wait(ctx, 50*time.Millisecond)
 	}
-}
-
-// end holds the data read from the nodes at the end of a round.
-type end struct {
-	ends map[string]map[int32]int64
-	rows []map[string]load.Rows   // by node and table
-	logs []map[string]history.Log // by node and table
-
-	// The contents of the producers' topics by node and topic, read through the Kafka protocol and
-	// through SQL.
-	records, topicRows []map[string]history.Records
-
-	views []history.View
-	tasks [][]history.Task // by node
-}
-
-// made returns the number of records in each of the producers' topics.
-func (e *end) made() map[string]int {
-	n := map[string]int{}
-	for topic, records := range e.records[0] {
-		n[topic] = records.Len()
-	}
-	return n
-}
-
-// readBack reads all data from every node after the last change.
-func (x *round) readBack(ctx context.Context) (*end, error) {
-	rows, err := x.stableRows(ctx)
-	if err != nil {
-		return nil, err
-	}
-	e := &end{ends: map[string]map[int32]int64{}, rows: rows}
-	for table, r := range rows[0] {
-		e.ends[table] = r.Ends
-	}
-	for node := range x.run.cluster.Nodes() {
-		logs := map[string]history.Log{}
-		for _, table := range load.Tables() {
-			if logs[table], err = x.load.ReadTopic(ctx, node, table, e.ends[table]); err != nil {
-				return nil, err
-			}
-		}
-		e.logs = append(e.logs, logs)
-		if err := x.readTopics(ctx, node, e); err != nil {
-			return nil, err
-		}
-		views, err := x.load.ReadViews(ctx, node)
-		if err != nil {
-			return nil, err
-		}
-		tasks, err := x.load.ReadTasks(ctx, node)
-		if err != nil {
-			return nil, err
-		}
-		e.views, e.tasks = append(e.views, views...), append(e.tasks, tasks)
-	}
-	return e, nil
-}
-
-// readTopics reads the producers' topics from one node.
-func (x *round) readTopics(ctx context.Context, node int, e *end) (err error) {
-	records, rows := map[string]history.Records{}, map[string]history.Records{}
-	for _, topic := range load.Topics() {
-		if records[topic], err = x.load.ReadRecords(ctx, node, topic); err != nil {
-			return err
-		}
-		if rows[topic], err = x.load.ReadTopicRows(ctx, node, topic); err != nil {
-			return err
-		}
-	}
-	e.records, e.topicRows = append(e.records, records), append(e.topicRows, rows)
-	return nil
-}
-
-// stableTime is how long writes with an unknown outcome may still take effect after the last client
-// has given up. It is also how long a node may take to catch up.
-const stableTime = time.Minute
-
-// stableRows reads all tables from all nodes until two consecutive reads are equal on all nodes. If
-// the nodes never agree, the checkers report the difference.
-func (x *round) stableRows(ctx context.Context) ([]map[string]load.Rows, error) {
-	deadline := time.Now().Add(stableTime)
-	var before []map[string]load.Rows
-	for {
-		now, err := x.allRows(ctx)
-		if err == nil && reflect.DeepEqual(before, now) && same(now) {
-			return now, nil
-		}
-		if late := time.Now().After(deadline); ctx.Err() != nil || late && err == nil {
-			return now, errors.Join(err, ctx.Err())
-		} else if late {
-			x.result.violate("acknowledged writes are readable", "%v", err)
-			x.load.ForgetPosition() // the checkers may find more violations in the remaining data
-			return x.allRows(ctx)
-		}
-		before = now
-		wait(ctx, 300*time.Millisecond)
-	}
-}
-
-func same(nodes []map[string]load.Rows) bool {
-	for _, n := range nodes[1:] {
-		if !reflect.DeepEqual(n, nodes[0]) {
-			return false
-		}
-	}
-	return true
-}
-
-func (x *round) allRows(ctx context.Context) (all []map[string]load.Rows, err error) {
-	for node := range x.run.cluster.Nodes() {
-		tables := map[string]load.Rows{}
-		for _, table := range load.Tables() {
-			if tables[table], err = x.load.ReadTable(ctx, node, table); err != nil {
-				return nil, err
-			}
-		}
-		all = append(all, tables)
-	}
-	return all, nil
 }
 
 // runCheckers runs all checkers.

@@ -55,3 +55,19 @@ func TestFold(t *testing.T) {
 		t.Errorf("rows %v", got)
 	}
 }
+
+func TestTruncateForgetsLaterOutcomesAndEvents(t *testing.T) {
+	r := NewRecorder(t.TempDir())
+	trail, early, late := &Trail{Name: "r"}, &Op{Client: "c", ID: 1}, &Op{Client: "c", ID: 2}
+	r.Start(trail)
+	for at, op := range []*Op{early, late} {
+		r.Invoke(op)
+		r.Return(op, OK)
+		r.See(trail, Seen{})
+		op.Return, trail.Seen[at].At = int64(at), int64(at)
+	}
+	r.Truncate(0)
+	if err := r.Close(); err != nil || early.Outcome != OK || late.Outcome != Info || len(trail.Seen) != 1 {
+		t.Errorf("outcomes %s and %s, %d events, error %v", early.Outcome, late.Outcome, len(trail.Seen), err)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 )
@@ -156,6 +157,21 @@ func (r *Recorder) Snapshot() []Op {
 		}
 	}
 	return ops
+}
+
+// Truncate forgets the outcomes and events that followed moment. Call it after the clients have
+// stopped.
+func (r *Recorder) Truncate(moment int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, op := range r.ops {
+		if op.Return > moment {
+			op.Outcome, op.Return = Info, Never
+		}
+	}
+	for _, t := range r.trails {
+		t.Seen = slices.DeleteFunc(t.Seen, func(s Seen) bool { return s.At > moment })
+	}
 }
 
 // Trails returns the trails of all readers. Call it after the readers have stopped.

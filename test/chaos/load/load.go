@@ -231,16 +231,14 @@ func (l *Load) isCalm() bool {
 	}
 }
 
-// Finish waits until every reader has reached the end of its log or has received all records of its
-// topic, and then stops the readers. It waits no longer than within. The checkers report readers
-// that did not catch up.
-func (l *Load) Finish(ctx context.Context, ends map[string]map[int32]int64, made map[string]int, within time.Duration) {
+// AwaitReaders waits until every reader has reached the end of its log or has received all records
+// of its topic, but no longer than within. The checkers report readers that did not catch up.
+func (l *Load) AwaitReaders(ctx context.Context, ends map[string]map[int32]int64, made map[string]int, within time.Duration) {
 	l.made = made
 	deadline := time.Now().Add(within)
 	for !l.caughtUp(ends) && time.Now().Before(deadline) && ctx.Err() == nil {
 		<-time.After(20 * time.Millisecond)
 	}
-	l.Abandon()
 }
 
 // Abandon stops all clients immediately.
