@@ -33,7 +33,7 @@ async def main() -> None:
             version = len(so_far)
             async for text in generate(question["text"], so_far):
                 version = await tokens.append(question["id"], {"text": text}, expected_version=version)
-            return Effect("UPDATE questions SET answered = true WHERE id = $1", [question["id"]])
+            return Effect("INSERT INTO tokens (stream, text) VALUES ($1, '')", [question["id"]])
 
         await asyncio.gather(*(client.work("unanswered", answer) for _ in range(4)))
 

@@ -1,6 +1,6 @@
 CREATE ROLE member; -- of everyone who signs up
 
-CREATE TABLE profiles (id TEXT PRIMARY KEY DEFAULT current_user_id(), name TEXT NOT NULL CHECK (name <> ''));
+CREATE TABLE profiles (id TEXT PRIMARY KEY DEFAULT current_user_id(), name TEXT CHECK (length(name) BETWEEN 1 AND 40));
 CREATE TABLE rooms (name TEXT PRIMARY KEY CHECK (name <> ''), owner TEXT NOT NULL DEFAULT current_user_id());
 CREATE TABLE members (member TEXT DEFAULT current_user_id(), room TEXT, seen BIGINT NOT NULL DEFAULT 0,
   PRIMARY KEY (member, room));
@@ -13,22 +13,22 @@ CREATE TABLE messages (room TEXT, number BIGINT, author TEXT DEFAULT current_use
 
 -- The page subscribes to these views. They change in the same commit as their tables.
 CREATE MATERIALIZED VIEW timeline AS
-  SELECT m.room, m.number, coalesce(p.name, m.author) AS name, m.body
+  SELECT m.room, m.number, m.author, p.name, m.body
   FROM messages m LEFT JOIN profiles p ON p.id = m.author;
 CREATE MATERIALIZED VIEW inbox AS
   SELECT m.member, m.room, coalesce(l.latest, 0) - m.seen AS unread
   FROM members m LEFT JOIN (SELECT room, max(number) AS latest FROM messages GROUP BY room) l ON l.room = m.room;
 CREATE MATERIALIZED VIEW typing AS
-  SELECT k.room, k.author, coalesce(p.name, k.author) AS name
-  FROM keystrokes k LEFT JOIN profiles p ON p.id = k.author WHERE k.at > now() - INTERVAL '4 seconds';
+  SELECT room, author FROM keystrokes WHERE at > now() - INTERVAL '4 seconds' AND at < now() + INTERVAL '1 second';
 
--- The owner of a room adds its members, and only they can read and write in it.
+-- The owner of a room adds and removes its members, and only they can read and write in it.
+CREATE POLICY directory ON profiles FOR SELECT USING (true);
 CREATE POLICY own ON profiles USING (id = current_user_id());
 CREATE POLICY own ON rooms USING (owner = current_user_id());
 CREATE POLICY own ON inbox USING (member = current_user_id());
 CREATE POLICY own ON members FOR SELECT USING (member = current_user_id());
 CREATE POLICY mark_read ON members FOR UPDATE USING (member = current_user_id());
-CREATE POLICY invite ON members FOR INSERT WITH CHECK (room IN (SELECT name FROM rooms WHERE owner = current_user_id()));
+CREATE POLICY manage ON members USING (room IN (SELECT name FROM rooms WHERE owner = current_user_id()));
 CREATE POLICY joined ON timeline USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
 CREATE POLICY joined ON typing USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
 CREATE POLICY joined ON messages USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
@@ -38,5 +38,5 @@ CREATE POLICY joined ON keystrokes
 GRANT SELECT, SUBSCRIBE ON timeline, inbox, typing TO member;
 GRANT SELECT, SUBSCRIBE, INSERT, UPDATE ON profiles, keystrokes TO member;
 GRANT SELECT, INSERT ON rooms TO member;
-GRANT SELECT, INSERT (member, room), UPDATE (seen) ON members TO member;
+GRANT SELECT, SUBSCRIBE, INSERT (member, room), UPDATE (seen), DELETE ON members TO member;
 GRANT INSERT (room, body) ON messages TO member;

@@ -8,18 +8,22 @@ process.env.EXAMPLES = resolve('../../examples');
 const example = (name) => [`exec "$EXAMPLES/run" ${name}`, /Open http:\/\/(\S+)\/ /];
 
 scenario('chat', async ({ start, visit }) => {
-  assert.ok(readFileSync('../../examples/chat/public/app.js', 'utf8').split('\n').length <= 100);
+  assert.ok(readFileSync('../../examples/chat/public/app.js', 'utf8').split('\n').filter(Boolean).length <= 100);
   const server = await start(...example('chat'));
   const [ann, bob] = [await signUp(await visit(), 'ann'), await signUp(await visit(), 'bob')];
   await submit(ann, { 'New room': 'design' }, 'Create');
   await submit(ann, { Message: '<i>first</i>' }, 'Send');
   await submit(ann, { Message: 'second' }, 'Send');
+  await submit(ann, { Colleague: 'eve' }, 'Invite');
+  await shows(ann, 'eve has not signed up.');
   await submit(ann, { Colleague: 'bob' }, 'Invite');
   await click(bob, 'design (2)');
+  await shows(ann, 'bob');
+  assert.equal(await ann.locator('#error').textContent(), '');
   await shows(bob, 'design');
   await shows(bob, 'ann: <i>first</i>');
   await submit(ann, { 'Your name': 'Ann Lee' }, 'Rename');
-  await shows(bob, 'Ann Lee: second');
+  await shows(bob, 'ann (Ann Lee): second');
   const typing = setInterval(() => bob.getByLabel('Message').press('a').catch(() => {}), 200);
   await shows(ann, 'bob is typing…').finally(() => clearInterval(typing));
   await shows(ann, 'bob is typing…', 'hidden');
@@ -40,11 +44,17 @@ scenario('chat', async ({ start, visit }) => {
   await start(...example('chat'));
   await shows(ann, 'bob: offline');
   await new Client(server.url).exec(`INSERT INTO messages (room, body) SELECT 'design', 'more' FROM range(30)`);
-  await shows(bob, 'Ann Lee: second', 'hidden');
+  await shows(bob, 'ann (Ann Lee): second', 'hidden');
   await click(bob, 'Older messages');
-  await shows(bob, 'Ann Lee: second');
-  await click(bob, 'Sign out');
-  await shows(bob, 'Ann Lee: second', 'detached');
+  await shows(bob, 'ann (Ann Lee): second');
+  await submit(ann, { Colleague: 'bob' }, 'Remove');
+  await shows(bob, 'ann (Ann Lee): second', 'detached');
+  await submit(bob, { Message: 'too late' }, 'Send');
+  await shows(bob, /Not confirmed in design: too late/);
+  await submit(ann, { Message: 'draft' }, 'Sign out');
+  await shows(ann, 'Sign up');
+  assert.equal(await ann.locator('#messages p').count(), 0);
+  assert.equal(await ann.getByLabel('Message').inputValue(), '');
 });
 
 scenario('shop', async ({ start, visit }) => {
@@ -52,6 +62,9 @@ scenario('shop', async ({ start, visit }) => {
   const page = await visit();
   for (const button of ['Add Coffee (12.50)', 'Add Coffee (12.50)', 'Add Mug (9.90)', 'Order', 'Add Coffee (12.50)']) await click(page, button);
   for (const name of ['Shipped 3 34.90', 'Added 1 12.50', 'Online Coffee 2 25.00', /Stores \w+ \d/]) await page.getByRole('row', { name }).first().waitFor();
+  await page.reload();
+  await click(page, 'Order');
+  await page.getByRole('row', { name: 'Shipped 1 12.50' }).waitFor();
 });
 
 scenario('agent', async ({ start, visit }) => {

@@ -15,26 +15,28 @@ async function stream(id, paragraph) {
   let next = 1n;
   for await (const event of client.subscribe('SELECT version, text FROM tokens WHERE stream = $1', { params: [id] })) {
     if (event.type === 'row' || event.type === 'insert') tokens.set(event.row.version, event.row.text);
-    while (tokens.has(next)) paragraph.append(tokens.get(next++));
+    while (tokens.get(next)) paragraph.append(tokens.get(next++));
+    if (tokens.has(next)) return; // an empty token ends the answer
   }
 }
 
-/** @type {import('kalam-link').LiveRows<{ id: bigint, text: string, answered: boolean }>} */
+/** @type {import('kalam-link').LiveRows<{ id: bigint, text: string }>} */
 const questions = client.live('SELECT * FROM questions ORDER BY id DESC LIMIT 10', { reverse: true });
 questions.subscribe(({ rows, error }) => {
   $('error').textContent = error?.message ?? '';
-  for (const { id, text, answered } of rows) {
+  for (const { id, text } of rows) {
     if (!$(`answer-${id}`)) {
-      const paragraph = Object.assign(document.createElement('p'), { id: `answer-${id}` });
+      const paragraph = Object.assign(document.createElement('p'), { id: `answer-${id}`, ariaBusy: 'true' });
       $('answers').prepend(Object.assign(document.createElement('h2'), { textContent: text }), paragraph);
-      stream(id, paragraph).catch(report);
+      stream(id, paragraph).then(() => (paragraph.ariaBusy = 'false'), report);
     }
-    $(`answer-${id}`).ariaBusy = String(!answered);
   }
 });
 
 const form = document.forms[0];
 form.addEventListener('submit', (event) => {
   event.preventDefault();
-  client.table('questions').insert({ text: form.question.value }).then(() => form.reset(), report);
+  const text = form.question.value;
+  form.reset();
+  client.table('questions').insert({ text }).catch((error) => alert(`${error.message}\n\n${text}`));
 });

@@ -2,13 +2,11 @@ import { Client } from 'kalam-link';
 
 const client = new Client(location.origin, { storage: localStorage, integers: 'number' });
 const inbox = client.live('SELECT room, unread FROM inbox ORDER BY room LIMIT 100');
-const profile = client.live('SELECT name FROM profiles');
-let timeline = client.live(null);
-let typing = client.live(null);
+const profile = client.live('SELECT name FROM profiles WHERE id = current_user_id()');
+let [timeline, typing, members] = [client.live(null), client.live(null), client.live(null)];
 let room = '';
 let lastKeystroke = 0;
-/** @type {(() => void)[]} */
-let stops = [];
+let stops = /** @type {(() => void)[]} */ ([]);
 
 const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 const element = (/** @type {string} */ tag, /** @type {object} */ properties) => Object.assign(document.createElement(tag), properties);
@@ -16,12 +14,14 @@ const report = (/** @type {Error} */ error) => ($('error').textContent = error.m
 
 /** Subscribes to a room, or to none. @param {string} name */
 function open(name) {
-  stops.forEach((stop) => stop());
+  const former = stops;
   room = name;
   const params = [room];
   timeline = client.live('SELECT * FROM timeline WHERE room = $1 ORDER BY number DESC', { params, pageSize: 30, reverse: true });
-  typing = client.live('SELECT name FROM typing WHERE room = $1 AND author <> current_user_id()', { params });
-  stops = client.auth.user ? [timeline.subscribe(markRead), ...[inbox, profile, timeline, typing].map((live) => live.subscribe(render))] : [];
+  typing = client.live('SELECT author FROM typing WHERE room = $1 AND author <> current_user_id()', { params });
+  members = client.live('SELECT member FROM members WHERE room = $1 AND member <> current_user_id()', { params });
+  stops = client.auth.user ? [timeline.subscribe(markRead), ...[inbox, profile, timeline, typing, members].map((live) => live.subscribe(render))] : [];
+  former.forEach((stop) => stop());
   render();
 }
 
@@ -32,13 +32,18 @@ function render() {
   $('room').hidden = !room;
   $('older').hidden = !hasMore;
   $('status').textContent = error ? status : '';
-  $('typing').textContent = typing.snapshot.rows.map((row) => `${row.name} is typing…`).join(' ');
-  $('messages').replaceChildren(...rows.map((row) => element('p', { textContent: `${row.name}: ${row.body}`, className: row.number ? '' : 'pending' })));
-  $('rooms').replaceChildren(...inbox.snapshot.rows.map((row) => element('button', {
+  $('user').textContent = client.auth.user;
+  $('members').textContent = members.snapshot.rows.map((row) => row.member).join(', ');
+  $('typing').textContent = typing.snapshot.rows.map((row) => `${row.author} is typing…`).join(' ');
+  $('messages').replaceChildren(...rows.map(({ author, name, body, number }) =>
+    element('p', { textContent: `${author}${name ? ` (${name})` : ''}: ${body}`, className: number ? '' : 'pending' })));
+  const buttons = $('rooms').children; // are reused, so that they keep the focus
+  [...buttons].slice(inbox.snapshot.rows.length).forEach((button) => button.remove());
+  inbox.snapshot.rows.forEach((row, i) => Object.assign(buttons[i] ?? $('rooms').appendChild(element('button', {})), {
     textContent: row.unread ? `${row.room} (${row.unread})` : row.room,
     ariaCurrent: String(row.room === room),
     onclick: () => open(String(row.room)),
-  })));
+  }));
 }
 
 function markRead() {
@@ -52,15 +57,22 @@ const actions = {
   account: ({ user, password, isNew }) => (isNew ? client.auth.signUp(user, password) : client.auth.signIn(user, password)),
   leave: () => client.auth.signOut(),
   rename: ({ name }) => client.table('profiles').upsert({ name }),
-  invite: ({ member }) => client.table('members').insert({ room, member: member.trim().toLowerCase() }),
+  async invite({ member, remove }) {
+    const sql = remove ? 'DELETE FROM members WHERE room = $1 AND member = $2 AND member <> current_user_id()'
+      : 'INSERT INTO members (room, member) SELECT $1, id FROM profiles WHERE id = $2';
+    const [{ affected }] = await client.exec(sql, { params: [room, member.trim().toLowerCase()] });
+    if (!affected) throw new Error(remove ? `You cannot remove ${member}.` : `${member} has not signed up.`);
+  },
   older: () => timeline.loadMore(),
   async create({ name }) {
     await client.exec('BEGIN; INSERT INTO rooms (name) VALUES ($1); INSERT INTO members (room) VALUES ($1); COMMIT', { params: [name] });
     open(name);
   },
   send({ body }) {
-    const name = profile.snapshot.rows[0]?.name ?? client.auth.user;
-    return timeline.optimistic((rows) => [...rows, { name, body }], client.table('messages').insert({ room, body }));
+    const message = { room, body, author: client.auth.user, name: profile.snapshot.rows[0]?.name };
+    return timeline.optimistic((rows) => [...rows, message], client.table('messages').insert({ room, body })).catch((error) => {
+      if (client.auth.user === message.author) $('unsent').append(element('p', { textContent: `Not confirmed in ${message.room}: ${body} (${error.message})` }));
+    });
   },
 };
 
@@ -70,17 +82,19 @@ document.onsubmit = (event) => {
   const fields = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(form, event.submitter)));
   $('error').textContent = '';
   form.reset();
-  actions[form.id](fields).catch((error) => {
-    for (const input of form.querySelectorAll('input')) input.value ||= fields[input.name];
-    report(error);
-  });
+  actions[form.id](fields).catch(report);
 };
 
 $('send').oninput = () => {
   if (Date.now() - lastKeystroke < 2000) return;
   lastKeystroke = Date.now();
-  client.table('keystrokes').upsert({ room }).catch(report);
+  client.table('keystrokes').upsert({ room }).catch(console.warn);
 };
 
 document.onvisibilitychange = markRead;
-client.auth.subscribe(() => open(''));
+client.auth.subscribe(() => {
+  for (const form of document.forms) form.reset();
+  $('unsent').textContent = $('error').textContent = '';
+  if (client.auth.user) client.exec('INSERT INTO profiles (name) VALUES (NULL) ON CONFLICT DO NOTHING').catch(report);
+  open('');
+});

@@ -20,8 +20,11 @@ function table(id, sql) {
 table('carts', 'SELECT left(id, 8) AS cart, state, items, total FROM carts ORDER BY opened DESC LIMIT 5');
 table('sales', 'SELECT channel, product, sold, revenue FROM sales ORDER BY channel, product LIMIT 20');
 
-let cart = crypto.randomUUID();
-let version = 0;
+// A reload continues the open cart of this tab.
+const { rows: [open] } = await client.query(`SELECT id, version FROM carts WHERE id = $1 AND state = 'Added'`, { params: [sessionStorage.cart ?? ''] });
+let cart = String(open?.id ?? crypto.randomUUID());
+let version = Number(open?.version ?? 0);
+$('order').toggleAttribute('disabled', !open);
 
 /**
  * Appends an event at the version that this page expects, so an order fails if the cart has other
@@ -29,6 +32,7 @@ let version = 0;
  * @param {{ type: string }} event
  */
 function append(event) {
+  sessionStorage.cart = cart;
   events.append(cart, event, { expectedVersion: version++ }).catch((error) => {
     report(error);
     startCart();
