@@ -70,7 +70,7 @@ const liveShape = `{"sql": "SELECT ... FROM ... WHERE ...", "params": [...]}`
 
 func (s *Server) liveBody(c echo.Context) (*liveRequest, error) {
 	r := new(liveRequest)
-	return r, s.readJSON(c, min(maxLiveBody, s.limits.Body), r, liveShape)
+	return r, s.readJSON(c, s.liveBodyLimit(c.Request().Context()), r, liveShape)
 }
 
 func parseLiveBody(raw []byte) (*liveRequest, error) {

@@ -16,6 +16,10 @@ import (
 // maxSetQueries is the maximum number of queries in a set.
 const maxSetQueries = 1000
 
+// resumesPerRequest is how many resumed queries count as one request. A client resumes all of its
+// queries whenever it adds or removes one.
+const resumesPerRequest = 25
+
 // openLive starts the live query or the set of live queries that a client requests. The contexts
 // are those of follow.
 func (s *Server) openLive(ctx, lifetime context.Context, r *liveRequest, lastEventID string) (subscription, error) {
@@ -44,7 +48,7 @@ func (s *Server) openLive(ctx, lifetime context.Context, r *liveRequest, lastEve
 			} else {
 				resuming.Wait()
 			}
-			if i > 0 {
+			if i > 0 && (!resumes || i%resumesPerRequest == 0) {
 				s.awaitRequestQuota(ctx)
 			}
 			return s.openMember(ctx, request)

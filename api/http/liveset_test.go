@@ -1,17 +1,22 @@
 package http
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 )
 
@@ -168,6 +173,26 @@ func TestSetFollowsAPolicyInAnotherGroup(t *testing.T) {
 			if at := c.consistent(); !maps.Equal(c.bags[0], c.bags[1]) || !maps.Equal(c.bags[0], c.bags[2]) {
 				t.Fatalf("at %s: %v", at, c.bags)
 			}
+		}
+	}
+}
+
+func TestSetResumesWithinRateLimit(t *testing.T) {
+	t.Parallel()
+	s := newStack(t, RequestLimits{})
+	s.sql("CREATE TABLE t (id INT PRIMARY KEY); CREATE USER bob PASSWORD 'secret' WITH (requests = 5); GRANT ALL ON t TO bob")
+	c := newSetClient(t, s, slices.Repeat([]string{"SELECT id FROM t"}, 30)...)
+	c.consistent()
+	s = s.beside(t, func(o *Options) { o.Clock = clock.NewManual(time.Now()) }) // the limit never refills
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/v1/subscribe", bytes.NewReader(encode(map[string]any{"queries": c.queries})))
+	must(t, err)
+	r.SetBasicAuth("bob", "secret")
+	reply, err := (&http.Client{Timeout: time.Minute}).Do(r)
+	must(t, err)
+	defer reply.Body.Close()
+	for lines := bufio.NewScanner(reply.Body); lines.Text() != "event: consistent"; {
+		if !lines.Scan() {
+			t.Fatalf("status %d, and no consistent state: %v", reply.StatusCode, lines.Err())
 		}
 	}
 }

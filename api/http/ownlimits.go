@@ -1,6 +1,8 @@
 package http
 
 import (
+	"context"
+
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/internal/identity"
@@ -11,6 +13,12 @@ import (
 func (s *Server) ownLimits(c echo.Context) rights.Limits {
 	caller, _ := identity.FromContext(c.Request().Context())
 	return s.quotas.Of(&caller)
+}
+
+// liveBodyLimit returns the maximum size of the caller's request for a live query.
+func (s *Server) liveBodyLimit(ctx context.Context) int64 {
+	caller, _ := identity.FromContext(ctx)
+	return stricter(min(maxLiveBody, s.limits.Body), int64(s.quotas.Of(&caller).Body))
 }
 
 // stricter returns the smaller of two limits, where 0 means no limit.

@@ -39,6 +39,10 @@ func TestOwnLimits(t *testing.T) {
 			t.Errorf("%.50s: %d, %s, want %s", test.sql, a.status, a.body, test.want)
 		}
 	}
+	large := strings.NewReader(`{"sql": "` + strings.Repeat(" ", 1100) + `"}`)
+	if a := s.do(http.MethodPost, "/v1/subscribe", large, "Authorization", ann); a.status != http.StatusRequestEntityTooLarge {
+		t.Errorf("a large live query: %d, %s", a.status, a.body)
+	}
 	const live = "/v1/subscribe?sql=SELECT+*+FROM+t"
 	_, stream := s.open(live, "Authorization", ann)
 	stream.next()

@@ -80,8 +80,8 @@ func (k *socket) unregister(ctx context.Context, f *socketSubscription) (asked b
 // follow sends the events of a live query until it ends. It returns the final message, which gives
 // the reason, or nil if the client has disconnected.
 func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte) []byte {
-	if len(body) > maxLiveBody {
-		return k.refusal(f.id, &http.MaxBytesError{Limit: maxLiveBody})
+	if limit := k.server.liveBodyLimit(ctx); int64(len(body)) > limit {
+		return k.refusal(f.id, &http.MaxBytesError{Limit: limit})
 	}
 	if caller, ok := identity.FromContext(ctx); ok {
 		if err := k.server.quotas.Request(&caller); err != nil {

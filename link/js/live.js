@@ -49,6 +49,7 @@ export class LiveRows {
       throw new TypeError('sql and namespace must be strings, params an array, and lastRows an integer');
     }
     if (pageSize && /\blimit\s+\$?\d+[\s;]*$/i.test(sql ?? '')) throw new TypeError('a query with pageSize must not have a LIMIT');
+    if (pageSize && sql !== null && !/\border\b/i.test(sql)) throw new TypeError('a query with pageSize must have an ORDER BY');
     if (sql !== null) checkStatement(sql);
     this.#client = client;
     this.#options = { ...options };

@@ -113,7 +113,8 @@ export class LiveSet {
     const open = new Map(this.#lists().map((list, i) => [i, { list, id: '', frames: /** @type {Frame[]} */ ([]) }]));
     const queries = [...open.values()].map(({ list }) => ({ ...list.request, from: list.position || undefined }));
     const includes = this.writes.acknowledged();
-    const atLeast = includes.length > 0 ? this.#client.seen.toString() : this.#client.atLeast({});
+    const written = includes.every((write) => write.position) ? this.#client.seen.toString() : 'latest';
+    const atLeast = includes.length > 0 ? written : this.#client.atLeast({});
     let token;
     for await (const frame of await session.lines.subscribe(stringify({ queries, at_least: atLeast }), signal)) {
       signal.throwIfAborted();

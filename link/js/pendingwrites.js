@@ -9,7 +9,7 @@ import { covers } from './position.js';
  * An optimistic write.
  * @typedef {object} Write
  * @property {number} number counts the writes in call order
- * @property {string} [position] is set when the write is acknowledged
+ * @property {string} [position] is set when the write is acknowledged; empty if the response has none
  * @property {boolean} [exact] false if the write may be before its position
  * @property {ReturnType<typeof setTimeout>} [timer]
  */
@@ -24,6 +24,9 @@ import { covers } from './position.js';
 
 /** A write that changes no result causes no event. After this many ms, a new state is requested. */
 const confirmWithin = 1000;
+
+/** A write without a response delays newer states by at most this many ms, and is then withdrawn. */
+const respondWithin = 5000;
 
 /**
  * Decides when a state is shown, and which optimistic writes it replaces. A state can arrive before
@@ -58,14 +61,12 @@ export class PendingWrites {
       const positions = [...new Set([reply].flat().map((result) => result?.position).filter((p) => typeof p === 'string'))];
       for (const position of positions) this.#seen.add(position);
       write.exact = positions.length === 1;
-      write.position = String(write.exact ? positions[0] : this.#seen);
-      write.timer = setTimeout(() => this.#requestState(), confirmWithin);
-      if (covers(this.#shown, write.position)) this.#end(write);
+      write.position = String(positions.length > 1 ? this.#seen : (positions[0] ?? ''));
+      clearTimeout(write.timer);
+      write.timer = setTimeout(() => this.#requestState(), write.position ? confirmWithin : 0);
+      if (write.position && covers(this.#shown, write.position)) this.#end(write);
       this.#show();
-    }, () => {
-      this.#end(write);
-      this.#show();
-    });
+    }, () => this.#rollBack(write));
     return write;
   }
 
@@ -81,6 +82,7 @@ export class PendingWrites {
   /** @param {State} state */
   offer(state) {
     this.#waiting.set(this.#count, state);
+    for (const write of this.#pending) write.timer ??= setTimeout(() => this.#rollBack(write), respondWithin);
     this.#show();
   }
 
@@ -102,8 +104,14 @@ export class PendingWrites {
   }
 
   #requestState() {
-    for (const write of this.#pending) clearTimeout(write.timer);
+    for (const write of this.acknowledged()) clearTimeout(write.timer);
     this.#set.restart();
+  }
+
+  /** @param {Write} write */
+  #rollBack(write) {
+    this.#end(write);
+    this.#show();
   }
 
   /** @param {Write} write */
@@ -130,5 +138,5 @@ export class PendingWrites {
  * @param {Write} write
  */
 function includes(state, write) {
-  return write.position !== undefined && (covers(state.position, write.position) || state.includes.includes(write));
+  return state.includes.includes(write) || (!!write.position && covers(state.position, write.position));
 }

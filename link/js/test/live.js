@@ -71,9 +71,12 @@ export const tests = {
       await until(live);
       await add(table.insert({ id: 1 }).then(late)).then(confirmed);
       equal((await failure(add(table.insert({ id: 1 })))).code, 'duplicate_key', 'the error');
-      await add(table.insert({ id: 2 }).then(() => 'no position')).then(confirmed);
+      await add(new Client(shared, eager).table(name).insert({ id: 2 }).then(() => 'no position')).then(confirmed);
       await add(table.insert({ id: 10 })).then(confirmed);
       equal(seen, ['', 'new', '1', '1,new', '1', '1,new', '1,2', '1,2,new', '1,2'], 'the states');
+      void add(new Promise(() => {}));
+      await table.insert({ id: 3 }).then(confirmed);
+      equal(ids(live), '1,2,3', 'after a write without a response');
     });
   },
 
