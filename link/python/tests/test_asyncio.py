@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any
+from unittest import mock
 
 import pytest
 from conftest import MakeTable, gateway, sync_only
@@ -64,6 +65,7 @@ def test_both_clients_have_the_same_methods(name: str) -> None:
 @on_loop
 async def test_a_timeout_closes_the_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kalam_link.transport.SILENCE", 600)
+    monkeypatch.setattr("kalam_link.asyncsubscription._LINGER", 0.01)
     async with silent_server() as (client, requests):
         for call in (
             client.query("SELECT 1"),
@@ -184,6 +186,76 @@ async def test_hundreds_of_concurrent_calls_and_live_queries(url: str, table: Ma
         await asyncio.gather(*map(client.table(name).insert, rows))
         assert await asyncio.gather(*map(client.table(name).read, range(200))) == rows
         assert [event.row for event in await inserts] == rows
+
+
+@on_loop
+async def test_a_task_is_bound_to_the_user_of_a_worker_only_while_that_runs(url: str, table: MakeTable) -> None:
+    name, client = table("(id INT PRIMARY KEY)"), AsyncClient(url, patience=180)
+    await client.exec(f"CREATE QUEUE {name}_q AS SELECT id FROM {name}; INSERT INTO {name} VALUES (1)")
+    ended, tasks = asyncio.Event(), []
+
+    async def background() -> Event:
+        await ended.wait()
+        await client.query("SELECT 1")
+        return await anext(aiter(client.subscribe(f"SELECT * FROM {name}")))
+
+    async def handle(_: Row) -> None:
+        client.set_token(None)
+        with pytest.raises(KalamError, match="user_changed"):
+            await anext(aiter(client.subscribe(f"SELECT * FROM {name}")))
+        tasks.append(asyncio.create_task(background()))
+
+    with pytest.raises(KalamError, match="user_changed"):
+        await client.work(f"{name}_q", handle)
+    ended.set()
+    assert isinstance(await tasks[0], Initial)
+
+
+@on_loop
+async def test_initial_rows_continue_after_cancelled_reads(
+    url: str, table: MakeTable, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kalam_link.asyncsubscription._LINGER", 600)
+    name, client = table("(id INT PRIMARY KEY)"), AsyncClient(url, patience=180)
+    await client.exec(f"INSERT INTO {name} FROM range(20)")
+    async with client.subscribe(f"SELECT * FROM {name}") as live:
+        seen = []
+        while isinstance(event := await anext(events := aiter(live)), Initial):
+            seen.append(event.row["id"])
+            read = asyncio.ensure_future(anext(events))
+            await asyncio.sleep(0)
+            read.cancel()
+            await asyncio.wait([read])
+        assert (sorted(seen), type(event)) == (list(range(20)), Ready)
+
+
+@on_loop
+async def test_a_subscription_has_one_reader_and_close_ends_all_live_queries() -> None:
+    async with silent_server() as (client, requests), client.live("FROM t") as live:
+        events = aiter(client.subscribe("FROM t"))
+        read = asyncio.ensure_future(anext(events, None))
+        connections = [await requests.get(), await requests.get()]
+        with pytest.raises(RuntimeError, match="already reading"):
+            await anext(events)
+        await client.close()
+        assert (await read, [snapshot async for snapshot in live]) == (None, [])
+        for connection in connections:
+            await connection.read()
+
+
+@on_loop
+async def test_a_cancelled_sign_out_leaves_the_client_anonymous(url: str) -> None:
+    client = AsyncClient(url, patience=180)
+    asyncio.create_task(client.sign_out()).cancel()
+    with pytest.raises(KalamError, match=r"unauthorized|forbidden"):
+        await client.exec("CREATE SCHEMA signed_out")
+
+
+@on_loop
+async def test_the_methods_of_a_mock_can_be_awaited() -> None:
+    client = mock.create_autospec(AsyncClient, instance=True)
+    await client.query("SELECT 1")
+    await client.sign_out()
 
 
 _PROGRAM = """

@@ -1,14 +1,19 @@
 """Live results as lists of rows."""
 
+import asyncio
 import contextlib
+import subprocess
+import sys
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from typing import Any
+from unittest import mock
 
 import pytest
-from conftest import MakeTable, gateway, token_of
+from conftest import MakeTable, gateway, sync_only, token_of
 
 from kalam_link import Client, Column, KalamError, LiveRows, Row, Snapshot
 
@@ -54,6 +59,7 @@ def test_optimistic_writes_appear_once(
     url: str, root: Client, table: MakeTable, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kalam_link.liveset._CONFIRM_WITHIN", 600)
+    monkeypatch.setattr("kalam_link.liveset._FINISH_WITHIN", 600)
     name = table("(id INT PRIMARY KEY)")
     rows, live = root.table(name), root.live(f"SELECT id FROM {name} WHERE id < $1", [10])
     seen: list[str] = []
@@ -86,7 +92,9 @@ def test_optimistic_writes_appear_once(
 def test_paging_backward_keeps_earlier_pages_current(root: Client, table: MakeTable) -> None:
     name = table("(id INT PRIMARY KEY)")
     root.exec(f"INSERT INTO {name} FROM range(5)")
-    with root.live(f"SELECT id FROM {name} ORDER BY id DESC; -- newest first", page_size=2, reverse=True) as live:
+    with root.live(
+        f"SELECT id FROM {name} ORDER BY id DESC; /* it's */ -- newest first", page_size=2, reverse=True
+    ) as live:
         assert (ids(live.wait()), live.snapshot.has_more) == ("3,4", True)
         first = next(slow := iter(live))
         live.load_more()
@@ -177,7 +185,86 @@ def test_misuse_of_a_live_result_is_reported(url: str, root: Client) -> None:
     for options in {"page_size": 0}, {"page_size": 1}, {"last_rows": "1"}, {"params": ["\ud800"]}:
         with pytest.raises((TypeError, ValueError)):
             root.live("FROM t LIMIT 5", **options)
+    with pytest.raises(ValueError, match="positive"):
+        root.live("FROM t", last_rows=0)
     with pytest.raises(RuntimeError, match="with statement"):
         root.live("FROM t").wait()
     with pytest.raises(ValueError, match="another client"):
         Client(url).snapshots(root.live("FROM t"))
+
+
+@sync_only
+def test_repeated_foreign_and_unfinished_optimistic_writes(
+    url: str, root: Client, table: MakeTable, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kalam_link.liveset._CONFIRM_WITHIN", 600)
+    name, stream = table("(id INT PRIMARY KEY)"), mock.Mock(wraps=root._transport.stream)
+    monkeypatch.setattr(root._transport, "stream", stream)
+
+    async def insert() -> None:
+        await root.submit(root.table(name).insert, {"id": 1}, idempotency_key=name)
+
+    asyncio.run(insert())
+    with root.live(f"SELECT id FROM {name} ORDER BY id LIMIT 5") as live:
+        live.wait()
+        with live.optimistic(lambda _: []):
+            asyncio.run(insert())
+        assert (ids(live.snapshot), stream.call_count) == ("1", 1)
+        with live.optimistic(lambda _: []):
+            Client(url).table(name).insert({"id": 2})
+        assert (ids(until(live, ids)), stream.call_args.args[2]["at_least"]) == ("1,2", "latest")
+        monkeypatch.setattr("kalam_link.liveset._FINISH_WITHIN", 0.01)
+        with live.optimistic(lambda _: []):
+            root.table(name).insert({"id": 3})
+            until(live, lambda s: ids(s) == "1,2,3")
+
+
+@sync_only
+def test_a_token_that_expires_during_its_renewal_is_reported(url: str, root: Client, table: MakeTable) -> None:
+    name, release = table("(id INT PRIMARY KEY)"), threading.Event()
+    root.exec(f"GRANT SUBSCRIBE ON {name} TO authenticated")
+
+    def token() -> str:
+        if live.snapshot.status != "loading":
+            release.wait()
+        return token_of(root, "guest", 3600 if release.is_set() else 2)
+
+    live = Client(url, token=token, timeout=600, patience=180).live(f"SELECT id FROM {name}")
+    with live:
+        assert "expired" in str(until(live, lambda s: s.status == "reconnecting").error)
+        release.set()
+        live.wait()
+
+
+def test_negative_zero_keeps_its_sign(root: Client, table: MakeTable) -> None:
+    name, row = table("(id INT PRIMARY KEY, x DOUBLE, xs REAL[])"), {"id": 0, "x": -0.0, "xs": [0.0, -0.0]}
+    root.table(name).insert(row)
+    with root.live(f"SELECT * FROM {name}") as live:
+        assert repr([root.table(name).read(0), *root.query(f"FROM {name}"), *live.wait().rows]) == repr([row] * 3)
+
+
+_FORK = """
+import os, sys, kalam_link
+
+client, sql, statuses = kalam_link.Client(sys.argv[1]), f"SELECT * FROM {sys.argv[2]}", set()
+with client.live(sql) as live:
+    live.wait()
+    with live._result.changed.calling(lambda: statuses.add(live.snapshot.status)):
+        if not os.fork():
+            print(live.snapshot.status)
+            live.close()
+            client.set_token(None)
+            with live:
+                print(live.wait().status, flush=True)
+            os._exit(0)
+        os.wait()
+        client.table(sys.argv[2]).insert({"id": 1})
+        any(snapshot.rows for snapshot in live)
+        print(*statuses)
+"""
+
+
+@sync_only
+def test_a_forked_process_neither_uses_nor_ends_the_results_of_its_parent(url: str, table: MakeTable) -> None:
+    command = [sys.executable, "-c", _FORK, url, table("(id INT PRIMARY KEY)")]
+    assert subprocess.check_output(command, text=True, timeout=120).split() == ["error", "live", "live"]

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import inspect
 import math
 import ssl
+import sys
 import threading
+import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from typing import Any, Concatenate, Generic, Literal, ParamSpec, TypeVar
 
@@ -20,10 +23,12 @@ from .live import AsyncLiveRows
 from .liveresult import Snapshot
 from .order import is_ordered, is_query
 from .session import Session
+from .subscription import Subscription
 from .threads import Caller, Pool, blocking
 from .transport import Transport
 from .worker import Effect
 
+F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
 S = TypeVar("S")
 T = TypeVar("T")
@@ -71,6 +76,15 @@ def _kind_of(sql: str, *_: object, **__: object) -> Kind:
     return "read" if is_query(sql) else "write" if is_ordered(sql) else "wait"
 
 
+def _coroutine_function(function: F) -> F:
+    """Mark a function that returns a coroutine, so that unittest.mock treats it as asynchronous."""
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(function)
+    else:
+        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return function
+
+
 def _awaitable(
     method: Callable[Concatenate[S, P], T], kind: Kind | None = None
 ) -> Callable[Concatenate[_Wrapper[S], P], Coroutine[Any, Any, T]]:
@@ -87,7 +101,7 @@ def _awaitable(
         coroutine.__qualname__ = f"Async{method.__qualname__}"  # for the warning about a missing await
         return coroutine
 
-    return call
+    return _coroutine_function(call)
 
 
 class AsyncClient(_Wrapper[Client]):
@@ -123,6 +137,7 @@ class AsyncClient(_Wrapper[Client]):
             ordered=ordered,
         )  # fmt: skip
         super().__init__(client, _Runner(client._transport))
+        self._subscriptions = weakref.WeakSet[Subscription]()
 
     query = _awaitable(Client.query)
     exec = _awaitable(Client.exec)
@@ -132,7 +147,12 @@ class AsyncClient(_Wrapper[Client]):
     sign_in = _awaitable(Client.sign_in, "wait")
     resume = _awaitable(Client.resume, "wait")
     refresh = _awaitable(Client.refresh, "wait")
-    sign_out = _awaitable(Client.sign_out, "wait")
+
+    @_coroutine_function
+    def sign_out(self) -> Coroutine[Any, Any, None]:
+        """End the session. The client is anonymous at once, even if the call is cancelled."""
+        self._sync._auth.become_anonymous()
+        return self._runner.run("wait", self._runner.transport.session, self._sync._auth.revoke)
 
     @property
     def login(self) -> Login | None:
@@ -144,7 +164,11 @@ class AsyncClient(_Wrapper[Client]):
         self._sync.set_token(_adapted(token))
 
     async def close(self) -> None:
-        """Close the connections that are kept. The client may be used again."""
+        """End all live queries and close idle connections. The client may be used again."""
+        for subscription in self._subscriptions:
+            subscription.close()
+        for result in self._sync._live.results.copy():
+            self._sync._live.remove(result)
         self._sync.close()
 
     async def __aenter__(self) -> AsyncClient:
@@ -205,6 +229,7 @@ class AsyncClient(_Wrapper[Client]):
             sql, params, from_position=from_position, snapshot=snapshot, last_rows=last_rows, coalesce=coalesce,
             name=name, replace=replace, at_least=at_least,
         )  # fmt: skip
+        self._subscriptions.add(subscription)
         return AsyncSubscription(subscription, self._runner.pools["read"])
 
     def live(

@@ -4,17 +4,31 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import threading
 from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import Future
 
 from .events import Event
 from .subscription import Subscription
-from .threads import Caller, Pool
+from .threads import Caller, Pool, later
+
+_LINGER = 5.0
+"""Seconds for which a connection outlives a read that was cancelled during the initial rows."""
+
+
+class _Connection:
+    """One loop over the synchronous subscription."""
+
+    def __init__(self, subscription: Subscription) -> None:
+        self.caller, self.events = Caller(), iter(subscription)
+        self.read: Future[None] | None = None  # whose result no task has received
 
 
 class AsyncSubscription:
     """A Subscription for async for. One task reads it, and others may close it.
 
     Cancelling the read ends the query on the server. The next read resumes it without a gap.
+    Initial rows cannot be resumed, so before Ready the query ends only after a delay.
     """
 
     def __init__(self, subscription: Subscription, requests: Pool) -> None:
@@ -22,6 +36,9 @@ class AsyncSubscription:
         self._reader = Pool(1)
         self._position = subscription.position
         self._undelivered: Event | None = None  # has been read, possibly for a cancelled task
+        self._reading = False
+        self._lock = threading.Lock()  # guards _lingering
+        self._lingering: tuple[_Connection, threading.Timer] | None = None
 
     @property
     def position(self) -> str:
@@ -49,9 +66,43 @@ class AsyncSubscription:
     def _read(self, events: Iterator[Event]) -> None:
         self._undelivered = self._undelivered or next(events, None)
 
-    async def _next(self, caller: Caller, events: Iterator[Event]) -> Event:
+    def _linger(self, connection: _Connection) -> bool:
+        """Keep the connection of a cancelled read if a new one would repeat the initial rows."""
+
+        def expire() -> None:
+            with self._lock:
+                if self._lingering and self._lingering[0] is connection:
+                    self._lingering = None
+                    connection.caller.scope.cancel()
+
+        if self._sync.position:
+            return False
+        with self._lock:
+            self._lingering = connection, later(_LINGER, expire)
+        return True
+
+    def _connect(self) -> _Connection:
+        with self._lock:
+            lingering, self._lingering = self._lingering, None
+        if lingering:
+            connection, timer = lingering
+            timer.cancel()
+            if connection.caller.loop is asyncio.get_running_loop():
+                return connection
+            connection.caller.scope.cancel()
+        return _Connection(self._sync)
+
+    async def _next(self, connection: _Connection) -> Event:
+        caller = connection.caller
         while True:
-            await caller.wait(caller.start(self._reader, functools.partial(self._read, events)))
+            read, connection.read = connection.read, None
+            if not read or read.cancelled():
+                read = caller.start(self._reader, functools.partial(self._read, connection.events))
+            try:
+                await caller.wait(read, keep=lambda: self._linger(connection))
+            except asyncio.CancelledError:
+                connection.read = read
+                raise
             event, self._undelivered = self._undelivered, None
             if event is None:
                 raise StopAsyncIteration
@@ -65,12 +116,18 @@ class _Events(AsyncIterator[Event]):
 
     def __init__(self, subscription: AsyncSubscription) -> None:
         self._subscription = subscription
-        self._connection: tuple[Caller, Iterator[Event]] | None = None
+        self._connection: _Connection | None = None
 
     async def __anext__(self) -> Event:
-        self._connection = self._connection or (Caller(), iter(self._subscription._sync))
+        subscription = self._subscription
+        if subscription._reading:
+            raise RuntimeError("another task is already reading this subscription")
+        self._connection = self._connection or subscription._connect()
+        subscription._reading = True
         try:
-            return await self._subscription._next(*self._connection)
+            return await subscription._next(self._connection)
         except asyncio.CancelledError:
             self._connection = None
             raise
+        finally:
+            subscription._reading = False

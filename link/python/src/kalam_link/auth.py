@@ -55,7 +55,7 @@ class Auth:
 
     def __init__(self, transport: Transport, live: LiveSet) -> None:
         self._transport, self._live = transport, live
-        self._ending: set[str] = set()  # the refresh tokens that sign_out has not revoked yet
+        self._ending: set[str] = set()  # the refresh tokens that are not revoked yet
 
     @property
     def login(self) -> Login | None:
@@ -83,7 +83,7 @@ class Auth:
             raise KalamError({"code": "unauthorized", "message": "no user is signed in"}, 401)
         session.tokens.last = session.token.fetch(self._transport.send)
 
-    def sign_out(self) -> None:
+    def become_anonymous(self) -> None:
         with self._live.lock:
             login = self.login
             # Without this token, a server without a password would see root. Unlike a string, a
@@ -91,6 +91,9 @@ class Auth:
             self.set_token(lambda: "anonymous")
         if login:
             self._ending.add(login.refresh_token)
+
+    def revoke(self) -> None:
+        """End on the server the sessions that become_anonymous has left."""
         for token in self._ending.copy():
             self._transport.send(_request(self._transport, "signout", refresh_token=token))
             self._ending.discard(token)

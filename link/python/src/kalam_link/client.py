@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import functools
 import secrets
 import ssl
@@ -114,7 +115,8 @@ class Client:
 
     def sign_out(self) -> None:
         """End the session. The client becomes anonymous even if the request fails."""
-        self._auth.sign_out()
+        self._auth.become_anonymous()
+        self._auth.revoke()
 
     def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> asyncio.Future[T]:
         """Run a call of this client, such as table.upsert, without blocking the asyncio loop.
@@ -139,10 +141,11 @@ class Client:
             method, values, keywords, copy = call, args, kwargs, copied
         values = tuple(value if value is owner else copy(value) for value in values)
         bound = functools.partial(method, *values, **{name: copy(value) for name, value in keywords.items()})
-        return asyncio.get_running_loop().run_in_executor(session.worker, self._transport.run_in, session, bound)
+        run = functools.partial(self._transport.run_in, session, bound)
+        return asyncio.get_running_loop().run_in_executor(session.worker, contextvars.copy_context().run, run)
 
     def close(self) -> None:
-        """Close the connections that are kept. The client may be used again."""
+        """Close idle connections. Live queries continue, and the client may be used again."""
         self._transport.close()
 
     def __enter__(self) -> Client:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import contextlib
 import http.client
 import io
-import json
 import os
 import socket
 import ssl
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import SplitResult
+
+from .values import decode
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
@@ -76,7 +77,7 @@ def _frame(text: str) -> Frame:
         name, _, value = line.partition(":")
         if name in fields:
             fields[name] += value.removeprefix(" ")
-    return Frame(fields["event"], fields["id"], json.loads(fields["data"]) if fields["event"] else None)
+    return Frame(fields["event"], fields["id"], decode(fields["data"].encode()) if fields["event"] else None)
 
 
 class _PatientReader(io.RawIOBase):

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import http.client
-import json
 import ssl
 from dataclasses import dataclass
 from typing import Any
+
+from .values import decode
 
 
 @dataclass(frozen=True)
@@ -97,11 +98,13 @@ def is_proxy_failure(error: Exception) -> bool:
 def refusal(body: bytes, status: int, retry_after: str | None) -> tuple[dict[str, Any], list[Any]]:
     """Return the error of a reply, and the results before it. A proxy may have sent the reply."""
     try:
-        reply = json.loads(body)
+        reply = decode(body)
         if isinstance(reply["error"]["code"], str):
             return reply["error"], reply.get("results", [])
     except (ValueError, KeyError, TypeError):
         pass
     seconds = int(retry_after) if retry_after and retry_after.isdecimal() else 0
     hint = "the answer may be from a proxy, and a write may have been applied"
+    if status == 400 and b"HTTP request to an HTTPS server" in body:
+        hint = "the server requires TLS: use an https:// address"
     return {"code": "http_status", "message": f"the answer was {status}", "hint": hint, "retry_after": seconds}, []

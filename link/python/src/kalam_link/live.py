@@ -30,7 +30,7 @@ class _Live:
 
         update gets a copy of the rows and returns the changed list. It may be called repeatedly and
         from any thread. The stored rows replace the change, and an exception rolls it back.
-        No result of the client advances during the block, so the block must not wait for one.
+        The block delays all results of the client. After 5 s of delay, the change is withdrawn.
         """
         with self._set.writing() as write:
             with self._set.lock:

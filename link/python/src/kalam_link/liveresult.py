@@ -42,9 +42,11 @@ class LiveResult:
         if page_size is not None and not (isinstance(page_size, int) and 0 < page_size <= _MAX_PAGED_ROWS):
             raise ValueError(f"page_size must be an integer from 1 to {_MAX_PAGED_ROWS}")
         # A malformed query would fail the whole request, with all other queries.
-        last_rows = request.get("last_rows", 0)
+        last_rows = request.get("last_rows", 1)
         if not isinstance(request["sql"], str) or type(last_rows) is not int or abs(last_rows) >= 2**63:
             raise TypeError("sql must be a str, and last_rows a 64-bit integer")
+        if last_rows < 1:
+            raise ValueError("last_rows must be positive")
         encode(request)
         if page_size and re.search(r"(?i)\blimit\s+\$?\d+[\s;]*$", request["sql"]):
             raise ValueError("a query with page_size must not have a LIMIT")

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import functools
+import os
 import threading
+import weakref
 from collections.abc import Callable, Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -15,6 +18,7 @@ from .retry import pause
 from .rowlist import Changes, RowList
 from .scope import Cancelled, Scope, current_scope
 from .session import Session
+from .threads import later
 from .transport import Transport
 
 if TYPE_CHECKING:
@@ -32,6 +36,9 @@ Otherwise frequent changes of the set would keep all results from advancing.
 _CONFIRM_WITHIN = 1.0
 """A write that changes no result causes no event. After these seconds, a new state is requested."""
 
+_FINISH_WITHIN = 5.0
+"""An unfinished write delays newer states by at most these seconds, and is then withdrawn."""
+
 
 class LiveSet:
     """Runs the live results of a client as one set of queries, which the server advances together.
@@ -42,11 +49,15 @@ class LiveSet:
 
     def __init__(self, transport: Transport, read_own_writes: bool) -> None:
         self._transport, self._read_own_writes = transport, read_own_writes
-        self.lock = threading.RLock()
         self.results: list[LiveResult] = []
-        self.writes = PendingWrites()
         self._blocks = contextvars.ContextVar[tuple[Write, ...]]("optimistic", default=())
         self._context = contextvars.Context()  # in which the token function and on_retry run
+        self._reset()
+        _sets.add(self)
+
+    def _reset(self) -> None:
+        self.lock = threading.RLock()
+        self.writes = PendingWrites()
         self._request = Scope()
         self._sent: set[RowList] = set()  # the lists of the request
         self._replaceable = threading.Event()  # the request has delivered a state, or is useless
@@ -54,6 +65,11 @@ class LiveSet:
         self._requested: list[Write] = []  # the writes that the states of the request include
         self._starting = self._confirming = False
         self._failures = 0  # consecutive requests in which a query has failed temporarily
+
+    def forked(self) -> None:
+        """Fail the results that a child process has inherited without their thread."""
+        self._reset()
+        self._fail(self._lists(), RuntimeError("the live result was opened before a fork: open it again"), False)
 
     def add(self, result: LiveResult) -> None:
         with self.lock:
@@ -104,10 +120,10 @@ class LiveSet:
             failed = False
         finally:
             with self.lock:
-                write.finished = True
-                if failed:
-                    self.writes.pending.discard(write)
+                self.writes.finish(write, failed)
                 self._show()
+                if write in self.writes.pending and not write.positions:
+                    self.restart()
                 self._confirm_later()
             self._blocks.reset(token)
 
@@ -131,10 +147,14 @@ class LiveSet:
             self._later(_CONFIRM_WITHIN, confirm)
             self._confirming = True
 
-    def _later(self, seconds: float, call: Callable[[], None]) -> None:
-        timer = threading.Timer(seconds, self._context.copy().run, [call])
-        timer.daemon = True
-        timer.start()
+    def _withdraw(self, write: Write) -> None:
+        with self.lock:
+            if not write.finished:
+                self.writes.pending.discard(write)
+                self._show()
+
+    def _later(self, seconds: float, call: Callable[[], None]) -> threading.Timer:
+        return later(seconds, functools.partial(self._context.copy().run, call))
 
     def _lists(self) -> list[RowList]:
         return [rows for result in self.results for rows in result.lists()]
@@ -182,7 +202,9 @@ class LiveSet:
             lists, self._requested = self._lists(), self.writes.finished()
             queries = [{**rows.request, "from": rows.position} if rows.position else rows.request for rows in lists]
             request: dict[str, Any] = {"queries": queries}
-            if (self._requested or self._read_own_writes) and (seen := str(self._transport.seen)):
+            if not all(write.positions for write in self._requested):
+                request["at_least"] = "latest"
+            elif (self._requested or self._read_own_writes) and (seen := str(self._transport.seen)):
                 request["at_least"] = seen
         if not lists:
             raise Cancelled
@@ -192,7 +214,7 @@ class LiveSet:
                 if frame.event == "error":
                     raise KalamError(frame.data["error"], 0)
                 if frame.event == "expiring":
-                    renew(self._transport, session, max(changes.id for changes in running.values()), lambda: False)
+                    self._renew(session, max(changes.id for changes in running.values()))
                 elif frame.event == "consistent":
                     with self._current(session):
                         self._advance(lists, running, frame.data)
@@ -207,6 +229,15 @@ class LiveSet:
                 elif changes := running.get(frame.data.get("query")):
                     changes.add(frame)
 
+    def _renew(self, session: Session, query: str) -> None:
+        """Renew the token in another thread, so that events are read in the meantime."""
+
+        def run() -> None:
+            with contextlib.suppress(Cancelled):
+                renew(self._transport, session, query, lambda: False)
+
+        later(0, functools.partial(contextvars.copy_context().run, run))
+
     def _advance(self, lists: list[RowList], running: dict[int, Changes], consistent: dict[str, Any]) -> None:
         state = State(consistent["position"], self._requested, {})
         for i, changes in running.items():
@@ -217,6 +248,9 @@ class LiveSet:
             self._failures = 0
         self._replaceable.set()
         self.writes.offer(state)
+        for write in self.writes.pending:
+            if not write.finished and not write.timer:
+                write.timer = self._later(_FINISH_WITHIN, functools.partial(self._withdraw, write))
         self._show()
 
     def _ended(self, rows: RowList, error: KalamError) -> None:
@@ -241,3 +275,15 @@ class LiveSet:
         for result in self.results:
             result.fail(lists, error)
         self._show()
+
+
+_sets = weakref.WeakSet[LiveSet]()
+
+
+def _after_fork() -> None:
+    for live_set in _sets:
+        live_set.forked()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from dataclasses import dataclass, field
 
 from .position import covers
@@ -17,6 +18,8 @@ class Write:
     number: int
     positions: list[str] = field(default_factory=list)
     finished: bool = False
+    timer: threading.Timer | None = None
+    """Withdraws an unfinished write that delays a state."""
 
 
 @dataclass
@@ -46,12 +49,21 @@ class PendingWrites:
     def __init__(self) -> None:
         self.pending: set[Write] = set()
         self._count = 0
+        self._shown = ""  # the position of the rows
         self._waiting: dict[int, State] = {}  # the latest, by the number of writes that began before it
 
     def begin(self) -> Write:
         self._count += 1
         self.pending.add(write := Write(self._count))
         return write
+
+    def finish(self, write: Write, failed: bool) -> None:
+        """End a block. The rows may already include a write that was repeated with its key."""
+        write.finished = True
+        if write.timer:
+            write.timer.cancel()
+        if failed or (write.positions and all(covers(self._shown, position) for position in write.positions)):
+            self.pending.discard(write)
 
     def finished(self) -> list[Write]:
         return [write for write in self.pending if write.finished]
@@ -71,5 +83,6 @@ class PendingWrites:
             if all(write.number > count or state.includes(write) is not None for write in self.pending):
                 self._waiting = {n: later for n, later in self._waiting.items() if n > count}
                 self.pending = {write for write in self.pending if not state.includes(write)}
+                self._shown = state.position
                 return state
         return None

@@ -24,7 +24,7 @@ def reconnecting(
 ) -> Iterator[T]:  # fmt: skip
     """Return the events of one connection after another, until closed or the end of the session.
 
-    lost is called before each pause between two connections, and wake ends the pause.
+    lost is called between two connections, and wake ends the pause that follows.
     """
     failures = 0
     refused: float | None = None  # since when the token function has had no valid token
@@ -44,6 +44,7 @@ def reconnecting(
             failure = error.error if isinstance(error, TokenError) else error
             expired = isinstance(error, KalamError) and (error.code, error.status) == ("unauthorized", 0)
             if session.tokens and expired:
+                lost(error)
                 continue  # it goes on with a new token
             if session.tokens and session.tokens.are_late(error):
                 refused = refused or time.monotonic()

@@ -12,6 +12,10 @@ from .connections import Frame
 from .result import Column
 from .values import Row, typed
 
+_COMMENT = r"--[^\n]*(?:\n|\Z)|/\*(?:[^*]|\*(?!/))*\*/"
+_TERMINATOR = re.compile(rf"""(\b[eE]'(?:[^'\\]|\\.|'')*'|'[^']*'|"[^"]*"|{_COMMENT})|;(?:[\s;]|{_COMMENT})*\Z""")
+"""Matches a final semicolon with the comments after it. Group 1 matches text that is kept."""
+
 
 class _Change(NamedTuple):
     """Removes a row, adds one, or both. A row is identified by its index, or else by its JSON."""
@@ -57,7 +61,7 @@ class RowList:
     def __init__(self, request: dict[str, Any], limit: int | None) -> None:
         self.request, self.limit = dict(request), limit
         if limit:
-            self.request["sql"] = re.sub(r";\s*(--[^'\n]*)?$", "", request["sql"].rstrip()) + f"\nLIMIT {limit + 1}"
+            self.request["sql"] = _TERMINATOR.sub(r"\1", request["sql"]) + f"\nLIMIT {limit + 1}"
         self.position = ""  # where the query resumes; empty before its initial rows are complete
         self.rows: list[Row] = []  # is replaced, never modified
         self.error: Exception | None = None  # has ended the query permanently

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 
@@ -15,20 +16,21 @@ class Signal:
     """Wakes those who wait for something. Safe for several threads."""
 
     def __init__(self) -> None:
-        self._listeners: list[Callable[[], object]] = []
+        self._listeners: list[tuple[int, Callable[[], object]]] = []
 
     @contextlib.contextmanager
     def calling(self, listener: Callable[[], object]) -> Iterator[None]:
         """Register a listener for the duration of a block."""
-        self._listeners.append(listener)
+        self._listeners.append(entry := (os.getpid(), listener))
         try:
             yield
         finally:
-            self._listeners.remove(listener)
+            self._listeners.remove(entry)
 
     def send(self) -> None:
-        for listener in self._listeners.copy():
-            listener()
+        for pid, listener in self._listeners.copy():
+            if pid == os.getpid():  # a forked process must not interrupt its parent's sockets
+                listener()
 
 
 class Scope:

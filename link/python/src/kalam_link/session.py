@@ -78,7 +78,7 @@ class Tokens:
         with self._changed:
             while not results:
                 if not self._wait(deadline, stop):
-                    raise TokenError(TimeoutError("the token function has not returned in time"))
+                    raise TokenError(TimeoutError("timed out waiting for a new token"))
         return results[0]
 
     def _wait(self, deadline: float, stop: Callable[[], bool] | None) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import threading
 from collections.abc import Callable, Generator, Iterator
@@ -43,6 +44,7 @@ class Subscription:
         self._session = transport.session  # to which the position and the delivered rows belong
         self._owner = self._session  # of the last Ready, or the first session before that
         self._socket: socket.socket | None = None
+        self._pid = 0  # of the process that opened the socket
         self._closed = False
         self._wake = threading.Event()  # ends a pause
 
@@ -57,7 +59,7 @@ class Subscription:
         self._wake.set()
         if tokens := self._session.tokens:
             tokens.wake()
-        if sock := self._socket:
+        if (sock := self._socket) and self._pid == os.getpid():
             interrupt(sock)
 
     def __enter__(self) -> Subscription:
@@ -93,6 +95,8 @@ class Subscription:
 
     def _change_user(self) -> Iterator[Event]:
         """Move on to the client's current user. The former user's rows are void in any case."""
+        if self._transport.session is self._session:  # in a worker or a submitted call
+            self._session.check()
         self._session, self._due = self._transport.session, []
         self._wake.clear()
         yield self._reset("the user has changed")
@@ -109,7 +113,7 @@ class Subscription:
         return self._closed
 
     def _opened(self, sock: socket.socket) -> None:
-        self._socket = sock
+        self._pid, self._socket = os.getpid(), sock
         if self._closed:
             interrupt(sock)
 

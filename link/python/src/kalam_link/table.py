@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterable, Mapping
 from urllib.parse import quote
 
@@ -10,7 +9,7 @@ from .arguments import is_one_row
 from .error import KalamError
 from .result import Written
 from .transport import Request, Transport
-from .values import Row, key_text, plain, typed
+from .values import Row, decode, key_text, plain, typed
 
 
 class Table:
@@ -39,7 +38,7 @@ class Table:
         if position := self._at_least(at_least):
             path += f"&at_least={quote(position, safe='')}"
         try:
-            reply = json.loads(self._transport.send(Request(self._transport.session, path)).body)
+            reply = decode(self._transport.send(Request(self._transport.session, path)).body)
         except KalamError as error:
             if error.code == "key_not_found":
                 return None

@@ -67,27 +67,39 @@ class Pool:
             del future, call  # they may keep an abandoned live query open
 
 
+def later(seconds: float, call: Callable[[], object]) -> threading.Timer:
+    """Run a call after a delay, in a thread that does not delay the exit."""
+    timer = threading.Timer(seconds, call)
+    timer.daemon = True
+    timer.start()
+    return timer
+
+
 class Caller:
     """The task on whose behalf blocking code runs. Create it on the event loop."""
 
     def __init__(self) -> None:
         self.loop = asyncio.get_running_loop()
         self.callbacks: set[asyncio.Task[Any]] = set()
-        self._scope = Scope()
+        self.scope = Scope()
         self.context = contextvars.copy_context()
-        self.context.run(current_scope.set, self._scope)
+        self.context.run(current_scope.set, self.scope)
         self.context.run(_caller.set, self)
 
     def start(self, pool: Pool, call: Callable[[], T]) -> Future[T]:
         return pool.submit(lambda: self.context.run(call))
 
-    async def wait(self, future: Future[T]) -> T:
-        """Return the result of a call. Cancellation interrupts it, and waits for its callbacks."""
+    async def wait(self, future: Future[T], keep: Callable[[], bool] = lambda: False) -> T:
+        """Return the result of a call. Cancellation interrupts it, and waits for its callbacks.
+
+        If keep returns true and no callback is running, the call continues instead.
+        """
         try:
             return await asyncio.wrap_future(future)
         except asyncio.CancelledError:
             future.cancel()
-            self._scope.cancel()
+            if self.callbacks or not keep():
+                self.scope.cancel()
             if self.callbacks:
                 await asyncio.wait(self.callbacks)
             raise

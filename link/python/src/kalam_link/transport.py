@@ -24,7 +24,7 @@ from .order import Turn
 from .position import Frontier
 from .retry import Outage, pause
 from .session import Session
-from .values import encode
+from .values import decode, encode
 
 SQL = "/v1/sql"
 
@@ -62,10 +62,12 @@ class Transport:
             raise ValueError(f"{address!r} is not the address of a server: use http://host:port")
         if not timeout > 0:
             raise ValueError(f"the timeout must be positive, not {timeout}")
+        if tls is not None and url.scheme == "https" and not hasattr(tls, "wrap_socket"):
+            raise TypeError("tls must be an SSLContext, such as ssl.create_default_context(cafile=path)")
         self.current = Session({**_basic(url), **headers}, token, timeout)
         others = {name: value for name, value in headers.items() if name.lower() != "authorization"}
         self.without_credentials = Session(others, None, timeout)
-        self._pinned: ContextVar[Session] = ContextVar("session")
+        self._pinned: ContextVar[list[Session]] = ContextVar("session")
         self._reserved: ContextVar[Turn | None] = ContextVar("turn", default=None)
         self.outage = Outage(f"{url.scheme}://{url.netloc.rpartition('@')[2]}", on_retry)
         self._connections = Connections(url, tls, timeout)
@@ -77,14 +79,16 @@ class Transport:
     @property
     def session(self) -> Session:
         """The session of new requests."""
-        return self._pinned.get(self.current)
+        return next(iter(self._pinned.get(())), self.current)
 
     def run_in(self, session: Session, call: Callable[[], T]) -> T:
         """Run a call whose requests belong to a session, even if that has been replaced."""
-        token = self._pinned.set(session)
+        pin = [session]
+        token = self._pinned.set(pin)
         try:
             return call()
         finally:
+            pin.clear()  # tasks that inherited the context may outlive the call
             self._pinned.reset(token)
 
     def reserve(self, session: Session, writes: bool) -> Turn | None:
@@ -128,7 +132,7 @@ class Transport:
         """
         key = secrets.token_hex(16) if key is None else _key_text(key)
         request = Request(session or self.session, path, encode(payload), key, once=not key)
-        return json.loads(self.send(request, writes=writes).body)
+        return decode(self.send(request, writes=writes).body)
 
     def send(self, request: Request, *, writes: bool = False) -> Reply:
         """Send a request until it is answered. With writes it keeps its order among the writes."""

@@ -23,6 +23,16 @@ def encode(value: object) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode()
 
 
+_NEGATIVE_ZERO = re.compile(rb"-0[\s,\]}]")
+
+
+def decode(body: bytes) -> Any:
+    """Parse a response. The server writes -0.0 as -0, which json reads as the integer 0."""
+    if _NEGATIVE_ZERO.search(body):  # parse_int is slow
+        return json.loads(body, parse_int=lambda text: -0.0 if text == "-0" else int(text))
+    return json.loads(body)
+
+
 def plain(value: Any) -> Any:
     """Return a value of a row as the server reads it in JSON."""
     if value is None or isinstance(value, (str, bool, int)):
