@@ -60,8 +60,8 @@ const actions = {
   async invite({ member, remove }) {
     const sql = remove ? 'DELETE FROM members WHERE room = $1 AND member = $2 AND member <> current_user_id()'
       : 'INSERT INTO members (room, member) SELECT $1, id FROM profiles WHERE id = $2';
-    const [{ affected }] = await client.exec(sql, { params: [room, member.trim().toLowerCase()] });
-    if (!affected) throw new Error(remove ? `You cannot remove ${member}.` : `${member} has not signed up.`);
+    const [{ rowCount }] = await client.exec(sql, { params: [room, member.trim().toLowerCase()] });
+    if (!rowCount) throw new Error(remove ? `You cannot remove ${member}.` : `${member} has not signed up.`);
   },
   older: () => timeline.loadMore(),
   async create({ name }) {
