@@ -13,7 +13,7 @@ import (
 // Session holds the credentials of a signed-in user. Keep its RefreshToken to call Resume later.
 type Session = wire.Session
 
-// ErrNoSession reports that Refresh was called on a client that has not signed in.
+// ErrNoSession reports that Refresh or ChangePassword was called before a sign-in.
 var ErrNoSession = errors.New("link: the client has no session")
 
 // SignUp creates a user and signs it in, like SignIn.
@@ -44,6 +44,17 @@ func (c *Client) Refresh(ctx context.Context) (Session, error) {
 		current.tokens.last.Store(reply.Token)
 	}
 	return reply, err
+}
+
+// ChangePassword sets the password of the signed-in user. The client's session continues, and the
+// user's other sessions end.
+func (c *Client) ChangePassword(ctx context.Context, password, newPassword string) error {
+	token := c.session.Load().refreshToken
+	if token == "" {
+		return ErrNoSession
+	}
+	_, err := c.callAuth(ctx, "password", wire.PasswordRequest{RefreshToken: token, Password: password, NewPassword: newPassword})
+	return err
 }
 
 // SignOut makes the client anonymous, and then ends its session on the server. If it returns an
@@ -93,10 +104,10 @@ func (c *Client) callAuth(ctx context.Context, action string, body any) (reply S
 	if r.body, err = json.Marshal(body); err != nil {
 		return reply, fmt.Errorf("link: encode the request: %w", err)
 	}
-	_, hasPassword := body.(wire.SignInRequest)
+	_, tokenOnly := body.(wire.RefreshRequest)
 	err = c.again(ctx, s, r, func(ctx context.Context) error {
 		err := c.call(ctx, s, *r, &reply)
-		if refusal, ok := errors.AsType[*Error](err); ok && hasPassword && refusal.Status == http.StatusTooManyRequests {
+		if refusal, ok := errors.AsType[*Error](err); ok && !tokenOnly && refusal.Status == http.StatusTooManyRequests {
 			return finalError{err}
 		}
 		return err

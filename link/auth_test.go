@@ -1,6 +1,7 @@
 package link
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"strings"
@@ -34,6 +35,7 @@ func TestSessions(t *testing.T) {
 			_, err = second.Table(table).Insert(ctx, map[string]int{"id": 1})
 			must(t, err)
 		case *Insert:
+			must(t, first.ChangePassword(ctx, "correct horse", "battery staple"))
 			_, err = first.Refresh(ctx)
 			must(t, err)
 			must(t, second.SignOut(ctx))
@@ -48,6 +50,18 @@ func TestSessions(t *testing.T) {
 	if _, err := second.Refresh(ctx); !errors.Is(err, ErrNoSession) {
 		t.Errorf("a refresh after the sign-out: %v", err)
 	}
-	_, err = second.SignIn(ctx, session.User, "correct horse")
+	session, err = second.SignIn(ctx, session.User, "battery staple")
 	must(t, err)
+
+	// A failed sign-out leaves the session valid until the call is repeated.
+	canceled, cancel := context.WithCancel(ctx)
+	cancel()
+	if second.SignOut(canceled) == nil {
+		t.Error("a canceled sign-out reports success")
+	}
+	unauthorized(second.Exec(ctx, "SELECT 1"))
+	_, err = first.Resume(ctx, session.RefreshToken)
+	must(t, err)
+	must(t, second.SignOut(ctx))
+	unauthorized(first.Refresh(ctx))
 }

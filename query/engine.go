@@ -92,6 +92,9 @@ type Options struct {
 	DefaultPartitions int
 	// why a table cannot have it; default it can have any
 	CheckSharding func(strategy string) error
+	// CheckOwnPassword can reject a password that a user who is not an administrator sets. The
+	// password is empty for NULL. The function may be nil.
+	CheckOwnPassword func(caller *identity.Caller, password string) error
 	// CheckForeignName can reject a name without an account in EXECUTE AS USER. It may be nil.
 	CheckForeignName func(name string) error
 	// converts a payload of the schema registry to JSON; nil: there is no registry
@@ -190,7 +193,7 @@ func New(o Options) (*Engine, error) {
 	e.descriptions = &describe.Engine{Log: o.Log, Materializer: o.Materializer, Reads: e.reads}
 	e.definitions = define.New(define.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
-		Partitions: o.DefaultPartitions, CheckSharding: o.CheckSharding,
+		Partitions: o.DefaultPartitions, CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
 	})
 	e.stopViews = maintain.Start(maintain.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger, Decode: o.DecodePayload,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/size"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
@@ -39,6 +40,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		DefaultPartitions: s.config.Storage.DefaultPartitions,
 		DecodePayload:     func(ctx context.Context, payload []byte) ([]byte, error) { return s.schemas.Decode(ctx, payload, nil) },
 		CheckForeignName:  func(name string) error { return s.auth.CheckForeignName(name) },
+		CheckOwnPassword:  func(c *identity.Caller, password string) error { return s.auth.CheckOwnPassword(c, password) },
 		CheckSharding:     func(name string) error { _, err := s.strategies.Strategy(name); return err },
 	})
 	if err != nil {

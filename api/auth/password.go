@@ -30,6 +30,7 @@ const (
 // Password returns the caller with a user's name and password; address is the client's. The error
 // does not say which of the two is wrong, and comes as late for one as for the other.
 func (s *Service) Password(ctx context.Context, name, password, address string) (_ identity.Caller, err error) {
+	name = s.accountName(name)
 	defer func() { s.noteRefusal(name, address, err) }()
 	hash, err := s.passwordHash(name)
 	if err != nil {

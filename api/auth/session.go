@@ -41,14 +41,15 @@ type Session struct {
 
 // Actions in the audit log.
 const (
-	signUpAction  = "SIGN UP"
-	signOutAction = "SIGN OUT"
+	signUpAction         = "SIGN UP"
+	signOutAction        = "SIGN OUT"
+	changePasswordAction = "CHANGE PASSWORD"
 )
 
 // extensions is how often per idle timeout a refresh may write a later expiry time.
 const extensions = 30
 
-// SignIn starts a session. The name is converted to lower case unless a user has the exact name.
+// SignIn starts a session.
 func (s *Service) SignIn(ctx context.Context, name, password, address string) (Session, error) {
 	if err := s.signins.admit(address); err != nil {
 		s.noteRefusal("", address, err)
@@ -57,9 +58,7 @@ func (s *Service) SignIn(ctx context.Context, name, password, address string) (S
 	if err := s.awaitSessions(ctx); err != nil {
 		return Session{}, err
 	}
-	if s.rights().Role(name) == nil && signupName.MatchString(name) {
-		name = strings.ToLower(name)
-	}
+	name = s.accountName(name)
 	// The hash is read before the check, so a concurrent password change invalidates the session.
 	hash, err := s.passwordHash(name)
 	if err != nil {
@@ -74,6 +73,14 @@ func (s *Service) SignIn(ctx context.Context, name, password, address string) (S
 		s.audit.Count(audit.By(&caller, audit.SignIn, ""))
 	}
 	return session, err
+}
+
+// accountName converts a name to lower case, as sign-up does, unless a role has the exact name.
+func (s *Service) accountName(name string) string {
+	if lower := strings.ToLower(name); s.sessions.Enabled && lower != name && s.rights().Role(name) == nil && signupName.MatchString(name) {
+		return lower
+	}
+	return name
 }
 
 // Refresh returns a new access token and extends the session. The refresh token does not change.
@@ -130,11 +137,16 @@ func sessionID(user, key string) string {
 	return fmt.Sprintf("%s%x", catalog.SessionPrefix, digest[:10])
 }
 
+// sessionHash returns a session's value in system.credentials.
+func sessionHash(id, passwordHash, secret string) string {
+	return seal(passwordHash, id) + ":" + seal(secret, id)
+}
+
 // startSession stores a session in one batch with the mutations in before.
 func (s *Service) startSession(ctx context.Context, id, user, passwordHash string, before []catalog.Mutation) (Session, error) {
 	now, secret := clock.Micros(s.clock), rand.Text()
 	t := &rights.Token{ID: id, Owner: user, Comment: "session", Created: now, Expires: now + s.sessions.IdleTimeout.Microseconds()}
-	all, err := s.materializer.Catalog().CreateSession(t, seal(passwordHash, id)+":"+seal(secret, id))
+	all, err := s.materializer.Catalog().CreateSession(t, sessionHash(id, passwordHash, secret))
 	if err == nil {
 		err = s.propose(ctx, append(before, all...))
 	}
@@ -164,6 +176,9 @@ func (s *Service) findSession(ctx context.Context, refreshToken string) (*rights
 	}
 	id, secret, _ := credential.SplitToken(refreshToken)
 	t, hash, err := s.activeSession(id)
+	if err != nil { // ChangePassword may have been applied between the reads of the two hashes
+		t, hash, err = s.activeSession(id)
+	}
 	if err == nil && subtle.ConstantTimeCompare([]byte(hash), []byte(seal(secret, id))) != 1 {
 		return nil, sessionEnded()
 	}

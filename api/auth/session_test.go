@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -67,6 +68,33 @@ func TestSessionLifetime(t *testing.T) {
 
 	failsWith(t, problem.Forbidden)(s.SignUp(ctx, "bob", "correct horse", "", ""))
 	failsWith(t, problem.Forbidden)(r.service(nil).SignIn(ctx, "ann", "other", ""))
+}
+
+func TestChangePassword(t *testing.T) {
+	t.Parallel()
+	const next = "correct horse"
+	s, ctx, refused := newRig(t).service(withSessions), t.Context(), failsWith(t, problem.Unauthorized)
+	own, err := s.SignIn(ctx, "ann", "secret", "")
+	must(t, err)
+	other, err := s.SignIn(ctx, "ann", "secret", "")
+	must(t, err)
+	refused(nil, s.ChangePassword(ctx, own.RefreshToken, "wrong", next, ""))
+	refused(nil, s.ChangePassword(ctx, own.Token, "secret", next, ""))
+	failsWith(t, problem.InvalidValue)(nil, s.ChangePassword(ctx, own.RefreshToken, "secret", "short", ""))
+	loser, err := s.findSession(ctx, other.RefreshToken)
+	must(t, err)
+	concurrent, err := s.materializer.Catalog().SetPasswordInSession(loser, "hash", credential.Stored{Hash: credential.HashOfNothing()})
+	must(t, err)
+	for range 2 { // as after a lost response
+		must(t, s.ChangePassword(ctx, own.RefreshToken, "secret", next, ""))
+	}
+	failsWith(t, problem.KeyNotFound)(nil, s.propose(ctx, concurrent))
+	_, err = s.Bearer(ctx, own.Token, "")
+	must(t, err)
+	_, err = s.Password(ctx, "ann", next, "")
+	must(t, err)
+	refused(s.Refresh(ctx, other.RefreshToken, ""))
+	refused(s.Password(ctx, "ann", "secret", ""))
 }
 
 func TestAttemptLimiter(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
@@ -15,12 +14,6 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
-)
-
-// The length of a password at sign-up, in characters.
-const (
-	minPassword = 8
-	maxPassword = 256
 )
 
 // signupName matches the names that users can choose. It allows e-mail addresses, and excludes
@@ -59,16 +52,11 @@ func (s *Service) SignUp(ctx context.Context, name, password, key, address strin
 }
 
 func checkNewUser(name, password string) error {
-	switch length := utf8.RuneCountInString(password); {
-	case len(name) > catalog.MaxNameBytes || !signupName.MatchString(name):
+	if len(name) > catalog.MaxNameBytes || !signupName.MatchString(name) {
 		return problem.New(problem.InvalidValue, "the user name is not valid").
 			WithHint("use up to %d characters from a-z, 0-9 and _ . + @ -, and begin with a letter or digit", catalog.MaxNameBytes)
-	case length < minPassword || length > maxPassword:
-		return problem.New(problem.InvalidValue, "the password must have %d to %d characters", minPassword, maxPassword)
-	case strings.EqualFold(name, password):
-		return problem.New(problem.InvalidValue, "the password must differ from the user name")
 	}
-	return nil
+	return checkPasswordRules(name, password)
 }
 
 func (s *Service) createUser(ctx context.Context, sessionID, name, password, address string) (Session, error) {

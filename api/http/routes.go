@@ -72,6 +72,7 @@ func (s *Server) ownRoutes() []route {
 		{http.MethodPost, signInPath, identity.Public, s.signIn, nil},
 		{http.MethodPost, refreshPath, identity.Public, s.refreshSession, nil},
 		{http.MethodPost, signOutPath, identity.Public, s.signOut, nil},
+		{http.MethodPost, passwordPath, identity.Public, s.changePassword, nil},
 
 		{http.MethodPost, "/v1/cluster/verify", identity.Admin, s.withLatestRights(identity.Admin, s.compareReplicas), nil},
 		{http.MethodGet, "/v1/cluster", identity.Monitor | identity.Admin, s.clusterStatus, nil},

@@ -14,14 +14,15 @@ import (
 
 // The routes of sessions. Their credentials are in the request body.
 const (
-	signUpPath  = "/v1/auth/signup"
-	signInPath  = "/v1/auth/signin"
-	refreshPath = "/v1/auth/refresh"
-	signOutPath = "/v1/auth/signout"
+	signUpPath   = "/v1/auth/signup"
+	signInPath   = "/v1/auth/signin"
+	refreshPath  = "/v1/auth/refresh"
+	signOutPath  = "/v1/auth/signout"
+	passwordPath = "/v1/auth/password"
 )
 
 func isSessionPath(path string) bool {
-	return path == signUpPath || path == signInPath || path == refreshPath || path == signOutPath
+	return path == signUpPath || path == signInPath || path == refreshPath || path == signOutPath || path == passwordPath
 }
 
 func (s *Server) signUp(c echo.Context) error {
@@ -58,6 +59,21 @@ func (s *Server) signOut(c echo.Context) error {
 		return err
 	}
 	if err := s.auth.SignOut(c.Request().Context(), token, remote.Address(c.Request())); err != nil {
+		return err
+	}
+	s.reply(c, http.StatusOK, struct{}{})
+	return nil
+}
+
+func (s *Server) changePassword(c echo.Context) error {
+	var q wire.PasswordRequest
+	if err := s.readJSON(c, maxSignIn, &q, `{"refresh_token": "...", "password": "...", "new_password": "..."}`); err != nil {
+		return err
+	}
+	if q.RefreshToken == "" {
+		return problem.New(problem.BadRequest, "refresh_token is missing")
+	}
+	if err := s.auth.ChangePassword(c.Request().Context(), q.RefreshToken, q.Password, q.NewPassword, remote.Address(c.Request())); err != nil {
 		return err
 	}
 	s.reply(c, http.StatusOK, struct{}{})

@@ -3,6 +3,8 @@ package static
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
 	"io/fs"
 	"net/http"
 	"net/url"
@@ -11,16 +13,21 @@ import (
 	"strings"
 )
 
-// Directory is a Site of the files under a path. It serves neither names that begin with a dot nor
-// symbolic links that lead outside. A navigation to an unknown path receives the top-level
-// index.html, as single-page applications require.
+// Directory is a Site of the files under a path. It serves neither names that begin with a dot,
+// except /.well-known, nor symbolic links that lead outside. The extension .html is optional. A
+// navigation to an unknown path receives the top-level index.html, for single-page applications.
 type Directory string
 
-const index = "index.html"
+const (
+	index     = "index.html"
+	wellKnown = ".well-known/" // RFC 8615
+	// checksumBytes is how much of the start of a file its ETag covers.
+	checksumBytes = 256 << 10
+)
 
 // Serve implements Site.
 func (d Directory) Serve(w http.ResponseWriter, r *http.Request, name string) error {
-	if strings.Contains("/"+name, "/.") {
+	if strings.Contains("/"+strings.TrimPrefix(name, wellKnown), "/.") {
 		return fs.ErrNotExist
 	}
 	// Build tools replace the whole directory, so it is opened for each request.
@@ -34,8 +41,10 @@ func (d Directory) Serve(w http.ResponseWriter, r *http.Request, name string) er
 	} else if isFile(root, name+"/"+index) { // the page's relative links need the trailing slash
 		Redirect(w, r, url.PathEscape(path.Base(name))+"/")
 		return nil
+	} else if !isFile(root, name) {
+		name += ".html"
 	}
-	if err := serveFile(w, r, root, name); !errors.Is(err, fs.ErrNotExist) {
+	if err := serveFile(w, r, root, name); !errors.Is(err, fs.ErrNotExist) || strings.HasPrefix(name, wellKnown) {
 		return err
 	}
 	w.Header().Add("Vary", "Accept")
@@ -63,7 +72,11 @@ func serveFile(w http.ResponseWriter, r *http.Request, root *os.Root, name strin
 	if err != nil {
 		return fmt.Errorf("stat public file: %w", err)
 	}
-	setHeaders(w.Header(), name, fmt.Sprintf("%x-%x", info.ModTime().UnixNano(), info.Size()), Revalidate)
+	sum := crc32.NewIEEE() // a rebuilt page often has the same size, and may have the same time
+	if _, err := io.Copy(sum, io.NewSectionReader(file, 0, checksumBytes)); err != nil {
+		return fmt.Errorf("read public file: %w", err)
+	}
+	setHeaders(w.Header(), name, fmt.Sprintf("%x-%x-%x", info.ModTime().UnixNano(), info.Size(), sum.Sum32()), Revalidate)
 	if info.ModTime().Year() < 2000 { // reproducible builds give every version the same time
 		w.Header().Set("Cache-Control", "no-store")
 		r.Header.Del("If-None-Match")

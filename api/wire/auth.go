@@ -45,6 +45,13 @@ type RefreshRequest struct {
 	RefreshToken string `json:"refresh_token"`
 }
 
+// PasswordRequest is the body of POST /v1/auth/password.
+type PasswordRequest struct {
+	RefreshToken string `json:"refresh_token"`
+	Password     string `json:"password"` // the current one
+	NewPassword  string `json:"new_password"`
+}
+
 // Session is the response to a sign-up, a sign-in or a refresh.
 type Session struct {
 	User         string    `json:"user"`

@@ -13,6 +13,7 @@ func publicDir(t *testing.T) string {
 	dir := filepath.Join(t.TempDir(), "public")
 	for name, content := range map[string]string{
 		"index.html": "the application", "app.js": "0123456789", "help/index.html": "the help", "img/a b.svg": "<svg/>", "upload": "<html>",
+		"about.html": "about us", "upload.html": "shadowed", ".well-known/assetlinks.json": "the links", ".well-known/.key": "secret",
 		".env": "secret", ".git/config": "secret", "../outside": "secret", "health": "shadowed", "v1/none": "shadowed", "console/index.html": "shadowed",
 	} {
 		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
@@ -36,6 +37,11 @@ func TestPublicDirectory(t *testing.T) {
 		{"/", "", page, "the application"},
 		{"/rooms/ann@example.com", page, page, "the application"},
 		{"/help", "", page, "the help"},
+		{"/about", page, page, "about us"},
+		{"/.well-known/assetlinks.json", "", "json", "the links"},
+		{"/.well-known/none", page, "json", missing},
+		{"/.well-known/.key", "", "json", missing},
+		{"/.well-known/..%2f.env", "", "json", missing},
 		{"/alias.js", "", "text/javascript", "0123"},
 		{"/img/a%20b.svg", "", "image/svg+xml", "<svg/>"},
 		{"/upload", "", "application/octet-stream", "<html>"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/credential"
 )
 
 const goodPassword = "correct horse"
@@ -101,7 +103,7 @@ func TestSignUp(t *testing.T) {
 	for sql, want := range map[string]string{
 		"SELECT current_user_id(), count(*) FROM notes": `["ann+1@example.com",0]`,
 		"CREATE TOKEN 'forever'":                        "forbidden",
-		"ALTER USER CURRENT_USER PASSWORD 'stolen'":     "forbidden",
+		"ALTER USER CURRENT_USER PASSWORD 'stolen'":     "requires the current password",
 	} {
 		s.want(s.body(http.MethodPost, "/v1/sql", `{"sql": "`+sql+`"}`, "Authorization", "Bearer "+ann.Token), want)
 	}
@@ -112,4 +114,25 @@ func TestSignUp(t *testing.T) {
 	s.want(s.authenticate("signup", "bob", goodPassword, "Idempotency-Key", "k"), "refresh_token")
 	s.want(s.authenticate("signup", "bob", goodPassword, "Idempotency-Key", "k"), "refresh_token")
 	s.want(s.authenticate("signup", "bob", "another password", "Idempotency-Key", "k"), "unauthorized")
+}
+
+func TestOwnPasswordInSQL(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	c.Sessions.SignupRole = "member"
+	s := start(t, c)
+	s.sql(`CREATE ROLE member; CREATE USER "Kim" PASSWORD 'correct horse'`)
+	s.startSession("signup", "Annabelle")
+	alter := func(user, password string) string {
+		return s.body(http.MethodPost, "/v1/sql", `{"sql": "ALTER USER CURRENT_USER PASSWORD `+password+`"}`,
+			"Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user+":"+goodPassword)))
+	}
+	for _, password := range []string{"'short'", "'ANNABELLE'", "NULL", "'" + credential.HashOfNothing() + "'"} {
+		s.want(alter("Annabelle", password), "the password must")
+	}
+	for user, password := range map[string]string{"Annabelle": "battery staple", "Kim": "short"} { // Kim is not a member
+		alter(user, "'"+password+"'")
+		s.want(s.authenticate("signin", user, password), "refresh_token")
+	}
+	s.sql(`ALTER USER annabelle PASSWORD 'short'`)
 }

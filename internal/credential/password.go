@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/argon2"
+	"golang.org/x/text/unicode/norm"
 )
 
 // The cost of a hash: the memory that RFC 9106 recommends for small machines, and one pass less.
@@ -32,12 +33,13 @@ const mostCost = 4 * memoryKiB * passes
 var hashing = make(chan struct{}, 2)
 
 // HashPassword returns what is stored of a password: its Argon2id hash in the PHC string format.
+// The password is normalized to NFC, because systems encode accented letters differently.
 func HashPassword(password string) string {
 	hashing <- struct{}{}
 	defer func() { <-hashing }()
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails
-	return written(salt, argon2.IDKey([]byte(password), salt, passes, memoryKiB, lanes, hashBytes))
+	return written(salt, argon2.IDKey([]byte(norm.NFC.String(password)), salt, passes, memoryKiB, lanes, hashBytes))
 }
 
 // Fingerprint returns the same hash of a secret each time, if the place where it is kept is the same.
@@ -71,6 +73,12 @@ func CheckPassword(hash, password string) bool {
 	if !ok {
 		return false
 	}
+	// Earlier releases and other programs hashed the password without normalizing it.
+	normal := norm.NFC.String(password)
+	return h.matches(normal) || normal != password && h.matches(password)
+}
+
+func (h *passwordHash) matches(password string) bool {
 	got := argon2.IDKey([]byte(password), h.salt, h.time, h.memory, h.threads, uint32(len(h.sum)))
 	return subtle.ConstantTimeCompare(got, h.sum) == 1
 }

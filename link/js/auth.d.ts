@@ -1,6 +1,6 @@
 import type { Client, RequestOptions } from './index.js';
 
-/** Where a session is kept, such as `localStorage` or `sessionStorage`. */
+/** Where a session is kept, such as `localStorage` or `sessionStorage`. It must be synchronous. */
 export interface SessionStorage {
   getItem(key: string): string | null;
   setItem(key: string, value: string): void;
@@ -24,6 +24,8 @@ export class Auth {
   signIn(user: string, password: string, options?: RequestOptions): Promise<string>;
   /** Obtains a new access token now. Rejects with `unauthorized` if the session has ended. */
   refresh(options?: RequestOptions): Promise<void>;
+  /** Sets the signed-in user's password. This session continues, and the user's others end. */
+  changePassword(password: string, newPassword: string, options?: RequestOptions): Promise<void>;
   /**
    * Signs out immediately, and then ends the session on the server. If the promise is rejected, the
    * session may remain valid there until it expires.

@@ -35,6 +35,9 @@ export class Auth {
     const others = headers.filter(([name]) => name.toLowerCase() !== 'authorization');
     this.#connection = new Session(client, Object.fromEntries(others), undefined);
     if (!client.settings.storage || client.session.token || others.length < headers.length) return;
+    if (this.#read() instanceof Object) {
+      throw new TypeError('the storage option must be synchronous, like localStorage: getItem must return a string or null');
+    }
     this.#switchTo(this.#load());
     globalThis.addEventListener?.('storage', ({ key }) => {
       if (key !== null && key !== this.#storageKey) return;
@@ -78,13 +81,19 @@ export class Auth {
 
   /** @param {RequestOptions} [options] */
   async refresh(options = {}) {
-    const login = this.#login;
-    if (!login) throw new KalamError({ code: 'unauthorized', message: 'no user is signed in' }, 401);
+    const login = this.#requireLogin();
     const token = await this.#fetchToken(login, (body) => this.#send('refresh', body, options));
-    if (login !== this.#login) return;
-    this.#nextToken = token;
-    const { tokens } = this.#client.session;
-    await tokens?.other(tokens.last);
+    if (login === this.#login) await this.#useToken(token);
+  }
+
+  /**
+   * @param {string} password
+   * @param {string} newPassword
+   * @param {RequestOptions} [options]
+   */
+  async changePassword(password, newPassword, options = {}) {
+    const { refreshToken } = this.#requireLogin();
+    await this.#send('password', { refresh_token: refreshToken, password, new_password: newPassword }, options);
   }
 
   /** @param {RequestOptions} [options] */
@@ -98,6 +107,21 @@ export class Auth {
       await this.#send('signout', { refresh_token: token }, options);
       this.#ending.delete(token);
     }
+  }
+
+  #requireLogin() {
+    if (!this.#login) throw new KalamError({ code: 'unauthorized', message: 'no user is signed in' }, 401);
+    return this.#login;
+  }
+
+  /**
+   * Replaces the access token without a change of user.
+   * @param {string} token
+   */
+  #useToken(token) {
+    this.#nextToken = token;
+    const { tokens } = this.#client.session;
+    return tokens?.other(tokens.last);
   }
 
   /**
@@ -134,6 +158,11 @@ export class Auth {
    * @param {string} [token] its first access token
    */
   #switchTo(login, token) {
+    if (login && login.user === this.#login?.user) { // requests and live queries continue
+      this.#login.refreshToken = login.refreshToken;
+      if (token) void this.#useToken(token);
+      return;
+    }
     this.#login = login;
     this.#nextToken = token;
     this.#client.setToken(login ? () => this.#takeToken(login) : anonymous);
@@ -174,18 +203,22 @@ export class Auth {
    * Requests an access token, and signs out if the session has ended.
    * @param {Login} login
    * @param {(body: object) => Promise<{ token: string }>} send
+   * @returns {Promise<string>}
    */
   async #fetchToken(login, send) {
+    const { refreshToken } = login;
     try {
-      return (await send({ refresh_token: login.refreshToken })).token;
+      return (await send({ refresh_token: refreshToken })).token;
     } catch (error) {
-      if (isUnauthorized(error) && error.code === 'unauthorized' && login === this.#login) {
+      if (!isUnauthorized(error) || error.code !== 'unauthorized' || login !== this.#login) throw error;
+      if (refreshToken === login.refreshToken) {
         const stored = this.#load(); // another tab may have signed in again
         const same = stored?.refreshToken === login.refreshToken;
         if (same) this.#save(undefined);
         this.#switchTo(same ? undefined : stored);
       }
-      throw error;
+      if (login !== this.#login) throw error;
+      return this.#fetchToken(login, send); // the same user has a new session
     }
   }
 
@@ -206,13 +239,22 @@ export class Auth {
     return reply;
   }
 
+  /** @returns {unknown} */
+  #read() {
+    try {
+      return this.#client.settings.storage?.getItem(this.#storageKey);
+    } catch {
+      return null; // the storage is blocked
+    }
+  }
+
   /** @returns {Login | undefined} */
   #load() {
     try {
-      const { user, refreshToken } = JSON.parse(this.#client.settings.storage?.getItem(this.#storageKey) ?? '{}');
+      const { user, refreshToken } = JSON.parse(String(this.#read() ?? '{}'));
       return typeof user === 'string' && typeof refreshToken === 'string' ? { user, refreshToken } : undefined;
     } catch {
-      return undefined; // the storage is blocked, or the entry is damaged
+      return undefined; // the entry is damaged
     }
   }
 

@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -18,7 +19,7 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// Options configures an Engine. All but CheckSharding are required.
+// Options configures an Engine. All but the Check functions are required.
 type Options struct {
 	Log          *log.Log
 	Materializer *materializer.Materializer
@@ -33,6 +34,9 @@ type Options struct {
 	Partitions int
 	// why a table cannot have it; nil: it can have any
 	CheckSharding func(strategy string) error
+	// CheckOwnPassword can reject a password that a user who is not an administrator sets. The
+	// password is empty for NULL. The function may be nil.
+	CheckOwnPassword func(caller *identity.Caller, password string) error
 }
 
 // Engine runs the statements that change the catalog. In the background it builds indexes, and

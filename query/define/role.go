@@ -116,9 +116,24 @@ func (s *statement) mayAlterRole(name string, o parse.RoleOptions) error {
 	himself := name == s.Caller.Name && name != rights.Anonymous && !login.Foreign && login.Token == "" && login.Scope == nil &&
 		login.Expires == 0 && login.Signed == 0
 	if himself && onlyPassword(o) {
-		return nil
+		return s.checkOwnPassword(o.Password.Reveal(s.Params))
+	}
+	if !s.Caller.Admin && name == s.Caller.Name && onlyPassword(o) && catalog.IsSession(login.Token) {
+		return problem.New(problem.Forbidden, "changing a password requires the current password").
+			WithHint("use the client's method for changing a password, or POST /v1/auth/password")
 	}
 	return s.requireAdmin("change roles")
+}
+
+func (s *statement) checkOwnPassword(v expr.Value) error {
+	if s.Caller.Admin || s.CheckOwnPassword == nil {
+		return nil
+	}
+	password := ""
+	if !v.IsNull() && v.Kind() == expr.Text {
+		password = v.Str()
+	}
+	return s.CheckOwnPassword(&s.Caller, password)
 }
 
 // onlyPassword reports whether the options set a password and nothing else.

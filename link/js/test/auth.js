@@ -58,7 +58,7 @@ export const tests = {
     equal(seen, [null, name, null, name, null], 'the notifications');
   },
 
-  async 'lost replies neither fail a sign-up nor end a session'(world) {
+  async 'lost replies neither fail a sign-up or password change nor end a session'(world) {
     const { connect, name } = await setUp(world);
     const lost = new Set();
     const client = connect({
@@ -70,8 +70,10 @@ export const tests = {
       },
     });
     await client.auth.signUp(name, password);
+    await client.auth.changePassword(password, 'battery staple');
     await client.auth.refresh();
     equal(await whoAmI(client), name, 'the user');
+    await client.auth.signIn(name, 'battery staple');
     await client.auth.signOut();
   },
 
@@ -86,6 +88,43 @@ export const tests = {
     await failure(client.auth.signOut({ signal: AbortSignal.abort() }));
     await client.auth.signOut();
     equal((await root.query('SELECT id FROM system.tokens WHERE owner = $1', { params: [name] })).rows, [], 'the sessions');
+  },
+
+  async 'writes and live queries continue when the same user signs in again'(world) {
+    const { root, connect, name } = await setUp(world);
+    const table = await newTable(root, '(id BIGINT PRIMARY KEY)');
+    await root.exec(`GRANT SUBSCRIBE, INSERT ON ${table} TO member`);
+    const storage = memoryStorage();
+    /** @type {(value?: unknown) => void} */
+    let release = () => undefined;
+    const oldSessionEnded = new Promise((resolve) => (release = resolve));
+    const client = connect({
+      storage,
+      async fetch(url, init) {
+        if (String(init?.body).includes('INSERT')) await oldSessionEnded;
+        const response = await fetch(url, init);
+        if (String(url).endsWith('/signout')) release();
+        return response;
+      },
+    });
+    await client.auth.signUp(name, password);
+    const otherTab = connect({ storage });
+    let written = false;
+    for await (const { type } of client.subscribe(`SELECT * FROM ${table}`)) {
+      equal(type === 'reset', false, 'a reset');
+      if (type === 'insert') break;
+      if (type !== 'ready' || written) continue;
+      await Promise.all([client.exec(`INSERT INTO ${table} VALUES (1)`), client.auth.signIn(name, password)]);
+      written = true;
+    }
+    equal(await whoAmI(otherTab), name, 'the user of a client with the old session');
+  },
+
+  async 'an asynchronous storage is rejected'({ shared }) {
+    const storage = { ...memoryStorage(), getItem: async () => null };
+    // @ts-expect-error: getItem returns a promise
+    const result = await Promise.resolve().then(() => new Client(shared, { storage })).catch(String);
+    equal(String(result).includes('must be synchronous'), true, 'the error');
   },
 
   async 'clients share a stored session'(world) {

@@ -95,3 +95,13 @@ def test_a_failed_sign_out_can_be_repeated(address: str, monkeypatch: pytest.Mon
     client.sign_out()
     with pytest.raises(KalamError, match="unauthorized"):
         client.resume(login.refresh_token)
+
+
+def test_a_session_changes_its_password(address: str) -> None:
+    client = Client(address, patience=180)
+    with pytest.raises(KalamError, match="no user is signed in"):
+        client.change_password(PASSWORD, "battery staple")
+    login = client.sign_up(f"u{uuid.uuid4().hex[:12]}", PASSWORD)
+    client.change_password(PASSWORD, "battery staple")
+    client.refresh()
+    client.sign_in(login.user, "battery staple")

@@ -147,6 +147,7 @@ class AsyncClient(_Wrapper[Client]):
     sign_in = _awaitable(Client.sign_in, "wait")
     resume = _awaitable(Client.resume, "wait")
     refresh = _awaitable(Client.refresh, "wait")
+    change_password = _awaitable(Client.change_password, "wait")
 
     @_coroutine_function
     def sign_out(self) -> Coroutine[Any, Any, None]:

@@ -83,6 +83,14 @@ class Auth:
             raise KalamError({"code": "unauthorized", "message": "no user is signed in"}, 401)
         session.tokens.last = session.token.fetch(self._transport.send)
 
+    def change_password(self, password: str, new_password: str) -> None:
+        session = self._transport.session
+        session.check()
+        if not isinstance(session.token, _Refresher) or not (login := session.token.login):
+            raise KalamError({"code": "unauthorized", "message": "no user is signed in"}, 401)
+        body = {"refresh_token": login.refresh_token, "password": password, "new_password": new_password}
+        self._transport.send(_request(self._transport, "password", **body))
+
     def become_anonymous(self) -> None:
         with self._live.lock:
             login = self.login

@@ -113,6 +113,10 @@ class Client:
         """Get a new access token now. The client does this automatically when one expires."""
         self._auth.refresh()
 
+    def change_password(self, password: str, new_password: str) -> None:
+        """Set the signed-in user's password. This session continues, and the user's others end."""
+        self._auth.change_password(password, new_password)
+
     def sign_out(self) -> None:
         """End the session. The client becomes anonymous even if the request fails."""
         self._auth.become_anonymous()
