@@ -17,6 +17,7 @@ dist=$(cd "$dist" && pwd)
 # cross holds what the build for arm64 needs beside. Its linker is that of GNU: mold refuses so much thread-local storage.
 declare -A cross=([arm64]="CC=aarch64-linux-gnu-gcc CXX=aarch64-linux-gnu-g++ COMPILER_PATH=/usr/aarch64-linux-gnu/bin")
 
+make -s console CONSOLE=yes # also lists its libraries and their licences
 for arch in "$@"; do
   name=kalam-$version-linux-$arch
   mkdir "$dist/$name"
@@ -31,6 +32,8 @@ for arch in "$@"; do
   # The modules are in the cache since the build.
   GOPROXY=off .tools/cyclonedx-gomod bin -json -licenses="$licences" -noserial -notimestamp -version "$version" -output "$dist/$name.cdx.json" "$dist/$name/kalam" \
     2> >(grep -v WRN >&2 || true)
+  node api/console/web/sbom.js "$dist/$name.cdx.json"
+  cp api/console/dist/licenses.txt "$dist/$name/LICENSES-console.txt"
   tar -C "$dist" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX -c "$name" | gzip -n ${QUICK:+-1} > "$dist/$name.tar.gz"
   rm -r "${dist:?}/$name"
 done

@@ -164,6 +164,11 @@ func TestInstall(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.env = append(w.env, "URL="+w.url)
+	t.Run("console_libraries", func(t *testing.T) {
+		w.run(t, w.dist, `grep '"purl": "pkg:npm/%40codemirror/view@' *.cdx.json
+grep '"purl": "pkg:golang/go.etcd.io/bbolt@' *.cdx.json
+tar xzOf *-amd64.tar.gz --wildcards '*/LICENSES-console.txt' | grep '^react '`)
+	})
 	for _, way := range page.RunBy(t, root, "docs/install.md") {
 		user, ok := use[way.Heading]
 		if !ok {

@@ -23,12 +23,16 @@ const { metafile } = await build({
 const packages = new Set(
   Object.keys(metafile.inputs).flatMap((path) => path.match(/.*node_modules\/(?:@[^/]+\/)?[^/]+/) ?? []),
 );
-const notices = [...packages].sort().map((dir) => {
-  const { name, version } = JSON.parse(readFileSync(`${dir}/package.json`, 'utf8'));
+packages.add('node_modules/@dagrejs/graphlib'); // dagre's published file contains a copy
+const libraries = [...packages].sort().map((dir) => {
+  const { name, version, license } = JSON.parse(readFileSync(`${dir}/package.json`, 'utf8'));
   const file = readdirSync(dir).find((entry) => /^licen[cs]e/i.test(entry));
   if (!file) throw new Error(`${name} has no licence file`);
-  return `${name} ${version}\n\n${readFileSync(`${dir}/${file}`, 'utf8').trim()}\n`;
+  return { name, version, license, text: readFileSync(`${dir}/${file}`, 'utf8').trim() };
 });
+// The release script adds these to the SBOM.
+writeFileSync(`${dist}/libraries.json`, JSON.stringify(libraries, ['name', 'version', 'license']));
+const notices = libraries.map(({ name, version, text }) => `${name} ${version}\n\n${text}\n`);
 writeFileSync(`${dist}/licenses.txt`, notices.join(`\n${'-'.repeat(80)}\n\n`));
 
 // index.html is written last, because make treats it as the result of the build.
