@@ -161,7 +161,9 @@ func valueFor(t reflect.Type, v gjson.Result) (any, error) {
 		return json.RawMessage(v.Raw), nil
 	case v.Type == gjson.True, v.Type == gjson.False:
 		return v.Bool(), nil
-	case v.Type == gjson.Number && t.Kind() != reflect.Float64 && t.Kind() != reflect.Float32:
+	case v.Type == gjson.Number && t.Kind() == reflect.Float32:
+		return nearestReal(v), nil
+	case v.Type == gjson.Number && t.Kind() != reflect.Float64:
 		if n, err := strconv.ParseInt(v.Raw, 10, 64); err == nil {
 			return n, nil
 		}
@@ -187,6 +189,16 @@ func valueFor(t reflect.Type, v gjson.Result) (any, error) {
 		return list, nil
 	}
 	return json.RawMessage(v.Raw), nil
+}
+
+// nearestReal returns the REAL that is written as the number v, such as 0.1. JSON does not show the
+// column's type, so a number with more precision is returned unchanged for assign to check.
+func nearestReal(v gjson.Result) float64 {
+	f, err := strconv.ParseFloat(v.Raw, 32)
+	if err == nil && strconv.FormatFloat(f, 'e', -1, 32) == strconv.FormatFloat(v.Num, 'e', -1, 64) {
+		return f
+	}
+	return v.Num
 }
 
 // parseMoment parses a DATE, TIMESTAMP or TIMESTAMPTZ.

@@ -68,6 +68,24 @@ func TestRead(t *testing.T) {
 	}
 }
 
+func TestReadReal(t *testing.T) {
+	c := shared(t, ReadOwnWrites())
+	table := c.Table(newTable(t, c, "(id INT PRIMARY KEY, r REAL, list REAL[], d DOUBLE)"))
+	list := []float32{1.0 / 3, 123456789, math.MaxFloat32, math.SmallestNonzeroFloat32}
+	_, err := table.Insert(within(t), map[string]any{"id": 1, "r": 0.1, "list": list, "d": math.Pi})
+	must(t, err)
+	var got struct {
+		R    float32
+		List []float32
+	}
+	if _, err := table.Read(within(t), 1, &got); err != nil || got.R != 0.1 || !reflect.DeepEqual(got.List, list) {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, err := table.Read(within(t), 1, new(struct{ D float32 })); !errors.Is(err, errNoRoom) {
+		t.Errorf("a DOUBLE that would lose digits: %v", err)
+	}
+}
+
 // TestReadKeys has keys of several columns, and texts that mean something in a path.
 func TestReadKeys(t *testing.T) {
 	c := shared(t)

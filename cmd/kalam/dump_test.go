@@ -112,7 +112,8 @@ func compareBehavior(original, loaded *served) {
 		s.wantAnswer(`SELECT id, name FROM app.jobs ORDER BY 1`, `[[1,"lobby"],[2,"tea"]]`)
 	}
 	for table := range strings.FieldsSeq(`default.a_view app.defaults app.messages app.members app.events app.items app.z_items app.joined
-		app.z_copy app.pairs app.a_counts app.mine app.totals app.open_totals app.periodic app.whoami`) {
+		app.z_copy app.pairs app.a_counts app.mine app.totals app.open_totals app.periodic app.whoami
+		app.whole app.twice app.qualified app.qualified_join`) {
 		sql := "FROM " + table + " ORDER BY ALL"
 		original.want(original.answer(sql), "[[")
 		for _, sql := range []string{sql, executeAs("ann", sql), executeAs("bob", sql)} {

@@ -100,6 +100,9 @@ func TestTopicsInSQL(t *testing.T) {
 	for rest, code := range map[string]string{
 		`orders`: "duplicate_table", `t`: "duplicate_table", `a.b`: "invalid_definition", `"a b"`: "invalid_definition",
 		`x WITH ("cleanup.policy" = 'never')`: "invalid_definition", `x WITH (partitions = 0)`: "invalid_definition",
+		`x WITH (partitions = 1, partitions = 2)`: "invalid_definition", `x WITH ("retention.ms" = 5000, retention = '1h')`: "invalid_definition",
+		`x WITH (retention_bytes = '1GB', "retention.bytes" = 5000)`: "invalid_definition", `x WITH (type = 'stream')`: "invalid_definition",
+		`"default.t"`: "duplicate_table",
 	} {
 		s.wantAnswer(`CREATE TOPIC `+rest, code)
 	}
@@ -112,6 +115,14 @@ func TestTopicsInSQL(t *testing.T) {
 	s.wantAnswer(`DECODE SELECT key FROM kafka.orders WHERE key = encode($1)`, `[["k"]]`, "k")
 	s.wantAnswer(executeAs("bob", `DECODE SELECT X'`+payload+`'`), `[["\\x`+payload+`"]]`)
 	s.wantAnswer(`DECODE DELETE FROM t`, "syntax_error")
+
+	s.sql(`CREATE SCHEMA s; CREATE TOPIC "s.z"; CREATE VIEW v AS FROM kafka.orders`)
+	s.wantAnswer(`CREATE TABLE s.z (id INT PRIMARY KEY)`, "duplicate_table")
+	s.wantAnswer(executeAs("ann", `DROP TOPIC orders`), "forbidden")
+	s.wantAnswer(`DROP TOPIC default.t`, "unsupported")
+	s.wantAnswer(`DROP TOPIC orders`, "dependent_objects")
+	s.sql(`DROP TOPIC orders CASCADE; DROP TOPIC IF EXISTS orders; DROP TOPIC kafka."s.z"; CREATE TABLE s.z (id INT PRIMARY KEY)`)
+	s.wantAnswer(`DROP TOPIC orders`, "unknown_table")
 }
 
 func TestDependenciesAndActivity(t *testing.T) {

@@ -306,7 +306,7 @@ func (a *Alteration) RenameCheck(name, to string) error {
 // FreeName returns a constraint name that is not in use: name itself, or name followed by the
 // lowest available number.
 func (a *Alteration) FreeName(name string) string {
-	name = name[:min(len(name), MaxNameBytes-4)]
+	name = strings.ToValidUTF8(name[:min(len(name), MaxNameBytes-4)], "") // drops a partial character
 	free := name
 	for i := 1; a.check(free) >= 0; i++ {
 		free = name + strconv.Itoa(i)

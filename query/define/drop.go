@@ -37,7 +37,7 @@ func (e *Engine) DropTable(ctx context.Context, of call.Statement, once write.On
 		if err != nil {
 			return nil, call.At(err, st.Table.Position)
 		}
-		if t.Noun() != cmp.Or(st.Noun, "table") {
+		if t.Noun() != cmp.Or(st.Noun, "table") && (st.Noun != "topic" || t.Topic == nil) {
 			return nil, errWrongDrop(t)
 		}
 		if err := policy.CheckTable(c, t); err != nil {

@@ -1,6 +1,7 @@
 package define
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -51,6 +52,9 @@ func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *c
 		return nil, problem.New(problem.InvalidDefinition, "a topic must be in the schema %s", catalog.TopicNamespace).
 			At(st.Topic.Position).WithHint("write a name that contains dots in double quotes")
 	}
+	if err := checkTopicOptions(st.Options); err != nil {
+		return nil, err
+	}
 	var options []parse.Option
 	partitions, settings := 0, map[string]string{}
 	for _, o := range st.Options {
@@ -77,6 +81,25 @@ func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *c
 		}
 	}
 	return def, nil
+}
+
+// checkTopicOptions rejects options that topics do not have, and two values for one setting.
+func checkTopicOptions(options []parse.Option) error {
+	synonyms := map[string]string{"retention.ms": "retention", "retention.bytes": "retention_bytes"}
+	seen := map[string]string{}
+	for _, o := range options {
+		setting := cmp.Or(synonyms[o.Name], o.Name)
+		switch earlier := seen[setting]; {
+		case o.Name == "type", o.Name == "partition_by":
+			return problem.New(problem.InvalidDefinition, "a topic does not have the option %q", o.Name)
+		case earlier == o.Name:
+			return problem.New(problem.InvalidDefinition, "option %q is specified more than once", o.Name)
+		case earlier != "":
+			return problem.New(problem.InvalidDefinition, "options %q and %q are the same setting", earlier, o.Name).WithHint("remove one of them")
+		}
+		seen[setting] = o.Name
+	}
+	return nil
 }
 
 // createTopicSchema creates the schema of topics if it is missing and the caller is an administrator.

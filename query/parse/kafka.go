@@ -24,10 +24,10 @@ func (CreateTopic) statement()  {}
 func (ResetOffsets) statement() {}
 func (Decode) statement()       {}
 
-// isAboutKafka reports whether a statement is CREATE TOPIC or ALTER CONSUMER GROUP. ts begins after
-// its first word.
+// isAboutKafka reports whether a statement is CREATE TOPIC, DROP TOPIC or ALTER CONSUMER GROUP. ts
+// begins after its first word.
 func (ts tokens) isAboutKafka(word string) bool {
-	return word == "create" && ts.peek().Is("topic") || word == "alter" && ts.peek().Is("consumer")
+	return word != "alter" && ts.peek().Is("topic") || word == "alter" && ts.peek().Is("consumer")
 }
 
 // topicName reads the name of a table whose default schema is that of topics.
@@ -45,6 +45,12 @@ func (n *native) createTopic() Statement {
 		c.Options = n.options()
 	}
 	return n.finish(c)
+}
+
+func (n *native) dropTopic() Statement {
+	d := DropTable{Noun: "topic", IfExists: n.ifExists(), Table: n.topicName()}
+	d.Cascade = !n.accept("restrict") && n.accept("cascade")
+	return n.finish(d)
 }
 
 func (n *native) resetOffsets() Statement {

@@ -125,6 +125,8 @@ func (n *native) definition(word string) Statement {
 	switch {
 	case n.tokens[n.at:].isDerived(word):
 		return n.derived(word)
+	case word == "drop" && n.accept("topic"):
+		return n.dropTopic()
 	case n.accept("topic"):
 		return n.createTopic()
 	case n.accept("consumer"):

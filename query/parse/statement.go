@@ -68,7 +68,7 @@ type Option struct{ Name, Value string }
 
 // DropTable is DROP TABLE [IF EXISTS] Table [CASCADE].
 type DropTable struct {
-	Noun     string // "materialized view" or "queue" in place of TABLE, else empty
+	Noun     string // "materialized view", "queue" or "topic" in place of TABLE, else empty
 	Table    TableName
 	IfExists bool
 	Cascade  bool

@@ -135,10 +135,7 @@ func (p *planner) replace(ctx context.Context, r *references.Table) error {
 		return call.At(err, p.Position(r.At))
 	}
 	begin := starts[0]
-	var before parse.Token
-	for t := range parse.Tokens(p.Text[:begin]) {
-		before = t
-	}
+	before := p.tokenBefore(begin)
 	// TABLE t and SUMMARIZE t take a name alone, without an alias. FROM does the same and accepts a
 	// subquery.
 	if before.Is("table") || before.Is("summarize") {
@@ -154,6 +151,13 @@ func (p *planner) replace(ctx context.Context, r *references.Table) error {
 	}
 	p.plan.edits = append(p.plan.edits, edit{at: begin, end: end, with: with, scans: scans})
 	return nil
+}
+
+func (p *planner) tokenBefore(at int) (before parse.Token) {
+	for t := range parse.Tokens(p.Text[:at]) {
+		before = t
+	}
+	return before
 }
 
 // resolve finds the table or view with a name. It returns the SQL that reads it, as of the moment

@@ -18,6 +18,11 @@ func (p *planner) unqualify() error {
 	if err := p.CheckNames(p.tableCatalog()); err != nil {
 		return err
 	}
+	p.removeColumnSchemas()
+	return nil
+}
+
+func (p *planner) removeColumnSchemas() {
 	tables := map[[2]string]bool{}
 	for _, r := range p.Tables {
 		tables[[2]string{foldedName(cmp.Or(r.Schema, p.namespace)), foldedName(r.Name)}] = true
@@ -30,7 +35,6 @@ func (p *planner) unqualify() error {
 			p.plan.edits = append(p.plan.edits, edit{at: starts[0], end: starts[1]})
 		}
 	}
-	return nil
 }
 
 // qualifyGrouped gives their tables to the columns that DuckDB would take for aliases in HAVING.

@@ -33,6 +33,9 @@ func (e *Engine) Restate(ctx context.Context, c *catalog.Catalog, v *catalog.Sto
 			p.restateTable(table)
 		}
 	}
+	if p.narrowed { // a subquery that replaces a table has no schema
+		p.removeColumnSchemas()
+	}
 	err = p.plan.apply()
 	return p.plan.sql, p.narrowed, err
 }
@@ -48,7 +51,9 @@ func (p *planner) restateTable(r *references.Table) {
 	if later := p.laterColumns(r, namespace, name, all); len(later) > 0 {
 		p.narrowed = true
 		kept := slices.DeleteFunc(slices.Clone(all), func(c string) bool { return slices.Contains(later, c) })
-		if !p.expandStar(r, kept, later) {
+		if before := p.tokenBefore(starts[0]); before.Is("table") { // TABLE does not accept a subquery
+			starts[0], with = before.Start, "SELECT "+duck.IdentList(kept)+" FROM "+with
+		} else if !p.expandStar(r, kept, later) {
 			with = "(SELECT " + duck.IdentList(kept) + " FROM " + with + ")"
 			if r.Alias == "" {
 				with += " AS " + duck.Ident(name)

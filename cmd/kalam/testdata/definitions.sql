@@ -59,6 +59,10 @@ CREATE VIEW z_items AS SELECT *, _offset >= 0 AS stored FROM items -- comment
 CREATE VIEW default.a_view (one) AS WITH items AS (SELECT * FROM z_items) SELECT id, upper(name), name ~ 'e', (SELECT count(*) FROM members WHERE who <> 'a long text that makes a long column name') FROM items;
 CREATE VIEW captured AS SELECT who FROM members WHERE EXISTS (SELECT 1 FROM items WHERE name = room);
 CREATE VIEW joined AS FROM items JOIN members m ON items.name = m.room;
+CREATE VIEW whole AS TABLE items;
+CREATE VIEW twice AS TABLE app.items UNION ALL (TABLE items ORDER BY id LIMIT 1);
+CREATE VIEW qualified AS SELECT *, app.items.id AS again FROM app.items;
+CREATE VIEW qualified_join AS SELECT * FROM items JOIN members ON app.items.name = app.members.room;
 CREATE MATERIALIZED VIEW z_copy WITH (partitions = 2, budget = 99, sharding = 'numeric') AS SELECT * FROM items;
 CREATE MATERIALIZED VIEW pairs AS SELECT i.*, who FROM items i JOIN members ON name = members.room;
 CREATE MATERIALIZED VIEW counts (label, PRIMARY KEY (label)) AS SELECT name, count(*) AS n FROM z_copy GROUP BY name;
