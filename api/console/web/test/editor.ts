@@ -13,7 +13,7 @@ scenario(
       tab.go('/sql'),
     ]);
     await tab.run("SELECT ';';\n-- a comment\nSELECT '😀', nope FROM shop.orders");
-    await tab.see('Line 3, column 14');
+    await tab.see('Line 3, column 13');
     assert.equal(await page.locator('.cm-lintRange-error').innerText(), 'nope');
     await tab.audit('sql-error');
 
@@ -58,7 +58,7 @@ scenario('the editor is exact, asks before it destroys, and can cancel', {}, asy
   const [download] = await Promise.all([page.waitForEvent('download'), tab.click(/CSV/)]);
   assert.equal(
     readFileSync(await download.path(), 'utf8'),
-    `a,a,j\r\n-9007199254740993,"'=1+1",[0.10000000000000000001]`,
+    `a,a,j\r\n-9007199254740993,'=1+1,[0.10000000000000000001]\r\n`,
   );
 
   await tab.run(
@@ -90,4 +90,23 @@ scenario('the editor is exact, asks before it destroys, and can cancel', {}, asy
   await tab.click('Recent');
   await tab.click('Use', tab.row('DELETE'));
   await tab.see('DELETE FROM scratch', page.getByRole('textbox'));
+});
+
+scenario('live rows are exact, and a LIMIT needs no ORDER BY', {}, async (tab) => {
+  const json = '{"p":0.12345678901234567890123,"2":1.10,"1":1e400}';
+  await sql(`CREATE TABLE documents (id BIGINT PRIMARY KEY, j JSON); INSERT INTO documents VALUES (1, '0');
+    CREATE TABLE ticks (t TEXT) WITH (type = 'stream'); INSERT INTO ticks VALUES ('earlier')`);
+  await tab.go('/sql');
+  await tab.type('SELECT * FROM documents LIMIT 1');
+  await tab.fill({ Live: true });
+  await tab.see('the lowest by the first column');
+  await sql(`UPDATE documents SET j = '${json}'`);
+  await tab.see(json);
+  await tab.run('SELECT * FROM ticks LIMIT 1');
+  await tab.see('1 row: the newest');
+  await sql("INSERT INTO ticks VALUES ('later')");
+  await tab.row('later').waitFor();
+  await tab.gone('earlier');
+  await tab.run('SELECT * FROM ticks ORDER BY t LIMIT 1');
+  await tab.see('LIMIT n shows the newest n');
 });

@@ -21,6 +21,8 @@ test('the usual spellings of a file give the same table', () => {
     plain.replaceAll('\n', '\r'),
     plain.replace('\n', '\r\n'),
     plain.replaceAll('\n', ',\n,,,,\n\n'),
+    `Prices,,,\n${plain}`,
+    `Prices\n${plain}`,
     `sep=,\n${plain}`,
     `Prices,,,\n\n${plain}`,
     plain.replace(',,', ',N/A,'),
@@ -93,4 +95,12 @@ test('an unreadable file is refused with the cause', () => {
     '[1]': /not a JSON object/,
   };
   for (const [file, cause] of Object.entries(causes)) assert.throws(() => read(file), cause);
+});
+
+test('an ambiguous file loses no row, or has a warning', () => {
+  assert.equal(read('name,,\nann,london,x\nbob,paris,y\n')[0], 'name TEXT ann|bob');
+  assert.deepEqual(read('name\nSmith; J\n\n""\nLee; K\n'), ['name TEXT Smith; J|Lee; K']);
+  assert.deepEqual(read('Title\na;b\nx;y', { header: '2' }), ['a TEXT x', 'b TEXT y']);
+  assert.match(readSheet(Buffer.from('id\tt\n1\t"5 disk\n2\tb\n3\t7"\n')).notes.join(), /row 2 spans lines/);
+  assert.match(infer(readSheet(Buffer.from('v\n1.10\n1.1')))[0]?.note ?? '', /become the same number/);
 });

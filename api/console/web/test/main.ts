@@ -2,6 +2,7 @@
 import './world';
 import './text';
 import './files';
+import './cells';
 import './pages';
 import './session';
 import './editor';

@@ -235,3 +235,28 @@ scenario('a million rows are paged, sorted, filtered and followed', {}, async (t
   await sql("INSERT INTO million VALUES (-1, 'new')");
   await tab.row('-1new').waitFor();
 });
+
+scenario('a form writes once, to the row that it shows', { provokes: /net::ERR_|status of 4/ }, async (tab) => {
+  const create = `CREATE TABLE forms (id BIGINT PRIMARY KEY DEFAULT snowflake_id(), t TEXT, j JSON);
+    INSERT INTO forms VALUES (1, E'a\\r\\nb', 'null')`;
+  await sql(`${create}; ALTER TABLE forms RENAME TO next_forms; ${create.replace("b'", "old'")}`);
+  await tab.go('/tables?name=default.forms');
+  await tab.row(/a↵oldnull/).click();
+  await sql('DROP TABLE forms; ALTER TABLE next_forms RENAME TO forms');
+  await tab.fill({ t: 'mine' });
+  await tab.click('Save');
+  await tab.see('has changed since you opened it');
+  await tab.submit('Cancel');
+  await tab.row('a↵b').click();
+  await tab.submit('Save', { t: 'xa\nb' });
+
+  await tab.page.route('**/rows?mode=insert', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await tab.click('Insert row');
+  for (const [t, message] of Object.entries({ once: 'does not respond', twice: 'An earlier attempt has succeeded' })) {
+    await tab.fill({ t });
+    await tab.click('Insert');
+    await tab.see(message);
+  }
+  await tab.submit('Insert', { t: 'once' });
+  assert.deepEqual(await sql('SELECT t FROM forms ORDER BY id'), [['xa\r\nb'], ['once']]);
+});

@@ -1,4 +1,4 @@
-import { Client, KalamError } from 'kalam-link';
+import { Client, type ClientOptions, KalamError } from 'kalam-link';
 
 /** The address of the server, which may have a path prefix behind a proxy. */
 export const address = new URL('..', location.href).href.replace(/\/$/, '');
@@ -6,12 +6,14 @@ export const address = new URL('..', location.href).href.replace(/\/$/, '');
 /** The token of this tab. Signing in or out reloads the page, so that no data of a user remains. */
 export const token = sessionStorage.getItem('kalam.token') ?? undefined;
 
-export const client = new Client(address, {
+export const clientOptions: ClientOptions = {
   token,
   patience: 5000,
   backoff: { first: 200, longest: 2000 },
   onRetry: () => {},
-});
+};
+
+export const client = new Client(address, clientOptions);
 
 export interface Problem {
   message: string;
@@ -51,14 +53,19 @@ export interface Call {
   body?: string;
   signal?: AbortSignal;
   authorization?: string;
+  idempotencyKey?: string;
 }
 
 /** Sends one request, which is a POST if it has a body. */
 export function send(
   path: string,
-  { body, signal, authorization = token && `Bearer ${token}` }: Call = {},
+  { body, signal, idempotencyKey, authorization = token && `Bearer ${token}` }: Call = {},
 ): Promise<Response> {
-  const headers = { ...(authorization && { authorization }), ...(body && { 'content-type': 'application/json' }) };
+  const headers = {
+    ...(authorization && { authorization }),
+    ...(idempotencyKey && { 'idempotency-key': idempotencyKey }),
+    ...(body && { 'content-type': 'application/json' }),
+  };
   return fetch(address + path, { method: body ? 'POST' : 'GET', headers, body, signal });
 }
 

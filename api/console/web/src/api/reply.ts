@@ -5,6 +5,9 @@ import type { Problem } from './http';
 /** A value as the server has written it, without the quotes of a string. */
 export type Cell = string | null;
 
+export const cellOf = (json: string, type?: string): Cell =>
+  type === 'JSON' && json !== 'null' ? json : unquote(json);
+
 export interface Rows {
   columns: Column[];
   rows: Cell[][];
@@ -88,9 +91,11 @@ export class ReplyReader {
       error,
       results: results.map((result, n) => {
         const { rows = [], truncated = false } = this.#results[n] ?? {};
-        const cell = (json: string, i: number): Cell =>
-          result.columns[i]?.type === 'JSON' && json !== 'null' ? json : unquote(json);
-        return { ...result, truncated, rows: rows.map((row) => parts(row).map(cell)) };
+        return {
+          ...result,
+          truncated,
+          rows: rows.map((row) => parts(row).map((json, i) => cellOf(json, result.columns[i]?.type))),
+        };
       }),
     };
   }

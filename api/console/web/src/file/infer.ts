@@ -41,6 +41,18 @@ function convert(cells: Cell[], read: Reader): Cell[] | undefined {
   return converted.some(Boolean) ? converted : undefined;
 }
 
+/** Warns of numbers that differ only in trailing zeros, such as the versions 1.1 and 1.10. */
+function mergedNumbers(numbers: string[]): string | undefined {
+  const seen = new Map<string, string>();
+  for (const number of numbers) {
+    const value = number.replace(/(\.\d*[1-9])0+$/, '$1');
+    const other = seen.get(value) ?? number;
+    if (other !== number) return `"${other}" and "${number}" become the same number. Choose TEXT to keep them apart.`;
+    seen.set(value, number);
+  }
+  return undefined;
+}
+
 /** Returns the first type that fits every cell. A column with two different readings stays text. */
 function choose(cells: Cell[], candidates: Candidate[]): Typed {
   for (const { readers, typeOf, option } of candidates) {
@@ -55,7 +67,11 @@ function choose(cells: Cell[], candidates: Candidate[]): Typed {
       };
     const type = typeOf(present(first));
     const marker = cells.find((cell, i) => cell?.trim() && first[i] === null);
-    if (type) return { type, cells: first, note: marker ? `"${marker}" is imported as NULL.` : undefined };
+    const notes = [
+      marker && `"${marker}" is imported as NULL.`,
+      type?.startsWith('DECIMAL') && mergedNumbers(present(first)),
+    ];
+    if (type) return { type, cells: first, note: notes.filter(Boolean).join(' ') || undefined };
   }
   return { type: 'TEXT', cells };
 }

@@ -41,11 +41,13 @@ function split(text: string, separator: string): Papa.ParseResult<string[]> {
 }
 
 /** Returns the separator that splits the most rows into the same number of cells. */
-function detectSeparator(text: string): string {
+function detectSeparator(text: string, layout: Layout): string {
   let best = { separator: ',', score: 0 };
   for (const [separator] of separators) {
-    const widths = split(text.slice(0, 200_000), separator)
-      .data.filter(filled)
+    const { data } = split(text.slice(0, 200_000), separator);
+    if (data[findHeader(data, layout).header]?.length === 1) continue;
+    const widths = data
+      .filter(filled)
       .slice(0, 50)
       .map((row) => row.length);
     const score = Math.max(
@@ -57,27 +59,46 @@ function detectSeparator(text: string): string {
   return best.separator;
 }
 
-/** Returns the index of the header, which follows any titles and comments. */
-function detectHeader(rows: string[][]): number {
+const isComment = (row: string[]): boolean => /^# \S+ /.test(row[0] ?? '');
+
+/** Reports whether a row has a word above a column of numbers or dates. */
+function labelsNumbers([row = [], ...below]: string[][]): boolean {
+  const isNumber = (cell: string): boolean => /^\P{L}*\d/u.test(cell);
+  return row.some((name, i) => {
+    const cells = below.map((other) => other[i] ?? '').filter((cell) => cell.trim());
+    return /\p{L}/u.test(name) && !isNumber(name) && cells.filter(isNumber).length * 2 > cells.length;
+  });
+}
+
+/**
+ * Returns the index of the header, which follows any titles and comments. A wrong guess would lose
+ * a row, so without evidence of a title, a later row is only returned as an alternative.
+ */
+function findHeader(rows: string[][], layout: Layout): { header: number; alternative?: number } {
+  if (layout.header) return { header: Number(layout.header) - 1 };
   const start = rows.slice(0, 30);
   const widest = Math.max(...start.map(filled));
   const first = start.findIndex(filled);
-  const wide = start.findIndex((row) => !/^# \S+ /.test(row[0] ?? '') && filled(row) > (row[0] ? widest / 2 : 0));
+  const wide = start.findIndex((row) => !isComment(row) && filled(row) > (row[0] ? widest / 2 : 0));
   // A row with numbers is data, so the header must be above it.
-  return wide > first && !start[wide]?.some((cell) => /^\s*-?[\d.,]+\s*$/.test(cell)) ? wide : first;
+  if (wide <= first || start[wide]?.some((cell) => /^\s*-?[\d.,]+\s*$/.test(cell))) return { header: first };
+  const above = start[wide - 1] ?? [];
+  return !filled(above) || isComment(above) || labelsNumbers(start.slice(wide))
+    ? { header: wide }
+    : { header: first, alternative: wide };
 }
 
 function readCSV(whole: string, layout: Layout): Sheet {
   const declared = /^"?sep=([,;:|~\t])"?(?:\r\n?|\n)/i.exec(whole);
   const text = whole.slice(declared?.[0].length);
-  const separator = layout.separator || declared?.[1] || detectSeparator(text);
+  const separator = layout.separator || declared?.[1] || detectSeparator(text, layout);
   const {
     data,
     errors: [error],
   } = split(text, separator);
   if (error)
     throw new Error(`Row ${(error.row ?? 0) + 1} has unbalanced quotes. A quote inside a quoted cell must be doubled.`);
-  const header = layout.header ? Number(layout.header) - 1 : detectHeader(data);
+  const { header, alternative } = findHeader(data, layout);
   const names = data[header] ?? data.find(filled)?.map(() => '') ?? [];
   const width = names.findLastIndex((name) => name.trim() || header < 0) + 1;
   const rows = data.filter((row, i) => {
@@ -90,6 +111,14 @@ function readCSV(whole: string, layout: Layout): Sheet {
   const notes: string[] = [];
   const skipped = data.slice(0, Math.max(header, 0)).filter(filled).length;
   if (skipped) notes.push(`Skipping ${plural(skipped, 'row')} above the header.`);
+  if (alternative) notes.push(`If the first row is a title, set Header to Row ${alternative + 1}.`);
+  const joined = data.findIndex((row) =>
+    row.some((cell) => cell.includes('\n') && cell.split(separator).length >= names.length),
+  );
+  if (joined >= 0)
+    notes.push(
+      `A quoted cell in row ${joined + 1} spans lines that could be separate rows. If they are, correct its quotes.`,
+    );
   if (!layout.header && names.some((name) => /^-?\d[\d.,/-]*$/.test(name)))
     notes.push('The header contains numbers. If it is a row of data, set Header to None.');
   if (rows.some((row) => row[0] === names[0] && row.join() === names.join()))

@@ -1,3 +1,5 @@
+import type { Column } from 'kalam-link';
+
 export interface Name {
   schema: string;
   name: string;
@@ -36,48 +38,28 @@ export function instant(input: string): string {
   return literal(`${input}${input.length === 16 ? ':00' : ''}Z`);
 }
 
-const token =
-  /--.*|\/\*[\s\S]*?\*\/|[eE]'(?:[^'\\]|\\[\s\S]|'')*'|'[^']*'|"[^"]*"|(\$(?:[A-Za-z_]\w*)?\$)[\s\S]*?\1|\w[\w$]*|\S/g;
+/** Returns a select item for a column. JSON is read as text, because a reply has null for both null and NULL. */
+export const selectItem = ({ name, type }: Column): string =>
+  type === 'JSON' ? `${identifier(name)}::TEXT AS ${identifier(name)}` : identifier(name);
 
-export interface Statement {
-  /** The index of the first token in the script. */
-  start: number;
-  /** The tokens outside parentheses, in uppercase. */
-  words: string[];
-}
+/** Returns the condition that selects the row with a key. */
+export const hasKey = (key: [Column, string | null][]): string =>
+  key
+    .map(
+      ([{ name, type }, value]) => `${identifier(name)} ${value === null ? 'IS NULL' : `= ${constant(value, type)}`}`,
+    )
+    .join(' AND ');
 
-/** Finds the statements of a script. The result only guides the editor; the server parses the text. */
-export function statements(script: string): Statement[] {
-  const found: Statement[] = [];
-  let current: Statement | undefined;
-  let depth = 0;
-  for (const { 0: word, index } of script.matchAll(token)) {
-    if (word.startsWith('--') || word.startsWith('/*')) continue;
-    if (word === ';' && depth <= 0) {
-      current = undefined;
-      continue;
-    }
-    if (!current) {
-      current = { start: index, words: [] };
-      found.push(current);
-    }
-    if (word === '(') depth++;
-    else if (word === ')') depth--;
-    else if (depth <= 0) current.words.push(word.toUpperCase());
+/** Returns an expression for the text that a cell shows, which can differ from a cast to TEXT. */
+export function shownText(value: string, type: string): string {
+  if (type.endsWith('[]')) {
+    const element = type.slice(0, -2);
+    const differs = /^(BLOB|TIMESTAMP|DECIMAL)/.test(element);
+    return `to_json(${differs ? `list_transform(${value}, _x -> ${shownText('_x', element)})` : value})::TEXT`;
   }
-  return found;
-}
-
-/** Converts the position of an error, in code points from 1 within its statement, to an index. */
-export function errorIndex(script: string, statement: number, position: number): number {
-  const start = statements(script)[Math.max(statement - 1, 0)]?.start ?? 0;
-  return start + [...script.slice(start)].slice(0, Math.max(position - 1, 0)).join('').length;
-}
-
-/** Reports whether a statement drops something, or changes every row of a table. */
-export function isDestructive({ words }: Statement): boolean {
-  const verb =
-    words[0] === 'WITH' ? words.find((word) => /^(SELECT|INSERT|MERGE|UPDATE|DELETE)$/.test(word)) : words[0];
-  if (verb === 'UPDATE' || verb === 'DELETE') return !words.includes('WHERE');
-  return verb === 'DROP' || verb === 'TRUNCATE' || (verb === 'ALTER' && words.includes('DROP'));
+  if (type === 'BLOB') return `to_base64(${value})`;
+  if (type.startsWith('TIMESTAMP')) return `replace(replace(${value}::TEXT, ' ', 'T'), '+00', 'Z')`;
+  if (type === 'DOUBLE' || type === 'REAL')
+    return `regexp_replace(replace(${value}::TEXT, 'inf', 'Infinity'), '[.]0$', '')`;
+  return `${value}::TEXT`;
 }

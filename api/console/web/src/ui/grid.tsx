@@ -5,6 +5,7 @@ import { ArrowDown, ArrowUp, KeyRound } from 'lucide-react';
 import { type KeyboardEvent, type ReactNode, useLayoutEffect, useRef, useState } from 'react';
 import type { Cell, Rows } from '../api/reply';
 import { pretty } from '../text/json';
+import { withMarks } from '../text/lines';
 import { isNested, isNumeric } from '../text/sql';
 import { Code } from './code';
 import { Dialog, open } from './overlays';
@@ -28,7 +29,7 @@ const maxCellLength = 200;
 
 export function CellText({ cell }: { cell: Cell | undefined }): ReactNode {
   if (cell === null || cell === undefined) return <span className="null">NULL</span>;
-  return cell.length > maxCellLength ? `${cell.slice(0, maxCellLength)}…` : cell;
+  return withMarks(cell.length > maxCellLength ? `${cell.slice(0, maxCellLength)}…` : cell);
 }
 
 /** The complete values of a row. */

@@ -102,14 +102,22 @@ export function FormDialog({ title, shape, run, ...form }: DialogProps & FormPro
 }
 
 /** Runs statements, and reports their success and any warnings. */
-export async function execute(sql: string, done: string): Promise<void> {
-  const { results, error } = await runScript(sql);
+export async function execute(sql: string, done: string, idempotencyKey?: string): Promise<void> {
+  const { results, error } = await runScript(sql, { idempotencyKey });
   if (error) throw new Refusal(error);
   toast(done, ...results.flatMap((result) => result.warnings ?? []));
 }
 
 /** Asks before a destructive action. */
-export function confirm({ text, ...rest }: { title: string; text: string; action: string; run: () => unknown }): void {
+export function confirm({
+  text,
+  ...rest
+}: {
+  title: string;
+  text: string;
+  action: string;
+  run: FormProps['run'];
+}): void {
   open(
     <FormDialog danger {...rest}>
       <p>{text}</p>

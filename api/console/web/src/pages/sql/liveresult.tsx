@@ -1,61 +1,67 @@
-import { type Snapshot, stringify, type Value } from 'kalam-link';
+import { Client, type Snapshot } from 'kalam-link';
 import { type ReactNode, useEffect, useMemo, useState } from 'react';
-import { client } from '../../api/http';
-import { type Cell, maxRows, type Result } from '../../api/reply';
+import { cellsOf, fetchExactRows } from '../../api/exactrows';
+import { address, client, clientOptions, problemOf, Refusal } from '../../api/http';
+import { useRows } from '../../api/poll';
+import { maxRows, type Result } from '../../api/reply';
 import { count, plural } from '../../text/format';
+import { liveQuery, sourceOf } from '../../text/livequery';
+import { literal } from '../../text/sql';
 import { Badge, Failure } from '../../ui/status';
 import { ResultView } from './results';
 
-/** The number of rows that are kept of a large result. */
-const lastRows = 1000;
+/** This client cannot use a WebSocket and occupies one of the browser's six connections, so it is only for JSON. */
+const exactClient = new Client(address, { ...clientOptions, fetch: fetchExactRows });
 
-function cellOf(value: Value | undefined, type: string): Cell {
-  if (value === null || value === undefined) return null;
-  return typeof value === 'string' && type !== 'JSON' ? value : stringify(value);
+/** Replaces the server's hint, which names an option that the editor does not have. */
+function withStreamHint(error: unknown): unknown {
+  const problem = problemOf(error);
+  const hint = 'Select the rows of a stream without ORDER BY, OFFSET or aggregates. LIMIT n shows the newest n.';
+  return problem.code === 'unsupported' ? new Refusal({ ...problem, hint }) : error;
 }
 
 export function LiveResult({ sql, initial, paused }: { sql: string; initial: Result; paused: boolean }): ReactNode {
   const [snapshot, setSnapshot] = useState<Snapshot>();
-  // Only a stream has newest rows. A large result of any other query is sorted and limited.
-  const [sortedSQL, setSortedSQL] = useState<string>();
-  const sorted = initial.truncated && sortedSQL === sql;
+  const { schema, name } = sourceOf(sql);
+  const source = useRows<{ kind: string }>(
+    `SELECT kind FROM system.tables WHERE namespace = ${literal(schema)} AND name = ${literal(name)}`,
+    { every: 60_000 },
+  );
+  const isStream = source.data?.[0]?.kind === 'stream';
+  const query = useMemo(() => liveQuery(sql, { isStream, isLarge: initial.truncated }), [sql, isStream, initial]);
+  const hasJSON = initial.columns.some(({ type }) => type.startsWith('JSON'));
   const overflows = (snapshot?.rows.length ?? 0) > 2 * maxRows;
   const stopped = paused || overflows;
   useEffect(() => {
-    if (stopped) return;
-    const live = sorted
-      ? client.live(`${sql.replace(/;\s*$/, '')}\nORDER BY 1`, { pageSize: lastRows })
-      : client.live(sql, initial.truncated ? { lastRows } : {});
-    const unsubscribe = live.subscribe(({ error }) => {
-      if (error?.message.includes('last_rows')) setSortedSQL(sql);
-    });
+    if (stopped || !source.isFetched) return;
+    const live = (hasJSON ? exactClient : client).live(query.sql, { lastRows: query.lastRows });
+    const unsubscribe = live.subscribe(() => {});
     // Sampling bounds the work of rendering, however fast the rows change.
     const timer = setInterval(() => setSnapshot(live.snapshot), 100);
     return () => {
       clearInterval(timer);
       unsubscribe();
     };
-  }, [sql, initial, stopped, sorted]);
+  }, [query, hasJSON, stopped, source.isFetched]);
 
   const data = useMemo(() => {
     if (!snapshot?.columns.length) return initial;
     const columns = [...snapshot.columns];
     return {
       columns,
-      rows: snapshot.rows.slice(-2 * maxRows).map((row) => columns.map(({ name, type }) => cellOf(row[name], type))),
+      rows: snapshot.rows.slice(-2 * maxRows).map((row) => cellsOf(row, columns)),
     };
   }, [snapshot, initial]);
   return (
     <>
       {snapshot?.status === 'error' && !paused && (
         <div className="padded">
-          <Failure error={snapshot.error} />
+          <Failure error={isStream ? withStreamHint(snapshot.error) : snapshot.error} />
         </div>
       )}
-      {initial.truncated && data !== initial && (
+      {query.cut && data !== initial && data.rows.length >= query.cut.rows && (
         <p className="banner">
-          The result is large, so only {count(lastRows)} rows are shown:{' '}
-          {sorted ? 'the lowest by the first column' : 'the newest'}.
+          Showing only {plural(query.cut.rows, 'row')}: {query.cut.which}.
         </p>
       )}
       {overflows && (

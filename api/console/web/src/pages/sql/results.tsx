@@ -1,7 +1,7 @@
 import { ChartColumn, CircleCheck, Download } from 'lucide-react';
-import Papa from 'papaparse';
 import { type ReactNode, useState } from 'react';
 import type { Cell, Result, Rows } from '../../api/reply';
+import { toCSV } from '../../text/csv';
 import { duration, plural } from '../../text/format';
 import { isNumeric, isTemporal } from '../../text/sql';
 import { Chart } from '../../ui/chart';
@@ -12,14 +12,9 @@ import { store } from '../../ui/store';
 
 const [useDisplay, setDisplay] = store('Table');
 
-function download({ columns, rows }: Rows): void {
-  // Spreadsheets would evaluate text that looks like a formula. Negative numbers are left as they are.
-  const csv = Papa.unparse([columns.map(({ name }) => name), ...rows], {
-    escapeFormulae: /^(?!-[\d.]+(e[-+]?\d+)?$)[=+\-@\t\r]/,
-    quotes: (cell) => cell === '',
-  });
+function download(data: Rows): void {
   const link = document.createElement('a');
-  link.href = URL.createObjectURL(new Blob([csv], { type: 'text/csv' }));
+  link.href = URL.createObjectURL(new Blob([toCSV(data)], { type: 'text/csv' }));
   link.download = 'result.csv';
   link.click();
   URL.revokeObjectURL(link.href);

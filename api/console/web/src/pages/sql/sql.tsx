@@ -7,7 +7,7 @@ import { refresh } from '../../api/poll';
 import type { Reply } from '../../api/reply';
 import { useMe } from '../../api/session';
 import { useRoute } from '../../route';
-import { errorIndex, isDestructive, statements } from '../../text/sql';
+import { errorIndex, isDestructive, statements } from '../../text/statements';
 import { Button, Check } from '../../ui/controls';
 import { Header } from '../../ui/layout';
 import { List } from '../../ui/list';
@@ -40,7 +40,7 @@ async function attempt(sql: string, live: boolean, signal: AbortSignal): Promise
       error: { message: 'Only a single SELECT can be live.', hint: 'Select one query, or turn Live off.' },
     };
   try {
-    return await runScript(sql, signal);
+    return await runScript(sql, { signal });
   } catch (error) {
     const message = signal.aborted ? 'Cancelled.' : problemOf(error).message;
     return {
@@ -99,7 +99,7 @@ export default function SQL(): ReactNode {
     let place: string | undefined;
     if (error?.position || error?.statement) {
       const index = from + errorIndex(sql, error.statement ?? 1, error.position ?? 1);
-      place = `Line ${doc.lineAt(index).number}, column ${index - doc.lineAt(index).from + 1}`;
+      place = `Line ${doc.lineAt(index).number}, column ${[...doc.sliceString(doc.lineAt(index).from, index)].length + 1}`;
       if (editor.state.doc === doc) markError(editor, { index, message: error.message });
     }
     setOutcome({
@@ -119,16 +119,15 @@ export default function SQL(): ReactNode {
     const { selection, doc } = editor.state;
     const { from, to } = selection.main.empty ? { from: 0, to: doc.length } : selection.main;
     const sql = doc.sliceString(from, to);
-    const all = statements(sql);
     const go = (): void => void start(editor, from, sql, follow);
-    if (!follow && all.some(isDestructive))
+    if (!follow && isDestructive(sql))
       confirm({
         title: 'Run a destructive statement?',
         text: 'The script drops something, or changes all rows of a table.',
         action: 'Run',
         run: go,
       });
-    else if (all.length > 0) go();
+    else if (statements(sql).length > 0) go();
   }
 
   function toggle(): void {

@@ -6,7 +6,7 @@ import { query, usePoll } from '../../api/poll';
 import { useRoleNames } from '../../api/roles';
 import { may, useMe } from '../../api/session';
 import { go, href, useRoute } from '../../route';
-import { fullName, identifier, instant, literal, qualified } from '../../text/sql';
+import { fullName, identifier, instant, literal, qualified, selectItem } from '../../text/sql';
 import { Button, Input } from '../../ui/controls';
 import { FormDialog, open } from '../../ui/overlays';
 import { Paged } from '../../ui/paged';
@@ -75,7 +75,7 @@ function Rows({ table, columns }: TableProps): ReactNode {
       key={JSON.stringify([user, at, names])}
       noun="row"
       total={runAs(user, `SELECT count(*) ${from}`)}
-      select={(range) => select(current ? [...names, '_offset'] : names, range)}
+      select={(range) => select([...columns.map(selectItem), ...(current ? ['_offset', '_timestamp'] : [])], range)}
       grid={() => ({
         columns,
         sort: sorted && { column: sorted.name, descending: Boolean(descending) },
@@ -92,6 +92,7 @@ function Rows({ table, columns }: TableProps): ReactNode {
               columns={columns}
               row={row}
               version={row[columns.length] ?? undefined}
+              written={row[columns.length + 1]}
               hasHistory={!user && !isLog && key.length > 0}
             />,
           ),

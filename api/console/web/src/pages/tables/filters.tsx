@@ -1,6 +1,6 @@
 import type { Column } from 'kalam-link';
 import { type ReactNode, useState } from 'react';
-import { constant, identifier, isNumeric, literal } from '../../text/sql';
+import { constant, identifier, isNumeric, literal, shownText } from '../../text/sql';
 import { Input, Select } from '../../ui/controls';
 import { FormDialog } from '../../ui/overlays';
 
@@ -24,7 +24,7 @@ export function condition([name, operator, value]: Filter, columns: Column[]): s
   const column = identifier(name);
   const type = columns.find((each) => each.name === name)?.type ?? '';
   if (operator.startsWith('is')) return `${column} ${operator.toUpperCase()}`;
-  if (operator === 'contains') return `contains(lower(${column}::TEXT), lower(${literal(value)}))`;
+  if (operator === 'contains') return `contains(lower(${shownText(column, type)}), lower(${literal(value)}))`;
   // The server would round a string to the scale of the column.
   if (isNumeric(type) && /^\s*-?\d*\.?\d+\s*$/.test(value)) return `${column} ${operator} ${value.trim()}`;
   return `${column} ${operator} ${constant(value, type)}`;

@@ -5,7 +5,7 @@ import { usePoll } from '../../api/poll';
 import type { Cell } from '../../api/reply';
 import { count, plural, time } from '../../text/format';
 import { members, parts, unquote } from '../../text/json';
-import { constant, identifier, qualified } from '../../text/sql';
+import { hasKey, qualified, selectItem } from '../../text/sql';
 import { Scroll } from '../../ui/layout';
 import { Badge, Loaded } from '../../ui/status';
 import type { TableProps } from './browse';
@@ -80,10 +80,7 @@ function Change({ json }: { json: string }): ReactNode {
 }
 
 export function History({ table, columns, rowKey }: TableProps & { rowKey: [TableColumn, Cell][] }): ReactNode {
-  const where = rowKey.map(
-    ([{ name, type }, value]) => `${identifier(name)} ${value === null ? 'IS NULL' : `= ${constant(value, type)}`}`,
-  );
-  const sql = `SELECT ${columns.map(({ name }) => identifier(name)).join(', ')} FROM ${qualified(table)} WHERE ${where.join(' AND ')}`;
+  const sql = `SELECT ${columns.map(selectItem).join(', ')} FROM ${qualified(table)} WHERE ${hasKey(rowKey)}`;
   return (
     <Loaded from={usePoll(`history:${sql}`, (signal) => replay(sql, signal), { every: 10_000 })}>
       {({ events, total }) => (

@@ -47,7 +47,7 @@ async function upload(
         length += row.length;
         batch.push(row);
       }
-      warnings.push(...(await writeRows(table, 'insert', batch, signal)));
+      warnings.push(...(await writeRows(table, 'insert', batch, { signal })));
     }
     return warnings.slice(0, 3);
   } catch (error) {

@@ -1,14 +1,15 @@
 import { Trash2 } from 'lucide-react';
 import { type ReactNode, useId, useState } from 'react';
 import type { Kind, Relation, TableColumn } from '../../api/catalog';
-import { encodeRow, writeRows } from '../../api/data';
+import { encodeRow, select, writeRows } from '../../api/data';
 import { problemOf, Refusal } from '../../api/http';
 import { refresh } from '../../api/poll';
 import type { Cell } from '../../api/reply';
 import { type Me, may, useMe } from '../../api/session';
-import { isNested, isText } from '../../text/sql';
+import { applyEdit, withLineFeeds } from '../../text/lines';
+import { hasKey, isNested, isText, qualified } from '../../text/sql';
 import { Button, Check, Segments } from '../../ui/controls';
-import { Form } from '../../ui/form';
+import { type Fields, Form } from '../../ui/form';
 import { Values } from '../../ui/grid';
 import { confirm, Dialog, FormDialog, toast, useClose } from '../../ui/overlays';
 import type { TableProps } from './browse';
@@ -69,12 +70,12 @@ function ValueField({
       ) : (
         <textarea
           id={id}
-          rows={isNested(type) || value?.includes('\n') ? 4 : 1}
+          rows={isNested(type) || /[\r\n]/.test(value ?? '') ? 4 : 1}
           spellCheck={false}
           readOnly={readOnly}
-          value={value ?? ''}
+          value={withLineFeeds(value ?? '')}
           placeholder={placeholder}
-          onChange={(event) => onChange(event.target.value)}
+          onChange={(event) => onChange(applyEdit(value ?? '', event.target.value))}
           onKeyDown={(event) => {
             if (
               event.key !== 'Enter' ||
@@ -97,10 +98,12 @@ const isBlank = ({ type }: TableColumn, value: Cell): boolean => value === '' &&
 
 export function InsertRow({ table, columns }: TableProps): ReactNode {
   const [values, setValues] = useState(new Map<TableColumn, Cell>());
-  const insert = async (): Promise<void> =>
+  const insert = async ({ idempotencyKey }: Fields): Promise<void> =>
     toast(
       'Row inserted',
-      ...(await writeRows(table, 'insert', [encodeRow([...values].filter((entry) => !isBlank(...entry)))])),
+      ...(await writeRows(table, 'insert', [encodeRow([...values].filter((entry) => !isBlank(...entry)))], {
+        idempotencyKey,
+      })),
     );
   return (
     <FormDialog title={`New row in ${table.name}`} shape="drawer" action="Insert" run={insert}>
@@ -116,14 +119,21 @@ export function InsertRow({ table, columns }: TableProps): ReactNode {
   );
 }
 
+const conflict = {
+  message: 'The row has changed since you opened it, so nothing was written.',
+  hint: 'Open the row again to see its current values.',
+};
+
 interface RowProps extends TableProps {
   row: Cell[];
   /** The version of a current row. A row without one cannot be changed. */
   version?: string;
+  /** The time at which that version was written. */
+  written?: Cell;
   hasHistory: boolean;
 }
 
-export function RowDialog({ table, columns, row, version, hasHistory }: RowProps): ReactNode {
+export function RowDialog({ table, columns, row, version, written, hasHistory }: RowProps): ReactNode {
   const me = useMe();
   const close = useClose();
   const [tab, setTab] = useState('Values');
@@ -132,31 +142,35 @@ export function RowDialog({ table, columns, row, version, hasHistory }: RowProps
   const key = [...original].filter(([column]) => column.key);
   const allowed = version && key.length > 0 ? allowedWrites(me, table) : [];
 
-  async function write(mode: 'patch' | 'delete', changes: [TableColumn, Cell][]): Promise<void> {
+  async function write(
+    mode: 'patch' | 'delete',
+    changes: [TableColumn, Cell][],
+    { idempotencyKey }: Fields,
+  ): Promise<void> {
     try {
+      // Versions start again in a table that is dropped and recreated.
+      const [now] = (await select(`SELECT _offset, _timestamp FROM ${qualified(table)} WHERE ${hasKey(key)}`)).rows;
+      if (now && now[0] === version && now[1] !== written) throw new Refusal(conflict);
       toast(
         mode === 'patch' ? 'Row saved' : 'Row deleted',
-        ...(await writeRows(table, mode, [encodeRow([...key, ...changes], version)])),
+        ...(await writeRows(table, mode, [encodeRow([...key, ...changes], version)], { idempotencyKey })),
       );
     } catch (error) {
-      if (problemOf(error).code !== 'version_conflict') throw error;
-      throw new Refusal({
-        message: 'The row has changed since you opened it, so nothing was written.',
-        hint: 'Open the row again to see its current values.',
-      });
+      throw problemOf(error).code === 'version_conflict' ? new Refusal(conflict) : error;
     } finally {
       await refresh();
     }
     close();
   }
 
-  function save(): unknown {
+  function save(form: Fields): unknown {
     const changes = [...values].filter(([column, value]) => value !== original.get(column));
     return changes.length === 0
       ? close()
       : write(
           'patch',
           changes.map(([column, value]) => [column, isBlank(column, value) ? null : value]),
+          form,
         );
   }
 
@@ -169,7 +183,7 @@ export function RowDialog({ table, columns, row, version, hasHistory }: RowProps
           title: 'Delete the row?',
           text: `The row ${keyText} is deleted from ${table.name}.`,
           action: 'Delete',
-          run: () => write('delete', []),
+          run: (form) => write('delete', [], form),
         })
       }
     >

@@ -19,6 +19,7 @@ function Produce({ topic }: { topic: Relation }): ReactNode {
         execute(
           `INSERT INTO ${qualified(topic)} (key, value) VALUES (${bytes(form.text('key'))}, ${bytes(form.text('value'))})`,
           'Message sent',
+          form.idempotencyKey,
         )
       }
     >
