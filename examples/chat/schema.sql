@@ -2,7 +2,7 @@ CREATE ROLE member; -- of everyone who signs up
 
 CREATE TABLE profiles (id TEXT PRIMARY KEY DEFAULT current_user_id(), name TEXT CHECK (length(name) BETWEEN 1 AND 40));
 CREATE TABLE rooms (name TEXT PRIMARY KEY CHECK (name <> ''), owner TEXT NOT NULL DEFAULT current_user_id());
-CREATE TABLE members (member TEXT DEFAULT current_user_id(), room TEXT, seen BIGINT NOT NULL DEFAULT 0,
+CREATE TABLE members (member TEXT DEFAULT current_user_id(), room TEXT, seen INTEGER NOT NULL DEFAULT 0,
   PRIMARY KEY (member, room));
 CREATE TABLE keystrokes (room TEXT, author TEXT DEFAULT current_user_id(), at TIMESTAMPTZ DEFAULT now(),
   PRIMARY KEY (room, author));
@@ -28,6 +28,7 @@ CREATE POLICY own ON rooms USING (owner = current_user_id());
 CREATE POLICY own ON inbox USING (member = current_user_id());
 CREATE POLICY own ON members FOR SELECT USING (member = current_user_id());
 CREATE POLICY mark_read ON members FOR UPDATE USING (member = current_user_id());
+CREATE POLICY only_own ON members AS RESTRICTIVE FOR UPDATE USING (member = current_user_id());
 CREATE POLICY manage ON members USING (room IN (SELECT name FROM rooms WHERE owner = current_user_id()));
 CREATE POLICY joined ON timeline USING (room IN (SELECT room FROM members WHERE member = current_user_id()));
 CREATE POLICY joined ON typing USING (room IN (SELECT room FROM members WHERE member = current_user_id()));

@@ -42,7 +42,7 @@ function render() {
   inbox.snapshot.rows.forEach((row, i) => Object.assign(buttons[i] ?? $('rooms').appendChild(element('button', {})), {
     textContent: row.unread ? `${row.room} (${row.unread})` : row.room,
     ariaCurrent: String(row.room === room),
-    onclick: () => open(String(row.room)),
+    onclick: () => row.room === room || open(String(row.room)),
   }));
 }
 

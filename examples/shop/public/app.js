@@ -22,27 +22,28 @@ table('sales', 'SELECT channel, product, sold, revenue FROM sales ORDER BY chann
 
 // A reload continues the open cart of this tab.
 const { rows: [open] } = await client.query(`SELECT id, version FROM carts WHERE id = $1 AND state = 'Added'`, { params: [sessionStorage.cart ?? ''] });
-let cart = String(open?.id ?? crypto.randomUUID());
-let version = Number(open?.version ?? 0);
+let cart = { id: String(open?.id ?? crypto.randomUUID()), version: Promise.resolve(Number(open?.version ?? 0)) };
 $('order').toggleAttribute('disabled', !open);
 
 /**
- * Appends an event at the version that this page expects, so an order fails if the cart has other
+ * Appends an event after this page's previous one, so an order fails if the cart has other
  * contents. The page then starts a new cart, as it does after an order.
  * @param {{ type: string }} event
  */
 function append(event) {
-  sessionStorage.cart = cart;
-  events.append(cart, event, { expectedVersion: version++ }).catch((error) => {
+  const current = cart;
+  sessionStorage.cart = current.id;
+  current.version = current.version.then((expectedVersion) => events.append(current.id, event, { expectedVersion })).then(Number);
+  current.version.catch((error) => {
     report(error);
-    startCart();
+    if (cart === current) startCart();
   });
   $('order').toggleAttribute('disabled', false);
   if (event.type === 'Ordered') startCart();
 }
 
 function startCart() {
-  [cart, version] = [crypto.randomUUID(), 0];
+  cart = { id: crypto.randomUUID(), version: Promise.resolve(0) };
   $('order').toggleAttribute('disabled', true);
 }
 
