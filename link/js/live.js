@@ -194,7 +194,7 @@ export class LiveRows {
   /** @param {number} limit */
   #listOf(limit) {
     const { sql } = this.#request;
-    const limited = limit === Infinity ? sql : `${sql.trimEnd().replace(/;\s*(--[^'\n]*)?$/, '')}\nLIMIT ${limit + 1}`;
+    const limited = limit === Infinity ? sql : `${sql.trimEnd().replace(/;\s*(--[^'\n]*|\/\*[^']*\*\/)?$/, '')}\nLIMIT ${limit + 1}`;
     return new RowList({ ...this.#request, sql: limited }, this.#client.settings.integers);
   }
 }

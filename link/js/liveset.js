@@ -99,7 +99,12 @@ export class LiveSet {
         if (this.#outdated) this.restart();
       }
     } catch (error) {
-      if (!signal.aborted) this.#report(this.#lists(), error, false);
+      if (signal.aborted) return;
+      // New queries may have taken the set past a limit, so the others try again without them.
+      const added = this.#lists().filter((list) => !list.position);
+      this.#request.abort();
+      this.restart();
+      this.#report(added.length > 0 ? added : this.#lists(), error, false);
     }
   }
 

@@ -25,8 +25,8 @@ import { covers } from './position.js';
 /** A write that changes no result causes no event. After this many ms, a new state is requested. */
 const confirmWithin = 1000;
 
-/** A write without a response delays newer states by at most this many ms, and is then withdrawn. */
-const respondWithin = 5000;
+/** Writes that delay all states for this many ms are withdrawn. */
+const longestDelay = 5000;
 
 /**
  * Decides when a state is shown, and which optimistic writes it replaces. A state can arrive before
@@ -41,6 +41,8 @@ export class PendingWrites {
   /** @type {Map<number, State>} the latest waiting state, by the number of writes that began before it */
   #waiting = new Map();
   #shown = ''; // the position of the rows
+  /** @type {ReturnType<typeof setTimeout> | undefined} runs while writes delay all states */
+  #delay;
 
   /**
    * @param {LiveSet} set
@@ -58,15 +60,17 @@ export class PendingWrites {
     this.#pending.add(write);
     response.then((reply) => {
       if (!this.has(write)) return;
-      const positions = [...new Set([reply].flat().map((result) => result?.position).filter((p) => typeof p === 'string'))];
+      const positions = positionsOf(reply);
       for (const position of positions) this.#seen.add(position);
       write.exact = positions.length === 1;
       write.position = String(positions.length > 1 ? this.#seen : (positions[0] ?? ''));
-      clearTimeout(write.timer);
       write.timer = setTimeout(() => this.#requestState(), write.position ? confirmWithin : 0);
       if (write.position && covers(this.#shown, write.position)) this.#end(write);
       this.#show();
-    }, () => this.#rollBack(write));
+    }, () => {
+      this.#end(write);
+      this.#show();
+    });
     return write;
   }
 
@@ -82,7 +86,6 @@ export class PendingWrites {
   /** @param {State} state */
   offer(state) {
     this.#waiting.set(this.#count, state);
-    for (const write of this.#pending) write.timer ??= setTimeout(() => this.#rollBack(write), respondWithin);
     this.#show();
   }
 
@@ -101,6 +104,12 @@ export class PendingWrites {
     for (const write of this.#pending) this.#end(write);
     this.#waiting.clear();
     this.#shown = '';
+    this.#endDelay();
+  }
+
+  #endDelay() {
+    clearTimeout(this.#delay);
+    this.#delay = undefined;
   }
 
   #requestState() {
@@ -108,9 +117,11 @@ export class PendingWrites {
     this.#set.restart();
   }
 
-  /** @param {Write} write */
-  #rollBack(write) {
-    this.#end(write);
+  /** Withdraws the writes that delay the latest state. */
+  #unblock() {
+    for (const waiting of [...this.#waiting].slice(-1)) {
+      for (const write of this.#pending) if (delays(write, waiting)) this.#end(write);
+    }
     this.#show();
   }
 
@@ -123,9 +134,11 @@ export class PendingWrites {
   /** Shows the latest state for which it is known which writes it includes. */
   #show() {
     const writes = [...this.#pending];
-    const known = [...this.#waiting].filter(([count, state]) => writes.every((w) => w.number > count || w.exact || includes(state, w)));
+    const known = [...this.#waiting].filter((waiting) => !writes.some((write) => delays(write, waiting)));
     const [last = -1, state] = known.at(-1) ?? [];
     for (const count of this.#waiting.keys()) if (count <= last) this.#waiting.delete(count);
+    if (state || this.#waiting.size === 0) this.#endDelay();
+    if (this.#waiting.size > 0) this.#delay ??= setTimeout(() => this.#unblock(), longestDelay);
     if (!state) return this.#set.update();
     this.#shown = state.position;
     for (const write of writes) if (includes(state, write)) this.#end(write);
@@ -139,4 +152,23 @@ export class PendingWrites {
  */
 function includes(state, write) {
   return state.includes.includes(write) || (!!write.position && covers(state.position, write.position));
+}
+
+/**
+ * @param {Write} write
+ * @param {[number, State]} waiting
+ */
+function delays(write, [count, state]) {
+  return write.number <= count && !write.exact && !includes(state, write);
+}
+
+/**
+ * Returns the distinct positions of a client's results, or none if the reply has other values.
+ * @param {any} reply
+ * @returns {string[]}
+ */
+function positionsOf(reply) {
+  const results = [reply].flat(2);
+  const known = results.every((result) => typeof result?.position === 'string' && 'rowCount' in result);
+  return known ? [...new Set(results.map((result) => result.position))] : [];
 }

@@ -23,6 +23,7 @@ export class Subscription {
   #owner; // the session of the last "ready", or of the constructor before the first
   #options;
   #request;
+  #loops = 0;
   #ending = new AbortController();
   #position;
   #started = false; // initial rows have come, but not "ready"
@@ -72,6 +73,14 @@ export class Subscription {
 
   /** @returns {AsyncGenerator<Event, void, void>} */
   async *[Symbol.asyncIterator]() {
+    const loop = ++this.#loops;
+    for await (const event of this.#allEvents()) {
+      yield event;
+      if (loop !== this.#loops) throw new TypeError('a later loop has read from this subscription');
+    }
+  }
+
+  async *#allEvents() {
     checkStatement(this.#request.sql);
     if (/^\.\.?$/.test(this.#options.name ?? '')) throw new TypeError('a live query cannot be named "." or "..": fetch removes these from a path');
     encode(this.#request); // refuses bad parameters here, where no error is retried

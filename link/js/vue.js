@@ -9,6 +9,7 @@ export const useLiveQuery = (client, sql, options = {}) => {
   };
   const snapshot = shallowRef(client.live(null).snapshot);
   watch(() => encode([toValue(sql), current()]), (_key, _former, onCleanup) => {
+    snapshot.value = client.live(null).snapshot; // remains if the arguments are invalid
     onCleanup(client.live(toValue(sql), current()).subscribe((next) => (snapshot.value = next)));
   }, { immediate: true });
   return {

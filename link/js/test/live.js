@@ -71,12 +71,25 @@ export const tests = {
       await until(live);
       await add(table.insert({ id: 1 }).then(late)).then(confirmed);
       equal((await failure(add(table.insert({ id: 1 })))).code, 'duplicate_key', 'the error');
-      await add(new Client(shared, eager).table(name).insert({ id: 2 }).then(() => 'no position')).then(confirmed);
+      await add(new Client(shared, eager).table(name).insert({ id: 2 }).then(() => ({ position: '12:30' }))).then(confirmed);
       await add(table.insert({ id: 10 })).then(confirmed);
       equal(seen, ['', 'new', '1', '1,new', '1', '1,new', '1,2', '1,2,new', '1,2'], 'the states');
       void add(new Promise(() => {}));
       await table.insert({ id: 3 }).then(confirmed);
       equal(ids(live), '1,2,3', 'after a write without a response');
+    });
+  },
+
+  async 'a query that makes the set too large fails alone'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = await newTable(client, '(id INT PRIMARY KEY)');
+    const live = client.live(`SELECT id FROM ${name}`);
+    await watching([live], () => {}, async () => {
+      await until(live);
+      const many = Array.from({ length: 1000 }, () => client.live(`SELECT id FROM ${name}`));
+      await watching(many, () => {}, async () => void (await Promise.all(many.map((one) => until(one, ({ error }) => error)))));
+      await client.table(name).insert({ id: 1 });
+      equal((await until(live, ({ rows, error }) => rows.length || error)).rows, [{ id: 1 }], 'the rows');
     });
   },
 

@@ -16,6 +16,7 @@ import pytest
 from conftest import MakeTable, gateway, sync_only, token_of
 
 from kalam_link import Client, Column, KalamError, LiveRows, Row, Snapshot
+from kalam_link.pendingwrites import PendingWrites, State
 
 
 def until(live: LiveRows, condition: Callable[[Snapshot], object]) -> Snapshot:
@@ -268,3 +269,23 @@ with client.live(sql) as live:
 def test_a_forked_process_neither_uses_nor_ends_the_results_of_its_parent(url: str, table: MakeTable) -> None:
     command = [sys.executable, "-c", _FORK, url, table("(id INT PRIMARY KEY)")]
     assert subprocess.check_output(command, text=True, timeout=120).split() == ["error", "live", "live"]
+
+
+def test_a_finished_block_delays_a_partial_state_only_until_it_is_withdrawn() -> None:
+    writes, state = PendingWrites(), State("1:5", [], {})
+    write = writes.begin()
+    write.positions += ["1:4", "1:6"]
+    writes.offer(state)
+    writes.finish(write, failed=False)
+    assert writes.take() is None
+    writes.unblock()
+    assert writes.take() is state
+
+
+@sync_only
+def test_an_overtaken_iterator_repeats_no_event(root: Client, table: MakeTable) -> None:
+    with root.subscribe(f"SELECT * FROM {table('(id INT PRIMARY KEY)')}") as subscription:
+        next(kept := iter(subscription))
+        next(iter(subscription))
+        with pytest.raises(RuntimeError, match="later loop"):
+            next(kept)

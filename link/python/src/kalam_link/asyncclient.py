@@ -203,6 +203,8 @@ class AsyncClient(_Wrapper[Client]):
         stop ends the worker after its current job. Cancellation also cancels the handler, whose job
         is delivered again when its lease expires.
         """
+        if not isinstance(stop, asyncio.Event | None):
+            raise TypeError("stop must be an asyncio.Event")
         stopped = _Stop(stop or asyncio.Event())
         work = functools.partial(
             self._sync.work, queue, _adapted(handle), stop=stopped, retry_delay=retry_delay, on_error=_adapted(on_error)

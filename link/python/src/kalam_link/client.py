@@ -227,7 +227,7 @@ class Client:
         retry_delay is the delay in seconds after the first failed attempt of a job. It doubles with
         each attempt, up to a factor of 1,024.
         """
-        worker = Worker(self, quote_table(queue), handle, stop or threading.Event(), retry_delay, on_error)
+        worker = Worker(self, quote_table(queue), handle, stop or threading.Event(), float(retry_delay), on_error)
         self._transport.run_in(self._transport.session, worker.run)
 
     def subscribe(

@@ -64,6 +64,7 @@ class LiveSet:
         self._retried: Scope | None = None  # the last request for which a retry was scheduled
         self._requested: list[Write] = []  # the writes that the states of the request include
         self._starting = self._confirming = False
+        self._delay: threading.Timer | None = None  # runs while writes delay all states
         self._failures = 0  # consecutive requests in which a query has failed temporarily
 
     def forked(self) -> None:
@@ -147,10 +148,10 @@ class LiveSet:
             self._later(_CONFIRM_WITHIN, confirm)
             self._confirming = True
 
-    def _withdraw(self, write: Write) -> None:
+    def _unblock(self) -> None:
         with self.lock:
-            if not write.finished:
-                self.writes.pending.discard(write)
+            if self._delay is threading.current_thread():  # it was not cancelled meanwhile
+                self.writes.unblock()
                 self._show()
 
     def _later(self, seconds: float, call: Callable[[], None]) -> threading.Timer:
@@ -161,6 +162,11 @@ class LiveSet:
 
     def _show(self) -> None:
         state = self.writes.take()
+        if self._delay and (state or not self.writes.delays()):
+            self._delay.cancel()
+            self._delay = None
+        if self.writes.delays() and not self._delay:
+            self._delay = self._later(_FINISH_WITHIN, self._unblock)
         for result in self.results:
             if state:
                 result.accept(state)
@@ -184,9 +190,9 @@ class LiveSet:
             current_scope.set(self._request)
             session = self._transport.current
 
-        def lost(error: Exception, temporary: bool = True) -> None:
+        def lost(error: Exception) -> None:
             with self._current(session):
-                self._fail(self._lists(), error, temporary)
+                self._fail(self._lists(), error, temporary=True)
 
         with contextlib.suppress(Cancelled):
             try:
@@ -194,7 +200,12 @@ class LiveSet:
                 for _ in reconnecting(self._transport, session, lambda: self._connection(session), wake, lost=lost):
                     pass
             except Exception as error:
-                lost(error, temporary=False)
+                with self._current(session):
+                    # New queries may have taken the set past a limit; the others try again.
+                    added = [rows for rows in self._lists() if not rows.position]
+                    self._fail(added or self._lists(), error, temporary=False)
+                    if self._lists():
+                        self.restart()
 
     def _connection(self, session: Session) -> Generator[None, None, None]:
         """Process the events of one connection, and yield after each consistent state."""
@@ -248,9 +259,6 @@ class LiveSet:
             self._failures = 0
         self._replaceable.set()
         self.writes.offer(state)
-        for write in self.writes.pending:
-            if not write.finished and not write.timer:
-                write.timer = self._later(_FINISH_WITHIN, functools.partial(self._withdraw, write))
         self._show()
 
     def _ended(self, rows: RowList, error: KalamError) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from dataclasses import dataclass, field
 
 from .position import covers
@@ -18,8 +17,6 @@ class Write:
     number: int
     positions: list[str] = field(default_factory=list)
     finished: bool = False
-    timer: threading.Timer | None = None
-    """Withdraws an unfinished write that delays a state."""
 
 
 @dataclass
@@ -60,8 +57,6 @@ class PendingWrites:
     def finish(self, write: Write, failed: bool) -> None:
         """End a block. The rows may already include a write that was repeated with its key."""
         write.finished = True
-        if write.timer:
-            write.timer.cancel()
         if failed or (write.positions and all(covers(self._shown, position) for position in write.positions)):
             self.pending.discard(write)
 
@@ -70,6 +65,14 @@ class PendingWrites:
 
     def offer(self, state: State) -> None:
         self._waiting[self._count] = state
+
+    def delays(self) -> bool:
+        return bool(self._waiting)
+
+    def unblock(self) -> None:
+        """Remove the writes that delay the latest state."""
+        for count, state in list(self._waiting.items())[-1:]:
+            self.pending = {w for w in self.pending if w.number > count or state.includes(w) is not None}
 
     def withdraw(self, rows: RowList) -> None:
         """Prevent waiting states from reporting a list as connected."""

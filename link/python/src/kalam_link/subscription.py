@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import socket
 import threading
@@ -82,6 +83,14 @@ class Subscription:
         self._transport.post(path, {"position": position}, session=session)
 
     def __iter__(self) -> Iterator[Event]:
+        self._loop = loop = object()
+        with contextlib.closing(self._all_events()) as events:
+            for event in events:
+                yield event
+                if self._loop is not loop:
+                    raise RuntimeError("a later loop has read from this subscription")
+
+    def _all_events(self) -> Generator[Event, None, None]:
         self._wake.clear()  # the cancellation of an earlier loop may have set it
         while not self._closed:
             if self._session.ended:
