@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/api/wire"
 )
@@ -23,7 +25,8 @@ func (c *Client) SignUp(ctx context.Context, user, password string) (Session, er
 
 // SignIn starts a session and switches to its user, like SetToken. The client refreshes the access
 // token automatically. After the session has ended, requests and live queries fail with the code
-// unauthorized. If SignIn fails, the client keeps its credentials.
+// unauthorized. If SignIn fails, the client keeps its credentials. It fails with ErrUserChanged if
+// a later sign-in or sign-out has already taken effect.
 func (c *Client) SignIn(ctx context.Context, user, password string) (Session, error) {
 	return c.startSession(ctx, "signin", wire.SignInRequest{User: user, Password: password})
 }
@@ -60,11 +63,12 @@ func (c *Client) ChangePassword(ctx context.Context, password, newPassword strin
 // SignOut makes the client anonymous, and then ends its session on the server. If it returns an
 // error, the session may still be valid, and another call tries again to end it.
 func (c *Client) SignOut(ctx context.Context) error {
-	token := c.session.Load().refreshToken
-	c.SetToken(wire.AnonymousToken)
-	if token != "" {
-		c.ending.Store(token, true)
-	}
+	c.signIns.apply(c.signIns.calls.Add(1), func() {
+		if token := c.session.Load().refreshToken; token != "" {
+			c.ending.Store(token, true)
+		}
+		c.SetToken(wire.AnonymousToken)
+	})
 	for key := range c.ending.Range {
 		token, _ := key.(string)
 		if _, err := c.callAuth(ctx, "signout", wire.RefreshRequest{RefreshToken: token}); err != nil {
@@ -76,6 +80,7 @@ func (c *Client) SignOut(ctx context.Context) error {
 }
 
 func (c *Client) startSession(ctx context.Context, action string, body any) (Session, error) {
+	call := c.signIns.calls.Add(1)
 	first, err := c.callAuth(ctx, action, body)
 	if err != nil {
 		return Session{}, err
@@ -86,7 +91,13 @@ func (c *Client) startSession(ctx context.Context, action string, body any) (Ses
 	}))
 	next.refreshToken = first.RefreshToken
 	next.tokens.last.Store(first.Token)
-	c.changeUser(next)
+	if !c.signIns.apply(call, func() { c.changeUser(next) }) {
+		next.end()
+		if action != "refresh" { // a resumed session may be in use elsewhere
+			c.ending.Store(first.RefreshToken, true)
+		}
+		return Session{}, ErrUserChanged
+	}
 	return first, nil
 }
 
@@ -113,4 +124,23 @@ func (c *Client) callAuth(ctx context.Context, action string, body any) (reply S
 		return err
 	})
 	return reply, err
+}
+
+// callOrder prevents a slow sign-in from undoing a later sign-in or sign-out.
+type callOrder struct {
+	calls   atomic.Uint64 // numbers the calls as they start
+	mu      sync.Mutex
+	applied uint64
+}
+
+// apply runs change and returns true, unless a later call has been applied.
+func (o *callOrder) apply(call uint64, change func()) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if call < o.applied {
+		return false
+	}
+	o.applied = call
+	change()
+	return true
 }

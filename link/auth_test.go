@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"net/http/httptrace"
 	"strings"
 	"testing"
 )
@@ -64,4 +65,9 @@ func TestSessions(t *testing.T) {
 	must(t, err)
 	must(t, second.SignOut(ctx))
 	unauthorized(first.Refresh(ctx))
+
+	overtaken := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: func(string) { must(t, second.SignOut(ctx)) }})
+	if _, err := second.SignIn(overtaken, session.User, "battery staple"); !errors.Is(err, ErrUserChanged) {
+		t.Errorf("a sign-in before a sign-out: %v", err)
+	}
 }

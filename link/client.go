@@ -27,6 +27,7 @@ type Client struct {
 	defaults settings
 	session  atomic.Pointer[session]
 	ending   sync.Map // the refresh tokens of sessions that SignOut has not ended yet
+	signIns  callOrder
 	seen     frontier
 	short    http1.Asker // for rows; nil: they are like all other requests
 	members  sync.Map    // *members of the structs that rows were read into, by their types

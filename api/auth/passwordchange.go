@@ -42,8 +42,8 @@ func (s *Service) CheckOwnPassword(caller *identity.Caller, password string) err
 	return checkPasswordRules(caller.Name, password)
 }
 
-// ChangePassword sets the password of a session's user, and ends the user's other sessions. If next
-// is already the password, it succeeds, so that a client can retry after a lost response.
+// ChangePassword sets the password of a session's user, and ends the user's other sessions. Repeating
+// the session's last change succeeds, so that a client can retry after a lost response.
 func (s *Service) ChangePassword(ctx context.Context, refreshToken, current, next, address string) (err error) {
 	entry := audit.Entry{Address: address, Action: changePasswordAction}
 	defer func() {
@@ -55,7 +55,10 @@ func (s *Service) ChangePassword(ctx context.Context, refreshToken, current, nex
 	if err := s.signins.admit(address); err != nil {
 		return err
 	}
-	t, err := s.findSession(ctx, refreshToken)
+	if err := s.awaitSessions(ctx); err != nil {
+		return err
+	}
+	t, err := s.findSession(refreshToken)
 	if err != nil {
 		return err
 	}
@@ -66,17 +69,19 @@ func (s *Service) ChangePassword(ctx context.Context, refreshToken, current, nex
 	if err := checkPasswordRules(t.Owner, next); err != nil {
 		return err
 	}
-	if err := s.confirmPassword(ctx, t.Owner, current, address); problem.Is(err, problem.Unauthorized) {
-		return s.confirmPassword(ctx, t.Owner, next, address)
-	} else if err != nil {
+	_, secret, _ := credential.SplitToken(refreshToken)
+	receipt := changeReceipt(secret, current)
+	if err := s.confirmPassword(ctx, t.Owner, current, address); err != nil {
+		if value, failed := s.secrets.get(tokenKind, t.ID); failed == nil && problem.Is(err, problem.Unauthorized) && strings.HasSuffix(value, receipt) {
+			return s.confirmPassword(ctx, t.Owner, next, address)
+		}
 		return err
 	}
 	stored, err := s.passwords.hash(ctx, next)
 	if err != nil {
 		return err
 	}
-	_, secret, _ := credential.SplitToken(refreshToken)
-	all, err := s.materializer.Catalog().SetPasswordInSession(t, sessionHash(t.ID, stored.Hash, secret), stored)
+	all, err := s.materializer.Catalog().SetPasswordInSession(t, sessionHash(t.ID, stored.Hash, secret)+receipt, stored)
 	if err != nil {
 		return err
 	}
@@ -86,6 +91,12 @@ func (s *Service) ChangePassword(ctx context.Context, refreshToken, current, nex
 		s.audit.Write(ctx, entry)
 	}
 	return err
+}
+
+// changeReceipt returns the suffix of a session's value in system.credentials that identifies the
+// password that it replaced. The key is the session's secret, which is not stored.
+func changeReceipt(secret, replaced string) string {
+	return ":" + seal(secret, "replaced "+replaced)
 }
 
 // confirmPassword checks the password of a signed-in user. Failures are throttled like sign-ins.

@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
+	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -24,7 +26,7 @@ type SessionOptions struct {
 	Enabled       bool
 	SignupRole    string        // granted to new users; empty disables sign-up
 	IdleTimeout   time.Duration // of a session; required if Enabled
-	TokenLifetime time.Duration // of an access token; required if Enabled
+	TokenLifetime time.Duration // of an access token, at most half of IdleTimeout; required if Enabled
 	// SignupsPerHour and SigninsPerMinute limit the attempts from one network. Zero is no limit.
 	SignupsPerHour, SigninsPerMinute int
 	// ReservedPrefixes begin the names of the users of identity providers.
@@ -48,6 +50,11 @@ const (
 
 // extensions is how often per idle timeout a refresh may write a later expiry time.
 const extensions = 30
+
+var (
+	refreshTokenForm       = regexp.MustCompile(`^kalam_` + catalog.SessionPrefix + `[0-9a-f]{20}_[A-Z2-7]{26,}$`)
+	errInvalidRefreshToken = errors.New("the refresh token is not valid")
+)
 
 // SignIn starts a session.
 func (s *Service) SignIn(ctx context.Context, name, password, address string) (Session, error) {
@@ -75,18 +82,35 @@ func (s *Service) SignIn(ctx context.Context, name, password, address string) (S
 	return session, err
 }
 
-// accountName converts a name to lower case, as sign-up does, unless a role has the exact name.
+// accountName returns the role that a name refers to: the one with the exact name, the one in lower
+// case, or the only one that differs in case.
 func (s *Service) accountName(name string) string {
-	if lower := strings.ToLower(name); s.sessions.Enabled && lower != name && s.rights().Role(name) == nil && signupName.MatchString(name) {
+	r := s.rights()
+	if !s.sessions.Enabled || r.Role(name) != nil || !signupName.MatchString(name) {
+		return name
+	}
+	lower, found := strings.ToLower(name), ""
+	if r.Role(lower) != nil {
 		return lower
 	}
-	return name
+	for _, role := range r.Roles() {
+		if strings.EqualFold(role.Name, name) {
+			if found != "" {
+				return lower
+			}
+			found = role.Name
+		}
+	}
+	return cmp.Or(found, lower)
 }
 
 // Refresh returns a new access token and extends the session. The refresh token does not change.
 func (s *Service) Refresh(ctx context.Context, refreshToken, address string) (_ Session, err error) {
 	defer func() { s.noteRefusal("", address, err) }()
-	t, err := s.findSession(ctx, refreshToken)
+	if err := s.awaitSessions(ctx); err != nil {
+		return Session{}, err
+	}
+	t, err := s.findSession(refreshToken)
 	if err != nil {
 		return Session{}, err
 	}
@@ -100,15 +124,18 @@ func (s *Service) Refresh(ctx context.Context, refreshToken, address string) (_ 
 	return s.issue(ctx, &extended, refreshToken)
 }
 
-// SignOut ends a session. It also succeeds if the session has already ended.
+// SignOut ends a session. It also succeeds if the session has already ended or sessions are disabled.
 func (s *Service) SignOut(ctx context.Context, refreshToken, address string) error {
-	if id, _, _ := credential.SplitToken(refreshToken); s.sessions.Enabled && !catalog.IsSession(id) {
-		return problem.New(problem.BadRequest, "refresh_token is not the refresh token of a session")
+	if err := s.log.NewCatchUp().Wait(ctx); err != nil {
+		return err
 	}
-	t, err := s.findSession(ctx, refreshToken)
-	if problem.Is(err, problem.Unauthorized) {
+	t, err := s.findSession(refreshToken)
+	switch {
+	case errors.Is(err, errInvalidRefreshToken):
+		return problem.New(problem.BadRequest, "%s", errInvalidRefreshToken)
+	case problem.Is(err, problem.Unauthorized):
 		return nil
-	} else if err != nil {
+	case err != nil:
 		return err
 	}
 	all, err := s.materializer.Catalog().EndSessions(t)
@@ -158,7 +185,9 @@ func (s *Service) startSession(ctx context.Context, id, user, passwordHash strin
 
 // issue signs an access token, which is valid only while the session t exists.
 func (s *Service) issue(ctx context.Context, t *rights.Token, refreshToken string) (Session, error) {
-	expires := min(clock.Micros(s.clock)+s.sessions.TokenLifetime.Microseconds(), t.Expires)
+	// Clients refresh when the token expires, so the session must outlast it.
+	lifetime := min(s.sessions.TokenLifetime, s.sessions.IdleTimeout/2)
+	expires := min(clock.Micros(s.clock)+lifetime.Microseconds(), t.Expires)
 	caller, err := s.caller(t.Owner, identity.Login{Token: t.ID, Expires: expires})
 	if err != nil {
 		return Session{}, err
@@ -170,9 +199,9 @@ func (s *Service) issue(ctx context.Context, t *rights.Token, refreshToken strin
 }
 
 // findSession returns the active session of a refresh token.
-func (s *Service) findSession(ctx context.Context, refreshToken string) (*rights.Token, error) {
-	if err := s.awaitSessions(ctx); err != nil {
-		return nil, err
+func (s *Service) findSession(refreshToken string) (*rights.Token, error) {
+	if !refreshTokenForm.MatchString(refreshToken) {
+		return nil, invalidRefreshToken()
 	}
 	id, secret, _ := credential.SplitToken(refreshToken)
 	t, hash, err := s.activeSession(id)
@@ -180,7 +209,7 @@ func (s *Service) findSession(ctx context.Context, refreshToken string) (*rights
 		t, hash, err = s.activeSession(id)
 	}
 	if err == nil && subtle.ConstantTimeCompare([]byte(hash), []byte(seal(secret, id))) != 1 {
-		return nil, sessionEnded()
+		return nil, invalidRefreshToken()
 	}
 	return t, err
 }
@@ -203,6 +232,7 @@ func (s *Service) activeSession(id string) (t *rights.Token, hash string, err er
 	if !ok {
 		return nil, "", sessionEnded()
 	}
+	hash, _, _ = strings.Cut(hash, ":") // see changeReceipt
 	return t, hash, nil
 }
 
@@ -218,6 +248,9 @@ func (s *Service) verifySigned(ctx context.Context, token string) (*signed, erro
 	if err != nil || !catalog.IsSession(t.Token) {
 		return t, err
 	}
+	if !s.sessions.Enabled {
+		return nil, problem.New(problem.Unauthorized, "sessions are disabled")
+	}
 	if _, _, err := s.activeSession(t.Token); err == nil {
 		return t, nil
 	}
@@ -229,4 +262,9 @@ func (s *Service) verifySigned(ctx context.Context, token string) (*signed, erro
 
 func sessionEnded() error {
 	return problem.New(problem.Unauthorized, "the session has ended").WithHint("sign in again")
+}
+
+func invalidRefreshToken() error {
+	return problem.New(problem.Unauthorized, "%s", errInvalidRefreshToken).Because(errInvalidRefreshToken).
+		WithHint("send the token exactly as it was received, or sign in again")
 }

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rights"
 )
 
 func withSessions(o *Options) {
@@ -38,9 +39,9 @@ func TestSessionLifetime(t *testing.T) {
 	refused(s.Bearer(ctx, active.RefreshToken, ""))
 	refused(s.Refresh(ctx, active.Token, ""))
 	refused(s.Refresh(ctx, active.RefreshToken+"x", ""))
-	must(t, s.SignOut(ctx, active.RefreshToken+"x", "")) // has no effect
-	if s.SignOut(ctx, active.Token, "") == nil {
-		t.Error("a sign-out with an access token reports success")
+	token := active.RefreshToken
+	for _, damaged := range []string{token + "\n", token + "A", token[:len(token)-1], token[:20] + token[21:], active.Token} {
+		failsWith(t, problem.BadRequest)(nil, s.SignOut(ctx, damaged, ""))
 	}
 	for range 2 {
 		r.pass(50 * time.Minute)
@@ -70,6 +71,37 @@ func TestSessionLifetime(t *testing.T) {
 	failsWith(t, problem.Forbidden)(r.service(nil).SignIn(ctx, "ann", "other", ""))
 }
 
+func TestSessionSettings(t *testing.T) {
+	t.Parallel()
+	r, ctx, refused := newRig(t), t.Context(), failsWith(t, problem.Unauthorized)
+	s := r.service(func(o *Options) { withSessions(o); o.Sessions.IdleTimeout = o.Sessions.TokenLifetime })
+	session, err := s.SignIn(ctx, "ann", "secret", "")
+	must(t, err)
+	for range 3 { // the session outlasts each access token
+		r.pass(session.Expires.Sub(r.Now()) + time.Second)
+		session, err = s.Refresh(ctx, session.RefreshToken, "")
+		must(t, err)
+	}
+	disabled := r.service(nil)
+	refused(disabled.Bearer(ctx, session.Token, ""))
+	must(t, disabled.SignOut(ctx, session.RefreshToken, ""))
+	refused(s.Refresh(ctx, session.RefreshToken, ""))
+}
+
+func TestAccountName(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for _, name := range []string{"Kim", "Lee", "LEE", "Ann"} {
+		r.put(catalog.SystemRoles, &rights.Role{Name: name, CanLogin: true})
+	}
+	s := r.service(withSessions)
+	for name, want := range map[string]string{"KIM": "Kim", "kim": "Kim", "Lee": "Lee", "lEE": "lee", "ANN": "ann", "Ann": "Ann"} {
+		if got := s.accountName(name); got != want {
+			t.Errorf("accountName(%q) = %q, want %q", name, got, want)
+		}
+	}
+}
+
 func TestChangePassword(t *testing.T) {
 	t.Parallel()
 	const next = "correct horse"
@@ -81,13 +113,14 @@ func TestChangePassword(t *testing.T) {
 	refused(nil, s.ChangePassword(ctx, own.RefreshToken, "wrong", next, ""))
 	refused(nil, s.ChangePassword(ctx, own.Token, "secret", next, ""))
 	failsWith(t, problem.InvalidValue)(nil, s.ChangePassword(ctx, own.RefreshToken, "secret", "short", ""))
-	loser, err := s.findSession(ctx, other.RefreshToken)
+	loser, err := s.findSession(other.RefreshToken)
 	must(t, err)
 	concurrent, err := s.materializer.Catalog().SetPasswordInSession(loser, "hash", credential.Stored{Hash: credential.HashOfNothing()})
 	must(t, err)
 	for range 2 { // as after a lost response
 		must(t, s.ChangePassword(ctx, own.RefreshToken, "secret", next, ""))
 	}
+	refused(nil, s.ChangePassword(ctx, own.RefreshToken, "wrong", next, ""))
 	failsWith(t, problem.KeyNotFound)(nil, s.propose(ctx, concurrent))
 	_, err = s.Bearer(ctx, own.Token, "")
 	must(t, err)

@@ -10,12 +10,14 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"path/filepath"
 	"strings"
 )
 
 // Directory is a Site of the files under a path. It serves neither names that begin with a dot,
-// except /.well-known, nor symbolic links that lead outside. The extension .html is optional. A
-// navigation to an unknown path receives the top-level index.html, for single-page applications.
+// except /.well-known, nor symbolic links that lead outside or to such names. The extension .html
+// is optional. A navigation to an unknown path receives the top-level index.html, for single-page
+// applications.
 type Directory string
 
 const (
@@ -27,7 +29,7 @@ const (
 
 // Serve implements Site.
 func (d Directory) Serve(w http.ResponseWriter, r *http.Request, name string) error {
-	if strings.Contains("/"+strings.TrimPrefix(name, wellKnown), "/.") {
+	if isHidden(name) {
 		return fs.ErrNotExist
 	}
 	// Build tools replace the whole directory, so it is opened for each request.
@@ -37,7 +39,11 @@ func (d Directory) Serve(w http.ResponseWriter, r *http.Request, name string) er
 	}
 	defer func() { _ = root.Close() }()
 	if name == "" || strings.HasSuffix(name, "/") {
-		name += index
+		page := strings.TrimSuffix(name, "/")
+		if name += index; !isFile(root, name) && isFile(root, page+".html") {
+			Redirect(w, r, "../"+url.PathEscape(path.Base(page)))
+			return nil
+		}
 	} else if isFile(root, name+"/"+index) { // the page's relative links need the trailing slash
 		Redirect(w, r, url.PathEscape(path.Base(name))+"/")
 		return nil
@@ -54,9 +60,20 @@ func (d Directory) Serve(w http.ResponseWriter, r *http.Request, name string) er
 	return serveFile(w, r, root, index)
 }
 
+func isHidden(name string) bool {
+	return strings.Contains("/"+strings.TrimPrefix(name, wellKnown), "/.")
+}
+
+// isFile reports whether a name leads to a regular file that is not hidden.
 func isFile(root *os.Root, name string) bool {
-	info, err := root.Stat(name)
-	return err == nil && info.Mode().IsRegular()
+	if info, err := root.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	dir, errDir := filepath.EvalSymlinks(root.Name())
+	file, errFile := filepath.EvalSymlinks(filepath.Join(dir, name))
+	target, err := filepath.Rel(dir, file)
+	// The files of a Kubernetes volume are links into a directory whose name begins with two dots.
+	return errors.Join(errDir, errFile, err) == nil && !isHidden(strings.TrimPrefix(filepath.ToSlash(target), ".."))
 }
 
 func serveFile(w http.ResponseWriter, r *http.Request, root *os.Root, name string) error {

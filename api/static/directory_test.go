@@ -2,6 +2,7 @@ package static
 
 import (
 	"errors"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -24,5 +25,22 @@ func TestFileReplacedWithTheSameTimeAndSize(t *testing.T) {
 			r.Header.Set("If-None-Match", w.Header().Get("ETag"))
 			r.Header.Set("If-Modified-Since", w.Header().Get("Last-Modified"))
 		}
+	}
+}
+
+func TestLinksAndTrailingSlash(t *testing.T) {
+	dir, r := t.TempDir(), httptest.NewRequest(http.MethodGet, "/", nil)
+	for target, want := range map[string]error{".env": fs.ErrNotExist, ".git/config": fs.ErrNotExist, "..2024/app.js": nil, "other.html": nil} {
+		file, link := filepath.Join(dir, target), "to-"+filepath.Base(target)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600), os.Symlink(target, filepath.Join(dir, link))); err != nil {
+			t.Fatal(err)
+		}
+		if err := Directory(dir).Serve(httptest.NewRecorder(), r, link); !errors.Is(err, want) {
+			t.Errorf("link to %s: %v, want %v", target, err, want)
+		}
+	}
+	w := httptest.NewRecorder()
+	if err := Directory(dir).Serve(w, r, "other/"); err != nil || w.Header().Get("Location") != "./../other" {
+		t.Errorf("other/: %v, %v", w.Header(), err)
 	}
 }

@@ -28,7 +28,7 @@ export class Auth {
   changePassword(password: string, newPassword: string, options?: RequestOptions): Promise<void>;
   /**
    * Signs out immediately, and then ends the session on the server. If the promise is rejected, the
-   * session may remain valid there until it expires.
+   * session may remain valid there until the call is repeated. With `storage`, a reload repeats it.
    */
   signOut(options?: RequestOptions): Promise<void>;
 }

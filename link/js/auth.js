@@ -11,10 +11,14 @@ import { isUnauthorized } from './tokens.js';
 /** The token of a signed-out client. Without it, a server without a password would see root. */
 const anonymous = 'anonymous';
 
+/** @type {WeakMap<object, Auth[]>} the users of each storage; a page has no events for its own writes */
+const sharing = new WeakMap();
+
 /** Sign-up and the session of a client's user. */
 export class Auth {
   #client;
   #storageKey;
+  #endingKey; // of the stored copy of #ending
   #connection; // sends requests without credentials, and outlives a change of user
   /** @type {Login | undefined} */
   #login;
@@ -31,19 +35,26 @@ export class Auth {
   constructor(client) {
     this.#client = client;
     this.#storageKey = `kalam.session:${client.address}`;
+    this.#endingKey = `kalam.signout:${client.address}`;
     const headers = Object.entries(client.session.headers);
     const others = headers.filter(([name]) => name.toLowerCase() !== 'authorization');
     this.#connection = new Session(client, Object.fromEntries(others), undefined);
-    if (!client.settings.storage || client.session.token || others.length < headers.length) return;
-    if (this.#read() instanceof Object) {
+    const { storage } = client.settings;
+    if (!storage || client.session.token || others.length < headers.length) return;
+    if (this.#read(this.#storageKey) instanceof Object) {
       throw new TypeError('the storage option must be synchronous, like localStorage: getItem must return a string or null');
     }
     this.#switchTo(this.#load());
     globalThis.addEventListener?.('storage', ({ key }) => {
-      if (key !== null && key !== this.#storageKey) return;
-      const stored = this.#load();
-      if (stored?.refreshToken !== this.#login?.refreshToken) this.#switchTo(stored);
+      if (key === null || key === this.#storageKey) this.#followStorage();
     });
+    sharing.set(storage, [...(sharing.get(storage) ?? []), this]);
+    queueMicrotask(() => this.#loadEnding().forEach((token) => this.#discard(token))); // once the client is constructed
+  }
+
+  #followStorage() {
+    const stored = this.#load();
+    if (stored?.refreshToken !== this.#login?.refreshToken) this.#switchTo(stored);
   }
 
   get user() {
@@ -98,15 +109,11 @@ export class Auth {
 
   /** @param {RequestOptions} [options] */
   async signOut(options = {}) {
-    const login = this.#login;
+    const tokens = new Set([this.#login?.refreshToken, this.#load()?.refreshToken, ...this.#ending, ...this.#loadEnding()]);
     this.#decided = ++this.#calls;
     this.#save(undefined);
     this.#switchTo(undefined);
-    if (login) this.#ending.add(login.refreshToken);
-    for (const token of this.#ending) {
-      await this.#send('signout', { refresh_token: token }, options);
-      this.#ending.delete(token);
-    }
+    await Promise.all([...tokens].map(async (token) => token && this.#end(token, (body) => this.#send('signout', body, options))));
   }
 
   #requireLogin() {
@@ -145,12 +152,34 @@ export class Auth {
   }
 
   /**
-   * Ends a session that was replaced. If the request fails, the next signOut repeats it.
+   * Ends a session that was replaced. If the request fails, the next signOut or reload repeats it.
    * @param {string} token
    */
   #discard(token) {
+    this.#end(token, (body) => this.#connection.ask(requestOf('signout', body))).catch(() => undefined);
+  }
+
+  /**
+   * Ends a session on the server, and keeps its token until that has succeeded.
+   * @param {string} token
+   * @param {(body: object) => Promise<unknown>} send
+   */
+  async #end(token, send) {
+    const others = () => this.#loadEnding().filter((other) => other !== token);
     this.#ending.add(token);
-    this.#connection.ask(requestOf('signout', { refresh_token: token })).then(() => this.#ending.delete(token), () => undefined);
+    this.#write(this.#endingKey, [...others(), token].join(' '));
+    const forget = () => {
+      this.#ending.delete(token);
+      this.#write(this.#endingKey, others().join(' '));
+    };
+    await send({ refresh_token: token }).then(forget, (error) => {
+      if (error instanceof KalamError && error.code === 'bad_request') forget(); // the token is damaged
+      throw error;
+    });
+  }
+
+  #loadEnding() {
+    return String(this.#read(this.#endingKey) ?? '').split(' ').filter(Boolean);
   }
 
   /**
@@ -239,10 +268,13 @@ export class Auth {
     return reply;
   }
 
-  /** @returns {unknown} */
-  #read() {
+  /**
+   * @param {string} key
+   * @returns {unknown}
+   */
+  #read(key) {
     try {
-      return this.#client.settings.storage?.getItem(this.#storageKey);
+      return this.#client.settings.storage?.getItem(key);
     } catch {
       return null; // the storage is blocked
     }
@@ -251,7 +283,7 @@ export class Auth {
   /** @returns {Login | undefined} */
   #load() {
     try {
-      const { user, refreshToken } = JSON.parse(String(this.#read() ?? '{}'));
+      const { user, refreshToken } = JSON.parse(String(this.#read(this.#storageKey) ?? '{}'));
       return typeof user === 'string' && typeof refreshToken === 'string' ? { user, refreshToken } : undefined;
     } catch {
       return undefined; // the entry is damaged
@@ -261,11 +293,25 @@ export class Auth {
   /** @param {Login | undefined} login */
   #save(login) {
     const { storage } = this.#client.settings;
+    if (!storage || !this.#write(this.#storageKey, login && JSON.stringify(login))) return;
+    for (const other of sharing.get(storage) ?? []) {
+      if (other !== this && other.#storageKey === this.#storageKey) queueMicrotask(() => other.#followStorage());
+    }
+  }
+
+  /**
+   * Stores a value, or removes an empty one. Returns false if the storage is full or blocked.
+   * @param {string} key
+   * @param {string | undefined} value
+   */
+  #write(key, value) {
+    const { storage } = this.#client.settings;
     try {
-      if (login) storage?.setItem(this.#storageKey, JSON.stringify(login));
-      else storage?.removeItem(this.#storageKey);
+      if (value) storage?.setItem(key, value);
+      else storage?.removeItem(key);
+      return true;
     } catch {
-      // The storage is full or blocked. The session lasts until the page is closed.
+      return false;
     }
   }
 }

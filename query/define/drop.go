@@ -22,6 +22,11 @@ import (
 // DropTable runs DROP TABLE. It refuses to drop a table that views or live queries read, except
 // with CASCADE, which drops them too.
 func (e *Engine) DropTable(ctx context.Context, of call.Statement, once write.Once, st parse.DropTable) (result.Summary, error) {
+	if st.Noun == "topic" {
+		if err := checkTopicSchema(st.Table); err != nil {
+			return result.Summary{}, err
+		}
+	}
 	s := &statement{e, of, once}
 	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		t, err := c.Table(s.NamespaceOf(st.Table), st.Table.Name)

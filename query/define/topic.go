@@ -48,9 +48,8 @@ func (e *Engine) CreateTopicFromSQL(ctx context.Context, of call.Statement, once
 
 // topicDefinition passes Kafka's settings to the broker, and then applies the table options.
 func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *catalog.Table, err error) {
-	if st.Topic.Namespace != catalog.TopicNamespace {
-		return nil, problem.New(problem.InvalidDefinition, "a topic must be in the schema %s", catalog.TopicNamespace).
-			At(st.Topic.Position).WithHint("write a name that contains dots in double quotes")
+	if err := checkTopicSchema(st.Topic); err != nil {
+		return nil, err
 	}
 	if err := checkTopicOptions(st.Options); err != nil {
 		return nil, err
@@ -81,6 +80,14 @@ func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *c
 		}
 	}
 	return def, nil
+}
+
+func checkTopicSchema(name parse.TableName) error {
+	if name.Namespace == catalog.TopicNamespace {
+		return nil
+	}
+	return problem.New(problem.InvalidDefinition, "a topic must be in the schema %s", catalog.TopicNamespace).
+		At(name.Position).WithHint("write a name that contains dots in double quotes")
 }
 
 // checkTopicOptions rejects options that topics do not have, and two values for one setting.

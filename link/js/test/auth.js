@@ -90,6 +90,19 @@ export const tests = {
     equal((await root.query('SELECT id FROM system.tokens WHERE owner = $1', { params: [name] })).rows, [], 'the sessions');
   },
 
+  async 'the clients of a page share a sign-out, which survives a reload'(world) {
+    const { root, connect, name } = await setUp(world);
+    const storage = memoryStorage();
+    const [first, offline] = [connect({ storage }), connect({ storage, fetch: () => Promise.reject(new TypeError('offline')) })];
+    await first.auth.signUp(name, password);
+    equal(offline.auth.user, name, 'the user of the second client');
+    await failure(offline.auth.signOut({ signal: AbortSignal.abort() }));
+    equal(first.auth.user, null, 'the user of the first client');
+    await connect({ storage: { ...storage } }).auth.signOut();
+    const { rows } = await root.query('SELECT id FROM system.tokens WHERE owner = $1', { params: [name] });
+    equal([rows, storage.items.size], [[], 0], 'the sessions and the storage');
+  },
+
   async 'writes and live queries continue when the same user signs in again'(world) {
     const { root, connect, name } = await setUp(world);
     const table = await newTable(root, '(id BIGINT PRIMARY KEY)');
@@ -108,7 +121,7 @@ export const tests = {
       },
     });
     await client.auth.signUp(name, password);
-    const otherTab = connect({ storage });
+    const otherTab = connect({ storage: { ...storage } });
     let written = false;
     for await (const { type } of client.subscribe(`SELECT * FROM ${table}`)) {
       equal(type === 'reset', false, 'a reset');
@@ -132,7 +145,7 @@ export const tests = {
     const storage = memoryStorage();
     const first = connect({ storage });
     await first.auth.signUp(name, password);
-    const second = connect({ storage });
+    const second = connect({ storage: { ...storage } });
     equal([second.auth.user, await whoAmI(second)], [name, name], 'after a reload');
     await Promise.all([first.auth.refresh(), second.auth.refresh()]);
     await first.auth.signOut();

@@ -1,12 +1,13 @@
 """Sign-up and sessions."""
 
+import asyncio
 import uuid
 from http.client import HTTPMessage
 
 import pytest
 from conftest import Rig
 
-from kalam_link import Client, KalamError
+from kalam_link import AsyncClient, Client, KalamError
 from kalam_link.connections import Reply
 from kalam_link.transport import Request
 
@@ -105,3 +106,16 @@ def test_a_session_changes_its_password(address: str) -> None:
     client.change_password(PASSWORD, "battery staple")
     client.refresh()
     client.sign_in(login.user, "battery staple")
+
+
+def test_the_later_of_two_sign_ins_wins(address: str) -> None:
+    async def run() -> None:
+        async with AsyncClient(address, patience=180) as client:
+            first, second, third = (client.sign_up(f"u{uuid.uuid4().hex[:12]}", PASSWORD) for _ in range(3))
+            await first
+            login = await third
+            with pytest.raises(KalamError, match="user_changed"):
+                await second
+            assert client.login == login
+
+    asyncio.run(run())

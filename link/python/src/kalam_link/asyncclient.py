@@ -143,11 +143,27 @@ class AsyncClient(_Wrapper[Client]):
     exec = _awaitable(Client.exec)
     arrow = _awaitable(Client.arrow)
     df = _awaitable(Client.df)
-    sign_up = _awaitable(Client.sign_up, "wait")
-    sign_in = _awaitable(Client.sign_in, "wait")
-    resume = _awaitable(Client.resume, "wait")
     refresh = _awaitable(Client.refresh, "wait")
     change_password = _awaitable(Client.change_password, "wait")
+
+    @_coroutine_function
+    def sign_up(self, user: str, password: str) -> Coroutine[Any, Any, Login]:
+        """Create an account and sign in. The server must allow sign-up."""
+        return self._start("signup", user=user, password=password)
+
+    @_coroutine_function
+    def sign_in(self, user: str, password: str) -> Coroutine[Any, Any, Login]:
+        """Start a session and switch to its user. If calls overlap, the later one wins."""
+        return self._start("signin", user=user, password=password)
+
+    @_coroutine_function
+    def resume(self, refresh_token: str) -> Coroutine[Any, Any, Login]:
+        """Like sign_in, but continue the session of an earlier Login."""
+        return self._start("refresh", refresh_token=refresh_token)
+
+    def _start(self, action: str, **body: str) -> Coroutine[Any, Any, Login]:
+        start = self._sync._auth.prepare(action, **body)
+        return self._runner.run("wait", self._runner.transport.without_credentials, start)
 
     @_coroutine_function
     def sign_out(self) -> Coroutine[Any, Any, None]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import secrets
 from collections.abc import Callable
@@ -56,26 +57,38 @@ class Auth:
     def __init__(self, transport: Transport, live: LiveSet) -> None:
         self._transport, self._live = transport, live
         self._ending: set[str] = set()  # the refresh tokens that are not revoked yet
+        self._calls = itertools.count(1)  # numbers the changes of user as they are requested
+        self._decided = 0  # the latest of them that has taken effect
 
     @property
     def login(self) -> Login | None:
         source = self._transport.current.token
         return source.login if isinstance(source, _Refresher) else None
 
-    def set_token(self, token: str | Callable[[], str] | None, first: str = "") -> None:
+    def set_token(self, token: str | Callable[[], str] | None, first: str = "", call: int = 0) -> None:
         with self._live.lock:
             if self._transport.set_token(token, first):
+                self._decided = call or next(self._calls)
                 self._live.change_user()
 
-    def start(self, action: str, **body: str) -> Login:
-        former = self._transport.session
-        former.check()
-        reply = json.loads(self._transport.send(_request(self._transport, action, **body)).body)
-        login = Login(reply["user"], reply["refresh_token"])
+    def prepare(self, action: str, **body: str) -> Callable[[], Login]:
+        """Return a function that starts a session, unless a later change of user overtakes it."""
         with self._live.lock:
-            former.check()  # a slow sign-in must not undo a later sign-out
-            self.set_token(_Refresher(self._transport, login), reply["token"])
-        return login
+            self._transport.session.check()
+            call = next(self._calls)
+
+        def start() -> Login:
+            reply = json.loads(self._transport.send(_request(self._transport, action, **body)).body)
+            login = Login(reply["user"], reply["refresh_token"])
+            with self._live.lock:
+                if call > self._decided:
+                    self.set_token(_Refresher(self._transport, login), reply["token"], call)
+                    return login
+            if action != "refresh":  # a resumed session may be in use elsewhere
+                self._ending.add(login.refresh_token)
+            raise KalamError({"code": "user_changed", "message": "a later change of user has replaced this one"}, 0)
+
+        return start
 
     def refresh(self) -> None:
         session = self._transport.session

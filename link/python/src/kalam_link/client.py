@@ -99,15 +99,15 @@ class Client:
 
     def sign_up(self, user: str, password: str) -> Login:
         """Create an account and sign in. The server must allow sign-up."""
-        return self._auth.start("signup", user=user, password=password)
+        return self._auth.prepare("signup", user=user, password=password)()
 
     def sign_in(self, user: str, password: str) -> Login:
         """Start a session, and switch to its user like set_token. A failure changes nothing."""
-        return self._auth.start("signin", user=user, password=password)
+        return self._auth.prepare("signin", user=user, password=password)()
 
     def resume(self, refresh_token: str) -> Login:
         """Like sign_in, but continue the session of an earlier Login."""
-        return self._auth.start("refresh", refresh_token=refresh_token)
+        return self._auth.prepare("refresh", refresh_token=refresh_token)()
 
     def refresh(self) -> None:
         """Get a new access token now. The client does this automatically when one expires."""
