@@ -50,6 +50,7 @@ export class LiveRows {
     }
     if (pageSize && /\blimit\s+\$?\d+[\s;]*$/i.test(sql ?? '')) throw new TypeError('a query with pageSize must not have a LIMIT');
     if (pageSize && sql !== null && !/\border\b/i.test(sql)) throw new TypeError('a query with pageSize must have an ORDER BY');
+    if (lastRows !== undefined && lastRows < 1) throw new RangeError('lastRows must be positive');
     if (sql !== null) checkStatement(sql);
     this.#client = client;
     this.#options = { ...options };

@@ -32,6 +32,7 @@ $('order').toggleAttribute('disabled', !open);
  */
 function append(event) {
   const current = cart;
+  $('error').textContent = '';
   sessionStorage.cart = current.id;
   current.version = current.version.then((expectedVersion) => events.append(current.id, event, { expectedVersion })).then(Number);
   current.version.catch((error) => {

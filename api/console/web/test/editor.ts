@@ -47,6 +47,9 @@ scenario(
     );
     await page.getByRole('img', { name: 'Chart of revenue, largest by day' }).hover();
     await tab.see(/2026-03-1\d 00:00:00/);
+    await tab.run('SELECT 394153832252182529 + range AS id, range AS n FROM range(100)');
+    await page.getByRole('img', { name: 'Chart of n by id' }).hover();
+    await tab.see(/^3941538322521825\d\d$/);
   },
 );
 

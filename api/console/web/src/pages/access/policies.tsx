@@ -25,8 +25,8 @@ function NewPolicy({ tables }: { tables: string[] }): ReactNode {
       `CREATE POLICY ${identifier(form.text('name'))} ON ${qualified(splitName(form.text('table')))}`,
       form.text('restrictive') && 'AS RESTRICTIVE',
       `FOR ${command} TO ${identifier(form.text('role'))}`,
-      using && `USING (${using})`,
-      check && `WITH CHECK (${check})`,
+      using && `USING (${using}\n)`,
+      check && `WITH CHECK (${check}\n)`,
     ];
     return execute(clauses.join(' '), 'Policy created');
   }

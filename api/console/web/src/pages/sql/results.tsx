@@ -26,6 +26,14 @@ function coordinate(cell: Cell | undefined, type: string): number | null {
   return Number.isFinite(value) ? value : null;
 }
 
+/** Reports whether the values of a column are far enough apart for a floating-point axis. */
+function isResolvable(rows: Rows['rows'], column: number, type: string): boolean {
+  const values = rows.flatMap((row) => coordinate(row[column], type) ?? []);
+  const [low, high] = [Math.min(...values), Math.max(...values)];
+  const largest = Math.max(-low, high);
+  return largest <= Number.MAX_SAFE_INTEGER && (low === high || high - low > largest * 1e-11);
+}
+
 function ResultChart({ columns, rows }: Rows): ReactNode {
   const [x, setX] = useState(0);
   const [y, setY] = useState('');
@@ -34,7 +42,7 @@ function ResultChart({ columns, rows }: Rows): ReactNode {
   const chosen = numeric.filter(({ i }) => String(i) === y);
   const series = chosen.length > 0 ? chosen : numeric.slice(0, 6);
   const { name = '', type = '' } = columns[x] ?? {};
-  const isLine = columns.length > 1 && (isTemporal(type) || isNumeric(type));
+  const isLine = columns.length > 1 && (isTemporal(type) || isNumeric(type)) && isResolvable(rows, x, type);
   const points = rows
     .flatMap((row, i) => {
       const at = isLine ? coordinate(row[x], type) : i;
@@ -54,7 +62,7 @@ function ResultChart({ columns, rows }: Rows): ReactNode {
         />
         <Select
           label="Y axis"
-          options={[['', 'Numeric columns'], ...numeric.map(option)]}
+          options={[['', numeric.length > 6 ? 'First six numeric columns' : 'Numeric columns'], ...numeric.map(option)]}
           value={y}
           onChange={(event) => setY(event.target.value)}
         />
