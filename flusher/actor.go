@@ -6,7 +6,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -25,8 +24,8 @@ type actor struct {
 	flusher *Flusher
 	mailbox chan message
 	jobs    map[string]*job
-	active  map[log.TableID]*job // not ended
-	ended   []string             // ids in jobs, oldest first
+	active  map[task]*job // not ended
+	ended   []string      // ids in jobs, oldest first
 }
 
 // message is one request to the actor. It must not block.
@@ -49,8 +48,10 @@ func (a *actor) loop(life context.Context) {
 	}
 }
 
-// startJob asks for a flush of a table; the reply is its job, or the one that is active already.
+// startJob asks for a job; the reply is a new one, or the one that is active already.
 type startJob struct {
+	kind  string
+	full  bool
 	table *catalog.Table
 	aside bool // nobody waits for it
 	slice bounds
@@ -58,9 +59,10 @@ type startJob struct {
 }
 
 func (m startJob) handle(a *actor) {
-	j := a.active[m.table.ID]
+	work := task{kind: m.kind, table: m.table.ID, full: m.full}
+	j := a.active[work]
 	if j == nil {
-		j = a.start(m.table, m.slice)
+		j = a.start(work, m.table, m.slice)
 		j.aside.Store(m.aside)
 	} else if !m.aside {
 		j.aside.Store(false)
@@ -68,21 +70,21 @@ func (m startJob) handle(a *actor) {
 	m.reply <- j
 }
 
-func (a *actor) start(t *catalog.Table, slice bounds) *job {
+func (a *actor) start(work task, t *catalog.Table, slice bounds) *job {
 	f := a.flusher
 	ctx, cancel := context.WithCancelCause(context.Background())
 	if f.life.Err() != nil {
 		cancel(errStopped)
 	}
-	id := newJobID(f.options.Clock)
+	id := newJobID(work.kind, f.options.Clock)
 	j := &job{
-		id: id, table: t.ID, slice: slice, context: ctx, cancel: cancel, recorded: make(chan struct{}), done: make(chan struct{}),
+		id: id, task: work, slice: slice, context: ctx, cancel: cancel, recorded: make(chan struct{}), done: make(chan struct{}),
 		status: Status{
-			ID: id, Kind: kindFlush, Namespace: t.Namespace, Table: t.Name, State: Created,
+			ID: id, Kind: work.kind, Namespace: t.Namespace, Table: t.Name, State: Created,
 			Created: clock.Micros(f.options.Clock), Node: f.options.Node,
 		},
 	}
-	a.jobs[id], a.active[t.ID] = j, j
+	a.jobs[id], a.active[work] = j, j
 	go (&runner{flusher: f, job: j, status: j.status}).run()
 	return j
 }
@@ -139,7 +141,7 @@ func (m jobStatus) handle(a *actor) {
 		return
 	}
 	m.job.cancel(nil)
-	delete(a.active, m.job.table)
+	delete(a.active, m.job.task)
 	if a.ended = append(a.ended, m.status.ID); len(a.ended) > endedJobs {
 		delete(a.jobs, a.ended[0])
 		a.ended = a.ended[1:]

@@ -97,12 +97,14 @@ func TestScheduledFlushHurriesWhenAskedFor(t *testing.T) {
 	r.mustWrite(person(r, table, "ada", 1))
 	r.withFlusher(func(f *Flusher) {
 		ctx := shortContext(t)
-		if _, err := f.start(ctx, table, true); err != nil { // as the scheduler does
+		if _, err := f.start(ctx, startJob{kind: kindFlush, table: table, aside: true}); err != nil { // as the scheduler does
 			t.Fatal(err)
 		}
 		<-gate.entered
 		unhurried := func() bool {
-			j, err := ask(ctx, f, func(reply chan<- *job) message { return startJob{table: table, aside: true, reply: reply} })
+			j, err := ask(ctx, f, func(reply chan<- *job) message {
+				return startJob{kind: kindFlush, table: table, aside: true, reply: reply}
+			})
 			return err == nil && j.aside.Load()
 		}
 		if !unhurried() {

@@ -2,81 +2,159 @@ package flusher
 
 import (
 	"context"
-	"maps"
+	"fmt"
+	"math"
 	"slices"
 	"time"
 
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// filesToCompact returns the files whose rows a flush writes again together with its own: those of
-// the last flushes, if CompactAfter of them in a row were small. Otherwise a table that is flushed
-// often would end up in thousands of files, and every query opens all of them. It returns none if
-// one of them cannot be read: a flush must not depend on old files.
-func (f *Flusher) filesToCompact(v *materializer.View, p *plan) ([]manifest.File, error) {
-	files, err := manifest.Files(v, p.table.ID)
-	if err != nil {
+// tableFiles is a table with its manifest and the bounds of its history, as of one view.
+type tableFiles struct {
+	*manifest.Manifest
+	table     *catalog.Table
+	history   map[log.PartitionID]manifest.HistoryStart
+	logStarts []log.Offset
+}
+
+func readTableFiles(v *materializer.View, t *catalog.Table) (files *tableFiles, err error) {
+	files = &tableFiles{table: t}
+	if files.Manifest, err = manifest.Read(v, t); err != nil {
 		return nil, err
 	}
-	last := f.lastSmall(p, files)
-	if len(last) < f.options.CompactAfter {
-		return nil, nil
-	}
-	files = slices.DeleteFunc(files, func(file manifest.File) bool { return !slices.Contains(last, file.Flush) })
-	p.old = NewHistory(v, f.options.Log, f.options.Store)
-	for i := range files {
-		object, err := p.old.open(&files[i])
+	for p := range log.PartitionID(t.Partitions) {
+		start, err := v.Start(log.Partition{Table: t.ID, ID: p})
 		if err != nil {
-			f.options.Logger.Warn("small data files are not compacted", "table", p.table.QualifiedName(), "error", err)
-			return nil, nil
+			return nil, err
 		}
-		_ = object.Close() // only read
+		files.logStarts = append(files.logStarts, start.Offset)
 	}
-	return files, nil
+	files.history, err = manifest.HistoryStarts(v, t.ID)
+	return files, err
 }
 
-// lastSmall returns the numbers of the small flushes behind the last one that is not. One with
-// another schema counts as large. So does one of a stream whose rows would live longer by more than
-// a tenth if they were in a newer file.
-func (f *Flusher) lastSmall(p *plan, files []manifest.File) []int64 {
-	rows := map[int64]int64{}
-	for i := range files {
-		rows[files[i].Flush] += files[i].Rows
-		old := files[i].Created < f.options.Clock.Now().Add(-time.Duration(ttl(p.table)/10)).UnixMicro()
-		if old || files[i].Schema != p.table.Schema().Version {
-			rows[files[i].Flush] += f.options.FileRows
-		}
+// viewTable calls read with a new view and the table in it.
+func viewTable[T any](f *Flusher, id log.TableID, read func(*materializer.View, *catalog.Table) (T, error)) (result T, err error) {
+	v, err := f.options.State.View()
+	if err != nil {
+		return result, fmt.Errorf("open view: %w", err)
 	}
-	var small []int64
-	for _, n := range slices.Backward(slices.Sorted(maps.Keys(rows))) {
-		if rows[n] >= f.options.FileRows {
-			break
-		}
-		small = append(small, n)
+	defer closeView(v, &err)
+	t := v.Catalog().TableByID(id)
+	if t == nil {
+		return result, problem.New(problem.UnknownTable, "the table was dropped")
 	}
-	return small
+	return read(v, t)
 }
 
-func rowsOf(files []manifest.File) (n int64) {
-	for i := range files {
-		n += files[i].Rows
-	}
-	return n
+// fileCompaction is the work of a job on the existing files of one table.
+type fileCompaction struct {
+	*runner
+	table log.TableID
+	full  bool
+	pace  pace
+
+	read, total int64     // rows of the steps so far, and of all steps
+	paidUntil   time.Time // when the bandwidth covers the work so far
 }
 
-// addCompacted routes the rows of a partition that the plan's compacted files have. They come
-// before those of the log.
-func (r *router) addCompacted(ctx context.Context, p log.Partition) error {
-	old := &historyReader{history: r.plan.old, ctx: ctx, table: r.plan.table, partition: p, manifest: &manifest.Manifest{Files: r.plan.compacted}}
-	for row, err := range old.rows() {
+func (r *runner) newCompaction(table log.TableID, full bool) *fileCompaction {
+	c := r.flusher.options.Clock
+	return &fileCompaction{runner: r, table: table, full: full, pace: pace{job: r.job, clock: c, rest: true, from: c.Now()}}
+}
+
+// compact removes outdated history from the job's table, and rewrites its files.
+func (r *runner) compact(ctx context.Context) error {
+	c := r.newCompaction(r.job.table, r.job.full)
+	var err error
+	if c.full {
+		err = c.flushLog(ctx)
+	}
+	if err == nil {
+		err = c.trimHistory(ctx)
+	}
+	if err == nil {
+		err = c.rewriteAll(ctx)
+	}
+	if err != nil {
+		return causeOf(ctx, err)
+	}
+	return nil
+}
+
+// flushLog flushes all current changes of the table, and applies its retention.
+func (c *fileCompaction) flushLog(ctx context.Context) error {
+	f := c.flusher
+	for flushes := 0; ; flushes++ {
+		p, err := f.plan(c.table, nil)
+		if err != nil {
+			return err
+		}
+		if p.total == 0 || flushes == 2 { // the first flush may have been running already
+			r := newRetention(f)
+			return r.write(ctx, p.table, r.moveStarts)
+		}
+		id, err := f.Flush(ctx, p.table)
+		if err != nil {
+			return err
+		}
+		if s, err := f.Wait(ctx, id); err != nil {
+			return err
+		} else if s.State != Completed {
+			return fmt.Errorf("job %s: %s", id, s.Error)
+		}
+	}
+}
+
+// rewriteAll runs steps over the runs that exist now. Flushes of the table run between the steps.
+func (c *fileCompaction) rewriteAll(ctx context.Context) error {
+	last := int64(math.MaxInt64)
+	for more := true; more; {
+		err := c.flusher.locks.with(ctx, c.table, func() error {
+			files, err := viewTable(c.flusher, c.table, readTableFiles)
+			if err != nil {
+				return err
+			}
+			last = min(last, files.Flush)
+			runs := slices.DeleteFunc(files.Runs(), func(r manifest.Run) bool { return r.Files[0].Flush > last })
+			steps := c.flusher.compactionSteps(files.table, runs, c.full)
+			if more = len(steps) > 0; !more {
+				return nil
+			}
+			c.total = c.read
+			for _, s := range steps {
+				c.total += s.rows
+			}
+			return c.rewrite(ctx, files, &steps[0])
+		})
 		if err == nil {
-			err = r.files.take(r.shardOfRead(&row.Row), row.Row)
+			err = c.throttle(ctx, 0)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// throttle accounts for bytes, and waits until the bandwidth allows them. While a flush waits for
+// the table, the wait is postponed. It fails if ctx has ended.
+func (c *fileCompaction) throttle(ctx context.Context, bytes int64) error {
+	now := clock.System{}.Now
+	if idle := now().Add(-longestRest); c.paidUntil.Before(idle) {
+		c.paidUntil = idle
+	}
+	c.paidUntil = c.paidUntil.Add(time.Duration(float64(bytes) / float64(c.flusher.options.Bandwidth) * float64(time.Second)))
+	c.pace.pause(ctx)
+	for ctx.Err() == nil && c.paidUntil.After(now()) && !c.flusher.locks.contended(c.table) {
+		clock.Sleep(ctx, min(c.paidUntil.Sub(now()), longestRest))
+		c.pace.from = c.pace.clock.Now()
+	}
+	return context.Cause(ctx)
 }

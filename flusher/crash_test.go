@@ -14,37 +14,32 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// TestCrashAtEveryStep stops a flush, as a crash does, before its n-th step for every n, throws
-// away all, half or none of what was not synced, and starts again. Half of the flushes take over
-// the rows of the one before.
+// TestCrashAtEveryStep stops a job, as a crash does, before its n-th step for every n, throws
+// away all, half or none of what was not synced, and starts again.
 func TestCrashAtEveryStep(t *testing.T) {
 	t.Parallel()
 	for _, unsynced := range []int{0, 50, 100} {
-		for _, joins := range []bool{false, true} {
-			t.Run(fmt.Sprint(unsynced, joins), func(t *testing.T) {
+		for name, crash := range map[string]func(*testing.T, int, int) bool{"flush": crashAt, "compaction": crashCompactionAt} {
+			t.Run(fmt.Sprint(name, unsynced), func(t *testing.T) {
 				t.Parallel()
-				for n := 0; ; n++ {
-					if !crashAt(t, n, unsynced, joins) {
-						t.Logf("%d steps", n)
-						return
-					}
+				n := 0
+				for crash(t, n, unsynced) {
+					n++
 				}
+				t.Logf("%d steps", n)
 			})
 		}
 	}
 }
 
 // crashAt reports whether the flush had an n-th step.
-func crashAt(t *testing.T, n, unsynced int, joins bool) bool {
+func crashAt(t *testing.T, n, unsynced int) bool {
 	t.Helper()
 	mem := vfs.NewCrashableMem()
 	rng := rand.New(rand.NewPCG(uint64(n), uint64(unsynced)))
 	broken := &fault{left: -1, crash: true}
 	r := newRig(t, mem, func(o *Options) {
 		o.Writer = faultyWriter{o.Writer, broken}
-		if joins {
-			o.CompactAfter, o.FileRows, o.FileGrace = 1, 1000, -1
-		}
 	})
 	syncRoot(t, mem)
 	r.fs, r.letters = errorfs.Wrap(mem, broken), 2

@@ -66,7 +66,6 @@ type batch struct {
 	start int64 // fileSet.read at the first row
 	metas []datafile.Meta
 	rows  []row.Row
-	taken []datafile.Row // taken over from files; then there are no others
 }
 
 // batchRows is the most rows of a batch. There is one for each file at a time, besides a few under
@@ -106,49 +105,20 @@ func newFileSet(ctx context.Context, f *Flusher, p *plan) *fileSet {
 
 // add puts one row into the file of a shard. It keeps row.
 func (w *fileSet) add(key string, m datafile.Meta, row row.Row) error {
-	f, err := w.fileOf(key, false)
-	if err != nil {
-		return err
-	}
-	f.batch.metas = append(f.batch.metas, m)
-	f.batch.rows = append(f.batch.rows, row)
-	return w.added(f, &m, len(f.batch.rows))
-}
-
-// take puts a row of an earlier flush into the file of its shard. It keeps row.
-func (w *fileSet) take(key string, row datafile.Row) error {
-	f, err := w.fileOf(key, true)
-	if err != nil {
-		return err
-	}
-	f.batch.taken = append(f.batch.taken, row)
-	return w.added(f, &row.Meta, len(f.batch.taken))
-}
-
-// fileOf returns the file of a shard with a batch for rows of one kind.
-func (w *fileSet) fileOf(key string, taken bool) (*file, error) {
 	f := w.shards[key]
 	if f == nil {
 		var err error
 		if f, err = w.open(key); err != nil {
-			return nil, err
-		}
-	}
-	if f.batch != nil && taken != (len(f.batch.taken) > 0) {
-		if err := w.send(f); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if f.batch == nil {
 		f.batch = w.newBatch(f)
 	}
-	return f, nil
-}
-
-// added notes a row, and sends the batch if it is full.
-func (w *fileSet) added(f *file, m *datafile.Meta, rows int) error {
+	f.batch.metas = append(f.batch.metas, m)
+	f.batch.rows = append(f.batch.rows, row)
 	f.note(m.Partition, m.Offset)
-	if rows >= batchRows {
+	if len(f.batch.rows) >= batchRows {
 		return w.send(f)
 	}
 	return nil
@@ -225,7 +195,7 @@ func (f *file) shard() string {
 func (w *fileSet) newBatch(f *file) *batch {
 	select {
 	case b := <-w.free:
-		b.file, b.start, b.metas, b.rows, b.taken = f, w.read, b.metas[:0], b.rows[:0], b.taken[:0]
+		b.file, b.start, b.metas, b.rows = f, w.read, b.metas[:0], b.rows[:0]
 		return b
 	default:
 		return &batch{file: f, start: w.read}
@@ -335,7 +305,6 @@ func (e *encoder) commit() error {
 func (e *encoder) write(b *batch) error {
 	f := b.file
 	e.columns.Append(b.metas, b.rows)
-	e.columns.AppendRead(b.taken)
 	defer e.columns.Reset()
 	if f.writer == nil {
 		if err := e.create(f); err != nil {
@@ -346,7 +315,6 @@ func (e *encoder) write(b *batch) error {
 		return fmt.Errorf("write %s: %w", f.path, err)
 	}
 	clear(b.rows) // so that the memory of the log is freed
-	clear(b.taken)
 	select {
 	case e.set.free <- b:
 	default:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 
 	"kalamlog.dev/kalam/flusher/shard"
@@ -32,9 +31,14 @@ type plan struct {
 	// manifest may name
 	folder string
 
-	total     int64
-	compacted []manifest.File // of earlier flushes, whose rows this one takes over
-	old       *History        // reads them
+	total int64 // rows to write
+}
+
+// nextFolder gives the plan its own number, and its folder for a job.
+func (p *plan) nextFolder(job string) {
+	_, id, _ := strings.Cut(job, "-")
+	p.number++
+	p.folder = manifest.Folder(p.table, p.number, id)
 }
 
 // flush writes the table's unflushed changes and commits them. It returns nil with the state still
@@ -44,11 +48,10 @@ func (r *runner) flush(ctx context.Context) error {
 	if err != nil || p.total == 0 {
 		return err
 	}
-	if p.groups, err = r.flusher.groupShards(p); err != nil {
+	if p.groups, err = r.flusher.groupShards(p, r.flusher.sample); err != nil {
 		return err
 	}
-	p.number++
-	p.folder = manifest.Folder(p.table, p.number, strings.TrimPrefix(r.status.ID, "flush-"))
+	p.nextFolder(r.status.ID)
 	w := newFileSet(ctx, r.flusher, p)
 	superseded, err := r.route(ctx, p, w)
 	files, err := w.finish(err)
@@ -59,13 +62,19 @@ func (r *runner) flush(ctx context.Context) error {
 		return errors.Join(causeOf(ctx, err), r.flusher.discard(files))
 	}
 	c := &manifest.Commit{
-		Table: p.table, Flush: p.number, Files: files, Replaced: p.compacted, Flushed: p.ends, Superseded: superseded.bitmaps(),
+		Table: p.table, Flush: p.number, Files: files, Flushed: p.ends, Superseded: superseded.bitmaps(),
 		Now: max(r.now(), r.flusher.options.Log.Time()), // a file is never older than its changes
 	}
-	if err := r.commit(ctx, p, c); err != nil {
+	done := r.status
+	done.State, done.Progress, done.Location, done.Finished = Completed, 1, p.folder, r.now()
+	recorded, err := r.commit(ctx, p, c, &done)
+	if err != nil {
 		return err
 	}
-	r.flusher.markObsolete(p.compacted)
+	if r.status = done; !recorded {
+		r.recordEnd(ctx)
+	}
+	r.flusher.metrics.committed(c)
 	return nil
 }
 
@@ -109,11 +118,7 @@ func (f *Flusher) plan(id log.TableID, slice bounds) (p *plan, err error) {
 			p.total += int64(end - p.flushed[part])
 		}
 	}
-	if err := f.layOut(p); err != nil || p.total == 0 || slice != nil {
-		return p, err
-	}
-	p.compacted, err = f.filesToCompact(v, p)
-	return p, err
+	return p, f.layOut(p)
 }
 
 // storeFor returns a store that stops a flush when it has used up its space.
@@ -147,9 +152,6 @@ func (r *runner) route(ctx context.Context, p *plan, w *fileSet) (*superseded, e
 	rows, pace := int64(0), r.pace(p)
 	for i := range p.table.Partitions {
 		part := log.Partition{Table: p.table.ID, ID: log.PartitionID(i)}
-		if err := rt.addCompacted(ctx, part); err != nil {
-			return nil, err
-		}
 		end, ok := p.ends[part.ID]
 		for from := p.flushed[part.ID]; ok && from < end; {
 			if ctx.Err() != nil {
@@ -175,77 +177,4 @@ func (r *runner) route(ctx context.Context, p *plan, w *fileSet) (*superseded, e
 	}
 	r.status.Rows = rows
 	return s, nil
-}
-
-// commit makes the files part of the manifest, together with the end of the job. If they certainly
-// are not, it removes them.
-func (r *runner) commit(ctx context.Context, p *plan, c *manifest.Commit) error {
-	if ctx.Err() != nil {
-		return errors.Join(context.Cause(ctx), r.flusher.discard(c.Files))
-	}
-	done := r.status
-	done.State, done.Progress, done.Location, done.Finished = Completed, 1, p.folder, r.now()
-	batches, recorded, err := r.flusher.commitBatches(p, c, &done)
-	if err != nil {
-		return errors.Join(err, r.flusher.discard(c.Files))
-	}
-	for i, b := range batches {
-		b.IdempotencyKey = fmt.Sprintf("flusher/%s/%d", r.status.ID, i)
-		sure, err := r.flusher.write(ctx, b)
-		if err == nil {
-			continue
-		}
-		err = fmt.Errorf("commit flush %d: %w", c.Flush, err)
-		if sure || i < len(batches)-1 {
-			err = errors.Join(err, r.flusher.discard(c.Files))
-		}
-		return err
-	}
-	r.status = done
-	if !recorded {
-		r.recordEnd(ctx)
-	}
-	r.flusher.metrics.committed(c)
-	return nil
-}
-
-// commitBatches builds the commit on a fresh view, after making sure that nobody else has flushed
-// since p. recorded tells whether it ends the job too: not if the table lives in another Raft group
-// than system.jobs. Should the node stop between the two, the job is redone and finds nothing to
-// do.
-func (f *Flusher) commitBatches(p *plan, c *manifest.Commit, done *Status) (batches []*catalog.Batch, recorded bool, err error) {
-	v, err := f.options.State.View()
-	if err != nil {
-		return nil, false, fmt.Errorf("open view: %w", err)
-	}
-	defer closeView(v, &err)
-	ends, err := manifest.Ends(v, p.table)
-	if err != nil {
-		return nil, false, err
-	}
-	if !maps.Equal(ends, p.flushed) {
-		return nil, false, problem.New(problem.VersionConflict, "%s was flushed by somebody else meanwhile", p.table.QualifiedName())
-	}
-	if batches, err = c.Batches(v, manifest.DefaultBatchBytes); err != nil {
-		return nil, false, err
-	}
-	m, err := done.mutation(v.Catalog().TableByID(catalog.SystemJobs))
-	if err != nil {
-		return nil, false, err
-	}
-	if v.Catalog().GroupOf(m.Partition) != v.Catalog().GroupOf(log.Partition{Table: p.table.ID}) {
-		return batches, false, nil
-	}
-	last := batches[len(batches)-1]
-	last.Mutations = append(last.Mutations, m)
-	return batches, true, nil
-}
-
-// discard removes files that no manifest names.
-func (f *Flusher) discard(files []manifest.File) error {
-	var errs []error
-	for i := range files {
-		errs = append(errs, f.options.Store.Delete(files[i].Path))
-	}
-	return errors.Join(errs...)
 }

@@ -8,17 +8,19 @@ import (
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// Flusher runs flush jobs. It is safe for concurrent use.
+// Flusher runs the jobs that write data files. It is safe for concurrent use.
 type Flusher struct {
 	options Options
 	metrics *metrics
 	actor   *actor
-	slots   chan struct{} // a running job holds one
+	slots   chan struct{} // a running flush holds one
+
+	compacting chan struct{} // the slot of the running compaction
+	locks      tableLocks
 
 	// closed once the first recovery has succeeded; this node's jobs run from then on
 	recovered chan struct{}
@@ -49,8 +51,9 @@ func New(o Options) (*Flusher, error) {
 	}
 	f := &Flusher{
 		options: o, metrics: m, slots: make(chan struct{}, o.Jobs), recovered: make(chan struct{}), ended: make(chan struct{}),
+		compacting: make(chan struct{}, 1),
 	}
-	f.actor = &actor{flusher: f, mailbox: make(chan message, o.Mailbox), jobs: map[string]*job{}, active: map[log.TableID]*job{}}
+	f.actor = &actor{flusher: f, mailbox: make(chan message, o.Mailbox), jobs: map[string]*job{}, active: map[task]*job{}}
 	f.life, f.stop = context.WithCancel(context.Background())
 	f.owned.Go(func() { f.actor.loop(f.life) })
 	f.owned.Go(func() { f.lead(f.life) })
@@ -69,18 +72,26 @@ func (f *Flusher) Close() error {
 // Flush starts a flush of t, or answers with the one that is active. It returns the job's id once
 // the job is in system.jobs.
 func (f *Flusher) Flush(ctx context.Context, t *catalog.Table) (string, error) {
-	return f.start(ctx, t, false)
+	return f.start(ctx, startJob{kind: kindFlush, table: t})
 }
 
-// start starts a flush, one that nobody waits for if it is aside.
-func (f *Flusher) start(ctx context.Context, t *catalog.Table, aside bool) (string, error) {
-	if t.ID < catalog.FirstUserTable {
+// Compact is like Flush for a full compaction of t.
+func (f *Flusher) Compact(ctx context.Context, t *catalog.Table) (string, error) {
+	return f.start(ctx, startJob{kind: kindCompact, full: true, table: t})
+}
+
+// start starts a job, and returns its id once it is in system.jobs.
+func (f *Flusher) start(ctx context.Context, m startJob) (string, error) {
+	if t := m.table; t.ID < catalog.FirstUserTable {
 		return "", problem.New(problem.Unsupported, "%s is a system table: it is not flushed", t.QualifiedName())
 	}
 	if err := f.options.Room(); err != nil {
 		return "", err
 	}
-	j, err := ask(ctx, f, func(reply chan<- *job) message { return startJob{table: t, aside: aside, reply: reply} })
+	j, err := ask(ctx, f, func(reply chan<- *job) message {
+		m.reply = reply
+		return m
+	})
 	if err != nil {
 		return "", err
 	}

@@ -64,6 +64,12 @@ func (h *History) Changes(ctx context.Context, t *catalog.Table, p log.Partition
 	}
 }
 
+// Removed implements materializer.History.
+func (h *History) Removed(t *catalog.Table, p log.PartitionID) (func(log.Offset) bool, error) {
+	removed, err := manifest.ReadRemoved(h.view, t.ID)
+	return func(at log.Offset) bool { return removed.Contains(p, at) }, err
+}
+
 // historyReader is one iteration of Changes.
 type historyReader struct {
 	history   *History
@@ -84,23 +90,24 @@ func (r *historyReader) read(until log.Offset, yield func(row.Change) bool) erro
 	if err != nil {
 		return err
 	}
-	r.next = kept.Expired
+	r.moveTo(kept.Expired)
 	start := r.history.log.Start(r.partition)
-	for row, err := range r.rows() {
+	for row, err := range r.history.rows(r.table, r.manifest.Runs(), r.partition.ID) {
 		if err != nil {
 			return err
 		}
 		if row.Offset >= flushed {
 			break
 		}
-		if row.Offset < kept.Expired { // later records were discarded on a full disk
+		// A row precedes Expired if later records were discarded on a full disk.
+		if row.Offset < kept.Expired || r.manifest.Removed.Contains(r.partition.ID, row.Offset) {
 			continue
 		}
 		c, err := r.flushed(&row, row.Offset >= start)
 		if err != nil {
 			return err
 		}
-		r.next++
+		r.moveTo(r.next + 1)
 		if !yield(c) {
 			return nil
 		}
@@ -119,6 +126,14 @@ func (r *historyReader) read(until log.Offset, yield func(row.Change) bool) erro
 		}
 	}
 	return nil
+}
+
+// moveTo makes the first change from at on due that is not removed.
+func (r *historyReader) moveTo(at log.Offset) {
+	for r.manifest.Removed.Contains(r.partition.ID, at) {
+		at++
+	}
+	r.next = at
 }
 
 // flushed returns the change in a row.
@@ -181,7 +196,7 @@ func (r *historyReader) fromParquet(rw *flushedRow) (c row.Change, err error) {
 	if c.New, err = row.Encode(nil, s, rw.Values); err != nil {
 		return c, fmt.Errorf("encode row at offset %d: %w", rw.Offset, err)
 	}
-	if set := r.manifest.Superseded[r.partition.ID]; set != nil && set.Contains(uint64(rw.Offset)) {
+	if r.manifest.Superseded.Contains(r.partition.ID, rw.Offset) {
 		r.old[rw.Offset] = c.New
 	}
 	return c, nil

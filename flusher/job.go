@@ -28,8 +28,18 @@ const (
 // Ended reports whether s is final.
 func (s JobState) Ended() bool { return s == Completed || s == Failed || s == Cancelled }
 
-// kindFlush is the kind of all jobs there are.
-const kindFlush = "flush"
+// The kinds of job.
+const (
+	kindFlush   = "flush"
+	kindCompact = "compact"
+)
+
+// task identifies the work of a job. At most one job of a task is active.
+type task struct {
+	kind  string
+	table log.TableID
+	full  bool // a compaction that also does work of little benefit
+}
 
 // Status is a row of system.jobs. Times are in microseconds, 0 if not reached.
 type Status struct {
@@ -52,10 +62,10 @@ type Status struct {
 	Node     uint64
 }
 
-// job is one flush. The actor creates it; its own goroutine runs it.
+// job is one run of a task. The actor creates it; its own goroutine runs it.
 type job struct {
+	task
 	id    string
-	table log.TableID
 	slice bounds // nil: all unflushed changes
 
 	// of the job's work; kept because the job outlives the request that started it
@@ -68,8 +78,8 @@ type job struct {
 	aside    atomic.Bool   // nobody waits for it
 }
 
-// newJobID returns "flush-" and a UUIDv7: ids sort by time of creation, to the millisecond.
-func newJobID(c clock.Clock) string {
+// newJobID returns the kind and a UUIDv7: ids of one kind sort by time of creation.
+func newJobID(kind string, c clock.Clock) string {
 	var u [16]byte
 	_, _ = rand.Read(u[:]) // never fails
 	ms := uint64(c.Now().UnixMilli())
@@ -77,7 +87,7 @@ func newJobID(c clock.Clock) string {
 		u[i] = byte(ms >> (40 - 8*i))
 	}
 	u[6], u[8] = u[6]&0x0f|0x70, u[8]&0x3f|0x80
-	return fmt.Sprintf("flush-%x-%x-%x-%x-%x", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
+	return fmt.Sprintf("%s-%x-%x-%x-%x-%x", kind, u[:4], u[4:6], u[6:8], u[8:10], u[10:])
 }
 
 // The columns of system.jobs.

@@ -101,7 +101,7 @@ func (manyStrategy) ShardCount() int            { return 2 }
 func TestNamedStrategyGivesAFileForEachShard(t *testing.T) {
 	t.Parallel()
 	for sharding, want := range map[string]int{"": 1, "alphabetic": 3} {
-		r := joiningRig(t)
+		r := newRig(t, vfs.NewMem(), smallFiles)
 		r.letters = 3
 		def := people(2)
 		def.Options.Sharding = sharding
@@ -223,9 +223,8 @@ func (r *rig) alter(t *catalog.Table, s *row.Schema) *catalog.Table {
 func (r *rig) text(t *catalog.Table, m *manifest.Manifest) string {
 	r.t.Helper()
 	h := NewHistory(r.view(), r.ledger, r.store())
-	hr := &historyReader{history: h, ctx: r.t.Context(), table: t, partition: log.Partition{Table: t.ID}, manifest: m}
 	var lines []string
-	for row, err := range hr.rows() {
+	for row, err := range h.rows(t, m.Runs(), 0) {
 		if err != nil {
 			r.t.Fatal(err)
 		}

@@ -7,30 +7,27 @@ import (
 	"iter"
 	"slices"
 
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
-// rows yields the partition's rows of all files in offset order. The files of one flush are merged;
-// flushes follow each other.
-func (r *historyReader) rows() iter.Seq2[flushedRow, error] {
-	byFlush := map[int64][]*manifest.File{}
-	var flushes []int64
-	for i := range r.manifest.Files {
-		f := &r.manifest.Files[i]
-		if _, ok := f.Offsets[r.partition.ID]; !ok {
-			continue
-		}
-		if byFlush[f.Flush] == nil {
-			flushes = append(flushes, f.Flush)
-		}
-		byFlush[f.Flush] = append(byFlush[f.Flush], f)
-	}
-	slices.Sort(flushes)
+// rows yields the rows that runs have of a partition in offset order, including removed ones. It uses
+// neither the view nor the log.
+func (h *History) rows(t *catalog.Table, runs []manifest.Run, p log.PartitionID) iter.Seq2[flushedRow, error] {
+	r := &historyReader{history: h, table: t, partition: log.Partition{Table: t.ID, ID: p}}
 	return func(yield func(flushedRow, error) bool) {
-		for _, n := range flushes {
-			if !r.merge(byFlush[n], yield) {
+		for _, run := range runs {
+			var files []*manifest.File
+			for i := range run.Files {
+				if _, ok := run.Files[i].Offsets[p]; ok {
+					files = append(files, &run.Files[i])
+				}
+			}
+			if !r.merge(files, yield) {
 				return
 			}
 		}
@@ -108,9 +105,20 @@ func (r *historyReader) source(f *manifest.File) (*mergeSource, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Path, errors.Join(err, object.Close()))
 	}
-	s := &mergeSource{row: flushedRow{file: f, schema: schema}, object: object}
+	s := &mergeSource{row: flushedRow{file: f, schema: nullable(schema)}, object: object}
 	s.next, s.halt = iter.Pull2(reader.Rows(r.partition.ID))
 	return s, nil
+}
+
+// nullable returns s without NOT NULL outside of its key. Deletes have NULL there, and so can changes
+// that precede the constraint.
+func nullable(s *row.Schema) *row.Schema {
+	relaxed := *s
+	relaxed.Columns = slices.Clone(s.Columns)
+	for i := range relaxed.Columns {
+		relaxed.Columns[i].NotNull = s.Columns[i].NotNull && s.IsKey(i)
+	}
+	return &relaxed
 }
 
 func (s *mergeSource) advance() error {

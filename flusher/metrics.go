@@ -13,6 +13,8 @@ type metrics struct {
 	rows  prometheus.Counter
 	bytes prometheus.Counter
 	files prometheus.Counter
+
+	compacted prometheus.Counter
 }
 
 // newMetrics registers the metrics with r, which may be nil.
@@ -22,16 +24,18 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	}
 	m := &metrics{
 		jobs: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: "kalam", Subsystem: "flush", Name: "jobs_total", Help: "Flush jobs that have ended, by their last state.",
+			Namespace: "kalam", Subsystem: "flush", Name: "jobs_total", Help: "Jobs that have ended, by their last state.",
 		}, []string{"state"}),
 		rows:  counter("rows_total", "Changes committed to Parquet files."),
 		bytes: counter("bytes_total", "Bytes of the Parquet files committed."),
 		files: counter("files_total", "Parquet files committed."),
+
+		compacted: counter("compacted_bytes_total", "Bytes of the Parquet files that compaction has replaced."),
 	}
 	if r == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.jobs, m.rows, m.bytes, m.files} {
+	for _, c := range []prometheus.Collector{m.jobs, m.rows, m.bytes, m.files, m.compacted} {
 		if err := r.Register(c); err != nil {
 			return nil, fmt.Errorf("register metrics of the flusher: %w", err)
 		}

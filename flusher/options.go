@@ -91,9 +91,11 @@ type Options struct {
 	// FileRows is how many rows a file of such a table has at least, as far as several shards can
 	// share one. Default 250,000, two full row groups.
 	FileRows int64
-	// CompactAfter is how many flushes in a row may have fewer rows than FileRows before the next
-	// one writes their rows again, together with its own. Default 8.
+	// CompactAfter is the number of consecutive runs with fewer rows than FileRows at which they are
+	// merged. Default 8.
 	CompactAfter int
+	// Bandwidth limits the bytes per second that compaction reads and writes. Default 64 MiB.
+	Bandwidth limit.Bytes
 
 	Node     uint64 // in system.jobs, default 1
 	Jobs     int    // run at the same time, default 1
@@ -147,6 +149,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.DefaultStrategy, shard.Default)
 	setDefault(&o.FileRows, 250_000)
 	setDefault(&o.CompactAfter, 8)
+	setDefault(&o.Bandwidth, 64<<20)
 	setDefault(&o.Node, 1)
 	setDefault(&o.Jobs, 1)
 	setDefault(&o.KeepJobs, 1000)

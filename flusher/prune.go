@@ -17,22 +17,22 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// prune removes the oldest ended flush jobs from system.jobs until o.KeepJobs are left, and the
-// entries of the audit log that are too old or too many.
+// prune removes the oldest ended jobs from system.jobs until o.KeepJobs of each kind are left, and
+// the entries of the audit log that are too old or too many.
 func (f *Flusher) prune(ctx context.Context) error {
 	return errors.Join(f.remove(ctx, catalog.SystemJobs, f.isOldJob()), f.remove(ctx, catalog.SystemAuditLog, f.isOldEntry()))
 }
 
 // isOldJob returns a function that is asked for each job, the newest first.
 func (f *Flusher) isOldJob() func(row.Row) bool {
-	kept := 0
+	kept := map[string]int{}
 	return func(r row.Row) bool {
 		s := decodeStatus(r)
-		if s.Kind != kindFlush || !s.State.Ended() {
+		if !s.State.Ended() {
 			return false
 		}
-		kept++
-		return kept > f.options.KeepJobs
+		kept[s.Kind]++
+		return kept[s.Kind] > f.options.KeepJobs
 	}
 }
 

@@ -189,7 +189,7 @@ func (f *Flusher) redoJobs(ctx context.Context) error {
 		s.State, s.Finished, s.Error = Failed, clock.Micros(f.options.Clock), "interrupted by a restart or a change of leader"
 		if t, err := catalog.Table(s.Namespace, s.Table); err != nil {
 			s.Error += "; its table is gone"
-		} else if id, err := f.Flush(ctx, t); err == nil {
+		} else if id, err := f.start(ctx, startJob{kind: s.Kind, full: s.Kind == kindCompact, table: t}); err == nil {
 			s.Error += "; redone as job " + id
 		} else if !problem.Is(err, problem.DiskFull) { // that must not keep retention from running
 			return err
@@ -213,7 +213,7 @@ func (f *Flusher) interrupted() (list []Status, c *catalog.Catalog, err error) {
 			return nil, nil, fmt.Errorf("read system.jobs: %w", err)
 		}
 		s := decodeStatus(r.Row)
-		if s.Kind != kindFlush || s.State.Ended() {
+		if s.Kind != kindFlush && s.Kind != kindCompact || s.State.Ended() {
 			continue
 		}
 		j, err := ask(f.life, f, func(reply chan<- *job) message { return findJob{id: s.ID, reply: reply} })

@@ -66,7 +66,9 @@ func (r *retention) relieveTable(ctx context.Context, t *catalog.Table) (more bo
 	if err != nil || len(step.slice) == 0 {
 		return step.discard != nil, err
 	}
-	j, err := ask(ctx, f, func(reply chan<- *job) message { return startJob{table: t, slice: step.slice, reply: reply} })
+	j, err := ask(ctx, f, func(reply chan<- *job) message {
+		return startJob{kind: kindFlush, table: t, slice: step.slice, reply: reply}
+	})
 	if err != nil {
 		return false, err
 	}

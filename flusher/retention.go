@@ -101,14 +101,14 @@ func unflushedLimits() limit.Retention {
 }
 
 // limits returns what t may keep of its flushed changes in the log. The rows of a stream leave the
-// log with their TTL at the latest.
+// log with their TTL at the latest, and those of other tables with their history.
 func (r *retention) limits(t *catalog.Table) limit.Retention {
 	if !catalog.KeepsLog(t.ID) {
 		return unflushedLimits()
 	}
 	own := t.Options.Retention
 	l := own.Or(r.flusher.options.Retention)
-	l.Age = min(l.Age, ttl(t))
+	l.Age = min(l.Age, ttl(t), historyOf(t))
 	if t.Topic != nil && t.Topic.Compacts() {
 		l.Age = min(l.Age, compactAfter, limit.Duration(compactionDelay(t)))
 	}
@@ -142,7 +142,7 @@ func (r *retention) table(ctx context.Context, t *catalog.Table) error {
 	if ttl(t) == limit.Unlimited {
 		return nil
 	}
-	return errors.Join(r.write(ctx, t, r.redate), r.write(ctx, t, r.expire))
+	return errors.Join(r.write(ctx, t, r.redate), r.flusher.locks.soon(t.ID, func() error { return r.write(ctx, t, r.expire) }))
 }
 
 // planner makes a batch, nil if there is nothing to do, and tells what to do once it is applied,

@@ -46,12 +46,6 @@ func (r *router) record(rec *log.Record) error {
 	if err != nil {
 		return fmt.Errorf("decode change: %w", err)
 	}
-	if c.Op == row.Deleted {
-		r.superseded.add(c.Partition.ID, c.Offset)
-	}
-	if c.HasPrevious {
-		r.superseded.add(c.Partition.ID, c.Previous)
-	}
 	row, err := r.plan.table.DecodeRow(imageOf(&c))
 	if err != nil {
 		return fmt.Errorf("decode change at offset %d of partition %d: %w", c.Offset, c.Partition.ID, err)
@@ -59,6 +53,7 @@ func (r *router) record(rec *log.Record) error {
 	m := datafile.Meta{
 		Op: c.Op, Partition: c.Partition.ID, Offset: c.Offset, Timestamp: c.Timestamp, Previous: c.Previous, HasPrevious: c.HasPrevious,
 	}
+	r.superseded.addChange(&m)
 	return r.files.add(r.shard(row, c.Partition.ID), m, row)
 }
 
@@ -83,14 +78,6 @@ func (r *sharder) shard(row row.Row, p log.PartitionID) string {
 		return r.plan.strategy.ShardKey(r.text(row.Column(key[0])))
 	}
 	return r.plan.strategy.ShardKey(r.number(int64(p)))
-}
-
-// shardOfRead returns the shard of a row that was read from a file with the newest schema.
-func (r *sharder) shardOfRead(row *datafile.Row) string {
-	if key := r.plan.table.Schema().Key; len(key) > 0 {
-		return r.plan.strategy.ShardKey(r.text(row.Values[key[0]]))
-	}
-	return r.plan.strategy.ShardKey(r.number(int64(row.Partition)))
 }
 
 // text spells the first column of a key. It is valid until the next call.
@@ -123,6 +110,16 @@ const supersededWaiting = 1 << 16
 
 func newSuperseded() *superseded {
 	return &superseded{sets: map[log.PartitionID]*roaring64.Bitmap{}, waiting: make([]uint64, 0, supersededWaiting)}
+}
+
+// addChange notes the offsets that a change supersedes.
+func (s *superseded) addChange(m *datafile.Meta) {
+	if m.Op == row.Deleted {
+		s.add(m.Partition, m.Offset)
+	}
+	if m.HasPrevious {
+		s.add(m.Partition, m.Previous)
+	}
 }
 
 // add notes an offset. Partitions come one after the other, with endPartition between.

@@ -26,6 +26,7 @@ type runner struct {
 	job      *job
 	status   Status
 	reported time.Time // when progress was last written
+	batches  int       // written so far; numbers their idempotency keys
 }
 
 func (r *runner) run() {
@@ -38,16 +39,24 @@ func (r *runner) run() {
 	r.finish(ctx, err)
 }
 
-// work waits for its turn, then flushes.
+// work waits for its turn, then does the job.
 func (r *runner) work(ctx context.Context) error {
 	select {
 	case <-r.flusher.recovered:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	if r.job.kind == kindCompact {
+		return r.inSlot(ctx, r.flusher.compacting, r.compact)
+	}
+	return r.flusher.locks.with(ctx, r.job.table, func() error { return r.inSlot(ctx, r.flusher.slots, r.flush) })
+}
+
+// inSlot waits for one of the slots, and calls run as a running job.
+func (r *runner) inSlot(ctx context.Context, slots chan struct{}, run func(context.Context) error) error {
 	select {
-	case r.flusher.slots <- struct{}{}:
-		defer func() { <-r.flusher.slots }()
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -56,7 +65,7 @@ func (r *runner) work(ctx context.Context) error {
 		return err
 	}
 	r.reported = r.flusher.options.Clock.Now()
-	return r.flush(ctx)
+	return run(ctx)
 }
 
 func (r *runner) now() int64 { return clock.Micros(r.flusher.options.Clock) }
@@ -123,7 +132,7 @@ func (r *runner) finish(ctx context.Context, err error) {
 		if problem.Is(err, problem.DiskFull) {
 			f.starved.Store(true)
 		}
-		log.Error("flush failed", "job", r.status.ID, "table", r.status.Namespace+"."+r.status.Table, "error", err)
+		log.Error(r.status.Kind+" failed", "job", r.status.ID, "table", r.status.Namespace+"."+r.status.Table, "error", err)
 	}
 	f.metrics.jobs.WithLabelValues(string(r.status.State)).Inc()
 	r.status.Finished = r.now()

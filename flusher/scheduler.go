@@ -3,6 +3,7 @@ package flusher
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -28,7 +29,8 @@ type scheduler struct {
 	// they end there nothing of the table needs to be read
 	idle map[log.TableID]log.Offset
 
-	retention *retention
+	retention   *retention
+	compactions map[log.TableID]compactionCheck
 }
 
 // The scheduler looks for old jobs after pruneEvery new ones, and for them and old entries of the
@@ -70,13 +72,13 @@ func (s *scheduler) check(ctx context.Context) error {
 		}
 	}
 	for _, t := range due {
-		if _, err := s.flusher.start(ctx, t, true); err != nil {
+		if _, err := s.flusher.start(ctx, startJob{kind: kindFlush, table: t, aside: true}); err != nil {
 			return fmt.Errorf("flush %s: %w", t.QualifiedName(), err)
 		}
 		delete(s.waiting, t.ID)
 		s.started++
 	}
-	if err := s.retention.run(ctx); err != nil {
+	if err := errors.Join(s.retention.run(ctx), s.startCompactions(ctx)); err != nil {
 		return err
 	}
 	now := s.flusher.options.Clock.Now()

@@ -25,16 +25,16 @@ type shardGroups struct {
 // large.
 const samples = 4
 
-// groupShards plans the files of a flush.
-func (f *Flusher) groupShards(p *plan) (shardGroups, error) {
-	shards, files := p.strategy.ShardCount(), int(min((p.total+rowsOf(p.compacted))/f.options.FileRows, shard.MaxShards))
+// groupShards plans the files of p. sample estimates the relative sizes of the shards.
+func (f *Flusher) groupShards(p *plan, sample func(*plan) (map[string]int, error)) (shardGroups, error) {
+	shards, files := p.strategy.ShardCount(), int(min(p.total/f.options.FileRows, shard.MaxShards))
 	if p.table.Options.Sharding != "" || files >= shards {
 		return shardGroups{alone: true}, nil
 	}
 	if files <= 1 {
 		return shardGroups{}, nil
 	}
-	rows, err := f.sample(p)
+	rows, err := sample(p)
 	if err != nil {
 		return shardGroups{}, err
 	}

@@ -327,3 +327,7 @@ func (l *ledger) patch(t *catalog.Table, id int64, columnName string, to expr.No
 }
 
 func newBufio(raw []byte) *bufio.Reader { return bufio.NewReader(bytes.NewReader(raw)) }
+
+func (*ledger) Removed(*catalog.Table, log.PartitionID) (func(log.Offset) bool, error) {
+	return func(log.Offset) bool { return false }, nil
+}

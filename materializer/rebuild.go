@@ -23,6 +23,8 @@ import (
 // flushed part from Parquet, the rest from segments.
 type History interface {
 	Changes(ctx context.Context, t *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error]
+	// Removed returns a test for the offsets that have left the history, which Changes omits.
+	Removed(t *catalog.Table, p log.PartitionID) (func(log.Offset) bool, error)
 }
 
 // Difference is one thing that Verify found to differ.
@@ -107,6 +109,7 @@ type verifier struct {
 	diffs []Difference
 
 	expired log.Offset // changes before it are nowhere: rows that they put are not compared
+	removed func(log.Offset) bool
 
 	live bitset    // the versions of the view's rows
 	want rowHasher // from the history
@@ -162,6 +165,9 @@ func (w *verifier) run() error {
 		return err
 	}
 	w.expired = start.Expired
+	if w.removed, err = w.h.Removed(w.t, w.p); err != nil {
+		return err
+	}
 	if w.t.Kind != catalog.Stream {
 		w.live = make(bitset, end/64+1)
 		if err := w.sumState(end); err != nil {
@@ -237,7 +243,7 @@ func (w *verifier) newestRows(c *row.Change) (err error) {
 
 // sumHistory sums up what should be there, and reports offsets that do not follow each other.
 func (w *verifier) sumHistory(end log.Offset) error {
-	next := w.expired
+	next := w.firstKept(w.expired)
 	for c, err := range w.h.Changes(w.ctx, w.t, w.p, end) {
 		if err != nil {
 			return err
@@ -248,7 +254,7 @@ func (w *verifier) sumHistory(end log.Offset) error {
 		if c.Offset != next {
 			w.differ(c.Key, "offset %d where %d is due", c.Offset, next)
 		}
-		next = c.Offset + 1
+		next = w.firstKept(c.Offset + 1)
 		if w.t.Kind == catalog.Stream {
 			w.rows++
 			continue
@@ -264,8 +270,18 @@ func (w *verifier) sumHistory(end log.Offset) error {
 	return nil
 }
 
+// firstKept returns the first offset from at on that is not removed.
+func (w *verifier) firstKept(at log.Offset) log.Offset {
+	for w.removed(at) {
+		at++
+	}
+	return at
+}
+
 // follows reports whether the change that c replaces is in the history.
-func (w *verifier) follows(c *row.Change) bool { return c.HasPrevious && c.Previous >= w.expired }
+func (w *verifier) follows(c *row.Change) bool {
+	return c.HasPrevious && c.Previous >= w.expired && !w.removed(c.Previous)
+}
 
 func (w *verifier) sumChange(c *row.Change) {
 	if w.follows(c) {

@@ -175,3 +175,7 @@ func TestVerifyManyDifferences(t *testing.T) {
 		t.Errorf("a row that does not decode: %v", err)
 	}
 }
+
+func (historyFunc) Removed(*catalog.Table, log.PartitionID) (func(log.Offset) bool, error) {
+	return func(log.Offset) bool { return false }, nil
+}

@@ -22,9 +22,11 @@ func (e *Engine) flusher() (Jobs, error) {
 	return *jobs, nil
 }
 
-// flush starts a job and answers with its id.
-func (e *Engine) flush(ctx context.Context, st call.Statement, x parse.FlushTable) (none result.Table, err error) {
-	t, _, err := st.Writable(e.Materializer.Catalog(), x.Table, identity.Flush)
+// startJob starts a job on the files of a table, and answers with its id.
+func (e *Engine) startJob(
+	ctx context.Context, st call.Statement, name parse.TableName, start func(Jobs, context.Context, *catalog.Table) (string, error),
+) (none result.Table, err error) {
+	t, _, err := st.Writable(e.Materializer.Catalog(), name, identity.Flush)
 	if err != nil {
 		return none, err
 	}
@@ -32,7 +34,7 @@ func (e *Engine) flush(ctx context.Context, st call.Statement, x parse.FlushTabl
 	if err != nil {
 		return none, err
 	}
-	id, err := jobs.Flush(ctx, t)
+	id, err := start(jobs, ctx, t)
 	if err != nil {
 		return none, err
 	}

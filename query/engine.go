@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -35,6 +36,8 @@ import (
 type Jobs interface {
 	// Flush starts a flush of t, or answers with the one that runs. It returns the job's id.
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
+	// Compact does the same for a compaction.
+	Compact(ctx context.Context, t *catalog.Table) (string, error)
 	// Kill cancels a job; *problem.Error UnknownJob.
 	Kill(ctx context.Context, id string) error
 }
@@ -90,6 +93,8 @@ type Options struct {
 	Subscriptions func() []Subscription
 	// of CREATE TABLE, default catalog.DefaultPartitions
 	DefaultPartitions int
+	// DefaultHistory is the history of new tables; default unlimited.
+	DefaultHistory limit.Duration
 	// why a table cannot have it; default it can have any
 	CheckSharding func(strategy string) error
 	// CheckOwnPassword can reject a password that a user who is not an administrator sets. The
@@ -193,7 +198,7 @@ func New(o Options) (*Engine, error) {
 	e.descriptions = &describe.Engine{Log: o.Log, Materializer: o.Materializer, Reads: e.reads}
 	e.definitions = define.New(define.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
-		Partitions: o.DefaultPartitions, CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
+		Partitions: o.DefaultPartitions, History: o.DefaultHistory, CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
 	})
 	e.stopViews = maintain.Start(maintain.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger, Decode: o.DecodePayload,

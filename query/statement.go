@@ -151,7 +151,9 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	case parse.Describe:
 		t, err = e.descriptions.Describe(st, x.Table)
 	case parse.FlushTable:
-		t, err = e.flush(ctx, st, x)
+		t, err = e.startJob(ctx, st, x.Table, Jobs.Flush)
+	case parse.CompactTable:
+		t, err = e.startJob(ctx, st, x.Table, Jobs.Compact)
 	case parse.KillJob:
 		sum, err = e.killJob(ctx, st, x)
 	case parse.KillLiveQuery:

@@ -37,6 +37,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Settings:          settingsOf(s.config),
 		Storages:          func() []query.Storage { return storagesOf(s.config, s.peers.identity.GroupCount()) },
 		Subscriptions:     s.subscriptions,
+		DefaultHistory:    s.config.Compaction.History,
 		DefaultPartitions: s.config.Storage.DefaultPartitions,
 		DecodePayload:     func(ctx context.Context, payload []byte) ([]byte, error) { return s.schemas.Decode(ctx, payload, nil) },
 		CheckForeignName:  func(name string) error { return s.auth.CheckForeignName(name) },

@@ -27,6 +27,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Bytes:           s.config.Flush.Bytes,
 		Memory:          int64(s.config.Limits.Share(16, 64<<20)),
 		Interval:        s.config.Flush.Interval,
+		Bandwidth:       s.config.Compaction.Bandwidth,
 		Retention:       s.config.Retention,
 		AuditAge:        s.config.Audit.Age,
 		AuditRows:       s.config.Audit.Rows,

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -14,6 +15,7 @@ import (
 // Flusher runs flush jobs on this node: *flusher.Flusher.
 type Flusher interface {
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
+	Compact(ctx context.Context, t *catalog.Table) (string, error)
 	Kill(ctx context.Context, id string) error
 }
 
@@ -36,14 +38,35 @@ func (c *Cluster) Jobs(f Flusher) *Jobs {
 type jobRequest struct {
 	Table log.TableID `json:"table,omitempty"`
 	Job   string      `json:"job,omitempty"`
+
+	Compact bool `json:"compact,omitempty"` // the job to start is a compaction
 }
 
 // removalWait is how long Flush waits for a removal that may still be in progress.
 const removalWait = 5 * time.Second
 
-// Flush starts a flush of t, or answers with the one that is active, and returns the job's id. It
-// fails if a removal is known to be unfinished, because the job could not complete.
+// Flush starts a flush of t, or answers with the one that is active, and returns the job's id.
 func (j *Jobs) Flush(ctx context.Context, t *catalog.Table) (string, error) {
+	return j.start(ctx, t, jobRequest{Table: t.ID})
+}
+
+// Compact is like Flush for a compaction.
+func (j *Jobs) Compact(ctx context.Context, t *catalog.Table) (string, error) {
+	if err := j.cluster.Require(ctx, feature.Lake, "COMPACT TABLE"); err != nil {
+		return "", err
+	}
+	return j.start(ctx, t, jobRequest{Table: t.ID, Compact: true})
+}
+
+func (j *Jobs) startHere(ctx context.Context, t *catalog.Table, q jobRequest) (string, error) {
+	if q.Compact {
+		return j.local.Compact(ctx, t)
+	}
+	return j.local.Flush(ctx, t)
+}
+
+// start fails if the removal of a node is known to be unfinished, because the job could not complete.
+func (j *Jobs) start(ctx context.Context, t *catalog.Table, q jobRequest) (string, error) {
 	if members := j.cluster.members.Load(); members != nil && slices.ContainsFunc(members.List, isLeaving) {
 		if _, err := j.cluster.membersAfterRemoval(ctx, removalWait); err != nil {
 			return "", err
@@ -51,9 +74,9 @@ func (j *Jobs) Flush(ctx context.Context, t *catalog.Table) (string, error) {
 	}
 	var id string
 	err := j.onLeader(ctx, func() (err error) {
-		id, err = j.local.Flush(ctx, t)
+		id, err = j.startHere(ctx, t, q)
 		return err
-	}, pathFlush, jobRequest{Table: t.ID}, &id)
+	}, pathFlush, q, &id)
 	return id, err
 }
 
@@ -119,7 +142,7 @@ func (c *Cluster) serveFlush(ctx context.Context, q jobRequest) (string, error) 
 	if t == nil {
 		return "", problem.New(problem.UnknownTable, "the table with id %d does not exist", q.Table)
 	}
-	return j.local.Flush(identity.NewContext(ctx, identity.Root), t)
+	return j.startHere(identity.NewContext(ctx, identity.Root), t, q)
 }
 
 // serveKill answers Kill of another node.

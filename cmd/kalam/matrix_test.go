@@ -180,6 +180,7 @@ func statements() map[string]need {
 		"DropView":       {access: identity.Own, sql: `DROP VIEW app.v`},
 		"ExecuteAs":      {access: identity.Impersonate, sql: `EXECUTE AS USER 'u1' (SELECT 1)`},
 		"Explain":        {access: read, sql: `EXPLAIN SELECT * FROM app.t`},
+		"CompactTable":   {access: identity.Flush, sql: `COMPACT TABLE app.t`},
 		"FlushTable":     {access: identity.Flush, sql: `FLUSH TABLE app.t`},
 		"Grant":          {access: identity.Own, sql: `GRANT SELECT ON app.t TO other`},
 		"GrantRole":      {access: identity.Admin, sql: `GRANT other TO plain`},
@@ -281,7 +282,7 @@ func forWatchers() []string {
 	return []string{
 		"system.settings", "system.storages", "system.segments", "system.raft_groups", "system.caches", "system.schema_history",
 		"system.consumer_groups", "system.pending_offsets", "system.group_members", "system.transactions", "system.data_files", "system.flushed",
-		"system.superseded", "system.log_starts", "system.nodes",
+		"system.superseded", "system.removed", "system.history_starts", "system.log_starts", "system.nodes",
 		"system.cluster", "system.policies", "system.audit_log", "system.schemas", "system.schema_versions", "system.schema_settings",
 	}
 }

@@ -44,6 +44,7 @@ func TestTableOptions(t *testing.T) {
 			s.sql(`CREATE TABLE soon (id BIGINT PRIMARY KEY) WITH (flush_rows = 3); INSERT INTO soon VALUES (1), (2), (3)`)
 			s.await(`SELECT count(*) > 0 FROM system.data_files JOIN system.tables ON table_id = id WHERE name = 'soon'`, "true")
 		},
+		"history": func() { testHistory(s) },
 		"dead_letters": func() {
 			s.sql(`CREATE TABLE letters (id BIGINT PRIMARY KEY) WITH (dead_letters = true)`)
 			c, err := kgo.NewClient(kgo.SeedBrokers(s.kafka))

@@ -420,6 +420,16 @@ func flushSettings() []setting {
 			s.sql(`CREATE TABLE many (id BIGINT PRIMARY KEY); INSERT INTO many SELECT i FROM range(1000) AS r(i)`)
 			s.await(flushed+`'many'`, "true")
 		}},
+		{"compaction.history", `"48h"`, func(s *served) {
+			s.sql(`CREATE TABLE bounded (id BIGINT PRIMARY KEY)`)
+			s.await(`SELECT definition->'options'->>'history' FROM system.tables WHERE name = 'bounded'`, "172800000000000")
+		}},
+		{"compaction.bandwidth", `"1B"`, func(s *served) {
+			s.sql(`CREATE TABLE throttled (id INT PRIMARY KEY); INSERT INTO throttled FROM range(2000); FLUSH TABLE throttled`)
+			s.await(flushed+`'throttled'`, "true")
+			s.sql(`ALTER TABLE throttled ADD COLUMN n INT; COMPACT TABLE throttled`)
+			s.await(`SELECT count(*) FROM system.jobs WHERE kind = 'compact' AND state = 'running' AND started < now() - INTERVAL '1 second'`, "1")
+		}},
 		{"flush.bytes", `"1MiB"`, func(s *served) {
 			s.sql(`CREATE TABLE large (id BIGINT PRIMARY KEY, body TEXT); INSERT INTO large SELECT i, repeat(md5(i::TEXT), 3000) FROM range(20) AS r(i)`)
 			s.await(flushed+`'large'`, "true")

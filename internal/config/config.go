@@ -23,6 +23,7 @@ type Config struct {
 	QueryCache   QueryCache      `koanf:"query_cache"`
 	Sharding     Sharding        `koanf:"sharding"`
 	Flush        Flush           `koanf:"flush"`
+	Compaction   Compaction      `koanf:"compaction"`
 	Retention    limit.Retention `koanf:"retention"`
 	Kafka        Kafka           `koanf:"kafka"`
 	Audit        Audit           `koanf:"audit"`
@@ -138,6 +139,12 @@ type Flush struct {
 	Bytes    limit.Bytes    `koanf:"bytes" doc:"A table is also flushed when its pending changes reach approximately this size. 0: this trigger is disabled."`
 }
 
+// Compaction configures the rewriting of Parquet files.
+type Compaction struct {
+	History   limit.Duration `koanf:"history" doc:"How long new tables keep replaced and deleted rows, unless they set the option history. Existing tables are not affected. 0: no limit."`
+	Bandwidth limit.Bytes    `koanf:"bandwidth" doc:"Maximum bytes per second that compaction reads and writes. 0: no limit."`
+}
+
 // Audit says what stays in system.audit_log.
 type Audit struct {
 	Age  limit.Duration `koanf:"age" doc:"How long system.audit_log retains its records of changes and failed sign-ins. 0: no limit."`
@@ -236,6 +243,7 @@ func Default() Config {
 		QueryCache:   QueryCache{MaxPlans: 1000},
 		Sharding:     Sharding{DefaultStrategy: "alphabetic", HashShards: 16},
 		Flush:        Flush{Rows: 1_000_000, Interval: limit.Duration(5 * time.Minute), Bytes: 256 << 20},
+		Compaction:   Compaction{History: limit.Unlimited, Bandwidth: 64 << 20},
 		Retention:    limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited},
 		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1, MaxTransactionTimeout: 15 * time.Minute},
 		Audit:        Audit{Age: limit.Duration(90 * 24 * time.Hour), Rows: 100_000},

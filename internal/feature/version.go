@@ -15,6 +15,7 @@ const (
 	Base                         // everything that needs no later version
 	ReadReplicas                 // members that stay non-voting
 	DerivedTables                // event tables, materialized views and queues
+	Lake                         // bounded history, PURGE, storages and Iceberg snapshots
 	next
 )
 

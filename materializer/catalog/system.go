@@ -74,6 +74,10 @@ const (
 	SystemGroupMembers log.TableID = 26
 	// SystemACLs controls access to Kafka's consumer groups and transactional IDs; see rights.ACL.
 	SystemACLs log.TableID = 27
+	// SystemRemoved holds bitmaps, in the form of SystemSuperseded, of the changes that have left the
+	// history of their table. SystemHistoryStarts records from where that history is complete.
+	SystemRemoved       log.TableID = 28
+	SystemHistoryStarts log.TableID = 29
 	// SystemDefinitions holds the copies of table definitions that Raft groups other than the first
 	// use during apply; see materializer/copies.go. A cluster with one group does not have it.
 	SystemDefinitions log.TableID = 32
@@ -94,7 +98,7 @@ func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable
 // isPerGroup reports whether a system table has a partition in each Raft group.
 func isPerGroup(t log.TableID) bool {
 	switch t {
-	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemCluster, SystemDefinitions:
+	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemCluster, SystemDefinitions:
 		return true
 	}
 	return false
@@ -111,7 +115,7 @@ func (t *Table) groupPartitionOf(key []expr.Value) log.PartitionID {
 	switch t.ID {
 	case SystemCluster:
 		return partitionOfProperty(key[0].Str()) % log.PartitionID(t.Partitions) // a query can name any group
-	case SystemFlushed, SystemSuperseded, SystemLogStarts:
+	case SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts:
 		about.ID = log.PartitionID(key[1].Int())
 	default:
 	}
@@ -196,6 +200,9 @@ func systemDefinitions() []*Table {
 		systemTable(SystemGroupMembers, "group_members", 2, col("group_id", text), col("member_id", text), col("member", jsn), col("updated", instant)),
 		systemTable(SystemACLs, "acls", 5, col("resource", text), col("name", text), col("pattern", text), col("role", text),
 			col("operation", text), col("granted_by", text), col("created", instant)),
+		systemTable(SystemRemoved, "removed", 3, col("table_id", bigint), col("partition", integer), col("chunk", bigint), col("bitmap", blob)),
+		systemTable(SystemHistoryStarts, "history_starts", 2, col("table_id", bigint), col("partition", integer), col("start_offset", bigint),
+			col("start_time", instant)),
 	}
 }
 

@@ -95,6 +95,9 @@ type TableOptions struct {
 	// Retention applies to flushed changes in the log.
 	limit.Retention
 
+	// History is how long replaced and deleted rows are kept. The default is unlimited.
+	History limit.Duration `json:"history,omitempty"`
+
 	FlushRows limit.Count `json:"flush_rows,omitempty"`
 
 	// DeadLetters sends invalid records from Kafka clients to a separate topic, and writes the

@@ -88,37 +88,6 @@ func (c *column) level() int {
 	return 1
 }
 
-// AppendRead adds rows that were read from a file of the same layout. The batch may refer to their
-// memory until Reset.
-func (b *Batch) AppendRead(rows []Row) {
-	if len(rows) == 0 {
-		return
-	}
-	for i := range b.layout.columns {
-		c := &b.layout.columns[i]
-		if c.typ.Kind == expr.List {
-			for j := range rows {
-				b.appendList(i, c.leaf, &c.typ, rows[j].Values[i], 0, 0, 0)
-			}
-			continue
-		}
-		out := b.extend(i, len(rows))
-		for j := range rows {
-			out[j] = parquet.Value{}
-			if v := &rows[j].Values[i]; !v.IsNull() {
-				out[j] = b.value(c.leaf, &c.typ, v)
-				out[j].SetDefinitionLevel(c.level())
-			}
-		}
-	}
-	metas := make([]Meta, len(rows))
-	for j := range rows {
-		metas[j] = rows[j].Meta
-	}
-	b.appendMetas(metas)
-	b.rows += len(rows)
-}
-
 // scalar sets out to the value of column i of a row, or returns false if that is NULL. It reads the
 // frequent types directly from the row's bytes.
 func (b *Batch) scalar(out *parquet.Value, c *column, row *row.Row, i int) bool {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/RoaringBitmap/roaring/v2"
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
@@ -26,7 +25,7 @@ type Commit struct {
 	Replaced []File
 
 	Flushed    map[log.PartitionID]log.Offset // new ends of the partitions that the flush has moved
-	Superseded map[log.PartitionID]*roaring64.Bitmap
+	Superseded Offsets
 	Now        int64 // microseconds
 }
 
@@ -60,7 +59,7 @@ func (c *Commit) Batches(v *materializer.View, limit int) ([]*catalog.Batch, err
 		}
 		last = append(last, m)
 	}
-	bitmaps, err := c.bitmaps(v)
+	bitmaps, err := addOffsets(v, catalog.SystemSuperseded, c.Table.ID, c.Superseded)
 	if err != nil {
 		return nil, err
 	}
@@ -155,12 +154,12 @@ func removal(v *materializer.View, t *catalog.Table, f *File) (catalog.Mutation,
 	return m, nil
 }
 
-// bitmaps adds c.Superseded to the chunks it touches.
-func (c *Commit) bitmaps(v *materializer.View) ([]catalog.Mutation, error) {
-	order, chunks := split(c.Superseded)
+// addOffsets adds offsets to the chunks of a system table, in ascending order.
+func addOffsets(v *materializer.View, system, t log.TableID, offsets Offsets) ([]catalog.Mutation, error) {
+	order, chunks := split(offsets)
 	ms := make([]catalog.Mutation, 0, len(order))
 	for _, k := range order {
-		m, err := c.bitmap(v, k, chunks[k])
+		m, err := addToChunk(v, system, t, k, chunks[k])
 		if err != nil {
 			return nil, err
 		}
@@ -169,9 +168,9 @@ func (c *Commit) bitmaps(v *materializer.View) ([]catalog.Mutation, error) {
 	return ms, nil
 }
 
-func (c *Commit) bitmap(v *materializer.View, k chunk, bits *roaring.Bitmap) (catalog.Mutation, error) {
-	key := []expr.Value{bigint(int64(c.Table.ID)), integer(int64(k.partition)), bigint(k.number)}
-	row, err := current(v, catalog.SystemSuperseded, key...)
+func addToChunk(v *materializer.View, system, t log.TableID, k chunk, bits *roaring.Bitmap) (catalog.Mutation, error) {
+	key := []expr.Value{bigint(int64(t)), integer(int64(k.partition)), bigint(k.number)}
+	row, err := current(v, system, key...)
 	if err != nil {
 		return catalog.Mutation{}, err
 	}
@@ -187,7 +186,7 @@ func (c *Commit) bitmap(v *materializer.View, k chunk, bits *roaring.Bitmap) (ca
 	if err != nil {
 		return catalog.Mutation{}, fmt.Errorf("encode bitmap: %w", err)
 	}
-	return put(v, catalog.SystemSuperseded, row, append(key, expr.BlobOf(raw))...)
+	return put(v, system, row, append(key, expr.BlobOf(raw))...)
 }
 
 // current returns the row of a system table, nil if there is none.
@@ -230,7 +229,10 @@ func put(v *materializer.View, system log.TableID, row *materializer.KeyedRow, v
 // files afterwards.
 func Forget(v *materializer.View, t log.TableID, limit int) ([]*catalog.Batch, error) {
 	var ms []catalog.Mutation
-	for _, system := range []log.TableID{catalog.SystemDataFiles, catalog.SystemFlushed, catalog.SystemSuperseded, catalog.SystemLogStarts} {
+	for _, system := range []log.TableID{
+		catalog.SystemDataFiles, catalog.SystemSuperseded, catalog.SystemLogStarts, catalog.SystemRemoved, catalog.SystemHistoryStarts,
+		catalog.SystemFlushed, // last, because Tables finds the table by it
+	} {
 		table := v.Catalog().TableByID(system)
 		err := scan(v, system, t, func(r materializer.KeyedRow) error {
 			key := make([]expr.Value, len(table.Schema().Key))
@@ -246,10 +248,14 @@ func Forget(v *materializer.View, t log.TableID, limit int) ([]*catalog.Batch, e
 			return nil, err
 		}
 	}
-	var batches []*catalog.Batch
+	return batchesOf(ms, limit), nil
+}
+
+// batchesOf divides mutations into batches of about limit bytes.
+func batchesOf(ms []catalog.Mutation, limit int) (batches []*catalog.Batch) {
 	for len(ms) > 0 {
 		n := fitting(ms, limit)
 		batches, ms = append(batches, newBatch(ms[:n])), ms[n:]
 	}
-	return batches, nil
+	return batches
 }

@@ -3,9 +3,8 @@ package manifest
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
-
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
@@ -16,7 +15,7 @@ import (
 )
 
 // Manifest is what is flushed of one table at one position. Changes below Flushed[p] are in Files,
-// each in exactly one, but for those of a stream that have expired; the rest is in the log.
+// each in exactly one, unless they are removed or have expired; the rest is in the log.
 type Manifest struct {
 	Table log.TableID
 	// number of the last committed flush, 0 before the first; with Table it identifies the content
@@ -26,7 +25,11 @@ type Manifest struct {
 	// offsets that are no current row: replaced or deleted by a later change, or themselves
 	// deletes; absent if none. All such among the flushed offsets, as far as flushed changes have
 	// made them so.
-	Superseded map[log.PartitionID]*roaring64.Bitmap
+	Superseded Offsets
+	// Removed holds the superseded changes that have left the history. They precede the start of the
+	// log, and include every earlier version of their rows. Files contain them until they are
+	// compacted, so a reader of history must both skip them and accept their absence.
+	Removed Offsets
 }
 
 // File is one Parquet data file. Its columns are the table's, by name and with Parquet field ids =
@@ -37,7 +40,7 @@ type File struct {
 	Path     string // relative to the data directory, with forward slashes
 	Shard    string
 	Strategy string
-	Flush    int64
+	Flush    int64  // the last flush whose changes it holds; see Runs
 	Schema   uint32 // schema version it was written with
 	Rows     int64
 	Bytes    int64
@@ -93,7 +96,10 @@ func Read(v *materializer.View, t *catalog.Table) (*Manifest, error) {
 	if m.Files, err = Files(v, t.ID); err != nil {
 		return nil, err
 	}
-	m.Superseded, err = readSuperseded(v, t.ID)
+	if m.Superseded, err = readOffsets(v, catalog.SystemSuperseded, t.ID); err != nil {
+		return nil, err
+	}
+	m.Removed, err = ReadRemoved(v, t.ID)
 	return m, err
 }
 
@@ -189,13 +195,16 @@ func AllPaths(v *materializer.View) (map[string]struct{}, error) {
 
 // Tables returns the ids of the tables that have a manifest, ascending, dropped ones too.
 func Tables(v *materializer.View) ([]log.TableID, error) {
-	var ids []log.TableID
+	numbers, err := Versions(v)
+	return slices.Sorted(maps.Keys(numbers)), err
+}
+
+// Versions returns the Version of each of the Tables.
+func Versions(v *materializer.View) (map[log.TableID]int64, error) {
+	numbers := map[log.TableID]int64{}
 	err := scanRange(v, catalog.SystemFlushed, storage.Range{}, func(r materializer.KeyedRow) error {
-		if id := log.TableID(r.Row.Column(0).Int()); len(ids) == 0 || ids[len(ids)-1] != id {
-			ids = append(ids, id)
-		}
+		numbers[log.TableID(r.Row.Column(0).Int())] = r.Row.Column(flushedFlush).Int()
 		return nil
 	})
-	slices.Sort(ids)
-	return ids, err
+	return numbers, err
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -11,7 +12,6 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // A chunk holds the superseded bits of 1<<chunkBits offsets: one row of system.superseded, 128 KiB
@@ -26,11 +26,38 @@ type chunk struct {
 	number    int64
 }
 
-// readSuperseded joins a table's chunks into one bitmap for each partition.
-func readSuperseded(v *materializer.View, t log.TableID) (map[log.PartitionID]*roaring64.Bitmap, error) {
-	all := map[log.PartitionID]*roaring64.Bitmap{}
-	buf := make([]uint64, 4096)
-	err := scan(v, catalog.SystemSuperseded, t, func(r materializer.KeyedRow) error {
+// Offsets holds a set of offsets for each partition. An empty set may be absent.
+type Offsets map[log.PartitionID]*roaring64.Bitmap
+
+// Contains reports whether an offset is in the set of p.
+func (o Offsets) Contains(p log.PartitionID, at log.Offset) bool {
+	return o[p] != nil && o[p].Contains(uint64(at))
+}
+
+// Count returns the number of offsets in all sets.
+func (o Offsets) Count() (n int64) {
+	for _, set := range o {
+		n += int64(set.GetCardinality())
+	}
+	return n
+}
+
+// CountIn returns the number of offsets in a range of p.
+func (o Offsets) CountIn(p log.PartitionID, r Range) int64 {
+	if o[p] == nil {
+		return 0
+	}
+	n := o[p].Rank(uint64(r.Last))
+	if r.First > 0 {
+		n -= o[p].Rank(uint64(r.First) - 1)
+	}
+	return int64(n)
+}
+
+// readOffsets joins a table's chunks in system.superseded or system.removed.
+func readOffsets(v *materializer.View, system, t log.TableID) (Offsets, error) {
+	all := Offsets{}
+	err := scan(v, system, t, func(r materializer.KeyedRow) error {
 		p := log.PartitionID(r.Row.Column(supersededPartition).Int())
 		bits, err := decodeBitmap([]byte(r.Row.Column(supersededBitmap).Str()))
 		if err != nil {
@@ -40,7 +67,11 @@ func readSuperseded(v *materializer.View, t log.TableID) (map[log.PartitionID]*r
 			all[p] = roaring64.New()
 		}
 		base := uint64(r.Row.Column(supersededChunk).Int()) << chunkBits
-		it := bits.ManyIterator()
+		if base <= math.MaxUint32 { // keeps the run-length encoding
+			all[p].Or(roaring64.Roaring32AsRoaring64(roaring.AddOffset(bits, uint32(base))))
+			return nil
+		}
+		it, buf := bits.ManyIterator(), make([]uint64, 4096)
 		for n := it.NextMany64(base, buf); n > 0; n = it.NextMany64(base, buf) {
 			all[p].AddMany(buf[:n])
 		}

@@ -42,7 +42,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 			a := &alteration{statement: s, Alteration: t.Alter()}
 			all, err := a.applyAll(ctx, c, t, st.Actions, p)
 			warnings = a.warnings
-			return all, err
+			return all, cmp.Or(err, s.requireOptions(ctx, a.Options()))
 		}
 		if err := policy.CheckRename(c, t); err != nil {
 			return nil, err

@@ -37,6 +37,9 @@ func (e *Engine) CreateDerived(ctx context.Context, of call.Statement, once writ
 	if err := d.define(ctx); err != nil {
 		return sum, err
 	}
+	if err := s.requireOptions(ctx, &d.table.Options); err != nil {
+		return sum, err
+	}
 	_, err = s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, _ error) {
 		if c.Version() != cat.Version() {
 			return nil, duck.ErrCatalogChanged

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -32,6 +33,8 @@ type Options struct {
 	Logger *slog.Logger
 	// of CREATE TABLE
 	Partitions int
+	// History is the default history of new tables.
+	History limit.Duration
 	// why a table cannot have it; nil: it can have any
 	CheckSharding func(strategy string) error
 	// CheckOwnPassword can reject a password that a user who is not an administrator sets. The

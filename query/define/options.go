@@ -38,6 +38,8 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 			break
 		}
 		def.Options.Age, err = Duration(o)
+	case "history":
+		def.Options.History, err = history(o)
 	case "retention_bytes":
 		def.Options.Bytes, err = byteSize(o)
 	case "flush_rows":
@@ -55,7 +57,7 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 			return problem.New(problem.InvalidDefinition, "option %q of a %s cannot be altered", o.Name, def.Noun()).WithHint("its CREATE statement sets the options of its query")
 		}
 		return problem.New(problem.InvalidDefinition, "unknown table option %q", o.Name).
-			WithHint("the options are type, partitions, partition_by, sharding, ttl, retention, retention_bytes, flush_rows and dead_letters")
+			WithHint("the options are type, partitions, partition_by, sharding, ttl, history, retention, retention_bytes, flush_rows and dead_letters")
 	}
 	return err
 }
@@ -65,6 +67,8 @@ func resetValue(name string) string {
 	switch name {
 	case "sharding":
 		return ""
+	case "history":
+		return unlimited
 	case "lease":
 		return defaultLease.String()
 	}

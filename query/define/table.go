@@ -47,6 +47,10 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 	if err := s.mayCreateIn(c, def.Namespace); err != nil {
 		return nil, err
 	}
+	s.defaultHistory(def)
+	if err := s.requireOptions(ctx, &def.Options); err != nil {
+		return nil, err
+	}
 	t, all, err := c.CreateTable(def, s.Now)
 	if err != nil {
 		return nil, call.At(err, name.Position)

@@ -73,10 +73,16 @@ func (p *past) show(ctx context.Context) (err error) {
 	if err := p.checkExpired(); err != nil {
 		return err
 	}
+	if err := p.checkHistory(); err != nil {
+		return err
+	}
 	if p.next.manifest, err = manifest.Read(p.view, p.Table); err != nil {
 		return err
 	}
 	if err := p.db.ensure(ctx, p.next.manifest.Files); err != nil {
+		return err
+	}
+	if err := p.hideRemoved(); err != nil {
 		return err
 	}
 	if err := p.copyLog(ctx); problem.Is(err, problem.Trimmed) {
@@ -125,7 +131,11 @@ func (p *past) checkExpired() error {
 		if err != nil {
 			return err
 		}
-		row, err := p.view.Row(starts, 0, raw)
+		home, err := starts.PartitionOf(key)
+		if err != nil {
+			return err
+		}
+		row, err := p.view.Row(starts, home, raw)
 		if problem.Is(err, problem.KeyNotFound) {
 			continue
 		}
@@ -141,6 +151,34 @@ func (p *past) checkExpired() error {
 			WithHint("a longer ttl keeps the past of a stream longer")
 	}
 	return nil
+}
+
+// checkHistory returns an error if rows that existed at the moment may have left the history.
+func (p *past) checkHistory() error {
+	starts, err := manifest.HistoryStarts(p.view, p.Table.ID)
+	since, trimmed := int64(0), false
+	for id, start := range starts {
+		since = max(since, start.Time)
+		trimmed = trimmed || p.ends[id] < start.Offset || p.ByTime && p.Time < start.Time
+	}
+	if err != nil || !trimmed {
+		return err
+	}
+	return problem.New(problem.Trimmed, "the history of %s begins at %s", p.Table.QualifiedName(), expr.IntOf(expr.TimestampTZ, since)).
+		WithHint("the table option history sets how long replaced rows are kept")
+}
+
+// hideRemoved makes the view skip the removed changes that files still contain.
+func (p *past) hideRemoved() (err error) {
+	removed := offsets(p.next.manifest.Removed)
+	if removed.count() == 0 {
+		return nil
+	}
+	p.next.dead = p.next.dead.with(removed)
+	if p.next.deadNumber, err = p.db.dead.add(p.next.dead, int64(p.Table.Partitions)); err == nil {
+		p.db.dead.retire(p.next.deadNumber) // lasts until this transaction ends
+	}
+	return err
 }
 
 // copyLog copies the changes up to the moment that are in no data file to a temporary table.

@@ -63,6 +63,11 @@ func (o *options) table(t catalog.TableOptions) {
 	} else {
 		o.size("retention_bytes", size.Bytes(t.Bytes))
 	}
+	if t.History == limit.Unlimited {
+		o.text("history", "unlimited")
+	} else {
+		o.duration("history", time.Duration(t.History))
+	}
 	o.number("flush_rows", int64(t.FlushRows))
 	if t.DeadLetters {
 		*o = append(*o, "dead_letters = true")

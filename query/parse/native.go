@@ -87,8 +87,8 @@ func (n *native) statement(word string) Statement {
 		n.expect("table")
 		return n.finish(FlushTable{Table: n.tableName()})
 	case "compact":
-		n.fail(problem.New(problem.Unsupported, "COMPACT TABLE is not supported").At(1))
-		return nil
+		n.expect("table")
+		return n.finish(CompactTable{Table: n.tableName()})
 	case "kill":
 		return n.kill()
 	case "clear":

@@ -232,6 +232,9 @@ type SimpleSelect struct {
 // FlushTable is FLUSH TABLE Table.
 type FlushTable struct{ Table TableName }
 
+// CompactTable is COMPACT TABLE Table.
+type CompactTable struct{ Table TableName }
+
 // KillJob is KILL JOB 'ID'.
 type KillJob struct{ ID string }
 
@@ -261,6 +264,7 @@ func (Insert) statement()        {}
 func (Update) statement()        {}
 func (Delete) statement()        {}
 func (Select) statement()        {}
+func (CompactTable) statement()  {}
 func (FlushTable) statement()    {}
 func (KillJob) statement()       {}
 func (KillLiveQuery) statement() {}

@@ -181,6 +181,7 @@ func foreignSyntaxes() []foreignSyntax {
 		{"values ^ (", "the new value of a column is excluded.column"},
 		{"values ^ _", "write VALUES (value, ...), (value, ...)"},
 		{"set _ ^ _", "write SET column = value, ..."},
+		{"compact ^ _", "write COMPACT TABLE table"},
 		{"flush ^ _", "write FLUSH TABLE table"},
 		{"kill ^ _", "write KILL JOB 'id' or KILL LIVE QUERY 'id'"},
 		{"^ replace into", "write INSERT OR REPLACE INTO"},

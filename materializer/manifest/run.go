@@ -1,0 +1,50 @@
+package manifest
+
+import (
+	"maps"
+	"slices"
+
+	"kalamlog.dev/kalam/log"
+)
+
+// Run is the files of one flush, or of consecutive flushes that were compacted together. In each
+// partition, they hold a range of offsets that follows that of the previous run.
+type Run struct {
+	Files   []File
+	Offsets map[log.PartitionID]Range
+	Rows    int64
+	Kept    int64 // rows that are not in Manifest.Removed
+	Bytes   int64
+}
+
+// Runs returns the runs in the order of their offsets.
+func (m *Manifest) Runs() []Run {
+	byFlush := map[int64][]File{}
+	for _, f := range m.Files {
+		byFlush[f.Flush] = append(byFlush[f.Flush], f)
+	}
+	runs := make([]Run, 0, len(byFlush))
+	for _, flush := range slices.Sorted(maps.Keys(byFlush)) {
+		runs = append(runs, m.runOf(byFlush[flush]))
+	}
+	return runs
+}
+
+func (m *Manifest) runOf(files []File) Run {
+	run := Run{Files: files, Offsets: map[log.PartitionID]Range{}}
+	for i := range files {
+		run.Rows += files[i].Rows
+		run.Bytes += files[i].Bytes
+		for p, r := range files[i].Offsets {
+			if other, ok := run.Offsets[p]; ok {
+				r = Range{First: min(r.First, other.First), Last: max(r.Last, other.Last)}
+			}
+			run.Offsets[p] = r
+		}
+	}
+	for p, r := range run.Offsets {
+		run.Kept += int64(r.Last-r.First+1) - m.Removed.CountIn(p, r)
+	}
+	run.Kept = min(run.Kept, run.Rows) // Discard leaves gaps
+	return run
+}
