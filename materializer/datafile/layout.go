@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/materializer/row"
@@ -91,10 +92,7 @@ func (l *Layout) schema(sample *Batch) *parquet.Schema {
 	fields := make([]parquet.Field, 0, len(l.columns)+systemColumns)
 	for i := range l.columns {
 		c := &l.columns[i]
-		n := typeNode(c.typ)
-		if e := c.encoding(i, sample); e != nil {
-			n = parquet.Encoded(n, e)
-		}
+		n := c.node(c.typ, 0, c.encoding(i, sample))
 		if !c.required {
 			n = parquet.Optional(n)
 		}
@@ -102,6 +100,21 @@ func (l *Layout) schema(sample *Batch) *parquet.Schema {
 	}
 	return parquet.NewSchema("kalam", group{fields: append(fields, systemFields()...)})
 }
+
+// node returns the node of the type t inside depth lists of the column. e may be nil.
+func (c *column) node(t expr.Type, depth int, e encoding.Encoding) parquet.Node {
+	switch {
+	case t.Kind == expr.List:
+		return parquet.List(parquet.FieldID(parquet.Optional(c.node(*t.Elem, depth+1, e)), ElementID(c.id, depth)))
+	case e == nil:
+		return typeNode(t)
+	}
+	return parquet.Encoded(typeNode(t), e)
+}
+
+// ElementID returns the field ID of the elements of a list column. depth is 0 for the outermost list.
+// The IDs lie between those of the table's columns and those of the system columns.
+func ElementID(column uint32, depth int) int { return 100_000_000 + depth*1_000_000 + int(column) }
 
 func systemFields() []parquet.Field {
 	nodes := [systemColumns]parquet.Node{

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
@@ -43,6 +45,11 @@ func NewReader(l *Layout, r io.ReaderAt, size int64) (*Reader, error) {
 		}
 	}
 	return &Reader{layout: l, file: f}, nil
+}
+
+// HasElementIDs reports whether all list elements have field IDs. Earlier releases wrote none.
+func (r *Reader) HasElementIDs() bool {
+	return !slices.ContainsFunc(r.file.Metadata().Schema, func(e format.SchemaElement) bool { return e.Name == "element" && e.FieldID == 0 })
 }
 
 // readRows is how many rows are decoded at a time.
@@ -98,30 +105,10 @@ func (r *Reader) groupRows(group parquet.RowGroup, first, end int64, yield func(
 // extent returns which rows of a row group belong to partition p: those from first up to, but not
 // including, end. The rows are sorted by partition.
 func (r *Reader) extent(group parquet.RowGroup, p log.PartitionID) (first, end int64, err error) {
-	pages := group.ColumnChunks()[r.layout.system(partitionPlace)].Pages()
-	defer pages.Close()
-	first, end = group.NumRows(), 0
-	for row := int64(0); ; {
-		page, err := pages.ReadPage()
-		if errors.Is(err, io.EOF) {
-			return first, end, nil
-		}
-		if err != nil {
-			return 0, 0, fmt.Errorf("read Parquet partitions: %w", err)
-		}
-		values := make([]parquet.Value, page.NumValues())
-		n, err := page.Values().ReadValues(values)
-		parquet.Release(page)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return 0, 0, fmt.Errorf("read Parquet partitions: %w", err)
-		}
-		for _, v := range values[:n] {
-			if log.PartitionID(v.Int32()) == p {
-				first, end = min(first, row), row+1
-			}
-			row++
-		}
-	}
+	partitions, err := r.integers(group, partitionPlace)
+	from, _ := slices.BinarySearch(partitions, int64(p))
+	to, _ := slices.BinarySearch(partitions, int64(p)+1)
+	return int64(from), int64(to), err
 }
 
 // decode converts a Parquet row, whose values are in the order of the columns, to a Row.

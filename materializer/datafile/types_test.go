@@ -320,3 +320,21 @@ func TestReaderReadsEveryType(t *testing.T) {
 		t.Errorf("a row of another partition: %v, %v", got, err)
 	}
 }
+
+func TestElementIDsAndOffsets(t *testing.T) {
+	t.Parallel()
+	layout, file, rows := typesFile(t, typeCases())
+	r, err := datafile.NewReader(layout, bytes.NewReader(file), int64(len(file)))
+	if err != nil || !r.HasElementIDs() {
+		t.Fatalf("list elements have no IDs: %v", err)
+	}
+	var all []datafile.Address
+	for at, err := range r.Offsets() {
+		if all = append(all, at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(all) != len(rows)+1 || all[1].Offset != 1 || all[len(rows)] != (datafile.Address{Partition: 3, Offset: 1 << 40}) {
+		t.Errorf("the addresses are %v", all)
+	}
+}
