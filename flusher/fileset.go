@@ -328,7 +328,7 @@ func (e *encoder) create(f *file) error {
 		return err
 	}
 	f.object, f.sum = object, sha256.New()
-	f.writer = datafile.NewWriter(e.set.plan.layout, f, e.columns, e.options)
+	f.writer = datafile.NewWriter(e.set.plan.layout, f, e.options)
 	e.files = append(e.files, f)
 	return nil
 }
@@ -355,7 +355,7 @@ func (e *encoder) bound() error {
 		if sum <= e.memory || largest == nil || largest.writer.Buffered() == 0 {
 			return nil
 		}
-		if err := largest.writer.EndRowGroup(); err != nil {
+		if err := largest.writer.Shrink(); err != nil {
 			return fmt.Errorf("write %s: %w", largest.path, err)
 		}
 	}

@@ -54,7 +54,7 @@ func BenchmarkWrite(b *testing.B) {
 			end := min(i+256, benchRows)
 			batch.Append(metas[i:end], rows[i:end])
 			if w == nil {
-				w = datafile.NewWriter(layout, io.Discard, batch, datafile.WriterOptions{})
+				w = datafile.NewWriter(layout, io.Discard, datafile.WriterOptions{})
 			}
 			if err := w.Write(batch); err != nil {
 				b.Fatal(err)

@@ -101,13 +101,10 @@ func (l *Layout) schema(sample *Batch) *parquet.Schema {
 	return parquet.NewSchema("kalam", group{fields: append(fields, systemFields()...)})
 }
 
-// node returns the node of the type t inside depth lists of the column. e may be nil.
+// node returns the node of the type t inside depth lists of the column.
 func (c *column) node(t expr.Type, depth int, e encoding.Encoding) parquet.Node {
-	switch {
-	case t.Kind == expr.List:
+	if t.Kind == expr.List {
 		return parquet.List(parquet.FieldID(parquet.Optional(c.node(*t.Elem, depth+1, e)), ElementID(c.id, depth)))
-	case e == nil:
-		return typeNode(t)
 	}
 	return parquet.Encoded(typeNode(t), e)
 }

@@ -82,7 +82,7 @@ func manyGroups(t *testing.T, cases []typeCase) []byte {
 			b.Append([]datafile.Meta{{Op: row.Inserted, Offset: log.Offset(group*10 + r)}}, encoded(t, s, values))
 		}
 		if w == nil {
-			w = datafile.NewWriter(layout, &out, b, datafile.WriterOptions{})
+			w = datafile.NewWriter(layout, &out, datafile.WriterOptions{})
 		}
 		if err := w.Write(b); err != nil {
 			t.Fatal(err)

@@ -150,7 +150,7 @@ func typesFile(t *testing.T, cases []typeCase) (*datafile.Layout, []byte, [][]ex
 	deletion := datafile.Meta{Op: row.Deleted, Partition: 3, Offset: 1 << 40, Previous: 1, HasPrevious: true}
 	b.Append([]datafile.Meta{deletion}, encoded(t, s, rows[1]))
 	var out bytes.Buffer
-	w := datafile.NewWriter(layout, &out, nil, datafile.WriterOptions{})
+	w := datafile.NewWriter(layout, &out, datafile.WriterOptions{})
 	if err := w.Write(b); err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package datafile
 import (
 	"fmt"
 	"io"
+	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
 )
@@ -26,13 +27,15 @@ func (o *WriterOptions) setDefaults() {
 	}
 }
 
-// dictionaryBytes is the size at which a column's dictionary is full. The rest of the row group is
-// then written without it.
-const dictionaryBytes = 128 << 10
+// dictionaryPages is the size, in pages, at which a column's dictionary is full. The rest of the row
+// group is then written without it.
+const dictionaryPages = 8
 
 // Writer writes one file. It is not safe for concurrent use.
 type Writer struct {
 	options   WriterOptions
+	file      io.Writer
+	sample    *Batch // the rows so far; nil once the encodings are chosen
 	out       *parquet.GenericWriter[any]
 	columns   []*parquet.ColumnWriter
 	rows      int64
@@ -41,32 +44,68 @@ type Writer struct {
 	buffered  int64
 }
 
-// NewWriter returns a Writer that writes to out. The file is complete after Close. The encodings of
-// the columns are chosen to suit the rows of sample, which may be nil. NewWriter does not write
-// these rows.
-func NewWriter(l *Layout, out io.Writer, sample *Batch, o WriterOptions) *Writer {
+// NewWriter returns a Writer that writes to out. The file is complete after Close.
+func NewWriter(l *Layout, out io.Writer, o WriterOptions) *Writer {
 	o.setDefaults()
-	w := parquet.NewGenericWriter[any](out, l.schema(sample),
+	return &Writer{options: o, file: out, sample: l.NewBatch()}
+}
+
+// endSample chooses the encodings and encodes the sample, unless that has been done.
+func (w *Writer) endSample() error {
+	sample, o := w.sample, w.options
+	if sample == nil {
+		return nil
+	}
+	w.out = parquet.NewGenericWriter[any](w.file, sample.layout.schema(sample),
 		parquet.CreatedBy("kalam", "1", ""),
 		parquet.Compression(&quickSnappy{}),
 		parquet.PageBufferSize(o.PageBytes),
 		parquet.DataPageStatistics(false), // the column index has statistics of the pages
-		parquet.DictionaryMaxBytes(dictionaryBytes),
+		parquet.DictionaryMaxBytes(dictionaryPages*int64(o.PageBytes)),
 		parquet.SortingWriterConfig(parquet.SortingColumns(parquet.Ascending(PartitionColumn), parquet.Ascending(OffsetColumn))),
 	)
-	return &Writer{options: o, out: w, columns: w.ColumnWriters()}
+	w.sample, w.columns = nil, w.out.ColumnWriters()
+	return w.encode(sample)
 }
 
-// Write adds the rows of b to the file. It does not change b.
-func (w *Writer) Write(b *Batch) error {
+// addToSample copies the rows of b.
+func (w *Writer) addToSample(b *Batch) error {
+	for i, values := range b.columns {
+		for _, v := range values {
+			w.sample.columns[i] = append(w.sample.columns[i], v.Clone())
+			w.buffered += int64(unsafe.Sizeof(v))
+			if kind := v.Kind(); kind == parquet.ByteArray || kind == parquet.FixedLenByteArray {
+				w.buffered += int64(len(v.ByteArray()))
+			}
+		}
+	}
+	if w.rows < sampleRows && w.buffered < sampleBytes {
+		return nil
+	}
+	return w.endSample()
+}
+
+func (w *Writer) encode(b *Batch) error {
 	for i, c := range w.columns {
 		if _, err := c.WriteRowValues(b.columns[i]); err != nil {
 			return fmt.Errorf("write column %d: %w", i, err)
 		}
 	}
+	w.buffered = w.out.Size() - w.flushed
+	return nil
+}
+
+// Write adds the rows of b to the file. It does not change or keep b.
+func (w *Writer) Write(b *Batch) error {
 	w.rows += int64(b.rows)
 	w.groupRows += int64(b.rows)
-	w.buffered = w.out.Size() - w.flushed
+	add := w.encode
+	if w.sample != nil {
+		add = w.addToSample
+	}
+	if err := add(b); err != nil {
+		return err
+	}
 	if w.groupRows >= w.options.RowGroupRows || w.buffered >= w.options.RowGroupBytes {
 		return w.EndRowGroup()
 	}
@@ -79,8 +118,19 @@ func (w *Writer) Rows() int64 { return w.rows }
 // Buffered returns approximately how many bytes of the current row group are held in memory.
 func (w *Writer) Buffered() int64 { return w.buffered }
 
+// Shrink reduces Buffered. It ends the row group only if the rows are already encoded.
+func (w *Writer) Shrink() error {
+	if w.sample != nil {
+		return w.endSample()
+	}
+	return w.EndRowGroup()
+}
+
 // EndRowGroup writes the buffered rows as a row group.
 func (w *Writer) EndRowGroup() error {
+	if err := w.endSample(); err != nil {
+		return err
+	}
 	if err := w.out.Flush(); err != nil {
 		return fmt.Errorf("write row group: %w", err)
 	}
@@ -90,6 +140,9 @@ func (w *Writer) EndRowGroup() error {
 
 // Close completes the file. It does not close the io.Writer that NewWriter was given.
 func (w *Writer) Close() error {
+	if err := w.endSample(); err != nil {
+		return err
+	}
 	if err := w.out.Close(); err != nil {
 		return fmt.Errorf("write footer: %w", err)
 	}

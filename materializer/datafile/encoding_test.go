@@ -1,0 +1,111 @@
+package datafile_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// shapes are columns of typical distributions. value gets the row number and a random number.
+var shapes = []struct {
+	name, query, encoding string
+	value                 func(i, x int64) expr.Value
+}{
+	{"serial", "sum(serial) FROM %s", "DELTA_BINARY_PACKED", func(i, _ int64) expr.Value { return expr.IntOf(expr.BigInt, i) }},
+	{"instant", "sum(epoch_us(instant)) FROM %s", "DELTA_BINARY_PACKED", func(i, x int64) expr.Value { return expr.IntOf(expr.Timestamp, 1<<50+i*1000+x%1000) }},
+	{"random", "sum(random) FROM %s", "PLAIN", func(_, x int64) expr.Value { return expr.IntOf(expr.BigInt, x) }},
+	{"amount", "sum(amount) FROM %s", "DELTA_BINARY_PACKED", func(_, x int64) expr.Value { return expr.IntOf(expr.BigInt, x%1_000_000) }},
+	{"room", "count(*) FROM %s GROUP BY room", "RLE_DICTIONARY", func(_, x int64) expr.Value { return expr.IntOf(expr.Integer, x%1000) }},
+	{"cyclic", "count(*) FROM %s GROUP BY cyclic", "RLE_DICTIONARY", func(i, _ int64) expr.Value { return expr.TextOf(fmt.Sprint("user-", i%5000)) }},
+	{"author", "count(*) FROM %s GROUP BY author", "RLE_DICTIONARY", func(_, x int64) expr.Value { return expr.TextOf(fmt.Sprint("someone-", x%5000, "@example.org")) }},
+	{"body", "sum(strlen(body)) FROM %s", "PLAIN", func(_, x int64) expr.Value { return expr.TextOf(fmt.Sprint("message number ", x)) }},
+	{"tenant", "count(*) FROM %s GROUP BY tenant", "RLE_DICTIONARY", func(_, x int64) expr.Value { return expr.UUIDOf([16]byte{0: byte(x), 15: byte(x % 3)}) }},
+	{"price", "sum(price) FROM %s", "PLAIN", func(_, x int64) expr.Value { return expr.FloatOf(expr.Double, float64(x%2000)/100) }},
+}
+
+// shapesFile writes a file with the shapes as columns, and returns its path as an SQL string.
+func shapesFile(t testing.TB, rows int64) string {
+	t.Helper()
+	s := &row.Schema{Version: 1, Key: []int{0}}
+	for i, shape := range shapes {
+		s.Columns = append(s.Columns, row.Column{ID: uint32(i + 1), Name: shape.name, Type: scalar(shape.value(0, 0).Kind())})
+	}
+	s.Prepare()
+	layout, err := datafile.NewLayout(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	w, batch, rng := datafile.NewWriter(layout, &out, datafile.WriterOptions{}), layout.NewBatch(), rand.New(rand.NewPCG(1, 2))
+	values := make([]expr.Value, len(shapes))
+	for i := range rows {
+		for c, shape := range shapes {
+			values[c] = shape.value(i, rng.Int64())
+		}
+		if batch.Append([]datafile.Meta{{Op: row.Inserted, Offset: log.Offset(i)}}, encoded(t, s, values)); batch.Rows() == 256 || i == rows-1 {
+			err = errors.Join(err, w.Write(batch))
+			batch.Reset()
+		}
+	}
+	path := filepath.Join(t.TempDir(), "kalam.parquet")
+	if err := errors.Join(err, w.Close(), os.WriteFile(path, out.Bytes(), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return "'" + path + "'"
+}
+
+func TestEncodingsSuitTheData(t *testing.T) {
+	t.Parallel()
+	db, file := openDuckDB(t), shapesFile(t, 30_000)
+	for _, shape := range shapes {
+		var got string
+		err := db.QueryRow("SELECT encodings FROM parquet_metadata("+file+") WHERE path_in_schema = ?", shape.name).Scan(&got)
+		if err != nil || !strings.Contains(got, shape.encoding) || strings.Contains(got, "DICT") != strings.Contains(shape.encoding, "DICT") {
+			t.Errorf("%s has the encodings %s, want %s: %v", shape.name, got, shape.encoding, err)
+		}
+		var exact bool
+		err = db.QueryRow(fmt.Sprintf(`SELECT [stats_min_value, stats_max_value] = (SELECT [list_min(list(%[1]s)), list_max(list(%[1]s))]::TEXT[] FROM %[2]s)
+			FROM parquet_metadata(%[2]s) WHERE path_in_schema = '%[1]s'`, shape.name, file)).Scan(&exact)
+		if err != nil || !exact {
+			t.Errorf("the bounds of %s are wrong: %v", shape.name, err)
+		}
+	}
+}
+
+// BenchmarkDuckDBReads reports DuckDB's CPU time on a data file, divided by its time on its own copy.
+func BenchmarkDuckDBReads(b *testing.B) {
+	db := openDuckDB(b)
+	files := [2]string{shapesFile(b, 1_000_000), "'" + filepath.Join(b.TempDir(), "own.parquet") + "'"}
+	cpu := func(sql string) float64 {
+		var before, after syscall.Rusage
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
+		if _, err := db.Exec(sql); err != nil {
+			b.Fatal(err)
+		}
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
+		return float64(after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano())
+	}
+	cpu("SET threads = 1; COPY (FROM " + files[0] + ") TO " + files[1])
+	for _, shape := range shapes {
+		b.Run(shape.name, func(b *testing.B) {
+			var took [2]float64
+			for b.Loop() {
+				for i, file := range files {
+					took[i] += cpu("SELECT " + fmt.Sprintf(shape.query, file))
+				}
+			}
+			b.ReportMetric(took[0]/took[1], "ratio")
+		})
+	}
+}
