@@ -4,7 +4,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Run is the files of one flush, or of consecutive flushes that were compacted together. In each
@@ -47,4 +50,25 @@ func (m *Manifest) runOf(files []File) Run {
 	}
 	run.Kept = min(run.Kept, run.Rows) // Discard leaves gaps
 	return run
+}
+
+// Stored returns the offsets of set without the removed ones that compaction has dropped from the
+// files of t.
+func (m *Manifest) Stored(t *catalog.Table, set Offsets) Offsets {
+	if len(m.Removed) == 0 || t.Kind == catalog.Stream { // Run.Kept of a stream is an upper bound
+		return set
+	}
+	runs, stored := m.Runs(), maps.Clone(set)
+	for p, removed := range m.Removed {
+		dropped := removed.Clone()
+		for _, run := range runs {
+			if r, ok := run.Offsets[p]; ok && run.Kept < run.Rows {
+				dropped.RemoveRange(uint64(r.First), uint64(r.Last)+1)
+			}
+		}
+		if set[p] != nil {
+			stored[p] = roaring64.AndNot(set[p], dropped)
+		}
+	}
+	return stored
 }

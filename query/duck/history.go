@@ -170,7 +170,7 @@ func (p *past) checkHistory() error {
 
 // hideRemoved makes the view skip the removed changes that files still contain.
 func (p *past) hideRemoved() (err error) {
-	removed := offsets(p.next.manifest.Removed)
+	removed := offsets(p.next.manifest.Stored(p.Table, p.next.manifest.Removed))
 	if removed.count() == 0 {
 		return nil
 	}

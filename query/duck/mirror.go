@@ -289,7 +289,7 @@ func (s *step) supersede(ctx context.Context, fresh, flushed bool, replaced offs
 	if fresh || flushed {
 		s.forget()
 		below, _ = s.next.replaced.split(s.next.manifest.Flushed)
-		below.or(offsets(s.next.manifest.Superseded))
+		below.or(offsets(s.next.manifest.Stored(s.next.table, s.next.manifest.Superseded)))
 		s.next.dead, s.next.deadNumber, s.next.located = nil, 0, false
 	}
 	if below.count() > 0 {
