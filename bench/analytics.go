@@ -184,3 +184,13 @@ func (b *bench) files(ctx context.Context, table string) (string, error) {
 	}
 	return "[" + strings.Join(list, ", ") + "]", nil
 }
+
+// ownFile lets DuckDB write the flushed rows of a table itself, and returns the quoted path.
+func (b *bench) ownFile(ctx context.Context, db *sql.DB, table string) (string, error) {
+	files, err := b.files(ctx, table)
+	if err != nil {
+		return "", err
+	}
+	own := "'" + filepath.Join(b.dir, table+".parquet") + "'"
+	return own, drain(ctx, db, `COPY (SELECT COLUMNS('^[^_].*') FROM read_parquet(`+files+`)) TO `+own)
+}

@@ -209,13 +209,9 @@ func (b *bench) drivePeers(ctx context.Context, postgres string, ours builds) ([
 }
 
 // groupFlushed flushes a loaded table. Then it runs the GROUP BY in turn in Kalam and in DuckDB, on
-// the same files.
+// a file that it wrote itself.
 func (b *bench) groupFlushed(ctx context.Context, r *peerReport) ([]peerReport, error) {
 	if err := b.flushTable(ctx, r.Table); err != nil {
-		return nil, err
-	}
-	files, err := b.files(ctx, r.Table)
-	if err != nil {
 		return nil, err
 	}
 	db, err := sql.Open("duckdb", "")
@@ -223,6 +219,10 @@ func (b *bench) groupFlushed(ctx context.Context, r *peerReport) ([]peerReport, 
 		return nil, err
 	}
 	defer db.Close()
+	files, err := b.ownFile(ctx, db, r.Table)
+	if err != nil {
+		return nil, err
+	}
 	if err := b.rest(ctx); err != nil {
 		return nil, err
 	}

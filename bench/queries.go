@@ -62,7 +62,7 @@ func (b *bench) flushTables(ctx context.Context) error {
 }
 
 // queries measures the flight queries over flushed rows, with 1 % and 5 % of them updated since,
-// and while rows are written. Each query runs in turn with DuckDB on the same files.
+// and while rows are written. Each query runs in turn with DuckDB on files that it wrote itself.
 func (b *bench) queries(ctx context.Context) error {
 	if err := b.flown(ctx); err != nil {
 		return err
@@ -72,20 +72,22 @@ func (b *bench) queries(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
-	flights, err := b.files(ctx, "flights")
+	peer, err := duckOn(ctx, db, func(table string) (string, error) { return b.ownFile(ctx, db, table) })
 	if err != nil {
 		return err
 	}
-	airports, err := b.files(ctx, "airports")
+	reader, err := duckOn(ctx, db, func(table string) (string, error) { return b.files(ctx, table) })
 	if err != nil {
 		return err
 	}
-	peer := func(query string) error {
-		query = strings.ReplaceAll(query, "FLIGHTS", "read_parquet("+flights+")")
-		return drain(ctx, db, strings.ReplaceAll(query, "AIRPORTS", "read_parquet("+airports+")"))
+	if err := b.inTurn(ctx, "DuckDB on Kalam's files", "at most 1.15", reader, peer); err != nil {
+		return err
+	}
+	kalam := func(query string) error {
+		return b.sql(ctx, strings.NewReplacer("FLIGHTS", "bench.flights", "AIRPORTS", "bench.airports").Replace(query))
 	}
 	for _, state := range []struct{ name, change, budget string }{
-		{"append-only", "", "at most 1.15"},
+		{"append-only", "", "at most 1.3"},
 		{"1 % updated", `UPDATE bench.flights SET delay = delay + 1 WHERE id % 100 = 0`, ""},
 		{"5 % updated", `UPDATE bench.flights SET delay = delay + 1 WHERE id % 25 = 1`, "at most 1.6"},
 	} {
@@ -94,18 +96,29 @@ func (b *bench) queries(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := b.inTurn(ctx, state.name, state.budget, peer); err != nil {
+		if err := b.inTurn(ctx, state.name, state.budget, kalam, peer); err != nil {
 			return err
 		}
 	}
-	return b.whileWriting(ctx, func(ctx context.Context) error { return b.inTurn(ctx, whileWritten, "", peer) })
+	return b.whileWriting(ctx, func(ctx context.Context) error { return b.inTurn(ctx, whileWritten, "", kalam, peer) })
+}
+
+// duckOn returns a function that runs a flight query in DuckDB, on the files of each table.
+func duckOn(ctx context.Context, db *sql.DB, files func(table string) (string, error)) (func(string) error, error) {
+	flights, err := files("flights")
+	if err != nil {
+		return nil, err
+	}
+	airports, err := files("airports")
+	names := strings.NewReplacer("FLIGHTS", "read_parquet("+flights+")", "AIRPORTS", "read_parquet("+airports+")")
+	return func(query string) error { return drain(ctx, db, names.Replace(query)) }, err
 }
 
 // whileWritten is the state in which the server is never idle.
 const whileWritten = "2,000 rows/s written"
 
 // inTurn runs each query in Kalam and in DuckDB in turn, and reports the medians and their ratio.
-func (b *bench) inTurn(ctx context.Context, state, budget string, peer func(string) error) error {
+func (b *bench) inTurn(ctx context.Context, state, budget string, measured, peer func(string) error) error {
 	if state != whileWritten {
 		if err := b.rest(ctx); err != nil {
 			return err
@@ -113,10 +126,9 @@ func (b *bench) inTurn(ctx context.Context, state, budget string, peer func(stri
 	}
 	for _, q := range flightQueries() {
 		var ours, theirs []time.Duration
-		text := strings.NewReplacer("FLIGHTS", "bench.flights", "AIRPORTS", "bench.airports").Replace(q[1])
 		for end := time.Now().Add(b.each / 4); len(ours) < 8 || time.Now().Before(end); {
 			began := time.Now()
-			if err := b.sql(ctx, text); err != nil {
+			if err := measured(q[1]); err != nil {
 				return err
 			}
 			middle := time.Now()

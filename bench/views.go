@@ -111,11 +111,10 @@ func (b *bench) viewMemory(ctx context.Context, s *process.Server) error {
 	return nil
 }
 
-// viewInterference measures the writer of an unrelated table while views do background work.
-func (b *bench) viewInterference(ctx context.Context, s *process.Server) error {
+// otherWriter returns a function that measures single-row writes to the table other while work runs.
+func (b *bench) otherWriter(s *process.Server) func(what string, work func() error) error {
 	c, id := newClient(s.URL), 0
-	during := func(what string, work func() error) error {
-		time.Sleep(2 * b.each) // for the flushes and compactions of the previous step
+	return func(what string, work func() error) error {
 		done, began := make(chan error, 1), time.Now()
 		go func() { done <- work() }()
 		var all []time.Duration
@@ -130,6 +129,15 @@ func (b *bench) viewInterference(ctx context.Context, s *process.Server) error {
 		b.report("other writer, "+what+", p99 ms", t.at(0.99), "%.2f (p50 %.2f, max %.1f), %d writes in %.1f s",
 			t.at(0.99), t.at(0.5), t.at(1), t.count, t.took.Seconds())
 		return <-done
+	}
+}
+
+// viewInterference measures the writer of an unrelated table while views do background work.
+func (b *bench) viewInterference(ctx context.Context, s *process.Server) error {
+	measure := b.otherWriter(s)
+	during := func(what string, work func() error) error {
+		time.Sleep(2 * b.each) // for the flushes and compactions of the previous step
+		return measure(what, work)
 	}
 	change := func(sql, view string, rows int) func() error {
 		return func() error {
