@@ -76,6 +76,13 @@ newer-redis: ## install a newer Redis for the tests
 	@[ -x $(NEWER_REDIS) ] || ! command -v micromamba >/dev/null || micromamba create -y -q -p $(CURDIR)/.tools/redis -c conda-forge redis-server >/dev/null || \
 	  echo "a newer Redis cannot be installed: the tests use $$(redis-server --version) alone" >&2
 
+# SeaweedFS is the S3 server of the tests.
+.PHONY: s3
+s3: ## install an S3 server for the tests
+	@[ -x .tools/s3/bin/weed ] || command -v weed >/dev/null || \
+	  micromamba create -y -q -p $(CURDIR)/.tools/s3 -c conda-forge seaweedfs=4.18 >/dev/null || \
+	  { echo "SeaweedFS is missing: install micromamba, or put weed in PATH" >&2; exit 1; }
+
 # Tools that validate the files in deployments. RUNLEVEL=1 prevents Prometheus from starting.
 DEPLOYMENT_TOOLS := $(CURDIR)/.tools/deployments/bin
 .PHONY: deployment-tools
@@ -194,7 +201,7 @@ demo: build data ## run the main use case on real data, check every count, and e
 
 # The test suite has two parts, and each test is in exactly one. `make test` skips these packages,
 # which are slow or need other programs, and the individual tests in test/suite/full.txt.
-FULL_PACKAGES := ./test/... ./deployments ./internal/pgtest ./materializer/storage/redis
+FULL_PACKAGES := ./test/... ./deployments ./internal/pgtest ./materializer/storage/redis ./materializer/objstore/bucket
 # The number of packages tested concurrently. Tests spend part of their time waiting, so this can
 # exceed the number of cores.
 TEST_JOBS ?= 3
@@ -214,7 +221,7 @@ test: build ## run the quick tests, which need neither root nor other programs
 test-all: test-tools test test-rest ## install all test dependencies and run all tests
 
 .PHONY: test-tools
-test-tools: compiler linker kcat curl redis postgres newer-redis deployment-tools strace network-tools node python $(SBOM) chromium
+test-tools: compiler linker kcat curl redis postgres s3 newer-redis deployment-tools strace network-tools node python $(SBOM) chromium
 
 .PHONY: test-rest
 test-rest: test-tools build ## run only the tests that make test skips

@@ -19,6 +19,7 @@ type Catalog struct {
 	tables     tables
 	views      cow.Map[string, *StoredView] // by nameKey
 	rights     *rights.Rights
+	storages   []*Storage
 
 	groups  int                        // number of Raft groups in the cluster
 	copies  bool                       // it holds the definition copies of a group other than the first
@@ -105,6 +106,9 @@ func (c *Catalog) TableByID(id log.TableID) *Table {
 	t, _ := c.tables.byID.Get(id)
 	return t
 }
+
+// WasDropped reports whether a table with the given ID has existed and no longer does.
+func (c *Catalog) WasDropped(id log.TableID) bool { return id <= c.lastID && c.TableByID(id) == nil }
 
 // HasTable reports whether Table would find the name. For a missing name it is cheaper than Table,
 // which searches for a similar name to suggest.

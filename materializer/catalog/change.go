@@ -127,7 +127,7 @@ func (c *Catalog) checkTable(old, t *Table) error {
 	if c.StoredView(t.Namespace, t.Name) != nil {
 		return problem.New(problem.DuplicateTable, "%s is a view", t.QualifiedName())
 	}
-	if err := c.checkDerived(t); err != nil {
+	if err := cmp.Or(c.checkDerived(t), c.checkStorageOf(t)); err != nil {
 		return err
 	}
 	if old == nil {

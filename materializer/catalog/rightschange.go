@@ -134,8 +134,8 @@ func (c *Catalog) applyRights(table log.TableID, key, raw []byte) error {
 	return err
 }
 
-// applyCredential records whether root has a password, and when signed tokens were revoked. The
-// catalog holds no other information about the secrets in system.credentials.
+// applyCredential records storages, whether root has a password, and when signed tokens were revoked.
+// The catalog holds no other information about the secrets in system.credentials.
 func (c *Catalog) applyCredential(key, raw []byte) error {
 	t := c.TableByID(SystemCredentials)
 	id, err := row.DecodeKey(t.Schema(), key)
@@ -144,6 +144,8 @@ func (c *Catalog) applyCredential(key, raw []byte) error {
 	}
 	var change func(*rights.Rights)
 	switch kind, name := credential.Kind(id[0].Str()), id[1].Str(); {
+	case kind == storageKind:
+		return c.applyStorage(name, raw)
 	case kind == credential.Password && name == rights.Root:
 		change = func(n *rights.Rights) { n.PutRootPassword(raw != nil) }
 	case kind == credential.Key && name == credential.SignedSince && raw != nil:

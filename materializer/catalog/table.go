@@ -98,6 +98,9 @@ type TableOptions struct {
 	// History is how long replaced and deleted rows are kept. The default is unlimited.
 	History limit.Duration `json:"history,omitempty"`
 
+	// Storage names the storage of new data files. The default is the data directory.
+	Storage string `json:"storage,omitempty"`
+
 	FlushRows limit.Count `json:"flush_rows,omitempty"`
 
 	// DeadLetters sends invalid records from Kafka clients to a separate topic, and writes the

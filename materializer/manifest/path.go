@@ -31,7 +31,7 @@ func plainName(s string) string {
 
 // dataFile requires the UUID of the job, which no folder that a person has named contains.
 var dataFile = regexp.MustCompile(`^` + DataFolder +
-	`/\w*\.\w*-\d+/\d+-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/[^/]+\.parquet(\.tmp)?$`)
+	`/\w*\.\w*-\d+/\d+-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}(\.\w+-\w*)?/[^/]+\.parquet(\.tmp)?$`)
 
 // IsDataFile reports whether path has the name of a file that a flush writes, complete or not. Other
 // files below DataFolder are the operator's, and must not be removed.

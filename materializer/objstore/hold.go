@@ -23,6 +23,13 @@ func (d *Dir) Hold() (release func() error) {
 	return sync.OnceValue(d.release)
 }
 
+// Held reports whether a hold is active.
+func (d *Dir) Held() bool {
+	d.holds.mu.Lock()
+	defer d.holds.mu.Unlock()
+	return d.holds.count > 0
+}
+
 func (d *Dir) release() error {
 	d.holds.mu.Lock()
 	defer d.holds.mu.Unlock()

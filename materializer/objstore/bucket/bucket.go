@@ -1,0 +1,180 @@
+// Package bucket accesses the objects under one prefix of an S3-compatible bucket. Every request
+// fails if the store makes no progress for a while, and no error contains a key.
+//
+// The package assumes that a PUT is atomic, that an object is readable once its PUT has succeeded,
+// and that deleting a missing object succeeds. Listings may lag.
+package bucket
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// Options configures a Bucket.
+type Options struct {
+	Name     string // required
+	Prefix   string // without leading and trailing slashes
+	Endpoint string // URL; the default is Amazon S3
+	Region   string // by default, the store is asked
+	URLStyle string // "path" or "vhost"; the default depends on the endpoint
+
+	// Without keys, credentials come from the environment, then from the shared credentials file, and
+	// then, if MetadataLookup is set, from the role of the container or instance.
+	AccessKey, SecretKey string
+	MetadataLookup       bool
+
+	Timeout time.Duration // that an attempt may make no progress, default 20 s
+	// Observe is called after each operation that was not canceled. It may be nil.
+	Observe func(operation string, bytes int64, err error)
+}
+
+const (
+	attempts = 3
+	partSize = 16 << 20 // larger objects are uploaded in parts
+	maxParts = 10_000
+)
+
+// Bucket is a client of a bucket. It is safe for concurrent use.
+type Bucket struct {
+	o         Options
+	client    minio.Core
+	closeIdle func()
+
+	failure atomic.Pointer[error] // of the last operation, nil if it succeeded
+	trial   chan struct{}         // held by the only operation that may run after a failure
+}
+
+// New returns a client. It sends no request.
+func New(o Options) (*Bucket, error) {
+	endpoint, err := url.Parse(cmp.Or(o.Endpoint, "https://s3.amazonaws.com"))
+	if err != nil {
+		return nil, errors.New("the endpoint is not a URL")
+	}
+	if o.Prefix != "" {
+		o.Prefix += "/"
+	}
+	transport := newTransport(cmp.Or(o.Timeout, 20*time.Second))
+	styles := map[string]minio.BucketLookupType{"path": minio.BucketLookupPath, "vhost": minio.BucketLookupDNS}
+	client, err := minio.NewCore(endpoint.Host, &minio.Options{
+		Creds: o.credentials(), Secure: endpoint.Scheme == "https", Transport: transport,
+		Region: o.Region, BucketLookup: styles[o.URLStyle], MaxRetries: attempts,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Bucket{o: o, client: *client, closeIdle: transport.CloseIdleConnections, trial: make(chan struct{}, 1)}, nil
+}
+
+// Close closes idle connections. Operations in progress continue.
+func (b *Bucket) Close() { b.closeIdle() }
+
+// Put stores an object. The store verifies its checksum. After an error, the object or an
+// incomplete upload may exist.
+func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt, size int64) error {
+	return b.do(ctx, "put", func() (int64, error) {
+		// Content-MD5 without chunked signatures is the form that all compatible stores accept.
+		o := minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true, PartSize: uint64(max(partSize, size/maxParts+1))}
+		info, err := b.client.Client.PutObject(ctx, b.o.Name, b.o.Prefix+key, io.NewSectionReader(content, 0, size), size, o)
+		return info.Size, err
+	})
+}
+
+// Get copies an object to w. The error wraps fs.ErrNotExist if the object does not exist.
+func (b *Bucket) Get(ctx context.Context, key string, w io.Writer) error {
+	to := &destination{w: w}
+	err := b.do(ctx, "get", func() (int64, error) {
+		body, _, _, err := b.client.GetObject(ctx, b.o.Name, b.o.Prefix+key, minio.GetObjectOptions{})
+		if err != nil {
+			return 0, err
+		}
+		defer body.Close()
+		n, err := io.Copy(to, body)
+		if to.err != nil {
+			err = nil
+		}
+		return n, err
+	})
+	return cmp.Or(to.err, err)
+}
+
+// ReadAt fills p, which must not be empty, with a range of an object.
+func (b *Bucket) ReadAt(ctx context.Context, key string, p []byte, offset int64) error {
+	var o minio.GetObjectOptions
+	if err := o.SetRange(offset, offset+int64(len(p))-1); err != nil {
+		return err
+	}
+	return b.do(ctx, "get", func() (int64, error) {
+		body, _, _, err := b.client.GetObject(ctx, b.o.Name, b.o.Prefix+key, o)
+		if err != nil {
+			return 0, err
+		}
+		defer body.Close()
+		n, err := io.ReadFull(body, p)
+		return int64(n), err
+	})
+}
+
+// destination records the error of a writer, which is not a failure of the store.
+type destination struct {
+	w   io.Writer
+	err error
+}
+
+func (d *destination) Write(p []byte) (n int, _ error) {
+	n, d.err = d.w.Write(p)
+	return n, d.err
+}
+
+// Entry is an object, or an incomplete multipart upload.
+type Entry struct {
+	Key    string
+	Upload string // ID of the upload, "" for an object
+}
+
+// List returns the objects and incomplete uploads under a folder.
+func (b *Bucket) List(ctx context.Context, folder string) (entries []Entry, err error) {
+	prefix := b.o.Prefix + folder + "/"
+	err = b.do(ctx, "list", func() (_ int64, err error) {
+		for o := range b.client.ListObjectsIter(ctx, b.o.Name, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
+			if o.Err != nil {
+				return 0, o.Err
+			}
+			entries = append(entries, Entry{Key: strings.TrimPrefix(o.Key, b.o.Prefix)})
+		}
+		for u := range b.client.ListIncompleteUploads(ctx, b.o.Name, prefix, true) {
+			if u.Err != nil {
+				err = fmt.Errorf("incomplete uploads: %w", u.Err)
+			}
+			entries = append(entries, Entry{Key: strings.TrimPrefix(u.Key, b.o.Prefix), Upload: u.UploadID})
+		}
+		return 0, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return entries, nil
+}
+
+// Delete removes an object or aborts an upload. A missing one is not an error.
+func (b *Bucket) Delete(ctx context.Context, e Entry) error {
+	return b.do(ctx, "delete", func() (_ int64, err error) {
+		if e.Upload == "" {
+			err = b.client.RemoveObject(ctx, b.o.Name, b.o.Prefix+e.Key, minio.RemoveObjectOptions{})
+		} else {
+			err = b.client.AbortMultipartUpload(ctx, b.o.Name, b.o.Prefix+e.Key, e.Upload)
+		}
+		if isMissing(err) {
+			err = nil
+		}
+		return 0, err
+	})
+}
