@@ -24,6 +24,7 @@ type Config struct {
 	Sharding     Sharding        `koanf:"sharding"`
 	Flush        Flush           `koanf:"flush"`
 	Compaction   Compaction      `koanf:"compaction"`
+	Lake         Lake            `koanf:"lake"`
 	Retention    limit.Retention `koanf:"retention"`
 	Kafka        Kafka           `koanf:"kafka"`
 	Audit        Audit           `koanf:"audit"`
@@ -145,6 +146,11 @@ type Compaction struct {
 	Bandwidth limit.Bytes    `koanf:"bandwidth" doc:"Maximum bytes per second that compaction reads and writes. 0: no limit."`
 }
 
+// Lake configures the Iceberg catalog.
+type Lake struct {
+	SnapshotAge time.Duration `koanf:"snapshot_age" doc:"How long an Iceberg snapshot, its files and the credentials for them remain valid after a reader has loaded the table."`
+}
+
 // Audit says what stays in system.audit_log.
 type Audit struct {
 	Age  limit.Duration `koanf:"age" doc:"How long system.audit_log retains its records of changes and failed sign-ins. 0: no limit."`
@@ -244,6 +250,7 @@ func Default() Config {
 		Sharding:     Sharding{DefaultStrategy: "alphabetic", HashShards: 16},
 		Flush:        Flush{Rows: 1_000_000, Interval: limit.Duration(5 * time.Minute), Bytes: 256 << 20},
 		Compaction:   Compaction{History: limit.Unlimited, Bandwidth: 64 << 20},
+		Lake:         Lake{SnapshotAge: time.Hour},
 		Retention:    limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited},
 		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1, MaxTransactionTimeout: 15 * time.Minute},
 		Audit:        Audit{Age: limit.Duration(90 * 24 * time.Hour), Rows: 100_000},

@@ -78,6 +78,8 @@ const (
 	// history of their table. SystemHistoryStarts records from where that history is complete.
 	SystemRemoved       log.TableID = 28
 	SystemHistoryStarts log.TableID = 29
+	// SystemLakeSnapshots holds the snapshots that Iceberg readers use; see manifest.Snapshot.
+	SystemLakeSnapshots log.TableID = 31
 	// SystemDefinitions holds the copies of table definitions that Raft groups other than the first
 	// use during apply; see materializer/copies.go. A cluster with one group does not have it.
 	SystemDefinitions log.TableID = 32
@@ -98,7 +100,8 @@ func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable
 // isPerGroup reports whether a system table has a partition in each Raft group.
 func isPerGroup(t log.TableID) bool {
 	switch t {
-	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemCluster, SystemDefinitions:
+	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLakeSnapshots,
+		SystemCluster, SystemDefinitions:
 		return true
 	}
 	return false
@@ -203,6 +206,9 @@ func systemDefinitions() []*Table {
 		systemTable(SystemRemoved, "removed", 3, col("table_id", bigint), col("partition", integer), col("chunk", bigint), col("bitmap", blob)),
 		systemTable(SystemHistoryStarts, "history_starts", 2, col("table_id", bigint), col("partition", integer), col("start_offset", bigint),
 			col("start_time", instant)),
+		systemTable(SystemLakeSnapshots, "lake_snapshots", 2, col("table_id", bigint), col("snapshot_id", bigint), col("position", text),
+			col("flush", bigint), col("schema_version", integer), col("rows", bigint), col("created", instant), col("expires", instant),
+			col("end_offsets", jsn), col("files", jsn)),
 	}
 }
 

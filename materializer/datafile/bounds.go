@@ -48,6 +48,29 @@ func (r *Reader) Bounds() []Bounds {
 	return out
 }
 
+// Extremes returns the smallest and the largest value of a column in the whole file. Both are NULL
+// if they are unknown, or if the column has no values.
+func (r *Reader) Extremes(place int) (low, high expr.Value) {
+	c := &r.layout.columns[place]
+	for _, group := range r.file.Metadata().RowGroups {
+		m := &group.Columns[place].MetaData
+		s := &m.Statistics
+		if s.NullCount == m.NumValues {
+			continue
+		}
+		if !row.CanBeKey(c.typ.Kind) || s.MinValue == nil || s.MaxValue == nil || max(len(s.MinValue), len(s.MaxValue)) > longestBound {
+			return expr.Value{}, expr.Value{}
+		}
+		if v := c.scalar(&c.typ, c.leaf.kind().Value(s.MinValue)); low.IsNull() || expr.Compare(v, low) < 0 {
+			low = v
+		}
+		if v := c.scalar(&c.typ, c.leaf.kind().Value(s.MaxValue)); high.IsNull() || expr.Compare(v, high) > 0 {
+			high = v
+		}
+	}
+	return low, high
+}
+
 // bound returns the encoding as a key of a value from the footer, nil if the value is too long.
 func (c *column) bound(plain []byte) []byte {
 	if len(plain) > longestBound {

@@ -24,6 +24,9 @@ const (
 // that follow. They are above every column id and below the ids that Iceberg reserves.
 const firstSystemFieldID = 1_000_000_001
 
+// LastFieldID is the highest field ID in any file.
+const LastFieldID = firstSystemFieldID + systemColumns - 1
+
 // These are the indexes of the system columns, counted from the end of the table's columns.
 const (
 	partitionPlace = iota

@@ -2,8 +2,6 @@ package datafile
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"iter"
 
 	"github.com/parquet-go/parquet-go"
@@ -38,17 +36,6 @@ func (r *Reader) Offsets() iter.Seq2[Address, error] {
 
 // integers reads a system column of a row group whose values are neither negative nor NULL.
 func (r *Reader) integers(group parquet.RowGroup, place int) ([]int64, error) {
-	in := parquet.NewColumnChunkValueReader(group.ColumnChunks()[r.layout.system(place)])
-	defer in.Close()
-	all, buf := make([]int64, 0, group.NumRows()), make([]parquet.Value, readRows)
-	for len(all) < cap(all) {
-		n, err := in.ReadValues(buf[:min(len(buf), cap(all)-len(all))])
-		if err != nil && (n == 0 || !errors.Is(err, io.EOF)) {
-			return nil, fmt.Errorf("read Parquet system column: %w", err)
-		}
-		for _, v := range buf[:n] {
-			all = append(all, v.Int64())
-		}
-	}
-	return all, nil
+	all := make([]int64, group.NumRows())
+	return all, r.eachValue(group, place, func(i int, v parquet.Value) { all[i] = v.Int64() })
 }
