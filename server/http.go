@@ -42,6 +42,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		LoopbackOnly: !s.config.Server.Insecure,
 		CORSOrigins:  s.config.Server.CORSOrigins,
 		Public:       s.config.Server.Public,
+		CheckPublic:  func() error { return s.config.CheckPublic("") },
 		Proxies:      proxies,
 		Files:        httpapi.FileProgram{Command: s.fileCommand, Dir: filepath.Join(s.config.Server.Data, "tmp")},
 		Limits: httpapi.RequestLimits{

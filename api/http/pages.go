@@ -18,7 +18,7 @@ import (
 // withPages serves the console, the JavaScript client and the public directory, if there is one. It
 // runs before authentication and rate limits, because the files are the same for all callers and one
 // page loads dozens of them.
-func (s *Server) withPages(public string) echo.MiddlewareFunc {
+func (s *Server) withPages(public string, check func() error) echo.MiddlewareFunc {
 	sites := map[string]static.Site{
 		console.Path:   console.New(),
 		"/kalam-link/": &static.Embedded{Files: js.Modules, Caching: static.Revalidate},
@@ -46,6 +46,9 @@ func (s *Server) withPages(public string) echo.MiddlewareFunc {
 			}
 			if public == "" {
 				return next(c)
+			}
+			if err := check(); err != nil && !errors.Is(err, fs.ErrNotExist) { // a link may have changed since the start
+				return err
 			}
 			return s.serveSite(c, "/", static.Directory(public))
 		}

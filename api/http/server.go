@@ -60,6 +60,8 @@ type Options struct {
 	CORSOrigins []string
 	// Public is the directory that is served at /. If it is empty, / redirects to the console.
 	Public string
+	// CheckPublic fails if Public must not be served now. It is required with Public.
+	CheckPublic func() error
 	// Proxies lists the proxies that are trusted to report the client of a request.
 	Proxies remote.Proxies
 	Limits  RequestLimits
@@ -200,7 +202,7 @@ func New(o Options) (*Server, error) {
 	if len(o.CORSOrigins) > 0 {
 		s.echo.Pre(crossOriginHeaders(o.CORSOrigins))
 	}
-	s.echo.Pre(s.withPages(o.Public))
+	s.echo.Pre(s.withPages(o.Public, o.CheckPublic))
 	s.echo.Pre(s.withCaller) // after CORS, so that a page can read an authentication error
 	server := &http.Server{
 		Handler:           http.HandlerFunc(s.serveConnected),

@@ -106,3 +106,15 @@ func TestPublicDirectoryIsCheckedAtStart(t *testing.T) {
 		}
 	}
 }
+
+func TestPublicLinkIsCheckedAgain(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := testConfig(dir + "/data")
+	c.Server.Public = t.TempDir() + "/current"
+	must(t, os.Symlink(publicDir(t), c.Server.Public))
+	s := start(t, c)
+	must(t, os.Remove(c.Server.Public))
+	must(t, os.Symlink(dir, c.Server.Public))
+	s.want(s.body(http.MethodGet, "/data/node", ""), `"code":"internal"`)
+}

@@ -293,7 +293,8 @@ export class Auth {
   /** @param {Login | undefined} login */
   #save(login) {
     const { storage } = this.#client.settings;
-    if (!storage || !this.#write(this.#storageKey, login && JSON.stringify(login))) return;
+    // A full storage must not keep the previous user.
+    if (!storage || !(this.#write(this.#storageKey, login && JSON.stringify(login)) || this.#write(this.#storageKey, undefined))) return;
     for (const other of sharing.get(storage) ?? []) {
       if (other !== this && other.#storageKey === this.#storageKey) queueMicrotask(() => other.#followStorage());
     }

@@ -1,5 +1,6 @@
 import { encode, parse } from './json.js';
 import { checkOptions } from './options.js';
+import { writeResults } from './pendingwrites.js';
 
 /** @import { Client } from './client.js' */
 /** @import { EventTable, EventTableOptions, Input, Row } from './index.js' */
@@ -29,22 +30,34 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
   /** @type {string | undefined} */
   let streamType;
 
+  /**
+   * @param {Input} stream
+   * @param {object} events
+   * @param {import('./index.js').AppendOptions} [options]
+   */
+  async function write(stream, events, options = {}) {
+    checkOptions('append', options, ['expectedVersion', 'idempotencyKey', 'signal']);
+    const { expectedVersion = null, signal, idempotencyKey } = options;
+    /** @type {Row[]} */
+    const given = parse(encode([events].flat()));
+    if (given.length === 0 || given.some((row) => !row || typeof row !== 'object' || Array.isArray(row))) throw new TypeError('events are one or more objects');
+    const rows = given.map((row, i) => ({
+      ...Object.fromEntries(Object.entries(row).filter(([field]) => !keys.includes(field.toLowerCase()))),
+      [streamColumn]: streamValue(stream) ?? null,
+      ...(expectedVersion !== null && { [versionColumn]: BigInt(expectedVersion) + BigInt(i + 1) }),
+    }));
+    const written = await client.table(name).insert(rows, { signal, idempotencyKey, atomic: true });
+    const first = Object.entries(written.generated?.[0] ?? {}).find(([field]) => field.toLowerCase() === keys[1]);
+    if (!first) throw new Error(`the rows are stored, but ${name} has returned no event version "${versionColumn}"`);
+    return { ...written, last: BigInt(String(first[1])) + BigInt(rows.length - 1) };
+  }
+
   return {
-    async append(stream, events, options = {}) {
-      checkOptions('append', options, ['expectedVersion', 'idempotencyKey', 'signal']);
-      const { expectedVersion = null, signal, idempotencyKey } = options;
-      /** @type {Row[]} */
-      const given = parse(encode([events].flat()));
-      if (given.length === 0 || given.some((row) => !row || typeof row !== 'object' || Array.isArray(row))) throw new TypeError('events are one or more objects');
-      const rows = given.map((row, i) => ({
-        ...Object.fromEntries(Object.entries(row).filter(([field]) => !keys.includes(field.toLowerCase()))),
-        [streamColumn]: streamValue(stream) ?? null,
-        ...(expectedVersion !== null && { [versionColumn]: BigInt(expectedVersion) + BigInt(i + 1) }),
-      }));
-      const { generated = [] } = await client.table(name).insert(rows, { signal, idempotencyKey, atomic: true });
-      const first = Object.entries(generated[0] ?? {}).find(([field]) => field.toLowerCase() === keys[1]);
-      if (!first) throw new Error(`the rows are stored, but ${name} has returned no event version "${versionColumn}"`);
-      return BigInt(String(first[1])) + BigInt(rows.length - 1);
+    append(...args) {
+      const written = write(...args);
+      const last = written.then((result) => result.last);
+      writeResults.set(last, written);
+      return last;
     },
 
     async read(stream, range = {}) {

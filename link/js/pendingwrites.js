@@ -22,6 +22,9 @@ import { covers } from './position.js';
  * @property {Map<RowList, { rows: readonly Row[], columns: readonly Column[] }>} results
  */
 
+/** @type {WeakMap<object, Promise<object>>} the results of writes whose promises yield another value */
+export const writeResults = new WeakMap();
+
 /** A write that changes no result causes no event. After this many ms, a new state is requested. */
 const confirmWithin = 1000;
 
@@ -58,7 +61,7 @@ export class PendingWrites {
     /** @type {Write} */
     const write = { number: ++this.#count };
     this.#pending.add(write);
-    response.then((reply) => {
+    (writeResults.get(response) ?? response).then((reply) => {
       if (!this.has(write)) return;
       const positions = positionsOf(reply);
       for (const position of positions) this.#seen.add(position);

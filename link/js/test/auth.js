@@ -133,6 +133,18 @@ export const tests = {
     equal(await whoAmI(otherTab), name, 'the user of a client with the old session');
   },
 
+  async 'a full storage does not keep the previous user'(world) {
+    const { connect, name } = await setUp(world);
+    const storage = memoryStorage();
+    const client = connect({ storage });
+    await client.auth.signUp(name, password);
+    storage.setItem = () => {
+      throw new RangeError('full');
+    };
+    await client.auth.signUp(`${name}x`, password);
+    equal([client.auth.user, storage.items.size], [`${name}x`, 0], 'the user and the storage');
+  },
+
   async 'an asynchronous storage is rejected'({ shared }) {
     const storage = { ...memoryStorage(), getItem: async () => null };
     // @ts-expect-error: getItem returns a promise

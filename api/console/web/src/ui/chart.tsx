@@ -29,6 +29,28 @@ function isolated(plot: uPlot, series: number): number[] {
   return present.flatMap((is, i) => (is && !present[i - 1] && !present[i + 1] ? [i] : []));
 }
 
+/** Marks a number that may have more digits than floating point holds. */
+const exact = (value: number): string => (String(value).replace(/\D/g, '').length > 15 ? `≈ ${value}` : String(value));
+
+/** The date and the time in UTC. uPlot's own conversion is wrong near the browser's daylight saving changes. */
+const utc = (seconds: number): string[] =>
+  (new Date(Math.round(seconds * 1000)).toJSON() ?? '').replace(/(\.000)?Z/, '').split('T');
+
+const day = 86_400;
+
+function timeAxis(withDates: boolean): uPlot.Axis {
+  const days = [1, 2, 7, 14, 28, 91, 182, 365, 1461, 7305, 36_524, 365_242, 36_524_250].map((n) => n * day);
+  return {
+    incrs: [0.001, 0.01, 0.1, 1, 2, 5, 10, 30, 60, 300, 900, 1800, 3600, 10_800, 21_600, 43_200, ...days],
+    values: (_plot, ticks, _axis, _space, step) =>
+      ticks.map((at) =>
+        utc(at)
+          .slice(withDates ? 0 : 1, step < day ? 2 : 1)
+          .join('\n'),
+      ),
+  };
+}
+
 function options(props: () => Props, dark: boolean): uPlot.Options {
   const { series, x, format, legend } = props();
   const bars = Array.isArray(x);
@@ -57,11 +79,10 @@ function options(props: () => Props, dark: boolean): uPlot.Options {
     width: 0,
     height: 0,
     padding: [10, 24, 0, 0],
-    tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC'),
     cursor: { y: false, drag: { x: false }, ...(bars && { points: { show: false } }) },
     scales: {
       x: {
-        time: x === 'time',
+        time: false,
         ...(!legend && { range: ({ data: [times] }) => recent(Array.from(times)) }),
         ...(bars && { range: (plot) => [-0.6, plot.data[0].length - 0.4] }),
       },
@@ -74,7 +95,8 @@ function options(props: () => Props, dark: boolean): uPlot.Options {
         space: 80,
         size: legend ? 40 : 26,
         ...(bars && categoryAxis),
-        ...(!legend && { values: '{HH}:{mm}:{ss}' }),
+        ...(x === 'number' && { values: (_, ticks) => ticks.map(String) }),
+        ...(x === 'time' && timeAxis(Boolean(legend))),
       },
       {
         ...axis,
@@ -87,7 +109,14 @@ function options(props: () => Props, dark: boolean): uPlot.Options {
     series: [
       {
         label: legend ?? 'UTC',
-        ...(x === 'time' && { value: `${legend ? '{YYYY}-{MM}-{DD} ' : ''}{HH}:{mm}:{ss}` }),
+        value: (_, at) =>
+          at === null
+            ? ''
+            : x === 'time'
+              ? utc(at)
+                  .slice(legend ? 0 : 1)
+                  .join(' ')
+              : exact(at),
         ...(bars && { value: (_, i) => category(i) }),
       },
       ...series.map((label, n): uPlot.Series => {
@@ -97,7 +126,7 @@ function options(props: () => Props, dark: boolean): uPlot.Options {
           stroke,
           width: bars ? 0 : 2,
           fill: bars ? stroke : `${stroke}1c`,
-          value: (_, value) => (value === null ? '' : (format ?? String)(value)),
+          value: (_, value) => (value === null ? '' : (format ?? exact)(value)),
           points: { show: false, fill: stroke, filter: bars ? undefined : isolated },
           ...(bars && { paths: barsOf(n) }),
         };

@@ -67,6 +67,9 @@ function ResultChart({ columns, rows }: Rows): ReactNode {
           onChange={(event) => setY(event.target.value)}
         />
       </div>
+      {points.length < rows.length && (
+        <p className="banner">The chart omits {plural(rows.length - points.length, 'row')} without a finite X value.</p>
+      )}
       {series.length === 0 ? (
         <Empty icon={ChartColumn} title="A chart needs a numeric column for its Y axis" />
       ) : (
