@@ -20,8 +20,9 @@ type logDBFactory struct{ store *Store }
 
 // Create implements config.LogDBFactory.
 func (f logDBFactory) Create(c config.NodeHostConfig, cb config.LogDBCallback, dirs, wals []string) (raftio.ILogDB, error) {
-	db, err := tan.Factory.Create(c, cb, dirs, wals)
-	if err != nil {
+	db := &reopenableLog{open: func() (raftio.ILogDB, error) { return tan.Factory.Create(c, cb, dirs, wals) }}
+	var err error
+	if db.db, err = db.open(); err != nil {
 		return nil, err
 	}
 	s := f.store

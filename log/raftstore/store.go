@@ -7,7 +7,6 @@ import (
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
-	"github.com/lni/dragonboat/v4/raftio"
 )
 
 const (
@@ -24,7 +23,7 @@ const (
 type Store struct {
 	options Options
 	fs      *raftFS
-	db      raftio.ILogDB // tan, once it is open
+	db      *reopenableLog // tan, once it is open
 
 	// unchecked has the MinIndex of each group that has not passed the startup check yet.
 	unchecked map[uint64]uint64

@@ -153,6 +153,17 @@ func (c *Catalog) dropViews(views []*StoredView) ([]Mutation, error) {
 	return d.all, d.err
 }
 
+// DerivedFrom returns the materialized views and queues that read t directly or indirectly, each
+// after those that it reads.
+func (c *Catalog) DerivedFrom(t *Table) (all []*Table) {
+	for _, v := range slices.Backward(c.dependentViews(t.QualifiedName(), nil)) {
+		if v.table != nil {
+			all = append(all, v.table)
+		}
+	}
+	return all
+}
+
 // dependentViews appends to seen the views that depend on name directly or indirectly, each before
 // its own dependencies.
 func (c *Catalog) dependentViews(name string, seen []*StoredView) []*StoredView {

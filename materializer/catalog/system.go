@@ -83,6 +83,8 @@ const (
 	// SystemDefinitions holds the copies of table definitions that Raft groups other than the first
 	// use during apply; see materializer/copies.go. A cluster with one group does not have it.
 	SystemDefinitions log.TableID = 32
+	// SystemPurges holds the progress of unfinished purges. It has offsets, but no values of rows.
+	SystemPurges log.TableID = 33
 )
 
 // ClusterProperty is the row of system.cluster that holds the cluster's ID.
@@ -134,6 +136,8 @@ func BuiltinTables(groups int) []*Table {
 		all = append(all, systemTable(SystemDefinitions, "definitions", 1, col("table_id", expr.Type{Kind: expr.BigInt}),
 			col("defined", expr.Type{Kind: expr.BigInt}), col("definition", expr.Type{Kind: expr.JSON})))
 	}
+	all = append(all, systemTable(SystemPurges, "purges", 1, col("job", expr.Type{Kind: expr.Text}),
+		col("table_id", expr.Type{Kind: expr.BigInt}), col("step", expr.Type{Kind: expr.Text}), col("plan", expr.Type{Kind: expr.Blob})))
 	for _, t := range all {
 		if isPerGroup(t.ID) {
 			t.Partitions = groups

@@ -1,6 +1,6 @@
 // Package eventstream enforces the rules of event tables during apply: the versions of each stream
 // count from 1 without gaps, and events are never updated. A counter for each stream outlives the
-// deletion of its events, so a version is never assigned twice.
+// deletion of its events, so a version is never assigned twice unless the stream is purged.
 package eventstream
 
 import (
@@ -60,7 +60,8 @@ func countersOf(step apply.Step, t *catalog.Table) (*apply.Partition, error) {
 
 type feature struct {
 	apply.Base
-	step apply.Step
+	step      apply.Step
+	forgotten []forgotten
 }
 
 // New returns the plugin for the event tables in step.
@@ -73,6 +74,9 @@ func New(step apply.Step) apply.Plugin {
 func (f *feature) Plan(t *catalog.Table, m *catalog.RawMutation) (*problem.Error, error) {
 	if m.Op == catalog.Upsert || m.Op == catalog.Patch {
 		return t.CheckWritable(identity.Update), nil
+	}
+	if m.Op == catalog.Check && m.Version == forgetVersion && m.Miss == catalog.Skip && int(m.Partition.ID) < t.Partitions {
+		return nil, f.forget(t, m)
 	}
 	if m.Op != catalog.Insert || len(m.Key) <= versionBytes || int(m.Partition.ID) >= t.Partitions {
 		return nil, nil

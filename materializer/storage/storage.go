@@ -145,6 +145,13 @@ type Checker interface {
 	Check(ctx context.Context) error
 }
 
+// Eraser is implemented by backends that can remove old data from their files.
+type Eraser interface {
+	// Erase returns nil once no file holds a key or a value that was deleted or overwritten before
+	// the call. It fails if older snapshots or scans stay open for long, and can then be repeated.
+	Erase(ctx context.Context) error
+}
+
 // Batch is an atomic group of writes to any partitions. If one of them is to a partition that
 // neither exists nor was created earlier in the batch, Commit returns ErrNoPartition and writes
 // nothing. Later writes override earlier ones. Put and Delete copy key and value. Only one

@@ -24,6 +24,7 @@ type Backend struct {
 	beforeDurable func() error
 	logger        *slog.Logger
 	db            *pebbledb.DB
+	scheduler     *scheduler
 	closing       chan struct{} // closed as soon as Close is called
 
 	failed  chan struct{} // closed once failure is set
@@ -73,7 +74,7 @@ func Open(o Options) (*Backend, error) {
 		return nil, fmt.Errorf("open state store %s: %w", o.Dir, err)
 	}
 	compactions.begin()
-	b.db = db
+	b.db, b.scheduler = db, compactions
 	if err := errors.Join(b.loadPartitions(), b.checkSyncCount()); err != nil {
 		return nil, errors.Join(fmt.Errorf("open state store %s: %w", o.Dir, err), b.Close())
 	}

@@ -84,6 +84,10 @@ func (b *Backend) isLive(t objstorage.ObjectMetadata) bool {
 // checkTable compares the checksums of all blocks of a file. It does not use the cache, which may
 // have blocks from before the damage.
 func (b *Backend) checkTable(ctx context.Context, t objstorage.ObjectMetadata) error {
+	return b.readTable(ctx, t, (*sstable.Reader).ValidateBlockChecksums)
+}
+
+func (b *Backend) readTable(ctx context.Context, t objstorage.ObjectMetadata, read func(*sstable.Reader) error) error {
 	file, err := b.db.ObjProvider().OpenForReading(ctx, t.FileType, t.DiskFileNum, objstorage.OpenOptions{MustExist: true})
 	if err != nil {
 		return err
@@ -94,5 +98,5 @@ func (b *Backend) checkTable(ctx context.Context, t objstorage.ObjectMetadata) e
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}
-	return errors.Join(r.ValidateBlockChecksums(), r.Close())
+	return errors.Join(read(r), r.Close())
 }

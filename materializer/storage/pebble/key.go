@@ -8,6 +8,7 @@ import "kalamlog.dev/kalam/materializer/storage"
 const (
 	registryPrefix = 0x00
 	registryTag    = 'p' // one key per partition
+	paddingTag     = 'a' // never set; see eraseManifests
 	generationTag  = 'g' // number of Syncs
 )
 

@@ -80,6 +80,7 @@ func (b *Backend) storeOptions(o Options, compactions *scheduler) *pebbledb.Opti
 		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       16,
 		L0StopWritesThreshold:       64,
+		MaxManifestFileSize:         manifestBytes,
 		LBaseMaxBytes:               64 << 20,
 		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, 2 },
 		Logger:                      logger{o.Logger},

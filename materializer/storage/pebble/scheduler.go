@@ -2,6 +2,7 @@ package pebble
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pebbledb "github.com/cockroachdb/pebble/v2"
@@ -22,6 +23,8 @@ type scheduler struct {
 	wake chan struct{}            // has a token when a compaction may have become possible
 	stop chan struct{}
 	done sync.WaitGroup
+
+	urgent atomic.Int32 // callers of Erase, whose compactions do not wait for writes to end
 
 	// mu guards the fields below. The only method of db that is called while mu is held is
 	// GetAllowedWithoutPermission, which takes no lock.
@@ -100,7 +103,7 @@ func (s *scheduler) admit() bool {
 	if !s.open || s.closed || s.running >= s.db.GetAllowedWithoutPermission() {
 		return false
 	}
-	if busy := s.flushes > 0 && s.looks < quietLooks; (busy || full) && s.flushes < mostFlushes {
+	if busy := s.flushes > 0 && s.looks < quietLooks && s.urgent.Load() == 0; (busy || full) && s.flushes < mostFlushes {
 		return false
 	}
 	s.running++
