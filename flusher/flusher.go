@@ -22,6 +22,9 @@ type Flusher struct {
 	compacting chan struct{} // the slot of the running compaction
 	locks      tableLocks
 
+	purgeAdded chan struct{} // wakes runPurges
+	erasures   erasures
+
 	// closed once the first recovery has succeeded; this node's jobs run from then on
 	recovered chan struct{}
 
@@ -58,6 +61,12 @@ func New(o Options) (*Flusher, error) {
 	f.owned.Go(func() { f.actor.loop(f.life) })
 	f.owned.Go(func() { f.lead(f.life) })
 	f.owned.Go(func() { newTopicCompactor(f).run(f.life) })
+	if o.Purges != nil {
+		f.purgeAdded = make(chan struct{}, 1)
+		f.erasures = erasures{queue: make(chan *erasureRun, o.Mailbox), runs: map[string]*erasureRun{}}
+		f.owned.Go(func() { f.runPurges(f.life) })
+		f.owned.Go(func() { f.runErasures(f.life) })
+	}
 	return f, nil
 }
 
@@ -111,7 +120,7 @@ func (f *Flusher) Kill(ctx context.Context, id string) error {
 		return err
 	}
 	if j == nil {
-		return unknownJob(id)
+		return f.killPurge(ctx, id)
 	}
 	return f.await(ctx, j)
 }

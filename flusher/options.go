@@ -85,6 +85,8 @@ type Options struct {
 	// Replicate copies new data files to other nodes. It returns when enough of them have each file
 	// durably. Default: none is needed.
 	Replicate func(ctx context.Context, files []manifest.File) error
+	// Purges enables Purge and Erase.
+	Purges PurgeHost
 
 	// DefaultStrategy is the sharding strategy of tables that name none. Default shard.Default.
 	DefaultStrategy string

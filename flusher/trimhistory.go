@@ -35,6 +35,10 @@ func (c *fileCompaction) trimHistory(ctx context.Context) error {
 	if err != nil || historyOf(files.table) == limit.Unlimited {
 		return err
 	}
+	// A purge follows the history from the selected versions to the current rows.
+	if purges, err := c.flusher.unfinishedPurges(); err != nil || slices.Contains(slices.Collect(maps.Values(purges)), c.table) {
+		return err
+	}
 	return c.trimBefore(ctx, files, c.now()-time.Duration(historyOf(files.table)).Microseconds())
 }
 

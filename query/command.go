@@ -38,7 +38,11 @@ func (e *Engine) startJob(
 	if err != nil {
 		return none, err
 	}
-	return result.Table{Columns: []Column{{Name: "job_id", Type: expr.Text.String()}}, Rows: [][]expr.Value{{expr.TextOf(id)}}}, nil
+	return jobResult(id), nil
+}
+
+func jobResult(id string) result.Table {
+	return result.Table{Columns: []Column{{Name: "job_id", Type: expr.Text.String()}}, Rows: [][]expr.Value{{expr.TextOf(id)}}}
 }
 
 // killJob ends a job for who may flush its table.
@@ -71,8 +75,12 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 	if err != nil {
 		return err
 	}
-	const namespace, table = 2, 3
-	if _, err = e.Materializer.Catalog().TableFor(st.Caller, identity.Flush, row.Row.Column(namespace).Str(), row.Row.Column(table).Str()); err != nil {
+	const kind, namespace, table = 1, 2, 3
+	needs := identity.Flush
+	if row.Row.Column(kind).Str() == "purge" {
+		needs = identity.Own
+	}
+	if _, err = e.Materializer.Catalog().TableFor(st.Caller, needs, row.Row.Column(namespace).Str(), row.Row.Column(table).Str()); err != nil {
 		return unknown
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/internal/problem"
@@ -38,6 +39,8 @@ type Jobs interface {
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	// Compact does the same for a compaction.
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
+	// Purge starts a job that erases the rows of which any version matches. It writes audit with the job.
+	Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), audit ...catalog.Mutation) (string, error)
 	// Kill cancels a job; *problem.Error UnknownJob.
 	Kill(ctx context.Context, id string) error
 }

@@ -154,6 +154,8 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		t, err = e.startJob(ctx, st, x.Table, Jobs.Flush)
 	case parse.CompactTable:
 		t, err = e.startJob(ctx, st, x.Table, Jobs.Compact)
+	case parse.Purge:
+		t, sum, err = e.purge(ctx, st, x)
 	case parse.KillJob:
 		sum, err = e.killJob(ctx, st, x)
 	case parse.KillLiveQuery:

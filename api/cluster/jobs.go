@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"kalamlog.dev/kalam/flusher"
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
@@ -16,6 +18,8 @@ import (
 type Flusher interface {
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
+	Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), audit ...catalog.Mutation) (string, error)
+	Erase(ctx context.Context, e flusher.Erasure) error
 	Kill(ctx context.Context, id string) error
 }
 

@@ -180,6 +180,7 @@ func statements() map[string]need {
 		"DropView":       {access: identity.Own, sql: `DROP VIEW app.v`},
 		"ExecuteAs":      {access: identity.Impersonate, sql: `EXECUTE AS USER 'u1' (SELECT 1)`},
 		"Explain":        {access: read, sql: `EXPLAIN SELECT * FROM app.t`},
+		"Purge":          {access: identity.Own, sql: `PURGE FROM app.t WHERE false`},
 		"CompactTable":   {access: identity.Flush, sql: `COMPACT TABLE app.t`},
 		"FlushTable":     {access: identity.Flush, sql: `FLUSH TABLE app.t`},
 		"Grant":          {access: identity.Own, sql: `GRANT SELECT ON app.t TO other`},

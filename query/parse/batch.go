@@ -73,6 +73,8 @@ func parseStatement(p *Piece) (Statement, error) {
 	switch word := first.Name(); {
 	case p.tokens.isNative():
 		return parseNative(p)
+	case first.Is("purge"):
+		return parsePurge(p)
 	case word == "insert", word == "with" && writes(p.tokens, "insert"):
 		return parseInsert(p)
 	case word == "with" && writes(p.tokens, "update", "delete"):

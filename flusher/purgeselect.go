@@ -1,0 +1,190 @@
+package flusher
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// changeScan reads the history of a table as of one view. Unlike History, it keeps no old rows in
+// memory, and can start at any offset.
+type changeScan struct {
+	*tableFiles
+	flusher *Flusher
+	files   *History
+	ends    []log.Offset
+	at      log.Position
+}
+
+func (f *Flusher) newChangeScan(v *materializer.View, t *catalog.Table) (s *changeScan, err error) {
+	s = &changeScan{flusher: f, files: NewHistory(nil, nil, f.options.Store), at: v.Position()}
+	if s.tableFiles, err = readTableFiles(v, t); err == nil {
+		s.ends, err = v.Ends(t)
+	}
+	return s, err
+}
+
+// each visits the changes of a partition from an offset on. They may lack their old rows.
+func (s *changeScan) each(ctx context.Context, p log.PartitionID, from log.Offset, visit func(*row.Change) error) error {
+	runs := slices.DeleteFunc(s.Runs(), func(r manifest.Run) bool { return r.Offsets[p].Last < from })
+	if err := s.flusher.options.Purges.EnsureFiles(ctx, s.Files); err != nil {
+		return err
+	}
+	for r, err := range s.files.rows(s.table, runs, p) {
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		if r.Offset < from || s.Removed.Contains(p, r.Offset) {
+			continue
+		}
+		c := row.Change{Op: r.Op, Offset: r.Offset, Previous: r.Previous, HasPrevious: r.HasPrevious}
+		if c.Key, err = row.AppendKey(nil, r.schema, r.Values); err == nil && c.Op != row.Deleted {
+			c.New, err = row.Encode(nil, r.schema, r.Values)
+		}
+		if err == nil {
+			err = visit(&c)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.eachInLog(ctx, log.Partition{Table: s.table.ID, ID: p}, max(from, s.Flushed[p]), visit)
+}
+
+func (s *changeScan) eachInLog(ctx context.Context, p log.Partition, from log.Offset, visit func(*row.Change) error) error {
+	for end := s.ends[p.ID]; from < end; {
+		records, err := s.flusher.options.Log.Read(p, from, chunkBytes)
+		if err == nil && len(records) == 0 { // the state is committed before the log is readable
+			_, err = s.flusher.options.Purges.Barrier(ctx)
+		}
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+			return fmt.Errorf("read partition %d from offset %d: %w", p.ID, from, err)
+		}
+		for _, r := range records[:min(len(records), int(end-from))] {
+			c, err := row.DecodeChange(r)
+			if err == nil {
+				err = visit(&c)
+			}
+			if from++; err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// selectRows returns a record with the offsets of all versions of the matching rows.
+func (f *Flusher) selectRows(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error)) (*purgeRecord, error) {
+	r := &purgeRecord{table: t.ID, Changes: purgedOffsets{}}
+	open := func(v *materializer.View, now *catalog.Table) (*changeScan, error) {
+		if now.Schema().Version != t.Schema().Version {
+			return nil, problem.New(problem.VersionConflict, "%s was altered meanwhile", t.QualifiedName()).WithHint("run the statement again")
+		}
+		if err := checkPurgeable(v, now); err != nil {
+			return nil, err
+		}
+		return f.newChangeScan(v, now)
+	}
+	for p, attempts := log.PartitionID(0), 0; int(p) < t.Partitions; {
+		scan, err := viewTable(f, t.ID, open)
+		if err != nil {
+			return nil, err
+		}
+		s := selection{table: t, match: match, offsets: roaring64.New(), incomplete: map[uint64]bool{}, chains: map[log.Offset][]uint64{}}
+		if err = scan.each(ctx, p, 0, s.addMatching); err == nil && len(s.incomplete) > 0 {
+			err = scan.each(ctx, p, 0, s.addEarlier)
+		}
+		if attempts++; problem.Is(err, problem.Trimmed) && attempts < t.Partitions+5 { // a newer view has the changes in files
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		r.Changes[p], r.Ends, r.Position = s.offsets, append(r.Ends, scan.ends[p]), scan.at.String()
+		r.status.Rows += s.rows
+		p++
+	}
+	return r, f.checkLinks(r)
+}
+
+// checkLinks returns an error if changes after the selection have left the history. They may have been
+// the link between a selected version and the current one.
+func (f *Flusher) checkLinks(r *purgeRecord) error {
+	files, err := viewTable(f, r.table, readTableFiles)
+	for p, end := range r.Ends {
+		if err == nil && files.history[log.PartitionID(p)].Offset > end {
+			err = problem.New(problem.Trimmed, "the history of %s is shorter than the time needed to search it", files.table.QualifiedName()).
+				WithHint("increase the table option history, and run the statement again")
+		}
+	}
+	return err
+}
+
+// selection collects the changes of the matching rows in one partition. A row lasts from its insertion
+// to its deletion, so another row that has the same key at another time must match by itself.
+type selection struct {
+	table   *catalog.Table
+	match   func(expr.Row) (bool, error)
+	offsets *roaring64.Bitmap
+	rows    int64
+
+	incomplete map[uint64]bool         // hashes of the keys of rows whose first version did not match
+	chains     map[log.Offset][]uint64 // unselected versions of those keys, by the last of them
+}
+
+// addSuccessor adds c if it replaces one of the offsets, and reports whether it does.
+func addSuccessor(offsets *roaring64.Bitmap, c *row.Change) bool {
+	follows := c.HasPrevious && offsets.Contains(uint64(c.Previous))
+	if follows {
+		offsets.Add(uint64(c.Offset))
+	}
+	return follows
+}
+
+// addMatching is the first pass. It adds the matching versions and all later ones.
+func (s *selection) addMatching(c *row.Change) error {
+	if addSuccessor(s.offsets, c) || c.Op == row.Deleted {
+		return nil
+	}
+	r, err := s.table.DecodeRow(c.New)
+	if err != nil {
+		return err
+	}
+	if ok, err := s.match(&r); !ok || err != nil {
+		return err
+	}
+	s.offsets.Add(uint64(c.Offset))
+	if s.rows++; c.HasPrevious {
+		s.incomplete[xxhash.Sum64(c.Key)] = true
+	}
+	return nil
+}
+
+// addEarlier is the second pass. It adds the versions before the first matching one.
+func (s *selection) addEarlier(c *row.Change) error {
+	if !s.incomplete[xxhash.Sum64(c.Key)] {
+		return nil
+	}
+	var chain []uint64
+	if c.HasPrevious {
+		chain = s.chains[c.Previous]
+		delete(s.chains, c.Previous)
+	}
+	if s.offsets.Contains(uint64(c.Offset)) {
+		s.offsets.AddMany(chain)
+	} else if c.Op != row.Deleted {
+		s.chains[c.Offset] = append(chain, uint64(c.Offset))
+	}
+	return nil
+}

@@ -1,0 +1,189 @@
+package flusher
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/storage"
+)
+
+// checkPurgeable returns an error if rows of t, or their copies in derived tables, cannot be erased.
+func checkPurgeable(v *materializer.View, t *catalog.Table) error {
+	if t.Topic != nil {
+		return problem.New(problem.Unsupported, "%s is a topic: its records cannot be purged", t.QualifiedName()).
+			WithHint("topics store the producers' batches unchanged; let the records expire, or drop the topic")
+	}
+	for _, d := range v.Catalog().DerivedFrom(t) {
+		if err := checkDerived(v, d, t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkDerived returns an error if d would keep rows that are purged from t.
+func checkDerived(v *materializer.View, d, t *catalog.Table) error {
+	refuse := func(why string) error {
+		return problem.New(problem.DependentObjects, "%s %s would keep purged rows, because %s", d.Noun(), d.QualifiedName(), why).
+			WithHint("drop the %s, and create it again after the purge", d.Noun())
+	}
+	g := d.Derived.Generations()[0]
+	s, err := v.ViewStatus(d, g)
+	switch {
+	case err != nil:
+		return err
+	case d.Kind == catalog.Stream:
+		return refuse("it is a stream")
+	case s.Stopped:
+		return refuse("it is no longer maintained")
+	case !missesRemovals(g, t):
+		return nil
+	case d.IsQueue() && s.State+s.Errors > 0:
+		return refuse("its query stores rows of a stream")
+	case d.IsQueue():
+		return nil
+	case v.Catalog().CheckReplaceable(d) != nil:
+		return refuse("its owner lacks the privileges to rebuild it")
+	}
+	expired, err := hasExpiredSource(v, g)
+	if expired {
+		return refuse("it cannot be rebuilt after rows of its sources have expired")
+	}
+	return err
+}
+
+// missesRemovals reports whether g receives no deletions when rows of t are purged.
+func missesRemovals(g *catalog.Generation, t *catalog.Table) bool {
+	return g.Refresh > 0 || t.Kind == catalog.Stream && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool { return s.Table == t.ID })
+}
+
+func hasExpiredSource(v *materializer.View, g *catalog.Generation) (bool, error) {
+	for _, s := range g.Sources {
+		source := v.Catalog().TableByID(s.Table)
+		for p := 0; source != nil && p < source.Partitions; p++ {
+			if start, err := v.Start(log.Partition{Table: s.Table, ID: log.PartitionID(p)}); err != nil || start.Expired > 0 {
+				return err == nil, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// awaitReaders waits until the derived tables no longer need the present log of t.
+func (p *purge) awaitReaders(ctx context.Context, t *catalog.Table) error {
+	for _, d := range p.options.Purges.Catalog().Readers(t.ID) {
+		if err := p.awaitDerived(ctx, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *purge) awaitDerived(ctx context.Context, d *catalog.Table) error {
+	if d.Derived.Next != nil {
+		return errBuilding(d)
+	}
+	return p.options.Purges.AwaitView(ctx, d)
+}
+
+func errBuilding(d *catalog.Table) error {
+	return fmt.Errorf("%s %s is being built; see system.materialized_views", d.Noun(), d.QualifiedName())
+}
+
+// cleanViews waits until the current rows of each derived table are free of the purged rows, and then
+// removes all of its replaced rows. Nothing records which of them came from the purged rows.
+func (p *purge) cleanViews(ctx context.Context) error {
+	for {
+		c := p.options.Purges.Catalog()
+		t := c.TableByID(p.table)
+		if t == nil {
+			return nil
+		}
+		// The list is read anew, because a view may be created over one that is not clean yet.
+		left := slices.DeleteFunc(c.DerivedFrom(t), func(d *catalog.Table) bool { return p.Before[d.ID] != nil })
+		if len(left) == 0 {
+			return nil
+		}
+		if err := p.settle(ctx, left[0], t); err != nil {
+			return err
+		}
+		if err := p.removeReplaced(ctx, left[0]); err != nil {
+			return err
+		}
+		if err := p.save(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// settle returns nil if no current row of d is derived from the rows that were purged from t.
+func (p *purge) settle(ctx context.Context, d, t *catalog.Table) error {
+	if err := p.awaitDerived(ctx, d); err != nil {
+		return err
+	}
+	rebuild, err := viewTable(p.Flusher, d.ID, func(v *materializer.View, _ *catalog.Table) ([]catalog.Mutation, error) {
+		g := d.Derived.Active
+		switch err := checkDerived(v, d, t); {
+		case err != nil:
+			return nil, err
+		case d.IsQueue():
+			return nil, p.checkDrained(v, d)
+		case !missesRemovals(g, t) || int64(g.Number) > p.mark(d, int64(d.Derived.Last)):
+			return nil, nil
+		}
+		return v.Catalog().ReplaceTable(d.WithNext(g), clock.Micros(p.options.Clock))
+	})
+	if err != nil || len(rebuild) == 0 {
+		return err
+	}
+	if _, err := p.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: rebuild}); err != nil {
+		return err
+	}
+	return errBuilding(d)
+}
+
+// mark returns the value of its first call for d: the last generation of a view, or the last job of a
+// queue, that can contain purged rows. Another leader takes a later mark, which is safe.
+func (p *purge) mark(d *catalog.Table, last int64) int64 {
+	if _, ok := p.marks[d.ID]; !ok {
+		p.marks[d.ID] = last
+	}
+	return p.marks[d.ID]
+}
+
+// checkDrained returns an error while a queue has jobs from before the purge.
+func (p *purge) checkDrained(v *materializer.View, q *catalog.Table) error {
+	s, err := v.ViewStatus(q, q.Derived.Active)
+	if err != nil {
+		return err
+	}
+	last := p.mark(q, s.LastJob)
+	for oldest, err := range v.Scan(q, 0, storage.Range{}) {
+		if err == nil && oldest.Row.Column(q.Schema().Key[0]).Int() <= last {
+			err = fmt.Errorf("queue %s may have copies of the rows; finish or delete its jobs with _job <= %d", q.QualifiedName(), last)
+		}
+		return err
+	}
+	return nil
+}
+
+func (p *purge) removeReplaced(ctx context.Context, d *catalog.Table) error {
+	if err := p.cutAndNote(ctx, d); err != nil {
+		return err
+	}
+	files, err := viewTable(p.Flusher, d.ID, readTableFiles)
+	if err != nil {
+		return err
+	}
+	// The ID is part of the idempotency keys, so each attempt needs its own.
+	r := &runner{flusher: p.Flusher, job: &job{}, status: Status{ID: newJobID(kindPurge, p.options.Clock)}}
+	return r.newCompaction(d.ID, true).trimBefore(ctx, files, math.MaxInt64)
+}

@@ -1,0 +1,38 @@
+package parse
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+)
+
+// Purge is PURGE FROM Table WHERE Where.
+type Purge struct {
+	Table TableName
+	Where expr.Node
+}
+
+func (Purge) statement() {}
+
+// parsePurge has PostgreSQL's grammar read the statement as a DELETE.
+func parsePurge(p *Piece) (Statement, error) {
+	first := p.tokens.peek()
+	p.changes = slices.Concat([]change{{first.Start, first.End, "DELETE", hiddenNothing}}, p.changes)
+	stmt, err := parsePG(p)
+	if err != nil {
+		return nil, err
+	}
+	s, t := stmt.GetDeleteStmt(), translator{Piece: *p}
+	if s.GetWhereClause() == nil || len(s.GetUsingClause())+len(s.GetReturningList()) > 0 {
+		return nil, problem.New(problem.SyntaxError, "PURGE requires WHERE, and takes no other clause").At(1).
+			WithHint("write PURGE FROM table WHERE condition")
+	}
+	var x Purge
+	if x.Table, err = t.tableName(s.Relation); err != nil {
+		return nil, err
+	}
+	t.search(nil, "", "", s.Relation) // lets columns be qualified by the table's name
+	x.Where, err = t.node(s.WhereClause)
+	return x, err
+}

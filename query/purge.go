@@ -1,0 +1,72 @@
+package query
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/audit"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// purge starts a purge and answers with the ID of its job. The audit log omits the condition.
+func (e *Engine) purge(ctx context.Context, st call.Statement, x parse.Purge) (none result.Table, sum Summary, err error) {
+	c := e.Materializer.Catalog()
+	t, err := st.Table(c, x.Table, identity.Own)
+	if err == nil {
+		_, _, err = st.Writable(c, x.Table, identity.Select|identity.Delete)
+	}
+	if err == nil {
+		err = e.Materializer.CheckErasable()
+	}
+	if err != nil {
+		return none, sum, err
+	}
+	match, err := purgeCondition(st, t, x.Where)
+	if err != nil {
+		return none, sum, err
+	}
+	if t.Kind == catalog.User && !st.Caller.AllRows {
+		sum.Warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
+	}
+	entry := audit.By(&st.Caller, "PURGE FROM", t.QualifiedName())
+	entry.At, entry.Node = st.Now, uint64(e.Log.Node())
+	audited, err := entry.Mutation(c)
+	if err != nil {
+		return none, sum, err
+	}
+	jobs, err := e.flusher()
+	if err != nil {
+		return none, sum, err
+	}
+	id, err := jobs.Purge(ctx, t, match, audited)
+	return jobResult(id), sum, err
+}
+
+// purgeCondition compiles where. It is never evaluated on rows that the caller cannot see.
+func purgeCondition(st call.Statement, t *catalog.Table, where expr.Node) (func(expr.Row) (bool, error), error) {
+	where, err := st.Fix(st.Widen(where, t.Fields()))
+	if err != nil {
+		return nil, err
+	}
+	filter, err := expr.CompileWhere(where, t.Fields())
+	if err == nil {
+		err = filter.Misread()
+	}
+	return func(r expr.Row) (bool, error) {
+		if t.Kind == catalog.User && !st.Caller.AllRows && r.Column(t.Schema().Key[0]).Str() != st.Caller.Name {
+			return false, nil
+		}
+		return filter.Match(r)
+	}, st.Locate(err)
+}
+
+// Erase removes old rows of the selected tables from DuckDB and its temporary files. It waits for the
+// running queries.
+func (e *Engine) Erase(ctx context.Context, selects func(log.TableID) bool) error {
+	return e.reads.Erase(ctx, selects)
+}
