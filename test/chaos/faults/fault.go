@@ -28,8 +28,10 @@ func (f *fault) keepsMajority(nodes int) bool { return f.single || f.majority &&
 // scene is the environment in which a fault is injected.
 type scene struct {
 	*cluster.Cluster
-	load *load.Load
-	rnd  *rand.Rand
+	load      *load.Load
+	namespace string // of the load
+	store     *objectStore
+	rnd       *rand.Rand
 	// hold is the duration of the fault.
 	hold time.Duration
 	// markStart marks the start of the fault. By default, the fault starts when it is injected.
@@ -87,6 +89,7 @@ func faults() []*fault {
 	all = append(all, processFaults()...)
 	all = append(all, networkFaults()...)
 	all = append(all, diskFaults()...)
+	all = append(all, storeFaults()...)
 	all = append(all, memberFaults()...)
 	return append(all, operatorFaults()...)
 }

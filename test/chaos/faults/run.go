@@ -105,6 +105,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if r.cluster, err = cluster.New(cluster.Options{Binary: o.Binary, Previous: o.Previous, Dir: o.Dir, Nodes: o.Nodes, Groups: o.Groups, Flush: o.Flush}); err != nil {
 		return nil, err
 	}
+	r.store.dir = filepath.Join(o.Dir, "store")
+	defer r.store.close()
 	err = r.all(ctx, chosen)
 	return r.report, errors.Join(err, r.cluster.Close())
 }
@@ -115,6 +117,7 @@ type run struct {
 	rnd      *rand.Rand
 	cluster  *cluster.Cluster
 	suspects suspects
+	store    objectStore
 	report   *Report
 	loads    []*load.Load // loads of the finished rounds whose tables still exist
 }

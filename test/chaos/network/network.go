@@ -10,9 +10,9 @@ const (
 	namesDir = "/run/netns"
 	bridge   = "kalam0"
 	subnet   = "10.77.0."
-	// hubAddress is this process's address on the bridge. It can reach every host, regardless of
+	// HubAddress is this process's address on the bridge. It can reach every host, regardless of
 	// partitions between hosts.
-	hubAddress = subnet + "254"
+	HubAddress = subnet + "254"
 	maxHosts   = 200
 )
 
@@ -36,7 +36,7 @@ func New(n int) (*Network, error) {
 	for _, command := range [][]string{
 		{"ip", "link", "set", "lo", "up"},
 		{"ip", "link", "add", bridge, "type", "bridge"},
-		{"ip", "addr", "add", hubAddress + "/24", "dev", bridge},
+		{"ip", "addr", "add", HubAddress + "/24", "dev", bridge},
 		{"ip", "link", "set", bridge, "up"},
 	} {
 		if err := run(nil, "", command...); err != nil {
@@ -109,7 +109,7 @@ func (w *Network) Slow(kilobytes int) error {
 func (w *Network) between(action string) error {
 	var errs []error
 	for _, h := range w.hosts {
-		errs = append(errs, h.filter("ip saddr != "+hubAddress+" "+action))
+		errs = append(errs, h.filter("ip saddr != "+HubAddress+" "+action))
 	}
 	return errors.Join(errs...)
 }

@@ -2,6 +2,7 @@ import {
   Gauge,
   Inbox,
   ListChecks,
+Waves,
   LogOut,
   Menu,
   Moon,
@@ -30,6 +31,7 @@ const pages = [
   { path: 'topics', title: 'Topics', icon: Rss, load: () => import('./pages/topics/topics') },
   { path: 'queues', title: 'Queues', icon: Inbox, load: () => import('./pages/queues') },
   { path: 'live', title: 'Live queries', icon: Radio, load: () => import('./pages/live') },
+  { path: 'lake', title: 'Lake', icon: Waves, load: () => import('./pages/lake') },
   { path: 'jobs', title: 'Jobs', icon: ListChecks, load: () => import('./pages/jobs') },
   { path: 'access', title: 'Access', icon: ShieldCheck, load: () => import('./pages/access/access') },
 ];
