@@ -10,7 +10,7 @@ import { covers } from './position.js';
  * @typedef {object} Write
  * @property {number} number counts the writes in call order
  * @property {string} [position] is set when the write is acknowledged; empty if the response has none
- * @property {boolean} [exact] false if the write may be before its position
+ * @property {string[]} [parts] the positions of its requests, if they are known
  * @property {ReturnType<typeof setTimeout>} [timer]
  */
 
@@ -65,7 +65,7 @@ export class PendingWrites {
       if (!this.has(write)) return;
       const positions = positionsOf(reply);
       for (const position of positions) this.#seen.add(position);
-      write.exact = positions.length === 1;
+      write.parts = positions;
       write.position = String(positions.length > 1 ? this.#seen : (positions[0] ?? ''));
       write.timer = setTimeout(() => this.#requestState(), write.position ? confirmWithin : 0);
       if (write.position && covers(this.#shown, write.position)) this.#end(write);
@@ -154,7 +154,7 @@ export class PendingWrites {
  * @param {Write} write
  */
 function includes(state, write) {
-  return state.includes.includes(write) || (!!write.position && covers(state.position, write.position));
+  return state.includes.includes(write) || (!!write.parts?.length && write.parts.every((part) => covers(state.position, part)));
 }
 
 /**
@@ -162,7 +162,8 @@ function includes(state, write) {
  * @param {[number, State]} waiting
  */
 function delays(write, [count, state]) {
-  return write.number <= count && !write.exact && !includes(state, write);
+  const precedes = write.parts?.length && !write.parts.some((part) => covers(state.position, part));
+  return write.number <= count && !precedes && !includes(state, write);
 }
 
 /**
