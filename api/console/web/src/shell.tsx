@@ -2,7 +2,6 @@ import {
   Gauge,
   Inbox,
   ListChecks,
-Waves,
   LogOut,
   Menu,
   Moon,
@@ -12,6 +11,7 @@ Waves,
   SquareTerminal,
   Sun,
   Table2,
+  Waves,
   Workflow,
 } from 'lucide-react';
 import { Component, type ComponentType, type ReactNode, useEffect, useRef, useState } from 'react';

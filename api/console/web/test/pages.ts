@@ -14,6 +14,7 @@ export const pages: [name: string, route: string, text: string][] = [
   ['schemas', '/topics?tab=schemas', 'payments-value'],
   ['queues', '/queues', '1481'],
   ['live', '/live', 'dashboard'],
+  ['lake', '/lake', '0.parquet'],
   ['jobs', '/jobs', 'completed'],
   ['users', '/access', 'bob'],
   ['grants', '/access?tab=grants', 'shop.customers.name'],

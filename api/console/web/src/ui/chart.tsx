@@ -78,7 +78,7 @@ function options(props: () => Props, dark: boolean): uPlot.Options {
   return {
     width: 0,
     height: 0,
-    padding: [10, 24, 0, 0],
+    padding: [10, 36, 0, 0],
     cursor: { y: false, drag: { x: false }, ...(bars && { points: { show: false } }) },
     scales: {
       x: {

@@ -31,7 +31,7 @@ function isResolvable(rows: Rows['rows'], column: number, type: string): boolean
   const values = rows.flatMap((row) => coordinate(row[column], type) ?? []);
   const [low, high] = [Math.min(...values), Math.max(...values)];
   const largest = Math.max(-low, high);
-  return largest <= Number.MAX_SAFE_INTEGER && (low === high || high - low > largest * 1e-11);
+  return largest <= Number.MAX_SAFE_INTEGER && high - low > largest * 1e-11;
 }
 
 function ResultChart({ columns, rows }: Rows): ReactNode {
