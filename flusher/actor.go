@@ -3,6 +3,7 @@ package flusher
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
@@ -61,6 +62,9 @@ type startJob struct {
 func (m startJob) handle(a *actor) {
 	work := task{kind: m.kind, table: m.table.ID, full: m.full}
 	j := a.active[work]
+	if j != nil && m.full && j.status.State != Created { // it does not cover the changes since its start
+		a.active[task{kind: j.id}], j = j, nil
+	}
 	if j == nil {
 		j = a.start(work, m.table, m.slice)
 		j.aside.Store(m.aside)
@@ -141,7 +145,7 @@ func (m jobStatus) handle(a *actor) {
 		return
 	}
 	m.job.cancel(nil)
-	delete(a.active, m.job.task)
+	maps.DeleteFunc(a.active, func(_ task, j *job) bool { return j == m.job })
 	if a.ended = append(a.ended, m.status.ID); len(a.ended) > endedJobs {
 		delete(a.jobs, a.ended[0])
 		a.ended = a.ended[1:]

@@ -158,6 +158,9 @@ func TestThrottledCompaction(t *testing.T) {
 		paths, _ := r.store().List("")
 		return len(paths) > 2
 	})
+	if next, err := r.f.Compact(t.Context(), table); err != nil || next == id || r.f.Kill(t.Context(), next) != nil {
+		t.Errorf("a second compaction is job %s, %v", next, err)
+	}
 	r.scribble(rng, table, 10)
 	r.flush(r.f, table)
 	if err := r.f.Kill(t.Context(), id); err != nil {

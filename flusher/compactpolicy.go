@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
@@ -12,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // A step of a compaction takes no further run once it has stepFiles times Options.FileRows rows to
@@ -39,7 +41,7 @@ func (f *Flusher) compactionSteps(t *catalog.Table, runs []manifest.Run, full bo
 	}
 	for _, run := range runs {
 		needed := needsRewrite(t, &run, full)
-		if !needed && (run.Kept >= f.options.FileRows || run.Bytes >= stepBytes/stepFiles) {
+		if !needed && (run.Kept >= f.options.FileRows || run.Bytes >= stepBytes/stepFiles || hasDirectCast(t, &run)) {
 			end(false)
 			continue
 		}
@@ -55,6 +57,15 @@ func (f *Flusher) compactionSteps(t *catalog.Table, runs []manifest.Run, full bo
 	}
 	end(false)
 	return steps
+}
+
+// hasDirectCast reports whether a run precedes a type change that is not stepwise. Such a change can
+// give a value different texts in queries and in reads by key, and a merge would keep the latter.
+func hasDirectCast(t *catalog.Table, run *manifest.Run) bool {
+	return slices.ContainsFunc(t.Schema().Columns, func(c row.Column) bool {
+		casts := row.Casts(t.Versions[run.Files[0].Schema-1:], c.ID)
+		return len(casts) > 0 && casts[0].From == nil
+	})
 }
 
 // ttlWindow returns a tenth of the TTL of t in microseconds.

@@ -232,9 +232,7 @@ func (r *flushedRow) compare(t *catalog.Table, c *row.Change) error {
 		}
 		got := r.Values[place]
 		if !r.schema.Columns[place].Type.Equal(column.Type) && !got.IsNull() {
-			if got, err = expr.CastValue(got, column.Type); err != nil {
-				return err
-			}
+			got = row.Widen(got, row.Casts(t.Versions[r.schema.Version-1:], column.ID))
 		}
 		if want := rw.Column(i); expr.Compare(got, want) != 0 {
 			return fmt.Errorf("column %q is %s, in the log %s", column.Name, got, want)

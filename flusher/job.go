@@ -34,7 +34,7 @@ const (
 	kindCompact = "compact"
 )
 
-// task identifies the work of a job. At most one job of a task is active.
+// task identifies the work of a job. A request for an active task gets its job.
 type task struct {
 	kind  string
 	table log.TableID

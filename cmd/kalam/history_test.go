@@ -1,5 +1,10 @@
 package main
 
+import (
+	"strings"
+	"testing"
+)
+
 // testHistory leaves the first version of a row in a large file, while the second is dropped from
 // another one.
 func testHistory(s *served) {
@@ -26,4 +31,30 @@ func testHistory(s *served) {
 	s.await(stored, "250099")
 	s.wantAnswer(past, `[["250099 2"]]`, after)
 	s.wantAnswer(`SELECT count(*)::TEXT || ' ' || sum(n) FROM trimmed_rows`, `[["250099 2"]]`)
+}
+
+// TestTypeChangesConvertStepwise has rows in the log, in a file, and in a file that was compacted between
+// two changes.
+func TestTypeChangesConvertStepwise(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	s := start(t, c)
+	for _, table := range []string{"logged", "filed", "compacted"} {
+		s.sql(`CREATE TABLE ` + table + ` (id INT PRIMARY KEY, a INT, b REAL, c DECIMAL(4,2)); INSERT INTO ` + table + ` VALUES (1, 5, 0.1, 0.1)`)
+		if table != "logged" {
+			s.flush(table, 1)
+		}
+		s.sql(`ALTER TABLE ` + table + ` ADD e INT DEFAULT 7; ALTER TABLE ` + table + ` ALTER a TYPE DECIMAL(20,1), ALTER b TYPE DOUBLE, ALTER e TYPE DOUBLE`)
+		if table == "compacted" {
+			s.await(`SELECT state FROM system.jobs WHERE id = '`+strings.TrimSpace(s.cell(`COMPACT TABLE compacted`))+`'`, "completed")
+		}
+		s.sql(`ALTER TABLE ` + table + ` ALTER a TYPE TEXT, ALTER b TYPE TEXT, ALTER c TYPE TEXT, ALTER e TYPE TEXT`)
+		const want = `[[1,"5.0","0.10000000149011612","0.10","7.0"]]`
+		s.wantAnswer(`SELECT * FROM `+table+` WHERE id = 1`, want)
+		s.wantAnswer(`SELECT max(COLUMNS(*)) FROM `+table, want)
+	}
+	s.stop()
+	if out, errs, code := command(t, "", "verify", "--data", c.Server.Data); code != 0 {
+		t.Errorf("verify: %s%s", out, errs)
+	}
 }

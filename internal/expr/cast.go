@@ -12,6 +12,14 @@ import (
 // TypeMismatch).
 func CastValue(v Value, t Type) (Value, error) { return castValue(v, t, casting{}) }
 
+// CastTyped is CastValue for a value of a known type, which can affect the text of a decimal.
+func CastTyped(v Value, from, to Type) (Value, error) {
+	if v.kind == Null {
+		return v, nil
+	}
+	return castMode(v, from, to, casting{})
+}
+
 // casting holds the options of a cast.
 type casting struct {
 	try bool // elements of a list that cannot be cast become NULL

@@ -14,6 +14,9 @@ import (
 // schema version, unless a column is added and its default is then changed. Errors are of type
 // *problem.Error.
 type Alteration struct {
+	// Stepwise makes SetType set row.Column.Stepwise, which needs feature.Lake.
+	Stepwise bool
+
 	before  *row.Schema // the columns of the unaltered table
 	table   Table       // the new definition; its newest columns are in schema
 	schema  *row.Schema
@@ -153,14 +156,14 @@ func (a *Alteration) SetType(name string, t expr.Type) error {
 	if c.Default != nil && c.Default.Func == "" {
 		v, _, err := expr.DecodeValue(c.Default.Literal)
 		if err == nil {
-			v, err = expr.CastValue(v, t)
+			v, err = expr.CastTyped(v, c.Type, t)
 		}
 		if err != nil {
 			return err
 		}
 		c.Default = &row.Default{Literal: expr.AppendValue(nil, v)}
 	}
-	c.Type = t
+	c.Type, c.Stepwise = t, c.Stepwise || a.Stepwise
 	a.columns = true
 	return nil
 }

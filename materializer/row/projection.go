@@ -14,7 +14,7 @@ type projected struct {
 	from    int        // position in the older schema, or -1 if absent
 	missing expr.Value // value of an absent column
 	cast    bool
-	to      expr.Type
+	casts   []Cast
 }
 
 // newProjection returns the projection from versions[i] to the last of versions. A column that is
@@ -24,11 +24,12 @@ func newProjection(versions []*Schema, i int) *projection {
 	old, newest := versions[i], versions[len(versions)-1]
 	p := &projection{from: layoutOf(old), isNewest: i == len(versions)-1}
 	for _, c := range newest.Columns {
-		pc := projected{from: old.ColumnByID(c.ID), to: c.Type}
+		pc := projected{from: old.ColumnByID(c.ID)}
 		if pc.from < 0 {
 			pc.missing = AddedDefault(versions[i+1:], c)
 		} else {
-			pc.cast = !old.Columns[pc.from].Type.Plain().Equal(c.Type.Plain())
+			pc.casts = Casts(versions[i:], c.ID)
+			pc.cast = len(pc.casts) > 0
 		}
 		p.columns = append(p.columns, pc)
 	}
@@ -51,17 +52,54 @@ func AddedDefault(versions []*Schema, c Column) expr.Value {
 		if err != nil || v.IsNull() {
 			return expr.Value{}
 		}
-		pc := projected{to: c.Type}
-		return pc.widen(v)
+		if !c.Stepwise {
+			return Widen(v, []Cast{{To: c.Type}})
+		}
+		return Widen(v, append([]Cast{{To: s.Columns[i].Type}}, Casts(versions, c.ID)...))
 	}
 	return expr.Value{}
 }
 
-// widen casts v to the newer type. The catalog allows only type changes whose casts cannot fail.
-func (c *projected) widen(v expr.Value) expr.Value {
-	w, err := expr.CastValue(v, c.to)
-	if err != nil {
-		return expr.Value{}
+// Cast is one conversion of a stored value. From is nil if the type change was not stepwise.
+type Cast struct {
+	From *expr.Type
+	To   expr.Type
+}
+
+// Casts returns the conversions of a column from the first of versions that has it to the last.
+func Casts(versions []*Schema, column uint32) (casts []Cast) {
+	var before *expr.Type
+	for _, s := range versions {
+		i := s.ColumnByID(column)
+		if i < 0 {
+			continue
+		}
+		switch c, last := &s.Columns[i], len(casts)-1; {
+		case before == nil || before.Plain().Equal(c.Type.Plain()):
+		case c.Stepwise:
+			casts = append(casts, Cast{From: before, To: c.Type})
+		case last >= 0:
+			casts[last].To = c.Type
+		default:
+			casts = append(casts, Cast{To: c.Type})
+		}
+		before = &s.Columns[i].Type
 	}
-	return w
+	return casts
+}
+
+// Widen applies casts to v. The catalog allows only type changes whose casts cannot fail.
+func Widen(v expr.Value, casts []Cast) expr.Value {
+	for _, c := range casts {
+		var err error
+		if c.From != nil {
+			v, err = expr.CastTyped(v, *c.From, c.To)
+		} else {
+			v, err = expr.CastValue(v, c.To)
+		}
+		if err != nil {
+			return expr.Value{}
+		}
+	}
+	return v
 }

@@ -308,7 +308,7 @@ func (r Row) Column(i int) expr.Value {
 	if !c.cast || v.IsNull() {
 		return v
 	}
-	return c.widen(v)
+	return Widen(v, c.casts)
 }
 
 // Int returns column i, which must be an integer, a date or a time. Unlike Column, it does not

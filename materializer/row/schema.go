@@ -26,6 +26,9 @@ type Column struct {
 	NotNull bool      `json:"not_null,omitempty"`
 	Hidden  bool      `json:"hidden,omitempty"` // omitted from SELECT *
 	Default *Default  `json:"default,omitempty"`
+	// Stepwise makes type changes from this version on convert the values of the preceding type.
+	// Without it, a value is cast directly from the type in which it was written.
+	Stepwise bool `json:"stepwise,omitempty"`
 }
 
 // Prepare computes and stores the layout of s, which is otherwise computed for each row. It must be

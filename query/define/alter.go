@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -73,6 +74,9 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 	for _, action := range actions {
 		if err := checkPolicies(c, t, action); err != nil {
 			return nil, call.At(err, action.Position)
+		}
+		if action.Kind == parse.SetType {
+			a.Stepwise = a.Writer.Require(ctx, feature.Lake, "a stepwise type change") == nil
 		}
 		if err := a.apply(action); err != nil {
 			return nil, call.At(err, action.Position)

@@ -38,6 +38,10 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 		return none, problem.New(problem.InvalidDefinition, "table %s has no primary key", def.Name).At(st.Table.Table.Position).
 			WithHint("write CREATE TABLE %s (PRIMARY KEY (...)) AS ..., or WITH (type = 'stream') for an append-only table", def.Name)
 	}
+	s.defaultHistory(def)
+	if err := s.requireOptions(ctx, &def.Options); err != nil {
+		return none, err
+	}
 	var sum result.Summary
 	if st.Empty {
 		sum, err = s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {

@@ -179,33 +179,15 @@ func (s *step) fileColumn(then *row.Schema, version uint32, name string) string 
 		return Ident(name)
 	}
 	column := now.Columns[i]
-	for _, old := range then.Columns {
-		if old.ID == column.ID {
-			return "CAST(" + Ident(old.Name) + " AS " + column.Type.String() + ")"
-		}
+	versions, place := s.next.table.Versions[version-1:], then.ColumnByID(column.ID)
+	if place < 0 {
+		return "CAST(" + expr.SQL(expr.Literal{Value: row.AddedDefault(versions, column)}) + " AS " + column.Type.String() + ")"
 	}
-	return "CAST(" + expr.SQL(expr.Literal{Value: s.addedDefault(version, column.ID)}) + " AS " + column.Type.String() + ")"
-}
-
-// addedDefault returns the value of a column in rows that are older than the column: the literal
-// default that it was added with, or NULL.
-func (s *step) addedDefault(after uint32, column uint32) expr.Value {
-	for _, v := range s.next.table.Versions[after:] {
-		for _, c := range v.Columns {
-			if c.ID != column {
-				continue
-			}
-			if c.Default == nil || c.Default.Func != "" {
-				return expr.Value{}
-			}
-			value, _, err := expr.DecodeValue(c.Default.Literal)
-			if err != nil {
-				return expr.Value{}
-			}
-			return value
-		}
+	value := Ident(then.Columns[place].Name)
+	for _, c := range row.Casts(versions, column.ID) {
+		value = "CAST(" + value + " AS " + c.To.String() + ")"
 	}
-	return expr.Value{}
+	return "CAST(" + value + " AS " + column.Type.String() + ")"
 }
 
 // IdentList returns names as quoted identifiers, separated by commas.
