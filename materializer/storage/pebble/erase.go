@@ -136,21 +136,31 @@ func (e *erasure) touchOldData(ctx context.Context) (clean bool, err error) {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	clean = true
+	var keys [][]byte
 	for _, t := range tables {
 		err := e.readTable(ctx, t, func(r *sstable.Reader) error {
 			key, err := e.findOldData(ctx, r)
-			if key == nil || err != nil {
-				return err
+			if key != nil {
+				keys = append(keys, key)
 			}
-			clean = false
-			return e.touch(key)
+			return err
 		})
 		if err != nil {
 			return false, err
 		}
 	}
-	return clean, nil
+	// Twice: if Pebble removes the old file meanwhile, it would only move a single new one.
+	for i := 0; i < 2 && len(keys) > 0; i++ {
+		for _, key := range keys {
+			if err := e.touch(key); err != nil {
+				return false, err
+			}
+		}
+		if err := e.flush(ctx); err != nil {
+			return false, err
+		}
+	}
+	return len(keys) == 0, nil
 }
 
 // pinTables returns the current table files. An iterator keeps them from being deleted.

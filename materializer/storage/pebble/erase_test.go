@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -80,5 +81,28 @@ func TestErase(t *testing.T) {
 				t.Errorf("the key has the value %q, %v", value, err)
 			}
 		})
+	}
+}
+
+// A file of tombstones that overlaps no other is moved rather than compacted.
+func TestEraseRepeatedly(t *testing.T) {
+	t.Parallel()
+	b, err := Open(Options{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	err = errors.Join(b.CreatePartition("p"), b.Put("p", []byte("a"), nil), b.Sync())
+	for i := 0; i < 12 && err == nil; i++ {
+		if i%3 == 0 {
+			err = b.Sync()
+		}
+		if i%2 == 0 {
+			err = errors.Join(err, b.Delete("p", []byte("z")))
+		}
+		err = errors.Join(err, b.Erase(t.Context()))
+	}
+	if err != nil {
+		t.Fatalf("%v\n%.1000s", err, b.db.DebugString())
 	}
 }
