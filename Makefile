@@ -83,6 +83,10 @@ s3: ## install an S3 server for the tests
 	  micromamba create -y -q -p $(CURDIR)/.tools/s3 -c conda-forge seaweedfs=4.18 >/dev/null || \
 	  { echo "SeaweedFS is missing: install micromamba, or put weed in PATH" >&2; exit 1; }
 
+.PHONY: s3-crash
+s3-crash: compiler s3 ## crash at every step of a flush and a compaction on S3; make test-all samples the steps
+	$(GO) test ./flusher -run '^TestStorage$$' -count 1 -stride 1
+
 # Tools that validate the files in deployments. RUNLEVEL=1 prevents Prometheus from starting.
 DEPLOYMENT_TOOLS := $(CURDIR)/.tools/deployments/bin
 .PHONY: deployment-tools

@@ -62,6 +62,9 @@ func (f *Flusher) commitBatches(p *plan, c *manifest.Commit, done *Status) (batc
 	if number != p.number-1 {
 		return nil, false, problem.New(problem.VersionConflict, "%s was flushed by somebody else meanwhile", p.table.QualifiedName())
 	}
+	if err := checkStorage(v.Catalog(), c.Files); err != nil {
+		return nil, false, err
+	}
 	if batches, err = c.Batches(v, manifest.DefaultBatchBytes); err != nil || done == nil {
 		return batches, false, err
 	}

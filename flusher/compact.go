@@ -18,13 +18,14 @@ import (
 // tableFiles is a table with its manifest and the bounds of its history, as of one view.
 type tableFiles struct {
 	*manifest.Manifest
+	catalog   *catalog.Catalog
 	table     *catalog.Table
 	history   map[log.PartitionID]manifest.HistoryStart
 	logStarts []log.Offset
 }
 
 func readTableFiles(v *materializer.View, t *catalog.Table) (files *tableFiles, err error) {
-	files = &tableFiles{table: t}
+	files = &tableFiles{catalog: v.Catalog(), table: t}
 	if files.Manifest, err = manifest.Read(v, t); err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (c *fileCompaction) rewriteAll(ctx context.Context) error {
 			}
 			last = min(last, files.Flush)
 			runs := slices.DeleteFunc(files.Runs(), func(r manifest.Run) bool { return r.Files[0].Flush > last })
-			steps := c.flusher.compactionSteps(files.table, runs, c.full)
+			steps := c.flusher.compactionSteps(files, runs, c.full)
 			if more = len(steps) > 0; !more {
 				return nil
 			}

@@ -31,8 +31,9 @@ type compactionStep struct {
 }
 
 // compactionSteps returns the worthwhile steps over runs.
-func (f *Flusher) compactionSteps(t *catalog.Table, runs []manifest.Run, full bool) (steps []compactionStep) {
+func (f *Flusher) compactionSteps(files *tableFiles, runs []manifest.Run, full bool) (steps []compactionStep) {
 	var s compactionStep
+	t, place := files.table, f.placeOf(files.catalog, files.table)
 	end := func(closed bool) {
 		if s.needed || len(s.runs) > 1 && (full || closed || len(s.runs) >= f.options.CompactAfter) {
 			steps = append(steps, s)
@@ -40,7 +41,7 @@ func (f *Flusher) compactionSteps(t *catalog.Table, runs []manifest.Run, full bo
 		s = compactionStep{}
 	}
 	for _, run := range runs {
-		needed := needsRewrite(t, &run, full)
+		needed := needsRewrite(t, place, &run, full)
 		if !needed && (run.Kept >= f.options.FileRows || run.Bytes >= stepBytes/stepFiles || hasDirectCast(t, &run)) {
 			end(false)
 			continue
@@ -73,7 +74,10 @@ func ttlWindow(t *catalog.Table) int64 { return max(1, time.Duration(ttl(t)/10).
 
 // needsRewrite reports whether a run is rewritten regardless of its size. It must be false for the
 // result of the rewrite.
-func needsRewrite(t *catalog.Table, run *manifest.Run, full bool) bool {
+func needsRewrite(t *catalog.Table, place manifest.Place, run *manifest.Run, full bool) bool {
+	if manifest.PlaceOf(run.Files[0].Path) != place {
+		return true
+	}
 	if full {
 		return run.Kept < run.Rows || run.Files[0].Schema != t.Schema().Version
 	}
@@ -139,5 +143,5 @@ func (s *scheduler) isCompactionDue(v *materializer.View, t *catalog.Table, numb
 	if err != nil {
 		return false, err
 	}
-	return trim && files.mayTrim() || len(s.flusher.compactionSteps(t, files.Runs(), false)) > 0, nil
+	return trim && files.mayTrim() || len(s.flusher.compactionSteps(files, files.Runs(), false)) > 0, nil
 }

@@ -19,6 +19,7 @@ import (
 type plan struct {
 	table    *catalog.Table
 	store    objstore.Store // that the files are written to
+	place    manifest.Place
 	layout   *datafile.Layout
 	strategy shard.Strategy
 	sharding string // its name
@@ -38,7 +39,7 @@ type plan struct {
 func (p *plan) nextFolder(job string) {
 	_, id, _ := strings.Cut(job, "-")
 	p.number++
-	p.folder = manifest.Folder(p.table, p.number, id)
+	p.folder = p.place.Mark(manifest.Folder(p.table, p.number, id))
 }
 
 // flush writes the table's unflushed changes and commits them. It returns nil with the state still
@@ -97,7 +98,7 @@ func (f *Flusher) plan(id log.TableID, slice bounds) (p *plan, err error) {
 	if t == nil {
 		return nil, problem.New(problem.UnknownTable, "the table was dropped")
 	}
-	p = &plan{table: t, store: f.storeFor(slice), ends: map[log.PartitionID]log.Offset{}}
+	p = &plan{table: t, store: f.storeFor(slice), place: f.placeOf(v.Catalog(), t), ends: map[log.PartitionID]log.Offset{}}
 	if p.number, err = manifest.Version(v, t.ID); err != nil {
 		return nil, err
 	}

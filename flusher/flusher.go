@@ -17,9 +17,9 @@ type Flusher struct {
 	options Options
 	metrics *metrics
 	actor   *actor
-	slots   chan struct{} // a running flush holds one
+	slots   *slots // a running flush holds one
 
-	compacting chan struct{} // the slot of the running compaction
+	compacting *slots // a running compaction holds one
 	locks      tableLocks
 
 	purgeAdded chan struct{} // wakes runPurges
@@ -53,8 +53,8 @@ func New(o Options) (*Flusher, error) {
 		return nil, err
 	}
 	f := &Flusher{
-		options: o, metrics: m, slots: make(chan struct{}, o.Jobs), recovered: make(chan struct{}), ended: make(chan struct{}),
-		compacting: make(chan struct{}, 1),
+		options: o, metrics: m, slots: &slots{size: o.Jobs}, recovered: make(chan struct{}), ended: make(chan struct{}),
+		compacting: &slots{size: 1},
 	}
 	f.actor = &actor{flusher: f, mailbox: make(chan message, o.Mailbox), jobs: map[string]*job{}, active: map[task]*job{}}
 	f.life, f.stop = context.WithCancel(context.Background())

@@ -2,6 +2,7 @@ package flusher
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,7 +37,7 @@ func (f *Flusher) markObsolete(files []manifest.File) {
 	}
 }
 
-// removeObsolete removes the obsolete files that no query can be reading any more.
+// removeObsolete removes the obsolete files that no query and no snapshot needs.
 func (f *Flusher) removeObsolete() error {
 	f.obsolete.mu.Lock()
 	defer f.obsolete.mu.Unlock()
@@ -44,11 +45,41 @@ func (f *Flusher) removeObsolete() error {
 	if f.full() {
 		grace = min(grace, manifest.FullDiskGrace)
 	}
-	for len(f.obsolete.files) > 0 && clock.Elapsed(f.obsolete.files[0].since, now, grace) {
-		if err := f.options.Store.Delete(f.obsolete.files[0].path); err != nil {
-			return fmt.Errorf("remove data file without use: %w", err)
+	if len(f.obsolete.files) == 0 || !clock.Elapsed(f.obsolete.files[0].since, now, grace) {
+		return nil
+	}
+	pinned, err := f.pinned()
+	f.obsolete.files = slices.DeleteFunc(f.obsolete.files, func(o obsoleteFile) bool {
+		if _, ok := pinned[o.path]; ok || err != nil || !clock.Elapsed(o.since, now, grace) {
+			return false
 		}
-		f.obsolete.files = f.obsolete.files[1:]
+		err = f.options.Store.Delete(o.path)
+		return err == nil
+	})
+	if err != nil {
+		return fmt.Errorf("remove obsolete data file: %w", err)
 	}
 	return nil
+}
+
+func (f *Flusher) pinned() (paths map[string]struct{}, err error) {
+	v, err := f.options.State.View()
+	if err != nil {
+		return nil, fmt.Errorf("open view: %w", err)
+	}
+	defer closeView(v, &err)
+	return manifest.Pinned(v)
+}
+
+// deferPinned marks the files that snapshots need as obsolete, and returns the others.
+func (f *Flusher) deferPinned(paths []string) (others []string, err error) {
+	pinned, err := f.pinned()
+	for _, path := range paths {
+		if _, ok := pinned[path]; ok {
+			f.markObsolete([]manifest.File{{Path: path}})
+		} else {
+			others = append(others, path)
+		}
+	}
+	return others, err
 }

@@ -68,7 +68,7 @@ type Options struct {
 	Log        Log                   // required
 	State      State                 // required
 	Writer     Writer                // required
-	Store      objstore.Store        // required: the data directory
+	Store      objstore.Store        // required: the data files
 	Strategies *shard.Registry       // required
 	Clock      clock.Clock           // default the system's
 	Logger     *slog.Logger          // default none
@@ -99,8 +99,9 @@ type Options struct {
 	// Bandwidth limits the bytes per second that compaction reads and writes. Default 64 MiB.
 	Bandwidth limit.Bytes
 
+	Cluster  string // ID of the cluster, which determines its folder in each storage
 	Node     uint64 // in system.jobs, default 1
-	Jobs     int    // run at the same time, default 1
+	Jobs     int    // run at the same time for each storage, default 1
 	KeepJobs int    // ended jobs that stay in system.jobs, default 1,000
 	Mailbox  int    // messages that wait for the actor, default 64
 	Memory   int64  // bytes of encoded rows that a job holds at most, default 64 MiB

@@ -60,6 +60,9 @@ func (f *Flusher) removeOrphans(ctx context.Context) error {
 	if orphans, err = f.orphans(); err != nil {
 		return err
 	}
+	if orphans, err = f.deferPinned(orphans); err != nil {
+		return err
+	}
 	if err := f.removeFiles(ctx, orphans); err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ const throttleRows = 1024
 // caller holds the lock of the table.
 func (c *fileCompaction) rewrite(ctx context.Context, old *tableFiles, s *compactionStep) (err error) {
 	f := c.flusher
-	p := &plan{table: old.table, store: f.storeFor(nil), number: old.Flush, total: s.kept}
+	p := &plan{table: old.table, store: f.storeFor(nil), place: f.placeOf(old.catalog, old.table), number: old.Flush, total: s.kept}
 	if err := f.layOut(p); err != nil {
 		return err
 	}

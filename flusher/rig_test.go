@@ -26,6 +26,7 @@ const dataDir = "kalam-data"
 type rig struct {
 	*ledger
 	fs      vfs.FS
+	remote  objstore.Store // replaces the directory in fs
 	change  func(*Options)
 	letters int // how many first letters scribble uses, and so how many files a flush writes
 }
@@ -38,7 +39,12 @@ func newRig(t testing.TB, fs vfs.FS, change func(*Options)) *rig {
 	return &rig{ledger: newLedger(t), fs: fs, change: change, letters: 30}
 }
 
-func (r *rig) store() objstore.Store { return objstore.NewDir(r.fs, dataDir) }
+func (r *rig) store() objstore.Store {
+	if r.remote != nil {
+		return r.remote
+	}
+	return objstore.NewDir(r.fs, dataDir)
+}
 
 // options has no scheduler and small limits, so that little data makes many chunks.
 func (r *rig) options() Options {

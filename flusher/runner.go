@@ -53,7 +53,8 @@ func (r *runner) work(ctx context.Context) error {
 }
 
 // inSlot waits for one of the slots, and calls run as a running job.
-func (r *runner) inSlot(ctx context.Context, slots chan struct{}, run func(context.Context) error) error {
+func (r *runner) inSlot(ctx context.Context, of *slots, run func(context.Context) error) error {
+	slots := r.slotsOf(of)
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()

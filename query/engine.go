@@ -60,6 +60,8 @@ type Options struct {
 	EnsureFiles func(ctx context.Context, files []manifest.File) error
 	// by another node's copy; default there is no other node
 	ReplaceFile func(ctx context.Context, damaged manifest.File) error
+	// reads data files in storages; nil: there are none
+	Remote Remote
 	// is told who acts for whom; nil: nobody is
 	Audit *audit.Log
 	// default the machine's
@@ -188,7 +190,7 @@ func New(o Options) (*Engine, error) {
 		Statements: e.statements, Policies: e.policies,
 		Duck: duck.Options{
 			DataDir: o.DataDir, Threads: o.Threads, MemoryLimit: o.MemoryLimit, SpillLimit: o.SpillLimit, MaxConnections: o.MaxConcurrent, TailRows: o.TailRows,
-			Room: o.Room, Ensure: o.EnsureFiles, Replace: o.ReplaceFile, Batched: e.countBatched,
+			Room: o.Room, Ensure: o.EnsureFiles, Replace: o.ReplaceFile, Remote: o.Remote, Batched: e.countBatched,
 		},
 	})
 	if err != nil {

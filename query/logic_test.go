@@ -31,10 +31,11 @@ func TestLogic(t *testing.T) {
 		})}
 	}
 	t.Run("modes", func(t *testing.T) {
-		for _, m := range tempers() {
+		for _, m := range append(tempers(), temper{name: "remote", split: true}) {
 			t.Run(m.name, func(t *testing.T) {
 				t.Parallel()
 				s := openStack(t)
+				s.remote = m.name == "remote"
 				s.shrink()
 				r := &logicRig{stack: s, tempered: newTempered(s, m)}
 				for _, f := range files {

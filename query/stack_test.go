@@ -30,6 +30,7 @@ func (fixedClock) Now() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, ti
 
 // stack is log, state and engine in a folder of the test's.
 type stack struct {
+	remote bool // data files count as remote
 	testing.TB
 	dir    string
 	fs     vfs.FS // nil: that of the operating system
@@ -118,6 +119,9 @@ func (s *stack) openEngine() {
 		o.MemoryLimit = s.memory
 	}
 	o.MaxPlans, o.TailRows = s.plans, s.tail
+	if s.remote {
+		o.Remote = &linkedRemote{dir: s.dir, pins: map[string]int{}}
+	}
 	if s.small {
 		o.Threads, o.DefaultPartitions = 1, 2
 	}

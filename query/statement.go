@@ -140,6 +140,14 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.DropToken(ctx, st, once, x)
 	case parse.GrantRole:
 		sum, err = e.definitions.GrantRole(ctx, st, once, x)
+	case parse.CreateStorage:
+		sum, err = e.definitions.CreateStorage(ctx, st, once, x)
+	case parse.AlterStorage:
+		sum, err = e.definitions.AlterStorage(ctx, st, once, x)
+	case parse.DropStorage:
+		sum, err = e.definitions.DropStorage(ctx, st, once, x)
+	case parse.CheckStorage:
+		t, err = e.checkStorage(ctx, st, x)
 	case parse.CreateTopic:
 		sum, err = e.createTopic(ctx, st, once, x)
 	case parse.ResetOffsets:

@@ -14,7 +14,7 @@ import (
 )
 
 func (s *Server) openCluster(ctx context.Context) (err error) {
-	s.store = objstore.NewDir(vfs.Default, s.config.Server.Data)
+	s.local = objstore.NewDir(vfs.Default, s.config.Server.Data)
 	s.cluster, err = cluster.Open(ctx, cluster.Options{
 		Dir:       s.config.Server.Data,
 		Identity:  s.peers.identity,
@@ -26,7 +26,8 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 		Contacts:  s.peers.contacts,
 		Rack:      s.config.Cluster.Rack,
 		Book:      s.peers.book,
-		Store:     s.store,
+		Store:     s.local,
+		BackingUp: s.local.Held,
 		NotReady:  &s.notReady,
 		FullPeers: &s.peers.full,
 		Logger:    s.logger.With("part", "cluster"),

@@ -14,6 +14,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		State:           s.core.materializer,
 		Writer:          s.core.writer,
 		Store:           s.store,
+		Cluster:         s.cluster.ID(),
 		Spare:           s.core.log.Spare,
 		Room:            s.core.log.Room,
 		Leads:           s.core.log.Leads,

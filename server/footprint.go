@@ -59,7 +59,9 @@ func (d dataFiles) Named(group log.GroupID) (map[string]int64, error) {
 			return nil, err
 		}
 		for i := range files {
-			named[files[i].Path] = files[i].Bytes
+			if manifest.StorageOf(v.Catalog(), files[i].Path) == nil {
+				named[files[i].Path] = files[i].Bytes
+			}
 		}
 	}
 	return named, nil

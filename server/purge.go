@@ -47,7 +47,7 @@ func (h *purgeHost) EraseHere(ctx context.Context, e flusher.Erasure, dataFiles 
 	if err := h.server.engine.Erase(ctx, affected); err != nil {
 		return err
 	}
-	if err := dataFiles(); err != nil {
+	if err := errors.Join(dataFiles(), h.server.store.Erase(ctx, affected)); err != nil {
 		return err
 	}
 	if err := h.eraseOnce(&h.store, at, func() error { return h.EraseStore(ctx) }); err != nil {

@@ -31,6 +31,7 @@ import (
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/subscribe"
@@ -50,7 +51,8 @@ type Server struct {
 	timekeeper  *timekeeper.Keeper
 	core        *core
 	audit       *audit.Log
-	store       *objstore.Dir // the data files
+	local       *objstore.Dir    // the data files in the data directory
+	store       *filestore.Store // all data files
 	backups     *backup.Server
 	cluster     *cluster.Cluster
 	ids         *catalog.IDs
@@ -147,8 +149,8 @@ func (s *Server) open(ctx context.Context) (err error) {
 	s.listeners.http = s.httpPort
 	defer s.answerWhileStarting()()
 	err = inOrder(ctx,
-		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openSchemas, s.openEngine, s.openFlusher, s.openSubscriptions,
-		s.openBackups, s.openAuth, s.openHTTP, s.openKafka,
+		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openStore, s.openSchemas, s.openEngine, s.openFlusher, s.openSubscriptions,
+		s.openBackups, s.openAuth, s.openHTTP, s.openKafka, s.closeStoreFirst,
 	)
 	if err != nil {
 		return err

@@ -16,10 +16,7 @@ import (
 // argument groups is the number of Raft groups. Data in Redis is not measured.
 func storagesOf(c config.Config, groups int) []query.Storage {
 	data := c.Server.Data
-	free := int64(-1)
-	if usage, err := vfs.Default.GetDiskUsage(data); err == nil {
-		free = int64(min(usage.AvailBytes, 1<<62))
-	}
+	free := freeBytes(data)
 	state := query.Storage{Name: "state", Kind: c.Storage.Backend, Place: data, Free: free}
 	written := query.Storage{Name: "log", Kind: "segments", Place: data, Free: free}
 	for id := range groups {
@@ -32,6 +29,15 @@ func storagesOf(c config.Config, groups int) []query.Storage {
 	}
 	files := query.Storage{Name: "data_files", Kind: "parquet", Place: data, Bytes: folderBytes(filepath.Join(data, manifest.DataFolder)), Free: free}
 	return []query.Storage{state, written, files}
+}
+
+// freeBytes returns the free space of the disk that holds dir, or -1 if it is unknown.
+func freeBytes(dir string) int64 {
+	usage, err := vfs.Default.GetDiskUsage(dir)
+	if err != nil {
+		return -1
+	}
+	return int64(min(usage.AvailBytes, 1<<62))
 }
 
 // folderBytes returns the total size of the files under dir. Files that are unreadable or removed

@@ -7,9 +7,8 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"strings"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/api/cluster"
 	"kalamlog.dev/kalam/api/compare"
@@ -19,7 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/filestore"
 )
 
 // missingFileHint explains a missing data file, for example on a follower that was killed just
@@ -53,7 +52,12 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 		return v, fmt.Errorf("open view: %w", err)
 	}
 	defer func() { err = errors.Join(err, view.Close()) }()
-	history := flusher.NewHistory(view, core.log, objstore.NewDir(vfs.Default, c.Server.Data))
+	store, err := openUncached(c, core)
+	if err != nil {
+		return v, err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	history := flusher.NewHistory(view, core.log, store)
 	v.Position = view.Position()
 	v.Rows, v.Differences, err = materializer.Verify(ctx, view, history, progress)
 	var missing *fs.PathError
@@ -112,15 +116,16 @@ func hasOthers(ctx context.Context, c config.Config, id log.Identity, logger *sl
 type clusterVerifier struct {
 	replicas *compare.Comparer
 	cluster  *cluster.Cluster
+	store    *filestore.Store
 }
 
-// Compare compares the replicas, and then asks the participating nodes to check their files.
+// Compare compares the replicas, and then checks the files on the nodes and in storages.
 func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
 	result, err := v.replicas.Compare(ctx)
 	if err != nil {
 		return result, err
 	}
 	faults, err := v.cluster.CheckData(ctx, result.Nodes)
-	result.Problems = append(result.Problems, faults...)
+	result.Problems = slices.Concat(result.Problems, faults, v.store.Verify(ctx))
 	return result, err
 }

@@ -243,14 +243,38 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*catal
 		}
 		batches = append(batches, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
 	}
+	if err := dropSnapshots(v, batches); err != nil {
+		return nil, err
+	}
 	others, err := r.rename(v)
 	if err != nil {
 		return nil, err
 	}
+	storages, err := v.Catalog().RenewStorages()
+	if err != nil {
+		return nil, err
+	}
+	others = append(others, storages...)
 	e := audit.Entry{At: clock.Micros(clock.System{}), Action: audit.Restore, Object: r.backup.ID, Detail: "of cluster " + r.backup.Cluster, Node: uint64(r.identity.Node)}
 	entry, err := e.Mutation(v.Catalog())
 	batches[0].Mutations = append(append(batches[0].Mutations, others...), entry)
 	return batches, err
+}
+
+// dropSnapshots adds the removal of all Iceberg snapshots to the batches of their groups, because a
+// backup has only the current files.
+func dropSnapshots(v *materializer.View, batches []*catalog.Batch) error {
+	tables, err := manifest.Tables(v)
+	for _, t := range tables {
+		unpin, err := manifest.Unpin(v, t)
+		if err != nil {
+			return err
+		}
+		if b := batches[v.Catalog().GroupOf(log.Partition{Table: t})-1]; unpin != nil {
+			b.Mutations = append(b.Mutations, unpin.Mutations...)
+		}
+	}
+	return err
 }
 
 // rename gives the cluster its new id, notes the first one that it had, and forgets its nodes.

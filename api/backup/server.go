@@ -23,11 +23,17 @@ type State interface {
 	View() (*materializer.View, error)
 }
 
+// Store provides the data files: *filestore.Store.
+type Store interface {
+	Open(path string) (objstore.Reader, error)
+	Hold() (release func() error)
+}
+
 // Options configures a Server.
 type Options struct {
-	Log     *log.Log      // required
-	State   State         // required
-	Store   *objstore.Dir // required: data files
+	Log     *log.Log // required
+	State   State    // required
+	Store   Store    // required: data files
 	Ensure  func(ctx context.Context, files []manifest.File) error
 	Clock   clock.Clock   // default the machine's
 	Logger  *slog.Logger  // default discards

@@ -249,7 +249,7 @@ func (p *Part) send(ctx context.Context, w io.Writer) error {
 
 func (s *session) sendFile(w io.Writer, path string) error {
 	r, err := s.options.Store.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && problem.As(err) == nil {
 		return problem.New(problem.Internal, "data file %s is missing on the server", path).
 			WithHint("copy the file from a backup into the data directory, or drop the table").Because(err)
 	}

@@ -60,20 +60,21 @@ type Writer interface {
 
 // Options configures a Cluster.
 type Options struct {
-	Dir      string         // required: the data directory, which has the identity
-	Identity log.Identity   // required: what Find returned
-	Log      Log            // required
-	State    Tables         // required
-	Writer   Writer         // required
-	Features *feature.State // required
-	Net      *peer.Net      // nil: the node is alone
-	Contacts *Contacts      // required with Net: that of Find
-	Book     *peer.Book     // required
-	Store    objstore.Store // required: this node's data files
-	Clock    clock.Clock    // default the machine's
-	Logger   *slog.Logger   // default discards
-	Version  string         // of the program
-	Rack     string         // cluster.rack
+	Dir       string         // required: the data directory, which has the identity
+	Identity  log.Identity   // required: what Find returned
+	Log       Log            // required
+	State     Tables         // required
+	Writer    Writer         // required
+	Features  *feature.State // required
+	Net       *peer.Net      // nil: the node is alone
+	Contacts  *Contacts      // required with Net: that of Find
+	Book      *peer.Book     // required
+	Store     objstore.Store // required: this node's data files
+	BackingUp func() bool    // whether this node is making a backup; may be nil
+	Clock     clock.Clock    // default the machine's
+	Logger    *slog.Logger   // default discards
+	Version   string         // of the program
+	Rack      string         // cluster.rack
 	// FullPeers is kept true while no majority can be reached without a node whose disk is nearly
 	// full: log.Options.PeersFull. Required with Net.
 	FullPeers *atomic.Bool

@@ -22,8 +22,8 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// Files makes every node hold every data file. The node that flushes spreads new ones before it
-// commits them, so that a majority has what a manifest names; a node that was away fetches what it
+// Files makes every node hold every local data file. The node that flushes spreads new ones before
+// it commits them, so that a majority has what a manifest names; a node that was away fetches what it
 // lacks. Safe for concurrent use.
 type Files struct {
 	cluster *Cluster
@@ -77,7 +77,7 @@ const spreadTimeout = 10 * time.Minute
 // that do not answer get them later.
 func (f *Files) Spread(ctx context.Context, named []manifest.File) error {
 	c := f.cluster
-	if c.o.Net == nil || len(named) == 0 {
+	if named = localFiles(c.o.State.Catalog(), named); c.o.Net == nil || len(named) == 0 {
 		return nil
 	}
 	members, err := c.membersAfterRemoval(ctx, finishTimeout)
@@ -124,13 +124,13 @@ func (f *Files) take(ctx context.Context, q spreading) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// Ensure returns when the named files are on this node.
+// Ensure returns when the named files are on this node, except for those in storages.
 func (f *Files) Ensure(ctx context.Context, named []manifest.File) error {
 	if f.cluster.o.Net == nil {
 		return nil
 	}
 	var from []string
-	for _, one := range filesOf(named) {
+	for _, one := range filesOf(localFiles(f.cluster.o.State.Catalog(), named)) {
 		if f.has(one) {
 			continue
 		}

@@ -90,7 +90,7 @@ func answer(w http.ResponseWriter, v any, err error) {
 func (c *Cluster) state() State {
 	return State{
 		Node: c.o.Identity.Node, Replica: c.o.Identity.Replica, Cluster: c.ID(), Ready: true,
-		Target: c.o.Identity.Target, Rack: c.o.Rack, Leaving: c.leaving(),
+		Target: c.o.Identity.Target, Rack: c.o.Rack, Leaving: c.leaving(), BackingUp: c.o.BackingUp != nil && c.o.BackingUp(),
 		Position: c.o.Log.Position().String(), Version: c.o.Version,
 		DiskFull: c.o.Log.DiskFull(), Waiting: c.o.NotReady.String(), MaxFeatureVersion: uint32(c.o.Features.Range().Max),
 	}

@@ -30,6 +30,8 @@ type State struct {
 	Leaving  bool   `json:"leaving,omitempty"`   // it is partly removed and serves no clients
 	Waiting  string `json:"waiting,omitempty"`   // why /ready fails, such as the progress of a transfer
 
+	BackingUp bool `json:"backing_up,omitempty"` // no file may be deleted from a storage
+
 	MaxFeatureVersion uint32 `json:"max_feature_version,omitempty"`
 }
 

@@ -98,10 +98,15 @@ func (f *Files) tidyOnce(ctx context.Context, first bool) error {
 	if err != nil {
 		return err
 	}
+	pinned, err := f.pinned()
+	if err != nil {
+		return err
+	}
 	var due []string
 	for _, path := range stale {
 		// A file needs no grace period at the start, or if its table is gone.
-		if id, _ := manifest.ParsePath(path); !first && f.cluster.table(id) != nil {
+		_, isPinned := pinned[path]
+		if id, _ := manifest.ParsePath(path); isPinned || !first && f.cluster.table(id) != nil {
 			f.unused.add(path, f.cluster.o.Clock.Now())
 		} else {
 			due = append(due, path)
@@ -162,7 +167,7 @@ func (f *Files) compare() (named []manifest.File, stale []string, err error) {
 		for _, one := range files {
 			known[one.Path] = true
 		}
-		named = append(named, files...)
+		named = append(named, localFiles(v.Catalog(), files)...)
 	}
 	for _, path := range paths {
 		id, flush := manifest.ParsePath(path)

@@ -31,12 +31,12 @@ func (u *unusedFiles) add(path string, now time.Time) {
 	}
 }
 
-// removeOlder deletes the files that have been unused for grace.
-func (u *unusedFiles) removeOlder(now time.Time, grace time.Duration, remove func(string) error) (err error) {
+// removeOlder deletes the files that have been unused for grace, unless they are pinned.
+func (u *unusedFiles) removeOlder(now time.Time, grace time.Duration, pinned map[string]struct{}, remove func(string) error) (err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for path, since := range u.since {
-		if !clock.Elapsed(since, now, grace) {
+		if _, ok := pinned[path]; ok || !clock.Elapsed(since, now, grace) {
 			continue
 		}
 		if failed := remove(path); failed != nil {
@@ -56,8 +56,22 @@ func (f *Files) removeUnused(ctx context.Context) {
 		if o.Log.DiskFull() {
 			grace = manifest.FullDiskGrace
 		}
-		if err := f.unused.removeOlder(o.Clock.Now(), grace, f.store.Delete); err != nil {
+		pinned, err := f.pinned()
+		if err == nil {
+			err = f.unused.removeOlder(o.Clock.Now(), grace, pinned, f.store.Delete)
+		}
+		if err != nil {
 			o.Logger.Warn("unused data files were not removed", "error", err)
 		}
 	}
+}
+
+// pinned returns the files that Iceberg snapshots need.
+func (f *Files) pinned() (map[string]struct{}, error) {
+	v, err := f.cluster.o.State.View()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	return manifest.Pinned(v)
 }

@@ -156,6 +156,10 @@ func statements() map[string]need {
 	return map[string]need{
 		"AlterPolicy":    {access: identity.Own, sql: `ALTER POLICY p ON app.notes USING (id > 0)`},
 		"AlterRole":      {access: identity.Admin, sql: `ALTER ROLE other BYPASSRLS`},
+		"AlterStorage":   {access: identity.Admin, sql: `ALTER STORAGE none RESET (region)`, gives: "not_found"},
+		"CheckStorage":   {access: identity.Admin, sql: `STORAGE CHECK none`, gives: "not_found"},
+		"CreateStorage":  {access: identity.Admin, sql: `CREATE STORAGE made WITH (url = '')`, gives: "invalid_definition"},
+		"DropStorage":    {access: identity.Admin, sql: `DROP STORAGE IF EXISTS none`},
 		"AlterTable":     {access: identity.Own, sql: `ALTER TABLE app.t ADD COLUMN more INT`},
 		"ClearCache":     {access: identity.Admin, sql: `CLEAR CACHE`},
 		"CreateDerived":  {access: identity.Create | identity.Own, sql: `CREATE QUEUE app.made AS SELECT id FROM app.t`},

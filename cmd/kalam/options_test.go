@@ -15,7 +15,7 @@ import (
 // server tells which there are: a new one needs a case here.
 func TestTableOptions(t *testing.T) {
 	t.Parallel()
-	s := startWith(t, []setting{{"storage.segment_bytes", `"1MiB"`, nil}, {"server.kafka", `"127.0.0.1:0"`, nil}})
+	s := startWith(t, []setting{{"s3.metadata_lookup", "false", nil}, {"storage.segment_bytes", `"1MiB"`, nil}, {"server.kafka", `"127.0.0.1:0"`, nil}})
 	const started = `SELECT max(start_offset) > 0 FROM system.log_starts JOIN system.tables ON table_id = id WHERE name = `
 	cases := map[string]func(){
 		"type": func() {
@@ -45,6 +45,7 @@ func TestTableOptions(t *testing.T) {
 			s.await(`SELECT count(*) > 0 FROM system.data_files JOIN system.tables ON table_id = id WHERE name = 'soon'`, "true")
 		},
 		"history": func() { testHistory(s) },
+		"storage": func() { testStorageDefinitions(s) },
 		"dead_letters": func() {
 			s.sql(`CREATE TABLE letters (id BIGINT PRIMARY KEY) WITH (dead_letters = true)`)
 			c, err := kgo.NewClient(kgo.SeedBrokers(s.kafka))

@@ -56,6 +56,7 @@ func (o *output) String() string {
 
 func testConfig(dir string) config.Config {
 	c := config.Default()
+	c.S3.MetadataLookup = false
 	c.Server.Data, c.Server.HTTP, c.Server.Kafka = dir, "127.0.0.1:0", "127.0.0.1:0"
 	return c
 }

@@ -90,7 +90,7 @@ func TestSettings(t *testing.T) {
 		"patience": append(patienceSettings(), diskSettings(t)...),
 	}
 	shown := map[string]bool{}
-	for _, c := range redisSettings("", nil) { // TestRedisSettings runs them
+	for _, c := range append(redisSettings("", nil), s3Settings(nil)...) { // TestRedisSettings and TestS3 run them
 		shown[c.name] = c.check != nil
 	}
 	for _, settings := range servers {

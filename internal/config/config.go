@@ -25,6 +25,7 @@ type Config struct {
 	Flush        Flush           `koanf:"flush"`
 	Compaction   Compaction      `koanf:"compaction"`
 	Lake         Lake            `koanf:"lake"`
+	S3           S3              `koanf:"s3"`
 	Retention    limit.Retention `koanf:"retention"`
 	Kafka        Kafka           `koanf:"kafka"`
 	Audit        Audit           `koanf:"audit"`
@@ -151,6 +152,13 @@ type Lake struct {
 	SnapshotAge time.Duration `koanf:"snapshot_age" doc:"How long an Iceberg snapshot, its files and the credentials for them remain valid after a reader has loaded the table."`
 }
 
+// S3 configures this node's access to S3-compatible storages.
+type S3 struct {
+	CacheBytes     size.Bytes    `koanf:"cache_bytes" doc:"Disk space for local copies of data files in storages. Files that running queries and jobs use may exceed it."`
+	Timeout        time.Duration `koanf:"timeout" doc:"How long a request to a storage may make no progress."`
+	MetadataLookup bool          `koanf:"metadata_lookup" doc:"Whether a storage without keys may request the credentials of the container's or instance's role."`
+}
+
 // Audit says what stays in system.audit_log.
 type Audit struct {
 	Age  limit.Duration `koanf:"age" doc:"How long system.audit_log retains its records of changes and failed sign-ins. 0: no limit."`
@@ -251,6 +259,7 @@ func Default() Config {
 		Flush:        Flush{Rows: 1_000_000, Interval: limit.Duration(5 * time.Minute), Bytes: 256 << 20},
 		Compaction:   Compaction{History: limit.Unlimited, Bandwidth: 64 << 20},
 		Lake:         Lake{SnapshotAge: time.Hour},
+		S3:           S3{CacheBytes: 4 << 30, Timeout: 20 * time.Second, MetadataLookup: true},
 		Retention:    limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited},
 		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1, MaxTransactionTimeout: 15 * time.Minute},
 		Audit:        Audit{Age: limit.Duration(90 * 24 * time.Hour), Rows: 100_000},

@@ -139,6 +139,7 @@ func (c Config) ranges() []error {
 		within("sharding.hash_shards", c.Sharding.HashShards, 1, 1024),
 		within("compaction.history", time.Duration(limit.Setting(c.Compaction.History)), 0, 100*365*24*time.Hour),
 		within("lake.snapshot_age", c.Lake.SnapshotAge, time.Second, 24*time.Hour),
+		within("s3.timeout", c.S3.Timeout, 100*time.Millisecond, time.Hour),
 		within("flush.rows", limit.Setting(c.Flush.Rows), 0, large),
 		within("flush.interval", time.Duration(limit.Setting(c.Flush.Interval)), 0, most),
 		within("retention.age", time.Duration(limit.Setting(c.Retention.Age)), 0, most),

@@ -40,6 +40,8 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 		def.Options.Age, err = Duration(o)
 	case "history":
 		def.Options.History, err = history(o)
+	case "storage":
+		def.Options.Storage, err = e.storageName(o)
 	case "retention_bytes":
 		def.Options.Bytes, err = byteSize(o)
 	case "flush_rows":
@@ -57,7 +59,7 @@ func (e *Engine) setOption(def *catalog.Table, o parse.Option) (err error) {
 			return problem.New(problem.InvalidDefinition, "option %q of a %s cannot be altered", o.Name, def.Noun()).WithHint("its CREATE statement sets the options of its query")
 		}
 		return problem.New(problem.InvalidDefinition, "unknown table option %q", o.Name).
-			WithHint("the options are type, partitions, partition_by, sharding, ttl, history, retention, retention_bytes, flush_rows and dead_letters")
+			WithHint("the options are type, partitions, partition_by, sharding, storage, ttl, history, retention, retention_bytes, flush_rows and dead_letters")
 	}
 	return err
 }
@@ -69,6 +71,8 @@ func resetValue(name string) string {
 		return ""
 	case "history":
 		return unlimited
+	case "storage":
+		return catalog.LocalStorage
 	case "lease":
 		return defaultLease.String()
 	}

@@ -13,11 +13,13 @@ type Setting struct{ Name, Value, Default, Description string }
 
 // Storage is a place where this node keeps data, as system.storages shows it.
 type Storage struct {
-	Name  string // state, log or data_files
+	Name  string // state, log, data_files, cache, or the name from CREATE STORAGE
 	Kind  string
 	Place string // as the settings name it, without secrets
 	Bytes int64  // that are used, negative: unknown
 	Free  int64  // that are left, negative: unknown
+
+	Endpoint, Error string // of an object store; may be empty
 }
 
 // Subscription is a stored live query as system.subscriptions shows it.
@@ -45,8 +47,14 @@ func (s *System) storages(*catalog.Catalog) (rows [][]expr.Value) {
 		}
 		return expr.IntOf(expr.BigInt, n)
 	}
+	text := func(s string) expr.Value {
+		if s == "" {
+			return expr.Value{}
+		}
+		return expr.TextOf(s)
+	}
 	for _, one := range s.Storages() {
-		rows = append(rows, append(textsOf(one.Name, one.Kind, one.Place), size(one.Bytes), size(one.Free)))
+		rows = append(rows, append(textsOf(one.Name, one.Kind, one.Place), size(one.Bytes), size(one.Free), text(one.Endpoint), text(one.Error)))
 	}
 	return rows
 }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"runtime"
 
 	"golang.org/x/sync/errgroup"
@@ -28,18 +27,18 @@ import (
 func (m *mirror) checkFiles(ctx context.Context, db *DB, t *catalog.Table, files []manifest.File) error {
 	bounds := make([][]datafile.Bounds, len(files))
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(runtime.GOMAXPROCS(0))
+	group.SetLimit(max(runtime.GOMAXPROCS(0), 8)) // remote files wait for the network
 	for i := range files {
 		f := &files[i]
 		if b, known := m.checked[f.Path]; known {
 			bounds[i] = b
 			continue
 		}
-		group.Go(func() (err error) {
-			if err = db.checkFile(ctx, f); err == nil {
-				bounds[i], err = db.boundsOf(f, t.SchemaAt(f.Schema))
-			}
-			return err
+		group.Go(func() error {
+			return db.readChecked(ctx, f, func(file io.ReaderAt) (err error) {
+				bounds[i], err = boundsOf(file, f, t.SchemaAt(f.Schema))
+				return err
+			})
 		})
 	}
 	if err := group.Wait(); err != nil {
@@ -52,18 +51,30 @@ func (m *mirror) checkFiles(ctx context.Context, db *DB, t *catalog.Table, files
 	return nil
 }
 
+// readChecked checks a data file and calls read with it. A remote file is checked only when it is
+// downloaded.
+func (d *DB) readChecked(ctx context.Context, f *manifest.File, read func(io.ReaderAt) error) error {
+	if d.isRemote(*f) {
+		return d.remote.Peek(ctx, f, read)
+	}
+	if err := d.checkFile(ctx, f); err != nil {
+		return err
+	}
+	file, err := os.Open(d.localPath(*f))
+	if err != nil {
+		return fmt.Errorf("open data file: %w", err)
+	}
+	defer file.Close()
+	return read(file)
+}
+
 // boundsOf reads the smallest and the largest value of each column in each row group of a data
 // file.
-func (d *DB) boundsOf(f *manifest.File, schema *row.Schema) ([]datafile.Bounds, error) {
+func boundsOf(file io.ReaderAt, f *manifest.File, schema *row.Schema) ([]datafile.Bounds, error) {
 	layout, err := datafile.NewLayout(schema)
 	if err != nil {
 		return nil, err
 	}
-	file, err := os.Open(filepath.Join(d.dir, filepath.FromSlash(f.Path)))
-	if err != nil {
-		return nil, fmt.Errorf("open data file: %w", err)
-	}
-	defer file.Close()
 	r, err := datafile.NewReader(layout, file, f.Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("read data file %s: %w", f.Path, err)
@@ -74,7 +85,7 @@ func (d *DB) boundsOf(f *manifest.File, schema *row.Schema) ([]datafile.Bounds, 
 // checkFile compares a data file with its checksum. It replaces a damaged file by another node's
 // copy, if there is one.
 func (d *DB) checkFile(ctx context.Context, f *manifest.File) error {
-	path := filepath.Join(d.dir, filepath.FromSlash(f.Path))
+	path := d.localPath(*f)
 	damage, err := damageOf(ctx, path, f)
 	if damage == "" || err != nil {
 		return err

@@ -48,6 +48,8 @@ type Options struct {
 	// Replace replaces a damaged data file by another node's copy. By default it fails, as there is
 	// no other node.
 	Replace func(ctx context.Context, damaged manifest.File) error
+	// Remote provides the data files in object stores. By default there are none.
+	Remote Remote
 	// Room returns why DuckDB should not write more temporary files to DataDir, or nil if there is
 	// room. By default there always is.
 	Room func() error
@@ -96,6 +98,7 @@ type DB struct {
 	batched func(ahead bool, changes int)
 	ensure  func(context.Context, []manifest.File) error
 	replace func(context.Context, manifest.File) error
+	remote  Remote
 
 	broken atomic.Bool
 
@@ -158,7 +161,7 @@ func openIn(parent string, o Options, dead *deadSets, batches *batches) (*DB, er
 	if tmp, err = filepath.Abs(tmp); err != nil {
 		return nil, fmt.Errorf("resolve temporary directory: %w", err)
 	}
-	d := &DB{dir: dir, tmp: tmp, memory: int64(memory), threads: o.Threads, tailRows: o.TailRows, slots: make(chan struct{}, o.MaxConnections), dead: dead, batches: batches, endGuard: func() {}, batched: o.Batched, ensure: o.Ensure, replace: o.Replace}
+	d := &DB{dir: dir, tmp: tmp, memory: int64(memory), threads: o.Threads, tailRows: o.TailRows, slots: make(chan struct{}, o.MaxConnections), dead: dead, batches: batches, endGuard: func() {}, batched: o.Batched, ensure: o.Ensure, replace: o.Replace, remote: o.Remote}
 	d.shares = share.NewGate(o.MaxConnections / userShare)
 	d.mu.readers = map[*Conn]int64{}
 	d.self = cgo.NewHandle(d)

@@ -42,7 +42,7 @@ type past struct {
 // showPast creates the views that PastName names, and tables for them, in the read's transaction,
 // and they vanish when it ends. Mirrors are not used for this, except that they have compared the
 // data files with their checksums.
-func (o *opening) showPast(ctx context.Context) error {
+func (o *opening) showPast(ctx context.Context, s *Snapshot) error {
 	if len(o.Past) == 0 {
 		return nil
 	}
@@ -55,14 +55,14 @@ func (o *opening) showPast(ctx context.Context) error {
 		t := o.Past[i].Table
 		p := &past{Past: &o.Past[i], number: i, step: &step{Mirrors: o.Mirrors, conn: o.conn, view: v}}
 		p.next.table = t
-		if err := p.show(ctx); err != nil {
+		if err := p.show(ctx, s); err != nil {
 			return fmt.Errorf("show the past of %s: %w", t.QualifiedName(), err)
 		}
 	}
 	return nil
 }
 
-func (p *past) show(ctx context.Context) (err error) {
+func (p *past) show(ctx context.Context, s *Snapshot) (err error) {
 	if p.Table.ID < catalog.FirstUserTable {
 		return problem.New(problem.Unsupported, "%s has no past that could be read", p.Table.QualifiedName()).
 			WithHint("only tables that users make keep all of their changes")
@@ -80,6 +80,9 @@ func (p *past) show(ctx context.Context) (err error) {
 		return err
 	}
 	if err := p.db.ensure(ctx, p.next.manifest.Files); err != nil {
+		return err
+	}
+	if err := s.pin(ctx, p.next.manifest.Files); err != nil {
 		return err
 	}
 	if err := p.hideRemoved(); err != nil {

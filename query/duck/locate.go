@@ -19,7 +19,7 @@ const locateAfter = 4
 // worthLocating reports whether the dead rows should be located now. The caller holds the lock, at
 // least shared.
 func (m *mirror) worthLocating() bool {
-	return m.dead != nil && !m.located && m.reads.Load() >= locateAfter && !hidesPlaces(m.table)
+	return m.dead != nil && !m.located && !m.remote && m.reads.Load() >= locateAfter && !hidesPlaces(m.table)
 }
 
 // hidesPlaces reports whether a table has a column named file_index or file_row_number. Such a

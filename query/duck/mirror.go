@@ -58,6 +58,7 @@ type state struct {
 	position   log.Position   // position of the view that the mirror shows
 	ends       map[log.PartitionID]log.Offset
 	manifest   *manifest.Manifest
+	remote     bool // some data files are remote; see Remote
 	// replaced has the offsets that changes of the tail have replaced, in the tail or in data
 	// files, except those that the manifest lists as superseded.
 	replaced offsets
@@ -115,6 +116,7 @@ func (m *mirror) advance(ctx context.Context, ms *Mirrors, v *materializer.View,
 		if s.next.manifest, err = manifest.Read(v, t); err != nil {
 			return fmt.Errorf("read manifest of %s: %w", t.QualifiedName(), err)
 		}
+		s.next.remote = slices.ContainsFunc(s.next.manifest.Files, ms.db.isRemote)
 		if err := ms.db.ensure(ctx, s.next.manifest.Files); err != nil {
 			return fmt.Errorf("get data files of %s: %w", t.QualifiedName(), err)
 		}

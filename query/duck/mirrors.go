@@ -64,6 +64,7 @@ type Snapshot struct {
 	number          uint64 // of the transaction, for deadSets
 	mirrorSnapshots []mirrorSnapshot
 	shown           []log.TableID // tables that Show has shown
+	pins            []func()      // release the remote files
 	named           int           // views that Name has made
 	cell            *cell         // cell that Conn belongs to, nil if Conn belongs to db
 
@@ -88,6 +89,9 @@ func (s *Snapshot) release() {
 		s.db.Release(s.Conn)
 	}
 	s.pass.Leave()
+	for _, release := range s.pins {
+		release()
+	}
 }
 
 // Read tells Open what a read needs.

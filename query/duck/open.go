@@ -83,7 +83,7 @@ func (o *opening) finish(ctx context.Context, s *Snapshot) error {
 	if err := o.showOwn(ctx); err != nil {
 		return err
 	}
-	return o.showPast(ctx)
+	return o.showPast(ctx, s)
 }
 
 func (o *opening) showOwn(ctx context.Context) error {

@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"context"
 	"slices"
 	"strconv"
 
@@ -23,12 +24,12 @@ type Pruned struct {
 
 // Prune determines which data files of a table a query must read: those with at least one row group
 // for whose bounds match returns true. source is a subquery to use instead of the table's view, or
-// instead of its full view if full is set. It is empty if no file can be skipped, and is valid
-// until the snapshot is closed.
-func (s *Snapshot) Prune(table log.TableID, full bool, match func(datafile.Bounds) bool) (source string, p Pruned) {
+// instead of its full view if full is set. It is empty if no file can be skipped and none is
+// remote, and is valid until the snapshot is closed.
+func (s *Snapshot) Prune(ctx context.Context, table log.TableID, full bool, match func(datafile.Bounds) bool) (source string, p Pruned, err error) {
 	i := slices.IndexFunc(s.mirrorSnapshots, func(p mirrorSnapshot) bool { return p.next.table != nil && p.next.table.ID == table })
 	if i < 0 || s.mirrorSnapshots[i].next.manifest == nil {
-		return "", p
+		return "", p, nil
 	}
 	ms := &s.mirrorSnapshots[i]
 	keep := make(map[string]bool, len(ms.next.manifest.Files))
@@ -47,20 +48,21 @@ func (s *Snapshot) Prune(table log.TableID, full bool, match func(datafile.Bound
 			p.Files++
 		}
 	}
-	if p.Files == p.AllFiles {
-		return "", p
+	if p.Files == p.AllFiles && !ms.next.remote {
+		return "", p, nil
 	}
 	columns := VisibleColumns(ms.next.table)
 	if full {
 		columns = FullColumns(ms.next.table)
 	}
 	var parts []filePart
+	var files []manifest.File
 	for _, part := range ms.fileParts() {
 		if part.keepOnly(keep); len(part.files) > 0 {
-			parts = append(parts, part)
+			parts, files = append(parts, part), append(files, part.files...)
 		}
 	}
-	return "(" + ms.rows(columns, parts) + ")", p
+	return "(" + ms.rows(columns, parts) + ")", p, s.pin(ctx, files)
 }
 
 // keepOnly removes all files from the part that are not in keep.

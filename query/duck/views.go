@@ -3,7 +3,6 @@ package duck
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,6 +55,9 @@ func allColumns(t *catalog.Table) []string {
 
 // defineView returns the statement that creates a view of the named columns.
 func (s *step) defineView(name string, columns []string) string {
+	if s.next.remote {
+		return "CREATE OR REPLACE VIEW " + internal(name) + " AS " + s.placeholder(columns)
+	}
 	return "CREATE OR REPLACE VIEW " + internal(name) + " AS " + s.rows(columns, s.fileParts())
 }
 
@@ -138,7 +140,7 @@ func (s *step) hasDead(f *manifest.File) bool {
 func (s *step) source(p *filePart) string {
 	paths := make([]string, len(p.files))
 	for i, f := range p.files {
-		paths[i] = quote(filepath.Join(s.db.dir, filepath.FromSlash(f.Path)))
+		paths[i] = quote(s.db.localPath(f))
 	}
 	return "read_parquet([" + strings.Join(paths, ", ") + "])"
 }

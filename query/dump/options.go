@@ -52,6 +52,7 @@ func (o *options) duration(name string, d time.Duration) {
 func (o *options) table(t catalog.TableOptions) {
 	o.text("partition_by", strings.Join(t.PartitionBy, ", "))
 	o.text("sharding", t.Sharding)
+	o.text("storage", t.Storage)
 	o.duration("ttl", time.Duration(t.TTL))
 	if t.Age == limit.Unlimited {
 		o.text("retention", "unlimited")

@@ -17,14 +17,14 @@ func (ts tokens) isNative() bool {
 	}
 	rest := ts[1:]
 	switch word := first.Name(); word {
-	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "clear", "merge", "take", "refresh", "decode":
+	case "flush", "kill", "show", "describe", "desc", "subscribe", "explain", "compact", "storage", "clear", "merge", "take", "refresh", "decode":
 		return true
 	case "execute":
 		return ts.isExecuteAs()
 	case "create":
-		return rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isDerived(word) || rest.isAboutKafka(word)
+		return rest.peek().Is("storage") || rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isDerived(word) || rest.isAboutKafka(word)
 	case "alter", "drop":
-		return rest.isAboutRights() || rest.isDerived(word) || rest.isAboutKafka(word)
+		return rest.peek().Is("storage") || rest.isAboutRights() || rest.isDerived(word) || rest.isAboutKafka(word)
 	default:
 		return controlWord(word) != ""
 	}
@@ -89,6 +89,9 @@ func (n *native) statement(word string) Statement {
 	case "compact":
 		n.expect("table")
 		return n.finish(CompactTable{Table: n.tableName()})
+	case "storage":
+		n.expect("check")
+		return n.finish(CheckStorage{Name: n.identifier()})
 	case "kill":
 		return n.kill()
 	case "clear":
@@ -129,6 +132,8 @@ func (n *native) definition(word string) Statement {
 		return n.dropTopic()
 	case n.accept("topic"):
 		return n.createTopic()
+	case n.accept("storage"):
+		return n.storage(word)
 	case n.accept("consumer"):
 		return n.resetOffsets()
 	case n.accept("policy"):

@@ -67,6 +67,8 @@ func (n *native) secretHint() string {
 	isOneOf := func(words ...string) bool { return slices.ContainsFunc(words, before.Is) }
 	touches := before.Kind == TokenWord && before.End == n.tok.Start
 	switch {
+	case n.tokens[1].Is("storage"):
+		return "write CREATE STORAGE name WITH (option = 'value', ...), or ALTER STORAGE name SET (option = 'value', ...)"
 	case before.Is("password"):
 		return "a password is a text in single quotes"
 	case n.tok.Kind == TokenParam:

@@ -34,6 +34,8 @@ func HasSecret(s Statement) bool {
 		return x.Options.Password != nil
 	case AlterRole:
 		return x.Options.Password != nil
+	case CreateStorage, AlterStorage:
+		return true
 	case ExecuteAs:
 		return true // one of its statements may have one
 	case Explain:
@@ -52,18 +54,21 @@ func WithoutPasswords(sql string) (text string, passwords []string, params []int
 // tokens of sql.
 func replacePasswords(sql string, all iter.Seq[Token], with string) (text string, passwords []string, params []int) {
 	var b strings.Builder
-	var last Token
+	var last, beforeLast Token
+	storage := false // the text defines a storage
 	kept := 0
 	for t := range all {
-		if last.Is("password") && t.Kind == TokenParam {
+		storage = storage || t.Is("storage") && (last.Is("create") || last.Is("alter"))
+		secret := last.Is("password") || storage && last.IsSymbol("=") && isStorageKey(beforeLast)
+		if secret && t.Kind == TokenParam {
 			n, _ := strconv.Atoi(t.Text[1:])
 			params = append(params, n)
-		} else if last.Is("password") && t.Kind == TokenString {
+		} else if secret && t.Kind == TokenString {
 			b.WriteString(sql[kept:t.Start] + with)
 			passwords = append(passwords, t.Text)
 			kept = t.End
 		}
-		last = t
+		beforeLast, last = last, t
 	}
 	b.WriteString(sql[kept:])
 	return b.String(), passwords, params

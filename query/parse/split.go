@@ -86,7 +86,7 @@ func unclosed(t Token, statement tokens) *problem.Error {
 		what, hint = "comment", ""
 	}
 	shown := near(t.Text)
-	if slices.ContainsFunc(statement, func(t Token) bool { return t.Is("password") }) {
+	if slices.ContainsFunc(statement, func(t Token) bool { return t.Is("password") || t.Is("storage") }) {
 		shown = t.Text[:1] // the rest may be a password
 	}
 	return problem.New(problem.SyntaxError, "unterminated %s at or near %q", what, shown).WithHint("%s", hint)

@@ -142,12 +142,10 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 					return nil, nil, err
 				}
 			} else if s.table.ID >= catalog.FirstUserTable {
-				match := p.filter(c, snap.policies, s).Match
-				if s.listed {
-					match = func(datafile.Bounds) bool { return true }
-				}
 				var pruned duck.Pruned
-				source, pruned = snap.Prune(s.table.ID, s.full, match)
+				if source, pruned, err = p.prune(ctx, c, snap, s); err != nil {
+					return nil, nil, err
+				}
 				told = append(told, scanned{s.table, pruned})
 			}
 			if source, err = p.filteredSource(ctx, c, snap, s, source); err != nil {
@@ -168,6 +166,18 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 		return p, told, nil
 	}
 	return &q, told, q.apply()
+}
+
+// prune returns what a scan reads instead of the table's view, or "" if it reads the view.
+func (p *Plan) prune(ctx context.Context, c *call.Call, snap *snapshot, s scan) (string, duck.Pruned, error) {
+	if !s.listed {
+		return snap.Prune(ctx, s.table.ID, s.full, p.filter(c, snap.policies, s).Match)
+	}
+	source, pruned, err := snap.Prune(ctx, s.table.ID, s.full, func(datafile.Bounds) bool { return true })
+	if err == nil && source != "" {
+		source, err = snap.Name(ctx, s.table.ID, source)
+	}
+	return source, pruned, err
 }
 
 // filter returns the filter for the row groups that a scan has to read, given the literals and

@@ -74,7 +74,7 @@ func openIn(t token) lack {
 }
 
 // secretWords are in statements that nobody should find in a file later.
-var secretWords = []string{"PASSWORD", "TOKEN", "SECRET", "TICKET", "CREDENTIALS"}
+var secretWords = []string{"PASSWORD", "TOKEN", "SECRET", "TICKET", "CREDENTIALS", "SECRET_ACCESS_KEY"}
 
 // secret reports whether a text may have a password or a token.
 func secret(entry string) bool {

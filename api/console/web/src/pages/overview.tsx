@@ -62,7 +62,8 @@ function Metrics({ activity }: { activity: Tables }): ReactNode {
   const total = [...(activity?.values() ?? [])].reduce((sum, { rate = NaN }) => sum + rate, activity ? 0 : NaN);
   const groups = useConsumption().data;
   const storage = useRows<{ used: number; free: number }>(
-    'SELECT sum(bytes)::DOUBLE AS used, min(free_bytes)::DOUBLE AS free FROM system.storages',
+    `SELECT sum(bytes)::DOUBLE AS used, min(free_bytes)::DOUBLE AS free
+     FROM system.storages WHERE kind <> 's3'`,
     { every: 5000 },
   ).data?.[0];
   return (

@@ -1,0 +1,209 @@
+package filestore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore/bucket"
+)
+
+// Deletion is what a Store needs to delete files from storages. All but Interval are required.
+type Deletion struct {
+	Clock clock.Clock
+	Leads func() bool
+	// HeldElsewhere reports whether another node is making a backup.
+	HeldElsewhere func(context.Context) bool
+	// Prepare makes the current state durable.
+	Prepare func(context.Context) error
+	Write   func(context.Context, *catalog.Batch) (materializer.WriteReceipt, error)
+
+	Interval time.Duration // between checks for work, default 1 s
+}
+
+const (
+	listEvery = 5 * time.Minute
+	// retryIntervals is the number of intervals for which maintenance pauses after an error.
+	retryIntervals = 10
+	// abandonAfter is how long Kalam tries to empty a dropped storage.
+	abandonAfter = 24 * time.Hour
+)
+
+var errHeld = errors.New("a backup is in progress")
+
+// maintain cleans the cache, and each storage in a goroutine of its own, until ctx ends.
+func (s *Store) maintain(ctx context.Context) {
+	d := s.o.Deletion
+	interval := cmp.Or(d.Interval, time.Second)
+	for cleaned := d.Clock.Now(); clock.Sleep(ctx, interval); {
+		c := s.o.State.Catalog()
+		s.closeRemotes(func(id string) bool { return c.StorageByID(id) == nil })
+		for _, def := range c.Storages() {
+			if r, err := s.remote(def); err == nil && r.garbage.busy.CompareAndSwap(false, true) {
+				s.owned.Go(func() { s.maintainOne(ctx, r, interval) })
+			}
+		}
+		if s.cache.size() == 0 {
+			continue
+		}
+		if s.cache.shrink(0); clock.Elapsed(cleaned, d.Clock.Now(), time.Minute) {
+			cleaned = d.Clock.Now()
+			_ = s.cleanCache(func(string) bool { return true }) // the next round retries
+		}
+	}
+}
+
+func (s *Store) maintainOne(ctx context.Context, r *remote, interval time.Duration) {
+	defer r.garbage.busy.Store(false)
+	var err error
+	if s.o.Deletion.Leads() {
+		err = s.collect(ctx, r)
+	} else {
+		r.garbage.reset()
+	}
+	if err == nil && r.Failure() != nil && r.def.Dropped == 0 { // so that an idle node notices a recovery
+		clock.Sleep(ctx, retryIntervals*interval)
+		err = r.probe(ctx)
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errHeld) {
+		s.o.Logger.Warn("maintenance of a storage failed, trying again", "storage", r.def.Name, "error", err)
+		clock.Sleep(ctx, retryIntervals*interval)
+	}
+}
+
+// collect looks for garbage if that is due, and deletes what has passed its grace period.
+func (s *Store) collect(ctx context.Context, r *remote) error {
+	now := s.o.Deletion.Clock.Now()
+	var listing error
+	if clock.Elapsed(r.garbage.listed, now, listEvery) {
+		var empty bool
+		if empty, listing = s.findGarbage(ctx, r); listing == nil {
+			r.garbage.listed = now
+		}
+		if age := now.Sub(time.UnixMicro(r.def.Dropped)); r.def.Dropped != 0 && (empty && age >= manifest.Grace || age >= abandonAfter) {
+			listing = errors.Join(listing, s.forget(ctx, r.def))
+		}
+	}
+	return errors.Join(listing, s.delete(ctx, r, r.garbage.dueAt(now)))
+}
+
+// findGarbage schedules the deletion of garbage, and reports whether the cluster's folder is empty.
+func (s *Store) findGarbage(ctx context.Context, r *remote) (empty bool, err error) {
+	entries, err := r.List(ctx, string(r.place))
+	if err != nil {
+		return false, err
+	}
+	refs, err := inView(s, readReferences)
+	if err != nil {
+		return false, err
+	}
+	due := s.o.Deletion.Clock.Now().Add(manifest.Grace)
+	for _, e := range entries {
+		if refs.isGarbage(e) || strings.HasPrefix(e.Key, r.checkFolder()+"/") {
+			r.garbage.add(e, due)
+		}
+	}
+	return len(entries) == 0, nil
+}
+
+// delete removes entries from a storage, except for files that are still needed.
+func (s *Store) delete(ctx context.Context, r *remote, entries []bucket.Entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	// A backup that begins after this check has a view in which the entries are garbage.
+	if s.Held() || s.o.Deletion.HeldElsewhere(ctx) {
+		return errHeld
+	}
+	refs, err := inView(s, readReferences)
+	if err == nil {
+		err = s.o.Deletion.Prepare(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return inParallel(ctx, len(entries), func(ctx context.Context, i int) (err error) {
+		e := entries[i]
+		if e.Upload != "" || !refs.needs(pathOf(e.Key)) {
+			err = r.Delete(ctx, e)
+		}
+		if err == nil {
+			r.garbage.remove(e)
+		}
+		return err
+	})
+}
+
+// forget removes the definition of a dropped storage, unless one of its files is needed.
+func (s *Store) forget(ctx context.Context, def *catalog.Storage) error {
+	refs, err := inView(s, readReferences)
+	if err != nil {
+		return err
+	}
+	for path := range refs.needed {
+		if in := manifest.StorageOf(refs.catalog, path); in != nil && in.ID == def.ID {
+			return nil
+		}
+	}
+	ms, err := refs.catalog.ForgetStorage(def)
+	if err == nil {
+		_, err = s.o.Deletion.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
+	}
+	return err
+}
+
+// cleanCache evicts the selected files that will never be needed. It fails if one is in use.
+func (s *Store) cleanCache(selected func(path string) bool) error {
+	refs, err := inView(s, readReferences)
+	if err != nil {
+		return err
+	}
+	for _, path := range s.cache.paths() {
+		if selected(path) && refs.isSettled(path) && !refs.needs(path) && !s.cache.remove(path) {
+			err = fmt.Errorf("the cached copy of %s is in use", path)
+		}
+	}
+	return err
+}
+
+// Erase removes the remote files of tables that will never be needed, from all storages and from
+// this node's cache, without a grace period. Any node may call it. It fails if a file may remain.
+func (s *Store) Erase(ctx context.Context, selected func(log.TableID) bool) error {
+	ofTable := func(path string) bool {
+		id, _ := manifest.ParsePath(path)
+		return selected(id)
+	}
+	refs, err := inView(s, readReferences)
+	if err != nil {
+		return err
+	}
+	for _, def := range refs.catalog.Storages() {
+		err := s.eraseIn(ctx, def, func(e bucket.Entry) bool { return !ofTable(pathOf(e.Key)) || !refs.isGarbage(e) })
+		if err != nil {
+			return fmt.Errorf("storage %s: %w", def.Name, err)
+		}
+	}
+	return s.cleanCache(ofTable)
+}
+
+func (s *Store) eraseIn(ctx context.Context, def *catalog.Storage, keep func(bucket.Entry) bool) error {
+	r, err := s.remote(def)
+	if err != nil {
+		return err
+	}
+	entries, err := r.List(ctx, string(r.place))
+	if err != nil {
+		return err
+	}
+	return s.delete(ctx, r, slices.DeleteFunc(entries, keep))
+}

@@ -1,0 +1,120 @@
+package filestore
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
+)
+
+// transfers is the number of concurrent requests of one operation.
+const transfers = 8
+
+// CachePath returns the path of a pinned file relative to the data directory.
+func (*Store) CachePath(path string) string { return CacheFolder + "/" + path }
+
+// CachedBytes returns the size of the cache.
+func (s *Store) CachedBytes() int64 { return s.cache.size() }
+
+// Pin keeps verified copies of remote files in the cache until release is called, even if they
+// exceed its size.
+func (s *Store) Pin(ctx context.Context, files []manifest.File) (release func(), err error) {
+	entries, missing := make([]*entry, len(files)), int64(0)
+	for i := range files { // all at once, so that no download evicts another of these files
+		if entries[i] = s.cache.pin(files[i].Path); s.cache.has(files[i].Path) {
+			s.metrics.reads.WithLabelValues("hit").Inc()
+		} else {
+			s.metrics.reads.WithLabelValues("miss").Inc()
+			missing += files[i].Bytes
+		}
+	}
+	release = sync.OnceFunc(func() { s.cache.unpin(entries...) })
+	if err = s.makeRoom(missing); err == nil {
+		err = inParallel(ctx, len(files), func(ctx context.Context, i int) error {
+			return s.cache.fill(ctx, entries[i], func() (int64, error) { return s.load(ctx, &files[i]) })
+		})
+	}
+	if err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// inParallel calls do for 0 to n-1, and stops at the first error.
+func inParallel(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(transfers)
+	for i := 0; i < n && running.Err() == nil; i++ {
+		group.Go(func() error { return do(running, i) })
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+// makeRoom prepares downloads. It rejects those that could fill the disk and thereby stop writes.
+func (s *Store) makeRoom(size int64) error {
+	if size == 0 {
+		return nil
+	}
+	if s.cache.shrink(size); s.o.Free == nil {
+		return nil
+	}
+	if free := s.o.Free(); free >= 0 && size > free/2 {
+		return problem.New(problem.DiskFull, "the data files that the query must download exceed half of this node's free disk space").
+			WithHint("add a condition that excludes files, or use an engine that reads the Iceberg catalog")
+	}
+	return nil
+}
+
+// load downloads a file unless an earlier process has left an intact copy, and returns its size.
+func (s *Store) load(ctx context.Context, f *manifest.File) (int64, error) {
+	if !s.isIntact(f) {
+		r, err := s.remoteOf(f.Path)
+		if err != nil {
+			return 0, err
+		}
+		o, err := objstore.Guarded(s.o.Cache, s.o.Room).Create(f.Path)
+		if err != nil {
+			return 0, err
+		}
+		if err := r.download(ctx, f, o); err != nil {
+			return 0, errors.Join(r.explain(f.Path, err), o.Abort())
+		}
+		if err := o.Commit(); err != nil {
+			return 0, err
+		}
+	}
+	return s.cache.sizeOnDisk(f.Path), nil
+}
+
+func (s *Store) isIntact(f *manifest.File) bool {
+	r, err := s.o.Cache.Open(f.Path)
+	if err != nil {
+		return false
+	}
+	defer r.Close()
+	sum := sha256.New()
+	_, err = io.Copy(sum, io.NewSectionReader(r, 0, r.Size()))
+	return err == nil && bytes.Equal(sum.Sum(nil), f.Checksum)
+}
+
+// download copies a file to w, and compares it with its checksum if that is known.
+func (r *remote) download(ctx context.Context, f *manifest.File, w io.Writer) error {
+	sum := sha256.New()
+	err := r.Get(ctx, keyOf(f.Path), io.MultiWriter(w, sum))
+	if err == nil && f.Checksum != nil && !bytes.Equal(sum.Sum(nil), f.Checksum) {
+		return errChecksum
+	}
+	return err
+}

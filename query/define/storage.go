@@ -1,0 +1,170 @@
+package define
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// CreateStorage runs CREATE STORAGE. It does not contact the store.
+func (e *Engine) CreateStorage(ctx context.Context, of call.Statement, once write.Once, st parse.CreateStorage) (none result.Summary, _ error) {
+	s := &statement{e, of, once}
+	if err := s.requireAdmin("create storages"); err != nil {
+		return none, err
+	}
+	// These are the other rows of system.storages.
+	if slices.Contains([]string{catalog.LocalStorage, "state", "log", "data_files", "cache"}, st.Name) {
+		return none, problem.New(problem.InvalidDefinition, "the storage name %q is reserved", st.Name)
+	}
+	def := catalog.Storage{ID: catalog.NewStorageID(), Name: st.Name}
+	if err := cmp.Or(s.configureStorage(&def, st.Options), e.Writer.Require(ctx, feature.Lake, "CREATE STORAGE")); err != nil {
+		return none, err
+	}
+	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		switch old, _ := c.Storage(st.Name); {
+		case old == nil:
+			return c.PutStorage(def)
+		case st.IfNotExists:
+			return nil, nil
+		}
+		return nil, problem.New(problem.InvalidDefinition, "storage %q already exists", st.Name)
+	})
+}
+
+// AlterStorage runs ALTER STORAGE. It works on a full disk, which a wrong key may have caused.
+func (e *Engine) AlterStorage(ctx context.Context, of call.Statement, once write.Once, st parse.AlterStorage) (result.Summary, error) {
+	s := &statement{e, of, once}
+	if err := s.requireAdmin("alter storages"); err != nil {
+		return result.Summary{}, err
+	}
+	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		old, err := c.Storage(st.Name)
+		if err != nil {
+			return nil, err
+		}
+		def := *old
+		if err := s.configureStorage(&def, st.Options); err != nil {
+			return nil, err
+		}
+		if def.String() != old.String() {
+			return nil, problem.New(problem.Unsupported, "the url of a storage cannot be changed").
+				WithHint("create another storage, and move the tables with ALTER TABLE ... SET (storage = ...)")
+		}
+		return c.PutStorage(def)
+	})
+}
+
+// DropStorage runs DROP STORAGE.
+func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.Once, st parse.DropStorage) (result.Summary, error) {
+	s := &statement{e, of, once}
+	if err := s.requireAdmin("drop storages"); err != nil {
+		return result.Summary{}, err
+	}
+	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		old, err := c.Storage(st.Name)
+		if old == nil && st.IfExists {
+			return nil, nil
+		}
+		if err == nil {
+			err = s.checkMovesDone(old)
+		}
+		if err != nil {
+			return nil, err
+		}
+		def := *old
+		def.Dropped = s.Now
+		return c.PutStorage(def)
+	})
+}
+
+// checkMovesDone fails if a table that has left a storage still has files there. Apply checks the
+// tables that have not left it.
+func (s *statement) checkMovesDone(def *catalog.Storage) error {
+	v, err := s.Materializer.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	files, err := manifest.FilesIn(v, def)
+	for i := range files {
+		id, _ := manifest.ParsePath(files[i].Path)
+		if t := v.Catalog().TableByID(id); t != nil && t.Options.Storage != def.Name {
+			return problem.New(problem.DependentObjects, "%s still has files in storage %q", t.QualifiedName(), def.Name).
+				WithHint("wait for the compaction that moves them, which system.jobs shows")
+		}
+	}
+	return err
+}
+
+var (
+	storageURL    = regexp.MustCompile(`^s3://([a-z0-9][a-z0-9._-]{1,61}[a-z0-9])((?:/[\w=-][\w.=-]*)*)/?$`)
+	storageRegion = regexp.MustCompile(`^[\w-]*$`)
+)
+
+// configureStorage applies options to def. Errors never quote a value, which may be a misplaced key.
+func (s *statement) configureStorage(def *catalog.Storage, options []parse.StorageOption) error {
+	location := def.String()
+	fields := map[string]*string{
+		"url": &location, "endpoint": &def.Endpoint, "region": &def.Region, "url_style": &def.URLStyle,
+		"access_key_id": &def.AccessKey, "secret_access_key": &def.SecretKey,
+	}
+	for _, o := range options {
+		value := o.Value.Reveal(s.Params)
+		if fields[o.Name] == nil {
+			return problem.New(problem.InvalidDefinition, "unknown or repeated storage option %q", o.Name).
+				WithHint("the options are url, endpoint, region, url_style, access_key_id and secret_access_key")
+		}
+		if value.Kind() != expr.Text || len(value.Str()) > 512 {
+			return problem.New(problem.InvalidDefinition, "option %s must be a text of at most 512 bytes", o.Name)
+		}
+		*fields[o.Name] = value.Str()
+		delete(fields, o.Name)
+	}
+	parts := storageURL.FindStringSubmatch(location)
+	if parts == nil {
+		return problem.New(problem.InvalidDefinition, "option url must have the form 's3://bucket' or 's3://bucket/prefix'")
+	}
+	def.Bucket, def.Prefix = parts[1], strings.TrimPrefix(parts[2], "/")
+	return checkStorage(def)
+}
+
+func checkStorage(def *catalog.Storage) error {
+	switch {
+	case def.Endpoint != "" && !isOrigin(def.Endpoint):
+		return problem.New(problem.InvalidDefinition, "option endpoint must have the form 'https://host' or 'http://host:port'")
+	case !storageRegion.MatchString(def.Region):
+		return problem.New(problem.InvalidDefinition, "option region must be a name such as 'eu-west-1'")
+	case !slices.Contains([]string{"", "path", "vhost"}, def.URLStyle):
+		return problem.New(problem.InvalidDefinition, "option url_style must be 'path' or 'vhost'")
+	case (def.AccessKey == "") != (def.SecretKey == ""):
+		return problem.New(problem.InvalidDefinition, "options access_key_id and secret_access_key must be set together")
+	}
+	return nil
+}
+
+func isOrigin(s string) bool {
+	u, err := url.Parse(s)
+	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && u.Scheme+"://"+u.Host == strings.TrimSuffix(s, "/")
+}
+
+// storageName reads the value of the table option storage.
+func (e *Engine) storageName(o parse.Option) (string, error) {
+	if o.Value == catalog.LocalStorage {
+		return "", nil
+	}
+	_, err := e.Materializer.Catalog().Storage(o.Value)
+	return o.Value, err
+}

@@ -1,0 +1,87 @@
+package parse
+
+import "kalamlog.dev/kalam/internal/expr"
+
+// CreateStorage is CREATE STORAGE [IF NOT EXISTS] Name WITH (name = 'value', ...).
+type CreateStorage struct {
+	Name        string
+	IfNotExists bool
+	Options     []StorageOption
+}
+
+// AlterStorage is ALTER STORAGE Name SET (name = 'value', ...) or RESET (name, ...).
+type AlterStorage struct {
+	Name    string
+	Options []StorageOption
+}
+
+// DropStorage is DROP STORAGE [IF EXISTS] Name.
+type DropStorage struct {
+	Name     string
+	IfExists bool
+}
+
+// CheckStorage is STORAGE CHECK Name.
+type CheckStorage struct{ Name string }
+
+// StorageOption is an option of a storage. Its value is empty for RESET.
+type StorageOption struct {
+	Name  string
+	Value Secret
+}
+
+func (CreateStorage) statement() {}
+func (AlterStorage) statement()  {}
+func (DropStorage) statement()   {}
+func (CheckStorage) statement()  {}
+
+// storage reads what follows CREATE, ALTER or DROP STORAGE.
+func (n *native) storage(word string) Statement {
+	if word == "drop" {
+		return n.finish(DropStorage{IfExists: n.ifExists(), Name: n.identifier()})
+	}
+	n.secret = func(Token) bool { return true }
+	if word == "create" {
+		c := CreateStorage{IfNotExists: n.ifNotExists(), Name: n.identifier()}
+		n.expect("with")
+		c.Options = n.storageOptions(true)
+		return n.finish(c)
+	}
+	a, set := AlterStorage{Name: n.identifier()}, n.accept("set")
+	if !set {
+		n.expect("reset")
+	}
+	a.Options = n.storageOptions(set)
+	return n.finish(a)
+}
+
+// storageOptions reads (name = 'value', ...), or (name, ...). A value may be a parameter.
+func (n *native) storageOptions(values bool) (all []StorageOption) {
+	for n.symbol("("); n.err == nil; n.advance() {
+		o := StorageOption{Name: n.identifier(), Value: Secret{value: expr.TextOf("")}}
+		if values {
+			n.symbol("=")
+			if value := n.password(); value != nil {
+				o.Value = *value
+			}
+		}
+		if all = append(all, o); !n.tok.IsSymbol(",") {
+			break
+		}
+	}
+	n.closing()
+	return all
+}
+
+// symbol takes the given symbol.
+func (n *native) symbol(s string) {
+	if n.err == nil && !n.tok.IsSymbol(s) {
+		n.unexpected()
+	}
+	n.advance()
+}
+
+// isStorageKey reports whether t names an option of a storage whose value is secret.
+func isStorageKey(t Token) bool {
+	return (t.Kind == TokenWord || t.Kind == TokenQuoted) && (t.Name() == "secret_access_key" || t.Name() == "access_key_id")
+}

@@ -1,0 +1,45 @@
+package query
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+)
+
+// Remote provides access to storages: *filestore.Store.
+type Remote interface {
+	duck.Remote
+	Check(ctx context.Context, s *catalog.Storage, passed func(operation string)) error
+}
+
+// checkStorage runs STORAGE CHECK, and answers with the duration of each operation.
+func (e *Engine) checkStorage(ctx context.Context, st call.Statement, x parse.CheckStorage) (t result.Table, err error) {
+	if !st.Caller.Admin {
+		return t, problem.New(problem.Forbidden, "only administrators check storages")
+	}
+	s, err := e.Materializer.Catalog().Storage(x.Name)
+	if err != nil {
+		return t, err
+	}
+	if e.Remote == nil {
+		return t, problem.New(problem.Unsupported, "this server has no access to storages")
+	}
+	t.Columns = []Column{{Name: "operation", Type: expr.Text.String()}, {Name: "milliseconds", Type: expr.BigInt.String()}}
+	began := e.Clock.Now()
+	err = e.Remote.Check(ctx, s, func(operation string) {
+		now := e.Clock.Now()
+		t.Rows = append(t.Rows, []expr.Value{expr.TextOf(operation), expr.IntOf(expr.BigInt, now.Sub(began).Milliseconds())})
+		began = now
+	})
+	if err != nil && ctx.Err() == nil {
+		err = problem.New(problem.InvalidDefinition, "storage %q failed the check: %v", x.Name, err).
+			WithHint("verify its endpoint, region and keys, and that the bucket exists")
+	}
+	return t, err
+}
