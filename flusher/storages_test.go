@@ -1,10 +1,9 @@
 package flusher
 
 import (
-	"kalamlog.dev/kalam/log"
-	"flag"
 	"cmp"
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -18,6 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/s3test"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"

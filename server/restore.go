@@ -22,7 +22,7 @@ func Restore(ctx context.Context, dir string, c config.Config, logger *slog.Logg
 	if err != nil {
 		return backup.Restored{}, err
 	}
-	about, err := backup.Describe(dir)
+	about, err := backup.Describe(ctx, dir)
 	if err != nil {
 		return backup.Restored{}, err
 	}

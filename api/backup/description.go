@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -50,9 +51,17 @@ func (e *DamagedError) Unwrap() error { return e.Err }
 
 // writeDescription makes b durable as the description of the backup in dir: it is finished.
 func writeDescription(dir string, b wire.Backup) error {
+	raw, err := encodeDescription(b)
+	if err != nil {
+		return err
+	}
+	return writeFile(filepath.Join(dir, descriptionFile), raw)
+}
+
+func encodeDescription(b wire.Backup) ([]byte, error) {
 	body, err := json.Marshal(b)
 	if err != nil {
-		return fmt.Errorf("encode description: %w", err)
+		return nil, fmt.Errorf("encode description: %w", err)
 	}
 	sum := sha256.Sum256(body)
 	format := formatVersion
@@ -61,13 +70,21 @@ func writeDescription(dir string, b wire.Backup) error {
 	}
 	raw, err := json.Marshal(envelope{Format: format, Sha256: hex.EncodeToString(sum[:]), Backup: body})
 	if err != nil {
-		return fmt.Errorf("encode description: %w", err)
+		return nil, fmt.Errorf("encode description: %w", err)
 	}
-	return writeFile(filepath.Join(dir, descriptionFile), append(raw, '\n'))
+	return append(raw, '\n'), nil
 }
 
-// Describe reads the description of the backup in dir. It looks at no other file.
-func Describe(dir string) (wire.Backup, error) {
+// Describe reads the description of the backup in dir, which may be an s3:// URL. It reads no part.
+func Describe(ctx context.Context, dir string) (wire.Backup, error) {
+	if inBucket(dir) {
+		r, err := openRepository(dir)
+		if err != nil {
+			return wire.Backup{}, err
+		}
+		defer r.Close()
+		return r.describe(ctx, r.name)
+	}
 	path := filepath.Join(dir, descriptionFile)
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -79,6 +96,11 @@ func Describe(dir string) (wire.Backup, error) {
 	if err != nil {
 		return wire.Backup{}, fmt.Errorf("read description: %w", err)
 	}
+	return parseDescription(raw, dir, path)
+}
+
+// parseDescription decodes the description at path of the backup in dir.
+func parseDescription(raw []byte, dir, path string) (wire.Backup, error) {
 	b, err := decodeDescription(raw)
 	if err != nil {
 		return wire.Backup{}, &DamagedError{Path: path, Err: err}

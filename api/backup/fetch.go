@@ -37,8 +37,11 @@ type Client struct {
 
 // Fetch makes a backup in dir. If dir has one that was cut off, Fetch goes on with it. If the
 // server no longer keeps that one, Fetch begins another and takes over the parts that are the same
-// in both. It is an error if dir has a finished backup.
+// in both. It is an error if dir has a finished backup. dir may be an s3:// URL.
 func (c *Client) Fetch(ctx context.Context, dir string) (b wire.Backup, err error) {
+	if inBucket(dir) {
+		return c.fetchToBucket(ctx, dir)
+	}
 	if err := checkNotInNode(dir); err != nil {
 		return b, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"strings"
 	"time"
 
@@ -124,7 +123,7 @@ func (r *restore) copyFiles(ctx context.Context) error {
 }
 
 func (r *restore) copyFile(ctx context.Context, store *objstore.Dir, p wire.BackupPart) error {
-	f, err := os.Open(partPath(r.from, p.Name))
+	f, err := openPart(ctx, r.from, p)
 	if err != nil {
 		return err
 	}
@@ -187,10 +186,13 @@ func (r *restore) beginCluster(ctx context.Context, l *log.Restoring, gaps []log
 
 // load takes up the log and the state of one group.
 func (r *restore) load(ctx context.Context, l *log.Restoring, group log.GroupID) (log.Gap, error) {
-	runs, fold := &partReader{restore: r, ctx: ctx}, &partReader{restore: r, ctx: ctx, parts: []string{statePartOf(group)}}
+	runs, fold := &partReader{restore: r, ctx: ctx}, &partReader{restore: r, ctx: ctx}
 	defer runs.close()
 	defer fold.close()
 	for _, p := range r.backup.Parts {
+		if p.Name == statePartOf(group) {
+			fold.parts = append(fold.parts, p)
+		}
 		if !strings.HasPrefix(p.Name, logFolder+"/") {
 			continue
 		}
@@ -199,7 +201,7 @@ func (r *restore) load(ctx context.Context, l *log.Restoring, group log.GroupID)
 			return log.Gap{}, err
 		}
 		if log.GroupOf(of, r.identity.GroupCount()) == group {
-			runs.parts = append(runs.parts, p.Name)
+			runs.parts = append(runs.parts, p)
 		}
 	}
 	return l.Load(group, log.SnapshotStream(runs, fold))
@@ -308,8 +310,8 @@ func (r *restore) rename(v *materializer.View) ([]catalog.Mutation, error) {
 type partReader struct {
 	restore *restore
 	ctx     context.Context
-	parts   []string // still to be opened
-	file    *os.File
+	parts   []wire.BackupPart // still to be opened
+	file    io.ReadCloser
 }
 
 func (r *partReader) Read(p []byte) (int, error) {
@@ -319,7 +321,7 @@ func (r *partReader) Read(p []byte) (int, error) {
 				return 0, io.EOF
 			}
 			var err error
-			if r.file, err = os.Open(partPath(r.restore.from, r.parts[0])); err != nil {
+			if r.file, err = openPart(r.ctx, r.restore.from, r.parts[0]); err != nil {
 				return 0, err
 			}
 			r.parts = r.parts[1:]

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -15,7 +14,7 @@ import (
 // Verify reads all of the backup in dir and compares it with its checksums. The error is a
 // *DamagedError that names the first file that differs.
 func Verify(ctx context.Context, dir string, m *Progress) (wire.Backup, error) {
-	b, err := Describe(dir)
+	b, err := Describe(ctx, dir)
 	if err != nil {
 		return b, err
 	}
@@ -32,7 +31,10 @@ func Verify(ctx context.Context, dir string, m *Progress) (wire.Backup, error) {
 
 func verifyPart(ctx context.Context, dir string, p wire.BackupPart, m *Progress) error {
 	path := partPath(dir, p.Name)
-	f, err := os.Open(path)
+	if inBucket(dir) {
+		path = p.Name + " in " + partsFolder + "/" + p.Sha256
+	}
+	f, err := openPart(ctx, dir, p)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &DamagedError{Path: path, Err: errors.New("it is missing")}
 	}

@@ -21,7 +21,10 @@ where it was. DIR is complete when it has a backup.json. "kalam restore" makes a
 from it.
 
 The backup has every write that was acknowledged before it was begun. A node that cannot reach a
-majority refuses, unless --stale is given.`,
+majority refuses, unless --stale is given.
+
+DIR may be s3://BUCKET/PREFIX/NAME. Backups with the same prefix share their parts, so only new
+parts are uploaded. The variables AWS_ENDPOINT_URL and AWS_REGION select the store.`,
 		Args: cobra.ExactArgs(1),
 		RunE: runBackup,
 	}
@@ -32,6 +35,11 @@ majority refuses, unless --stale is given.`,
 		Short: "Check every file of a backup against its checksum",
 		Args:  cobra.ExactArgs(1),
 		RunE:  runBackupVerify,
+	}, &cobra.Command{
+		Use:   "remove URL",
+		Short: "Delete a backup from a bucket, with the parts that no other backup needs",
+		Args:  cobra.ExactArgs(1),
+		RunE:  runBackupRemove,
 	})
 	return cmd
 }
@@ -71,6 +79,16 @@ func runBackupVerify(cmd *cobra.Command, args []string) error {
 	fmt.Fprintf(cmd.OutOrStdout(), "the backup of cluster %s at position %s is whole: %d parts\n", b.Cluster, b.Position, len(b.Parts))
 	printAge(cmd, b)
 	return nil
+}
+
+func runBackupRemove(cmd *cobra.Command, args []string) error {
+	ctx, stop := interruptible(cmd)
+	defer stop()
+	parts, err := backup.Remove(ctx, args[0])
+	if err == nil {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s no longer exists; %d unused parts were deleted\n", args[0], parts)
+	}
+	return err
 }
 
 // printAge says which writes a backup has.

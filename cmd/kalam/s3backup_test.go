@@ -1,0 +1,61 @@
+package main
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/s3test"
+)
+
+func TestBackupToBucket(t *testing.T) {
+	server := s3test.Start(t)
+	r := &remoteRig{Server: server, proxy: server.NewProxy(), folder: "tables"}
+	t.Cleanup(r.proxy.Close)
+	for name, value := range map[string]string{
+		"ENDPOINT_URL_S3": r.proxy.Endpoint, "REGION": s3test.Region, "EC2_METADATA_DISABLED": "true",
+		"ACCESS_KEY_ID": s3test.AccessKey, "SECRET_ACCESS_KEY": s3test.SecretKey, "SESSION_TOKEN": "",
+	} {
+		t.Setenv("AWS_"+name, value)
+	}
+	const first, second = "s3://" + s3test.Bucket + "/b/first", "s3://" + s3test.Bucket + "/b/second"
+	c := testConfig(t.TempDir())
+	s := start(t, c)
+	r.fill(s)
+	s.exits(0, "backup", first, "--url", s.url)
+	s.want(s.exits(1, "backup", first, "--url", s.url), "is a finished backup")
+
+	s.sql(`INSERT INTO r VALUES (100, 1)`)
+	s.flush("r", 3)
+	stored := r.Keys(t, "b/kalam-parts")
+	r.proxy.Choose(func(q *http.Request) s3test.Fault {
+		key := strings.TrimPrefix(q.URL.Path, "/"+s3test.Bucket+"/")
+		if slices.Contains(stored, key) {
+			t.Errorf("%s was copied again", key)
+		}
+		if key == "b/kalam-backups/second" {
+			return s3test.Unavailable
+		}
+		return s3test.None
+	})
+	s.exits(1, "backup", second, "--url", s.url)
+	r.proxy.Set(s3test.None)
+	s.want(s.exits(1, "backup", "verify", second), "no finished backup")
+	must(t, r.Put(t.Context(), "b/kalam-writing/second", "\n")) // as after SIGKILL
+	s.want(s.exits(1, "backup", "remove", first), "writing the backup second")
+	s.exits(0, "backup", second, "--url", s.url)
+	s.exits(0, "backup", "remove", first)
+	s.sql(`DROP TABLE r`)
+	r.awaitObjects(s, 0)
+
+	c.Server.Data = t.TempDir()
+	s.exits(0, "restore", second, "--data", c.Server.Data)
+	s.exits(0, "verify", "--data", c.Server.Data)
+	start(t, c).wantAnswer(remoteSum, `[["100 110"]]`)
+	must(t, r.Put(t.Context(), r.Keys(t, "b/kalam-parts")[0], "damaged"))
+	s.want(s.exits(1, "backup", "verify", second), "the backup is damaged")
+	if s.exits(0, "backup", "remove", second); len(r.Keys(t, "b")) > 0 {
+		t.Errorf("%v remain", r.Keys(t, "b"))
+	}
+}
