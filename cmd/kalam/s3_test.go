@@ -28,7 +28,11 @@ func TestS3(t *testing.T) {
 	t.Parallel()
 	server := s3test.Start(t)
 	for name, test := range map[string]func(*testing.T, *remoteRig){
-		"settings": func(t *testing.T, r *remoteRig) { checkSettings(t, s3Settings(r)) },
+		"settings": func(t *testing.T, r *remoteRig) {
+			all := s3Settings(r) // a short timeout needs a server of its own
+			checkSettings(t, []setting{all[0], all[2]})
+			checkSettings(t, all[1:])
+		},
 		"outage":   testOutage, "move": testMove, "purge": testPurgeOfRemoteTable, "restore": testRestoreOfRemoteTable, "cluster": testSharedCopy,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -93,10 +97,11 @@ func s3Settings(r *remoteRig) []setting {
 			s.wantAnswer(remoteSum+` WHERE n = 2`, `[["10 20"]]`)
 			s.want(s.statement(remoteSum), `storage \"lake\" is unavailable`)
 		}},
-		{"s3.timeout", `"2s"`, func(s *served) {
+		{"s3.timeout", `"100ms"`, func(s *served) {
 			r.proxy.Set(s3test.Stall)
-			s.await(`SELECT error IS NOT NULL FROM system.storages WHERE name = 'lake'`, "true")
-			s.until("a request times out", func() bool { return strings.Contains(s.statement(`STORAGE CHECK lake`), "timeout") })
+			s.sql(s3test.CreateStorage("lake", r.proxy.Endpoint, r.folder))
+			s.want(s.statement(`STORAGE CHECK lake`), "timeout")
+			s.want(s.cell(`SELECT error FROM system.storages WHERE name = 'lake'`), "timeout")
 		}},
 		// Tests never enable the lookup. TestMetadataLookupCanBeDisabled covers the credential chain.
 		{"s3.metadata_lookup", "false", func(s *served) {
@@ -268,7 +273,7 @@ func testStorageDefinitions(s *served) {
 		strings.Replace(create, "lake", "local", 1):            "reserved",
 		strings.Replace(create, "STORAGE", "STORAG", 1):        "syntax_error",
 		strings.TrimSuffix(create, "')"):                       "unterminated",
-		`EXPLAIN ` + create:                                    `"error"`,
+		`EXPLAIN ` + create:                                    "a command",
 		alter + `(secret_access_key '` + key + `')`:            "syntax_error",
 		alter + `(secret_access_key = "` + key + `")`:          "syntax_error",
 		alter + `(secret = '` + key + `')`:                     "unknown or repeated",
