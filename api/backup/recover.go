@@ -21,7 +21,7 @@ func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, s
 	for i, gap := range l.Gaps {
 		ends[i] = log.Part{Group: log.GroupID(i + 1), Index: gap.After}
 	}
-	r := &restore{from: dir, state: state, identity: id.Recovered(uuid.NewString())}
+	r := &restore{from: dir, inPlace: true, state: state, identity: id.Recovered(uuid.NewString())}
 	r.backup = wire.Backup{ID: fmt.Sprintf("the data of node %d", id.Node), Cluster: id.Cluster, Position: log.PositionOf(ends...).String()}
 	at, err := r.beginCluster(ctx, l.Restoring, l.Gaps)
 	if err != nil {

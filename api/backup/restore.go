@@ -105,6 +105,7 @@ type restore struct {
 	identity log.Identity
 	state    *materializer.Materializer
 	warnings []string
+	inPlace  bool // a recovery, which leaves remote files in their storages
 }
 
 // copyFiles copies the data files, each checked once more.
@@ -256,7 +257,9 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*catal
 	if err != nil {
 		return nil, err
 	}
-	others = append(others, storages...)
+	if !r.inPlace {
+		others = append(others, storages...)
+	}
 	e := audit.Entry{At: clock.Micros(clock.System{}), Action: audit.Restore, Object: r.backup.ID, Detail: "of cluster " + r.backup.Cluster, Node: uint64(r.identity.Node)}
 	entry, err := e.Mutation(v.Catalog())
 	batches[0].Mutations = append(append(batches[0].Mutations, others...), entry)

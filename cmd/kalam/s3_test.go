@@ -253,6 +253,21 @@ func testSharedCopy(t *testing.T, r *remoteRig) {
 	s.want(follower.body(http.MethodGet, "/v1/backup/"+b.ID+"/"+b.Parts[i].Name, ""), "PAR1")
 	follower.body(http.MethodDelete, "/v1/backup/"+b.ID, "")
 	r.awaitObjects(s, 0)
+
+	// A recovered cluster copies the files of the former one, and does not delete them.
+	s.sql(`CREATE TABLE r (id INT PRIMARY KEY, n INT) WITH (storage = 'lake'); INSERT INTO r VALUES (1, 7)`)
+	s.flush("r", 1)
+	for _, n := range nodes {
+		n.close()
+	}
+	s.exits(0, "cluster", "recover", "--data", nodes[0].settings["server.data"], "--accept-data-loss")
+	delete(nodes[0].settings, "cluster.peers")
+	must(t, nodes[0].open(0))
+	s.wantAnswer(remoteSum, `[["1 7"]]`)
+	s.await(`SELECT max(flush) FROM system.flushed`, "2")
+	r.awaitObjects(s, 2)
+	s.sql(`DROP TABLE r`)
+	r.awaitObjects(s, 1)
 }
 
 // testStorageDefinitions uses a store that rejects all requests, and quotes their credentials.
