@@ -33,7 +33,7 @@ func TestS3(t *testing.T) {
 			checkSettings(t, []setting{all[0], all[2]})
 			checkSettings(t, all[1:])
 		},
-		"outage":   testOutage, "move": testMove, "purge": testPurgeOfRemoteTable, "restore": testRestoreOfRemoteTable, "cluster": testSharedCopy,
+		"outage": testOutage, "move": testMove, "purge": testPurgeOfRemoteTable, "restore": testRestoreOfRemoteTable, "cluster": testSharedCopy,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -263,7 +263,7 @@ func testSharedCopy(t *testing.T, r *remoteRig) {
 	s.exits(0, "cluster", "recover", "--data", nodes[0].settings["server.data"], "--accept-data-loss")
 	delete(nodes[0].settings, "cluster.peers")
 	must(t, nodes[0].open(0))
-	s.wantAnswer(remoteSum, `[["1 7"]]`)
+	s.want(s.sql(remoteSum), "1 7")
 	s.await(`SELECT max(flush) FROM system.flushed`, "2")
 	r.awaitObjects(s, 2)
 	s.sql(`DROP TABLE r`)

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -105,6 +106,7 @@ func (s *Server) start(ctx context.Context, dir string) error {
 	s.process = exec.CommandContext(context.WithoutCancel(ctx), weed, args...)
 	s.process.Dir, s.process.Stdout, s.process.Stderr = dir, output, output
 	s.process.Env = []string{"HOME=" + dir, "TMPDIR=" + dir, "AWS_ACCESS_KEY_ID=" + AccessKey, "AWS_SECRET_ACCESS_KEY=" + SecretKey}
+	s.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	// A new server delays its second volume by 15 s, and blocks writes meanwhile.
 	s.process.Env = append(s.process.Env, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1")
 	return s.process.Start()
