@@ -2,14 +2,11 @@ import { KalamError } from './error.js';
 import { randomKey } from './key.js';
 import { again } from './retry.js';
 import { Session } from './session.js';
-import { isUnauthorized } from './tokens.js';
+import { anonymous, isUnauthorized } from './tokens.js';
 
 /** @import { Client } from './client.js' */
 /** @import { RequestOptions } from './index.js' */
 /** @typedef {{ user: string, refreshToken: string }} Login */
-
-/** The token of a signed-out client. Without it, a server without a password would see root. */
-const anonymous = 'anonymous';
 
 /** @type {WeakMap<object, Auth[]>} the users of each storage; a page has no events for its own writes */
 const sharing = new WeakMap();
@@ -54,7 +51,9 @@ export class Auth {
 
   #followStorage() {
     const stored = this.#load();
-    if (stored?.refreshToken !== this.#login?.refreshToken) this.#switchTo(stored);
+    if (stored?.refreshToken === this.#login?.refreshToken) return;
+    if (this.#login) this.#discard(this.#login.refreshToken); // the other client may not have known it
+    this.#switchTo(stored);
   }
 
   get user() {

@@ -14,6 +14,7 @@ import { Subscription } from './subscription.js';
 import { tableOf } from './table.js';
 import { work } from './work.js';
 import { isOrdered, sharedOf } from './writes.js';
+import { anonymous } from './tokens.js';
 
 /**
  * @import { ClientOptions, EventTableOptions, Handler, LiveOptions, RequestOptions, Result,
@@ -54,7 +55,7 @@ export class Client {
     const former = this.session;
     if (typeof token === 'string' && token === former.token) return;
     const headers = Object.entries(former.headers).filter(([name]) => name.toLowerCase() !== 'authorization');
-    this.session = new Session(this, Object.fromEntries(headers), token || undefined);
+    this.session = new Session(this, Object.fromEntries(headers), token || (this.settings.storage ? anonymous : undefined));
     former.end();
     this.liveSet.changeUser();
   }

@@ -9,6 +9,7 @@ import { covers } from './position.js';
  * An optimistic write.
  * @typedef {object} Write
  * @property {number} number counts the writes in call order
+ * @property {object} response
  * @property {string} [position] is set when the write is acknowledged; empty if the response has none
  * @property {string[]} [parts] the positions of its requests, if they are known
  * @property {ReturnType<typeof setTimeout>} [timer]
@@ -58,8 +59,10 @@ export class PendingWrites {
 
   /** @param {PromiseLike<any>} response */
   add(response) {
+    const shared = [...this.#pending].find((other) => other.response === response);
+    if (shared) return shared; // its results are confirmed or rolled back together
     /** @type {Write} */
-    const write = { number: ++this.#count };
+    const write = { number: ++this.#count, response };
     this.#pending.add(write);
     (writeResults.get(response) ?? response).then((reply) => {
       if (!this.has(write)) return;

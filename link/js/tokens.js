@@ -103,3 +103,6 @@ export class Tokens {
 export function isUnauthorized(error) {
   return error instanceof KalamError && error.status === 401;
 }
+
+/** The token of a signed-out client. Without it, a server without a password would see root. */
+export const anonymous = 'anonymous';

@@ -83,6 +83,7 @@ export const tests = {
     const client = connect({ storage });
     await client.auth.signUp(name, password);
     client.setToken(null);
+    equal((await whoAmI(client).catch(String)) === 'root', false, 'root without a token');
     equal(connect({ storage }).auth.user, null, 'the user after a reload');
     await client.auth.signIn(name, password);
     await failure(client.auth.signOut({ signal: AbortSignal.abort() }));
@@ -143,6 +144,16 @@ export const tests = {
     };
     await client.auth.signUp(`${name}x`, password);
     equal([client.auth.user, storage.items.size], [`${name}x`, 0], 'the user and the storage');
+  },
+
+  async 'a session that a full storage displaces is ended'(world) {
+    const { root, connect, name } = await setUp(world);
+    const storage = { ...memoryStorage(), setItem: () => JSON.parse('full') };
+    const [first, second] = [connect({ storage }), connect({ storage })];
+    await first.auth.signUp(name, password);
+    await second.auth.signIn(name, password);
+    await Promise.all([first.auth.signOut(), second.auth.signOut()]);
+    equal((await root.query('SELECT id FROM system.tokens WHERE owner = $1', { params: [name] })).rows, [], 'the sessions');
   },
 
   async 'an asynchronous storage is rejected'({ shared }) {

@@ -80,6 +80,19 @@ export const tests = {
     });
   },
 
+  async 'results that share an optimistic write are rolled back together'({ shared }) {
+    const client = new Client(shared, eager);
+    const sql = `SELECT id FROM ${await newTable(client, '(id INT PRIMARY KEY)')}`;
+    const both = [client.live(sql), client.live(sql)];
+    const seen = new Set();
+    await watching(both, () => seen.add(both.map(ids).join('|')), async () => {
+      const write = client.exec('nonsense');
+      for (const live of both) void live.optimistic(() => [{ id: 1 }], write);
+      await failure(write);
+      equal([seen.has('1|1'), seen.has('|1'), both.map(ids)], [true, false, ['', '']], 'the states');
+    });
+  },
+
   async 'a query that makes the set too large fails alone'({ shared }) {
     const client = new Client(shared, eager);
     const name = await newTable(client, '(id INT PRIMARY KEY)');
