@@ -88,8 +88,9 @@ const (
 )
 
 // Purge selects the rows of t of which any version matches, and records a job that erases them. The
-// leader runs the job, but any node can start it. The mutations in audit are written with the job.
-func (f *Flusher) Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), audit ...catalog.Mutation) (string, error) {
+// leader runs the job, but any node can start it. commit must write the mutations in one batch.
+// The first is the row of system.purges.
+func (f *Flusher) Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error) (string, error) {
 	if f.options.Purges == nil {
 		return "", problem.New(problem.Unsupported, "this server runs no purges")
 	}
@@ -105,7 +106,11 @@ func (f *Flusher) Purge(ctx context.Context, t *catalog.Table, match func(expr.R
 		ID: newJobID(kindPurge, f.options.Clock), Kind: kindPurge, Namespace: t.Namespace, Table: t.Name, State: Created,
 		Rows: r.status.Rows, Created: clock.Micros(f.options.Clock), Node: f.options.Node,
 	}
-	if err := f.savePurge(ctx, r, audit...); err != nil {
+	ms, err := viewTable(f, catalog.SystemPurges, r.mutations)
+	if err == nil {
+		err = commit(ms)
+	}
+	if err != nil {
 		return "", err
 	}
 	select {
@@ -117,16 +122,12 @@ func (f *Flusher) Purge(ctx context.Context, t *catalog.Table, match func(expr.R
 
 // savePurge writes both rows of r, unless they have changed. A former leader therefore cannot undo
 // the progress of its successor, or revive a canceled job.
-func (f *Flusher) savePurge(ctx context.Context, r *purgeRecord, more ...catalog.Mutation) error {
-	own, err := viewTable(f, catalog.SystemPurges, r.mutation)
+func (f *Flusher) savePurge(ctx context.Context, r *purgeRecord) error {
+	ms, err := viewTable(f, catalog.SystemPurges, r.mutations)
 	if err != nil {
 		return err
 	}
-	job, err := f.statusMutation(&r.status)
-	if err != nil {
-		return err
-	}
-	receipt, err := f.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: append([]catalog.Mutation{own, job}, more...)})
+	receipt, err := f.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: ms})
 	if err != nil {
 		return err
 	}
@@ -136,7 +137,8 @@ func (f *Flusher) savePurge(ctx context.Context, r *purgeRecord, more ...catalog
 	return nil
 }
 
-func (r *purgeRecord) mutation(_ *materializer.View, purges *catalog.Table) (m catalog.Mutation, err error) {
+func (r *purgeRecord) mutations(v *materializer.View, purges *catalog.Table) ([]catalog.Mutation, error) {
+	var m catalog.Mutation
 	plan, err := json.Marshal(r)
 	switch id := expr.TextOf(r.status.ID); {
 	case err != nil:
@@ -149,8 +151,12 @@ func (r *purgeRecord) mutation(_ *materializer.View, purges *catalog.Table) (m c
 			purgeJob: id, purgeTable: expr.IntOf(expr.BigInt, int64(r.table)), purgeStep: expr.TextOf(r.step), purgePlan: expr.BlobOf(plan),
 		})
 	}
+	if err != nil {
+		return nil, err
+	}
 	m.Version = r.version
-	return m, err
+	job, err := r.status.mutation(v.Catalog().TableByID(catalog.SystemJobs))
+	return []catalog.Mutation{m, job}, err
 }
 
 // loadPurge returns a problem.UnknownJob if the purge has ended.

@@ -50,7 +50,8 @@ func startPurge(r *rig) (table *catalog.Table, job string) {
 	r.change = func(o *Options) { o.Purges, o.Leads = &soloHost{Materializer: r.m}, func() bool { return false } }
 	r.withFlusher(func(f *Flusher) {
 		var err error
-		if job, err = f.Purge(r.t.Context(), table, func(r expr.Row) (bool, error) { return r.Column(1).Int() == 13, nil }); err != nil {
+		commit := func(ms []catalog.Mutation) error { return r.write(ms...) }
+		if job, err = f.Purge(r.t.Context(), table, func(r expr.Row) (bool, error) { return r.Column(1).Int() == 13, nil }, commit); err != nil {
 			r.t.Fatal(err)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
@@ -89,8 +90,8 @@ func (p *purge) run(ctx context.Context, id string) {
 }
 
 func describeObstacle(err error) string {
-	if p := problem.As(err); p != nil && p.Hint != "" {
-		return err.Error() + "; " + p.Hint
+	if p := problem.As(err); p != nil {
+		return strings.TrimSuffix(p.Message+"; "+p.Hint, "; ")
 	}
 	return err.Error()
 }

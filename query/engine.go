@@ -39,8 +39,8 @@ type Jobs interface {
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	// Compact does the same for a compaction.
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
-	// Purge starts a job that erases the rows of which any version matches. It writes audit with the job.
-	Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), audit ...catalog.Mutation) (string, error)
+	// Purge starts a job that erases the rows of which any version matches. commit writes its rows.
+	Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error) (string, error)
 	// Kill cancels a job; *problem.Error UnknownJob.
 	Kill(ctx context.Context, id string) error
 }

@@ -6,15 +6,17 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write"
 )
 
-// purge starts a purge and answers with the ID of its job. The audit log omits the condition.
-func (e *Engine) purge(ctx context.Context, st call.Statement, x parse.Purge) (none result.Table, sum Summary, err error) {
+// purge starts a purge and answers with the ID of its job.
+func (e *Engine) purge(ctx context.Context, st call.Statement, once write.Once, x parse.Purge) (none result.Table, sum Summary, err error) {
 	c := e.Materializer.Catalog()
 	t, err := st.Table(c, x.Table, identity.Own)
 	if err == nil {
@@ -33,18 +35,50 @@ func (e *Engine) purge(ctx context.Context, st call.Statement, x parse.Purge) (n
 	if t.Kind == catalog.User && !st.Caller.AllRows {
 		sum.Warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
 	}
-	entry := audit.By(&st.Caller, "PURGE FROM", t.QualifiedName())
-	entry.At, entry.Node = st.Now, uint64(e.Log.Node())
-	audited, err := entry.Mutation(c)
-	if err != nil {
-		return none, sum, err
-	}
 	jobs, err := e.flusher()
 	if err != nil {
 		return none, sum, err
 	}
-	id, err := jobs.Purge(ctx, t, match, audited)
+	var receipt materializer.WriteReceipt
+	id, err := jobs.Purge(ctx, t, match, func(ms []catalog.Mutation) (err error) {
+		receipt, err = e.commitPurge(ctx, st, once, t, ms)
+		return err
+	})
+	if err == nil && receipt.Replayed {
+		id, err = e.replayedPurge(receipt.Applied[0])
+	}
 	return jobResult(id), sum, err
+}
+
+// commitPurge writes the job with an entry of the audit log, which omits the condition.
+func (e *Engine) commitPurge(
+	ctx context.Context, st call.Statement, once write.Once, t *catalog.Table, job []catalog.Mutation,
+) (receipt materializer.WriteReceipt, err error) {
+	entry := audit.By(&st.Caller, "PURGE FROM", t.QualifiedName())
+	entry.At, entry.Node = st.Now, uint64(e.Log.Node())
+	audited, err := entry.Mutation(e.Materializer.Catalog())
+	if err != nil {
+		return receipt, err
+	}
+	b := once.Batch(st.Call)
+	b.Mutations = append(job, audited)
+	if receipt, err = e.Writer.Write(ctx, &b); err == nil {
+		once.Note(receipt)
+	}
+	return receipt, err
+}
+
+// replayedPurge returns the job that an earlier request has inserted into system.purges.
+func (e *Engine) replayedPurge(inserted catalog.Applied) (string, error) {
+	c, err := new(write.ChangeReader).Read(e.Log, inserted, false)
+	if err != nil {
+		return "", err
+	}
+	r, err := e.Materializer.Catalog().TableByID(catalog.SystemPurges).DecodeRow(c.New)
+	if err != nil {
+		return "", err
+	}
+	return r.Column(0).Str(), nil
 }
 
 // purgeCondition compiles where. It is never evaluated on rows that the caller cannot see.

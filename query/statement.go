@@ -163,7 +163,7 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	case parse.CompactTable:
 		t, err = e.startJob(ctx, st, x.Table, Jobs.Compact)
 	case parse.Purge:
-		t, sum, err = e.purge(ctx, st, x)
+		t, sum, err = e.purge(ctx, st, once, x)
 	case parse.KillJob:
 		sum, err = e.killJob(ctx, st, x)
 	case parse.KillLiveQuery:

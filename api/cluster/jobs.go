@@ -18,7 +18,7 @@ import (
 type Flusher interface {
 	Flush(ctx context.Context, t *catalog.Table) (string, error)
 	Compact(ctx context.Context, t *catalog.Table) (string, error)
-	Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), audit ...catalog.Mutation) (string, error)
+	Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error) (string, error)
 	Erase(ctx context.Context, e flusher.Erasure) error
 	Kill(ctx context.Context, id string) error
 }

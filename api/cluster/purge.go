@@ -19,11 +19,11 @@ import (
 const pathErase = "/peer/v1/erase"
 
 // Purge starts a purge. This node selects the rows, so the condition never leaves it.
-func (j *Jobs) Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), audit ...catalog.Mutation) (string, error) {
+func (j *Jobs) Purge(ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error) (string, error) {
 	if err := j.cluster.Require(ctx, feature.Lake, "PURGE"); err != nil {
 		return "", err
 	}
-	return j.local.Purge(ctx, t, match, audit...)
+	return j.local.Purge(ctx, t, match, commit)
 }
 
 // EraseEverywhere implements flusher.PurgeHost. It includes the members that do not vote.
@@ -40,8 +40,8 @@ func (c *Cluster) EraseEverywhere(ctx context.Context, e flusher.Erasure) error 
 	calls.Wait()
 	code, reasons := problem.Overloaded, []string(nil)
 	for i, err := range answers {
-		if err != nil {
-			reasons = append(reasons, fmt.Sprintf("waiting for node %d: %v", members.List[i].Replica.Node(), err))
+		if p := problem.As(err); p != nil {
+			reasons = append(reasons, fmt.Sprintf("waiting for node %d: %s", members.List[i].Replica.Node(), p.Message))
 		}
 		if problem.Is(err, problem.VersionConflict) {
 			code = problem.VersionConflict
@@ -57,6 +57,7 @@ func (c *Cluster) EraseEverywhere(ctx context.Context, e flusher.Erasure) error 
 	return err
 }
 
+// eraseOn returns nil or a *problem.Error.
 func (c *Cluster) eraseOn(ctx context.Context, m log.Member, e flusher.Erasure) error {
 	if c.o.Net == nil || m.Replica == c.o.Identity.Replica {
 		_, err := c.serveErase(ctx, e)
@@ -64,8 +65,8 @@ func (c *Cluster) eraseOn(ctx context.Context, m log.Member, e flusher.Erasure) 
 	}
 	var by log.ReplicaID
 	err := c.caller.call(ctx, m.Target, pathErase, e, &by)
-	if problem.As(err) == nil && by != m.Replica { // users read this text, so it has no addresses
-		return errors.New("it does not answer")
+	if problem.As(err) == nil && (err != nil || by != m.Replica) { // users read this text, so it has no addresses
+		return problem.New(problem.Overloaded, "it does not answer")
 	}
 	return err
 }
