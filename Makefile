@@ -130,6 +130,14 @@ $(PYTHON): link/python/requirements.txt
 	rm -rf $@ && python3 -m venv "$$(readlink -m $@)" && $@/bin/pip install -q -r $< || { rm -rf $@; exit 1; }
 	@touch $@
 
+# The Iceberg readers of test/lake. DuckDB's extensions also come from PyPI.
+LAKE_READERS := .tools/lake
+.PHONY: lake-readers
+lake-readers: $(LAKE_READERS) ## install PyIceberg and DuckDB for the tests
+
+$(LAKE_READERS): test/lake/testdata/requirements.txt | $(PYTHON)
+	rm -rf $@ && python3 -m venv "$$(readlink -m $@)" && $@/bin/pip install -q --no-compile -r $< || { rm -rf $@; exit 1; }
+
 .PHONY: chromium
 chromium:
 	$(call need,chromium,chromium)
@@ -225,7 +233,7 @@ test: build ## run the quick tests, which need neither root nor other programs
 test-all: test-tools test test-rest ## install all test dependencies and run all tests
 
 .PHONY: test-tools
-test-tools: compiler linker kcat curl redis postgres s3 newer-redis deployment-tools strace network-tools node python $(SBOM) chromium
+test-tools: compiler linker kcat curl redis postgres s3 newer-redis deployment-tools strace network-tools node python lake-readers $(SBOM) chromium
 
 .PHONY: test-rest
 test-rest: test-tools build ## run only the tests that make test skips
@@ -278,6 +286,23 @@ $(JUDGES): $(addprefix test/kafkajudge/testdata/,pom.xml requirements.txt packag
 	cp test/kafkajudge/testdata/package.json $@.part/ && npm install --prefix $@.part --ignore-scripts --no-audit --no-fund --silent
 	rm -rf $@ && mv $@.part $@
 	python3 -m venv $@/python && $@/python/bin/pip install -q -r test/kafkajudge/testdata/requirements.txt || { rm -rf $@; exit 1; }
+
+ICEBERG_VERSION := 1.12.0
+LAKE_COMPAT     := .cache/lake-engines
+
+# ONLY=spark,polars selects engines.
+.PHONY: lake-compat
+lake-compat: ONLY = pyiceberg,duckdb,polars,clickhouse,spark
+lake-compat: build s3 $(LAKE_COMPAT) ## read Iceberg tables with Spark, ClickHouse, Polars and others; takes minutes
+	KALAM_BINARY=$(CURDIR)/$(BIN) LAKE_PYTHON=$(LAKE_COMPAT) LAKE_ENGINES=$(ONLY) $(GO) test ./test/lake -count 1 -v -timeout 20m
+
+$(LAKE_COMPAT): $(addprefix test/lake/testdata/,requirements-compat.txt requirements.txt) | $(PYTHON)
+	$(call need,java,default-jdk-headless)
+	$(call need,mvn,maven)
+	rm -rf $@ && python3 -m venv "$$(readlink -m $@)" && $@/bin/pip install -q --no-compile -r $< || { rm -rf $@; exit 1; }
+	for name in iceberg-spark-runtime-3.5_2.12 iceberg-aws-bundle; do \
+	  mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy -Dartifact=org.apache.iceberg:$$name:$(ICEBERG_VERSION) \
+	    -DoutputDirectory=$(CURDIR)/$@/jars || { rm -rf $@; exit 1; }; done
 
 KEYCLOAK_VERSION := 26.4.0
 KEYCLOAK         := .cache/keycloak-$(KEYCLOAK_VERSION)

@@ -41,7 +41,7 @@ func (f *Flusher) compactionSteps(files *tableFiles, runs []manifest.Run, full b
 		s = compactionStep{}
 	}
 	for _, run := range runs {
-		needed := needsRewrite(t, place, &run, full)
+		needed := needsRewrite(t, place, &run, full) || full && f.lacksElementIDs(t, &run)
 		if !needed && (run.Kept >= f.options.FileRows || run.Bytes >= stepBytes/stepFiles || hasDirectCast(t, &run)) {
 			end(false)
 			continue
@@ -139,7 +139,7 @@ func (s *scheduler) isCompactionDue(v *materializer.View, t *catalog.Table, numb
 	if last.table, last.manifest, last.checked = t, number, now; trim {
 		last.trimmed = now
 	}
-	files, err := readTableFiles(v, t)
+	files, err := readTrimmable(v, t)
 	if err != nil {
 		return false, err
 	}

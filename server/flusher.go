@@ -38,6 +38,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		return fmt.Errorf("start flusher: %w", err)
 	}
 	s.stores.add(s.flusher.Close)
-	s.engine.SetJobs(s.cluster.Jobs(s.flusher))
+	s.jobs = s.cluster.Jobs(s.flusher)
+	s.engine.SetJobs(s.jobs)
 	return nil
 }

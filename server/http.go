@@ -38,6 +38,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Comparer:     clusterVerifier{comparer, s.cluster, s.store},
 		Backups:      s.backups,
 		Schemas:      s.schemas,
+		Iceberg:      s.newIcebergCatalog(),
 		NotReady:     &s.notReady,
 		LoopbackOnly: !s.config.Server.Insecure,
 		CORSOrigins:  s.config.Server.CORSOrigins,

@@ -59,6 +59,7 @@ type Server struct {
 	engine      *query.Engine
 	strategies  *shard.Registry
 	flusher     *flusher.Flusher
+	jobs        *cluster.Jobs
 	registry    *subscribe.Registry
 	callers     atomic.Pointer[callers.Watcher] // from registry; issuers use it once it is set
 	issuers     *jwt.Verifier

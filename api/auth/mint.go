@@ -119,7 +119,7 @@ func (s *Service) Ticket(ctx context.Context, caller *identity.Caller) (string, 
 func (s *Service) redeem(ctx context.Context, ticket, address string) (_ identity.Caller, err error) {
 	defer func() { s.noteRefusal("", address, err) }()
 	t, err := s.verifySigned(ctx, ticket)
-	if err == nil && !t.Ticket {
+	if err == nil && (!t.Ticket || t.Folder != "") {
 		err = problem.New(problem.Unauthorized, "the ticket is none").WithHint("POST /v1/auth/ticket returns one")
 	}
 	if err != nil {

@@ -79,6 +79,9 @@ func New(o Options) (*Service, error) {
 // in the URL of a stream. A request without either has the caller that Nobody returns.
 func (s *Service) FromRequest(r *http.Request) (identity.Caller, error) {
 	address := remote.Address(r)
+	if token := fileTokenOf(r); token != "" {
+		return s.fromFileToken(r, token, address)
+	}
 	header := r.Header["Authorization"]
 	if len(header) == 0 {
 		if ticket := ticketOf(r); ticket != "" {

@@ -25,6 +25,7 @@ const signedPrefix = "kalam1."
 // write is needed for one.
 type signed struct {
 	Ticket  bool            `json:"ticket,omitempty"` // it only opens a stream
+	Folder  string          `json:"folder,omitempty"` // a ticket that opens only these files; see FileToken
 	At      int64           `json:"at,omitempty"`     // when it was signed, in microseconds
 	Until   int64           `json:"until"`            // microseconds
 	Name    string          `json:"name,omitempty"`

@@ -13,6 +13,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
@@ -232,6 +233,10 @@ func (s *Server) fail(c echo.Context, err error) {
 	}
 	if strings.HasPrefix(c.Request().URL.Path, schemaregistry.Prefix+"/") {
 		s.refuseSchemas(c, schemaregistry.NewError(status, w.Message, w.Hint))
+		return
+	}
+	if iceberg.Serves(c.Request().URL.Path) {
+		_ = iceberg.Refuse(c, status, &w) // a write error means that the client has disconnected
 		return
 	}
 	s.reply(c, status, wire.ErrorReply{Error: w})

@@ -10,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/console"
+	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/static"
 	"kalamlog.dev/kalam/link/js"
@@ -31,7 +32,7 @@ func (s *Server) withPages(public string, check func() error) echo.MiddlewareFun
 		return func(c echo.Context) error {
 			r := c.Request()
 			path := r.URL.Path
-			if strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, schemaregistry.Prefix+"/") || routed[path] ||
+			if strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, schemaregistry.Prefix+"/") || routed[path] || iceberg.Serves(path) ||
 				r.Method != http.MethodGet && r.Method != http.MethodHead {
 				return next(c)
 			}

@@ -4,11 +4,13 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/auth"
+	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
@@ -37,7 +39,9 @@ const (
 
 // routes lists every route of the server. A new route must also be described in openapi.json, which
 // a test enforces.
-func (s *Server) routes() []route { return append(s.ownRoutes(), s.schemaRoutes()...) }
+func (s *Server) routes() []route {
+	return slices.Concat(s.ownRoutes(), s.schemaRoutes(), s.icebergRoutes())
+}
 
 func (s *Server) ownRoutes() []route {
 	live := append(membersOf(reflect.TypeFor[wire.SubscribeRequest]()), auth.TicketParameter)
@@ -131,6 +135,30 @@ func (s *Server) schemaRoutes() []route {
 	for i, entry := range routes {
 		if entry.access != read {
 			routes[i].handler = s.withLatestRights(entry.access, entry.handler)
+		}
+	}
+	return routes
+}
+
+// icebergRoutes lists the routes of the Iceberg REST catalog and of its files.
+func (s *Server) icebergRoutes() []route {
+	const namespace, file = iceberg.Prefix + "/namespaces/:namespace", iceberg.FilesPrefix + "/:id/*"
+	r := s.iceberg
+	send := func(c echo.Context) error { return r.File(c, deadlineWriter{c.Response(), s.limits.ClientTimeout}) }
+	routes := []route{
+		{http.MethodGet, iceberg.Prefix + "/config", identity.Connect, r.Config, nil},
+		{http.MethodGet, iceberg.Prefix + "/namespaces", identity.Connect, r.Namespaces, []string{"parent"}},
+		{http.MethodGet, namespace, identity.Connect, r.Namespace, nil},
+		{http.MethodHead, namespace, identity.Connect, r.Namespace, nil},
+		{http.MethodGet, namespace + "/tables", identity.Connect, r.Tables, nil},
+		{http.MethodGet, namespace + "/tables/:table", identity.Select, r.Table, nil},
+		{http.MethodHead, namespace + "/tables/:table", identity.Select, r.Table, nil},
+		{http.MethodGet, file, identity.Select, send, nil},
+		{http.MethodHead, file, identity.Select, send, nil},
+	}
+	for i, entry := range routes {
+		if routes[i].handler = s.withLatestRights(entry.access, entry.handler); r == nil {
+			routes[i].handler = echo.NotFoundHandler
 		}
 	}
 	return routes

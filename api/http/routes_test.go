@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/identity"
@@ -98,6 +99,15 @@ func TestEveryRouteAsksForItsAccess(t *testing.T) {
 			}
 			if strings.HasPrefix(r.path, schemaregistry.Prefix) { // its errors have another form
 				if want := classOf(code).status; a.status != want || !strings.Contains(string(a.body), fmt.Sprintf(`"error_code":%d`, want)) {
+					t.Errorf("%s: status %d, %s, want %d", name, a.status, a.body, want)
+				}
+				continue
+			}
+			if iceberg.Serves(r.path) {
+				if strings.HasPrefix(r.path, iceberg.FilesPrefix) { // S3 has no status 401
+					code = problem.Forbidden
+				}
+				if want := classOf(code).status; a.status != want {
 					t.Errorf("%s: status %d, %s, want %d", name, a.status, a.body, want)
 				}
 				continue

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/api/auth"
+	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/quota"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/internal/clock"
@@ -52,6 +53,7 @@ type Options struct {
 	Cluster      Cluster                    // serves /v1/cluster; may be nil
 	Backups      Backups                    // serves /v1/backup; may be nil
 	Schemas      *schemaregistry.Registry   // required: the schemas of payloads
+	Iceberg      *iceberg.Catalog           // serves /iceberg; may be nil
 	NotReady     *readiness.Reasons         // /ready fails while it has a reason; may be nil
 	// LoopbackOnly indicates that all listeners are on loopback. While authentication is not
 	// required, requests for other host names are rejected.
@@ -139,6 +141,7 @@ type Server struct {
 	ids          *catalog.IDs
 	auth         *auth.Service
 	schemas      *schemaregistry.Registry
+	iceberg      *iceberg.Catalog
 	audit        *audit.Log
 	quotas       *quota.Quotas
 	clock        clock.Clock
@@ -184,7 +187,7 @@ func New(o Options) (*Server, error) {
 	s := &Server{
 		engine: o.Engine, registry: o.Registry, log: o.Log, materializer: o.Materializer, writer: o.Writer, ids: o.IDs,
 		auth: o.Auth, schemas: o.Schemas, audit: o.Audit, clock: o.Clock, logger: o.Logger, gatherer: o.Gatherer, cluster: o.Cluster, comparer: o.Comparer, backups: o.Backups, limits: o.Limits,
-		guard: guard, proxies: o.Proxies, notReady: o.NotReady,
+		guard: guard, proxies: o.Proxies, notReady: o.NotReady, iceberg: o.Iceberg,
 		boot: bootID(), slots: make(chan struct{}, o.Limits.InFlight), workers: newWorkers(),
 		files: o.Files, shares: share.NewGate(o.Limits.InFlight / userShare),
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
@@ -42,6 +43,10 @@ func unavailable(status string, reason func() string) *echo.Echo {
 		// A write error means that the client has disconnected.
 		if strings.HasPrefix(c.Request().URL.Path, schemaregistry.Prefix+"/") {
 			_ = schemaregistry.NewError(http.StatusServiceUnavailable, p.Message, p.Hint).Reply(c)
+			return
+		}
+		if w := wireError(p); iceberg.Serves(c.Request().URL.Path) {
+			_ = iceberg.Refuse(c, http.StatusServiceUnavailable, &w)
 			return
 		}
 		_ = c.JSON(http.StatusServiceUnavailable, wire.ErrorReply{Error: wireError(p)})

@@ -381,6 +381,13 @@ func routes() map[string]struct {
 		"delete /v1/backup/{id}":                        {identity.Admin, ""},
 		"get /v1/backup/{id}/{part}":                    {identity.Admin, ""},
 	}
+	const namespace = " /iceberg/v1/namespaces/{namespace}"
+	for _, name := range []string{"get /iceberg/v1/config", "get /iceberg/v1/namespaces", "get" + namespace, "head" + namespace, "get" + namespace + "/tables"} {
+		all[name] = entry{user, ""}
+	}
+	for _, name := range icebergReads() {
+		all[name] = entry{identity.Select, ""}
+	}
 	const schema = `{"schema": "{\"type\":\"record\",\"name\":\"t\",\"fields\":[{\"name\":\"id\",\"type\":\"int\"}]}", "compatibility": "FULL", "mode": "READWRITE"}`
 	for access, names := range map[identity.Access]string{
 		user: `get /, get /contexts, get /subjects, post /subjects/{subject}, get /subjects/{subject}/versions,
@@ -429,6 +436,9 @@ func (m *matrix) testRoutes() {
 			for actor, has := range actors() {
 				may := e.access&has != 0
 				code, body := m.send(actor, strings.ToUpper(method), to, e.body)
+				if strings.HasPrefix(path, "/iceberg/") { // its errors have other forms, or no body
+					code = m.refusal(actor, strings.ToUpper(method), to)
+				}
 				if path == "/v1/auth/setup" {
 					code = strings.ReplaceAll(code, "unauthorized", "") // the token is wrong
 				}

@@ -122,7 +122,7 @@ const onRows = identity.Select | identity.Write | identity.Subscribe | identity.
 // checkDoors fails the test if an entry of the matrix by which rows can be reached has no door.
 func checkDoors(t *testing.T, doors []door, entry string, access identity.Access) {
 	t.Helper()
-	if access&onRows != 0 && !slices.Contains(withoutRows(), entry) && !slices.ContainsFunc(doors, func(d door) bool { return d.of == entry }) {
+	if access&onRows != 0 && !slices.Contains(append(withoutRows(), icebergReads()...), entry) && !slices.ContainsFunc(doors, func(d door) bool { return d.of == entry }) {
 		t.Errorf("the matrix does not say how %s gets at rows: it needs a door", entry)
 	}
 }
@@ -238,6 +238,7 @@ func (m *matrix) testRows() {
 			pass(d, actor, m.fetch)
 		}
 	}
+	m.testIcebergRows()
 	if code, body := m.try("owner", "ALTER TABLE app.notes ADD CHECK (body <> 'row-theirs')"); code != "forbidden" {
 		m.t.Errorf("the owner of a user table asks for rows of others by a constraint: %s", body)
 	}

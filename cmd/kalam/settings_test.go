@@ -430,7 +430,12 @@ func flushSettings() []setting {
 			s.sql(`ALTER TABLE throttled ADD COLUMN n INT; COMPACT TABLE throttled`)
 			s.await(`SELECT count(*) FROM system.jobs WHERE kind = 'compact' AND state = 'running' AND started < now() - INTERVAL '1 second'`, "1")
 		}},
-		{"lake.snapshot_age", `"4h"`, nil},
+		{"lake.snapshot_age", `"4h"`, func(s *served) {
+			s.sql(`CREATE TABLE published (id INT PRIMARY KEY); INSERT INTO published VALUES (1); FLUSH TABLE published`)
+			s.await(flushed+`'published'`, "true")
+			s.body(http.MethodGet, "/iceberg/v1/namespaces/default/tables/published", "")
+			s.await(`SELECT expires > now() + INTERVAL '4 hours' FROM system.lake_snapshots`, "true")
+		}},
 		{"flush.bytes", `"1MiB"`, func(s *served) {
 			s.sql(`CREATE TABLE large (id BIGINT PRIMARY KEY, body TEXT); INSERT INTO large SELECT i, repeat(md5(i::TEXT), 3000) FROM range(20) AS r(i)`)
 			s.await(flushed+`'large'`, "true")

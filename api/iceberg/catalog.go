@@ -1,0 +1,156 @@
+// Package iceberg serves a read-only Apache Iceberg REST catalog, and the files of its tables to S3
+// clients. Package http routes and authenticates the requests, and flusher/lake provides the content.
+//
+// Files cannot be filtered, so a table is available only to callers who may read all of its rows and
+// columns. Every request for a file checks this again.
+package iceberg
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"kalamlog.dev/kalam/api/auth"
+	"kalamlog.dev/kalam/flusher/lake"
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/remote"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// The paths of the catalog and of the files.
+const (
+	Prefix      = "/iceberg/v1"
+	FilesPrefix = lake.Root
+)
+
+// Catalog handles the requests. All fields are required. It is safe for concurrent use.
+type Catalog struct {
+	Log       *log.Log
+	State     *materializer.Materializer
+	Writer    *materializer.Writer
+	Auth      *auth.Service
+	Publisher *lake.Publisher
+	// Compact starts a full compaction, and returns the job's ID.
+	Compact  func(context.Context, *catalog.Table) (string, error)
+	TokenAge time.Duration // of the credentials for files
+}
+
+// Config serves GET /config. The list of endpoints tells clients that the catalog is read-only.
+func (*Catalog) Config(c echo.Context) error {
+	const all = " /v1/{prefix}/namespaces"
+	const one, table = all + "/{namespace}", all + "/{namespace}/tables/{table}"
+	return c.JSON(http.StatusOK, echo.Map{
+		"defaults": echo.Map{}, "overrides": echo.Map{},
+		"endpoints": []string{"GET" + all, "GET" + one, "HEAD" + one, "GET" + one + "/tables", "GET" + table, "HEAD" + table},
+	})
+}
+
+// Namespaces serves GET /namespaces. Schemas are not nested.
+func (s *Catalog) Namespaces(c echo.Context) error {
+	a, names := s.accessOf(c), [][]string{}
+	if parent := c.QueryParam("parent"); parent == "" {
+		for _, name := range a.catalog.Namespaces() {
+			if a.checkNamespace(name) == nil {
+				names = append(names, []string{name})
+			}
+		}
+	} else if err := a.checkNamespace(parent); err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, echo.Map{"namespaces": names})
+}
+
+// Namespace serves GET and HEAD /namespaces/{namespace}.
+func (s *Catalog) Namespace(c echo.Context) error {
+	name := c.Param("namespace")
+	if err := s.accessOf(c).checkNamespace(name); err != nil {
+		return err
+	}
+	if c.Request().Method == http.MethodHead {
+		return c.NoContent(http.StatusNoContent)
+	}
+	return c.JSON(http.StatusOK, echo.Map{"namespace": []string{name}, "properties": echo.Map{}})
+}
+
+// Tables serves GET /namespaces/{namespace}/tables. It lists the tables that the caller can load.
+func (s *Catalog) Tables(c echo.Context) error {
+	a, name, tables := s.accessOf(c), c.Param("namespace"), []echo.Map{}
+	if err := a.checkNamespace(name); err != nil {
+		return err
+	}
+	for _, t := range a.catalog.Tables() {
+		if t.Namespace == name && a.checkTable(t) == nil {
+			tables = append(tables, echo.Map{"namespace": []string{name}, "name": t.Name})
+		}
+	}
+	return c.JSON(http.StatusOK, echo.Map{"identifiers": tables})
+}
+
+// Table serves GET and HEAD /namespaces/{namespace}/tables/{table}. The snapshot includes every flush
+// that has completed on any node.
+func (s *Catalog) Table(c echo.Context) error {
+	r := c.Request()
+	if err := s.Log.NewCatchUp().Wait(r.Context()); err != nil {
+		return err
+	}
+	a := s.accessOf(c)
+	t, err := a.table(c.Param("namespace"), c.Param("table"))
+	if err != nil {
+		return err
+	}
+	if r.Method == http.MethodHead {
+		return c.NoContent(http.StatusNoContent)
+	}
+	metadata, err := s.load(r.Context(), t)
+	if err != nil {
+		return err
+	}
+	token, err := s.Auth.FileToken(r.Context(), &a.caller, lake.Folder(t.ID), s.TokenAge)
+	if err != nil {
+		return err
+	}
+	endpoint := remote.Scheme(r) + "://" + remote.Host(r) + "/" // ClickHouse needs the slash
+	const region = "us-east-1"                                  // clients would otherwise look one up
+	c.Response().Header().Set(echo.HeaderCacheControl, "no-store")
+	return c.JSON(http.StatusOK, echo.Map{"metadata-location": metadata.Location, "metadata": metadata, "config": echo.Map{
+		"s3.endpoint": endpoint, "s3.path-style-access": "true", "s3.region": region, "client.region": region,
+		"s3.access-key-id": "kalam", "s3.secret-access-key": "unused", "s3.session-token": token,
+	}})
+}
+
+// A request waits for a compaction with pauses that double up to lastPause, 13 seconds in total.
+const (
+	firstPause = 50 * time.Millisecond
+	lastPause  = 128 * firstPause
+)
+
+// load publishes t. If its files must be rewritten first, it starts that job and waits for a while.
+func (s *Catalog) load(ctx context.Context, t *catalog.Table) (*lake.Metadata, error) {
+	if err := s.Writer.Require(ctx, feature.Lake, "the Iceberg catalog"); err != nil {
+		return nil, err
+	}
+	for pause, job := firstPause, ""; t != nil; pause *= 2 {
+		metadata, err := s.Publisher.Load(ctx, t)
+		if !errors.Is(err, lake.ErrNeedsCompaction) {
+			return metadata, err
+		}
+		if job == "" {
+			if job, err = s.Compact(ctx, t); err != nil {
+				return nil, err
+			}
+		}
+		if pause > lastPause || !clock.Sleep(ctx, pause) {
+			return nil, problem.New(problem.NotReady, "the data files of %s are being rewritten for its current columns", t.QualifiedName()).
+				WithHint("try again when job %s has completed", job)
+		}
+		t = s.State.Catalog().TableByID(t.ID)
+	}
+	return nil, problem.New(problem.UnknownTable, "the table was dropped")
+}

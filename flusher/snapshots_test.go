@@ -1,0 +1,229 @@
+package flusher
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"kalamlog.dev/kalam/flusher/lake"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+const snapshotAge = 10 * time.Hour
+
+// lakeRig has a flushed table with replaced rows.
+type lakeRig struct {
+	*retentionRig
+	people *catalog.Table
+	rng    *rand.Rand
+}
+
+func newLakeRig(t *testing.T, change func(*Options)) *lakeRig {
+	r := &lakeRig{retentionRig: newRetentionRig(t, change), rng: rand.New(rand.NewPCG(1, 2))}
+	r.people, r.letters = r.withHistory(), 2
+	r.changeAndFlush()
+	return r
+}
+
+func (r *lakeRig) changeAndFlush() {
+	r.scribble(r.rng, r.people, 40)
+	r.flush(r.f, r.people)
+}
+
+// publisherSteps calls step before each read of a publisher, and before and after each write.
+type publisherSteps struct {
+	objstore.Store
+	rig  *lakeRig
+	step func() error
+}
+
+func (s publisherSteps) Read(p log.Partition, from log.Offset, maxBytes int) ([]log.Record, error) {
+	if err := s.step(); err != nil {
+		return nil, err
+	}
+	return s.rig.Read(p, from, maxBytes)
+}
+
+func (s publisherSteps) Open(path string) (objstore.Reader, error) {
+	if err := s.step(); err != nil {
+		return nil, err
+	}
+	return s.Store.Open(path)
+}
+
+func (s publisherSteps) Write(ctx context.Context, b *catalog.Batch) (receipt materializer.WriteReceipt, err error) {
+	if err = s.step(); err == nil {
+		receipt, err = s.rig.writer().Write(ctx, b)
+	}
+	if err == nil {
+		err = s.step()
+	}
+	return receipt, err
+}
+
+// publish loads the table with a new publisher, which calls interrupt at the step with that number.
+func (r *lakeRig) publish(step int, interrupt func() error) (reached bool, err error) {
+	steps := publisherSteps{r.store(), r, func() error {
+		if step--; step != 0 {
+			return nil
+		}
+		reached = true
+		return interrupt()
+	}}
+	_, err = lake.New(lake.Options{Clock: r.clock, Log: steps, State: r.m, Writer: steps, Store: steps, Age: snapshotAge}).Load(r.t.Context(), r.people)
+	return reached, err
+}
+
+// load publishes the table, and compares all snapshots with the log up to their positions.
+func (r *lakeRig) load() []*manifest.Snapshot {
+	r.t.Helper()
+	if _, err := r.publish(0, nil); err != nil {
+		r.t.Fatal(err)
+	}
+	all := r.snapshots()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range all {
+		at, _ := log.ParsePosition(s.Position)
+		rows := int64(0)
+		for p, end := range s.Ends {
+			for _, record := range r.mu.records[log.Partition{Table: s.Table, ID: p}] {
+				included := record.Index <= at.Part(1).Index
+				if c, err := row.DecodeChange(record); err != nil || included != (record.Offset < end) {
+					r.t.Fatalf("the offsets %v are not those of position %s: %v", s.Ends, at, err)
+				} else if included {
+					rows += map[row.ChangeOp]int64{row.Inserted: 1, row.Deleted: -1}[c.Op]
+				}
+			}
+		}
+		if rows != s.Rows {
+			r.t.Fatalf("snapshot %d has %d rows, and position %s has %d", s.ID, s.Rows, at, rows)
+		}
+	}
+	return all
+}
+
+func (r *lakeRig) snapshots() []*manifest.Snapshot {
+	all, err := manifest.Snapshots(r.view(), r.people.ID)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return all
+}
+
+func (r *lakeRig) expire(after time.Duration, left int) {
+	r.t.Helper()
+	r.clock.Move(after)
+	if err := new(snapshotExpiry).run(r.t.Context(), r.f); err != nil || len(r.snapshots()) != left {
+		r.t.Fatalf("%d snapshots are left, want %d: %v", len(r.snapshots()), left, err)
+	}
+}
+
+// TestPublicationInterruptedAtEveryStep covers crashes too, because a publisher has no files, does not
+// clean up after an error, and is replaced here.
+func TestPublicationInterruptedAtEveryStep(t *testing.T) {
+	t.Parallel()
+	errCrash := errors.New("crash")
+	for name, interrupt := range map[string]func(*lakeRig) error{
+		"crash":      func(*lakeRig) error { return errCrash },
+		"other node": func(r *lakeRig) error { r.load(); return nil },
+		"flush":      func(r *lakeRig) error { r.changeAndFlush(); return nil },
+		"compaction": func(r *lakeRig) error { r.clock.Move(2 * time.Hour); r.mustCompact(r.f, r.people); return nil },
+	} {
+		for step := 1; ; step++ {
+			r, published := newLakeRig(t, nil), 0
+			reached, err := r.publish(step, func() error { published = len(r.snapshots()); return interrupt(r) })
+			if !reached && step > 5 {
+				break
+			}
+			if !reached || (err != nil) != (name == "crash") {
+				t.Fatalf("%s at step %d: %v", name, step, err)
+			}
+			// A manifest that has been replaced is never published afterwards.
+			if all := r.load(); len(all) > published+1 || all[len(all)-1].Flush != r.manifest(r.people).Flush {
+				t.Errorf("%s at step %d: %d snapshots, the last is %+v", name, step, len(all), all[len(all)-1])
+			}
+		}
+	}
+}
+
+func TestPartialFlushIsNotPublished(t *testing.T) {
+	t.Parallel()
+	r := newLakeRig(t, nil)
+	r.load()
+	r.scribble(r.rng, r.people, 40)
+	j, err := ask(t.Context(), r.f, func(reply chan<- *job) message {
+		return startJob{kind: kindFlush, table: r.people, slice: bounds{0: r.End(log.Partition{Table: r.people.ID})}, reply: reply}
+	})
+	if err != nil || r.f.await(t.Context(), j) != nil || len(r.load()) != 1 {
+		t.Fatalf("%d snapshots, %v", len(r.snapshots()), err)
+	}
+	r.expire(2*snapshotAge, 0)
+	if _, err := r.publish(0, nil); !problem.Is(err, problem.NotReady) {
+		t.Errorf("without an earlier snapshot: %v", err)
+	}
+	r.flush(r.f, r.people)
+	r.load()
+}
+
+func TestPublicationBetweenBatchesOfFlush(t *testing.T) {
+	t.Parallel()
+	r := newLakeRig(t, nil)
+	all := roaring64.New()
+	all.AddRange(0, 40)
+	batches, err := (&manifest.Commit{Table: r.people, Flush: 2, Superseded: manifest.Offsets{0: all}}).Batches(r.view(), 1)
+	if err != nil || len(batches) != 2 {
+		t.Fatalf("%d batches, %v", len(batches), err)
+	}
+	r.mustWrite(batches[0].Mutations...)
+	r.load()
+	r.mustWrite(batches[1].Mutations...)
+}
+
+// TestSnapshotsOfPartlyCompactedTable has rows whose successors are no longer in any file.
+func TestSnapshotsOfPartlyCompactedTable(t *testing.T) {
+	t.Parallel()
+	r := newLakeRig(t, smallFiles)
+	s := newScheduler(r.f)
+	r.letters = 30
+	r.scribble(r.rng, r.people, 600)
+	r.letters = 1
+	for range 6 {
+		r.changeAndFlush()
+		r.expire(2*snapshotAge, 0)
+		r.schedule(s)
+		r.load()
+	}
+}
+
+func TestSnapshotsExpire(t *testing.T) {
+	t.Parallel()
+	var full atomic.Bool
+	r := newLakeRig(t, func(o *Options) {
+		o.Room = func() error { return map[bool]error{true: problem.New(problem.DiskFull, "full")}[full.Load()] }
+	})
+	r.expire(0, 0) // a flush alone publishes nothing
+	r.load()
+	r.changeAndFlush()
+	r.load()
+	r.expire(snapshotAge, 2)
+	r.load() // extends only the current one
+	r.expire(snapshotAge, 1)
+	r.changeAndFlush()
+	r.load()
+	r.expire(0, 2)
+	full.Store(true)
+	r.expire(0, 1)
+	r.expire(2*snapshotAge, 0)
+}
