@@ -108,9 +108,10 @@ func (p *purge) cleanViews(ctx context.Context) error {
 			return nil
 		}
 		// The list is read anew, because a view may be created over one that is not clean yet.
-		left := slices.DeleteFunc(c.DerivedFrom(t), func(d *catalog.Table) bool { return p.Before[d.ID] != nil })
-		if len(left) == 0 {
-			return nil
+		all, err := p.everDerivedFrom(ctx, c, t)
+		left := slices.DeleteFunc(all, func(d *catalog.Table) bool { return p.Before[d.ID] != nil })
+		if err != nil || len(left) == 0 {
+			return err
 		}
 		if err := p.settle(ctx, left[0], t); err != nil {
 			return err

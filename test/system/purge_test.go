@@ -202,7 +202,9 @@ func TestPurgeErasesEveryKindOfTable(t *testing.T) {
 	r.expect("SELECT count(*) FROM clicks", "[[5]]")
 	r.found(`/raft/.*\.log`, `/segments/`, `\.sst`, `people.*\.parquet`, `clicks.*\.parquet`, `emails.*\.parquet`, `dropped.*\.parquet`)
 
-	r.run("DROP MATERIALIZED VIEW dropped")
+	r.run(`DROP MATERIALIZED VIEW dropped; CREATE TABLE others (id TEXT PRIMARY KEY, email TEXT);
+		CREATE MATERIALIZED VIEW former AS SELECT id, email FROM people;
+		CREATE OR REPLACE MATERIALIZED VIEW former AS SELECT id, email FROM others`)
 	canceled := r.job("PURGE FROM people WHERE false")
 	r.await(canceled, "queue default.mails")
 	r.run("KILL JOB '" + canceled + "'")
