@@ -58,7 +58,7 @@ func TestPurgeSparesOtherRows(t *testing.T) {
 	r.expect("SELECT id FROM notes ORDER BY id", "[[2] [3]]")
 }
 
-func TestPurgeErasesStorage(t *testing.T) {
+func TestPurgeErasesStorageAndSnapshots(t *testing.T) {
 	r := newPurgeRig(t, 1, []int{1}, "AWS_EC2_METADATA_DISABLED=true")
 	bucket := s3test.Start(t)
 	inBucket := func() []string {
@@ -73,6 +73,10 @@ func TestPurgeErasesStorage(t *testing.T) {
 		CREATE TABLE copied (id TEXT PRIMARY KEY) WITH (storage = 'remote'); INSERT INTO copied VALUES ('MARK')`)
 	r.complete("FLUSH TABLE people", "FLUSH TABLE emails", "FLUSH TABLE copied")
 	r.expect("SELECT sum(n)::INTEGER FROM people", "[[4]]")
+	for _, table := range []string{"people", "emails", "copied"} {
+		must(t, r.servers[1].Call(r.ctx, http.MethodGet, "/iceberg/v1/namespaces/default/tables/"+table, "", nil, nil, new(any)))
+	}
+	r.expect("SELECT count(*) FROM system.lake_snapshots", "[[3]]")
 	if r.found("cache", `emails.*\.parquet`); len(inBucket()) < 2 {
 		t.Errorf("the marker is only in the objects %v", inBucket())
 	}
@@ -82,5 +86,6 @@ func TestPurgeErasesStorage(t *testing.T) {
 		t.Errorf("purged data is in the objects %v", inBucket())
 	}
 	r.expect("SELECT id FROM people", `[["kept"]]`)
+	r.expect("SELECT count(*) FROM system.lake_snapshots", "[[0]]")
 	r.verify()
 }
