@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/query"
@@ -40,6 +41,7 @@ func (s *Server) openStore(context.Context) (err error) {
 		return fmt.Errorf("open data files: %w", err)
 	}
 	s.stores.add(s.store.Close)
+	s.archive = archive.New(archive.Options{Log: s.core.log, State: s.core.materializer, Store: s.store, Ensure: s.cluster.Files().Ensure})
 	return nil
 }
 

@@ -24,6 +24,7 @@ func (s *Server) openKafka(context.Context) error {
 		Clock:        s.clock,
 		Log:          s.core.log,
 		Materializer: s.core.materializer,
+		Archive:      s.archive,
 		Writer:       s.core.writer,
 		Schemas:      s.schemas,
 		Definitions:  s.engine,

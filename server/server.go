@@ -28,6 +28,7 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -53,6 +54,7 @@ type Server struct {
 	audit       *audit.Log
 	local       *objstore.Dir    // the data files in the data directory
 	store       *filestore.Store // all data files
+	archive     *archive.Archive
 	backups     *backup.Server
 	cluster     *cluster.Cluster
 	ids         *catalog.IDs

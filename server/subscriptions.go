@@ -16,6 +16,7 @@ func (s *Server) openSubscriptions(context.Context) error {
 		Clock:        s.clock,
 		Log:          s.core.log,
 		Materializer: s.core.materializer,
+		Archive:      s.archive,
 		Select:       s.engine.Select,
 		Writer:       s.core.writer,
 		Logger:       s.logger.With("part", "subscribe"),

@@ -83,6 +83,11 @@ func (s *Subscription) advanceQuery(ctx context.Context) error {
 				return failed
 			}
 			s.closeView()
+		case s.inFiles:
+			if s.hasEvents() && !s.readyDue {
+				return nil
+			}
+			err = s.replayFiles(ctx)
 		case s.receiver == nil:
 			err = s.openChanges()
 		case s.readyDue:
@@ -169,6 +174,7 @@ func (s *Subscription) catchUp(ctx context.Context) error {
 		if at := s.changes.position(); at.Covers(s.receivesFrom) {
 			s.from = at
 			s.closeLog()
+			s.closeReplay()
 			return nil
 		}
 		if ctx.Err() != nil {
@@ -182,8 +188,7 @@ func (s *Subscription) catchUp(ctx context.Context) error {
 		}
 		if err := s.changes.poll(s.budget()); problem.Is(err, problem.Trimmed) {
 			s.from = s.changes.position()
-			s.closeChanges()
-			s.startOverLater()
+			s.followTrim()
 			return nil
 		} else if err != nil {
 			return err
@@ -287,14 +292,21 @@ func (s *Subscription) emitChange(r log.Record) error {
 	if err != nil {
 		return fmt.Errorf("decode change %d of partition %d of %s: %w", r.Offset, r.Partition.ID, s.tableName, err)
 	}
+	if s.replay != nil {
+		s.replay.Skip(r.Partition.ID, r.Offset)
+	}
+	return s.emitDecoded(&c, s.changes.cursor)
+}
+
+func (s *Subscription) emitDecoded(c *row.Change, cursor func() log.Position) error {
 	if newest := s.query.table.Schema().Version; c.Schema > newest || c.OldSchema > newest {
 		if err := s.recompile(s.registry.options.Materializer.Catalog()); err != nil {
 			return err
 		}
 	}
-	rows, err := decodeRows(s.query.table, c)
+	rows, err := decodeRows(s.query.table, *c)
 	if err != nil {
 		return err
 	}
-	return s.query.emit(s.batch(), rows, s.changes.cursor)
+	return s.query.emit(s.batch(), rows, cursor)
 }

@@ -48,7 +48,7 @@ const maxWithheld = 10_000
 // read all rows of a stream, which is worthwhile only for a named query.
 func (s *Subscription) canChangeOver(query *liveQuery) bool {
 	resumesByName := s.resumed && s.request.Name != "" && s.request.Since == nil
-	return s.resetReason == "" && s.initial == nil && (!s.readyDue || resumesByName) &&
+	return s.resetReason == "" && s.initial == nil && !s.inFiles && (!s.readyDue || resumesByName) &&
 		(s.changeover == nil || !s.changeover.begun) && !s.request.Coalesce &&
 		(s.query.table.Kind != catalog.Stream || s.request.Name != "") && s.query.bound.owner == query.bound.owner
 }
@@ -61,6 +61,7 @@ func (s *Subscription) startChangeover(ctx context.Context, now *liveQuery) erro
 	s.from = s.from.Max(from)
 	s.closeChanges()
 	s.closeChangeover()
+	s.closeReplay()
 	view, err := s.registry.options.Materializer.View()
 	if err != nil {
 		return fmt.Errorf("open view: %w", err)

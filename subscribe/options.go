@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/archive"
 )
 
 // Options configures a Registry. Log and Materializer are required. For all other fields, zero
@@ -44,6 +45,9 @@ type Options struct {
 	// Select runs a query as the caller in ctx and calls row for each row. It is used to read
 	// stream rows that are no longer in the log. If it is nil, those rows are omitted.
 	Select func(ctx context.Context, sql string, row func([]expr.Value) error) error
+
+	// Archive provides the changes that have left the log. If it is nil, Earliest starts in the log.
+	Archive *archive.Archive
 
 	// Writer writes the table system.live_queries. If it is nil, live queries are not stored.
 	Writer *materializer.Writer

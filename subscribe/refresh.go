@@ -84,7 +84,7 @@ func (s *Subscription) followVisibility(ctx context.Context, t *catalog.Table) e
 		s.query = query
 		s.result.replace(query)
 		return nil
-	case same && (s.result != nil || s.resetReason != ""):
+	case same && (s.result != nil || s.resetReason != "" || s.inFiles):
 		return nil
 	case same && (s.changeover == nil || s.changeover.begun):
 		// A membership may have been removed and restored.
@@ -173,6 +173,7 @@ func (s *Subscription) startOverBecause(reason string) {
 	s.closeView()
 	s.closeChanges()
 	s.closeChangeover()
+	s.closeReplay()
 	s.resetReason = reason
 }
 

@@ -48,12 +48,19 @@ func (s *Subscription) resume(ctx context.Context, row *storedQuery) {
 		}
 		return
 	}
+	if s.inFiles {
+		s.mu.sent = s.replayCursor()
+		s.mu.confirmed = s.mu.sent
+		return
+	}
 	reason := ""
 	// There is no record of the token with which the stored query was read.
 	tokenUnknown := q.From.Tag() == 0 && q.Since == nil && !q.Replace && row != nil && (row.position == nil || row.isUntagged()) &&
 		s.registry.dependsOnToken(s.query, s.visibility.Load())
 	restored := row != nil && row.resumesHere && s.isFromBackup(*q.From)
 	switch {
+	case s.resetReason == historyRemoved:
+		reason = historyRemoved + ", or " + otherQuery
 	case restored:
 		reason = wasRestored + q.From.WithTag(0).String()
 	case tokenUnknown:

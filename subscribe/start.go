@@ -18,7 +18,7 @@ type StartTime int64
 
 // The ends of the log.
 const (
-	Earliest StartTime = math.MinInt64 // the oldest change that the log retains
+	Earliest StartTime = math.MinInt64 // the oldest change in the data files or the log
 	Latest   StartTime = math.MaxInt64 // the next change
 )
 

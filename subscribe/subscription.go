@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
@@ -51,6 +52,9 @@ type Subscription struct {
 	changes      *changeReader      // reads the log up to receivesFrom; nil: caught up
 	overlaps     bool               // receiver may get events that were already sent
 	live         bool               // all further events come from receiver
+
+	replay  *archive.Replay // from the earliest change until the feed is reached; nil: none
+	inFiles bool            // the next changes come from replay
 
 	authorizedAt uint64      // the catalog version with which passFence last checked the caller
 	changeover   *changeover // to the caller's current visibility; nil: none
@@ -116,6 +120,9 @@ func (s *Subscription) start(ctx context.Context, q Request, compile func(*catal
 		return err
 	}
 	s.setQuery(query)
+	if err := s.openReplay(ctx); err != nil || s.inFiles || s.resetReason != "" {
+		return err
+	}
 	return s.openChanges()
 }
 
@@ -145,7 +152,7 @@ func (s *Subscription) openInitialRows(ctx context.Context) error {
 }
 
 // openChanges attaches to the table's feed, and opens the log if the feed is ahead of s.from. If
-// changes in between have been removed, the subscription starts over.
+// changes in between have been removed, it calls followTrim.
 func (s *Subscription) openChanges() error {
 	err := s.registry.options.Log.Lost(s.from)
 	if err == nil {
@@ -153,10 +160,11 @@ func (s *Subscription) openChanges() error {
 	}
 	if err == nil && !s.from.Covers(s.receivesFrom) {
 		err = s.openLog()
+	} else if err == nil {
+		s.closeReplay()
 	}
 	if problem.Is(err, problem.Trimmed) {
-		s.closeChanges()
-		s.startOverLater()
+		s.followTrim()
 		return nil
 	}
 	return err
@@ -417,6 +425,7 @@ func (s *Subscription) closeAll() {
 	s.closeView()
 	s.closeChanges()
 	s.closeChangeover()
+	s.closeReplay()
 	s.releaseHeld()
 }
 

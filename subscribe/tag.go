@@ -27,7 +27,11 @@ const voidTag = log.MinTag
 // mark.
 func (f fingerprint) tagIn(cluster string) log.Tag {
 	sum := sha256.Sum256(append(f[:], cluster...))
-	return voidTag + markRange*(1+log.Tag(binary.BigEndian.Uint64(sum[:]))%((log.MaxTag-voidTag)/markRange))
+	return tagOf(binary.BigEndian.Uint64(sum[:]))
+}
+
+func tagOf(sum uint64) log.Tag {
+	return voidTag + markRange*(1+log.Tag(sum)%((log.MaxTag-voidTag)/markRange))
 }
 
 // tagged returns p as a position of q.

@@ -91,12 +91,15 @@ func (s *Server) offsetAt(t *topic, at log.Partition, millis int64, committed bo
 	case (millis == timeMax || millis >= 0) && t.made():
 		found, err := s.packedOffsetAt(t, at, millis, committed)
 		return found.offset, found.millis, err
-	case millis == timeMax:
-		return s.newest(at)
-	case millis < 0 || millis > math.MaxInt64/1000:
+	case millis < 0 && millis != timeMax || millis > math.MaxInt64/1000:
 		return -1, -1, nil
 	}
-	found, micros, err := s.o.Log.OffsetAtTime(at, millis*1000)
+	return s.tableOffsetAt(s.ctx, t, at, millis)
+}
+
+// loggedAt looks up a time in the log of a table.
+func (s *Server) loggedAt(at log.Partition, micros int64) (offset, timestamp int64, err error) {
+	found, micros, err := s.o.Log.OffsetAtTime(at, micros)
 	if err != nil || found >= s.o.Log.End(at) {
 		return -1, -1, err
 	}

@@ -63,10 +63,13 @@ func (s *Server) deleteRecords(ctx context.Context, t *topic, partition int32, b
 // startOf is the first offset that consumers find.
 func (s *Server) startOf(t *topic, at log.Partition) log.Offset {
 	start := s.o.Log.Start(at)
-	if !t.made() {
-		return start
+	var deleted log.Offset
+	var err error
+	if t.made() {
+		deleted, err = s.o.Materializer.Deleted(at)
+	} else if start > 0 && s.o.Archive != nil {
+		start, err = s.startOfFiles(t.table, at)
 	}
-	deleted, err := s.o.Materializer.Deleted(at)
 	if err != nil {
 		s.o.Logger.Error("kafka: where a partition begins cannot be read", "topic", t.name, "error", err)
 	}

@@ -57,7 +57,7 @@ func (s *Server) epochEnd(
 	if r.ErrorCode = checkEpoch(q.CurrentLeaderEpoch, now); r.ErrorCode != errcode.None || q.LeaderEpoch < 0 || eraOf(q.LeaderEpoch) > eraOf(now) {
 		return
 	}
-	end, err := s.endOf(t.partition(q.Partition), q.LeaderEpoch)
+	end, err := s.endOf(t, t.partition(q.Partition), q.LeaderEpoch)
 	if err != nil {
 		s.o.Logger.Error("kafka: the end of an epoch cannot be found", "topic", t.name, "partition", q.Partition, "error", err)
 		r.ErrorCode = errcode.Storage

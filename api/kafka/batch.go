@@ -1,7 +1,11 @@
 package kafka
 
 import (
+	"encoding/binary"
+	"hash/crc32"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
@@ -15,7 +19,7 @@ import (
 type rowBatches struct {
 	lentBuffer
 	builder recordbatch.Builder
-	shared  *sharedBatches // is offered each completed batch
+	shared  *sharedBatches // is offered each completed batch, unless it is nil
 	next    log.Offset     // the offset after the last record
 	key     batchKey       // of the current batch; set before its first record is added
 	lastTS  int64          // the timestamp of the last record
@@ -70,11 +74,33 @@ func (b *rowBatches) addWhole(batch []byte, next log.Offset) {
 	b.buf, b.next = append(b.buf, batch...), next
 }
 
+// skipTo makes at the next offset. A gap ends the current batch.
+func (b *rowBatches) skipTo(at log.Offset) {
+	if at != b.next && !b.sealed() {
+		b.seal()
+	}
+	b.next = at
+}
+
+// addEmpty appends a batch without records that ends before the next offset. It moves a consumer
+// over a gap at the end of a partition. The previous batch must be sealed.
+func (b *rowBatches) addEmpty(epoch int32) {
+	const afterLength, atChecksum, afterChecksum = 12, 17, 21
+	batch := (&kmsg.RecordBatch{
+		FirstOffset: int64(b.next) - 1, Length: recordbatch.HeaderSize - afterLength, PartitionLeaderEpoch: epoch, Magic: 2,
+		FirstTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
+	}).AppendTo(nil)
+	binary.BigEndian.PutUint32(batch[atChecksum:], crc32.Checksum(batch[afterChecksum:], crc32.MakeTable(crc32.Castagnoli)))
+	b.addWhole(batch, b.next)
+}
+
 // seal completes the current batch.
 func (b *rowBatches) seal() {
 	batch := b.builder.Finish(b.buf, b.lastTS) // the log's timestamps never decrease
 	recordbatch.Place(batch, int64(b.key.base), b.key.epoch)
-	b.shared.made(b.key, batch, b.next)
+	if b.shared != nil {
+		b.shared.made(b.key, batch, b.next)
+	}
 }
 
 // finish returns the batches. The result is never nil, because clients reject null records.

@@ -53,7 +53,7 @@ func checkEpoch(client, now int32) errcode.Code {
 }
 
 // endOf returns the offset up to which what the partition had under an epoch is what it has now.
-func (s *Server) endOf(at log.Partition, epoch int32) (log.Offset, error) {
+func (s *Server) endOf(t *topic, at log.Partition, epoch int32) (log.Offset, error) {
 	eras := eraOf(s.epoch()) - eraOf(epoch)
 	if eras <= 0 {
 		return s.o.Log.End(at), nil
@@ -63,14 +63,20 @@ func (s *Server) endOf(at log.Partition, epoch int32) (log.Offset, error) {
 		return 0, fmt.Errorf("open view of restores: %w", err)
 	}
 	gaps, err := materializer.GapsOf(v, v.Catalog().GroupOf(at))
-	if err = errors.Join(err, v.Close()); err != nil {
+	start, failed := v.Start(at)
+	if err = errors.Join(err, failed, v.Close()); err != nil {
 		return 0, err
 	}
 	if eras > len(gaps) { // millions of elections look like a restore
 		return s.o.Log.End(at), nil
 	}
 	// earlier ones may be of releases that knew no eras
-	return s.endBefore(at, gaps[len(gaps)-eras])
+	gap := gaps[len(gaps)-eras]
+	if start.Index > gap.After && s.inFiles(t, int32(at.ID), 0) {
+		// Data files do not show where the backup ended, so any of their offsets may have been reused.
+		return start.Expired, nil
+	}
+	return s.endBefore(at, gap)
 }
 
 // endBefore returns where the partition ended when the log was restored that goes on behind the

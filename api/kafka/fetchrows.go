@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/recordbatch"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/row"
@@ -14,7 +15,14 @@ func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
 			p.full = true
 			return
 		}
-		more, err := f.addRows(p, b)
+		add, inFiles := f.addRows, f.s.inFiles(p.topic, p.request.Partition, b.next)
+		if inFiles {
+			add = f.addFromFiles
+		}
+		more, err := add(p, b)
+		if !inFiles && problem.Is(err, problem.Trimmed) && f.s.inFiles(p.topic, p.request.Partition, b.next) {
+			continue
+		}
 		if err != nil {
 			f.fail(p, err)
 		}
@@ -92,27 +100,35 @@ func (f *fetcher) encodeRows(t *topic, p *fetchPartition, b *rowBatches, records
 		if err := c.Decode(&records[i]); err != nil {
 			return err
 		}
-		key, value, err := f.encoder.encode(t, &c)
-		if err != nil {
+		if added, err := f.addChange(t, p, b, &c); !added {
 			return err
 		}
-		need := len(key) + len(value) + recordOverhead
-		if b.sealed() {
-			need += recordbatch.HeaderSize
-		}
-		if f.bytes > 0 && need > f.room(p) {
-			p.full = true
-			return nil
-		}
-		before := b.size()
-		b.add(floorMillis(c.Timestamp), key, value)
-		f.bytes += b.size() - before
 		p.scan.left = p.scan.left[1:]
 		if b.sealed() {
 			return nil
 		}
 	}
 	return nil
+}
+
+// addChange adds the record of a change, and reports whether it fitted.
+func (f *fetcher) addChange(t *topic, p *fetchPartition, b *rowBatches, c *row.Change) (bool, error) {
+	key, value, err := f.encoder.encode(t, c)
+	if err != nil {
+		return false, err
+	}
+	need := len(key) + len(value) + recordOverhead
+	if b.sealed() {
+		need += recordbatch.HeaderSize
+	}
+	if f.bytes > 0 && need > f.room(p) {
+		p.full = true
+		return false, nil
+	}
+	before := b.size()
+	b.add(floorMillis(c.Timestamp), key, value)
+	f.bytes += b.size() - before
+	return true, nil
 }
 
 // jsonGrowth is about how many bytes of JSON come from one stored byte, for sizing buffers.

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/log"
 )
 
 // A consumer that is behind takes a while to decode a response before it asks for the next one.
@@ -76,7 +77,7 @@ func (p *peer) takeAhead(f *fetcher) {
 
 // take gives a partition the records that another fetcher has for it, if they fit.
 func (f *fetcher) take(to *fetchPartition, other *fetcher) {
-	if to.code != errcode.None {
+	if to.code != errcode.None || f.s.inFiles(to.topic, to.request.Partition, log.Offset(to.request.FetchOffset)) {
 		return
 	}
 	i := slices.IndexFunc(other.partitions, func(from *fetchPartition) bool {
@@ -107,7 +108,7 @@ func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
 	q, scans := kmsg.FetchRequest{IsolationLevel: f.q.IsolationLevel}, []partitionScan(nil)
 	room := 0
 	for _, p := range f.partitions {
-		if p.full && p.code == errcode.None && p.batch.size() > 0 {
+		if p.full && p.code == errcode.None && p.batch.size() > 0 && !f.s.inFiles(p.topic, p.request.Partition, p.batch.ahead()) {
 			part := p.request
 			part.FetchOffset = int64(p.batch.ahead())
 			q.Topics = append(q.Topics, kmsg.FetchRequestTopic{

@@ -72,8 +72,13 @@ func (s *rowShape) appendEnvelope(dst []byte, c *row.Change) ([]byte, error) {
 	dst = append(append(dst, `","source":{"table":`...), s.source...)
 	dst = strconv.AppendUint(append(dst, `,"partition":`...), uint64(c.Partition.ID), 10)
 	dst = strconv.AppendUint(append(dst, `,"offset":`...), uint64(c.Offset), 10)
-	dst = append(append(dst, `,"position":"`...), log.PositionOf(log.Part{Group: s.group, Index: c.Index}).String()...)
-	dst = strconv.AppendUint(append(dst, `","schema_version":`...), uint64(c.Schema), 10)
+	if c.Index == 0 { // data files do not record it
+		dst = append(dst, `,"position":null`...)
+	} else {
+		dst = append(append(dst, `,"position":"`...), log.PositionOf(log.Part{Group: s.group, Index: c.Index}).String()...)
+		dst = append(dst, '"')
+	}
+	dst = strconv.AppendUint(append(dst, `,"schema_version":`...), uint64(c.Schema), 10)
 	dst = strconv.AppendInt(append(dst, `},"ts_us":`...), c.Timestamp, 10)
 	return append(dst, '}'), nil
 }

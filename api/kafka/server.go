@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/internal/limit"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/query/broker"
@@ -79,6 +80,7 @@ type Options struct {
 	Log          Log                                  // required
 	Materializer Materializer                         // required
 	Writer       Writer                               // required
+	Archive      *archive.Archive                     // nil: the topics of tables begin where their log does
 	Definitions  Definitions                          // nil: topics cannot be made or changed
 	Schemas      Schemas                              // required: those of tables
 	Rows         RowWriter                            // of tables; default Writer, which knows no row policies

@@ -43,6 +43,7 @@ func statementDoors() []door {
 		{of: "Select", text: `SELECT body FROM {t} WHERE id = {k}`},
 		{of: "Select", text: `SELECT body FROM {t} WHERE body LIKE 'row-%' ORDER BY body LIMIT 9`},
 		{of: "Select", text: `SELECT * FROM {t} AS OF TIMESTAMP (now())`},
+		{of: "Select", text: `SELECT * FROM CHANGES({t}, since => '2001-01-01')`},
 		{of: "Select", text: `WITH t AS (SELECT * FROM {t}) SELECT string_agg(a.body, ' ') FROM t a JOIN t b USING (id)`},
 		{of: "Select", way: toTell, text: `SELECT id FROM {t} WHERE CAST(body AS INTEGER) = 1`},
 		{of: "CreateTableAs", text: `CREATE TABLE app.made (PRIMARY KEY (id)) AS SELECT id, body FROM {t}; SELECT * FROM app.made; DROP TABLE app.made`},

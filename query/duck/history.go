@@ -18,8 +18,14 @@ import (
 // the offset of the change that it replaced. So the rows as of a moment are the changes up to it,
 // less those that another of these changes replaced.
 type Past struct {
-	Table    *catalog.Table
-	Position log.Position // the moment, unless ByTime
+	Table *catalog.Table
+	Moment
+	Changes *Changes // if not nil, these are shown instead of the rows at Moment
+}
+
+// Moment is a point in the history of a table.
+type Moment struct {
+	Position log.Position // unless ByTime
 	ByTime   bool
 	Time     int64 // microseconds since 1970; changes of exactly this time are included
 }
@@ -67,6 +73,9 @@ func (p *past) show(ctx context.Context, s *Snapshot) (err error) {
 		return problem.New(problem.Unsupported, "%s has no past that could be read", p.Table.QualifiedName()).
 			WithHint("only tables that users make keep all of their changes")
 	}
+	if p.Changes != nil {
+		return p.showChanges(ctx, s)
+	}
 	if err := p.setEnds(); err != nil {
 		return err
 	}
@@ -76,6 +85,17 @@ func (p *past) show(ctx context.Context, s *Snapshot) (err error) {
 	if err := p.checkHistory(); err != nil {
 		return err
 	}
+	if err := p.load(ctx, s); err != nil {
+		return err
+	}
+	if p.until, err = p.untilClause(); err != nil {
+		return err
+	}
+	return p.conn.Exec(ctx, p.definition())
+}
+
+// load makes the changes up to the moment available to the query that changes returns.
+func (p *past) load(ctx context.Context, s *Snapshot) (err error) {
 	if p.next.manifest, err = manifest.Read(p.view, p.Table); err != nil {
 		return err
 	}
@@ -88,19 +108,19 @@ func (p *past) show(ctx context.Context, s *Snapshot) (err error) {
 	if err := p.hideRemoved(); err != nil {
 		return err
 	}
-	if err := p.copyLog(ctx); problem.Is(err, problem.Trimmed) {
+	if err = p.copyLog(ctx); problem.Is(err, problem.Trimmed) {
 		// Retention has removed changes since the view was taken. A later view has them in a data
 		// file.
 		return ErrCatalogChanged
-	} else if err != nil {
-		return err
 	}
-	if !p.ByTime {
-		p.until = p.untilPosition()
-	} else if p.until, err = p.untilTime(); err != nil {
-		return err
+	return err
+}
+
+func (p *past) untilClause() (string, error) {
+	if p.ByTime {
+		return p.untilTime()
 	}
-	return p.conn.Exec(ctx, p.definition())
+	return p.untilPosition(), nil
 }
 
 func (p *past) setEnds() error {
@@ -112,7 +132,7 @@ func (p *past) setEnds() error {
 	ends, err := p.log.EndsAt(p.Table.ID, p.Table.Partitions, p.Position)
 	if problem.Is(err, problem.Trimmed) {
 		return problem.New(problem.Trimmed, "the log of %s no longer reaches back to position %s", p.Table.QualifiedName(), p.Position).
-			WithHint("AS OF TIMESTAMP reaches back as far as the data files").Because(err)
+			WithHint("a timestamp reaches back as far as the data files").Because(err)
 	}
 	if err != nil {
 		return err
@@ -258,11 +278,15 @@ func (p *past) changes(columns []string) string {
 	return "SELECT * FROM (" + strings.Join(parts, " UNION ALL ") + ") " + p.until
 }
 
+func (p *past) createView() string {
+	return "CREATE TEMP VIEW " + strings.TrimPrefix(PastName(p.number), "temp.main.") + " AS "
+}
+
 // definition returns the statement that creates the view. It shows the inserts and updates up to
 // the moment, less those that another change up to the moment replaced.
 func (p *past) definition() string {
 	columns := append(allColumns(p.Table), SystemColumns()...)
-	sql := "CREATE TEMP VIEW " + strings.TrimPrefix(PastName(p.number), "temp.main.") + " AS SELECT " + IdentList(columns) + " FROM (" + p.changes(columns) + ") c"
+	sql := p.createView() + "SELECT " + IdentList(columns) + " FROM (" + p.changes(columns) + ") c"
 	if p.Table.Kind != catalog.Stream {
 		sql += " ANTI JOIN (SELECT _partition AS p, " + previousColumn + " AS o FROM (" +
 			p.changes(slices.Concat([]string{previousColumn}, SystemColumns())) + ") WHERE " + previousColumn + " IS NOT NULL) r ON c._partition = r.p AND c._offset = r.o"

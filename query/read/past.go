@@ -18,7 +18,8 @@ import (
 type moment struct {
 	isPosition bool
 	value      expr.Node
-	at         int // character in the statement
+	changes    *changeBounds // replaces the fields above in a call of CHANGES
+	at         int           // character in the statement
 }
 
 // pastRead is a table that a query reads as of a moment in the past.
@@ -30,7 +31,10 @@ type pastRead struct {
 // momentAt returns the AS OF clause of a table, and removes it from Moments. end is the byte at
 // which the table's name ends. If there is no clause, it returns the moment at which the
 // surrounding view is read, or nil.
-func (p *planner) momentAt(end int) (*moment, error) {
+func (p *planner) momentAt(r *references.Table, end int) (*moment, error) {
+	if c := p.changesOf(r); c != nil {
+		return p.changesMoment(c)
+	}
 	i := slices.IndexFunc(p.AsOf, func(m parse.AsOf) bool { return m.At >= end && parse.IsAlias(p.Text[end:m.At]) })
 	if i < 0 {
 		return p.past, nil
@@ -53,7 +57,11 @@ func (p *planner) readPast(r *references.Table, t *catalog.Table, at *moment) (s
 	if p.full {
 		return name, []scan{s}
 	}
-	before := "(SELECT " + duck.IdentList(duck.VisibleColumns(t)) + " FROM "
+	columns := duck.VisibleColumns(t)
+	if at.isChanges() {
+		columns = append(columns, duck.SystemColumns()...)
+	}
+	before := "(SELECT " + duck.IdentList(columns) + " FROM "
 	s.at = len(before)
 	return before + name + ")", []scan{s}
 }
@@ -63,26 +71,43 @@ func (p *planner) readPast(r *references.Table, t *catalog.Table, at *moment) (s
 func (e *Engine) moments(ctx context.Context, c *call.Call, reads []pastRead) ([]duck.Past, error) {
 	var out []duck.Past
 	for _, r := range reads {
-		past := duck.Past{Table: r.table, ByTime: !r.isPosition}
-		fixed, err := c.Fix(r.value)
-		if err != nil {
-			return nil, call.At(err, r.at)
-		}
-		v, err := expr.Constant(fixed)
-		if err != nil {
-			return nil, call.At(err, r.at)
-		}
-		if past.ByTime {
-			past.Time, err = momentOf(c, v)
-		} else {
-			past.Position, err = e.positionOf(ctx, v)
-		}
+		past, err := e.evaluatePast(ctx, c, r)
 		if err != nil {
 			return nil, call.At(err, r.at)
 		}
 		out = append(out, past)
 	}
 	return out, nil
+}
+
+func (e *Engine) evaluatePast(ctx context.Context, c *call.Call, r pastRead) (duck.Past, error) {
+	if r.isChanges() {
+		changes, err := e.evaluateChanges(ctx, c, r.changes)
+		return duck.Past{Table: r.table, Changes: changes}, err
+	}
+	m, err := e.evaluateMoment(ctx, c, r.value, func(expr.Value) bool { return r.isPosition })
+	if err != nil {
+		return duck.Past{}, err
+	}
+	return duck.Past{Table: r.table, Moment: *m}, nil
+}
+
+func (e *Engine) evaluateMoment(ctx context.Context, c *call.Call, value expr.Node, isPosition func(expr.Value) bool) (*duck.Moment, error) {
+	fixed, err := c.Fix(value)
+	if err != nil {
+		return nil, err
+	}
+	v, err := expr.Constant(fixed)
+	if err != nil {
+		return nil, err
+	}
+	m := &duck.Moment{ByTime: !isPosition(v)}
+	if m.ByTime {
+		m.Time, err = momentOf(c, v)
+	} else {
+		m.Position, err = e.positionOf(ctx, v)
+	}
+	return m, err
 }
 
 func (e *Engine) positionOf(ctx context.Context, v expr.Value) (log.Position, error) {

@@ -74,6 +74,9 @@ func (p *planner) rewrite(ctx context.Context) error {
 	if err := p.checkCallerWords(); err != nil {
 		return err
 	}
+	if err := p.checkChanges(); err != nil {
+		return err
+	}
 	p.full, p.reads = p.namesHidden(), p.findColumns()
 	for _, r := range p.Tables {
 		if r.CTE {
@@ -126,7 +129,7 @@ func (p *planner) replace(ctx context.Context, r *references.Table) error {
 			At(p.Position(r.At)).WithHint("write FROM %s", written)
 	}
 	namespace, name := p.inNamespace(names)
-	at, err := p.momentAt(end)
+	at, err := p.momentAt(r, end)
 	if err != nil {
 		return err
 	}
@@ -165,12 +168,18 @@ func (p *planner) tokenBefore(at int) (before parse.Token) {
 func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, namespace, name string) (string, []scan, error) {
 	internal := duck.Catalog + "." + duck.Internal + "."
 	if c := p.computedTable(namespace, name); c != nil {
+		if at.isChanges() {
+			return "", nil, errNoChanges(namespace, name)
+		}
 		whole := catalog.Watches(p.caller) && !c.Private
 		return c.Source(whole), nil, p.need(reading{computed: c, whole: whole})
 	}
 	if v := p.catalog.StoredView(namespace, name); v != nil {
 		if err := p.need(reading{view: v}); err != nil {
 			return "", nil, err
+		}
+		if at.isChanges() {
+			return "", nil, errNoChanges(namespace, name)
 		}
 		p.use(r, namespace, name, v.ColumnNames())
 		return p.expand(ctx, r, v, at)

@@ -81,6 +81,9 @@ func (p *planner) hideIn(s *references.Star) error {
 
 // hideInImplicit adds a select list to a query that begins with FROM.
 func (p *planner) hideInImplicit(s *references.Star) error {
+	if len(p.hiddenIn(s, "")) == 0 {
+		return nil
+	}
 	if from := parse.TokenAt(p.Text, max(s.At, 0)); from.Is("from") {
 		list := strings.Join(p.hiddenIn(s, ""), ", ")
 		p.plan.edits = append(p.plan.edits, edit{at: from.Start, end: from.Start, with: "SELECT * EXCLUDE (" + list + ") "})
@@ -113,7 +116,10 @@ func (p *planner) hiddenOf(r *references.Table) []string {
 	if err != nil || p.computedTable(namespace, name) != nil {
 		return nil
 	}
-	hidden := duck.SystemColumns()
+	var hidden []string
+	if p.changesOf(r) == nil {
+		hidden = duck.SystemColumns()
+	}
 	for _, c := range t.Schema().Columns {
 		if c.Hidden {
 			hidden = append(hidden, c.Name)

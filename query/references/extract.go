@@ -21,14 +21,15 @@ type Shape struct {
 	Tables    []*Table
 	Stars     []*Star
 	Columns   []Column
-	Natural   bool          // the query has a NATURAL JOIN
-	Literals  []int         // offsets of the literals in the tables' conditions
-	AsOf      []parse.AsOf  // the time travel clauses of its tables
-	Nulls     []Null        // result columns that are untyped NULLs
-	Pivots    []parse.Pivot // their columns must be determined before the query runs
-	Questions int           // number of ? parameters
-	Arrows    []int         // offsets of arrows that need a higher precedence
-	Clock     bool          // the query may read the current time
+	Natural   bool            // the query has a NATURAL JOIN
+	Literals  []int           // offsets of the literals in the tables' conditions
+	AsOf      []parse.AsOf    // the time travel clauses of its tables
+	Changes   []parse.Changes // the calls of CHANGES, of which Text has only the tables
+	Nulls     []Null          // result columns that are untyped NULLs
+	Pivots    []parse.Pivot   // their columns must be determined before the query runs
+	Questions int             // number of ? parameters
+	Arrows    []int           // offsets of arrows that need a higher precedence
+	Clock     bool            // the query may read the current time
 
 	references []reference      // see Reads
 	havings    []map[string]any // the SELECTs that have HAVING
@@ -78,6 +79,10 @@ func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
 	if err != nil {
 		return nil, err
 	}
+	text, changes, err := parse.ChangesCalls(text)
+	if err != nil {
+		return nil, err
+	}
 	raw, err := db.SyntaxTree(ctx, named(text, pivots))
 	if e, ok := errors.AsType[*duck.Error](err); ok && isOutOfMemory(e.Type) {
 		return nil, errParserMemory().Because(err)
@@ -100,7 +105,7 @@ func Of(ctx context.Context, db *duck.DB, text string) (*Shape, error) {
 		return nil, fmt.Errorf("decode syntax tree: %w", err)
 	}
 	relocate(root, pivots)
-	w := &walker{Shape: &Shape{Text: text, AsOf: clauses, Pivots: pivots}}
+	w := &walker{Shape: &Shape{Text: text, AsOf: clauses, Changes: changes, Pivots: pivots}}
 	w.walk(root, scope{})
 	if strings.Contains(text, "||") {
 		w.root, _ = root.(map[string]any)

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/tmaxmax/go-sse"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -134,8 +133,8 @@ func count(types []string, want string) (n int) {
 }
 
 // TestRetention trims a table's flushed log during concurrent reads and writes. Disk space is
-// reclaimed, a live query that resumes with an old token is reset, Kafka consumers start at the
-// first retained change, queries see every row, and the state matches the data files plus a replay
+// reclaimed, a live query that resumes with an old token is reset, Kafka consumers start in the
+// data files, queries see every row, and the state matches the data files plus a replay
 // of the remaining log.
 func TestRetention(t *testing.T) {
 	t.Parallel()
@@ -176,7 +175,7 @@ func TestRetention(t *testing.T) {
 	if types[0] != "subscribed" || types[1] != "reset" || int64(count(types, "row")) != rows || len(types) != int(rows)+3 {
 		t.Errorf("a resume with an old token gave %v... %d rows of %d", types[:2], count(types, "row"), rows)
 	}
-	k.checkKafka(start)
+	k.checkKafka()
 	k.stopServer()
 	k.verify()
 	k.start()
@@ -295,8 +294,8 @@ func (k *retentionRig) writeAndFollow() (stop func(), missed func() string) {
 	}
 }
 
-// checkKafka checks what Kafka clients see at and before the log start offset.
-func (k *retentionRig) checkKafka(start int64) {
+// checkKafka checks that Kafka clients read the changes before the log start offset.
+func (k *retentionRig) checkKafka() {
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), fixture.Patience)
 	defer cancel()
@@ -313,14 +312,14 @@ func (k *retentionRig) checkKafka(start int64) {
 		return fetches.Records()[0].Offset, nil
 	}
 	fromStart, err := first(kgo.ConsumeTopics("shop.items"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	if err != nil || fromStart < start || fromStart > k.number(startOfItems) {
-		k.t.Errorf("from the beginning a consumer begins at %d, want %d, %v", fromStart, start, err)
+	if err != nil || fromStart != 0 {
+		k.t.Errorf("from the beginning a consumer begins at %d, %v", fromStart, err)
 	}
 	at := func(o kgo.Offset) map[string]map[int32]kgo.Offset {
 		return map[string]map[int32]kgo.Offset{"shop.items": {0: o}}
 	}
-	if _, err := first(kgo.ConsumePartitions(at(kgo.NewOffset().At(0))), kgo.ConsumeResetOffset(kgo.NoResetOffset())); !errors.Is(err, kerr.OffsetOutOfRange) {
-		k.t.Errorf("offset 0: %v", err)
+	if got, err := first(kgo.ConsumePartitions(at(kgo.NewOffset().At(7))), kgo.ConsumeResetOffset(kgo.NoResetOffset())); err != nil || got != 7 {
+		k.t.Errorf("offset 7: got %d, %v", got, err)
 	}
 }
 

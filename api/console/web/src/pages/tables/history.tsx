@@ -15,7 +15,7 @@ const maxChanges = 200;
 /** A reply that ends before the end of the log has 4 MiB, which is more than this many characters. */
 const fullReply = 1_000_000;
 
-/** Replays a live query from the start of the log, and returns the JSON text of its last events. */
+/** Replays a live query from the earliest change, and returns the JSON text of its last events. */
 async function replay(sql: string, signal: AbortSignal): Promise<{ events: string[]; total: number }> {
   let [from, total, events] = ['earliest', 0, [] as string[]];
   for (let more = true; more; ) {
@@ -87,7 +87,7 @@ export function History({ table, columns, rowKey }: TableProps & { rowKey: [Tabl
         <Scroll className="stack padded">
           <p className="muted">
             {total > events.length && `The last ${count(events.length)} of `}
-            {plural(total, 'change')} within the retention of the log, newest first
+            {plural(total, 'change')} within the history of the table, newest first
           </p>
           <ol className="history">
             {events.map((json) => (

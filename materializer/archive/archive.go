@@ -1,0 +1,124 @@
+// Package archive reads the changes of a table from its data files, for consumers whose offsets have
+// left the log.
+//
+// Every read is a lookup by offset. A cached index gives the row number of each offset in a file, and
+// Parquet's page index gives its page. The old row of a change is looked up in the same way, so memory
+// does not depend on the size of the table. No file stays open between reads, and no rows are cached.
+// Compaction can therefore replace files at any time, and removed changes are not served.
+package archive
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
+)
+
+// Options configures an Archive. All fields are required.
+type Options struct {
+	Log   *log.Log
+	State *materializer.Materializer
+	Store objstore.Store
+	// Ensure fetches files that this node lacks.
+	Ensure func(context.Context, []manifest.File) error
+}
+
+// Limits of the caches.
+const (
+	cachedListings = 64
+	cachedIndexes  = 4096
+	indexBytes     = 32 << 20
+)
+
+// Archive reads the data files of all tables. It is safe for concurrent use.
+type Archive struct {
+	options Options
+
+	mu       sync.Mutex // not held during reads
+	listings *simplelru.LRU[log.TableID, *listing]
+	indexes  *simplelru.LRU[string, fileIndex] // by path
+	bytes    uint64                            // of indexes
+}
+
+// New returns an Archive.
+func New(o Options) *Archive {
+	a := &Archive{options: o}
+	// NewLRU fails only for a size below 1.
+	a.listings, _ = simplelru.NewLRU[log.TableID, *listing](cachedListings, nil)
+	a.indexes, _ = simplelru.NewLRU(cachedIndexes, func(_ string, i fileIndex) { a.bytes -= i.size() })
+	return a
+}
+
+// listing is the part of a manifest that readers need. It is immutable.
+type listing struct {
+	version int64
+	runs    []manifest.Run
+	flushed map[log.PartitionID]log.Offset
+	removed manifest.Offsets
+}
+
+// Table is the history of a table at one moment. It is immutable, and becomes outdated when files are
+// replaced or changes are removed, so get a new one for each request.
+type Table struct {
+	*listing
+	archive    *Archive
+	definition *catalog.Table
+	history    map[log.PartitionID]manifest.HistoryStart
+	position   log.Position
+	expired    []log.Offset
+}
+
+// Table returns the current history of a table. The error is problem.Trimmed if it was dropped.
+func (a *Archive) Table(id log.TableID) (*Table, error) {
+	v, err := a.options.State.View()
+	if err != nil {
+		return nil, fmt.Errorf("open view: %w", err)
+	}
+	defer v.Close()
+	t := &Table{archive: a, position: v.Position(), definition: v.Catalog().TableByID(id)}
+	if t.definition == nil {
+		return nil, problem.New(problem.Trimmed, "table %d was dropped", id)
+	}
+	for p := range log.PartitionID(t.definition.Partitions) {
+		start, err := v.Start(log.Partition{Table: id, ID: p})
+		if err != nil {
+			return nil, err
+		}
+		t.expired = append(t.expired, start.Expired)
+	}
+	if t.history, err = manifest.HistoryStarts(v, id); err != nil {
+		return nil, err
+	}
+	t.listing, err = a.listing(v, t.definition)
+	return t, err
+}
+
+func (a *Archive) listing(v *materializer.View, t *catalog.Table) (*listing, error) {
+	version, err := manifest.Version(v, t.ID)
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	l, ok := a.listings.Get(t.ID)
+	a.mu.Unlock()
+	if ok && l.version == version {
+		return l, nil
+	}
+	m, err := manifest.Read(v, t)
+	if err != nil {
+		return nil, err
+	}
+	l = &listing{version: version, runs: m.Runs(), flushed: m.Flushed, removed: m.Removed}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.listings.Add(t.ID, l)
+	return l, nil
+}

@@ -1,0 +1,239 @@
+package archive
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// replayBytes is the size of the reads of all partitions of a Replay together.
+const replayBytes = 4 << 20
+
+// Replay reads the changes of a table up to the position from which its log is complete, in the order
+// of timestamp, partition and offset. Applied to an empty table, they produce the rows at that
+// position. If a removal makes that impossible, its methods fail with problem.Trimmed. A Replay is
+// not safe for concurrent use.
+type Replay struct {
+	table      *Table
+	until      log.Position
+	partitions []replayPartition
+}
+
+type replayPartition struct {
+	next, end log.Offset   // next has not been removed
+	pending   []row.Change // read from next on
+	ahead     int64        // number of removed offsets after next
+	complete  log.Offset   // start of the complete history
+}
+
+// Bookmark identifies the progress of a Replay, on every node and regardless of compaction.
+type Bookmark struct {
+	// Count is the sum of the next offsets of all partitions. It increases with each change.
+	Count uint64
+	// Checksum covers these offsets, and the removals that affect the changes from there on.
+	Checksum uint64
+}
+
+func errRemoved() error {
+	return problem.New(problem.Trimmed, "changes have been removed from the history")
+}
+
+// Replay returns a Replay at the oldest change of a table.
+func (a *Archive) Replay(ctx context.Context, id log.TableID) (*Replay, error) {
+	t, err := a.Table(id)
+	if err != nil {
+		return nil, err
+	}
+	r := &Replay{table: t, partitions: make([]replayPartition, len(t.expired))}
+	r.moveTo(t.expired)
+	// The state that the table was read from may be slightly ahead of the log.
+	if err := a.options.Log.Wait(ctx, t.position); err != nil {
+		return nil, err
+	}
+	return r, r.Extend()
+}
+
+// moveTo continues at the first kept change from each offset on.
+func (r *Replay) moveTo(offsets []log.Offset) {
+	t := r.table
+	for i, at := range offsets {
+		id, p := log.PartitionID(i), &r.partitions[i]
+		p.next = t.nextKept(id, max(at, t.expired[id]))
+		p.ahead = t.removed.CountIn(id, manifest.Range{First: p.next, Last: max(p.next, t.flushed[id])})
+		if t.removed[id] != nil {
+			p.complete = t.history[id].Offset
+		}
+	}
+}
+
+func (r *Replay) offsets() []log.Offset {
+	offsets := make([]log.Offset, len(r.partitions))
+	for i := range offsets {
+		offsets[i] = r.partitions[i].next
+	}
+	return offsets
+}
+
+// Extend moves Until to the current start of the log.
+func (r *Replay) Extend() error {
+	l, id := r.table.archive.options.Log, r.table.definition.ID
+	for tried := (*log.Position)(nil); ; {
+		until, err := l.Earliest(id, len(r.partitions))
+		if err != nil {
+			return err
+		}
+		ends, err := l.EndsAt(id, len(r.partitions), until)
+		if problem.Is(err, problem.Trimmed) && (tried == nil || !tried.Covers(until)) {
+			tried = &until
+			continue
+		}
+		for i, end := range ends {
+			r.until, r.partitions[i].end = until, end
+		}
+		return err
+	}
+}
+
+// Until returns the position at which the replay ends.
+func (r *Replay) Until() log.Position { return r.until }
+
+// Done reports whether Next has returned all changes up to Until.
+func (r *Replay) Done() bool {
+	return !slices.ContainsFunc(r.partitions, func(p replayPartition) bool { return p.next < p.end })
+}
+
+// Skip records that the caller has read a change after Until from the log. If retention overtakes the
+// caller, it can Extend the replay and continue after that change.
+func (r *Replay) Skip(p log.PartitionID, at log.Offset) { r.partitions[p].next = at + 1 }
+
+// Bookmark returns the progress after the last change that Next has returned.
+func (r *Replay) Bookmark() (b Bookmark) {
+	for i := range r.partitions {
+		p := &r.partitions[i]
+		b.Count += uint64(p.next)
+		for _, n := range [...]uint64{uint64(p.next), uint64(p.ahead), uint64(max(p.next, p.complete))} {
+			b.Checksum = (b.Checksum + n + 1) * 0x9e3779b97f4a7c15
+			b.Checksum ^= b.Checksum >> 32
+		}
+	}
+	return b
+}
+
+// Seek advances a new Replay until its Bookmark has at least the given Count, or it is done. The caller
+// must then compare the Checksum. Seek reads only timestamps, from the start of one run.
+func (r *Replay) Seek(ctx context.Context, count uint64) error {
+	best := r.offsets()
+	for _, run := range r.table.runs {
+		after := slices.Clone(best)
+		for id, offsets := range run.Offsets {
+			after[id] = min(offsets.Last+1, r.partitions[id].end)
+		}
+		if r.moveTo(after); r.Bookmark().Count > count {
+			break
+		}
+		best = after
+	}
+	r.moveTo(best)
+	for at := r.Bookmark().Count; at < count && !r.Done(); {
+		if err := r.fill(ctx, Timestamps); err != nil {
+			return err
+		}
+		for at < count {
+			c := r.Next()
+			if c == nil {
+				break
+			}
+			at += uint64(r.partitions[c.Partition.ID].next - c.Offset)
+		}
+	}
+	for i := range r.partitions {
+		r.partitions[i].pending = nil
+	}
+	return nil
+}
+
+// Fill reads changes for Next. It also detects removals, so call it after every pause. It can be called
+// again after ctx has ended.
+func (r *Replay) Fill(ctx context.Context) error { return r.fill(ctx, BothRows) }
+
+func (r *Replay) fill(ctx context.Context, d Detail) (failed error) {
+	for ctx.Err() == nil {
+		t, err := r.table.archive.Table(r.table.definition.ID)
+		if err != nil {
+			return err
+		}
+		if failed != nil && t.version == r.table.version { // otherwise a file may have been replaced
+			return failed
+		}
+		before := r.Bookmark()
+		r.table = t
+		if r.moveTo(r.offsets()); r.Bookmark() != before {
+			return errRemoved()
+		}
+		if failed = r.read(ctx, d); failed == nil {
+			return nil
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (r *Replay) read(ctx context.Context, d Detail) error {
+	for i := range r.partitions {
+		p := &r.partitions[i]
+		if len(p.pending) > 0 || p.next >= p.end {
+			continue
+		}
+		changes, err := r.table.Read(ctx, log.PartitionID(i), p.next, p.end, d, replayBytes/len(r.partitions))
+		if err == nil && d == BothRows {
+			err = p.insertFirstVersions(changes)
+		}
+		if err != nil {
+			return err
+		}
+		p.pending = changes
+	}
+	return nil
+}
+
+// insertFirstVersions converts the oldest kept version of a row to an insert.
+func (p *replayPartition) insertFirstVersions(changes []row.Change) error {
+	for i := range changes {
+		switch c := &changes[i]; {
+		case c.Op == row.Inserted || c.Old != nil:
+		case c.Op == row.Updated && c.Offset < p.complete:
+			c.Op = row.Inserted
+		default: // a removal is in progress, and the reader may have the old row
+			return errRemoved()
+		}
+	}
+	return nil
+}
+
+// Next returns the next change, or nil if the replay is done or needs Fill.
+func (r *Replay) Next() *row.Change {
+	var oldest *replayPartition
+	for i := range r.partitions {
+		switch p := &r.partitions[i]; {
+		case p.next >= p.end:
+		case len(p.pending) == 0:
+			return nil
+		case oldest == nil || p.pending[0].Timestamp < oldest.pending[0].Timestamp:
+			oldest = p
+		}
+	}
+	if oldest == nil {
+		return nil
+	}
+	c := &oldest.pending[0]
+	if oldest.pending = oldest.pending[1:]; len(oldest.pending) > 0 {
+		oldest.next = oldest.pending[0].Offset
+	} else {
+		oldest.next, oldest.pending = r.table.nextKept(c.Partition.ID, c.Offset+1), nil
+	}
+	oldest.ahead -= int64(oldest.next - c.Offset - 1)
+	return c
+}

@@ -1,0 +1,93 @@
+package duck
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// Changes selects the changes that lead from the rows at one moment to those at another.
+type Changes struct {
+	Since *Moment // nil: from the oldest change that is kept
+	Until *Moment // nil: up to the present
+}
+
+// showChanges is like show, but the view has a row for each change.
+func (p *past) showChanges(ctx context.Context, s *Snapshot) (err error) {
+	if until := p.Changes.Until; until == nil {
+		p.ends, err = endsOf(p.view, p.Table)
+	} else {
+		p, err = p.at(until)
+	}
+	if err == nil {
+		err = p.load(ctx, s)
+	}
+	if err == nil && p.Changes.Until != nil {
+		p.until, err = p.untilClause()
+	}
+	since := ""
+	if err == nil && p.Changes.Since != nil {
+		since, err = p.sinceClause(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return p.conn.Exec(ctx, p.changesDefinition(since))
+}
+
+// at returns the same table at a moment, which must lie within its history.
+func (p *past) at(m *Moment) (*past, error) {
+	other := &past{Past: &Past{Table: p.Table, Moment: *m, Changes: p.Changes}, step: p.step, number: p.number}
+	if err := other.setEnds(); err != nil {
+		return nil, err
+	}
+	return other, other.checkHistory()
+}
+
+// sinceClause returns the SQL clause that selects the changes after Since, if all of them are kept.
+func (p *past) sinceClause(ctx context.Context) (string, error) {
+	since, err := p.at(p.Changes.Since)
+	if err == nil && since.ByTime { // the log has all changes after a valid position
+		err = since.checkExpiredAfter(ctx)
+	}
+	if err != nil {
+		return "", err
+	}
+	clause, err := since.untilClause()
+	keyword, condition, _ := strings.Cut(clause, " ")
+	return keyword + " NOT (" + condition + ")", err
+}
+
+// checkExpiredAfter returns an error if rows that were written after the time may have expired. Rows
+// expire in order, so that is impossible while an earlier row is kept.
+func (p *past) checkExpiredAfter(ctx context.Context) error {
+	expired := p.checkExpired()
+	if !problem.Is(expired, problem.Trimmed) {
+		return expired
+	}
+	kept, err := p.conn.Text(ctx, fmt.Sprintf("SELECT count(*)::TEXT FROM (%s WHERE _timestamp <= make_timestamptz(%d) LIMIT 1)",
+		p.changes(SystemColumns()), p.Time))
+	if err == nil && kept == "0" {
+		return expired
+	}
+	return err
+}
+
+// changesDefinition returns the statement that creates the view. Files hold only the key of a delete,
+// so its values, which policies need too, come from the change that it replaced.
+func (p *past) changesDefinition(since string) string {
+	columns := FullColumns(p.Table)
+	after := func(columns []string) string { return "(SELECT * FROM (" + p.changes(columns) + ") " + since + ")" }
+	sql := p.createView() + "SELECT * FROM " + after(columns) + " WHERE _op <> 'delete'"
+	if p.Table.Kind == catalog.Stream {
+		return sql
+	}
+	system := SystemColumns()
+	return sql + " UNION ALL SELECT o.* EXCLUDE (" + IdentList(system) + "), d.* EXCLUDE (" + previousColumn + ") FROM (" + p.changes(columns) +
+		") o JOIN " + after(slices.Concat(system, []string{previousColumn})) +
+		" d ON o._partition = d._partition AND o._offset = d." + previousColumn + " WHERE d._op = 'delete'"
+}
