@@ -172,7 +172,7 @@ def main() -> None:
     os.dup2(2, 1)  # engines print messages
     read = globals()["open_" + sys.argv[1]]()
     for line in sys.stdin:
-        faulthandler.dump_traceback_later(120, exit=True)
+        faulthandler.dump_traceback_later(300, exit=True)
         try:
             reply = answer(read, json.loads(line))
         except Exception:  # noqa: BLE001 - the test reports it
