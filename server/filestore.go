@@ -66,7 +66,11 @@ func (s *Server) storages() []query.Storage {
 		all = append(all, query.Storage{Name: "cache", Kind: "parquet", Place: data, Bytes: s.store.CachedBytes(), Free: freeBytes(data)})
 	}
 	for _, r := range remote {
-		all = append(all, query.Storage{Name: r.Name, Kind: "s3", Place: r.Folder, Bytes: r.Bytes, Free: -1, Endpoint: r.Endpoint, Error: r.Failure})
+		kind := "s3"
+		if r.Dropped {
+			kind = "dropped"
+		}
+		all = append(all, query.Storage{Name: r.Name, Kind: kind, Place: r.Folder, Bytes: r.Bytes, Free: -1, Endpoint: r.Endpoint, Error: r.Failure})
 	}
 	return all
 }

@@ -32,7 +32,10 @@ type repository struct {
 	name string // of the backup
 }
 
-func inBucket(location string) bool { return strings.HasPrefix(location, "s3://") }
+// inBucket is also true for mistyped and unsupported URLs, so that they never name a directory.
+func inBucket(location string) bool {
+	return strings.HasPrefix(strings.ToLower(location), "s3:") || strings.Contains(location, "://")
+}
 
 var backupURL = regexp.MustCompile(`^s3://([a-z0-9._-]+)((?:/\w[\w.:=-]*)*)/(\w[\w.:=-]*)/?$`)
 
@@ -123,14 +126,17 @@ func openPart(ctx context.Context, location string, p wire.BackupPart) (io.ReadC
 	return out, nil
 }
 
-// Remove deletes a backup from a bucket, if it exists, and all parts that no other backup needs. It
-// returns the number of deleted parts.
+// Remove deletes a backup from a bucket, finished or not, and all parts that no other backup needs.
+// It returns the number of deleted parts.
 func Remove(ctx context.Context, url string) (parts int, err error) {
 	r, err := openRepository(url)
 	if err != nil {
 		return 0, err
 	}
 	defer r.Close()
+	if err := r.checkExists(ctx); err != nil {
+		return 0, err
+	}
 	if err := r.remove(ctx, writingFolder); err != nil {
 		return 0, err
 	}
@@ -141,6 +147,15 @@ func Remove(ctx context.Context, url string) (parts int, err error) {
 		return err
 	})
 	return parts, err
+}
+
+func (r *repository) checkExists(ctx context.Context) error {
+	for _, folder := range []string{finishedFolder, writingFolder, removingFolder} {
+		if names, err := r.names(ctx, folder); err != nil || names[r.name] {
+			return err
+		}
+	}
+	return fmt.Errorf("there is no backup %s; nothing was deleted", r.url)
 }
 
 func (r *repository) removeUnused(ctx context.Context) (removed int, err error) {

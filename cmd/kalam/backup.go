@@ -86,7 +86,7 @@ func runBackupRemove(cmd *cobra.Command, args []string) error {
 	defer stop()
 	parts, err := backup.Remove(ctx, args[0])
 	if err == nil {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s no longer exists; %d unused parts were deleted\n", args[0], parts)
+		fmt.Fprintf(cmd.OutOrStdout(), "removed %s and %d unused parts\n", args[0], parts)
 	}
 	return err
 }

@@ -153,6 +153,8 @@ func testMove(t *testing.T, r *remoteRig) {
 	c := testConfig(t.TempDir())
 	s := start(t, c)
 	r.fill(s)
+	must(t, os.Truncate(parquetFiles(c.Server.Data + "/cache")[0], 100))
+	s.wantAnswer(remoteSum, `[["99 109"]]`)
 	s.want(s.sql(`STORAGE CHECK lake`), "delete")
 	s.sql(`ALTER STORAGE lake SET (secret_access_key = 'wrong')`)
 	s.want(s.statement(`STORAGE CHECK lake`), "signature")
@@ -184,9 +186,12 @@ func testPurgeOfRemoteTable(t *testing.T, r *remoteRig) {
 		}
 		return s3test.None
 	})
+	s.sql(s3test.CreateStorage("typo", r.Endpoint, "typo") + `; DROP STORAGE typo; ALTER STORAGE typo SET (secret_access_key = 'wrong')`)
 	s.sql(`PURGE FROM r WHERE id = 1`)
 	s.awaitMetric(`operation="delete",outcome="error"`)
 	r.proxy.Set(s3test.None)
+	s.await(`SELECT count(error) FROM system.storages WHERE kind = 'dropped'`, "1")
+	s.sql(`DROP STORAGE typo FORCE`)
 	s.await(`SELECT state FROM system.jobs WHERE kind = 'purge'`, "completed")
 	left := strings.Join(append(r.Keys(t, r.folder), parquetFiles(c.Server.Data+"/cache")...), " ")
 	for _, key := range before {

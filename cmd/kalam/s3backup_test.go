@@ -25,6 +25,8 @@ func TestBackupToBucket(t *testing.T) {
 	r.fill(s)
 	s.exits(0, "backup", first, "--url", s.url)
 	s.want(s.exits(1, "backup", first, "--url", s.url), "is a finished backup")
+	s.want(s.exits(1, "backup", "S"+second[1:], "--url", s.url), "must have the form")
+	s.want(s.exits(1, "backup", "remove", second), "there is no backup")
 
 	s.sql(`INSERT INTO r VALUES (100, 1)`)
 	s.flush("r", 3)

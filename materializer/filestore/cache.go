@@ -28,7 +28,7 @@ type entry struct {
 	// guarded by cache.mu
 	pins int
 	idle *list.Element
-	size int64 // 0 if there is no file
+	size int64 // 0 if there is no file; changes only under filling too
 
 	filling  chan struct{} // a lock that guards verified
 	verified bool          // this process has written or checked the file
@@ -132,7 +132,7 @@ func (c *cache) fill(ctx context.Context, e *entry, load func() (int64, error)) 
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if e.verified && c.sizeOnDisk(e.path) > 0 { // an operator may have emptied the cache
+	if e.verified && c.sizeOnDisk(e.path) == e.size { // the file may have been deleted or truncated
 		return nil
 	}
 	size, err := load()

@@ -53,7 +53,7 @@ func (s *Store) Check(ctx context.Context, def *catalog.Storage, passed func(ope
 }
 
 // Verify reads every remote file from its storage, bypassing the cache, and describes those that are
-// missing or damaged.
+// missing or damaged. It also evicts damaged copies that are not in use.
 func (s *Store) Verify(ctx context.Context) (problems []string) {
 	for _, def := range s.o.State.Catalog().Storages() {
 		found, err := s.verify(ctx, def)
@@ -75,6 +75,9 @@ func (s *Store) verify(ctx context.Context, def *catalog.Storage) ([]string, err
 	}
 	problems := make([]string, len(files))
 	err = inParallel(ctx, len(files), func(ctx context.Context, i int) error {
+		if !s.isIntact(&files[i]) {
+			s.cache.remove(files[i].Path)
+		}
 		damage := r.download(ctx, &files[i], io.Discard)
 		if !errors.Is(damage, fs.ErrNotExist) && !errors.Is(damage, errChecksum) {
 			return damage

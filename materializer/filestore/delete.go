@@ -35,8 +35,6 @@ const (
 	listEvery = 5 * time.Minute
 	// retryIntervals is the number of intervals for which maintenance pauses after an error.
 	retryIntervals = 10
-	// abandonAfter is how long Kalam tries to empty a dropped storage.
-	abandonAfter = 24 * time.Hour
 )
 
 var errHeld = errors.New("a backup is in progress")
@@ -90,8 +88,8 @@ func (s *Store) collect(ctx context.Context, r *remote) error {
 		if empty, listing = s.findGarbage(ctx, r); listing == nil {
 			r.garbage.listed = now
 		}
-		if age := now.Sub(time.UnixMicro(r.def.Dropped)); r.def.Dropped != 0 && (empty && age >= manifest.Grace || age >= abandonAfter) {
-			listing = errors.Join(listing, s.forget(ctx, r.def))
+		if age := now.Sub(time.UnixMicro(r.def.Dropped)); r.def.Dropped != 0 && empty && age >= manifest.Grace {
+			listing = s.forget(ctx, r.def)
 		}
 	}
 	return errors.Join(listing, s.delete(ctx, r, r.garbage.dueAt(now)))
@@ -189,6 +187,9 @@ func (s *Store) Erase(ctx context.Context, selected func(log.TableID) bool) erro
 	}
 	for _, def := range refs.catalog.Storages() {
 		err := s.eraseIn(ctx, def, func(e bucket.Entry) bool { return !ofTable(pathOf(e.Key)) || !refs.isGarbage(e) })
+		if err != nil && def.Dropped != 0 {
+			return fmt.Errorf("dropped storage %s (DROP STORAGE ... FORCE abandons its objects): %w", def.Name, err)
+		}
 		if err != nil {
 			return fmt.Errorf("storage %s: %w", def.Name, err)
 		}

@@ -96,6 +96,7 @@ func (r *remote) explain(path string, err error) error {
 type Status struct {
 	Name     string
 	Endpoint string
+	Dropped  bool
 	Folder   string // URL under which this cluster's files have their paths
 	Bytes    int64  // of the files that manifests list, negative if unknown
 	Failure  string // error of this node's last request
@@ -104,10 +105,8 @@ type Status struct {
 // Statuses describes the storages without sending requests.
 func (s *Store) Statuses() (all []Status) {
 	for _, def := range s.o.State.Catalog().Storages() {
-		if def.Dropped != 0 {
-			continue
-		}
 		status := Status{Name: def.Name, Endpoint: def.Endpoint, Folder: fmt.Sprintf("%s/%s", def, manifest.PlaceIn(def, s.o.Cluster))}
+		status.Dropped = def.Dropped != 0
 		files, err := s.filesIn(def)
 		if err != nil {
 			status.Bytes = -1

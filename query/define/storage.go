@@ -52,7 +52,7 @@ func (e *Engine) AlterStorage(ctx context.Context, of call.Statement, once write
 	}
 	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		old, err := c.Storage(st.Name)
-		if err != nil {
+		if old = cmp.Or(old, droppedStorage(c, st.Name)); old == nil {
 			return nil, err
 		}
 		def := *old
@@ -75,6 +75,13 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 	}
 	return s.drop(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
 		old, err := c.Storage(st.Name)
+		if dropped := droppedStorage(c, st.Name); st.Force && dropped != nil {
+			ms, err := c.ForgetStorage(dropped)
+			return ms, cmp.Or(err, s.checkMovesDone(dropped))
+		}
+		if st.Force && old != nil {
+			return nil, problem.New(problem.InvalidDefinition, "FORCE applies only to a storage that is already dropped")
+		}
 		if old == nil && st.IfExists {
 			return nil, nil
 		}
@@ -90,6 +97,16 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 	})
 }
 
+// droppedStorage returns a dropped storage that Kalam has not emptied yet, or nil.
+func droppedStorage(c *catalog.Catalog, name string) *catalog.Storage {
+	for _, s := range c.Storages() {
+		if s.Name == name && s.Dropped != 0 {
+			return s
+		}
+	}
+	return nil
+}
+
 // checkMovesDone fails if a table that has left a storage still has files there. Apply checks the
 // tables that have not left it.
 func (s *statement) checkMovesDone(def *catalog.Storage) error {
@@ -101,7 +118,7 @@ func (s *statement) checkMovesDone(def *catalog.Storage) error {
 	files, err := manifest.FilesIn(v, def)
 	for i := range files {
 		id, _ := manifest.ParsePath(files[i].Path)
-		if t := v.Catalog().TableByID(id); t != nil && t.Options.Storage != def.Name {
+		if t := v.Catalog().TableByID(id); t != nil && (t.Options.Storage != def.Name || def.Dropped != 0) {
 			return problem.New(problem.DependentObjects, "%s still has files in storage %q", t.QualifiedName(), def.Name).
 				WithHint("wait for the compaction that moves them, which system.jobs shows")
 		}
@@ -135,7 +152,8 @@ func (s *statement) configureStorage(def *catalog.Storage, options []parse.Stora
 	}
 	parts := storageURL.FindStringSubmatch(location)
 	if parts == nil {
-		return problem.New(problem.InvalidDefinition, "option url must have the form 's3://bucket' or 's3://bucket/prefix'")
+		return problem.New(problem.InvalidDefinition, "option url must have the form 's3://bucket' or 's3://bucket/prefix'").
+			WithHint("a prefix consists of ASCII letters, digits and the characters / _ - = .")
 	}
 	def.Bucket, def.Prefix = parts[1], strings.TrimPrefix(parts[2], "/")
 	return checkStorage(def)

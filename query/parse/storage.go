@@ -15,10 +15,11 @@ type AlterStorage struct {
 	Options []StorageOption
 }
 
-// DropStorage is DROP STORAGE [IF EXISTS] Name.
+// DropStorage is DROP STORAGE [IF EXISTS] Name [FORCE].
 type DropStorage struct {
 	Name     string
 	IfExists bool
+	Force    bool
 }
 
 // CheckStorage is STORAGE CHECK Name.
@@ -38,7 +39,7 @@ func (CheckStorage) statement()  {}
 // storage reads what follows CREATE, ALTER or DROP STORAGE.
 func (n *native) storage(word string) Statement {
 	if word == "drop" {
-		return n.finish(DropStorage{IfExists: n.ifExists(), Name: n.identifier()})
+		return n.finish(DropStorage{IfExists: n.ifExists(), Name: n.identifier(), Force: n.accept("force")})
 	}
 	n.secret = func(Token) bool { return true }
 	if word == "create" {
