@@ -107,7 +107,7 @@ func (s *Server) start(ctx context.Context, dir string) error {
 	s.process.Dir, s.process.Stdout, s.process.Stderr = dir, output, output
 	s.process.Env = []string{"HOME=" + dir, "TMPDIR=" + dir, "AWS_ACCESS_KEY_ID=" + AccessKey, "AWS_SECRET_ACCESS_KEY=" + SecretKey}
 	s.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	// A new server delays its second volume by 15 s, and blocks writes meanwhile.
+	// One volume is enough. A new server can still block writes for its first 15 s.
 	s.process.Env = append(s.process.Env, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1")
 	return s.process.Start()
 }
