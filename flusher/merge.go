@@ -12,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
-	"kalamlog.dev/kalam/materializer/row"
 )
 
 // rows yields the rows that runs have of a partition in offset order, including removed ones. It uses
@@ -105,20 +104,9 @@ func (r *historyReader) source(f *manifest.File) (*mergeSource, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Path, errors.Join(err, object.Close()))
 	}
-	s := &mergeSource{row: flushedRow{file: f, schema: nullable(schema)}, object: object}
+	s := &mergeSource{row: flushedRow{file: f, schema: datafile.Nullable(schema)}, object: object}
 	s.next, s.halt = iter.Pull2(reader.Rows(r.partition.ID))
 	return s, nil
-}
-
-// nullable returns s without NOT NULL outside of its key. Deletes have NULL there, and so can changes
-// that precede the constraint.
-func nullable(s *row.Schema) *row.Schema {
-	relaxed := *s
-	relaxed.Columns = slices.Clone(s.Columns)
-	for i := range relaxed.Columns {
-		relaxed.Columns[i].NotNull = s.Columns[i].NotNull && s.IsKey(i)
-	}
-	return &relaxed
 }
 
 func (s *mergeSource) advance() error {

@@ -133,7 +133,7 @@ func (r *runner) finish(ctx context.Context, err error) {
 		if problem.Is(err, problem.DiskFull) {
 			f.starved.Store(true)
 		}
-		log.Error(r.status.Kind+" failed", "job", r.status.ID, "table", r.status.Namespace+"."+r.status.Table, "error", err)
+		log.Error("job failed", "job", r.status.ID, "table", r.status.Namespace+"."+r.status.Table, "error", err)
 	}
 	f.metrics.jobs.WithLabelValues(string(r.status.State)).Inc()
 	r.status.Finished = r.now()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
@@ -127,14 +126,4 @@ func (t *Table) open(ctx context.Context, f *manifest.File) (*datafile.Reader, i
 		return nil, nil, errors.Join(err, object.Close())
 	}
 	return reader, object, nil
-}
-
-// nullable returns s without NOT NULL outside of its key, because rows may precede the constraint.
-func nullable(s *row.Schema) *row.Schema {
-	relaxed := *s
-	relaxed.Columns = slices.Clone(s.Columns)
-	for i := range relaxed.Columns {
-		relaxed.Columns[i].NotNull = s.Columns[i].NotNull && s.IsKey(i)
-	}
-	return &relaxed
 }

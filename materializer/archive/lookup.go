@@ -62,7 +62,7 @@ func (l *lookup) loadFile(ctx context.Context, f *manifest.File, changes []row.C
 		return err
 	}
 	defer object.Close()
-	rows, schema := reader.RowsAt, nullable(l.definition.SchemaAt(f.Schema))
+	rows, schema := reader.RowsAt, datafile.Nullable(l.definition.SchemaAt(f.Schema))
 	if l.detail == Timestamps {
 		rows = reader.TimestampsAt
 	}

@@ -3,6 +3,7 @@ package datafile
 import (
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding"
@@ -81,6 +82,17 @@ func NewLayout(s *row.Schema) (*Layout, error) {
 		l.ops[op] = parquet.ByteArrayValue([]byte(name))
 	}
 	return l, nil
+}
+
+// Nullable returns s without NOT NULL outside of its key, for encoding rows that were read from a
+// file. Deletes have NULL there, and so can changes that precede the constraint.
+func Nullable(s *row.Schema) *row.Schema {
+	relaxed := *s
+	relaxed.Columns = slices.Clone(s.Columns)
+	for i := range relaxed.Columns {
+		relaxed.Columns[i].NotNull = s.Columns[i].NotNull && s.IsKey(i)
+	}
+	return &relaxed
 }
 
 // Schema returns the version of the table's schema that l was made for.

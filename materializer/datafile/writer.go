@@ -87,11 +87,26 @@ func (w *Writer) addToSample(b *Batch) error {
 
 func (w *Writer) encode(b *Batch) error {
 	for i, c := range w.columns {
-		if _, err := c.WriteRowValues(b.columns[i]); err != nil {
+		if err := writeValues(c, b.columns[i]); err != nil {
 			return fmt.Errorf("write column %d: %w", i, err)
 		}
 	}
 	w.buffered = w.out.Size() - w.flushed
+	return nil
+}
+
+// writeValues writes a few whole rows at a time, because a page can end only between two calls.
+func writeValues(c *parquet.ColumnWriter, values []parquet.Value) error {
+	for len(values) > 0 {
+		n := min(len(values), 256)
+		for n < len(values) && values[n].RepetitionLevel() > 0 {
+			n++
+		}
+		if _, err := c.WriteRowValues(values[:n]); err != nil {
+			return err
+		}
+		values = values[n:]
+	}
 	return nil
 }
 

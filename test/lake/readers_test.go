@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -101,7 +102,7 @@ func (s snapshot) query(table, where string) string {
 func (l *lake) check(table string, rows int, conditions ...string) snapshot {
 	l.t.Helper()
 	s := l.load(table)
-	if n := l.sql("SELECT count(*) AS n FROM (" + s.query(table, "true") + ")")["n"]; n != fmt.Sprint(rows) {
+	if n := l.sql("SELECT count(*) AS n FROM (" + s.query(table, "true") + ")")["n"]; n != strconv.Itoa(rows) {
 		l.t.Errorf("%s returns %s rows, want %d", s.query(table, "true"), n, rows)
 	}
 	for _, where := range append(conditions, "true") {

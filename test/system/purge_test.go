@@ -295,7 +295,7 @@ func TestPurgeWithKills(t *testing.T) {
 	t.Parallel()
 	rounds, _ := strconv.Atoi(os.Getenv("KALAM_COUNT"))
 	for _, nodes := range [][]int{{1}, {1, 2, 3}}[:1+min(rounds, 1)] {
-		t.Run(fmt.Sprint(len(nodes)), func(t *testing.T) {
+		t.Run(strconv.Itoa(len(nodes)), func(t *testing.T) {
 			r := newPurgeRig(t, 2, nodes)
 			r.run(peopleTables)
 			for range max(rounds, 2) {

@@ -17,11 +17,12 @@ const attachCommands: Record<string, string> = {
   PyIceberg: `from pyiceberg.catalog import load_catalog
 
 kalam = load_catalog("kalam", uri="${catalog}", token="<token>")`,
-  Spark: `spark.sql.catalog.kalam               org.apache.iceberg.spark.SparkCatalog
-spark.sql.catalog.kalam.type          rest
-spark.sql.catalog.kalam.uri           ${catalog}
-spark.sql.catalog.kalam.token         <token>
-spark.sql.catalog.kalam.cache-enabled false`,
+  Spark: `spark.sql.catalog.kalam org.apache.iceberg.spark.SparkCatalog
+spark.sql.catalog.kalam.type rest
+spark.sql.catalog.kalam.uri ${catalog}
+spark.sql.catalog.kalam.token <token>
+spark.sql.catalog.kalam.cache-enabled false
+spark.sql.catalog.kalam.token-refresh-enabled false`,
   ClickHouse: `SET allow_database_iceberg = 1;
 CREATE DATABASE kalam ENGINE = DataLakeCatalog(${literal(catalog)})
 SETTINGS catalog_type = 'rest', warehouse = 'kalam', storage_endpoint = ${literal(catalog)},
