@@ -31,7 +31,7 @@ const (
 	listSuffix    = "-1-list.avro"
 	dataSuffix    = "-1-data.avro"
 	deletesSuffix = "-1-deletes.avro"
-	vectorsSuffix = "-1-vectors.puffin"
+	vectorSuffix  = "-1-vector%d.puffin"
 )
 
 // The values of the fields content and status.
@@ -101,28 +101,25 @@ func (x *fileIndex) bounds(s *row.Schema) (lower, upper []object) {
 	return lower, upper
 }
 
-// addVectors adds the file of deletion vectors, and returns their descriptions for a manifest.
+// addVectors adds the files of the deletion vectors, and returns their descriptions for a manifest.
 func (r *renderer) addVectors(files []examinedFile) (deletes []object, err error) {
-	var vectors puffin
 	for _, f := range files {
 		if f.Deleted == 0 {
 			continue
 		}
 		data := uri(r.table.ID, dataName(f.SnapshotFile))
-		offset, length, err := vectors.add(data, f.deleted)
+		file, length, err := puffin(data, f.deleted)
 		if err != nil {
 			return nil, err
 		}
+		suffix := fmt.Sprintf(vectorSuffix, len(deletes))
+		r.files[suffix] = file
 		deletes = append(deletes, object{
-			"file_path": r.uri(vectorsSuffix), "file_format": "PUFFIN", "record_count": f.Deleted,
-			"referenced_data_file": data, "content_offset": offset, "content_size_in_bytes": length,
+			"file_path": r.uri(suffix), "file_format": "PUFFIN", "record_count": f.Deleted, "file_size_in_bytes": len(file),
+			"referenced_data_file": data, "content_offset": int64(len(puffinMagic)), "content_size_in_bytes": int64(length),
 		})
 	}
-	r.files[vectorsSuffix], err = vectors.finish()
-	for _, d := range deletes {
-		d["file_size_in_bytes"] = len(r.files[vectorsSuffix])
-	}
-	return deletes, err
+	return deletes, nil
 }
 
 // addManifest adds a manifest and its entry in the list, unless it would be empty.

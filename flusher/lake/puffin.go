@@ -16,28 +16,22 @@ const (
 	rowPositionField = 2147483645
 )
 
-// puffin builds a file of deletion vectors; see https://iceberg.apache.org/puffin-spec/.
-type puffin struct {
-	body  []byte
-	blobs []object
-}
-
-// add appends the deletion vector of a data file, and returns where it lies.
-func (p *puffin) add(dataFile string, rows *roaring64.Bitmap) (offset, length int64, err error) {
+// puffin returns a file with the deletion vector of a data file, and the length of the vector, which
+// follows puffinMagic; see https://iceberg.apache.org/puffin-spec/. Vectors do not share a file, because
+// DuckDB 1.5 can then apply the first one to all data files.
+func puffin(dataFile string, rows *roaring64.Bitmap) (file []byte, length int, err error) {
 	bitmap, err := rows.ToBytes()
-	vector, start := append([]byte(vectorMagic), bitmap...), len(p.body)
-	p.body = append(binary.BigEndian.AppendUint32(p.body, uint32(len(vector))), vector...)
-	p.body = binary.BigEndian.AppendUint32(p.body, crc32.ChecksumIEEE(vector))
-	offset, length = int64(len(puffinMagic)+start), int64(len(p.body)-start)
-	p.blobs = append(p.blobs, object{
-		"type": "deletion-vector-v1", "fields": []int{rowPositionField}, "snapshot-id": -1, "sequence-number": -1, "offset": offset, "length": length,
+	if err != nil {
+		return nil, 0, err
+	}
+	vector := append([]byte(vectorMagic), bitmap...)
+	body := append(binary.BigEndian.AppendUint32(nil, uint32(len(vector))), vector...)
+	body = binary.BigEndian.AppendUint32(body, crc32.ChecksumIEEE(vector))
+	footer, err := json.Marshal(object{"blobs": []object{{
+		"type": "deletion-vector-v1", "fields": []int{rowPositionField}, "snapshot-id": -1, "sequence-number": -1,
+		"offset": len(puffinMagic), "length": len(body),
 		"properties": object{"referenced-data-file": dataFile, "cardinality": strconv.FormatUint(rows.GetCardinality(), 10)},
-	})
-	return offset, length, err
-}
-
-func (p *puffin) finish() ([]byte, error) {
-	footer, err := json.Marshal(object{"blobs": p.blobs})
+	}}})
 	magic, flags := []byte(puffinMagic), make([]byte, 4)
-	return slices.Concat(magic, p.body, magic, footer, binary.LittleEndian.AppendUint32(nil, uint32(len(footer))), flags, magic), err
+	return slices.Concat(magic, body, magic, footer, binary.LittleEndian.AppendUint32(nil, uint32(len(footer))), flags, magic), len(body), err
 }

@@ -135,6 +135,7 @@ func TestReaders(t *testing.T) {
 	}{
 		{"types", (*lake).testTypes},
 		{"changes", (*lake).testChanges},
+		{"vectors", (*lake).testLargeVectors},
 		{"schemas", (*lake).testSchemas},
 		{"kinds", (*lake).testKinds},
 		{"compaction", (*lake).testCompaction},
@@ -193,6 +194,17 @@ func (l *lake) testTypes() {
 	l.typed("app.lists", lists)
 	l.typed("app.documents", [][3]string{{"JSON", `'{"a":[1,null]}'`, "'7'"}, {"JSON[]", "[CAST('7' AS JSON), NULL]", "[]"}})
 	l.typed("app.times", [][3]string{{"TIME", "'00:00:00'", "'23:59:59.999999'"}})
+}
+
+// testLargeVectors has a first vector of over 600 bytes, which DuckDB misreads in a shared Puffin file.
+func (l *lake) testLargeVectors() {
+	for _, sql := range []string{
+		"CREATE TABLE app.vectors (id INT PRIMARY KEY, v INT); INSERT INTO app.vectors SELECT range, 0 FROM range(1000)",
+		"UPDATE app.vectors SET v = 1 WHERE id % 2 = 0", "UPDATE app.vectors SET v = 2 WHERE id = 0",
+	} {
+		l.job(sql + "; FLUSH TABLE app.vectors")
+	}
+	l.check("app.vectors", 1000)
 }
 
 func (l *lake) testChanges() {
