@@ -28,11 +28,15 @@ func (l removingLog) Members(context.Context) (log.Members, error) {
 	return log.Members{List: list}, nil
 }
 
+type noTables struct{ Tables }
+
+func (noTables) Catalog() *catalog.Catalog { return new(catalog.Catalog) }
+
 func TestFlushWaitsForARemoval(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := removingLog{until: time.Now().Add(finishTimeout * 3 / 2)}
-		f := newFiles(&Cluster{o: Options{Identity: log.Identity{Node: 1, Replica: 1}, Log: l, Net: new(peer.Net)}}, nil)
+		f := newFiles(&Cluster{o: Options{Identity: log.Identity{Node: 1, Replica: 1}, Log: l, State: noTables{}, Net: new(peer.Net)}}, nil)
 		files := []manifest.File{{Path: "data/a.parquet"}}
 		if err := f.Spread(t.Context(), files); err == nil || !strings.Contains(err.Error(), "the removal of node 2 has not finished") {
 			t.Errorf("during an interrupted removal: %v", err)

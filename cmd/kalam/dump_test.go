@@ -2,11 +2,14 @@ package main
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/s3test"
 )
 
 func definitionFlagCases(s *served) map[string]flagCase {
@@ -41,6 +44,11 @@ func TestDump(t *testing.T) {
 	original, loaded := start(t, testConfig(t.TempDir())), start(t, testConfig(t.TempDir()))
 	empty, _ := original.succeed("", "dump")
 	loaded.succeed(empty, "sql")
+	store := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(store.Close)
+	for _, s := range []*served{original, loaded} { // a dump omits storages
+		s.sql(s3test.CreateStorage("lake", store.URL, "dump"))
+	}
 
 	original.succeed("", "sql", "--namespace", "app", "-c", "CREATE SCHEMA app", "-f", "testdata/definitions.sql")
 	script, warnings := original.succeed("", "dump")

@@ -35,6 +35,9 @@ func (p *planner) checkChanges() error {
 }
 
 func (p *planner) changesMoment(c *parse.Changes) (m *moment, err error) {
+	if p.past != nil {
+		return nil, problem.New(problem.Unsupported, "AS OF cannot be applied to a view that reads CHANGES").WithHint("pass until to CHANGES")
+	}
 	m = &moment{changes: &changeBounds{}, at: p.Position(c.At)}
 	if c.Since != "" {
 		m.changes.since, err = parse.Expr(c.Since)
