@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"net/http/httptrace"
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -65,9 +65,15 @@ func TestSessions(t *testing.T) {
 	must(t, err)
 	must(t, second.SignOut(ctx))
 	unauthorized(first.Refresh(ctx))
+}
 
-	overtaken := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: func(string) { must(t, second.SignOut(ctx)) }})
-	if _, err := second.SignIn(overtaken, session.User, "battery staple"); !errors.Is(err, ErrUserChanged) {
+func TestSignOutOvertakesSignIn(t *testing.T) {
+	t.Parallel()
+	var c *Client
+	c = newClient(t, "http://played", HTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		return answer(http.StatusOK, strings.NewReader(`{"token": "a", "refresh_token": "b"}`)), c.SignOut(r.Context())
+	})}))
+	if _, err := c.SignIn(within(t), "ann", "secret"); !errors.Is(err, ErrUserChanged) {
 		t.Errorf("a sign-in before a sign-out: %v", err)
 	}
 }

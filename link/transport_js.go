@@ -43,6 +43,9 @@ func closeSignedIn(c *http.Client) {
 
 // RoundTrip implements http.RoundTripper.
 func (t *fetchTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Context().Err() != nil { // fetch would send the request before it is aborted
+		return nil, context.Cause(r.Context())
+	}
 	if t.lines.carry(r) {
 		if response, err := t.lines.subscribe(r); !errors.Is(err, errBlocked) {
 			return response, err

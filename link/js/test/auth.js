@@ -14,7 +14,8 @@ async function setUp({ rig }) {
   const url = await (await fetch(`${rig}/servers/sessions`)).text();
   const root = new Client(url.replace('://', '://root:secret@'), eager);
   await root.exec('CREATE ROLE IF NOT EXISTS member');
-  const connect = (/** @type {ClientOptions} */ options = {}) => new Client(url, { ...eager, ...options });
+  // A sign-in that is repeated after a timeout can leave an unused session, which tests would count.
+  const connect = (/** @type {ClientOptions} */ options = {}) => new Client(url, { ...eager, timeout: eager.patience, ...options });
   return { root, connect, name: `u${Date.now().toString(36)}.${++users}@example.com` };
 }
 

@@ -118,7 +118,8 @@ func TestReport(t *testing.T) {
 | during | 6 | 4 | 1 | 1 | 3 | 0 | 1 | 0 | 2.8s | 0s | 0 |
 | after | 6 | 4 | 1 | 1 | 3 | 0 | 1 | 0 | 500ms | 1.5s | 1 |
 | (the end) | | | | | | | | | | | 0 |
-`
+
+- after: rule: it broke 2 times`
 	if b.String() != want || r.Violations() != 1 {
 		t.Errorf("%d violations, report\n%s\nwant\n%s", r.Violations(), b.String(), want)
 	}
