@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"kalamlog.dev/kalam/internal/parallel"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -42,7 +43,7 @@ func lookUp(r storage.Reader, sets ...lookups) {
 	var size atomic.Int64
 	read := func(i int) { readRun(r, names[i], runs[i], &size) }
 	if keys > lookupRun {
-		inParallel(len(runs), read)
+		parallel.For(len(runs), read)
 		return
 	}
 	for i := range runs {

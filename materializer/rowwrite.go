@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/parallel"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -24,7 +25,7 @@ func (s *step) writeDrafts(out log.Appender) (err error) {
 	if len(s.drafts) >= parallelDrafts && !s.isWatched() {
 		var failed error
 		tasks := []func(){func() { failed = s.appendDrafts(out) }, s.writeRows, s.filterKeys, s.encodeOutcomes}
-		inParallel(len(tasks), func(i int) { tasks[i]() })
+		parallel.For(len(tasks), func(i int) { tasks[i]() })
 		return failed
 	}
 	if err = s.appendDrafts(out); err == nil {

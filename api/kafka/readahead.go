@@ -2,12 +2,14 @@ package kafka
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/internal/parallel"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -50,13 +52,26 @@ func (p *peer) gatherAhead(ctx context.Context, s *Server, q *kmsg.FetchRequest,
 		for i, to := range a.fetcher.partitions {
 			to.scan = scans[i]
 		}
-		a.fetcher.fill()
+		a.fetcher.fillInParallel()
 	})
 	p.next.Store(a)
 	a.forget = time.AfterFunc(aheadKept, func() {
 		if p.next.CompareAndSwap(a, nil) {
 			a.drop()
 		}
+	})
+}
+
+// fillInParallel divides the partitions, and the limit in proportion, among the processors. Each share
+// can exceed its limit by one record, so take checks the limits again.
+func (f *fetcher) fillInParallel() {
+	n := len(f.partitions)
+	shares := max(1, min(n, runtime.GOMAXPROCS(0), f.maxBytes/rowsPerFetch))
+	parallel.For(shares, func(i int) {
+		share := *f
+		share.partitions = f.partitions[i*n/shares : (i+1)*n/shares]
+		share.maxBytes = f.maxBytes * len(share.partitions) / n
+		share.fill()
 	})
 }
 

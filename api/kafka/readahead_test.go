@@ -119,6 +119,33 @@ func TestReadingAheadInATable(t *testing.T) {
 	}
 }
 
+func TestReadingAheadInParallel(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	const rows, each, partitions = 160_000, 10_000, 5
+	table := k.sensors(partitions)
+	for first := int64(0); first < rows; first += each {
+		k.putBatch(table, first, each)
+	}
+	for _, most := range []int32{2 * rowsPerFetch, 50 << 20} {
+		c := k.client(kgo.ConsumeTopics("iot.sensors"), kgo.FetchMaxPartitionBytes(rowsPerFetch/2), kgo.FetchMaxBytes(most))
+		var next [partitions]int64
+		for seen := map[string]bool{}; len(seen) < rows; {
+			fetches := c.PollFetches(t.Context())
+			if err := fetches.Err(); err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range fetches.Records() {
+				key := string(r.Key)
+				if seen[key] || r.Offset != next[r.Partition] || string(r.Value) != `{"id":`+key+`,"name":"batch","heat":0.5}` {
+					t.Fatalf("responses of %d bytes: partition %d has %s at offset %d, want offset %d", most, r.Partition, r.Value, r.Offset, next[r.Partition])
+				}
+				seen[key], next[r.Partition] = true, r.Offset+1
+			}
+		}
+	}
+}
+
 // A short response does not make those behind it short.
 func TestReadingAheadFillsResponses(t *testing.T) {
 	t.Parallel()

@@ -1,4 +1,5 @@
-package materializer
+// Package parallel divides short computations among processors.
+package parallel
 
 import (
 	"runtime"
@@ -6,9 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// inParallel calls task for each number below n, on as many processors as are free. The caller takes
+// For calls task for each number below n, on as many processors as are free. The caller takes
 // part, so it never waits for a goroutine that has not been scheduled.
-func inParallel(n int, task func(i int)) {
+func For(n int, task func(i int)) {
 	var next atomic.Int64
 	var left sync.WaitGroup
 	left.Add(n)
