@@ -14,13 +14,13 @@ import (
 // Most data lies outside Go's heap. With the default settings, a busy server would collect its few
 // megabytes of live objects dozens of times per second.
 const (
-	heapHeadroom   = 48 << 20
-	busyCycle      = 3 * time.Second
+	heapHeadroom   = 128 << 20
+	busyCycle      = 5 * time.Second
 	defaultPercent = 100
-	maxPercent     = 800
+	maxPercent     = 400
 )
 
-// spaceCollections lets the heap grow by heapHeadroom between collections while these are frequent.
+// spaceCollections lets the heap grow by up to heapHeadroom between collections while these are frequent.
 // GOGC and the memory limit take precedence.
 var spaceCollections = sync.OnceFunc(func() {
 	if os.Getenv("GOGC") == "" {
