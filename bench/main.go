@@ -26,7 +26,7 @@ const usage = `Usage: go run ./bench [flags]
 
 Measures Kalam from outside of the server, beside the limits of this machine
 (disk, Raft, an empty HTTP handler) and beside PostgreSQL, DuckDB and Kafka.
-The whole run takes about 40 minutes. docs/benchmarks.md explains the figures.
+The whole run takes more than an hour. docs/benchmarks.md explains the figures.
 Compare ratios: absolute figures depend on the machine and on what else it does.
 
 Build the server first with "make build". "make bench" does that, downloads the
@@ -210,8 +210,12 @@ func (b *bench) run(ctx context.Context, only string) (err error) {
 	defer b.server.Kill()
 	for _, m := range chosen {
 		fmt.Fprintf(b.out, "\n%s\n", m.name)
+		before := readProcessorTicks()
 		if err := m.run(ctx); err != nil {
 			return fmt.Errorf("%s: %w\n%s", m.name, err, b.server.Output())
+		}
+		if stolen := readProcessorTicks().stolenSince(before); stolen >= noisyPercent {
+			fmt.Fprintf(b.out, "  unreliable: the hypervisor withheld %d%% of the requested processor time\n", stolen)
 		}
 	}
 	return nil
@@ -233,17 +237,4 @@ func (b *bench) ratio(what, over, under, budget string) {
 		}
 		fmt.Fprintf(b.out, "  -> %-41s %.2f%s\n", what, x/y, budget)
 	}
-}
-
-func cpuModel() string {
-	raw, err := os.ReadFile("/proc/cpuinfo")
-	if err != nil {
-		return "unknown processor"
-	}
-	for line := range strings.Lines(string(raw)) {
-		if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
-			return strings.TrimSpace(value)
-		}
-	}
-	return "unknown processor"
 }

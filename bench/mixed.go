@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -87,6 +88,7 @@ func (b *bench) mixed(ctx context.Context) error {
 		return err
 	}
 	defer s.Kill()
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the client's collections would count as latency
 	m := &mixedLoad{server: s, http: newClient(s.URL), postgres: make(chan *pgconn.PgConn, mixedClients)}
 	defer m.close()
 	if err := m.open(ctx); err != nil {
