@@ -136,6 +136,9 @@ func count(address, request string, seen *atomic.Int64, opened func(), buffer in
 		if line, err = head.ReadString('\n'); err != nil {
 			return fmt.Errorf("a stream ended before it was ready: %w", err)
 		}
+		if strings.HasPrefix(line, "HTTP/1.1 ") && !strings.HasPrefix(line, "HTTP/1.1 200") {
+			return fmt.Errorf("a stream was refused, perhaps because of ulimit -n: %s", strings.TrimSpace(line))
+		}
 	}
 	rest, _ := head.Peek(head.Buffered())
 	seen.Add(int64(bytes.Count(rest, []byte{tracer})))

@@ -38,7 +38,8 @@ func liveRow(id int, body string) []byte {
 
 // freshLive starts a server with the table for the live measurements.
 func (b *bench) freshLive(ctx context.Context) (*process.Server, error) {
-	s, err := b.fresh(ctx, whenTold...)
+	// A Kafka listener would reserve file descriptors that the live queries need.
+	s, err := b.freshWith(ctx, process.Options{Env: whenTold, Args: []string{"--kafka="}})
 	if err != nil {
 		return nil, err
 	}

@@ -139,7 +139,12 @@ func (b *bench) paced(total int) (map[int64]time.Time, error) {
 
 // fresh starts a server on an empty directory.
 func (b *bench) fresh(ctx context.Context, env ...string) (*process.Server, error) {
+	return b.freshWith(ctx, process.Options{Env: env})
+}
+
+func (b *bench) freshWith(ctx context.Context, o process.Options) (*process.Server, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	return process.Start(ctx, process.Options{Binary: b.binary, Data: filepath.Join(b.dir, fmt.Sprintf("fresh-%d", time.Now().UnixNano())), Env: env})
+	o.Binary, o.Data = b.binary, filepath.Join(b.dir, fmt.Sprintf("fresh-%d", time.Now().UnixNano()))
+	return process.Start(ctx, o)
 }
