@@ -188,7 +188,7 @@ func checkAlterable(t *catalog.Table, actions []parse.Alteration) error {
 	if t.Derived == nil || !slices.ContainsFunc(actions, func(a parse.Alteration) bool { return !slices.Contains(allowed, a.Kind) }) {
 		return nil
 	}
-	return problem.New(problem.Unsupported, "%s is a %s: its query defines its columns", t.QualifiedName(), t.Noun())
+	return problem.New(problem.Unsupported, "%s is a %s: its query defines its columns and constraints", t.QualifiedName(), t.Noun())
 }
 
 // UnprotectedReaders returns warnings about the derived tables that show rows of the named table

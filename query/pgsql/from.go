@@ -187,6 +187,9 @@ func (a *analyzer) functionItem(r *pg.RangeFunction, s *scope) from {
 	var lengths []string
 	var last pgfunc.Result
 	for _, n := range calls {
+		if n.GetFuncCall() != nil && columnName(n) == "changes" {
+			a.check(location(n), problem.New(problem.Unsupported, "CHANGES is not supported").WithHint(historyHint))
+		}
 		last = a.asSet(n, s)
 		for _, c := range last.Set {
 			name := cmp.Or(c.Name, when(len(calls) == 1, r.Alias.GetAliasname()), columnName(n))

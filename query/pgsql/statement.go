@@ -142,6 +142,8 @@ func Parse(text string) (*pg.Node, error) {
 	switch e, syntax := errors.AsType[*parser.Error](err); {
 	case syntax && isExtension(text, true):
 		return nil, nil
+	case syntax && hasAsOf(text):
+		return nil, problem.New(problem.SyntaxError, "%s", e.Message).At(e.Cursorpos).WithHint(historyHint)
 	case syntax:
 		return nil, problem.New(problem.SyntaxError, "%s", e.Message).At(e.Cursorpos)
 	case err != nil:
