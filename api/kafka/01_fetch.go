@@ -53,9 +53,8 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 			f.giveUp(code)
 		}
 	}
-	p.takeAhead(f)
+	p.fill(f)
 	p.turn++
-	f.fill()
 	waits := !f.complete()
 	if waits {
 		f.await(ctx, time.Duration(q.MaxWaitMillis)*time.Millisecond)

@@ -97,7 +97,7 @@ func (k *stack) fetchAll(b *testing.B, topic string, end log.Offset) (size int64
 		f := newFetcher(ctx, k.server, q, set, 0)
 		p := f.partitions[0]
 		p.scan = scan
-		if f.fill(); p.code != errcode.None {
+		if f.fill(nil); p.code != errcode.None {
 			b.Fatalf("code %d at offset %d", p.code, offset)
 		}
 		size += int64(len(p.batch.finish()))

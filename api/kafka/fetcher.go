@@ -1,7 +1,9 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -113,12 +115,26 @@ func (f *fetcher) giveUp(code errcode.Code) {
 	}
 }
 
-// fill reads what is there and fits, each partition in turn.
-func (f *fetcher) fill() {
-	n := len(f.partitions)
-	for i := range n {
-		f.fillPartition(f.partitions[(i+f.turn)%n])
+// fill reads what is there and fits, each partition in turn. ahead holds partitions that were read
+// in advance.
+func (f *fetcher) fill(ahead []*fetchPartition) {
+	for _, p := range f.inTurn(f.turn) {
+		f.take(p, ahead)
+		f.fillPartition(p)
 	}
+}
+
+// inTurn returns the partitions in the order in which they are filled. Only the first turn follows the
+// request, because a client's own rotation could cancel that of the server.
+func (f *fetcher) inTurn(turn int) []*fetchPartition {
+	if turn == 0 || len(f.partitions) < 2 {
+		return f.partitions
+	}
+	sorted, first := slices.Clone(f.partitions), turn%len(f.partitions)
+	slices.SortFunc(sorted, func(a, b *fetchPartition) int {
+		return cmp.Or(cmp.Compare(a.slot.topic, b.slot.topic), cmp.Compare(a.request.Partition, b.request.Partition))
+	})
+	return slices.Concat(sorted[first:], sorted[:first])
 }
 
 // wantsMore reports whether the partition can take more records in this response.

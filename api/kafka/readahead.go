@@ -43,12 +43,11 @@ func (p *peer) gatherAhead(ctx context.Context, s *Server, q *kmsg.FetchRequest,
 		s.ahead.Add(-a.bytes)
 		return
 	}
-	turn := p.turn
 	s.wg.Go(func() {
 		defer close(a.done)
 		set := newFetchSet()
 		set.update(q)
-		a.fetcher = newFetcher(ctx, s, q, set, turn)
+		a.fetcher = newFetcher(ctx, s, q, set, 0)
 		for i, to := range a.fetcher.partitions {
 			to.scan = scans[i]
 		}
@@ -71,38 +70,37 @@ func (f *fetcher) fillInParallel() {
 		share := *f
 		share.partitions = f.partitions[i*n/shares : (i+1)*n/shares]
 		share.maxBytes = f.maxBytes * len(share.partitions) / n
-		share.fill()
+		share.fill(nil)
 	})
 }
 
-// takeAhead gives f what was gathered for it.
-func (p *peer) takeAhead(f *fetcher) {
-	a := p.next.Swap(nil)
-	if a == nil {
-		return
-	}
-	<-a.done
-	if a.fetcher.epoch == f.epoch && a.fetcher.q.IsolationLevel == f.q.IsolationLevel {
-		for _, to := range f.partitions {
-			f.take(to, a.fetcher)
+// fill fills f, using what was gathered for it.
+func (p *peer) fill(f *fetcher) {
+	var ahead []*fetchPartition
+	if a := p.next.Swap(nil); a != nil {
+		defer a.drop()
+		<-a.done
+		if a.fetcher.epoch == f.epoch && a.fetcher.q.IsolationLevel == f.q.IsolationLevel {
+			ahead = a.fetcher.partitions
 		}
 	}
-	a.drop()
+	f.fill(ahead)
 }
 
-// take gives a partition the records that another fetcher has for it, if they fit.
-func (f *fetcher) take(to *fetchPartition, other *fetcher) {
-	if to.code != errcode.None || f.s.inFiles(to.topic, to.request.Partition, log.Offset(to.request.FetchOffset)) {
+// take gives a partition the records that were gathered for it, if they fit and have the table's
+// current columns.
+func (f *fetcher) take(to *fetchPartition, ahead []*fetchPartition) {
+	if len(ahead) == 0 || to.code != errcode.None || f.s.inFiles(to.topic, to.request.Partition, log.Offset(to.request.FetchOffset)) {
 		return
 	}
-	i := slices.IndexFunc(other.partitions, func(from *fetchPartition) bool {
-		return from.code == errcode.None && from.topic.id == to.topic.id && from.request.Partition == to.request.Partition &&
-			from.request.FetchOffset == to.request.FetchOffset
+	i := slices.IndexFunc(ahead, func(from *fetchPartition) bool {
+		return from.code == errcode.None && from.topic.id == to.topic.id && from.topic.rows == to.topic.rows &&
+			from.request.Partition == to.request.Partition && from.request.FetchOffset == to.request.FetchOffset
 	})
 	if i < 0 {
 		return
 	}
-	if from := other.partitions[i]; from.batch != nil && from.batch.size() > 0 && from.batch.size() <= f.room(to) {
+	if from := ahead[i]; from.batch != nil && from.batch.size() > 0 && from.batch.size() <= f.room(to) {
 		to.batch, to.scan, to.seen, to.stable, to.full = from.batch, from.scan, from.seen, from.stable, from.full
 		from.batch = nil
 		f.bytes += to.batch.size()
@@ -118,12 +116,17 @@ func (a *readAhead) drop() {
 }
 
 // sequel returns the request that a client sends next if it reads on, and the scan of each of its
-// partitions: those of which there was more than fitted.
+// partitions: those of which there was more than fitted, and which the next response will reach.
 func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
 	q, scans := kmsg.FetchRequest{IsolationLevel: f.q.IsolationLevel, MinBytes: f.q.MinBytes}, []partitionScan(nil)
-	room := 0
+	room, largest := 0, 0
 	for _, p := range f.partitions {
-		if p.full && p.code == errcode.None && p.batch.size() > 0 && !f.s.inFiles(p.topic, p.request.Partition, p.batch.ahead()) {
+		if p.batch != nil {
+			largest = max(largest, p.batch.size())
+		}
+	}
+	for _, p := range f.inTurn(f.turn + 1) {
+		if len(scans)*largest+largest/2 < f.maxBytes && p.full && p.code == errcode.None && !f.s.inFiles(p.topic, p.request.Partition, p.batch.ahead()) {
 			part := p.request
 			part.FetchOffset = int64(p.batch.ahead())
 			q.Topics = append(q.Topics, kmsg.FetchRequestTopic{

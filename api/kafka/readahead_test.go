@@ -146,6 +146,52 @@ func TestReadingAheadInParallel(t *testing.T) {
 	}
 }
 
+// Each partition gets a turn when one fills a response, whether or not the client rotates them.
+func TestReadingAheadIsFair(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	const partitions, most = 2, 2 * aheadLeast
+	k.putBatch(k.sensors(partitions), 0, 30_000)
+	for rotation := range int32(2) {
+		b := k.client().Broker(1)
+		var next, served [partitions]int64
+		for turn := range int32(3 * partitions) {
+			q := kmsg.NewPtrFetchRequest()
+			q.MaxBytes, q.SessionEpoch, q.Topics = most, -1, []kmsg.FetchRequestTopic{{Topic: "iot.sensors"}}
+			for i := range int32(partitions) {
+				part := kmsg.NewFetchRequestTopicPartition()
+				part.Partition = (i + rotation*turn) % partitions
+				part.FetchOffset, part.PartitionMaxBytes = next[part.Partition], most
+				q.Topics[0].Partitions = append(q.Topics[0].Partitions, part)
+			}
+			for _, p := range must(b.RetriableRequest(t.Context(), q))(t).(*kmsg.FetchResponse).Topics[0].Partitions {
+				if len(p.RecordBatches) > most/2 {
+					_, next[p.Partition] = offsetsOf(t, &p)
+					served[p.Partition]++
+				}
+			}
+		}
+		if served != [partitions]int64{3, 3} {
+			t.Errorf("rotation %d: the partitions filled %v responses, want 3 each", rotation, served)
+		}
+	}
+}
+
+func TestReadingAheadOmitsADroppedColumn(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	table := k.sensors(1)
+	k.putBatch(table, 0, 25_000)
+	b := k.client().Broker(1)
+	_, next := offsetsOf(t, fetchOf(t, b, "iot.sensors", 0))
+	a := table.Alter()
+	must(a, a.DropColumn("heat"))(t)
+	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	if got := fetchOf(t, b, "iot.sensors", next).RecordBatches; !bytes.Contains(got, []byte(`"name"`)) || bytes.Contains(got, []byte(`"heat"`)) {
+		t.Errorf("got %.200q, want rows without the dropped column", got)
+	}
+}
+
 // A short response does not make those behind it short.
 func TestReadingAheadFillsResponses(t *testing.T) {
 	t.Parallel()
