@@ -46,10 +46,14 @@ func (b *bench) scale(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		processor, err := processorSeconds(s.PID())
+		if err != nil {
+			return err
+		}
 		loading += last
 		each := float64(loading.Microseconds()) / float64(rows)
-		b.report(fmt.Sprintf("%d rows, µs per row", rows), each, "%.1f (last step %.1f), peak %.0f MiB, GROUP BY %d ms",
-			each, float64(last.Microseconds())/float64(step), peak, query.Milliseconds())
+		b.report(fmt.Sprintf("%d rows, µs per row", rows), each, "%.1f (last step %.1f), processor time %.1f, peak %.0f MiB, GROUP BY %d ms",
+			each, float64(last.Microseconds())/float64(step), 1e6*processor/float64(rows), peak, query.Milliseconds())
 	}
 	return nil
 }
