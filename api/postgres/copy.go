@@ -93,11 +93,6 @@ func (in *copyIn) open(ctx context.Context, columns []pgvalue.Column) (_ write.S
 	c.send(copyResponse(in.Format, len(columns)))
 	return func() ([]expr.Value, int64, error) {
 		values, err := in.reader.Read()
-		for i := range values {
-			if err == nil && columns[i].Type.OID == pgvalue.BPChar && !values[i].IsNull() { // it is stored without padding
-				values[i] = expr.TextOf(strings.TrimRight(values[i].Str(), " "))
-			}
-		}
 		return values, in.reader.Line, err
 	}, c.flush()
 }

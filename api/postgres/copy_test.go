@@ -92,10 +92,6 @@ func TestCopyAgainstPostgreSQL(t *testing.T) {
 	for _, source := range []string{"(INSERT INTO t VALUES (1, ')') RETURNING *)", "(DELETE FROM t)", "t", "public.t (s, id)", "t (g)", "t (x)", "t (s, s)", "x", "(SELECT 1"} {
 		to("COPY " + source + " TO STDOUT")
 	}
-	both("CREATE TABLE codes (c char(3) PRIMARY KEY)")
-	from("COPY codes FROM STDIN", "a  \n")
-	from("COPY codes FROM STDIN", "a\n")
-	to("COPY codes TO STDOUT")
 	both(everyType)
 	from("COPY every FROM STDIN DELIMITER '|'", everyValue)
 	for _, format := range []string{"BINARY", "CSV", "", "BINARY"} {

@@ -175,9 +175,6 @@ func (e *Env) Assign(x Expr, c pgvalue.Column) (y Expr, err error) {
 			return x, err
 		}
 	}
-	if c.Type.OID == pgvalue.BPChar { // keys and groups compare the stored text
-		y = heldAs(unpadded(y), y.Type)
-	}
 	if dimensionsOf(y.Type) > dimensionsOf(c.Type) { // Kalam would convert the inner arrays to texts
 		return x, notSupported("an array with more dimensions than column %q declares", c.Name)
 	}

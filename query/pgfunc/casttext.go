@@ -37,17 +37,12 @@ func (e *Env) castToText(x Expr) (Expr, error) {
 	case pgvalue.Inet:
 		return exprOf(pgvalue.Text, "pg_inet_text("+x.SQL+")"), nil
 	case pgvalue.BPChar:
-		return unpadded(x), nil
+		if x.Constant != nil {
+			return textLiteral(strings.TrimRight(*x.Constant, " ")), nil
+		}
+		return exprOf(pgvalue.Text, "rtrim("+x.SQL+", ' ')"), nil
 	}
 	return e.textFormat(x)
-}
-
-// unpadded returns a character value as a text without trailing spaces.
-func unpadded(x Expr) Expr {
-	if x.Constant != nil {
-		return textLiteral(strings.TrimRight(*x.Constant, " "))
-	}
-	return exprOf(pgvalue.Text, "rtrim("+x.SQL+", ' ')")
 }
 
 // textFormat returns the text that a client would receive for x.

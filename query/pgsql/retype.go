@@ -38,8 +38,7 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 		digits := of(pgvalue.Text, fmt.Sprintf("pg_float_digits(%s, %t)", old.SQL, from.Kind == expr.Real))
 		using = d.must(def.Location)(d.env.Coerce(digits, to, pgfunc.Explicit))
 	}
-	trims := old.Type.OID == pgvalue.BPChar || to.OID == pgvalue.BPChar && from.Kind == expr.Text
-	if def.RawDefault = nil; !plain || from.Kind != to.Held.Kind && !from.Kind.IsInteger() || to.IsArray() || trims {
+	if def.RawDefault = nil; !plain || from.Kind != to.Held.Kind && !from.Kind.IsInteger() || to.IsArray() || old.Type.OID == pgvalue.BPChar {
 		def.RawDefault = d.placeholder(using.SQL)
 	}
 	d.setColumn(name, def)

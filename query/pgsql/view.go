@@ -72,14 +72,7 @@ func (a *analyzer) newName(r *pg.RangeVar) string {
 // stored translates the query of a new relation, whose first columns have the given names.
 func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 	a.stores = true
-	q := a.subquery(n, nil)
-	columns := q.columns()
-	q = a.convert(q, func(i int, x typed) typed {
-		if x.Type.OID == pgvalue.BPChar && columns[i].Table == 0 { // a computed value is padded, which would count in a text
-			x.SQL = a.must(-1)(a.env.Coerce(x, pgvalue.Builtin(pgvalue.Text), pgfunc.Implicit)).SQL
-		}
-		return a.must(-1)(a.env.Output(x))
-	}, true)
+	q := a.convert(a.subquery(n, nil), func(_ int, x typed) typed { return a.must(-1)(a.env.Output(x)) }, true)
 	if len(names) > len(q.targets) {
 		a.fail(-1, problem.SyntaxError, "too many column names were specified")
 	}
