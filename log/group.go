@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -71,6 +72,7 @@ type group struct {
 	installLimiter installLimiter     // limits incoming entries while a replica is installed
 	diskAdmission  diskAdmission      // limits incoming entries while the disk is full
 	views          views              // waiting to be sent to followers
+	sending        sync.Map           // a *sync.Mutex for each ReplicaID, held during a transfer to it
 	incoming       *incoming          // receives replicas
 	timeoutNow     timeoutNowRepeater // repeats the leader's request to take over
 

@@ -56,6 +56,11 @@ func (g *group) sendReplica(ctx context.Context, target string, to ReplicaID, in
 		return fmt.Errorf("there is no view at index %d", index)
 	}
 	defer g.releaseView(v)
+	// After a reelection, Raft can start a second transfer to a follower. Each would keep interrupting
+	// the other, and ending one would make Raft start a third.
+	turn, _ := g.sending.LoadOrStore(to, new(sync.Mutex))
+	turn.(*sync.Mutex).Lock()
+	defer turn.(*sync.Mutex).Unlock()
 	o := &g.log.options
 	t := &outgoing{group: g, view: v, target: target, client: o.Network.Client(), offer: offer{
 		Cluster: o.Identity.Cluster, Group: g.id, From: g.leader.now(), To: to, Index: index, Stored: o.StoredBytes(g.id),

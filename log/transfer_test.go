@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -167,6 +168,52 @@ func TestTransferResumesAfterABrokenLink(t *testing.T) {
 func TestTransferRepeatsDamagedData(t *testing.T) {
 	c := newLaggard(t, 0, 0)
 	c.finish(c.third(once(func(data []byte) error { data[len(data)/2] ^= 1; return nil })), replicaBytes*2)
+}
+
+// offerCounter counts the offers that a node receives.
+type offerCounter struct {
+	Network
+	offers *atomic.Int64
+}
+
+func (n offerCounter) Route(path string, h http.Handler) {
+	n.Network.Route(path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if path == pathOffer {
+			n.offers.Add(1)
+		}
+		h.ServeHTTP(w, r)
+	}))
+}
+
+func TestSecondTransferWaitsForTheFirst(t *testing.T) {
+	c := newLaggard(t, 0, 0)
+	to := c.options(3).Identity
+	var offers atomic.Int64
+	var second sync.WaitGroup
+	o := c.third(once(func([]byte) error {
+		g := c.logs[0].groups[0]
+		if g.leader.now().Node() == 2 {
+			g = c.logs[1].groups[0]
+		}
+		leader, before := g.leader.now(), offers.Load()
+		v, err := g.replica.prepareSnapshot()
+		if err != nil {
+			t.Error(err)
+			return nil
+		}
+		g.followers.sending(v.index)
+		g.views.add(v)
+		ctx, cancel := context.WithTimeout(t.Context(), resumeAfter)
+		defer cancel()
+		second.Go(func() { _ = g.sendReplica(ctx, to.Target, to.Replica, v.index) })
+		if <-ctx.Done(); offers.Load() > before && g.leader.now() == leader {
+			t.Error("a second offer interrupted the transfer")
+		}
+		return nil
+	}))
+	o.Network = offerCounter{o.Network, &offers}
+	c.finish(o, replicaBytes*2)
+	second.Wait()
 }
 
 // interrupt opens the third node and stops it in the middle of the transfer.
