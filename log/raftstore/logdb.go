@@ -47,11 +47,12 @@ type logDB struct {
 	postponed map[uint64]raftpb.Update  // by group: the last snapshot, not yet reported to tan
 	saved     map[uint64]raftpb.State   // by group: the last term, vote and commit index
 	recent    map[uint64]*recentEntries // by group, if there are peers
+	readDisk  map[uint64]bool           // by group: its current step has read entries from tan
 }
 
 func newLogDB(db raftio.ILogDB, s *Store) *logDB {
 	return &logDB{
-		ILogDB: db, store: s,
+		ILogDB: db, store: s, readDisk: make(map[uint64]bool),
 		postponed: make(map[uint64]raftpb.Update), saved: make(map[uint64]raftpb.State), recent: make(map[uint64]*recentEntries),
 	}
 }
@@ -61,9 +62,13 @@ func newLogDB(db raftio.ILogDB, s *Store) *logDB {
 // acknowledged. On a slow disk, reading 30 MiB took two seconds and cost the node its leadership.
 // Small entries are equally slow, because tan decodes a 32 KiB block for each entry that was saved
 // separately.
+//
+// One step of that loop reads again for every queued response and proposal, and a slow step lets
+// more of them queue. Only the first read from tan in a step therefore has the full size.
 const (
-	maxReadBytes   = 2 << 20
-	maxReadEntries = 512
+	maxReadBytes     = 2 << 20
+	maxReadEntries   = 512
+	maxRepeatEntries = 16
 )
 
 // IterateEntries implements raftio.ILogDB. A returned size above maxSize tells dragonboat that more
@@ -77,16 +82,28 @@ func (l *logDB) IterateEntries(entries []raftpb.Entry, size, group, node, low, h
 	entries, size, known := l.recentOf(group).read(entries, size, low, end, limit)
 	var err error
 	if !known {
+		if l.markRead(group) {
+			end = min(end, low+maxRepeatEntries)
+		}
 		defer l.store.fs.ahead.begin(group, node)()
 		entries, size, err = l.ILogDB.IterateEntries(entries, size, group, node, low, end, limit)
 	}
 	if err == nil {
 		l.store.recordRead(group, readStats{entries: uint64(len(entries) - had), bytes: size - before})
 	}
-	if size > limit || end < high && len(entries) == maxReadEntries {
+	if size > limit || end < high && uint64(len(entries)-had) == end-low {
 		size = max(size, maxSize+1)
 	}
 	return entries, size, err
+}
+
+// markRead records a read from tan, and reports whether the group's current step has made one before.
+// SaveRaftState ends a step.
+func (l *logDB) markRead(group uint64) (repeated bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	repeated, l.readDisk[group] = l.readDisk[group], true
+	return repeated
 }
 
 // recentOf returns the cache of a group's recent entries.
@@ -108,6 +125,7 @@ func (l *logDB) recentOf(group uint64) *recentEntries {
 func (l *logDB) SaveRaftState(updates []raftpb.Update, worker uint64) error {
 	l.mu.Lock()
 	for i := range updates {
+		delete(l.readDisk, updates[i].ShardID)
 		if u := &updates[i]; raftpb.IsEmptyState(u.State) {
 			u.State = l.saved[u.ShardID]
 		} else {

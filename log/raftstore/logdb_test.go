@@ -46,3 +46,28 @@ func TestRaftLogIsReadInParts(t *testing.T) {
 		}
 	}
 }
+
+func (evenLog) SaveRaftState([]raftpb.Update, uint64) error { return nil }
+
+// A leader must not read a follower's whole backlog in one step, because it sends no heartbeats meanwhile.
+func TestOneLongReadInEachStep(t *testing.T) {
+	t.Parallel()
+	const maxSize = 64 << 20
+	db := newLogDB(evenLog{bytes: 100}, New(Options{}))
+	read := func(group, high uint64, want int, more bool) {
+		t.Helper()
+		entries, size, err := db.IterateEntries(nil, 0, group, 1, 1, high, maxSize)
+		if err != nil || len(entries) != want || size > maxSize != more {
+			t.Errorf("got %d entries, %d bytes, %v; want %d entries", len(entries), size, err, want)
+		}
+	}
+	read(1, 5000, maxReadEntries, true)
+	read(1, 5000, maxRepeatEntries, true)
+	read(1, 1+maxRepeatEntries, maxRepeatEntries, false)
+	read(2, 5000, maxReadEntries, true)
+	if err := db.SaveRaftState([]raftpb.Update{{ShardID: 1}}, 0); err != nil {
+		t.Fatal(err)
+	}
+	read(1, 5000, maxReadEntries, true)
+	read(2, 5000, maxRepeatEntries, true)
+}

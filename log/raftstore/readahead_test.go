@@ -61,6 +61,7 @@ func TestRaftLogIsNotOpenedForEachRecord(t *testing.T) {
 			}
 			next++
 		}
+		saveRaft(t, db, raftpb.Update{State: raftpb.State{Term: 1, Vote: 1, Commit: count}}) // ends the step
 	}
 	if opens := disk.opens.Load(); opens > count/20 {
 		t.Errorf("the log was opened %d times for %d records", opens, count)
