@@ -21,6 +21,10 @@ func (s *Server) fetchKey() (apiKey, error) {
 // readCommitted is the isolation level whose responses list aborted transactions.
 const readCommitted = 1
 
+// rereadAfter is how long a fetch may hold records while it waits for more. After a longer wait it
+// reads them again, because rows may have been purged or columns dropped.
+const rereadAfter = 100 * time.Millisecond
+
 // serveFetch answers as soon as MinBytes are there, something is wrong, or MaxWait has passed.
 // In a session it examines only the partitions that the request lists or that have changed.
 func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) (kmsg.Response, error) {
@@ -43,7 +47,7 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 		session.refresh(view, s.o.Clock.Now())
 	}
 	s.shares.count(p, p.takesShare || p.turn == 0)
-	f := newFetcher(ctx, s, q, session.fetchSet, p.turn)
+	f := newFetcher(ctx, s, q, session.fetchSet)
 	if session.id != 0 {
 		defer f.suspend()
 	}
@@ -54,11 +58,16 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 		}
 	}
 	p.fill(f)
-	p.turn++
 	waits := !f.complete()
 	if waits {
+		began := time.Now()
 		f.await(ctx, time.Duration(q.MaxWaitMillis)*time.Millisecond)
+		if q.MinBytes > 1 && f.bytes > 0 && time.Since(began) > rereadAfter {
+			f.reopen(ctx)
+			p.fill(f)
+		}
 	}
+	p.endTurn(f)
 	if _, fenced := s.o.Materializer.AccessFence(&caller); waits || fenced {
 		if err := s.recheckFetch(ctx, p, f); err != nil {
 			f.release()

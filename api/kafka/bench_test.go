@@ -94,7 +94,7 @@ func (k *stack) fetchAll(b *testing.B, topic string, end log.Offset) (size int64
 		q.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{fetchPartitionRequest(0, int64(offset))}}}
 		set := newFetchSet()
 		set.update(q)
-		f := newFetcher(ctx, k.server, q, set, 0)
+		f := newFetcher(ctx, k.server, q, set)
 		p := f.partitions[0]
 		p.scan = scan
 		if f.fill(nil); p.code != errcode.None {

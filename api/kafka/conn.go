@@ -15,6 +15,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/internal/identity"
+	"kalamlog.dev/kalam/log"
 )
 
 // conn is one client's connection. One goroutine reads a frame ahead and notices when the client
@@ -36,7 +37,8 @@ type peer struct {
 	remote     string                    // its host
 	clientID   string                    // as the request at hand gives it
 	software   string                    // the client library's name, "" from those that do not tell
-	turn       int                       // fetches so far: each begins with another partition
+	turn       int                       // fetches so far
+	turns      map[log.Partition]int     // the last fetch that began with each partition
 	next       atomic.Pointer[readAhead] // what the client will likely fetch
 	takesShare bool                      // it is counted in Server.shares
 

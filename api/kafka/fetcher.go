@@ -21,13 +21,11 @@ type fetcher struct {
 	q          *kmsg.FetchRequest
 	set        *fetchSet
 	partitions []*fetchPartition // those of the set that were pending
-	// where filling begins, so that no partition starves behind a full one
-	turn     int
-	bytes    int // of records so far
-	maxBytes int
-	epoch    int32
-	ahead    bool // an offset lies beyond the end known here
-	encoder  recordEncoder
+	bytes      int               // of records so far
+	maxBytes   int
+	epoch      int32
+	ahead      bool // an offset lies beyond the end known here
+	encoder    recordEncoder
 }
 
 // fetchPartition is one partition's share.
@@ -40,13 +38,14 @@ type fetchPartition struct {
 	start   log.Offset    // of the partition, when the request came
 	stable  log.Offset    // where transactions that are not decided begin, when the partition was read last
 	seen    log.Offset    // the topic's end then
+	turn    int           // the connection's last fetch that began with this partition, or 0
 	code    errcode.Code
 	full    bool // nothing more fits
 }
 
 // newFetcher opens the pending partitions of a set. q gives the limits.
-func newFetcher(ctx context.Context, s *Server, q *kmsg.FetchRequest, set *fetchSet, turn int) *fetcher {
-	f := &fetcher{s: s, q: q, set: set, turn: turn, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o)), epoch: s.epoch()}
+func newFetcher(ctx context.Context, s *Server, q *kmsg.FetchRequest, set *fetchSet) *fetcher {
+	f := &fetcher{s: s, q: q, set: set, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o)), epoch: s.epoch()}
 	f.openPending(ctx)
 	return f
 }
@@ -66,9 +65,10 @@ func (f *fetcher) openPending(ctx context.Context) []*fetchPartition {
 	return pending
 }
 
-// reopen checks the partitions again. Nothing must have been read yet.
+// reopen discards what was read and checks the partitions again.
 func (f *fetcher) reopen(ctx context.Context) {
-	f.epoch = f.s.epoch()
+	f.release()
+	f.bytes, f.epoch = 0, f.s.epoch()
 	topics := f.s.topicsFor(ctx, identity.Consume)
 	for _, p := range f.partitions {
 		*p = *f.open(topics, p.slot)
@@ -118,23 +118,36 @@ func (f *fetcher) giveUp(code errcode.Code) {
 // fill reads what is there and fits, each partition in turn. ahead holds partitions that were read
 // in advance.
 func (f *fetcher) fill(ahead []*fetchPartition) {
-	for _, p := range f.inTurn(f.turn) {
+	for _, p := range f.inTurn() {
 		f.take(p, ahead)
 		f.fillPartition(p)
 	}
 }
 
-// inTurn returns the partitions in the order in which they are filled. Only the first turn follows the
-// request, because a client's own rotation could cancel that of the server.
-func (f *fetcher) inTurn(turn int) []*fetchPartition {
-	if turn == 0 || len(f.partitions) < 2 {
+// inTurn returns the partitions in the order in which they are filled. The one that has waited longest
+// for the first place comes first, so that none starves, however the client orders its requests.
+func (f *fetcher) inTurn() []*fetchPartition {
+	if len(f.partitions) < 2 {
 		return f.partitions
 	}
-	sorted, first := slices.Clone(f.partitions), turn%len(f.partitions)
-	slices.SortFunc(sorted, func(a, b *fetchPartition) int {
-		return cmp.Or(cmp.Compare(a.slot.topic, b.slot.topic), cmp.Compare(a.request.Partition, b.request.Partition))
-	})
-	return slices.Concat(sorted[first:], sorted[:first])
+	sorted := slices.Clone(f.partitions)
+	slices.SortStableFunc(sorted, func(a, b *fetchPartition) int { return cmp.Compare(a.turn, b.turn) })
+	return sorted
+}
+
+// endTurn gives the last place to the first partition that has received records.
+func (p *peer) endTurn(f *fetcher) {
+	p.turn++
+	if p.turns == nil {
+		p.turns = map[log.Partition]int{}
+	}
+	for _, first := range f.inTurn() {
+		if first.batch != nil && first.batch.size() > 0 {
+			first.turn = p.turn
+			p.turns[first.topic.partition(first.request.Partition)] = p.turn
+			return
+		}
+	}
 }
 
 // wantsMore reports whether the partition can take more records in this response.

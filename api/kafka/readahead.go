@@ -47,7 +47,7 @@ func (p *peer) gatherAhead(ctx context.Context, s *Server, q *kmsg.FetchRequest,
 		defer close(a.done)
 		set := newFetchSet()
 		set.update(q)
-		a.fetcher = newFetcher(ctx, s, q, set, 0)
+		a.fetcher = newFetcher(ctx, s, q, set)
 		for i, to := range a.fetcher.partitions {
 			to.scan = scans[i]
 		}
@@ -82,6 +82,11 @@ func (p *peer) fill(f *fetcher) {
 		<-a.done
 		if a.fetcher.epoch == f.epoch && a.fetcher.q.IsolationLevel == f.q.IsolationLevel {
 			ahead = a.fetcher.partitions
+		}
+	}
+	for _, to := range f.partitions {
+		if to.topic != nil {
+			to.turn = p.turns[to.topic.partition(to.request.Partition)]
 		}
 	}
 	f.fill(ahead)
@@ -125,7 +130,7 @@ func (f *fetcher) sequel() (*kmsg.FetchRequest, []partitionScan) {
 			largest = max(largest, p.batch.size())
 		}
 	}
-	for _, p := range f.inTurn(f.turn + 1) {
+	for _, p := range f.inTurn() {
 		if len(scans)*largest+largest/2 < f.maxBytes && p.full && p.code == errcode.None && !f.s.inFiles(p.topic, p.request.Partition, p.batch.ahead()) {
 			part := p.request
 			part.FetchOffset = int64(p.batch.ahead())

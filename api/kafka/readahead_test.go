@@ -3,7 +3,9 @@ package kafka
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -174,6 +176,64 @@ func TestReadingAheadIsFair(t *testing.T) {
 		if served != [partitions]int64{3, 3} {
 			t.Errorf("rotation %d: the partitions filled %v responses, want 3 each", rotation, served)
 		}
+	}
+}
+
+func TestAlternatingFetchesAreFair(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	k.putBatch(k.sensors(4), 0, 100)
+	b := k.client().Broker(1)
+	var served [4]int
+	for turn := range 12 {
+		q := sensorFetch([][]int32{{0, 1}, {2, 3}, {1, 0}, {3, 2}}[turn%4]...)
+		q.MaxBytes = 1
+		for _, p := range must(b.RetriableRequest(t.Context(), q))(t).(*kmsg.FetchResponse).Topics[0].Partitions {
+			served[p.Partition] += min(1, len(p.RecordBatches))
+		}
+	}
+	if served != [4]int{3, 3, 3, 3} {
+		t.Errorf("the partitions filled %v responses, want 3 each", served)
+	}
+}
+
+// sensorFetch returns a request for the start of each partition, without a session.
+func sensorFetch(partitions ...int32) *kmsg.FetchRequest {
+	q := kmsg.NewPtrFetchRequest()
+	q.SessionEpoch, q.Topics = -1, []kmsg.FetchRequestTopic{{Topic: "iot.sensors"}}
+	for _, id := range partitions {
+		part := kmsg.NewFetchRequestTopicPartition()
+		part.Partition, part.PartitionMaxBytes = id, 1<<20
+		q.Topics[0].Partitions = append(q.Topics[0].Partitions, part)
+	}
+	return q
+}
+
+func TestWaitingFetchOmitsADroppedColumn(t *testing.T) {
+	t.Parallel()
+	k := startStack(t, nil)
+	table := k.sensors(1)
+	k.putBatch(table, 0, 1)
+	b, q := k.client().Broker(1), sensorFetch(0)
+	fetchOf(t, b, "iot.sensors", 0) // connects
+	q.MinBytes, q.MaxWaitMillis = 2000, 60_000
+	var reply kmsg.Response
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		reply, err = b.RetriableRequest(t.Context(), q)
+		done <- err
+	}()
+	time.Sleep(rereadAfter)
+	a := table.Alter()
+	must(a, a.DropColumn("heat"))(t)
+	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
+	time.Sleep(5 * rereadAfter)
+	row := &kgo.Record{Topic: "iot.sensors", Value: []byte(`{"id":7,"name":"` + strings.Repeat("x", 2000) + `"}`)}
+	must(row, k.client().ProduceSync(t.Context(), row).FirstErr())(t)
+	must(q, <-done)(t)
+	if got := reply.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches; len(got) < 2000 || bytes.Contains(got, []byte(`"heat"`)) {
+		t.Errorf("got %.200q, want rows without the dropped column", got)
 	}
 }
 
