@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -30,6 +31,7 @@ type Files struct {
 	store   objstore.Store
 	fetches singleflight.Group // by path
 	repairs chan []file        // found missing or damaged by a check
+	failing sync.Map           // targets that did not complete their last fetch
 	unused  unusedFiles
 }
 
@@ -223,8 +225,13 @@ func (f *Files) replace(ctx context.Context, damaged file) error {
 // copyFromAny copies a file from the first of the targets that gives it whole.
 func (f *Files) copyFromAny(ctx context.Context, one file, targets []string) error {
 	errs, lost := []error{fmt.Errorf("no other node gives data file %s", one.Path)}, true
-	for _, target := range targets {
+	for _, target := range f.failingLast(targets) {
 		err := f.copy(ctx, one, target)
+		if err == nil || errors.Is(err, errNoCopy) {
+			f.failing.Delete(target)
+		} else if ctx.Err() == nil {
+			f.failing.Store(target, nil)
+		}
 		if err == nil {
 			return nil
 		}
@@ -234,6 +241,19 @@ func (f *Files) copyFromAny(ctx context.Context, one file, targets []string) err
 		errs[0] = fmt.Errorf("%w %s", errLost, one.Path)
 	}
 	return errors.Join(errs...)
+}
+
+// failingLast reorders targets, so that an unresponsive node does not delay every file by fetchStall.
+func (f *Files) failingLast(targets []string) []string {
+	var first, last []string
+	for _, target := range targets {
+		if _, failed := f.failing.Load(target); failed {
+			last = append(last, target)
+		} else {
+			first = append(first, target)
+		}
+	}
+	return append(first, last...)
 }
 
 func (f *Files) copy(ctx context.Context, one file, target string) error {
