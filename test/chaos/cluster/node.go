@@ -60,7 +60,7 @@ func newNode(c *Cluster, place int) (*Node, error) {
 		return nil, err
 	}
 	var err error
-	n.Disk, err = faultfs.Mount(n.mount(), filepath.Join(n.dir, "below"))
+	n.Disk, err = faultfs.Mount(n.mount(), n.backing())
 	return n, err
 }
 
@@ -68,6 +68,10 @@ func (n *Node) mount() string              { return filepath.Join(n.dir, "disk")
 func (n *Node) data() string               { return filepath.Join(n.mount(), "data") }
 func (n *Node) address(port string) string { return net.JoinHostPort(n.host.Address, port) }
 func (n *Node) raft() string               { return n.address(raftPort) }
+
+// backing returns the directory that stores the node's disk. Reading it directly is much faster, and
+// does not delay the server's own file operations.
+func (n *Node) backing() string { return filepath.Join(n.dir, "below") }
 
 // LogPath returns the path of the server's log file, which covers all restarts.
 func (n *Node) LogPath() string { return filepath.Join(n.dir, "server.log") }
@@ -272,7 +276,7 @@ func (n *Node) Receiving() bool {
 
 // size returns the total size of the node's files.
 func (n *Node) size() (size int64) {
-	_ = filepath.WalkDir(n.data(), func(_ string, e fs.DirEntry, err error) error {
+	_ = filepath.WalkDir(n.backing(), func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return nil //nolint:nilerr // a running node creates and removes files
 		}

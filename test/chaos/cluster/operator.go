@@ -38,7 +38,7 @@ func (n *Node) Run(ctx context.Context, args ...string) (string, error) {
 // data directory of a stopped node.
 func (n *Node) Checksum() (string, error) {
 	sum := sha256.New()
-	err := filepath.WalkDir(n.data(), func(path string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir(n.backing(), func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
@@ -35,18 +34,11 @@ func (s *scene) flood(ctx context.Context) (leader *cluster.Node, f *flood, err 
 	if leader, err = s.leader(ctx); err != nil {
 		return nil, nil, err
 	}
-	f, err = newFlood(ctx, leader, s.rnd)
-	return leader, f, err
-}
-
-// newFlood creates the table.
-func newFlood(ctx context.Context, at *cluster.Node, rnd *rand.Rand) (*flood, error) {
-	namespace := fmt.Sprintf("flood%d", rnd.Uint32())
-	f := &flood{table: namespace + ".rows"}
-	if _, err := at.Client.SQL(ctx, fmt.Sprintf("CREATE SCHEMA %s; CREATE TABLE %s (id BIGINT PRIMARY KEY, v TEXT)", namespace, f.table)); err != nil {
-		return nil, fmt.Errorf("make table to flood: %w", err)
+	f = &flood{table: s.namespace + ".flood"} // dropped with the other tables of the round
+	if _, err := leader.Client.SQL(ctx, "CREATE TABLE "+f.table+" (id BIGINT PRIMARY KEY, v TEXT)"); err != nil {
+		return nil, nil, fmt.Errorf("make table to flood: %w", err)
 	}
-	return f, nil
+	return leader, f, nil
 }
 
 // write inserts n rows.
