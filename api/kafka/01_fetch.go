@@ -60,9 +60,9 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 	p.fill(f)
 	waits := !f.complete()
 	if waits {
-		began := time.Now()
+		began := s.o.Clock.Now()
 		f.await(ctx, time.Duration(q.MaxWaitMillis)*time.Millisecond)
-		if q.MinBytes > 1 && f.bytes > 0 && time.Since(began) > rereadAfter {
+		if q.MinBytes > 1 && f.bytes > 0 && s.o.Clock.Now().Sub(began) > rereadAfter {
 			f.reopen(ctx)
 			p.fill(f)
 		}
