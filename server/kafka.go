@@ -37,6 +37,7 @@ func (s *Server) openKafka(context.Context) error {
 		Origin:       origin,
 		Cluster:      s.cluster,
 		Auth:         s.auth,
+		Callers:      s.registry.Callers(),
 		SQL: func(ctx context.Context, sql string) error {
 			return s.engine.Run(ctx, query.Request{SQL: sql, Renew: s.auth.Renew}, unseen{})
 		},

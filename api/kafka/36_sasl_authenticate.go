@@ -31,6 +31,7 @@ func (s *Server) serveSASLAuthenticate(ctx context.Context, p *peer, q *kmsg.SAS
 	r := kmsg.NewPtrSASLAuthenticateResponse()
 	r.SASLAuthBytes = []byte{}
 	p.signedIn, p.caller = false, identity.Caller{}
+	p.unwatchLogin()
 	if p.mechanism == "" {
 		r.ErrorCode, r.ErrorMessage = errcode.IllegalSASLState, new("SaslHandshake comes first")
 		return r, nil
@@ -59,6 +60,7 @@ func (s *Server) serveSASLAuthenticate(ctx context.Context, p *peer, q *kmsg.SAS
 	}
 	r.SASLAuthBytes = []byte(answer)
 	p.signedIn, p.caller = true, *caller
+	s.watchLogin(p)
 	if at := caller.Login.Expires; at != 0 {
 		r.SessionLifetimeMillis = max(1, (at-clock.Micros(s.o.Clock))/int64(time.Millisecond/time.Microsecond))
 	}

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/callers"
 )
 
 // conn is one client's connection. One goroutine reads a frame ahead and notices when the client
@@ -33,6 +34,7 @@ type conn struct {
 
 // peer is what handlers know of the client.
 type peer struct {
+	conn       io.Closer
 	local      string                    // the address it connected to
 	remote     string                    // its host
 	clientID   string                    // as the request at hand gives it
@@ -52,6 +54,7 @@ type peer struct {
 	user      *user           // who signed in first; the connection cannot change its user
 	signedIn  bool            // as caller; else the client is whoever sends no credentials
 	caller    identity.Caller // see callerOf
+	watched   *callers.Caller // see watchLogin
 	release   func()          // ends the counting of the connection as that caller's
 	refused   bool            // the connection ends after the response at hand
 }
@@ -84,7 +87,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	if host, _, err := net.SplitHostPort(remote); err == nil {
 		remote = host
 	}
-	return &conn{s: s, net: nc, peer: peer{local: nc.LocalAddr().String(), remote: remote}}
+	return &conn{s: s, net: nc, peer: peer{conn: nc, local: nc.LocalAddr().String(), remote: remote}}
 }
 
 // stopReading ends the reading of requests: with a deadline that has passed.
@@ -110,6 +113,7 @@ func (c *conn) serve() {
 		a.drop()
 	}
 	c.s.shares.count(&c.peer, false)
+	c.peer.unwatchLogin()
 	_ = c.net.Close()
 	close(stop)
 	for range requests { // until the reader has ended

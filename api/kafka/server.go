@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
+	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/query/broker"
@@ -87,6 +88,7 @@ type Options struct {
 	IDs          *catalog.IDs                         // of producers; default those of NodeID
 	Cluster      Cluster                              // required, also of one node
 	Auth         Auth                                 // signs clients in; nil: everybody is root
+	Callers      *callers.Watcher                     // reports ended logins; nil: only requests detect them
 	SQL          func(context.Context, string) error  // required: runs a statement for the caller of the context
 	Throttle     func(*identity.Caller) time.Duration // how long a client waits before its next request; nil: it does not
 	// counts a connection as its caller's until release is called, or says why there are too many;

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"context"
 	"crypto/pbkdf2"
 	"crypto/sha256"
 	"errors"
+	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -17,9 +20,9 @@ import (
 )
 
 // kafkaUser returns a client of the server's Kafka listener.
-func (s *served) kafkaUser(m sasl.Mechanism) *kgo.Client {
+func (s *served) kafkaUser(m sasl.Mechanism, opts ...kgo.Opt) *kgo.Client {
 	s.t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.SASL(m), kgo.DisableClientMetrics(), kgo.RequestRetries(0), kgo.RetryTimeout(10*time.Second))
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.kafka), kgo.SASL(m), kgo.DisableClientMetrics(), kgo.RequestRetries(0), kgo.RetryTimeout(10*time.Second))...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -132,5 +135,32 @@ func TestUsersByKafka(t *testing.T) {
 	}
 	if strings.Contains(s.output.String(), "SCRAM-SHA-256$") {
 		t.Errorf("the log has a verifier\n%s", s.output)
+	}
+}
+
+func TestIdleKafkaConnectionEndsWithItsLogin(t *testing.T) {
+	c := testConfig(t.TempDir())
+	c.Auth.RootPassword = "root"
+	s := start(t, c)
+	must := func(sql string) {
+		t.Helper()
+		s.want(s.body(http.MethodPost, "/v1/sql", `{"sql": "`+sql+`"}`, "Authorization", basic("root", "root")), `"results"`)
+	}
+	for name, end := range map[string]string{"ann": "ALTER USER ann NOLOGIN", "bob": "DROP USER bob"} {
+		must("CREATE USER " + name + " PASSWORD 'secret'")
+		var conn net.Conn
+		client := s.kafkaUser(scram.Auth{User: name, Pass: "secret"}.AsSha256Mechanism(),
+			kgo.Dialer(func(ctx context.Context, network, host string) (_ net.Conn, err error) {
+				conn, err = new(net.Dialer).DialContext(ctx, network, host)
+				return conn, err
+			}))
+		if _, err := client.SeedBrokers()[0].Request(t.Context(), kmsg.NewPtrMetadataRequest()); err != nil {
+			t.Fatal(err)
+		}
+		must(end)
+		_ = conn.SetReadDeadline(time.Now().Add(time.Minute))
+		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Errorf("after %s, reading returns %v, want EOF", end, err)
+		}
 	}
 }
