@@ -36,8 +36,15 @@ func (s *Service) Password(ctx context.Context, name, password, address string) 
 	if err != nil {
 		return identity.Caller{}, err
 	}
-	if err := s.passwords.check(ctx, hash, name, password, remote.Network(address)); err != nil {
-		return identity.Caller{}, err
+	for changed := true; changed; { // the password may change while the check waits for its turn
+		checked := hash
+		if err := s.passwords.check(ctx, hash, name, password, remote.Network(address)); err != nil {
+			return identity.Caller{}, err
+		}
+		if hash, err = s.passwordHash(name); err != nil {
+			return identity.Caller{}, err
+		}
+		changed = hash != checked
 	}
 	s.keepVerifiers(ctx, name, hash, password)
 	return s.caller(name, identity.Login{Address: address})

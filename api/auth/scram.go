@@ -23,10 +23,10 @@ type exchange struct {
 	address   string
 	user      string // replaces the name in the first message, unless it is empty
 
-	first     clientFirst
-	answer    string // to the first message, empty before it
-	nonce     string // the client's, and then the server's
-	verifiers []credential.Verifier
+	first    clientFirst
+	answer   string // to the first message, empty before it
+	nonce    string // the client's, and then the server's
+	finished bool   // there is no second try
 }
 
 // SCRAM begins a sign-in. address is the client's. step answers a message of the client, and returns
@@ -51,7 +51,7 @@ func (e *exchange) step(ctx context.Context, message string) (answer string, cal
 		e.answer, err = e.begin(ctx, message)
 		return e.answer, nil, err
 	}
-	if answer, err = e.finish(message); err != nil {
+	if answer, err = e.finish(ctx, message); err != nil {
 		return "", nil, err
 	}
 	c, err := e.service.caller(e.first.name, identity.Login{Address: e.address})
@@ -70,16 +70,22 @@ func (e *exchange) begin(ctx context.Context, message string) (answer string, er
 	if e.first.token {
 		return "", problem.New(problem.Unauthorized, "tokens do not sign in by %s, but by OAUTHBEARER or PLAIN", e.mechanism)
 	}
-	if e.verifiers, err = e.service.verifiers(ctx, e.first.name, e.mechanism); err != nil {
+	all, err := e.service.verifiers(ctx, e.first.name, e.mechanism)
+	if err != nil {
 		return "", err
 	}
 	e.nonce = e.first.nonce + rand.Text()
-	v := e.verifiers[0] // the others have the same salt
+	v := all[0] // the others have the same salt
 	return fmt.Sprintf("r=%s,s=%s,i=%d", e.nonce, base64.StdEncoding.EncodeToString(v.Salt), v.Iterations), nil
 }
 
 // finish checks the client's proof. It counts as a guess, as a password does.
-func (e *exchange) finish(message string) (answer string, err error) {
+func (e *exchange) finish(ctx context.Context, message string) (answer string, err error) {
+	// The password may have changed since the first message.
+	all, err := e.service.verifiers(ctx, e.first.name, e.mechanism)
+	if err != nil {
+		return "", err
+	}
 	guesses := e.service.passwords.guesses
 	a, wait := guesses.begin(e.first.name, remote.Network(e.address))
 	if wait > 0 {
@@ -89,8 +95,7 @@ func (e *exchange) finish(message string) (answer string, err error) {
 	// librdkafka before 2.6.1, as in Debian's kcat, has its own nonce twice. The server's is there all
 	// the same, so the message is no older than the exchange.
 	ok = ok && last.binding == e.first.header && (last.nonce == e.nonce || last.nonce == e.first.nonce+e.nonce)
-	all := e.verifiers
-	e.verifiers = nil // there is no second try
+	ok, e.finished = ok && !e.finished, true
 	for _, v := range all {
 		if signature, proven := v.Prove(e.first.bare+","+e.answer+","+last.withoutProof, last.proof); proven && ok {
 			guesses.succeed(a)

@@ -88,6 +88,23 @@ func TestSCRAM(t *testing.T) {
 	}
 }
 
+func TestSCRAMRejectsAPasswordThatChangesDuringTheExchange(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.create("bob", "leaked")
+	client, step := newClient(t, credential.SCRAMSHA256, "bob", "leaked", true), r.service(nil).SCRAM(credential.SCRAMSHA256, "")
+	first, err := client.Step("")
+	must(t, err)
+	salt, _, err := step(t.Context(), first)
+	must(t, err)
+	r.create("bob", "new")
+	proof, err := client.Step(salt)
+	must(t, err)
+	if _, caller, err := step(t.Context(), proof); caller != nil || !problem.Is(err, problem.Unauthorized) {
+		t.Errorf("the old password gives %v, %v", caller, err)
+	}
+}
+
 // What a stranger sees of a user who does not exist is what there is to see of one who does.
 func TestSCRAMHidesWhoExists(t *testing.T) {
 	t.Parallel()
