@@ -41,9 +41,12 @@ func (s *Server) callerOf(p *peer) identity.Caller {
 	}
 	var c identity.Caller
 	var err error
-	if p.signedIn {
+	switch {
+	case p.watched != nil:
+		c, err = p.watched.Latest()
+	case p.signedIn:
 		c, err = s.o.Auth.Renew(p.caller)
-	} else {
+	default:
 		c, err = s.o.Auth.Nobody(p.remote)
 	}
 	if err != nil {

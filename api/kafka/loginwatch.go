@@ -24,7 +24,7 @@ func (w loginWatch) CallerChanged(ended *problem.Error) {
 
 // watchLogin starts a loginWatch for a client that has signed in. It ends with unwatchLogin.
 func (s *Server) watchLogin(p *peer) {
-	if s.o.Callers == nil {
+	if s.o.Callers == nil || p.caller.Login.Open {
 		return
 	}
 	w := loginWatch{p.conn, s.o.Clock, p.caller.Login.Expires}

@@ -48,10 +48,26 @@ func (r *Rights) PutRole(name string, row []expr.Value) error {
 		return nil
 	}
 	role, err := roleOf(row)
-	if err == nil {
-		r.roles.Set(name, role)
+	if err != nil {
+		return err
 	}
-	return err
+	if old, ok := r.roles.Get(name); ok {
+		role.lockouts = old.lockouts
+		if old.CanLogin && !role.CanLogin && name != Anonymous {
+			role.lockouts++
+		}
+	}
+	r.roles.Set(name, role)
+	return nil
+}
+
+// Lockouts returns how often a user was set to NOLOGIN since this node loaded its catalog. It
+// reveals a NOLOGIN that was applied together with the next LOGIN.
+func (r *Rights) Lockouts(name string) int {
+	if role := r.Role(name); role != nil {
+		return role.lockouts
+	}
+	return 0
 }
 
 // PutMember makes member a member of role, or no longer.
