@@ -7,10 +7,13 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// isFenced reports whether the rows read so far may follow a change of privileges in another Raft
-// group that the subscription has not taken into account.
+// isFenced reports whether the rows read so far may follow a change of privileges that the
+// subscription has not taken into account, on this node or in a Raft group that lags here.
 func (s *Subscription) isFenced() bool {
 	o := &s.registry.options
+	if o.Materializer.Catalog().Rights() != s.authorizedBy.Load() {
+		return true
+	}
 	needs, ok := o.Materializer.AccessFence(&s.visibility.Load().caller)
 	return ok && (!o.Log.Covers(needs) || o.Materializer.Catalog().Version() != s.authorizedAt)
 }
@@ -36,6 +39,7 @@ func (s *Subscription) passFence(ctx context.Context) error {
 			return err
 		}
 		s.authorizedAt = c.Version()
+		s.authorizedBy.Store(c.Rights())
 	}
 	return nil
 }

@@ -26,11 +26,17 @@ func (f *follower) CallerChanged(ended *problem.Error) {
 	if t == nil {
 		return // followCatalog ends it
 	}
-	caller := s.caller.Caller()
-	if err := problem.As(c.Require(caller, identity.Subscribe, t)); err != nil {
-		s.endWithNotice(err)
-	} else if s.visibilityDiffers(c, caller, t) {
+	caller, err := s.caller.Latest() // at least as new as c
+	if err == nil {
+		err = c.Require(caller, identity.Subscribe, t)
+	}
+	switch {
+	case err != nil:
+		s.endWithNotice(problem.As(err))
+	case s.visibilityDiffers(c, caller, t):
 		s.invalidateVisibility()
+	default:
+		s.authorizedBy.Store(c.Rights())
 	}
 }
 

@@ -147,3 +147,34 @@ func TestEndsWithTheRightsOfItsCaller(t *testing.T) {
 		})
 	}
 }
+
+// A node that catches up applies a revocation and later rows before the watcher runs.
+func TestRowsDoNotOvertakeARevocation(t *testing.T) {
+	t.Parallel()
+	for _, sql := range []string{"SELECT * FROM t", "SELECT sum(n) AS n FROM t"} {
+		r := newRig(t, Options{})
+		r.grant(rights.Everybody, "default", identity.Insert)
+		table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "n BIGINT")
+		var all []*Subscription
+		for _, user := range []string{"ann", "bob"} {
+			r.setRole(rights.Role{Name: user, CanLogin: true})
+			r.grant(user, "default", identity.Subscribe)
+			s := r.subscribe(as(testContext(t), user), Request{SQL: sql, Snapshot: true})
+			until(t, s, isReady)
+			all = append(all, s)
+		}
+		r.registry.callers.Close()
+		r.grant("ann", "default", identity.Select)
+		r.setRole(rights.Role{Name: "bob"})
+		r.setRole(rights.Role{Name: "bob", CanLogin: true})
+		r.write(r.put(table, 1, 1))
+		for _, s := range all {
+			until(t, s, func(e received) bool {
+				if e.Type != Failed && e.Type != Progress {
+					t.Fatalf("%s: %s receives %+v", sql, s.owner, e)
+				}
+				return e.Type == Failed
+			})
+		}
+	}
+}

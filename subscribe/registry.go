@@ -118,6 +118,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	r.store.takeOver(&q, row)
 	s := &Subscription{id: cmp.Or(q.key, rand.Text()), registry: r, request: q, owner: caller.Name, resumed: q.From != nil}
 	s.mu.mark = q.mark
+	s.authorizedBy.Store(r.options.Materializer.Catalog().Rights())
 	s.done, s.wakeup = make(chan struct{}), make(chan struct{}, 1)
 	if err := r.openVisibility(ctx, s, caller, find); err != nil {
 		return nil, err

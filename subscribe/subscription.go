@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // Subscription is one running live query. It has no goroutine: Next does all the work, so an idle
@@ -57,8 +58,10 @@ type Subscription struct {
 	inFiles        bool            // the next changes come from replay
 	bookmarksInLog bool            // positions from the log also carry the bookmark of replay
 
-	authorizedAt uint64      // the catalog version with which passFence last checked the caller
-	changeover   *changeover // to the caller's current visibility; nil: none
+	authorizedAt uint64 // the catalog version with which passFence last checked the caller
+
+	authorizedBy atomic.Pointer[rights.Rights] // the newest that the subscription has taken into account
+	changeover   *changeover                   // to the caller's current visibility; nil: none
 
 	visibility atomic.Pointer[visibilityState]
 	stale      atomic.Bool   // visibility may be outdated
