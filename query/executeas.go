@@ -52,7 +52,7 @@ func actFor(r *rights.Rights, by *identity.Caller, name string, now int64) (iden
 		return none, problem.New(problem.Forbidden, "only administrators act for the user %q", name)
 	}
 	login := by.Login
-	login.Claims, login.Role, login.Since = "", "", 0
+	login.Claims, login.Role, login.Since, login.Epoch = "", "", 0, 0
 	login.Foreign = role == nil
 	if login.Scope == nil && !by.Admin {
 		login.Scope = &identity.Scope{} // the user's tokens and password are not for services

@@ -61,9 +61,17 @@ func (s *Service) checkDigest(ctx context.Context, t *signed) error {
 	if err := s.log.NewCatchUp().Wait(ctx); err != nil {
 		return err
 	}
+	return s.matchDigest(t)
+}
+
+// matchDigest is checkDigest for the changes that this node has applied.
+func (s *Service) matchDigest(t *signed) error {
+	if t.Password == "" {
+		return nil
+	}
 	hash, err := s.passwordHash(t.Name)
 	if err == nil && passwordDigest(hash) != t.Password {
-		return problem.New(problem.Unauthorized, "the password has changed").WithHint("load the table again")
+		return problem.New(problem.Unauthorized, "the password has changed").WithHint("request a new ticket, or load the table again")
 	}
 	return err
 }

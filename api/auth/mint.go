@@ -111,6 +111,13 @@ func (s *Service) Ticket(ctx context.Context, caller *identity.Caller) (string, 
 	t := signedOf(caller)
 	expires := s.clock.Now().Add(TicketAge)
 	t.Ticket, t.Until = true, expires.UnixMicro()
+	if usedPassword(caller) {
+		hash, err := s.passwordHash(caller.Name)
+		if err != nil {
+			return "", time.Time{}, err
+		}
+		t.Password = passwordDigest(hash)
+	}
 	ticket, err := s.sign(ctx, &t)
 	return ticket, expires, err
 }
@@ -124,6 +131,11 @@ func (s *Service) redeem(ctx context.Context, ticket, address string) (_ identit
 	}
 	if err != nil {
 		return identity.Caller{}, err
+	}
+	if s.matchDigest(t) != nil { // this node may not have the new password yet
+		if err := s.checkDigest(ctx, t); err != nil {
+			return identity.Caller{}, err
+		}
 	}
 	return s.Renew(identity.Caller{Name: t.Name, Login: s.loginOf(t, address)})
 }

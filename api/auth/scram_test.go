@@ -105,6 +105,34 @@ func TestSCRAMRejectsAPasswordThatChangesDuringTheExchange(t *testing.T) {
 	}
 }
 
+func TestLockoutEndsLoginsAndTickets(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.create("bob", "leaked")
+	s := r.service(nil)
+	signIn := func(password string) (identity.Caller, string) {
+		c, err := s.Password(t.Context(), "bob", password, "")
+		must(t, err)
+		ticket, _, err := s.Ticket(t.Context(), &c)
+		must(t, err)
+		_, err = s.redeem(t.Context(), ticket, "")
+		must(t, err)
+		_, err = s.Renew(c)
+		must(t, err)
+		return c, ticket
+	}
+	old, ticket := signIn("leaked")
+	r.put(catalog.SystemRoles, &rights.Role{Name: "bob"})
+	r.create("bob", "new")
+	signIn("new")
+	if _, err := s.Renew(old); !problem.Is(err, problem.Unauthorized) {
+		t.Errorf("the old login gives %v", err)
+	}
+	if _, err := s.redeem(t.Context(), ticket, ""); !problem.Is(err, problem.Unauthorized) {
+		t.Errorf("the old ticket gives %v", err)
+	}
+}
+
 // What a stranger sees of a user who does not exist is what there is to see of one who does.
 func TestSCRAMHidesWhoExists(t *testing.T) {
 	t.Parallel()

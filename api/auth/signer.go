@@ -42,7 +42,7 @@ type signed struct {
 	ByRoles string          `json:"by_roles,omitempty"`
 	Key     string          `json:"key,omitempty"`
 
-	Password string `json:"password,omitempty"` // the passwordDigest with which a FileToken ends
+	Password string `json:"password,omitempty"` // the passwordDigest with which a ticket ends
 }
 
 // signedOf returns what a token says whose bearer is to be c.

@@ -41,12 +41,9 @@ func (s *Server) callerOf(p *peer) identity.Caller {
 	}
 	var c identity.Caller
 	var err error
-	switch {
-	case p.watched != nil:
-		c, err = p.watched.Latest()
-	case p.signedIn:
+	if p.signedIn {
 		c, err = s.o.Auth.Renew(p.caller)
-	default:
+	} else {
 		c, err = s.o.Auth.Nobody(p.remote)
 	}
 	if err != nil {

@@ -24,7 +24,6 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -108,21 +107,6 @@ type oneBroker struct{ *kgo.Broker }
 // Request implements kmsg.Requestor.
 func (b oneBroker) Request(ctx context.Context, q kmsg.Request) (kmsg.Response, error) {
 	return b.RetriableRequest(ctx, q)
-}
-
-func TestLockoutEndsALoginThatNeverSawIt(t *testing.T) {
-	t.Parallel()
-	k := closedStack(t)
-	watcher := callers.New(k.state, k.server.o.Clock)
-	watcher.Close() // like a stalled node, it sees neither change
-	ann, bob := watcher.Watch(identity.Caller{Name: "ann"}), watcher.Watch(identity.Caller{Name: "bob"})
-	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann"}))(t))
-	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann", CanLogin: true}))(t))
-	if _, err := ann.Latest(); err == nil {
-		t.Error("the login survives NOLOGIN and LOGIN")
-	}
-	must(bob.Latest())(t)
-	must(watcher.Watch(identity.Caller{Name: "ann"}).Latest())(t)
 }
 
 // TestSignedOut makes sure that who was locked out for a moment has to sign in again.

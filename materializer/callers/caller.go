@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // Caller is one who stays: the user of a connection or a stream. It is safe for concurrent use.
@@ -21,7 +20,6 @@ type Caller struct {
 	until     int64          // when it expires, in microseconds; 0: never
 	warned    bool           // Expires has told it
 	ended     *problem.Error // why it is not signed in any more; nil: it is
-	lockouts  int            // the last result of Rights.Lockouts
 	followers []Follower
 }
 
@@ -48,25 +46,11 @@ func (k *Caller) Latest() (identity.Caller, error) {
 	if k.ended != nil {
 		return identity.Caller{}, k.ended
 	}
-	c, err := k.resolve(k.watcher.state.Catalog().Rights(), clock.Micros(k.watcher.clock))
+	c, err := k.watcher.state.Catalog().Rights().Caller(k.now.Name, k.now.Login, clock.Micros(k.watcher.clock))
 	if err == nil {
 		k.now = &c
 	}
 	return c, err
-}
-
-// resolve returns the caller with the privileges in r. k.mu must be held.
-func (k *Caller) resolve(r *rights.Rights, now int64) (identity.Caller, error) {
-	c, err := r.Caller(k.now.Name, k.now.Login, now)
-	if err != nil {
-		return c, err
-	}
-	lockouts := r.Lockouts(c.Name)
-	if lockouts > k.lockouts {
-		return identity.Caller{Name: c.Name, Login: c.Login}, problem.New(problem.Unauthorized, "the user %q was locked out and must sign in again", c.Name)
-	}
-	k.lockouts = lockouts
-	return c, nil
 }
 
 // Ended says why the caller is not signed in any more. It returns nil if it is.
@@ -144,7 +128,7 @@ func (k *Caller) look(now int64, changed bool) {
 	changed = changed || k.until != 0 && k.until <= now
 	if changed {
 		r := k.watcher.state.Catalog().Rights() // under mu, so that older rights never replace newer ones
-		c, err := k.resolve(r, now)
+		c, err := r.Caller(k.now.Name, k.now.Login, now)
 		k.now, k.ended, k.until = &c, problem.As(err), expiryOf(r, &c)
 	}
 	until, ended := k.until, k.ended

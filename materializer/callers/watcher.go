@@ -57,7 +57,7 @@ func (w *Watcher) Close() {
 // Watch looks after a caller until its Close. c may be from before the last change of the rights,
 // so the returned Caller may have ended already.
 func (w *Watcher) Watch(c identity.Caller) *Caller {
-	k := &Caller{watcher: w, now: &c, lockouts: w.state.Catalog().Rights().Lockouts(c.Name)}
+	k := &Caller{watcher: w, now: &c}
 	w.mu.Lock()
 	w.watched[k] = struct{}{}
 	w.mu.Unlock()

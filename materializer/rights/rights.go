@@ -61,15 +61,6 @@ func (r *Rights) PutRole(name string, row []expr.Value) error {
 	return nil
 }
 
-// Lockouts returns how often a user was set to NOLOGIN since this node loaded its catalog. It
-// reveals a NOLOGIN that was applied together with the next LOGIN.
-func (r *Rights) Lockouts(name string) int {
-	if role := r.Role(name); role != nil {
-		return role.lockouts
-	}
-	return 0
-}
-
 // PutMember makes member a member of role, or no longer.
 func (r *Rights) PutMember(role, member string, is bool) {
 	of, _ := r.groups.Get(member)

@@ -31,7 +31,7 @@ type Role struct {
 	ValidUntil int64 // microseconds; 0: for ever
 	Limits     Limits
 	Created    int64 // microseconds
-	lockouts   int   // see Rights.Lockouts
+	lockouts   int   // changes to NOLOGIN since this node loaded its catalog
 }
 
 // IsPredefined reports whether a role has the name without having been created.
