@@ -29,12 +29,15 @@ type flood struct {
 	rows  int
 }
 
+// floodTable is dropped after its round is checked, so that later replicas need not include it.
+const floodTable = "flood"
+
 // flood creates a table for large rows through the leader, and returns the leader and the table.
 func (s *scene) flood(ctx context.Context) (leader *cluster.Node, f *flood, err error) {
 	if leader, err = s.leader(ctx); err != nil {
 		return nil, nil, err
 	}
-	f = &flood{table: s.namespace + ".flood"} // dropped with the other tables of the round
+	f = &flood{table: s.namespace + "." + floodTable}
 	if _, err := leader.Client.SQL(ctx, "CREATE TABLE "+f.table+" (id BIGINT PRIMARY KEY, v TEXT)"); err != nil {
 		return nil, nil, fmt.Errorf("make table to flood: %w", err)
 	}

@@ -145,7 +145,7 @@ func (r *run) all(ctx context.Context, chosen []*fault) error {
 			failed = round.play(ctx)
 		}
 		if failed == nil {
-			failed = r.dropOld(ctx)
+			failed = errors.Join(round.load.DropTable(ctx, floodTable), r.dropOld(ctx))
 		}
 		r.loads = append(r.loads, round.load)
 		if failed != nil {

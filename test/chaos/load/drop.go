@@ -11,6 +11,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// DropTable removes one table of the load's schema, if it exists.
+func (l *Load) DropTable(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, prepareTime)
+	defer cancel()
+	defer l.targets[0].client.HTTP.CloseIdleConnections()
+	_, err := l.run(ctx, "drop "+name, "DROP TABLE IF EXISTS "+l.options.Namespace+"."+name)
+	return err
+}
+
 // Drop removes the tables and topics that Prepare created.
 func (l *Load) Drop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareTime)
