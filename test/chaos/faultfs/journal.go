@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"sync"
 	"syscall"
 )
 
@@ -18,6 +19,8 @@ type journal struct {
 	files map[fileID]*pages
 	dirs  map[fileID]*names
 	seq   int
+
+	discarding sync.WaitGroup
 }
 
 func newJournal(lost string) (*journal, error) {
@@ -85,6 +88,7 @@ func (j *journal) size() (pages, names int) {
 // rollBack reverts the backing directory to a state that a power loss could leave, and clears the
 // journal.
 func (j *journal) rollBack(keep int, rnd *rand.Rand) error {
+	j.discarding.Wait()
 	var errs []error
 	for _, p := range sortedFiles(j.files) {
 		errs = append(errs, p.rollBack(keep, rnd), p.file.Close())
@@ -98,6 +102,7 @@ func (j *journal) rollBack(keep int, rnd *rand.Rand) error {
 }
 
 func (j *journal) close() error {
+	j.discarding.Wait()
 	var errs []error
 	for _, p := range j.files {
 		errs = append(errs, p.file.Close())

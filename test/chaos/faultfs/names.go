@@ -83,17 +83,28 @@ func (j *journal) syncDir(path string) error {
 	if err != nil {
 		return err
 	}
-	var errs []error
+	var spares []string
 	for _, other := range j.dirs {
 		other.ops = slices.DeleteFunc(other.ops, func(op nameOp) bool {
 			done := other == n || op.from == n
 			if done && op.spare != "" {
-				errs = append(errs, os.Remove(op.spare))
+				spares = append(spares, op.spare)
 			}
 			return done
 		})
 	}
-	return errors.Join(errs...)
+	j.discard(spares)
+	return nil
+}
+
+// discard removes spare links in the background. There can be thousands, and the caller's lock
+// blocks all writes.
+func (j *journal) discard(spares []string) {
+	j.discarding.Go(func() {
+		for _, path := range spares {
+			_ = os.Remove(path) // close removes any that remain
+		}
+	})
 }
 
 // rollBackNames undoes directory operations, newest first. For each directory, it keeps a random
@@ -161,15 +172,16 @@ func (j *journal) forget(path string) error {
 	if err != nil {
 		return err
 	}
-	errs := []error{n.dir.Close()}
+	var spares []string
 	for _, op := range n.ops {
 		if op.spare != "" {
-			errs = append(errs, os.Remove(op.spare))
+			spares = append(spares, op.spare)
 		}
 	}
+	j.discard(spares)
 	n.ops, n.gone = nil, true
 	delete(j.dirs, id)
-	return errors.Join(errs...)
+	return n.dir.Close()
 }
 
 // undo reverts one operation. If the creation of the parent directory has been undone, the entry no
