@@ -8,7 +8,7 @@ import (
 )
 
 // loginWatch closes a connection whose user may no longer sign in. Checking each request is not
-// enough: an idle connection would survive NOLOGIN and work again after LOGIN.
+// enough: an idle connection would stay open and count against the limits of its user.
 type loginWatch struct {
 	conn    io.Closer
 	clock   clock.Clock
