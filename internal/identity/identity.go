@@ -40,7 +40,7 @@ type Login struct {
 	Since int64
 	// Epoch increases with each NOLOGIN of the user, so the login stays ended after LOGIN. It is
 	// meaningful only on this node; 0: not known yet.
-	Epoch int
+	Epoch uint64
 	By    Service // the maker of the token; zero if nobody who acts for others made it
 	Key   Key     // the identity provider's key that signed the token; nil if it cannot be withdrawn
 	// Temporary is the schema of the SQL session's temporary objects; empty: there is no session

@@ -116,7 +116,7 @@ func (c *Catalog) applyRights(table log.TableID, key, raw []byte) error {
 	c.rights, err = c.rights.Change(func(n *rights.Rights) error {
 		switch table {
 		case SystemRoles:
-			return n.PutRole(id[0].Str(), values)
+			return n.PutRole(id[0].Str(), values, c.version)
 		case SystemRoleMembers:
 			n.PutMember(id[0].Str(), id[1].Str(), raw != nil)
 			return nil

@@ -32,10 +32,10 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 		return c, problem.New(problem.Unauthorized, "the role %q cannot log in", name)
 	case login.Since != 0 && login.Since != role.Created:
 		return c, problem.New(problem.Unauthorized, "the user %q was dropped; who has the name now is another one", name)
-	case login.Epoch != 0 && login.Epoch <= role.lockouts:
+	case login.Epoch != 0 && login.Epoch <= role.lockedAt:
 		return c, problem.New(problem.Unauthorized, "the user %q was locked out and must sign in again", name)
 	default:
-		c.Login.Since, c.Login.Epoch = role.Created, role.lockouts+1
+		c.Login.Since, c.Login.Epoch = role.Created, role.lockedAt+1
 	}
 	has := r.effectiveOf(&c)
 	super := has.super

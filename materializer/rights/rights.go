@@ -42,7 +42,8 @@ func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
 // The methods that put and remove what a row of a system table says are for Change alone.
 
 // PutRole adds or replaces a role by its row in system.roles; nil removes the role called name.
-func (r *Rights) PutRole(name string, row []expr.Value) error {
+// version is that of the resulting catalog.
+func (r *Rights) PutRole(name string, row []expr.Value, version uint64) error {
 	if row == nil {
 		r.roles.Delete(name)
 		return nil
@@ -52,9 +53,9 @@ func (r *Rights) PutRole(name string, row []expr.Value) error {
 		return err
 	}
 	if old, ok := r.roles.Get(name); ok {
-		role.lockouts = old.lockouts
+		role.lockedAt = old.lockedAt
 		if old.CanLogin && !role.CanLogin && name != Anonymous {
-			role.lockouts++
+			role.lockedAt = max(role.lockedAt, version)
 		}
 	}
 	r.roles.Set(name, role)
