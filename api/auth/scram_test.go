@@ -105,6 +105,26 @@ func TestSCRAMRejectsAPasswordThatChangesDuringTheExchange(t *testing.T) {
 	}
 }
 
+func TestPasswordThatChangesDuringItsCheck(t *testing.T) {
+	t.Parallel()
+	r, pending := newRig(t), ""
+	s := r.service(func(o *Options) {
+		o.Clock = overtakingClock{r, func() {
+			if pending != "" {
+				r.create("bob", pending)
+				pending = ""
+			}
+		}}
+	})
+	for password, refused := range map[string]bool{"old": false, "new": true} {
+		r.create("bob", "old")
+		pending = password
+		if _, err := s.Password(t.Context(), "bob", "old", ""); (err != nil) != refused {
+			t.Errorf("the password is set to %q during the check: %v", password, err)
+		}
+	}
+}
+
 func TestLockoutEndsLoginsAndTickets(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
