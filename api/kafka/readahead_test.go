@@ -4,12 +4,16 @@ import (
 	"bytes"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/log"
 )
 
 // fetchOf asks for the records of a topic's partition 0 from an offset on, at most a megabyte.
@@ -209,13 +213,24 @@ func sensorFetch(partitions ...int32) *kmsg.FetchRequest {
 	return q
 }
 
+// watchedLog records that a fetch has begun to wait.
+type watchedLog struct {
+	Log
+	waiting atomic.Bool
+}
+
+func (l *watchedLog) AfterEnd(p log.Partition, end log.Offset, f func()) (func(), error) {
+	l.waiting.Store(true)
+	return l.Log.AfterEnd(p, end, f)
+}
+
 func TestWaitingFetchOmitsADroppedColumn(t *testing.T) {
 	t.Parallel()
-	k := startStack(t, nil)
+	watched, now := &watchedLog{}, clock.NewManual(time.Now())
+	k := startStack(t, func(o *Options) { watched.Log, o.Log, o.Clock = o.Log, watched, now })
 	table := k.sensors(1)
 	k.putBatch(table, 0, 1)
 	b, q := k.client().Broker(1), sensorFetch(0)
-	fetchOf(t, b, "iot.sensors", 0) // connects
 	q.MinBytes, q.MaxWaitMillis = 2000, 60_000
 	var reply kmsg.Response
 	done := make(chan error, 1)
@@ -224,11 +239,11 @@ func TestWaitingFetchOmitsADroppedColumn(t *testing.T) {
 		reply, err = b.RetriableRequest(t.Context(), q)
 		done <- err
 	}()
-	time.Sleep(rereadAfter)
+	eventually(t, "the fetch waits", watched.waiting.Load)
 	a := table.Alter()
 	must(a, a.DropColumn("heat"))(t)
 	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
-	time.Sleep(5 * rereadAfter)
+	now.Move(2 * rereadAfter)
 	row := &kgo.Record{Topic: "iot.sensors", Value: []byte(`{"id":7,"name":"` + strings.Repeat("x", 2000) + `"}`)}
 	must(row, k.client().ProduceSync(t.Context(), row).FirstErr())(t)
 	must(q, <-done)(t)

@@ -30,16 +30,22 @@ func (s *served) kafkaUser(m sasl.Mechanism, opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// TestUsersByKafka makes a user, gives it a right and takes that back, as kafka-configs.sh and
-// kafka-acls.sh do, and signs it in wherever there is a door.
-func TestUsersByKafka(t *testing.T) {
+// startWithRoot returns a server that requires a login, and a function that runs SQL as root.
+func startWithRoot(t *testing.T) (*served, func(sql string)) {
+	t.Helper()
 	c := testConfig(t.TempDir())
 	c.Auth.RootPassword = "root"
 	s := start(t, c)
-	must := func(sql string) {
+	return s, func(sql string) {
 		t.Helper()
 		s.want(s.body(http.MethodPost, "/v1/sql", `{"sql": "`+sql+`"}`, "Authorization", basic("root", "root")), `"results"`)
 	}
+}
+
+// TestUsersByKafka makes a user, gives it a right and takes that back, as kafka-configs.sh and
+// kafka-acls.sh do, and signs it in wherever there is a door.
+func TestUsersByKafka(t *testing.T) {
+	s, must := startWithRoot(t)
 	must("CREATE SCHEMA app; CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)")
 	root := s.kafkaUser(scram.Auth{User: "root", Pass: "root"}.AsSha512Mechanism())
 	set := func(name, password string) {
@@ -139,13 +145,7 @@ func TestUsersByKafka(t *testing.T) {
 }
 
 func TestIdleKafkaConnectionEndsWithItsLogin(t *testing.T) {
-	c := testConfig(t.TempDir())
-	c.Auth.RootPassword = "root"
-	s := start(t, c)
-	must := func(sql string) {
-		t.Helper()
-		s.want(s.body(http.MethodPost, "/v1/sql", `{"sql": "`+sql+`"}`, "Authorization", basic("root", "root")), `"results"`)
-	}
+	s, must := startWithRoot(t)
 	for name, end := range map[string]string{"ann": "ALTER USER ann NOLOGIN", "bob": "DROP USER bob"} {
 		must("CREATE USER " + name + " PASSWORD 'secret'")
 		var conn net.Conn
