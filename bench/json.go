@@ -176,9 +176,9 @@ func (r *jsonRun) group(ctx context.Context) error {
 	}
 	for _, column := range []string{"shop", "author"} {
 		what := "by " + column + ", ms"
-		for name, one := range r.ours {
-			query := "SELECT " + column + ", count(*), sum(amount) FROM TABLE GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT 10"
-			reports, err := one.groupFlushed(ctx, &peerReport{System: name, Table: "notes", Query: query})
+		query := "SELECT " + column + ", count(*), sum(amount) FROM TABLE GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT 10"
+		for _, name := range slices.Repeat(slices.Sorted(maps.Keys(r.ours)), r.turns) {
+			reports, err := r.ours[name].groupFlushed(ctx, &peerReport{System: name, Table: "notes", Query: query})
 			if err != nil {
 				return err
 			}
