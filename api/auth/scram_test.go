@@ -141,15 +141,27 @@ func TestLockoutEndsLoginsAndTickets(t *testing.T) {
 		must(t, err)
 		return c, ticket
 	}
-	old, ticket := signIn("leaked")
-	r.put(catalog.SystemRoles, &rights.Role{Name: "bob"})
+	for _, now := range []int64{200, 100} { // the clock is set back
+		old, ticket := signIn("leaked")
+		for _, canLogin := range []bool{false, true} {
+			all, err := r.options.Materializer.Catalog().ChangeRole(&rights.Role{Name: "bob", CanLogin: canLogin}, now)
+			must(t, err)
+			for _, m := range all {
+				r.propose(m)
+			}
+		}
+		if _, err := s.Renew(old); !problem.Is(err, problem.Unauthorized) {
+			t.Errorf("a login from before the lockout gives %v", err)
+		}
+		if _, err := s.redeem(t.Context(), ticket, ""); !problem.Is(err, problem.Unauthorized) {
+			t.Errorf("a ticket from before the lockout gives %v", err)
+		}
+	}
+	_, ticket := signIn("leaked")
 	r.create("bob", "new")
 	signIn("new")
-	if _, err := s.Renew(old); !problem.Is(err, problem.Unauthorized) {
-		t.Errorf("the old login gives %v", err)
-	}
 	if _, err := s.redeem(t.Context(), ticket, ""); !problem.Is(err, problem.Unauthorized) {
-		t.Errorf("the old ticket gives %v", err)
+		t.Errorf("a ticket for the old password gives %v", err)
 	}
 }
 

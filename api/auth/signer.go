@@ -37,6 +37,7 @@ type signed struct {
 	Scope   *identity.Scope `json:"scope,omitempty"`
 	Expires int64           `json:"expires,omitempty"`
 	Since   int64           `json:"since,omitempty"`
+	Epoch   int64           `json:"epoch,omitempty"`
 	By      string          `json:"by,omitempty"`
 	BySince int64           `json:"by_since,omitempty"`
 	ByRoles string          `json:"by_roles,omitempty"`
@@ -50,7 +51,7 @@ func signedOf(c *identity.Caller) signed {
 	l := &c.Login
 	t := signed{
 		Name: c.Name, Open: l.Open, Foreign: l.Foreign, Role: l.Role, Claims: json.RawMessage(l.Claims), Token: l.Token, Scope: l.Scope,
-		Expires: l.Expires, Since: l.Since, By: l.By.Name, BySince: l.By.Since, ByRoles: l.By.Roles,
+		Expires: l.Expires, Since: l.Since, Epoch: l.Epoch, By: l.By.Name, BySince: l.By.Since, ByRoles: l.By.Roles,
 	}
 	if l.Key != nil {
 		t.Key = l.Key.ID()
@@ -62,7 +63,7 @@ func signedOf(c *identity.Caller) signed {
 func (s *Service) loginOf(t *signed, address string) identity.Login {
 	l := identity.Login{
 		Open: t.Open, Foreign: t.Foreign, Role: t.Role, Claims: string(t.Claims), Token: t.Token, Signed: t.At, Scope: t.Scope,
-		Expires: t.Expires, Since: t.Since, By: identity.Service{Name: t.By, Since: t.BySince, Roles: t.ByRoles}, Address: address,
+		Expires: t.Expires, Since: t.Since, Epoch: t.Epoch, By: identity.Service{Name: t.By, Since: t.BySince, Roles: t.ByRoles}, Address: address,
 	}
 	if t.Key != "" && s.verifier != nil {
 		l.Key = s.verifier.Key(t.Key)

@@ -120,11 +120,11 @@ func TestSignedOut(t *testing.T) {
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.None {
 		t.Fatalf("ann gets %d", code)
 	}
-	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann"}))(t))
+	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann"}, 1))(t))
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.TopicAuthorization {
 		t.Errorf("ann may not log in and gets %d", code)
 	}
-	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann", CanLogin: true}))(t))
+	k.write(must(k.state.Catalog().ChangeRole(&rights.Role{Name: "ann", CanLogin: true}, 1))(t))
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.None || count.Load() != 2 {
 		t.Errorf("ann gets %d, over %d connections", code, count.Load())
 	}

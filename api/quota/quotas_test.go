@@ -20,7 +20,7 @@ func newQuotas(t testing.TB, roles ...*rights.Role) (*Quotas, *clock.Manual) {
 			if err != nil {
 				return err
 			}
-			if err := n.PutRole(role.Name, row, 1); err != nil {
+			if err := n.PutRole(role.Name, row); err != nil {
 				return err
 			}
 		}

@@ -38,9 +38,9 @@ type Login struct {
 	// when the user was created, in microseconds; 0: not known yet. A user who is created later under
 	// the same name is somebody else.
 	Since int64
-	// Epoch increases with each NOLOGIN of the user, so the login stays ended after LOGIN. It is
-	// meaningful only on this node; 0: not known yet.
-	Epoch uint64
+	// Epoch is greater than the time of every NOLOGIN of the user before this login, and not greater
+	// than that of any later one. 0: not known yet.
+	Epoch int64
 	By    Service // the maker of the token; zero if nobody who acts for others made it
 	Key   Key     // the identity provider's key that signed the token; nil if it cannot be withdrawn
 	// Temporary is the schema of the SQL session's temporary objects; empty: there is no session

@@ -3,6 +3,7 @@ package catalog
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/expr"
@@ -116,7 +117,7 @@ func (c *Catalog) applyRights(table log.TableID, key, raw []byte) error {
 	c.rights, err = c.rights.Change(func(n *rights.Rights) error {
 		switch table {
 		case SystemRoles:
-			return n.PutRole(id[0].Str(), values, c.version)
+			return n.PutRole(id[0].Str(), values)
 		case SystemRoleMembers:
 			n.PutMember(id[0].Str(), id[1].Str(), raw != nil)
 			return nil
@@ -134,8 +135,8 @@ func (c *Catalog) applyRights(table log.TableID, key, raw []byte) error {
 	return err
 }
 
-// applyCredential records storages, whether root has a password, and when signed tokens were revoked.
-// The catalog holds no other information about the secrets in system.credentials.
+// applyCredential records storages, lockouts, whether root has a password, and when signed tokens were
+// revoked. The catalog holds no other information about the secrets in system.credentials.
 func (c *Catalog) applyCredential(key, raw []byte) error {
 	t := c.TableByID(SystemCredentials)
 	id, err := row.DecodeKey(t.Schema(), key)
@@ -148,12 +149,14 @@ func (c *Catalog) applyCredential(key, raw []byte) error {
 		return c.applyStorage(name, raw)
 	case kind == credential.Password && name == rights.Root:
 		change = func(n *rights.Rights) { n.PutRootPassword(raw != nil) }
-	case kind == credential.Key && name == credential.SignedSince && raw != nil:
-		decoded, err := t.DecodeRow(raw)
+	case kind == credential.Lockout:
+		at, err := credentialTime(t, raw)
 		if err != nil {
 			return err
 		}
-		since, err := strconv.ParseInt(decoded.Column(2).Str(), 10, 64)
+		change = func(n *rights.Rights) { n.PutLockout(strings.Clone(name), at) }
+	case kind == credential.Key && name == credential.SignedSince && raw != nil:
+		since, err := credentialTime(t, raw)
 		if err != nil {
 			return err
 		}
@@ -166,4 +169,16 @@ func (c *Catalog) applyCredential(key, raw []byte) error {
 		return nil
 	})
 	return err
+}
+
+// credentialTime decodes a row of system.credentials that holds a time. It returns 0 if raw is nil.
+func credentialTime(t *Table, raw []byte) (int64, error) {
+	if raw == nil {
+		return 0, nil
+	}
+	decoded, err := t.DecodeRow(raw)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(decoded.Column(2).Str(), 10, 64)
 }

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"kalamlog.dev/kalam/internal/credential"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
@@ -77,8 +79,8 @@ func (c *Catalog) CheckRole(name string) error {
 }
 
 // ChangeRole returns the mutations of ALTER ROLE: r replaces the role of its name. NOLOGIN ends the
-// user's sessions.
-func (c *Catalog) ChangeRole(r *rights.Role) ([]Mutation, error) {
+// user's sessions, connections and tickets. now is in microseconds.
+func (c *Catalog) ChangeRole(r *rights.Role, now int64) ([]Mutation, error) {
 	old, err := c.FindRole(r.Name)
 	if err != nil {
 		return nil, err
@@ -96,7 +98,12 @@ func (c *Catalog) ChangeRole(r *rights.Role) ([]Mutation, error) {
 	if !r.CanLogin {
 		d.sessions(c.rights.TokensOf(r.Name))
 	}
-	return d.all, d.err
+	if r.CanLogin || !old.CanLogin || r.Name == rights.Anonymous {
+		return d.all, d.err
+	}
+	at := max(now, c.rights.Lockout(r.Name)+1) // the clock may have been set back
+	lockout, err := c.PutCredential(credential.Lockout, r.Name, strconv.FormatInt(at, 10))
+	return append(d.all, lockout), cmp.Or(d.err, err)
 }
 
 // patch returns the Patch that changes the row before into after, or no mutation if they are equal.
@@ -138,6 +145,7 @@ func (c *Catalog) DropRole(name string) ([]Mutation, error) {
 		d.remove(SystemACLs, a.Key()...)
 	}
 	d.password(name)
+	d.credential(credential.Lockout, name)
 	d.remove(SystemRoles, expr.TextOf(name))
 	kind, key := DroppedRoleKey(name)
 	dropped, err := c.PutCredential(kind, key, "true")

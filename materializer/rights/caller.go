@@ -17,7 +17,7 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 	if err := r.checkToken(&login, now); err != nil {
 		return c, err
 	}
-	role := r.Role(name)
+	role, lockout := r.Role(name), r.Lockout(name)
 	switch {
 	case login.Foreign && (name == Anonymous || role != nil && role.CanLogin):
 		return c, problem.New(problem.Unauthorized, "%q is also a user of this server, so a token of others cannot name it", name)
@@ -32,10 +32,10 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 		return c, problem.New(problem.Unauthorized, "the role %q cannot log in", name)
 	case login.Since != 0 && login.Since != role.Created:
 		return c, problem.New(problem.Unauthorized, "the user %q was dropped; who has the name now is another one", name)
-	case login.Epoch != 0 && login.Epoch <= role.lockedAt:
+	case login.Epoch != 0 && login.Epoch <= lockout:
 		return c, problem.New(problem.Unauthorized, "the user %q was locked out and must sign in again", name)
 	default:
-		c.Login.Since, c.Login.Epoch = role.Created, role.lockedAt+1
+		c.Login.Since, c.Login.Epoch = role.Created, max(login.Epoch, lockout+1) // a ticket can be ahead of this node
 	}
 	has := r.effectiveOf(&c)
 	super := has.super

@@ -18,6 +18,7 @@ type Rights struct {
 	policies    cow.Map[log.TableID, []*Policy]
 	tokens      cow.Map[string, *Token] // by id
 	acls        cow.Map[string, []*ACL] // by what they are about
+	lockouts    cow.Map[string, int64]  // by user; see Lockout
 	closed      bool                    // root has a password, so nobody is root without signing in
 	signedSince int64                   // tokens that the server signed before are revoked, in microseconds
 
@@ -32,7 +33,7 @@ func New() *Rights { return &Rights{cache: newEffectiveCache()} }
 func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
 	n := &Rights{
 		roles: r.roles.Clone(), groups: r.groups.Clone(), grants: r.grants.Clone(), policies: r.policies.Clone(), tokens: r.tokens.Clone(),
-		acls: r.acls.Clone(), closed: r.closed, signedSince: r.signedSince,
+		acls: r.acls.Clone(), lockouts: r.lockouts.Clone(), closed: r.closed, signedSince: r.signedSince,
 	}
 	err := f(n)
 	n.cache = newEffectiveCache() // n is immutable from here on
@@ -42,8 +43,7 @@ func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
 // The methods that put and remove what a row of a system table says are for Change alone.
 
 // PutRole adds or replaces a role by its row in system.roles; nil removes the role called name.
-// version is that of the resulting catalog.
-func (r *Rights) PutRole(name string, row []expr.Value, version uint64) error {
+func (r *Rights) PutRole(name string, row []expr.Value) error {
 	if row == nil {
 		r.roles.Delete(name)
 		return nil
@@ -51,12 +51,6 @@ func (r *Rights) PutRole(name string, row []expr.Value, version uint64) error {
 	role, err := roleOf(row)
 	if err != nil {
 		return err
-	}
-	if old, ok := r.roles.Get(name); ok {
-		role.lockedAt = old.lockedAt
-		if old.CanLogin && !role.CanLogin && name != Anonymous {
-			role.lockedAt = max(role.lockedAt, version)
-		}
 	}
 	r.roles.Set(name, role)
 	return nil
@@ -117,6 +111,21 @@ func (r *Rights) PutToken(id string, row []expr.Value) error {
 
 // PutRootPassword notes whether root has a password.
 func (r *Rights) PutRootPassword(has bool) { r.closed = has }
+
+// Lockout returns the time of a user's last NOLOGIN in microseconds, or 0 if there was none.
+func (r *Rights) Lockout(user string) int64 {
+	at, _ := r.lockouts.Get(user)
+	return at
+}
+
+// PutLockout sets the Lockout of a user.
+func (r *Rights) PutLockout(user string, at int64) {
+	if at == 0 {
+		r.lockouts.Delete(user)
+	} else {
+		r.lockouts.Set(user, at)
+	}
+}
 
 // SignedSince returns the time before which signed tokens are revoked, in microseconds.
 func (r *Rights) SignedSince() int64 { return r.signedSince }

@@ -35,7 +35,7 @@ func office(t *testing.T) *Rights {
 			{Name: "service", AllRows: true},
 			{Name: "boss", CanLogin: true, Superuser: true},
 		} {
-			if err := n.PutRole(role.Name, rowOf(t, role), 1); err != nil {
+			if err := n.PutRole(role.Name, rowOf(t, role)); err != nil {
 				return err
 			}
 		}
@@ -192,29 +192,19 @@ func TestTokensForSchemas(t *testing.T) {
 	}
 }
 
-// A node reloads its catalog when it installs a replica, while clients remain connected.
-func TestLockoutEndsALoginFromBeforeAReload(t *testing.T) {
+func TestLoginMovesToANodeThatIsBehind(t *testing.T) {
 	t.Parallel()
-	lockAndUnlock := func(version uint64) *Rights {
+	var ann identity.Caller
+	for _, lockout := range []int64{10, 0, 10, 11} {
 		r, err := office(t).Change(func(n *Rights) error {
-			if err := n.PutRole("ann", rowOf(t, &Role{Name: "ann"}), version); err != nil {
-				return err
-			}
-			return n.PutRole("ann", rowOf(t, &Role{Name: "ann", CanLogin: true}), version+1)
+			n.PutLockout("ann", lockout)
+			return nil
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return r
-	}
-	ann, err := lockAndUnlock(10).Caller("ann", identity.Login{}, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := office(t).Caller("ann", ann.Login, 1); err != nil {
-		t.Errorf("after a reload: %v", err)
-	}
-	if _, err := lockAndUnlock(12).Caller("ann", ann.Login, 1); !problem.Is(err, problem.Unauthorized) {
-		t.Errorf("after a reload and another lockout: %v, want %s", err, problem.Unauthorized)
+		if ann, err = r.Caller("ann", ann.Login, 1); problem.Is(err, problem.Unauthorized) != (lockout == 11) {
+			t.Errorf("a login after the lockout at 10, on a node that has the lockout at %d: %v", lockout, err)
+		}
 	}
 }

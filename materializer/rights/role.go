@@ -30,8 +30,7 @@ type Role struct {
 	AllRows    bool  // BYPASSRLS: sees the rows of all users, whatever policies say
 	ValidUntil int64 // microseconds; 0: for ever
 	Limits     Limits
-	Created    int64  // microseconds
-	lockedAt   uint64 // catalog version of the last NOLOGIN; 0: none since the catalog was loaded
+	Created    int64 // microseconds
 }
 
 // IsPredefined reports whether a role has the name without having been created.

@@ -53,8 +53,15 @@ func (e *Engine) CreateRole(ctx context.Context, of call.Statement, once write.O
 		}
 		return all, err
 	})
-	sum.Warnings = warnings
+	sum.Warnings = append(optionWarnings(st.Options), warnings...)
 	return sum, err
+}
+
+func optionWarnings(o parse.RoleOptions) []string {
+	if !o.Conflicting {
+		return nil
+	}
+	return []string{"conflicting options: only the last value of each option takes effect"}
 }
 
 // checkInheritedRows concerns the rows that a user of an identity provider has under the name of a
@@ -90,7 +97,7 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 	if err != nil {
 		return result.Summary{}, err
 	}
-	return s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) (all []catalog.Mutation, err error) {
 		if name == rights.Root && onlyPassword(st.Options) {
 			return c.SetPassword(name, password)
 		}
@@ -102,11 +109,13 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 		if err := s.setRole(&next, st.Options); err != nil {
 			return nil, err
 		}
-		if all, err = c.ChangeRole(&next); err == nil && st.Options.Password != nil {
+		if all, err = c.ChangeRole(&next, s.Now); err == nil && st.Options.Password != nil {
 			all, err = join(all)(c.SetPassword(name, password))
 		}
 		return all, err
 	})
+	sum.Warnings = optionWarnings(st.Options)
+	return sum, err
 }
 
 // mayAlterRole decides who may change a role. Whoever only has a user's token, or acts for the user,

@@ -1,6 +1,8 @@
 package parse
 
 import (
+	"cmp"
+	"reflect"
 	"slices"
 	"strconv"
 
@@ -41,6 +43,10 @@ type RoleOptions struct {
 	ValidUntil *string  // empty: for ever
 	Limits     []Option // WITH (name = value); an empty value removes the limit
 	In         []string // IN ROLE: the roles that a new one becomes a member of
+
+	// Conflicting reports that an option has several values, of which the last applies. PostgreSQL
+	// rejects this, but released versions of Kalam accept it.
+	Conflicting bool
 }
 
 // role reads what follows CREATE, ALTER or DROP and ROLE or USER.
@@ -49,11 +55,11 @@ func (n *native) role(word string, user bool) Statement {
 	switch word {
 	case "create":
 		c := CreateRole{IfNotExists: n.ifNotExists(), Name: n.roleName()}
-		c.Options.CanLogin = &user
-		c.Options = n.roleOptions(c.Options)
+		c.Options = n.roleOptions()
+		c.Options.CanLogin = cmp.Or(c.Options.CanLogin, &user)
 		return n.finish(c)
 	case "alter":
-		return n.finish(AlterRole{Name: n.roleName(), Options: n.roleOptions(RoleOptions{})})
+		return n.finish(AlterRole{Name: n.roleName(), Options: n.roleOptions()})
 	default:
 		d := DropRole{IfExists: n.ifExists()}
 		d.Names = n.roleNames()
@@ -101,15 +107,32 @@ func (n *native) roleNames() []string {
 	return names
 }
 
-// roleOptions adds the options that follow to o.
-func (n *native) roleOptions(o RoleOptions) RoleOptions {
+// roleOptions reads options up to the end of the statement.
+func (n *native) roleOptions() (o RoleOptions) {
+	limits := map[string]string{}
 	for n.err == nil && n.tok.Kind != TokenEnd {
 		n.accept("with")
+		before := o
 		if !n.flag(&o) {
 			n.roleOption(&o)
 		}
+		o.Conflicting = o.Conflicting || o.contradicts(&before)
+		for _, l := range o.Limits[len(before.Limits):] {
+			o.Conflicting = o.Conflicting || cmp.Or(limits[l.Name], l.Value) != l.Value // RESET can precede SET
+			limits[l.Name] = l.Value
+		}
 	}
 	return o
+}
+
+// contradicts reports whether o changes an option that is set in before. It ignores Limits.
+func (o *RoleOptions) contradicts(before *RoleOptions) bool {
+	return overrides(o.CanLogin, before.CanLogin) || overrides(o.Superuser, before.Superuser) || overrides(o.AllRows, before.AllRows) ||
+		overrides(o.ValidUntil, before.ValidUntil) || overrides(o.Password, before.Password)
+}
+
+func overrides[T any](value, before *T) bool {
+	return before != nil && !reflect.DeepEqual(value, before)
 }
 
 // flag reads an option without a value, such as NOSUPERUSER.

@@ -13,6 +13,41 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
+func TestLockoutEndsTicketsOnEveryNode(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.start(1, 2, 3)
+	c.sql(1, `CREATE TABLE t (id BIGINT PRIMARY KEY); CREATE USER ann PASSWORD 'x'; GRANT SUBSCRIBE ON t TO ann`)
+	ticket := func() string {
+		var reply struct {
+			Ticket string `json:"ticket"`
+		}
+		r := http.Request{Header: http.Header{}}
+		r.SetBasicAuth("ann", "x")
+		if err := ask(c.ctx, c.servers[1], "/v1/auth/ticket", "{}", r.Header, &reply); err != nil {
+			t.Fatal(err)
+		}
+		return reply.Ticket
+	}
+	before := ticket()
+	c.sql(1, `ALTER USER ann NOLOGIN; ALTER USER ann LOGIN`)
+	c.kill(2)
+	c.start(2)
+	for node, s := range c.servers {
+		c.sql(node, fmt.Sprintf(`INSERT INTO t VALUES (%d)`, node)) // the node has caught up
+		for ticket, want := range map[string]int{before: http.StatusUnauthorized, ticket(): http.StatusOK} {
+			r, _ := http.NewRequestWithContext(c.ctx, http.MethodGet, s.URL+"/v1/subscribe?sql=SELECT+*+FROM+t&ticket="+ticket, http.NoBody)
+			stream, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if stream.Body.Close(); stream.StatusCode != want {
+				t.Errorf("node %d answers with status %d, want %d", node, stream.StatusCode, want)
+			}
+		}
+	}
+}
+
 // TestSessionsInCluster uses and ends sessions on other nodes than the one that started them.
 func TestSessionsInCluster(t *testing.T) {
 	t.Parallel()

@@ -1,0 +1,31 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestConflictingRoleOptions(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	for options, conflict := range map[string]bool{
+		"NOLOGIN LOGIN":                                   true,
+		"NOSUPERUSER LOGIN SUPERUSER":                     true,
+		"BYPASSRLS NOBYPASSRLS":                           true,
+		"PASSWORD 'ab' PASSWORD 'ac'":                     true,
+		"PASSWORD NULL PASSWORD 'ab'":                     true,
+		"VALID UNTIL 'infinity' VALID UNTIL '2030-01-31'": true,
+		"CONNECTION LIMIT 1 WITH (connections = 2)":       true,
+		"NOLOGIN":                     false,
+		"LOGIN LOGIN":                 false,
+		"PASSWORD 'ab' PASSWORD 'ab'": false,
+		"RESET (requests) SET (requests = 2, connections = 1)": false,
+	} {
+		for _, statement := range []string{"DROP USER IF EXISTS ann; CREATE USER ann ", "ALTER USER ann "} {
+			_, body := inSession(s, "", statement+options)
+			if strings.Contains(body, `"error"`) || strings.Contains(body, "conflicting options") != conflict {
+				t.Errorf("%s%s: %s", statement, options, body)
+			}
+		}
+	}
+}
