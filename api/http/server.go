@@ -197,7 +197,8 @@ func New(o Options) (*Server, error) {
 		auth: o.Auth, schemas: o.Schemas, audit: o.Audit, clock: o.Clock, logger: o.Logger, gatherer: o.Gatherer, cluster: o.Cluster, comparer: o.Comparer, backups: o.Backups, limits: o.Limits,
 		guard: guard, proxies: o.Proxies, notReady: o.NotReady, iceberg: o.Iceberg,
 		boot: bootID(), slots: make(chan struct{}, o.Limits.InFlight), workers: newWorkers(), postgresPort: o.PostgresPort,
-		files: o.Files, shares: share.NewGate(o.Limits.InFlight / userShare), sqlSessions: sessions.New(o.Engine, o.Limits.Sessions),
+		files: o.Files, shares: share.NewGate(o.Limits.InFlight / userShare),
+		sqlSessions: sessions.New(o.Engine, o.Registry.Callers(), o.Limits.Sessions),
 	}
 	s.quotas = quota.New(quota.Options{
 		Clock: o.Clock, Rights: func() *rights.Rights { return o.Materializer.Catalog().Rights() },

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/share"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -27,8 +28,9 @@ type Limits struct {
 
 // Registry holds the sessions of a node. It is safe for concurrent use.
 type Registry struct {
-	engine *query.Engine
-	limits Limits
+	engine  *query.Engine
+	callers *callers.Watcher
+	limits  Limits
 
 	mu     sync.Mutex
 	byID   map[string]*Session
@@ -45,9 +47,9 @@ type opening struct {
 }
 
 // New returns an empty Registry.
-func New(e *query.Engine, l Limits) *Registry {
+func New(e *query.Engine, w *callers.Watcher, l Limits) *Registry {
 	l.PerUser, l.Idle = cmp.Or(l.PerUser, max(1000, e.MaxTransactions)), cmp.Or(l.Idle, time.Hour)
-	return &Registry{engine: e, limits: l, byID: map[string]*Session{}, byKey: map[opening]*Session{}, counts: map[share.User]int{}}
+	return &Registry{engine: e, callers: w, limits: l, byID: map[string]*Session{}, byKey: map[opening]*Session{}, counts: map[share.User]int{}}
 }
 
 var errUnknown = problem.New(problem.UnknownSession, "the session does not exist on this node, and any transaction that it had is lost").
@@ -132,6 +134,7 @@ func (r *Registry) ownerOf(ctx context.Context) *owner {
 
 func (o *owner) is(other *owner) bool {
 	a, b := &o.Login, &other.Login
-	return o.Name == other.Name && a.Foreign == b.Foreign && (a.Since == b.Since || o.Name == identity.Root.Name) && a.Token == b.Token &&
+	sameAccount := a.Since == b.Since && a.Epoch == b.Epoch || o.Name == identity.Root.Name
+	return o.Name == other.Name && a.Foreign == b.Foreign && sameAccount && a.Token == b.Token &&
 		reflect.DeepEqual(a.Scope, b.Scope) && materializer.SameKeyScope(o.claims, other.claims)
 }

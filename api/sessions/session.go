@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
@@ -23,12 +25,14 @@ type Session struct {
 
 	turn    chan struct{} // held during a request; guards the following
 	expiry  *time.Timer
-	unwatch func() bool // nil without a connection
+	unwatch func() bool     // nil without a connection
+	login   *callers.Caller // nil if the owner has no account
 	history history
 	missed  *string // the idempotency key that the next request must have, or nil
 }
 
-// watch arranges for s to be closed when it expires, or with its connection if it has one.
+// watch arranges for s to be closed when it expires, when its owner is signed out, or with its
+// connection if it has one.
 func (s *Session) watch(ctx, connection context.Context) {
 	s.turn <- struct{}{}
 	defer func() { <-s.turn }()
@@ -36,6 +40,24 @@ func (s *Session) watch(ctx, connection context.Context) {
 	s.expiry = time.AfterFunc(s.registry.limits.Idle, func() { s.expire(ctx) })
 	if connection != nil {
 		s.unwatch = context.AfterFunc(connection, func() { s.Close(ctx) })
+	}
+	if l := &s.owner.Login; l.Epoch != 0 && !l.Open {
+		// The expiry time is omitted, because the session survives the renewal of an access token.
+		account := identity.Login{Since: l.Since, Epoch: l.Epoch, Token: l.Token}
+		s.login = s.registry.callers.Watch(identity.Caller{Name: s.owner.Name, Login: account})
+		follower := onSignOut(func() { s.closeAfterRequest(ctx) })
+		s.login.Follow(follower)
+		follower.CallerChanged(s.login.Ended())
+	}
+}
+
+// onSignOut is a function that runs in its own goroutine when a login ends.
+type onSignOut func()
+
+// CallerChanged implements callers.Follower.
+func (f onSignOut) CallerChanged(ended *problem.Error) {
+	if ended != nil {
+		go f()
 	}
 }
 
@@ -74,6 +96,11 @@ func (s *Session) Status() query.Status { return s.sql.Status() }
 // Close cancels a running request and rolls back an open transaction. It is idempotent.
 func (s *Session) Close(ctx context.Context) {
 	s.end()
+	s.closeAfterRequest(ctx)
+}
+
+// closeAfterRequest lets a running request finish, which may be the one that has signed the owner out.
+func (s *Session) closeAfterRequest(ctx context.Context) {
 	s.turn <- struct{}{}
 	defer s.leave()
 	s.closeLocked(ctx)
@@ -83,6 +110,9 @@ func (s *Session) closeLocked(ctx context.Context) {
 	s.end()
 	if s.expiry.Stop(); s.unwatch != nil {
 		s.unwatch()
+	}
+	if s.login != nil {
+		s.login.Close()
 	}
 	s.sql.Close(ctx)
 	s.registry.remove(s)

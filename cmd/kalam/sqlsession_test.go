@@ -39,6 +39,26 @@ func idleSettings() []setting {
 	return []setting{{"limits.idle_transaction", `"50ms"`, func(s *served) { showsIdleTimeout(s, "'1h'", "50ms") }}}
 }
 
+func TestLockoutClosesSQLSessions(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY); CREATE USER ann PASSWORD 'first'; GRANT INSERT ON t TO ann`)
+	asAnn := func(password, session, sql string) (http.Header, string) {
+		return s.ask(http.MethodPost, "/v1/sql", fmt.Sprintf(`{"session": %q, "sql": %q}`, session, sql), "Authorization", basic("ann", password))
+	}
+	header, _ := asAnn("first", "new", `BEGIN; INSERT INTO t VALUES (1)`)
+	id := header.Get(wire.SessionHeader)
+	s.sql(`ALTER USER ann PASSWORD 'second'`)
+	header, _ = asAnn("second", id, `INSERT INTO t VALUES (2)`)
+	s.want(header.Get(wire.TransactionHeader), wire.InTransaction)
+
+	s.sql(`ALTER USER ann NOLOGIN; ALTER USER ann LOGIN`)
+	_, body := asAnn("second", id, `COMMIT`)
+	s.want(body, "unknown_session")
+	inSession(s, "new", `SET lock_timeout = '20s'; INSERT INTO t VALUES (1)`) // shorter than the idle timeout
+	s.wantAnswer(`SELECT id FROM t`, `[[1]]`)
+}
+
 func TestShellTransactions(t *testing.T) {
 	t.Parallel()
 	s := startWith(t, nil)
