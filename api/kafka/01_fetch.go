@@ -60,12 +60,7 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 	p.fill(f)
 	waits := !f.complete()
 	if waits {
-		began := s.o.Clock.Now()
-		f.await(ctx, time.Duration(q.MaxWaitMillis)*time.Millisecond)
-		if q.MinBytes > 1 && f.bytes > 0 && s.o.Clock.Now().Sub(began) > rereadAfter {
-			f.reopen(ctx)
-			p.fill(f)
-		}
+		p.awaitRecords(ctx, f)
 	}
 	p.endTurn(f)
 	if _, fenced := s.o.Materializer.AccessFence(&caller); waits || fenced {
@@ -89,6 +84,21 @@ func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) 
 	}
 	s.metrics.fetched.Add(float64(f.bytes))
 	return r, nil
+}
+
+// awaitRecords fills f until it is complete with current records, or MaxWait has passed.
+func (p *peer) awaitRecords(ctx context.Context, f *fetcher) {
+	wait, cancel := context.WithTimeout(ctx, time.Duration(f.q.MaxWaitMillis)*time.Millisecond)
+	defer cancel()
+	for wait.Err() == nil && !f.complete() {
+		began := f.s.o.Clock.Now()
+		f.await(wait)
+		if f.q.MinBytes <= 1 || f.bytes == 0 || f.s.o.Clock.Now().Sub(began) <= rereadAfter {
+			return
+		}
+		f.reopen(ctx)
+		p.fill(f)
+	}
 }
 
 // recheckFetch removes the records on which the client has lost its privilege since its request.

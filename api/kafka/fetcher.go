@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -211,13 +210,8 @@ func (f *fetcher) complete() bool {
 	return f.bytes >= max(0, int(f.q.MinBytes)) || f.bytes >= f.maxBytes || !waiting
 }
 
-// await fills on until the request is complete, the wait is over or ctx ends.
-func (f *fetcher) await(ctx context.Context, wait time.Duration) {
-	if wait <= 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
+// await reads new records until the request is complete or ctx ends.
+func (f *fetcher) await(ctx context.Context) {
 	for read := f.partitions; !f.complete(); {
 		for _, p := range read {
 			if p.wantsMore() && !f.watch(p) {

@@ -43,9 +43,9 @@ func (s *Server) startOfFiles(t *catalog.Table, at log.Partition) (log.Offset, e
 	return start.Expired, nil
 }
 
-// addFromFiles adds the records of one read of data files, which completes the partition's share. If
-// all remaining changes before the log have been removed, it skips to the log. These batches are
-// neither shared nor read ahead, because their changes can be removed at any time.
+// addFromFiles adds the records of one read of data files, which completes the partition's share once
+// the response has MinBytes. If all remaining changes before the log have been removed, it skips to the
+// log. These batches are neither shared nor read ahead, because their changes can be removed at any time.
 func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 	at, detail := p.topic.partition(p.request.Partition), archive.NewRows
 	if p.topic.changes {
@@ -64,7 +64,7 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 	if t == nil {
 		return false, err
 	}
-	p.scan, p.full, b.shared = partitionScan{}, len(changes) > 0, nil
+	p.scan, b.shared = partitionScan{}, nil
 	for i := range changes {
 		b.skipTo(changes[i].Offset)
 		if b.sealed() {
@@ -74,6 +74,7 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 			return false, err
 		}
 	}
+	p.full = len(changes) > 0 && f.bytes >= int(f.q.MinBytes)
 	if len(changes) == 0 {
 		if b.skipTo(end); end == p.seen {
 			b.addEmpty(f.epoch)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -228,8 +229,12 @@ func TestWaitingFetchOmitsADroppedColumn(t *testing.T) {
 	t.Parallel()
 	watched, now := &watchedLog{}, clock.NewManual(time.Now())
 	k := startStack(t, func(o *Options) { watched.Log, o.Log, o.Clock = o.Log, watched, now })
-	table := k.sensors(1)
-	k.putBatch(table, 0, 1)
+	table := k.createTable("iot", "sensors", 1, 1, column("id", expr.BigInt), column("name", expr.Text), column("secret", expr.Text))
+	produce := func(format string, size int) {
+		row := &kgo.Record{Topic: "iot.sensors", Value: fmt.Appendf(nil, format, strings.Repeat("x", size))}
+		must(row, k.client().ProduceSync(t.Context(), row).FirstErr())(t)
+	}
+	produce(`{"id":1,"secret":%q}`, 1500)
 	b, q := k.client().Broker(1), sensorFetch(0)
 	q.MinBytes, q.MaxWaitMillis = 2000, 60_000
 	var reply kmsg.Response
@@ -241,14 +246,16 @@ func TestWaitingFetchOmitsADroppedColumn(t *testing.T) {
 	}()
 	eventually(t, "the fetch waits", watched.waiting.Load)
 	a := table.Alter()
-	must(a, a.DropColumn("heat"))(t)
+	must(a, a.DropColumn("secret"))(t)
 	k.write(must(k.state.Catalog().ReplaceTable(a.Table(), 1))(t))
 	now.Move(2 * rereadAfter)
-	row := &kgo.Record{Topic: "iot.sensors", Value: []byte(`{"id":7,"name":"` + strings.Repeat("x", 2000) + `"}`)}
-	must(row, k.client().ProduceSync(t.Context(), row).FirstErr())(t)
+	watched.waiting.Store(false)
+	produce(`{"id":2,"name":%q}`, 600) // enough only with the dropped column
+	eventually(t, "the fetch waits again", func() bool { return watched.waiting.Load() || len(done) > 0 })
+	produce(`{"id":3,"name":%q}`, 2000)
 	must(q, <-done)(t)
-	if got := reply.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches; len(got) < 2000 || bytes.Contains(got, []byte(`"heat"`)) {
-		t.Errorf("got %.200q, want rows without the dropped column", got)
+	if got := reply.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches; len(got) < 2000 || bytes.Contains(got, []byte(`"secret"`)) {
+		t.Errorf("got %.200q, want 2000 bytes without the dropped column", got)
 	}
 }
 

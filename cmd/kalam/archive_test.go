@@ -97,6 +97,15 @@ func TestReadersSeeTheSameInFiles(t *testing.T) {
 	s.wantAnswer(executeAs("ann", `SELECT DISTINCT room FROM CHANGES(t)`), `[["r1"]]`)
 }
 
+func TestFetchFromFilesHasMinBytes(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, body TEXT) WITH (partitions = 1, retention = '1s'); INSERT INTO t VALUES (1, ''), (2, '')`)
+	s.trimLog("t", "2")
+	s.sql(`INSERT INTO t VALUES (3, repeat('x', 2000))`)
+	s.script(`Fetch v12 Topic=t FetchOffset=0 MinBytes=2000 MaxWaitMillis=50000 -> Offsets=[0 1 2]`)
+}
+
 func TestReadersOfBoundedHistory(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
