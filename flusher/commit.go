@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -60,7 +59,7 @@ func (f *Flusher) commitBatches(p *plan, c *manifest.Commit, done *Status) (batc
 	}
 	// Other nodes delete files whose number a different commit has taken.
 	if number != p.number-1 {
-		return nil, false, problem.New(problem.VersionConflict, "%s was flushed by somebody else meanwhile", p.table.QualifiedName())
+		return nil, false, errNumberTaken(p)
 	}
 	if err := checkStorage(v.Catalog(), c.Files); err != nil {
 		return nil, false, err

@@ -35,16 +35,16 @@ type plan struct {
 	total int64 // rows to write
 }
 
-// nextFolder gives the plan its own number, and its folder for a job.
-func (p *plan) nextFolder(job string) {
-	_, id, _ := strings.Cut(job, "-")
+// nextFolder gives the plan its own number, and its folder for an attempt of a job.
+func (p *plan) nextFolder(attempt string) {
+	_, id, _ := strings.Cut(attempt, "-")
 	p.number++
 	p.folder = p.place.Mark(manifest.Folder(p.table, p.number, id))
 }
 
 // flush writes the table's unflushed changes and commits them. It returns nil with the state still
 // Running if there were none.
-func (r *runner) flush(ctx context.Context) error {
+func (r *runner) flush(ctx context.Context) (err error) {
 	p, err := r.flusher.plan(r.job.table, r.job.slice)
 	if err != nil || p.total == 0 {
 		return err
@@ -52,7 +52,8 @@ func (r *runner) flush(ctx context.Context) error {
 	if p.groups, err = r.flusher.groupShards(p, r.flusher.sample); err != nil {
 		return err
 	}
-	p.nextFolder(r.status.ID)
+	p.nextFolder(r.attemptID())
+	defer func() { err = r.flusher.asConflict(ctx, p, err) }()
 	w := newFileSet(ctx, r.flusher, p)
 	superseded, err := r.route(ctx, p, w)
 	files, err := w.finish(err)

@@ -26,9 +26,9 @@ func (c *fileCompaction) rewrite(ctx context.Context, old *tableFiles, s *compac
 	if p.groups, err = f.groupShards(p, s.shardRows); err != nil {
 		return err
 	}
-	p.nextFolder(c.status.ID)
+	p.nextFolder(c.attemptID())
 	defer func() {
-		if err != nil && p.place != "" {
+		if err = f.asConflict(ctx, p, err); err != nil && p.place != "" {
 			c.abandon(ctx, p)
 		}
 	}()

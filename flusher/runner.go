@@ -26,6 +26,7 @@ type runner struct {
 	job      *job
 	status   Status
 	reported time.Time // when progress was last written
+	retryID  string    // replaces the job's ID in the folders of a repeated attempt
 	batches  int       // written so far; numbers their idempotency keys
 }
 
@@ -66,7 +67,7 @@ func (r *runner) inSlot(ctx context.Context, of *slots, run func(context.Context
 		return err
 	}
 	r.reported = r.flusher.options.Clock.Now()
-	return run(ctx)
+	return r.retryConflicts(ctx, run)
 }
 
 func (r *runner) now() int64 { return clock.Micros(r.flusher.options.Clock) }

@@ -1,0 +1,84 @@
+package flusher
+
+import (
+	"cmp"
+	"context"
+	"io/fs"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
+)
+
+// TestJobIsRepeatedAfterAConflict lets another node commit while a job replicates its files.
+func TestJobIsRepeatedAfterAConflict(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{kindFlush, kindCompact} {
+		for name, c := range map[string]struct {
+			conflicts int
+			deposed   bool
+			failure   error // of the replication
+			want      JobState
+		}{
+			"leader":             {conflicts: 5, want: Completed},
+			"files removed":      {conflicts: 1, failure: fs.ErrNotExist, want: Completed},
+			"former leader":      {conflicts: 2, deposed: true, want: Completed},
+			"repeated conflicts": {conflicts: 3, deposed: true, want: Failed},
+		} {
+			t.Run(kind+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				var deposed atomic.Bool
+				replicate := func() error { return nil }
+				r := newRetentionRig(t, func(o *Options) {
+					smallFiles(o)
+					o.Leads = func() bool { return !deposed.Load() }
+					o.Replicate = func(context.Context, []manifest.File) error { return replicate() }
+				})
+				table, rng := r.createTable(people(2)), rand.New(rand.NewPCG(1, 2))
+				for range 2 {
+					r.scribble(rng, table, 30)
+					r.flush(r.f, table)
+				}
+				if kind == kindFlush {
+					r.scribble(rng, table, 30)
+				}
+				replicate = func() error {
+					if c.conflicts == 0 {
+						return nil
+					}
+					c.conflicts--
+					deposed.Store(c.deposed)
+					return cmp.Or(takeNumber(t.Context(), r.f, table), c.failure)
+				}
+				id, err := r.f.start(t.Context(), startJob{kind: kind, full: kind == kindCompact, table: table})
+				if err != nil {
+					t.Fatal(err)
+				}
+				s, err := r.f.Wait(shortContext(t), id)
+				if err != nil || s.State != c.want || c.conflicts > 0 || s.State == Failed && !strings.Contains(s.Error, "change of leader") {
+					t.Fatalf("the job ended as %+v, %v, with %d conflicts left", s, err, c.conflicts)
+				}
+				r.stored(table)
+			})
+		}
+	}
+}
+
+// takeNumber makes an empty commit.
+func takeNumber(ctx context.Context, f *Flusher, table *catalog.Table) error {
+	batches, err := viewTable(f, table.ID, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {
+		number, err := manifest.Version(v, t.ID)
+		if err != nil {
+			return nil, err
+		}
+		return (&manifest.Commit{Table: t, Flush: number + 1}).Batches(v, manifest.DefaultBatchBytes)
+	})
+	if err == nil {
+		_, err = f.options.Writer.Write(ctx, batches[0])
+	}
+	return err
+}
