@@ -100,6 +100,9 @@ func (j *journal) syncDir(path string) error {
 // discard removes spare links in the background. There can be thousands, and the caller's lock
 // blocks all writes.
 func (j *journal) discard(spares []string) {
+	if len(spares) == 0 {
+		return
+	}
 	j.discarding.Go(func() {
 		for _, path := range spares {
 			_ = os.Remove(path) // close removes any that remain
