@@ -25,6 +25,7 @@ type fetcher struct {
 	epoch      int32
 	ahead      bool // an offset lies beyond the end known here
 	encoder    recordEncoder
+	nextDrop   <-chan struct{} // closed when any table is dropped
 }
 
 // fetchPartition is one partition's share.
@@ -40,11 +41,13 @@ type fetchPartition struct {
 	turn    int           // the connection's last fetch that began with this partition, or 0
 	code    errcode.Code
 	full    bool // nothing more fits
+	dropped bool // during this request
 }
 
 // newFetcher opens the pending partitions of a set. q gives the limits.
 func newFetcher(ctx context.Context, s *Server, q *kmsg.FetchRequest, set *fetchSet) *fetcher {
 	f := &fetcher{s: s, q: q, set: set, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o)), epoch: s.epoch()}
+	f.nextDrop = *s.nextDrop.Load()
 	f.openPending(ctx)
 	return f
 }
@@ -69,8 +72,11 @@ func (f *fetcher) reopen(ctx context.Context) {
 	f.release()
 	f.bytes, f.epoch = 0, f.s.epoch()
 	topics := f.s.topicsFor(ctx, identity.Consume)
+	f.failDropped()
 	for _, p := range f.partitions {
-		*p = *f.open(topics, p.slot)
+		if !p.dropped {
+			*p = *f.open(topics, p.slot)
+		}
 	}
 }
 
@@ -220,6 +226,9 @@ func (f *fetcher) await(ctx context.Context) {
 		}
 		select {
 		case <-f.set.ready:
+		case <-f.nextDrop:
+			f.failDropped()
+			f.set.markAll()
 		case <-ctx.Done():
 			return
 		}
@@ -252,6 +261,7 @@ func (f *fetcher) suspend() {
 
 // recheck takes back what the caller may not consume any more.
 func (f *fetcher) recheck(topics *ownTopics) {
+	f.failDropped()
 	for _, p := range f.partitions {
 		if p.topic != nil && !topics.may(p.topic) {
 			p.topic, p.batch, p.code = nil, nil, errcode.TopicAuthorization

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/log"
@@ -256,6 +257,33 @@ func TestWaitingFetchOmitsADroppedColumn(t *testing.T) {
 	must(q, <-done)(t)
 	if got := reply.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches; len(got) < 2000 || bytes.Contains(got, []byte(`"secret"`)) {
 		t.Errorf("got %.200q, want 2000 bytes without the dropped column", got)
+	}
+}
+
+func TestDropEndsAWaitingFetch(t *testing.T) {
+	t.Parallel()
+	watched, now := &watchedLog{}, clock.NewManual(time.Now())
+	k := startStack(t, func(o *Options) { watched.Log, o.Log, o.Clock = o.Log, watched, now })
+	table := k.sensors(1)
+	k.putBatch(table, 0, 1)
+	b, q := k.client().Broker(1), sensorFetch(0)
+	q.MinBytes, q.MaxWaitMillis = 2000, 3_600_000
+	var reply kmsg.Response
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		reply, err = b.RetriableRequest(t.Context(), q)
+		done <- err
+	}()
+	eventually(t, "the fetch waits", watched.waiting.Load)
+	now.Move(2 * rereadAfter)
+	k.write(must(k.state.Catalog().DropTable(table))(t))
+	k.putBatch(k.sensors(1), 0, 2)
+	eventually(t, "the fetch ends", func() bool { return len(done) > 0 })
+	must(q, <-done)(t)
+	got := reply.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+	if got.ErrorCode != errcode.UnknownTopicOrPartition || got.HighWatermark != -1 || len(got.RecordBatches) > 0 {
+		t.Errorf("got %+v, want an unknown topic", got)
 	}
 }
 

@@ -49,6 +49,7 @@ type Log interface {
 // Materializer is what the server needs of the materializer: *materializer.Materializer.
 type Materializer interface {
 	Catalog() *catalog.Catalog
+	OnDrop(f func(log.TableID))
 	View() (*materializer.View, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
 	AccessFence(caller *identity.Caller) (log.Position, bool)
@@ -174,6 +175,7 @@ type Server struct {
 	o            Options
 	keys         *registry
 	topics       topicCache
+	nextDrop     atomic.Pointer[chan struct{}] // closed and replaced when a table is dropped
 	groups       *coordinator.Coordinator
 	transactions *txn.Coordinator
 	metrics      *metrics
@@ -223,6 +225,7 @@ func New(o Options) (*Server, error) {
 	if o.Definitions != nil {
 		o.Definitions.SetBroker(sqlBroker{s})
 	}
+	s.watchDrops()
 	s.warnOfSharedNames()
 	s.wg.Go(s.maintain)
 	return s, nil
