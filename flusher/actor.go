@@ -14,6 +14,7 @@ import (
 var (
 	errKilled  = errors.New("cancelled by KILL JOB")
 	errStopped = errors.New("the server was shut down")
+	errDeposed = errors.New("interrupted by a change of leader")
 )
 
 // endedJobs is how many jobs that have ended the actor remembers; older ones are in system.jobs.

@@ -3,7 +3,6 @@ package flusher
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
@@ -11,12 +10,9 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// After a change of leader, two nodes can work on the same table, and each step of one can invalidate
-// a step of the other. These constants limit the attempts of a job, so that the former leader yields.
-const (
-	leaderAttempts       = 100
-	formerLeaderAttempts = 3
-)
+// conflictAttempts limits the attempts of a job. A former leader can commit until it learns that it
+// has been replaced, which invalidates a step of the new leader.
+const conflictAttempts = 10
 
 // retryConflicts calls run again if a concurrent change has invalidated its plan.
 func (r *runner) retryConflicts(ctx context.Context, run func(context.Context) error) error {
@@ -24,12 +20,10 @@ func (r *runner) retryConflicts(ctx context.Context, run func(context.Context) e
 	for attempt := 1; ; attempt++ {
 		err := run(ctx)
 		switch {
-		case !problem.Is(err, problem.VersionConflict) && !problem.Is(err, problem.DuplicateKey), attempt == leaderAttempts:
+		case !problem.Is(err, problem.VersionConflict) && !problem.Is(err, problem.DuplicateKey), attempt == conflictAttempts, !o.Leads():
 			return err
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case attempt >= formerLeaderAttempts && !o.Leads():
-			return fmt.Errorf("interrupted by a change of leader: %w", err)
 		}
 		o.Logger.Info("job repeated after a conflict", "job", r.status.ID, "error", err)
 		r.retryID = newJobID(r.job.kind, o.Clock)

@@ -24,10 +24,9 @@ func TestJobIsRepeatedAfterAConflict(t *testing.T) {
 			failure   error // of the replication
 			want      JobState
 		}{
-			"leader":             {conflicts: 5, want: Completed},
-			"files removed":      {conflicts: 1, failure: fs.ErrNotExist, want: Completed},
-			"former leader":      {conflicts: 2, deposed: true, want: Completed},
-			"repeated conflicts": {conflicts: 3, deposed: true, want: Failed},
+			"leader":        {conflicts: 5, want: Completed},
+			"files removed": {conflicts: 1, failure: fs.ErrNotExist, want: Completed},
+			"former leader": {conflicts: 1, deposed: true, want: Failed},
 		} {
 			t.Run(kind+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -65,6 +64,41 @@ func TestJobIsRepeatedAfterAConflict(t *testing.T) {
 				r.stored(table)
 			})
 		}
+	}
+}
+
+func TestFormerLeaderLeavesItsJobToTheLeader(t *testing.T) {
+	t.Parallel()
+	var stall, deposed atomic.Bool
+	stall.Store(true)
+	r := newRetentionRig(t, func(o *Options) {
+		o.Leads = func() bool { return !deposed.Load() }
+		o.Replicate = func(ctx context.Context, _ []manifest.File) error {
+			if stall.Swap(false) {
+				deposed.Store(true)
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}
+	})
+	table := r.createTable(people(2))
+	r.scribble(rand.New(rand.NewPCG(1, 2)), table, 30)
+	s, err := flushAndWait(t, r.f, table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	deposed.Store(false)
+	newScheduler(r.f).tick(t.Context())
+	r.allJobsEnd(r.f)
+	s.State = Running
+	if err := r.f.record(t.Context(), &s); err != nil { // a delayed progress report
+		t.Fatal(err)
+	}
+	if s, err = r.f.storedStatus(s.ID); err != nil || s.State != Failed || !strings.Contains(s.Error, "redone as job") {
+		t.Errorf("the interrupted job is %+v, %v", s, err)
+	}
+	if rows, _ := r.stored(table); rows == 0 {
+		t.Error("the table was not flushed")
 	}
 }
 

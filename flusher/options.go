@@ -87,6 +87,8 @@ type Options struct {
 	// Replicate copies new data files to other nodes. It returns when enough of them have each file
 	// durably. Default: none is needed.
 	Replicate func(ctx context.Context, files []manifest.File) error
+	// Ensure fetches the data files that this node lacks. Default: it has all of them.
+	Ensure func(ctx context.Context, files []manifest.File) error
 	// Purges enables Purge and Erase.
 	Purges PurgeHost
 
@@ -141,6 +143,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Leads == nil {
 		o.Leads = func() bool { return true }
+	}
+	if o.Ensure == nil {
+		o.Ensure = func(context.Context, []manifest.File) error { return nil }
 	}
 	if o.Replicate == nil {
 		o.Replicate = func(context.Context, []manifest.File) error { return nil }

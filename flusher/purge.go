@@ -30,8 +30,6 @@ type PurgeHost interface {
 	Catalog() *catalog.Catalog
 	// AwaitView waits until a derived table includes all applied writes.
 	AwaitView(ctx context.Context, t *catalog.Table) error
-	// EnsureFiles fetches the data files that this node lacks.
-	EnsureFiles(ctx context.Context, files []manifest.File) error
 	// EraseEverywhere calls Flusher.Erase on every node. Its error names those that have not finished.
 	EraseEverywhere(ctx context.Context, e Erasure) error
 	// EraseHere erases this node's files. It calls dataFiles when queries no longer read old ones.

@@ -31,8 +31,7 @@ type soloHost struct {
 	store   objstore.Store
 }
 
-func (h *soloHost) Lost(log.Position) error                          { return h.lost }
-func (*soloHost) EnsureFiles(context.Context, []manifest.File) error { return nil }
+func (h *soloHost) Lost(log.Position) error { return h.lost }
 
 func (h *soloHost) EraseHere(ctx context.Context, _ Erasure, dataFiles func() error) error {
 	err := dataFiles()

@@ -41,7 +41,7 @@ func (f *Flusher) newChangeScan(v *materializer.View, t *catalog.Table) (s *chan
 // each visits the changes of a partition from an offset on. They may lack their old rows.
 func (s *changeScan) each(ctx context.Context, p log.PartitionID, from log.Offset, visit func(*row.Change) error) error {
 	runs := slices.DeleteFunc(s.Runs(), func(r manifest.Run) bool { return r.Offsets[p].Last < from })
-	if err := s.flusher.options.Purges.EnsureFiles(ctx, s.Files); err != nil {
+	if err := s.flusher.options.Ensure(ctx, s.Files); err != nil {
 		return err
 	}
 	for r, err := range s.files.rows(s.table, runs, p) {

@@ -185,7 +185,7 @@ func (f *Flusher) dropped() (batches []*catalog.Batch, paths []string, err error
 // on one: of the two commits one is refused.
 func (f *Flusher) redoJobs(ctx context.Context) error {
 	interrupted, catalog, err := f.interrupted()
-	if err != nil {
+	if err != nil || !f.options.Leads() { // they may be the jobs of a newer leader
 		return err
 	}
 	for _, s := range interrupted {
@@ -204,7 +204,7 @@ func (f *Flusher) redoJobs(ctx context.Context) error {
 	return nil
 }
 
-// interrupted lists the jobs that system.jobs has as active although the actor does not know them.
+// interrupted lists the jobs that system.jobs has as active although this node does not run them.
 func (f *Flusher) interrupted() (list []Status, c *catalog.Catalog, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
@@ -219,11 +219,11 @@ func (f *Flusher) interrupted() (list []Status, c *catalog.Catalog, err error) {
 		if s.Kind != kindFlush && s.Kind != kindCompact || s.State.Ended() {
 			continue
 		}
-		j, err := ask(f.life, f, func(reply chan<- *job) message { return findJob{id: s.ID, reply: reply} })
+		own, err := ask(f.life, f, func(reply chan<- *Status) message { return readStatus{id: s.ID, reply: reply} })
 		if err != nil {
 			return nil, nil, errors.Join(err, context.Cause(f.life))
 		}
-		if j == nil {
+		if own == nil || own.Error == errDeposed.Error() {
 			list = append(list, s)
 		}
 	}

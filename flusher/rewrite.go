@@ -82,6 +82,11 @@ func (c *fileCompaction) copyRows(ctx context.Context, old *tableFiles, s *compa
 	rowBytes := float64(s.bytes) / float64(s.rows) * (1 + float64(s.kept)/float64(s.rows)) // read and written
 	before := c.read
 	h.skip = old.Removed.Contains
+	for _, run := range s.runs {
+		if err := c.flusher.options.Ensure(ctx, run.Files); err != nil {
+			return err
+		}
+	}
 	for p := range log.PartitionID(old.table.Partitions) {
 		for r, err := range h.rows(old.table, s.runs, p) {
 			if err == nil && !old.Removed.Contains(p, r.Offset) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
+	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
@@ -35,9 +36,37 @@ func (r *runner) run() {
 	err := r.record(ctx)
 	close(r.job.recorded)
 	if err == nil {
+		r.flusher.owned.Go(func() { r.watchLeadership(ctx) })
 		err = r.work(ctx)
 	}
-	r.finish(ctx, err)
+	r.finish(ctx, r.explain(ctx, err))
+}
+
+// watchLeadership cancels the job if this node stops leading. ctx ends with the job.
+func (r *runner) watchLeadership(ctx context.Context) {
+	for clock.Sleep(ctx, leadInterval/4) {
+		if !r.flusher.options.Leads() {
+			r.job.cancel(errDeposed)
+		}
+	}
+}
+
+// explain replaces the error of a job with its cause, if that is known.
+func (r *runner) explain(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	if !r.flusher.options.Leads() {
+		r.job.cancel(errDeposed)
+	}
+	if errors.Is(context.Cause(ctx), errDeposed) {
+		return errDeposed
+	}
+	_, dropped := viewTable(r.flusher, r.job.table, func(*materializer.View, *catalog.Table) (bool, error) { return true, nil })
+	if ctx.Err() == nil && problem.Is(dropped, problem.UnknownTable) {
+		return dropped
+	}
+	return err
 }
 
 // work waits for its turn, then does the job.
@@ -83,13 +112,18 @@ func (r *runner) record(ctx context.Context) error {
 
 func (r *runner) tell() { r.flusher.actor.mailbox <- jobStatus{job: r.job, status: r.status} }
 
-// record writes s to system.jobs.
+// record writes s to system.jobs, unless the job has ended there. A former leader must not revive it.
 func (f *Flusher) record(ctx context.Context, s *Status) error {
 	m, err := f.statusMutation(s)
 	if err == nil {
+		m.Where, m.Miss = expr.Binary{Op: "OR", L: inState(Created), R: inState(Running)}, catalog.Skip
 		_, err = f.options.Writer.Write(ctx, &catalog.Batch{Caller: identity.Root.Name, Mutations: []catalog.Mutation{m}})
 	}
 	return err
+}
+
+func inState(s JobState) expr.Node {
+	return expr.Binary{Op: "=", L: expr.Column{Name: "state"}, R: expr.Literal{Value: expr.TextOf(string(s))}}
 }
 
 // statusMutation puts s into system.jobs.
@@ -127,6 +161,10 @@ func (r *runner) finish(ctx context.Context, err error) {
 		return
 	case err == nil:
 		r.status.State, r.status.Progress = Completed, 1
+	case errors.Is(err, errDeposed): // it stays active in system.jobs, so that the leader repeats it
+		r.status.State, r.status.Error, r.status.Finished = Failed, err.Error(), r.now()
+		r.tell()
+		return
 	case errors.Is(err, errKilled) || errors.Is(err, errStopped):
 		r.status.State, r.status.Error = Cancelled, context.Cause(ctx).Error()
 	default:

@@ -47,7 +47,7 @@ func newScheduler(f *Flusher) *scheduler {
 
 // tick starts what is due.
 func (s *scheduler) tick(life context.Context) {
-	if err := errors.Join(s.snapshots.run(life, s.flusher), s.check(life)); err != nil && life.Err() == nil {
+	if err := errors.Join(s.snapshots.run(life, s.flusher), s.check(life), s.flusher.redoJobs(life)); err != nil && life.Err() == nil {
 		s.flusher.options.Logger.Error("check for tables to flush failed", "error", err)
 	}
 }

@@ -47,6 +47,9 @@ func (c *fileCompaction) trimBefore(ctx context.Context, files *tableFiles, cuto
 	if !files.mayTrim() {
 		return nil
 	}
+	if err := c.flusher.options.Ensure(ctx, files.Files); err != nil {
+		return err
+	}
 	h, outdated := NewHistory(nil, nil, c.flusher.options.Store), newSuperseded()
 	h.skip = func(log.PartitionID, log.Offset) bool { return true }
 	starts := map[log.PartitionID]manifest.HistoryStart{}

@@ -19,6 +19,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Room:            s.core.log.Room,
 		Leads:           s.core.log.Leads,
 		Replicate:       s.cluster.Files().Spread,
+		Ensure:          s.cluster.Files().Ensure,
 		Purges:          &purgeHost{Log: s.core.log, Materializer: s.core.materializer, server: s},
 		Strategies:      s.strategies,
 		Logger:          s.logger.With("part", "flusher"),

@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 // purgeHost implements flusher.PurgeHost. A new kind of file that can hold rows must be erased in
@@ -22,10 +21,6 @@ type purgeHost struct {
 	// The state stores and the Raft logs are erased up to these positions, so concurrent purges share
 	// that work. Calls of EraseHere do not overlap.
 	store, raft log.Position
-}
-
-func (h *purgeHost) EnsureFiles(ctx context.Context, files []manifest.File) error {
-	return h.server.cluster.Files().Ensure(ctx, files)
 }
 
 func (h *purgeHost) EraseEverywhere(ctx context.Context, e flusher.Erasure) error {
