@@ -194,7 +194,7 @@ func New(o Options) (*Engine, error) {
 	if err := os.RemoveAll(duck.TempDir(o.DataDir)); err != nil {
 		return nil, fmt.Errorf("clear temporary files: %w", err)
 	}
-	e := &Engine{Options: o, sessions: cache.NewSessions(o.MaxRegistrations, o.RegistrationTTL), policies: policy.New(o.Materializer, o.Log)}
+	e := &Engine{Options: o, sessions: cache.NewSessions(o.MaxRegistrations, o.RegistrationTTL), policies: policy.New(o.Materializer, o.Log, o.Clock)}
 	e.statements = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kalam_query_statements_total", Help: "Statements run, by the way they took."}, []string{"way"})
 	e.unflushed = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "kalam_query_unflushed_changes_total", Help: "Changes that were read from the log into memory before they were flushed: ahead of queries, or because a query waited for them.",

@@ -5,9 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/parse"
@@ -46,19 +44,7 @@ func (e *Engine) awaitAccess(ctx context.Context, caller *identity.Caller) error
 // CheckCaller returns an error if the token or user by which a caller has signed in is gone or
 // demoted. A request may be long, and a node may have applied that only after it arrived.
 func (e *Engine) CheckCaller(caller *identity.Caller) error {
-	if l := &caller.Login; l.Open || l.Since == 0 && !l.Foreign {
-		return nil
-	}
-	r := e.Materializer.Catalog().Rights()
-	if role := r.Role(caller.Name); role != nil && role.ValidUntil != 0 && role.ValidUntil <= clock.Micros(e.Clock) {
-		return problem.New(problem.Unauthorized, "the user %q is no longer valid", caller.Name)
-	}
-	const never = 0 // a token does not expire during a request, such as a long upload
-	later, err := r.Caller(caller.Name, caller.Login, never)
-	if err == nil && caller.Outranks(later) {
-		return identity.ErrDemoted()
-	}
-	return err
+	return e.policies.Confirm(caller)
 }
 
 // awaitOutdatedWrites follows a statement or commit that may have withdrawn rights, or changed what

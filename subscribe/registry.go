@@ -44,7 +44,7 @@ type Registry struct {
 // New returns a Registry without subscriptions. The log must be open. Call Close to release it.
 func New(o Options) *Registry {
 	o = o.withDefaults()
-	r := &Registry{options: o, callers: callers.New(o.Materializer, o.Clock), policies: policy.New(o.Materializer, o.Log)}
+	r := &Registry{options: o, callers: callers.New(o.Materializer, o.Clock), policies: policy.New(o.Materializer, o.Log, o.Clock)}
 	r.queries.cluster = o.Cluster
 	r.metrics = newMetrics(o.Registerer, func() float64 { return float64(r.backlog.Load()) })
 	r.mu.subscriptions, r.mu.feeds = make(map[string]*Subscription), make(map[log.TableID]*feed)

@@ -60,7 +60,9 @@ func (h *heldSlot) Suspend(interrupt context.CancelCauseFunc) (resume func()) {
 	h.releaseLocked(0)
 	caller, _ := identity.FromContext(h.ctx)
 	remove := h.server.lockWaits.add(&caller, interrupt)
+	unwatch := h.server.registry.Callers().AfterSignOut(caller, interrupt)
 	return func() {
+		unwatch()
 		defer remove()
 		h.mu.Lock()
 		defer h.mu.Unlock()

@@ -203,16 +203,13 @@ func (s *Server) newDrafter(ctx context.Context, caller identity.Caller, namespa
 // permit.
 func (s *Server) writeWith(permit *policy.Permit) func(context.Context, *catalog.Batch) (materializer.WriteReceipt, error) {
 	return func(ctx context.Context, b *catalog.Batch) (materializer.WriteReceipt, error) {
-		end, err := permit.Admit(ctx)
+		caller, _ := identity.FromContext(ctx)
+		admission, err := s.engine.Policies().Admit(ctx, &caller, permit)
 		if err != nil {
 			return materializer.WriteReceipt{}, err
 		}
-		defer end()
-		caller, _ := identity.FromContext(ctx)
-		if err := s.engine.CheckCaller(&caller); err != nil {
-			return materializer.WriteReceipt{}, err
-		}
-		return s.engine.Write(ctx, b)
+		defer admission.End()
+		return s.engine.Write(materializer.WithAdmission(ctx, admission), b)
 	}
 }
 

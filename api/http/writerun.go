@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/tabular"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -157,12 +158,12 @@ func (s *Server) write(r *writeRun) error {
 	if len(batches) == 0 {
 		return nil
 	}
-	end, err := permit.Admit(r.ctx)
+	admission, err := s.engine.Policies().Admit(r.ctx, &caller, permit)
 	if err != nil {
 		return err
 	}
-	defer end()
-	all, err := s.engine.WriteAll(ctx, batches, r.ticket.ProposeOptions(true))
+	defer admission.End()
+	all, err := s.engine.WriteAll(materializer.WithAdmission(ctx, admission), batches, r.ticket.ProposeOptions(true))
 	if err != nil {
 		return err
 	}

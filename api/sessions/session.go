@@ -5,9 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
@@ -23,13 +21,16 @@ type Session struct {
 	alive    context.Context //nolint:containedctx // ends when Close is called
 	end      context.CancelFunc
 
-	turn    chan struct{} // held during a request; guards the following
-	expiry  *time.Timer
-	unwatch func() bool     // nil without a connection
-	login   *callers.Caller // nil if the owner has no account
-	history history
-	missed  *string // the idempotency key that the next request must have, or nil
+	turn         chan struct{} // held during a request; guards the following
+	expiry       *time.Timer
+	unwatch      func() bool // nil without a connection
+	unwatchLogin func()
+	history      history
+	missed       *string // the idempotency key that the next request must have, or nil
 }
+
+// signOutGrace lets a request that has revoked its own token return its result.
+const signOutGrace = 500 * time.Millisecond
 
 // watch arranges for s to be closed when it expires, when its owner is signed out, or with its
 // connection if it has one.
@@ -41,24 +42,10 @@ func (s *Session) watch(ctx, connection context.Context) {
 	if connection != nil {
 		s.unwatch = context.AfterFunc(connection, func() { s.Close(ctx) })
 	}
-	if l := &s.owner.Login; l.Epoch != 0 && !l.Open {
-		// The expiry time is omitted, because the session survives the renewal of an access token.
-		account := identity.Login{Since: l.Since, Epoch: l.Epoch, Token: l.Token}
-		s.login = s.registry.callers.Watch(identity.Caller{Name: s.owner.Name, Login: account})
-		follower := onSignOut(func() { s.closeAfterRequest(ctx) })
-		s.login.Follow(follower)
-		follower.CallerChanged(s.login.Ended())
-	}
-}
-
-// onSignOut is a function that runs in its own goroutine when a login ends.
-type onSignOut func()
-
-// CallerChanged implements callers.Follower.
-func (f onSignOut) CallerChanged(ended *problem.Error) {
-	if ended != nil {
-		go f()
-	}
+	s.unwatchLogin = s.registry.callers.AfterSignOut(s.owner.Caller, func(error) {
+		time.AfterFunc(signOutGrace, s.end)
+		go s.closeAfterRequest(ctx)
+	})
 }
 
 func (s *Session) expire(ctx context.Context) {
@@ -99,7 +86,6 @@ func (s *Session) Close(ctx context.Context) {
 	s.closeAfterRequest(ctx)
 }
 
-// closeAfterRequest lets a running request finish, which may be the one that has signed the owner out.
 func (s *Session) closeAfterRequest(ctx context.Context) {
 	s.turn <- struct{}{}
 	defer s.leave()
@@ -111,9 +97,7 @@ func (s *Session) closeLocked(ctx context.Context) {
 	if s.expiry.Stop(); s.unwatch != nil {
 		s.unwatch()
 	}
-	if s.login != nil {
-		s.login.Close()
-	}
+	s.unwatchLogin()
 	s.sql.Close(ctx)
 	s.registry.remove(s)
 }

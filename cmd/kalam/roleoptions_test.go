@@ -29,3 +29,13 @@ func TestConflictingRoleOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestAlterRoleGrantsMembership(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE ROLE staff; CREATE USER ann PASSWORD 'x'`)
+	s.want(sqlAs(s, "ann", "", `ALTER USER ann PASSWORD 'a long password' IN ROLE staff`), "forbidden")
+	s.wantAnswer(`ALTER USER ann IN ROLE nobody`, "unknown_role")
+	s.sql(`ALTER USER ann IN ROLE staff CONNECTION LIMIT 5`)
+	s.wantAnswer(`SELECT role, member FROM system.role_members`, `[["staff","ann"]]`)
+}

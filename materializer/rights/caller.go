@@ -58,6 +58,22 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 	return c, nil
 }
 
+// Confirm returns an error if the caller of a request in progress has been signed out or demoted.
+func (r *Rights) Confirm(caller *identity.Caller, now int64) error {
+	if l := &caller.Login; l.Open || l.Since == 0 && !l.Foreign {
+		return nil
+	}
+	if role := r.Role(caller.Name); role != nil && role.ValidUntil != 0 && role.ValidUntil <= now {
+		return problem.New(problem.Unauthorized, "the user %q is no longer valid", caller.Name)
+	}
+	const never = 0 // a token does not expire during a request, such as a long upload
+	later, err := r.Caller(caller.Name, caller.Login, never)
+	if err == nil && caller.Outranks(later) {
+		return identity.ErrDemoted()
+	}
+	return err
+}
+
 // groupOf returns the role that a foreign user has, nil if it was not created. A role with a login is
 // somebody else.
 func (r *Rights) groupOf(name string) *Role {

@@ -112,6 +112,11 @@ func (e *Engine) AlterRole(ctx context.Context, of call.Statement, once write.On
 		if all, err = c.ChangeRole(&next, s.Now); err == nil && st.Options.Password != nil {
 			all, err = join(all)(c.SetPassword(name, password))
 		}
+		for _, group := range st.Options.In {
+			if err == nil {
+				all, err = join(all)(c.AddMember(group, name, s.Caller.Name, s.Now))
+			}
+		}
 		return all, err
 	})
 	sum.Warnings = optionWarnings(st.Options)
@@ -147,7 +152,7 @@ func (s *statement) checkOwnPassword(v expr.Value) error {
 
 // onlyPassword reports whether the options set a password and nothing else.
 func onlyPassword(o parse.RoleOptions) bool {
-	return o.Password != nil && o.CanLogin == nil && o.Superuser == nil && o.AllRows == nil && o.ValidUntil == nil && len(o.Limits) == 0
+	return o.Password != nil && o.CanLogin == nil && o.Superuser == nil && o.AllRows == nil && o.ValidUntil == nil && len(o.Limits)+len(o.In) == 0
 }
 
 // setRole applies the options of a statement, but for the password, to a role.

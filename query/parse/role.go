@@ -42,7 +42,7 @@ type RoleOptions struct {
 	AllRows    *bool    // BYPASSRLS
 	ValidUntil *string  // empty: for ever
 	Limits     []Option // WITH (name = value); an empty value removes the limit
-	In         []string // IN ROLE: the roles that a new one becomes a member of
+	In         []string // IN ROLE: the roles that it becomes a member of
 
 	// Conflicting reports that an option has several values, of which the last applies. PostgreSQL
 	// rejects this, but released versions of Kalam accept it.

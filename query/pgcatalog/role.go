@@ -3,6 +3,7 @@ package pgcatalog
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/expr"
@@ -66,7 +67,7 @@ const maskedPassword = "********"
 func pgRoles(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
 		r.add("oid", roleOID(o.Name), "rolname", o.Name, "rolsuper", o.Superuser, "rolinherit", true, "rolcreaterole", o.Superuser,
-			"rolcreatedb", false, "rolcanlogin", o.CanLogin, "rolreplication", false, "rolconnlimit", -1, "rolbypassrls", o.AllRows,
+			"rolcreatedb", false, "rolcanlogin", o.CanLogin, "rolreplication", false, "rolconnlimit", cmp.Or(min(o.Limits.Connections, math.MaxInt32), -1), "rolbypassrls", o.AllRows,
 			"rolpassword", when(r.key == "pg_roles", maskedPassword), "rolvaliduntil", when[any](o.ValidUntil != 0, o.ValidUntil))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -28,6 +29,7 @@ type Engine struct {
 type shared struct {
 	state   *materializer.Materializer
 	log     *log.Log
+	clock   clock.Clock
 	retries *retry.Queues // of Write
 	writes  inFlight
 
@@ -61,8 +63,8 @@ const (
 )
 
 // New returns an engine over the tables of a server. l has their changes.
-func New(m *materializer.Materializer, l *log.Log) *Engine {
-	return &Engine{shared: &shared{state: m, log: l, retries: retry.New()}}
+func New(m *materializer.Materializer, l *log.Log, c clock.Clock) *Engine {
+	return &Engine{shared: &shared{state: m, log: l, clock: c, retries: retry.New()}}
 }
 
 // For returns what the policies of t leave to a caller. a is one of Select, Insert, Update and

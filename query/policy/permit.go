@@ -2,9 +2,7 @@ package policy
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"sync"
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
@@ -12,10 +10,6 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
-
-// Apply does not check rights. So a write compares the catalog that has authorized it with the newest
-// one just before it is proposed, and a statement that withdraws rights waits for the writes that are
-// past this check (AwaitWrites).
 
 // Permit records that a catalog has allowed a caller to write to a table. It is immutable. That of an
 // administrator is nil, which allows everything.
@@ -97,18 +91,6 @@ func (p *Permit) newlyLimited(c *catalog.Catalog) bool {
 	return c.HasPoliciesFor(p.caller, p.table) && !p.catalog.HasPoliciesFor(p.caller, p.table)
 }
 
-// Begin precedes the last check of a write, which is Outdated or Check. Call end when the write is
-// applied or given up. The error is that of log.Log.RenewLease.
-func (p *Permit) Begin(ctx context.Context) (end func(), err error) {
-	if p == nil {
-		return func() {}, nil
-	}
-	if err := p.engine.log.RenewLease(ctx); err != nil {
-		return nil, err
-	}
-	return p.engine.writes.begin(), nil
-}
-
 // Check is for a write that cannot be planned again. It returns a *problem.Error Forbidden if the
 // caller has lost a right. Guard applies the newest policies anyway.
 func (p *Permit) Check() error {
@@ -117,18 +99,6 @@ func (p *Permit) Check() error {
 	}
 	return problem.New(problem.Forbidden, "permission denied for table %s", p.table.QualifiedName()).
 		WithHint("a privilege was revoked while the request ran")
-}
-
-// Admit is Begin followed by Check.
-func (p *Permit) Admit(ctx context.Context) (end func(), err error) {
-	if end, err = p.Begin(ctx); err != nil {
-		return nil, err
-	}
-	if err := p.Check(); err != nil {
-		end()
-		return nil, err
-	}
-	return end, nil
 }
 
 // Overtaken reports whether a write that has reached the log may have met rows that the caller must
@@ -143,43 +113,4 @@ func (p *Permit) Overtaken(ctx context.Context) (bool, error) {
 	}
 	c := p.engine.state.Catalog()
 	return p.lost(c) || p.newlyLimited(c), nil
-}
-
-// AwaitWrites returns when the writes that have called Permit.Begin so far have ended, or when ctx ends.
-func (e *Engine) AwaitWrites(ctx context.Context) {
-	for _, done := range e.writes.all() {
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// inFlight has a channel for each write between its last check and its end.
-type inFlight struct {
-	mu   sync.Mutex
-	done map[chan struct{}]bool
-}
-
-func (f *inFlight) begin() (end func()) {
-	done := make(chan struct{})
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.done == nil {
-		f.done = map[chan struct{}]bool{}
-	}
-	f.done[done] = true
-	return func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		delete(f.done, done)
-		close(done)
-	}
-}
-
-func (f *inFlight) all() []chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Collect(maps.Keys(f.done))
 }

@@ -56,13 +56,11 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 
 // admit checks that the privileges and policies of the writes still apply.
 func (x *Interactive) admit(ctx context.Context) (end func(), err error) {
-	if len(x.tx.permits) == 0 {
-		return func() {}, nil
+	a, err := x.engine.Policies.Begin(ctx, &x.tx.caller, nil, x.tx.permits...)
+	if err != nil || !slices.ContainsFunc(x.tx.permits, (*policy.Permit).Outdated) {
+		return a.End, err
 	}
-	if end, err = x.tx.permits[0].Begin(ctx); err != nil || !slices.ContainsFunc(x.tx.permits, (*policy.Permit).Outdated) {
-		return end, err
-	}
-	end()
+	a.End()
 	return nil, problem.New(problem.Serialization, "the privileges, policies or definition of a table changed during the transaction; nothing was committed").
 		WithHint("run the transaction again")
 }

@@ -75,9 +75,12 @@ func (t Terms) Interactive() *Interactive {
 	return t.Transaction.interactive
 }
 
-// Lock waits for locks.
+// Lock waits for locks. It fails if the caller was signed out meanwhile.
 func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
-	return x.owner.Acquire(ctx, claims...)
+	if err := x.owner.Acquire(ctx, claims...); err != nil {
+		return err
+	}
+	return x.engine.Policies.Confirm(&x.tx.caller)
 }
 
 // add evaluates the mutations of a statement under their locks, and sends its result.

@@ -19,11 +19,12 @@ import (
 // send writes a batch if the caller is still allowed to. If the plan is outdated and the statement
 // has written nothing yet, the error is duck.ErrCatalogChanged.
 func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.WriteReceipt, err error) {
-	end, err := w.permit.Begin(ctx)
+	admission, err := w.Policies.Begin(ctx, &w.Caller, w.Actor, w.permit)
 	if err != nil {
 		return receipt, err
 	}
-	defer end()
+	defer admission.End()
+	ctx = materializer.WithAdmission(ctx, admission)
 	if w.sum.Batches == 0 && w.permit.Outdated() {
 		return receipt, duck.ErrCatalogChanged
 	}
@@ -82,22 +83,17 @@ func altered(c *catalog.Catalog, t *catalog.Table) bool {
 }
 
 // admit is the last check of a transaction whose statements have ended with failed. It reports whether
-// they need not run again. Then x.end must be called when the transaction is committed or given up.
+// they need not run again. Then x.admission must be ended when the transaction is committed or given up.
 func (x *Transaction) admit(ctx context.Context, failed error) (valid bool, err error) {
-	x.end = func() {}
-	if len(x.permits) > 0 {
-		end, err := x.permits[0].Begin(ctx)
-		if err != nil {
-			return true, err
-		}
-		x.end = end
+	if x.admission, err = x.policies.Begin(ctx, &x.caller, nil, x.permits...); err != nil {
+		return true, err
 	}
 	c, undecoded := x.state.Catalog(), errors.Is(failed, row.ErrDamaged)
 	misplanned := func(r heldResult) bool { return r.write && (undecoded || r.returning != nil) && altered(c, r.table) }
 	valid = !slices.ContainsFunc(x.permits, (*policy.Permit).Outdated) && !slices.ContainsFunc(x.results, misplanned) &&
 		x.policies.In(x.changes).TransactionValid(ctx)
 	if !valid {
-		x.end()
+		x.admission.End()
 	}
 	return valid, failed
 }

@@ -102,7 +102,8 @@ func (e *Engine) attempt(ctx context.Context, s Script) (*Transaction, error) {
 	}); changing != nil {
 		return e.begin(s), changing
 	}
-	defer x.end()
+	defer x.admission.End()
+	ctx = materializer.WithAdmission(ctx, x.admission)
 	if err == nil && !s.Rollback {
 		return e.commit(ctx, s, x)
 	}

@@ -33,8 +33,8 @@ type Transaction struct {
 
 	interactive *Interactive // nil for a Script
 
-	permits []*policy.Permit // of its statements
-	end     func()           // set by admit
+	permits   []*policy.Permit  // of its statements
+	admission *policy.Admission // set by admit
 
 	lost    *catalog.Address          // a pinned row that another client has changed, or nil
 	receipt materializer.WriteReceipt // of COMMIT; if it is Replayed, the statements only read

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// sqlAs runs statements as a user whose password is x.
+func sqlAs(s *served, user, session, sql string) string {
+	return s.body(http.MethodPost, "/v1/sql", fmt.Sprintf(`{"session": %q, "sql": %q}`, session, sql), "Authorization", basic(user, "x"))
+}
+
+// A revocation returns while writes wait for a lock, and applies to them.
+func TestRevocationDuringLockWait(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE USER bob; CREATE USER ann PASSWORD 'x'; CREATE ROLE staff; CREATE ROLE limited`)
+	const update = `UPDATE t SET n = 1 WHERE id = %d RETURNING note`
+	writes := []func() string{
+		func() string { return sqlAs(s, "ann", "", fmt.Sprintf(update, 0)) },
+		func() string { return sqlAs(s, "ann", "", fmt.Sprintf("BEGIN;"+update+";COMMIT", 1)) },
+		func() string { return sqlAs(s, "ann", "new", fmt.Sprintf("BEGIN; SAVEPOINT a;"+update+";COMMIT", 2)) },
+		func() string {
+			return s.body(http.MethodPost, "/v1/tables/default/t/rows?mode=upsert", `{"id": 3, "n": 1}`, "Authorization", basic("ann", "x"))
+		},
+	}
+	for statement, written := range map[string]int{
+		`ALTER USER bob NOLOGIN`:                       len(writes),
+		`GRANT DELETE ON t TO staff`:                   len(writes),
+		`ALTER USER ann NOLOGIN; ALTER USER ann LOGIN`: 0,
+		`REVOKE UPDATE ON t FROM staff`:                0,
+		`REVOKE staff FROM ann`:                        0,
+		`GRANT limited TO ann`:                         0,
+		`ALTER POLICY everything ON t USING (id < 0)`:  0,
+	} {
+		s.sql(`DROP TABLE IF EXISTS t; CREATE TABLE t (id INT PRIMARY KEY, n INT, note TEXT); INSERT INTO t SELECT range, 0, 'secret' FROM range(4);
+			GRANT SELECT, INSERT, UPDATE ON t TO staff; GRANT staff TO ann; REVOKE limited FROM ann;
+			CREATE POLICY everything ON t USING (true); CREATE POLICY hidden ON t AS RESTRICTIVE TO limited USING (id < 0)`)
+		holder, _ := inSession(s, "new", `BEGIN; SELECT * FROM t FOR UPDATE`)
+		answers := make(chan string, len(writes))
+		for _, write := range writes {
+			go func() { answers <- write() }()
+		}
+		s.await(`SELECT count(*) FROM system.lock_waits`, "4")
+		s.sql(statement)
+		if _, body := inSession(s, holder, `COMMIT`); strings.Contains(body, "error") {
+			t.Fatalf("%s has outlasted the transaction: %s", statement, body)
+		}
+		for range writes {
+			if a := <-answers; written == 0 && strings.Contains(a, "secret") {
+				t.Errorf("after %s, a write returns %s", statement, a)
+			}
+		}
+		if got := s.cell(`SELECT sum(n) FROM t`); got != strconv.Itoa(written) {
+			t.Errorf("after %s, %s rows are written, want %d", statement, got, written)
+		}
+	}
+}
