@@ -16,38 +16,38 @@ import (
 // fetcher gathers the records of one Fetch request. Its limits are soft as the protocol wants them:
 // the first record of a response comes whole whatever its size. Used by one goroutine.
 type fetcher struct {
-	s          *Server
-	q          *kmsg.FetchRequest
-	set        *fetchSet
-	partitions []*fetchPartition // those of the set that were pending
-	bytes      int               // of records so far
-	maxBytes   int
-	epoch      int32
-	ahead      bool // an offset lies beyond the end known here
-	encoder    recordEncoder
-	nextDrop   <-chan struct{} // closed when any table is dropped
+	s           *Server
+	q           *kmsg.FetchRequest
+	set         *fetchSet
+	partitions  []*fetchPartition // those of the set that were pending
+	bytes       int               // of records so far
+	maxBytes    int
+	epoch       int32
+	ahead       bool // an offset lies beyond the end known here
+	encoder     recordEncoder
+	nextCatalog <-chan struct{} // closed when the catalog changes
 }
 
 // fetchPartition is one partition's share.
 type fetchPartition struct {
-	slot    *fetchSlot
-	request kmsg.FetchRequestTopicPartition // a copy, since the session's next request may change it
-	topic   *topic                          // nil if unknown
-	batch   gathered
-	scan    partitionScan // has come to the end of batch
-	start   log.Offset    // of the partition, when the request came
-	stable  log.Offset    // where transactions that are not decided begin, when the partition was read last
-	seen    log.Offset    // the topic's end then
-	turn    int           // the connection's last fetch that began with this partition, or 0
-	code    errcode.Code
-	full    bool // nothing more fits
-	dropped bool // during this request
+	slot     *fetchSlot
+	request  kmsg.FetchRequestTopicPartition // a copy, since the session's next request may change it
+	topic    *topic                          // nil if unknown
+	batch    gathered
+	scan     partitionScan // has come to the end of batch
+	start    log.Offset    // of the partition, when the request came
+	stable   log.Offset    // where transactions that are not decided begin, when the partition was read last
+	seen     log.Offset    // the topic's end then
+	turn     int           // the connection's last fetch that began with this partition, or 0
+	code     errcode.Code
+	full     bool // nothing more fits
+	replaced bool // see failReplaced
 }
 
 // newFetcher opens the pending partitions of a set. q gives the limits.
 func newFetcher(ctx context.Context, s *Server, q *kmsg.FetchRequest, set *fetchSet) *fetcher {
 	f := &fetcher{s: s, q: q, set: set, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o)), epoch: s.epoch()}
-	f.nextDrop = *s.nextDrop.Load()
+	f.nextCatalog = *s.nextCatalog.Load()
 	f.openPending(ctx)
 	return f
 }
@@ -72,9 +72,8 @@ func (f *fetcher) reopen(ctx context.Context) {
 	f.release()
 	f.bytes, f.epoch = 0, f.s.epoch()
 	topics := f.s.topicsFor(ctx, identity.Consume)
-	f.failDropped()
 	for _, p := range f.partitions {
-		if !p.dropped {
+		if !p.replaced {
 			*p = *f.open(topics, p.slot)
 		}
 	}
@@ -85,9 +84,13 @@ func (f *fetcher) open(topics *ownTopics, slot *fetchSlot) *fetchPartition {
 	t, code := topics.find(slot.topic)
 	p := &fetchPartition{slot: slot, request: slot.request, topic: t, code: code}
 	r := &p.request
-	if code != errcode.None {
+	if slot.replacedIn(topics.topics) {
+		p.failReplaced()
+	}
+	if p.code != errcode.None {
 		return p
 	}
+	slot.topicID = t.id
 	if !t.has(r.Partition) {
 		p.topic, p.code = nil, errcode.UnknownTopicOrPartition
 		return p
@@ -226,9 +229,8 @@ func (f *fetcher) await(ctx context.Context) {
 		}
 		select {
 		case <-f.set.ready:
-		case <-f.nextDrop:
-			f.failDropped()
-			f.set.markAll()
+		case <-f.nextCatalog:
+			f.followCatalog()
 		case <-ctx.Done():
 			return
 		}
@@ -261,7 +263,7 @@ func (f *fetcher) suspend() {
 
 // recheck takes back what the caller may not consume any more.
 func (f *fetcher) recheck(topics *ownTopics) {
-	f.failDropped()
+	f.failReplaced()
 	for _, p := range f.partitions {
 		if p.topic != nil && !topics.may(p.topic) {
 			p.topic, p.batch, p.code = nil, nil, errcode.TopicAuthorization

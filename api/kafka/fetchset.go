@@ -31,6 +31,7 @@ type fetchKey struct {
 // fetchSlot is a partition of a fetchSet.
 type fetchSlot struct {
 	topic    string
+	topicID  topicID                         // of the topic that was read last, or zero
 	request  kmsg.FetchRequestTopicPartition // the last that the client sent
 	reported fetchBounds                     // in the last response that had the partition
 	open     *fetchPartition                 // in the current request, or nil

@@ -49,7 +49,7 @@ type Log interface {
 // Materializer is what the server needs of the materializer: *materializer.Materializer.
 type Materializer interface {
 	Catalog() *catalog.Catalog
-	OnDrop(f func(log.TableID))
+	OnCatalogChange(f func(*catalog.Catalog))
 	View() (*materializer.View, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
 	AccessFence(caller *identity.Caller) (log.Position, bool)
@@ -175,7 +175,7 @@ type Server struct {
 	o            Options
 	keys         *registry
 	topics       topicCache
-	nextDrop     atomic.Pointer[chan struct{}] // closed and replaced when a table is dropped
+	nextCatalog  atomic.Pointer[chan struct{}] // closed and replaced when the catalog changes
 	groups       *coordinator.Coordinator
 	transactions *txn.Coordinator
 	metrics      *metrics
@@ -225,7 +225,7 @@ func New(o Options) (*Server, error) {
 	if o.Definitions != nil {
 		o.Definitions.SetBroker(sqlBroker{s})
 	}
-	s.watchDrops()
+	s.watchCatalog()
 	s.warnOfSharedNames()
 	s.wg.Go(s.maintain)
 	return s, nil
