@@ -8,12 +8,14 @@ import (
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 // Why a job's context is cancelled.
 var (
 	errKilled  = errors.New("cancelled by KILL JOB")
 	errStopped = errors.New("the server was shut down")
+	errDropped = problem.New(problem.UnknownTable, "the table was dropped")
 	errDeposed = errors.New("interrupted by a change of leader")
 )
 
@@ -85,7 +87,7 @@ func (a *actor) start(work task, t *catalog.Table, slice bounds) *job {
 	j := &job{
 		id: id, task: work, slice: slice, context: ctx, cancel: cancel, recorded: make(chan struct{}), done: make(chan struct{}),
 		status: Status{
-			ID: id, Kind: work.kind, Namespace: t.Namespace, Table: t.Name, State: Created,
+			ID: id, Kind: work.kind, Namespace: t.Namespace, Table: t.Name, State: Created, Location: manifest.TableFolder(t),
 			Created: clock.Micros(f.options.Clock), Node: f.options.Node,
 		},
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -49,7 +48,7 @@ func viewTable[T any](f *Flusher, id log.TableID, read func(*materializer.View, 
 	defer closeView(v, &err)
 	t := v.Catalog().TableByID(id)
 	if t == nil {
-		return result, problem.New(problem.UnknownTable, "the table was dropped")
+		return result, errDropped
 	}
 	return read(v, t)
 }

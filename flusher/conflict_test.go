@@ -102,6 +102,28 @@ func TestFormerLeaderLeavesItsJobToTheLeader(t *testing.T) {
 	}
 }
 
+func TestInterruptedJobFollowsItsTableUnlessKilled(t *testing.T) {
+	t.Parallel()
+	r := newRetentionRig(t, nil)
+	table := r.createTable(people(2))
+	r.flush(r.f, table) // waits for the recovery
+	r.scribble(rand.New(rand.NewPCG(1, 2)), table, 30)
+	for _, killed := range []bool{true, false} {
+		s := Status{ID: newJobID(kindFlush, r.clock), Kind: kindFlush, Table: "former name", State: Running, Location: manifest.TableFolder(table)}
+		err := r.f.record(t.Context(), &s)
+		if err == nil && killed {
+			err = r.f.Kill(t.Context(), s.ID)
+		}
+		if err := cmp.Or(err, r.f.redoJobs(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		r.allJobsEnd(r.f)
+		if rows, _ := r.stored(table); (rows == 0) != killed {
+			t.Errorf("killed: %t, but %d rows are flushed", killed, rows)
+		}
+	}
+}
+
 // takeNumber makes an empty commit.
 func takeNumber(ctx context.Context, f *Flusher, table *catalog.Table) error {
 	batches, err := viewTable(f, table.ID, func(v *materializer.View, t *catalog.Table) ([]*catalog.Batch, error) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/flusher/shard"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
@@ -97,7 +96,7 @@ func (f *Flusher) plan(id log.TableID, slice bounds) (p *plan, err error) {
 	defer closeView(v, &err)
 	t := v.Catalog().TableByID(id)
 	if t == nil {
-		return nil, problem.New(problem.UnknownTable, "the table was dropped")
+		return nil, errDropped
 	}
 	p = &plan{table: t, store: f.storeFor(slice), place: f.placeOf(v.Catalog(), t), ends: map[log.PartitionID]log.Offset{}}
 	if p.number, err = manifest.Version(v, t.ID); err != nil {

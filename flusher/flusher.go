@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -35,6 +36,7 @@ type Flusher struct {
 	owned    sync.WaitGroup
 	obsolete obsoleteFiles
 	lateEnds lateEnds
+	redoing  sync.Mutex // prevents a job from being both killed and repeated
 
 	// a flush has run out of space, or retention has yet to free more: see relief.go
 	starved atomic.Bool
@@ -121,9 +123,26 @@ func (f *Flusher) Kill(ctx context.Context, id string) error {
 		return err
 	}
 	if j == nil {
-		return f.killPurge(ctx, id)
+		return f.killStored(ctx, id)
 	}
 	return f.await(ctx, j)
+}
+
+// killStored cancels a job that the actor does not run: a purge, or one that has yet to be repeated.
+func (f *Flusher) killStored(ctx context.Context, id string) error {
+	f.redoing.Lock()
+	defer f.redoing.Unlock()
+	s, err := f.storedStatus(id)
+	switch {
+	case err != nil:
+		return err
+	case s.State == Failed:
+		return problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("it has failed: %s", s.Error)
+	case s.State.Ended(), s.Kind != kindFlush && s.Kind != kindCompact:
+		return f.killPurge(ctx, id)
+	}
+	s.State, s.Error, s.Location, s.Finished = Cancelled, errKilled.Error(), "", clock.Micros(f.options.Clock)
+	return f.record(ctx, &s)
 }
 
 // Wait returns the final status of a job once it has ended.

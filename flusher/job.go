@@ -53,7 +53,7 @@ type Status struct {
 
 	// folder of the files written, relative to the data directory; empty if there was nothing to
 	// write
-	Location string
+	Location string // the folder of an active job's table, or that of a completed flush
 
 	Error    string
 	Created  int64

@@ -45,6 +45,7 @@ type Log interface {
 
 // State gives views of the tables.
 type State interface {
+	Catalog() *catalog.Catalog
 	Locks() *lock.Manager
 	// Needed returns the first batch that rows refer to which are kept.
 	Needed(p log.Partition, from log.Offset) (log.Offset, error)

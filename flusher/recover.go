@@ -184,24 +184,37 @@ func (f *Flusher) dropped() (batches []*catalog.Batch, paths []string, err error
 // if its table still exists. A leader that does not know yet that it is none may still be at work
 // on one: of the two commits one is refused.
 func (f *Flusher) redoJobs(ctx context.Context) error {
+	f.redoing.Lock()
+	defer f.redoing.Unlock()
 	interrupted, catalog, err := f.interrupted()
 	if err != nil || !f.options.Leads() { // they may be the jobs of a newer leader
 		return err
 	}
 	for _, s := range interrupted {
 		s.State, s.Finished, s.Error = Failed, clock.Micros(f.options.Clock), "interrupted by a restart or a change of leader"
-		if t, err := catalog.Table(s.Namespace, s.Table); err != nil {
+		if t := s.tableIn(catalog); t == nil {
 			s.Error += "; its table is gone"
 		} else if id, err := f.start(ctx, startJob{kind: s.Kind, full: s.Kind == kindCompact, table: t}); err == nil {
 			s.Error += "; redone as job " + id
 		} else if !problem.Is(err, problem.DiskFull) { // that must not keep retention from running
 			return err
 		}
+		s.Location = ""
 		if err := f.record(ctx, &s); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// tableIn returns the table of an active job, or nil. Its Location identifies the table even after a
+// rename. The jobs of older releases have only the name.
+func (s *Status) tableIn(c *catalog.Catalog) *catalog.Table {
+	if s.Location != "" {
+		return c.TableByID(manifest.ParseTableFolder(s.Location))
+	}
+	t, _ := c.Table(s.Namespace, s.Table)
+	return t
 }
 
 // interrupted lists the jobs that system.jobs has as active although this node does not run them.

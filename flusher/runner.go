@@ -36,37 +36,32 @@ func (r *runner) run() {
 	err := r.record(ctx)
 	close(r.job.recorded)
 	if err == nil {
-		r.flusher.owned.Go(func() { r.watchLeadership(ctx) })
+		r.flusher.owned.Go(func() { r.watch(ctx) })
 		err = r.work(ctx)
 	}
-	r.finish(ctx, r.explain(ctx, err))
-}
-
-// watchLeadership cancels the job if this node stops leading. ctx ends with the job.
-func (r *runner) watchLeadership(ctx context.Context) {
-	for clock.Sleep(ctx, leadInterval/4) {
-		if !r.flusher.options.Leads() {
-			r.job.cancel(errDeposed)
+	if err != nil {
+		r.cancelIfObsolete()
+		if cause := context.Cause(ctx); errors.Is(cause, errDeposed) || errors.Is(cause, errDropped) {
+			err = cause
 		}
 	}
+	r.finish(ctx, err)
 }
 
-// explain replaces the error of a job with its cause, if that is known.
-func (r *runner) explain(ctx context.Context, err error) error {
-	if err == nil {
-		return nil
+// watch cancels the job when it cannot succeed. ctx ends with the job.
+func (r *runner) watch(ctx context.Context) {
+	for clock.Sleep(ctx, leadInterval/4) {
+		r.cancelIfObsolete()
 	}
-	if !r.flusher.options.Leads() {
+}
+
+// cancelIfObsolete cancels the job if this node has stopped leading, or the table was dropped.
+func (r *runner) cancelIfObsolete() {
+	if o := &r.flusher.options; !o.Leads() {
 		r.job.cancel(errDeposed)
+	} else if o.State.Catalog().TableByID(r.job.table) == nil {
+		r.job.cancel(errDropped)
 	}
-	if errors.Is(context.Cause(ctx), errDeposed) {
-		return errDeposed
-	}
-	_, dropped := viewTable(r.flusher, r.job.table, func(*materializer.View, *catalog.Table) (bool, error) { return true, nil })
-	if ctx.Err() == nil && problem.Is(dropped, problem.UnknownTable) {
-		return dropped
-	}
-	return err
 }
 
 // work waits for its turn, then does the job.
@@ -165,6 +160,8 @@ func (r *runner) finish(ctx context.Context, err error) {
 		r.status.State, r.status.Error, r.status.Finished = Failed, err.Error(), r.now()
 		r.tell()
 		return
+	case errors.Is(err, errDropped):
+		r.status.State, r.status.Error = Failed, err.Error()
 	case errors.Is(err, errKilled) || errors.Is(err, errStopped):
 		r.status.State, r.status.Error = Cancelled, context.Cause(ctx).Error()
 	default:
@@ -175,7 +172,7 @@ func (r *runner) finish(ctx context.Context, err error) {
 		log.Error("job failed", "job", r.status.ID, "table", r.status.Namespace+"."+r.status.Table, "error", err)
 	}
 	f.metrics.jobs.WithLabelValues(string(r.status.State)).Inc()
-	r.status.Finished = r.now()
+	r.status.Finished, r.status.Location = r.now(), ""
 	r.recordEnd(ctx)
 	r.tell()
 }

@@ -15,8 +15,18 @@ const DataFolder = "data"
 // Folder returns where a flush of t puts its files: data/<namespace>.<table>-<id>/<flush>-<job>.
 // The ids make it unique; the names, cut and reduced to letters, digits and _, are for humans.
 func Folder(t *catalog.Table, flush int64, job string) string {
-	return DataFolder + "/" + plainName(t.Namespace) + "." + plainName(t.Name) + "-" + strconv.FormatUint(uint64(t.ID), 10) +
-		"/" + strconv.FormatInt(flush, 10) + "-" + job
+	return TableFolder(t) + "/" + strconv.FormatInt(flush, 10) + "-" + job
+}
+
+// TableFolder returns the parent of the Folders that a table gets under its current name.
+func TableFolder(t *catalog.Table) string {
+	return DataFolder + "/" + plainName(t.Namespace) + "." + plainName(t.Name) + "-" + strconv.FormatUint(uint64(t.ID), 10)
+}
+
+// ParseTableFolder returns the table of a TableFolder, or 0.
+func ParseTableFolder(folder string) log.TableID {
+	id, _ := strconv.ParseUint(folder[strings.LastIndexByte(folder, '-')+1:], 10, 32)
+	return log.TableID(id)
 }
 
 func plainName(s string) string {
