@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"kalamlog.dev/kalam/api/wire"
 )
 
 // sqlAs runs statements as a user whose password is x.
@@ -28,13 +30,14 @@ func TestRevocationDuringLockWait(t *testing.T) {
 		},
 	}
 	for statement, written := range map[string]int{
-		`ALTER USER bob NOLOGIN`:                       len(writes),
-		`GRANT DELETE ON t TO staff`:                   len(writes),
-		`ALTER USER ann NOLOGIN; ALTER USER ann LOGIN`: 0,
-		`REVOKE UPDATE ON t FROM staff`:                0,
-		`REVOKE staff FROM ann`:                        0,
-		`GRANT limited TO ann`:                         0,
-		`ALTER POLICY everything ON t USING (id < 0)`:  0,
+		`ALTER USER bob NOLOGIN`: len(writes),
+		`CREATE POLICY other ON t AS RESTRICTIVE TO bob USING (id < 0)`: len(writes),
+		`GRANT DELETE ON t TO staff`:                                    len(writes),
+		`ALTER USER ann NOLOGIN; ALTER USER ann LOGIN`:                  0,
+		`REVOKE UPDATE ON t FROM staff`:                                 0,
+		`REVOKE staff FROM ann`:                                         0,
+		`GRANT limited TO ann`:                                          0,
+		`ALTER POLICY everything ON t USING (id < 0)`:                   0,
 	} {
 		s.sql(`DROP TABLE IF EXISTS t; CREATE TABLE t (id INT PRIMARY KEY, n INT, note TEXT); INSERT INTO t SELECT range, 0, 'secret' FROM range(4);
 			GRANT SELECT, INSERT, UPDATE ON t TO staff; GRANT staff TO ann; REVOKE limited FROM ann;
@@ -58,4 +61,25 @@ func TestRevocationDuringLockWait(t *testing.T) {
 			t.Errorf("after %s, %s rows are written, want %d", statement, got, written)
 		}
 	}
+}
+
+func TestDemotionStopsUnfinishedChanges(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE USER ann SUPERUSER PASSWORD 'x'; CREATE TABLE t (id INT PRIMARY KEY)`)
+	holder, _ := inSession(s, "new", `BEGIN; INSERT INTO t VALUES (1)`)
+	answer := make(chan string, 1)
+	go func() { answer <- sqlAs(s, "ann", "", `DROP TABLE t`) }()
+	s.await(`SELECT count(*) FROM system.lock_waits`, "1")
+	s.sql(`ALTER USER ann NOSUPERUSER`)
+	inSession(s, holder, `COMMIT`)
+	s.want(<-answer, "forbidden")
+
+	for change, commit := range map[string]string{`GRANT ALL ON t TO ann`: `COMMIT`, `DELETE FROM t`: `SELECT 1; COMMIT`} {
+		s.sql(`ALTER USER ann SUPERUSER`)
+		header, _ := s.ask(http.MethodPost, "/v1/sql", `{"session": "new", "sql": "BEGIN; `+change+`"}`, "Authorization", basic("ann", "x"))
+		s.sql(`ALTER USER ann NOSUPERUSER`)
+		s.want(sqlAs(s, "ann", header.Get(wire.SessionHeader), commit), "serialization_failure")
+	}
+	s.wantAnswer(`SELECT id FROM t`, `[[1]]`)
 }

@@ -17,6 +17,7 @@ func TestConflictingRoleOptions(t *testing.T) {
 		"VALID UNTIL 'infinity' VALID UNTIL '2030-01-31'": true,
 		"CONNECTION LIMIT 1 WITH (connections = 2)":       true,
 		"NOLOGIN":                     false,
+		"CONNECTION LIMIT -1":         false,
 		"LOGIN LOGIN":                 false,
 		"PASSWORD 'ab' PASSWORD 'ab'": false,
 		"RESET (requests) SET (requests = 2, connections = 1)": false,

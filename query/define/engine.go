@@ -106,7 +106,12 @@ func (s *statement) write(ctx context.Context, once write.Once, o log.ProposeOpt
 	if s.Caller.Admin && s.Local != nil { // the server's own work can wait
 		ctx = lock.WithPriority(ctx)
 	}
-	ctx, end, err := s.takeTurn(ctx)
+	admission, err := s.Writes.Policies.Begin(ctx, &s.Caller, s.Actor)
+	if err != nil {
+		return none, err
+	}
+	defer admission.End()
+	ctx, end, err := s.takeTurn(materializer.WithAdmission(ctx, admission))
 	if err != nil {
 		return none, err
 	}

@@ -170,7 +170,7 @@ func (n *native) roleOption(o *RoleOptions) {
 		o.ValidUntil = &until
 	case n.accept("connection"):
 		n.expect("limit")
-		o.Limits = append(o.Limits, Option{Name: "connections", Value: n.literal()})
+		o.Limits = append(o.Limits, Option{Name: "connections", Value: n.connectionLimit()})
 	case n.accept("in"):
 		n.expectOne("role", "group")
 		o.In = append(o.In, n.roleNames()...)
@@ -191,6 +191,16 @@ func (n *native) roleOption(o *RoleOptions) {
 	default:
 		n.unexpected()
 	}
+}
+
+// connectionLimit reads a number, or returns "" for -1, which removes the limit as in PostgreSQL.
+func (n *native) connectionLimit() string {
+	if n.tok.IsSymbol("-") && n.at+1 < len(n.tokens) && n.tokens[n.at+1].Text == "1" {
+		n.advance()
+		n.advance()
+		return ""
+	}
+	return n.literal()
 }
 
 // password reads a text, a parameter or NULL.

@@ -100,9 +100,10 @@ func (a *Admission) check() error {
 // hasOtherPolicies reports whether the policies that apply to the caller of p have changed since Begin.
 func (a *Admission) hasOtherPolicies(p *Permit) bool {
 	c := a.engine.state.Catalog()
-	before, now := a.catalog.Rights(), c.Rights()
-	return before != now && c.HasPoliciesFor(p.caller, p.table) && (!a.catalog.HasPoliciesFor(p.caller, p.table) ||
-		!slices.Equal(before.Policies(p.table.ID), now.Policies(p.table.ID)) || !slices.Equal(before.RolesOf(&p.caller), now.RolesOf(&p.caller)))
+	const all = identity.Select | identity.Insert | identity.Update | identity.Delete
+	before, wasLimited := a.catalog.PoliciesFor(p.caller, p.table, all)
+	now, limited := c.PoliciesFor(p.caller, p.table, all)
+	return limited && (!wasLimited || !slices.Equal(before, now) || !slices.Equal(a.catalog.Rights().RolesOf(&p.caller), c.Rights().RolesOf(&p.caller)))
 }
 
 // Confirm returns an error if a caller has been signed out or demoted.

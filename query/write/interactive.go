@@ -34,6 +34,7 @@ type Interactive struct {
 	missing []lock.Claim        // that the last evaluation needed
 	awaited map[lock.Claim]bool // the existing rows that the current statement has waited for
 	relies  bool                // it has locked rows without changing them
+	demoted bool                // the caller has lost an attribute that an earlier write may have used
 	epoch   string              // see ExpectEpoch
 
 	modes []constraint.Mode // of SET CONSTRAINTS
@@ -63,6 +64,7 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 
 // Terms returns the terms of the next statement.
 func (x *Interactive) Terms(c *call.Call) Terms {
+	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && (x.demoted || x.tx.caller.Outranks(c.Caller))
 	x.tx.caller, x.tx.catchUp = c.Caller, c.CatchUp
 	return Terms{Transaction: x.tx}
 }
