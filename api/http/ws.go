@@ -264,6 +264,7 @@ func (k *socket) close(code websocket.StatusCode, why *problem.Error) {
 }
 
 func (k *socket) closeHandshake(code websocket.StatusCode, reason string) {
+	k.tcp.closing.Store(true)
 	_ = k.tcp.SetDeadline(systemDeadline(socketCloseTimeout))
 	_ = k.conn.Close(code, reason)
 }
@@ -291,7 +292,6 @@ func (k *socket) sendCorked(message []byte, more bool) error {
 
 func (k *socket) write(message []byte) error {
 	ctx := context.Background() // deadlines are set on the connection
-	_ = k.tcp.SetWriteDeadline(systemDeadline(k.server.limits.ClientTimeout))
 	if len(message) <= bufferBytes {
 		return k.conn.Write(ctx, websocket.MessageText, message)
 	}
@@ -301,7 +301,6 @@ func (k *socket) write(message []byte) error {
 	}
 	for len(message) > 0 {
 		n := min(len(message), bufferBytes)
-		_ = k.tcp.SetWriteDeadline(systemDeadline(k.server.limits.ClientTimeout))
 		if _, err := w.Write(message[:n]); err != nil {
 			return fmt.Errorf("write message: %w", err)
 		}

@@ -369,3 +369,14 @@ func TestSocketAtShutdown(t *testing.T) {
 		t.Errorf("a connection after the shutdown ended with %+v, status %d", why, status)
 	}
 }
+
+// The write deadline of the last message must not apply to later control frames.
+func TestIdleSocketAnswersPings(t *testing.T) {
+	t.Parallel()
+	const timeout = time.Second
+	c := newStack(t, RequestLimits{ClientTimeout: timeout}).dial(t)
+	c.send(`{"type":"ping","id":"1"}`)
+	c.next("1", "")
+	<-time.After(2 * timeout)
+	must(t, c.conn.Ping(c.conn.CloseRead(t.Context())))
+}

@@ -13,6 +13,15 @@ type socketConn struct {
 	cork.Conn
 	timeout   time.Duration
 	inMessage atomic.Bool
+	closing   atomic.Bool // the deadline is that of the closing handshake
+}
+
+// Write implements io.Writer. It sets the deadline, because the library also writes pings and pongs.
+func (c *socketConn) Write(p []byte) (int, error) {
+	if !c.closing.Load() {
+		_ = c.SetWriteDeadline(systemDeadline(c.timeout))
+	}
+	return c.Conn.Write(p)
 }
 
 // Read implements io.Reader.
