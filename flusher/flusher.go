@@ -141,7 +141,7 @@ func (f *Flusher) killStored(ctx context.Context, id string) error {
 	case s.State.Ended(), s.Kind != kindFlush && s.Kind != kindCompact:
 		return f.killPurge(ctx, id)
 	}
-	s.State, s.Error, s.Location, s.Finished = Cancelled, errKilled.Error(), "", clock.Micros(f.options.Clock)
+	s.State, s.Error, s.Finished = Cancelled, errKilled.Error(), clock.Micros(f.options.Clock)
 	return f.record(ctx, &s)
 }
 

@@ -53,7 +53,7 @@ type Status struct {
 
 	// folder of the files written, relative to the data directory; empty if there was nothing to
 	// write
-	Location string // the folder of an active job's table, or that of a completed flush
+	Location string // the table's folder; for a completed flush, that of its files or empty
 
 	Error    string
 	Created  int64

@@ -105,7 +105,7 @@ func (f *Flusher) Purge(
 	}
 	r.step, r.version = purgeSteps()[0].name, catalog.AnyVersion
 	r.status = Status{
-		ID: newJobID(kindPurge, f.options.Clock), Kind: kindPurge, Namespace: t.Namespace, Table: t.Name, State: Created,
+		ID: newJobID(kindPurge, f.options.Clock), Kind: kindPurge, Namespace: t.Namespace, Table: t.Name, State: Created, Location: manifest.TableFolder(t),
 		Rows: r.status.Rows, Created: clock.Micros(f.options.Clock), Node: f.options.Node,
 	}
 	ms, err := viewTable(f, catalog.SystemPurges, r.mutations)

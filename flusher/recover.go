@@ -186,47 +186,42 @@ func (f *Flusher) dropped() (batches []*catalog.Batch, paths []string, err error
 func (f *Flusher) redoJobs(ctx context.Context) error {
 	f.redoing.Lock()
 	defer f.redoing.Unlock()
-	interrupted, catalog, err := f.interrupted()
+	interrupted, err := f.interrupted()
 	if err != nil || !f.options.Leads() { // they may be the jobs of a newer leader
 		return err
 	}
 	for _, s := range interrupted {
 		s.State, s.Finished, s.Error = Failed, clock.Micros(f.options.Clock), "interrupted by a restart or a change of leader"
-		if t := s.tableIn(catalog); t == nil {
+		if s.table == nil {
 			s.Error += "; its table is gone"
-		} else if id, err := f.start(ctx, startJob{kind: s.Kind, full: s.Kind == kindCompact, table: t}); err == nil {
+		} else if id, err := f.start(ctx, startJob{kind: s.Kind, full: s.Kind == kindCompact, table: s.table}); err == nil {
 			s.Error += "; redone as job " + id
 		} else if !problem.Is(err, problem.DiskFull) { // that must not keep retention from running
 			return err
 		}
-		s.Location = ""
-		if err := f.record(ctx, &s); err != nil {
+		if err := f.record(ctx, &s.Status); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// tableIn returns the table of an active job, or nil. Its Location identifies the table even after a
-// rename. The jobs of older releases have only the name.
-func (s *Status) tableIn(c *catalog.Catalog) *catalog.Table {
-	if s.Location != "" {
-		return c.TableByID(manifest.ParseTableFolder(s.Location))
-	}
-	t, _ := c.Table(s.Namespace, s.Table)
-	return t
+// interruptedJob is an active job that no node runs.
+type interruptedJob struct {
+	Status
+	table *catalog.Table // nil if it was dropped
 }
 
 // interrupted lists the jobs that system.jobs has as active although this node does not run them.
-func (f *Flusher) interrupted() (list []Status, c *catalog.Catalog, err error) {
+func (f *Flusher) interrupted() (list []interruptedJob, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
-		return nil, nil, fmt.Errorf("open view: %w", err)
+		return nil, fmt.Errorf("open view: %w", err)
 	}
 	defer closeView(v, &err)
 	for r, err := range v.Scan(v.Catalog().TableByID(catalog.SystemJobs), 0, storage.Range{}) {
 		if err != nil {
-			return nil, nil, fmt.Errorf("read system.jobs: %w", err)
+			return nil, fmt.Errorf("read system.jobs: %w", err)
 		}
 		s := decodeStatus(r.Row)
 		if s.Kind != kindFlush && s.Kind != kindCompact || s.State.Ended() {
@@ -234,11 +229,11 @@ func (f *Flusher) interrupted() (list []Status, c *catalog.Catalog, err error) {
 		}
 		own, err := ask(f.life, f, func(reply chan<- *Status) message { return readStatus{id: s.ID, reply: reply} })
 		if err != nil {
-			return nil, nil, errors.Join(err, context.Cause(f.life))
+			return nil, errors.Join(err, context.Cause(f.life))
 		}
 		if own == nil || own.Error == errDeposed.Error() {
-			list = append(list, s)
+			list = append(list, interruptedJob{s, manifest.JobTable(v.Catalog(), r.Row.Column)})
 		}
 	}
-	return list, v.Catalog(), nil
+	return list, nil
 }

@@ -156,6 +156,9 @@ func (r *runner) finish(ctx context.Context, err error) {
 		return
 	case err == nil:
 		r.status.State, r.status.Progress = Completed, 1
+		if r.job.kind == kindFlush { // it has written no files
+			r.status.Location = ""
+		}
 	case errors.Is(err, errDeposed): // it stays active in system.jobs, so that the leader repeats it
 		r.status.State, r.status.Error, r.status.Finished = Failed, err.Error(), r.now()
 		r.tell()
@@ -172,7 +175,7 @@ func (r *runner) finish(ctx context.Context, err error) {
 		log.Error("job failed", "job", r.status.ID, "table", r.status.Namespace+"."+r.status.Table, "error", err)
 	}
 	f.metrics.jobs.WithLabelValues(string(r.status.State)).Inc()
-	r.status.Finished, r.status.Location = r.now(), ""
+	r.status.Finished = r.now()
 	r.recordEnd(ctx)
 	r.tell()
 }

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
@@ -75,12 +76,13 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 	if err != nil {
 		return err
 	}
-	const kind, namespace, table = 1, 2, 3
+	const kind = 1
 	needs := identity.Flush
 	if row.Row.Column(kind).Str() == "purge" {
 		needs = identity.Own
 	}
-	if _, err = e.Materializer.Catalog().TableFor(st.Caller, needs, row.Row.Column(namespace).Str(), row.Row.Column(table).Str()); err != nil {
+	c := e.Materializer.Catalog()
+	if t := manifest.JobTable(c, row.Row.Column); t == nil || c.Require(st.Caller, needs, t) != nil {
 		return unknown
 	}
 	return nil

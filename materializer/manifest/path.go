@@ -23,12 +23,6 @@ func TableFolder(t *catalog.Table) string {
 	return DataFolder + "/" + plainName(t.Namespace) + "." + plainName(t.Name) + "-" + strconv.FormatUint(uint64(t.ID), 10)
 }
 
-// ParseTableFolder returns the table of a TableFolder, or 0.
-func ParseTableFolder(folder string) log.TableID {
-	id, _ := strconv.ParseUint(folder[strings.LastIndexByte(folder, '-')+1:], 10, 32)
-	return log.TableID(id)
-}
-
 func plainName(s string) string {
 	plain := strings.Map(func(r rune) rune {
 		if r|0x20 >= 'a' && r|0x20 <= 'z' || r >= '0' && r <= '9' {

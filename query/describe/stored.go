@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/result"
@@ -23,7 +24,7 @@ func (s *System) storedTables() (all []*duck.Computed) {
 		catalog.SystemTables:        aboutTable(0, 1),
 		catalog.SystemViews:         ofOwner(0, 1),
 		catalog.SystemTypes:         aboutSchema(0),
-		catalog.SystemJobs:          ofFlusher(2, 3),
+		catalog.SystemJobs:          ofFlusher,
 		catalog.SystemLiveQueries:   ofUser(3),
 		catalog.SystemRoles:         aboutRole(0),
 		catalog.SystemRoleMembers:   aboutRole(1),
@@ -147,9 +148,7 @@ func ofReader(id int) shows {
 }
 
 // ofFlusher shows jobs to those who may start them.
-func ofFlusher(schema, table int) shows {
-	return func(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-		_, err := c.TableFor(caller, identity.Flush, row[schema].Str(), row[table].Str())
-		return err == nil
-	}
+func ofFlusher(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
+	t := manifest.JobTable(c, func(i int) expr.Value { return row[i] })
+	return t != nil && c.Require(caller, identity.Flush, t) == nil
 }
