@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"kalamlog.dev/kalam/internal/pgtest"
 )
@@ -164,4 +165,31 @@ func TestStalledCopyEnds(t *testing.T) {
 	noError(t, err)
 	noError(t, c.PgConn().CancelRequest(t.Context()))
 	endsWith(t, c, "57014")
+}
+
+func TestDemotionStopsACopy(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	root := s.connect(t)
+	mustExec(t, root, "CREATE TABLE t (id INT PRIMARY KEY)")
+	mustExec(t, root, "CREATE USER ann SUPERUSER PASSWORD 'x'")
+	ann := s.connectAs(t, "ann", "x").PgConn()
+	exchange := func(messages ...pgproto3.FrontendMessage) pgproto3.BackendMessage {
+		for _, m := range messages {
+			ann.Frontend().Send(m)
+		}
+		noError(t, ann.Frontend().Flush())
+		reply, err := ann.ReceiveMessage(t.Context())
+		noError(t, err)
+		return reply
+	}
+	if _, ok := exchange(&pgproto3.Query{String: "COPY t FROM STDIN"}).(*pgproto3.CopyInResponse); !ok {
+		t.Fatal("COPY has not started")
+	}
+	mustExec(t, root, "ALTER USER ann NOSUPERUSER")
+	reply := exchange(&pgproto3.CopyData{Data: []byte("1\n")}, &pgproto3.CopyDone{})
+	if e, ok := reply.(*pgproto3.ErrorResponse); !ok || e.Code != "42501" {
+		t.Errorf("COPY ends with %+v", reply)
+	}
+	returns(t, root, "SELECT count(*) FROM t", "0")
 }

@@ -75,11 +75,14 @@ func TestDemotionStopsUnfinishedChanges(t *testing.T) {
 	inSession(s, holder, `COMMIT`)
 	s.want(<-answer, "forbidden")
 
-	for change, commit := range map[string]string{`GRANT ALL ON t TO ann`: `COMMIT`, `DELETE FROM t`: `SELECT 1; COMMIT`} {
-		s.sql(`ALTER USER ann SUPERUSER`)
-		header, _ := s.ask(http.MethodPost, "/v1/sql", `{"session": "new", "sql": "BEGIN; `+change+`"}`, "Authorization", basic("ann", "x"))
-		s.sql(`ALTER USER ann NOSUPERUSER`)
-		s.want(sqlAs(s, "ann", header.Get(wire.SessionHeader), commit), "serialization_failure")
+	s.sql(`CREATE ROLE owners; ALTER TABLE t OWNER TO owners`)
+	for promote, demote := range map[string]string{`ALTER USER ann SUPERUSER`: `ALTER USER ann NOSUPERUSER`, `GRANT owners TO ann`: `REVOKE owners FROM ann`} {
+		for change, commit := range map[string]string{`GRANT ALL ON t TO ann`: `COMMIT`, `DELETE FROM t`: `SELECT 1; COMMIT`, `DROP TABLE t`: `SELECT 1; COMMIT`} {
+			s.sql(promote)
+			header, _ := s.ask(http.MethodPost, "/v1/sql", `{"session": "new", "sql": "BEGIN; `+change+`"}`, "Authorization", basic("ann", "x"))
+			s.sql(demote)
+			s.want(sqlAs(s, "ann", header.Get(wire.SessionHeader), commit), "serialization_failure")
+		}
 	}
 	s.wantAnswer(`SELECT id FROM t`, `[[1]]`)
 }

@@ -25,7 +25,7 @@ type Admission struct {
 	leave         func()           // nil unless AwaitWrites waits for the write
 }
 
-// Begin precedes the last check of a write, which is Permit.Outdated or Permit.Check. actor may be nil.
+// Begin precedes the last check of a write, which is Permit.Outdated or Admission.Check. actor may be nil.
 // Write with materializer.WithAdmission, and call End afterwards. The error is that of log.Log.RenewLease.
 func (e *Engine) Begin(ctx context.Context, caller, actor *identity.Caller, permits ...*Permit) (*Admission, error) {
 	a := &Admission{engine: e, caller: caller, actor: actor}
@@ -43,7 +43,7 @@ func (e *Engine) Begin(ctx context.Context, caller, actor *identity.Caller, perm
 func (e *Engine) Admit(ctx context.Context, caller *identity.Caller, permit *Permit) (*Admission, error) {
 	a, err := e.Begin(ctx, caller, nil, permit)
 	if err == nil {
-		err = a.check()
+		err = a.Check()
 	}
 	if err != nil {
 		a.End()
@@ -75,7 +75,7 @@ func (a *Admission) Renew(ctx context.Context) error {
 	if err := a.enter(ctx); err != nil {
 		return err
 	}
-	if err := a.check(); err != nil {
+	if err := a.Check(); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(a.permits, a.hasOtherPolicies) {
@@ -85,8 +85,8 @@ func (a *Admission) Renew(ctx context.Context) error {
 	return nil
 }
 
-// check returns an error if a user of the write has been signed out, or has lost a privilege.
-func (a *Admission) check() error {
+// Check returns an error if a user of the write has been signed out, or has lost a privilege.
+func (a *Admission) Check() error {
 	err := a.engine.Confirm(a.caller)
 	if err == nil && a.actor != nil {
 		err = a.engine.Confirm(a.actor)

@@ -57,7 +57,7 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 // admit checks that the privileges and policies of the writes still apply.
 func (x *Interactive) admit(ctx context.Context) (end func(), err error) {
 	a, err := x.engine.Policies.Begin(ctx, &x.tx.caller, nil, x.tx.permits...)
-	demoted := x.demoted || x.engine.Policies.Confirm(&x.tx.caller) != nil
+	demoted := x.isDemoted(&x.tx.caller) || x.engine.Policies.Confirm(&x.tx.caller) != nil
 	if err != nil || !demoted && !slices.ContainsFunc(x.tx.permits, (*policy.Permit).Outdated) {
 		return a.End, err
 	}

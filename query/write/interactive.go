@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -34,7 +35,8 @@ type Interactive struct {
 	missing []lock.Claim        // that the last evaluation needed
 	awaited map[lock.Claim]bool // the existing rows that the current statement has waited for
 	relies  bool                // it has locked rows without changing them
-	demoted bool                // the caller has lost an attribute that an earlier write may have used
+	demoted bool                // see isDemoted
+	roles   []string            // of the caller at the last statement
 	epoch   string              // see ExpectEpoch
 
 	modes []constraint.Mode // of SET CONSTRAINTS
@@ -64,9 +66,18 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 
 // Terms returns the terms of the next statement.
 func (x *Interactive) Terms(c *call.Call) Terms {
-	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && (x.demoted || x.tx.caller.Outranks(c.Caller))
+	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && x.isDemoted(&c.Caller)
+	x.roles = x.tx.state.Catalog().Rights().RolesOf(&c.Caller)
 	x.tx.caller, x.tx.catchUp = c.Caller, c.CatchUp
 	return Terms{Transaction: x.tx}
+}
+
+// isDemoted reports whether the caller has lost an attribute that an earlier statement may have used.
+// Changes of definitions have no permits, so they also depend on all roles of the caller.
+func (x *Interactive) isDemoted(caller *identity.Caller) bool {
+	r := x.tx.state.Catalog().Rights()
+	lost := func(role string) bool { return !r.IsMember(caller, role) }
+	return x.demoted || x.tx.caller.Outranks(*caller) || !caller.Admin && slices.ContainsFunc(x.roles, lost) && x.Catalog().IsPrivate()
 }
 
 // Interactive returns the transaction of a statement if it is interactive, else nil.

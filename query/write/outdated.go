@@ -28,7 +28,7 @@ func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.W
 	if w.sum.Batches == 0 && w.permit.Outdated() {
 		return receipt, duck.ErrCatalogChanged
 	}
-	if err := w.permit.Check(); err != nil {
+	if err := admission.Check(); err != nil {
 		return receipt, err
 	}
 	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves, CatchUp: w.CatchUp}
@@ -94,6 +94,8 @@ func (x *Transaction) admit(ctx context.Context, failed error) (valid bool, err 
 		x.policies.In(x.changes).TransactionValid(ctx)
 	if !valid {
 		x.admission.End()
+	} else if failed == nil {
+		failed = x.admission.Check()
 	}
 	return valid, failed
 }
