@@ -76,13 +76,7 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 	if err != nil {
 		return err
 	}
-	const kind = 1
-	needs := identity.Flush
-	if row.Row.Column(kind).Str() == "purge" {
-		needs = identity.Own
-	}
-	c := e.Materializer.Catalog()
-	if t := manifest.JobTable(c, row.Row.Column); t == nil || c.Require(st.Caller, needs, t) != nil {
+	if !manifest.MayManageJob(e.Materializer.Catalog(), st.Caller, row.Row.Column) {
 		return unknown
 	}
 	return nil

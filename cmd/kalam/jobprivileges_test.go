@@ -17,4 +17,10 @@ func TestJobPrivilegesFollowARenamedTable(t *testing.T) {
 	s.want(sqlAs(s, "eve", "", `SELECT count(*) FROM system.jobs`), "[[0]]")
 	s.want(sqlAs(s, "eve", "", kill), "unknown_job")
 	s.want(sqlAs(s, "bob", "", kill+`; SELECT state FROM system.jobs ORDER BY kind`), `[["cancelled"],["completed"]]`)
+
+	s.sql(`INSERT INTO t VALUES (1); ALTER TABLE t OWNER TO bob`)
+	s.sql(`PURGE FROM t WHERE id = 1`)
+	for user, want := range map[string]string{"bob": "[[1]]", "eve": "[[0]]"} {
+		s.want(sqlAs(s, user, "", `SELECT count(*) FROM system.jobs WHERE kind = 'purge'`), want)
+	}
 }

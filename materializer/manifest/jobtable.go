@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"kalamlog.dev/kalam/internal/expr"
+	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -19,4 +20,15 @@ func JobTable(c *catalog.Catalog, column func(int) expr.Value) *catalog.Table {
 		return nil
 	}
 	return t
+}
+
+// MayManageJob reports whether a caller could have started the job in a row of system.jobs.
+func MayManageJob(c *catalog.Catalog, caller identity.Caller, column func(int) expr.Value) bool {
+	const kind = 1
+	needs := identity.Flush
+	if column(kind).Str() == "purge" {
+		needs = identity.Own
+	}
+	t := JobTable(c, column)
+	return t != nil && c.Require(caller, needs, t) == nil
 }

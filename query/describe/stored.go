@@ -149,6 +149,5 @@ func ofReader(id int) shows {
 
 // ofFlusher shows jobs to those who may start them.
 func ofFlusher(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-	t := manifest.JobTable(c, func(i int) expr.Value { return row[i] })
-	return t != nil && c.Require(caller, identity.Flush, t) == nil
+	return manifest.MayManageJob(c, caller, func(i int) expr.Value { return row[i] })
 }
