@@ -3,7 +3,6 @@ package query
 import (
 	"context"
 	"slices"
-	"time"
 
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -11,21 +10,14 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// adminLeaseTimeout bounds how long the write of an administrator waits for the newest catalog.
-const adminLeaseTimeout = 2 * time.Second
-
 // refreshCatalog precedes the planning of a write. Afterwards the catalog has every change that
 // awaitOutdatedWrites has returned for, on any node. An administrator needs no grants, and goes
 // on if the cluster does not answer.
 func (e *Engine) refreshCatalog(ctx context.Context, caller *identity.Caller) error {
-	if !caller.Admin {
-		if err := e.Log.RenewLease(ctx); err != nil {
-			return err
-		}
-	} else if !e.Log.HasLease() {
-		ctx, cancel := context.WithTimeout(ctx, adminLeaseTimeout)
-		defer cancel()
-		_ = e.Log.RenewLease(ctx) // the proposal reports a cluster that does not answer
+	if caller.Admin {
+		e.policies.TryRenewLease(ctx)
+	} else if err := e.Log.RenewLease(ctx); err != nil {
+		return err
 	}
 	return e.CheckCaller(caller)
 }

@@ -83,3 +83,22 @@ func TestDemotedCallersWriteNothingOnALaggingNode(t *testing.T) {
 		}
 	}
 }
+
+// Each batch of a COPY or an upload is admitted separately.
+func TestAdministratorsBatchWaitsForALaggingNode(t *testing.T) {
+	t.Parallel()
+	first, lagging, fold := openPair(t)
+	first.exec("CREATE USER adm SUPERUSER")
+	_, err := lagging.log.Barrier(t.Context())
+	lagging.must(err)
+	caller, err := lagging.state.Catalog().Rights().Caller("adm", identity.Login{}, 0)
+	lagging.must(err)
+	fold.paused.Lock()
+	defer fold.paused.Unlock()
+	first.exec("ALTER USER adm NOSUPERUSER")
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if _, err := lagging.Policies().Admit(ctx, &caller, nil); ctx.Err() == nil {
+		t.Errorf("the batch was checked against the old catalog at once: %v", err)
+	}
+}

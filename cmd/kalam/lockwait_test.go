@@ -75,9 +75,23 @@ func TestDemotionStopsUnfinishedChanges(t *testing.T) {
 	inSession(s, holder, `COMMIT`)
 	s.want(<-answer, "forbidden")
 
-	s.sql(`CREATE ROLE owners; ALTER TABLE t OWNER TO owners`)
-	for promote, demote := range map[string]string{`ALTER USER ann SUPERUSER`: `ALTER USER ann NOSUPERUSER`, `GRANT owners TO ann`: `REVOKE owners FROM ann`} {
-		for change, commit := range map[string]string{`GRANT ALL ON t TO ann`: `COMMIT`, `DELETE FROM t`: `SELECT 1; COMMIT`, `DROP TABLE t`: `SELECT 1; COMMIT`} {
+	s.sql(`CREATE ROLE owners; ALTER TABLE t OWNER TO owners; CREATE USER bob IN ROLE owners; GRANT impersonator TO ann;
+		CREATE TABLE other (id INT PRIMARY KEY); GRANT INSERT ON other TO bob`)
+	holder, _ = inSession(s, "new", `BEGIN; INSERT INTO other VALUES (1)`)
+	go func() {
+		answer <- sqlAs(s, "ann", "", executeAs("bob", `BEGIN; DROP TABLE t; INSERT INTO other VALUES (1); COMMIT`))
+	}()
+	s.await(`SELECT count(*) FROM system.lock_waits`, "1")
+	s.sql(`REVOKE impersonator FROM ann`)
+	inSession(s, holder, `ROLLBACK`)
+	s.want(<-answer, "forbidden")
+
+	for promote, demote := range map[string]string{
+		`ALTER USER ann SUPERUSER`:   `ALTER USER ann NOSUPERUSER`,
+		`GRANT owners TO ann`:        `REVOKE owners FROM ann`,
+		`ALTER TABLE t OWNER TO ann`: `ALTER TABLE t OWNER TO owners`,
+	} {
+		for change, commit := range map[string]string{`GRANT ALL ON t TO bob`: `COMMIT`, `DELETE FROM t`: `SELECT 1; COMMIT`, `ALTER TABLE t RENAME TO u`: `SELECT 1; COMMIT`} {
 			s.sql(promote)
 			header, _ := s.ask(http.MethodPost, "/v1/sql", `{"session": "new", "sql": "BEGIN; `+change+`"}`, "Authorization", basic("ann", "x"))
 			s.sql(demote)

@@ -99,7 +99,7 @@ func (c Caller) Outranks(later Caller) bool {
 // ErrDemoted returns the refusal of a request whose caller has lost such a privilege since signing in.
 func ErrDemoted() error {
 	return problem.New(problem.Forbidden, "a privilege was withdrawn after the request arrived").
-		WithHint("send it again to run it with the present privileges")
+		WithHint("a new request runs with the present privileges")
 }
 
 // Require returns nil if the caller of ctx has one of the rights in a, else the *problem.Error that

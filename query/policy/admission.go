@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"kalamlog.dev/kalam/internal/clock"
 	"kalamlog.dev/kalam/internal/identity"
@@ -51,8 +52,23 @@ func (e *Engine) Admit(ctx context.Context, caller *identity.Caller, permit *Per
 	return a, err
 }
 
+// adminLeaseTimeout bounds how long the write of an administrator waits for the newest catalog.
+const adminLeaseTimeout = 2 * time.Second
+
+// TryRenewLease catches up with the cluster's catalog for a write that needs no grants.
+func (e *Engine) TryRenewLease(ctx context.Context) {
+	if !e.log.HasLease() {
+		ctx, cancel := context.WithTimeout(ctx, adminLeaseTimeout)
+		defer cancel()
+		_ = e.log.RenewLease(ctx) // the proposal reports a cluster that does not answer
+	}
+}
+
 func (a *Admission) enter(ctx context.Context) error {
 	if len(a.permits) == 0 {
+		if a.caller.Name != identity.Root.Name || a.caller.Login.Token != "" { // root cannot be demoted
+			a.engine.TryRenewLease(ctx)
+		}
 		return nil
 	}
 	err := a.engine.log.RenewLease(ctx)
@@ -87,10 +103,7 @@ func (a *Admission) Renew(ctx context.Context) error {
 
 // Check returns an error if a user of the write has been signed out, or has lost a privilege.
 func (a *Admission) Check() error {
-	err := a.engine.Confirm(a.caller)
-	if err == nil && a.actor != nil {
-		err = a.engine.Confirm(a.actor)
-	}
+	err := a.engine.Confirm(a.caller, a.actor)
 	for _, p := range a.permits {
 		err = cmp.Or(err, a.engine.Confirm(&p.caller), p.Check())
 	}
@@ -106,9 +119,14 @@ func (a *Admission) hasOtherPolicies(p *Permit) bool {
 	return limited && (!wasLimited || !slices.Equal(before, now) || !slices.Equal(a.catalog.Rights().RolesOf(&p.caller), c.Rights().RolesOf(&p.caller)))
 }
 
-// Confirm returns an error if a caller has been signed out or demoted.
-func (e *Engine) Confirm(caller *identity.Caller) error {
-	return e.state.Catalog().Rights().Confirm(caller, clock.Micros(e.clock))
+// Confirm returns an error if one of the callers that are not nil has been signed out or demoted.
+func (e *Engine) Confirm(callers ...*identity.Caller) (err error) {
+	for _, c := range callers {
+		if c != nil && err == nil {
+			err = e.state.Catalog().Rights().Confirm(c, clock.Micros(e.clock))
+		}
+	}
+	return err
 }
 
 // AwaitWrites returns when the current admissions have ended, or when ctx ends.

@@ -56,13 +56,13 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 
 // admit checks that the privileges and policies of the writes still apply.
 func (x *Interactive) admit(ctx context.Context) (end func(), err error) {
-	a, err := x.engine.Policies.Begin(ctx, &x.tx.caller, nil, x.tx.permits...)
-	demoted := x.isDemoted(&x.tx.caller) || x.engine.Policies.Confirm(&x.tx.caller) != nil
+	a, err := x.engine.Policies.Begin(ctx, &x.tx.caller, x.tx.actor, x.tx.permits...)
+	demoted := x.isDemoted(&x.tx.caller) || x.engine.Policies.Confirm(&x.tx.caller, x.tx.actor) != nil
 	if err != nil || !demoted && !slices.ContainsFunc(x.tx.permits, (*policy.Permit).Outdated) {
 		return a.End, err
 	}
 	a.End()
-	return nil, problem.New(problem.Serialization, "the privileges, policies or definition of a table changed during the transaction; nothing was committed").
+	return nil, problem.New(problem.Serialization, "privileges, policies or the definition of a table changed during the transaction; nothing was committed").
 		WithHint("run the transaction again")
 }
 

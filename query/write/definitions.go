@@ -65,6 +65,9 @@ func (x *Interactive) lockCatalog(ctx context.Context, c *catalog.Catalog, claim
 	if x.relies = true; x.Catalog() != c {
 		return duck.ErrCatalogChanged
 	}
+	if !c.IsPrivate() {
+		x.rights = c.Rights()
+	}
 	return nil
 }
 

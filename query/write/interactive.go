@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -36,7 +37,7 @@ type Interactive struct {
 	awaited map[lock.Claim]bool // the existing rows that the current statement has waited for
 	relies  bool                // it has locked rows without changing them
 	demoted bool                // see isDemoted
-	roles   []string            // of the caller at the last statement
+	rights  *rights.Rights      // the committed ones when the catalog was locked, or at a later statement
 	epoch   string              // see ExpectEpoch
 
 	modes []constraint.Mode // of SET CONSTRAINTS
@@ -67,17 +68,28 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 // Terms returns the terms of the next statement.
 func (x *Interactive) Terms(c *call.Call) Terms {
 	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && x.isDemoted(&c.Caller)
-	x.roles = x.tx.state.Catalog().Rights().RolesOf(&c.Caller)
+	x.rights = x.tx.state.Catalog().Rights()
 	x.tx.caller, x.tx.catchUp = c.Caller, c.CatchUp
 	return Terms{Transaction: x.tx}
 }
 
 // isDemoted reports whether the caller has lost an attribute that an earlier statement may have used.
-// Changes of definitions have no permits, so they also depend on all roles of the caller.
+// Changes of definitions have no permits, so they also depend on its roles and on what it owns.
 func (x *Interactive) isDemoted(caller *identity.Caller) bool {
-	r := x.tx.state.Catalog().Rights()
-	lost := func(role string) bool { return !r.IsMember(caller, role) }
-	return x.demoted || x.tx.caller.Outranks(*caller) || !caller.Admin && slices.ContainsFunc(x.roles, lost) && x.Catalog().IsPrivate()
+	if x.demoted || x.tx.caller.Outranks(*caller) {
+		return true
+	}
+	now := x.tx.state.Catalog().Rights()
+	if caller.Admin || x.rights == nil || x.rights == now || !x.Catalog().IsPrivate() {
+		return false
+	}
+	lost := func(g *rights.Grant) bool {
+		return !identity.IsTemporary(g.Schema) && g.Access&identity.Own&^now.OnObject(caller, g.On()) != 0
+	}
+	return slices.ContainsFunc(x.rights.RolesOf(&x.tx.caller), func(role string) bool {
+		had := x.rights.Grants(role)
+		return !now.IsMember(caller, role) || !slices.Equal(had, now.Grants(role)) && slices.ContainsFunc(had, lost)
+	})
 }
 
 // Interactive returns the transaction of a statement if it is interactive, else nil.
@@ -93,7 +105,7 @@ func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
 	if err := x.owner.Acquire(ctx, claims...); err != nil {
 		return err
 	}
-	return x.engine.Policies.Confirm(&x.tx.caller)
+	return x.engine.Policies.Confirm(&x.tx.caller, x.tx.actor)
 }
 
 // add evaluates the mutations of a statement under their locks, and sends its result.

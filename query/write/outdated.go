@@ -85,7 +85,7 @@ func altered(c *catalog.Catalog, t *catalog.Table) bool {
 // admit is the last check of a transaction whose statements have ended with failed. It reports whether
 // they need not run again. Then x.admission must be ended when the transaction is committed or given up.
 func (x *Transaction) admit(ctx context.Context, failed error) (valid bool, err error) {
-	if x.admission, err = x.policies.Begin(ctx, &x.caller, nil, x.permits...); err != nil {
+	if x.admission, err = x.policies.Begin(ctx, &x.caller, x.actor, x.permits...); err != nil {
 		return true, err
 	}
 	c, undecoded := x.state.Catalog(), errors.Is(failed, row.ErrDamaged)

@@ -23,6 +23,7 @@ import (
 type Transaction struct {
 	changes  *access.Pending
 	caller   identity.Caller
+	actor    *identity.Caller // see call.Call
 	policies *policy.Engine
 	state    *materializer.Materializer
 	catchUp  *log.CatchUp
@@ -45,7 +46,7 @@ func (e *Engine) begin(s Script) *Transaction {
 	b := s.Once.Batch(s.Call)
 	return &Transaction{
 		changes: access.NewPending(&b, e.Materializer, s.Call.Now), caller: s.Call.Caller, policies: e.Policies, state: e.Materializer,
-		catchUp: s.Call.CatchUp, begin: s.Number, results: []heldResult{{}},
+		actor: s.Call.Actor, catchUp: s.Call.CatchUp, begin: s.Number, results: []heldResult{{}},
 	}
 }
 
