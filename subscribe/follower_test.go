@@ -165,7 +165,11 @@ func TestRowsDoNotOvertakeARevocation(t *testing.T) {
 		}
 		r.registry.callers.Close()
 		r.grant("ann", "default", identity.Select)
-		r.setRole(rights.Role{Name: "bob"})
+		lockout, err := r.state.Catalog().ChangeRole(&rights.Role{Name: "bob"}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.write(lockout...)
 		r.setRole(rights.Role{Name: "bob", CanLogin: true})
 		r.write(r.put(table, 1, 1))
 		for _, s := range all {
