@@ -225,6 +225,8 @@ demo: build data ## run the main use case on real data, check every count, and e
 # The test suite has two parts, and each test is in exactly one. `make test` skips these packages,
 # which are slow or need other programs, and the individual tests in test/suite/full.txt.
 FULL_PACKAGES := ./test/... ./deployments ./internal/pgtest ./materializer/storage/redis ./materializer/objstore/bucket
+# SLOW=no omits these packages and the slow tests of full.txt, so that CI stays within 35 minutes.
+OMITTED = $(if $(filter no,$(SLOW)),./test/system ./test/install)
 # The number of packages tested concurrently. Tests spend part of their time waiting, so this can
 # exceed the number of cores.
 TEST_JOBS ?= 3
@@ -250,7 +252,7 @@ test-tools: compiler linker kcat curl redis postgres s3 newer-redis deployment-t
 test-rest: test-tools build ## run only the tests that make test skips
 	@npm ping --fetch-retries=0 >/dev/null 2>&1 || echo "npm's registry cannot be reached: unless TypeScript is cached the types of link/js are NOT checked" >&2
 	NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) \
-	  $(SUITE) rest $(TEST_FLAGS) ./test/system ./test/linktest ./test/console ./test/install
+	  OMIT='$(OMITTED)' $(SUITE) rest $(TEST_FLAGS) $(filter-out $(OMITTED),./test/system ./test/linktest ./test/console ./test/install)
 	@[ "$$(id -u)" = 0 ] || echo "NOT RUN: the tests of full disks, network faults and the installation with systemd need root" >&2
 	@[ "$$(id -u)" = 0 ] && [ -e /dev/fuse ] || echo "NOT RUN: the tests of test/chaos/faultfs need root and /dev/fuse" >&2
 

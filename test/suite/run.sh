@@ -6,13 +6,14 @@
 #   run.sh report         prints what the quick part leaves out
 #
 # The Makefile sets FULL_PACKAGES and GO. ARGS may end with packages of that part, which start first.
+# If OMIT names packages, the rest runs without them and without the tests whose reason is "slow".
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd -P)
 root=${here%/test/suite}
 go=${GO:-go}
 
 # entries prints the lines of full.txt without comments.
-entries() { awk 'NF && $1 !~ /^#/' "$here/full.txt"; }
+entries() { awk -v omit="${OMIT:-}" 'NF && $1 !~ /^#/ && !(omit && $3 == "slow")' "$here/full.txt"; }
 
 fail() {
   echo "$*" >&2
@@ -75,6 +76,10 @@ quick)
   QUICK_TESTS=1 "$go" test -exec "'$here/run.sh' exec -test.skip" "$@" "${quick[@]}"
   ;;
 rest)
+  if [ -n "${OMIT:-}" ]; then
+    echo "NOT RUN: $OMIT and the slow tests in test/suite/full.txt; make test-all runs them" >&2
+    mapfile -t full < <(grep -vxF "$(xargs realpath <<<"$OMIT")" <<<"$folders")
+  fi
   mapfile -t listed < <(entries | awk '!seen[$1]++ { print "./" $1 }')
   "$go" test -exec "'$here/run.sh' exec -test.run" "$@" "${listed[@]}" "${full[@]}"
   ;;
