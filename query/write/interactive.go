@@ -67,8 +67,9 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 
 // Terms returns the terms of the next statement.
 func (x *Interactive) Terms(c *call.Call) Terms {
+	now := x.tx.state.Catalog().Rights() // before the check, so that the next one sees a concurrent revocation
 	x.demoted = len(x.tx.changes.Batch.Mutations) > 0 && x.isDemoted(&c.Caller)
-	x.rights = x.tx.state.Catalog().Rights()
+	x.rights = now
 	x.tx.caller, x.tx.catchUp = c.Caller, c.CatchUp
 	return Terms{Transaction: x.tx}
 }
