@@ -184,7 +184,7 @@ func TestPermitEndsWithItsGrant(t *testing.T) {
 	s.exec("REVOKE DELETE ON s.o FROM " + rights.Everybody)
 	s.must(permit.Check())
 	s.exec("REVOKE INSERT ON s.o FROM " + rights.Everybody)
-	if err := permit.Check(); !problem.Is(err, problem.Forbidden) {
+	if _, err := s.Policies().Admit(t.Context(), &identity.Caller{Name: "u"}, permit); !problem.Is(err, problem.Forbidden) {
 		t.Errorf("after REVOKE: %v", err)
 	}
 }
