@@ -51,9 +51,9 @@ type Status struct {
 	Progress  float64 // 0 to 1
 	Rows      int64   // changes written so far
 
-	// folder of the files written, relative to the data directory; empty if there was nothing to
-	// write
-	Location string // the table's folder; for a completed flush, that of its files or empty
+	// Location is the table's folder, relative to the data directory. For a completed flush, it is the
+	// folder of the files written, or empty if there were none.
+	Location string
 
 	Error    string
 	Created  int64
