@@ -337,6 +337,7 @@ func (l *lake) testBucket() {
 	if reply := l.request(http.StatusServiceUnavailable, "GET "+tablePath(table)); !strings.Contains(reply, "unavailable") {
 		l.t.Errorf("without the storage: %s", reply)
 	}
+	restart(s3test.Stall) // after a failure, a stalled probe would make the request fail without trying
 	ended := l.stallLoad(proxy, table)
 	l.job("INSERT INTO app.remote VALUES (0, 0); CREATE TABLE app.nearby (id INT PRIMARY KEY); INSERT INTO app.nearby VALUES (1); FLUSH TABLE app.nearby")
 	l.load("app.nearby")
