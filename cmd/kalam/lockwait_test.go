@@ -100,3 +100,33 @@ func TestDemotionStopsUnfinishedChanges(t *testing.T) {
 	}
 	s.wantAnswer(`SELECT id FROM t`, `[[1]]`)
 }
+
+func TestRevocationOnTheSourceStopsASteppedInsert(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE USER ann PASSWORD 'x'; CREATE USER bob; CREATE TABLE t (id INT PRIMARY KEY); GRANT INSERT ON t TO ann`)
+	for _, c := range []struct{ from, statement, rows string }{
+		{"source", `REVOKE SELECT ON source FROM ann`, "1000"},
+		{"source", `REVOKE SELECT ON source FROM bob`, "2500"},
+		{"source", `DROP TABLE source CASCADE`, "2500"},
+		{"v", `REVOKE SELECT ON v FROM ann`, "1000"},
+		{"v", `REVOKE SELECT ON source FROM bob`, "1000"},
+		{"v", `REVOKE SELECT ON source FROM ann`, "2500"},
+		{"v", `DROP VIEW v`, "2500"},
+	} {
+		s.sql(`TRUNCATE t; DROP TABLE IF EXISTS source CASCADE; CREATE TABLE source (PRIMARY KEY (id)) AS SELECT range AS id FROM range(2500);
+			GRANT SELECT ON source TO ann, bob; CREATE VIEW v AS SELECT id FROM source; ALTER VIEW v OWNER TO bob; GRANT SELECT ON v TO ann`)
+		holder, _ := inSession(s, "new", `BEGIN; INSERT INTO t VALUES (0)`)
+		answer := make(chan string, 1)
+		go func() {
+			request := `{"atomic": false, "sql": "INSERT INTO t SELECT id FROM ` + c.from + ` ORDER BY id"}`
+			answer <- s.body(http.MethodPost, "/v1/sql", request, "Authorization", basic("ann", "x"))
+		}()
+		s.await(`SELECT count(*) FROM system.lock_waits`, "1")
+		s.sql(c.statement)
+		inSession(s, holder, `ROLLBACK`)
+		if a, rows := <-answer, s.cell(`SELECT count(*) FROM t`); rows != c.rows || strings.Contains(a, "forbidden") != (rows == "1000") {
+			t.Errorf("%v: %s rows, %s", c, rows, a)
+		}
+	}
+}

@@ -52,21 +52,46 @@ func (r *reading) check(c *catalog.Catalog, caller identity.Caller) error {
 func (e *Engine) CheckRights(of *call.Call, p *Plan) error {
 	c, caller := of.Catalog(e.Materializer), of.Caller
 	for i := range p.readings {
-		r := &p.readings[i]
-		if r.within == nil {
-			if err := r.check(c, caller); err != nil {
-				return err
-			}
-			continue
-		}
-		if err := r.check(c, c.ViewOwner(r.within)); err != nil {
-			return ownerDenied(r.within, err)
+		if err := p.readings[i].checkReader(c, caller); err != nil {
+			return err
 		}
 	}
 	if !of.FiltersRows() && slices.ContainsFunc(p.readings, func(r reading) bool {
 		return r.table != nil && (c.HasPoliciesFor(caller, r.table) || r.within != nil && c.HasPoliciesFor(c.PolicySubject(r.within), r.table))
 	}) {
 		return call.ErrRowSecurity
+	}
+	return nil
+}
+
+// NeedsRights reports whether the query reads a table or a view.
+func (p *Plan) NeedsRights() bool { return len(p.readings) > 0 }
+
+// CheckRevoked returns an error if the caller has lost a privilege that a running query needs. It
+// ignores objects that are no longer in c, because their grants were dropped with them.
+func (p *Plan) CheckRevoked(c *catalog.Catalog, caller identity.Caller) error {
+	if c.Version() == p.catalog {
+		return nil
+	}
+	gone := func(v *catalog.StoredView) bool { return v != nil && c.StoredView(v.Namespace, v.Name) == nil }
+	for _, r := range p.readings {
+		if r.table != nil && c.TableByID(r.table.ID) == nil || gone(r.view) || gone(r.within) {
+			continue
+		}
+		if err := r.checkReader(c, caller); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkReader is check for the caller or, within a view, for the view's owner.
+func (r *reading) checkReader(c *catalog.Catalog, caller identity.Caller) error {
+	if r.within == nil {
+		return r.check(c, caller)
+	}
+	if err := r.check(c, c.ViewOwner(r.within)); err != nil {
+		return ownerDenied(r.within, err)
 	}
 	return nil
 }

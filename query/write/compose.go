@@ -112,6 +112,9 @@ func (s *statement) plainQuery(ctx context.Context, q *composed, out result.Sink
 		err = s.CatchUp.Wait(ctx)
 	}
 	if err == nil {
+		if plan.NeedsRights() {
+			s.sources = append(s.sources, plan)
+		}
 		err = s.Reads.Run(ctx, s.Statement, plan, s.Changes(), out)
 	}
 	return q.located(err)

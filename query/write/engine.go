@@ -110,8 +110,9 @@ type statement struct {
 	*Engine
 	call.Statement
 	Terms
-	out    result.Sink
-	permit *policy.Permit // set by writable
+	out     result.Sink
+	permit  *policy.Permit // set by writable
+	sources []*read.Plan   // the queries that supply its rows
 }
 
 func (e *Engine) start(st call.Statement, terms Terms, out result.Sink) *statement {

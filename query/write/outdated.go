@@ -31,6 +31,11 @@ func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.W
 	if err := admission.Check(); err != nil {
 		return receipt, err
 	}
+	for _, source := range w.sources {
+		if err := source.CheckRevoked(w.Catalog(w.Materializer), w.Caller); err != nil {
+			return receipt, err
+		}
+	}
 	kind := policy.Kind{Reads: w.returning != nil || b.probes, Moves: b.moves, CatchUp: w.CatchUp}
 	b.Table = w.table.ID
 	if b.found {
