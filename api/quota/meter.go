@@ -58,11 +58,11 @@ func (m *meter) owe(now, most int64) time.Duration {
 	}
 }
 
-// add changes how much is held by n, unless it would then be more than most.
+// add changes how much is held by n, unless it would then be more than most. 0 is no limit.
 func (m *meter) add(of func(*meter) *int, n, most int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if n > 0 && *of(m)+n > most {
+	if most > 0 && *of(m)+n > most {
 		return false
 	}
 	*of(m) += n

@@ -26,6 +26,7 @@ type Quotas struct {
 	Options
 	mu     sync.RWMutex
 	meters map[key]*meter
+	kept   int // the number of meters after the last call of forget
 }
 
 // key says whom a meter is for.
@@ -137,7 +138,7 @@ func (q *Quotas) hold(c *identity.Caller, limit func(rights.Limits) int, what st
 		}
 	})
 	for _, s := range q.shares(c, limit) {
-		if s.most <= 0 {
+		if s.most <= 0 && s.kind != userKind && s.kind != foreignKind { // a role can get a limit later
 			continue
 		}
 		m := q.meter(c, s.kind)
@@ -186,8 +187,9 @@ func (q *Quotas) meter(c *identity.Caller, of kind) *meter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if m = q.meters[k]; m == nil {
-		if len(q.meters) >= mostMeters {
+		if len(q.meters) >= max(mostMeters, q.kept+mostMeters/4) {
 			q.forget()
+			q.kept = len(q.meters)
 		}
 		m = &meter{}
 		q.meters[k] = m

@@ -227,3 +227,24 @@ func TestRequestsAfterTheClockWasSetBack(t *testing.T) {
 		now.Move(-time.Hour)
 	}
 }
+
+func TestNewLimitCountsWhatIsOpen(t *testing.T) {
+	t.Parallel()
+	q, _ := newQuotas(t)
+	for _, hold := range []func(*identity.Caller) (func(), error){q.Connect, q.Live} {
+		ann := &identity.Caller{Name: "ann"}
+		q.User = rights.Limits{}
+		release, err := hold(ann)
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.User = rights.Limits{Connections: 1, LiveQueries: 1}
+		if _, err := hold(ann); !problem.Is(err, problem.RateLimited) {
+			t.Errorf("over the limit: %v", err)
+		}
+		release()
+		if _, err := hold(ann); err != nil {
+			t.Errorf("within the limit: %v", err)
+		}
+	}
+}

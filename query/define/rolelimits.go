@@ -45,7 +45,7 @@ func setCount(into *int, o parse.Option, remove bool) (err error) {
 		return nil
 	}
 	if *into, err = strconv.Atoi(o.Value); err != nil || *into < 1 {
-		return invalidOption(o, "a number of at least 1")
+		return invalidOption(o, "a number of at least 1").WithHint("-1 removes the limit; to keep a user from connecting, use ALTER USER ... NOLOGIN")
 	}
 	return nil
 }
