@@ -40,3 +40,11 @@ func TestAlterRoleGrantsMembership(t *testing.T) {
 	s.sql(`ALTER USER ann IN ROLE staff CONNECTION LIMIT 5`)
 	s.wantAnswer(`SELECT role, member FROM system.role_members`, `[["staff","ann"]]`)
 }
+
+func TestTypeOwnerWarns(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE ROLE staff; CREATE TYPE mood AS ENUM ('calm')`)
+	s.want(s.statement(`ALTER TYPE mood OWNER TO staff`), `"warnings":["OWNER TO has no effect`)
+	s.wantAnswer(`ALTER TYPE mood OWNER TO nobody`, "unknown_role")
+}

@@ -18,11 +18,10 @@ import (
 func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Once, st parse.SetOwner) (result.Summary, error) {
 	s := &statement{e, of, once}
 	owner := s.role(st.Owner)
+	if st.Type != nil {
+		return s.ignoreTypeOwner(ctx, st, owner)
+	}
 	return s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
-		if st.Type != nil {
-			_, err := s.enumToChange(c, st.Type)
-			return nil, cmp.Or(err, s.mayOwn(c, owner))
-		}
 		on, err := s.ownedObject(c, st)
 		if st.IfExists && isUnknownTable(err) {
 			return nil, nil
@@ -59,6 +58,16 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 		}
 		return all, err
 	})
+}
+
+// ignoreTypeOwner accepts ALTER TYPE ... OWNER TO, which scripts from pg_dump contain.
+func (s *statement) ignoreTypeOwner(ctx context.Context, st parse.SetOwner, owner string) (result.Summary, error) {
+	sum, err := s.alter(ctx, func(c *catalog.Catalog) ([]catalog.Mutation, error) {
+		_, err := s.enumToChange(c, st.Type)
+		return nil, cmp.Or(err, s.mayOwn(c, owner))
+	})
+	sum.Warnings = append(sum.Warnings, "OWNER TO has no effect: types have no owner, and changing one needs the CREATE privilege on its schema")
+	return sum, err
 }
 
 // ownedObject finds what the statement is about, if it belongs to the caller.
