@@ -123,7 +123,7 @@ func (f *Files) take(ctx context.Context, q spreading) (struct{}, error) {
 			return struct{}{}, err
 		}
 	}
-	return struct{}{}, nil
+	return struct{}{}, f.noteLate(q.Files)
 }
 
 // Ensure returns when the named files are on this node, except for those in storages.

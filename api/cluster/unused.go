@@ -48,6 +48,30 @@ func (u *unusedFiles) removeOlder(now time.Time, grace time.Duration, pinned map
 	return err
 }
 
+// noteLate marks the files of a flush as unused if another flush has been committed with their number,
+// as happens to those of a former leader. tidy would find them only after the next commit.
+func (f *Files) noteLate(files []file) error {
+	if len(files) == 0 {
+		return nil
+	}
+	v, err := f.cluster.o.State.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	id, number := manifest.ParsePath(files[0].Path)
+	if last, err := manifest.Version(v, id); err != nil || number > last {
+		return err
+	}
+	_, stale, err := f.compare()
+	for _, path := range stale {
+		if table, _ := manifest.ParsePath(path); table == id {
+			f.unused.add(path, f.cluster.o.Clock.Now())
+		}
+	}
+	return err
+}
+
 // removeUnused deletes unused files after their grace period, until ctx ends.
 func (f *Files) removeUnused(ctx context.Context) {
 	o := &f.cluster.o
