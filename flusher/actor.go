@@ -58,6 +58,7 @@ type startJob struct {
 	full  bool
 	table *catalog.Table
 	aside bool // nobody waits for it
+	purge bool // a purge waits for it, and sends leaveJob afterward
 	slice bounds
 	reply chan<- *job
 }
@@ -73,6 +74,11 @@ func (m startJob) handle(a *actor) {
 		j.aside.Store(m.aside)
 	} else if !m.aside {
 		j.aside.Store(false)
+	}
+	if m.purge {
+		j.purges++
+	} else {
+		j.requested = true
 	}
 	m.reply <- j
 }
@@ -119,20 +125,43 @@ func (m readStatus) handle(a *actor) {
 	m.reply <- nil
 }
 
-// cancelJob cancels an active job; the reply is the job, nil if there is none.
+// cancelJob cancels an active job.
 type cancelJob struct {
-	id    string
-	reply chan<- *job
+	id         string
+	restricted bool // see Flusher.Kill
+	reply      chan<- cancellation
+}
+
+// cancellation is the reply to cancelJob. It is zero if there is no such job.
+type cancellation struct {
+	job     *job
+	refusal error
 }
 
 func (m cancelJob) handle(a *actor) {
-	j := a.jobs[m.id]
-	if j == nil || j.status.State.Ended() {
-		m.reply <- nil
-		return
+	switch j := a.jobs[m.id]; {
+	case j == nil || j.status.State.Ended():
+		m.reply <- cancellation{}
+	case m.restricted && j.purges > 0:
+		m.reply <- cancellation{refusal: problem.New(problem.Forbidden, "permission denied for job %q: a purge is waiting for it", m.id).
+			WithHint("the owner of the purged table can kill the purge")}
+	default:
+		j.cancel(errKilled)
+		m.reply <- cancellation{job: j}
 	}
-	j.cancel(errKilled)
-	m.reply <- j
+}
+
+// leaveJob says that a purge no longer waits for a job. If the purge was killed, so is a job that
+// nothing else needs.
+type leaveJob struct {
+	job    *job
+	killed bool
+}
+
+func (m leaveJob) handle(*actor) {
+	if m.job.purges--; m.killed && m.job.purges == 0 && !m.job.requested {
+		m.job.cancel(errKilled)
+	}
 }
 
 // jobStatus tells the actor how a job stands. The job's goroutine sends it; after a final state it

@@ -129,7 +129,7 @@ func TestKill(t *testing.T) {
 	r.mustWrite(person(r, table, "ada", 1))
 	r.withFlusher(func(f *Flusher) {
 		ctx := shortContext(t)
-		if err := f.Kill(ctx, "flush-x"); !problem.Is(err, problem.UnknownJob) {
+		if err := f.Kill(ctx, "flush-x", true); !problem.Is(err, problem.UnknownJob) {
 			t.Errorf("kill of an unknown job: %v", err)
 		}
 		id, err := f.Flush(ctx, table)
@@ -138,7 +138,7 @@ func TestKill(t *testing.T) {
 		}
 		<-gate.entered
 		killed := make(chan error, 1)
-		go func() { killed <- f.Kill(ctx, id) }()
+		go func() { killed <- f.Kill(ctx, id, true) }()
 		j, err := ask(ctx, f, func(reply chan<- *job) message { return findJob{id: id, reply: reply} })
 		if err != nil || j == nil {
 			t.Fatal(j, err)
@@ -156,7 +156,7 @@ func TestKill(t *testing.T) {
 		if s := r.jobs()[0]; s.State != Cancelled || s.Finished == 0 || !strings.Contains(s.Error, "KILL") {
 			t.Errorf("system.jobs has %+v", s)
 		}
-		if err := f.Kill(ctx, id); !problem.Is(err, problem.UnknownJob) {
+		if err := f.Kill(ctx, id, true); !problem.Is(err, problem.UnknownJob) {
 			t.Errorf("kill of a job that has ended: %v", err)
 		}
 		if m := r.check(table); m.Flush != 0 {
@@ -187,7 +187,7 @@ func TestKillOfAWaitingJob(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := f.Kill(ctx, waiting); err != nil {
+		if err := f.Kill(ctx, waiting, true); err != nil {
 			t.Fatal(err)
 		}
 		if s, err := f.Status(ctx, waiting); err != nil || s.State != Cancelled || s.Started != 0 {
@@ -399,4 +399,29 @@ func TestFlushWhileWriting(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestKilledPurgeCancelsOnlyAnUnsharedJob(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		purges           []bool // for each request
+		killed, canceled bool
+	}{
+		{[]bool{true}, true, true},
+		{[]bool{true}, false, false},
+		{[]bool{true, true}, true, false},
+		{[]bool{true, false}, true, false},
+		{[]bool{false, true}, true, false},
+	} {
+		canceled := false
+		j := &job{cancel: func(error) { canceled = true }}
+		a := &actor{active: map[task]*job{{kind: kindFlush}: j}}
+		for _, purge := range c.purges {
+			startJob{kind: kindFlush, table: &catalog.Table{}, purge: purge, reply: make(chan *job, 1)}.handle(a)
+		}
+		leaveJob{j, c.killed}.handle(a)
+		if canceled != c.canceled {
+			t.Errorf("%+v: canceled is %t", c, canceled)
+		}
+	}
 }

@@ -158,12 +158,12 @@ func TestThrottledCompaction(t *testing.T) {
 		paths, _ := r.store().List("")
 		return len(paths) > 2
 	})
-	if next, err := r.f.Compact(t.Context(), table); err != nil || next == id || r.f.Kill(t.Context(), next) != nil {
+	if next, err := r.f.Compact(t.Context(), table); err != nil || next == id || r.f.Kill(t.Context(), next, true) != nil {
 		t.Errorf("a second compaction is job %s, %v", next, err)
 	}
 	r.scribble(rng, table, 10)
 	r.flush(r.f, table)
-	if err := r.f.Kill(t.Context(), id); err != nil {
+	if err := r.f.Kill(t.Context(), id, true); err != nil {
 		t.Fatal(err)
 	}
 	if s, err := r.f.Wait(t.Context(), id); err != nil || s.State != Cancelled {

@@ -112,7 +112,7 @@ func TestInterruptedJobFollowsItsTableUnlessKilled(t *testing.T) {
 		s := Status{ID: newJobID(kindFlush, r.clock), Kind: kindFlush, Table: "former name", State: Running, Location: manifest.TableFolder(table)}
 		err := r.f.record(t.Context(), &s)
 		if err == nil && killed {
-			err = r.f.Kill(t.Context(), s.ID)
+			err = r.f.Kill(t.Context(), s.ID, true)
 		}
 		if err := cmp.Or(err, r.f.redoJobs(t.Context())); err != nil {
 			t.Fatal(err)

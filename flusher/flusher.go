@@ -24,8 +24,8 @@ type Flusher struct {
 	locks      tableLocks
 	requested  tableLocks // serializes CompactForReader
 
-	purgeAdded chan struct{} // wakes runPurges
-	erasures   erasures
+	purgesChanged chan struct{} // wakes runPurges
+	erasures      erasures
 
 	// closed once the first recovery has succeeded; this node's jobs run from then on
 	recovered chan struct{}
@@ -65,7 +65,7 @@ func New(o Options) (*Flusher, error) {
 	f.owned.Go(func() { f.lead(f.life) })
 	f.owned.Go(func() { newTopicCompactor(f).run(f.life) })
 	if o.Purges != nil {
-		f.purgeAdded = make(chan struct{}, 1)
+		f.purgesChanged = make(chan struct{}, 1)
 		f.erasures = erasures{queue: make(chan *erasureRun, o.Mailbox), runs: map[string]*erasureRun{}}
 		f.owned.Go(func() { f.runPurges(f.life) })
 		f.owned.Go(func() { f.runErasures(f.life) })
@@ -94,16 +94,7 @@ func (f *Flusher) Compact(ctx context.Context, t *catalog.Table) (string, error)
 
 // start starts a job, and returns its id once it is in system.jobs.
 func (f *Flusher) start(ctx context.Context, m startJob) (string, error) {
-	if t := m.table; t.ID < catalog.FirstUserTable {
-		return "", problem.New(problem.Unsupported, "%s is a system table: it is not flushed", t.QualifiedName())
-	}
-	if err := f.options.Room(); err != nil {
-		return "", err
-	}
-	j, err := ask(ctx, f, func(reply chan<- *job) message {
-		m.reply = reply
-		return m
-	})
+	j, err := f.submit(ctx, m)
 	if err != nil {
 		return "", err
 	}
@@ -115,17 +106,34 @@ func (f *Flusher) start(ctx context.Context, m startJob) (string, error) {
 	}
 }
 
-// Kill cancels a job and returns when it has ended: cancelled, or completed if it was just about to
-// be. The error is a *problem.Error UnknownJob if no such job is active.
-func (f *Flusher) Kill(ctx context.Context, id string) error {
-	j, err := ask(ctx, f, func(reply chan<- *job) message { return cancelJob{id: id, reply: reply} })
-	if err != nil {
-		return err
+// submit returns a new job, or the active one that does the same work.
+func (f *Flusher) submit(ctx context.Context, m startJob) (*job, error) {
+	if t := m.table; t.ID < catalog.FirstUserTable {
+		return nil, problem.New(problem.Unsupported, "%s is a system table: it is not flushed", t.QualifiedName())
 	}
-	if j == nil {
+	if err := f.options.Room(); err != nil {
+		return nil, err
+	}
+	return ask(ctx, f, func(reply chan<- *job) message {
+		m.reply = reply
+		return m
+	})
+}
+
+// Kill cancels a job and returns when it has ended: cancelled, or completed if it was just about to
+// be. The error is a *problem.Error UnknownJob if no such job is active. A restricted caller, which is
+// any but an administrator, cannot cancel a job for which a purge is waiting.
+func (f *Flusher) Kill(ctx context.Context, id string, restricted bool) error {
+	c, err := ask(ctx, f, func(reply chan<- cancellation) message { return cancelJob{id, restricted, reply} })
+	switch {
+	case err != nil:
+		return err
+	case c.refusal != nil:
+		return c.refusal
+	case c.job == nil:
 		return f.killStored(ctx, id)
 	}
-	return f.await(ctx, j)
+	return f.await(ctx, c.job)
 }
 
 // killStored cancels a job that the actor does not run: a purge, or one that has yet to be repeated.

@@ -76,6 +76,10 @@ type job struct {
 	done     chan struct{} // closed after the last status
 	status   Status        // the actor's copy, the newest it was told
 	aside    atomic.Bool   // nobody waits for it
+
+	// Only the actor uses these.
+	purges    int  // that wait for it
+	requested bool // by anything other than a purge
 }
 
 // newJobID returns the kind and a UUIDv7: ids of one kind sort by time of creation.

@@ -115,10 +115,7 @@ func (f *Flusher) Purge(
 	if err != nil {
 		return "", nil, err
 	}
-	select {
-	case f.purgeAdded <- struct{}{}:
-	default:
-	}
+	f.wakePurges()
 	return r.status.ID, warnings, nil
 }
 
@@ -208,5 +205,6 @@ func (f *Flusher) killPurge(ctx context.Context, id string) error {
 	if err = f.savePurge(ctx, r); problem.Is(err, problem.KeyNotFound) {
 		return unknownJob(id)
 	}
+	f.wakePurges()
 	return err
 }

@@ -237,7 +237,7 @@ func (p *purge) flushTo(ctx context.Context, t *catalog.Table, ends map[log.Part
 		if err != nil || !slices.ContainsFunc(t.LogPartitions(), func(part log.Partition) bool { return flushed[part.ID] < ends[part.ID] }) {
 			return err
 		}
-		if err := p.runJob(ctx, t, p.Flush); err != nil {
+		if err := p.runJob(ctx, t, kindFlush); err != nil {
 			return err
 		}
 	}
@@ -251,7 +251,7 @@ func (p *purge) rewriteFiles(ctx context.Context) error {
 		for i := 0; i < 2 && p.lookUp(id) != nil; i++ {
 			files, err := viewTable(p.Flusher, id, readTableFiles)
 			if err == nil && slices.ContainsFunc(files.Runs(), func(r manifest.Run) bool { return r.Kept < r.Rows || files.table.ConvertedSince(r.Files[0].Schema) }) {
-				err = p.runJob(ctx, files.table, p.Compact)
+				err = p.runJob(ctx, files.table, kindCompact)
 			}
 			if err != nil {
 				return err

@@ -17,7 +17,7 @@ import (
 
 // runPurges keeps one goroutine for each row of system.purges while this node leads.
 func (f *Flusher) runPurges(life context.Context) {
-	running := map[string]context.CancelFunc{}
+	running := map[string]context.CancelCauseFunc{}
 	tick := time.NewTicker(leadInterval)
 	defer tick.Stop()
 	for recovered := f.recovered; ; {
@@ -26,26 +26,38 @@ func (f *Flusher) runPurges(life context.Context) {
 			return
 		case <-recovered:
 			recovered = nil
-		case <-f.purgeAdded:
+		case <-f.purgesChanged:
 		case <-tick.C:
 		}
 		var due map[string]log.TableID
 		if f.hasRecovered() && f.options.Leads() {
 			due, _ = f.unfinishedPurges() // no purge can run while the state is unreadable
 		}
+		cause := errKilled // a purge that has ended otherwise waits for nothing
+		if due == nil {
+			cause = context.Canceled
+		}
 		for id, cancel := range running {
 			if due[id] == 0 {
-				cancel()
+				cancel(cause)
 				delete(running, id)
 			}
 		}
 		for id := range due {
 			if running[id] == nil {
-				ctx, cancel := context.WithCancel(life)
+				ctx, cancel := context.WithCancelCause(life)
 				running[id] = cancel
 				f.owned.Go(func() { (&purge{Flusher: f, marks: map[log.TableID]int64{}}).run(ctx, id) })
 			}
 		}
+	}
+}
+
+// wakePurges makes runPurges read system.purges now.
+func (f *Flusher) wakePurges() {
+	select {
+	case f.purgesChanged <- struct{}{}:
+	default:
 	}
 }
 
@@ -155,12 +167,17 @@ func (f *Flusher) lookUp(id log.TableID) *catalog.Table {
 }
 
 // runJob runs a flush or a compaction to its end. The job may have been running already.
-func (f *Flusher) runJob(ctx context.Context, t *catalog.Table, start func(context.Context, *catalog.Table) (string, error)) error {
-	id, err := start(ctx, t)
+func (p *purge) runJob(ctx context.Context, t *catalog.Table, kind string) error {
+	// The reply must arrive, or the job would count this purge forever.
+	j, err := p.submit(context.WithoutCancel(ctx), startJob{kind: kind, full: kind == kindCompact, table: t, purge: true})
 	if err != nil {
 		return err
 	}
-	s, err := f.Wait(ctx, id)
+	s, err := p.Wait(ctx, j.id)
+	select {
+	case p.actor.mailbox <- leaveJob{j, errors.Is(context.Cause(ctx), errKilled)}:
+	case <-p.ended:
+	}
 	if err == nil && s.State != Completed {
 		err = fmt.Errorf("a %s job of %s has ended as %s: %s", s.Kind, t.QualifiedName(), s.State, s.Error)
 	}

@@ -232,7 +232,7 @@ func (f *Flusher) interrupted() (list []interruptedJob, err error) {
 			return nil, errors.Join(err, context.Cause(f.life))
 		}
 		if own == nil || own.Error == errDeposed.Error() {
-			list = append(list, interruptedJob{s, manifest.JobTable(v.Catalog(), r.Row.Column)})
+			list = append(list, interruptedJob{s, manifest.ReadJob(v.Catalog(), r.Row.Column).Table(v.Catalog())})
 		}
 	}
 	return list, nil

@@ -53,12 +53,12 @@ func (e *Engine) killJob(ctx context.Context, st call.Statement, x parse.KillJob
 		err = e.mayKill(st, x.ID)
 	}
 	if err == nil {
-		err = jobs.Kill(ctx, x.ID)
+		err = jobs.Kill(ctx, x.ID, !st.Caller.Admin)
 	}
 	return Summary{RowCount: 1}, err
 }
 
-// mayKill returns nil if the caller may end a job. Others are told that there is none.
+// mayKill returns nil if the caller may end a job. Those who cannot see it are told that there is none.
 func (e *Engine) mayKill(st call.Statement, id string) error {
 	if st.Caller.Admin {
 		return nil
@@ -76,10 +76,14 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 	if err != nil {
 		return err
 	}
-	if !manifest.MayManageJob(e.Materializer.Catalog(), st.Caller, row.Row.Column) {
-		return unknown
+	switch c := e.Materializer.Catalog(); {
+	case manifest.ReadJob(c, row.Row.Column).MayBeManagedBy(c, st.Caller):
+		return nil
+	case catalog.Watches(st.Caller):
+		return problem.New(problem.Forbidden, "permission denied for job %q", id).
+			WithHint("KILL JOB needs the FLUSH privilege on the job's table, or ownership for a purge")
 	}
-	return nil
+	return unknown
 }
 
 // clearCache forgets all plans and registrations. What runs is not disturbed.

@@ -46,8 +46,8 @@ type Jobs interface {
 	Purge(
 		ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error,
 	) (id string, warnings []string, err error)
-	// Kill cancels a job; *problem.Error UnknownJob.
-	Kill(ctx context.Context, id string) error
+	// Kill cancels a job; *problem.Error UnknownJob. restricted is false for an administrator.
+	Kill(ctx context.Context, id string, restricted bool) error
 }
 
 // Options configures an Engine. Zero means default.

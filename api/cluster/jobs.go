@@ -23,7 +23,7 @@ type Flusher interface {
 		ctx context.Context, t *catalog.Table, match func(expr.Row) (bool, error), commit func([]catalog.Mutation) error,
 	) (id string, warnings []string, err error)
 	Erase(ctx context.Context, e flusher.Erasure) error
-	Kill(ctx context.Context, id string) error
+	Kill(ctx context.Context, id string, restricted bool) error
 }
 
 // Jobs starts and kills flush jobs on the node that leads, wherever it is asked. Safe for
@@ -48,6 +48,8 @@ type jobRequest struct {
 
 	Compact bool `json:"compact,omitempty"` // the job to start is a compaction
 	Reader  bool `json:"reader,omitempty"`  // it is one that an Iceberg reader needs
+
+	Restricted bool `json:"restricted,omitempty"` // the user who kills the job is not an administrator
 }
 
 // removalWait is how long Flush waits for a removal that may still be in progress.
@@ -97,8 +99,8 @@ func (j *Jobs) start(ctx context.Context, t *catalog.Table, q jobRequest) (strin
 }
 
 // Kill cancels a job.
-func (j *Jobs) Kill(ctx context.Context, id string) error {
-	return j.onLeader(ctx, func() error { return j.local.Kill(ctx, id) }, pathKill, jobRequest{Job: id}, new(string))
+func (j *Jobs) Kill(ctx context.Context, id string, restricted bool) error {
+	return j.onLeader(ctx, func() error { return j.local.Kill(ctx, id, restricted) }, pathKill, jobRequest{Job: id, Restricted: restricted}, new(string))
 }
 
 // leaderWait is how long a request waits for a leader, leaderPoll how often it looks.
@@ -169,5 +171,5 @@ func (c *Cluster) serveKill(ctx context.Context, q jobRequest) (string, error) {
 	if j == nil || !c.o.Log.Leads() {
 		return "", errNotLeader()
 	}
-	return q.Job, j.local.Kill(identity.NewContext(ctx, identity.Root), q.Job)
+	return q.Job, j.local.Kill(identity.NewContext(ctx, identity.Root), q.Job, q.Restricted)
 }

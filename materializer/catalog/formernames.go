@@ -28,9 +28,24 @@ func (t *Table) HasFirstName() bool {
 
 // HadNameAt reports whether t had its current name at the given time, in microseconds.
 func (t *Table) HadNameAt(at int64) bool {
-	return at >= t.NamedAt() || slices.ContainsFunc(t.FormerNames, func(f FormerName) bool {
-		return f.Name == t.Name && f.From <= at && at < f.Until
-	})
+	return at >= t.NamedAt() || t.wasNamed(t.Name, at)
+}
+
+func (t *Table) wasNamed(name string, at int64) bool {
+	return slices.ContainsFunc(t.FormerNames, func(f FormerName) bool { return f.Name == name && f.From <= at && at < f.Until })
+}
+
+// TableNamedAt returns the table that had a name at the given time, in microseconds, or nil.
+func (c *Catalog) TableNamedAt(namespace, name string, at int64) *Table {
+	if t, err := c.Table(namespace, name); err == nil && t.HadNameAt(at) {
+		return t
+	}
+	for _, t := range c.AllTables() {
+		if t.Namespace == namespace && t.wasNamed(name, at) {
+			return t
+		}
+	}
+	return nil
 }
 
 // namesUntil returns the former names of t after a rename at the time now.

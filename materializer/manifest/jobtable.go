@@ -1,34 +1,62 @@
 package manifest
 
 import (
+	"cmp"
+	"math"
+	"slices"
+
 	"kalamlog.dev/kalam/internal/expr"
 	"kalamlog.dev/kalam/internal/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// JobTable returns the table of a row of system.jobs, or nil if it was dropped. The row's location
-// identifies it even after a rename. A job without one, such as that of an older release, belongs to
-// the table that has its name, unless that table is newer than the job.
-func JobTable(c *catalog.Catalog, column func(int) expr.Value) *catalog.Table {
-	const namespace, name, location, created = 2, 3, 7, 9
-	if folder := column(location); !folder.IsNull() {
-		id, _ := ParsePath(folder.Str() + "/0") // a TableFolder has no flush number
-		return c.TableByID(id)
-	}
-	t, err := c.Table(column(namespace).Str(), column(name).Str())
-	if at := column(created); err != nil || !at.IsNull() && at.Int() < t.Created {
-		return nil
-	}
-	return t
+// Job has the columns of system.jobs that determine a job's table and who may manage it.
+type Job struct {
+	Kind, Namespace, Name, Location string
+
+	Created int64 // microseconds; 0 if unknown
 }
 
-// MayManageJob reports whether a caller could have started the job in a row of system.jobs.
-func MayManageJob(c *catalog.Catalog, caller identity.Caller, column func(int) expr.Value) bool {
-	const kind = 1
+// ReadJob reads a row of system.jobs.
+func ReadJob(c *catalog.Catalog, column func(int) expr.Value) Job {
+	schema := c.TableByID(catalog.SystemJobs).Schema()
+	var j Job
+	texts := map[string]*string{"kind": &j.Kind, "namespace": &j.Namespace, "table": &j.Name, "location": &j.Location}
+	for i, field := range schema.Columns {
+		switch v := column(i); {
+		case v.IsNull():
+		case field.Name == "created":
+			j.Created = v.Int()
+		case texts[field.Name] != nil:
+			*texts[field.Name] = v.Str()
+		}
+	}
+	return j
+}
+
+// Table returns the job's table, or nil if it was dropped. A job without a location, such as that of
+// an older release, belongs to the table that had its name when it was created.
+func (j Job) Table(c *catalog.Catalog) *catalog.Table {
+	if j.Location != "" {
+		id, _ := ParsePath(j.Location + "/0") // a TableFolder has no flush number
+		return c.TableByID(id)
+	}
+	return c.TableNamedAt(j.Namespace, j.Name, cmp.Or(j.Created, math.MaxInt64))
+}
+
+// MayBeManagedBy reports whether a caller could have started the job. The privileges on a table are
+// dropped with it, so the jobs of a dropped table belong to the owner of its schema.
+func (j Job) MayBeManagedBy(c *catalog.Catalog, caller identity.Caller) bool {
 	needs := identity.Flush
-	if column(kind).Str() == "purge" {
+	if j.Kind == "purge" {
 		needs = identity.Own
 	}
-	t := JobTable(c, column)
-	return t != nil && c.Require(caller, needs, t) == nil
+	if t := j.Table(c); t != nil {
+		return c.Require(caller, needs, t) == nil
+	}
+	schema := rights.Object{Schema: j.Namespace}
+	return c.RequireOwner(caller, schema) == nil && slices.ContainsFunc(c.Rights().GrantsOn(schema), func(g *rights.Grant) bool {
+		return g.Access&identity.Own != 0 && g.Created <= j.Created // a newer owner may have only reused the name
+	})
 }

@@ -149,5 +149,5 @@ func ofReader(id int) shows {
 
 // ofFlusher shows jobs to those who may start them.
 func ofFlusher(c *catalog.Catalog, caller identity.Caller, row []expr.Value) bool {
-	return manifest.MayManageJob(c, caller, func(i int) expr.Value { return row[i] })
+	return manifest.ReadJob(c, func(i int) expr.Value { return row[i] }).MayBeManagedBy(c, caller)
 }
