@@ -112,6 +112,8 @@ func TestRevocationOnTheSourceStopsASteppedInsert(t *testing.T) {
 		{"v", `REVOKE SELECT ON v FROM ann`, "1000"},
 		{"v", `REVOKE SELECT ON source FROM bob`, "1000"},
 		{"v", `REVOKE SELECT ON source FROM ann`, "2500"},
+		{"v", `ALTER VIEW v OWNER TO root; REVOKE SELECT ON source FROM bob`, "2500"},
+		{"v", `ALTER VIEW v OWNER TO ann; REVOKE SELECT ON source FROM ann`, "1000"},
 		{"v", `DROP VIEW v`, "2500"},
 	} {
 		s.sql(`TRUNCATE t; DROP TABLE IF EXISTS source CASCADE; CREATE TABLE source (PRIMARY KEY (id)) AS SELECT range AS id FROM range(2500);

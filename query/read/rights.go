@@ -78,6 +78,9 @@ func (p *Plan) CheckRevoked(c *catalog.Catalog, caller identity.Caller) error {
 		if r.table != nil && c.TableByID(r.table.ID) == nil || gone(r.view) || gone(r.within) {
 			continue
 		}
+		if r.within != nil { // it may have another owner by now
+			r.within = c.StoredView(r.within.Namespace, r.within.Name)
+		}
 		if err := r.checkReader(c, caller); err != nil {
 			return err
 		}
