@@ -66,7 +66,8 @@ type startJob struct {
 func (m startJob) handle(a *actor) {
 	work := task{kind: m.kind, table: m.table.ID, full: m.full}
 	j := a.active[work]
-	if j != nil && m.full && j.status.State != Created { // it does not cover the changes since its start
+	// A killed job will not do the work, and a running compaction does not cover the changes since its start.
+	if j != nil && (errors.Is(context.Cause(j.context), errKilled) || m.full && j.status.State != Created) {
 		a.active[task{kind: j.id}], j = j, nil
 	}
 	if j == nil {

@@ -401,6 +401,28 @@ func TestFlushWhileWriting(t *testing.T) {
 	})
 }
 
+func TestFlushDoesNotJoinAKilledJob(t *testing.T) {
+	t.Parallel()
+	var gate *gatedLog
+	r := newRig(t, vfs.NewMem(), func(o *Options) { gate = newGate(o.Log); o.Log = gate })
+	table := r.createTable(people(1))
+	r.mustWrite(person(r, table, "ada", 1))
+	r.withFlusher(func(f *Flusher) {
+		ctx := shortContext(t)
+		first, err := f.submit(ctx, startJob{kind: kindFlush, table: table})
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-gate.entered
+		first.cancel(errKilled)
+		id, err := f.Flush(ctx, table)
+		close(gate.gate)
+		if s, failed := f.Wait(ctx, id); s.State != Completed || s.Rows != 1 {
+			t.Errorf("the second flush ended as %+v: %v, %v", s, err, failed)
+		}
+	})
+}
+
 func TestKilledPurgeCancelsOnlyAnUnsharedJob(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -414,7 +436,7 @@ func TestKilledPurgeCancelsOnlyAnUnsharedJob(t *testing.T) {
 		{[]bool{false, true}, true, false},
 	} {
 		canceled := false
-		j := &job{cancel: func(error) { canceled = true }}
+		j := &job{context: t.Context(), cancel: func(error) { canceled = true }}
 		a := &actor{active: map[task]*job{{kind: kindFlush}: j}}
 		for _, purge := range c.purges {
 			startJob{kind: kindFlush, table: &catalog.Table{}, purge: purge, reply: make(chan *job, 1)}.handle(a)

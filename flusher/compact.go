@@ -92,7 +92,7 @@ func (r *runner) compact(ctx context.Context) error {
 func (c *fileCompaction) flushLog(ctx context.Context) error {
 	f := c.flusher
 	for flushes := 0; ; flushes++ {
-		p, err := f.plan(c.table, nil)
+		p, err := f.plan(ctx, c.table, nil)
 		if err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func (c *fileCompaction) rewriteAll(ctx context.Context) error {
 			}
 			last = min(last, files.Flush)
 			runs := slices.DeleteFunc(files.Runs(), func(r manifest.Run) bool { return r.Files[0].Flush > last })
-			steps := c.flusher.compactionSteps(files, runs, c.full)
+			steps := c.flusher.compactionSteps(ctx, files, runs, c.full)
 			if more = len(steps) > 0; !more {
 				return nil
 			}

@@ -31,7 +31,7 @@ type compactionStep struct {
 }
 
 // compactionSteps returns the worthwhile steps over runs.
-func (f *Flusher) compactionSteps(files *tableFiles, runs []manifest.Run, full bool) (steps []compactionStep) {
+func (f *Flusher) compactionSteps(ctx context.Context, files *tableFiles, runs []manifest.Run, full bool) (steps []compactionStep) {
 	var s compactionStep
 	t, place := files.table, f.placeOf(files.catalog, files.table)
 	end := func(closed bool) {
@@ -41,7 +41,7 @@ func (f *Flusher) compactionSteps(files *tableFiles, runs []manifest.Run, full b
 		s = compactionStep{}
 	}
 	for _, run := range runs {
-		needed := needsRewrite(t, place, &run, full) || full && f.lacksElementIDs(t, &run)
+		needed := needsRewrite(t, place, &run, full) || full && f.lacksElementIDs(ctx, t, &run)
 		if !needed && (run.Kept >= f.options.FileRows || run.Bytes >= stepBytes/stepFiles || hasDirectCast(t, &run)) {
 			end(false)
 			continue
@@ -98,7 +98,7 @@ const compactionRetry = 10 * time.Minute
 
 // startCompactions starts the compactions that are due.
 func (s *scheduler) startCompactions(ctx context.Context) error {
-	due, err := s.dueCompactions()
+	due, err := s.dueCompactions(ctx)
 	for _, t := range due {
 		if _, err := s.flusher.start(ctx, startJob{kind: kindCompact, table: t, aside: true}); err != nil {
 			return fmt.Errorf("compact %s: %w", t.QualifiedName(), err)
@@ -108,7 +108,7 @@ func (s *scheduler) startCompactions(ctx context.Context) error {
 	return err
 }
 
-func (s *scheduler) dueCompactions() (due []*catalog.Table, err error) {
+func (s *scheduler) dueCompactions(ctx context.Context) (due []*catalog.Table, err error) {
 	v, err := s.flusher.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -122,7 +122,7 @@ func (s *scheduler) dueCompactions() (due []*catalog.Table, err error) {
 		if t == nil {
 			continue
 		}
-		yes, failed := s.isCompactionDue(v, t, number, &check)
+		yes, failed := s.isCompactionDue(ctx, v, t, number, &check)
 		if s.compactions[id], err = check, errors.Join(err, failed); yes {
 			due = append(due, t)
 		}
@@ -130,7 +130,7 @@ func (s *scheduler) dueCompactions() (due []*catalog.Table, err error) {
 	return due, err
 }
 
-func (s *scheduler) isCompactionDue(v *materializer.View, t *catalog.Table, number int64, last *compactionCheck) (bool, error) {
+func (s *scheduler) isCompactionDue(ctx context.Context, v *materializer.View, t *catalog.Table, number int64, last *compactionCheck) (bool, error) {
 	now := s.flusher.options.Clock.Now()
 	trim := historyOf(t) != limit.Unlimited && clock.Elapsed(last.trimmed, now, time.Duration(historyOf(t)/10))
 	if !trim && last.table == t && last.manifest == number && !clock.Elapsed(last.checked, now, compactionRetry) {
@@ -143,5 +143,5 @@ func (s *scheduler) isCompactionDue(v *materializer.View, t *catalog.Table, numb
 	if err != nil {
 		return false, err
 	}
-	return trim && files.mayTrim() || len(s.flusher.compactionSteps(files, files.Runs(), false)) > 0, nil
+	return trim && files.mayTrim() || len(s.flusher.compactionSteps(ctx, files, files.Runs(), false)) > 0, nil
 }

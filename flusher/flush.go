@@ -44,7 +44,7 @@ func (p *plan) nextFolder(attempt string) {
 // flush writes the table's unflushed changes and commits them. It returns nil with the state still
 // Running if there were none.
 func (r *runner) flush(ctx context.Context) (err error) {
-	p, err := r.flusher.plan(r.job.table, r.job.slice)
+	p, err := r.flusher.plan(ctx, r.job.table, r.job.slice)
 	if err != nil || p.total == 0 {
 		return err
 	}
@@ -88,7 +88,7 @@ func causeOf(ctx context.Context, err error) error {
 }
 
 // plan looks at a view what there is to flush.
-func (f *Flusher) plan(id log.TableID, slice bounds) (p *plan, err error) {
+func (f *Flusher) plan(ctx context.Context, id log.TableID, slice bounds) (p *plan, err error) {
 	v, err := f.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
@@ -98,7 +98,7 @@ func (f *Flusher) plan(id log.TableID, slice bounds) (p *plan, err error) {
 	if t == nil {
 		return nil, errDropped
 	}
-	p = &plan{table: t, store: f.storeFor(slice), place: f.placeOf(v.Catalog(), t), ends: map[log.PartitionID]log.Offset{}}
+	p = &plan{table: t, store: f.storeFor(ctx, slice), place: f.placeOf(v.Catalog(), t), ends: map[log.PartitionID]log.Offset{}}
 	if p.number, err = manifest.Version(v, t.ID); err != nil {
 		return nil, err
 	}
@@ -122,9 +122,14 @@ func (f *Flusher) plan(id log.TableID, slice bounds) (p *plan, err error) {
 	return p, f.layOut(p)
 }
 
+// store returns the data files for work that ends with ctx, even if a storage does not answer.
+func (f *Flusher) store(ctx context.Context) objstore.Store {
+	return objstore.WithContext(ctx, f.options.Store)
+}
+
 // storeFor returns a store that stops a flush when it has used up its space.
-func (f *Flusher) storeFor(slice bounds) objstore.Store {
-	return objstore.Guarded(f.options.Store, func() error {
+func (f *Flusher) storeFor(ctx context.Context, slice bounds) objstore.Store {
+	return objstore.Guarded(f.store(ctx), func() error {
 		if slice != nil && f.options.Spare() > 0 {
 			return nil
 		}

@@ -211,5 +211,5 @@ func (f *Flusher) storedStatus(id string) (s Status, err error) {
 }
 
 func unknownJob(id string) error {
-	return problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("SELECT * FROM system.jobs lists all jobs")
+	return problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("SELECT * FROM system.jobs lists the jobs that you may see")
 }

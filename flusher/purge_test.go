@@ -146,7 +146,9 @@ func checkPurged(r *rig, table *catalog.Table) {
 	r.withFlusher(func(f *Flusher) {
 		<-f.recovered // removes the files that a power loss has brought back
 		r.allJobsEnd(f)
-		scan, err := viewTable(f, table.ID, f.newChangeScan)
+		scan, err := viewTable(f, table.ID, func(v *materializer.View, t *catalog.Table) (*changeScan, error) {
+			return f.newChangeScan(r.t.Context(), v, t)
+		})
 		if err != nil {
 			r.t.Fatal(err)
 		}

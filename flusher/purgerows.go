@@ -32,7 +32,7 @@ func (p *purge) deleteRows(ctx context.Context) error {
 	for {
 		w := &purgeWriter{purge: p, locks: locks}
 		scan, err := viewTable(p.Flusher, p.table, func(v *materializer.View, t *catalog.Table) (*changeScan, error) {
-			scan, err := p.newChangeScan(v, t)
+			scan, err := p.newChangeScan(ctx, v, t)
 			for part := log.PartitionID(0); err == nil && int(part) < t.Partitions; part++ {
 				err = w.deleteCurrent(ctx, v, scan, part)
 			}

@@ -83,6 +83,9 @@ func purgeSteps() []purgeAction {
 	}
 }
 
+// errJobCancelled is not shown as an obstacle, because the next attempt replaces the job.
+var errJobCancelled = errors.New("a job of the purge was cancelled")
+
 // run retries until the purge has ended. system.jobs shows the last obstacle.
 func (p *purge) run(ctx context.Context, id string) {
 	const shortest, longest = 50 * time.Millisecond, 5 * time.Second
@@ -91,7 +94,7 @@ func (p *purge) run(ctx context.Context, id string) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if r, failed := p.loadPurge(id); failed == nil && r.status.Error != describeObstacle(err) && p.options.Leads() {
+		if r, failed := p.loadPurge(id); failed == nil && !errors.Is(err, errJobCancelled) && r.status.Error != describeObstacle(err) && p.options.Leads() {
 			r.status.Error = describeObstacle(err)
 			p.options.Logger.Info("a purge has to wait", "job", id, "step", r.step, "cause", errors.Join(err, p.savePurge(ctx, r)))
 		}
@@ -177,6 +180,9 @@ func (p *purge) runJob(ctx context.Context, t *catalog.Table, kind string) error
 	select {
 	case p.actor.mailbox <- leaveJob{j, errors.Is(context.Cause(ctx), errKilled)}:
 	case <-p.ended:
+	}
+	if s.State == Cancelled {
+		return errJobCancelled
 	}
 	if err == nil && s.State != Completed {
 		err = fmt.Errorf("a %s job of %s has ended as %s: %s", s.Kind, t.QualifiedName(), s.State, s.Error)

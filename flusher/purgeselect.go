@@ -30,8 +30,8 @@ type changeScan struct {
 	at      log.Position
 }
 
-func (f *Flusher) newChangeScan(v *materializer.View, t *catalog.Table) (s *changeScan, err error) {
-	s = &changeScan{flusher: f, files: NewHistory(nil, nil, f.options.Store), at: v.Position()}
+func (f *Flusher) newChangeScan(ctx context.Context, v *materializer.View, t *catalog.Table) (s *changeScan, err error) {
+	s = &changeScan{flusher: f, files: NewHistory(nil, nil, f.store(ctx)), at: v.Position()}
 	if s.tableFiles, err = readTableFiles(v, t); err == nil {
 		s.ends, err = v.Ends(t)
 	}
@@ -88,7 +88,7 @@ func (s *changeScan) eachInLog(ctx context.Context, p log.Partition, from log.Of
 }
 
 // scanPartitions calls read for each partition of t, and again if the log is trimmed meanwhile.
-func (f *Flusher) scanPartitions(t *catalog.Table, read func(*changeScan, log.PartitionID) error) error {
+func (f *Flusher) scanPartitions(ctx context.Context, t *catalog.Table, read func(*changeScan, log.PartitionID) error) error {
 	open := func(v *materializer.View, now *catalog.Table) (*changeScan, error) {
 		if now.Schema().Version != t.Schema().Version {
 			return nil, problem.New(problem.VersionConflict, "%s was altered meanwhile", t.QualifiedName()).WithHint("run the statement again")
@@ -96,7 +96,7 @@ func (f *Flusher) scanPartitions(t *catalog.Table, read func(*changeScan, log.Pa
 		if err := checkPurgeable(v, now); err != nil {
 			return nil, err
 		}
-		return f.newChangeScan(v, now)
+		return f.newChangeScan(ctx, v, now)
 	}
 	for p, attempts := log.PartitionID(0), 0; int(p) < t.Partitions; {
 		scan, err := viewTable(f, t.ID, open)
@@ -117,7 +117,7 @@ func (f *Flusher) selectRows(ctx context.Context, t *catalog.Table, match func(e
 	r = &purgeRecord{table: t.ID, Changes: purgedOffsets{}}
 	needed := map[log.PartitionID]int64{}
 	counterparts, gaps, deletions := map[keyChange]bool{}, false, false
-	err = f.scanPartitions(t, func(scan *changeScan, p log.PartitionID) error {
+	err = f.scanPartitions(ctx, t, func(scan *changeScan, p log.PartitionID) error {
 		s := newSelection(t, match)
 		if err := s.search(ctx, scan, p); err != nil {
 			return err

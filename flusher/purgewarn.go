@@ -37,7 +37,7 @@ func (f *Flusher) warnOfOtherKeys(ctx context.Context, t *catalog.Table, selecte
 		return nil, nil
 	}
 	found := map[int64]bool{}
-	err := f.scanPartitions(t, func(scan *changeScan, p log.PartitionID) error {
+	err := f.scanPartitions(ctx, t, func(scan *changeScan, p log.PartitionID) error {
 		return scan.each(ctx, p, 0, func(c *row.Change) error {
 			if wanted[keyChange{c.Op, c.Timestamp}] && !selected[p].Contains(uint64(c.Offset)) {
 				found[c.Timestamp] = true

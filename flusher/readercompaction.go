@@ -34,7 +34,7 @@ func (f *Flusher) CompactForReader(ctx context.Context, t *catalog.Table) (id st
 			return readTableFiles(v, t)
 		})
 		if err == nil && slices.ContainsFunc(files.Runs(), func(run manifest.Run) bool {
-			return run.Files[0].Schema != files.table.Schema().Version || f.lacksElementIDs(files.table, &run)
+			return run.Files[0].Schema != files.table.Schema().Version || f.lacksElementIDs(ctx, files.table, &run)
 		}) {
 			id, err = f.Compact(ctx, files.table)
 		}

@@ -19,7 +19,7 @@ const throttleRows = 1024
 // caller holds the lock of the table.
 func (c *fileCompaction) rewrite(ctx context.Context, old *tableFiles, s *compactionStep) (err error) {
 	f := c.flusher
-	p := &plan{table: old.table, store: f.storeFor(nil), place: f.placeOf(old.catalog, old.table), number: old.Flush, total: s.kept}
+	p := &plan{table: old.table, store: f.storeFor(ctx, nil), place: f.placeOf(old.catalog, old.table), number: old.Flush, total: s.kept}
 	if err := f.layOut(p); err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (s *compactionStep) shardRows(*plan) (map[string]int, error) {
 
 // copyRows adds the rows of a step that are not removed to w.
 func (c *fileCompaction) copyRows(ctx context.Context, old *tableFiles, s *compactionStep, w *fileSet) error {
-	h, to := NewHistory(nil, nil, c.flusher.options.Store), &router{sharder: sharder{plan: w.plan}, files: w}
+	h, to := NewHistory(nil, nil, c.flusher.store(ctx)), &router{sharder: sharder{plan: w.plan}, files: w}
 	rowBytes := float64(s.bytes) / float64(s.rows) * (1 + float64(s.kept)/float64(s.rows)) // read and written
 	before := c.read
 	h.skip = old.Removed.Contains

@@ -67,7 +67,7 @@ func readTrimmable(v *materializer.View, t *catalog.Table) (*tableFiles, error) 
 
 // lacksElementIDs reports whether a run has lists in the form of earlier releases, which Iceberg
 // readers cannot read. It is false if the run cannot be read.
-func (f *Flusher) lacksElementIDs(t *catalog.Table, run *manifest.Run) bool {
+func (f *Flusher) lacksElementIDs(ctx context.Context, t *catalog.Table, run *manifest.Run) bool {
 	schema := t.SchemaAt(run.Files[0].Schema)
 	if schema == nil || !slices.ContainsFunc(schema.Columns, func(c row.Column) bool { return c.Type.Kind == expr.List }) {
 		return false
@@ -76,7 +76,7 @@ func (f *Flusher) lacksElementIDs(t *catalog.Table, run *manifest.Run) bool {
 	if err != nil {
 		return false
 	}
-	object, err := f.options.Store.Open(run.Files[0].Path)
+	object, err := f.store(ctx).Open(run.Files[0].Path)
 	if err != nil {
 		return false
 	}

@@ -50,7 +50,7 @@ func (c *fileCompaction) trimBefore(ctx context.Context, files *tableFiles, cuto
 	if err := c.flusher.options.Ensure(ctx, files.Files); err != nil {
 		return err
 	}
-	h, outdated := NewHistory(nil, nil, c.flusher.options.Store), newSuperseded()
+	h, outdated := NewHistory(nil, nil, c.flusher.store(ctx)), newSuperseded()
 	h.skip = func(log.PartitionID, log.Offset) bool { return true }
 	starts := map[log.PartitionID]manifest.HistoryStart{}
 	for p := range log.PartitionID(files.table.Partitions) {

@@ -63,7 +63,7 @@ func (e *Engine) mayKill(st call.Statement, id string) error {
 	if st.Caller.Admin {
 		return nil
 	}
-	unknown := problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("SELECT * FROM system.jobs lists all jobs")
+	unknown := problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("SELECT * FROM system.jobs lists the jobs that you may see")
 	t := e.Materializer.Catalog().TableByID(catalog.SystemJobs)
 	partition, key, err := access.AddressOf(t, []expr.Value{expr.TextOf(id)})
 	if err != nil {

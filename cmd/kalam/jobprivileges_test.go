@@ -49,6 +49,7 @@ func TestJobPrivilegesDuringAPurge(t *testing.T) {
 	s.want(sqlAs(s, "eve", "", kill(purge)), "forbidden")
 	s.sql(kill(compaction()))
 	repeated := compaction()
+	s.wantAnswer(`SELECT error FROM system.jobs WHERE kind = 'purge'`, "[[null]]")
 	s.want(sqlAs(s, "ann", "", kill(purge)+`; SELECT 7`), "[[7]]")
 	s.await(`SELECT state FROM system.jobs WHERE id = '`+repeated+`'`, "cancelled")
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -32,7 +33,7 @@ func TestS3(t *testing.T) {
 			checkSettings(t, []setting{all[0], all[2]})
 			checkSettings(t, all[1:])
 		},
-		"damaged-cache": testDamagedCache, "new-node": testNewNode,
+		"damaged-cache": testDamagedCache, "new-node": testNewNode, "kill": testKillOfStalledJob,
 		"outage": testOutage, "move": testMove, "purge": testPurgeOfRemoteTable, "restore": testRestoreOfRemoteTable, "cluster": testSharedCopy,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -181,6 +182,42 @@ func testMove(t *testing.T, r *remoteRig) {
 	s.wantAnswer(remoteSum, fmt.Sprintf(`[["%d 109"]]`, 99+added))
 	s.stop()
 	s.exits(0, "verify", "--data", c.Server.Data, "--config", noLookup(t))
+}
+
+// KILL JOB does not wait for an upload or a download that has stalled.
+func testKillOfStalledJob(t *testing.T, r *remoteRig) {
+	c := testConfig(t.TempDir())
+	c.S3.Timeout *= 100
+	s := start(t, c)
+	r.fill(s)
+	s.sql(`COMPACT TABLE r`)
+	s.await(`SELECT count(*) FROM system.jobs WHERE finished IS NULL`, "0")
+	s.sql(`ALTER TABLE r ADD COLUMN added INT`)
+	s.stop()
+	if err := os.RemoveAll(c.Server.Data + "/cache"); err != nil {
+		t.Fatal(err)
+	}
+	s = start(t, c)
+	kill := func(method, statement string) {
+		var stalled atomic.Bool
+		r.proxy.Choose(func(q *http.Request) s3test.Fault {
+			if q.Method != method || !strings.HasSuffix(q.URL.Path, ".parquet") {
+				return s3test.None
+			}
+			stalled.Store(true)
+			return s3test.Stall
+		})
+		id := s.cell(statement)
+		s.until("the request has stalled", stalled.Load)
+		s.sql(`KILL JOB '` + id + `'`)
+		s.wantAnswer(`SELECT state FROM system.jobs WHERE id = '`+id+`'`, `[["cancelled"]]`)
+	}
+	kill(http.MethodGet, `COMPACT TABLE r`)
+	s.sql(`DELETE FROM r WHERE id = 1`)
+	kill(http.MethodPut, `FLUSH TABLE r`)
+	r.proxy.Set(s3test.None)
+	s.await(`SELECT state FROM system.jobs WHERE id = '`+s.cell(`COMPACT TABLE r`)+`'`, "completed")
+	s.wantAnswer(remoteSum, `[["98 107"]]`)
 }
 
 func testPurgeOfRemoteTable(t *testing.T, r *remoteRig) {

@@ -104,65 +104,13 @@ func (s *Store) IsRemote(path string) bool {
 	return manifest.StorageOf(s.o.State.Catalog(), path) != nil
 }
 
-// Create implements objstore.Store. A remote file is written to the cache, and Commit uploads it.
+// Create implements objstore.Store.
 func (s *Store) Create(path string) (objstore.Object, error) {
-	if manifest.PlaceOf(path) == "" {
-		return s.Dir.Create(path)
-	}
-	r, err := s.remoteOf(path)
-	if err != nil {
-		return nil, err
-	}
-	if r.Failure() != nil { // avoids encoding files that cannot be uploaded
-		if err := r.probe(s.life); err != nil {
-			return nil, r.explain(path, err)
-		}
-	}
-	o, err := s.o.Cache.Create(path)
-	if err != nil {
-		return nil, err
-	}
-	return &upload{Object: o, store: s, to: r, path: path}, nil
+	return s.WithContext(s.life).Create(path)
 }
 
-// upload is a remote file that is being written.
-type upload struct {
-	objstore.Object
-	store *Store
-	to    *remote
-	path  string
-}
-
-// Commit implements objstore.Object.
-func (u *upload) Commit() error {
-	s := u.store
-	e := s.cache.pin(u.path, 0)
-	defer s.cache.unpin(e)
-	return s.cache.fill(s.life, e, true, func() error {
-		if err := u.Object.Commit(); err != nil {
-			return err
-		}
-		f, err := s.o.Cache.Open(u.path)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		return u.to.explain(u.path, u.to.Put(s.life, keyOf(u.path), f, f.Size()))
-	})
-}
-
-// Open implements objstore.Store. It downloads a remote file that is not in the cache, even if
-// the cache is too small, so that no setting prevents a move or a backup.
-func (s *Store) Open(path string) (objstore.Reader, error) {
-	if !s.IsRemote(path) {
-		return s.Dir.Open(path)
-	}
-	sum, err := inView(s, func(v *materializer.View) ([]byte, error) { return manifest.Checksum(v, path) })
-	if err != nil {
-		return nil, err
-	}
-	return s.OpenRemote(s.life, &manifest.File{Path: path, Checksum: sum})
-}
+// Open implements objstore.Store.
+func (s *Store) Open(path string) (objstore.Reader, error) { return s.WithContext(s.life).Open(path) }
 
 // OpenRemote is like Open for a remote file. It can be canceled, and also verifies a replaced file.
 func (s *Store) OpenRemote(ctx context.Context, f *manifest.File) (objstore.Reader, error) {

@@ -1,6 +1,9 @@
 package objstore
 
-import "io"
+import (
+	"context"
+	"io"
+)
 
 // Store is a collection of objects. Implementations are safe for concurrent use.
 type Store interface {
@@ -13,6 +16,14 @@ type Store interface {
 	List(prefix string) ([]string, error)
 	// Delete removes an object or a temporary file. A missing object is not an error.
 	Delete(path string) error
+}
+
+// WithContext returns a view of s whose network requests, if it makes any, end with ctx.
+func WithContext(ctx context.Context, s Store) Store {
+	if remote, ok := s.(interface{ WithContext(context.Context) Store }); ok {
+		return remote.WithContext(ctx)
+	}
+	return s
 }
 
 // Object is an object that is being written. It is not safe for concurrent use.
